@@ -74,7 +74,7 @@ func (p *Partition) SetSeq(seq uint64) {
 func (p *Partition) recordChange(l *entry) {
 	if l.id.Entry >= minReplicatedID {
 		p.own.seq++
-		if l.clock&changedMask == 0 {
+		if l.header&changedMask == 0 {
 			p.markChanged(l)
 		}
 	}
@@ -82,7 +82,7 @@ func (p *Partition) recordChange(l *entry) {
 
 // markChanged marks a line as changed since the last export.
 func (p *Partition) markChanged(l *entry) {
-	l.clock |= changedMask
+	l.header |= changedMask
 	p.changedRanges.set(l.id.Key)
 	if l.kind() != token || len(p.others) == 0 {
 		return
@@ -91,7 +91,7 @@ func (p *Partition) markChanged(l *entry) {
 	// they are all exported at the same instant.
 	var buf [maxGenerations]*entry
 	for _, m := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
-		m.clock |= changedMask
+		m.header |= changedMask
 	}
 }
 

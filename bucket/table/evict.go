@@ -178,9 +178,9 @@ func (v *eviction) enough() bool {
 
 // scan looks through one table, from *cursor on.
 func (v *eviction) scan(t *entryTable, cursor *int) {
-	for c := 0; c < t.places() && !v.enough(); c++ {
+	for c := 0; c < t.size() && !v.enough(); c++ {
 		*cursor++
-		if *cursor >= t.places() {
+		if *cursor >= t.size() {
 			*cursor = 0
 		}
 		i := *cursor

@@ -52,23 +52,23 @@ func (l *entry) exactExpired(now bucket.Instant) uint64 {
 	last, shift := l.expiry()-span, exactShift(span)
 	now = max(now, last)
 	i := uint64(0)
-	for n := l.aux(); i < n && l.exactTime(i, last, shift)+span <= now; i++ {
+	for n := l.param(); i < n && l.exactTime(i, last, shift)+span <= now; i++ {
 	}
 	return i
 }
 
-func (l *entry) exactUsed(now bucket.Instant) uint64 { return l.aux() - l.exactExpired(now) }
+func (l *entry) exactUsed(now bucket.Instant) uint64 { return l.param() - l.exactExpired(now) }
 
 func (l *entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
 	span := l.span()
 	last := l.expiry() - span
 	i := l.exactExpired(now) + need - 1
-	return l.exactTime(min(i, l.aux()-1), last, exactShift(span)) + span
+	return l.exactTime(min(i, l.param()-1), last, exactShift(span)) + span
 }
 
 func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
 	span := l.span()
-	n := l.aux()
+	n := l.param()
 	if n > 0 {
 		now = max(now, l.expiry()-span)
 		if left := l.exactExpired(now); left > 0 {
@@ -93,7 +93,7 @@ func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 
 // exactRemove removes k marks, beginning with mark i.
 func (l *entry) exactRemove(i, k uint64) {
-	n := l.aux() - k
+	n := l.param() - k
 	for ; i < n; i++ {
 		l.setExactStamp(i, l.exactStamp(i+k))
 	}
@@ -110,7 +110,7 @@ func (l *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 			return true // they no longer count, or the line began anew since
 		}
 		m := uint32(exactUnits(at, shift))
-		i, n := left, l.aux()
+		i, n := left, l.param()
 		for i < n && l.exactStamp(i) != m {
 			i++
 		}
@@ -121,8 +121,8 @@ func (l *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 		l.exactRemove(i, k)
 		hits -= k
 	}
-	l.exactRemove(left, min(hits, l.aux()-left))
-	n := l.aux()
+	l.exactRemove(left, min(hits, l.param()-left))
+	n := l.param()
 	if n == 0 {
 		return false
 	}

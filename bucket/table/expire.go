@@ -79,7 +79,7 @@ func (p *Partition) shrink(t *entryTable, parts int) {
 	switch need := sizeFor(size); {
 	case t.count == 0:
 		t.drop()
-	case t.places() > need+need/parts:
+	case t.size() > need+need/parts:
 		t.rehash(size, slack(size))
 	}
 	p.table.bytes.Add(t.bytes() - before)

@@ -116,7 +116,7 @@ func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, un
 			h.eachChanged(&p.changedRanges, func(l *entry) { c.Records = append(c.Records, p.record(l, now)) })
 		} else {
 			c.Records = slices.Grow(c.Records, h.count)
-			for i := range h.places() {
+			for i := range h.size() {
 				l := h.at(i)
 				wanted := all
 				if l.id.short() {
@@ -126,7 +126,7 @@ func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, un
 					c.Records = append(c.Records, p.record(l, now))
 				}
 				if unmark {
-					l.clock &^= changedMask
+					l.header &^= changedMask
 				}
 			}
 		}
@@ -143,7 +143,7 @@ func (h *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 		return
 	}
 	ranges.each(func(first, last uint64) {
-		for i := h.search(ID{Key: first}); i < h.places(); i++ {
+		for i := h.search(ID{Key: first}); i < h.size(); i++ {
 			l := h.at(i)
 			if l.empty() {
 				continue
@@ -153,7 +153,7 @@ func (h *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 			}
 			if l.changed() {
 				f(l)
-				l.clock &^= changedMask
+				l.header &^= changedMask
 			}
 		}
 	})

@@ -234,7 +234,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 func ids(p *Partition) map[ID]bool {
 	m := map[ID]bool{}
 	for h := range p.generations {
-		for i := range h.places() {
+		for i := range h.size() {
 			if l := h.at(i); !l.empty() {
 				m[l.id] = true
 			}
@@ -247,9 +247,9 @@ func dump(p *Partition) string {
 	s := ""
 	for h := range p.generations {
 		s += fmt.Sprint(h.name, h.seq)
-		for i := range h.places() {
+		for i := range h.size() {
 			if l := *h.at(i); !l.empty() {
-				l.clock &^= changedMask
+				l.header &^= changedMask
 				s += fmt.Sprintf("\n%x", l)
 			}
 		}

@@ -67,16 +67,16 @@ func (l *entry) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
 }
 
 // fixedBegin begins a window with its first hits. The line's own window must be over.
-func (l *entry) fixedBegin(now, end bucket.Instant, aux, hits uint64) {
+func (l *entry) fixedBegin(now, end bucket.Instant, param, hits uint64) {
 	l.data[fixedHits], l.data[fixedEnds], l.data[fixedBegan], l.data[fixedEndedBefore] = hits, uint64(end), uint64(now), l.data[fixedEnds]
 	l.setExpiry(end)
-	l.setParam(aux)
+	l.setParam(param)
 }
 
 // fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
 func (l *entry) fixedEarliest(w *LimitRequest) bucket.Instant {
 	before := bucket.Instant(l.data[fixedEndedBefore])
-	if l.aux() == firstHit {
+	if l.param() == firstHit {
 		return max(before, l.fixedEnd()-2*l.span())
 	}
 	start, _ := w.Bounds(l.fixedStart())
@@ -107,5 +107,5 @@ func (l *entry) fixedRefund(now, at bucket.Instant, hits uint64) bool {
 	}
 	// With no hits left, an aligned window still says when it ends. One that began with a refunded
 	// hit has not begun.
-	return l.data[fixedHits] > 0 || l.aux() != firstHit
+	return l.data[fixedHits] > 0 || l.param() != firstHit
 }

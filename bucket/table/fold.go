@@ -34,7 +34,7 @@ func (p *Partition) compactOldest() {
 		to, from = from, to
 	}
 	fewer := 0
-	for i := range from.places() {
+	for i := range from.size() {
 		switch l := from.at(i); {
 		case l.empty():
 		case l.kind() == attempts:
@@ -80,7 +80,7 @@ func compactedName(a, b GenerationName) GenerationName {
 
 // compactEntry adds what l counts to m. Both are still in their histories.
 func (p *Partition) compactEntry(m, l *entry) {
-	flags := (m.clock | l.clock) & denyingMask
+	flags := (m.header | l.header) & denyingMask
 	switch m.kind() {
 	case fixed:
 		m.compactFixed(l)
@@ -89,7 +89,7 @@ func (p *Partition) compactEntry(m, l *entry) {
 	default:
 		m.compactSliding(l)
 	}
-	m.clock |= flags
+	m.header |= flags
 }
 
 func (l *entry) compactSliding(o *entry) {
@@ -117,7 +117,7 @@ func (l *entry) compactSliding(o *entry) {
 	}
 	aux := uint64(0)
 	if newer.kind() == k { // on the newer line's own grid its hits stay where they are
-		aux = newer.aux()
+		aux = newer.param()
 	}
 	l.setHits(max(k, slots1), aux, last, h)
 }

@@ -77,7 +77,7 @@ func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	for _, l := range p.entriesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
 		switch l.kind() {
 		case slots1, slots2, slots4:
-			wide = max(wide, bucket.Instant(l.grid().width))
+			wide = max(wide, bucket.Instant(l.layout().width))
 		}
 	}
 	return wide
@@ -242,12 +242,12 @@ func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 		allowed(t, s, at, 30, w)
 		merge(t, p, noon+30*second+7*bucket.Instant(n)*100000, exportGeneration(t, s, noon+30*second, GenerationName{Epoch: uint64(n) + 1}))
 	}
-	newer := p.others[0].find(w.ID, slidingFamily).aux()
-	if newer == p.others[1].find(w.ID, slidingFamily).aux() {
+	newer := p.others[0].find(w.ID, slidingFamily).param()
+	if newer == p.others[1].find(w.ID, slidingFamily).param() {
 		t.Fatal("the grids are the same from the start")
 	}
 	p.compactOldest()
-	if aux := p.others[0].find(w.ID, slidingFamily).aux(); aux != newer {
+	if aux := p.others[0].find(w.ID, slidingFamily).param(); aux != newer {
 		t.Errorf("the grid is at %d, not at %d", aux, newer)
 	}
 }

@@ -20,7 +20,7 @@ func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, 
 // a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
 // releases lack that, and are known by denying.
 func (l *entry) isJobAux() bool {
-	return l.kind() == fixed && l.aux() == 0 && !l.denying() && (l.id.Entry == jobRecordID(0).Entry || l.id.Window() == ticketWindow)
+	return l.kind() == fixed && l.param() == 0 && !l.denying() && (l.id.Entry == jobRecordID(0).Entry || l.id.Window() == ticketWindow)
 }
 
 // evictJobAux looks at the next lines of the largest history. It drops one that has expired, or
@@ -35,12 +35,12 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 	}
 	var oldest *entry
 	ofJobs, others := 0, 0
-	for range in.places() {
+	for range in.size() {
 		if ofJobs+others == evictSample {
 			break
 		}
 		p.evictCursor++
-		if p.evictCursor >= in.places() {
+		if p.evictCursor >= in.size() {
 			p.evictCursor = 0
 		}
 		switch l := in.at(p.evictCursor); {

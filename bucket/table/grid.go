@@ -28,7 +28,7 @@ type slotLayout struct {
 
 // layoutOf returns the grid of a line. The window is one slot shorter than all slots, so that a hit
 // at the end of a slot counts long enough.
-func layoutOf(k kind, span, aux uint64) slotLayout {
+func layoutOf(k kind, span, phase uint64) slotLayout {
 	var g slotLayout
 	switch k { // with constants, because dividing by a variable costs several times as much
 	case slots1:
@@ -38,7 +38,7 @@ func layoutOf(k kind, span, aux uint64) slotLayout {
 	default:
 		g = slotLayout{width: (span + 8) / 9, lanesLog: 1}
 	}
-	g.offset = aux * g.width >> phaseBits
+	g.offset = phase * g.width >> phaseBits
 	return g
 }
 

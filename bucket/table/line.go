@@ -11,14 +11,14 @@ import "github.com/stint-limiter/stint/bucket"
 // and travel without its limit.
 type entry struct {
 	id ID
-	// clock has five parts, from the top:
+	// header has five parts, from the top:
 	//   - 52 bits expiry: the instant in µs from which nothing spent here counts any more; the year
 	//     2112 is the last
 	//   - 7 bits aux: its meaning depends on the kind
 	//   - 1 bit changed: the line differs from what was last exported (changes.go)
 	//   - 1 bit denying: the line's limit is used up, so the line must not be evicted
 	//   - 3 bits kind
-	clock uint64
+	header uint64
 	// data is what was spent. Each kind has its own layout.
 	data [5]uint64
 }
@@ -68,24 +68,24 @@ func familyOf(a bucket.Algorithm) family { return algorithmFamilies[a&3] }
 
 var algorithmFamilies = [4]family{bucket.SlidingWindow: slidingFamily, bucket.FixedWindow: fixedFamily, bucket.TokenBucket: tokenFamily, bucket.FirstHitWindow: fixedFamily}
 
-func (l *entry) kind() kind             { return kind(l.clock & kindMask) }
-func (l *entry) empty() bool            { return l.clock&kindMask == 0 }
-func (l *entry) family() family         { return families[l.clock&kindMask] }
-func (l *entry) expiry() bucket.Instant { return bucket.Instant(l.clock >> expiryShift) }
-func (l *entry) aux() uint64            { return l.clock >> paramShift & paramMask }
-func (l *entry) denying() bool          { return l.clock&denyingMask != 0 }
-func (l *entry) setDenying()            { l.clock |= denyingMask }
-func (l *entry) clearDenying()          { l.clock &^= denyingMask }
-func (l *entry) changed() bool          { return l.clock&changedMask != 0 }
-func (l *entry) setParam(a uint64)      { l.clock = l.clock&^(paramMask<<paramShift) | a<<paramShift }
+func (l *entry) kind() kind             { return kind(l.header & kindMask) }
+func (l *entry) empty() bool            { return l.header&kindMask == 0 }
+func (l *entry) family() family         { return families[l.header&kindMask] }
+func (l *entry) expiry() bucket.Instant { return bucket.Instant(l.header >> expiryShift) }
+func (l *entry) param() uint64          { return l.header >> paramShift & paramMask }
+func (l *entry) denying() bool          { return l.header&denyingMask != 0 }
+func (l *entry) setDenying()            { l.header |= denyingMask }
+func (l *entry) clearDenying()          { l.header &^= denyingMask }
+func (l *entry) changed() bool          { return l.header&changedMask != 0 }
+func (l *entry) setParam(a uint64)      { l.header = l.header&^(paramMask<<paramShift) | a<<paramShift }
 func (l *entry) setExpiry(t bucket.Instant) {
 	t = min(max(t, 0), maxExpiry)
-	l.clock = l.clock&(1<<expiryShift-1) | uint64(t)<<expiryShift
+	l.header = l.header&(1<<expiryShift-1) | uint64(t)<<expiryShift
 }
 
 // clear makes the line one of kind k with nothing spent. The changed bit stays.
 func (l *entry) clear(k kind) {
-	l.clock = l.clock&changedMask | uint64(k)
+	l.header = l.header&changedMask | uint64(k)
 	l.data = [5]uint64{}
 }
 

@@ -35,8 +35,8 @@ type entryTable struct {
 // about 10 µs). A policy has at most 1,000 rules.
 const maxKeyEntries = 4096
 
-// places returns the length of the row.
-func (t *entryTable) places() int { return len(t.Items) }
+// size returns the length of the row.
+func (t *entryTable) size() int { return len(t.Items) }
 
 func (t *entryTable) at(i int) *entry { return &t.Items[i] }
 
@@ -66,7 +66,7 @@ func (t *entryTable) search(id ID) int {
 // is true for every place up to the one sought, and false after it: behind a gap no line is before
 // id, as its home would be before the gap.
 func (t *entryTable) binarySearch(i int, id ID) int {
-	return i + sort.Search(t.places()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
+	return i + sort.Search(t.size()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
 }
 
 // find returns the line with this ID and family, or nil. The pointer is good until a line is
@@ -95,13 +95,13 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 		for !t.at(end).empty() {
 			end++
 		}
-		if end == t.places()-1 {
-			t.rehash(t.homes, 2*(uint64(t.places())-t.homes))
+		if end == t.size()-1 {
+			t.rehash(t.homes, 2*(uint64(t.size())-t.homes))
 			continue
 		}
 		copy(t.Items[i+1:end+1], t.Items[i:end])
 		l := t.at(i)
-		*l = entry{id: id, clock: uint64(k)}
+		*l = entry{id: id, header: uint64(k)}
 		t.count++
 		return l
 	}
@@ -151,10 +151,10 @@ func slack(size uint64) uint64 { return 4 + size/64 }
 func (t *entryTable) rehash(size, slack uint64) {
 	for {
 		n := offheap.Round[entry](int(size + slack))
-		if n > t.places() {
+		if n > t.size() {
 			t.Resize(n)
 		}
-		to := t.places()
+		to := t.size()
 		for i := to - 1; i >= 0; i-- {
 			if l := t.at(i); !l.empty() {
 				to--
@@ -177,7 +177,7 @@ func (t *entryTable) rehash(size, slack uint64) {
 // if they do not fit; then some still wait.
 func (t *entryTable) putInOrder(i, end int) bool {
 	next := 0
-	for ; i < t.places(); i++ {
+	for ; i < t.size(); i++ {
 		l := t.at(i)
 		next = max(next, t.home(l.id.Key))
 		if next >= end || next > i {
@@ -200,7 +200,7 @@ func newEntryTable(a []entry) entryTable {
 	}
 	size := uint64(len(a) + len(a)/6)
 	t.Resize(sizeFor(size))
-	copy(t.Items[t.places()-len(a):], a)
+	copy(t.Items[t.size()-len(a):], a)
 	t.count = len(a)
 	t.rehash(size, slack(size))
 	return t
@@ -209,7 +209,7 @@ func newEntryTable(a []entry) entryTable {
 // removeIf removes all lines for which drop returns true, in one pass, and returns how many there were.
 func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	n, next := 0, 0
-	for i := range t.places() {
+	for i := range t.size() {
 		l := t.at(i)
 		if l.empty() {
 			continue
@@ -248,7 +248,7 @@ func (t *entryTable) ofKey(key uint64) []entry {
 const entrySize = 64
 
 // bytes returns the memory of the row.
-func (t *entryTable) bytes() int64 { return int64(t.places()) * entrySize }
+func (t *entryTable) bytes() int64 { return int64(t.size()) * entrySize }
 
 // drop empties the table and frees its memory. Without it the memory would stay until the garbage
 // collector runs, which does not know how much there is.

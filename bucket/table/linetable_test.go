@@ -54,7 +54,7 @@ func (t *entryTable) check(n int) error {
 	}
 	var last ID
 	gap := -1
-	for i := range t.places() {
+	for i := range t.size() {
 		l := t.at(i)
 		if l.empty() {
 			gap = i
@@ -69,8 +69,8 @@ func (t *entryTable) check(n int) error {
 		}
 		last = l.id
 	}
-	if n != 0 || (t.places() > 0 && gap != t.places()-1) {
-		return fmt.Errorf("%d lines are missing; the last gap is at %d of %d", n, gap, t.places())
+	if n != 0 || (t.size() > 0 && gap != t.size()-1) {
+		return fmt.Errorf("%d lines are missing; the last gap is at %d of %d", n, gap, t.size())
 	}
 	return nil
 }

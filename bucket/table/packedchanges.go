@@ -64,7 +64,7 @@ func (p *Partition) appendChange(dst []byte, l *entry, now bucket.Instant, befor
 	var r Record
 	head := byte(0)
 	if k := l.kind(); slots1 <= k && k <= slots4 && now < l.expiry() && l.expiry()-l.span() <= now {
-		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.aux()<<recordParamShift | l.clock&(denyingMask|kindMask), l.data}
+		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.param()<<recordParamShift | l.header&(denyingMask|kindMask), l.data}
 		head = rawSlots
 	} else {
 		r = p.record(l, now)
@@ -135,7 +135,7 @@ func (r *Record) rawEntry(l *entry, at bucket.Instant) bool {
 	left := r.left()
 	phase := r.Header >> recordParamShift & 0xff
 	l.id = r.ID
-	l.clock = r.Header&(denyingMask|kindMask) | phase<<paramShift
+	l.header = r.Header&(denyingMask|kindMask) | phase<<paramShift
 	l.data = r.Data
 	l.setExpiry(at + left)
 	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= paramMask

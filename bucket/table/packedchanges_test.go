@@ -80,7 +80,7 @@ func TestStoredSlotsTravel(t *testing.T) {
 		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
 		b = put(put(put(b, 5), 1), 1) // the count of changes, and the name of the history
 		b = put(put(append(b, rawSlots|0b11111), l.id.Key), l.id.Entry)
-		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.aux()<<recordParamShift|uint64(l.kind()))
+		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.param()<<recordParamShift|uint64(l.kind()))
 		for _, m := range l.data {
 			b = put(b, m)
 		}

@@ -66,7 +66,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFi
 		}
 		x := pr.add(c)
 		var err error
-		x.entries, err = c.list(x.entries, now, ls.Full)
+		x.entries, err = c.appendEntries(x.entries, now, ls.Full)
 		if err != nil {
 			return err
 		}
@@ -106,10 +106,10 @@ func (pr *Prepared) add(c *GenerationExport) *preparedGeneration {
 	return x
 }
 
-// list appends the lines as they are at now. If the copy is whole, it leaves out those that have
+// appendEntries appends the lines as they are at now. If the copy is whole, it leaves out those that have
 // expired. It checks that the records are sorted, that none comes twice, and that no key has too
 // many.
-func (c *GenerationExport) list(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
+func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
 	list = slices.Grow(list, len(c.Records))
 	run := 0 // lines of the current key
 	for i := range c.Records {

@@ -37,7 +37,7 @@ func (p *Partition) takeFast(now bucket.Instant, w *LimitRequest, n uint64, out 
 // than one slot has passed or the line must change its kind.
 func (p *Partition) takeSlots(now bucket.Instant, w *LimitRequest, l *entry, n uint64, out *bucket.Outcome) bool {
 	span := w.ID.Window().Micros()
-	g := layoutOf(l.kind(), uint64(span), l.aux())
+	g := layoutOf(l.kind(), uint64(span), l.param())
 	m, expiry := &l.data, l.expiry()
 	last := expiry - span
 	cur := g.slot(max(now, last))

@@ -143,10 +143,10 @@ func (h *timeline) checkWithoutEach(before *Partition, ws []LimitRequest, n uint
 	if !sameOutcome(o, out) {
 		h.fail("without Each: %+v", o)
 	}
-	if h.p.own.places() != other.own.places() {
-		h.fail("without Each: %d places, want %d", other.own.places(), h.p.own.places())
+	if h.p.own.size() != other.own.size() {
+		h.fail("without Each: %d places, want %d", other.own.size(), h.p.own.size())
 	}
-	for i := range h.p.own.places() {
+	for i := range h.p.own.size() {
 		if a, b := *other.own.at(i), *h.p.own.at(i); a != b {
 			h.fail("without Each: line %d is %+v\nwant %+v", i, a, b)
 		}

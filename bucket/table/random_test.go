@@ -353,7 +353,7 @@ func (h *timeline) takeUpTo(ws []LimitRequest) {
 	if got < times && !sameOutcome(denied, first) {
 		h.fail("denied %+v\nwant   %+v", denied, first)
 	}
-	for i := range h.p.own.places() {
+	for i := range h.p.own.size() {
 		a, b := *h.p.own.at(i), *other.own.at(i)
 		if a != b {
 			h.fail("line %d is %+v\nwant %+v", i, a, b)

@@ -51,21 +51,21 @@ func (p *Partition) record(l *entry, now bucket.Instant) Record {
 // record is the part of Partition.record that needs no other line.
 func (l *entry) record(now bucket.Instant) Record {
 	r := Record{ID: l.id, Data: l.data}
-	aux := uint64(0)
+	param := uint64(0)
 	switch k := l.kind(); k {
 	case exact:
 		span := l.span()
 		last, shift := l.expiry()-span, exactShift(span)
 		now = max(now, last) // if the clock jumped back, it counts as being at the last hit
 		left := l.exactExpired(now)
-		aux = l.aux() - left
+		param = l.param() - left
 		m := entry{id: l.id}
-		for i := range aux {
+		for i := range param {
 			m.setExactStamp(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
 		}
 		r.Data = m.data
 	case slots1, slots2, slots4:
-		last, g := l.expiry()-l.span(), l.grid()
+		last, g := l.expiry()-l.span(), l.layout()
 		newest := g.slot(last)
 		if now >= g.start(newest+1) {
 			g.clearPassed(&r.Data, newest, g.slot(now))
@@ -75,12 +75,12 @@ func (l *entry) record(now bucket.Instant) Record {
 			now = last
 		}
 		r.Data = g.rotated(&r.Data, newest+1)
-		aux = uint64(last-g.start(newest)) << 8 / g.width
+		param = uint64(last-g.start(newest)) << 8 / g.width
 	case fixed:
-		aux = l.aux()
+		param = l.param()
 		r.Data = [5]uint64{l.data[fixedHits], uint64(l.clampToTwoWindows(l.fixedEnd() - now)), uint64(l.clampToTwoWindows(now - l.fixedStart()))}
 	}
-	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | aux<<recordParamShift | l.clock&(denyingMask|kindMask)
+	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | param<<recordParamShift | l.header&(denyingMask|kindMask)
 	return r
 }
 
@@ -137,9 +137,9 @@ func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint
 // entry returns the line of the record, with instants of this node's clock. It returns false for a
 // record that no export makes.
 func (r *Record) entry(now bucket.Instant) (entry, bool) {
-	l := entry{id: r.ID, clock: r.Header & (denyingMask | kindMask), data: r.Data}
+	l := entry{id: r.ID, header: r.Header & (denyingMask | kindMask), data: r.Data}
 	left := r.left()
-	aux := r.Header >> recordParamShift & 0xff
+	param := r.Header >> recordParamShift & 0xff
 	w := r.ID.Window()
 	k := l.kind()
 	if w < bucket.MinWindow || (w > bucket.MaxWindow && (w != bucket.Month || k != fixed)) {
@@ -151,16 +151,16 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	ok := left <= span
 	switch k {
 	case exact:
-		ok = ok && aux <= maxExact && l.exactFromRecord(last, aux)
+		ok = ok && param <= maxExact && l.exactFromRecord(last, param)
 	case slots1, slots2, slots4:
 		// If hits are lent until an instant ahead, the line expires a window after that.
 		if g := layoutOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
 			ok = true
 		}
-		l.slotsFromRecord(last, aux)
+		l.slotsFromRecord(last, param)
 	case fixed:
 		ok = true
-		l.fixedFromRecord(now, aux)
+		l.fixedFromRecord(now, param)
 	case token:
 		since := bucket.Instant(r.Data[2])
 		ok = l.data[tokenWhole] <= maxMissing && l.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
@@ -171,7 +171,7 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	}
 	if ok && left == 0 {
 		// The line counts no more. Of a fixed window, the end does not matter then.
-		l = entry{id: l.id, clock: uint64(k)}
+		l = entry{id: l.id, header: uint64(k)}
 		l.setExpiry(now)
 	}
 	return l, ok
@@ -210,23 +210,23 @@ func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
 	l.data = g.rotated(&l.data, (g.slotCount()-1)*(s+1))
-	l.clock = l.clock&(denyingMask|kindMask) | phase<<paramShift
+	l.header = l.header&(denyingMask|kindMask) | phase<<paramShift
 	l.setExpiry(max(last, g.start(s)) + span)
 }
 
 // fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
 // our window, it keeps the line until our own boundary (fixed.go).
-func (l *entry) fixedFromRecord(now bucket.Instant, aux uint64) {
+func (l *entry) fixedFromRecord(now bucket.Instant, param uint64) {
 	// earlier releases have stored them uncut
 	until, since := l.clampToTwoWindows(bucket.Instant(l.data[1])), l.clampToTwoWindows(bucket.Instant(l.data[2]))
 	end := now + until
 	l.data[fixedEnds], l.data[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end
 	switch start, next := l.id.Window().Bounds(end); {
-	case aux == firstHit:
-		l.setParam(aux)
-	case aux == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
-		l.setParam(aux)
+	case param == firstHit:
+		l.setParam(param)
+	case param == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
+		l.setParam(param)
 		expiry = end.Add(time.Hour)
 	case inSecondHalf(end, start, next):
 		expiry = next

@@ -26,9 +26,9 @@ func TestSlotsTravel(t *testing.T) {
 // randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
 // clock is ahead.
 func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
-	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << hashBits}, clock: uint64(slots1) + r.Uint64N(3)}
+	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << hashBits}, header: uint64(slots1) + r.Uint64N(3)}
 	l.setParam(r.Uint64N(paramMask + 1))
-	g, last := l.grid(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
+	g, last := l.layout(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
 	if r.IntN(2) == 0 {
 		last = g.start(g.slot(last)) + bucket.Instant(r.IntN(3)) // the last hit came right after its slot began
 	}
@@ -42,7 +42,7 @@ func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 // checkTravelled compares what counts of a line at its holder and on a node whose clock is ahead.
 func checkTravelled(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 	t.Helper()
-	width, last := bucket.Instant(l.grid().width), l.expiry()-l.span()
+	width, last := bucket.Instant(l.layout().width), l.expiry()-l.span()
 	late := 3*width/256 + 2
 	for at := sent; at < l.expiry(); at += width/3 + 1 {
 		got := here.used(at+ahead, 0)

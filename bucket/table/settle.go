@@ -120,7 +120,7 @@ func (p *Partition) Reserved(now bucket.Instant, w *LimitRequest) (hits uint64) 
 func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entry)) {
 	ticket := ticketID(0, w.ID).Entry
 	for h := range p.generations {
-		for i := range h.places() {
+		for i := range h.size() {
 			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.auxActive(now) {
 				f(l)
 			}

@@ -15,7 +15,7 @@ import "github.com/stint-limiter/stint/bucket"
 // line. A line that came from another node keeps the phase that its slots had there, rounded up. So
 // k moves make it stricter by k/128 of a slot, not by k slots.
 
-func (l *entry) grid() slotLayout { return layoutOf(l.kind(), uint64(l.span()), l.aux()) }
+func (l *entry) layout() slotLayout { return layoutOf(l.kind(), uint64(l.span()), l.param()) }
 
 // A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
 // check makes it once, and uses it to count, to spend and to tell a wait.
@@ -28,7 +28,7 @@ type slotView struct {
 
 // view fills in v. If now is before the last hit, the view is of the last hit's instant.
 func (l *entry) view(v *slotView, now bucket.Instant) {
-	v.layout = l.grid()
+	v.layout = l.layout()
 	v.valid = true
 	v.data = l.data
 	last := l.expiry() - l.span()
@@ -90,7 +90,7 @@ func (l *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 
 // slotsRefund keeps the hits that no longer count: if the clock jumps back, they count again.
 func (l *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
-	g := l.grid()
+	g := l.layout()
 	span := l.span()
 	last := l.expiry() - span
 	now = max(now, last)
@@ -135,7 +135,7 @@ func (l *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	span := l.span()
 	last := l.expiry() - span
 	if l.kind() == exact {
-		for i, n := l.exactExpired(now), l.aux(); i < n; i++ {
+		for i, n := l.exactExpired(now), l.param(); i < n; i++ {
 			h = append(h, timedHits{l.exactTime(i, last, exactShift(span)), 1})
 		}
 		return h
@@ -157,19 +157,19 @@ func (l *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 // only become coarser until the line expires. Every hit goes to the slot of the latest time at
 // which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
 // new kind.
-func (l *entry) convert(k kind, aux uint64) {
+func (l *entry) convert(k kind, param uint64) {
 	var buf [40]timedHits
 	last := l.expiry() - l.span()
 	h := l.hits(last, &buf)
-	l.setHits(k, aux, last, h)
+	l.setHits(k, param, last, h)
 }
 
 // setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
-func (l *entry) setHits(k kind, aux uint64, last bucket.Instant, h []timedHits) {
+func (l *entry) setHits(k kind, param uint64, last bucket.Instant, h []timedHits) {
 	span := l.span()
 again:
 	for {
-		g := layoutOf(k, uint64(span), aux)
+		g := layoutOf(k, uint64(span), param)
 		var m [5]uint64
 		newest := g.slot(last)
 		for _, x := range h {
@@ -180,15 +180,15 @@ again:
 			v := addSat(g.hits(&m, s), x.count)
 			if v > g.maxHits() {
 				if g.lanesLog > 1 {
-					k, aux = k+1, 0
+					k, param = k+1, 0
 					continue again
 				}
 				v = g.maxHits()
 			}
 			g.setHits(&m, s, v)
 		}
-		flags := l.clock & denyingMask
-		l.clock = uint64(k) | flags | aux<<paramShift
+		flags := l.header & denyingMask
+		l.header = uint64(k) | flags | param<<paramShift
 		l.data = m
 		l.setExpiry(last + span)
 		return

@@ -24,7 +24,7 @@ type slotRotation struct {
 // rotateSlots makes a line of the holder's table one of this node's. It returns false if the last hit
 // would fall into the slot before its own. That is rare. Record.line can read such a line.
 func (l *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
-	if layout := l.clock & (paramMask<<paramShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
+	if layout := l.header & (paramMask<<paramShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
 		*t = newSlotRotation(l, ahead)
 		t.layout = layout
 	}
@@ -35,13 +35,13 @@ func (l *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
 	if t.turn != 0 {
 		l.data = t.from.rotated(&l.data, t.turn)
 	}
-	l.clock = l.clock&(denyingMask|kindMask) | t.phase<<paramShift
+	l.header = l.header&(denyingMask|kindMask) | t.phase<<paramShift
 	l.setExpiry(last + ahead + t.span)
 	return true
 }
 
 func newSlotRotation(l *entry, ahead bucket.Instant) slotRotation {
-	g := l.grid()
+	g := l.layout()
 	width, slots := int64(g.width), int64(g.slotCount())
 	shift := int64(g.offset) + int64(ahead)
 	begin := (shift%width + width) % width // where in a slot of this node's clock the holder's slots begin

@@ -117,7 +117,7 @@ const maxMissing = 1<<40 - 1
 // tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
 // lent stays as it is.
 func (l *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
-	if l.aux() != 0 {
+	if l.param() != 0 {
 		l.setLeasedUntil(l.leasedUntil(), now)
 	}
 	l.data[tokenWhole], l.data[tokenPart], l.data[tokenWritten] = whole, frac, uint64(now)
@@ -160,7 +160,7 @@ func (l *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits ui
 // leasedUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
 // the line was written.
 func (l *entry) leasedUntil() bucket.Instant {
-	return (l.writtenAt()>>leaseStep + bucket.Instant(l.aux())) << leaseStep
+	return (l.writtenAt()>>leaseStep + bucket.Instant(l.param())) << leaseStep
 }
 
 // setLeasedUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
@@ -176,7 +176,7 @@ func (l *entry) setLeasedUntil(until, at bucket.Instant) {
 // refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
 // path of every check, and short enough to be inlined.
 func (l *entry) refillStart(count uint32) bucket.Instant {
-	if l.aux() != 0 {
+	if l.param() != 0 {
 		return l.refillStartLeased(count)
 	}
 	return bucket.Instant(l.data[tokenWritten])
