@@ -19,13 +19,13 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.release(p.clearLocked())
 	put := 0
 	for i, c := range pr.generations {
-		h := generation{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
-		put += h.count
-		p.table.bytes.Add(h.bytes())
+		gen := generation{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
+		put += gen.count
+		p.table.bytes.Add(gen.bytes())
 		if i == 0 {
-			p.own = h
+			p.own = gen
 		} else {
-			p.others = append(p.others, &h)
+			p.others = append(p.others, &gen)
 		}
 	}
 	p.retired = pr.retired
@@ -53,14 +53,14 @@ func (p *Partition) Apply(pr *Prepared) {
 	}
 	put, newer := 0, pr.seq > p.own.seq
 	for _, c := range pr.generations {
-		h := p.generationNamed(c.name)
-		if h == nil {
-			h = &generation{name: c.name}
-			p.others = append(p.others, h)
+		gen := p.generationNamed(c.name)
+		if gen == nil {
+			gen = &generation{name: c.name}
+			p.others = append(p.others, gen)
 		}
-		h.seq = max(h.seq, c.seq)
+		gen.seq = max(gen.seq, c.seq)
 		for i := range c.entries {
-			put += p.applyEntry(h, &c.entries[i], pr.asOf, newer)
+			put += p.applyEntry(gen, &c.entries[i], pr.asOf, newer)
 		}
 	}
 	p.own.seq = pr.seq
@@ -72,18 +72,18 @@ func (p *Partition) Apply(pr *Prepared) {
 // applyEntry puts in one line, or drops it if it has expired at now. It returns how many lines it
 // added. If newer is false, the changes are as old as what is here. Then it only adds missing
 // lines: those of short windows, which the export before left out.
-func (p *Partition) applyEntry(h *generation, l *entry, now bucket.Instant, newer bool) int {
-	is, expired := h.find(l.id, l.family()), now >= l.expiry()
+func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
+	is, expired := gen.find(e.id, e.family()), now >= e.expiry()
 	switch {
 	case is == nil && !expired:
-		*p.insertIn(h, l.id, l.kind()) = *l
+		*p.insertIn(gen, e.id, e.kind()) = *e
 		return 1
 	case is == nil || !newer:
 	case expired:
-		h.removeEntry(is)
+		gen.removeEntry(is)
 		p.release(1)
 	default:
-		*is = *l
+		*is = *e
 	}
 	return 0
 }
@@ -104,18 +104,18 @@ func (p *Partition) Merge(pr *Prepared) {
 		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.retiredSeq(c.name) {
 			continue
 		}
-		h := p.generationNamed(c.name)
-		if h == nil {
-			h = &generation{name: c.name}
-			p.others = append(p.others, h)
-		} else if h.seq >= c.seq {
+		gen := p.generationNamed(c.name)
+		if gen == nil {
+			gen = &generation{name: c.name}
+			p.others = append(p.others, gen)
+		} else if gen.seq >= c.seq {
 			continue
 		}
-		p.release(h.count)
-		p.freeEntries(h)
-		h.entryTable, h.seq = newEntryTable(c.entries), c.seq
-		p.table.bytes.Add(h.bytes())
-		put += h.count
+		p.release(gen.count)
+		p.freeEntries(gen)
+		gen.entryTable, gen.seq = newEntryTable(c.entries), c.seq
+		p.table.bytes.Add(gen.bytes())
+		put += gen.count
 		took = true
 	}
 	p.finishPrepared(pr, put)

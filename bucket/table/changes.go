@@ -71,89 +71,89 @@ func (p *Partition) SetSeq(seq uint64) {
 }
 
 // recordChange notes that a line has changed. Every check calls it, so it is short enough to be inlined.
-func (p *Partition) recordChange(l *entry) {
-	if l.id.Entry >= minReplicatedID {
+func (p *Partition) recordChange(e *entry) {
+	if e.id.Entry >= minReplicatedID {
 		p.own.seq++
-		if l.header&changedMask == 0 {
-			p.markChanged(l)
+		if e.header&changedMask == 0 {
+			p.markChanged(e)
 		}
 	}
 }
 
 // markChanged marks a line as changed since the last export.
-func (p *Partition) markChanged(l *entry) {
-	l.header |= changedMask
-	p.changedRanges.set(l.id.Key)
-	if l.kind() != token || len(p.others) == 0 {
+func (p *Partition) markChanged(e *entry) {
+	e.header |= changedMask
+	p.changedRanges.set(e.id.Key)
+	if e.kind() != token || len(p.others) == 0 {
 		return
 	}
 	// A token bucket refills its histories one after the other. Copies of its lines only add up if
 	// they are all exported at the same instant.
 	var buf [maxGenerations]*entry
-	for _, m := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
+	for _, m := range p.entriesOf(e.id, tokenFamily, buf[:0]) {
 		m.header |= changedMask
 	}
 }
 
 // markDenying notes that the line denies. That keeps it under memory pressure, here and in a copy.
-func (p *Partition) markDenying(l *entry) {
-	if !l.denying() {
-		l.setDenying()
-		p.recordChange(l)
+func (p *Partition) markDenying(e *entry) {
+	if !e.denying() {
+		e.setDenying()
+		p.recordChange(e)
 	}
 }
 
 // exportsChangesOf reports whether a copy will hear of the line's changes.
-func (p *Partition) exportsChangesOf(l *entry) bool {
-	return p.hasReplica && !l.id.short() && l.kind() != attempts
+func (p *Partition) exportsChangesOf(e *entry) bool {
+	return p.hasReplica && !e.id.short() && e.kind() != attempts
 }
 
 // hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its
 // change.
-func (p *Partition) hasUnsentChange(l *entry, now bucket.Instant) bool {
-	return p.hasReplica && l.changed() && now < l.expiry()+keepChangedFor
+func (p *Partition) hasUnsentChange(e *entry, now bucket.Instant) bool {
+	return p.hasReplica && e.changed() && now < e.expiry()+keepChangedFor
 }
 
 // MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed
 // again, so the next ExportChanges has them, and Seq rises. If the partition was shut meanwhile, it
 // does nothing: the changes are those of another holder.
-func (p *Partition) MarkChangedAgain(ls *Export) {
+func (p *Partition) MarkChangedAgain(export *Export) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.access == Closed {
 		return
 	}
 	p.own.seq++
-	if ls.Full {
+	if export.Full {
 		p.exportAllNext = true
 		return
 	}
-	for i := range ls.Generations {
-		c := &ls.Generations[i]
-		h := p.generationNamed(c.Name)
-		if h == nil {
+	for i := range export.Generations {
+		c := &export.Generations[i]
+		gen := p.generationNamed(c.Name)
+		if gen == nil {
 			p.exportAllNext = true
 			return
 		}
 		for j := range c.Records {
-			p.markRecordChanged(h, &c.Records[j], ls.at)
+			p.markRecordChanged(gen, &c.Records[j], export.at)
 		}
 	}
 }
 
-func (p *Partition) markRecordChanged(h *generation, r *Record, at bucket.Instant) {
+func (p *Partition) markRecordChanged(gen *generation, r *Record, at bucket.Instant) {
 	if r.ID.short() {
 		return
 	}
-	l := h.find(r.ID, r.family())
-	if l == nil {
+	e := gen.find(r.ID, r.family())
+	if e == nil {
 		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
 		// that. If there is no room for it, the copy counts its hits for longer than necessary.
 		if !p.hasReplica || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
-		l = p.insertIn(h, r.ID, r.kind())
-		l.end(at)
+		e = p.insertIn(gen, r.ID, r.kind())
+		e.end(at)
 	}
-	p.markChanged(l)
+	p.markChanged(e)
 }

@@ -184,40 +184,40 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 			*cursor = 0
 		}
 		i := *cursor
-		for l := t.at(i); !l.empty() && v.p.expired(l, v.now) && !v.isRequested(l); {
+		for e := t.at(i); !e.empty() && v.p.expired(e, v.now) && !v.isRequested(e); {
 			// remove moves the next line here. It may move the candidate too, but once something
 			// was dropped the candidate is not used.
 			t.remove(i)
 			v.dropped++
 			v.seen++
 		}
-		l := t.at(i)
-		if l.empty() {
+		e := t.at(i)
+		if e.empty() {
 			continue
 		}
 		v.seen++
 		switch {
-		case v.isRequested(l):
+		case v.isRequested(e):
 			v.skippedRequested = true
-		case l.denying() && (l.lockoutEnd() == 0 || v.now < l.lockoutEnd()):
-			v.nextExpiry = min(v.nextExpiry, cmp.Or(l.lockoutEnd(), l.expiry()))
-		case v.candidate == nil || l.evictBefore(v.candidate):
-			v.candidate, v.candidateTable = l, t
+		case e.denying() && (e.lockoutEnd() == 0 || v.now < e.lockoutEnd()):
+			v.nextExpiry = min(v.nextExpiry, cmp.Or(e.lockoutEnd(), e.expiry()))
+		case v.candidate == nil || e.evictBefore(v.candidate):
+			v.candidate, v.candidateTable = e, t
 		}
 	}
 }
 
 // evictBefore reports whether l can better be spared than m.
-func (l *entry) evictBefore(m *entry) bool {
-	if a, b := l.kind() == attempts, m.kind() == attempts; a != b {
+func (e *entry) evictBefore(m *entry) bool {
+	if a, b := e.kind() == attempts, m.kind() == attempts; a != b {
 		return a
 	}
-	return l.expiry() < m.expiry()
+	return e.expiry() < m.expiry()
 }
 
-func (v *eviction) isRequested(l *entry) bool {
+func (v *eviction) isRequested(e *entry) bool {
 	for i := range v.reqs {
-		if v.reqs[i].ID == l.id {
+		if v.reqs[i].ID == e.id {
 			return true
 		}
 	}
@@ -260,7 +260,7 @@ func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int
 
 // evictFraction drops a part (0 to 1) of the partition's lines, as long as needed returns true.
 func (p *Partition) evictFraction(now bucket.Instant, part float64, needed func() bool) (dropped int) {
-	for most := int(float64(p.lenLocked())*part) + 1; dropped < most && needed(); {
+	for capacity := int(float64(p.lenLocked())*part) + 1; dropped < capacity && needed(); {
 		n, _ := p.evict(now, nil)
 		if n == 0 {
 			break

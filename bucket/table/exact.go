@@ -32,101 +32,101 @@ func exactUnits(t bucket.Instant, shift uint) uint64 {
 	return (uint64(t+bias) + 1<<shift - 1) >> shift
 }
 
-func (l *entry) exactStamp(i uint64) uint32 { return uint32(l.data[i/2] >> (i % 2 * 32)) }
+func (e *entry) exactStamp(i uint64) uint32 { return uint32(e.data[i/2] >> (i % 2 * 32)) }
 
-func (l *entry) setExactStamp(i uint64, m uint32) {
+func (e *entry) setExactStamp(i uint64, m uint32) {
 	s := i % 2 * 32
-	l.data[i/2] = l.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
+	e.data[i/2] = e.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
 }
 
 // exactTime returns the instant of mark i. It is never before the hit, and never after the last one.
-func (l *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
+func (e *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
-	back := uint32(units) - l.exactStamp(i)
+	back := uint32(units) - e.exactStamp(i)
 	return min(last, bucket.Instant((units-uint64(back))<<shift)-bias)
 }
 
 // exactExpired returns how many marks, from the oldest, no longer count at now.
-func (l *entry) exactExpired(now bucket.Instant) uint64 {
-	span := l.span()
-	last, shift := l.expiry()-span, exactShift(span)
+func (e *entry) exactExpired(now bucket.Instant) uint64 {
+	span := e.span()
+	last, shift := e.expiry()-span, exactShift(span)
 	now = max(now, last)
 	i := uint64(0)
-	for n := l.param(); i < n && l.exactTime(i, last, shift)+span <= now; i++ {
+	for n := e.param(); i < n && e.exactTime(i, last, shift)+span <= now; i++ {
 	}
 	return i
 }
 
-func (l *entry) exactUsed(now bucket.Instant) uint64 { return l.param() - l.exactExpired(now) }
+func (e *entry) exactUsed(now bucket.Instant) uint64 { return e.param() - e.exactExpired(now) }
 
-func (l *entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
-	span := l.span()
-	last := l.expiry() - span
-	i := l.exactExpired(now) + need - 1
-	return l.exactTime(min(i, l.param()-1), last, exactShift(span)) + span
+func (e *entry) exactWait(now bucket.Instant, need uint64) bucket.Instant {
+	span := e.span()
+	last := e.expiry() - span
+	i := e.exactExpired(now) + need - 1
+	return e.exactTime(min(i, e.param()-1), last, exactShift(span)) + span
 }
 
-func (l *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
-	span := l.span()
-	n := l.param()
+func (e *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+	span := e.span()
+	n := e.param()
 	if n > 0 {
-		now = max(now, l.expiry()-span)
-		if left := l.exactExpired(now); left > 0 {
-			l.exactRemove(0, left)
+		now = max(now, e.expiry()-span)
+		if left := e.exactExpired(now); left > 0 {
+			e.exactRemove(0, left)
 			n -= left
 		}
 	}
 	if n+hits > maxExact {
 		// COUNT was raised on the live line, and there are more hits than marks.
-		l.convert(max(slidingKind(uint64(limit.Count)), slidingKind(n+hits)), 0)
-		l.slotsSpend(now, hits)
+		e.convert(max(slidingKind(uint64(limit.Count)), slidingKind(n+hits)), 0)
+		e.slotsSpend(now, hits)
 		return
 	}
 	m := uint32(exactUnits(now, exactShift(span)))
 	for ; hits > 0; hits-- {
-		l.setExactStamp(n, m)
+		e.setExactStamp(n, m)
 		n++
 	}
-	l.setParam(n)
-	l.setExpiry(now + span)
+	e.setParam(n)
+	e.setExpiry(now + span)
 }
 
 // exactRemove removes k marks, beginning with mark i.
-func (l *entry) exactRemove(i, k uint64) {
-	n := l.param() - k
+func (e *entry) exactRemove(i, k uint64) {
+	n := e.param() - k
 	for ; i < n; i++ {
-		l.setExactStamp(i, l.exactStamp(i+k))
+		e.setExactStamp(i, e.exactStamp(i+k))
 	}
-	l.setParam(n)
+	e.setParam(n)
 }
 
 // exactRefund keeps the marks that no longer count: if the clock jumps back, they count again.
-func (l *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
-	span := l.span()
-	last, shift := l.expiry()-span, exactShift(span)
-	left := l.exactExpired(now)
+func (e *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
+	span := e.span()
+	last, shift := e.expiry()-span, exactShift(span)
+	left := e.exactExpired(now)
 	if at >= 0 {
 		if at+span <= max(now, last) || at > last {
 			return true // they no longer count, or the line began anew since
 		}
 		m := uint32(exactUnits(at, shift))
-		i, n := left, l.param()
-		for i < n && l.exactStamp(i) != m {
+		i, n := left, e.param()
+		for i < n && e.exactStamp(i) != m {
 			i++
 		}
 		k := uint64(0)
-		for i+k < n && k < hits && l.exactStamp(i+k) == m {
+		for i+k < n && k < hits && e.exactStamp(i+k) == m {
 			k++
 		}
-		l.exactRemove(i, k)
+		e.exactRemove(i, k)
 		hits -= k
 	}
-	l.exactRemove(left, min(hits, l.param()-left))
-	n := l.param()
+	e.exactRemove(left, min(hits, e.param()-left))
+	n := e.param()
 	if n == 0 {
 		return false
 	}
 	// The newest hit may be gone, so the line expires sooner.
-	l.setExpiry(l.exactTime(n-1, last, shift) + span)
+	e.setExpiry(e.exactTime(n-1, last, shift) + span)
 	return true
 }

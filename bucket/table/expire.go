@@ -23,8 +23,8 @@ func (p *Partition) expire(now bucket.Instant) int {
 
 func (p *Partition) expireLocked(now bucket.Instant) int {
 	dropped := 0
-	for h := range p.generations {
-		dropped += p.expireIn(&h.entryTable, now)
+	for gen := range p.generations {
+		dropped += p.expireIn(&gen.entryTable, now)
 	}
 	p.dropEmptyGenerations()
 	p.release(dropped)
@@ -34,7 +34,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 
 // expireIn keeps an expired line for a moment if a copy elsewhere has yet to hear of its last change.
 func (p *Partition) expireIn(t *entryTable, now bucket.Instant) int {
-	dropped := t.removeIf(func(l *entry) bool { return p.expired(l, now) && !p.hasUnsentChange(l, now) })
+	dropped := t.removeIf(func(e *entry) bool { return p.expired(e, now) && !p.hasUnsentChange(e, now) })
 	p.shrink(t, 1)
 	return dropped
 }
@@ -52,11 +52,11 @@ func (t *Table) MaxEntries() int { return int(t.maxEntries.Load()) }
 func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 	now = clamp(now)
 	for range min(n, len(t.partitions)) {
-		entries, most := t.entries.Load(), t.maxEntries.Load()
-		if entries <= most {
+		entries, capacity := t.entries.Load(), t.maxEntries.Load()
+		if entries <= capacity {
 			break
 		}
-		dropped += t.partitions[t.trimCursor.Add(1)%uint64(len(t.partitions))].trim(now, float64(entries-most)/float64(entries))
+		dropped += t.partitions[t.trimCursor.Add(1)%uint64(len(t.partitions))].trim(now, float64(entries-capacity)/float64(entries))
 	}
 	return dropped
 }
@@ -66,8 +66,8 @@ func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	dropped = p.evictFraction(now, part, func() bool { return true })
-	for h := range p.generations {
-		p.shrink(&h.entryTable, 8)
+	for gen := range p.generations {
+		p.shrink(&gen.entryTable, 8)
 	}
 	return dropped
 }

@@ -38,28 +38,28 @@ type GenerationExport struct {
 }
 
 // Len returns how many lines there are.
-func (ls *Export) Len() int {
+func (export *Export) Len() int {
 	n := 0
-	for i := range ls.Generations {
-		n += len(ls.Generations[i].Records)
+	for i := range export.Generations {
+		n += len(export.Generations[i].Records)
 	}
 	return n
 }
 
 // DropExpired takes out the lines that count no more at some time after the export.
-func (ls *Export) DropExpired(after time.Duration) {
+func (export *Export) DropExpired(after time.Duration) {
 	// The lines of a token bucket in several histories refill one after the other (sum.go), so
 	// their times add up.
 	refills := map[ID]bucket.Instant{}
-	for _, c := range ls.Generations {
+	for _, c := range export.Generations {
 		for i := range c.Records {
-			if r := &c.Records[i]; r.kind() == token && len(ls.Generations) > 1 {
+			if r := &c.Records[i]; r.kind() == token && len(export.Generations) > 1 {
 				refills[r.ID] += r.left()
 			}
 		}
 	}
-	for i := range ls.Generations {
-		c := &ls.Generations[i]
+	for i := range export.Generations {
+		c := &export.Generations[i]
 		c.Records = slices.DeleteFunc(c.Records, func(r Record) bool { return max(r.left(), refills[r.ID]) <= bucket.Instant(0).Add(after) })
 	}
 }
@@ -95,79 +95,79 @@ func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export
 }
 
 // changesLocked is ExportChanges, and uses the memory of ls.
-func (p *Partition) changesLocked(ls *Export, now bucket.Instant, shortWindows bool) *Export {
-	p.export(ls, now, p.exportAllNext, shortWindows, true)
+func (p *Partition) changesLocked(export *Export, now bucket.Instant, shortWindows bool) *Export {
+	p.export(export, now, p.exportAllNext, shortWindows, true)
 	p.changedRanges = keyRanges{}
 	p.exportAllNext = false
-	p.hasReplica = p.hasReplica || ls.Full
-	return ls
+	p.hasReplica = p.hasReplica || export.Full
+	return export
 }
 
 // export exports all lines, or those that changed. The next export of changes does without them if
 // unmark is true.
-func (p *Partition) export(ls *Export, now bucket.Instant, all, shortWindows, unmark bool) *Export {
-	ls.Seq = p.own.seq
-	ls.Full = all
-	ls.at = now
-	ls.Retired, ls.Generations = append(ls.Retired[:0], p.retired...), ls.Generations[:0]
-	for h := range p.generations {
-		c := ls.add(h.name, h.seq)
+func (p *Partition) export(export *Export, now bucket.Instant, all, shortWindows, unmark bool) *Export {
+	export.Seq = p.own.seq
+	export.Full = all
+	export.at = now
+	export.Retired, export.Generations = append(export.Retired[:0], p.retired...), export.Generations[:0]
+	for gen := range p.generations {
+		c := export.add(gen.name, gen.seq)
 		if !all && !shortWindows {
-			h.eachChanged(&p.changedRanges, func(l *entry) { c.Records = append(c.Records, p.record(l, now)) })
+			gen.eachChanged(&p.changedRanges, func(e *entry) { c.Records = append(c.Records, p.record(e, now)) })
 		} else {
-			c.Records = slices.Grow(c.Records, h.count)
-			for i := range h.size() {
-				l := h.at(i)
+			c.Records = slices.Grow(c.Records, gen.count)
+			for i := range gen.size() {
+				e := gen.at(i)
 				wanted := all
-				if l.id.short() {
+				if e.id.short() {
 					wanted = shortWindows
 				}
-				if (!all && l.changed()) || (wanted && !l.empty() && l.kind() != attempts && !p.expired(l, now)) {
-					c.Records = append(c.Records, p.record(l, now))
+				if (!all && e.changed()) || (wanted && !e.empty() && e.kind() != attempts && !p.expired(e, now)) {
+					c.Records = append(c.Records, p.record(e, now))
 				}
 				if unmark {
-					l.header &^= changedMask
+					e.header &^= changedMask
 				}
 			}
 		}
-		if len(c.Records) == 0 && h != &p.own {
-			ls.Generations = ls.Generations[:len(ls.Generations)-1]
+		if len(c.Records) == 0 && gen != &p.own {
+			export.Generations = export.Generations[:len(export.Generations)-1]
 		}
 	}
-	return ls
+	return export
 }
 
 // eachChanged calls f with every changed line in these ranges of keys, and unmarks it.
-func (h *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
-	if h.count == 0 {
+func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
+	if gen.count == 0 {
 		return
 	}
 	ranges.each(func(first, last uint64) {
-		for i := h.search(ID{Key: first}); i < h.size(); i++ {
-			l := h.at(i)
-			if l.empty() {
+		for i := gen.search(ID{Key: first}); i < gen.size(); i++ {
+			e := gen.at(i)
+			if e.empty() {
 				continue
 			}
-			if l.id.Key > last {
+			if e.id.Key > last {
 				break
 			}
-			if l.changed() {
-				f(l)
-				l.header &^= changedMask
+			if e.changed() {
+				f(e)
+				e.header &^= changedMask
 			}
 		}
 	})
 }
 
 // add adds a history without records, and reuses the memory of one that was there before.
-func (ls *Export) add(name GenerationName, seq uint64) *GenerationExport {
-	n := len(ls.Generations)
-	if n == cap(ls.Generations) {
-		ls.Generations = append(ls.Generations, GenerationExport{})
+func (export *Export) add(name GenerationName, seq uint64) *GenerationExport {
+	n := len(export.Generations)
+	if n == cap(export.Generations) {
+		export.Generations = append(export.Generations, GenerationExport{})
 	} else {
-		ls.Generations = ls.Generations[:n+1]
+		export.Generations = export.Generations[:n+1]
 	}
-	c := &ls.Generations[n]
+	c := &export.Generations[n]
 	c.Name = name
 	c.Seq = seq
 	c.Records = c.Records[:0]

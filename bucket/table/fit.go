@@ -14,8 +14,8 @@ import (
 //
 // So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had
 // no room.
-func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, ls *Export) error {
-	return p.prepare(pr, now, ls, true)
+func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, export *Export) error {
+	return p.prepare(pr, now, export, true)
 }
 
 // reserveNew reserves room for the lines of pr that the partition does not have. With whatFits it
@@ -50,9 +50,9 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 func (p *Partition) skipEntries(pr *Prepared, k int) (n int) {
 	for i := range pr.generations {
 		c := &pr.generations[i]
-		h := p.generationNamed(c.name)
-		c.entries = slices.DeleteFunc(c.entries, func(l entry) bool {
-			if n >= k || l.denying() || (h != nil && h.find(l.id, l.family()) != nil) {
+		gen := p.generationNamed(c.name)
+		c.entries = slices.DeleteFunc(c.entries, func(e entry) bool {
+			if n >= k || e.denying() || (gen != nil && gen.find(e.id, e.family()) != nil) {
 				return false
 			}
 			n++

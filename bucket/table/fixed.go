@@ -30,82 +30,82 @@ const (
 )
 
 // fixedParam returns the aux of a window that a want begins.
-func (w *LimitRequest) fixedParam() uint64 {
+func (req *LimitRequest) fixedParam() uint64 {
 	switch {
-	case w.Limit.Algorithm == bucket.FirstHitWindow:
+	case req.Limit.Algorithm == bucket.FirstHitWindow:
 		return firstHit
-	case w.Calendar != 0:
+	case req.Calendar != 0:
 		return inZone
 	}
 	return 0
 }
 
-func (l *entry) fixedEnd() bucket.Instant   { return bucket.Instant(l.data[fixedEnds]) }
-func (l *entry) fixedStart() bucket.Instant { return bucket.Instant(l.data[fixedBegan]) }
+func (e *entry) fixedEnd() bucket.Instant   { return bucket.Instant(e.data[fixedEnds]) }
+func (e *entry) fixedStart() bucket.Instant { return bucket.Instant(e.data[fixedBegan]) }
 
-func (l *entry) fixedUsed(now bucket.Instant) uint64 {
-	if now >= l.fixedEnd() {
+func (e *entry) fixedUsed(now bucket.Instant) uint64 {
+	if now >= e.fixedEnd() {
 		return 0
 	}
-	return l.data[fixedHits]
+	return e.data[fixedHits]
 }
 
-func (l *entry) fixedSpend(now bucket.Instant, w *LimitRequest, hits uint64) {
-	if now < l.fixedEnd() {
-		l.data[fixedHits] = addSat(l.data[fixedHits], hits)
+func (e *entry) fixedSpend(now bucket.Instant, req *LimitRequest, hits uint64) {
+	if now < e.fixedEnd() {
+		e.data[fixedHits] = addSat(e.data[fixedHits], hits)
 		// A request's checks are decided at the instant at which it began. Another request may have
 		// spent the window's first hit at a later instant meanwhile. The receipt names the earlier
 		// one. If the window began after it, the hit could not be refunded, so the beginning moves
 		// back. It does not move back into the window before: hits of that one would be refunded
 		// here.
-		if l.fixedStart() > now {
-			l.data[fixedBegan] = uint64(max(now, l.fixedEarliest(w)))
+		if e.fixedStart() > now {
+			e.data[fixedBegan] = uint64(max(now, e.fixedEarliest(req)))
 		}
 		return
 	}
-	l.fixedBegin(now, l.fixedNextEnd(now, w), w.fixedParam(), hits)
+	e.fixedBegin(now, e.fixedNextEnd(now, req), req.fixedParam(), hits)
 }
 
 // fixedBegin begins a window with its first hits. The line's own window must be over.
-func (l *entry) fixedBegin(now, end bucket.Instant, param, hits uint64) {
-	l.data[fixedHits], l.data[fixedEnds], l.data[fixedBegan], l.data[fixedEndedBefore] = hits, uint64(end), uint64(now), l.data[fixedEnds]
-	l.setExpiry(end)
-	l.setParam(param)
+func (e *entry) fixedBegin(now, end bucket.Instant, param, hits uint64) {
+	e.data[fixedHits], e.data[fixedEnds], e.data[fixedBegan], e.data[fixedEndedBefore] = hits, uint64(end), uint64(now), e.data[fixedEnds]
+	e.setExpiry(end)
+	e.setParam(param)
 }
 
 // fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
-func (l *entry) fixedEarliest(w *LimitRequest) bucket.Instant {
-	before := bucket.Instant(l.data[fixedEndedBefore])
-	if l.param() == firstHit {
-		return max(before, l.fixedEnd()-2*l.span())
+func (e *entry) fixedEarliest(req *LimitRequest) bucket.Instant {
+	before := bucket.Instant(e.data[fixedEndedBefore])
+	if e.param() == firstHit {
+		return max(before, e.fixedEnd()-2*e.span())
 	}
-	start, _ := w.Bounds(l.fixedStart())
+	start, _ := req.Bounds(e.fixedStart())
 	return max(before, start)
 }
 
 // fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
 // must be over.
-func (l *entry) fixedNextEnd(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	if w.Limit.Algorithm == bucket.FirstHitWindow {
-		return now + l.span()
+func (e *entry) fixedNextEnd(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	if req.Limit.Algorithm == bucket.FirstHitWindow {
+		return now + e.span()
 	}
-	start, end := w.Bounds(now)
-	if now < l.expiry() && inSecondHalf(l.fixedEnd(), start, end) {
-		_, end = w.Bounds(end)
+	start, end := req.Bounds(now)
+	if now < e.expiry() && inSecondHalf(e.fixedEnd(), start, end) {
+		_, end = req.Bounds(end)
 	}
 	return end
 }
 
 func inSecondHalf(t, start, end bucket.Instant) bool { return t > start+(end-start)/2 }
 
-func (l *entry) fixedRefund(now, at bucket.Instant, hits uint64) bool {
-	if now >= l.fixedEnd() {
+func (e *entry) fixedRefund(now, at bucket.Instant, hits uint64) bool {
+	if now >= e.fixedEnd() {
 		return true // the line is only kept for its end
 	}
-	if at < 0 || at >= l.fixedStart() {
-		l.data[fixedHits] = subSat(l.data[fixedHits], hits)
+	if at < 0 || at >= e.fixedStart() {
+		e.data[fixedHits] = subSat(e.data[fixedHits], hits)
 	}
 	// With no hits left, an aligned window still says when it ends. One that began with a refunded
 	// hit has not begun.
-	return l.data[fixedHits] > 0 || l.param() != firstHit
+	return e.data[fixedHits] > 0 || e.param() != firstHit
 }

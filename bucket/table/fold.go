@@ -35,17 +35,17 @@ func (p *Partition) compactOldest() {
 	}
 	fewer := 0
 	for i := range from.size() {
-		switch l := from.at(i); {
-		case l.empty():
-		case l.kind() == attempts:
+		switch e := from.at(i); {
+		case e.empty():
+		case e.kind() == attempts:
 			fewer++
 		default:
-			m := to.find(l.id, l.family())
+			m := to.find(e.id, e.family())
 			if m == nil {
-				*p.insertIn(to, l.id, l.kind()) = *l
+				*p.insertIn(to, e.id, e.kind()) = *e
 				continue
 			}
-			p.compactEntry(m, l)
+			p.compactEntry(m, e)
 			fewer++
 		}
 	}
@@ -79,55 +79,55 @@ func compactedName(a, b GenerationName) GenerationName {
 }
 
 // compactEntry adds what l counts to m. Both are still in their histories.
-func (p *Partition) compactEntry(m, l *entry) {
-	flags := (m.header | l.header) & denyingMask
+func (p *Partition) compactEntry(m, e *entry) {
+	flags := (m.header | e.header) & denyingMask
 	switch m.kind() {
 	case fixed:
-		m.compactFixed(l)
+		m.compactFixed(e)
 	case token:
-		p.compactToken(m, l)
+		p.compactToken(m, e)
 	default:
-		m.compactSliding(l)
+		m.compactSliding(e)
 	}
 	m.header |= flags
 }
 
-func (l *entry) compactSliding(o *entry) {
+func (e *entry) compactSliding(o *entry) {
 	var a, b [40]timedHits
-	span := l.span()
-	newer := l
-	if o.expiry() > l.expiry() {
+	span := e.span()
+	newer := e
+	if o.expiry() > e.expiry() {
 		newer = o
 	}
 	last := newer.expiry() - span
-	h := append(l.hits(l.expiry()-span, &a), o.hits(o.expiry()-span, &b)...)
-	k := max(l.kind(), o.kind())
+	h := append(e.hits(e.expiry()-span, &a), o.hits(o.expiry()-span, &b)...)
+	k := max(e.kind(), o.kind())
 	if k == exact {
 		h = slices.DeleteFunc(h, func(x timedHits) bool { return x.at+span <= last })
 	}
 	if k == exact && len(h) <= maxExact {
 		slices.SortFunc(h, func(x, y timedHits) int { return int(x.at - y.at) })
-		l.clear(exact)
+		e.clear(exact)
 		for i, x := range h {
-			l.setExactStamp(uint64(i), uint32(exactUnits(x.at, exactShift(span))))
+			e.setExactStamp(uint64(i), uint32(exactUnits(x.at, exactShift(span))))
 		}
-		l.setParam(uint64(len(h)))
-		l.setExpiry(last + span)
+		e.setParam(uint64(len(h)))
+		e.setExpiry(last + span)
 		return
 	}
 	aux := uint64(0)
 	if newer.kind() == k { // on the newer line's own grid its hits stay where they are
 		aux = newer.param()
 	}
-	l.setHits(max(k, slots1), aux, last, h)
+	e.setHits(max(k, slots1), aux, last, h)
 }
 
-func (l *entry) compactFixed(o *entry) {
-	if l.id.Window() == lockoutWindow {
-		l.compactViolations(o)
+func (e *entry) compactFixed(o *entry) {
+	if e.id.Window() == lockoutWindow {
+		e.compactViolations(o)
 		return
 	}
-	earlier, later := *l, *o
+	earlier, later := *e, *o
 	if earlier.fixedEnd() > later.fixedEnd() {
 		earlier, later = later, earlier
 	}
@@ -136,21 +136,21 @@ func (l *entry) compactFixed(o *entry) {
 		later.data[fixedBegan] = uint64(min(earlier.fixedStart(), later.fixedStart()))
 	}
 	later.setExpiry(max(earlier.expiry(), later.expiry()))
-	*l = later
+	*e = later
 }
 
 // compactToken makes one line of two, written when the later one was. It has the later one's tokens,
 // and so many of the older one's that the bucket takes as long to refill as before.
-func (p *Partition) compactToken(m, l *entry) {
-	older, newer := *l, *m
+func (p *Partition) compactToken(m, e *entry) {
+	older, newer := *e, *m
 	if older.writtenAt() > newer.writtenAt() {
 		older, newer = newer, older
 	}
 	at := newer.writtenAt()
 	var buf [maxGenerations]*entry
 	var before []*entry
-	for _, other := range p.entriesOf(l.id, tokenFamily, buf[:0]) {
-		if other != l && other != m && other.writtenAt() <= at {
+	for _, other := range p.entriesOf(e.id, tokenFamily, buf[:0]) {
+		if other != e && other != m && other.writtenAt() <= at {
 			before = append(before, other)
 		}
 	}

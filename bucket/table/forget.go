@@ -19,8 +19,8 @@ func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, 
 // isJobAux reports whether the line is a mark or a ticket. The window does not say it alone, because
 // a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
 // releases lack that, and are known by denying.
-func (l *entry) isJobAux() bool {
-	return l.kind() == fixed && l.param() == 0 && !l.denying() && (l.id.Entry == jobRecordID(0).Entry || l.id.Window() == ticketWindow)
+func (e *entry) isJobAux() bool {
+	return e.kind() == fixed && e.param() == 0 && !e.denying() && (e.id.Entry == jobRecordID(0).Entry || e.id.Window() == ticketWindow)
 }
 
 // evictJobAux looks at the next lines of the largest history. It drops one that has expired, or
@@ -28,9 +28,9 @@ func (l *entry) isJobAux() bool {
 // is not the jobs that fill the partition.
 func (p *Partition) evictJobAux(now bucket.Instant) {
 	in := &p.own
-	for _, h := range p.others {
-		if h.count > in.count {
-			in = h // after a claim the own history has only the youngest
+	for _, gen := range p.others {
+		if gen.count > in.count {
+			in = gen // after a claim the own history has only the youngest
 		}
 	}
 	var oldest *entry
@@ -43,20 +43,20 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 		if p.evictCursor >= in.size() {
 			p.evictCursor = 0
 		}
-		switch l := in.at(p.evictCursor); {
-		case l.empty():
-		case p.expired(l, now):
-			if !p.hasUnsentChange(l, now) {
+		switch e := in.at(p.evictCursor); {
+		case e.empty():
+		case p.expired(e, now):
+			if !p.hasUnsentChange(e, now) {
 				in.remove(p.evictCursor)
 				p.release(1)
 				return
 			}
-		case !l.isJobAux():
+		case !e.isJobAux():
 			others++
 		default:
 			ofJobs++
-			if oldest == nil || l.fixedStart() < oldest.fixedStart() {
-				oldest = l
+			if oldest == nil || e.fixedStart() < oldest.fixedStart() {
+				oldest = e
 			}
 		}
 	}

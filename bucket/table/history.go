@@ -45,7 +45,7 @@ func (p *Partition) SetGeneration(name GenerationName) {
 	}
 	was := p.own
 	p.own = generation{name: name, seq: was.seq}
-	if i := slices.IndexFunc(p.others, func(h *generation) bool { return h.name == name }); i >= 0 {
+	if i := slices.IndexFunc(p.others, func(gen *generation) bool { return gen.name == name }); i >= 0 {
 		p.own = *p.others[i]
 		p.own.seq = max(p.own.seq, was.seq)
 		p.others = slices.Delete(p.others, i, i+1)
@@ -105,28 +105,28 @@ func (p *Partition) generationNamed(name GenerationName) *generation {
 	if p.own.name == name {
 		return &p.own
 	}
-	for _, h := range p.others {
-		if h.name == name {
-			return h
+	for _, gen := range p.others {
+		if gen.name == name {
+			return gen
 		}
 	}
 	return nil
 }
 
 // retire notes an empty history as past. The caller takes it out of the partition.
-func (p *Partition) retire(h *generation) {
-	p.freeEntries(h)
-	p.addRetired(RetiredGeneration{h.name, h.seq})
+func (p *Partition) retire(gen *generation) {
+	p.freeEntries(gen)
+	p.addRetired(RetiredGeneration{gen.name, gen.seq})
 }
 
 // dropEmptyGenerations removes the other histories that have no lines. Checks are faster if only one
 // history is left.
 func (p *Partition) dropEmptyGenerations() {
-	p.others = slices.DeleteFunc(p.others, func(h *generation) bool {
-		if h.count == 0 {
-			p.retire(h)
+	p.others = slices.DeleteFunc(p.others, func(gen *generation) bool {
+		if gen.count == 0 {
+			p.retire(gen)
 		}
-		return h.count == 0
+		return gen.count == 0
 	})
 }
 
@@ -145,8 +145,8 @@ func (p *Partition) generations(yield func(*generation) bool) {
 	if !yield(&p.own) {
 		return
 	}
-	for _, h := range p.others {
-		if !yield(h) {
+	for _, gen := range p.others {
+		if !yield(gen) {
 			return
 		}
 	}
@@ -154,9 +154,9 @@ func (p *Partition) generations(yield func(*generation) bool) {
 
 // entriesOf appends the lines that all histories have for an ID.
 func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
-	for h := range p.generations {
-		if l := h.find(id, f); l != nil {
-			to = append(to, l)
+	for gen := range p.generations {
+		if e := gen.find(id, f); e != nil {
+			to = append(to, e)
 		}
 	}
 	return to
@@ -164,18 +164,18 @@ func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
 
 // expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
 // several histories refill one after the other (sum.go), so none of them is expired before all are.
-func (p *Partition) expired(l *entry, now bucket.Instant) bool {
-	if now < l.expiry() {
+func (p *Partition) expired(e *entry, now bucket.Instant) bool {
+	if now < e.expiry() {
 		return false
 	}
-	if l.kind() != token || len(p.others) == 0 {
+	if e.kind() != token || len(p.others) == 0 {
 		return true
 	}
 	var buf [maxGenerations]*entry
-	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
-	if !slices.Contains(ls, l) {
+	entries := p.entriesOf(e.id, tokenFamily, buf[:0])
+	if !slices.Contains(entries, e) {
 		// lineTable.removeIf moves lines while it calls this, so find may miss l.
-		ls = append(ls, l)
+		entries = append(entries, e)
 	}
-	return now >= fullAgainAt(ls)
+	return now >= fullAgainAt(entries)
 }

@@ -18,15 +18,15 @@ var ErrBadJob = errors.New("bucket: invalid job: the operation needs a job ID or
 // Valid reports whether the job has an ID if its Op needs one, and whether hits is in range for the
 // Op.
 func (j Job) Valid(hits int64) bool {
-	least := int64(0)
+	minHits := int64(0)
 	switch j.Op {
 	case bucket.Once:
-		least = -bucket.MaxHits
+		minHits = -bucket.MaxHits
 	case bucket.Settle:
-		least = bucket.AsReserved
+		minHits = bucket.AsReserved
 	}
 	hasID, needsID := j.ID != 0, j.Op != bucket.Ask
-	return j.Op.Known() && least <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
+	return j.Op.Known() && minHits <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
 }
 
 // Do decides a check of a job. Where it spends, it spends on all wants or none, as Take does. A
@@ -123,14 +123,14 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		out.Repeat, out.Settled = true, state >= jobSettled
 		return
 	}
-	p.eachAux(now, jobRecordID(job), func(h *generation, l *entry) {
-		at, transferred := p.auxWrittenAt(l)
+	p.eachAux(now, jobRecordID(job), func(gen *generation, e *entry) {
+		at, transferred := p.auxWrittenAt(e)
 		for i := range reqs {
-			if w := &reqs[i]; !isDuplicate(reqs, i) {
-				p.refundReserved(now, at, transferred, w, w.spends(hits), h)
-				p.removeReserved(at, w.ID, w.spends(hits))
-				if w.Limit.Unit == bucket.Values {
-					p.refundValue(now, at, w, job)
+			if req := &reqs[i]; !isDuplicate(reqs, i) {
+				p.refundReserved(now, at, transferred, req, req.spends(hits), gen)
+				p.removeReserved(at, req.ID, req.spends(hits))
+				if req.Limit.Unit == bucket.Values {
+					p.refundValue(now, at, req, job)
 				}
 			}
 		}
@@ -149,8 +149,8 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
 	p.reportWithoutSpending(now, reqs, -1, out)
 	for i := range reqs {
-		if w, t := &reqs[i], &p.evaluationBuf[i]; t.used >= uint64(w.Limit.Most()) {
-			p.markAllDenying(w, t) // the limit still denies: the key is in debt, or COUNT was lowered
+		if req, ev := &reqs[i], &p.evaluationBuf[i]; ev.used >= uint64(req.Limit.Most()) {
+			p.markAllDenying(req, ev) // the limit still denies: the key is in debt, or COUNT was lowered
 		}
 	}
 }
@@ -158,11 +158,11 @@ func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *
 // reportWithoutSpending says how the limits stand, to a check that want `by` denies; -1: it is allowed.
 func (p *Partition) reportWithoutSpending(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: by < 0}
-	ts := p.evaluations(len(reqs))
+	evs := p.evaluations(len(reqs))
 	for i := range reqs {
-		t := &ts[i]
-		p.evaluate(now, &reqs[i], 0, t)
-		t.fits = i != by
+		ev := &evs[i]
+		p.evaluate(now, &reqs[i], 0, ev)
+		ev.fits = i != by
 	}
-	p.report(now, reqs, ts, 0, out)
+	p.report(now, reqs, evs, 0, out)
 }

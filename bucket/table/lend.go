@@ -52,45 +52,45 @@ const (
 //
 // out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers
 // are told may be too short by the rest of the term. Errors are those of Take.
-func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, most time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
+func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, capacity time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
 	if err := p.lockToDecide(reqs); err != nil {
 		return 0, 0, err
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
-	ts := p.evaluations(len(reqs))
+	evs := p.evaluations(len(reqs))
 	for i := range reqs {
-		p.evaluate(now, &reqs[i], 0, &ts[i])
+		p.evaluate(now, &reqs[i], 0, &evs[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
-	n, d := p.leasable(now, reqs, ts, uint64(hits), min(bucket.Instant(most/time.Microsecond), maxLeaseTerm))
-	for i := range ts {
-		ts[i].amount = n
+	n, d := p.leasable(now, reqs, evs, uint64(hits), min(bucket.Instant(capacity/time.Microsecond), maxLeaseTerm))
+	for i := range evs {
+		evs[i].amount = n
 	}
-	if n > 0 && p.insertMissing(now, reqs, ts, 0) {
-		p.spend(now, now+d, reqs, ts)
+	if n > 0 && p.insertMissing(now, reqs, evs, 0) {
+		p.spend(now, now+d, reqs, evs)
 		granted, term = uint32(n), time.Duration(d)*time.Microsecond
 		out.Receipt = receipt(now+d, p.epoch)
 		p.addLease(now, now+d, reqs, n)
 	}
 	for i := range reqs {
-		ts[i].fits = true
+		evs[i].fits = true
 	}
-	p.report(now, reqs, ts, 0, out)
+	p.report(now, reqs, evs, 0, out)
 	return granted, term, nil
 }
 
 // leasable returns how many hits can be lent, and for how long.
-func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
+func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	if len(p.others) > 0 {
 		return 0, 0
 	}
 	for i := range reqs {
-		w := &reqs[i]
-		if w.Shadow || w.CountDenied || w.Limit.Unit != bucket.Hits || w.Limit.LocksOut() || w.Limit.Count < LeaseMinCount || p.leasingPaused(now, w.ID) {
+		req := &reqs[i]
+		if req.Shadow || req.CountDenied || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Limit.Count < LeaseMinCount || p.leasingPaused(now, req.ID) {
 			return 0, 0
 		}
-		term = min(term, ts[i].longestTerm(now, w))
+		term = min(term, evs[i].longestTerm(now, req))
 	}
 	for i := range reqs {
 		if reqs[i].Limit.Algorithm == bucket.TokenBucket {
@@ -102,61 +102,61 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, ts []evalu
 		return 0, 0
 	}
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
-		used := t.used
-		if w.Limit.Algorithm == bucket.TokenBucket {
-			whole, frac := refillIn(term, w.Limit.Count, w.ID.Window().Micros())
+		req, ev := &reqs[i], &evs[i]
+		used := ev.used
+		if req.Limit.Algorithm == bucket.TokenBucket {
+			whole, frac := refillIn(term, req.Limit.Count, req.ID.Window().Micros())
 			if frac > 0 {
 				whole++
 			}
 			used = max(used, whole)
 		}
-		n = min(n, subSat(uint64(w.Limit.Most()), used))
+		n = min(n, subSat(uint64(req.Limit.Most()), used))
 	}
 	return n, term
 }
 
 // longestTerm returns for how long hits of the want may be lent: until the last microsecond of
 // their slot or window.
-func (t *evaluation) longestTerm(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	l := t.own
-	switch w.Limit.Algorithm {
+func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	e := ev.own
+	switch req.Limit.Algorithm {
 	case bucket.TokenBucket:
-		return w.ID.Window().Micros() / tokenLeaseDivisor
+		return req.ID.Window().Micros() / tokenLeaseDivisor
 	case bucket.FixedWindow, bucket.FirstHitWindow:
-		if l == nil {
-			l = &entry{id: w.ID}
+		if e == nil {
+			e = &entry{id: req.ID}
 		}
-		if end := l.fixedEnd(); now < end {
-			if now < l.fixedStart() && now < l.fixedEarliest(w) {
+		if end := e.fixedEnd(); now < end {
+			if now < e.fixedStart() && now < e.fixedEarliest(req) {
 				return 0
 			}
 			return end - 1 - now
 		}
-		return l.fixedNextEnd(now, w) - 1 - now
+		return e.fixedNextEnd(now, req) - 1 - now
 	}
 	// The grid that a new line will have.
-	if l == nil || now >= l.expiry() {
-		g := layoutOf(kindFor(&w.Limit), uint64(w.ID.Window().Micros()), 0)
+	if e == nil || now >= e.expiry() {
+		g := layoutOf(kindFor(&req.Limit), uint64(req.ID.Window().Micros()), 0)
 		return g.start(g.slot(now)+1) - 1 - now
 	}
-	if !t.slots.valid || now < t.slots.layout.start(t.slots.current) {
+	if !ev.slots.valid || now < ev.slots.layout.start(ev.slots.current) {
 		return 0
 	}
-	return t.slots.layout.start(t.slots.current+1) - 1 - now
+	return ev.slots.layout.start(ev.slots.current+1) - 1 - now
 }
 
 // spendLeased spends the tally's amount, to be handed out until end.
-func (t *evaluation) spendLeased(now, end bucket.Instant, w *LimitRequest) {
+func (ev *evaluation) spendLeased(now, end bucket.Instant, req *LimitRequest) {
 	switch {
-	case w.Limit.Algorithm == bucket.TokenBucket:
-		t.own.tokenLease(now, end, &w.Limit, t.amount)
-		t.used = t.own.used(now, w.Limit.Count) - t.amount // what refills during the loan may count as used too
-	case w.Limit.Algorithm != bucket.SlidingWindow:
-		t.own.spend(now, w, t.amount)
-	case t.slots.valid: // not line.spend: at `end` the line may have expired, but it counts until then
-		t.own.slotsAdd(&t.slots, end, t.amount)
+	case req.Limit.Algorithm == bucket.TokenBucket:
+		ev.own.tokenLease(now, end, &req.Limit, ev.amount)
+		ev.used = ev.own.used(now, req.Limit.Count) - ev.amount // what refills during the loan may count as used too
+	case req.Limit.Algorithm != bucket.SlidingWindow:
+		ev.own.spend(now, req, ev.amount)
+	case ev.slots.valid: // not line.spend: at `end` the line may have expired, but it counts until then
+		ev.own.slotsAdd(&ev.slots, end, ev.amount)
 	default:
-		t.own.spend(end, w, t.amount)
+		ev.own.spend(end, req, ev.amount)
 	}
 }

@@ -68,50 +68,50 @@ func familyOf(a bucket.Algorithm) family { return algorithmFamilies[a&3] }
 
 var algorithmFamilies = [4]family{bucket.SlidingWindow: slidingFamily, bucket.FixedWindow: fixedFamily, bucket.TokenBucket: tokenFamily, bucket.FirstHitWindow: fixedFamily}
 
-func (l *entry) kind() kind             { return kind(l.header & kindMask) }
-func (l *entry) empty() bool            { return l.header&kindMask == 0 }
-func (l *entry) family() family         { return families[l.header&kindMask] }
-func (l *entry) expiry() bucket.Instant { return bucket.Instant(l.header >> expiryShift) }
-func (l *entry) param() uint64          { return l.header >> paramShift & paramMask }
-func (l *entry) denying() bool          { return l.header&denyingMask != 0 }
-func (l *entry) setDenying()            { l.header |= denyingMask }
-func (l *entry) clearDenying()          { l.header &^= denyingMask }
-func (l *entry) changed() bool          { return l.header&changedMask != 0 }
-func (l *entry) setParam(a uint64)      { l.header = l.header&^(paramMask<<paramShift) | a<<paramShift }
-func (l *entry) setExpiry(t bucket.Instant) {
+func (e *entry) kind() kind             { return kind(e.header & kindMask) }
+func (e *entry) empty() bool            { return e.header&kindMask == 0 }
+func (e *entry) family() family         { return families[e.header&kindMask] }
+func (e *entry) expiry() bucket.Instant { return bucket.Instant(e.header >> expiryShift) }
+func (e *entry) param() uint64          { return e.header >> paramShift & paramMask }
+func (e *entry) denying() bool          { return e.header&denyingMask != 0 }
+func (e *entry) setDenying()            { e.header |= denyingMask }
+func (e *entry) clearDenying()          { e.header &^= denyingMask }
+func (e *entry) changed() bool          { return e.header&changedMask != 0 }
+func (e *entry) setParam(a uint64)      { e.header = e.header&^(paramMask<<paramShift) | a<<paramShift }
+func (e *entry) setExpiry(t bucket.Instant) {
 	t = min(max(t, 0), maxExpiry)
-	l.header = l.header&(1<<expiryShift-1) | uint64(t)<<expiryShift
+	e.header = e.header&(1<<expiryShift-1) | uint64(t)<<expiryShift
 }
 
 // clear makes the line one of kind k with nothing spent. The changed bit stays.
-func (l *entry) clear(k kind) {
-	l.header = l.header&changedMask | uint64(k)
-	l.data = [5]uint64{}
+func (e *entry) clear(k kind) {
+	e.header = e.header&changedMask | uint64(k)
+	e.data = [5]uint64{}
 }
 
 // end makes the line one that has nothing spent, and expires at now.
-func (l *entry) end(now bucket.Instant) {
-	l.clear(l.kind())
-	l.setExpiry(now)
-	if l.kind() == token {
+func (e *entry) end(now bucket.Instant) {
+	e.clear(e.kind())
+	e.setExpiry(now)
+	if e.kind() == token {
 		// else it seems to have refilled since 1970, and other histories wait for as long
 		// (fullAgainAt)
-		l.data[tokenWritten] = uint64(now)
+		e.data[tokenWritten] = uint64(now)
 	}
 }
 
 // span is the longest that the line's window lasts, in µs.
-func (l *entry) span() bucket.Instant { return l.id.Window().Micros() }
+func (e *entry) span() bucket.Instant { return e.id.Window().Micros() }
 
 // kindFor returns the kind that a new line of this limit gets: the finest one that has room for COUNT.
-func kindFor(l *bucket.Limit) kind {
-	switch l.Algorithm {
+func kindFor(e *bucket.Limit) kind {
+	switch e.Algorithm {
 	case bucket.FixedWindow, bucket.FirstHitWindow:
 		return fixed
 	case bucket.TokenBucket:
 		return token
 	}
-	return slidingKind(uint64(l.Count))
+	return slidingKind(uint64(e.Count))
 }
 
 func slidingKind(hits uint64) kind {
@@ -128,75 +128,75 @@ func slidingKind(hits uint64) kind {
 
 // used returns how many hits count at now. count is the limit's COUNT. An expired line counts none,
 // whatever its marks say, so it makes no difference when it is dropped.
-func (l *entry) used(now bucket.Instant, count uint32) uint64 {
-	if now >= l.expiry() {
+func (e *entry) used(now bucket.Instant, count uint32) uint64 {
+	if now >= e.expiry() {
 		return 0
 	}
-	switch l.kind() {
+	switch e.kind() {
 	case exact:
-		return l.exactUsed(now)
+		return e.exactUsed(now)
 	case slots1, slots2, slots4, attempts:
-		return l.slotsUsed(now)
+		return e.slotsUsed(now)
 	case fixed:
-		return l.fixedUsed(now)
+		return e.fixedUsed(now)
 	case token:
-		return l.tokenUsed(now, count)
+		return e.tokenUsed(now, count)
 	}
 	return 0
 }
 
 // waitUntil returns the instant at which `need` of the hits that count now no longer do. need is
 // from 1 to used.
-func (l *entry) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.Instant {
-	switch l.kind() {
+func (e *entry) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.Instant {
+	switch e.kind() {
 	case exact:
-		return l.exactWait(now, need)
+		return e.exactWait(now, need)
 	case slots1, slots2, slots4, attempts:
-		return l.slotsWait(now, need)
+		return e.slotsWait(now, need)
 	case fixed:
-		return l.fixedEnd()
+		return e.fixedEnd()
 	case token:
-		return l.tokenWait(now, count, need)
+		return e.tokenWait(now, count, need)
 	}
 	return now
 }
 
 // spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time
 // that the line has seen. Counters stop at their maximum.
-func (l *entry) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
-	if now >= l.expiry() && l.kind() != fixed {
-		l.clear(kindFor(&w.Limit))
+func (e *entry) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
+	if now >= e.expiry() && e.kind() != fixed {
+		e.clear(kindFor(&w.Limit))
 	}
-	switch l.kind() {
+	switch e.kind() {
 	case exact:
-		l.exactSpend(now, &w.Limit, hits)
+		e.exactSpend(now, &w.Limit, hits)
 	case slots1, slots2, slots4:
-		l.slotsSpend(now, hits)
+		e.slotsSpend(now, hits)
 	case fixed:
-		l.fixedSpend(now, w, hits)
+		e.fixedSpend(now, w, hits)
 	case token:
-		l.tokenSpend(now, &w.Limit, hits)
+		e.tokenSpend(now, &w.Limit, hits)
 	}
 }
 
 // refund takes out hits that were spent at `at`, or the oldest ones if at < 0, but never more than
 // there are. Hits that no longer count are not refunded. It reports whether the line still has
 // something that counts.
-func (l *entry) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
-	if now >= l.expiry() {
+func (e *entry) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
+	if now >= e.expiry() {
 		// Expire removes the line. Its marks stay until then: if the clock jumps back, they count
 		// again.
 		return true
 	}
-	switch l.kind() {
+	switch e.kind() {
 	case exact:
-		return l.exactRefund(now, at, hits)
+		return e.exactRefund(now, at, hits)
 	case slots1, slots2, slots4:
-		return l.slotsRefund(now, at, hits)
+		return e.slotsRefund(now, at, hits)
 	case fixed:
-		return l.fixedRefund(now, at, hits)
+		return e.fixedRefund(now, at, hits)
 	case token:
-		return l.tokenRefund(now, at, count, hits)
+		return e.tokenRefund(now, at, count, hits)
 	}
 	return true
 }

@@ -46,8 +46,8 @@ func (t *entryTable) home(key uint64) int {
 	return int(hi)
 }
 
-func (l *entry) before(id ID) bool {
-	return !l.empty() && (l.id.Key < id.Key || (l.id.Key == id.Key && l.id.Entry < id.Entry))
+func (e *entry) before(id ID) bool {
+	return !e.empty() && (e.id.Key < id.Key || (e.id.Key == id.Key && e.id.Entry < id.Entry))
 }
 
 // search returns the place of the line with this ID, or else the place where it belongs.
@@ -76,12 +76,12 @@ func (t *entryTable) find(id ID, f family) *entry {
 		return nil
 	}
 	for i := t.search(id); ; i++ {
-		l := t.at(i)
-		if l.empty() || l.id != id {
+		e := t.at(i)
+		if e.empty() || e.id != id {
 			return nil
 		}
-		if l.family() == f {
-			return l
+		if e.family() == f {
+			return e
 		}
 	}
 }
@@ -100,17 +100,17 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 			continue
 		}
 		copy(t.Items[i+1:end+1], t.Items[i:end])
-		l := t.at(i)
-		*l = entry{id: id, header: uint64(k)}
+		e := t.at(i)
+		*e = entry{id: id, header: uint64(k)}
 		t.count++
-		return l
+		return e
 	}
 }
 
 // remove drops the line at place i. It moves back the lines behind it that are not at their home.
 func (t *entryTable) remove(i int) {
 	end := i + 1
-	for l := t.at(end); !l.empty() && t.home(l.id.Key) < end; l = t.at(end) {
+	for e := t.at(end); !e.empty() && t.home(e.id.Key) < end; e = t.at(end) {
 		end++
 	}
 	copy(t.Items[i:end-1], t.Items[i+1:end])
@@ -119,9 +119,9 @@ func (t *entryTable) remove(i int) {
 }
 
 // removeEntry drops the line that l points to, which must be in this table.
-func (t *entryTable) removeEntry(l *entry) {
-	for i := t.search(l.id); ; i++ {
-		if t.at(i) == l {
+func (t *entryTable) removeEntry(e *entry) {
+	for i := t.search(e.id); ; i++ {
+		if t.at(i) == e {
 			t.remove(i)
 			return
 		}
@@ -156,11 +156,11 @@ func (t *entryTable) rehash(size, slack uint64) {
 		}
 		to := t.size()
 		for i := to - 1; i >= 0; i-- {
-			if l := t.at(i); !l.empty() {
+			if e := t.at(i); !e.empty() {
 				to--
 				if to != i {
-					*t.at(to) = *l
-					*l = entry{}
+					*t.at(to) = *e
+					*e = entry{}
 				}
 			}
 		}
@@ -178,14 +178,14 @@ func (t *entryTable) rehash(size, slack uint64) {
 func (t *entryTable) putInOrder(i, end int) bool {
 	next := 0
 	for ; i < t.size(); i++ {
-		l := t.at(i)
-		next = max(next, t.home(l.id.Key))
+		e := t.at(i)
+		next = max(next, t.home(e.id.Key))
 		if next >= end || next > i {
 			return false
 		}
 		if next != i {
-			*t.at(next) = *l
-			*l = entry{}
+			*t.at(next) = *e
+			*e = entry{}
 		}
 		next++
 	}
@@ -210,19 +210,19 @@ func newEntryTable(a []entry) entryTable {
 func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	n, next := 0, 0
 	for i := range t.size() {
-		l := t.at(i)
-		if l.empty() {
+		e := t.at(i)
+		if e.empty() {
 			continue
 		}
-		if drop(l) {
-			*l = entry{}
+		if drop(e) {
+			*e = entry{}
 			n++
 			continue
 		}
 		// Removing lines moves others only towards their homes, so `to` is never behind i.
-		if to := max(next, t.home(l.id.Key)); to < i {
-			*t.at(to) = *l
-			*l = entry{}
+		if to := max(next, t.home(e.id.Key)); to < i {
+			*t.at(to) = *e
+			*e = entry{}
 			next = to + 1
 		} else {
 			next = i + 1

@@ -47,20 +47,20 @@ type pendingRefunds struct {
 	paused   []pendingHits // lines from which nothing is lent until `ends`, because a denied check waits for them
 }
 
-func (l *pendingHits) overdue(now bucket.Instant) bool { return now >= l.ends+leaseGracePeriod }
+func (item *pendingHits) overdue(now bucket.Instant) bool { return now >= item.ends+leaseGracePeriod }
 
 // stillCounts reports whether the lent hits still count on their line. Those that no longer do will
 // not come back.
-func (l *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
+func (item *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
 	switch {
 	case on == nil:
 		return false
 	case on.kind() == fixed:
-		return l.ends >= on.fixedStart()
+		return item.ends >= on.fixedStart()
 	case on.kind() == token:
-		return l.ends >= on.notFullSince()
+		return item.ends >= on.notFullSince()
 	}
-	return now < l.ends+on.span()
+	return now < item.ends+on.span()
 }
 
 // addLease remembers that n hits of every want are lent until end.
@@ -68,14 +68,14 @@ func (p *Partition) addLease(now, end bucket.Instant, reqs []LimitRequest, n uin
 	if p.pending == nil {
 		p.pending = new(pendingRefunds)
 	}
-	ls := p.pending
-	ls.leased = slices.DeleteFunc(ls.leased, func(l pendingHits) bool { return l.overdue(now) })
-	if more := len(ls.leased) + len(reqs) - maxPending; more > 0 {
-		ls.leased = slices.Delete(ls.leased, 0, more)
+	list := p.pending
+	list.leased = slices.DeleteFunc(list.leased, func(item pendingHits) bool { return item.overdue(now) })
+	if more := len(list.leased) + len(reqs) - maxPending; more > 0 {
+		list.leased = slices.Delete(list.leased, 0, more)
 	}
 	for i := range reqs {
 		if !isDuplicate(reqs, i) {
-			ls.leased = append(ls.leased, pendingHits{reqs[i].ID, n, end})
+			list.leased = append(list.leased, pendingHits{reqs[i].ID, n, end})
 		}
 	}
 }
@@ -93,7 +93,7 @@ func (p *Partition) removeLease(end bucket.Instant, reqs []LimitRequest, unused 
 // withoutPending removes a loan of a line. Two of them may end at the same instant, that of their
 // slot. Either will do if it was large enough.
 func withoutPending(all []pendingHits, of ID, end bucket.Instant, hits uint64) []pendingHits {
-	if k := slices.IndexFunc(all, func(l pendingHits) bool { return l.id == of && l.ends == end && l.hits >= hits }); k >= 0 {
+	if k := slices.IndexFunc(all, func(item pendingHits) bool { return item.id == of && item.ends == end && item.hits >= hits }); k >= 0 {
 		return slices.Delete(all, k, k+1)
 	}
 	return all
@@ -107,12 +107,12 @@ func (p *Partition) addReserved(now bucket.Instant, of ID, hits uint64) {
 	if p.pending == nil {
 		p.pending = new(pendingRefunds)
 	}
-	ls := p.pending
-	if len(ls.reserved) == maxPending {
+	list := p.pending
+	if len(list.reserved) == maxPending {
 		// a quarter at once, as each deletion moves the rest
-		ls.reserved = slices.Delete(ls.reserved, 0, maxPending/4)
+		list.reserved = slices.Delete(list.reserved, 0, maxPending/4)
 	}
-	ls.reserved = append(ls.reserved, pendingHits{of, hits, now})
+	list.reserved = append(list.reserved, pendingHits{of, hits, now})
 }
 
 // removeReserved forgets hits that were reserved at an instant, because their job is settled.
@@ -124,17 +124,17 @@ func (p *Partition) removeReserved(at bucket.Instant, of ID, hits uint64) {
 
 // shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
 // which its loans may be back. n hits were asked for.
-func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *evaluation, n uint64, s *bucket.State) {
-	most := uint64(w.Limit.Most())
+func (p *Partition) shortenWaits(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
+	capacity := uint64(req.Limit.Most())
 	if s.Retry > 0 {
-		at := p.waitWithRefunds(now, w, t, t.used+n-most, s.Retry)
+		at := p.waitWithRefunds(now, req, ev, ev.used+n-capacity, s.Retry)
 		if at < s.Retry {
-			p.pauseLeasing(now, w.ID, now.Add(at))
+			p.pauseLeasing(now, req.ID, now.Add(at))
 		}
 		s.Retry = at
 	}
-	if t.used >= most {
-		s.Reset = p.waitWithRefunds(now, w, t, t.used-most+1, s.Reset)
+	if ev.used >= capacity {
+		s.Reset = p.waitWithRefunds(now, req, ev, ev.used-capacity+1, s.Reset)
 	}
 	if s.Retry > 0 {
 		s.Reset = min(s.Reset, s.Retry) // once n hits fit, more is left than now
@@ -146,13 +146,13 @@ func (p *Partition) shortenWaits(now bucket.Instant, w *LimitRequest, t *evaluat
 //
 // Which loan brings back how much is not known, so the wait is until the last one is back. A job
 // may end at any moment.
-func (p *Partition) waitWithRefunds(now bucket.Instant, w *LimitRequest, t *evaluation, need uint64, alone time.Duration) time.Duration {
+func (p *Partition) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *evaluation, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends bucket.Instant
 	var wait time.Duration
 	for i := range p.pending.leased {
-		if l := &p.pending.leased[i]; l.id == w.ID && !l.overdue(now) && l.stillCounts(now, t.own) {
-			back, ends = back+l.hits, max(ends, l.ends)
+		if item := &p.pending.leased[i]; item.id == req.ID && !item.overdue(now) && item.stillCounts(now, ev.own) {
+			back, ends = back+item.hits, max(ends, item.ends)
 		}
 	}
 	if back > 0 {
@@ -160,29 +160,29 @@ func (p *Partition) waitWithRefunds(now bucket.Instant, w *LimitRequest, t *eval
 		wait = max(ends+leaseReturn, now+now-ends).Sub(now)
 	}
 	for i := range p.pending.reserved {
-		if l := &p.pending.reserved[i]; l.id == w.ID && now < l.ends+ticketWindow.Micros() && l.stillCounts(now, t.own) {
-			back, wait = back+l.hits, max(wait, jobRetry)
+		if item := &p.pending.reserved[i]; item.id == req.ID && now < item.ends+ticketWindow.Micros() && item.stillCounts(now, ev.own) {
+			back, wait = back+item.hits, max(wait, jobRetry)
 		}
 	}
 	if back == 0 {
 		return alone
 	}
 	if back < need {
-		wait = max(wait, t.timeUntil(w, now, need-back))
+		wait = max(wait, ev.timeUntil(req, now, need-back))
 	}
 	return min(wait, alone)
 }
 
 // pauseLeasing makes sure that nothing is lent from a line until a moment.
 func (p *Partition) pauseLeasing(now bucket.Instant, id ID, until bucket.Instant) {
-	ls := p.pending
-	ls.paused = slices.DeleteFunc(ls.paused, func(l pendingHits) bool { return l.id == id || now >= l.ends })
-	if len(ls.paused) < maxPending {
-		ls.paused = append(ls.paused, pendingHits{id: id, ends: until})
+	list := p.pending
+	list.paused = slices.DeleteFunc(list.paused, func(item pendingHits) bool { return item.id == id || now >= item.ends })
+	if len(list.paused) < maxPending {
+		list.paused = append(list.paused, pendingHits{id: id, ends: until})
 	}
 }
 
 // leasingPaused reports whether a denied check waits for hits of this line that are on loan.
 func (p *Partition) leasingPaused(now bucket.Instant, id ID) bool {
-	return p.pending != nil && slices.ContainsFunc(p.pending.paused, func(l pendingHits) bool { return l.id == id && now < l.ends })
+	return p.pending != nil && slices.ContainsFunc(p.pending.paused, func(item pendingHits) bool { return item.id == id && now < item.ends })
 }

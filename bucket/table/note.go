@@ -60,59 +60,59 @@ func permitKey(limit ID) uint64 {
 	return x ^ x>>31
 }
 
-func permitID(job bucket.JobID, w *LimitRequest) ID {
-	span := uint64(w.Limit.Window) + uint64(job)>>hashBits&1023
-	return ID{permitKey(w.ID), span<<hashBits | uint64(job)&hashMask}
+func permitID(job bucket.JobID, req *LimitRequest) ID {
+	span := uint64(req.Limit.Window) + uint64(job)>>hashBits&1023
+	return ID{permitKey(req.ID), span<<hashBits | uint64(job)&hashMask}
 }
 
 // auxActive reports whether a line is a note that still says something.
-func (l *entry) auxActive(now bucket.Instant) bool { return now < l.fixedEnd() }
+func (e *entry) auxActive(now bucket.Instant) bool { return now < e.fixedEnd() }
 
 // auxWrittenAt returns when the note was written, for giving back hits that were spent at the same time.
 // If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
 // because newer ones count for longer.
-func (p *Partition) auxWrittenAt(l *entry) (at bucket.Instant, transferred bool) {
-	if l.data[auxEpoch] == p.epoch+1 {
-		return l.fixedStart(), false
+func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool) {
+	if e.data[auxEpoch] == p.epoch+1 {
+		return e.fixedStart(), false
 	}
-	return max(l.fixedStart()-maxTransferSkew, 0), true
+	return max(e.fixedStart()-maxTransferSkew, 0), true
 }
 
 // writeAux writes a note into the own history, in place of those that other histories have. Its room
 // must be reserved. It returns the note, and whether it has used that room.
-func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (l *entry, added bool) {
-	for _, h := range p.others {
-		if l := h.find(id, fixedFamily); l != nil && l.auxActive(now) {
-			p.dropEntry(now, h, l)
+func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (e *entry, added bool) {
+	for _, gen := range p.others {
+		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
+			p.dropEntry(now, gen, e)
 		}
 	}
-	l = p.own.find(id, fixedFamily)
-	if l == nil {
-		l = p.insert(id, fixed)
+	e = p.own.find(id, fixedFamily)
+	if e == nil {
+		e = p.insert(id, fixed)
 		added = true
 	}
 	ends := now + lasts.Micros()
-	l.clear(fixed)
-	l.data[fixedHits], l.data[fixedBegan], l.data[fixedEnds], l.data[auxEpoch] = value, uint64(now), uint64(ends), p.epoch+1
-	l.setExpiry(ends)
-	p.recordChange(l)
-	return l, added
+	e.clear(fixed)
+	e.data[fixedHits], e.data[fixedBegan], e.data[fixedEnds], e.data[auxEpoch] = value, uint64(now), uint64(ends), p.epoch+1
+	e.setExpiry(ends)
+	p.recordChange(e)
+	return e, added
 }
 
 // eachAux calls f with the note of this ID in every history that has one which counts. f may drop it.
-func (p *Partition) eachAux(now bucket.Instant, id ID, f func(h *generation, l *entry)) {
-	for h := range p.generations {
-		if l := h.find(id, fixedFamily); l != nil && l.auxActive(now) {
-			f(h, l)
+func (p *Partition) eachAux(now bucket.Instant, id ID, f func(gen *generation, e *entry)) {
+	for gen := range p.generations {
+		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
+			f(gen, e)
 		}
 	}
 }
 
 // auxEnd returns when the last of a note's copies ends that histories may have.
-func (p *Partition) auxEnd(now bucket.Instant, l *entry) bucket.Instant {
-	end := l.fixedEnd()
+func (p *Partition) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
+	end := e.fixedEnd()
 	if len(p.others) > 0 {
-		p.eachAux(now, l.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
+		p.eachAux(now, e.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
 	}
 	return end
 }
@@ -125,23 +125,23 @@ func (p *Partition) hasAux(now bucket.Instant, id ID) (found bool) {
 
 // dropAux drops the note from all histories, and reports whether there was one.
 func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
-	p.eachAux(now, id, func(h *generation, l *entry) {
+	p.eachAux(now, id, func(gen *generation, e *entry) {
 		found = true
-		p.dropEntry(now, h, l)
+		p.dropEntry(now, gen, e)
 	})
 	return found
 }
 
 // jobState returns what the marks of a job say, of all histories. 0: the job is not known.
 func (p *Partition) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
-	p.eachAux(now, jobRecordID(job), func(_ *generation, l *entry) { value |= l.data[fixedHits] })
+	p.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.data[fixedHits] })
 	return value
 }
 
 // spends returns how many hits a want counts of a check that spends so many; Reserve may spend none
 // yet.
-func (w *LimitRequest) spends(hits uint64) uint64 {
-	switch w.Limit.Unit {
+func (req *LimitRequest) spends(hits uint64) uint64 {
+	switch req.Limit.Unit {
 	case bucket.Requests:
 		return 1
 	case bucket.Places, bucket.Values:
@@ -151,58 +151,58 @@ func (w *LimitRequest) spends(hits uint64) uint64 {
 }
 
 // auxEntries returns how many notes a check leaves for one want.
-func (w *LimitRequest) auxEntries(op bucket.Op) (n int) {
-	if w.Limit.Unit == bucket.Values || (w.Limit.Unit == bucket.Places && op == bucket.Reserve) {
+func (req *LimitRequest) auxEntries(op bucket.Op) (n int) {
+	if req.Limit.Unit == bucket.Values || (req.Limit.Unit == bucket.Places && op == bucket.Reserve) {
 		n++
 	}
-	if w.hasTicket(op) {
+	if req.hasTicket(op) {
 		n++
 	}
 	return n
 }
 
 // hasTicket reports whether a check leaves a ticket for the want, because its settlement may refund it.
-func (w *LimitRequest) hasTicket(op bucket.Op) bool {
-	if op != bucket.Reserve || w.Limit.Unit == bucket.Places {
+func (req *LimitRequest) hasTicket(op bucket.Op) bool {
+	if op != bucket.Reserve || req.Limit.Unit == bucket.Places {
 		return false
 	}
-	return w.Refundable == bucket.RefundableAll || (w.Refundable == bucket.RefundableHits && w.Limit.Unit == bucket.Hits)
+	return req.Refundable == bucket.RefundableAll || (req.Refundable == bucket.RefundableHits && req.Limit.Unit == bucket.Hits)
 }
 
 // writeTicket notes what a job has reserved under a want. It reports whether it has used room.
-func (p *Partition) writeTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
-	p.addReserved(now, w.ID, amount)
-	return p.writeJobAux(now, ticketID(job, w.ID), ticketWindow, amount)
+func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
+	p.addReserved(now, req.ID, amount)
+	return p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
 }
 
 // writeAuxEntries writes the notes of a check that was just allowed, into the room that is reserved for
 // them.
-func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, ts []evaluation, job Job, hits uint64, room int) {
+func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs []evaluation, job Job, hits uint64, reserved int) {
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
+		req, ev := &reqs[i], &evs[i]
 		added := false
 		switch {
-		case !t.fits || w.auxEntries(job.Op) == 0:
-		case w.Limit.Unit == bucket.Places:
-			added = p.writePermit(now, w, job.ID)
-		case w.Limit.Unit == bucket.Values:
+		case !ev.fits || req.auxEntries(job.Op) == 0:
+		case req.Limit.Unit == bucket.Places:
+			added = p.writePermit(now, req, job.ID)
+		case req.Limit.Unit == bucket.Values:
 			// A value that counts already takes no room under the limit, so nothing is reserved.
-			if w.hasTicket(job.Op) && !p.hasAux(now, permitID(bucket.JobID(w.Value), w)) && p.writeTicket(now, w, job.ID, 1) {
-				room--
+			if req.hasTicket(job.Op) && !p.hasAux(now, permitID(bucket.JobID(req.Value), req)) && p.writeTicket(now, req, job.ID, 1) {
+				reserved--
 			}
-			added = p.writeValue(now, w, t, job.ID)
-		case t.amount == w.spends(hits): // else there was no room for the line of a shadow want
-			added = p.writeTicket(now, w, job.ID, t.amount)
+			added = p.writeValue(now, req, ev, job.ID)
+		case ev.amount == req.spends(hits): // else there was no room for the line of a shadow want
+			added = p.writeTicket(now, req, job.ID, ev.amount)
 		}
 		if added {
-			room--
+			reserved--
 		}
 	}
 	if job.ID == 0 {
-		p.table.release(room)
+		p.table.release(reserved)
 		return
 	}
-	p.table.release(room - 1)
+	p.table.release(reserved - 1)
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 

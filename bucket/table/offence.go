@@ -27,11 +27,11 @@ const lockoutWindow = bucket.MaxWindow - 1
 const lockoutEnds = 3
 
 // lockoutEnd returns when the lockout of a note ends. 0: it is not known, or the line is no such note.
-func (l *entry) lockoutEnd() bucket.Instant {
-	if l.kind() != fixed || l.id.Window() != lockoutWindow {
+func (e *entry) lockoutEnd() bucket.Instant {
+	if e.kind() != fixed || e.id.Window() != lockoutWindow {
 		return 0
 	}
-	return bucket.Instant(l.data[lockoutEnds])
+	return bucket.Instant(e.data[lockoutEnds])
 }
 
 func lockoutID(limit ID) ID {
@@ -43,9 +43,9 @@ func lockoutID(limit ID) ID {
 const shadowSalt = 0x3c3c3c3
 
 // lockoutID returns the ID of the note with the offences against the want.
-func (w *LimitRequest) lockoutID() ID {
-	id := lockoutID(w.ID)
-	if w.Shadow {
+func (req *LimitRequest) lockoutID() ID {
+	id := lockoutID(req.ID)
+	if req.Shadow {
 		id.Entry ^= shadowSalt
 	}
 	return id
@@ -53,17 +53,17 @@ func (w *LimitRequest) lockoutID() ID {
 
 // violations returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
-func (p *Partition) violations(now bucket.Instant, w *LimitRequest) (n uint64, latest bucket.Instant) {
-	p.eachAux(now, w.lockoutID(), func(_ *generation, l *entry) {
-		n, latest = max(n, l.data[fixedHits]), max(latest, l.fixedStart())
+func (p *Partition) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
+	p.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
+		n, latest = max(n, e.data[fixedHits]), max(latest, e.fixedStart())
 	})
 	return n, latest
 }
 
 // lockedUntil returns until when the caller is locked out, or 0.
-func (p *Partition) lockedUntil(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	n, latest := p.violations(now, w)
-	if until := latest + w.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !p.wasRaised(now, w) {
+func (p *Partition) lockedUntil(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	n, latest := p.violations(now, req)
+	if until := latest + req.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !p.wasRaised(now, req) {
 		return until
 	}
 	return 0
@@ -71,72 +71,72 @@ func (p *Partition) lockedUntil(now bucket.Instant, w *LimitRequest) bucket.Inst
 
 // recordViolations locks the caller out under each want that the check has exceeded. If there is no
 // room for a note, the want denies as one without a lockout.
-func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ts []evaluation, op bucket.Op, n uint64) {
+func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, evs []evaluation, op bucket.Op, n uint64) {
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
-		if !w.Limit.LocksOut() || t.fits || t.locked != 0 || w.Lowered || w.amount(n) > uint64(w.Limit.Most()) {
+		req, ev := &reqs[i], &evs[i]
+		if !req.Limit.LocksOut() || ev.fits || ev.locked != 0 || req.Lowered || req.amount(n) > uint64(req.Limit.Most()) {
 			continue
 		}
-		p.findEntries(w, t)
-		if t.justLowered(w) {
-			p.markDenying(t.own)
+		p.findEntries(req, ev)
+		if ev.justLowered(req) {
+			p.markDenying(ev.own)
 			continue
 		}
-		if excess := t.used + w.amount(n) - uint64(w.Limit.Most()); p.reservedAtLeast(now, w, t, op, excess) {
+		if excess := ev.used + req.amount(n) - uint64(req.Limit.Most()); p.reservedAtLeast(now, req, ev, op, excess) {
 			continue
 		}
-		if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
+		if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || !p.reserveEvicting(now, reqs, 1) {
 			continue
 		}
-		before, _ := p.violations(now, w)
-		lasts := w.Limit.Lockout.After(before + 1)
-		l, added := p.writeAux(now, w.lockoutID(), lasts+w.Limit.Lockout.Memory(), before+1)
+		before, _ := p.violations(now, req)
+		lasts := req.Limit.Lockout.After(before + 1)
+		e, added := p.writeAux(now, req.lockoutID(), lasts+req.Limit.Lockout.Memory(), before+1)
 		if !added {
 			p.table.release(1)
 		}
-		l.setDenying()
-		l.setParam(firstHit) // so that the note is not kept to the end of an aligned window after a journey
-		t.locked = now + lasts.Micros()
-		l.data[lockoutEnds] = uint64(t.locked)
-		p.recordExceeded(now, w, lasts)
+		e.setDenying()
+		e.setParam(firstHit) // so that the note is not kept to the end of an aligned window after a journey
+		ev.locked = now + lasts.Micros()
+		e.data[lockoutEnds] = uint64(ev.locked)
+		p.recordExceeded(now, req, lasts)
 	}
 	for i := range reqs {
-		p.findEntries(&reqs[i], &ts[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved lines
 	}
 }
 
 // justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
 // higher at the last check, and the caller was last told that hits are left.
-func (t *evaluation) justLowered(w *LimitRequest) bool {
-	return t.generations == 0 && t.own != nil && !t.own.denying() && t.used >= uint64(w.Limit.Most())
+func (ev *evaluation) justLowered(req *LimitRequest) bool {
+	return ev.generations == 0 && ev.own != nil && !ev.own.denying() && ev.used >= uint64(req.Limit.Most())
 }
 
 // lockedState changes the state of a limit for a caller that is locked out, and has asked for n.
 // The caller must wait for both the lockout and the limit. Otherwise its retry would be the next
 // offence.
-func (t *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
-	if t.locked == 0 {
+func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
+	if ev.locked == 0 {
 		return
 	}
-	lockout, most := clampWait(t.locked-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
-	if t.used < most {
+	lockout, capacity := clampWait(ev.locked-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
+	if ev.used < capacity {
 		s.Reset = 0
 	}
 	s.Reset = max(s.Reset, lockout)
-	if t.fits || n > most {
+	if ev.fits || n > capacity {
 		return
 	}
-	if t.used+n <= most {
+	if ev.used+n <= capacity {
 		s.Retry = 0
 	}
 	s.Retry = max(s.Retry, lockout)
 }
 
 // compactViolations makes one note of two. Both may have the same offences.
-func (l *entry) compactViolations(o *entry) {
-	l.data[fixedHits] = max(l.data[fixedHits], o.data[fixedHits])
-	l.data[fixedBegan] = max(l.data[fixedBegan], o.data[fixedBegan])
-	l.data[fixedEnds] = max(l.data[fixedEnds], o.data[fixedEnds])
-	l.data[lockoutEnds] = 0
-	l.setExpiry(max(l.expiry(), o.expiry()))
+func (e *entry) compactViolations(o *entry) {
+	e.data[fixedHits] = max(e.data[fixedHits], o.data[fixedHits])
+	e.data[fixedBegan] = max(e.data[fixedBegan], o.data[fixedBegan])
+	e.data[fixedEnds] = max(e.data[fixedEnds], o.data[fixedEnds])
+	e.data[lockoutEnds] = 0
+	e.setExpiry(max(e.expiry(), o.expiry()))
 }

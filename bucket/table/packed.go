@@ -39,10 +39,10 @@ func (x *Packed) Reset(at bucket.Instant) {
 func (x *Packed) At() bucket.Instant { return x.at }
 
 // Add adds the lines of the next partition.
-func (x *Packed) Add(ls *Export) {
-	x.bytes = binary.LittleEndian.AppendUint32(x.bytes, uint32(ls.Len()))
-	x.bytes = AppendExport(x.bytes, ls)
-	x.end(ls.Len())
+func (x *Packed) Add(export *Export) {
+	x.bytes = binary.LittleEndian.AppendUint32(x.bytes, uint32(export.Len()))
+	x.bytes = AppendExport(x.bytes, export)
+	x.end(export.Len())
 }
 
 // end notes that the lines of a partition end here.
@@ -81,19 +81,19 @@ func (x *Packed) Bytes(k int) []byte {
 }
 
 // ReadInto reads the lines of partition k into ls, and reuses its memory. Its error is ErrBadLines.
-func (x *Packed) ReadInto(ls *Export, k int) error {
+func (x *Packed) ReadInto(export *Export, k int) error {
 	b := x.Bytes(k)
 	if len(b) < packedHeaderSize {
 		b = nil
 	} else if head := binary.LittleEndian.Uint32(b); head&packedChanges != 0 {
-		return x.readChanges(ls, b)
+		return x.readChanges(export, b)
 	} else {
 		b = b[packedHeaderSize:]
 	}
-	rest, err := ls.read(b)
+	rest, err := export.read(b)
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("read counters: %d trailing bytes: %w", len(rest), ErrBadExport)
 	}
-	ls.at = x.at
+	export.at = x.at
 	return err
 }

@@ -48,9 +48,9 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	n := 0
 	before := bucket.Window(0)
 	x.bytes = put(put(put(append(x.bytes, 0, 0, 0, 0), p.own.seq), p.own.name.Epoch), p.own.name.StartID)
-	p.own.eachChanged(&p.changedRanges, func(l *entry) {
-		x.bytes = p.appendChange(x.bytes, l, x.at, before)
-		before = l.id.Window()
+	p.own.eachChanged(&p.changedRanges, func(e *entry) {
+		x.bytes = p.appendChange(x.bytes, e, x.at, before)
+		before = e.id.Window()
 		n++
 	})
 	p.changedRanges = keyRanges{}
@@ -60,14 +60,14 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 }
 
 // appendChange appends a line as it is at now. before is the window of the line before.
-func (p *Partition) appendChange(dst []byte, l *entry, now bucket.Instant, before bucket.Window) []byte {
+func (p *Partition) appendChange(dst []byte, e *entry, now bucket.Instant, before bucket.Window) []byte {
 	var r Record
 	head := byte(0)
-	if k := l.kind(); slots1 <= k && k <= slots4 && now < l.expiry() && l.expiry()-l.span() <= now {
-		r = Record{l.id, uint64(l.expiry()-now)<<expiryShift | l.param()<<recordParamShift | l.header&(denyingMask|kindMask), l.data}
+	if k := e.kind(); slots1 <= k && k <= slots4 && now < e.expiry() && e.expiry()-e.span() <= now {
+		r = Record{e.id, uint64(e.expiry()-now)<<expiryShift | e.param()<<recordParamShift | e.header&(denyingMask|kindMask), e.data}
 		head = rawSlots
 	} else {
-		r = p.record(l, now)
+		r = p.record(e, now)
 	}
 	dst = slices.Grow(dst, maxChangeSize)
 	b := dst[len(dst) : len(dst)+maxChangeSize]
@@ -129,53 +129,53 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 
 // rawEntry makes l the line as it is in the holder's table. It returns false for one that
 // appendChange does not write in this way.
-func (r *Record) rawEntry(l *entry, at bucket.Instant) bool {
+func (r *Record) rawEntry(e *entry, at bucket.Instant) bool {
 	k := r.kind()
 	w := r.ID.Window()
 	left := r.left()
 	phase := r.Header >> recordParamShift & 0xff
-	l.id = r.ID
-	l.header = r.Header&(denyingMask|kindMask) | phase<<paramShift
-	l.data = r.Data
-	l.setExpiry(at + left)
+	e.id = r.ID
+	e.header = r.Header&(denyingMask|kindMask) | phase<<paramShift
+	e.data = r.Data
+	e.setExpiry(at + left)
 	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= paramMask
 }
 
 // readChanges is ReadInto for changes of one history.
-func (x *Packed) readChanges(ls *Export, b []byte) error {
-	ls.Seq = 0
-	ls.Full = false
-	ls.at = x.at
-	ls.Retired = ls.Retired[:0]
-	ls.Generations = ls.Generations[:0]
+func (x *Packed) readChanges(export *Export, b []byte) error {
+	export.Seq = 0
+	export.Full = false
+	export.at = x.at
+	export.Retired = export.Retired[:0]
+	export.Generations = export.Generations[:0]
 	if len(b) < changesHeaderSize {
 		return fmt.Errorf("read changes from %d bytes: %w", len(b), ErrBadExport)
 	}
 	get := binary.LittleEndian.Uint64
 	n := binary.LittleEndian.Uint32(b) &^ packedChanges
-	ls.Seq = get(b[packedHeaderSize:])
-	c := ls.add(GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}, ls.Seq)
+	export.Seq = get(b[packedHeaderSize:])
+	c := export.add(GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}, export.Seq)
 	var r Record
 	for b = b[changesHeaderSize:]; len(b) > 0; {
 		size, stored := r.readChange(b)
 		as := r
 		ok := size > 0
 		if stored {
-			var l entry
-			ok = r.rawEntry(&l, x.at)
+			var e entry
+			ok = r.rawEntry(&e, x.at)
 			if ok {
-				as = l.record(x.at)
+				as = e.record(x.at)
 			}
 		}
 		if !ok || len(c.Records) == MaxPartitionEntries {
-			ls.Generations = ls.Generations[:0]
+			export.Generations = export.Generations[:0]
 			return fmt.Errorf("read changed counter %d: %w", len(c.Records), ErrBadExport)
 		}
 		c.Records = append(c.Records, as)
 		b = b[size:]
 	}
 	if len(c.Records) != int(n) {
-		ls.Generations = ls.Generations[:0]
+		export.Generations = export.Generations[:0]
 		return fmt.Errorf("read %d of %d changed counters: %w", len(c.Records), n, ErrBadExport)
 	}
 	return nil
@@ -196,20 +196,20 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	name := GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	room := len(x.received) // as if all of them were new
-	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+room > MaxPartitionEntries {
+	reserved := len(x.received) // as if all of them were new
+	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+reserved > MaxPartitionEntries {
 		return false
 	}
-	if !p.table.reserve(room) {
-		room = (&preparedGeneration{entries: x.received}).missing(&p.own)
-		if !p.table.reserve(room) {
+	if !p.table.reserve(reserved) {
+		reserved = (&preparedGeneration{entries: x.received}).missing(&p.own)
+		if !p.table.reserve(reserved) {
 			return false
 		}
 	}
 	for i := range x.received {
-		room -= p.applyEntry(&p.own, &x.received[i], now, true)
+		reserved -= p.applyEntry(&p.own, &x.received[i], now, true)
 	}
-	p.table.release(room)
+	p.table.release(reserved)
 	p.own.seq = seq
 	p.clearEvictHint()
 	return true
@@ -227,11 +227,11 @@ func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
 		}
 		b = b[size:]
 		x.received = append(x.received, entry{})
-		l, ok := &x.received[len(x.received)-1], false
+		e, ok := &x.received[len(x.received)-1], false
 		if stored {
-			ok = r.rawEntry(l, x.at) && l.rotateSlots(&x.rotation, now-x.at)
+			ok = r.rawEntry(e, x.at) && e.rotateSlots(&x.rotation, now-x.at)
 		} else {
-			*l, ok = r.entry(now)
+			*e, ok = r.entry(now)
 		}
 		if !ok {
 			return false

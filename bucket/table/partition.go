@@ -100,8 +100,8 @@ func (p *Partition) Len() int {
 
 func (p *Partition) lenLocked() int {
 	n := p.own.count
-	for _, h := range p.others {
-		n += h.count
+	for _, gen := range p.others {
+		n += gen.count
 	}
 	return n
 }
@@ -119,9 +119,9 @@ func (p *Partition) Clear() int {
 // clearLocked returns how many lines there were. The caller must release them.
 func (p *Partition) clearLocked() int {
 	n := 0
-	for h := range p.generations {
-		n += h.count
-		p.freeEntries(h)
+	for gen := range p.generations {
+		n += gen.count
+		p.freeEntries(gen)
 	}
 	p.own = generation{seq: p.own.seq}
 	p.others = nil
@@ -136,9 +136,9 @@ func (p *Partition) clearLocked() int {
 }
 
 // freeEntries frees the memory of a history's lines.
-func (p *Partition) freeEntries(h *generation) {
-	p.table.bytes.Add(-h.bytes())
-	h.drop()
+func (p *Partition) freeEntries(gen *generation) {
+	p.table.bytes.Add(-gen.bytes())
+	gen.drop()
 }
 
 // lockToDecide locks the partition, if this node may decide these wants. After an error it is not

@@ -29,37 +29,37 @@ func firstConcurrencyLimit(reqs []LimitRequest) int {
 }
 
 // countPermits counts the places that jobs other than this one have.
-func (p *Partition) countPermits(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *evaluation) {
-	t.own = nil
-	t.generations = 0
-	t.slots.valid = false
-	t.used, t.ends = 0, maxExpiry
-	key, own := permitKey(w.ID), ID{}
+func (p *Partition) countPermits(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
+	ev.own = nil
+	ev.generations = 0
+	ev.slots.valid = false
+	ev.used, ev.ends = 0, maxExpiry
+	key, own := permitKey(req.ID), ID{}
 	if job != 0 {
-		own = permitID(job, w)
+		own = permitID(job, req)
 	}
-	for h := range p.generations {
-		permits := h.ofKey(key)
+	for gen := range p.generations {
+		permits := gen.ofKey(key)
 		for i := range permits {
-			if l := &permits[i]; l.auxActive(now) && l.id != own && !p.countedBefore(now, h, l.id) {
-				t.used++
-				t.ends = min(t.ends, p.auxEnd(now, l))
+			if e := &permits[i]; e.auxActive(now) && e.id != own && !p.countedBefore(now, gen, e.id) {
+				ev.used++
+				ev.ends = min(ev.ends, p.auxEnd(now, e))
 			}
 		}
-		if h == &p.own && len(permits) >= maxKeyEntries && t.used < uint64(w.Limit.Count) {
+		if gen == &p.own && len(permits) >= maxKeyEntries && ev.used < uint64(req.Limit.Count) {
 			// Thousands of places have ended, and are still here. They go when the copies have
 			// heard of them.
-			t.used, t.ends = uint64(w.Limit.Count), min(t.ends, now+keepChangedFor)
+			ev.used, ev.ends = uint64(req.Limit.Count), min(ev.ends, now+keepChangedFor)
 		}
 	}
 }
 
 // dropExpiredPermits removes the places of a limit that have ended. Otherwise 400 jobs a second would
 // fill the lines that a key may have.
-func (p *Partition) dropExpiredPermits(now bucket.Instant, w *LimitRequest) {
-	key, dropped := permitKey(w.ID), 0
+func (p *Partition) dropExpiredPermits(now bucket.Instant, req *LimitRequest) {
+	key, dropped := permitKey(req.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
-		if l := p.own.at(i); l.auxActive(now) || p.hasUnsentChange(l, now) {
+		if e := p.own.at(i); e.auxActive(now) || p.hasUnsentChange(e, now) {
 			i++
 			continue
 		}
@@ -70,12 +70,12 @@ func (p *Partition) dropExpiredPermits(now bucket.Instant, w *LimitRequest) {
 }
 
 // releasePermits frees up to n places of a limit.
-func (p *Partition) releasePermits(now bucket.Instant, w *LimitRequest, n int) {
+func (p *Partition) releasePermits(now bucket.Instant, req *LimitRequest, n int) {
 	var ids []ID
-	for h := range p.generations {
-		for _, l := range h.ofKey(permitKey(w.ID)) {
-			if l.auxActive(now) && !p.countedBefore(now, h, l.id) {
-				ids = append(ids, l.id)
+	for gen := range p.generations {
+		for _, e := range gen.ofKey(permitKey(req.ID)) {
+			if e.auxActive(now) && !p.countedBefore(now, gen, e.id) {
+				ids = append(ids, e.id)
 			}
 		}
 	}
@@ -86,12 +86,12 @@ func (p *Partition) releasePermits(now bucket.Instant, w *LimitRequest, n int) {
 
 // countedBefore reports whether a history before h has the same place. A job counts once, though a
 // split or a renewal may have left its place in several histories.
-func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool {
+func (p *Partition) countedBefore(now bucket.Instant, gen *generation, id ID) bool {
 	for o := range p.generations {
-		if o == h {
+		if o == gen {
 			return false
 		}
-		if l := o.find(id, fixedFamily); l != nil && l.auxActive(now) {
+		if e := o.find(id, fixedFamily); e != nil && e.auxActive(now) {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func (p *Partition) countedBefore(now bucket.Instant, h *generation, id ID) bool
 // hasPermits reports whether the job has a place under every want that limits what runs at once.
 func (p *Partition) hasPermits(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && !w.Shadow && !p.hasAux(now, permitID(job, w)) {
+		if req := &reqs[i]; req.Limit.Unit == bucket.Places && !req.Shadow && !p.hasAux(now, permitID(job, req)) {
 			return false
 		}
 	}
@@ -109,68 +109,68 @@ func (p *Partition) hasPermits(now bucket.Instant, reqs []LimitRequest, job buck
 }
 
 // countNewPermits counts the places that a job is about to get, and the value that a check brings.
-func countNewPermits(now bucket.Instant, reqs []LimitRequest, ts []evaluation, op bucket.Op) {
+func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, op bucket.Op) {
 	for i := range reqs {
-		if w, t := &reqs[i], &ts[i]; t.fits && ((w.Limit.Unit == bucket.Places && op == bucket.Reserve) || w.Limit.Unit == bucket.Values) {
-			t.used++
-			t.ends = min(t.ends, now+w.Limit.Window.Micros())
+		if req, ev := &reqs[i], &evs[i]; ev.fits && ((req.Limit.Unit == bucket.Places && op == bucket.Reserve) || req.Limit.Unit == bucket.Values) {
+			ev.used++
+			ev.ends = min(ev.ends, now+req.Limit.Window.Micros())
 		}
 	}
 }
 
 // writePermit gives the job a place, or starts the time of its place again. It reports whether it
 // has used room.
-func (p *Partition) writePermit(now bucket.Instant, w *LimitRequest, job bucket.JobID) (added bool) {
-	l, added := p.writeAux(now, permitID(job, w), w.Limit.Window, 1)
-	l.setParam(firstHit) // see isOfJob
-	l.setDenying()
-	p.dropExpiredPermits(now, w)
+func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
+	e, added := p.writeAux(now, permitID(job, req), req.Limit.Window, 1)
+	e.setParam(firstHit) // see isOfJob
+	e.setDenying()
+	p.dropExpiredPermits(now, req)
 	return added
 }
 
 // renew starts the time of a job's places again. It is denied for good if one of them has ended:
 // another job may have that place by now.
 func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, out *bucket.Outcome) {
-	room := 0 // for places that only another history has: the own one alone is written
+	reserved := 0 // for places that only another history has: the own one alone is written
 	for i := range reqs {
-		w := &reqs[i]
-		if w.Limit.Unit != bucket.Places {
+		req := &reqs[i]
+		if req.Limit.Unit != bucket.Places {
 			continue
 		}
-		id := permitID(job, w)
+		id := permitID(job, req)
 		switch has := p.hasAux(now, id); {
-		case !has && !w.Shadow:
+		case !has && !req.Shadow:
 			p.reportWithoutSpending(now, reqs, i, out)
 			out.Never, out.Retry = true, 0
 			return
 		case has && p.own.find(id, fixedFamily) == nil:
-			room++
+			reserved++
 		}
 	}
-	if room > 0 && !p.reserveEvicting(now, reqs, room) {
+	if reserved > 0 && !p.reserveEvicting(now, reqs, reserved) {
 		p.reportFull(out, 1)
 		return
 	}
 	for i := range reqs {
-		if w := &reqs[i]; w.Limit.Unit == bucket.Places && p.hasAux(now, permitID(job, w)) && p.writePermit(now, w, job) {
-			room--
+		if req := &reqs[i]; req.Limit.Unit == bucket.Places && p.hasAux(now, permitID(job, req)) && p.writePermit(now, req, job) {
+			reserved--
 		}
 	}
-	p.table.release(room)
+	p.table.release(reserved)
 	p.reportAllowed(now, reqs, out)
 }
 
 // permitState fills in how a limit on what runs at once stands.
-func (t *evaluation) permitState(w *LimitRequest, now bucket.Instant, s *bucket.State) {
-	*s = bucket.State{Limit: w.Limit.Count, Remaining: t.remaining(w), Current: t.used}
-	if t.used > 0 {
-		s.Reset = clampWait(t.ends-now, w.Limit.Window.Micros())
+func (ev *evaluation) permitState(req *LimitRequest, now bucket.Instant, s *bucket.State) {
+	*s = bucket.State{Limit: req.Limit.Count, Remaining: ev.remaining(req), Current: ev.used}
+	if ev.used > 0 {
+		s.Reset = clampWait(ev.ends-now, req.Limit.Window.Micros())
 	}
-	if !t.fits {
-		s.Retry = clampWait(t.ends-now, maxWait)
-		if w.Limit.Unit == bucket.Places {
+	if !ev.fits {
+		s.Retry = clampWait(ev.ends-now, maxWait)
+		if req.Limit.Unit == bucket.Places {
 			s.Retry = min(s.Retry, jobRetry)
 		}
 	}
-	t.lockedState(now, 1, s)
+	ev.lockedState(now, 1, s)
 }

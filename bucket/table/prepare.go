@@ -42,31 +42,31 @@ type preparedGeneration struct {
 // no room for others.
 //
 // Errors are ErrFull, ErrHistories and ErrBadRecord. After an error pr counts as used.
-func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, ls *Export) error {
-	return p.prepare(pr, now, ls, false)
+func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, export *Export) error {
+	return p.prepare(pr, now, export, false)
 }
 
-func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFits bool) error {
+func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, whatFits bool) error {
 	if pr.partition != nil {
 		panic("bucket: PrepareInto called with a Prepared that is still in use")
 	}
 	now = clamp(now)
-	if len(ls.Generations) > maxGenerations {
-		return fmt.Errorf("prepare counters of %d histories: %w", len(ls.Generations), ErrTooManyGenerations)
+	if len(export.Generations) > maxGenerations {
+		return fmt.Errorf("prepare counters of %d histories: %w", len(export.Generations), ErrTooManyGenerations)
 	}
-	if n := ls.Len(); n > MaxPartitionEntries {
+	if n := export.Len(); n > MaxPartitionEntries {
 		return fmt.Errorf("prepare %d counters: %w", n, ErrFull)
 	}
-	past := slices.Clone(ls.Retired[:min(len(ls.Retired), maxRetired)]) // it becomes the partition's
-	*pr = Prepared{asOf: now, seq: ls.Seq, full: ls.Full, retired: past, generations: pr.generations[:0]}
-	for i := range ls.Generations {
-		c := &ls.Generations[i]
+	past := slices.Clone(export.Retired[:min(len(export.Retired), maxRetired)]) // it becomes the partition's
+	*pr = Prepared{asOf: now, seq: export.Seq, full: export.Full, retired: past, generations: pr.generations[:0]}
+	for i := range export.Generations {
+		c := &export.Generations[i]
 		if slices.ContainsFunc(pr.generations, func(o preparedGeneration) bool { return o.name == c.Name }) {
 			return fmt.Errorf("prepare history %v twice: %w", c.Name, ErrBadRecord)
 		}
 		x := pr.add(c)
 		var err error
-		x.entries, err = c.appendEntries(x.entries, now, ls.Full)
+		x.entries, err = c.appendEntries(x.entries, now, export.Full)
 		if err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, ls *Export, whatFi
 		_, total = p.capacityFor(pr)
 	}
 	if total > MaxPartitionEntries || !p.reserveNew(now, pr, whatFits) {
-		return fmt.Errorf("prepare %d counters in addition to %d: %w", ls.Len(), p.lenLocked(), ErrFull)
+		return fmt.Errorf("prepare %d counters in addition to %d: %w", export.Len(), p.lenLocked(), ErrFull)
 	}
 	pr.partition = p
 	p.preparedCount++
@@ -114,7 +114,7 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 	run := 0 // lines of the current key
 	for i := range c.Records {
 		r := &c.Records[i]
-		l, ok := r.entry(now)
+		e, ok := r.entry(now)
 		if i > 0 {
 			if before := &c.Records[i-1]; before.ID.Key == r.ID.Key {
 				run++
@@ -130,8 +130,8 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 		if !ok {
 			return nil, fmt.Errorf("record %d of history %v: %w", i, c.Name, ErrBadRecord)
 		}
-		if !whole || now < l.expiry() {
-			list = append(list, l)
+		if !whole || now < e.expiry() {
+			list = append(list, e)
 		}
 	}
 	return list, nil
@@ -161,8 +161,8 @@ func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 	total = have
 	for _, c := range pr.generations {
 		old := 0
-		if h := p.generationNamed(c.name); h != nil && credit {
-			old = h.count
+		if gen := p.generationNamed(c.name); gen != nil && credit {
+			old = gen.count
 		}
 		more += max(0, len(c.entries)-old)
 		total += max(0, len(c.entries)-old)
@@ -171,10 +171,10 @@ func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 }
 
 // missing returns how many of the lines h does not have.
-func (x *preparedGeneration) missing(h *generation) int {
+func (x *preparedGeneration) missing(gen *generation) int {
 	k := 0
 	for i := range x.entries {
-		if l := &x.entries[i]; h == nil || h.find(l.id, l.family()) == nil {
+		if e := &x.entries[i]; gen == nil || gen.find(e.id, e.family()) == nil {
 			k++
 		}
 	}

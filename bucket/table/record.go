@@ -37,35 +37,35 @@ func (r *Record) left() bucket.Instant { return bucket.Instant(r.Header >> expir
 func (r *Record) family() family       { return families[r.Header&kindMask] }
 
 // record returns the line as it is at now.
-func (p *Partition) record(l *entry, now bucket.Instant) Record {
-	if p.expired(l, now) {
-		return Record{ID: l.id, Header: uint64(l.kind())}
+func (p *Partition) record(e *entry, now bucket.Instant) Record {
+	if p.expired(e, now) {
+		return Record{ID: e.id, Header: uint64(e.kind())}
 	}
-	r := l.record(now)
-	if l.kind() == token {
-		p.tokenRecord(l, now, &r)
+	r := e.record(now)
+	if e.kind() == token {
+		p.tokenRecord(e, now, &r)
 	}
 	return r
 }
 
 // record is the part of Partition.record that needs no other line.
-func (l *entry) record(now bucket.Instant) Record {
-	r := Record{ID: l.id, Data: l.data}
+func (e *entry) record(now bucket.Instant) Record {
+	r := Record{ID: e.id, Data: e.data}
 	param := uint64(0)
-	switch k := l.kind(); k {
+	switch k := e.kind(); k {
 	case exact:
-		span := l.span()
-		last, shift := l.expiry()-span, exactShift(span)
+		span := e.span()
+		last, shift := e.expiry()-span, exactShift(span)
 		now = max(now, last) // if the clock jumped back, it counts as being at the last hit
-		left := l.exactExpired(now)
-		param = l.param() - left
-		m := entry{id: l.id}
+		left := e.exactExpired(now)
+		param = e.param() - left
+		m := entry{id: e.id}
 		for i := range param {
-			m.setExactStamp(i, uint32((last-l.exactTime(left+i, last, shift))>>shift))
+			m.setExactStamp(i, uint32((last-e.exactTime(left+i, last, shift))>>shift))
 		}
 		r.Data = m.data
 	case slots1, slots2, slots4:
-		last, g := l.expiry()-l.span(), l.layout()
+		last, g := e.expiry()-e.span(), e.layout()
 		newest := g.slot(last)
 		if now >= g.start(newest+1) {
 			g.clearPassed(&r.Data, newest, g.slot(now))
@@ -77,41 +77,41 @@ func (l *entry) record(now bucket.Instant) Record {
 		r.Data = g.rotated(&r.Data, newest+1)
 		param = uint64(last-g.start(newest)) << 8 / g.width
 	case fixed:
-		param = l.param()
-		r.Data = [5]uint64{l.data[fixedHits], uint64(l.clampToTwoWindows(l.fixedEnd() - now)), uint64(l.clampToTwoWindows(now - l.fixedStart()))}
+		param = e.param()
+		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.fixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.fixedStart()))}
 	}
-	r.Header = uint64(max(l.expiry()-now, 0))<<expiryShift | param<<recordParamShift | l.header&(denyingMask|kindMask)
+	r.Header = uint64(max(e.expiry()-now, 0))<<expiryShift | param<<recordParamShift | e.header&(denyingMask|kindMask)
 	return r
 }
 
 // clampToTwoWindows cuts a time of a fixed window to two windows before or after the export. Nodes of the
 // release before refuse a record with more, and with it the whole partition. A line has more if it
 // was folded, if it was just dropped (dropLine), or if the clock jumped back.
-func (l *entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
-	return min(max(d, -2*l.span()), 2*l.span())
+func (e *entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
+	return min(max(d, -2*e.span()), 2*e.span())
 }
 
 // tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
 // (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
 // the copy says what is missing of this history after its turn so far. Then copies of several
 // histories add up to what is missing of all.
-func (p *Partition) tokenRecord(l *entry, now bucket.Instant, r *Record) {
+func (p *Partition) tokenRecord(e *entry, now bucket.Instant, r *Record) {
 	var buf [maxGenerations]*entry
-	ls := p.entriesOf(l.id, tokenFamily, buf[:0])
-	sortByWrite(ls)
-	now = max(now, l.writtenAt())
+	entries := p.entriesOf(e.id, tokenFamily, buf[:0])
+	sortByWrite(entries)
+	now = max(now, e.writtenAt())
 	var end, refills bucket.Instant
-	for _, m := range ls {
+	for _, m := range entries {
 		at := m.writtenAt()
 		refills = m.expiry() - at
 		end = max(end, at) + refills
-		if m == l {
+		if m == e {
 			break
 		}
 	}
 	left := min(end-now, refills)
-	whole, frac := portion(l.data[tokenWhole], l.data[tokenPart], left, refills, uint64(l.span()))
-	r.Data = [5]uint64{whole, frac, uint64(max(now-l.notFullSince(), 0))}
+	whole, frac := portion(e.data[tokenWhole], e.data[tokenPart], left, refills, uint64(e.span()))
+	r.Data = [5]uint64{whole, frac, uint64(max(now-e.notFullSince(), 0))}
 	r.Header = r.Header&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
 }
 
@@ -137,99 +137,99 @@ func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint
 // entry returns the line of the record, with instants of this node's clock. It returns false for a
 // record that no export makes.
 func (r *Record) entry(now bucket.Instant) (entry, bool) {
-	l := entry{id: r.ID, header: r.Header & (denyingMask | kindMask), data: r.Data}
+	e := entry{id: r.ID, header: r.Header & (denyingMask | kindMask), data: r.Data}
 	left := r.left()
 	param := r.Header >> recordParamShift & 0xff
 	w := r.ID.Window()
-	k := l.kind()
+	k := e.kind()
 	if w < bucket.MinWindow || (w > bucket.MaxWindow && (w != bucket.Month || k != fixed)) {
-		return l, false
+		return e, false
 	}
 	span := w.Micros()
-	l.setExpiry(now + left)
+	e.setExpiry(now + left)
 	last := now + left - span
 	ok := left <= span
 	switch k {
 	case exact:
-		ok = ok && param <= maxExact && l.exactFromRecord(last, param)
+		ok = ok && param <= maxExact && e.exactFromRecord(last, param)
 	case slots1, slots2, slots4:
 		// If hits are lent until an instant ahead, the line expires a window after that.
 		if g := layoutOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
 			ok = true
 		}
-		l.slotsFromRecord(last, param)
+		e.slotsFromRecord(last, param)
 	case fixed:
 		ok = true
-		l.fixedFromRecord(now, param)
+		e.fixedFromRecord(now, param)
 	case token:
 		since := bucket.Instant(r.Data[2])
-		ok = l.data[tokenWhole] <= maxMissing && l.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
-		l.data[tokenWritten], l.data[tokenNotFullSince] = uint64(now), uint64(now-since)
-		l.resetMissing(now)
+		ok = e.data[tokenWhole] <= maxMissing && e.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
+		e.data[tokenWritten], e.data[tokenNotFullSince] = uint64(now), uint64(now-since)
+		e.resetMissing(now)
 	default:
 		ok = false
 	}
 	if ok && left == 0 {
 		// The line counts no more. Of a fixed window, the end does not matter then.
-		l = entry{id: l.id, header: uint64(k)}
-		l.setExpiry(now)
+		e = entry{id: e.id, header: uint64(k)}
+		e.setExpiry(now)
 	}
-	return l, ok
+	return e, ok
 }
 
 // exactFromRecord turns the ages of the hits into marks.
-func (l *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
-	shift := exactShift(l.span())
+func (e *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
+	shift := exactShift(e.span())
 	units := exactUnits(last, shift)
 	before := uint32(1<<31 - 1)
 	for i := range n {
-		age := l.exactStamp(i)
+		age := e.exactStamp(i)
 		if age > before {
 			return false
 		}
 		before = age
-		l.setExactStamp(i, uint32(units)-age)
+		e.setExactStamp(i, uint32(units)-age)
 	}
-	l.setParam(n)
+	e.setParam(n)
 	return true
 }
 
 // slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record
 // becomes one of ours, which begins with it, or up to 1/128 of a slot later: a phase is rounded up.
 // If the last hit came before that, it counts as the first one of its slot.
-func (l *entry) slotsFromRecord(last bucket.Instant, into uint64) {
-	span := l.span()
-	width := layoutOf(l.kind(), uint64(span), 0).width
+func (e *entry) slotsFromRecord(last bucket.Instant, into uint64) {
+	span := e.span()
+	width := layoutOf(e.kind(), uint64(span), 0).width
 	begin := last - bucket.Instant(into*width>>8)
 	s, off := uint64(begin+bias)/width, uint64(begin+bias)%width // without a phase, it begins in our slot s
 	phase := (off<<phaseBits + width - 1) / width
 	if phase > paramMask { // the beginning of the next slot
 		s, phase = s+1, 0
 	}
-	g := layoutOf(l.kind(), uint64(span), phase)
+	g := layoutOf(e.kind(), uint64(span), phase)
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
-	l.data = g.rotated(&l.data, (g.slotCount()-1)*(s+1))
-	l.header = l.header&(denyingMask|kindMask) | phase<<paramShift
-	l.setExpiry(max(last, g.start(s)) + span)
+	e.data = g.rotated(&e.data, (g.slotCount()-1)*(s+1))
+	e.header = e.header&(denyingMask|kindMask) | phase<<paramShift
+	e.setExpiry(max(last, g.start(s)) + span)
 }
 
 // fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
 // our window, it keeps the line until our own boundary (fixed.go).
-func (l *entry) fixedFromRecord(now bucket.Instant, param uint64) {
+func (e *entry) fixedFromRecord(now bucket.Instant, param uint64) {
 	// earlier releases have stored them uncut
-	until, since := l.clampToTwoWindows(bucket.Instant(l.data[1])), l.clampToTwoWindows(bucket.Instant(l.data[2]))
+	until, since := e.clampToTwoWindows(bucket.Instant(e.data[1])), e.clampToTwoWindows(bucket.Instant(e.data[2]))
 	end := now + until
-	l.data[fixedEnds], l.data[fixedBegan] = uint64(end), uint64(now-since)
+	e.data[fixedEnds], e.data[fixedBegan] = uint64(end), uint64(now-since)
 	expiry := end
-	switch start, next := l.id.Window().Bounds(end); {
+	switch start, next := e.id.Window().Bounds(end); {
 	case param == firstHit:
-		l.setParam(param)
+		e.setParam(param)
 	case param == inZone: // the boundary is not known here, but the two clocks do not differ by an hour
-		l.setParam(param)
+		e.setParam(param)
 		expiry = end.Add(time.Hour)
 	case inSecondHalf(end, start, next):
 		expiry = next
 	}
-	l.setExpiry(expiry)
+	e.setExpiry(expiry)
 }

@@ -39,10 +39,10 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 // refundAndReport refunds hits. The outcome has the most that went back under any limit.
 func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
 	var before [bucket.MaxWants]uint64
-	ts := p.evaluations(len(reqs))
+	evs := p.evaluations(len(reqs))
 	for i := range reqs {
-		p.evaluate(now, &reqs[i], 0, &ts[i])
-		before[i] = ts[i].used
+		p.evaluate(now, &reqs[i], 0, &evs[i])
+		before[i] = evs[i].used
 	}
 	p.refundAll(now, reqs, hits, r)
 	p.reportAllowed(now, reqs, out)
@@ -59,95 +59,95 @@ func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hit
 func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt) {
 	at := receiptInstant(r, p.epoch)
 	for i := range reqs {
-		switch w := &reqs[i]; {
+		switch req := &reqs[i]; {
 		case hits == bucket.MaxHits && r == 0:
-			p.reset(now, w)
+			p.reset(now, req)
 		case hits == 0 || isDuplicate(reqs, i):
-		case w.Limit.Unit == bucket.Places:
-			p.releasePermits(now, w, int(hits))
+		case req.Limit.Unit == bucket.Places:
+			p.releasePermits(now, req, int(hits))
 		// of another epoch: somebody else may have brought the value, too
-		case w.Limit.Unit == bucket.Values && r != 0 && at < 0:
-		case w.Limit.Unit == bucket.Values:
-			p.refundValue(now, at, w, 0)
+		case req.Limit.Unit == bucket.Values && r != 0 && at < 0:
+		case req.Limit.Unit == bucket.Values:
+			p.refundValue(now, at, req, 0)
 		default:
-			p.refundLocked(now, at, w, w.amount(hits))
+			p.refundLocked(now, at, req, req.amount(hits))
 		}
 	}
 }
 
 // reset forgets all that was spent under a want, in all histories, and the offences against it.
-func (p *Partition) reset(now bucket.Instant, w *LimitRequest) {
+func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 	switch {
-	case w.Limit.Unit >= bucket.Places:
-		p.releasePermits(now, w, MaxPartitionEntries)
-	case w.Limit.Algorithm == bucket.TokenBucket:
-		for h := range p.generations {
-			if l := h.find(w.ID, tokenFamily); l != nil {
-				p.dropEntry(now, h, l)
+	case req.Limit.Unit >= bucket.Places:
+		p.releasePermits(now, req, MaxPartitionEntries)
+	case req.Limit.Algorithm == bucket.TokenBucket:
+		for gen := range p.generations {
+			if e := gen.find(req.ID, tokenFamily); e != nil {
+				p.dropEntry(now, gen, e)
 			}
 		}
 	default:
-		p.refundLocked(now, -1, w, math.MaxUint64)
+		p.refundLocked(now, -1, req, math.MaxUint64)
 	}
-	p.resetViolations(now, w)
+	p.resetViolations(now, req)
 }
 
-func (p *Partition) refundLocked(now, at bucket.Instant, w *LimitRequest, hits uint64) {
-	var t evaluation
-	p.findEntries(w, &t)
-	several := t.generations > 0
-	if several && at < 0 && w.Limit.Algorithm != bucket.TokenBucket {
-		for _, h := range p.others {
-			if l := h.find(w.ID, familyOf(w.Limit.Algorithm)); l != nil {
-				was := l.used(now, w.Limit.Count)
-				p.refundEntry(now, -1, w, min(hits, was), h, l)
+func (p *Partition) refundLocked(now, at bucket.Instant, req *LimitRequest, hits uint64) {
+	var ev evaluation
+	p.findEntries(req, &ev)
+	several := ev.generations > 0
+	if several && at < 0 && req.Limit.Algorithm != bucket.TokenBucket {
+		for _, gen := range p.others {
+			if e := gen.find(req.ID, familyOf(req.Limit.Algorithm)); e != nil {
+				was := e.used(now, req.Limit.Count)
+				p.refundEntry(now, -1, req, min(hits, was), gen, e)
 				hits -= min(hits, was)
 			}
 		}
 	}
-	switch l := t.own; {
-	case l == nil || hits == 0:
-	case several && w.Limit.Algorithm == bucket.TokenBucket:
-		if (at < 0 || at >= l.notFullSince()) && !p.expired(l, now) {
+	switch e := ev.own; {
+	case e == nil || hits == 0:
+	case several && req.Limit.Algorithm == bucket.TokenBucket:
+		if (at < 0 || at >= e.notFullSince()) && !p.expired(e, now) {
 			if at >= 0 {
-				hits = t.tokenRefundable(at, w.Limit.Count, hits)
+				hits = ev.tokenRefundable(at, req.Limit.Count, hits)
 			}
 			// as of the last spending, which the next refund counts from
-			t.writeTokenSum(0, w.Limit.Count, 0, hits)
+			ev.writeTokenSum(0, req.Limit.Count, 0, hits)
 		}
-		p.afterRefund(l)
+		p.afterRefund(e)
 	default:
-		p.refundEntry(now, at, w, hits, &p.own, l)
+		p.refundEntry(now, at, req, hits, &p.own, e)
 	}
 }
 
-func (p *Partition) refundEntry(now, at bucket.Instant, w *LimitRequest, hits uint64, h *generation, l *entry) {
+func (p *Partition) refundEntry(now, at bucket.Instant, req *LimitRequest, hits uint64, gen *generation, e *entry) {
 	if hits == 0 {
 		return
 	}
-	if l.refund(now, at, w.Limit.Count, hits) {
-		p.afterRefund(l)
+	if e.refund(now, at, req.Limit.Count, hits) {
+		p.afterRefund(e)
 	} else {
-		p.dropEntry(now, h, l)
+		p.dropEntry(now, gen, e)
 	}
 }
 
 // dropEntry drops a line that counts nothing more.
-func (p *Partition) dropEntry(now bucket.Instant, h *generation, l *entry) {
-	p.afterRefund(l)
-	if p.exportsChangesOf(l) {
+func (p *Partition) dropEntry(now bucket.Instant, gen *generation, e *entry) {
+	p.afterRefund(e)
+	if p.exportsChangesOf(e) {
 		// The line stays for a moment with nothing spent, so that the next export tells the copy.
-		l.end(now)
+		e.end(now)
 		return
 	}
-	h.removeEntry(l)
+	gen.removeEntry(e)
 	p.release(1)
 }
 
-func (p *Partition) afterRefund(l *entry) {
-	l.clearDenying()
+func (p *Partition) afterRefund(e *entry) {
+	e.clearDenying()
 	p.clearEvictHint()
-	p.recordChange(l)
+	p.recordChange(e)
 }
 
 // isDuplicate reports whether an earlier want has the same line.

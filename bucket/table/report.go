@@ -8,25 +8,25 @@ import (
 
 // report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many
 // hits were asked for.
-func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64, out *bucket.Outcome) {
+func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, out *bucket.Outcome) {
 	each := len(out.Each) == len(reqs)
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
+		req, ev := &reqs[i], &evs[i]
 		// The state of a want that cannot decide is only computed if the caller wants it: finding
 		// its Reset takes as long as a whole check.
-		candidate := !w.Shadow && t.fits == out.Allowed
-		if candidate && out.Allowed && out.By >= 0 && t.remaining(w) > out.Remaining {
+		candidate := !req.Shadow && ev.fits == out.Allowed
+		if candidate && out.Allowed && out.By >= 0 && ev.remaining(req) > out.Remaining {
 			candidate = false
 		}
 		if !candidate && !each {
 			continue
 		}
 		var s bucket.State
-		n := w.amount(n)
-		if w.Limit.Unit >= bucket.Places {
-			t.permitState(w, now, &s)
+		n := req.amount(n)
+		if req.Limit.Unit >= bucket.Places {
+			ev.permitState(req, now, &s)
 		} else {
-			p.state(now, w, t, n, &s)
+			p.state(now, req, ev, n, &s)
 		}
 		if each {
 			out.Each[i] = s
@@ -34,7 +34,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []evaluat
 		if !candidate {
 			continue
 		}
-		never := n > uint64(w.Limit.Most())
+		never := n > uint64(req.Limit.Most())
 		var better bool
 		switch {
 		case out.By < 0:
@@ -46,40 +46,40 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, ts []evaluat
 		}
 		if better {
 			out.By = i
-			out.Never = never && !t.fits
-			out.LockedOut = t.locked != 0 && !t.fits
+			out.Never = never && !ev.fits
+			out.LockedOut = ev.locked != 0 && !ev.fits
 			out.State = s
 		}
 	}
 }
 
 // state fills in how one want's limit stands.
-func (p *Partition) state(now bucket.Instant, w *LimitRequest, t *evaluation, n uint64, s *bucket.State) {
+func (p *Partition) state(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
 	s.Reset, s.Retry = 0, 0
-	most := uint64(w.Limit.Most())
-	s.Limit = uint32(most)
-	s.Remaining = t.remaining(w)
-	s.Current = t.used
-	if t.used > 0 {
+	capacity := uint64(req.Limit.Most())
+	s.Limit = uint32(capacity)
+	s.Remaining = ev.remaining(req)
+	s.Current = ev.used
+	if ev.used > 0 {
 		need := uint64(1)
-		if t.used > most {
-			need = t.used - most + 1
+		if ev.used > capacity {
+			need = ev.used - capacity + 1
 		}
-		s.Reset = t.timeUntil(w, now, need)
-		if !t.fits && n <= most {
+		s.Reset = ev.timeUntil(req, now, need)
+		if !ev.fits && n <= capacity {
 			s.Retry = s.Reset
-			if again := t.used + n - most; again != need {
-				s.Retry = t.timeUntil(w, now, again)
+			if again := ev.used + n - capacity; again != need {
+				s.Retry = ev.timeUntil(req, now, again)
 			}
 		}
-		if p.pending != nil && (!t.fits || t.used >= most) {
-			p.shortenWaits(now, w, t, n, s)
+		if p.pending != nil && (!ev.fits || ev.used >= capacity) {
+			p.shortenWaits(now, req, ev, n, s)
 		}
 	}
-	t.lockedState(now, n, s)
-	if w.CountDenied {
-		if l := p.own.find(w.ID.Attempts(), attemptsFamily); l != nil {
-			s.Current = addSat(s.Current, l.used(now, w.Limit.Count))
+	ev.lockedState(now, n, s)
+	if req.CountDenied {
+		if e := p.own.find(req.ID.Attempts(), attemptsFamily); e != nil {
+			s.Current = addSat(s.Current, e.used(now, req.Limit.Count))
 		}
 	}
 }

@@ -17,31 +17,31 @@ import "github.com/stint-limiter/stint/bucket"
 // settle settles a job under all wants, and ends its places.
 func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, cost int64, out *bucket.Outcome) {
 	repeat, found := p.jobState(now, job) >= jobSettled, false
-	ts := p.evaluations(len(reqs))
+	evs := p.evaluations(len(reqs))
 	reserved, isReserved := p.reservedBy(now, reqs, job)
 	for i := range reqs {
-		w := &reqs[i]
-		ts[i].amount = 0
+		req := &reqs[i]
+		evs[i].amount = 0
 		switch {
 		case isDuplicate(reqs, i):
-		case w.Limit.Unit == bucket.Places:
-			found = p.dropAux(now, permitID(job, w)) || found
-		case w.Limit.Unit == bucket.Values:
+		case req.Limit.Unit == bucket.Places:
+			found = p.dropAux(now, permitID(job, req)) || found
+		case req.Limit.Unit == bucket.Values:
 			found = found || p.hasAux(now, jobRecordID(job))
-			p.settleTicket(now, w, job, bucket.AsReserved)
+			p.settleTicket(now, req, job, bucket.AsReserved)
 			if cost == 0 && !repeat {
-				p.refundValue(now, p.countedAt(now, job), w, job)
+				p.refundValue(now, p.countedAt(now, job), req, job)
 			}
-		case w.Limit.Unit == bucket.Requests:
+		case req.Limit.Unit == bucket.Requests:
 			requests := int64(bucket.AsReserved)
-			if cost == 0 && w.Refundable == bucket.RefundableAll {
+			if cost == 0 && req.Refundable == bucket.RefundableAll {
 				requests = 0
 			}
-			_, had := p.settleTicket(now, w, job, requests)
+			_, had := p.settleTicket(now, req, job, requests)
 			found = found || had
-		case w.Limit.Unit == bucket.Hits && !repeat:
-			more, had := p.settleTicket(now, w, job, cost)
-			ts[i].amount, found = more, found || had
+		case req.Limit.Unit == bucket.Hits && !repeat:
+			more, had := p.settleTicket(now, req, job, cost)
+			evs[i].amount, found = more, found || had
 		}
 	}
 	if !repeat {
@@ -49,7 +49,7 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 		if found {
 			state = jobSettled
 		}
-		p.charge(now, reqs, ts)
+		p.charge(now, reqs, evs)
 		if p.reserveEvicting(now, reqs, 1) {
 			p.writeJobRecord(now, job, state)
 		}
@@ -67,8 +67,8 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, l *entry) {
-			hits, found = addSat(hits, l.data[fixedHits]), true
+		p.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, e *entry) {
+			hits, found = addSat(hits, e.data[fixedHits]), true
 		})
 	}
 	return hits, found
@@ -77,7 +77,7 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 // countedAt returns when a job was counted, or -1 if that is forgotten.
 func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	p.eachAux(now, jobRecordID(job), func(_ *generation, l *entry) { at = l.fixedStart() })
+	p.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.fixedStart() })
 	return at
 }
 
@@ -86,18 +86,18 @@ func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Insta
 //
 // After a split there may be a ticket in several histories, each with hits of its own. They are
 // reserved for the same job, so its cost is taken from one after the other.
-func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
+func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
-	p.eachAux(now, ticketID(job, w.ID), func(h *generation, l *entry) {
-		reserved := l.data[fixedHits]
-		at, transferred := p.auxWrittenAt(l)
-		p.dropEntry(now, h, l)
-		p.removeReserved(at, w.ID, reserved)
+	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
+		reserved := e.data[fixedHits]
+		at, transferred := p.auxWrittenAt(e)
+		p.dropEntry(now, gen, e)
+		p.removeReserved(at, req.ID, reserved)
 		found = true
 		if cost == bucket.AsReserved {
 			return
 		}
-		p.refundReserved(now, at, transferred, w, subSat(reserved, left), h)
+		p.refundReserved(now, at, transferred, req, subSat(reserved, left), gen)
 		left = subSat(left, reserved)
 	})
 	if !found || cost == bucket.AsReserved {
@@ -108,46 +108,46 @@ func (p *Partition) settleTicket(now bucket.Instant, w *LimitRequest, job bucket
 
 // Reserved returns how many hits of a limit are reserved by jobs that are not settled yet. It looks
 // at all lines of the partition, so it is too slow for checks.
-func (p *Partition) Reserved(now bucket.Instant, w *LimitRequest) (hits uint64) {
+func (p *Partition) Reserved(now bucket.Instant, req *LimitRequest) (hits uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now = clamp(now)
-	p.eachTicket(now, w, func(l *entry) { hits = addSat(hits, l.data[fixedHits]) })
+	p.eachTicket(now, req, func(e *entry) { hits = addSat(hits, e.data[fixedHits]) })
 	return hits
 }
 
 // eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
-func (p *Partition) eachTicket(now bucket.Instant, w *LimitRequest, f func(*entry)) {
-	ticket := ticketID(0, w.ID).Entry
-	for h := range p.generations {
-		for i := range h.size() {
-			if l := h.at(i); l.id.Entry == ticket && l.kind() == fixed && l.auxActive(now) {
-				f(l)
+func (p *Partition) eachTicket(now bucket.Instant, req *LimitRequest, f func(*entry)) {
+	ticket := ticketID(0, req.ID).Entry
+	for gen := range p.generations {
+		for i := range gen.size() {
+			if e := gen.at(i); e.id.Entry == ticket && e.kind() == fixed && e.auxActive(now) {
+				f(e)
 			}
 		}
 	}
 }
 
 // reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
-func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *evaluation, op bucket.Op, amount uint64) bool {
+func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *evaluation, op bucket.Op, amount uint64) bool {
 	if p.pending == nil && op != bucket.Reserve {
 		return false
 	}
-	counter := t.own
-	if counter == nil && t.generations > 0 {
-		counter = t.all[0]
+	counter := ev.own
+	if counter == nil && ev.generations > 0 {
+		counter = ev.all[0]
 	}
 	var reserved uint64
-	count := func(l pendingHits) {
-		valueCounts := w.Limit.Unit == bucket.Values && now < l.ends+w.Limit.Window.Micros()
-		if valueCounts || l.stillCounts(now, counter) {
-			reserved = addSat(reserved, l.hits)
+	count := func(e pendingHits) {
+		valueCounts := req.Limit.Unit == bucket.Values && now < e.ends+req.Limit.Window.Micros()
+		if valueCounts || e.stillCounts(now, counter) {
+			reserved = addSat(reserved, e.hits)
 		}
 	}
 	if p.pending != nil {
-		for _, l := range p.pending.reserved {
-			if l.id == w.ID && now < l.ends+ticketWindow.Micros() {
-				count(l)
+		for _, e := range p.pending.reserved {
+			if e.id == req.ID && now < e.ends+ticketWindow.Micros() {
+				count(e)
 			}
 		}
 	}
@@ -157,36 +157,36 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, w *LimitRequest, t *eval
 	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in
 	// a lockout.
 	reserved = 0
-	p.eachTicket(now, w, func(l *entry) {
-		at, transferred := p.auxWrittenAt(l)
+	p.eachTicket(now, req, func(e *entry) {
+		at, transferred := p.auxWrittenAt(e)
 		if transferred {
 			at += 2 * maxTransferSkew
 		}
-		count(pendingHits{hits: l.data[fixedHits], ends: at})
+		count(pendingHits{hits: e.data[fixedHits], ends: at})
 	})
 	return reserved >= amount
 }
 
 // refundReserved takes hits that were spent at an instant out of the history that they were spent in. at
 // and travelled come from notedAt.
-func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, w *LimitRequest, hits uint64, h *generation) {
-	l := h.find(w.ID, familyOf(w.Limit.Algorithm))
-	if l == nil || hits == 0 {
+func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req *LimitRequest, hits uint64, gen *generation) {
+	e := gen.find(req.ID, familyOf(req.Limit.Algorithm))
+	if e == nil || hits == 0 {
 		return
 	}
-	if w.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
+	if req.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
 		var buf [maxGenerations]*entry
-		if len(p.entriesOf(w.ID, tokenFamily, buf[:0])) > 1 {
+		if len(p.entriesOf(req.ID, tokenFamily, buf[:0])) > 1 {
 			// The lines refill one after the other, as one bucket. Only the own one can be written
 			// for all.
-			p.refundLocked(now, at, w, hits)
+			p.refundLocked(now, at, req, hits)
 			return
 		}
 	}
 	if transferred {
-		at, hits = l.asFirstHits(at, w, hits)
+		at, hits = e.asFirstHits(at, req, hits)
 	}
-	p.refundEntry(now, at, w, hits, h, l)
+	p.refundEntry(now, at, req, hits, gen, e)
 }
 
 // asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If
@@ -195,18 +195,18 @@ func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, w *
 //
 // A window that begins with its first hit gives nothing back: the hits may be the last ones of the
 // window before.
-func (l *entry) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bucket.Instant, uint64) {
+func (e *entry) asFirstHits(at bucket.Instant, req *LimitRequest, hits uint64) (bucket.Instant, uint64) {
 	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*maxTransferSkew }
-	switch w.Limit.Algorithm {
+	switch req.Limit.Algorithm {
 	case bucket.FixedWindow:
 		// only for the length: the line's end may be of another clock
-		start, end := w.Bounds(l.fixedEnd() - l.span()/2)
-		if mayBeFirst(l.fixedStart()) && at >= l.fixedEnd()-(end-start) {
-			return l.fixedStart(), hits
+		start, end := req.Bounds(e.fixedEnd() - e.span()/2)
+		if mayBeFirst(e.fixedStart()) && at >= e.fixedEnd()-(end-start) {
+			return e.fixedStart(), hits
 		}
 	case bucket.TokenBucket:
-		if began := l.notFullSince(); mayBeFirst(began) {
-			left, _ := spentAfter(hits, 0, uint64(began-at), w.Limit.Count, uint64(l.span()))
+		if began := e.notFullSince(); mayBeFirst(began) {
+			left, _ := spentAfter(hits, 0, uint64(began-at), req.Limit.Count, uint64(e.span()))
 			return began, left
 		}
 	}
@@ -215,14 +215,14 @@ func (l *entry) asFirstHits(at bucket.Instant, w *LimitRequest, hits uint64) (bu
 
 // charge spends the amounts of the tallies, whatever the limits say. If there is no room for a
 // line, its amount is not spent.
-func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, ts []evaluation) {
+func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, evs []evaluation) {
 	for i := range reqs {
-		p.findEntries(&reqs[i], &ts[i])
-		ts[i].countUsed(&reqs[i], now)
+		p.findEntries(&reqs[i], &evs[i])
+		evs[i].countUsed(&reqs[i], now)
 	}
-	if !p.insertMissing(now, reqs, ts, 0) {
+	if !p.insertMissing(now, reqs, evs, 0) {
 		p.table.full.Add(1)
 		return
 	}
-	p.spend(now, 0, reqs, ts)
+	p.spend(now, 0, reqs, evs)
 }

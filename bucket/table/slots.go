@@ -15,7 +15,7 @@ import "github.com/stint-limiter/stint/bucket"
 // line. A line that came from another node keeps the phase that its slots had there, rounded up. So
 // k moves make it stricter by k/128 of a slot, not by k slots.
 
-func (l *entry) layout() slotLayout { return layoutOf(l.kind(), uint64(l.span()), l.param()) }
+func (e *entry) layout() slotLayout { return layoutOf(e.kind(), uint64(e.span()), e.param()) }
 
 // A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
 // check makes it once, and uses it to count, to spend and to tell a wait.
@@ -27,11 +27,11 @@ type slotView struct {
 }
 
 // view fills in v. If now is before the last hit, the view is of the last hit's instant.
-func (l *entry) view(v *slotView, now bucket.Instant) {
-	v.layout = l.layout()
+func (e *entry) view(v *slotView, now bucket.Instant) {
+	v.layout = e.layout()
 	v.valid = true
-	v.data = l.data
-	last := l.expiry() - l.span()
+	v.data = e.data
+	last := e.expiry() - e.span()
 	if now <= last {
 		v.current = v.layout.slot(last)
 		return
@@ -47,58 +47,58 @@ func (v *slotView) wait(need uint64, expiry bucket.Instant) bucket.Instant {
 	return v.layout.wait(&v.data, v.current, need, expiry)
 }
 
-func (l *entry) slotsUsed(now bucket.Instant) uint64 {
+func (e *entry) slotsUsed(now bucket.Instant) uint64 {
 	var v slotView
-	l.view(&v, now)
+	e.view(&v, now)
 	return v.layout.sum(&v.data)
 }
 
-func (l *entry) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
+func (e *entry) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
 	var v slotView
-	l.view(&v, now)
-	return v.wait(need, l.expiry())
+	e.view(&v, now)
+	return v.wait(need, e.expiry())
 }
 
-func (l *entry) slotsSpend(now bucket.Instant, hits uint64) {
+func (e *entry) slotsSpend(now bucket.Instant, hits uint64) {
 	var v slotView
-	l.view(&v, now)
-	l.slotsAdd(&v, now, hits)
+	e.view(&v, now)
+	e.slotsAdd(&v, now, hits)
 }
 
 // slotsAdd spends hits on the line, and keeps its view up to date.
-func (l *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
-	span := l.span()
-	now = max(now, l.expiry()-span)
-	l.setExpiry(now + span)
+func (e *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
+	span := e.span()
+	now = max(now, e.expiry()-span)
+	e.setExpiry(now + span)
 	for {
 		n := addSat(v.layout.hits(&v.data, v.current), hits)
 		if n > v.layout.maxHits() {
 			if v.layout.lanesLog > 1 {
 				// The slot is full: COUNT was raised on the live line, or copies were added up.
-				l.data = v.data
-				l.convert(max(l.kind()+1, slidingKind(n)), 0)
-				l.view(v, now)
+				e.data = v.data
+				e.convert(max(e.kind()+1, slidingKind(n)), 0)
+				e.view(v, now)
 				continue
 			}
 			n = v.layout.maxHits()
 		}
 		v.layout.setHits(&v.data, v.current, n)
-		l.data = v.data
+		e.data = v.data
 		return
 	}
 }
 
 // slotsRefund keeps the hits that no longer count: if the clock jumps back, they count again.
-func (l *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
-	g := l.layout()
-	span := l.span()
-	last := l.expiry() - span
+func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
+	g := e.layout()
+	span := e.span()
+	last := e.expiry() - span
 	now = max(now, last)
 	first, end := g.slot(now)-(g.slotCount()-1), g.slot(last)
 	take := func(s uint64) {
-		v := g.hits(&l.data, s)
+		v := g.hits(&e.data, s)
 		d := min(v, hits)
-		g.setHits(&l.data, s, v-d)
+		g.setHits(&e.data, s, v-d)
 		hits -= d
 	}
 	if at >= 0 {
@@ -114,9 +114,9 @@ func (l *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 		take(s)
 	}
 	for s := end; s > end-g.slotCount(); s-- {
-		if g.hits(&l.data, s) > 0 {
+		if g.hits(&e.data, s) > 0 {
 			// The hits that are left were spent before their slot ended.
-			l.setExpiry(min(last, g.start(s+1)-1) + span)
+			e.setExpiry(min(last, g.start(s+1)-1) + span)
 			return true
 		}
 	}
@@ -130,18 +130,18 @@ type timedHits struct {
 }
 
 // hits lists the hits of a sliding line that count at now, oldest first.
-func (l *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
+func (e *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	h := buf[:0]
-	span := l.span()
-	last := l.expiry() - span
-	if l.kind() == exact {
-		for i, n := l.exactExpired(now), l.param(); i < n; i++ {
-			h = append(h, timedHits{l.exactTime(i, last, exactShift(span)), 1})
+	span := e.span()
+	last := e.expiry() - span
+	if e.kind() == exact {
+		for i, n := e.exactExpired(now), e.param(); i < n; i++ {
+			h = append(h, timedHits{e.exactTime(i, last, exactShift(span)), 1})
 		}
 		return h
 	}
 	var v slotView
-	l.view(&v, now)
+	e.view(&v, now)
 	for s := v.current - (v.layout.slotCount() - 1); s <= v.current; s++ {
 		if n := v.layout.hits(&v.data, s); n > 0 {
 			h = append(h, timedHits{min(last, v.layout.start(s+1)-1), n})
@@ -157,16 +157,16 @@ func (l *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 // only become coarser until the line expires. Every hit goes to the slot of the latest time at
 // which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
 // new kind.
-func (l *entry) convert(k kind, param uint64) {
+func (e *entry) convert(k kind, param uint64) {
 	var buf [40]timedHits
-	last := l.expiry() - l.span()
-	h := l.hits(last, &buf)
-	l.setHits(k, param, last, h)
+	last := e.expiry() - e.span()
+	h := e.hits(last, &buf)
+	e.setHits(k, param, last, h)
 }
 
 // setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
-func (l *entry) setHits(k kind, param uint64, last bucket.Instant, h []timedHits) {
-	span := l.span()
+func (e *entry) setHits(k kind, param uint64, last bucket.Instant, h []timedHits) {
+	span := e.span()
 again:
 	for {
 		g := layoutOf(k, uint64(span), param)
@@ -187,10 +187,10 @@ again:
 			}
 			g.setHits(&m, s, v)
 		}
-		flags := l.header & denyingMask
-		l.header = uint64(k) | flags | param<<paramShift
-		l.data = m
-		l.setExpiry(last + span)
+		flags := e.header & denyingMask
+		e.header = uint64(k) | flags | param<<paramShift
+		e.data = m
+		e.setExpiry(last + span)
 		return
 	}
 }

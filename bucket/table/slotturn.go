@@ -23,25 +23,25 @@ type slotRotation struct {
 
 // rotateSlots makes a line of the holder's table one of this node's. It returns false if the last hit
 // would fall into the slot before its own. That is rare. Record.line can read such a line.
-func (l *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
-	if layout := l.header & (paramMask<<paramShift | kindMask); t.window != l.id.Window() || t.layout != layout || t.ahead != ahead {
-		*t = newSlotRotation(l, ahead)
+func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
+	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.id.Window() || t.layout != layout || t.ahead != ahead {
+		*t = newSlotRotation(e, ahead)
 		t.layout = layout
 	}
-	last := l.expiry() - t.span
+	last := e.expiry() - t.span
 	if (uint64(last+bias)-t.from.offset)%t.from.width < t.late {
 		return false
 	}
 	if t.turn != 0 {
-		l.data = t.from.rotated(&l.data, t.turn)
+		e.data = t.from.rotated(&e.data, t.turn)
 	}
-	l.header = l.header&(denyingMask|kindMask) | t.phase<<paramShift
-	l.setExpiry(last + ahead + t.span)
+	e.header = e.header&(denyingMask|kindMask) | t.phase<<paramShift
+	e.setExpiry(last + ahead + t.span)
 	return true
 }
 
-func newSlotRotation(l *entry, ahead bucket.Instant) slotRotation {
-	g := l.layout()
+func newSlotRotation(e *entry, ahead bucket.Instant) slotRotation {
+	g := e.layout()
 	width, slots := int64(g.width), int64(g.slotCount())
 	shift := int64(g.offset) + int64(ahead)
 	begin := (shift%width + width) % width // where in a slot of this node's clock the holder's slots begin
@@ -52,5 +52,5 @@ func newSlotRotation(l *entry, ahead bucket.Instant) slotRotation {
 		phase = 0
 		moved++
 	}
-	return slotRotation{window: l.id.Window(), ahead: ahead, span: l.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
+	return slotRotation{window: e.id.Window(), ahead: ahead, span: e.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
 }

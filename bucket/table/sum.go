@@ -15,37 +15,37 @@ import (
 // the other, in the order in which they were last written.
 
 // usedInAll returns how many hits count at now, of all histories.
-func (t *evaluation) usedInAll(w *LimitRequest, now bucket.Instant) uint64 {
-	ls := t.all[:t.generations]
-	if w.Limit.Algorithm == bucket.TokenBucket {
-		whole, frac := unrefilled(ls, now, w.Limit.Count)
+func (ev *evaluation) usedInAll(req *LimitRequest, now bucket.Instant) uint64 {
+	entries := ev.all[:ev.generations]
+	if req.Limit.Algorithm == bucket.TokenBucket {
+		whole, frac := unrefilled(entries, now, req.Limit.Count)
 		if frac > 0 {
 			whole++
 		}
 		return whole
 	}
 	var n uint64
-	for _, l := range ls {
-		n = addSat(n, l.used(now, w.Limit.Count))
+	for _, e := range entries {
+		n = addSat(n, e.used(now, req.Limit.Count))
 	}
 	return n
 }
 
 // waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
 // it by halves, which is fast enough for a rare case.
-func (t *evaluation) waitInAll(w *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
-	ls := t.all[:t.generations]
+func (ev *evaluation) waitInAll(req *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
+	entries := ev.all[:ev.generations]
 	var last bucket.Instant // by then all lines have expired
-	if w.Limit.Algorithm == bucket.TokenBucket {
-		last = fullAgainAt(ls)
+	if req.Limit.Algorithm == bucket.TokenBucket {
+		last = fullAgainAt(entries)
 	}
-	for _, l := range ls {
-		last = max(last, l.expiry())
+	for _, e := range entries {
+		last = max(last, e.expiry())
 	}
 	lo, hi := now, max(now, last) // too many are used at lo, and few enough at hi
 	for lo+1 < hi {
 		mid := lo + (hi-lo)/2
-		if t.usedInAll(w, mid) > t.used-need {
+		if ev.usedInAll(req, mid) > ev.used-need {
 			lo = mid
 		} else {
 			hi = mid
@@ -56,48 +56,48 @@ func (t *evaluation) waitInAll(w *LimitRequest, now bucket.Instant, need uint64)
 
 // spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind
 // what the other histories have seen.
-func (t *evaluation) spendWithOthers(w *LimitRequest, now bucket.Instant) {
-	switch w.Limit.Algorithm {
+func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
+	switch req.Limit.Algorithm {
 	case bucket.TokenBucket:
-		t.writeTokenSum(now, w.Limit.Count, t.amount, 0)
+		ev.writeTokenSum(now, req.Limit.Count, ev.amount, 0)
 		return
 	case bucket.SlidingWindow:
-		for _, l := range t.all[:t.generations] {
-			if now < l.expiry() {
-				now = max(now, l.expiry()-l.span())
+		for _, e := range ev.all[:ev.generations] {
+			if now < e.expiry() {
+				now = max(now, e.expiry()-e.span())
 			}
 		}
 	case bucket.FixedWindow:
-		for _, l := range t.all[:t.generations] {
-			if t.own.fixedEnd() <= now && now < l.fixedEnd() {
-				now = max(now, l.fixedStart())
+		for _, e := range ev.all[:ev.generations] {
+			if ev.own.fixedEnd() <= now && now < e.fixedEnd() {
+				now = max(now, e.fixedStart())
 			}
 		}
 	case bucket.FirstHitWindow:
 		// A window that another history has begun goes on in the own line, and ends when it would have.
 		end := now
-		for _, l := range t.all[:t.generations] {
-			end = max(end, l.fixedEnd())
+		for _, e := range ev.all[:ev.generations] {
+			end = max(end, e.fixedEnd())
 		}
-		if t.own.fixedEnd() <= now && now < end {
-			t.own.fixedBegin(now, end, firstHit, t.amount)
+		if ev.own.fixedEnd() <= now && now < end {
+			ev.own.fixedBegin(now, end, firstHit, ev.amount)
 			return
 		}
 	}
-	t.own.spend(now, w, t.amount)
+	ev.own.spend(now, req, ev.amount)
 }
 
 // sortByWrite sorts the lines of a token bucket by when they were last written.
-func sortByWrite(ls []*entry) {
-	slices.SortFunc(ls, func(a, b *entry) int { return cmp.Compare(a.writtenAt(), b.writtenAt()) })
+func sortByWrite(entries []*entry) {
+	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.writtenAt(), b.writtenAt()) })
 }
 
 // unrefilled returns how many tokens are missing of what all lines spent. It sorts them.
-func unrefilled(ls []*entry, now bucket.Instant, count uint32) (whole, frac uint64) {
-	if now >= fullAgainAt(ls) {
+func unrefilled(entries []*entry, now bucket.Instant, count uint32) (whole, frac uint64) {
+	if now >= fullAgainAt(entries) {
 		return 0, 0
 	}
-	span := uint64(ls[0].span())
+	span := uint64(entries[0].span())
 	var at bucket.Instant // until then the bucket has refilled
 	refill := func(until bucket.Instant) {
 		if until > at {
@@ -105,9 +105,9 @@ func unrefilled(ls []*entry, now bucket.Instant, count uint32) (whole, frac uint
 			at = until
 		}
 	}
-	for _, l := range ls {
-		refill(min(l.writtenAt(), now))
-		whole, frac = addSat(whole, l.data[tokenWhole]), frac+l.data[tokenPart]
+	for _, e := range entries {
+		refill(min(e.writtenAt(), now))
+		whole, frac = addSat(whole, e.data[tokenWhole]), frac+e.data[tokenPart]
 		if frac >= span {
 			whole, frac = addSat(whole, 1), frac-span
 		}
@@ -118,12 +118,12 @@ func unrefilled(ls []*entry, now bucket.Instant, count uint32) (whole, frac uint
 
 // fullAgainAt returns when all lines of a token bucket will be refilled, each at the COUNT that it
 // was written under.
-func fullAgainAt(ls []*entry) bucket.Instant {
-	sortByWrite(ls)
+func fullAgainAt(entries []*entry) bucket.Instant {
+	sortByWrite(entries)
 	var end bucket.Instant
-	for _, l := range ls {
-		at := l.writtenAt()
-		end = max(end, at) + max(l.expiry()-at, 0)
+	for _, e := range entries {
+		at := e.writtenAt()
+		end = max(end, at) + max(e.expiry()-at, 0)
 	}
 	return min(end, maxExpiry)
 }
@@ -132,19 +132,19 @@ func fullAgainAt(ls []*entry) bucket.Instant {
 // in all, but never fewer than none. The own line is then the last one written, so the bucket
 // refills the others first. That is why what is missing of them is subtracted as if they were
 // alone.
-func (t *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
-	ls := t.all[:t.generations]
-	for _, l := range ls {
-		now = max(now, l.writtenAt())
+func (ev *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
+	entries := ev.all[:ev.generations]
+	for _, e := range entries {
+		now = max(now, e.writtenAt())
 	}
-	whole, frac := unrefilled(ls, now, count)
+	whole, frac := unrefilled(entries, now, count)
 	if whole == 0 && frac == 0 {
-		t.own.data[tokenNotFullSince] = uint64(now)
+		ev.own.data[tokenNotFullSince] = uint64(now)
 	}
-	all := t.all
-	others := slices.DeleteFunc(all[:t.generations], func(l *entry) bool { return l == t.own })
+	all := ev.all
+	others := slices.DeleteFunc(all[:ev.generations], func(e *entry) bool { return e == ev.own })
 	othersWhole, othersFrac := unrefilled(others, now, count)
-	span := uint64(t.own.span())
+	span := uint64(ev.own.span())
 	if othersFrac > frac {
 		frac, othersWhole = frac+span, othersWhole+1
 	}
@@ -155,17 +155,17 @@ func (t *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give
 	} else {
 		whole -= give
 	}
-	t.own.resetMissing(now)
-	t.own.tokenWrite(now, whole, frac, count)
+	ev.own.resetMissing(now)
+	ev.own.tokenWrite(now, whole, frac, count)
 }
 
 // tokenRefundable returns how many of the hits that were spent at `at` the bucket has not refilled
 // since.
-func (t *evaluation) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
+func (ev *evaluation) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
 	last := at
-	for _, l := range t.all[:t.generations] {
-		last = max(last, l.writtenAt())
+	for _, e := range ev.all[:ev.generations] {
+		last = max(last, e.writtenAt())
 	}
-	whole, _ := spentAfter(hits, 0, uint64(last-at), count, uint64(t.own.span()))
+	whole, _ := spentAfter(hits, 0, uint64(last-at), count, uint64(ev.own.span()))
 	return whole
 }

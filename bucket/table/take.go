@@ -28,7 +28,7 @@ func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uin
 
 // decide counts what is used under every want, spends on all of them or none, and reports how they
 // stand.
-func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, ts []evaluation) {
+func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, evs []evaluation) {
 	resetOutcome(out)
 	n := max(hits, 1)
 	exceeded, auxEntries := false, 0
@@ -36,51 +36,51 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		auxEntries = 1 // the mark
 	}
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
-		p.evaluate(now, w, job.ID, t)
-		t.fits = (t.locked == 0 && t.used+w.amount(n) <= uint64(w.Limit.Most())) || job.Op == bucket.Charge
-		if t.fits {
-			t.amount = n
-			if w.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
-				t.amount = w.spends(hits)
-				auxEntries += w.auxEntries(job.Op)
+		req, ev := &reqs[i], &evs[i]
+		p.evaluate(now, req, job.ID, ev)
+		ev.fits = (ev.locked == 0 && ev.used+req.amount(n) <= uint64(req.Limit.Most())) || job.Op == bucket.Charge
+		if ev.fits {
+			ev.amount = n
+			if req.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
+				ev.amount = req.spends(hits)
+				auxEntries += req.auxEntries(job.Op)
 			}
 			continue
 		}
-		t.amount = 0
-		exceeded = exceeded || w.Limit.LocksOut()
-		if w.Shadow {
+		ev.amount = 0
+		exceeded = exceeded || req.Limit.LocksOut()
+		if req.Shadow {
 			out.Shadowed |= 1 << i
 		} else {
 			out.Allowed = false
 		}
 	}
 	if exceeded && (hits > 0 || job.Op == bucket.Reserve) {
-		p.recordViolations(now, reqs, ts, job.Op, n)
+		p.recordViolations(now, reqs, evs, job.Op, n)
 	}
 	switch {
 	case hits == 0 && job.Op != bucket.Reserve:
-		p.report(now, reqs, ts, n, out)
+		p.report(now, reqs, evs, n, out)
 		if len(reqs) == 1 && reqs[0].Shadow {
-			out.LockedOut = ts[0].locked != 0
+			out.LockedOut = evs[0].locked != 0
 		}
 		return
 	case !out.Allowed:
-		p.afterDenial(now, reqs, ts, n)
-	case !p.insertMissing(now, reqs, ts, auxEntries):
+		p.afterDenial(now, reqs, evs, n)
+	case !p.insertMissing(now, reqs, evs, auxEntries):
 		p.reportFull(out, 1)
 		return
 	default:
-		p.spend(now, 0, reqs, ts)
+		p.spend(now, 0, reqs, evs)
 		out.Receipt = receipt(now, p.epoch)
 	}
 	if auxEntries == 0 || !out.Allowed {
-		p.report(now, reqs, ts, n, out)
+		p.report(now, reqs, evs, n, out)
 		return
 	}
-	countNewPermits(now, reqs, ts, job.Op)
-	p.report(now, reqs, ts, n, out)
-	p.writeAuxEntries(now, reqs, ts, job, hits, auxEntries)
+	countNewPermits(now, reqs, evs, job.Op)
+	p.report(now, reqs, evs, n, out)
+	p.writeAuxEntries(now, reqs, evs, job, hits, auxEntries)
 }
 
 // reportFull answers so many checks that the table is full.
@@ -93,10 +93,10 @@ func (p *Partition) reportFull(out *bucket.Outcome, times uint32) {
 // insertMissing makes the lines that the wants need and do not have: all of them, or none if the
 // table is full. A shadow want never denies, so if there is only room for the others, the shadow
 // goes without a line. It also reserves room for notes of a job.
-func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []evaluation, auxEntries int) bool {
+func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, evs []evaluation, auxEntries int) bool {
 	missing, needed := 0, 0
 	for i := range reqs {
-		if ts[i].amount > 0 && ts[i].own == nil {
+		if evs[i].amount > 0 && evs[i].own == nil {
 			missing++
 			if !reqs[i].Shadow {
 				needed++
@@ -109,89 +109,89 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, ts []
 	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyEntries {
 		return false // see lineTable: more lines of one key would slow down its neighbours
 	}
-	room := missing
+	reserved := missing
 	if !p.reserveEvicting(now, reqs, missing+auxEntries) {
 		if needed == missing || (needed+auxEntries > 0 && !p.reserveEvicting(now, reqs, needed+auxEntries)) {
 			return false
 		}
-		room = needed
+		reserved = needed
 	}
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
-		if t.amount == 0 || p.own.find(w.ID, familyOf(w.Limit.Algorithm)) != nil {
+		req, ev := &reqs[i], &evs[i]
+		if ev.amount == 0 || p.own.find(req.ID, familyOf(req.Limit.Algorithm)) != nil {
 			continue
 		}
-		if room < missing && w.Shadow {
-			t.amount = 0
+		if reserved < missing && req.Shadow {
+			ev.amount = 0
 			continue
 		}
-		p.insert(w.ID, kindFor(&w.Limit))
-		room--
+		p.insert(req.ID, kindFor(&req.Limit))
+		reserved--
 		missing--
 	}
-	p.table.release(room) // two wants may need the same line
+	p.table.release(reserved) // two wants may need the same line
 	for i := range reqs {
-		p.findEntries(&reqs[i], &ts[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved lines
 	}
 	return true
 }
 
 // spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
 // until then.
-func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, ts []evaluation) {
+func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, evs []evaluation) {
 	for i := range reqs {
-		w, t := &reqs[i], &ts[i]
-		if t.amount == 0 {
+		req, ev := &reqs[i], &evs[i]
+		if ev.amount == 0 {
 			continue
 		}
-		if spentEarlier(ts, i) {
-			t.used += t.amount
-			if t.used >= uint64(w.Limit.Most()) {
-				p.markDenying(t.own)
+		if spentEarlier(evs, i) {
+			ev.used += ev.amount
+			if ev.used >= uint64(req.Limit.Most()) {
+				p.markDenying(ev.own)
 			}
-			t.slots.valid = false
+			ev.slots.valid = false
 			continue
 		}
 		if leasedUntil > 0 {
-			t.spendLeased(now, leasedUntil, w)
-			p.afterSpend(w, t)
+			ev.spendLeased(now, leasedUntil, req)
+			p.afterSpend(req, ev)
 		} else {
-			p.spendEvaluated(now, w, t)
+			p.spendEvaluated(now, req, ev)
 		}
 	}
 }
 
 // spendEvaluated spends the amount of one tally on its line.
-func (p *Partition) spendEvaluated(now bucket.Instant, w *LimitRequest, t *evaluation) {
+func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *evaluation) {
 	switch {
-	case t.slots.valid:
-		t.own.slotsAdd(&t.slots, now, t.amount)
-	case t.generations == 0:
-		t.own.spend(now, w, t.amount)
+	case ev.slots.valid:
+		ev.own.slotsAdd(&ev.slots, now, ev.amount)
+	case ev.generations == 0:
+		ev.own.spend(now, req, ev.amount)
 	default:
-		t.spendWithOthers(w, now)
+		ev.spendWithOthers(req, now)
 	}
-	p.afterSpend(w, t)
+	p.afterSpend(req, ev)
 }
 
 // afterSpend notes that the amount of a tally was spent on its line.
-func (p *Partition) afterSpend(w *LimitRequest, t *evaluation) {
-	t.used += t.amount
-	if t.used >= uint64(w.Limit.Most()) {
-		t.own.setDenying()
+func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
+	ev.used += ev.amount
+	if ev.used >= uint64(req.Limit.Most()) {
+		ev.own.setDenying()
 	} else {
-		t.own.clearDenying()
+		ev.own.clearDenying()
 		p.clearEvictHint()
 	}
-	p.recordChange(t.own)
+	p.recordChange(ev.own)
 }
 
 // spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
 // Callers should merge such wants. If they did not, the hits are counted once, and the strictest
 // limit holds.
-func spentEarlier(ts []evaluation, i int) bool {
+func spentEarlier(evs []evaluation, i int) bool {
 	for j := range i {
-		if ts[j].own == ts[i].own && ts[j].amount > 0 {
+		if evs[j].own == evs[i].own && evs[j].amount > 0 {
 			return true
 		}
 	}
@@ -200,69 +200,69 @@ func spentEarlier(ts []evaluation, i int) bool {
 
 // afterDenial marks the lines that deny, so that they are not evicted, and counts the denied
 // attempts of wants that ask for it.
-func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, ts []evaluation, n uint64) {
+func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64) {
 	for i := range reqs {
-		if w, t := &reqs[i], &ts[i]; !t.fits && !w.Shadow {
-			p.markAllDenying(w, t)
+		if req, ev := &reqs[i], &evs[i]; !ev.fits && !req.Shadow {
+			p.markAllDenying(req, ev)
 		}
 	}
 	counted := false
 	for i := range reqs {
-		if w := &reqs[i]; w.CountDenied && !w.Shadow && !ts[i].fits {
-			p.countAttempt(now, w, w.amount(n))
+		if req := &reqs[i]; req.CountDenied && !req.Shadow && !evs[i].fits {
+			p.countAttempt(now, req, req.amount(n))
 			counted = true
 		}
 	}
 	if counted {
 		for i := range reqs {
-			p.findEntries(&reqs[i], &ts[i]) // inserting lines of attempts has moved others
+			p.findEntries(&reqs[i], &evs[i]) // inserting lines of attempts has moved others
 		}
 	}
 }
 
 // markAllDenying marks the lines of a want as denying, in all histories.
-func (p *Partition) markAllDenying(w *LimitRequest, t *evaluation) {
-	if w.Limit.Unit == bucket.Values {
-		p.markValuesDenying(w)
+func (p *Partition) markAllDenying(req *LimitRequest, ev *evaluation) {
+	if req.Limit.Unit == bucket.Values {
+		p.markValuesDenying(req)
 	}
-	if t.own != nil {
-		p.markDenying(t.own)
+	if ev.own != nil {
+		p.markDenying(ev.own)
 	}
-	for _, l := range t.all[:t.generations] {
-		p.markDenying(l)
+	for _, e := range ev.all[:ev.generations] {
+		p.markDenying(e)
 	}
 }
 
 // countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an
 // attempt that is not counted does no harm.
-func (p *Partition) countAttempt(now bucket.Instant, w *LimitRequest, n uint64) {
-	l := p.own.find(w.ID.Attempts(), attemptsFamily)
-	if l == nil {
+func (p *Partition) countAttempt(now bucket.Instant, req *LimitRequest, n uint64) {
+	e := p.own.find(req.ID.Attempts(), attemptsFamily)
+	if e == nil {
 		if p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
-		l = p.insert(w.ID.Attempts(), attempts)
+		e = p.insert(req.ID.Attempts(), attempts)
 	}
-	if now >= l.expiry() {
-		l.clear(attempts)
+	if now >= e.expiry() {
+		e.clear(attempts)
 	}
-	l.slotsSpend(now, n)
+	e.slotsSpend(now, n)
 }
 
 // insert makes a line of the own history. The caller has reserved its room in the table.
 func (p *Partition) insert(id ID, k kind) *entry {
-	l := p.insertIn(&p.own, id, k)
+	e := p.insertIn(&p.own, id, k)
 	p.clearEvictHint()
-	return l
+	return e
 }
 
 // insertIn is insert for any history. Its callers must call clearEvictHint.
-func (p *Partition) insertIn(h *generation, id ID, k kind) *entry {
-	before := h.bytes()
-	h.grow(1)
-	l := h.insert(id, k)
-	if after := h.bytes(); after != before {
+func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
+	before := gen.bytes()
+	gen.grow(1)
+	e := gen.insert(id, k)
+	if after := gen.bytes(); after != before {
 		p.table.bytes.Add(after - before)
 	}
-	return l
+	return e
 }

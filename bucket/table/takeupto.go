@@ -26,7 +26,7 @@ func (p *Partition) TakeUpTo(now bucket.Instant, reqs []LimitRequest, hits, time
 			*granted, next.Each = next, granted.Each
 		case allowed == done:
 			*denied, next.Each = next, denied.Each
-			if !slices.ContainsFunc(reqs, func(w LimitRequest) bool { return w.CountDenied }) {
+			if !slices.ContainsFunc(reqs, func(req LimitRequest) bool { return req.CountDenied }) {
 				return allowed, nil // the others are denied as this one, and change nothing
 			}
 		}

@@ -33,91 +33,91 @@ func (p *Partition) evaluations(n int) []evaluation {
 
 // evaluate counts what is used under a want. What the check itself has already counts for nothing: the
 // place of its job, or its value.
-func (p *Partition) evaluate(now bucket.Instant, w *LimitRequest, job bucket.JobID, t *evaluation) {
-	t.locked = 0
-	if w.Limit.LocksOut() {
-		t.locked = p.lockedUntil(now, w)
+func (p *Partition) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
+	ev.locked = 0
+	if req.Limit.LocksOut() {
+		ev.locked = p.lockedUntil(now, req)
 	}
-	switch w.Limit.Unit {
+	switch req.Limit.Unit {
 	case bucket.Places:
-		p.countPermits(now, w, job, t)
+		p.countPermits(now, req, job, ev)
 		return
 	case bucket.Values:
-		p.countPermits(now, w, bucket.JobID(w.Value), t)
-		if t.used > uint64(w.Limit.Count) {
-			t.ends = p.valueFitsAt(now, w)
+		p.countPermits(now, req, bucket.JobID(req.Value), ev)
+		if ev.used > uint64(req.Limit.Count) {
+			ev.ends = p.valueFitsAt(now, req)
 		}
 		return
 	}
-	p.findEntries(w, t)
-	t.countUsed(w, now)
+	p.findEntries(req, ev)
+	ev.countUsed(req, now)
 }
 
 // amount returns what a check with so many hits spends under a want.
-func (w *LimitRequest) amount(hits uint64) uint64 {
-	if w.Limit.Unit == bucket.Hits {
+func (req *LimitRequest) amount(hits uint64) uint64 {
+	if req.Limit.Unit == bucket.Hits {
 		return hits
 	}
 	return min(hits, 1)
 }
 
 // findEntries finds the want's lines in all histories.
-func (p *Partition) findEntries(w *LimitRequest, t *evaluation) {
-	f := familyOf(w.Limit.Algorithm)
-	t.own, t.generations = p.own.find(w.ID, f), 0
+func (p *Partition) findEntries(req *LimitRequest, ev *evaluation) {
+	f := familyOf(req.Limit.Algorithm)
+	ev.own, ev.generations = p.own.find(req.ID, f), 0
 	if len(p.others) == 0 {
 		return
 	}
-	if all := p.entriesOf(w.ID, f, t.all[:0]); len(all) > 1 || t.own == nil {
-		t.generations = len(all)
+	if all := p.entriesOf(req.ID, f, ev.all[:0]); len(all) > 1 || ev.own == nil {
+		ev.generations = len(all)
 	}
 }
 
-func (t *evaluation) countUsed(w *LimitRequest, now bucket.Instant) {
-	t.slots.valid = false
-	switch l := t.own; {
-	case t.generations > 0:
-		t.used = t.usedInAll(w, now)
-	case l == nil || now >= l.expiry():
-		t.used = 0
-	case l.family() == slidingFamily && l.kind() != exact:
-		l.view(&t.slots, now)
-		t.used = t.slots.layout.sum(&t.slots.data)
+func (ev *evaluation) countUsed(req *LimitRequest, now bucket.Instant) {
+	ev.slots.valid = false
+	switch e := ev.own; {
+	case ev.generations > 0:
+		ev.used = ev.usedInAll(req, now)
+	case e == nil || now >= e.expiry():
+		ev.used = 0
+	case e.family() == slidingFamily && e.kind() != exact:
+		e.view(&ev.slots, now)
+		ev.used = ev.slots.layout.sum(&ev.slots.data)
 	default:
-		t.used = l.used(now, w.Limit.Count)
+		ev.used = e.used(now, req.Limit.Count)
 	}
 }
 
-func (t *evaluation) remaining(w *LimitRequest) uint32 {
-	if t.locked != 0 {
+func (ev *evaluation) remaining(req *LimitRequest) uint32 {
+	if ev.locked != 0 {
 		return 0
 	}
-	return uint32(subSat(uint64(w.Limit.Most()), t.used))
+	return uint32(subSat(uint64(req.Limit.Most()), ev.used))
 }
 
 // timeUntil returns how long it takes until `need` of the used hits no longer count. need is above
 // 0, and at most t.used.
-func (t *evaluation) timeUntil(w *LimitRequest, now bucket.Instant, need uint64) time.Duration {
+func (ev *evaluation) timeUntil(req *LimitRequest, now bucket.Instant, need uint64) time.Duration {
 	var at bucket.Instant
 	switch {
-	case t.slots.valid:
-		at = t.slots.wait(need, t.own.expiry())
-	case t.generations == 0:
-		at = t.own.waitUntil(now, w.Limit.Count, need)
+	case ev.slots.valid:
+		at = ev.slots.wait(need, ev.own.expiry())
+	case ev.generations == 0:
+		at = ev.own.waitUntil(now, req.Limit.Count, need)
 	default:
-		at = t.waitInAll(w, now, need)
+		at = ev.waitInAll(req, now, need)
 	}
 	switch {
-	case w.Limit.Algorithm == bucket.TokenBucket:
+	case req.Limit.Algorithm == bucket.TokenBucket:
 		return clampWait(at-now, maxWait)
-	case w.Calendar != 0: // a day may have 25 hours
-		this, next := w.Calendar.Lengths()
-		if w.ID.Window() == bucket.Month { // the line's month may have begun under another renewal day
+	case req.Calendar != 0: // a day may have 25 hours
+		this, next := req.Calendar.Lengths()
+		if req.ID.Window() == bucket.Month { // the line's month may have begun under another renewal day
 			this = max(this, bucket.Month.Micros())
 		}
 		return clampWait(at-now, max(this, next))
 	}
-	return clampWait(at-now, w.ID.Window().Micros())
+	return clampWait(at-now, req.ID.Window().Micros())
 }
 
 // maxWait is a hundred years. It fits into a time.Duration.

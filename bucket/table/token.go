@@ -25,16 +25,16 @@ const (
 	tokenMissing             // for refunds; see noteMissing
 )
 
-func (l *entry) writtenAt() bucket.Instant    { return bucket.Instant(l.data[tokenWritten]) }
-func (l *entry) notFullSince() bucket.Instant { return bucket.Instant(l.data[tokenNotFullSince]) }
+func (e *entry) writtenAt() bucket.Instant    { return bucket.Instant(e.data[tokenWritten]) }
+func (e *entry) notFullSince() bucket.Instant { return bucket.Instant(e.data[tokenNotFullSince]) }
 
 // tokenSpent returns the tokens that are missing at now.
-func (l *entry) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
-	at := l.refillStart(count)
+func (e *entry) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
+	at := e.refillStart(count)
 	if now <= at {
-		return l.data[tokenWhole], l.data[tokenPart]
+		return e.data[tokenWhole], e.data[tokenPart]
 	}
-	return spentAfter(l.data[tokenWhole], l.data[tokenPart], uint64(now-at), count, uint64(l.span()))
+	return spentAfter(e.data[tokenWhole], e.data[tokenPart], uint64(now-at), count, uint64(e.span()))
 }
 
 // spentAfter returns what is still missing of so many tokens after elapsed µs.
@@ -80,8 +80,8 @@ func refillTime(whole, frac uint64, count uint32, span uint64) bucket.Instant {
 	return bucket.Instant(min(q, uint64(maxExpiry)))
 }
 
-func (l *entry) tokenUsed(now bucket.Instant, count uint32) uint64 {
-	whole, frac := l.tokenSpent(now, count)
+func (e *entry) tokenUsed(now bucket.Instant, count uint32) uint64 {
+	whole, frac := e.tokenSpent(now, count)
 	if frac > 0 {
 		whole++
 	}
@@ -90,24 +90,24 @@ func (l *entry) tokenUsed(now bucket.Instant, count uint32) uint64 {
 
 // tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts
 // as one.
-func (l *entry) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
-	now = max(now, l.refillStart(count))
-	whole, frac := l.tokenSpent(now, count)
+func (e *entry) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
+	now = max(now, e.refillStart(count))
+	whole, frac := e.tokenSpent(now, count)
 	if frac > 0 {
 		need-- // the part comes back first
 	}
 	// If the line was last written under a larger COUNT, it expires sooner than this COUNT would say.
-	return min(now+refillTime(min(need, whole), frac, count, uint64(l.span())), l.expiry())
+	return min(now+refillTime(min(need, whole), frac, count, uint64(e.span())), e.expiry())
 }
 
-func (l *entry) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
-	now = max(now, l.refillStart(limit.Count))
-	whole, frac := l.tokenSpent(now, limit.Count)
+func (e *entry) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64) {
+	now = max(now, e.refillStart(limit.Count))
+	whole, frac := e.tokenSpent(now, limit.Count)
 	if whole == 0 && frac == 0 {
-		l.data[tokenNotFullSince] = uint64(now)
+		e.data[tokenNotFullSince] = uint64(now)
 	}
-	l.recordMissing(now, whole, limit)
-	l.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
+	e.recordMissing(now, whole, limit)
+	e.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
 }
 
 // maxMissing is the most tokens that a line notes as missing. Charges can exceed every limit, and
@@ -116,12 +116,12 @@ const maxMissing = 1<<40 - 1
 
 // tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
 // lent stays as it is.
-func (l *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
-	if l.param() != 0 {
-		l.setLeasedUntil(l.leasedUntil(), now)
+func (e *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
+	if e.param() != 0 {
+		e.setLeasedUntil(e.leasedUntil(), now)
 	}
-	l.data[tokenWhole], l.data[tokenPart], l.data[tokenWritten] = whole, frac, uint64(now)
-	l.setExpiry(now + refillTime(whole, frac, count, uint64(l.span())))
+	e.data[tokenWhole], e.data[tokenPart], e.data[tokenWritten] = whole, frac, uint64(now)
+	e.setExpiry(now + refillTime(whole, frac, count, uint64(e.span())))
 }
 
 // leaseStep: aux counts steps of 2^12 µs (4 ms).
@@ -133,16 +133,16 @@ const leaseStep = 12
 // written would refill faster than was assumed when the hits were lent. The bucket could be full
 // again, and the line forget hits that are still to be handed out. So under a COUNT above the one
 // that the line was written under, nothing refills until the end (refillStart).
-func (l *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
-	if now >= l.expiry() {
-		l.clear(token)
+func (e *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
+	if now >= e.expiry() {
+		e.clear(token)
 	}
-	now = max(now, l.refillStart(limit.Count))
-	whole, frac := l.tokenSpent(now, limit.Count)
+	now = max(now, e.refillStart(limit.Count))
+	whole, frac := e.tokenSpent(now, limit.Count)
 	if whole == 0 && frac == 0 {
-		l.data[tokenNotFullSince] = uint64(now)
+		e.data[tokenNotFullSince] = uint64(now)
 	}
-	w, f := refillIn(max(end-now, 0), limit.Count, l.span())
+	w, f := refillIn(max(end-now, 0), limit.Count, e.span())
 	if w > whole || (w == whole && f > frac) {
 		whole, frac = w, f
 	}
@@ -150,42 +150,42 @@ func (l *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits ui
 	if f > frac {
 		found--
 	}
-	l.recordMissing(end, found, limit)
-	l.tokenWrite(now, addSat(whole, hits), frac, limit.Count)
-	if end > l.leasedUntil() {
-		l.setLeasedUntil(end, now)
+	e.recordMissing(end, found, limit)
+	e.tokenWrite(now, addSat(whole, hits), frac, limit.Count)
+	if end > e.leasedUntil() {
+		e.setLeasedUntil(end, now)
 	}
 }
 
 // leasedUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
 // the line was written.
-func (l *entry) leasedUntil() bucket.Instant {
-	return (l.writtenAt()>>leaseStep + bucket.Instant(l.param())) << leaseStep
+func (e *entry) leasedUntil() bucket.Instant {
+	return (e.writtenAt()>>leaseStep + bucket.Instant(e.param())) << leaseStep
 }
 
 // setLeasedUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
 // the line is written.
-func (l *entry) setLeasedUntil(until, at bucket.Instant) {
+func (e *entry) setLeasedUntil(until, at bucket.Instant) {
 	steps := bucket.Instant(0)
 	if until > at {
 		steps = min((until+1<<leaseStep-1)>>leaseStep-at>>leaseStep, paramMask)
 	}
-	l.setParam(uint64(steps))
+	e.setParam(uint64(steps))
 }
 
 // refillStart returns the instant from which a check of this COUNT refills tokens. It is on the
 // path of every check, and short enough to be inlined.
-func (l *entry) refillStart(count uint32) bucket.Instant {
-	if l.param() != 0 {
-		return l.refillStartLeased(count)
+func (e *entry) refillStart(count uint32) bucket.Instant {
+	if e.param() != 0 {
+		return e.refillStartLeased(count)
 	}
-	return bucket.Instant(l.data[tokenWritten])
+	return bucket.Instant(e.data[tokenWritten])
 }
 
-func (l *entry) refillStartLeased(count uint32) bucket.Instant {
-	at := l.writtenAt()
-	if refillTime(l.data[tokenWhole], l.data[tokenPart], count, uint64(l.span())) < l.expiry()-at {
-		return max(at, l.leasedUntil())
+func (e *entry) refillStartLeased(count uint32) bucket.Instant {
+	at := e.writtenAt()
+	if refillTime(e.data[tokenWhole], e.data[tokenPart], count, uint64(e.span())) < e.expiry()-at {
+		return max(at, e.leasedUntil())
 	}
 	return at
 }
@@ -206,42 +206,42 @@ const (
 // as large as the refund, the bucket was never full without these hits, and all of them come back.
 //
 // The time begins anew when hardly any tokens are missing.
-func (l *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
+func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	switch {
 	case whole == 0 || whole < uint64(limit.Burst)/16:
-		l.resetMissing(at)
+		e.resetMissing(at)
 	// The time began within this step. Receipts of this step do not use the number.
-	case uint64(at)>>missingStep < l.data[tokenMissing]>>missingBits:
-	case whole < l.data[tokenMissing]&missingMask:
-		l.data[tokenMissing] = l.data[tokenMissing]&^missingMask | whole
+	case uint64(at)>>missingStep < e.data[tokenMissing]>>missingBits:
+	case whole < e.data[tokenMissing]&missingMask:
+		e.data[tokenMissing] = e.data[tokenMissing]&^missingMask | whole
 	}
 }
 
 // resetMissing notes that hardly any tokens were missing at `at`, or that it is not known.
-func (l *entry) resetMissing(at bucket.Instant) {
-	l.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
+func (e *entry) resetMissing(at bucket.Instant) {
+	e.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
 // tokenRefund gives back the tokens that are still missing because of these hits. Hits that were
 // lent count as spent when the loan ended; their receipt names that moment.
-func (l *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
-	if at >= 0 && at < l.notFullSince() {
+func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
+	if at >= 0 && at < e.notFullSince() {
 		return true // the bucket was full since, so they came back by themselves
 	}
-	asOf := l.refillStart(count)
+	asOf := e.refillStart(count)
 	now = max(now, asOf)
-	whole, frac := l.tokenSpent(now, count)
-	back, part := l.tokenRefundable(now, at, count, hits)
+	whole, frac := e.tokenSpent(now, count)
+	back, part := e.tokenRefundable(now, at, count, hits)
 	if back > whole || (back == whole && part >= frac) {
 		return false
 	}
 	// The line stays written as of the same instant, because that must remain the time of the last
 	// spending.
-	whole, frac = l.data[tokenWhole]-back, l.data[tokenPart]
+	whole, frac = e.data[tokenWhole]-back, e.data[tokenPart]
 	if part > frac {
-		whole, frac = whole-1, frac+uint64(l.span())
+		whole, frac = whole-1, frac+uint64(e.span())
 	}
-	l.tokenWrite(asOf, whole, frac-part, count)
+	e.tokenWrite(asOf, whole, frac-part, count)
 	return true
 }
 
@@ -251,16 +251,16 @@ func (l *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) b
 //
 // It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
 // been missing. When the number is used up it begins anew.
-func (l *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
-	last := max(l.refillStart(count), l.leasedUntil())
+func (e *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
+	last := max(e.refillStart(count), e.leasedUntil())
 	if at < 0 {
 		at = now
 	}
 	whole = hits
-	deep := l.data[tokenMissing] & missingMask
+	deep := e.data[tokenMissing] & missingMask
 	if at < last {
-		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(l.span()))
-		if all := min(hits, deep); uint64(at)>>missingStep >= l.data[tokenMissing]>>missingBits && all > whole {
+		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(e.span()))
+		if all := min(hits, deep); uint64(at)>>missingStep >= e.data[tokenMissing]>>missingBits && all > whole {
 			whole, frac = all, 0
 		}
 	}
@@ -269,9 +269,9 @@ func (l *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint6
 		less++
 	}
 	if less >= deep {
-		l.resetMissing(last)
+		e.resetMissing(last)
 	} else {
-		l.data[tokenMissing] -= less
+		e.data[tokenMissing] -= less
 	}
 	return whole, frac
 }

@@ -10,11 +10,11 @@ func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
 }
 
 // resetViolations ends the lockout under a want, whether it was earned in shadow mode or not.
-func (p *Partition) resetViolations(now bucket.Instant, w *LimitRequest) {
-	if !w.Limit.LocksOut() {
+func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
+	if !req.Limit.LocksOut() {
 		return
 	}
-	either := *w
+	either := *req
 	for _, either.Shadow = range [...]bool{false, true} {
 		p.dropAux(now, either.lockoutID())
 		p.dropAux(now, either.exceededID())
@@ -28,28 +28,28 @@ func (p *Partition) resetViolations(now bucket.Instant, w *LimitRequest) {
 
 const exceededSalt = 0x5a5a5a5
 
-func (w *LimitRequest) exceededID() ID {
-	id := w.lockoutID()
+func (req *LimitRequest) exceededID() ID {
+	id := req.lockoutID()
 	id.Entry ^= exceededSalt
 	return id
 }
 
 // recordExceeded records the limit of a lockout that begins now.
-func (p *Partition) recordExceeded(now bucket.Instant, w *LimitRequest, lasts bucket.Window) {
-	p.dropAux(now, w.exceededID())
-	if len(p.own.ofKey(w.ID.Key)) >= maxKeyEntries || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
+func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts bucket.Window) {
+	p.dropAux(now, req.exceededID())
+	if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
-	l, added := p.writeAux(now, w.exceededID(), lasts, uint64(w.Limit.Most()))
+	e, added := p.writeAux(now, req.exceededID(), lasts, uint64(req.Limit.Most()))
 	if !added {
 		p.table.release(1)
 	}
-	l.setParam(firstHit)
+	e.setParam(firstHit)
 }
 
 // wasRaised reports whether a want's limit is higher than when its lockout began.
-func (p *Partition) wasRaised(now bucket.Instant, w *LimitRequest) bool {
+func (p *Partition) wasRaised(now bucket.Instant, req *LimitRequest) bool {
 	exceeded := uint64(0)
-	p.eachAux(now, w.exceededID(), func(_ *generation, l *entry) { exceeded = max(exceeded, l.data[fixedHits]) })
-	return exceeded != 0 && uint64(w.Limit.Most()) > exceeded
+	p.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.data[fixedHits]) })
+	return exceeded != 0 && uint64(req.Limit.Most()) > exceeded
 }

@@ -29,35 +29,35 @@ const (
 )
 
 // writeValue notes the value of a check. It reports whether it has used room.
-func (p *Partition) writeValue(now bucket.Instant, w *LimitRequest, t *evaluation, job bucket.JobID) (added bool) {
-	if t.used > maxKeyEntries {
+func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evaluation, job bucket.JobID) (added bool) {
+	if ev.used > maxKeyEntries {
 		return false // only charges come so far, and the limit denies without this value
 	}
-	id, by := permitID(bucket.JobID(w.Value), w), max(uint64(job), seenOnce)
+	id, by := permitID(bucket.JobID(req.Value), req), max(uint64(job), seenOnce)
 	var end, firstBy uint64
-	p.eachAux(now, id, func(_ *generation, l *entry) {
+	p.eachAux(now, id, func(_ *generation, e *entry) {
 		if end == 0 {
-			firstBy = l.data[fixedHits]
+			firstBy = e.data[fixedHits]
 		} else {
 			firstBy = seenAgain
 		}
-		end = max(end, uint64(l.fixedEnd()))
+		end = max(end, uint64(e.fixedEnd()))
 		by = seenAgain
 	})
-	l, added := p.writeAux(now, id, w.Limit.Window, by)
-	l.data[previousEnd], l.data[previousSource] = end, firstBy
-	l.setParam(firstHit) // see isOfJob
-	p.dropExpiredPermits(now, w)
-	if t.used >= uint64(w.Limit.Count) {
-		p.markValuesDenying(w)
+	e, added := p.writeAux(now, id, req.Limit.Window, by)
+	e.data[previousEnd], e.data[previousSource] = end, firstBy
+	e.setParam(firstHit) // see isOfJob
+	p.dropExpiredPermits(now, req)
+	if ev.used >= uint64(req.Limit.Count) {
+		p.markValuesDenying(req)
 	}
 	return added
 }
 
 // markValuesDenying marks the notes of a limit that denies new values, so that a full table drops none.
-func (p *Partition) markValuesDenying(w *LimitRequest) {
-	for h := range p.generations {
-		auxEntries := h.ofKey(permitKey(w.ID))
+func (p *Partition) markValuesDenying(req *LimitRequest) {
+	for gen := range p.generations {
+		auxEntries := gen.ofKey(permitKey(req.ID))
 		for i := range auxEntries {
 			p.markDenying(&auxEntries[i])
 		}
@@ -67,7 +67,7 @@ func (p *Partition) markValuesDenying(w *LimitRequest) {
 // refundValue takes back the value of a check: it forgets a value that nobody else has brought,
 // and undoes a renewal. at is when the check was. -1: that is not known, and a check without a job
 // takes the value back whoever has brought it.
-func (p *Partition) refundValue(now, at bucket.Instant, w *LimitRequest, job bucket.JobID) {
+func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job bucket.JobID) {
 	// broughtIt reports whether the check is the one that a note names, given when the note began.
 	isSource := func(by uint64, began bucket.Instant) bool {
 		if job != 0 {
@@ -75,42 +75,42 @@ func (p *Partition) refundValue(now, at bucket.Instant, w *LimitRequest, job buc
 		}
 		return at < 0 || (by == seenOnce && began == at)
 	}
-	window := w.Limit.Window.Micros()
-	p.eachAux(now, permitID(bucket.JobID(w.Value), w), func(h *generation, l *entry) {
-		end := bucket.Instant(l.data[previousEnd])
-		renewed := end != 0 && l.data[fixedHits] == seenAgain
+	window := req.Limit.Window.Micros()
+	p.eachAux(now, permitID(bucket.JobID(req.Value), req), func(gen *generation, e *entry) {
+		end := bucket.Instant(e.data[previousEnd])
+		renewed := end != 0 && e.data[fixedHits] == seenAgain
 		switch {
-		case isSource(l.data[fixedHits], l.fixedStart()):
-			p.dropEntry(now, h, l)
+		case isSource(e.data[fixedHits], e.fixedStart()):
+			p.dropEntry(now, gen, e)
 		case !renewed:
-		case job != 0 && l.data[previousSource] == uint64(job):
+		case job != 0 && e.data[previousSource] == uint64(job):
 			// only the renewal is left
-			l.data[previousEnd], l.data[previousSource] = uint64(l.fixedStart()), seenAgain
-		case l.fixedStart() != at:
+			e.data[previousEnd], e.data[previousSource] = uint64(e.fixedStart()), seenAgain
+		case e.fixedStart() != at:
 		case end <= now:
-			p.dropEntry(now, h, l)
+			p.dropEntry(now, gen, e)
 		default:
-			l.data[fixedHits], l.data[previousEnd] = l.data[previousSource], 0
-			l.data[fixedBegan], l.data[fixedEnds] = uint64(max(end-window, 0)), uint64(end)
-			l.setExpiry(end)
-			p.recordChange(l)
+			e.data[fixedHits], e.data[previousEnd] = e.data[previousSource], 0
+			e.data[fixedBegan], e.data[fixedEnds] = uint64(max(end-window, 0)), uint64(end)
+			e.setExpiry(end)
+			p.recordChange(e)
 		}
 	})
 }
 
 // valueFitsAt returns when a limit that has more than COUNT other values has room for the want's
 // value. COUNT may have been lowered.
-func (p *Partition) valueFitsAt(now bucket.Instant, w *LimitRequest) bucket.Instant {
-	own := permitID(bucket.JobID(w.Value), w)
+func (p *Partition) valueFitsAt(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	own := permitID(bucket.JobID(req.Value), req)
 	var ends []bucket.Instant
-	for h := range p.generations {
-		auxEntries := h.ofKey(own.Key)
+	for gen := range p.generations {
+		auxEntries := gen.ofKey(own.Key)
 		for i := range auxEntries {
-			if l := &auxEntries[i]; l.auxActive(now) && l.id != own && !p.countedBefore(now, h, l.id) {
-				ends = append(ends, p.auxEnd(now, l))
+			if e := &auxEntries[i]; e.auxActive(now) && e.id != own && !p.countedBefore(now, gen, e.id) {
+				ends = append(ends, p.auxEnd(now, e))
 			}
 		}
 	}
 	slices.Sort(ends)
-	return ends[len(ends)-int(w.Limit.Count)]
+	return ends[len(ends)-int(req.Limit.Count)]
 }

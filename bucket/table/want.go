@@ -29,8 +29,8 @@ func validateRequests(reqs []LimitRequest) error {
 		return ErrBadLimits
 	}
 	for i := range reqs {
-		w := &reqs[i]
-		if w.ID.Key != reqs[0].ID.Key || w.ID.Window() != w.Limit.Window || !w.Limit.ValidWindow() {
+		req := &reqs[i]
+		if req.ID.Key != reqs[0].ID.Key || req.ID.Window() != req.Limit.Window || !req.Limit.ValidWindow() {
 			return ErrBadLimits
 		}
 	}
@@ -38,9 +38,9 @@ func validateRequests(reqs []LimitRequest) error {
 }
 
 // Bounds returns the aligned window that t is in: its first instant, and the first one after it.
-func (w *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {
-	if w.Calendar != 0 {
-		return w.Calendar.Bounds(t)
+func (req *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {
+	if req.Calendar != 0 {
+		return req.Calendar.Bounds(t)
 	}
-	return w.ID.Window().Bounds(t)
+	return req.ID.Window().Bounds(t)
 }

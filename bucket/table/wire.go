@@ -25,19 +25,19 @@ const (
 var ErrBadExport = errors.New("bucket: malformed counter data; it may be truncated or come from an incompatible release")
 
 // AppendExport appends the lines in the format above: at most 4 MiB and some 350 bytes.
-func AppendExport(dst []byte, ls *Export) []byte {
+func AppendExport(dst []byte, export *Export) []byte {
 	put := binary.LittleEndian.AppendUint64
-	dst = put(dst, ls.Seq)
-	head := uint64(len(ls.Generations)) | uint64(len(ls.Retired))<<8
-	if ls.Full {
+	dst = put(dst, export.Seq)
+	head := uint64(len(export.Generations)) | uint64(len(export.Retired))<<8
+	if export.Full {
 		head |= 1 << 16
 	}
 	dst = put(dst, head)
-	for _, x := range ls.Retired {
+	for _, x := range export.Retired {
 		dst = put(put(put(dst, x.Name.Epoch), x.Name.StartID), x.Seq)
 	}
-	for i := range ls.Generations {
-		c := &ls.Generations[i]
+	for i := range export.Generations {
+		c := &export.Generations[i]
 		dst = put(put(put(put(dst, c.Name.Epoch), c.Name.StartID), c.Seq), uint64(len(c.Records)))
 		for j := range c.Records {
 			dst = c.Records[j].append(dst)
@@ -65,36 +65,36 @@ func (r *Record) read(b []byte) {
 // ReadExport reads what AppendLines wrote, and returns the bytes behind it. It allocates no more
 // than b is long, and no more than MaxPartitionLines records. Its error is ErrBadLines. PrepareInto
 // checks what the records say.
-func ReadExport(b []byte) (ls *Export, rest []byte, err error) {
-	ls = new(Export)
-	rest, err = ls.read(b)
-	return ls, rest, err
+func ReadExport(b []byte) (export *Export, rest []byte, err error) {
+	export = new(Export)
+	rest, err = export.read(b)
+	return export, rest, err
 }
 
 // read is ReadLines, and reuses the memory of ls. After an error ls is empty.
-func (ls *Export) read(b []byte) (rest []byte, err error) {
+func (export *Export) read(b []byte) (rest []byte, err error) {
 	defer func() {
 		if err != nil {
-			ls.Retired, ls.Generations = ls.Retired[:0], ls.Generations[:0]
+			export.Retired, export.Generations = export.Retired[:0], export.Generations[:0]
 		}
 	}()
 	get := binary.LittleEndian.Uint64
 	if len(b) < exportHeaderSize {
 		return nil, fmt.Errorf("read counters from %d bytes: %w", len(b), ErrBadExport)
 	}
-	ls.Seq = get(b)
-	ls.at = 0
-	ls.Retired = ls.Retired[:0]
-	ls.Generations = ls.Generations[:0]
+	export.Seq = get(b)
+	export.at = 0
+	export.Retired = export.Retired[:0]
+	export.Generations = export.Generations[:0]
 	head := get(b[8:])
 	b = b[exportHeaderSize:]
 	histories, past := int(head&0xff), int(head>>8&0xff)
-	ls.Full = head>>16 == 1
+	export.Full = head>>16 == 1
 	if head>>17 != 0 || histories > maxGenerations || past > maxRetired || len(b) < past*retiredSize {
 		return nil, fmt.Errorf("read counters of %d histories after %d past histories: %w", histories, past, ErrBadExport)
 	}
 	for range past {
-		ls.Retired = append(ls.Retired, RetiredGeneration{GenerationName{get(b), get(b[8:])}, get(b[16:])})
+		export.Retired = append(export.Retired, RetiredGeneration{GenerationName{get(b), get(b[8:])}, get(b[16:])})
 		b = b[retiredSize:]
 	}
 	left := uint64(MaxPartitionEntries)
@@ -102,7 +102,7 @@ func (ls *Export) read(b []byte) (rest []byte, err error) {
 		if len(b) < generationHeaderSize {
 			return nil, fmt.Errorf("read a history from %d bytes: %w", len(b), ErrBadExport)
 		}
-		c := ls.add(GenerationName{get(b), get(b[8:])}, get(b[16:]))
+		c := export.add(GenerationName{get(b), get(b[8:])}, get(b[16:]))
 		n := get(b[24:])
 		b = b[generationHeaderSize:]
 		if n > left || n > uint64(len(b)/recordSize) {
