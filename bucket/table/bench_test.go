@@ -20,7 +20,7 @@ func BenchmarkTakeWarm(b *testing.B) {
 	} {
 		b.Run(l.Algorithm.String()+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
 			p := openPartition(10)
-			reqs := []LimitRequest{want(l, "k")}
+			reqs := []LimitRequest{request(l, "k")}
 			var out bucket.Outcome
 			b.ReportAllocs()
 			now := noon
@@ -49,7 +49,7 @@ func BenchmarkTakePaced(b *testing.B) {
 			}
 			b.Run(c.name+"/"+strconv.Itoa(int(l.Count)), func(b *testing.B) {
 				p := openPartition(10)
-				reqs := []LimitRequest{want(l, "k")}
+				reqs := []LimitRequest{request(l, "k")}
 				var out bucket.Outcome
 				b.ReportAllocs()
 				now := noon
@@ -94,7 +94,7 @@ func BenchmarkYardstick(b *testing.B) {
 
 const uniformParts = 4093
 
-func uniformWant(i int) LimitRequest {
+func uniformRequest(i int) LimitRequest {
 	l := sliding(1e9, time.Minute)
 	return LimitRequest{ID: ID{uint64(i) * 0x9e3779b97f4a7c15, uint64(l.Window)<<hashBits | 7}, Limit: l}
 }
@@ -108,7 +108,7 @@ func uniformTable(keys int) *Table {
 		tab := openTable(uniformParts, keys)
 		var out bucket.Outcome
 		for i := range keys {
-			w := [1]LimitRequest{uniformWant(i)}
+			w := [1]LimitRequest{uniformRequest(i)}
 			tab.Partition(w[0].ID.Partition(uniformParts)).Take(noon, w[:], 1, &out)
 		}
 		uniform[keys] = tab
@@ -126,7 +126,7 @@ func BenchmarkTakeUniform(b *testing.B) {
 			var threads atomic.Int64
 			b.RunParallel(func(pb *testing.PB) {
 				var out bucket.Outcome
-				w := [1]LimitRequest{uniformWant(0)}
+				w := [1]LimitRequest{uniformRequest(0)}
 				// the two threads use different keys
 				for i := int(threads.Add(1)); pb.Next(); i = (i + 2*7919) % keys {
 					w[0].ID.Key = uint64(i) * 0x9e3779b97f4a7c15
@@ -148,7 +148,7 @@ func BenchmarkCopy(b *testing.B) {
 		reqs := make([]LimitRequest, keys)
 		var out bucket.Outcome
 		for i := range reqs {
-			reqs[i] = want(l, strconv.Itoa(i))
+			reqs[i] = request(l, strconv.Itoa(i))
 			p.Take(noon, reqs[i:i+1], 1, &out)
 		}
 		q.SetState(Closed, 0)

@@ -12,8 +12,8 @@ import (
 // window all the same.
 func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
-	for range histories(3000) {
-		w := want(mustParse(t, "9/"+[]string{"day", "week", "month"}[r.IntN(3)]+" fixed_window time_zone="+zonesOfTests[r.IntN(len(zonesOfTests))]), "k")
+	for range randomRuns(3000) {
+		w := request(mustParse(t, "9/"+[]string{"day", "week", "month"}[r.IntN(3)]+" fixed_window time_zone="+zonesOfTests[r.IntN(len(zonesOfTests))]), "k")
 		_, midnight := w.Limit.Aligned(time.UnixMicro(int64(noon) + r.Int64N(int64(400*24*hour))))
 		now := bucket.Instant(midnight.UnixMicro()) + bucket.Instant(r.Int64N(int64(2*minute))) - minute
 		ahead, behind := w, w
@@ -29,7 +29,7 @@ func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 // A day of 25 hours is told to callers in full. Its count moves with the partition, and the line is
 // not kept for another day after it.
 func TestLongDay(t *testing.T) {
-	w := want(mustParse(t, "2/day fixed_window time_zone=Europe/Berlin"), "k")
+	w := request(mustParse(t, "2/day fixed_window time_zone=Europe/Berlin"), "k")
 	begins := bucket.Instant(time.Date(2026, 10, 24, 22, 0, 0, 0, time.UTC).UnixMicro())
 	w.Calendar = w.Limit.CalendarAt(begins)
 	p := openPartition(100)
@@ -51,7 +51,7 @@ func TestLongDay(t *testing.T) {
 
 // With another zone, the window that runs ends as it began. What was spent counts until then.
 func TestChangedTimeZone(t *testing.T) {
-	old, changed := want(mustParse(t, "2/day fixed_window"), "k"), want(mustParse(t, "2/day fixed_window time_zone=Asia/Shanghai"), "k")
+	old, changed := request(mustParse(t, "2/day fixed_window"), "k"), request(mustParse(t, "2/day fixed_window time_zone=Asia/Shanghai"), "k")
 	changed.Calendar = changed.Limit.CalendarAt(noon)
 	p := openPartition(100)
 	allowed(t, p, noon, 2, old)

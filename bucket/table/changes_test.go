@@ -13,7 +13,7 @@ import (
 
 func TestSeq(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(2, time.Minute), "k")
+	w := request(sliding(2, time.Minute), "k")
 	seq := p.Seq()
 	rose := func(what string, want bool) {
 		t.Helper()
@@ -25,7 +25,7 @@ func TestSeq(t *testing.T) {
 	}
 	out := allowed(t, p, noon, 1, w)
 	rose("a hit", true)
-	allowed(t, p, noon, 5, want(sliding(100, time.Minute), "other"))
+	allowed(t, p, noon, 5, request(sliding(100, time.Minute), "other"))
 	rose("a hit elsewhere", true)
 	allowed(t, p, noon, 0, w)
 	rose("a peek", false)
@@ -35,9 +35,9 @@ func TestSeq(t *testing.T) {
 	rose("it denies again", false)
 	refund(t, p, noon, 1, out.Receipt, w)
 	rose("a refund", true)
-	allowed(t, p, noon, 1, want(sliding(2, MinReplicatedWindow-time.Millisecond), "k"))
+	allowed(t, p, noon, 1, request(sliding(2, MinReplicatedWindow-time.Millisecond), "k"))
 	rose("a hit on a short window", false)
-	allowed(t, p, noon, 1, want(sliding(2, MinReplicatedWindow), "k"))
+	allowed(t, p, noon, 1, request(sliding(2, MinReplicatedWindow), "k"))
 	rose("a hit on one that is just long enough", true)
 	p.SetSeq(seq - 1)
 	rose("setting it lower", false)
@@ -46,7 +46,7 @@ func TestSeq(t *testing.T) {
 	for range 2 {
 		p.ExportAll(noon, false)
 		rose("an export", false)
-		refund(t, p, noon, 1, 0, want(sliding(100, time.Minute), "other"))
+		refund(t, p, noon, 1, 0, request(sliding(100, time.Minute), "other"))
 		rose("the first change after it", true)
 	}
 	p.ExportAll(noon, false)
@@ -71,7 +71,7 @@ func TestSeq(t *testing.T) {
 // Lines of short windows are only exported at the end of a handoff, lines of attempts never.
 func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
-	short, long := want(sliding(5, time.Second), "k"), want(sliding(5, time.Minute), "k")
+	short, long := request(sliding(5, time.Second), "k"), request(sliding(5, time.Minute), "k")
 	short.CountDenied, long.CountDenied = true, true
 	allowed(t, p, noon, 5, short)
 	allowed(t, p, noon, 5, long)
@@ -102,7 +102,7 @@ func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 func TestSnapshotKeepsTheChanges(t *testing.T) {
 	p := openPartition(10)
 	p.ExportAll(noon, false)
-	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "k"))
+	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "k"))
 	p.Snapshot(noon, true)
 	if n := p.ExportChanges(noon, false).Len(); n != 1 {
 		t.Fatalf("%d lines changed", n)
@@ -117,7 +117,7 @@ func TestSnapshotKeepsTheChanges(t *testing.T) {
 
 // If a refund empties a line, the copy hears of it, even if Expire runs before that is acknowledged.
 func TestCopyHearsOfRefundedLines(t *testing.T) {
-	w := want(sliding(5, time.Minute), "k")
+	w := request(sliding(5, time.Minute), "k")
 	for _, swept := range []bool{false, true} {
 		p, q := openPartition(10), openPartition(10)
 		out := allowed(t, p, noon, 5, w)
@@ -147,7 +147,7 @@ func TestCopyHearsOfRefundedLines(t *testing.T) {
 // Once another node is the holder, MarkChangedAgain does nothing: the changes are that holder's.
 func TestMarkChangedAgainWhenShut(t *testing.T) {
 	p := openPartition(10)
-	allowed(t, p, noon, 5, want(sliding(5, time.Minute), "k"))
+	allowed(t, p, noon, 5, request(sliding(5, time.Minute), "k"))
 	ls := p.ExportAll(noon, false)
 	p.SetState(Closed, 1)
 	seq := p.Seq()
@@ -161,7 +161,7 @@ func TestMarkChangedAgainWhenShut(t *testing.T) {
 // lines of all histories are exported together.
 func TestTokenLinesTravelTogether(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
-	w := want(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
+	w := request(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
 	p.SetGeneration(GenerationName{Epoch: 2})
 	allowed(t, p, noon, 20, w)
 	s := openPartition(10)
@@ -180,7 +180,7 @@ func TestTokenLinesTravelTogether(t *testing.T) {
 // ever ask for the change.
 func TestUnsentChangesExpire(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(5, time.Minute), "k")
+	w := request(sliding(5, time.Minute), "k")
 	p.ExportAll(noon, false)
 	allowed(t, p, noon, 1, w)
 	if n := p.table.Expire(noon+minute+second, 1); n != 0 {
@@ -201,8 +201,8 @@ func TestConcurrentChangesReachTheCopy(t *testing.T) {
 	for g := range 3 {
 		takers.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(g), 5))
-			for range histories(40000) {
-				w := want(limits[r.IntN(len(limits))], strconv.Itoa(r.IntN(300)))
+			for range randomRuns(40000) {
+				w := request(limits[r.IntN(len(limits))], strconv.Itoa(r.IntN(300)))
 				var out bucket.Outcome
 				p.Take(noon, []LimitRequest{w}, 1, &out)
 				if r.IntN(5) == 0 && out.Allowed {
@@ -233,7 +233,7 @@ func TestConcurrentChangesReachTheCopy(t *testing.T) {
 	}
 	for _, l := range limits {
 		for k := range 300 {
-			w := want(l, strconv.Itoa(k))
+			w := request(l, strconv.Itoa(k))
 			if a, b := take(t, q, noon, 0, w).Current, take(t, p, noon, 0, w).Current; a != b {
 				t.Fatalf("%v of %d: the copy has %d, the holder %d", l, k, a, b)
 			}

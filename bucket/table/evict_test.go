@@ -29,7 +29,7 @@ func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w LimitRe
 func TestEvictionFindsAnEvictableLineAnywhere(t *testing.T) {
 	tab := openTable(4093, 10)
 	for i := range 500 {
-		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, want(sliding(5, time.Minute), strconv.Itoa(i))); !out.Allowed {
+		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, request(sliding(5, time.Minute), strconv.Itoa(i))); !out.Allowed {
 			t.Fatalf("key %d: %+v", i, out)
 		}
 	}
@@ -42,12 +42,12 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	tab := openTable(17, 100)
 	var blocked []LimitRequest
 	for i := range 60 {
-		w := want(sliding(1, time.Hour), "blocked "+strconv.Itoa(i))
+		w := request(sliding(1, time.Hour), "blocked "+strconv.Itoa(i))
 		takeOn(t, tab, noon, 1, w) // the limit is used up: the line denies from here on
 		blocked = append(blocked, w)
 	}
 	for i := range 3000 {
-		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, want(sliding(2, time.Hour), "flood "+strconv.Itoa(i))); !out.Allowed {
+		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, request(sliding(2, time.Hour), "flood "+strconv.Itoa(i))); !out.Allowed {
 			t.Fatalf("flood key %d: %+v", i, out)
 		}
 	}
@@ -66,7 +66,7 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 func TestFullOfDenyingLines(t *testing.T) {
 	const parts, entries = 7, 700
 	tab := openTable(parts, entries)
-	key := func(i int) LimitRequest { return want(sliding(1, time.Hour), strconv.Itoa(i)) }
+	key := func(i int) LimitRequest { return request(sliding(1, time.Hour), strconv.Itoa(i)) }
 	for i := range entries {
 		if out := takeOn(t, tab, noon+bucket.Instant(i)*second, 1, key(i)); !out.Allowed {
 			t.Fatalf("%d: %+v", i, out)
@@ -91,7 +91,7 @@ func TestFullOfDenyingLines(t *testing.T) {
 	full(now, 1001)
 
 	// A refund: the line no longer denies. In fact it is removed.
-	w := want(sliding(5, time.Hour), "17")
+	w := request(sliding(5, time.Hour), "17")
 	refund(t, tab.Partition(w.ID.Partition(parts)), now, 1, 0, w)
 	if out := takeOn(t, tab, now, 1, key(1002)); !out.Allowed {
 		t.Fatalf("no room after a refund: %+v", out)
@@ -99,7 +99,7 @@ func TestFullOfDenyingLines(t *testing.T) {
 	full(now, 1003)
 
 	// A raised limit: the line allows hits again, so it may be dropped.
-	if out := takeOn(t, tab, now, 1, want(sliding(5, time.Hour), "18")); !out.Allowed {
+	if out := takeOn(t, tab, now, 1, request(sliding(5, time.Hour), "18")); !out.Allowed {
 		t.Fatalf("%+v", out)
 	}
 	if out := takeOn(t, tab, now, 1, key(1004)); !out.Allowed {
@@ -150,13 +150,13 @@ func TestSearchForRoomIsBounded(t *testing.T) {
 func TestLineThatExpiresFirstIsDropped(t *testing.T) {
 	tab := openTable(1, 3)
 	p := tab.Partition(0)
-	short := want(sliding(5, time.Minute), "short")
-	long := want(sliding(5, time.Hour), "long")
-	denying := want(sliding(1, time.Second), "denying")
+	short := request(sliding(5, time.Minute), "short")
+	long := request(sliding(5, time.Hour), "long")
+	denying := request(sliding(1, time.Second), "denying")
 	allowed(t, p, noon, 1, short)
 	allowed(t, p, noon, 1, long)
 	allowed(t, p, noon, 1, denying)
-	allowed(t, p, noon, 1, want(sliding(5, 24*time.Hour), "new"))
+	allowed(t, p, noon, 1, request(sliding(5, 24*time.Hour), "new"))
 	for _, c := range []struct {
 		w    LimitRequest
 		left uint64
@@ -169,14 +169,14 @@ func TestLineThatExpiresFirstIsDropped(t *testing.T) {
 
 func TestAttemptsAreDroppedFirst(t *testing.T) {
 	p := openTable(1, 2).Partition(0)
-	w := want(sliding(1, time.Hour), "k")
+	w := request(sliding(1, time.Hour), "k")
 	w.CountDenied = true
 	allowed(t, p, noon, 1, w)
 	denied(t, p, noon, 1, w)
 	if p.Len() != 2 {
 		t.Fatal("no line for attempts")
 	}
-	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "other"))
+	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "other"))
 	if out := denied(t, p, noon, 1, w); out.Current != 1 || p.Len() != 2 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
@@ -186,9 +186,9 @@ func TestAttemptsAreDroppedFirst(t *testing.T) {
 func TestSeveralLinesOrNone(t *testing.T) {
 	p := openTable(1, 4).Partition(0)
 	for _, k := range []string{"a", "b"} {
-		allowed(t, p, noon, 1, want(sliding(1, time.Hour), k))
+		allowed(t, p, noon, 1, request(sliding(1, time.Hour), k))
 	}
-	ws := []LimitRequest{want(sliding(5, time.Second), "k"), want(sliding(5, time.Minute), "k"), want(sliding(5, time.Hour), "k")}
+	ws := []LimitRequest{request(sliding(5, time.Second), "k"), request(sliding(5, time.Minute), "k"), request(sliding(5, time.Hour), "k")}
 	if out := take(t, p, noon, 1, ws...); !out.Full || p.Len() != 2 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
@@ -205,11 +205,11 @@ func TestFrozenLinesStay(t *testing.T) {
 	tab := openTable(2, 2)
 	var w [2]LimitRequest
 	for i := 0; w[0].ID == (ID{}) || w[1].ID == (ID{}); i++ {
-		k := want(sliding(5, time.Minute), strconv.Itoa(i))
+		k := request(sliding(5, time.Minute), strconv.Itoa(i))
 		w[k.ID.Partition(2)] = k
 	}
 	takeOn(t, tab, noon, 1, w[0])
-	takeOn(t, tab, noon, 1, want(sliding(5, time.Minute), "x"))
+	takeOn(t, tab, noon, 1, request(sliding(5, time.Minute), "x"))
 	tab.Partition(0).SetState(Frozen, 2)
 	tab.Partition(1).Clear()
 	takeOn(t, tab, noon, 1, w[1])
@@ -221,7 +221,7 @@ func TestFrozenLinesStay(t *testing.T) {
 
 func TestClear(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(1, time.Minute), "k")
+	w := request(sliding(1, time.Minute), "k")
 	allowed(t, p, noon, 1, w)
 	if n := p.Clear(); n != 1 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
 		t.Fatalf("%d dropped; %+v", n, p.table.Stats())
@@ -233,7 +233,7 @@ func TestClear(t *testing.T) {
 // denies and must not be dropped.
 func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 	p := openPartition(3)
-	w := want(sliding(2, time.Hour), "k")
+	w := request(sliding(2, time.Hour), "k")
 	old := take(t, p, noon, 1, w).Receipt
 	take(t, p, noon+hour, 1, w)
 	take(t, p, noon+hour, 1, w) // full
@@ -242,7 +242,7 @@ func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 		t.Fatalf("%+v %v", out, err)
 	}
 	for i := range 20 {
-		take(t, p, noon+hour+2, 1, want(sliding(5, 24*time.Hour), strconv.Itoa(i)))
+		take(t, p, noon+hour+2, 1, request(sliding(5, 24*time.Hour), strconv.Itoa(i)))
 	}
 	if out := take(t, p, noon+hour+3, 1, w); out.Allowed {
 		t.Fatal("memory pressure reset a line that denied")
@@ -254,21 +254,21 @@ func TestConcurrentSearchForRoom(t *testing.T) {
 	const parts = 3
 	tab := openTable(parts, 30)
 	for i := range 30 {
-		takeOn(t, tab, noon, 2, want(sliding(2, time.Hour), strconv.Itoa(i)))
+		takeOn(t, tab, noon, 2, request(sliding(2, time.Hour), strconv.Itoa(i)))
 	}
 	var wg sync.WaitGroup
 	for g := range 3 {
 		wg.Go(func() {
 			for i := range 2000 {
 				var out bucket.Outcome
-				w := want(sliding(2, time.Hour), strconv.Itoa(i%30))
+				w := request(sliding(2, time.Hour), strconv.Itoa(i%30))
 				p := tab.Partition(w.ID.Partition(parts))
 				if g > 0 {
 					p.Refund(noon+1, []LimitRequest{w}, 1, 0, &out)
 					p.Take(noon+1, []LimitRequest{w}, 1, &out)
 					continue
 				}
-				w = want(sliding(1, time.Hour), "new "+strconv.Itoa(i))
+				w = request(sliding(1, time.Hour), "new "+strconv.Itoa(i))
 				tab.Partition(w.ID.Partition(parts)).Take(noon+1, []LimitRequest{w}, 1, &out)
 			}
 		})
@@ -323,10 +323,10 @@ func TestEndedWindowsMakeRoom(t *testing.T) {
 	const keys = 10
 	from, p := openPartition(keys), openPartition(keys)
 	for i := range keys {
-		allowed(t, from, noon, 1, want(withAlgorithm(sliding(1, time.Hour), bucket.FixedWindow, 0), strconv.Itoa(i)))
+		allowed(t, from, noon, 1, request(withAlgorithm(sliding(1, time.Hour), bucket.FixedWindow, 0), strconv.Itoa(i)))
 	}
 	p.Replace(prepare(t, p, noon+second, from.ExportAll(noon, false)))
-	w := want(sliding(1, time.Hour), "new")
+	w := request(sliding(1, time.Hour), "new")
 	if out := take(t, p, noon+hour, 1, w); !out.Full {
 		t.Errorf("a second before the windows end: %+v", out)
 	}

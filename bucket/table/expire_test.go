@@ -11,7 +11,7 @@ import (
 func TestExpire(t *testing.T) {
 	tab := openTable(3, 10000)
 	for i := range 3000 {
-		takeOn(t, tab, noon, 1, want(sliding(5, time.Duration(1+i%10)*time.Minute), strconv.Itoa(i)))
+		takeOn(t, tab, noon, 1, request(sliding(5, time.Duration(1+i%10)*time.Minute), strconv.Itoa(i)))
 	}
 	full := tab.Stats().Bytes
 	if n := tab.Expire(noon+minute-1, 3); n != 0 {
@@ -41,20 +41,20 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	p := openPartition(10 * keys)
 	tokens := withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60)
 	for i := range keys {
-		allowed(t, p, noon, 30, want(tokens, strconv.Itoa(i))) // refilled after 30 s
-		allowed(t, p, noon, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))
+		allowed(t, p, noon, 30, request(tokens, strconv.Itoa(i))) // refilled after 30 s
+		allowed(t, p, noon, 1, request(sliding(5, 10*time.Second), strconv.Itoa(i)))
 	}
 	p.SetGeneration(GenerationName{Epoch: 2})
 	for i := range keys {
-		allowed(t, p, noon+second, 30, want(tokens, strconv.Itoa(i))) // refilled after the first: after 60 s
-		allowed(t, p, noon+second, 1, want(sliding(5, 10*time.Second), strconv.Itoa(i)))
+		allowed(t, p, noon+second, 30, request(tokens, strconv.Itoa(i))) // refilled after the first: after 60 s
+		allowed(t, p, noon+second, 1, request(sliding(5, 10*time.Second), strconv.Itoa(i)))
 	}
 	p.table.Expire(noon+45*second, 1)
 	if n := p.Len(); n != 2*keys {
 		t.Fatalf("%d lines, want the %d that wait", n, 2*keys)
 	}
 	for i := range keys {
-		denied(t, p, noon+45*second, 46, want(tokens, strconv.Itoa(i)))
+		denied(t, p, noon+45*second, 46, request(tokens, strconv.Itoa(i)))
 	}
 	p.table.Expire(noon+60*second, 1)
 	if p.Len() != 0 {
@@ -73,7 +73,7 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 		if i%4 == 0 {
 			limit = sliding(1, time.Hour)
 		}
-		w := want(limit, strconv.Itoa(i))
+		w := request(limit, strconv.Itoa(i))
 		takeOn(t, tab, noon, 1, w)
 		if i%4 == 0 {
 			denied = append(denied, w)
@@ -112,10 +112,10 @@ func TestNewKeysAreCountedWhileTheTableShrinks(t *testing.T) {
 	const entries = 2000
 	tab := openTable(8, entries)
 	for i := range entries {
-		takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
+		takeOn(t, tab, noon, 1, request(sliding(2, time.Hour), strconv.Itoa(i)))
 	}
 	tab.SetMaxEntries(entries / 2)
-	out := takeOn(t, tab, noon, 1, want(sliding(2, time.Hour), "new"))
+	out := takeOn(t, tab, noon, 1, request(sliding(2, time.Hour), "new"))
 	if got := tab.Stats().Entries; !out.Allowed || got >= entries {
 		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, entries)
 	}

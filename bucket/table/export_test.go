@@ -12,16 +12,16 @@ import (
 
 // A pair is a holder and the member that keeps its copy. Their clocks differ.
 type pair struct {
-	t            testing.TB
-	r            *rand.Rand
-	holder, copy *Partition
-	now, shift   bucket.Instant
-	asked        bucket.Instant // when changes were last exported
-	lost         []*Packed      // sent, but not acknowledged
-	sent         []*Packed      // everything that was sent since the last whole copy
-	receipts     []spentOn
-	log          []string
-	direct       int // changes that went from bytes to the table directly
+	t               testing.TB
+	r               *rand.Rand
+	holder, replica *Partition
+	now, shift      bucket.Instant
+	exportedAt      bucket.Instant // when changes were last exported
+	lost            []*Packed      // sent, but not acknowledged
+	sent            []*Packed      // everything that was sent since the last whole copy
+	receipts        []spentOn
+	log             []string
+	direct          int // changes that went from bytes to the table directly
 }
 
 type spentOn struct {
@@ -32,14 +32,14 @@ type spentOn struct {
 
 func newPair(t testing.TB, seed uint64) *pair {
 	r := rand.New(rand.NewPCG(seed, 11))
-	p := &pair{t: t, r: r, holder: openPartition(1000), copy: openPartition(1000), now: noon, shift: bucket.Instant(r.Int64N(int64(5 * minute)))}
+	p := &pair{t: t, r: r, holder: openPartition(1000), replica: openPartition(1000), now: noon, shift: bucket.Instant(r.Int64N(int64(5 * minute)))}
 	// fixed windows end at the same time on both clocks, so that only the copy makes a difference
 	p.shift -= p.shift % minute
 	p.holder.SetGeneration(GenerationName{Epoch: 1, StartID: seed})
 	return p
 }
 
-func (p *pair) note(format string, args ...any) {
+func (p *pair) logf(format string, args ...any) {
 	p.log = append(p.log, fmt.Sprintf("%v ", (p.now-noon).Sub(0))+fmt.Sprintf(format, args...))
 }
 
@@ -51,13 +51,13 @@ func (p *pair) fail(format string, args ...any) {
 	p.t.Fatalf(format, args...)
 }
 
-// want returns a want of one of a few keys. The windows of all limits are copied.
-func (p *pair) want() LimitRequest {
-	w := lawWants[p.r.IntN(len(lawWants))]
+// request returns a want of one of a few keys. The windows of all limits are copied.
+func (p *pair) request() LimitRequest {
+	w := lawRequests[p.r.IntN(len(lawRequests))]
 	if w.ID.short() {
-		w = lawWants[0]
+		w = lawRequests[0]
 	}
-	return want(w.Limit, strconv.Itoa(p.r.IntN(4)))
+	return request(w.Limit, strconv.Itoa(p.r.IntN(4)))
 }
 
 func (p *pair) step() {
@@ -70,23 +70,23 @@ func (p *pair) step() {
 		p.now += bucket.Instant(p.r.Int64N(int64(40 * second)))
 	case 1:
 		// otherwise an expired line may be removed before its change was exported
-		if p.now < p.asked+keepChangedFor {
+		if p.now < p.exportedAt+keepChangedFor {
 			p.holder.table.Expire(p.now, 1)
 		}
-		p.copy.table.Expire(p.now+p.shift, 1)
-		p.note("expire")
+		p.replica.table.Expire(p.now+p.shift, 1)
+		p.logf("expire")
 	case 2, 3:
 		if n := len(p.receipts); n > 0 {
 			x := p.receipts[n-1]
 			p.receipts = p.receipts[:n-1]
 			p.holder.Refund(p.now, []LimitRequest{x.w}, x.n, x.r, &out)
-			p.note("give %d of %v", x.n, x.w.Limit)
+			p.logf("give %d of %v", x.n, x.w.Limit)
 		}
 	default:
-		w := p.want()
+		w := p.request()
 		n := 1 + p.r.Uint32N(w.Limit.Count/3)
 		p.holder.Take(p.now, []LimitRequest{w}, n, &out)
-		p.note("take %d of %v: %v", n, w.Limit, out.Allowed)
+		p.logf("take %d of %v: %v", n, w.Limit, out.Allowed)
 		if out.Allowed {
 			p.receipts = append(p.receipts, spentOn{w, n, out.Receipt})
 		}
@@ -102,19 +102,19 @@ func (p *pair) deliver(c *Packed) {
 	if err := arrived.ReadInto(&ls, 0); err != nil {
 		p.fail("%v", err)
 	}
-	if arrived.Apply(0, p.copy, ls.Seq, p.now+p.shift) {
+	if arrived.Apply(0, p.replica, ls.Seq, p.now+p.shift) {
 		p.direct++
 		return
 	}
-	p.copy.Apply(prepare(p.t, p.copy, p.now+p.shift, &ls))
+	p.replica.Apply(prepare(p.t, p.replica, p.now+p.shift, &ls))
 }
 
 func (p *pair) sendAll() {
 	p.lost = nil
 	p.sent = nil
-	p.asked = p.now
-	p.copy.Replace(prepare(p.t, p.copy, p.now+p.shift, p.holder.ExportAll(p.now, false)))
-	p.note("whole")
+	p.exportedAt = p.now
+	p.replica.Replace(prepare(p.t, p.replica, p.now+p.shift, p.holder.ExportAll(p.now, false)))
+	p.logf("whole")
 }
 
 // sendChanges sends what changed. Sometimes it is lost.
@@ -134,10 +134,10 @@ func (p *pair) sendChanges() {
 	} else {
 		c.AddChanges(p.holder)
 	}
-	p.asked = p.now
+	p.exportedAt = p.now
 	p.sent = append(p.sent, c)
 	lose := p.r.IntN(3) == 0
-	p.note("changes to %d: %d lines, lost %v", p.holder.Seq(), c.Len(), lose)
+	p.logf("changes to %d: %d lines, lost %v", p.holder.Seq(), c.Len(), lose)
 	if lose {
 		p.lost = append(p.lost, c)
 		return
@@ -150,14 +150,14 @@ func (p *pair) sendChanges() {
 func (p *pair) compare() {
 	p.t.Helper()
 	for _, k := range []string{"0", "1", "2", "3"} {
-		for _, l := range lawWants {
-			w := want(l.Limit, k)
+		for _, l := range lawRequests {
+			w := request(l.Limit, k)
 			if w.ID.short() {
 				continue
 			}
 			late := strictness(w.Limit.Window, w.Limit.Count)*3/128 + 3
 			for at := p.now; at < p.now+2*w.ID.Window().Micros(); at += w.ID.Window().Micros() / 53 {
-				got, want := take(p.t, p.copy, at+p.shift, 0, w).Current, take(p.t, p.holder, at, 0, w).Current
+				got, want := take(p.t, p.replica, at+p.shift, 0, w).Current, take(p.t, p.holder, at, 0, w).Current
 				before := take(p.t, p.holder, max(at-late, p.now), 0, w).Current
 				if w.Limit.Algorithm == bucket.TokenBucket {
 					before++ // each line rounds a part of a token up
@@ -169,20 +169,20 @@ func (p *pair) compare() {
 		}
 	}
 	p.holder.table.Expire(p.now+10*second, 1)
-	p.copy.table.Expire(p.now+p.shift+10*second, 1)
-	if a, b := ids(p.copy), ids(p.holder); !maps.Equal(a, b) {
+	p.replica.table.Expire(p.now+p.shift+10*second, 1)
+	if a, b := ids(p.replica), ids(p.holder); !maps.Equal(a, b) {
 		p.fail("the copy has lines %v, the holder %v", a, b)
 	}
 }
 
 func TestCopyAnswersAsTheHolder(t *testing.T) {
-	for seed := range uint64(histories(300)) {
+	for seed := range uint64(randomRuns(300)) {
 		p := newPair(t, seed)
 		for range 30 {
 			p.step()
 			if p.r.IntN(10) == 0 {
 				p.holder.SetGeneration(GenerationName{Epoch: uint64(p.now)})
-				p.note("claim")
+				p.logf("claim")
 			}
 		}
 		p.sendAll()
@@ -198,7 +198,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 			t.Error("all changes took the general way")
 		}
 	}()
-	for seed := range uint64(histories(300)) {
+	for seed := range uint64(randomRuns(300)) {
 		p := newPair(t, seed)
 		for range p.r.IntN(20) {
 			p.step()
@@ -218,7 +218,7 @@ func TestChangesKeepTheCopyEqual(t *testing.T) {
 				s.spend(5)
 				if s.now <= p.now {
 					p.holder.Merge(prepare(t, p.holder, p.now, s.p.Snapshot(s.now, false)))
-					p.note("absorb")
+					p.logf("absorb")
 				}
 			}
 			p.sendChanges()
@@ -260,7 +260,7 @@ func dump(p *Partition) string {
 // Applying changes twice changes nothing, also some time later, and neither do changes that come
 // after newer ones.
 func TestLateAndRepeatedChanges(t *testing.T) {
-	for seed := range uint64(histories(300)) {
+	for seed := range uint64(randomRuns(300)) {
 		p := newPair(t, seed)
 		p.sendAll()
 		for range 8 {
@@ -272,11 +272,11 @@ func TestLateAndRepeatedChanges(t *testing.T) {
 		for len(p.lost) > 0 {
 			p.sendChanges()
 		}
-		before := dump(p.copy)
+		before := dump(p.replica)
 		p.now += bucket.Instant(p.r.IntN(2000))
 		for range 10 {
 			p.deliver(p.sent[p.r.IntN(len(p.sent))])
-			if after := dump(p.copy); after != before {
+			if after := dump(p.replica); after != before {
 				p.fail("changes that came late or twice changed\n%s\nto\n%s", before, after)
 			}
 		}

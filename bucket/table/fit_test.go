@@ -44,14 +44,14 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 			from.SetGeneration(GenerationName{Epoch: 1})
 			from.exportAllNext = false
 			for i := range begun {
-				allowed(t, from, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("begun", i)))
+				allowed(t, from, noon, 1, request(sliding(5, time.Hour), fmt.Sprint("begun", i)))
 			}
 			for i := range spent {
-				allowed(t, from, noon, 5, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
+				allowed(t, from, noon, 5, request(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
 			tab := openTable(3, most)
 			for i := range most - way.free {
-				allowed(t, tab.Partition(1+i%2), noon, 1, want(sliding(5, time.Hour), fmt.Sprint("here", i)))
+				allowed(t, tab.Partition(1+i%2), noon, 1, request(sliding(5, time.Hour), fmt.Sprint("here", i)))
 			}
 			to := tab.Partition(0)
 			if err := way.use(t, from, to); err != nil {
@@ -59,7 +59,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 			}
 			to.SetState(Open, 1)
 			for i := range spent {
-				denied(t, to, noon, 1, want(sliding(5, time.Hour), fmt.Sprint("spent", i)))
+				denied(t, to, noon, 1, request(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
 			s := tab.Stats()
 			if s.Entries != most || to.Len() < spent || s.Skipped != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
@@ -73,10 +73,10 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 func TestNothingFitsBesideWhatDenies(t *testing.T) {
 	tab := openTable(2, 5)
 	for i := range 5 {
-		allowed(t, tab.Partition(1), noon, 1, want(sliding(1, time.Hour), fmt.Sprint("here", i)))
+		allowed(t, tab.Partition(1), noon, 1, request(sliding(1, time.Hour), fmt.Sprint("here", i)))
 	}
 	from := openPartition(10)
-	allowed(t, from, noon, 1, want(sliding(1, time.Hour), "spent"))
+	allowed(t, from, noon, 1, request(sliding(1, time.Hour), "spent"))
 	var pr Prepared
 	if err := tab.Partition(0).PrepareWhatFits(&pr, noon, from.ExportAll(noon, false)); !errors.Is(err, ErrFull) {
 		t.Errorf("error %v", err)

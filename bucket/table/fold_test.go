@@ -9,9 +9,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// foldedAndNot returns a partition with random histories, and a copy of it in which the two oldest
+// compactedAndNot returns a partition with random histories, and a copy of it in which the two oldest
 // are folded.
-func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now bucket.Instant) {
+func compactedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now bucket.Instant) {
 	apart, now = openPartition(1000), noon+110*second
 	for n := range uint64(others) {
 		s := newSource(seed, GenerationName{Epoch: n + 1})
@@ -22,14 +22,14 @@ func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Parti
 				break
 			}
 		}
-		allowed(t, s.p, s.now, 1, want(sliding(1, time.Hour), "x")) // one hit that still counts
+		allowed(t, s.p, s.now, 1, request(sliding(1, time.Hour), "x")) // one hit that still counts
 		at := s.now + bucket.Instant(s.r.Int64N(int64(now-s.now)))
 		merge(t, apart, at, s.export(t, at))
 	}
 	r := rand.New(rand.NewPCG(seed, 8))
 	apart.SetGeneration(GenerationName{Epoch: 9})
 	for range r.IntN(8) {
-		w := lawWants[r.IntN(len(lawWants))]
+		w := lawRequests[r.IntN(len(lawRequests))]
 		take(t, apart, now, 1+r.Uint32N(w.Limit.Count/5), w)
 	}
 	together = clone(apart)
@@ -39,15 +39,15 @@ func foldedAndNot(t testing.TB, seed uint64, others int) (apart, together *Parti
 
 // A folded history never counts less than the two did, and no hit for longer than one slot more.
 func TestFoldedHistoriesCountTheSame(t *testing.T) {
-	for seed := range uint64(histories(120)) {
-		apart, together, now := foldedAndNot(t, seed, 2+int(seed%2))
+	for seed := range uint64(randomRuns(120)) {
+		apart, together, now := compactedAndNot(t, seed, 2+int(seed%2))
 		if a, b := len(apart.others)-1, len(together.others); a != b {
 			t.Fatalf("%d other histories, want %d", b, a)
 		}
 		if n := together.table.Stats().Entries; n != int64(together.Len()) {
 			t.Fatalf("%d lines are counted, %d there", n, together.Len())
 		}
-		for _, w := range lawWants {
+		for _, w := range lawRequests {
 			span := w.ID.Window().Micros()
 			late := coarsest(together, w) + 1
 			// Hits in slots leave at the end of a slot, and 39 slots are a few microseconds longer
@@ -86,7 +86,7 @@ func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 // Compared with a model that knows the time of every hit, folding never lets too many pass,
 // whatever the kinds, grids and clocks of the lines.
 func TestFoldingIsNeverOver(t *testing.T) {
-	for seed := range uint64(histories(1000)) {
+	for seed := range uint64(randomRuns(1000)) {
 		r := rand.New(rand.NewPCG(seed, 6))
 		counts := []uint32{8, 200, 5000, 1e6}
 		limit := func() bucket.Limit { return sliding(counts[r.IntN(len(counts))], time.Minute) }
@@ -96,7 +96,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 		for n := range uint64(2) {
 			s := newSource(seed, GenerationName{Epoch: n + 1})
 			for at := noon; at <= end; at += bucket.Instant(r.Int64N(int64(20 * second))) {
-				w := want(limit(), "k")
+				w := request(limit(), "k")
 				n := 1 + r.Uint32N(w.Limit.Count/2)
 				if take(t, s.p, at, n, w).Allowed {
 					truth.truth = append(truth.truth, modelHit{at, at, uint64(n)})
@@ -107,7 +107,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 		p.compactOldest()
 		for at := end; at < end+2*minute; at += minute / 61 {
 			// Not the model's own `used`: that would take later hits for a clock that jumped back.
-			if used, least := take(t, p, at, 0, want(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
+			if used, least := take(t, p, at, 0, request(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
 				t.Fatalf("seed %d: %v after the last hit %d are used, and %d were spent", seed, at-end, used, least)
 			}
 		}
@@ -117,7 +117,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 // A fifth claim is never refused. It folds two histories, and everything still counts.
 func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(100, time.Minute), "k")
+	w := request(sliding(100, time.Minute), "k")
 	var copies []*Export
 	for i := range uint64(12) {
 		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: i})
@@ -158,7 +158,7 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 // If two members fold the same histories, both know the result as one history, and the copy with
 // more in it is the newer.
 func TestEqualFoldsAreOneHistory(t *testing.T) {
-	w := want(sliding(100, time.Minute), "k")
+	w := request(sliding(100, time.Minute), "k")
 	member := func(hits ...uint32) *Partition {
 		p := openPartition(10)
 		for i, n := range hits {
@@ -189,7 +189,7 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 // A member has two histories, and merges a copy in which another member has folded them. When it
 // folds them itself, it has one history of that name, and others can read what it exports.
 func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
-	w := want(sliding(100, time.Minute), "k")
+	w := request(sliding(100, time.Minute), "k")
 	p := openPartition(100)
 	for i := range uint64(3) {
 		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: 7})
@@ -210,7 +210,7 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 
 // Merging eight histories at once leaves four, with the same sum.
 func TestMergingManyHistoriesFolds(t *testing.T) {
-	w := want(sliding(1000, time.Minute), "k")
+	w := request(sliding(1000, time.Minute), "k")
 	side := func(first uint64) *Partition {
 		p := openPartition(10)
 		for i := range uint64(4) {
@@ -234,7 +234,7 @@ func TestMergingManyHistoriesFolds(t *testing.T) {
 
 // The hits of the newer line leave when they would have left anyway, because its grid stays.
 func TestFoldingKeepsTheNewerGrid(t *testing.T) {
-	w := want(sliding(200, time.Minute), "k")
+	w := request(sliding(200, time.Minute), "k")
 	p := openPartition(10)
 	for n, at := range []bucket.Instant{noon + 20*second, noon} {
 		s := openPartition(10)
@@ -264,15 +264,15 @@ func TestFoldedLinesDeny(t *testing.T) {
 				if n == denying {
 					hits = count
 				}
-				allowed(t, p, noon, hits, want(sliding(count, time.Minute), "k"))
+				allowed(t, p, noon, hits, request(sliding(count, time.Minute), "k"))
 				merge(t, q, noon, exportGeneration(t, p, noon, GenerationName{Epoch: uint64(n) + 1}))
 			}
 			q.compactOldest()
 			for i := range 5 {
 				// expires later than the denying one
-				take(t, q, noon+second, 1, want(sliding(5, time.Minute), string(rune('a'+i))))
+				take(t, q, noon+second, 1, request(sliding(5, time.Minute), string(rune('a'+i))))
 			}
-			denied(t, q, noon+second, 1, want(sliding(count, time.Minute), "k"))
+			denied(t, q, noon+second, 1, request(sliding(count, time.Minute), "k"))
 		}
 	}
 }
@@ -280,7 +280,7 @@ func TestFoldedLinesDeny(t *testing.T) {
 // When all lines of another history have expired, Expire removes it. Only a newer copy brings it back.
 func TestEmptyHistoryIsForgotten(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(10, time.Minute), "k")
+	w := request(sliding(10, time.Minute), "k")
 	p.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, p, noon, 1, w)
 	old := p.Snapshot(noon, true)
@@ -306,7 +306,7 @@ func TestEmptyHistoryIsForgotten(t *testing.T) {
 func TestRefundAfterAClaim(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(100, time.Minute), withAlgorithm(sliding(100, time.Minute), bucket.FixedWindow, 0)} {
 		p := openPartition(10)
-		w := want(l, "k")
+		w := request(l, "k")
 		p.SetGeneration(GenerationName{Epoch: 1})
 		out := allowed(t, p, noon, 4, w)
 		p.SetState(Open, 2)

@@ -2,6 +2,6 @@
 
 package table
 
-// histories returns how many of its n random histories a test runs.
+// randomRuns returns how many of its n random scenarios a test runs.
 // With the tag long it runs all.
-func histories(n int) int { return n }
+func randomRuns(n int) int { return n }

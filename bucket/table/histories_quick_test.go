@@ -2,6 +2,6 @@
 
 package table
 
-// histories returns how many of its n random histories a test runs.
+// randomRuns returns how many of its n random scenarios a test runs.
 // It runs a quarter of them; the tag long runs all.
-func histories(n int) int { return n / 4 }
+func randomRuns(n int) int { return n / 4 }

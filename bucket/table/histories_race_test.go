@@ -2,6 +2,6 @@
 
 package table
 
-// histories returns how many of its n random histories a test runs.
+// randomRuns returns how many of its n random scenarios a test runs.
 // The race detector makes each twenty times as slow.
-func histories(n int) int { return n / 20 }
+func randomRuns(n int) int { return n / 20 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-func placesLimit(count uint32, most time.Duration) bucket.Limit {
+func concurrencyLimit(count uint32, most time.Duration) bucket.Limit {
 	l := sliding(count, most)
 	l.Unit = bucket.Places
 	return l
@@ -128,7 +128,7 @@ func TestRequestsBesideHits(t *testing.T) {
 	if out := do(t, p, noon, Job{bucket.Undo, 2}, 0, a, b); out.Remaining != 1 {
 		t.Errorf("after undoing a request without hits: %+v", out)
 	}
-	if n, _, _ := lend(t, p, noon, 1, time.Second, scoped(bucket.Limit{Count: 5000, Window: 60_000, Unit: bucket.Requests}, "x")); n != 0 {
+	if n, _, _ := lease(t, p, noon, 1, time.Second, scoped(bucket.Limit{Count: 5000, Window: 60_000, Unit: bucket.Requests}, "x")); n != 0 {
 		t.Errorf("%d requests were lent", n)
 	}
 }
@@ -138,7 +138,7 @@ func TestRequestsBesideHits(t *testing.T) {
 func TestIDsLeaveRoom(t *testing.T) {
 	for op, step := range map[bucket.Op]bucket.Instant{bucket.Once: 10, bucket.Reserve: second / 100} {
 		p, w := openPartition(1_000_000), scoped(sliding(4_000_000_000, time.Hour), "k")
-		other := want(sliding(1000, 20*time.Minute), "other")
+		other := request(sliding(1000, 20*time.Minute), "other")
 		allowed(t, p, noon, 1, other)
 		now := noon
 		for i := range 80_000 {
@@ -188,7 +188,7 @@ func TestBadJobs(t *testing.T) {
 // that of a ticket.
 func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
 	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
-	places, values := scoped(placesLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
+	places, values := scoped(concurrencyLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
 	do(t, p, noon, Job{bucket.Reserve, 1 << hashBits}, 1, places)
 	allowed(t, p, noon, 1, values)
 	for i := range 2 * maxJobEntries {

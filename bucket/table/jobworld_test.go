@@ -18,7 +18,7 @@ type jobSide struct {
 	shift bucket.Instant // how much its clock is ahead
 }
 
-type jobWorld struct {
+type jobSimulation struct {
 	t      testing.TB
 	r      *rand.Rand
 	now    bucket.Instant
@@ -33,8 +33,8 @@ type jobWorld struct {
 	log                              []logged
 }
 
-func newJobWorld(t testing.TB, r *rand.Rand) *jobWorld {
-	w := &jobWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), next: 1}
+func newJobSimulation(t testing.TB, r *rand.Rand) *jobSimulation {
+	w := &jobSimulation{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), next: 1}
 	for len(w.limits) == 0 {
 		for _, l := range []bucket.Limit{
 			{Count: 1 + uint32(r.IntN(12)), Window: 60_000},
@@ -67,9 +67,9 @@ type logged struct {
 	args   []any
 }
 
-func (w *jobWorld) note(format string, args ...any) { w.log = append(w.log, logged{format, args}) }
+func (w *jobSimulation) logf(format string, args ...any) { w.log = append(w.log, logged{format, args}) }
 
-func (w *jobWorld) fail(format string, args ...any) {
+func (w *jobSimulation) fail(format string, args ...any) {
 	w.t.Helper()
 	for _, l := range append(w.log[:1:1], w.log[max(1, len(w.log)-15):]...) {
 		w.t.Logf(l.format, l.args...)
@@ -77,14 +77,14 @@ func (w *jobWorld) fail(format string, args ...any) {
 	w.t.Fatalf(format, args...)
 }
 
-func (w *jobWorld) reqs() (ws []LimitRequest) {
+func (w *jobSimulation) reqs() (ws []LimitRequest) {
 	for _, l := range w.limits {
 		ws = append(ws, l.want)
 	}
 	return ws
 }
 
-func (w *jobWorld) step() {
+func (w *jobSimulation) step() {
 	switch w.r.IntN(6) {
 	case 0:
 		w.now += bucket.Instant(w.r.Int64N(int64(70 * second)))
@@ -124,7 +124,7 @@ func (w *jobWorld) step() {
 }
 
 // ask compares the answer to a check that spends.
-func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
+func (w *jobSimulation) ask(s *jobSide, job Job, hits uint64) {
 	ws := w.reqs()
 	repeat, hasPermits := false, firstConcurrencyLimit(ws) >= 0
 	ended := hasPermits && len(w.ended.of(w.now, job.ID, s.bit)) > 0
@@ -150,7 +150,7 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 	if err := s.p.Do(w.now+s.shift, ws, job, int64(hits), &out); err != nil {
 		w.fail("%v", err)
 	}
-	w.note("%d %d: %v %d of %x: %+v", w.now, s.bit, job.Op, hits, job.ID, out)
+	w.logf("%d %d: %v %d of %x: %+v", w.now, s.bit, job.Op, hits, job.ID, out)
 	switch {
 	case out.Full:
 		w.fail("full")
@@ -184,7 +184,7 @@ func (w *jobWorld) ask(s *jobSide, job Job, hits uint64) {
 }
 
 // settle compares a settlement. One that comes twice, or for an unknown job, must change nothing.
-func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
+func (w *jobSimulation) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	ws := w.reqs()
 	repeat, found := len(w.settled.of(w.now, job, s.bit)) > 0, false
 	tickets := w.tickets.of(w.now, job, s.bit)
@@ -207,7 +207,7 @@ func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	if err := s.p.Do(w.now+s.shift, ws, Job{bucket.Settle, job}, int64(cost), &out); err != nil {
 		w.fail("%v", err)
 	}
-	w.note("%d %d: settle %d of %x: %+v", w.now, s.bit, cost, job, out)
+	w.logf("%d %d: settle %d of %x: %+v", w.now, s.bit, cost, job, out)
 	if !out.Allowed || out.Repeat != repeat || out.Settled != (repeat || found) {
 		w.fail("want repeat %v, settled %v", repeat, repeat || found)
 	}
@@ -223,7 +223,7 @@ func (w *jobWorld) settle(s *jobSide, job bucket.JobID, cost uint64) {
 }
 
 // refundReserved takes out what a job has reserved beyond its cost, and returns what it has cost beyond that.
-func (w *jobWorld) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
+func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
 	for _, x := range tickets {
 		for i := range l.hits {
 			h := &l.hits[i]
@@ -256,13 +256,13 @@ func (l *jobLimit) cloud(now bucket.Instant) {
 	}
 }
 
-func (w *jobWorld) hasPermits(s *jobSide, job bucket.JobID) bool {
+func (w *jobSimulation) hasPermits(s *jobSide, job bucket.JobID) bool {
 	return !slices.ContainsFunc(w.limits, func(l *jobLimit) bool {
 		return l.want.Limit.Unit == bucket.Places && len(l.places.of(w.now, job, s.bit)) == 0
 	})
 }
 
-func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
+func (w *jobSimulation) renew(s *jobSide, job bucket.JobID) {
 	ws := w.reqs()
 	if firstConcurrencyLimit(ws) < 0 {
 		return
@@ -272,7 +272,7 @@ func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
 	if err := s.p.Do(w.now+s.shift, ws, Job{bucket.Renew, job}, 0, &out); err != nil {
 		w.fail("%v", err)
 	}
-	w.note("%d %d: renew %x: %+v", w.now, s.bit, job, out)
+	w.logf("%d %d: renew %x: %+v", w.now, s.bit, job, out)
 	if out.Allowed != has {
 		w.fail("want %v", has)
 	}
@@ -287,7 +287,7 @@ func (w *jobWorld) renew(s *jobSide, job bucket.JobID) {
 }
 
 // undo takes back a check that was just made.
-func (w *jobWorld) undo(s *jobSide, job bucket.JobID) {
+func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 	if len(w.sides) > 1 || slices.ContainsFunc(w.counted, func(n jobNote) bool { return n.job == job }) {
 		return
 	}
@@ -310,13 +310,13 @@ func (w *jobWorld) undo(s *jobSide, job bucket.JobID) {
 		if err := s.p.Do(w.now+s.shift, w.reqs(), Job{bucket.Undo, job}, int64(hits), &out); err != nil {
 			w.fail("%v", err)
 		}
-		w.note("%d %d: undo %x: %+v", w.now, s.bit, job, out)
+		w.logf("%d %d: undo %x: %+v", w.now, s.bit, job, out)
 		w.compare(s, out.Each)
 	}
 }
 
 // compare compares how the limits stand.
-func (w *jobWorld) compare(s *jobSide, each []bucket.State) {
+func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 	w.t.Helper()
 	for i, l := range w.limits {
 		least, most := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
@@ -333,7 +333,7 @@ func (w *jobWorld) compare(s *jobSide, each []bucket.State) {
 }
 
 // move hands the partition over, splits the cluster, or heals the split.
-func (w *jobWorld) move(s *jobSide) {
+func (w *jobSimulation) move(s *jobSide) {
 	w.moves++
 	name := GenerationName{Epoch: uint64(w.moves)}
 	copyTo := func(p *Partition, from *jobSide, shift bucket.Instant) *Prepared {
@@ -352,7 +352,7 @@ func (w *jobWorld) move(s *jobSide) {
 			l.cloud(w.now) // the second side counts hits of before the split that only it has given back
 		}
 		w.sides = w.sides[:1]
-		w.note("%d merge: %v", w.now, a.p.Generations())
+		w.logf("%d merge: %v", w.now, a.p.Generations())
 	case w.r.IntN(3) == 0:
 		q := openPartition(5000)
 		q.SetState(Open, uint64(w.moves+1))
@@ -360,10 +360,10 @@ func (w *jobWorld) move(s *jobSide) {
 		q.SetGeneration(name)
 		w.eachHit((*jobHit).share)
 		w.sides = append(w.sides, &jobSide{p: q, bit: 2, shift: s.shift})
-		w.note("%d split", w.now)
+		w.logf("%d split", w.now)
 	case w.r.IntN(2) == 0:
 		s.p.SetGeneration(name)
-		w.note("%d claim", w.now)
+		w.logf("%d claim", w.now)
 		return
 	default:
 		q := openPartition(5000)
@@ -374,12 +374,12 @@ func (w *jobWorld) move(s *jobSide) {
 		}
 		q.Replace(copyTo(q, s, shift))
 		s.p, s.shift = q, shift
-		w.note("%d hand over", w.now)
+		w.logf("%d hand over", w.now)
 	}
 	w.movedAt = w.now
 }
 
-func (w *jobWorld) eachHit(f func(*jobHit)) {
+func (w *jobSimulation) eachHit(f func(*jobHit)) {
 	lists := []jobNotes{w.counted, w.ended, w.settled, w.tickets}
 	for _, l := range w.limits {
 		lists = append(lists, l.places)
@@ -396,12 +396,12 @@ func (w *jobWorld) eachHit(f func(*jobHit)) {
 
 func TestJobsAgainstModel(t *testing.T) {
 	for seed := range seeds(12000) {
-		w := newJobWorld(t, rand.New(rand.NewPCG(uint64(seed), 2)))
+		w := newJobSimulation(t, rand.New(rand.NewPCG(uint64(seed), 2)))
 		var limits []string
 		for _, l := range w.limits {
 			limits = append(limits, l.want.Limit.String())
 		}
-		w.note("seed %d: %v", seed, limits)
+		w.logf("seed %d: %v", seed, limits)
 		for range 40 {
 			w.step()
 		}

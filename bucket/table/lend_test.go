@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-func lend(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
+func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
 	t.Helper()
 	var out bucket.Outcome
 	n, term, err := p.Lease(now, reqs, hits, most, &out)
@@ -23,9 +23,9 @@ func lend(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time
 	return n, now.Add(term), out
 }
 
-// A lender runs random events: hits are spent and lent, and lent hits are handed out at any moment
+// A leaseSimulation runs random events: hits are spent and lent, and lent hits are handed out at any moment
 // of the loan. Its model knows when each hit was spent or handed out, and not when it was lent.
-type lender struct {
+type leaseSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
 	p     *Partition
@@ -35,19 +35,19 @@ type lender struct {
 	specs []spec
 	truth [][]tokens // per spec: hits that were spent or handed out
 	most  []uint64   // the largest COUNT or burst so far
-	loans []loan
+	loans []grant
 	taken []takenHits
 	log   []string
 }
 
-type loan struct {
+type grant struct {
 	hits uint32
 	end  bucket.Instant // in real time
 	r    bucket.Receipt
 }
 
-func newLender(t testing.TB, r *rand.Rand) *lender {
-	h := &lender{t: t, r: r, p: openPartition(100), back: r.IntN(5) == 0}
+func newLeaseSimulation(t testing.TB, r *rand.Rand) *leaseSimulation {
+	h := &leaseSimulation{t: t, r: r, p: openPartition(100), back: r.IntN(5) == 0}
 	h.now = noon + bucket.Instant(r.Int64N(int64(day)*1000))
 	h.real = h.now
 	for i := range 1 + r.IntN(3) {
@@ -73,17 +73,17 @@ func newLender(t testing.TB, r *rand.Rand) *lender {
 	return h
 }
 
-func (h *lender) reqs() []LimitRequest {
+func (h *leaseSimulation) reqs() []LimitRequest {
 	var ws []LimitRequest
 	for i, s := range h.specs {
-		w := want(s.limits[h.r.IntN(len(s.limits))], "k")
+		w := request(s.limits[h.r.IntN(len(s.limits))], "k")
 		h.most[i] = max(h.most[i], uint64(w.Limit.Most()))
 		ws = append(ws, w)
 	}
 	return ws
 }
 
-func (h *lender) passTime() {
+func (h *leaseSimulation) passTime() {
 	span := h.specs[h.r.IntN(len(h.specs))].limits[0].Window.Micros()
 	var d bucket.Instant
 	switch h.r.IntN(9) {
@@ -112,17 +112,17 @@ func (h *lender) passTime() {
 	h.now, h.real = h.now+d, h.real+d
 }
 
-func (h *lender) fail(format string, args ...any) {
+func (h *leaseSimulation) fail(format string, args ...any) {
 	h.t.Helper()
 	h.t.Fatalf("%s\n%s", strings.Join(h.log[max(0, len(h.log)-15):], "\n"), fmt.Sprintf(format, args...))
 }
 
-func (h *lender) note(format string, args ...any) {
+func (h *leaseSimulation) logf(format string, args ...any) {
 	h.log = append(h.log, fmt.Sprintf("%d %d: ", h.real, h.now-noon)+fmt.Sprintf(format, args...))
 }
 
 // admitted records hits that some caller was allowed, and checks that they are not too many.
-func (h *lender) admitted(n uint32) {
+func (h *leaseSimulation) admitted(n uint32) {
 	for i, s := range h.specs {
 		h.truth[i] = append(h.truth[i], tokens{h.real, int64(n)})
 		if got := h.idealSpent(i, s.limits[0]); got > h.most[i] {
@@ -132,7 +132,7 @@ func (h *lender) admitted(n uint32) {
 }
 
 // idealSpent returns what a line would count that knew the moment of every hit.
-func (h *lender) idealSpent(i int, l bucket.Limit) uint64 {
+func (h *leaseSimulation) idealSpent(i int, l bucket.Limit) uint64 {
 	span := l.Window.Micros()
 	from := h.real - span + 1
 	switch l.Algorithm {
@@ -168,7 +168,7 @@ func (h *lender) idealSpent(i int, l bucket.Limit) uint64 {
 }
 
 // forget takes out hits that were admitted at a time.
-func (h *lender) forget(at bucket.Instant, n uint32) {
+func (h *leaseSimulation) forget(at bucket.Instant, n uint32) {
 	for i := range h.truth {
 		for j := range h.truth[i] {
 			if x := &h.truth[i][j]; x.at == at && x.n == int64(n) {
@@ -179,7 +179,7 @@ func (h *lender) forget(at bucket.Instant, n uint32) {
 	}
 }
 
-func (h *lender) step() {
+func (h *leaseSimulation) step() {
 	h.passTime()
 	ws := h.reqs()
 	n := 1 + h.r.Uint32N(ws[0].Limit.Count/[]uint32{1, 4, 50, 1000}[h.r.IntN(4)])
@@ -189,16 +189,16 @@ func (h *lender) step() {
 		if err := h.p.Take(h.now, ws, n, &out); err != nil {
 			h.fail("%v", err)
 		}
-		h.note("take %d of %s: %+v", n, show(ws), out)
+		h.logf("take %d of %s: %+v", n, show(ws), out)
 		if out.Allowed {
 			h.admitted(n)
 			h.taken = append(h.taken, takenHits{r: out.Receipt, hits: n, when: h.real})
 		}
 	case 2, 3:
-		got, end, out := lend(h.t, h.p, h.now, n, time.Duration(h.r.Int64N(int64(600*time.Millisecond))), ws...)
-		h.note("lend %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
+		got, end, out := lease(h.t, h.p, h.now, n, time.Duration(h.r.Int64N(int64(600*time.Millisecond))), ws...)
+		h.logf("lend %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
 		if got > 0 {
-			h.loans = append(h.loans, loan{got, h.real + end - h.now, out.Receipt})
+			h.loans = append(h.loans, grant{got, h.real + end - h.now, out.Receipt})
 			for i := range h.truth {
 				h.truth[i] = append(h.truth[i], tokens{h.real, 0}) // a loan begins a window
 			}
@@ -211,7 +211,7 @@ func (h *lender) step() {
 		l := &h.loans[i]
 		if k := min(l.hits, 1+h.r.Uint32N(l.hits+1)); h.real <= l.end && k > 0 && h.r.IntN(4) > 0 {
 			l.hits -= k
-			h.note("hand out %d of a loan until %d", k, l.end)
+			h.logf("hand out %d of a loan until %d", k, l.end)
 			h.admitted(k)
 			return
 		}
@@ -220,7 +220,7 @@ func (h *lender) step() {
 		}
 		if l.r != 0 && l.hits > 0 {
 			h.p.Refund(h.now, ws, l.hits, l.r, &out)
-			h.note("give %d of the loan until %d back: %+v", l.hits, l.end, out)
+			h.logf("give %d of the loan until %d back: %+v", l.hits, l.end, out)
 		}
 		h.loans = append(h.loans[:i], h.loans[i+1:]...)
 	case 7:
@@ -232,7 +232,7 @@ func (h *lender) step() {
 		h.taken = append(h.taken[:i], h.taken[i+1:]...)
 		h.p.Refund(h.now, ws, k.hits, k.r, &out)
 		h.forget(k.when, k.hits)
-		h.note("undo %d of %d: %+v", k.hits, k.when, out)
+		h.logf("undo %d of %d: %+v", k.hits, k.when, out)
 	}
 	if uint64(out.Limit) < out.Current && out.By >= 0 && len(h.specs[out.By].limits) == 1 && out.Allowed {
 		h.fail("allowed with %d of %d spent", out.Current, out.Limit)
@@ -254,8 +254,8 @@ func (h *lender) step() {
 // its limit.
 func TestLentHitsAreNeverOver(t *testing.T) {
 	lent := 0
-	for seed := range histories(6000) {
-		h := newLender(t, rand.New(rand.NewPCG(uint64(seed), 9)))
+	for seed := range randomRuns(6000) {
+		h := newLeaseSimulation(t, rand.New(rand.NewPCG(uint64(seed), 9)))
 		h.log = append(h.log, fmt.Sprintf("seed %d", seed))
 		for range 150 {
 			h.step()
@@ -275,12 +275,12 @@ func TestUnusedHitsComeBack(t *testing.T) {
 	} {
 		for _, before := range []uint32{0, 1, 500} {
 			for _, early := range []bucket.Instant{0, 3000} {
-				p, w := openPartition(10), want(l, "k")
+				p, w := openPartition(10), request(l, "k")
 				now := noon + 1234
 				if before > 0 {
 					allowed(t, p, now, before, w)
 				}
-				got, end, out := lend(t, p, now, 300, 150*time.Millisecond, w)
+				got, end, out := lease(t, p, now, 300, 150*time.Millisecond, w)
 				if got != 300 || end <= now+140_000 || out.Current < uint64(before)+300 {
 					t.Fatalf("%v: %d until %d: %+v", l, got, end-now, out)
 				}
@@ -306,7 +306,7 @@ func TestUnusedHitsComeBack(t *testing.T) {
 func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second), withAlgorithm(sliding(1000, time.Second), bucket.FixedWindow, 0)} {
 		for _, used := range []bool{false, true} {
-			p, w := openPartition(10), want(l, "k")
+			p, w := openPartition(10), request(l, "k")
 			if used {
 				allowed(t, p, noon, 1, w)
 			}
@@ -315,7 +315,7 @@ func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
 				if l.Algorithm == bucket.SlidingWindow {
 					now -= bias % second // slots are a second long
 				}
-				_, end, _ := lend(t, p, now, 1, 100*time.Millisecond, w)
+				_, end, _ := lease(t, p, now, 1, 100*time.Millisecond, w)
 				if end-now != c.term {
 					t.Errorf("%v, %d µs before the end: lent for %d µs, not %d", l, c.before, end-now, c.term)
 				}
@@ -328,7 +328,7 @@ func TestWhenNothingIsLent(t *testing.T) {
 	ok := sliding(1000, 20*time.Second)
 	fresh := func(change func(*LimitRequest)) func(p *Partition) []LimitRequest {
 		return func(*Partition) []LimitRequest {
-			w := want(ok, "k")
+			w := request(ok, "k")
 			change(&w)
 			return []LimitRequest{w}
 		}
@@ -338,38 +338,38 @@ func TestWhenNothingIsLent(t *testing.T) {
 		"counted attempts": fresh(func(w *LimitRequest) { w.CountDenied = true }),
 		"a small COUNT":    fresh(func(w *LimitRequest) { w.Limit.Count-- }),
 		"a small COUNT beside": func(*Partition) []LimitRequest {
-			return []LimitRequest{want(ok, "k"), want(sliding(999, time.Hour), "k")}
+			return []LimitRequest{request(ok, "k"), request(sliding(999, time.Hour), "k")}
 		},
 		"exact times": func(p *Partition) []LimitRequest {
-			allowed(t, p, noon, 1, want(sliding(10, 20*time.Second), "k"))
-			return []LimitRequest{want(ok, "k")}
+			allowed(t, p, noon, 1, request(sliding(10, 20*time.Second), "k"))
+			return []LimitRequest{request(ok, "k")}
 		},
 		"two histories": func(p *Partition) []LimitRequest {
-			allowed(t, p, noon, 1, want(ok, "k"))
+			allowed(t, p, noon, 1, request(ok, "k"))
 			p.SetGeneration(GenerationName{Epoch: 3})
-			return []LimitRequest{want(ok, "k")}
+			return []LimitRequest{request(ok, "k")}
 		},
 		"nothing": func(p *Partition) []LimitRequest {
-			allowed(t, p, noon, 1000, want(ok, "k"))
-			return []LimitRequest{want(ok, "k")}
+			allowed(t, p, noon, 1000, request(ok, "k"))
+			return []LimitRequest{request(ok, "k")}
 		},
 		"a slot that is over": func(p *Partition) []LimitRequest {
-			allowed(t, p, noon+10*second, 1, want(ok, "k"))
-			return []LimitRequest{want(ok, "k")}
+			allowed(t, p, noon+10*second, 1, request(ok, "k"))
+			return []LimitRequest{request(ok, "k")}
 		},
 		"a window that is over": func(p *Partition) []LimitRequest {
-			w := want(withAlgorithm(ok, bucket.FixedWindow, 0), "k")
+			w := request(withAlgorithm(ok, bucket.FixedWindow, 0), "k")
 			allowed(t, p, noon+25*second, 1, w)
 			return []LimitRequest{w}
 		},
 		"a short window": func(*Partition) []LimitRequest {
-			return []LimitRequest{want(withAlgorithm(sliding(1000, 100*time.Millisecond), bucket.TokenBucket, 1000), "k")}
+			return []LimitRequest{request(withAlgorithm(sliding(1000, 100*time.Millisecond), bucket.TokenBucket, 1000), "k")}
 		},
 	} {
 		p := openPartition(10)
 		ws := c(p)
 		before := clone(p)
-		if n, _, out := lend(t, p, noon+second/2, 1, time.Second, ws...); n > 0 || p.Len() != before.Len() {
+		if n, _, out := lease(t, p, noon+second/2, 1, time.Second, ws...); n > 0 || p.Len() != before.Len() {
 			t.Errorf("%s: %d were lent: %+v", name, n, out)
 		}
 		if out := take(t, p, noon+second/2, 0, ws...); out.Current != take(t, before, noon+second/2, 0, ws...).Current {
@@ -377,15 +377,15 @@ func TestWhenNothingIsLent(t *testing.T) {
 		}
 	}
 	p := openPartition(10)
-	if n, _, out := lend(t, p, noon, 0, time.Second, want(ok, "k")); n > 0 || p.Len() > 0 {
+	if n, _, out := lease(t, p, noon, 0, time.Second, request(ok, "k")); n > 0 || p.Len() > 0 {
 		t.Errorf("%d of 0: %+v", n, out)
 	}
-	if n, _, out := lend(t, p, noon, 5000, time.Second, want(ok, "k"), want(sliding(2000, time.Hour), "k")); n != 1000 || out.Remaining != 0 || out.By != 0 {
+	if n, _, out := lease(t, p, noon, 5000, time.Second, request(ok, "k"), request(sliding(2000, time.Hour), "k")); n != 1000 || out.Remaining != 0 || out.By != 0 {
 		t.Errorf("%d: %+v", n, out)
 	}
-	denied(t, p, noon, 1, want(ok, "k"))
+	denied(t, p, noon, 1, request(ok, "k"))
 	p.SetState(Frozen, 1)
-	if _, _, err := p.Lease(noon, []LimitRequest{want(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
+	if _, _, err := p.Lease(noon, []LimitRequest{request(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
 		t.Errorf("frozen: %v", err)
 	}
 	if _, _, err := p.Lease(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadLimits {
@@ -397,9 +397,9 @@ func TestWhenNothingIsLent(t *testing.T) {
 // the loan. Together with what is spent meanwhile they stay within burst.
 func TestLoanFromAFullBucket(t *testing.T) {
 	l := withAlgorithm(sliding(1000, time.Second), bucket.TokenBucket, 1000)
-	p, w := openPartition(10), want(l, "k")
+	p, w := openPartition(10), request(l, "k")
 	now := noon >> leaseStep << leaseStep
-	got, end, out := lend(t, p, now, 1000, time.Second, w)
+	got, end, out := lease(t, p, now, 1000, time.Second, w)
 	if end-now > 50_000 || end-now < 40_000 || got != 1000-uint32((end-now+999)/1000) || out.Remaining != 0 {
 		t.Fatalf("%d for %d µs: %+v", got, end-now, out)
 	}
@@ -411,8 +411,8 @@ func TestLoanFromAFullBucket(t *testing.T) {
 	// out at the end.
 	for _, when := range []bucket.Instant{end - 1, end, end + 10} {
 		p := openPartition(10)
-		got, end, _ := lend(t, p, now, 900, time.Second, w)
-		allowed(t, p, when, 1, want(withAlgorithm(sliding(1e6, time.Second), bucket.TokenBucket, 1e6), "k"))
+		got, end, _ := lease(t, p, now, 900, time.Second, w)
+		allowed(t, p, when, 1, request(withAlgorithm(sliding(1e6, time.Second), bucket.TokenBucket, 1e6), "k"))
 		if out := take(t, p, end, 0, w); (when <= end && out.Current < uint64(got)+1) || out.Current < uint64(got)-9 {
 			t.Errorf("%d µs after the end: of %d lent and one taken, %d count", when-end, got, out.Current)
 		}
@@ -423,8 +423,8 @@ func TestLoanFromAFullBucket(t *testing.T) {
 func TestCopiesOfLentHits(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second)} {
 		for _, shift := range []bucket.Instant{0, 12345, 10 * minute} {
-			p, w := openPartition(10), want(l, "k")
-			got, end, _ := lend(t, p, noon, 100, 200*time.Millisecond, w)
+			p, w := openPartition(10), request(l, "k")
+			got, end, _ := lease(t, p, noon, 100, 200*time.Millisecond, w)
 			q := openPartition(10)
 			half := noon + (end-noon)/2
 			q.Replace(prepare(t, q, half+shift, p.ExportAll(half, true)))
@@ -442,7 +442,7 @@ func TestCopiesOfLentHits(t *testing.T) {
 func TestLendAllocatesNothing(t *testing.T) {
 	p := openPartition(100)
 	ws := []LimitRequest{
-		want(sliding(1e6, time.Minute), "k"), want(withAlgorithm(sliding(1e6, time.Hour), bucket.FixedWindow, 0), "k"), want(withAlgorithm(sliding(1e6, time.Minute), bucket.TokenBucket, 1e6), "k"),
+		request(sliding(1e6, time.Minute), "k"), request(withAlgorithm(sliding(1e6, time.Hour), bucket.FixedWindow, 0), "k"), request(withAlgorithm(sliding(1e6, time.Minute), bucket.TokenBucket, 1e6), "k"),
 	}
 	out := bucket.Outcome{Each: make([]bucket.State, 3)}
 	now := noon
@@ -460,12 +460,12 @@ func TestLendAllocatesNothing(t *testing.T) {
 // in it must not be refunded to the next window, even if a check that was decided late has spent
 // there at an earlier instant.
 func TestUnusedHitsAndTheNextFixedWindow(t *testing.T) {
-	p, w := openPartition(10), want(withAlgorithm(sliding(1000, time.Second), bucket.FixedWindow, 0), "k")
+	p, w := openPartition(10), request(withAlgorithm(sliding(1000, time.Second), bucket.FixedWindow, 0), "k")
 	allowed(t, p, noon, 1, w)
 	q := openPartition(10)
 	q.Replace(prepare(t, q, noon+300_000, p.ExportAll(noon, true)))
 	q.SetState(Open, 2)
-	n, _, out := lend(t, q, noon+1_100_000, 200, 200*time.Millisecond, w)
+	n, _, out := lease(t, q, noon+1_100_000, 200, 200*time.Millisecond, w)
 	if n == 0 {
 		t.Fatal("nothing was lent")
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLineTableAgainstMap(t *testing.T) {
-	for seed := range uint64(histories(200)) {
+	for seed := range uint64(randomRuns(200)) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		var ls entryTable
 		model := map[ID]bool{}
@@ -96,12 +96,12 @@ func TestMemoryPerLine(t *testing.T) {
 func TestLinesOfOneKeyAreBounded(t *testing.T) {
 	p := openPartition(1 << 20)
 	for i := range maxKeyEntries {
-		allowed(t, p, noon, 1, want(sliding(5, time.Hour+time.Duration(i)*time.Millisecond), "k"))
+		allowed(t, p, noon, 1, request(sliding(5, time.Hour+time.Duration(i)*time.Millisecond), "k"))
 	}
-	if out := take(t, p, noon, 1, want(sliding(5, time.Minute), "k")); !out.Full {
+	if out := take(t, p, noon, 1, request(sliding(5, time.Minute), "k")); !out.Full {
 		t.Fatalf("%+v", out)
 	}
-	allowed(t, p, noon, 1, want(sliding(5, time.Minute), "other"))
+	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "other"))
 	if n := p.table.Stats().Entries; n != maxKeyEntries+1 {
 		t.Fatalf("%d lines counted", n)
 	}

@@ -11,7 +11,7 @@ import (
 
 const term = 150 * time.Millisecond
 
-func returnLoan(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) {
+func returnLease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucket.Receipt, reqs ...LimitRequest) {
 	t.Helper()
 	var out bucket.Outcome
 	if err := p.ReturnLease(now, reqs, hits, r, &out); err != nil {
@@ -29,10 +29,10 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 		"month": {Count: 1000, Window: bucket.Month, Algorithm: bucket.FixedWindow}, "token": withAlgorithm(hourly, bucket.TokenBucket, 1000), "burst": withAlgorithm(hourly, bucket.TokenBucket, 3000),
 	} {
 		for _, cost := range []uint32{1, 70} {
-			p, w := openPartition(10), want(l, "k")
+			p, w := openPartition(10), request(l, "k")
 			now := noon + 7*minute
 			allowed(t, p, now, l.Most()-100, w)
-			got, end, loan := lend(t, p, now, 100, term, w)
+			got, end, loan := lease(t, p, now, 100, term, w)
 			now += 20_000
 			// a token bucket lends one hit less
 			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
@@ -50,7 +50,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 				}
 				comeback := now.Add(out.Retry)
 				q := clone(p)
-				returnLoan(t, q, end, got, loan.Receipt, w)
+				returnLease(t, q, end, got, loan.Receipt, w)
 				allowed(t, q, comeback, cost, w)
 			}
 			// If all hits were handed out, nothing comes back, and the wait is that of the window.
@@ -65,9 +65,9 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 // of its own limit.
 func TestLoansAndSeveralLimits(t *testing.T) {
 	p := openPartition(10)
-	hourly, daily := want(sliding(1000, time.Hour), "k"), want(sliding(2000, 24*time.Hour), "k")
+	hourly, daily := request(sliding(1000, time.Hour), "k"), request(sliding(2000, 24*time.Hour), "k")
 	allowed(t, p, noon, 900, hourly, daily)
-	_, end, _ := lend(t, p, noon, 100, term, hourly, daily)
+	_, end, _ := lease(t, p, noon, 100, term, hourly, daily)
 	back := time.Duration(end+leaseReturn-noon) * time.Microsecond
 	out := bucket.Outcome{Each: make([]bucket.State, 2)}
 	if err := p.Take(noon, []LimitRequest{hourly, daily}, 1, &out); err != nil || out.Allowed || out.By != 0 || out.Retry != back || out.Each[0].Retry != back {
@@ -79,7 +79,7 @@ func TestLoansAndSeveralLimits(t *testing.T) {
 	}
 	p = openPartition(10)
 	allowed(t, p, noon, 900, hourly)
-	lend(t, p, noon, 100, term, hourly)
+	lease(t, p, noon, 100, term, hourly)
 	allowed(t, p, noon, 2000, daily)
 	if out := denied(t, p, noon, 1, hourly, daily); out.By != 1 || out.Retry < 20*time.Hour {
 		t.Errorf("one lent nothing: %+v", out)
@@ -88,10 +88,10 @@ func TestLoansAndSeveralLimits(t *testing.T) {
 
 // Hits that leave the window and hits that come back count together.
 func TestLoansAndHitsThatLeave(t *testing.T) {
-	p, w := openPartition(10), want(sliding(1000, time.Hour), "k")
+	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 300, w)
 	allowed(t, p, noon+30*minute, 600, w)
-	lend(t, p, noon+50*minute, 100, term, w)
+	lease(t, p, noon+50*minute, 100, term, w)
 	without := clone(p)
 	without.pending = nil
 	if a, b := denied(t, p, noon+50*minute, 400, w).Retry, denied(t, without, noon+50*minute, 300, w).Retry; a != b || a > 20*time.Minute {
@@ -102,12 +102,12 @@ func TestLoansAndHitsThatLeave(t *testing.T) {
 // Whoever takes the last hit while others are on loan is told when there will be more.
 func TestLastHitBesideALoan(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, time.Hour), withAlgorithm(sliding(1000, time.Hour), bucket.FixedWindow, 0)} {
-		p, w := openPartition(10), want(l, "k")
+		p, w := openPartition(10), request(l, "k")
 		allowed(t, p, noon, 850, w)
 		if out := allowed(t, p, noon, 1, w); out.Reset < 20*time.Minute {
 			t.Errorf("nothing is lent: %+v", out)
 		}
-		lend(t, p, noon, 100, term, w)
+		lease(t, p, noon, 100, term, w)
 		if out := allowed(t, p, noon, 1, w); out.Remaining != 48 || out.Reset < 20*time.Minute {
 			t.Errorf("some are left: %+v", out)
 		}
@@ -119,15 +119,15 @@ func TestLastHitBesideALoan(t *testing.T) {
 
 // The refund of a hit that was handed out carries the loan's receipt. The loan goes on.
 func TestRefundEndsNoLoan(t *testing.T) {
-	p, w := openPartition(10), want(sliding(1000, time.Hour), "k")
+	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
-	_, _, loan := lend(t, p, noon, 100, term, w)
+	_, _, loan := lease(t, p, noon, 100, term, w)
 	refund(t, p, noon+1000, 1, loan.Receipt, w)
 	allowed(t, p, noon+1000, 1, w)
 	if out := denied(t, p, noon+1000, 1, w); out.Retry > time.Second {
 		t.Errorf("after a refund: %+v", out)
 	}
-	returnLoan(t, p, noon+2000, 10, loan.Receipt, w)
+	returnLease(t, p, noon+2000, 10, loan.Receipt, w)
 	allowed(t, p, noon+2000, 10, w)
 	if out := denied(t, p, noon+2000, 1, w); out.Retry < 20*time.Minute {
 		t.Errorf("the loan is back: %+v", out)
@@ -137,9 +137,9 @@ func TestRefundEndsNoLoan(t *testing.T) {
 // A caller waits a few more times for a loan that is late, not for a whole window, and not every
 // moment.
 func TestLateLoan(t *testing.T) {
-	p, w := openPartition(10), want(sliding(1000, time.Hour), "k")
+	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
-	_, end, _ := lend(t, p, noon, 100, term, w)
+	_, end, _ := lease(t, p, noon, 100, term, w)
 	now, asked := noon, 0
 	for ; now < end+leaseGracePeriod; asked++ {
 		out := denied(t, p, now, 1, w)
@@ -160,29 +160,29 @@ func TestLateLoan(t *testing.T) {
 // again and again could make it wait for ever.
 func TestNothingIsLentWhileACheckWaits(t *testing.T) {
 	p := openPartition(10)
-	w := want(sliding(1000, time.Hour), "k")
-	other := want(sliding(1000, time.Hour), "other")
+	w := request(sliding(1000, time.Hour), "k")
+	other := request(sliding(1000, time.Hour), "other")
 	allowed(t, p, noon, 300, w)
-	got, end, loan := lend(t, p, noon, 50, term, w)
+	got, end, loan := lease(t, p, noon, 50, term, w)
 	out := denied(t, p, noon, 700, w)
-	if n, _, _ := lend(t, p, noon+1000, 50, term, w); n > 0 {
+	if n, _, _ := lease(t, p, noon+1000, 50, term, w); n > 0 {
 		t.Errorf("%d were lent", n)
 	}
-	if n, _, _ := lend(t, p, noon+1000, 50, term, other); n == 0 {
+	if n, _, _ := lease(t, p, noon+1000, 50, term, other); n == 0 {
 		t.Error("nothing was lent of another key")
 	}
-	returnLoan(t, p, end, got, loan.Receipt, w)
+	returnLease(t, p, end, got, loan.Receipt, w)
 	allowed(t, p, noon.Add(out.Retry), 690, w)
-	if n, _, _ := lend(t, p, noon.Add(out.Retry), 8, term, w); n == 0 {
+	if n, _, _ := lease(t, p, noon.Add(out.Retry), 8, term, w); n == 0 {
 		t.Error("nothing is lent any more")
 	}
 }
 
 // Under another epoch the partition has no loans, because their unused hits do not come to it.
 func TestLoansOfAnotherEpoch(t *testing.T) {
-	p, w := openPartition(10), want(sliding(1000, time.Hour), "k")
+	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
-	lend(t, p, noon, 100, term, w)
+	lease(t, p, noon, 100, term, w)
 	p.SetState(Frozen, 1)
 	p.SetState(Open, 1)
 	if out := denied(t, p, noon, 1, w); out.Retry > time.Second {
@@ -198,7 +198,7 @@ func TestLoansOfAnotherEpoch(t *testing.T) {
 // time it was told. That is never later than without loans.
 func TestWaitsAreTrueBesideLoans(t *testing.T) {
 	waited := 0
-	for seed := range histories(20_000) {
+	for seed := range randomRuns(20_000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 21))
 		p, now := openPartition(10), noon+bucket.Instant(r.Int64N(int64(hour)))
 		var ws []LimitRequest
@@ -210,7 +210,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 			case 1:
 				l = withAlgorithm(l, bucket.TokenBucket, l.Count+r.Uint32N(l.Count))
 			}
-			ws = append(ws, want(l, "k"))
+			ws = append(ws, request(l, "k"))
 		}
 		type out struct {
 			hits uint32
@@ -222,7 +222,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 			now += bucket.Instant(r.Int64N(20_000))
 			if r.IntN(2) == 0 {
 				take(t, p, now, 1+r.Uint32N(600), ws...)
-			} else if n, end, o := lend(t, p, now, 1+r.Uint32N(300), term, ws...); n > 0 {
+			} else if n, end, o := lease(t, p, now, 1+r.Uint32N(300), term, ws...); n > 0 {
 				lent = append(lent, out{n, end, o.Receipt})
 			}
 		}
@@ -243,7 +243,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 		back := now.Add(told.Retry)
 		for _, x := range lent {
 			if x.end <= back {
-				returnLoan(t, p, x.end, x.hits, x.r, ws...)
+				returnLease(t, p, x.end, x.hits, x.r, ws...)
 			}
 		}
 		short := time.Duration(0) // how much a wait may be too short; see Lend
@@ -266,7 +266,7 @@ func TestDeniedCallersWaitForJobs(t *testing.T) {
 	for name, l := range map[string]bucket.Limit{
 		"exact": sliding(10, time.Hour), "sliding": hourly, "fixed": withAlgorithm(hourly, bucket.FixedWindow, 0), "token": withAlgorithm(hourly, bucket.TokenBucket, 1000),
 	} {
-		p, w := openPartition(100), want(l, "k")
+		p, w := openPartition(100), request(l, "k")
 		now, each := noon+7*minute, int64(l.Count)/5
 		reserve := func(i int) { do(t, p, now, Job{bucket.Reserve, jobNumber(i)}, each, w) }
 		for i := range 5 {
@@ -300,7 +300,7 @@ func TestDeniedCallersWaitForJobs(t *testing.T) {
 
 // Nobody waits a second at a time for a job that was forgotten: its ticket ends after an hour.
 func TestJobsThatNobodySettles(t *testing.T) {
-	p, w := openPartition(100), want(sliding(10, 24*time.Hour), "k")
+	p, w := openPartition(100), request(sliding(10, 24*time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 10, w)
 	if out := denied(t, p, noon+59*minute, 1, w); out.Retry != time.Second {
 		t.Errorf("it may run for long: %+v", out)
@@ -309,7 +309,7 @@ func TestJobsThatNobodySettles(t *testing.T) {
 		t.Errorf("it is lost: %+v", out)
 	}
 	for i := range 3 * maxPending {
-		do(t, p, noon, Job{bucket.Reserve, jobNumber(i)}, 1, want(sliding(9, time.Hour), "other"))
+		do(t, p, noon, Job{bucket.Reserve, jobNumber(i)}, 1, request(sliding(9, time.Hour), "other"))
 	}
 	if n := len(p.pending.reserved); n > maxPending {
 		t.Errorf("%d reservations are remembered", n)

@@ -10,10 +10,10 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A lockoutWorld runs random checks on a limit with a lockout, and on the same limit without one,
+// A lockoutSimulation runs random checks on a limit with a lockout, and on the same limit without one,
 // in one partition that moves, is split and merged. The plain limit says whether a check exceeds
 // the limit. The model says the rest: it is a list of offences.
-type lockoutWorld struct {
+type lockoutSimulation struct {
 	t           testing.TB
 	r           *rand.Rand
 	now         bucket.Instant
@@ -27,12 +27,12 @@ type lockoutWorld struct {
 type lockoutSide struct {
 	p        *Partition
 	shift    bucket.Instant // how much its clock is ahead
-	offences []modelOffences
+	offences []modelViolations
 }
 
-// modelOffences are what one history knows: how many offences, the latest one, and when they are
+// modelViolations are what one history knows: how many offences, the latest one, and when they are
 // forgotten.
-type modelOffences struct {
+type modelViolations struct {
 	n             int
 	latest, until bucket.Instant
 	copied        bool // the other side of the split has them, too, unless they were reset there
@@ -47,12 +47,12 @@ func (s *lockoutSide) known(now bucket.Instant) (n int, latest bucket.Instant) {
 	return n, latest
 }
 
-func newLockoutWorld(t testing.TB, r *rand.Rand) *lockoutWorld {
+func newLockoutSimulation(t testing.TB, r *rand.Rand) *lockoutSimulation {
 	l := bucket.Limit{Count: 1 + uint32(r.IntN(8)), Window: bucket.Window(1000 * (1 + r.IntN(100))), Algorithm: bucket.Algorithm(r.IntN(4))}
 	if l.Algorithm == bucket.TokenBucket {
 		l.Burst = l.Count
 	}
-	w := &lockoutWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), bare: want(l, "k")}
+	w := &lockoutSimulation{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), bare: request(l, "k")}
 	text := []string{"30s", "2m", "5s/1m", "1m/10m/3h", "2s/7s/30s/1h"}[r.IntN(5)]
 	l = mustParse(t, l.String()+" lockout="+text)
 	w.boxed = LimitRequest{ID: hasher.Key([]byte("k")).ID(l.Window, 77), Limit: l}
@@ -69,12 +69,12 @@ func mustParse(t testing.TB, text string) bucket.Limit {
 	return l
 }
 
-func (w *lockoutWorld) fail(format string, args ...any) {
+func (w *lockoutSimulation) fail(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("%v\n%v\n%s", w.boxed.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
 }
 
-func (w *lockoutWorld) step() {
+func (w *lockoutSimulation) step() {
 	span := w.boxed.Limit.Window.Micros()
 	switch w.r.IntN(6) {
 	case 0:
@@ -106,7 +106,7 @@ func (w *lockoutWorld) step() {
 }
 
 // take compares the answer to one check, and what is remembered after it.
-func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
+func (w *lockoutSimulation) take(s *lockoutSide, hits uint32) {
 	now := w.now + s.shift
 	n, latest := s.known(w.now)
 	times := append([]bucket.Instant{0}, w.times()...)
@@ -147,11 +147,11 @@ func (w *lockoutWorld) take(s *lockoutSide, hits uint32) {
 	if len(times) > 2 {
 		until += times[len(times)-1]
 	}
-	s.offences = []modelOffences{{n: n + 1, latest: w.now, until: until}}
+	s.offences = []modelViolations{{n: n + 1, latest: w.now, until: until}}
 }
 
 // times are those of the lockout in µs, read from its text.
-func (w *lockoutWorld) times() (list []bucket.Instant) {
+func (w *lockoutSimulation) times() (list []bucket.Instant) {
 	for _, d := range w.boxed.Limit.Lockout.Durations() {
 		list = append(list, d.Micros())
 	}
@@ -159,7 +159,7 @@ func (w *lockoutWorld) times() (list []bucket.Instant) {
 }
 
 // move hands the partition over, splits the cluster, or heals the split.
-func (w *lockoutWorld) move(s *lockoutSide) {
+func (w *lockoutSimulation) move(s *lockoutSide) {
 	w.moves++
 	if w.moves > 3 {
 		return // with more, histories are folded, and forget a little later
@@ -172,7 +172,7 @@ func (w *lockoutWorld) move(s *lockoutSide) {
 	case len(w.sides) == 2:
 		s = w.sides[1]
 		w.sides[0].p.Merge(copyTo(w.sides[0].p, w.sides[0].shift))
-		news := slices.DeleteFunc(s.offences, func(o modelOffences) bool { return o.copied })
+		news := slices.DeleteFunc(s.offences, func(o modelViolations) bool { return o.copied })
 		w.sides[0].offences = append(w.sides[0].offences, news...)
 		w.sides = w.sides[:1]
 		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
@@ -202,7 +202,7 @@ func (w *lockoutWorld) move(s *lockoutSide) {
 
 func TestLockoutsAgainstModel(t *testing.T) {
 	for seed := range seeds(12000) {
-		w := newLockoutWorld(t, rand.New(rand.NewPCG(uint64(seed), 3)))
+		w := newLockoutSimulation(t, rand.New(rand.NewPCG(uint64(seed), 3)))
 		w.log = append(w.log, fmt.Sprintln("seed", seed))
 		for range 40 {
 			w.step()
@@ -219,7 +219,7 @@ func TestLockoutsAgainstModel(t *testing.T) {
 // stays.
 func TestFoldOffences(t *testing.T) {
 	p, q := openPartition(50), openPartition(50)
-	w := want(mustParse(t, "1/1s lockout=1m/1h"), "k")
+	w := request(mustParse(t, "1/1s lockout=1m/1h"), "k")
 	for i, side := range []*Partition{p, q} {
 		side.SetGeneration(GenerationName{Epoch: uint64(i + 1)})
 		for at := noon; at <= noon+2*minute*bucket.Instant(i); at += 2 * minute { // one offence at p, and two at q
@@ -231,7 +231,7 @@ func TestFoldOffences(t *testing.T) {
 	p.Merge(prepare(t, p, now, q.ExportAll(now, true)))
 	for i := range 6 { // more histories than a partition can have
 		p.SetGeneration(GenerationName{Epoch: uint64(i + 3)})
-		allowed(t, p, now, 1, want(sliding(5, time.Hour), fmt.Sprint(i)))
+		allowed(t, p, now, 1, request(sliding(5, time.Hour), fmt.Sprint(i)))
 	}
 	if folded := p.table.Stats().Compacted; folded == 0 {
 		t.Fatal("nothing was folded")
@@ -247,14 +247,14 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 	for at, full := range map[bucket.Instant]bool{minute: true, hour: false} {
 		p := openPartition(callers)
 		for i := range callers {
-			w := want(mustParse(t, "1/1s lockout=10m/1d"), fmt.Sprint("offender ", i))
+			w := request(mustParse(t, "1/1s lockout=10m/1d"), fmt.Sprint("offender ", i))
 			allowed(t, p, noon+bucket.Instant(i)*2*second, 1, w)
 			denied(t, p, noon+bucket.Instant(i)*2*second, 1, w)
 		}
 		refused := false
 		for i := range callers {
 			var out bucket.Outcome
-			if err := p.Take(noon+at, []LimitRequest{want(sliding(1, 24*time.Hour), fmt.Sprint(i))}, 1, &out); err != nil {
+			if err := p.Take(noon+at, []LimitRequest{request(sliding(1, 24*time.Hour), fmt.Sprint(i))}, 1, &out); err != nil {
 				t.Fatal(err)
 			}
 			refused = refused || out.Full
@@ -270,7 +270,7 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 func TestLoweredCountIsNoOffenceAtOnce(t *testing.T) {
 	for _, rest := range []string{"/1m", "/1m fixed_window", "/1m token_bucket"} {
 		p := openPartition(10)
-		high, low := want(mustParse(t, "100"+rest+" lockout=1h"), "k"), want(mustParse(t, "10"+rest+" lockout=1h"), "k")
+		high, low := request(mustParse(t, "100"+rest+" lockout=1h"), "k"), request(mustParse(t, "10"+rest+" lockout=1h"), "k")
 		allowed(t, p, noon, 15, high)
 		if out := denied(t, p, noon+second, 1, low); out.LockedOut || out.Retry > time.Minute {
 			t.Errorf("%v: the first denial: %+v", low.Limit, out)

@@ -26,15 +26,15 @@ func newSource(seed uint64, name GenerationName) *source {
 	return &source{p: p, name: name, now: noon, r: rand.New(rand.NewPCG(seed, name.Epoch))}
 }
 
-var lawWants = []LimitRequest{
-	want(sliding(8, time.Minute), "k"), want(sliding(200, time.Hour), "k"), want(sliding(5000, time.Second), "k"), want(sliding(1e5, time.Hour+time.Second), "k"),
-	want(withAlgorithm(sliding(50, time.Minute), bucket.FixedWindow, 0), "k"), want(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 40), "k"),
+var lawRequests = []LimitRequest{
+	request(sliding(8, time.Minute), "k"), request(sliding(200, time.Hour), "k"), request(sliding(5000, time.Second), "k"), request(sliding(1e5, time.Hour+time.Second), "k"),
+	request(withAlgorithm(sliding(50, time.Minute), bucket.FixedWindow, 0), "k"), request(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 40), "k"),
 }
 
 func (s *source) spend(n int) {
 	for range n {
 		s.now += bucket.Instant(s.r.Int64N(int64(2 * second)))
-		w := lawWants[s.r.IntN(len(lawWants))]
+		w := lawRequests[s.r.IntN(len(lawRequests))]
 		var out bucket.Outcome
 		s.p.Take(s.now, []LimitRequest{w}, 1+s.r.Uint32N(w.Limit.Count/4), &out)
 	}
@@ -67,14 +67,14 @@ func prepare(t testing.TB, p *Partition, now bucket.Instant, ls *Export) *Prepar
 	return pr
 }
 
-func wholeOf(c *GenerationExport) *Export {
+func fullExportOf(c *GenerationExport) *Export {
 	return &Export{Seq: c.Seq, Full: true, Generations: []GenerationExport{*c}}
 }
 
 // usedOf describes what a partition says is used, want by want.
 func usedOf(t testing.TB, p *Partition, now bucket.Instant) string {
 	s := ""
-	for _, w := range lawWants {
+	for _, w := range lawRequests {
 		o := take(t, p, now, 0, w)
 		s += fmt.Sprintf("%v: %d used, reset %v; ", w.Limit, o.Current, o.Reset)
 	}
@@ -84,14 +84,14 @@ func usedOf(t testing.TB, p *Partition, now bucket.Instant) string {
 func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*GenerationExport) {
 	t.Helper()
 	for _, c := range cs {
-		p.Merge(prepare(t, p, now, wholeOf(c)))
+		p.Merge(prepare(t, p, now, fullExportOf(c)))
 	}
 }
 
 // Merging twice is as merging once. The newest copy of a history wins in whatever order they come.
 // Histories of different names add up in any order.
 func TestMergeLaws(t *testing.T) {
-	for seed := range uint64(histories(600)) {
+	for seed := range uint64(randomRuns(600)) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		var all, newest []*GenerationExport
 		end := noon + 40*second
@@ -125,19 +125,19 @@ func TestMergeLaws(t *testing.T) {
 }
 
 func TestMergedHistoriesAddUp(t *testing.T) {
-	for seed := range uint64(histories(600)) {
+	for seed := range uint64(randomRuns(600)) {
 		end := noon + 60*second
 		p := openPartition(1000)
-		least := make([]uint64, len(lawWants))
+		least := make([]uint64, len(lawRequests))
 		for n := range uint64(1 + seed%3) {
 			s := newSource(seed, GenerationName{Epoch: n + 1})
 			s.spend(20)
 			merge(t, p, end, s.export(t, end))
-			for i, w := range lawWants {
+			for i, w := range lawRequests {
 				least[i] += take(t, s.p, end, 0, w).Current
 			}
 		}
-		for i, w := range lawWants {
+		for i, w := range lawRequests {
 			got := take(t, p, end, 0, w).Current
 			// Each history rounds a part of a token up, and the sum does so once.
 			if parts := uint64(0); got > least[i] || (got < least[i] && (w.Limit.Algorithm != bucket.TokenBucket || got+2 < least[i]+parts)) {
@@ -151,7 +151,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 // a slot, and never lets too many pass.
 func TestManyHandoffsKeepThePhase(t *testing.T) {
 	const k = 50
-	for seed := range uint64(histories(300)) {
+	for seed := range uint64(randomRuns(300)) {
 		s := newSource(seed, GenerationName{Epoch: 1})
 		s.spend(30)
 		p := s.p
@@ -164,7 +164,7 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 			q.SetGeneration(s.name)
 			p, shift = q, next
 		}
-		for _, w := range lawWants {
+		for _, w := range lawRequests {
 			if w.Limit.Algorithm == bucket.FixedWindow {
 				continue // the line is kept until this clock's boundary
 			}
@@ -183,7 +183,7 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 
 // 60 hits, and then 5 on each side of a split, are 70 hits and not 130.
 func TestCommonPastCountsOnce(t *testing.T) {
-	w := want(sliding(200, time.Hour), "k")
+	w := request(sliding(200, time.Hour), "k")
 	holder := openPartition(10)
 	old := GenerationName{Epoch: 1, StartID: 11}
 	holder.SetGeneration(old)
@@ -220,10 +220,10 @@ func TestMergeThatDoesNotFit(t *testing.T) {
 	s.spend(30)
 	c := s.export(t, s.now)
 	p := openPartition(len(c.Records) + 1)
-	a, b := want(sliding(5, time.Minute), "a"), want(sliding(5, time.Minute), "b")
+	a, b := request(sliding(5, time.Minute), "a"), request(sliding(5, time.Minute), "b")
 	allowed(t, p, s.now, 1, a)
 	allowed(t, p, s.now, 1, b)
-	if _, err := p.Prepare(s.now, wholeOf(c)); !errors.Is(err, ErrFull) {
+	if _, err := p.Prepare(s.now, fullExportOf(c)); !errors.Is(err, ErrFull) {
 		t.Fatalf("%v", err)
 	}
 	if p.Len() != 2 || len(p.Generations()) != 1 || p.table.Stats().Entries != 2 {
@@ -254,7 +254,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		c.Records = slices.Clone(good.Records)
 		spoil(&c.Records[0])
 		p := openPartition(100)
-		if _, err := p.Prepare(s.now, wholeOf(&c)); !errors.Is(err, ErrBadRecord) || p.Len() != 0 || p.table.Stats().Entries != 0 {
+		if _, err := p.Prepare(s.now, fullExportOf(&c)); !errors.Is(err, ErrBadRecord) || p.Len() != 0 || p.table.Stats().Entries != 0 {
 			t.Errorf("spoilt %d: %v, %+v", i, err, p.table.Stats())
 		}
 	}
@@ -274,7 +274,7 @@ func FuzzMerge(f *testing.F) {
 		id := ID{Key: 5, Entry: window<<hashBits | 77}
 		cp := &GenerationExport{Name: GenerationName{Epoch: 9}, Seq: 1, Records: []Record{{ID: id, Header: clock, Data: [5]uint64{a, b, c, d}}}}
 		p := openPartition(10)
-		pr, err := p.Prepare(bucket.Instant(now), wholeOf(cp))
+		pr, err := p.Prepare(bucket.Instant(now), fullExportOf(cp))
 		if err != nil {
 			if p.Len() != 0 || p.table.entries.Load() != 0 {
 				t.Fatal("a refused copy left lines")
@@ -328,7 +328,7 @@ func FuzzTable(f *testing.F) {
 			lim := b[2] % 5
 			n := uint32(b[3] % 5)
 			b = b[4:]
-			w := want(limits[lim], strconv.Itoa(int(key)))
+			w := request(limits[lim], strconv.Itoa(int(key)))
 			p := tab.Partition(w.ID.Partition(parts))
 			switch op % 8 {
 			case 0:

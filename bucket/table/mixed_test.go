@@ -92,7 +92,7 @@ func TestCopyOfMixedChecks(t *testing.T) {
 				w.Calendar = l.CalendarAt(x.now)
 				// A copy may count a hit a little longer, so it lies between the holder's count and
 				// the one of a moment before.
-				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.copy, x.now, 0, w)
+				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.replica, x.now, 0, w)
 				before := take(t, x.holder, x.now-second/50, 0, w)
 				if copied.Current < holder.Current || copied.Current > max(before.Current, holder.Current)+1 || copied.LockedOut != holder.LockedOut {
 					t.Fatalf("seed %d, %v, step %d: the holder says %+v, and the copy %+v", seed, l, step, holder, copied)
@@ -121,7 +121,7 @@ func mixedCheck(t *testing.T, r *rand.Rand, p *Partition, now bucket.Instant, li
 	case 1:
 		refund(t, p, now, hits, take(t, p, now, hits, reqs...).Receipt, reqs...)
 	case 2:
-		lend(t, p, now, 100, 200*time.Millisecond, reqs...)
+		lease(t, p, now, 100, 200*time.Millisecond, reqs...)
 	case 3:
 		take(t, p, now, hits, reqs...)
 	default:

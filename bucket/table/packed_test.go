@@ -8,7 +8,7 @@ import (
 )
 
 func TestPacked(t *testing.T) {
-	whole := someLines(t)
+	whole := someExport(t)
 	small := &Export{Seq: 9, Generations: []GenerationExport{{Records: []Record{whole.Generations[0].Records[0]}}}}
 	var packed, arrived Packed
 	for range 2 { // the second time in the same memory

@@ -26,7 +26,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 		t.Fatalf("only %d lines", good.Len())
 	}
 	stored, refused := 0, 0
-	for range histories(20_000) {
+	for range randomRuns(20_000) {
 		b := append([]byte(nil), good.Bytes(0)...)
 		for range 1 + r.IntN(3) {
 			b[r.IntN(len(b))] ^= 1 << r.IntN(8)
@@ -75,7 +75,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 func TestStoredSlotsTravel(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	put := binary.LittleEndian.AppendUint64
-	for range histories(20_000) {
+	for range randomRuns(20_000) {
 		l, sent, ahead := randomSlots(r)
 		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
 		b = put(put(put(b, 5), 1), 1) // the count of changes, and the name of the history
@@ -95,7 +95,7 @@ func TestStoredSlotsTravel(t *testing.T) {
 		if !ok {
 			t.Fatal("the line is refused")
 		}
-		checkTravelled(t, &l, &here, sent, ahead)
+		checkTransferred(t, &l, &here, sent, ahead)
 	}
 }
 
@@ -103,11 +103,11 @@ func TestStoredSlotsTravel(t *testing.T) {
 func TestChangesWithoutRoom(t *testing.T) {
 	p, to := openPartition(10), openPartition(3)
 	p.SetGeneration(GenerationName{Epoch: 1})
-	allowed(t, p, noon, 1, want(sliding(20, time.Minute), "a"))
+	allowed(t, p, noon, 1, request(sliding(20, time.Minute), "a"))
 	to.SetState(Closed, 0)
 	to.Replace(prepare(t, to, noon, p.ExportAll(noon, false)))
 	for _, k := range []string{"a", "b", "c", "d"} {
-		allowed(t, p, noon, 1, want(sliding(20, time.Minute), k))
+		allowed(t, p, noon, 1, request(sliding(20, time.Minute), k))
 	}
 	var x Packed
 	x.Reset(noon)
@@ -149,7 +149,7 @@ func FuzzChanges(f *testing.F) {
 		if !x.Apply(0, p, ls.Seq, bucket.Instant(now)) {
 			return
 		}
-		for _, w := range lawWants {
+		for _, w := range lawRequests {
 			take(t, p, bucket.Instant(now), 1, w)
 		}
 		x.Reset(bucket.Instant(now))

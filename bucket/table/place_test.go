@@ -12,7 +12,7 @@ import (
 // callers that die.
 func TestPlaces(t *testing.T) {
 	const most, lasts = 20, 30 * time.Second
-	p, w := openPartition(100_000), scoped(placesLimit(most, lasts), "k")
+	p, w := openPartition(100_000), scoped(concurrencyLimit(most, lasts), "k")
 	r := rand.New(rand.NewPCG(1, 2))
 	ends := map[bucket.JobID]bucket.Instant{}
 	full := 0
@@ -56,7 +56,7 @@ func TestPlaces(t *testing.T) {
 
 // An operator who resets a key frees its places too, also those of a history before a crash.
 func TestResetFreesPlaces(t *testing.T) {
-	p, w := openPartition(100), scoped(placesLimit(3, time.Hour), "k")
+	p, w := openPartition(100), scoped(concurrencyLimit(3, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
 	p.SetGeneration(GenerationName{Epoch: 1})
 	do(t, p, noon, Job{bucket.Renew, 1}, 0, w)
@@ -72,7 +72,7 @@ func TestResetFreesPlaces(t *testing.T) {
 // A reservation that comes after its settlement gets no place, also if the settlement found nothing
 // to settle, and after marks were folded.
 func TestALateReservationGetsNoPlace(t *testing.T) {
-	w := scoped(placesLimit(1, time.Hour), "k")
+	w := scoped(concurrencyLimit(1, time.Hour), "k")
 	for _, reserved := range []bool{false, true} {
 		p := openPartition(100)
 		for i := range uint64(5) {
@@ -103,9 +103,9 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 
 // A job that has a place can keep it while the table has no room for a new line.
 func TestRenewInAFullTable(t *testing.T) {
-	p, w := openPartition(2), scoped(placesLimit(1, time.Hour), "k")
+	p, w := openPartition(2), scoped(concurrencyLimit(1, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
-	allowed(t, p, noon, 1, want(sliding(1, time.Hour), "full")) // in place of the mark
+	allowed(t, p, noon, 1, request(sliding(1, time.Hour), "full")) // in place of the mark
 	if out := do(t, p, noon+second, Job{bucket.Renew, 1}, 0, w); !out.Allowed || out.Full || out.Reset != time.Hour {
 		t.Errorf("%+v", out)
 	}
@@ -114,7 +114,7 @@ func TestRenewInAFullTable(t *testing.T) {
 // A shadow of a limit on what runs at once neither denies nor hides what the other limits count.
 func TestShadowPlaces(t *testing.T) {
 	p := openPartition(100)
-	shadow := scoped(placesLimit(1, time.Hour), "k")
+	shadow := scoped(concurrencyLimit(1, time.Hour), "k")
 	hits := scoped(sliding(100, time.Minute), "k")
 	shadow.Shadow = true
 	for i := range 3 {

@@ -14,7 +14,7 @@ func TestPrefetchChangesNothing(t *testing.T) {
 	take := func(now bucket.Instant) (used uint64) {
 		var out bucket.Outcome
 		for i := range keys {
-			w := [1]LimitRequest{uniformWant(i)}
+			w := [1]LimitRequest{uniformRequest(i)}
 			places[i] = Location{w[0].ID.Partition(uniformParts), w[0].ID.Key}
 			tab.Partition(places[i].Partition).Take(now, w[:], 1, &out)
 			used += uint64(out.State.Current)
@@ -52,7 +52,7 @@ func BenchmarkTakeBatch(b *testing.B) {
 						for k := range n {
 							i = (i + 7919) % keys
 							w := &reqs[k][0]
-							*w = uniformWant(0)
+							*w = uniformRequest(0)
 							w.ID.Key = uint64(i) * 0x9e3779b97f4a7c15
 							places[k] = Location{w.ID.Partition(uniformParts), w.ID.Key}
 						}

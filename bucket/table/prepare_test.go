@@ -22,7 +22,7 @@ func entriesOf(t testing.TB, n int, name GenerationName) *Export {
 	p := openPartition(n)
 	p.SetGeneration(name)
 	for i := range n {
-		allowed(t, p, noon, 1, want(sliding(2, time.Hour), strconv.Itoa(i)))
+		allowed(t, p, noon, 1, request(sliding(2, time.Hour), strconv.Itoa(i)))
 	}
 	return p.ExportAll(noon, false)
 }
@@ -39,7 +39,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	if _, err := p.Prepare(noon, old); !errors.Is(err, ErrFull) {
 		t.Fatalf("another one in the same room: %v", err)
 	}
-	if out := take(t, tab.Partition(1), noon+second, 1, want(sliding(1, time.Hour), "x")); !out.Full || p.Len() != 8 {
+	if out := take(t, tab.Partition(1), noon+second, 1, request(sliding(1, time.Hour), "x")); !out.Full || p.Len() != 8 {
 		t.Fatalf("lines are dropped, and it makes no room: %+v, %d lines", out, p.Len())
 	}
 	// Lines that leave meanwhile make no room for others.
@@ -47,7 +47,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	if p.Len() != 0 {
 		t.Fatalf("%d lines", p.Len())
 	}
-	out := take(t, tab.Partition(1), noon+2*hour, 1, want(sliding(1, time.Hour), "x"))
+	out := take(t, tab.Partition(1), noon+2*hour, 1, request(sliding(1, time.Hour), "x"))
 	if !out.Full {
 		t.Fatalf("the room that was promised is taken: %+v", out)
 	}
@@ -128,14 +128,14 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	p := openPartition(2 * MaxPartitionEntries)
 	lim := sliding(1, time.Hour)
 	for i := range MaxPartitionEntries {
-		allowed(t, p, noon, 1, want(lim, strconv.Itoa(i)))
+		allowed(t, p, noon, 1, request(lim, strconv.Itoa(i)))
 	}
-	more := want(lim, "more")
+	more := request(lim, "more")
 	more.CountDenied = true
 	if out := take(t, p, noon, 1, more); !out.Full || p.table.Stats().Full != 1 {
 		t.Fatalf("%+v", out)
 	}
-	again := want(lim, "1")
+	again := request(lim, "1")
 	again.CountDenied = true
 	denied(t, p, noon, 1, again)
 	if p.Len() != MaxPartitionEntries {
@@ -156,7 +156,7 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 // Whatever happens, the table counts the lines that there are, and never has more than it may.
 func TestRoomIsCounted(t *testing.T) {
 	const parts, most = 4, 60
-	for seed := range uint64(histories(60)) {
+	for seed := range uint64(randomRuns(60)) {
 		tab := openTable(parts, most)
 		var all sync.WaitGroup
 		for g := range parts {
@@ -169,7 +169,7 @@ func TestRoomIsCounted(t *testing.T) {
 				}
 				var waiting []waits
 				for now := noon; now < noon+20*minute; now += bucket.Instant(r.Int64N(int64(10 * second))) {
-					w := want(sliding(2, time.Minute), strconv.Itoa(r.IntN(100)))
+					w := request(sliding(2, time.Minute), strconv.Itoa(r.IntN(100)))
 					switch r.IntN(12) {
 					case 0:
 						tab.Expire(now, 1)
@@ -250,7 +250,7 @@ func TestClearForgetsEverything(t *testing.T) {
 	p := openPartition(20)
 	for i := range uint64(6) {
 		p.SetGeneration(GenerationName{Epoch: i + 1})
-		allowed(t, p, noon, 1, want(sliding(10, time.Minute), strconv.Itoa(int(i))))
+		allowed(t, p, noon, 1, request(sliding(10, time.Minute), strconv.Itoa(int(i))))
 	}
 	seq := p.Seq()
 	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {

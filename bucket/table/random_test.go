@@ -116,7 +116,7 @@ func (h *timeline) fail(format string, args ...any) {
 func (h *timeline) reqs() []LimitRequest {
 	var ws []LimitRequest
 	for _, s := range h.specs {
-		w := want(s.limits[h.r.IntN(len(s.limits))], "k")
+		w := request(s.limits[h.r.IntN(len(s.limits))], "k")
 		w.Shadow = s.shadow
 		if w.Limit.TimeZone != 0 {
 			// by the clock of another node

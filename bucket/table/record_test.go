@@ -12,14 +12,14 @@ import (
 // part of a slot later at most.
 func TestSlotsTravel(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 7))
-	for range histories(40_000) {
+	for range randomRuns(40_000) {
 		l, sent, ahead := randomSlots(r)
 		record := l.record(sent)
 		here, ok := record.entry(sent + ahead)
 		if !ok {
 			t.Fatalf("the record is refused: %+v", record)
 		}
-		checkTravelled(t, &l, &here, sent, ahead)
+		checkTransferred(t, &l, &here, sent, ahead)
 	}
 }
 
@@ -39,8 +39,8 @@ func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 	return l, last + bucket.Instant(r.Int64N(int64(l.span()))), bucket.Instant(r.Int64N(int64(48*hour))) - 24*hour
 }
 
-// checkTravelled compares what counts of a line at its holder and on a node whose clock is ahead.
-func checkTravelled(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
+// checkTransferred compares what counts of a line at its holder and on a node whose clock is ahead.
+func checkTransferred(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 	t.Helper()
 	width, last := bucket.Instant(l.layout().width), l.expiry()-l.span()
 	late := 3*width/256 + 2
@@ -57,7 +57,7 @@ func checkTravelled(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 // Windows that began with their first hits overlap, and are folded into one that is longer than two
 // of them. Earlier releases have stored its beginning as it is.
 func TestStoredWindowThatBeganLongAgo(t *testing.T) {
-	p, w := openPartition(10), want(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
+	p, w := openPartition(10), request(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")
 	allowed(t, p, noon, 5, w)
 	ls := p.ExportAll(noon, false)
 	ls.Generations[0].Records[0].Data[2] = uint64(2*hour + minute)

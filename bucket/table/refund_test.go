@@ -92,7 +92,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 			denied(t, p, noon, 1, w)
 			refundReserved(p)
 			for i := range 50 {
-				take(t, p, noon+second, 1, want(sliding(5, 2*time.Hour), strconv.Itoa(i)))
+				take(t, p, noon+second, 1, request(sliding(5, 2*time.Hour), strconv.Itoa(i)))
 			}
 			if out := take(t, p, noon+second, 1, w); out.Allowed {
 				t.Errorf("%s, claimed %v: a flood of keys has reset the key: %+v", name, claimed, out)
@@ -104,7 +104,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 // After a claim a token bucket has a line in two histories. A refund is no spending, so the next
 // refund gives back as much.
 func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
-	p, w := openPartition(10), want(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")
+	p, w := openPartition(10), request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")
 	allowed(t, p, noon, 100, w)
 	p.SetGeneration(GenerationName{Epoch: 2})
 	r := allowed(t, p, noon, 100, w).Receipt

@@ -14,7 +14,7 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 	from := openPartition(1000)
 	from.SetGeneration(GenerationName{1, 1})
 	for i := range 500 {
-		take(t, from, noon, 1, want(sliding(10, time.Hour), fmt.Sprint(i)))
+		take(t, from, noon, 1, request(sliding(10, time.Hour), fmt.Sprint(i)))
 	}
 	if onHeap(&from.own) {
 		t.Fatal("the lines of Take are on the heap, want them in reserved addresses")

@@ -15,7 +15,7 @@ var (
 func seeds(usual int, failed ...int) iter.Seq[int] {
 	n := *modelSeeds
 	if n == 0 {
-		n = histories(usual)
+		n = randomRuns(usual)
 	} else {
 		failed = nil
 	}

@@ -17,7 +17,7 @@ func TestTurnedSlotsCountAsTheHolders(t *testing.T) {
 		here := l
 		if here.rotateSlots(&turn, ahead) {
 			turned++
-			checkTravelled(t, &l, &here, sent, ahead)
+			checkTransferred(t, &l, &here, sent, ahead)
 		}
 	}
 	if turned < tries/3 {

@@ -42,8 +42,8 @@ func openPartition(maxEntries int) *Partition {
 
 var hasher = NewHasher(nil)
 
-// want returns the want of a limit on a key.
-func want(l bucket.Limit, key string) LimitRequest {
+// request returns the want of a limit on a key.
+func request(l bucket.Limit, key string) LimitRequest {
 	return LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l}
 }
 
@@ -94,7 +94,7 @@ func refund(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r bucke
 
 // A simple limiter with ten slots of a tenth of the window would let both hundreds pass.
 func TestNeverTwiceTheLimitAcrossSlots(t *testing.T) {
-	p, w := openPartition(10), want(sliding(100, time.Minute), "k")
+	p, w := openPartition(10), request(sliding(100, time.Minute), "k")
 	allowed(t, p, noon+5990*second/1000, 100, w)
 	denied(t, p, noon+60*second, 100, w)
 	denied(t, p, noon+60*second, 1, w)
@@ -104,7 +104,7 @@ func TestNeverTwiceTheLimitAcrossSlots(t *testing.T) {
 // COUNT is not part of a line. What was spent under one COUNT counts under another.
 func TestCountMayChange(t *testing.T) {
 	p := openPartition(10)
-	ten, twenty := want(sliding(10, time.Minute), "k"), want(sliding(20, time.Minute), "k")
+	ten, twenty := request(sliding(10, time.Minute), "k"), request(sliding(20, time.Minute), "k")
 	for i := range bucket.Instant(5) {
 		allowed(t, p, noon+i*second, 1, ten)
 		allowed(t, p, noon+i*second, 1, twenty)
@@ -123,7 +123,7 @@ func TestCountMayChange(t *testing.T) {
 // A caller that keeps to 90 % of a sliding limit is never denied, whatever the line's kind.
 func TestPacedCallerIsNeverDenied(t *testing.T) {
 	for _, count := range []uint32{1, 7, 10, 11, 100, 255, 256, 5000, 65535, 65536, 80000} {
-		p, w := openPartition(10), want(sliding(count, time.Minute), "k")
+		p, w := openPartition(10), request(sliding(count, time.Minute), "k")
 		step := (minute*10/9 + bucket.Instant(count) - 1) / bucket.Instant(count)
 		for i := range min(3*bucket.Instant(count), 120000) {
 			allowed(t, p, noon+i*step, 1, w)
@@ -133,7 +133,7 @@ func TestPacedCallerIsNeverDenied(t *testing.T) {
 
 func TestAllOrNothing(t *testing.T) {
 	p := openPartition(10)
-	a, b := want(sliding(100, time.Minute), "k"), want(sliding(2, time.Hour), "k")
+	a, b := request(sliding(100, time.Minute), "k"), request(sliding(2, time.Hour), "k")
 	allowed(t, p, noon, 1, a, b)
 	out := allowed(t, p, noon, 1, a, b)
 	if out.By != 1 || out.Remaining != 0 {
@@ -150,7 +150,7 @@ func TestAllOrNothing(t *testing.T) {
 
 func TestNeverIsLongerThanAnyWait(t *testing.T) {
 	p := openPartition(10)
-	a, b := want(sliding(5, 24*time.Hour), "k"), want(sliding(3, time.Second), "k")
+	a, b := request(sliding(5, 24*time.Hour), "k"), request(sliding(3, time.Second), "k")
 	allowed(t, p, noon, 2, a)
 	out := denied(t, p, noon, 4, a, b)
 	if out.By != 1 || !out.Never || out.Retry != 0 {
@@ -160,7 +160,7 @@ func TestNeverIsLongerThanAnyWait(t *testing.T) {
 
 func TestShadowNeverDecides(t *testing.T) {
 	p := openPartition(10)
-	a, b := want(sliding(100, time.Minute), "k"), want(sliding(1, time.Hour), "k")
+	a, b := request(sliding(100, time.Minute), "k"), request(sliding(1, time.Hour), "k")
 	b.Shadow = true
 	allowed(t, p, noon, 1, a, b)
 	out := allowed(t, p, noon, 1, a, b)
@@ -174,13 +174,13 @@ func TestShadowNeverDecides(t *testing.T) {
 
 func TestPeekMakesNoLine(t *testing.T) {
 	p := openPartition(10)
-	if out := take(t, p, noon, 0, want(sliding(5, time.Minute), "k")); !out.Allowed || out.Remaining != 5 || out.Reset != 0 || p.Len() != 0 {
+	if out := take(t, p, noon, 0, request(sliding(5, time.Minute), "k")); !out.Allowed || out.Remaining != 5 || out.Reset != 0 || p.Len() != 0 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
 }
 
 func TestDeniedAttemptsAreCountedAndNeverSpent(t *testing.T) {
-	p, w := openPartition(10), want(sliding(900, 30*time.Minute), "k")
+	p, w := openPartition(10), request(sliding(900, 30*time.Minute), "k")
 	w.CountDenied = true
 	allowed(t, p, noon, 900, w)
 	if p.Len() != 1 {
@@ -198,7 +198,7 @@ func TestDeniedAttemptsAreCountedAndNeverSpent(t *testing.T) {
 }
 
 func TestRefund(t *testing.T) {
-	p, w := openPartition(10), want(sliding(2, time.Minute), "k")
+	p, w := openPartition(10), request(sliding(2, time.Minute), "k")
 	allowed(t, p, noon, 1, w)
 	r := allowed(t, p, noon+30*second, 1, w).Receipt
 	denied(t, p, noon+31*second, 1, w)
@@ -215,7 +215,7 @@ func TestRefund(t *testing.T) {
 // A receipt is worth nothing once its hit no longer counts, nor under another epoch.
 func TestOldReceipts(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(2, time.Minute), sliding(200, time.Minute), withAlgorithm(sliding(200, time.Minute), bucket.FixedWindow, 0), withAlgorithm(sliding(200, time.Minute), bucket.TokenBucket, 200)} {
-		p, w := openPartition(10), want(l, "k")
+		p, w := openPartition(10), request(l, "k")
 		r := allowed(t, p, noon, 1, w).Receipt
 		allowed(t, p, noon+70*second, 1, w)
 		if out := refund(t, p, noon+70*second, 1, r, w); out.Current != 1 {
@@ -225,7 +225,7 @@ func TestOldReceipts(t *testing.T) {
 }
 
 func TestGates(t *testing.T) {
-	p, reqs := openPartition(10), []LimitRequest{want(sliding(2, time.Minute), "k")}
+	p, reqs := openPartition(10), []LimitRequest{request(sliding(2, time.Minute), "k")}
 	var out, denied bucket.Outcome
 	for _, c := range []struct {
 		access AccessState
@@ -252,14 +252,14 @@ func TestGates(t *testing.T) {
 
 func TestBadWants(t *testing.T) {
 	p := openPartition(10)
-	good := want(sliding(2, time.Minute), "k")
+	good := request(sliding(2, time.Minute), "k")
 	other := good
 	other.Limit.Window = 1000
 	zero := good
 	zero.Limit.Count = 0
-	noBurst := want(withAlgorithm(sliding(2, time.Minute), bucket.TokenBucket, 0), "k")
-	month := want(bucket.Limit{Count: 1, Window: bucket.Month}, "k")
-	for i, ws := range [][]LimitRequest{nil, make([]LimitRequest, bucket.MaxWants+1), {other}, {zero}, {noBurst}, {month}, {good, want(sliding(2, time.Minute), "other")}} {
+	noBurst := request(withAlgorithm(sliding(2, time.Minute), bucket.TokenBucket, 0), "k")
+	month := request(bucket.Limit{Count: 1, Window: bucket.Month}, "k")
+	for i, ws := range [][]LimitRequest{nil, make([]LimitRequest, bucket.MaxWants+1), {other}, {zero}, {noBurst}, {month}, {good, request(sliding(2, time.Minute), "other")}} {
 		var out bucket.Outcome
 		if err := p.Take(noon, ws, 1, &out); err != ErrBadLimits {
 			t.Errorf("wants %d: %v", i, err)
@@ -274,7 +274,7 @@ func TestBadWants(t *testing.T) {
 // are counted once.
 func TestTwoWantsOfOneLine(t *testing.T) {
 	p := openPartition(10)
-	ten, twenty := want(sliding(10, time.Minute), "k"), want(sliding(20, time.Minute), "k")
+	ten, twenty := request(sliding(10, time.Minute), "k"), request(sliding(20, time.Minute), "k")
 	for i := range 10 {
 		if out := allowed(t, p, noon, 1, twenty, ten); out.Remaining != uint32(9-i) || out.By != 1 {
 			t.Fatalf("%+v", out)
@@ -307,7 +307,7 @@ func TestMonthAndWeek(t *testing.T) {
 		{day, "2026-11-23 00:01", "2026-11-24 00:00"},
 		{15 * 60 * 1000, "2026-11-23 00:16", "2026-11-23 00:30"},
 	} {
-		p, w := openPartition(10), want(bucket.Limit{Count: 1, Window: c.w, Algorithm: bucket.FixedWindow}, "k")
+		p, w := openPartition(10), request(bucket.Limit{Count: 1, Window: c.w, Algorithm: bucket.FixedWindow}, "k")
 		allowed(t, p, at(c.now), 1, w)
 		out := denied(t, p, at(c.now), 1, w)
 		if end := at(c.now).Add(out.Retry); end != at(c.reset) {
@@ -321,7 +321,7 @@ func TestMonthAndWeek(t *testing.T) {
 // from a clock 40 s behind ends 40 s into ours. The next one then runs until the end of the one
 // after.
 func TestSkewedFixedWindow(t *testing.T) {
-	w := want(withAlgorithm(sliding(10, time.Minute), bucket.FixedWindow, 0), "k")
+	w := request(withAlgorithm(sliding(10, time.Minute), bucket.FixedWindow, 0), "k")
 	p := openPartition(10)
 	allowed(t, p, noon, 10, w)
 	q := openPartition(10)
@@ -335,8 +335,8 @@ func TestSkewedFixedWindow(t *testing.T) {
 
 func TestTakeAllocatesNothing(t *testing.T) {
 	p := openPartition(100)
-	one := []LimitRequest{want(sliding(1000, time.Minute), "k")}
-	four := []LimitRequest{one[0], want(sliding(1e6, time.Hour), "k"), want(sliding(5, time.Second), "k"), want(withAlgorithm(sliding(100, time.Second), bucket.TokenBucket, 100), "k")}
+	one := []LimitRequest{request(sliding(1000, time.Minute), "k")}
+	four := []LimitRequest{one[0], request(sliding(1e6, time.Hour), "k"), request(sliding(5, time.Second), "k"), request(withAlgorithm(sliding(100, time.Second), bucket.TokenBucket, 100), "k")}
 	out := bucket.Outcome{Each: make([]bucket.State, 4)}
 	now := noon
 	for i, reqs := range [][]LimitRequest{one, four, one, four} {
@@ -373,7 +373,7 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 					l.Burst = count
 				}
 				l.Algorithm = a
-				w := want(l, strconv.Itoa(k))
+				w := request(l, strconv.Itoa(k))
 				p := tab.Partition(w.ID.Partition(3))
 				if i%5 == 0 {
 					n, err := p.TakeUpTo(noon, []LimitRequest{w}, 1, 3, &out, &no)
@@ -405,9 +405,9 @@ func TestAttemptsWithOtherWants(t *testing.T) {
 	for k := range 200 {
 		key := "k" + strconv.Itoa(k)
 		p := openPartition(100)
-		counted := want(sliding(1, time.Minute), key)
+		counted := request(sliding(1, time.Minute), key)
 		counted.CountDenied = true
-		hourly, monthly := want(sliding(1, time.Hour), key), want(bucket.Limit{Count: 1, Window: bucket.Month, Algorithm: bucket.FixedWindow}, key)
+		hourly, monthly := request(sliding(1, time.Hour), key), request(bucket.Limit{Count: 1, Window: bucket.Month, Algorithm: bucket.FixedWindow}, key)
 		ws := []LimitRequest{counted, hourly, monthly}
 		take(t, p, noon, 1, ws...)
 		out := bucket.Outcome{Each: make([]bucket.State, 3)}
@@ -426,7 +426,7 @@ func TestAttemptsWithOtherWants(t *testing.T) {
 // A first-hit window begins with a hit, not by the clock. It ends for all its hits at once, also on
 // the node that the partition moves to, and if the node that had it is gone.
 func TestFirstHitWindow(t *testing.T) {
-	w := want(bucket.Limit{Count: 2, Window: 60_000, Algorithm: bucket.FirstHitWindow}, "k")
+	w := request(bucket.Limit{Count: 2, Window: 60_000, Algorithm: bucket.FirstHitWindow}, "k")
 	const began = noon + 59*second
 	for name, move := range map[string]func(*Partition) *Partition{
 		"it stays": func(p *Partition) *Partition { return p },
@@ -456,7 +456,7 @@ func TestFirstHitWindow(t *testing.T) {
 // check has begun the line at a later instant. A hit of the window before cannot be refunded from
 // this one.
 func TestRefundOfAHitBeforeTheFirst(t *testing.T) {
-	w := want(bucket.Limit{Count: 2, Window: 60_000, Algorithm: bucket.FixedWindow}, "k")
+	w := request(bucket.Limit{Count: 2, Window: 60_000, Algorithm: bucket.FixedWindow}, "k")
 	p := openPartition(100)
 	before := allowed(t, p, noon-1, 1, w).Receipt
 	allowed(t, p, noon+1000, 1, w)

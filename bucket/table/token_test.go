@@ -11,7 +11,7 @@ import (
 // Spend 10, refund 9 of them, spend 5: without the 9 the bucket would have been full when the 5
 // were spent. So only one comes back.
 func TestRefundWithoutRefilledTokens(t *testing.T) {
-	p, w := openPartition(10), want(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60), "k")
+	p, w := openPartition(10), request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60), "k")
 	r := allowed(t, p, noon, 10, w).Receipt
 	allowed(t, p, noon+9*second, 5, w)
 	if out := refund(t, p, noon+9*second, 10, r, w); out.Current != 5 {
@@ -24,7 +24,7 @@ func TestRefundWithoutRefilledTokens(t *testing.T) {
 
 // All tokens come back if they are refunded at once, or later with nothing spent meanwhile.
 func TestRefundOfAllTokens(t *testing.T) {
-	w := want(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 600), "k")
+	w := request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 600), "k")
 	p := openPartition(10)
 	allowed(t, p, noon, 10, w)
 	r := allowed(t, p, noon, 10, w).Receipt
@@ -57,11 +57,11 @@ func TestRefundOfAllTokens(t *testing.T) {
 // been spent. If the bucket was never nearly full, it is exactly as many.
 func TestTokenRefundsAgainstModel(t *testing.T) {
 	whole := 0
-	for seed := range uint64(histories(6000)) {
+	for seed := range uint64(randomRuns(6000)) {
 		r := rand.New(rand.NewPCG(seed, 10))
 		l := sliding(1+r.Uint32N([]uint32{5, 100, 5000}[r.IntN(3)]), time.Duration(100+r.IntN(10000))*time.Millisecond)
 		l = withAlgorithm(l, bucket.TokenBucket, l.Count+r.Uint32N(l.Count+1))
-		p, w := openPartition(10), want(l, "k")
+		p, w := openPartition(10), request(l, "k")
 		d := newModel(l, 0).(*modelToken)
 		now := noon
 		var taken []takenHits

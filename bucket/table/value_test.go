@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A valueWorld runs random checks on a limit on different values, in a partition that moves, is
+// A valueSimulation runs random checks on a limit on different values, in a partition that moves, is
 // split and merged. The model is a list of what each history knows of each value.
-type valueWorld struct {
+type valueSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
 	now   bucket.Instant
@@ -65,12 +65,12 @@ func (s *valueSide) counts(now bucket.Instant, value uint32) bool {
 	return slices.ContainsFunc(s.known, func(v modelValue) bool { return v.value == value && now < v.until })
 }
 
-func (w *valueWorld) fail(format string, args ...any) {
+func (w *valueSimulation) fail(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("%v\n%v\n%s", w.limit.Limit, w.log[max(0, len(w.log)-15):], fmt.Sprintf(format, args...))
 }
 
-func (w *valueWorld) step() {
+func (w *valueSimulation) step() {
 	span := w.limit.Limit.Window.Micros()
 	switch w.r.IntN(8) {
 	case 0:
@@ -89,7 +89,7 @@ func (w *valueWorld) step() {
 		w.must(s.p.Refund(w.now+s.shift, []LimitRequest{x}, bucket.MaxHits, 0, new(bucket.Outcome)))
 		s.known = nil
 	case 2, 3, 4:
-		w.takeBack(s)
+		w.refund(s)
 	case 5:
 		w.take(s, x, Job{}, 0)
 	case 6, 7, 8:
@@ -100,13 +100,13 @@ func (w *valueWorld) step() {
 	}
 }
 
-func (w *valueWorld) must(err error) {
+func (w *valueSimulation) must(err error) {
 	if err != nil {
 		w.fail("%v", err)
 	}
 }
 
-func (w *valueWorld) take(s *valueSide, x LimitRequest, job Job, hits int64) {
+func (w *valueSimulation) take(s *valueSide, x LimitRequest, job Job, hits int64) {
 	n, first := s.others(w.now, x.Value, x.Limit.Count)
 	counted := s.counts(w.now, x.Value)
 	var out bucket.Outcome
@@ -156,9 +156,9 @@ func (s *valueSide) merged(now bucket.Instant, value uint32) (all *modelValue) {
 	return all
 }
 
-// takeBack undoes one of the last checks. A value that no other check has brought is forgotten, and
+// refund undoes one of the last checks. A value that no other check has brought is forgotten, and
 // its latest renewal is undone.
-func (w *valueWorld) takeBack(s *valueSide) {
+func (w *valueSimulation) refund(s *valueSide) {
 	if len(s.last) == 0 {
 		return
 	}
@@ -196,7 +196,7 @@ func (w *valueWorld) takeBack(s *valueSide) {
 	}
 }
 
-func (w *valueWorld) move(s *valueSide) {
+func (w *valueSimulation) move(s *valueSide) {
 	w.moves++
 	if w.moves > 3 {
 		return
@@ -246,7 +246,7 @@ func TestValuesAgainstModel(t *testing.T) {
 	for seed := range seeds(12000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 4))
 		l := bucket.Limit{Count: 1 + uint32(r.IntN(6)), Window: bucket.Window(1000 * (5 + r.IntN(100))), Unit: bucket.Values}
-		w := &valueWorld{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), limit: want(l, "k"), sides: []*valueSide{{p: openPartition(2000)}}}
+		w := &valueSimulation{t: t, r: r, now: noon + bucket.Instant(r.Int64N(int64(day.Micros()))), limit: request(l, "k"), sides: []*valueSide{{p: openPartition(2000)}}}
 		w.log = append(w.log, fmt.Sprintln("seed", seed))
 		for range 40 {
 			w.step()
@@ -269,7 +269,7 @@ func withValue(w LimitRequest, value uint32) LimitRequest {
 // until the first one is an hour old.
 func TestDistinctValues(t *testing.T) {
 	p := openPartition(50)
-	w := want(mustParse(t, "5/1h distinct"), "203.0.113.9")
+	w := request(mustParse(t, "5/1h distinct"), "203.0.113.9")
 	try := func(at bucket.Instant, account uint32) bucket.Outcome {
 		var out bucket.Outcome
 		x := w

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func someLines(t testing.TB) *Export {
+func someExport(t testing.TB) *Export {
 	s := newSource(3, GenerationName{Epoch: 1})
 	s.spend(40)
 	for i := range uint64(5) {
@@ -19,7 +19,7 @@ func someLines(t testing.TB) *Export {
 }
 
 func TestWireFormat(t *testing.T) {
-	ls := someLines(t)
+	ls := someExport(t)
 	if len(ls.Generations) < 2 || len(ls.Retired) == 0 {
 		t.Fatal("too little to see")
 	}
@@ -37,7 +37,7 @@ func TestWireFormat(t *testing.T) {
 // A count on the wire makes ReadLines allocate no more than the bytes that follow, and never more
 // than a partition may have.
 func TestReadLinesRefuses(t *testing.T) {
-	good := AppendExport(nil, someLines(t))
+	good := AppendExport(nil, someExport(t))
 	for n := range len(good) {
 		if _, _, err := ReadExport(good[:n:n]); !errors.Is(err, ErrBadExport) {
 			t.Fatalf("the first %d bytes of %d: %v", n, len(good), err)
@@ -79,7 +79,7 @@ func TestReadLinesRefuses(t *testing.T) {
 // What is read is written again as the same bytes. Whatever a partition does with it, its count of
 // lines stays right.
 func FuzzReadLines(f *testing.F) {
-	f.Add(AppendExport(nil, someLines(f)))
+	f.Add(AppendExport(nil, someExport(f)))
 	f.Add(AppendExport(nil, &Export{Seq: 9, Full: true}))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
