@@ -1,6 +1,10 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
 
 // Take decides one check. If all wants allow it, it spends hits on every one of them, else on none.
 // With 0 hits it is a peek: it says whether one hit would be allowed and how the limits stand, and
@@ -265,4 +269,32 @@ func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
 		p.table.bytes.Add(after - before)
 	}
 	return e
+}
+
+// TakeUpTo decides `times` equal checks of `hits` each, as so many calls of Take in a row would,
+// and returns how many were allowed. granted gets the answer of the last one that was allowed,
+// denied that of the first one that was denied. If there is none, it is left as it was.
+//
+// Only nodes of the release before this one send equal checks together.
+func (p *Partition) TakeUpTo(now bucket.Instant, reqs []LimitRequest, hits, times uint32, granted, denied *bucket.Outcome) (allowed uint32, err error) {
+	if err := p.lockToDecide(reqs); err != nil {
+		return 0, err
+	}
+	defer p.mu.Unlock()
+	now = clamp(now)
+	next := bucket.Outcome{Each: make([]bucket.State, len(granted.Each))}
+	for done := range times {
+		p.takeLocked(now, reqs, hits, &next)
+		switch {
+		case next.Allowed:
+			allowed++
+			*granted, next.Each = next, granted.Each
+		case allowed == done:
+			*denied, next.Each = next, denied.Each
+			if !slices.ContainsFunc(reqs, func(req LimitRequest) bool { return req.CountDenied }) {
+				return allowed, nil // the others are denied as this one, and change nothing
+			}
+		}
+	}
+	return allowed, nil
 }
