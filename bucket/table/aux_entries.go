@@ -100,8 +100,8 @@ func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, val
 }
 
 // eachAux calls f with the note of this ID in every history that has one which counts. f may drop it.
-func (p *Partition) eachAux(now bucket.Instant, id ID, f func(gen *generation, e *entry)) {
-	for gen := range p.generations {
+func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generation, e *entry)) {
+	for gen := range gs.generations {
 		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
 			f(gen, e)
 		}
@@ -109,17 +109,17 @@ func (p *Partition) eachAux(now bucket.Instant, id ID, f func(gen *generation, e
 }
 
 // auxEnd returns when the last of a note's copies ends that histories may have.
-func (p *Partition) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
+func (gs *generationSet) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
 	end := e.fixedEnd()
-	if len(p.others) > 0 {
-		p.eachAux(now, e.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
+	if len(gs.others) > 0 {
+		gs.eachAux(now, e.id, func(_ *generation, o *entry) { end = max(end, o.fixedEnd()) })
 	}
 	return end
 }
 
 // hasAux reports whether any history has the note.
-func (p *Partition) hasAux(now bucket.Instant, id ID) (found bool) {
-	p.eachAux(now, id, func(*generation, *entry) { found = true })
+func (gs *generationSet) hasAux(now bucket.Instant, id ID) (found bool) {
+	gs.eachAux(now, id, func(*generation, *entry) { found = true })
 	return found
 }
 
@@ -133,8 +133,8 @@ func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
 }
 
 // jobState returns what the marks of a job say, of all histories. 0: the job is not known.
-func (p *Partition) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
-	p.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.data[fixedHits] })
+func (gs *generationSet) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
+	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.data[fixedHits] })
 	return value
 }
 
@@ -171,7 +171,9 @@ func (req *LimitRequest) hasTicket(op bucket.Op) bool {
 
 // writeTicket notes what a job has reserved under a want. It reports whether it has used room.
 func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
-	p.addReserved(now, req.ID, amount)
+	if amount > 0 {
+		p.ensurePending().addReserved(now, req.ID, amount)
+	}
 	return p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
 }
 
@@ -221,7 +223,7 @@ const maxJobEntries = MaxPartitionEntries / 2
 // writeJobAux is note for marks and tickets.
 func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
 	_, added = p.writeAux(now, id, lasts, value)
-	if added && p.lenLocked() > maxJobEntries {
+	if added && p.entryCount() > maxJobEntries {
 		p.evictJobAux(now)
 	}
 	return added

@@ -53,17 +53,17 @@ func (req *LimitRequest) lockoutID() ID {
 
 // violations returns how many offences against a limit are remembered, and when the latest was. After
 // a split, two histories may know of the same ones, so they do not add up.
-func (p *Partition) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
-	p.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
+func (gs *generationSet) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
+	gs.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
 		n, latest = max(n, e.data[fixedHits]), max(latest, e.fixedStart())
 	})
 	return n, latest
 }
 
 // lockedUntil returns until when the caller is locked out, or 0.
-func (p *Partition) lockedUntil(now bucket.Instant, req *LimitRequest) bucket.Instant {
-	n, latest := p.violations(now, req)
-	if until := latest + req.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !p.wasRaised(now, req) {
+func (gs *generationSet) lockedUntil(now bucket.Instant, req *LimitRequest) bucket.Instant {
+	n, latest := gs.violations(now, req)
+	if until := latest + req.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !gs.wasRaised(now, req) {
 		return until
 	}
 	return 0
@@ -176,7 +176,7 @@ func (req *LimitRequest) exceededID() ID {
 // recordExceeded records the limit of a lockout that begins now.
 func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts bucket.Window) {
 	p.dropAux(now, req.exceededID())
-	if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
+	if len(p.own.ofKey(req.ID.Key)) >= maxKeyEntries || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
 	e, added := p.writeAux(now, req.exceededID(), lasts, uint64(req.Limit.Most()))
@@ -187,8 +187,8 @@ func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts 
 }
 
 // wasRaised reports whether a want's limit is higher than when its lockout began.
-func (p *Partition) wasRaised(now bucket.Instant, req *LimitRequest) bool {
+func (gs *generationSet) wasRaised(now bucket.Instant, req *LimitRequest) bool {
 	exceeded := uint64(0)
-	p.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.data[fixedHits]) })
+	gs.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.data[fixedHits]) })
 	return exceeded != 0 && uint64(req.Limit.Most()) > exceeded
 }

@@ -29,7 +29,7 @@ func firstConcurrencyLimit(reqs []LimitRequest) int {
 }
 
 // countPermits counts the places that jobs other than this one have.
-func (p *Partition) countPermits(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
+func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
 	ev.own = nil
 	ev.generations = 0
 	ev.slots.valid = false
@@ -38,15 +38,15 @@ func (p *Partition) countPermits(now bucket.Instant, req *LimitRequest, job buck
 	if job != 0 {
 		own = permitID(job, req)
 	}
-	for gen := range p.generations {
+	for gen := range gs.generations {
 		permits := gen.ofKey(key)
 		for i := range permits {
-			if e := &permits[i]; e.auxActive(now) && e.id != own && !p.countedBefore(now, gen, e.id) {
+			if e := &permits[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
 				ev.used++
-				ev.ends = min(ev.ends, p.auxEnd(now, e))
+				ev.ends = min(ev.ends, gs.auxEnd(now, e))
 			}
 		}
-		if gen == &p.own && len(permits) >= maxKeyEntries && ev.used < uint64(req.Limit.Count) {
+		if gen == &gs.own && len(permits) >= maxKeyEntries && ev.used < uint64(req.Limit.Count) {
 			// Thousands of places have ended, and are still here. They go when the copies have
 			// heard of them.
 			ev.used, ev.ends = uint64(req.Limit.Count), min(ev.ends, now+keepChangedFor)
@@ -86,8 +86,8 @@ func (p *Partition) releasePermits(now bucket.Instant, req *LimitRequest, n int)
 
 // countedBefore reports whether a history before h has the same place. A job counts once, though a
 // split or a renewal may have left its place in several histories.
-func (p *Partition) countedBefore(now bucket.Instant, gen *generation, id ID) bool {
-	for o := range p.generations {
+func (gs *generationSet) countedBefore(now bucket.Instant, gen *generation, id ID) bool {
+	for o := range gs.generations {
 		if o == gen {
 			return false
 		}
@@ -99,9 +99,9 @@ func (p *Partition) countedBefore(now bucket.Instant, gen *generation, id ID) bo
 }
 
 // hasPermits reports whether the job has a place under every want that limits what runs at once.
-func (p *Partition) hasPermits(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
+func (gs *generationSet) hasPermits(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
 	for i := range reqs {
-		if req := &reqs[i]; req.Limit.Unit == bucket.Places && !req.Shadow && !p.hasAux(now, permitID(job, req)) {
+		if req := &reqs[i]; req.Limit.Unit == bucket.Places && !req.Shadow && !gs.hasAux(now, permitID(job, req)) {
 			return false
 		}
 	}

@@ -100,14 +100,14 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 
 // valueFitsAt returns when a limit that has more than COUNT other values has room for the want's
 // value. COUNT may have been lowered.
-func (p *Partition) valueFitsAt(now bucket.Instant, req *LimitRequest) bucket.Instant {
+func (gs *generationSet) valueFitsAt(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	own := permitID(bucket.JobID(req.Value), req)
 	var ends []bucket.Instant
-	for gen := range p.generations {
+	for gen := range gs.generations {
 		auxEntries := gen.ofKey(own.Key)
 		for i := range auxEntries {
-			if e := &auxEntries[i]; e.auxActive(now) && e.id != own && !p.countedBefore(now, gen, e.id) {
-				ends = append(ends, p.auxEnd(now, e))
+			if e := &auxEntries[i]; e.auxActive(now) && e.id != own && !gs.countedBefore(now, gen, e.id) {
+				ends = append(ends, gs.auxEnd(now, e))
 			}
 		}
 	}

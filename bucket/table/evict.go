@@ -60,7 +60,7 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 	if int64(k) > p.table.maxEntries.Load() {
 		return false
 	}
-	for p.lenLocked()+k > MaxPartitionEntries {
+	for p.entryCount()+k > MaxPartitionEntries {
 		if n, _ := p.evict(now, reqs); n == 0 {
 			return false
 		}
@@ -260,7 +260,7 @@ func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int
 
 // evictFraction drops a part (0 to 1) of the partition's lines, as long as needed returns true.
 func (p *Partition) evictFraction(now bucket.Instant, part float64, needed func() bool) (dropped int) {
-	for capacity := int(float64(p.lenLocked())*part) + 1; dropped < capacity && needed(); {
+	for capacity := int(float64(p.entryCount())*part) + 1; dropped < capacity && needed(); {
 		n, _ := p.evict(now, nil)
 		if n == 0 {
 			break

@@ -149,7 +149,7 @@ func (p *Partition) markRecordChanged(gen *generation, r *Record, at bucket.Inst
 	if e == nil {
 		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
 		// that. If there is no room for it, the copy counts its hits for longer than necessary.
-		if !p.hasReplica || p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
+		if !p.hasReplica || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
 		e = p.insertIn(gen, r.ID, r.kind())

@@ -60,14 +60,14 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 }
 
 // appendChange appends a line as it is at now. before is the window of the line before.
-func (p *Partition) appendChange(dst []byte, e *entry, now bucket.Instant, before bucket.Window) []byte {
+func (gs *generationSet) appendChange(dst []byte, e *entry, now bucket.Instant, before bucket.Window) []byte {
 	var r Record
 	head := byte(0)
 	if k := e.kind(); slots1 <= k && k <= slots4 && now < e.expiry() && e.expiry()-e.span() <= now {
 		r = Record{e.id, uint64(e.expiry()-now)<<expiryShift | e.param()<<recordParamShift | e.header&(denyingMask|kindMask), e.data}
 		head = rawSlots
 	} else {
-		r = p.record(e, now)
+		r = gs.record(e, now)
 	}
 	dst = slices.Grow(dst, maxChangeSize)
 	b := dst[len(dst) : len(dst)+maxChangeSize]
@@ -197,7 +197,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	reserved := len(x.received) // as if all of them were new
-	if p.own.name != name || p.own.seq >= seq || p.lenLocked()+reserved > MaxPartitionEntries {
+	if p.own.name != name || p.own.seq >= seq || p.entryCount()+reserved > MaxPartitionEntries {
 		return false
 	}
 	if !p.table.reserve(reserved) {

@@ -37,13 +37,13 @@ func (r *Record) left() bucket.Instant { return bucket.Instant(r.Header >> expir
 func (r *Record) family() family       { return families[r.Header&kindMask] }
 
 // record returns the line as it is at now.
-func (p *Partition) record(e *entry, now bucket.Instant) Record {
-	if p.expired(e, now) {
+func (gs *generationSet) record(e *entry, now bucket.Instant) Record {
+	if gs.expired(e, now) {
 		return Record{ID: e.id, Header: uint64(e.kind())}
 	}
 	r := e.record(now)
 	if e.kind() == token {
-		p.tokenRecord(e, now, &r)
+		gs.tokenRecord(e, now, &r)
 	}
 	return r
 }
@@ -95,9 +95,9 @@ func (e *entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
 // (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
 // the copy says what is missing of this history after its turn so far. Then copies of several
 // histories add up to what is missing of all.
-func (p *Partition) tokenRecord(e *entry, now bucket.Instant, r *Record) {
+func (gs *generationSet) tokenRecord(e *entry, now bucket.Instant, r *Record) {
 	var buf [maxGenerations]*entry
-	entries := p.entriesOf(e.id, tokenFamily, buf[:0])
+	entries := gs.entriesOf(e.id, tokenFamily, buf[:0])
 	sortByWrite(entries)
 	now = max(now, e.writtenAt())
 	var end, refills bucket.Instant

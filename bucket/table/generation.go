@@ -30,6 +30,14 @@ type generation struct {
 	name GenerationName // unique within the partition
 }
 
+// A generationSet has the generations of one partition. All of them count, and each name occurs once.
+// Its methods look entries up and add them up. Whatever inserts or removes an entry is a method of
+// Partition, which also accounts for capacity and tracks changes.
+type generationSet struct {
+	own    generation    // the only generation that checks write to
+	others []*generation // at most maxGenerations-1 between calls
+}
+
 // maxGenerations is how many histories a partition may have: the own one, and three that count besides.
 const maxGenerations = 4
 
@@ -59,53 +67,12 @@ func (p *Partition) SetGeneration(name GenerationName) {
 	p.exportAllNext = true
 }
 
-// A RetiredGeneration is a history that a partition no longer has, because all its lines expired or
-// because it was folded into another one. If a copy of it arrives late, the copy is ignored unless
-// its Seq is higher.
-type RetiredGeneration struct {
-	Name GenerationName
-	// Seq is how far the history had come. For a folded one it is the largest number there is, so
-	// no copy is ever accepted: it would count what is already in the folded history once more.
-	Seq uint64
-}
-
-// maxRetired bounds how many past histories are remembered. A copy comes late if it was on its way, or
-// with a member that was cut off. Four histories may be live at a time, so eight past ones reach
-// back far enough.
-const maxRetired = 8
-
-// compactedSeq is PastHistory.Seq of a history that was folded.
-const compactedSeq = 1<<64 - 1
-
-func (p *Partition) addRetired(past ...RetiredGeneration) {
-	for _, x := range past {
-		if x.Name == (GenerationName{}) || x.Seq <= p.retiredSeq(x.Name) {
-			continue
-		}
-		p.retired = slices.DeleteFunc(p.retired, func(y RetiredGeneration) bool { return y.Name == x.Name })
-		if len(p.retired) == maxRetired {
-			p.retired = slices.Delete(p.retired, 0, 1)
-		}
-		p.retired = append(p.retired, x)
-	}
-}
-
-// retiredSeq returns how far a past history had come, or 0.
-func (p *Partition) retiredSeq(name GenerationName) uint64 {
-	for _, x := range p.retired {
-		if x.Name == name {
-			return x.Seq
-		}
-	}
-	return 0
-}
-
 // generationNamed returns the history with this name, or nil.
-func (p *Partition) generationNamed(name GenerationName) *generation {
-	if p.own.name == name {
-		return &p.own
+func (gs *generationSet) generationNamed(name GenerationName) *generation {
+	if gs.own.name == name {
+		return &gs.own
 	}
-	for _, gen := range p.others {
+	for _, gen := range gs.others {
 		if gen.name == name {
 			return gen
 		}
@@ -116,7 +83,7 @@ func (p *Partition) generationNamed(name GenerationName) *generation {
 // retire notes an empty history as past. The caller takes it out of the partition.
 func (p *Partition) retire(gen *generation) {
 	p.freeEntries(gen)
-	p.addRetired(RetiredGeneration{gen.name, gen.seq})
+	p.retired.add(RetiredGeneration{gen.name, gen.seq})
 }
 
 // dropEmptyGenerations removes the other histories that have no lines. Checks are faster if only one
@@ -141,11 +108,11 @@ func (p *Partition) limitGenerations() {
 }
 
 // generations yields all histories, the own one first.
-func (p *Partition) generations(yield func(*generation) bool) {
-	if !yield(&p.own) {
+func (gs *generationSet) generations(yield func(*generation) bool) {
+	if !yield(&gs.own) {
 		return
 	}
-	for _, gen := range p.others {
+	for _, gen := range gs.others {
 		if !yield(gen) {
 			return
 		}
@@ -153,8 +120,8 @@ func (p *Partition) generations(yield func(*generation) bool) {
 }
 
 // entriesOf appends the lines that all histories have for an ID.
-func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
-	for gen := range p.generations {
+func (gs *generationSet) entriesOf(id ID, f family, to []*entry) []*entry {
+	for gen := range gs.generations {
 		if e := gen.find(id, f); e != nil {
 			to = append(to, e)
 		}
@@ -164,18 +131,26 @@ func (p *Partition) entriesOf(id ID, f family, to []*entry) []*entry {
 
 // expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
 // several histories refill one after the other (sum.go), so none of them is expired before all are.
-func (p *Partition) expired(e *entry, now bucket.Instant) bool {
+func (gs *generationSet) expired(e *entry, now bucket.Instant) bool {
 	if now < e.expiry() {
 		return false
 	}
-	if e.kind() != token || len(p.others) == 0 {
+	if e.kind() != token || len(gs.others) == 0 {
 		return true
 	}
 	var buf [maxGenerations]*entry
-	entries := p.entriesOf(e.id, tokenFamily, buf[:0])
+	entries := gs.entriesOf(e.id, tokenFamily, buf[:0])
 	if !slices.Contains(entries, e) {
 		// lineTable.removeIf moves lines while it calls this, so find may miss l.
 		entries = append(entries, e)
 	}
 	return now >= fullAgainAt(entries)
+}
+
+func (gs *generationSet) entryCount() int {
+	n := gs.own.count
+	for _, gen := range gs.others {
+		n += gen.count
+	}
+	return n
 }

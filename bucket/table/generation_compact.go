@@ -64,7 +64,7 @@ func (p *Partition) compactOldest() {
 		p.freeEntries(twin)
 		p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == twin })
 	}
-	p.addRetired(past...)
+	p.retired.add(past...)
 	p.table.compacted.Add(1)
 	p.exportAllNext = true
 	p.clearEvictHint()
@@ -79,13 +79,13 @@ func compactedName(a, b GenerationName) GenerationName {
 }
 
 // compactEntry adds what l counts to m. Both are still in their histories.
-func (p *Partition) compactEntry(m, e *entry) {
+func (gs *generationSet) compactEntry(m, e *entry) {
 	flags := (m.header | e.header) & denyingMask
 	switch m.kind() {
 	case fixed:
 		m.compactFixed(e)
 	case token:
-		p.compactToken(m, e)
+		gs.compactToken(m, e)
 	default:
 		m.compactSliding(e)
 	}
@@ -141,7 +141,7 @@ func (e *entry) compactFixed(o *entry) {
 
 // compactToken makes one line of two, written when the later one was. It has the later one's tokens,
 // and so many of the older one's that the bucket takes as long to refill as before.
-func (p *Partition) compactToken(m, e *entry) {
+func (gs *generationSet) compactToken(m, e *entry) {
 	older, newer := *e, *m
 	if older.writtenAt() > newer.writtenAt() {
 		older, newer = newer, older
@@ -149,7 +149,7 @@ func (p *Partition) compactToken(m, e *entry) {
 	at := newer.writtenAt()
 	var buf [maxGenerations]*entry
 	var before []*entry
-	for _, other := range p.entriesOf(e.id, tokenFamily, buf[:0]) {
+	for _, other := range gs.entriesOf(e.id, tokenFamily, buf[:0]) {
 		if other != e && other != m && other.writtenAt() <= at {
 			before = append(before, other)
 		}

@@ -101,7 +101,7 @@ func (p *Partition) Merge(pr *Prepared) {
 	}
 	put, took := 0, false
 	for _, c := range pr.generations {
-		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.retiredSeq(c.name) {
+		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.retired.seq(c.name) {
 			continue
 		}
 		gen := p.generationNamed(c.name)
@@ -124,7 +124,7 @@ func (p *Partition) Merge(pr *Prepared) {
 	}
 	for _, x := range pr.retired {
 		if x.Seq == compactedSeq && p.generationNamed(x.Name) == nil {
-			p.addRetired(x)
+			p.retired.add(x)
 		}
 	}
 	p.limitGenerations()

@@ -73,7 +73,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := pr.len(); !pr.full && p.lenLocked()+n <= MaxPartitionEntries && p.table.reserve(n) {
+	if n := pr.len(); !pr.full && p.entryCount()+n <= MaxPartitionEntries && p.table.reserve(n) {
 		// Changes reserve room as if all of them were new lines. To find out which are would take
 		// as long as applying them, and that releases what was too much.
 		pr.partition, pr.reserved = p, n
@@ -86,7 +86,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 		_, total = p.capacityFor(pr)
 	}
 	if total > MaxPartitionEntries || !p.reserveNew(now, pr, whatFits) {
-		return fmt.Errorf("prepare %d counters in addition to %d: %w", export.Len(), p.lenLocked(), ErrFull)
+		return fmt.Errorf("prepare %d counters in addition to %d: %w", export.Len(), p.entryCount(), ErrFull)
 	}
 	pr.partition = p
 	p.preparedCount++
@@ -140,7 +140,7 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 // capacityFor returns how many lines the table will have more once pr is used, and how many the
 // partition will have. It does not know how pr will be used, so it returns the most of all ways.
 func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
-	have, n := p.lenLocked(), pr.len()
+	have, n := p.entryCount(), pr.len()
 	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
 	if !pr.full || (p.access == Closed && pr.seq == p.own.seq) {
 		// Apply adds lines one by one.
@@ -271,10 +271,10 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 
 // skipEntries takes up to k lines out of pr that deny nothing and that the partition does not have. It
 // returns how many.
-func (p *Partition) skipEntries(pr *Prepared, k int) (n int) {
+func (gs *generationSet) skipEntries(pr *Prepared, k int) (n int) {
 	for i := range pr.generations {
 		c := &pr.generations[i]
-		gen := p.generationNamed(c.name)
+		gen := gs.generationNamed(c.name)
 		c.entries = slices.DeleteFunc(c.entries, func(e entry) bool {
 			if n >= k || e.denying() || (gen != nil && gen.find(e.id, e.family()) != nil) {
 				return false

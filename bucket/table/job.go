@@ -100,15 +100,15 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 // The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
 // runs at once only the place says that the job may run. So a job whose place has ended must take a
 // new one.
-func (p *Partition) isRepeat(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
+func (gs *generationSet) isRepeat(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
 	if firstConcurrencyLimit(reqs) >= 0 {
-		return state < jobEnded && p.hasPermits(now, reqs, job.ID)
+		return state < jobEnded && gs.hasPermits(now, reqs, job.ID)
 	}
 	if state != 0 || job.Op != bucket.Reserve {
 		return state != 0
 	}
 	for i := range reqs {
-		if p.hasAux(now, ticketID(job.ID, reqs[i].ID)) {
+		if gs.hasAux(now, ticketID(job.ID, reqs[i].ID)) {
 			return true
 		}
 	}
@@ -128,7 +128,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		for i := range reqs {
 			if req := &reqs[i]; !isDuplicate(reqs, i) {
 				p.refundReserved(now, at, transferred, req, req.spends(hits), gen)
-				p.removeReserved(at, req.ID, req.spends(hits))
+				p.pending.removeReserved(at, req.ID, req.spends(hits))
 				if req.Limit.Unit == bucket.Values {
 					p.refundValue(now, at, req, job)
 				}

@@ -62,12 +62,12 @@ func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.J
 }
 
 // reservedBy returns the hits that a job has reserved under the first limit on hits.
-func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) (hits uint64, found bool) {
+func (gs *generationSet) reservedBy(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) (hits uint64, found bool) {
 	for i := 0; i < len(reqs) && !found; i++ {
 		if reqs[i].Limit.Unit != bucket.Hits {
 			continue
 		}
-		p.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, e *entry) {
+		gs.eachAux(now, ticketID(job, reqs[i].ID), func(_ *generation, e *entry) {
 			hits, found = addSat(hits, e.data[fixedHits]), true
 		})
 	}
@@ -75,9 +75,9 @@ func (p *Partition) reservedBy(now bucket.Instant, reqs []LimitRequest, job buck
 }
 
 // countedAt returns when a job was counted, or -1 if that is forgotten.
-func (p *Partition) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
+func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
-	p.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.fixedStart() })
+	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.fixedStart() })
 	return at
 }
 
@@ -92,7 +92,7 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 		reserved := e.data[fixedHits]
 		at, transferred := p.auxWrittenAt(e)
 		p.dropEntry(now, gen, e)
-		p.removeReserved(at, req.ID, reserved)
+		p.pending.removeReserved(at, req.ID, reserved)
 		found = true
 		if cost == bucket.AsReserved {
 			return
@@ -117,9 +117,9 @@ func (p *Partition) Reserved(now bucket.Instant, req *LimitRequest) (hits uint64
 }
 
 // eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
-func (p *Partition) eachTicket(now bucket.Instant, req *LimitRequest, f func(*entry)) {
+func (gs *generationSet) eachTicket(now bucket.Instant, req *LimitRequest, f func(*entry)) {
 	ticket := ticketID(0, req.ID).Entry
-	for gen := range p.generations {
+	for gen := range gs.generations {
 		for i := range gen.size() {
 			if e := gen.at(i); e.id.Entry == ticket && e.kind() == fixed && e.auxActive(now) {
 				f(e)

@@ -71,7 +71,7 @@ func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, 
 		p.spend(now, now+d, reqs, evs)
 		granted, term = uint32(n), time.Duration(d)*time.Microsecond
 		out.Receipt = receipt(now+d, p.epoch)
-		p.addLease(now, now+d, reqs, n)
+		p.ensurePending().addLease(now, now+d, reqs, n)
 	}
 	for i := range reqs {
 		evs[i].fits = true
@@ -87,7 +87,7 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []eval
 	}
 	for i := range reqs {
 		req := &reqs[i]
-		if req.Shadow || req.CountDenied || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Limit.Count < LeaseMinCount || p.leasingPaused(now, req.ID) {
+		if req.Shadow || req.CountDenied || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Limit.Count < LeaseMinCount || p.pending.leasingPaused(now, req.ID) {
 			return 0, 0
 		}
 		term = min(term, evs[i].longestTerm(now, req))

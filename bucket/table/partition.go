@@ -48,9 +48,8 @@ type Partition struct {
 	// hasReplica: another member has a copy of these lines, so expired lines stay until their last
 	// change was exported.
 	hasReplica bool
-	own        generation    // the only history that checks write to
-	epoch      uint64        // the hold under which this node decides; receipts carry a part of it
-	others     []*generation // count as well, but are not written; at most maxHistories-1 between calls
+	generationSet
+	epoch uint64 // the hold under which this node decides; receipts carry a part of it
 	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
 	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
 	// evict.go.
@@ -62,7 +61,7 @@ type Partition struct {
 	preparedCount int             // Prepareds that are not used yet; while there are any, nothing is evicted here
 
 	// histories that were here and must not be counted again, oldest first; at most maxPast
-	retired []RetiredGeneration
+	retired retiredList
 	// lines that left since preparedCount rose above 0; the table still counts them, as the
 	// Prepareds may need their room
 	freedWhilePrepared int
@@ -95,15 +94,7 @@ func (p *Partition) State() (uint64, AccessState) {
 func (p *Partition) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lenLocked()
-}
-
-func (p *Partition) lenLocked() int {
-	n := p.own.count
-	for _, gen := range p.others {
-		n += gen.count
-	}
-	return n
+	return p.entryCount()
 }
 
 // Clear drops every line and every history, and forgets past ones, as if the partition had never

@@ -47,6 +47,14 @@ type pendingRefunds struct {
 	paused   []pendingHits // lines from which nothing is lent until `ends`, because a denied check waits for them
 }
 
+// ensurePending returns the partition's pendingRefunds, and allocates them on first use.
+func (p *Partition) ensurePending() *pendingRefunds {
+	if p.pending == nil {
+		p.pending = new(pendingRefunds)
+	}
+	return p.pending
+}
+
 func (item *pendingHits) overdue(now bucket.Instant) bool { return now >= item.ends+leaseGracePeriod }
 
 // stillCounts reports whether the lent hits still count on their line. Those that no longer do will
@@ -64,29 +72,25 @@ func (item *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
 }
 
 // addLease remembers that n hits of every want are lent until end.
-func (p *Partition) addLease(now, end bucket.Instant, reqs []LimitRequest, n uint64) {
-	if p.pending == nil {
-		p.pending = new(pendingRefunds)
-	}
-	list := p.pending
-	list.leased = slices.DeleteFunc(list.leased, func(item pendingHits) bool { return item.overdue(now) })
-	if more := len(list.leased) + len(reqs) - maxPending; more > 0 {
-		list.leased = slices.Delete(list.leased, 0, more)
+func (r *pendingRefunds) addLease(now, end bucket.Instant, reqs []LimitRequest, n uint64) {
+	r.leased = slices.DeleteFunc(r.leased, func(item pendingHits) bool { return item.overdue(now) })
+	if more := len(r.leased) + len(reqs) - maxPending; more > 0 {
+		r.leased = slices.Delete(r.leased, 0, more)
 	}
 	for i := range reqs {
 		if !isDuplicate(reqs, i) {
-			list.leased = append(list.leased, pendingHits{reqs[i].ID, n, end})
+			r.leased = append(r.leased, pendingHits{reqs[i].ID, n, end})
 		}
 	}
 }
 
 // removeLease forgets the loan that ended at `end`, because its rest came back.
-func (p *Partition) removeLease(end bucket.Instant, reqs []LimitRequest, unused uint64) {
-	if p.pending == nil {
+func (r *pendingRefunds) removeLease(end bucket.Instant, reqs []LimitRequest, unused uint64) {
+	if r == nil {
 		return
 	}
 	for i := range reqs {
-		p.pending.leased = withoutPending(p.pending.leased, reqs[i].ID, end, unused)
+		r.leased = withoutPending(r.leased, reqs[i].ID, end, unused)
 	}
 }
 
@@ -100,41 +104,34 @@ func withoutPending(all []pendingHits, of ID, end bucket.Instant, hits uint64) [
 }
 
 // addReserved remembers that a job has reserved hits of a line.
-func (p *Partition) addReserved(now bucket.Instant, of ID, hits uint64) {
-	if hits == 0 {
-		return
-	}
-	if p.pending == nil {
-		p.pending = new(pendingRefunds)
-	}
-	list := p.pending
-	if len(list.reserved) == maxPending {
+func (r *pendingRefunds) addReserved(now bucket.Instant, of ID, hits uint64) {
+	if len(r.reserved) == maxPending {
 		// a quarter at once, as each deletion moves the rest
-		list.reserved = slices.Delete(list.reserved, 0, maxPending/4)
+		r.reserved = slices.Delete(r.reserved, 0, maxPending/4)
 	}
-	list.reserved = append(list.reserved, pendingHits{of, hits, now})
+	r.reserved = append(r.reserved, pendingHits{of, hits, now})
 }
 
 // removeReserved forgets hits that were reserved at an instant, because their job is settled.
-func (p *Partition) removeReserved(at bucket.Instant, of ID, hits uint64) {
-	if p.pending != nil {
-		p.pending.reserved = withoutPending(p.pending.reserved, of, at, hits)
+func (r *pendingRefunds) removeReserved(at bucket.Instant, of ID, hits uint64) {
+	if r != nil {
+		r.reserved = withoutPending(r.reserved, of, at, hits)
 	}
 }
 
 // shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
 // which its loans may be back. n hits were asked for.
-func (p *Partition) shortenWaits(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
+func (r *pendingRefunds) shortenWaits(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
 	capacity := uint64(req.Limit.Most())
 	if s.Retry > 0 {
-		at := p.waitWithRefunds(now, req, ev, ev.used+n-capacity, s.Retry)
+		at := r.waitWithRefunds(now, req, ev, ev.used+n-capacity, s.Retry)
 		if at < s.Retry {
-			p.pauseLeasing(now, req.ID, now.Add(at))
+			r.pauseLeasing(now, req.ID, now.Add(at))
 		}
 		s.Retry = at
 	}
 	if ev.used >= capacity {
-		s.Reset = p.waitWithRefunds(now, req, ev, ev.used-capacity+1, s.Reset)
+		s.Reset = r.waitWithRefunds(now, req, ev, ev.used-capacity+1, s.Reset)
 	}
 	if s.Retry > 0 {
 		s.Reset = min(s.Reset, s.Retry) // once n hits fit, more is left than now
@@ -146,12 +143,12 @@ func (p *Partition) shortenWaits(now bucket.Instant, req *LimitRequest, ev *eval
 //
 // Which loan brings back how much is not known, so the wait is until the last one is back. A job
 // may end at any moment.
-func (p *Partition) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *evaluation, need uint64, alone time.Duration) time.Duration {
+func (r *pendingRefunds) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *evaluation, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends bucket.Instant
 	var wait time.Duration
-	for i := range p.pending.leased {
-		if item := &p.pending.leased[i]; item.id == req.ID && !item.overdue(now) && item.stillCounts(now, ev.own) {
+	for i := range r.leased {
+		if item := &r.leased[i]; item.id == req.ID && !item.overdue(now) && item.stillCounts(now, ev.own) {
 			back, ends = back+item.hits, max(ends, item.ends)
 		}
 	}
@@ -159,8 +156,8 @@ func (p *Partition) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *e
 		// A loan that is late is given as much time again as it is late already.
 		wait = max(ends+leaseReturn, now+now-ends).Sub(now)
 	}
-	for i := range p.pending.reserved {
-		if item := &p.pending.reserved[i]; item.id == req.ID && now < item.ends+ticketWindow.Micros() && item.stillCounts(now, ev.own) {
+	for i := range r.reserved {
+		if item := &r.reserved[i]; item.id == req.ID && now < item.ends+ticketWindow.Micros() && item.stillCounts(now, ev.own) {
 			back, wait = back+item.hits, max(wait, jobRetry)
 		}
 	}
@@ -174,15 +171,14 @@ func (p *Partition) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *e
 }
 
 // pauseLeasing makes sure that nothing is lent from a line until a moment.
-func (p *Partition) pauseLeasing(now bucket.Instant, id ID, until bucket.Instant) {
-	list := p.pending
-	list.paused = slices.DeleteFunc(list.paused, func(item pendingHits) bool { return item.id == id || now >= item.ends })
-	if len(list.paused) < maxPending {
-		list.paused = append(list.paused, pendingHits{id: id, ends: until})
+func (r *pendingRefunds) pauseLeasing(now bucket.Instant, id ID, until bucket.Instant) {
+	r.paused = slices.DeleteFunc(r.paused, func(item pendingHits) bool { return item.id == id || now >= item.ends })
+	if len(r.paused) < maxPending {
+		r.paused = append(r.paused, pendingHits{id: id, ends: until})
 	}
 }
 
 // leasingPaused reports whether a denied check waits for hits of this line that are on loan.
-func (p *Partition) leasingPaused(now bucket.Instant, id ID) bool {
-	return p.pending != nil && slices.ContainsFunc(p.pending.paused, func(item pendingHits) bool { return item.id == id && now < item.ends })
+func (r *pendingRefunds) leasingPaused(now bucket.Instant, id ID) bool {
+	return r != nil && slices.ContainsFunc(r.paused, func(item pendingHits) bool { return item.id == id && now < item.ends })
 }

@@ -30,7 +30,7 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	defer p.mu.Unlock()
 	now = clamp(now)
 	if isLease {
-		p.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
+		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
 	p.refundAndReport(now, reqs, uint64(hits), r, out)
 	return nil

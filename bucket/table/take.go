@@ -242,7 +242,7 @@ func (p *Partition) markAllDenying(req *LimitRequest, ev *evaluation) {
 func (p *Partition) countAttempt(now bucket.Instant, req *LimitRequest, n uint64) {
 	e := p.own.find(req.ID.Attempts(), attemptsFamily)
 	if e == nil {
-		if p.lenLocked() >= MaxPartitionEntries || !p.table.reserve(1) {
+		if p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}
 		e = p.insert(req.ID.Attempts(), attempts)

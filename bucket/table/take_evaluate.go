@@ -33,23 +33,23 @@ func (p *Partition) evaluations(n int) []evaluation {
 
 // evaluate counts what is used under a want. What the check itself has already counts for nothing: the
 // place of its job, or its value.
-func (p *Partition) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
+func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
 	ev.locked = 0
 	if req.Limit.LocksOut() {
-		ev.locked = p.lockedUntil(now, req)
+		ev.locked = gs.lockedUntil(now, req)
 	}
 	switch req.Limit.Unit {
 	case bucket.Places:
-		p.countPermits(now, req, job, ev)
+		gs.countPermits(now, req, job, ev)
 		return
 	case bucket.Values:
-		p.countPermits(now, req, bucket.JobID(req.Value), ev)
+		gs.countPermits(now, req, bucket.JobID(req.Value), ev)
 		if ev.used > uint64(req.Limit.Count) {
-			ev.ends = p.valueFitsAt(now, req)
+			ev.ends = gs.valueFitsAt(now, req)
 		}
 		return
 	}
-	p.findEntries(req, ev)
+	gs.findEntries(req, ev)
 	ev.countUsed(req, now)
 }
 
@@ -62,13 +62,13 @@ func (req *LimitRequest) amount(hits uint64) uint64 {
 }
 
 // findEntries finds the want's lines in all histories.
-func (p *Partition) findEntries(req *LimitRequest, ev *evaluation) {
+func (gs *generationSet) findEntries(req *LimitRequest, ev *evaluation) {
 	f := familyOf(req.Limit.Algorithm)
-	ev.own, ev.generations = p.own.find(req.ID, f), 0
-	if len(p.others) == 0 {
+	ev.own, ev.generations = gs.own.find(req.ID, f), 0
+	if len(gs.others) == 0 {
 		return
 	}
-	if all := p.entriesOf(req.ID, f, ev.all[:0]); len(all) > 1 || ev.own == nil {
+	if all := gs.entriesOf(req.ID, f, ev.all[:0]); len(all) > 1 || ev.own == nil {
 		ev.generations = len(all)
 	}
 }

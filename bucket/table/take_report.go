@@ -73,7 +73,7 @@ func (p *Partition) state(now bucket.Instant, req *LimitRequest, ev *evaluation,
 			}
 		}
 		if p.pending != nil && (!ev.fits || ev.used >= capacity) {
-			p.shortenWaits(now, req, ev, n, s)
+			p.pending.shortenWaits(now, req, ev, n, s)
 		}
 	}
 	ev.lockedState(now, n, s)
