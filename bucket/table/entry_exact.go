@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 // A sliding window of COUNT up to 10 stores the time of each hit.
@@ -15,12 +16,7 @@ import (
 //
 // The marks are sorted, oldest first; aux is their number.
 
-const (
-	maxExact = 10
-	// bias is added to instants before they are divided, so that those before 1970 round in the
-	// same direction. A test's clock may start at 0 and take over a line that is a window old.
-	bias = 1 << 46
-)
+const maxExact = 10
 
 // exactShift returns the unit of a window's marks, as the logarithm of its µs.
 func exactShift(span bucket.Instant) uint {
@@ -29,7 +25,7 @@ func exactShift(span bucket.Instant) uint {
 
 // exactUnits returns t in units, rounded up.
 func exactUnits(t bucket.Instant, shift uint) uint64 {
-	return (uint64(t+bias) + 1<<shift - 1) >> shift
+	return (uint64(t+slotring.Bias) + 1<<shift - 1) >> shift
 }
 
 func (e *entry) exactStamp(i uint64) uint32 { return uint32(e.data[i/2] >> (i % 2 * 32)) }
@@ -43,7 +39,7 @@ func (e *entry) setExactStamp(i uint64, m uint32) {
 func (e *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
 	back := uint32(units) - e.exactStamp(i)
-	return min(last, bucket.Instant((units-uint64(back))<<shift)-bias)
+	return min(last, bucket.Instant((units-uint64(back))<<shift)-slotring.Bias)
 }
 
 // exactExpired returns how many marks, from the oldest, no longer count at now.

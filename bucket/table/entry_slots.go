@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
+)
 
 // A sliding window of COUNT above 10 counts its hits in slots of time: 40 slots of one byte, 20 of
 // two or 10 of four, whichever has room for COUNT.
@@ -15,12 +18,17 @@ import "github.com/stint-limiter/stint/bucket"
 // line. A line that came from another node keeps the phase that its slots had there, rounded up. So
 // k moves make it stricter by k/128 of a slot, not by k slots.
 
-func (e *entry) layout() slotLayout { return layoutOf(e.kind(), uint64(e.span()), e.param()) }
+// slotSize is for the kinds that have slots. The size of attempts is out of range, which slotring treats as FourBytes.
+func (k kind) slotSize() slotring.Size { return slotring.Size(k - slots1) }
+
+func (e *entry) layout() slotring.Layout {
+	return slotring.New(e.kind().slotSize(), uint64(e.span()), e.param())
+}
 
 // A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
 // check makes it once, and uses it to count, to spend and to tell a wait.
 type slotView struct {
-	layout  slotLayout
+	layout  slotring.Layout
 	data    [5]uint64
 	current uint64 // the number of the slot that the instant is in
 	valid   bool   // false: the view was not made, or the line has changed since
@@ -33,24 +41,24 @@ func (e *entry) view(v *slotView, now bucket.Instant) {
 	v.data = e.data
 	last := e.expiry() - e.span()
 	if now <= last {
-		v.current = v.layout.slot(last)
+		v.current = v.layout.Slot(last)
 		return
 	}
-	v.current = v.layout.slot(now)
-	if last >= v.layout.start(v.current) {
+	v.current = v.layout.Slot(now)
+	if last >= v.layout.Start(v.current) {
 		return
 	}
-	v.layout.clearPassed(&v.data, v.layout.slot(last), v.current)
+	v.layout.ClearPassed(&v.data, v.layout.Slot(last), v.current)
 }
 
 func (v *slotView) wait(need uint64, expiry bucket.Instant) bucket.Instant {
-	return v.layout.wait(&v.data, v.current, need, expiry)
+	return v.layout.Wait(&v.data, v.current, need, expiry)
 }
 
 func (e *entry) slotsUsed(now bucket.Instant) uint64 {
 	var v slotView
 	e.view(&v, now)
-	return v.layout.sum(&v.data)
+	return v.layout.Sum(&v.data)
 }
 
 func (e *entry) slotsWait(now bucket.Instant, need uint64) bucket.Instant {
@@ -71,18 +79,18 @@ func (e *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 	now = max(now, e.expiry()-span)
 	e.setExpiry(now + span)
 	for {
-		n := addSat(v.layout.hits(&v.data, v.current), hits)
-		if n > v.layout.maxHits() {
-			if v.layout.lanesLog > 1 {
+		n := addSat(v.layout.Hits(&v.data, v.current), hits)
+		if n > v.layout.MaxHits() {
+			if !v.layout.IsWidest() {
 				// The slot is full: COUNT was raised on the live line, or copies were added up.
 				e.data = v.data
 				e.convert(max(e.kind()+1, slidingKind(n)), 0)
 				e.view(v, now)
 				continue
 			}
-			n = v.layout.maxHits()
+			n = v.layout.MaxHits()
 		}
-		v.layout.setHits(&v.data, v.current, n)
+		v.layout.SetHits(&v.data, v.current, n)
 		e.data = v.data
 		return
 	}
@@ -94,15 +102,15 @@ func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	span := e.span()
 	last := e.expiry() - span
 	now = max(now, last)
-	first, end := g.slot(now)-(g.slotCount()-1), g.slot(last)
+	first, end := g.Slot(now)-(g.SlotCount()-1), g.Slot(last)
 	take := func(s uint64) {
-		v := g.hits(&e.data, s)
+		v := g.Hits(&e.data, s)
 		d := min(v, hits)
-		g.setHits(&e.data, s, v-d)
+		g.SetHits(&e.data, s, v-d)
 		hits -= d
 	}
 	if at >= 0 {
-		s := g.slot(at)
+		s := g.Slot(at)
 		if at+span <= now || s < first || at > last {
 			return true // they no longer count, or the line began anew since
 		}
@@ -113,10 +121,10 @@ func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	for s := first; hits > 0 && s <= end; s++ {
 		take(s)
 	}
-	for s := end; s > end-g.slotCount(); s-- {
-		if g.hits(&e.data, s) > 0 {
+	for s := end; s > end-g.SlotCount(); s-- {
+		if g.Hits(&e.data, s) > 0 {
 			// The hits that are left were spent before their slot ended.
-			e.setExpiry(min(last, g.start(s+1)-1) + span)
+			e.setExpiry(min(last, g.Start(s+1)-1) + span)
 			return true
 		}
 	}
@@ -142,9 +150,9 @@ func (e *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	}
 	var v slotView
 	e.view(&v, now)
-	for s := v.current - (v.layout.slotCount() - 1); s <= v.current; s++ {
-		if n := v.layout.hits(&v.data, s); n > 0 {
-			h = append(h, timedHits{min(last, v.layout.start(s+1)-1), n})
+	for s := v.current - (v.layout.SlotCount() - 1); s <= v.current; s++ {
+		if n := v.layout.Hits(&v.data, s); n > 0 {
+			h = append(h, timedHits{min(last, v.layout.Start(s+1)-1), n})
 		}
 	}
 	return h
@@ -169,23 +177,23 @@ func (e *entry) setHits(k kind, param uint64, last bucket.Instant, h []timedHits
 	span := e.span()
 again:
 	for {
-		g := layoutOf(k, uint64(span), param)
+		g := slotring.New(k.slotSize(), uint64(span), param)
 		var m [5]uint64
-		newest := g.slot(last)
+		newest := g.Slot(last)
 		for _, x := range h {
-			s := g.slot(x.at)
-			if s+g.slotCount() <= newest {
+			s := g.Slot(x.at)
+			if s+g.SlotCount() <= newest {
 				continue
 			}
-			v := addSat(g.hits(&m, s), x.count)
-			if v > g.maxHits() {
-				if g.lanesLog > 1 {
+			v := addSat(g.Hits(&m, s), x.count)
+			if v > g.MaxHits() {
+				if !g.IsWidest() {
 					k, param = k+1, 0
 					continue again
 				}
-				v = g.maxHits()
+				v = g.MaxHits()
 			}
-			g.setHits(&m, s, v)
+			g.SetHits(&m, s, v)
 		}
 		flags := e.header & denyingMask
 		e.header = uint64(k) | flags | param<<paramShift

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 // Nearly all that a holder sends to a replica is changes of a partition with one history. They go
@@ -253,7 +254,7 @@ type slotRotation struct {
 	ahead  bucket.Instant // this node's clock less the holder's
 
 	span  bucket.Instant
-	from  slotLayout
+	from  slotring.Layout
 	turn  uint64 // the slot that the ring begins with here
 	phase uint64 // of the grid here, rounded up
 	late  uint64 // by how many µs each slot begins later because of that
@@ -267,11 +268,11 @@ func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
 		t.layout = layout
 	}
 	last := e.expiry() - t.span
-	if (uint64(last+bias)-t.from.offset)%t.from.width < t.late {
+	if (uint64(last+slotring.Bias)-t.from.Offset)%t.from.Width < t.late {
 		return false
 	}
 	if t.turn != 0 {
-		e.data = t.from.rotated(&e.data, t.turn)
+		e.data = t.from.Rotated(&e.data, t.turn)
 	}
 	e.header = e.header&(denyingMask|kindMask) | t.phase<<paramShift
 	e.setExpiry(last + ahead + t.span)
@@ -280,12 +281,12 @@ func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
 
 func newSlotRotation(e *entry, ahead bucket.Instant) slotRotation {
 	g := e.layout()
-	width, slots := int64(g.width), int64(g.slotCount())
-	shift := int64(g.offset) + int64(ahead)
+	width, slots := int64(g.Width), int64(g.SlotCount())
+	shift := int64(g.Offset) + int64(ahead)
 	begin := (shift%width + width) % width // where in a slot of this node's clock the holder's slots begin
 	moved := (shift - begin) / width       // by so many slots
-	phase := uint64(begin<<phaseBits+width-1) / g.width
-	late := phase*g.width>>phaseBits - uint64(begin)
+	phase := uint64(begin<<slotring.PhaseBits+width-1) / g.Width
+	late := phase*g.Width>>slotring.PhaseBits - uint64(begin)
 	if phase > paramMask { // the beginning of the next slot
 		phase = 0
 		moved++

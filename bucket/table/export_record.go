@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 // A Record is one line, ready to be sent: eight words of 64 bits. It has durations instead of
@@ -66,16 +67,16 @@ func (e *entry) record(now bucket.Instant) Record {
 		r.Data = m.data
 	case slots1, slots2, slots4:
 		last, g := e.expiry()-e.span(), e.layout()
-		newest := g.slot(last)
-		if now >= g.start(newest+1) {
-			g.clearPassed(&r.Data, newest, g.slot(now))
-		} else if now < last-bucket.Instant(g.width) {
+		newest := g.Slot(last)
+		if now >= g.Start(newest+1) {
+			g.ClearPassed(&r.Data, newest, g.Slot(now))
+		} else if now < last-bucket.Instant(g.Width) {
 			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has
 			// seen an instant ahead.)
 			now = last
 		}
-		r.Data = g.rotated(&r.Data, newest+1)
-		param = uint64(last-g.start(newest)) << 8 / g.width
+		r.Data = g.Rotated(&r.Data, newest+1)
+		param = uint64(last-g.Start(newest)) << 8 / g.Width
 	case fixed:
 		param = e.param()
 		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.fixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.fixedStart()))}
@@ -154,7 +155,7 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 		ok = ok && param <= maxExact && e.exactFromRecord(last, param)
 	case slots1, slots2, slots4:
 		// If hits are lent until an instant ahead, the line expires a window after that.
-		if g := layoutOf(k, uint64(span), 0); left > span && left <= span+bucket.Instant(g.width) {
+		if g := slotring.New(k.slotSize(), uint64(span), 0); left > span && left <= span+bucket.Instant(g.Width) {
 			ok = true
 		}
 		e.slotsFromRecord(last, param)
@@ -199,19 +200,19 @@ func (e *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 // If the last hit came before that, it counts as the first one of its slot.
 func (e *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	span := e.span()
-	width := layoutOf(e.kind(), uint64(span), 0).width
+	width := slotring.New(e.kind().slotSize(), uint64(span), 0).Width
 	begin := last - bucket.Instant(into*width>>8)
-	s, off := uint64(begin+bias)/width, uint64(begin+bias)%width // without a phase, it begins in our slot s
-	phase := (off<<phaseBits + width - 1) / width
+	s, off := uint64(begin+slotring.Bias)/width, uint64(begin+slotring.Bias)%width // without a phase, it begins in our slot s
+	phase := (off<<slotring.PhaseBits + width - 1) / width
 	if phase > paramMask { // the beginning of the next slot
 		s, phase = s+1, 0
 	}
-	g := layoutOf(e.kind(), uint64(span), phase)
+	g := slotring.New(e.kind().slotSize(), uint64(span), phase)
 	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
 	// slots, which is (n-1)*(s+1) forward.
-	e.data = g.rotated(&e.data, (g.slotCount()-1)*(s+1))
+	e.data = g.Rotated(&e.data, (g.SlotCount()-1)*(s+1))
 	e.header = e.header&(denyingMask|kindMask) | phase<<paramShift
-	e.setExpiry(max(last, g.start(s)) + span)
+	e.setExpiry(max(last, g.Start(s)) + span)
 }
 
 // fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of

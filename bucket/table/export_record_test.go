@@ -30,11 +30,11 @@ func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 	l.setParam(r.Uint64N(paramMask + 1))
 	g, last := l.layout(), noon+bucket.Instant(r.Int64N(int64(24*hour)))
 	if r.IntN(2) == 0 {
-		last = g.start(g.slot(last)) + bucket.Instant(r.IntN(3)) // the last hit came right after its slot began
+		last = g.Start(g.Slot(last)) + bucket.Instant(r.IntN(3)) // the last hit came right after its slot began
 	}
 	l.setExpiry(last + l.span())
-	for s := g.slot(last) - g.slotCount() + 1; s <= g.slot(last); s++ {
-		g.setHits(&l.data, s, r.Uint64N(3))
+	for s := g.Slot(last) - g.SlotCount() + 1; s <= g.Slot(last); s++ {
+		g.SetHits(&l.data, s, r.Uint64N(3))
 	}
 	return l, last + bucket.Instant(r.Int64N(int64(l.span()))), bucket.Instant(r.Int64N(int64(48*hour))) - 24*hour
 }
@@ -42,7 +42,7 @@ func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 // checkTransferred compares what counts of a line at its holder and on a node whose clock is ahead.
 func checkTransferred(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 	t.Helper()
-	width, last := bucket.Instant(l.layout().width), l.expiry()-l.span()
+	width, last := bucket.Instant(l.layout().Width), l.expiry()-l.span()
 	late := 3*width/256 + 2
 	for at := sent; at < l.expiry(); at += width/3 + 1 {
 		got := here.used(at+ahead, 0)

@@ -77,7 +77,7 @@ func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	for _, l := range p.entriesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
 		switch l.kind() {
 		case slots1, slots2, slots4:
-			wide = max(wide, bucket.Instant(l.layout().width))
+			wide = max(wide, bucket.Instant(l.layout().Width))
 		}
 	}
 	return wide

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 // A holder can lend hits to another member: it spends them here in advance, and the member hands
@@ -137,13 +138,13 @@ func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.
 	}
 	// The grid that a new line will have.
 	if e == nil || now >= e.expiry() {
-		g := layoutOf(kindFor(&req.Limit), uint64(req.ID.Window().Micros()), 0)
-		return g.start(g.slot(now)+1) - 1 - now
+		g := slotring.New(kindFor(&req.Limit).slotSize(), uint64(req.ID.Window().Micros()), 0)
+		return g.Start(g.Slot(now)+1) - 1 - now
 	}
-	if !ev.slots.valid || now < ev.slots.layout.start(ev.slots.current) {
+	if !ev.slots.valid || now < ev.slots.layout.Start(ev.slots.current) {
 		return 0
 	}
-	return ev.slots.layout.start(ev.slots.current+1) - 1 - now
+	return ev.slots.layout.Start(ev.slots.current+1) - 1 - now
 }
 
 // spendLeased spends the tally's amount, to be handed out until end.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
 func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
@@ -313,7 +314,7 @@ func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
 			for _, c := range []struct{ before, term bucket.Instant }{{200_000, 100_000}, {100_000, 99_999}, {5001, 5000}, {5000, 0}, {1, 0}} {
 				now := noon + second - c.before
 				if l.Algorithm == bucket.SlidingWindow {
-					now -= bias % second // slots are a second long
+					now -= slotring.Bias % second // slots are a second long
 				}
 				_, end, _ := lease(t, p, now, 1, 100*time.Millisecond, w)
 				if end-now != c.term {

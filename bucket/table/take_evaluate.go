@@ -82,7 +82,7 @@ func (ev *evaluation) countUsed(req *LimitRequest, now bucket.Instant) {
 		ev.used = 0
 	case e.family() == slidingFamily && e.kind() != exact:
 		e.view(&ev.slots, now)
-		ev.used = ev.slots.layout.sum(&ev.slots.data)
+		ev.used = ev.slots.layout.Sum(&ev.slots.data)
 	default:
 		ev.used = e.used(now, req.Limit.Count)
 	}

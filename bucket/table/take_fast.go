@@ -1,6 +1,9 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
+)
 
 // takeFast decides a check of one plain limit whose line exists, as decide would. In batches
 // most of the time goes into such checks. It returns false, and has changed nothing, if the check
@@ -37,18 +40,18 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 // than one slot has passed or the line must change its kind.
 func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n uint64, out *bucket.Outcome) bool {
 	span := req.ID.Window().Micros()
-	g := layoutOf(e.kind(), uint64(span), e.param())
+	g := slotring.New(e.kind().slotSize(), uint64(span), e.param())
 	m, expiry := &e.data, e.expiry()
 	last := expiry - span
-	cur := g.slot(max(now, last))
+	cur := g.Slot(max(now, last))
 	// The line has nearly always seen the current slot, or the one before it. Then only the slot
 	// whose place the current one takes has passed.
 	var used, there uint64
 	switch {
-	case last >= g.start(cur):
-		used, there = g.sum(m), g.hits(m, cur)
-	case now < expiry && last >= g.start(cur-1):
-		used = g.sum(m) - g.hits(m, cur)
+	case last >= g.Start(cur):
+		used, there = g.Sum(m), g.Hits(m, cur)
+	case now < expiry && last >= g.Start(cur-1):
+		used = g.Sum(m) - g.Hits(m, cur)
 	default:
 		return false
 	}
@@ -56,10 +59,10 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 	fits := used+n <= capacity
 	if fits {
 		there += n
-		if there > g.maxHits() {
+		if there > g.MaxHits() {
 			return false // COUNT was raised
 		}
-		g.setHits(m, cur, there)
+		g.SetHits(m, cur, there)
 		if now > last {
 			expiry = min(now+span, maxExpiry)
 			e.setExpiry(expiry)
@@ -90,15 +93,15 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 	if used > capacity {
 		need = used - capacity + 1
 	}
-	at := min(g.leavesAt(cur), expiry)
+	at := min(g.LeavesAt(cur), expiry)
 	if used != there { // else all hits are in the current slot, and the search would go once round the ring
-		at = g.wait(m, cur, need, expiry)
+		at = g.Wait(m, cur, need, expiry)
 	}
 	out.Reset = clampWait(at-now, span)
 	if !fits && n <= capacity {
 		out.Retry = out.Reset
 		if again := used + n - capacity; again != need {
-			out.Retry = clampWait(g.wait(m, cur, again, expiry)-now, span)
+			out.Retry = clampWait(g.Wait(m, cur, again, expiry)-now, span)
 		}
 	}
 	return true

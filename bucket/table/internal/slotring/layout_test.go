@@ -1,4 +1,4 @@
-package table
+package slotring
 
 import (
 	"math/rand/v2"
@@ -29,10 +29,10 @@ func (r ring) gone(cur, k uint64) ring {
 	return r
 }
 
-func (r ring) wait(g slotLayout, cur, need uint64, fresh bucket.Instant) bucket.Instant {
+func (r ring) wait(g Layout, cur, need uint64, fresh bucket.Instant) bucket.Instant {
 	for s := cur - uint64(len(r)-1); s <= cur; s++ {
 		if need <= *r.at(s) {
-			return min(g.leavesAt(s), fresh)
+			return min(g.LeavesAt(s), fresh)
 		}
 		need -= *r.at(s)
 	}
@@ -41,53 +41,53 @@ func (r ring) wait(g slotLayout, cur, need uint64, fresh bucket.Instant) bucket.
 
 // randomRing returns a ring with hits in some or all of its slots, and the marks of a line with the
 // same hits.
-func randomRing(r *rand.Rand, g slotLayout) (ring, [5]uint64) {
-	to, m := make(ring, g.slotCount()), [5]uint64{}
-	filled, most := r.IntN(5), g.maxHits()>>r.Uint64N(64>>g.lanesLog)
+func randomRing(r *rand.Rand, g Layout) (ring, [5]uint64) {
+	to, m := make(ring, g.SlotCount()), [5]uint64{}
+	filled, most := r.IntN(5), g.MaxHits()>>r.Uint64N(64>>g.lanesLog)
 	for i := range to {
 		switch {
 		case r.IntN(4) >= filled:
 		case r.IntN(3) == 0:
-			to[i] = g.maxHits()
+			to[i] = g.MaxHits()
 		default:
 			to[i] = 1 + r.Uint64N(most)
 		}
-		g.setHits(&m, uint64(i), to[i])
+		g.SetHits(&m, uint64(i), to[i])
 	}
 	return to, m
 }
 
-func TestGridAgainstPlainRing(t *testing.T) {
+func TestLayoutAgainstPlainRing(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	ns := map[kind]uint64{slots1: 40, slots2: 20, slots4: 10, attempts: 10}
-	for _, k := range []kind{slots1, slots2, slots4, attempts} {
+	ns := map[Size]uint64{OneByte: 40, TwoBytes: 20, FourBytes: 10}
+	for _, k := range []Size{OneByte, TwoBytes, FourBytes} {
 		for i := range 20_000 {
 			w := bucket.MinWindow + bucket.Window(r.Int64N(int64(bucket.MaxWindow-bucket.MinWindow)>>r.IntN(28)))
 			if i < 128 {
 				w = []bucket.Window{bucket.MinWindow, bucket.MaxWindow}[i%2]
 			}
-			span, aux := uint64(w.Micros()), uint64(i%128)
-			g := layoutOf(k, span, aux)
-			if n := ns[k]; g.slotCount() != n || g.width*(n-1) < span || (g.width-1)*(n-1) >= span || g.offset != aux*g.width/128 {
-				t.Fatalf("kind %d, window %d, phase %d: %d slots %+v", k, w, aux, g.slotCount(), g)
+			span, phase := uint64(w.Micros()), uint64(i%128)
+			g := New(k, span, phase)
+			if n := ns[k]; g.SlotCount() != n || g.Width*(n-1) < span || (g.Width-1)*(n-1) >= span || g.Offset != phase*g.Width/128 {
+				t.Fatalf("size %d, window %d, phase %d: %d slots %+v", k, w, phase, g.SlotCount(), g)
 			}
-			now := bucket.Instant(r.Int64N(int64(maxInstant)))
-			cur := g.slot(now)
-			if now < g.start(cur) || now >= g.start(cur+1) {
+			now := bucket.Instant(r.Int64N(1<<52 - Bias))
+			cur := g.Slot(now)
+			if now < g.Start(cur) || now >= g.Start(cur+1) {
 				t.Fatalf("%+v: %d is not in slot %d", g, now, cur)
 			}
 			to, m := randomRing(r, g)
-			for s := range g.slotCount() {
-				if v := g.hits(&m, cur-s); v != *to.at(cur - s) {
+			for s := range g.SlotCount() {
+				if v := g.Hits(&m, cur-s); v != *to.at(cur - s) {
 					t.Fatalf("%+v: slot %d has %d, want %d", g, cur-s, v, *to.at(cur - s))
 				}
 			}
 			// With all slots, without the last ones, and without more than there are.
-			gone := r.Uint64N(g.slotCount() + 2)
+			gone := r.Uint64N(g.SlotCount() + 2)
 			left := to.gone(cur, gone)
 			passed := m
-			g.clearPassed(&passed, cur-gone, cur)
-			if a, b := g.sum(&m), g.sum(&passed); a != to.sum() || b != left.sum() {
+			g.ClearPassed(&passed, cur-gone, cur)
+			if a, b := g.Sum(&m), g.Sum(&passed); a != to.sum() || b != left.sum() {
 				t.Fatalf("%+v, slot %d: %v is %d, without %d %d, want %d and %d", g, cur, to, a, gone, b, to.sum(), left.sum())
 			}
 			if left.sum() == 0 {
@@ -96,7 +96,7 @@ func TestGridAgainstPlainRing(t *testing.T) {
 			fresh := now + 1 + bucket.Instant(r.Int64N(int64(w.Micros())))
 			need := 1 + r.Uint64N(left.sum())
 			want := left.wait(g, cur, need, fresh)
-			if a, b := g.wait(&passed, cur, need, fresh), g.wait(&m, cur, need, fresh); a != want || b != want {
+			if a, b := g.Wait(&passed, cur, need, fresh), g.Wait(&m, cur, need, fresh); a != want || b != want {
 				t.Fatalf("%+v, slot %d: %d of %v leave at %d, at %d before the %d are gone, want %d", g, cur, need, left, a, b, gone, want)
 			}
 		}
