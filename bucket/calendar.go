@@ -6,14 +6,14 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/zones"
 )
 
-// A Calendar says where the day, the week or the month lies that a limit with a TimeZone or a
-// renewal day counts in. The node that is asked finds it out. So the holder needs no time zones,
-// and all nodes count in the same window, also if their tz databases differ: the first hit of a
+// A Calendar holds the bounds of the current day, week or month of a limit with a TimeZone or a
+// renewal day. The node that receives a check computes it, so the holder needs no time zones. All
+// nodes count in the same window even if their tz databases differ, because the first hit of a
 // window decides when it ends.
 //
 // It has 32 bits for the end of the window, in minutes since 1970, 16 bits for its length, and 16
-// bits for the length of the next one. The next one is for a holder whose clock is a little ahead:
-// at the end of a window it may be there already. 0 is the calendar in UTC.
+// bits for the length of the next window. A holder whose clock is slightly ahead may already be in
+// that one. The zero value is the UTC calendar.
 type Calendar uint64
 
 const minuteMicros = Instant(time.Minute / time.Microsecond)
@@ -23,12 +23,13 @@ func newCalendar(start, end, next time.Time) Calendar {
 	return Calendar(uint64(end.Unix()/60)<<32 | minutes(end.Sub(start))<<16 | minutes(next.Sub(end)))
 }
 
+// Lengths returns the lengths of the current window and the next one, in microseconds.
 func (c Calendar) Lengths() (this, next Instant) {
 	return Instant(c>>16&0xffff) * minuteMicros, Instant(c&0xffff) * minuteMicros
 }
 
-// Bounds returns the window that t is in. Windows beyond those that c knows are as long as the
-// nearest one.
+// Bounds returns the start and the exclusive end of the window that contains t. Windows outside the
+// two that c describes are as long as the nearer one.
 func (c Calendar) Bounds(t Instant) (start, end Instant) {
 	this, next := c.Lengths()
 	end = Instant(c>>32) * minuteMicros
@@ -38,7 +39,7 @@ func (c Calendar) Bounds(t Instant) (start, end Instant) {
 	return step(t, end-this, this)
 }
 
-// step returns the window that t is in, if one begins at `from` and all last for span.
+// step returns the window that contains t, if one window starts at `from` and all last for span.
 func step(t, from, span Instant) (start, end Instant) {
 	since := (t - from) % span
 	if since < 0 {
@@ -47,8 +48,8 @@ func step(t, from, span Instant) (start, end Instant) {
 	return t - since, t - since + span
 }
 
-// Fits reports whether c can be the calendar of a limit. The shortest month has 28 days, and a zone
-// that moves over the date line may make a day twice as long.
+// Fits reports whether c is plausible for a limit. The tolerance is wide because the shortest month
+// has 28 days, and a zone that crosses the date line can double the length of a day.
 func (c Calendar) Fits(l *Limit) bool {
 	this, next := c.Lengths()
 	span := l.Window.Micros()
@@ -61,7 +62,8 @@ func (l *Limit) hasCalendarWindow() bool {
 	return l.Algorithm == FixedWindow && (l.Window == day || l.Window == week || l.Window == Month)
 }
 
-// In returns the limit with its windows in a time zone, unless it has one, or other windows.
+// In returns the limit with its windows in a time zone. A limit that already has a zone, or whose
+// windows are not days, weeks or months, is returned unchanged.
 func (l Limit) In(z TimeZone) Limit {
 	if l.TimeZone == 0 && l.hasCalendarWindow() {
 		l.TimeZone = z
@@ -74,13 +76,13 @@ func (l *Limit) HasCalendar() bool { return l.TimeZone != 0 || l.RenewsOn != 0 }
 
 // CalendarAt returns the calendar of a limit for a check at now.
 func (l *Limit) CalendarAt(now Instant) Calendar {
-	if l.TimeZone == 0 && l.RenewsOn == 0 { // nearly always, so this much is inlined
+	if l.TimeZone == 0 && l.RenewsOn == 0 { // the common case, kept small enough to be inlined
 		return 0
 	}
 	return l.calendarAt(now)
 }
 
-// utc keeps the latest calendars of limits that have a renewal day and no time zone.
+// utc caches the latest calendars of limits that have a renewal day and no time zone.
 var utc = zones.Zone{Location: time.UTC}
 
 func (l *Limit) calendarAt(now Instant) Calendar {
@@ -123,18 +125,19 @@ func (w Window) calendar(now time.Time, renewsOn uint8) Calendar {
 	start, end := begin(0), time.Time{}
 	for i := 1; ; i++ {
 		switch at := begin(i); {
-		case end.IsZero() && !at.After(now): // clocks were put back over midnight, and this is the second time
+		// clocks were set back across midnight, and now is in the repeated time
+		case end.IsZero() && !at.After(now):
 			start = at
 		case end.IsZero():
 			end = at
-		case at.After(end): // else the zone has left out a day
+		case at.After(end): // otherwise the zone skipped a day
 			return newCalendar(start, end, at)
 		}
 	}
 }
 
-// firstAt returns the first instant at which clocks in a zone show a time, or a later one. wanted
-// has that time, in UTC. Clocks may leave out midnight, or show it twice.
+// firstAt returns the first instant at which a zone's wall clock shows a given time or a later one.
+// wanted holds that wall clock time as UTC. A clock change can skip midnight or repeat it.
 func firstAt(in *time.Location, wanted time.Time) time.Time {
 	ahead := func(t time.Time) time.Duration {
 		_, seconds := t.In(in).Zone()
@@ -142,14 +145,14 @@ func firstAt(in *time.Location, wanted time.Time) time.Time {
 	}
 	const farthest = 26 * time.Hour // from UTC; no zone was ever that far
 	t := wanted.Add(-max(ahead(wanted.Add(-farthest)), ahead(wanted.Add(farthest))))
-	for t.Add(ahead(t)).Before(wanted) { // only near a change of the clocks
+	for t.Add(ahead(t)).Before(wanted) { // only near a clock change
 		t = t.Add(time.Minute)
 	}
 	return t
 }
 
-// Aligned returns the aligned window that t is in: its number, which is one more than that of the
-// window before, and its end.
+// Aligned returns the number and the end of the aligned window that contains t. Consecutive windows
+// have consecutive numbers.
 func (l *Limit) Aligned(t time.Time) (number int64, end time.Time) {
 	at := Instant(t.UnixMicro())
 	_, offset := t.In(l.TimeZone.Location()).Zone()
@@ -181,7 +184,7 @@ const (
 	firstMonday = 4 * 24 * time.Hour
 )
 
-// Bounds returns the aligned window in UTC that t is in.
+// Bounds returns the start and the exclusive end of the UTC-aligned window that contains t.
 func (w Window) Bounds(t Instant) (start, end Instant) {
 	if w == Month {
 		y, m, _ := time.UnixMicro(int64(t)).UTC().Date()

@@ -18,8 +18,8 @@ func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i-j) * time
 // like the zero Receipt.
 type Receipt uint64
 
-// An Outcome is a partition's decision on a check. Take, Do, Refund and Lend overwrite every field,
-// except that they fill the elements of Each.
+// An Outcome is the decision on a check. Each decision overwrites every field, except that it fills
+// the elements of Each.
 type Outcome struct {
 	Allowed bool
 	// Never means that retrying the check cannot succeed: it costs more than the limit ever allows
@@ -35,7 +35,7 @@ type Outcome struct {
 	// LockedOut means that the deciding limit denies because of a lockout, which this check or an
 	// earlier one started. A peek at a single shadow limit has it if that limit would.
 	LockedOut bool
-	// By is the index of the Want that decided, or -1. Among limits that deny, it is the one with
+	// By is the index of the limit that decided, or -1. Among limits that deny, it is the one with
 	// the longest wait. If all allow, it is the one with the fewest hits remaining; ties go to the
 	// one that resets later.
 	By int
@@ -43,9 +43,9 @@ type Outcome struct {
 	State
 	// Receipt identifies the hits that were spent. See also [Outcome.Replaced].
 	Receipt Receipt
-	// Shadowed has bit i set if Want i is a shadow limit that would have denied.
+	// Shadowed has bit i set if limit i is a shadow limit that would have denied.
 	Shadowed uint64
-	// Each receives the state of every limit, if the caller gives it one element per Want.
+	// Each receives the state of every limit, if the caller gives it one element per limit.
 	Each []State
 }
 
@@ -69,11 +69,11 @@ type State struct {
 // MaxWants is the maximum number of limits in one check. Outcome.Shadowed has a bit for each.
 const MaxWants = 64
 
-// Replaced returns how many hits a settlement or a refund has taken the place of: those that the
-// job had reserved, or those that went back. ok is false if nothing was found to settle, or if the
-// holder runs a release that does not say.
+// Replaced returns how many hits a settlement or a refund replaced: those that the job had
+// reserved, or those that were refunded. ok is false if there was nothing to settle, or if the
+// holder runs a release that does not report it.
 //
-// The figure travels in Receipt, which these operations do not use otherwise.
+// The number plus one is stored in Receipt, which these operations do not otherwise use.
 func (o *Outcome) Replaced() (hits int64, ok bool) {
 	if o.Receipt == 0 {
 		return 0, false

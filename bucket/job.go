@@ -72,9 +72,9 @@ func NewJobID(id []byte) JobID { return JobID(max(siphash.Hash(0x7374696e74, 3, 
 // MaxHits is the highest cost of one check.
 const MaxHits = 1<<32 - 1
 
-// EndLockouts is the number of hits of an [Undo] that ends the lockouts under its limits and
-// forgets their violations. What is spent stays spent. Its job must be one that nobody has used.
+// EndLockouts is the number of hits of an [Undo] that ends the lockouts under its limits and resets
+// their violations. What is spent stays spent. Its job ID must be unused.
 //
-// It is an Undo because a holder of an older release does nothing for the Undo of an unknown job,
-// while any kind of refund would cost it counts.
+// It is an Undo because a holder of an older release ignores the Undo of an unknown job, while any
+// kind of refund would make it lose counts.
 const EndLockouts = MaxHits

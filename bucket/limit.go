@@ -55,8 +55,8 @@ const (
 	// Places makes the limit a concurrency limit. Count is the number of concurrency slots, and
 	// Window is how long a job keeps its slot unless it releases or renews it.
 	Places
-	// Values counts distinct values, such as the accounts that an IP address tries (Want.Value). A
-	// value stops counting once it has not been seen for a window.
+	// Values counts distinct values, such as the accounts that an IP address tries. A value stops
+	// counting once it has not been seen for a window.
 	Values
 )
 
@@ -119,10 +119,14 @@ func (l Limit) Valid() bool {
 	if l.RenewsOn != 0 && !l.validRenewal() {
 		return false
 	}
-	return l.ValidWindow() && (l.Unit == Hits || l.validUnit()) && (!l.LocksOut() || (l.Unit != Places && l.Lockout.valid())) && (l.TimeZone == 0 || l.hasCalendarWindow())
+	validUnit := l.Unit == Hits || l.validUnit()
+	validLockout := !l.LocksOut() || (l.Unit != Places && l.Lockout.valid())
+	validZone := l.TimeZone == 0 || l.hasCalendarWindow()
+	return l.ValidWindow() && validUnit && validLockout && validZone
 }
 
-// ValidWindow is Valid for all but the unit. Every check calls it, so it is short enough to be inlined.
+// ValidWindow is the part of Valid that covers Count, Burst, Window and Algorithm. Every check
+// calls it, so it is kept small enough to be inlined.
 func (l Limit) ValidWindow() bool {
 	if l.Count == 0 || l.Window < MinWindow {
 		return false
@@ -159,7 +163,7 @@ func (a Algorithm) String() string {
 	return "algorithm " + strconv.Itoa(int(a))
 }
 
-// A unit is a unit of windows.
+// A unit is a unit of time in the text of a window.
 type unit struct {
 	name string
 	ms   Window
@@ -215,8 +219,8 @@ func (w Window) String() string {
 	}
 	best := ""
 	for i := range units {
-		// Try to begin with each unit. 90m and 1h30m mean the same; of equally short texts the one
-		// with larger units comes first, because it is read faster.
+		// Try each unit as the largest one. 90m and 1h30m mean the same; among equally short texts,
+		// the one with larger units wins because it is easier to read.
 		s, rest := "", w
 		for _, v := range units[i:] {
 			if n := rest / v.ms; n > 0 {

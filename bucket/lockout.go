@@ -14,9 +14,10 @@ type Lockout [maxLockouts * 12 / 8]byte
 
 const (
 	maxLockouts = 4
-	// maxLockoutUnits is the largest number of units, and MaxLockout the longest time.
+	// maxLockoutUnits is the largest number that fits into the 10 bits of a duration.
 	maxLockoutUnits = 1<<10 - 1
-	MaxLockout      = 365 * day
+	// MaxLockout is the longest duration of a lockout.
+	MaxLockout = 365 * day
 )
 
 // lockoutUnits are sorted by length.
@@ -29,13 +30,13 @@ func (l Lockout) bits() (b uint64) {
 	return b
 }
 
-// at returns time i, from 0, or 0 if there are fewer.
+// at returns duration i, counted from 0, or 0 if there is none.
 func (l Lockout) at(i int) Window {
 	x := l.bits() >> (12 * i)
 	return Window(x&maxLockoutUnits) * lockoutUnits[x>>10&3]
 }
 
-// len returns how many times there are.
+// len returns the number of durations.
 func (l Lockout) len() (n int) {
 	for n < maxLockouts && l.at(n) > 0 {
 		n++
@@ -43,8 +44,8 @@ func (l Lockout) len() (n int) {
 	return n
 }
 
-// After returns how long a caller is out after so many offences that are not forgotten. Further
-// ones cost as much as the last time says.
+// After returns the duration of the lockout after a number of violations. The last duration applies
+// to all further violations.
 func (l Lockout) After(violations uint64) Window {
 	if n := min(uint64(l.len()), violations); n > 0 {
 		return l.at(int(n - 1))
@@ -52,8 +53,8 @@ func (l Lockout) After(violations uint64) Window {
 	return 0
 }
 
-// Memory returns how long offences are remembered after a lockout is over: as long as the longest
-// lockout. If there is only one time, nothing grows, and nothing need be remembered.
+// Memory returns how long violations are remembered after a lockout ends, which is the longest
+// duration. It is 0 if there is only one duration, because nothing escalates.
 func (l Lockout) Memory() Window {
 	if n := l.len(); n > 1 {
 		return l.at(n - 1)
@@ -61,7 +62,7 @@ func (l Lockout) Memory() Window {
 	return 0
 }
 
-// valid reports whether the times grow, and none comes after a gap.
+// valid reports whether the durations increase, and none follows an empty position.
 func (l Lockout) valid() bool {
 	n := l.len()
 	for i := range n {
@@ -72,8 +73,8 @@ func (l Lockout) valid() bool {
 	return l.bits()>>(12*n) == 0
 }
 
-// add returns the Lockout with one more time. False: there is no room, or the time is no whole
-// number of units.
+// add appends a duration. It returns false if the Lockout is full or the duration cannot be
+// represented.
 func (l Lockout) add(w Window) (Lockout, bool) {
 	n := l.len()
 	for unit := len(lockoutUnits) - 1; unit >= 0 && n < maxLockouts; unit-- {

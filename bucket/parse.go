@@ -39,7 +39,7 @@ func Parse(text string) (Limit, error) {
 	p := parser{text: text}
 	l := p.limit()
 	if p.err != nil {
-		// If a word of the calendar stands alone, its own hint names both windows that it may mean.
+		// For a calendar word such as "day", keep the specific hint, which names both possible windows.
 		if meant := phrase.Meaning(p.err.Text, isLimit); meant != "" && !strings.HasSuffix(p.err.Msg, onlyFixed) {
 			p.err.Hint = meant
 		}
@@ -66,7 +66,7 @@ func (p *parser) fail(at, n int, msg, hint string) {
 	}
 }
 
-// A word is a part of the text, and where it begins.
+// A word is a part of the text, with its byte offset.
 type word struct {
 	s  string
 	at int
@@ -267,9 +267,9 @@ func (p *parser) window(w word, calendar bool, count uint32) Window {
 	return Window(us / 1000)
 }
 
-// duration reads numbers with units, such as 1h30m, 1.5s or 2w, and returns µs. It is like
-// time.ParseDuration, with d and w. If the window is too long, it returns a µs more than the
-// longest one.
+// duration parses numbers with units, such as 1h30m, 1.5s or 2w, and returns µs. It is like
+// time.ParseDuration with the additional units d and w. The result saturates at 1 µs above
+// MaxWindow.
 func (p *parser) duration(w word) (us int64, ok bool) {
 	tooLong := int64(MaxWindow)*1000 + 1
 	for rest := w; rest.s != ""; {
@@ -347,7 +347,7 @@ func unitMicros(name string) int64 {
 	return 0
 }
 
-// fractionOf returns the digits behind a point as a part of unit, if that is a whole number of µs.
+// fractionOf converts the decimal places of a number of units to µs, and reports whether that is exact.
 func fractionOf(digits string, unit int64) (int64, bool) {
 	digits = strings.TrimRight(digits, "0")
 	if len(digits) > 9 {
@@ -357,8 +357,8 @@ func fractionOf(digits string, unit int64) (int64, bool) {
 	for _, c := range digits {
 		n, scale = n*10+int64(c-'0'), scale*10
 	}
-	// A week is 6e11 µs, so the product could reach 1e21 and overflow. So divide first what can be
-	// divided.
+	// A week is 6e11 µs, so the product could reach 1e21 and overflow. Cancel common powers of ten
+	// first.
 	for scale > 1 && unit%10 == 0 {
 		unit, scale = unit/10, scale/10
 	}

@@ -2,7 +2,7 @@ package bucket
 
 import "strings"
 
-// The words of a limit that does not count hits.
+// The keywords of limits that do not count hits.
 const (
 	requestsWord   = "requests"
 	distinctWord   = "distinct"
@@ -12,7 +12,7 @@ const (
 
 const concurrencyForm = `COUNT concurrent max=TIME, such as 20 concurrent max=5m`
 
-// concurrencyLimit reads `COUNT concurrent max=TIME`. The first two words are there.
+// concurrencyLimit parses `COUNT concurrent max=TIME`. ws has at least two words.
 func (p *parser) concurrencyLimit(ws []word) (l Limit) {
 	l.Unit = Places
 	if strings.Contains(ws[0].s, "/") {

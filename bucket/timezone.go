@@ -46,7 +46,7 @@ func (z TimeZone) Location() *time.Location {
 
 const timeZoneWord = "time_zone="
 
-// timeZone reads `time_zone=NAME`. All else of the limit is known.
+// timeZone parses `time_zone=NAME`. The window and the algorithm of l are already set.
 func (p *parser) timeZone(l *Limit, w word) TimeZone {
 	z, err := ParseTimeZone(w.s[len(timeZoneWord):])
 	if bad, ok := err.(*ParseError); ok {

@@ -8,9 +8,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A circle is the library's circle of members. It is kept from one ring to the next: the library
-// sorts the whole circle for each member that it adds, so a new circle of 1000 members takes
-// seconds, and a change of one takes milliseconds.
+// A circle wraps the library's hash ring. It is reused from one Ring to the next, because the
+// library sorts all points for each member that it adds: a new circle of 1000 members takes
+// seconds, and changing one member takes milliseconds.
 type circle struct {
 	mu      sync.Mutex // protects the following fields
 	members *consistent.Consistent
@@ -42,10 +42,10 @@ func (c *circle) homes(names []string) []uint16 {
 	return table
 }
 
-// setMembers gives the circle these members. The caller holds c.mu.
+// setMembers adds and removes members until the circle has exactly these. The caller holds c.mu.
 func (c *circle) setMembers(wanted map[string]uint16) {
 	gone := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { _, stays := wanted[name]; return stays })
-	if len(c.names)-len(gone) < len(wanted)/2 { // few are there already
+	if len(c.names)-len(gone) < len(wanted)/2 { // few members stay, so rebuild
 		c.members = nil
 		c.names = nil
 		gone = nil
@@ -57,9 +57,14 @@ func (c *circle) setMembers(wanted map[string]uint16) {
 		}
 	}
 	if c.members == nil {
-		c.members = consistent.New(more, consistent.Config{Hasher: xxh3Hasher{}, PartitionCount: Partitions, ReplicationFactor: ReplicationFactor, Load: Load})
+		c.members = consistent.New(more, consistent.Config{
+			Hasher:            xxh3Hasher{},
+			PartitionCount:    Partitions,
+			ReplicationFactor: ReplicationFactor,
+			Load:              Load,
+		})
 	} else {
-		for _, m := range more { // before the others leave: the circle must not be empty in between
+		for _, m := range more { // add before removing: the circle must never be empty
 			c.members.Add(m)
 		}
 		for _, name := range gone {

@@ -7,18 +7,18 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// All nodes of a cluster must agree on these constants, or their rings differ. So they stay the
-// same for a cluster's life.
+// All nodes of a cluster must agree on these constants, or their rings differ. So they cannot
+// change during the life of a cluster.
 const (
 	// Partitions is how many partitions the keys are divided into. It is prime, so that hashes with
 	// a pattern spread too. In the largest cluster each member is the home of four.
 	Partitions = 4093
-	// ReplicationFactor is how many points each member has on the circle. With more points the
-	// partitions spread more evenly, and a ring takes longer to build.
+	// ReplicationFactor is the library's name for the number of virtual nodes per member. It is
+	// unrelated to replicas. More virtual nodes spread the partitions more evenly, but make a ring
+	// slower to build.
 	ReplicationFactor = 100
-	// Load bounds how many partitions a member is the home of: its even share times Load, rounded
-	// up. Closer to 1 is more even, but moves more partitions between the other members when one
-	// comes or goes.
+	// Load bounds the partitions per home at the average times Load, rounded up. A value closer to
+	// 1 is more even, but moves more partitions between the other members when one joins or leaves.
 	Load = 1.1
 
 	// MaxMembers bounds a ring. To build one, the whole circle is sorted once for each member: 1000
@@ -31,8 +31,8 @@ const (
 	libraryName = "consistent-1.0.0"
 )
 
-// Constants returns the constants as words of the form name=value, in at most 100 bytes. Peers
-// compare them word by word, to say which one differs.
+// Constants returns the constants as space-separated name=value pairs, in at most 100 bytes. Peers
+// compare them pair by pair, to report which one differs.
 func Constants() string {
 	return "partitions=" + strconv.Itoa(Partitions) +
 		" factor=" + strconv.Itoa(ReplicationFactor) +
@@ -44,11 +44,11 @@ func Constants() string {
 // Fingerprint is a hash of [Constants]. Nodes can share a ring if it is equal.
 func Fingerprint() uint64 { return xxh3.HashString(Constants()) }
 
-// An ID tells rings apart. It is a hash of the members' names and the constants, so two nodes with
-// equal IDs have equal homes. No ring has the ID 0; nodes use it for "none yet".
+// An ID identifies a ring. It is a hash of the members' names and the constants, so nodes with
+// equal IDs agree on all homes. No ring has the ID 0, which means "none yet".
 type ID uint64
 
-// String returns the upper half as 8 hex digits, for people.
+// String returns the upper half as 8 hex digits, for display.
 func (id ID) String() string {
 	const digits = "0123456789abcdef"
 	var b [8]byte
@@ -62,7 +62,7 @@ func idOf(names []string) ID {
 	h := xxh3.New()
 	var n [8]byte
 	put := func(s string) {
-		// The length comes first, so that no two lists of names write the same bytes.
+		// The length prefix makes the encoding of a list unambiguous.
 		binary.LittleEndian.PutUint64(n[:], uint64(len(s)))
 		h.Write(n[:])
 		h.WriteString(s)

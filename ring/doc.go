@@ -1,33 +1,32 @@
-// Package ring says which member is a partition's home: the member that should hold it.
+// Package ring assigns each partition a home: the member that should hold it.
 //
-// A [Ring] is an immutable table with the home of each of the 4093 partitions. It only depends on
-// the names of the members. So nodes that know the same names agree on all homes without talking to
-// each other.
+// A [Ring] is an immutable table with the homes of the 4093 partitions. It depends only on the
+// names of the members, so nodes that know the same names agree on all homes without coordination.
 //
-// The home is where a partition should be, not where it is. Members come and go, and for some
-// seconds nodes may know different names. Which node holds a partition is decided in
-// node/internal/cluster/hold.
+// The home is where a partition should be, not where it is. After a membership change, nodes may
+// disagree about the names for some seconds. Package node/internal/cluster/hold decides which node
+// holds a partition.
 //
 // # How the table is built
 //
-// The library github.com/buraksezer/consistent v1.0.0 builds it (consistent hashing with bounded
-// loads). The table is copied out at once, because a lookup in the library takes a lock, which
-// costs ten times as much under load as an index into a slice.
+// The library github.com/buraksezer/consistent v1.0.0 implements consistent hashing with bounded
+// loads. Its result is copied into a slice, because a lookup in the library takes a lock, which
+// under load costs ten times as much as an index.
 //
-//   - A ring is made from the one before ([Ring.Next]), because the library needs seconds for a new
-//     one of 1000 members. The table is the same, in whatever order members came and left. A test
-//     compares them.
-//   - Versions before v1.0.0 place members elsewhere, so a cluster must not mix them. [Constants]
-//     names the version, peers compare it, and a test compares the table with a checksum.
+//   - A ring is derived from the previous one ([Ring.Next]), because the library needs seconds to
+//     build one of 1000 members. A test verifies that the result does not depend on the order in
+//     which members joined and left.
+//   - Versions before v1.0.0 place members differently, so a cluster must not mix them. [Constants]
+//     includes the version, peers compare it, and a test compares the table with a checksum.
 //
 // # Successors
 //
-// The copies of a partition go to the members that come after its home on the circle, in other
-// zones if there are any (successors.go). After a crash most partitions then have their new home
-// where their copy is.
+// The replicas of a partition are on the members that follow its home on the circle, in other zones
+// if possible (successors.go). After a crash, the new home of most partitions therefore already has
+// a replica.
 //
-// # What it does not do
+// # Out of scope
 //
-// It knows no keys (callers turn a key into a partition), no addresses, no states of members and no
-// weights.
+// This package knows nothing about keys, addresses, member states or weights. Callers map a key to
+// its partition.
 package ring

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// ErrNoMembers: a ring needs at least one member.
+// ErrNoMembers is returned for an empty list of members.
 var ErrNoMembers = errors.New("cannot build a ring without members")
 
-// A Ring is the table of homes for one set of members. It never changes. Its methods may be called
-// from any goroutine. They neither lock nor allocate.
+// A Ring is the immutable table of homes for one set of members. It is safe for concurrent use, and
+// lookups neither lock nor allocate.
 type Ring struct {
 	id         ID
 	names      []string          // sorted, each once
@@ -22,9 +22,9 @@ type Ring struct {
 	circle     *circle           // builds the table of homes
 }
 
-// New builds the ring of the named members. Their order does not matter, nor does a name that comes
-// twice. The zones of members, by name, decide about successors only. New returns an error if there
-// are no names or more than MaxMembers, or if a name does not have 1 to MaxName bytes.
+// New builds the ring of the named members. Their order and duplicates do not matter. zones maps
+// names to zones, and affects only the successors. New returns an error if there are no names or
+// more than MaxMembers, or if a name does not have 1 to MaxName bytes.
 //
 // It takes about 1 ms for 3 members, 3 ms for 16, 30 ms for 64 and seconds for 1000. [Ring.Next]
 // takes milliseconds. Build a ring in the background, and then swap it in.
@@ -32,7 +32,8 @@ func New(names []string, zones map[string]string) (*Ring, error) {
 	return new(circle).ring(names, zones)
 }
 
-// Next is New for a change of members. It takes a millisecond or two for each member that came or left.
+// Next is New for a membership change. It takes a millisecond or two for each member that joined or
+// left.
 func (r *Ring) Next(names []string, zones map[string]string) (*Ring, error) {
 	return r.circle.ring(names, zones)
 }

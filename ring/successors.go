@@ -8,17 +8,15 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The copies of a partition, for a crash, go to its successors. These should be the members that
-// would be its home if the home were gone. To know that exactly, one needs the ring without each of
-// the members. Nearly the same, for the price of one pass, are the homes of the partitions that
-// come next on the circle. In a small cluster they are the same for nine partitions in ten. The
-// others move once more after a crash.
+// A partition's replicas are on its successors. Ideally those are the members that would become its
+// home if the home failed, but computing that exactly needs one ring per member. The homes of the
+// next partitions on the circle are an approximation that takes one pass. In a small cluster it is
+// right for nine partitions in ten. The others move once more after a crash.
 
-// Successors returns the two members that should have copies of partition p while its home holds
-// it. "" stands for a member that does not exist.
+// Successors returns the two members that should have replicas of partition p while its home holds
+// it. A name is "" if there are too few members.
 //
-// The first one is in another zone than the home, if there is another zone. The second one is in a
-// third zone, if there is one.
+// If possible, the first is in a different zone than the home, and the second is in a third zone.
 func (r *Ring) Successors(p int) [2]string {
 	var names [2]string
 	for k, i := range r.successors[p] {
@@ -29,11 +27,10 @@ func (r *Ring) Successors(p int) [2]string {
 	return names
 }
 
-// noMember stands for a successor that does not exist.
+// noMember marks a missing successor.
 const noMember = 1<<16 - 1
 
-// circleOrder has the partitions in the order in which they lie on the circle. The library places them
-// by the same hash.
+// circleOrder lists the partitions by their position on the circle, using the library's hash.
 var circleOrder = func() []uint16 {
 	order := make([]uint16, Partitions)
 	for p := range order {
@@ -67,8 +64,8 @@ func (r *Ring) findSuccessors() {
 	}
 }
 
-// after returns the first member that fits, among the homes of the partitions after this place in
-// circular.
+// after returns the first member that fits, among the homes of the partitions after this position
+// in circleOrder.
 func (r *Ring) after(position int, fits func(member uint16) bool) uint16 {
 	for k := range circleOrder {
 		if i := r.homes[circleOrder[(position+k)%Partitions]]; fits(i) {

@@ -6,41 +6,40 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A job is work to which its caller gave an id. What the holder must remember of it are notes:
+// An auxiliary entry stores state other than a limit's count. A job, which is work that its caller
+// gave an ID, has three kinds:
 //
-//	note   | ID.Key         | window          | rest of ID.Line          | value
-//	mark   | the job's hash | 1 minute        | markRest                 | how far the job is (countedMark to settledMark)
-//	ticket | the job's hash | 1 hour and 1 ms | hash of the limit's line | the hits that are reserved
-//	place  | of the limit   | max + 0–1023 ms | 28 bits of the job's     | 1
+//	kind        ID.Key          window           hash in ID.Entry     value
+//	job record  the job's hash  1 minute         jobRecordHash        jobCounted, jobEnded or jobSettled
+//	ticket      the job's hash  1 hour and 1 ms  of the limit's ID    the reserved hits
+//	permit      of the limit    max + 0–1023 ms  28 bits of the job   1
 //
-// Other notes are the different values that a limit counts (value.go), and offences (offence.go).
+// Distinct values (aux_values.go) and violations (aux_lockouts.go) are auxiliary entries too.
 //
-// A note is a line like any other: it takes its room in the table, travels with its partition, and
-// older releases can keep it. It is laid out as a fixed window that begins when the note is written
-// and is not aligned to a clock. So the instant at which hits were reserved is exact, also after a
-// handoff.
+// They are ordinary entries, so they count against the table's capacity, move with their partition,
+// and can be stored by older releases. Each is laid out as an unaligned fixed window that starts
+// when it is written. The time of a reservation therefore stays exact across a handoff.
 //
-// A place has ten more bits of the job's hash in its window. With 28 bits alone, two of 300 jobs at
-// once had the same line in one of 300 tries.
+// A permit keeps ten more bits of the job's hash in its window. With only 28 bits, two of 300
+// concurrent jobs collided in one of 300 trials.
 
 const (
 	jobRecordWindow bucket.Window = 60 * 1000
 	jobRecordHash                 = 0x3a7c9e1
-	// ticketWindow is a window that hardly any limit has, so that tickets can be told from the
-	// lines of limits.
+	// ticketWindow is unlikely to be the window of a limit, which distinguishes tickets from counters.
 	ticketWindow bucket.Window = 60*60*1000 + 1
 
-	// The values of a mark. Compare them with >=: where a partition folds its histories, the values
-	// of a few marks add up.
+	// The states of a job record. Compare them with >=, because compaction adds up the values of
+	// several records.
 	jobCounted = 1       // the job has spent something
-	jobEnded   = 1 << 16 // a settlement came, and found nothing to settle
+	jobEnded   = 1 << 16 // a settlement arrived and found nothing to settle
 	jobSettled = 1 << 32 // the cost of the job is known
 
-	// auxEpoch is the place in a note's marks that has the hold under which it was written. It does
-	// not travel.
+	// auxEpoch is the index in data of the epoch, plus one, under which an auxiliary entry was
+	// written. It is not exported.
 	auxEpoch = 4
-	// maxTransferSkew is how far apart the hits of a job and its ticket may have arrived, if they came
-	// in different messages.
+	// maxTransferSkew bounds the time between the arrival of a job's hits and of its ticket, if
+	// they were sent in different messages.
 	maxTransferSkew = bucket.Instant(time.Second / time.Microsecond)
 )
 
@@ -52,7 +51,7 @@ func ticketID(job bucket.JobID, limit ID) ID {
 	return ID{uint64(job), uint64(ticketWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
-// permitKey returns the key that all places of one limit share.
+// permitKey returns the ID.Key that all permits of one limit share.
 func permitKey(limit ID) uint64 {
 	x := limit.Key ^ limit.Entry*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -65,12 +64,12 @@ func permitID(job bucket.JobID, req *LimitRequest) ID {
 	return ID{permitKey(req.ID), span<<hashBits | uint64(job)&hashMask}
 }
 
-// auxActive reports whether a line is a note that still says something.
+// auxActive reports whether an auxiliary entry is still in effect.
 func (e *entry) auxActive(now bucket.Instant) bool { return now < e.fixedEnd() }
 
-// auxWrittenAt returns when the note was written, for giving back hits that were spent at the same time.
-// If the two may have travelled apart, the hits may lie a little earlier. Then older ones must go,
-// because newer ones count for longer.
+// auxWrittenAt returns when an auxiliary entry was written, in order to refund the hits that were
+// spent with it. After a transfer between nodes those hits may appear slightly older. It then
+// returns an earlier time, because refunding older hits is safe: newer ones count for longer.
 func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool) {
 	if e.data[auxEpoch] == p.epoch+1 {
 		return e.fixedStart(), false
@@ -78,8 +77,8 @@ func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool)
 	return max(e.fixedStart()-maxTransferSkew, 0), true
 }
 
-// writeAux writes a note into the own history, in place of those that other histories have. Its room
-// must be reserved. It returns the note, and whether it has used that room.
+// writeAux writes an auxiliary entry to the own generation, and drops it from the others. The
+// caller must have reserved capacity for it; added reports whether that was used.
 func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (e *entry, added bool) {
 	for _, gen := range p.others {
 		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
@@ -93,13 +92,16 @@ func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, val
 	}
 	ends := now + lasts.Micros()
 	e.clear(fixed)
-	e.data[fixedHits], e.data[fixedBegan], e.data[fixedEnds], e.data[auxEpoch] = value, uint64(now), uint64(ends), p.epoch+1
+	e.data[fixedHits] = value
+	e.data[fixedBegan] = uint64(now)
+	e.data[fixedEnds] = uint64(ends)
+	e.data[auxEpoch] = p.epoch + 1
 	e.setExpiry(ends)
 	p.recordChange(e)
 	return e, added
 }
 
-// eachAux calls f with the note of this ID in every history that has one which counts. f may drop it.
+// eachAux calls f with the active auxiliary entry of this ID in each generation. f may drop it.
 func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generation, e *entry)) {
 	for gen := range gs.generations {
 		if e := gen.find(id, fixedFamily); e != nil && e.auxActive(now) {
@@ -108,7 +110,7 @@ func (gs *generationSet) eachAux(now bucket.Instant, id ID, f func(gen *generati
 	}
 }
 
-// auxEnd returns when the last of a note's copies ends that histories may have.
+// auxEnd returns the latest end of an auxiliary entry across all generations.
 func (gs *generationSet) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
 	end := e.fixedEnd()
 	if len(gs.others) > 0 {
@@ -117,13 +119,13 @@ func (gs *generationSet) auxEnd(now bucket.Instant, e *entry) bucket.Instant {
 	return end
 }
 
-// hasAux reports whether any history has the note.
+// hasAux reports whether the auxiliary entry is active in any generation.
 func (gs *generationSet) hasAux(now bucket.Instant, id ID) (found bool) {
 	gs.eachAux(now, id, func(*generation, *entry) { found = true })
 	return found
 }
 
-// dropAux drops the note from all histories, and reports whether there was one.
+// dropAux drops an auxiliary entry from all generations, and reports whether it was active.
 func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
 	p.eachAux(now, id, func(gen *generation, e *entry) {
 		found = true
@@ -132,14 +134,14 @@ func (p *Partition) dropAux(now bucket.Instant, id ID) (found bool) {
 	return found
 }
 
-// jobState returns what the marks of a job say, of all histories. 0: the job is not known.
+// jobState combines a job's records in all generations. It returns 0 for an unknown job.
 func (gs *generationSet) jobState(now bucket.Instant, job bucket.JobID) (value uint64) {
 	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { value |= e.data[fixedHits] })
 	return value
 }
 
-// spends returns how many hits a want counts of a check that spends so many; Reserve may spend none
-// yet.
+// spends returns what a check of so many hits adds to the limit's counter. Unlike amount, it counts
+// a request even for 0 hits, which Reserve allows.
 func (req *LimitRequest) spends(hits uint64) uint64 {
 	switch req.Limit.Unit {
 	case bucket.Requests:
@@ -150,7 +152,7 @@ func (req *LimitRequest) spends(hits uint64) uint64 {
 	return hits
 }
 
-// auxEntries returns how many notes a check leaves for one want.
+// auxEntries returns how many auxiliary entries a check writes for this limit.
 func (req *LimitRequest) auxEntries(op bucket.Op) (n int) {
 	if req.Limit.Unit == bucket.Values || (req.Limit.Unit == bucket.Places && op == bucket.Reserve) {
 		n++
@@ -161,7 +163,8 @@ func (req *LimitRequest) auxEntries(op bucket.Op) (n int) {
 	return n
 }
 
-// hasTicket reports whether a check leaves a ticket for the want, because its settlement may refund it.
+// hasTicket reports whether a check writes a ticket for this limit, because its settlement may
+// refund it.
 func (req *LimitRequest) hasTicket(op bucket.Op) bool {
 	if op != bucket.Reserve || req.Limit.Unit == bucket.Places {
 		return false
@@ -169,7 +172,7 @@ func (req *LimitRequest) hasTicket(op bucket.Op) bool {
 	return req.Refundable == bucket.RefundableAll || (req.Refundable == bucket.RefundableHits && req.Limit.Unit == bucket.Hits)
 }
 
-// writeTicket notes what a job has reserved under a want. It reports whether it has used room.
+// writeTicket records what a job has reserved under one limit. It reports whether it added an entry.
 func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, amount uint64) (added bool) {
 	if amount > 0 {
 		p.ensurePending().addReserved(now, req.ID, amount)
@@ -177,8 +180,8 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 	return p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
 }
 
-// writeAuxEntries writes the notes of a check that was just allowed, into the room that is reserved for
-// them.
+// writeAuxEntries writes the auxiliary entries of an allowed check, and releases the reserved
+// capacity that it does not need.
 func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs []evaluation, job Job, hits uint64, reserved int) {
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
@@ -188,12 +191,12 @@ func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs
 		case req.Limit.Unit == bucket.Places:
 			added = p.writePermit(now, req, job.ID)
 		case req.Limit.Unit == bucket.Values:
-			// A value that counts already takes no room under the limit, so nothing is reserved.
+			// A value that already counts uses none of the limit, so nothing is reserved.
 			if req.hasTicket(job.Op) && !p.hasAux(now, permitID(bucket.JobID(req.Value), req)) && p.writeTicket(now, req, job.ID, 1) {
 				reserved--
 			}
 			added = p.writeValue(now, req, ev, job.ID)
-		case ev.amount == req.spends(hits): // else there was no room for the line of a shadow want
+		case ev.amount == req.spends(hits): // otherwise a shadow limit got no entry
 			added = p.writeTicket(now, req, job.ID, ev.amount)
 		}
 		if added {
@@ -208,19 +211,19 @@ func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
-// writeJobRecord marks a job. Room for one line must be reserved.
+// writeJobRecord records the state of a job. Capacity for one entry must be reserved.
 func (p *Partition) writeJobRecord(now bucket.Instant, job bucket.JobID, value uint64) {
 	if !p.writeJobAux(now, jobRecordID(job), jobRecordWindow, value) {
 		p.table.release(1)
 	}
 }
 
-// maxJobEntries is how many lines a partition may have before new marks and tickets drop old ones.
-// Each id that callers send leaves a mark for a minute, and perhaps a ticket for an hour. Without
-// this limit, the ids of one busy key would push the lines of other keys out of its partition.
+// maxJobEntries is the size of a partition above which new job records and tickets evict old ones.
+// Each job ID leaves a record for a minute, and possibly a ticket for an hour. Without this bound,
+// the jobs of one busy key would evict the counters of other keys in its partition.
 const maxJobEntries = MaxPartitionEntries / 2
 
-// writeJobAux is note for marks and tickets.
+// writeJobAux is writeAux for job records and tickets. It enforces maxJobEntries.
 func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
 	_, added = p.writeAux(now, id, lasts, value)
 	if added && p.entryCount() > maxJobEntries {
@@ -229,21 +232,21 @@ func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, 
 	return added
 }
 
-// isJobAux reports whether the line is a mark or a ticket. The window does not say it alone, because
-// a place or a value may have that of a ticket. But their aux is firstHit. Places of earlier
-// releases lack that, and are known by denying.
+// isJobAux reports whether the entry is a job record or a ticket. The window alone is ambiguous,
+// because a permit or a value may have the window of a ticket. Those have the param firstHit,
+// except for permits from earlier releases, which are recognized by their denying bit.
 func (e *entry) isJobAux() bool {
 	return e.kind() == fixed && e.param() == 0 && !e.denying() && (e.id.Entry == jobRecordID(0).Entry || e.id.Window() == ticketWindow)
 }
 
-// evictJobAux looks at the next lines of the largest history. It drops one that has expired, or
-// else the oldest mark or ticket. If most of the lines are of other kinds, it drops none: then it
-// is not the jobs that fill the partition.
+// evictJobAux samples the largest generation, and drops an expired entry or else the oldest job
+// record or ticket. If most sampled entries are of other kinds it drops none, because jobs are not
+// what fills the partition.
 func (p *Partition) evictJobAux(now bucket.Instant) {
 	in := &p.own
 	for _, gen := range p.others {
 		if gen.count > in.count {
-			in = gen // after a claim the own history has only the youngest
+			in = gen // after a claim, the own generation has only the newest
 		}
 	}
 	var oldest *entry

@@ -2,31 +2,32 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// Who exceeds a limit with a Lockout has committed an offence, and is denied until the lockout is
-// over. Attempts during a lockout are no offences, so a client that goes on asking is not out for
-// ever. Nor is a check that asks for more than the limit ever allows, nor the first denial after
-// COUNT was lowered below what is spent, nor a denial that only open reservations cause.
+// Exceeding a limit with a Lockout is a violation, and the caller is denied until the lockout ends.
+// These denials are not violations:
+//   - attempts during a lockout, so a client that keeps retrying is not locked out forever
+//   - a check that costs more than the limit ever allows
+//   - the first denial after COUNT was lowered below what is spent
+//   - a denial that only open reservations cause
 //
-// The offences against a limit are a note (note.go) beside the limit's line:
+// The violations of a limit are an auxiliary entry (aux_entries.go) with the limit's ID.Key, the
+// window lockoutWindow and a hash of the limit's ID. Its value is the number of violations. It
+// starts at the latest one, and ends when they expire.
 //
-//	ID.Key     | window        | rest of ID.Line          | value           | begins           | ends
-//	the line's | lockoutWindow | hash of the limit's line | how many so far | with the latest  | when they are forgotten
+// The entry records what the caller did, not when the lockout ends, so a changed Lockout also
+// applies to callers that are already locked out.
 //
-// The note says what a caller did, and not until when it is out. So a changed lockout holds for
-// those who are out already.
-//
-// While the lockout lasts, the note is not dropped for want of room. After it the note only
-// remembers, and makes room for others. A note that came from another node does not say when that
-// is, and stays to its end.
+// It cannot be evicted during the lockout, but it can afterward. An entry imported from another
+// node lacks the end of the lockout, so it stays until it expires.
 
-// lockoutWindow is a window that hardly any limit has. Twice as long is the longest that a note may
-// last: a lockout, and its memory.
+// lockoutWindow is unlikely to be the window of a limit. An entry may last for two windows, which
+// covers the longest lockout plus its Memory.
 const lockoutWindow = bucket.MaxWindow - 1
 
-// lockoutEnds is the place in a note's marks that says when the lockout ends. It does not travel.
+// lockoutEnds is the index in data of the end of the lockout. It is not exported.
 const lockoutEnds = 3
 
-// lockoutEnd returns when the lockout of a note ends. 0: it is not known, or the line is no such note.
+// lockoutEnd returns when the entry's lockout ends. It returns 0 if that is unknown, or if the
+// entry does not record violations.
 func (e *entry) lockoutEnd() bucket.Instant {
 	if e.kind() != fixed || e.id.Window() != lockoutWindow {
 		return 0
@@ -38,11 +39,11 @@ func lockoutID(limit ID) ID {
 	return ID{limit.Key, uint64(lockoutWindow)<<hashBits | limit.Entry*0x9e3779b97f4a7c15>>(64-hashBits)}
 }
 
-// shadowSalt keeps the offences against a shadow limit apart, so that nobody is locked out when the
-// limit begins to be enforced.
+// shadowSalt separates the violations of a shadow limit, so that enforcing the limit does not start
+// with callers locked out.
 const shadowSalt = 0x3c3c3c3
 
-// lockoutID returns the ID of the note with the offences against the want.
+// lockoutID returns the ID of the entry that records the violations of this limit.
 func (req *LimitRequest) lockoutID() ID {
 	id := lockoutID(req.ID)
 	if req.Shadow {
@@ -51,8 +52,9 @@ func (req *LimitRequest) lockoutID() ID {
 	return id
 }
 
-// violations returns how many offences against a limit are remembered, and when the latest was. After
-// a split, two histories may know of the same ones, so they do not add up.
+// violations returns the number of remembered violations and the time of the latest. It takes the
+// maximum of all generations, because after a network partition they may record the same
+// violations.
 func (gs *generationSet) violations(now bucket.Instant, req *LimitRequest) (n uint64, latest bucket.Instant) {
 	gs.eachAux(now, req.lockoutID(), func(_ *generation, e *entry) {
 		n, latest = max(n, e.data[fixedHits]), max(latest, e.fixedStart())
@@ -60,7 +62,7 @@ func (gs *generationSet) violations(now bucket.Instant, req *LimitRequest) (n ui
 	return n, latest
 }
 
-// lockedUntil returns until when the caller is locked out, or 0.
+// lockedUntil returns when the caller's lockout ends, or 0 if there is none.
 func (gs *generationSet) lockedUntil(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	n, latest := gs.violations(now, req)
 	if until := latest + req.Limit.Lockout.After(n).Micros(); n > 0 && now < until && !gs.wasRaised(now, req) {
@@ -69,8 +71,8 @@ func (gs *generationSet) lockedUntil(now bucket.Instant, req *LimitRequest) buck
 	return 0
 }
 
-// recordViolations locks the caller out under each want that the check has exceeded. If there is no
-// room for a note, the want denies as one without a lockout.
+// recordViolations starts a lockout under each limit that the check exceeded. Without capacity for
+// the entry, the limit denies as if it had no lockout.
 func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, evs []evaluation, op bucket.Op, n uint64) {
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
@@ -95,25 +97,24 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 			p.table.release(1)
 		}
 		e.setDenying()
-		e.setParam(firstHit) // so that the note is not kept to the end of an aligned window after a journey
+		e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
 		ev.locked = now + lasts.Micros()
 		e.data[lockoutEnds] = uint64(ev.locked)
 		p.recordExceeded(now, req, lasts)
 	}
 	for i := range reqs {
-		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved entries
 	}
 }
 
-// justLowered reports whether the limit is used up although its line does not deny. Then COUNT was
-// higher at the last check, and the caller was last told that hits are left.
+// justLowered reports whether the limit is used up although its entry is not denying. COUNT was
+// then higher at the previous check, whose response reported remaining hits.
 func (ev *evaluation) justLowered(req *LimitRequest) bool {
 	return ev.generations == 0 && ev.own != nil && !ev.own.denying() && ev.used >= uint64(req.Limit.Most())
 }
 
-// lockedState changes the state of a limit for a caller that is locked out, and has asked for n.
-// The caller must wait for both the lockout and the limit. Otherwise its retry would be the next
-// offence.
+// lockedState adjusts the state of a limit for a locked-out caller that requested n hits. The
+// caller must wait for both the lockout and the limit, or its retry would be the next violation.
 func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
 	if ev.locked == 0 {
 		return
@@ -132,7 +133,7 @@ func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State)
 	s.Retry = max(s.Retry, lockout)
 }
 
-// compactViolations makes one note of two. Both may have the same offences.
+// compactViolations combines two entries that may record the same violations.
 func (e *entry) compactViolations(o *entry) {
 	e.data[fixedHits] = max(e.data[fixedHits], o.data[fixedHits])
 	e.data[fixedBegan] = max(e.data[fixedBegan], o.data[fixedBegan])
@@ -141,14 +142,14 @@ func (e *entry) compactViolations(o *entry) {
 	e.setExpiry(max(e.expiry(), o.expiry()))
 }
 
-// endLockouts forgets the violations of all wants.
+// endLockouts resets the violations of all limits.
 func (p *Partition) endLockouts(now bucket.Instant, reqs []LimitRequest) {
 	for i := range reqs {
 		p.resetViolations(now, &reqs[i])
 	}
 }
 
-// resetViolations ends the lockout under a want, whether it was earned in shadow mode or not.
+// resetViolations ends the lockout under a limit, whether or not it started in shadow mode.
 func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
 	if !req.Limit.LocksOut() {
 		return
@@ -160,10 +161,10 @@ func (p *Partition) resetViolations(now bucket.Instant, req *LimitRequest) {
 	}
 }
 
-// A lockout does not apply to a limit that is higher than the one that was exceeded, as when a
-// customer buys a larger quota. The exceeded limit is a note of its own, because older releases
-// read the whole value of the first note as the number of offences. If there is no room for it,
-// the lockout applies to any limit.
+// A lockout does not apply to a limit that is higher than the exceeded one, as when a customer buys
+// a larger quota. The exceeded limit is a second auxiliary entry, because older releases read the
+// whole value of the first as the number of violations. Without capacity for it, the lockout
+// applies to any limit.
 
 const exceededSalt = 0x5a5a5a5
 
@@ -186,7 +187,7 @@ func (p *Partition) recordExceeded(now bucket.Instant, req *LimitRequest, lasts 
 	e.setParam(firstHit)
 }
 
-// wasRaised reports whether a want's limit is higher than when its lockout began.
+// wasRaised reports whether the limit is higher than when its lockout began.
 func (gs *generationSet) wasRaised(now bucket.Instant, req *LimitRequest) bool {
 	exceeded := uint64(0)
 	gs.eachAux(now, req.exceededID(), func(_ *generation, e *entry) { exceeded = max(exceeded, e.data[fixedHits]) })

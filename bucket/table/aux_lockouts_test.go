@@ -12,7 +12,7 @@ import (
 
 // A lockoutSimulation runs random checks on a limit with a lockout, and on the same limit without one,
 // in one partition that moves, is split and merged. The plain limit says whether a check exceeds
-// the limit. The model says the rest: it is a list of offences.
+// the limit. The model says the rest: it is a list of violations.
 type lockoutSimulation struct {
 	t           testing.TB
 	r           *rand.Rand
@@ -23,19 +23,19 @@ type lockoutSimulation struct {
 	log         []string
 }
 
-// A lockoutSide is the holder on one side of a split, with the offences that it knows of.
+// A lockoutSide is the holder on one side of a network partition, with the violations that it knows of.
 type lockoutSide struct {
 	p        *Partition
 	shift    bucket.Instant // how much its clock is ahead
 	offences []modelViolations
 }
 
-// modelViolations are what one history knows: how many offences, the latest one, and when they are
+// modelViolations are what one generation knows: how many violations, the latest one, and when they are
 // forgotten.
 type modelViolations struct {
 	n             int
 	latest, until bucket.Instant
-	copied        bool // the other side of the split has them, too, unless they were reset there
+	copied        bool // the other side of the network partition has them, too, unless they were reset there
 }
 
 func (s *lockoutSide) known(now bucket.Instant) (n int, latest bucket.Instant) {
@@ -158,11 +158,11 @@ func (w *lockoutSimulation) times() (list []bucket.Instant) {
 	return list
 }
 
-// move hands the partition over, splits the cluster, or heals the split.
+// move hands the partition over, splits the cluster, or heals the network partition.
 func (w *lockoutSimulation) move(s *lockoutSide) {
 	w.moves++
 	if w.moves > 3 {
-		return // with more, histories are folded, and forget a little later
+		return // with more, generations are compacted, and forget a little later
 	}
 	name := GenerationName{Epoch: uint64(w.moves)}
 	copyTo := func(p *Partition, shift bucket.Instant) *Prepared {
@@ -215,21 +215,22 @@ func TestLockoutsAgainstModel(t *testing.T) {
 	}
 }
 
-// Two sides of a split have locked a caller out. Their histories become one, and the longer lockout
-// stays.
+// Two sides of a network partition have locked a caller out. Their generations become one, and the
+// longer lockout stays.
 func TestFoldOffences(t *testing.T) {
 	p, q := openPartition(50), openPartition(50)
 	w := request(mustParse(t, "1/1s lockout=1m/1h"), "k")
 	for i, side := range []*Partition{p, q} {
 		side.SetGeneration(GenerationName{Epoch: uint64(i + 1)})
-		for at := noon; at <= noon+2*minute*bucket.Instant(i); at += 2 * minute { // one offence at p, and two at q
+		// one violation at p, and two at q
+		for at := noon; at <= noon+2*minute*bucket.Instant(i); at += 2 * minute {
 			allowed(t, side, at, 1, w)
 			denied(t, side, at, 1, w)
 		}
 	}
 	now := noon + 3*minute
 	p.Merge(prepare(t, p, now, q.ExportAll(now, true)))
-	for i := range 6 { // more histories than a partition can have
+	for i := range 6 { // more generations than a partition can have
 		p.SetGeneration(GenerationName{Epoch: uint64(i + 3)})
 		allowed(t, p, now, 1, request(sliding(5, time.Hour), fmt.Sprint(i)))
 	}
@@ -241,7 +242,8 @@ func TestFoldOffences(t *testing.T) {
 	}
 }
 
-// The notes of lockouts that are over only remember. They make room for new callers, and not before.
+// The notes of lockouts that are over only remember. They free capacity for new callers, and not
+// before.
 func TestPastLockoutsMakeRoom(t *testing.T) {
 	const callers = 20
 	for at, full := range map[bucket.Instant]bool{minute: true, hour: false} {

@@ -6,19 +6,19 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A limit on what runs at once, such as "20 concurrent max=5m", has a place for each job that runs
-// (note.go). Taken is how many places count now. A job gives its place back when it is settled. If
-// its caller has died, the place ends by itself.
+// A concurrency limit, such as "20 concurrent max=5m", has one permit for each running job
+// (aux_entries.go). Users know a permit as a concurrency slot. A job releases its permit when it is
+// settled. If its caller has crashed, the permit expires.
 //
-// All places of a limit lie together, and each check counts them. A check that takes a place also
-// removes those that have ended, once copies have heard of them. Places always deny, so that a full
-// table drops none.
+// The permits of a limit are adjacent in the table, and each check counts them. A check that
+// acquires a permit also removes expired ones, once their last change is replicated. Permits are
+// always marked as denying, so they are never evicted.
 
-// jobRetry is how long a check is told to wait at most that only running jobs deny: one may end at
-// any moment.
+// jobRetry caps the retry time of a check that only running jobs deny, because a job may end at any
+// moment.
 const jobRetry = time.Second
 
-// firstConcurrencyLimit returns the first want that denies a job without a place, or -1.
+// firstConcurrencyLimit returns the index of the first enforced concurrency limit, or -1.
 func firstConcurrencyLimit(reqs []LimitRequest) int {
 	for i := range reqs {
 		if reqs[i].Limit.Unit == bucket.Places && !reqs[i].Shadow {
@@ -28,7 +28,7 @@ func firstConcurrencyLimit(reqs []LimitRequest) int {
 	return -1
 }
 
-// countPermits counts the places that jobs other than this one have.
+// countPermits counts the permits that other jobs hold.
 func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
 	ev.own = nil
 	ev.generations = 0
@@ -47,15 +47,15 @@ func (gs *generationSet) countPermits(now bucket.Instant, req *LimitRequest, job
 			}
 		}
 		if gen == &gs.own && len(permits) >= maxKeyEntries && ev.used < uint64(req.Limit.Count) {
-			// Thousands of places have ended, and are still here. They go when the copies have
-			// heard of them.
+			// Thousands of expired permits still await replication, and the key cannot have more
+			// entries. Deny until they can be removed.
 			ev.used, ev.ends = uint64(req.Limit.Count), min(ev.ends, now+keepChangedFor)
 		}
 	}
 }
 
-// dropExpiredPermits removes the places of a limit that have ended. Otherwise 400 jobs a second would
-// fill the lines that a key may have.
+// dropExpiredPermits removes a limit's expired permits. Otherwise 400 jobs a second would reach
+// maxKeyEntries.
 func (p *Partition) dropExpiredPermits(now bucket.Instant, req *LimitRequest) {
 	key, dropped := permitKey(req.ID), 0
 	for i := p.own.search(ID{Key: key}); !p.own.at(i).empty() && p.own.at(i).id.Key == key; {
@@ -63,13 +63,13 @@ func (p *Partition) dropExpiredPermits(now bucket.Instant, req *LimitRequest) {
 			i++
 			continue
 		}
-		p.own.remove(i) // the next line moves here
+		p.own.remove(i) // the next entry moves here
 		dropped++
 	}
 	p.release(dropped)
 }
 
-// releasePermits frees up to n places of a limit.
+// releasePermits releases up to n permits of a limit.
 func (p *Partition) releasePermits(now bucket.Instant, req *LimitRequest, n int) {
 	var ids []ID
 	for gen := range p.generations {
@@ -84,8 +84,8 @@ func (p *Partition) releasePermits(now bucket.Instant, req *LimitRequest, n int)
 	}
 }
 
-// countedBefore reports whether a history before h has the same place. A job counts once, though a
-// split or a renewal may have left its place in several histories.
+// countedBefore reports whether a generation before gen has the same permit. A job counts once,
+// although a network partition or a renewal may leave its permit in several generations.
 func (gs *generationSet) countedBefore(now bucket.Instant, gen *generation, id ID) bool {
 	for o := range gs.generations {
 		if o == gen {
@@ -98,7 +98,7 @@ func (gs *generationSet) countedBefore(now bucket.Instant, gen *generation, id I
 	return false
 }
 
-// hasPermits reports whether the job has a place under every want that limits what runs at once.
+// hasPermits reports whether the job holds a permit of every enforced concurrency limit.
 func (gs *generationSet) hasPermits(now bucket.Instant, reqs []LimitRequest, job bucket.JobID) bool {
 	for i := range reqs {
 		if req := &reqs[i]; req.Limit.Unit == bucket.Places && !req.Shadow && !gs.hasAux(now, permitID(job, req)) {
@@ -108,7 +108,8 @@ func (gs *generationSet) hasPermits(now bucket.Instant, reqs []LimitRequest, job
 	return true
 }
 
-// countNewPermits counts the places that a job is about to get, and the value that a check brings.
+// countNewPermits adds to the evaluations the permits and distinct values that the check is about
+// to write.
 func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, op bucket.Op) {
 	for i := range reqs {
 		if req, ev := &reqs[i], &evs[i]; ev.fits && ((req.Limit.Unit == bucket.Places && op == bucket.Reserve) || req.Limit.Unit == bucket.Values) {
@@ -118,20 +119,19 @@ func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, 
 	}
 }
 
-// writePermit gives the job a place, or starts the time of its place again. It reports whether it
-// has used room.
+// writePermit grants the job a permit, or restarts its timeout. It reports whether it added an entry.
 func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
 	e, added := p.writeAux(now, permitID(job, req), req.Limit.Window, 1)
-	e.setParam(firstHit) // see isOfJob
+	e.setParam(firstHit) // see isJobAux
 	e.setDenying()
 	p.dropExpiredPermits(now, req)
 	return added
 }
 
-// renew starts the time of a job's places again. It is denied for good if one of them has ended:
-// another job may have that place by now.
+// renew restarts the timeout of a job's permits. If one has expired, it is denied with Never,
+// because another job may have acquired that permit.
 func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, out *bucket.Outcome) {
-	reserved := 0 // for places that only another history has: the own one alone is written
+	reserved := 0 // for permits that exist only in other generations, which are not written
 	for i := range reqs {
 		req := &reqs[i]
 		if req.Limit.Unit != bucket.Places {
@@ -160,7 +160,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 	p.reportAllowed(now, reqs, out)
 }
 
-// permitState fills in how a limit on what runs at once stands.
+// permitState fills in the state of a concurrency limit or a limit on distinct values.
 func (ev *evaluation) permitState(req *LimitRequest, now bucket.Instant, s *bucket.State) {
 	*s = bucket.State{Limit: req.Limit.Count, Remaining: ev.remaining(req), Current: ev.used}
 	if ev.used > 0 {

@@ -54,7 +54,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// An operator who resets a key frees its places too, also those of a history before a crash.
+// An operator who resets a key frees its places too, also those of a generation before a crash.
 func TestResetFreesPlaces(t *testing.T) {
 	p, w := openPartition(100), scoped(concurrencyLimit(3, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
@@ -70,7 +70,7 @@ func TestResetFreesPlaces(t *testing.T) {
 }
 
 // A reservation that comes after its settlement gets no place, also if the settlement found nothing
-// to settle, and after marks were folded.
+// to settle, and after marks were compacted.
 func TestALateReservationGetsNoPlace(t *testing.T) {
 	w := scoped(concurrencyLimit(1, time.Hour), "k")
 	for _, reserved := range []bool{false, true} {
@@ -101,7 +101,7 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 	}
 }
 
-// A job that has a place can keep it while the table has no room for a new line.
+// A job that has a place can keep it while the table has no capacity for a new entry.
 func TestRenewInAFullTable(t *testing.T) {
 	p, w := openPartition(2), scoped(concurrencyLimit(1, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)

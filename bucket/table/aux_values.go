@@ -6,32 +6,32 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A limit on different values, such as "5/1h distinct", has a note for each value that came within
-// a window. The notes lie together and are laid out as places are (place.go), with the value in
-// place of the job. A value that comes again is not new, and its time begins again.
+// A limit on distinct values, such as "5/1h distinct", has an auxiliary entry for each value seen
+// within the window. They are stored like permits (aux_permits.go), with the value in the role of
+// the job. Seeing a value again renews its entry and costs nothing.
 //
-// The value of the note says who brought it first, so that exactly this can be taken back:
+// The entry records the source of the value, so that a refund undoes only that check:
 //
-//	the job's hash | the check of a job
-//	broughtAt      | a check without a job, at the instant at which the note begins
-//	broughtAgain   | it has come more than once: only its latest renewal can be taken back
+//	a job's hash  the check of that job
+//	seenOnce      a check without a job, at the instant at which the entry starts
+//	seenAgain     several checks; only the latest renewal can be undone
 
 const (
 	seenAgain = 1
 	seenOnce  = 2
 )
 
-// These marks of a renewed note say what it was before, so that a request that is denied after all
-// does not renew it. They do not travel.
+// These indexes in data hold the state before a renewal, so that the renewal can be undone if
+// another limit denies the request. They are not exported.
 const (
-	previousEnd    = 3 // when it would have ended; 0: the renewal cannot be taken back
-	previousSource = 4 // its value
+	previousEnd    = 3 // 0 if the renewal cannot be undone
+	previousSource = 4
 )
 
-// writeValue notes the value of a check. It reports whether it has used room.
+// writeValue records the value of a check. It reports whether it added an entry.
 func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evaluation, job bucket.JobID) (added bool) {
 	if ev.used > maxKeyEntries {
-		return false // only charges come so far, and the limit denies without this value
+		return false // only charges get this far, and the limit denies even without this value
 	}
 	id, by := permitID(bucket.JobID(req.Value), req), max(uint64(job), seenOnce)
 	var end, firstBy uint64
@@ -46,7 +46,7 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	})
 	e, added := p.writeAux(now, id, req.Limit.Window, by)
 	e.data[previousEnd], e.data[previousSource] = end, firstBy
-	e.setParam(firstHit) // see isOfJob
+	e.setParam(firstHit) // see isJobAux
 	p.dropExpiredPermits(now, req)
 	if ev.used >= uint64(req.Limit.Count) {
 		p.markValuesDenying(req)
@@ -54,7 +54,7 @@ func (p *Partition) writeValue(now bucket.Instant, req *LimitRequest, ev *evalua
 	return added
 }
 
-// markValuesDenying marks the notes of a limit that denies new values, so that a full table drops none.
+// markValuesDenying protects the values of an exhausted limit from eviction.
 func (p *Partition) markValuesDenying(req *LimitRequest) {
 	for gen := range p.generations {
 		auxEntries := gen.ofKey(permitKey(req.ID))
@@ -64,11 +64,11 @@ func (p *Partition) markValuesDenying(req *LimitRequest) {
 	}
 }
 
-// refundValue takes back the value of a check: it forgets a value that nobody else has brought,
-// and undoes a renewal. at is when the check was. -1: that is not known, and a check without a job
-// takes the value back whoever has brought it.
+// refundValue undoes the check that was made at `at`: it drops a value that no other check has
+// sent, or undoes a renewal. If at is -1, a refund without a job drops the value regardless of its
+// source.
 func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job bucket.JobID) {
-	// broughtIt reports whether the check is the one that a note names, given when the note began.
+	// isSource reports whether the check is the source of an entry that started at `began`.
 	isSource := func(by uint64, began bucket.Instant) bool {
 		if job != 0 {
 			return by == uint64(job)
@@ -98,8 +98,8 @@ func (p *Partition) refundValue(now, at bucket.Instant, req *LimitRequest, job b
 	})
 }
 
-// valueFitsAt returns when a limit that has more than COUNT other values has room for the want's
-// value. COUNT may have been lowered.
+// valueFitsAt returns when the check's value will fit under a limit that has more than COUNT other
+// values, as it may after COUNT was lowered.
 func (gs *generationSet) valueFitsAt(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	own := permitID(bucket.JobID(req.Value), req)
 	var ends []bucket.Instant

@@ -12,7 +12,7 @@ import (
 )
 
 // A valueSimulation runs random checks on a limit on different values, in a partition that moves, is
-// split and merged. The model is a list of what each history knows of each value.
+// split and merged. The model is a list of what each generation knows of each value.
 type valueSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -35,7 +35,7 @@ type modelValue struct {
 	value  uint32
 	until  bucket.Instant
 	by     any  // the receipt or the job of the only check that brought it; nil: several did
-	copied bool // the other side of a split has it, too
+	copied bool // the other side of a network partition has it, too
 
 	renewedBy any         // the check whose renewal can be taken back
 	before    *modelValue // the value without that renewal
@@ -142,7 +142,7 @@ func (w *valueSimulation) take(s *valueSide, x LimitRequest, job Job, hits int64
 	}
 }
 
-// merged returns a value that counts, as one entry for all histories.
+// merged returns a value that counts, as one entry for all generations.
 func (s *valueSide) merged(now bucket.Instant, value uint32) (all *modelValue) {
 	for _, v := range s.known {
 		switch {
@@ -259,7 +259,7 @@ func TestValuesAgainstModel(t *testing.T) {
 	}
 }
 
-// withValue returns the want for a check that brings a value.
+// withValue returns the limit request for a check that brings a value.
 func withValue(w LimitRequest, value uint32) LimitRequest {
 	w.Value = value
 	return w

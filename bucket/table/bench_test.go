@@ -195,8 +195,8 @@ func BenchmarkCopy(b *testing.B) {
 	}
 }
 
-// The garbage collector stops the process twice a run. The stops must not be longer for more lines,
-// because lines have no pointers.
+// The garbage collector stops the process twice a run. The stops must not be longer for more entries,
+// because entries have no pointers.
 func BenchmarkCollect(b *testing.B) {
 	for _, keys := range []int{1 << 10, 10_000_000} {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {

@@ -26,7 +26,7 @@ func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 	}
 }
 
-// A day of 25 hours is told to callers in full. Its count moves with the partition, and the line is
+// A day of 25 hours is told to callers in full. Its count moves with the partition, and the entry is
 // not kept for another day after it.
 func TestLongDay(t *testing.T) {
 	w := request(mustParse(t, "2/day fixed_window time_zone=Europe/Berlin"), "k")

@@ -2,45 +2,44 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A entry is one bucket: what one key spent under one limit. It is as large as a cache line (64
-// bytes), so a check loads one. It has no pointers, so the garbage collector never looks at the
-// lines.
+// An entry is one counter: what one key has spent under one limit. It is the size of a cache line
+// (64 bytes), so a check loads only one. It has no pointers, so the garbage collector never scans
+// entries.
 //
-// A line stores what was spent, never what is left. COUNT and burst come with each check, so a
-// changed limit works on the live line. The window and the kind are stored, so a line can expire
-// and travel without its limit.
+// An entry stores what was spent, never what is left. COUNT and burst are passed with each check,
+// so a changed limit applies to the live entry. The window and the kind are stored, so an entry can
+// expire and be exported without its limit.
 type entry struct {
 	id ID
-	// header has five parts, from the top:
-	//   - 52 bits expiry: the instant in µs from which nothing spent here counts any more; the year
-	//     2112 is the last
-	//   - 7 bits aux: its meaning depends on the kind
-	//   - 1 bit changed: the line differs from what was last exported (changes.go)
-	//   - 1 bit denying: the line's limit is used up, so the line must not be evicted
+	// header has five fields, from the most significant bit:
+	//   - 52 bits expiry: the instant from which nothing in the entry counts; at most the year 2112
+	//   - 7 bits param: its meaning depends on the kind
+	//   - 1 bit changed: the entry differs from its last export (export_changes.go)
+	//   - 1 bit denying: the limit is used up, so the entry must not be evicted
 	//   - 3 bits kind
 	header uint64
 	// data is what was spent. Each kind has its own layout.
 	data [5]uint64
 }
 
-// A kind is the layout of a line's marks.
+// A kind is the layout of an entry's data.
 type kind uint8
 
 const (
-	empty    kind = iota // no line
-	exact                // up to 10 hits with the time of each; aux is their number (exact.go)
-	slots1               // 40 slots of one byte; aux is the phase of the grid (slots.go)
+	empty    kind = iota // no entry
+	exact                // up to 10 timestamps; param is their number (entry_exact.go)
+	slots1               // 40 slots of one byte; param is their phase (entry_slots.go)
 	slots2               // 20 slots of two bytes
 	slots4               // 10 slots of four bytes
-	fixed                // a window that ends for all its hits at once; aux says how it began (fixed.go)
-	token                // a token bucket; aux says until when hits are lent (token.go)
+	fixed                // a window whose hits expire together; param is its alignment (entry_fixed.go)
+	token                // a token bucket; param is the end of its latest lease (entry_token.go)
 	attempts             // denied attempts, laid out as slots4
 )
 
 const (
 	kindMask    = 7
 	denyingMask = 8
-	changedMask = 16 // see changes.go
+	changedMask = 16 // see export_changes.go
 	paramShift  = 5
 	paramMask   = 1<<7 - 1
 	expiryShift = 12
@@ -50,8 +49,8 @@ const (
 	maxExpiry  bucket.Instant = 1<<52 - 1
 )
 
-// A family groups the kinds that can be converted into each other. Two limits may get equal IDs, as
-// 28 bits of hash can collide. Then the family tells their lines apart.
+// A family groups the kinds that can be converted into each other. Two limits may get the same ID,
+// because 28 bits of hash can collide. The family then distinguishes their entries.
 type family uint8
 
 const (
@@ -66,7 +65,12 @@ var families = [8]family{none, slidingFamily, slidingFamily, slidingFamily, slid
 
 func familyOf(a bucket.Algorithm) family { return algorithmFamilies[a&3] }
 
-var algorithmFamilies = [4]family{bucket.SlidingWindow: slidingFamily, bucket.FixedWindow: fixedFamily, bucket.TokenBucket: tokenFamily, bucket.FirstHitWindow: fixedFamily}
+var algorithmFamilies = [4]family{
+	bucket.SlidingWindow:  slidingFamily,
+	bucket.FixedWindow:    fixedFamily,
+	bucket.TokenBucket:    tokenFamily,
+	bucket.FirstHitWindow: fixedFamily,
+}
 
 func (e *entry) kind() kind             { return kind(e.header & kindMask) }
 func (e *entry) empty() bool            { return e.header&kindMask == 0 }
@@ -83,35 +87,35 @@ func (e *entry) setExpiry(t bucket.Instant) {
 	e.header = e.header&(1<<expiryShift-1) | uint64(t)<<expiryShift
 }
 
-// clear makes the line one of kind k with nothing spent. The changed bit stays.
+// clear resets the entry to an unused one of kind k. It keeps the changed bit.
 func (e *entry) clear(k kind) {
 	e.header = e.header&changedMask | uint64(k)
 	e.data = [5]uint64{}
 }
 
-// end makes the line one that has nothing spent, and expires at now.
+// end clears the entry and makes it expire at now.
 func (e *entry) end(now bucket.Instant) {
 	e.clear(e.kind())
 	e.setExpiry(now)
 	if e.kind() == token {
-		// else it seems to have refilled since 1970, and other histories wait for as long
-		// (fullAgainAt)
+		// Otherwise it would appear to have been refilling since 1970, which would delay the refill
+		// of other generations by as long (fullAgainAt).
 		e.data[tokenWritten] = uint64(now)
 	}
 }
 
-// span is the longest that the line's window lasts, in µs.
+// span returns the maximum length of the entry's window, in µs.
 func (e *entry) span() bucket.Instant { return e.id.Window().Micros() }
 
-// kindFor returns the kind that a new line of this limit gets: the finest one that has room for COUNT.
-func kindFor(e *bucket.Limit) kind {
-	switch e.Algorithm {
+// kindFor returns the kind of a new entry for a limit: the most precise one that can count to COUNT.
+func kindFor(limit *bucket.Limit) kind {
+	switch limit.Algorithm {
 	case bucket.FixedWindow, bucket.FirstHitWindow:
 		return fixed
 	case bucket.TokenBucket:
 		return token
 	}
-	return slidingKind(uint64(e.Count))
+	return slidingKind(uint64(limit.Count))
 }
 
 func slidingKind(hits uint64) kind {
@@ -126,8 +130,8 @@ func slidingKind(hits uint64) kind {
 	return slots4
 }
 
-// used returns how many hits count at now. count is the limit's COUNT. An expired line counts none,
-// whatever its marks say, so it makes no difference when it is dropped.
+// used returns how many hits count at now. count is the limit's COUNT. An expired entry counts none
+// regardless of its data, so the time of its removal affects no decision.
 func (e *entry) used(now bucket.Instant, count uint32) uint64 {
 	if now >= e.expiry() {
 		return 0
@@ -145,8 +149,8 @@ func (e *entry) used(now bucket.Instant, count uint32) uint64 {
 	return 0
 }
 
-// waitUntil returns the instant at which `need` of the hits that count now no longer do. need is
-// from 1 to used.
+// waitUntil returns the instant by which `need` of the current hits have expired. need is from 1 to
+// used.
 func (e *entry) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.Instant {
 	switch e.kind() {
 	case exact:
@@ -161,8 +165,8 @@ func (e *entry) waitUntil(now bucket.Instant, count uint32, need uint64) bucket.
 	return now
 }
 
-// spend adds hits, spent at now. If the clock jumped back, they count as spent at the latest time
-// that the line has seen. Counters stop at their maximum.
+// spend adds hits at now. If the clock jumped backward, they count as spent at the latest time that
+// the entry has seen. Counts saturate.
 func (e *entry) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	if now >= e.expiry() && e.kind() != fixed {
 		e.clear(kindFor(&w.Limit))
@@ -179,13 +183,11 @@ func (e *entry) spend(now bucket.Instant, w *LimitRequest, hits uint64) {
 	}
 }
 
-// refund takes out hits that were spent at `at`, or the oldest ones if at < 0, but never more than
-// there are. Hits that no longer count are not refunded. It reports whether the line still has
-// something that counts.
+// refund removes up to `hits` hits that were spent at `at`, or the oldest ones if at < 0. Expired
+// hits are not refunded. It returns false if the entry is now unused and can be dropped.
 func (e *entry) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
 	if now >= e.expiry() {
-		// Expire removes the line. Its marks stay until then: if the clock jumps back, they count
-		// again.
+		// Keep the data until Expire removes the entry: if the clock jumps backward, it counts again.
 		return true
 	}
 	switch e.kind() {
@@ -201,7 +203,7 @@ func (e *entry) refund(now, at bucket.Instant, count uint32, hits uint64) bool {
 	return true
 }
 
-// addSat adds, and stops at the largest number.
+// addSat is saturating addition.
 func addSat(a, b uint64) uint64 {
 	if s := a + b; s >= a {
 		return s
@@ -209,7 +211,7 @@ func addSat(a, b uint64) uint64 {
 	return 1<<64 - 1
 }
 
-// subSat subtracts, and stops at 0.
+// subSat is saturating subtraction.
 func subSat(a, b uint64) uint64 {
 	if a > b {
 		return a - b

@@ -7,18 +7,18 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// A sliding window of COUNT up to 10 stores the time of each hit.
+// A sliding window with COUNT up to 10 stores a timestamp for each hit.
 //
-// A time takes four bytes: the hit's instant in units of 2^n µs, rounded up, modulo 2^32. The unit
-// is chosen so that the window is shorter than 2^31 units. So the distance to the last hit tells
-// which instant a mark means; the last hit's own instant is expiry less window, to the microsecond.
-// The unit is 1 µs for windows up to 35 minutes, and 16 ms for 366 days.
+// A timestamp takes four bytes: the instant in units of 2^n µs, rounded up, modulo 2^32. The unit
+// is chosen so that the window is shorter than 2^31 units, which makes a timestamp unambiguous
+// relative to the last hit. The last hit is at the expiry minus the window, to the microsecond. The
+// unit is 1 µs for windows up to 35 minutes, and 16 ms for 366 days.
 //
-// The marks are sorted, oldest first; aux is their number.
+// Timestamps are sorted, oldest first. param is their number.
 
 const maxExact = 10
 
-// exactShift returns the unit of a window's marks, as the logarithm of its µs.
+// exactShift returns log2 of the unit of a window's timestamps, in µs.
 func exactShift(span bucket.Instant) uint {
 	return uint(max(bits.Len64(uint64(span))-31, 0))
 }
@@ -35,14 +35,14 @@ func (e *entry) setExactStamp(i uint64, m uint32) {
 	e.data[i/2] = e.data[i/2]&^(0xffffffff<<s) | uint64(m)<<s
 }
 
-// exactTime returns the instant of mark i. It is never before the hit, and never after the last one.
+// exactTime decodes timestamp i. The result is never before the hit, and never after the last hit.
 func (e *entry) exactTime(i uint64, last bucket.Instant, shift uint) bucket.Instant {
 	units := exactUnits(last, shift)
 	back := uint32(units) - e.exactStamp(i)
 	return min(last, bucket.Instant((units-uint64(back))<<shift)-slotring.Bias)
 }
 
-// exactExpired returns how many marks, from the oldest, no longer count at now.
+// exactExpired returns how many of the oldest timestamps have expired at now.
 func (e *entry) exactExpired(now bucket.Instant) uint64 {
 	span := e.span()
 	last, shift := e.expiry()-span, exactShift(span)
@@ -73,7 +73,7 @@ func (e *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 		}
 	}
 	if n+hits > maxExact {
-		// COUNT was raised on the live line, and there are more hits than marks.
+		// COUNT was raised on the live entry, and the timestamps do not fit.
 		e.convert(max(slidingKind(uint64(limit.Count)), slidingKind(n+hits)), 0)
 		e.slotsSpend(now, hits)
 		return
@@ -87,7 +87,7 @@ func (e *entry) exactSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 	e.setExpiry(now + span)
 }
 
-// exactRemove removes k marks, beginning with mark i.
+// exactRemove removes k timestamps, starting at index i.
 func (e *entry) exactRemove(i, k uint64) {
 	n := e.param() - k
 	for ; i < n; i++ {
@@ -96,14 +96,14 @@ func (e *entry) exactRemove(i, k uint64) {
 	e.setParam(n)
 }
 
-// exactRefund keeps the marks that no longer count: if the clock jumps back, they count again.
+// exactRefund keeps expired timestamps: if the clock jumps backward, they count again.
 func (e *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 	span := e.span()
 	last, shift := e.expiry()-span, exactShift(span)
 	left := e.exactExpired(now)
 	if at >= 0 {
 		if at+span <= max(now, last) || at > last {
-			return true // they no longer count, or the line began anew since
+			return true // the hits have expired, or the entry has been reset since
 		}
 		m := uint32(exactUnits(at, shift))
 		i, n := left, e.param()
@@ -122,7 +122,7 @@ func (e *entry) exactRefund(now, at bucket.Instant, hits uint64) bool {
 	if n == 0 {
 		return false
 	}
-	// The newest hit may be gone, so the line expires sooner.
+	// The newest hit may be gone, so the entry expires sooner.
 	e.setExpiry(e.exactTime(n-1, last, shift) + span)
 	return true
 }

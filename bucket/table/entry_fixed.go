@@ -2,34 +2,35 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A fixed window is counted from its first hit to its aligned end. Windows are aligned to the Unix
-// epoch in UTC, one of seven days to Monday, and a month to the calendar. Those that follow a time
-// zone have a Calendar. A FirstHitWindow has the same line, but ends one window after its first
-// hit. aux says which of them it is, so the line can travel without its limit.
+// A fixed window counts from its first hit to its aligned end. Windows are aligned to the Unix
+// epoch in UTC, weeks to Monday, and months to the calendar. Those that follow a time zone have a
+// Calendar. A FirstHitWindow uses the same layout, but ends one window after its first hit. param
+// records the alignment, so the entry can be exported without its limit.
 //
-// The line stores when its window ends. It never ends sooner, whatever a new holder's clock says. So a
-// difference between two holders' clocks shifts a window, but never grants an extra one.
+// The entry stores when its window ends, and never ends sooner, regardless of a new holder's clock.
+// Clock skew between holders therefore shifts a window, but never grants an extra one.
 //
-// An end that came from another node's clock may not be aligned to ours. If it lies in the second
-// half of one of our windows, the next window runs until the end of the one after. Otherwise the
-// hits of three windows could pass in little more than one. To know that, the line must live until
-// our boundary, so its expiry is our aligned end, and the window's own end is in the marks.
+// An end that was imported from another node may be unaligned on this node's clock. If it is in the
+// second half of a local window, the next window lasts until the end of the following local one.
+// Otherwise the hits of three windows could be allowed in little more than one. The entry must
+// exist until the local boundary to enforce this, so its expiry is the aligned end, and the
+// window's own end is in data.
 
-// The marks of a fixed window.
+// The indexes in data of a fixed window.
 const (
 	fixedHits        = iota // hits in the window
 	fixedEnds               // when the window ends
 	fixedBegan              // when its first hit was spent
-	fixedEndedBefore        // when the window before ended, 0 if unknown; this one does not travel
+	fixedEndedBefore        // when the previous window ended, or 0 if unknown; not exported
 )
 
-// The aux of a fixed window that is not aligned in UTC.
+// The param of a fixed window that is not aligned in UTC.
 const (
 	firstHit = 1 // it ends one window after its first hit
 	inZone   = 2 // it follows a time zone or a renewal day
 )
 
-// fixedParam returns the aux of a window that a want begins.
+// fixedParam returns the param of a new window of this limit.
 func (req *LimitRequest) fixedParam() uint64 {
 	switch {
 	case req.Limit.Algorithm == bucket.FirstHitWindow:
@@ -53,11 +54,10 @@ func (e *entry) fixedUsed(now bucket.Instant) uint64 {
 func (e *entry) fixedSpend(now bucket.Instant, req *LimitRequest, hits uint64) {
 	if now < e.fixedEnd() {
 		e.data[fixedHits] = addSat(e.data[fixedHits], hits)
-		// A request's checks are decided at the instant at which it began. Another request may have
-		// spent the window's first hit at a later instant meanwhile. The receipt names the earlier
-		// one. If the window began after it, the hit could not be refunded, so the beginning moves
-		// back. It does not move back into the window before: hits of that one would be refunded
-		// here.
+		// The checks of a request are decided at the instant at which the request began. Meanwhile
+		// another request may have started the window at a later instant. This hit's receipt would
+		// then predate the window and could not be refunded, so the start moves back. It never
+		// moves into the previous window, whose receipts would then refund hits of this one.
 		if e.fixedStart() > now {
 			e.data[fixedBegan] = uint64(max(now, e.fixedEarliest(req)))
 		}
@@ -66,14 +66,18 @@ func (e *entry) fixedSpend(now bucket.Instant, req *LimitRequest, hits uint64) {
 	e.fixedBegin(now, e.fixedNextEnd(now, req), req.fixedParam(), hits)
 }
 
-// fixedBegin begins a window with its first hits. The line's own window must be over.
+// fixedBegin starts a window with its first hits. The entry's previous window must have ended.
 func (e *entry) fixedBegin(now, end bucket.Instant, param, hits uint64) {
-	e.data[fixedHits], e.data[fixedEnds], e.data[fixedBegan], e.data[fixedEndedBefore] = hits, uint64(end), uint64(now), e.data[fixedEnds]
+	e.data[fixedEndedBefore] = e.data[fixedEnds]
+	e.data[fixedHits] = hits
+	e.data[fixedEnds] = uint64(end)
+	e.data[fixedBegan] = uint64(now)
 	e.setExpiry(end)
 	e.setParam(param)
 }
 
-// fixedEarliest returns the earliest instant to which the beginning of the line's window may move back.
+// fixedEarliest returns the earliest instant to which the beginning of the entry's window may move
+// back.
 func (e *entry) fixedEarliest(req *LimitRequest) bucket.Instant {
 	before := bucket.Instant(e.data[fixedEndedBefore])
 	if e.param() == firstHit {
@@ -83,8 +87,8 @@ func (e *entry) fixedEarliest(req *LimitRequest) bucket.Instant {
 	return max(before, start)
 }
 
-// fixedNextEnd returns the end of the window that a hit at now would begin. The line's own window
-// must be over.
+// fixedNextEnd returns the end of the window that a hit at now would start. The entry's previous
+// window must have ended.
 func (e *entry) fixedNextEnd(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	if req.Limit.Algorithm == bucket.FirstHitWindow {
 		return now + e.span()
@@ -100,12 +104,12 @@ func inSecondHalf(t, start, end bucket.Instant) bool { return t > start+(end-sta
 
 func (e *entry) fixedRefund(now, at bucket.Instant, hits uint64) bool {
 	if now >= e.fixedEnd() {
-		return true // the line is only kept for its end
+		return true // the entry is only kept for its end
 	}
 	if at < 0 || at >= e.fixedStart() {
 		e.data[fixedHits] = subSat(e.data[fixedHits], hits)
 	}
-	// With no hits left, an aligned window still says when it ends. One that began with a refunded
-	// hit has not begun.
+	// Without hits, an aligned window still records its end. A first-hit window whose hits were all
+	// refunded has not started.
 	return e.data[fixedHits] > 0 || e.param() != firstHit
 }

@@ -5,33 +5,34 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// A sliding window of COUNT above 10 counts its hits in slots of time: 40 slots of one byte, 20 of
-// two or 10 of four, whichever has room for COUNT.
+// A sliding window with COUNT above 10 counts its hits in time slots: 40 slots of one byte, 20 of
+// two or 10 of four, whichever is the smallest that can count to COUNT.
 //
-// The n slots form a ring. Each is window/(n−1) long, rounded up, and a hit counts until n slots
-// after its own slot began. That is at least the window, so never too many hits pass, and at most
-// one slot more. (Slots of window/n would be too short: a hit at the end of a slot would leave
-// after n−1 slots, and up to twice COUNT could pass.) No hit counts after the line has expired, so
-// Retry never exceeds the window.
+// The n slots form a ring (package slotring). Each lasts window/(n−1), rounded up, and a hit counts
+// for n slots from the start of its own. That is at least the window, so there is no
+// over-admission, and at most one slot more. Slots of window/n would be too short: a hit at the end
+// of a slot would expire after n−1 slots, and up to twice COUNT could be allowed. No hit counts
+// after the entry has expired, so Retry never exceeds the window.
 //
-// aux/128 is the phase of the grid: by how much of a slot the slots are shifted. It is 0 in a new
-// line. A line that came from another node keeps the phase that its slots had there, rounded up. So
-// k moves make it stricter by k/128 of a slot, not by k slots.
+// param/128 is the phase: the fraction of a slot by which all slots are shifted. It is 0 in a new
+// entry. An imported entry keeps the phase that it had on the other node, rounded up. So k
+// transfers make it stricter by k/128 of a slot, not by k slots.
 
-// slotSize is for the kinds that have slots. The size of attempts is out of range, which slotring treats as FourBytes.
+// slotSize is for the kinds that have slots. For attempts it is above FourBytes, which slotring.New
+// treats as FourBytes.
 func (k kind) slotSize() slotring.Size { return slotring.Size(k - slots1) }
 
 func (e *entry) layout() slotring.Layout {
 	return slotring.New(e.kind().slotSize(), uint64(e.span()), e.param())
 }
 
-// A slotView is a copy of a line's slots at one instant, without the hits that no longer count. A
-// check makes it once, and uses it to count, to spend and to tell a wait.
+// A slotView is a copy of an entry's slots at one instant, without the expired hits. A check
+// computes it once, and uses it to count, to spend and to compute waits.
 type slotView struct {
 	layout  slotring.Layout
 	data    [5]uint64
 	current uint64 // the number of the slot that the instant is in
-	valid   bool   // false: the view was not made, or the line has changed since
+	valid   bool   // false: the view was not made, or the entry has changed since
 }
 
 // view fills in v. If now is before the last hit, the view is of the last hit's instant.
@@ -73,7 +74,7 @@ func (e *entry) slotsSpend(now bucket.Instant, hits uint64) {
 	e.slotsAdd(&v, now, hits)
 }
 
-// slotsAdd spends hits on the line, and keeps its view up to date.
+// slotsAdd spends hits on the entry, and keeps its view up to date.
 func (e *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 	span := e.span()
 	now = max(now, e.expiry()-span)
@@ -82,7 +83,8 @@ func (e *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 		n := addSat(v.layout.Hits(&v.data, v.current), hits)
 		if n > v.layout.MaxHits() {
 			if !v.layout.IsWidest() {
-				// The slot is full: COUNT was raised on the live line, or copies were added up.
+				// The slot overflows: COUNT was raised on the live entry, or generations were
+				// compacted.
 				e.data = v.data
 				e.convert(max(e.kind()+1, slidingKind(n)), 0)
 				e.view(v, now)
@@ -96,7 +98,7 @@ func (e *entry) slotsAdd(v *slotView, now bucket.Instant, hits uint64) {
 	}
 }
 
-// slotsRefund keeps the hits that no longer count: if the clock jumps back, they count again.
+// slotsRefund keeps expired hits: if the clock jumps backward, they count again.
 func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	g := e.layout()
 	span := e.span()
@@ -112,7 +114,7 @@ func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	if at >= 0 {
 		s := g.Slot(at)
 		if at+span <= now || s < first || at > last {
-			return true // they no longer count, or the line began anew since
+			return true // the hits have expired, or the entry has been reset since
 		}
 		for i := s; i <= min(s+1, end); i++ { // convert may have moved the hits to s+1
 			take(i)
@@ -131,13 +133,13 @@ func (e *entry) slotsRefund(now, at bucket.Instant, hits uint64) bool {
 	return false
 }
 
-// timedHits are hits of one line, and the latest time at which they may have been spent.
+// timedHits are hits of one entry, and the latest time at which they may have been spent.
 type timedHits struct {
 	at    bucket.Instant
 	count uint64
 }
 
-// hits lists the hits of a sliding line that count at now, oldest first.
+// hits lists the hits of a sliding entry that count at now, oldest first.
 func (e *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	h := buf[:0]
 	span := e.span()
@@ -158,13 +160,13 @@ func (e *entry) hits(now bucket.Instant, buf *[40]timedHits) []timedHits {
 	return h
 }
 
-// convert changes a sliding line to kind k, or to a coarser one if its counts need that. aux is the
-// new grid's phase.
+// convert changes a sliding entry to kind k, or to a coarser one if its counts require that. param
+// is the new phase.
 //
-// A line is converted when COUNT was raised while it was live, and when copies are added up. Kinds
-// only become coarser until the line expires. Every hit goes to the slot of the latest time at
-// which it may have been spent. So no hit leaves early, and none stays longer than one slot of the
-// new kind.
+// An entry is converted when COUNT was raised while it was live, and when generations are
+// compacted. Its kind only becomes coarser until it expires. Every hit moves to the slot of the
+// latest time at which it may have been spent. So no hit expires early, and none is extended by
+// more than one slot of the new kind.
 func (e *entry) convert(k kind, param uint64) {
 	var buf [40]timedHits
 	last := e.expiry() - e.span()
@@ -172,7 +174,7 @@ func (e *entry) convert(k kind, param uint64) {
 	e.setHits(k, param, last, h)
 }
 
-// setHits makes the line one of kind k or coarser, with these hits. last is the time of the last hit.
+// setHits makes the entry one of kind k or coarser, with these hits. last is the time of the last hit.
 func (e *entry) setHits(k kind, param uint64, last bucket.Instant, h []timedHits) {
 	span := e.span()
 again:

@@ -8,21 +8,21 @@ import (
 
 // A token bucket holds up to burst tokens, and refills COUNT of them per window.
 //
-// The line stores the tokens that were spent and have not come back yet: a whole number and a
-// fraction. The fraction's denominator is the window in µs, because in t µs the bucket refills
-// exactly t × COUNT of those parts. So nothing is ever rounded, whatever COUNT a check brings. The
-// time since the line was last written is refilled at the COUNT of the check that comes next.
+// The entry stores the missing tokens, which were spent and not yet refilled, as a whole number and
+// a fraction. The denominator is the window in µs, because in t µs the bucket refills exactly t ×
+// COUNT such parts. So nothing is rounded, whatever COUNT a check has. The time since the last
+// write is refilled at the COUNT of the next check.
 //
 // This is the generic cell rate algorithm (GCRA, ATM Forum TM 4.0), with tokens in place of the
 // theoretical arrival time.
 
-// The marks of a token bucket. aux says until when hits are lent.
+// The indexes in data of a token bucket.
 const (
 	tokenWhole        = iota // whole tokens that are missing
 	tokenPart                // and the fraction
-	tokenWritten             // as of which instant: that of the last spending
+	tokenWritten             // the instant of the last spend, to which the missing tokens refer
 	tokenNotFullSince        // when the bucket was last full; a receipt from before needs no refund
-	tokenMissing             // for refunds; see noteMissing
+	tokenMissing             // for refunds; see recordMissing
 )
 
 func (e *entry) writtenAt() bucket.Instant    { return bucket.Instant(e.data[tokenWritten]) }
@@ -37,7 +37,7 @@ func (e *entry) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64
 	return spentAfter(e.data[tokenWhole], e.data[tokenPart], uint64(now-at), count, uint64(e.span()))
 }
 
-// spentAfter returns what is still missing of so many tokens after elapsed µs.
+// spentAfter returns how many of the given tokens are still missing after elapsed µs.
 func spentAfter(whole, frac, elapsed uint64, count uint32, span uint64) (uint64, uint64) {
 	hi, lo := bits.Mul64(elapsed, uint64(count))
 	var q, r uint64
@@ -61,13 +61,13 @@ func spentAfter(whole, frac, elapsed uint64, count uint32, span uint64) (uint64,
 	return whole - q, frac - r
 }
 
-// refillIn returns how many tokens come back in a time of at most maxLoanTerm.
+// refillIn returns how many tokens are refilled in elapsed, which is at most maxLeaseTerm.
 func refillIn(elapsed bucket.Instant, count uint32, span bucket.Instant) (whole, frac uint64) {
 	n := uint64(elapsed) * uint64(count)
 	return n / uint64(span), n % uint64(span)
 }
 
-// refillTime returns how many µs it takes until so many tokens have come back, rounded up.
+// refillTime returns how many µs it takes to refill the given tokens, rounded up.
 func refillTime(whole, frac uint64, count uint32, span uint64) bucket.Instant {
 	hi, lo := bits.Mul64(whole, span)
 	lo, c := bits.Add64(lo, frac, 0)
@@ -88,15 +88,14 @@ func (e *entry) tokenUsed(now bucket.Instant, count uint32) uint64 {
 	return whole
 }
 
-// tokenWait returns the instant at which `need` tokens fewer are missing. A part of a token counts
-// as one.
+// tokenWait returns the instant by which `need` tokens are refilled. A fraction counts as one token.
 func (e *entry) tokenWait(now bucket.Instant, count uint32, need uint64) bucket.Instant {
 	now = max(now, e.refillStart(count))
 	whole, frac := e.tokenSpent(now, count)
 	if frac > 0 {
-		need-- // the part comes back first
+		need-- // the fraction is refilled first
 	}
-	// If the line was last written under a larger COUNT, it expires sooner than this COUNT would say.
+	// If the entry was last written under a larger COUNT, it expires sooner than this COUNT would say.
 	return min(now+refillTime(min(need, whole), frac, count, uint64(e.span())), e.expiry())
 }
 
@@ -110,29 +109,29 @@ func (e *entry) tokenSpend(now bucket.Instant, limit *bucket.Limit, hits uint64)
 	e.tokenWrite(now, min(whole+hits, maxMissing), frac, limit.Count)
 }
 
-// maxMissing is the most tokens that a line notes as missing. Charges can exceed every limit, and
-// PrepareInto refuses a record of 2^40 tokens, with its whole partition.
+// maxMissing caps the missing tokens. Charges can exceed any limit, and PrepareInto rejects a
+// record with 2^40 missing tokens, and its whole partition with it.
 const maxMissing = 1<<40 - 1
 
-// tokenWrite sets the missing tokens as of now, and the expiry that follows. Until when hits are
-// lent stays as it is.
+// tokenWrite sets the missing tokens as of now, and the resulting expiry. It preserves the end of a
+// lease.
 func (e *entry) tokenWrite(now bucket.Instant, whole, frac uint64, count uint32) {
 	if e.param() != 0 {
 		e.setLeasedUntil(e.leasedUntil(), now)
 	}
-	e.data[tokenWhole], e.data[tokenPart], e.data[tokenWritten] = whole, frac, uint64(now)
+	e.data[tokenWhole], e.data[tokenPart] = whole, frac
+	e.data[tokenWritten] = uint64(now)
 	e.setExpiry(now + refillTime(whole, frac, count, uint64(e.span())))
 }
 
-// leaseStep: aux counts steps of 2^12 µs (4 ms).
+// leaseStep is log2 of the unit in which param stores the end of a lease: 2^12 µs, about 4 ms.
 const leaseStep = 12
 
-// tokenLease spends hits that another member hands out until end; lend.go explains how they are charged.
+// tokenLease spends hits that another member may use until end. lease.go explains how they are charged.
 //
-// The line notes the end, because COUNT may be raised meanwhile. Then the time since the line was
-// written would refill faster than was assumed when the hits were lent. The bucket could be full
-// again, and the line forget hits that are still to be handed out. So under a COUNT above the one
-// that the line was written under, nothing refills until the end (refillStart).
+// The entry records the end because COUNT may be raised during the lease. The bucket would then
+// refill faster than the lease assumed, could become full, and would lose hits that are still to be
+// used. So under a COUNT above that of the last write, nothing refills until the end (refillStart).
 func (e *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits uint64) {
 	if now >= e.expiry() {
 		e.clear(token)
@@ -157,14 +156,12 @@ func (e *entry) tokenLease(now, end bucket.Instant, limit *bucket.Limit, hits ui
 	}
 }
 
-// leasedUntil returns the end of the last loan. If nothing is lent, it is not after the time at which
-// the line was written.
+// leasedUntil returns the end of the latest lease. Without a lease it is not after the last write.
 func (e *entry) leasedUntil() bucket.Instant {
 	return (e.writtenAt()>>leaseStep + bucket.Instant(e.param())) << leaseStep
 }
 
-// setLeasedUntil notes the end of a loan, rounded up to a whole step. `at` is the time as of which
-// the line is written.
+// setLeasedUntil records the end of a lease, rounded up to a whole step. `at` is the time of the write.
 func (e *entry) setLeasedUntil(until, at bucket.Instant) {
 	steps := bucket.Instant(0)
 	if until > at {
@@ -190,43 +187,43 @@ func (e *entry) refillStartLeased(count uint32) bucket.Instant {
 	return at
 }
 
-// tokenMissing packs two numbers. The low 22 bits are a number of tokens, the others a time in
-// steps of 1,024 µs. See noteMissing.
+// data[tokenMissing] packs a number of tokens into its low 22 bits, and a time in steps of 1,024 µs
+// into the rest. See recordMissing.
 const (
 	missingBits = 22
 	missingMask = 1<<missingBits - 1
 	missingStep = 10
 )
 
-// recordMissing notes how many tokens were missing when something is spent.
+// recordMissing records how many tokens are missing at a spend.
 //
-// A refund must not give back tokens that the bucket has refilled by itself. It did so if it would
-// have been full without the refunded hits. The line does not remember its whole past, but it knows
-// the least number of tokens that was missing at any spending since some time. If that is at least
-// as large as the refund, the bucket was never full without these hits, and all of them come back.
+// A refund must not return tokens that were already refilled, which is the case if the bucket would
+// have been full without the refunded hits. The entry cannot store every spend, so it tracks the
+// minimum of missing tokens over all spends since a start time. If that minimum is at least the
+// refund, the bucket was never full without these hits, and all of them are returned.
 //
-// The time begins anew when hardly any tokens are missing.
+// Tracking restarts when the bucket is nearly full.
 func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
 	switch {
 	case whole == 0 || whole < uint64(limit.Burst)/16:
 		e.resetMissing(at)
-	// The time began within this step. Receipts of this step do not use the number.
+		// Tracking started within this step, and receipts of this step do not use the minimum.
 	case uint64(at)>>missingStep < e.data[tokenMissing]>>missingBits:
 	case whole < e.data[tokenMissing]&missingMask:
 		e.data[tokenMissing] = e.data[tokenMissing]&^missingMask | whole
 	}
 }
 
-// resetMissing notes that hardly any tokens were missing at `at`, or that it is not known.
+// resetMissing restarts tracking at `at`, because the bucket was nearly full or the minimum is unknown.
 func (e *entry) resetMissing(at bucket.Instant) {
 	e.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
 }
 
-// tokenRefund gives back the tokens that are still missing because of these hits. Hits that were
-// lent count as spent when the loan ended; their receipt names that moment.
+// tokenRefund returns the tokens that are still missing because of these hits. Leased hits count as
+// spent at the end of the lease, which is the instant in their receipt.
 func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
 	if at >= 0 && at < e.notFullSince() {
-		return true // the bucket was full since, so they came back by themselves
+		return true // the bucket has been full since, so they were refilled
 	}
 	asOf := e.refillStart(count)
 	now = max(now, asOf)
@@ -235,8 +232,7 @@ func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) b
 	if back > whole || (back == whole && part >= frac) {
 		return false
 	}
-	// The line stays written as of the same instant, because that must remain the time of the last
-	// spending.
+	// Keep the time of the write, which must remain that of the last spend.
 	whole, frac = e.data[tokenWhole]-back, e.data[tokenPart]
 	if part > frac {
 		whole, frac = whole-1, frac+uint64(e.span())
@@ -246,11 +242,11 @@ func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) b
 }
 
 // tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower
-// bounds: what cannot have refilled in the time between `at` and the last spending, and what
-// noteMissing knows. If at < 0 the hits count as the latest ones.
+// bounds: what cannot have been refilled between `at` and the last spend, and the minimum that
+// recordMissing tracks. If at < 0, the hits count as the latest ones.
 //
-// It also lowers the number of noteMissing: without these hits, as many tokens fewer would have
-// been missing. When the number is used up it begins anew.
+// It also lowers that minimum, since fewer tokens would have been missing without these hits.
+// Tracking restarts when the minimum reaches 0.
 func (e *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
 	last := max(e.refillStart(count), e.leasedUntil())
 	if at < 0 {

@@ -7,40 +7,40 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/offheap"
 )
 
-// A entryTable is the hash table of a history. The lines lie in one row of places, sorted by ID,
-// with gaps between them.
+// An entryTable is the hash table of one generation: an array of entries, sorted by ID, with gaps.
+// It uses ordered linear probing.
 //
-// A key's home is the place Key × homes / 2^64, so homes rise with the keys. A line lies at its
-// home or behind it, with no gap in between. So the lines of one key lie together, a search passes
-// only smaller IDs, and a miss ends at the first larger one or at a gap. Removing a line moves the
-// lines behind it back, so there are no tombstones.
+// A key's home is the index Key × homes / 2^64, so homes increase with the keys. An entry is at or
+// after its home, with no gap in between. So the entries of one key are adjacent, a search passes
+// only smaller IDs, and a miss ends at the first larger ID or gap. Removal shifts the following
+// entries back, so there are no tombstones.
 //
-// The row does not wrap round: it has some places behind the last home. When it is 7/8 full it
-// grows by a sixteenth, in place, and the lines spread out within it. A line takes 75 bytes on
-// average, gaps included.
+// The array does not wrap around, but has some slack after the last home. When it is 7/8 full, it
+// grows in place by a sixteenth and is rehashed. An entry takes 75 bytes on average, including
+// gaps.
 //
-// A check computes where its line lies from what is in the partition's first cache line. So the
-// line is the only thing that it waits for memory for.
+// A check computes the address of its entry from the partition's first cache line, so the entry is
+// its only cache miss.
 //
-// The hash of a key is secret (Hasher), so callers cannot crowd one place with many keys. But they
-// can name any number of windows for one key, and all of its lines share a home. Hence a key has at
-// most maxKeyLines lines, and search goes on by halves in long runs.
+// The hash of a key is secret (Hasher), so callers cannot force collisions between keys. But they
+// can use any number of windows for one key, and those entries share a home. So a key has at most
+// maxKeyEntries entries, and long runs use binary search.
 type entryTable struct {
-	offheap.Row[entry]        // the last place is always empty
-	homes              uint64 // how many places are the home of some key; the rest is behind them
-	count              int    // lines in the row
+	offheap.Row[entry]        // the last element is always empty
+	homes              uint64 // how many indexes are the home of some key; the rest is slack
+	count              int    // number of entries
 }
 
-// maxKeyEntries bounds the lines of one key, and so the memory that one insertion moves (256 KiB,
+// maxKeyEntries bounds the entries of one key, and so the memory that one insertion moves (256 KiB,
 // about 10 µs). A policy has at most 1,000 rules.
 const maxKeyEntries = 4096
 
-// size returns the length of the row.
+// size returns the length of the array, including gaps.
 func (t *entryTable) size() int { return len(t.Items) }
 
 func (t *entryTable) at(i int) *entry { return &t.Items[i] }
 
-// home returns the first place at which a line of this key may lie.
+// home returns the first index at which an entry of this key may be.
 func (t *entryTable) home(key uint64) int {
 	hi, _ := bits.Mul64(key, t.homes)
 	return int(hi)
@@ -50,7 +50,7 @@ func (e *entry) before(id ID) bool {
 	return !e.empty() && (e.id.Key < id.Key || (e.id.Key == id.Key && e.id.Entry < id.Entry))
 }
 
-// search returns the place of the line with this ID, or else the place where it belongs.
+// search returns the index of the entry with this ID, or the index at which it would be inserted.
 func (t *entryTable) search(id ID) int {
 	i := t.home(id.Key)
 	for end := i + 8; t.at(i).before(id); {
@@ -62,15 +62,15 @@ func (t *entryTable) search(id ID) int {
 	return i
 }
 
-// binarySearch continues a search from place i. That works because "the line there is before id"
-// is true for every place up to the one sought, and false after it: behind a gap no line is before
-// id, as its home would be before the gap.
+// binarySearch continues a search from index i. The predicate "is before id" is monotonic despite
+// the gaps: an entry after a gap cannot be before id, because its home would then be before the
+// gap.
 func (t *entryTable) binarySearch(i int, id ID) int {
 	return i + sort.Search(t.size()-1-i, func(k int) bool { return !t.at(i + k).before(id) })
 }
 
-// find returns the line with this ID and family, or nil. The pointer is good until a line is
-// inserted or removed.
+// find returns the entry with this ID and family, or nil. Any insertion or removal invalidates the
+// pointer.
 func (t *entryTable) find(id ID, f family) *entry {
 	if t.count == 0 {
 		return nil
@@ -86,7 +86,7 @@ func (t *entryTable) find(id ID, f family) *entry {
 	}
 }
 
-// insert makes a line with this ID and kind. There must be none yet, and the caller must have
+// insert adds an entry with this ID and kind. It must not exist yet, and the caller must have
 // called grow(1).
 func (t *entryTable) insert(id ID, k kind) *entry {
 	for {
@@ -107,7 +107,7 @@ func (t *entryTable) insert(id ID, k kind) *entry {
 	}
 }
 
-// remove drops the line at place i. It moves back the lines behind it that are not at their home.
+// remove drops the entry at index i, and shifts back the following entries that are not at their home.
 func (t *entryTable) remove(i int) {
 	end := i + 1
 	for e := t.at(end); !e.empty() && t.home(e.id.Key) < end; e = t.at(end) {
@@ -118,7 +118,7 @@ func (t *entryTable) remove(i int) {
 	t.count--
 }
 
-// removeEntry drops the line that l points to, which must be in this table.
+// removeEntry drops e, which must point into this table.
 func (t *entryTable) removeEntry(e *entry) {
 	for i := t.search(e.id); ; i++ {
 		if t.at(i) == e {
@@ -128,7 +128,7 @@ func (t *entryTable) removeEntry(e *entry) {
 	}
 }
 
-// grow makes room for k more lines.
+// grow ensures capacity for k more entries.
 func (t *entryTable) grow(k int) {
 	n := uint64(t.count + k)
 	if t.Items != nil && n <= t.homes-t.homes/8 {
@@ -138,16 +138,15 @@ func (t *entryTable) grow(k int) {
 	t.rehash(size, slack(size))
 }
 
-// sizeFor returns how many places a row with so many homes has.
+// sizeFor returns the length of an array with the given number of homes.
 func sizeFor(size uint64) int { return offheap.Round[entry](int(size + slack(size))) }
 
-// slack returns how many places there should be behind the last home. respread takes more if these
-// are too few.
+// slack returns how many elements should follow the last home. rehash adds more if they are too few.
 func slack(size uint64) uint64 { return 4 + size/64 }
 
-// rehash spreads the lines over a row of at least `size` homes and `slack` places behind them. It
-// first moves all lines to the end of the row, and from there to their places. A line never moves
-// up in the second step, so none is overwritten.
+// rehash redistributes the entries in place, over at least `size` homes plus slack. It first packs
+// all entries at the end of the array, and then moves each to its final index. The second step
+// never increases an index, so it overwrites nothing.
 func (t *entryTable) rehash(size, slack uint64) {
 	for {
 		n := offheap.Round[entry](int(size + slack))
@@ -173,8 +172,8 @@ func (t *entryTable) rehash(size, slack uint64) {
 	}
 }
 
-// putInOrder moves the lines that wait from place i on to their places before end. It returns false
-// if they do not fit; then some still wait.
+// putInOrder moves the packed entries from index i on to their final indexes, below end. If they do
+// not fit, it stops and returns false.
 func (t *entryTable) putInOrder(i, end int) bool {
 	next := 0
 	for ; i < t.size(); i++ {
@@ -192,7 +191,7 @@ func (t *entryTable) putInOrder(i, end int) bool {
 	return true
 }
 
-// newEntryTable returns the table of lines that are sorted by ID.
+// newEntryTable builds a table from entries that are sorted by ID.
 func newEntryTable(a []entry) entryTable {
 	var t entryTable
 	if len(a) == 0 {
@@ -206,7 +205,8 @@ func newEntryTable(a []entry) entryTable {
 	return t
 }
 
-// removeIf removes all lines for which drop returns true, in one pass, and returns how many there were.
+// removeIf removes all entries for which drop returns true, in one pass, and returns how many there
+// were.
 func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	n, next := 0, 0
 	for i := range t.size() {
@@ -219,7 +219,7 @@ func (t *entryTable) removeIf(drop func(*entry) bool) int {
 			n++
 			continue
 		}
-		// Removing lines moves others only towards their homes, so `to` is never behind i.
+		// Removal only moves entries toward their homes, so `to` is never after i.
 		if to := max(next, t.home(e.id.Key)); to < i {
 			*t.at(to) = *e
 			*e = entry{}
@@ -232,7 +232,7 @@ func (t *entryTable) removeIf(drop func(*entry) bool) int {
 	return n
 }
 
-// ofKey returns the lines of a key, which lie together.
+// ofKey returns the entries of a key, as a slice of the table.
 func (t *entryTable) ofKey(key uint64) []entry {
 	if t.count == 0 {
 		return nil
@@ -247,11 +247,11 @@ func (t *entryTable) ofKey(key uint64) []entry {
 
 const entrySize = 64
 
-// bytes returns the memory of the row.
+// bytes returns the size of the array in bytes.
 func (t *entryTable) bytes() int64 { return int64(t.size()) * entrySize }
 
-// drop empties the table and frees its memory. Without it the memory would stay until the garbage
-// collector runs, which does not know how much there is.
+// drop empties the table and frees its memory immediately. The garbage collector does not account
+// for off-heap memory, so it might not run for a long time.
 func (t *entryTable) drop() {
 	t.Resize(0)
 	*t = entryTable{}

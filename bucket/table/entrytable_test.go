@@ -46,7 +46,7 @@ func TestLineTableAgainstMap(t *testing.T) {
 	}
 }
 
-// check returns an error unless all lines are sorted, at or behind their homes, and without gaps in
+// check returns an error unless all entries are sorted, at or behind their homes, and without gaps in
 // between.
 func (t *entryTable) check(n int) error {
 	if t.count != n {

@@ -8,32 +8,32 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A full table makes room for a new line by dropping another: an expired line if there is one, else
-// a line of attempts, else the line that expires first and does not deny. Memory pressure never
-// drops a line that denies. So a flood of new keys can reset a caller that is within its limit,
-// which is counted (Stats.Evicted), but it never lets one through that was denied.
+// A full table evicts an entry for each new one: an expired entry if there is one, else an entry of
+// attempts, else the first to expire among those that are not denying. A denying entry is never
+// evicted. So a flood of new keys can reset a caller that is within its limit (Stats.Evicted), but
+// never admits one that was denied.
 //
-// The search begins in the partition of the new line, and goes on through the others. It uses
-// TryLock there: two checks that search in each other's partitions would otherwise wait for each
-// other for ever. It ends as soon as it has seen evictSample lines and found something to drop.
+// The search starts in the partition of the new entry and continues through the others. It uses
+// TryLock on those, because two checks that search each other's partitions would otherwise
+// deadlock. It ends once it has sampled evictSample entries and found a candidate.
 //
-// If a whole partition has nothing to drop, it notes until when that is so: until its first line
-// expires (nothingToEvictUntil). After a round through all partitions the table notes the same. So
-// a flood of new keys against a table full of denying lines searches once, not once per key.
-// Whoever adds a line or makes one stop denying clears both hints.
+// A partition without a candidate stores a hint that is valid until its first entry expires
+// (nothingToEvictUntil). After a pass over all partitions, the table does the same. So a flood of
+// new keys against a table full of denying entries causes one search, not one per key. Adding an
+// entry or clearing a denying bit clears both hints.
 //
-// A single check looks at evictElsewhereLines lines of other partitions at most. If it finds
-// nothing among them, it is told that the table is full. The next check gets further, because the
-// partitions that were searched have their hints.
+// One check scans at most evictElsewhereEntries entries of other partitions. If it finds no
+// candidate, it reports a full table. The next check gets further, because the scanned partitions
+// have their hints.
 
-// An evictState is what a table knows of lines that could be evicted.
+// An evictState is the table-wide state of the search for entries to evict.
 type evictState struct {
 	cursor       atomic.Uint64 // the partition at which the next round begins
 	hintsCleared atomic.Uint64 // how often a partition cleared its hint
 	hint         atomic.Pointer[evictHint]
 }
 
-// An evictHint says that until an instant no partition has a line to drop. It is void if a
+// An evictHint says that until an instant no partition has an entry to drop. It is void if a
 // partition has cleared its own hint since the search began: the search may have passed that
 // partition before.
 type evictHint struct {
@@ -47,15 +47,15 @@ func (t *Table) nothingToEvict(now bucket.Instant) bool {
 	return h != nil && now < h.until && h.hintsCleared == t.evict.hintsCleared.Load()
 }
 
-// evictSample is how many lines are looked at if there are lines to drop. Of 64 lines, the one that
-// expires first is among the first thirtieth of all with probability 0.9.
+// evictSample is the sample size of an eviction. Of 64 entries, the first to expire is among the
+// earliest thirtieth of all with probability 0.9.
 const evictSample = 64
 
-// evictElsewhereEntries is how many lines of other partitions one check looks at: about 50 µs.
+// evictElsewhereEntries is how many entries of other partitions one check may scan: about 50 µs.
 const evictElsewhereEntries = 1 << 13
 
-// reserveEvicting reserves room for k new lines of this partition, and drops others if it must. It
-// spares the lines of wants. It returns false if there is no room.
+// reserveEvicting reserves capacity for k new entries in this partition, evicting others if
+// necessary. It never evicts the entries of reqs. It reports whether it succeeded.
 func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k int) bool {
 	if int64(k) > p.table.maxEntries.Load() {
 		return false
@@ -65,7 +65,7 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 			return false
 		}
 	}
-	// Each round drops at least one line, but other checks may take the room first.
+	// Each round drops at least one entry, but other checks may take the capacity first.
 	for range k + 100 {
 		if p.table.reserve(k) {
 			return true
@@ -74,8 +74,8 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 			return false
 		}
 	}
-	// After SetMaxLines, the table is above its maximum until Trim has caught up. The new lines
-	// then take the place of those that were just dropped.
+	// After SetMaxEntries, the table is above its maximum until Trim has caught up. The new entries
+	// then replace those that were just evicted.
 	if p.table.entries.Load() <= p.table.maxEntries.Load() {
 		return p.table.reserve(k)
 	}
@@ -83,7 +83,7 @@ func (p *Partition) reserveEvicting(now bucket.Instant, reqs []LimitRequest, k i
 	return true
 }
 
-// clearEvictHint clears the hint that nothing can be evicted, because a line was added or stopped
+// clearEvictHint clears the hint that nothing can be evicted, because an entry was added or stopped
 // denying.
 func (p *Partition) clearEvictHint() {
 	if p.nothingToEvictUntil != 0 {
@@ -92,7 +92,7 @@ func (p *Partition) clearEvictHint() {
 	}
 }
 
-// evictElsewhere drops lines of a partition other than p, and returns how many.
+// evictElsewhere drops entries of a partition other than p, and returns how many.
 func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 	if t.nothingToEvict(now) {
 		return 0
@@ -133,8 +133,8 @@ func (t *Table) evictElsewhere(now bucket.Instant, p *Partition) int {
 	return 0
 }
 
-// evict drops expired lines, or else the one line that can best be spared. It spares the lines of
-// wants. It returns how many lines it dropped and how many it looked at.
+// evict drops expired entries, or else the best candidate, but never an entry of reqs. It returns
+// how many entries it dropped and how many it scanned.
 func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, seen int) {
 	if now < p.nothingToEvictUntil || p.access == Frozen || p.preparedCount > 0 {
 		return 0, 0 // a frozen partition must reach the next holder as it is
@@ -164,11 +164,11 @@ type eviction struct {
 	now  bucket.Instant
 	reqs []LimitRequest
 
-	seen             int            // lines looked at
-	dropped          int            // expired lines that were dropped
-	skippedRequested bool           // a line of wants was spared, so there may be something to drop next time
-	nextExpiry       bucket.Instant // when the first of the denying lines expires, or its lockout ends
-	candidate        *entry         // the line that can best be spared
+	seen             int            // entries scanned
+	dropped          int            // expired entries that were dropped
+	skippedRequested bool           // an entry of reqs was skipped, so the next search may find a candidate
+	nextExpiry       bucket.Instant // when the first of the denying entries expires, or its lockout ends
+	candidate        *entry         // the best entry to evict so far
 	candidateTable   *entryTable    // and its table
 }
 
@@ -176,7 +176,7 @@ func (v *eviction) enough() bool {
 	return v.seen >= evictSample && (v.dropped > 0 || v.candidate != nil)
 }
 
-// scan looks through one table, from *cursor on.
+// scan searches one table, starting after *cursor.
 func (v *eviction) scan(t *entryTable, cursor *int) {
 	for c := 0; c < t.size() && !v.enough(); c++ {
 		*cursor++
@@ -185,7 +185,7 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 		}
 		i := *cursor
 		for e := t.at(i); !e.empty() && v.p.expired(e, v.now) && !v.isRequested(e); {
-			// remove moves the next line here. It may move the candidate too, but once something
+			// remove moves the next entry here. It may move the candidate too, but once something
 			// was dropped the candidate is not used.
 			t.remove(i)
 			v.dropped++
@@ -207,7 +207,7 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 	}
 }
 
-// evictBefore reports whether l can better be spared than m.
+// evictBefore reports whether e should be evicted before m.
 func (e *entry) evictBefore(m *entry) bool {
 	if a, b := e.kind() == attempts, m.kind() == attempts; a != b {
 		return a
@@ -224,13 +224,12 @@ func (v *eviction) isRequested(e *entry) bool {
 	return false
 }
 
-// EvictFor drops lines of other partitions, so that k lines can arrive in this one. This node is
-// about to hold it, so its lines are worth more than some that would only begin afresh. Lines that
-// deny are never dropped. The partitions for which first returns true lose lines first, then all
-// do. It returns how many lines it dropped.
+// EvictFor evicts entries of other partitions until k entries can be imported into this one. This
+// node is about to hold it, so its entries are worth more than ones that are not denying. Denying
+// entries are never evicted. It starts with the partitions for which first returns true, and
+// returns how many entries it dropped.
 //
-// The caller must not hold the lock of a partition. Partitions that are locked at the moment are
-// passed over.
+// The caller must not hold the lock of any partition. Locked partitions are skipped.
 func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int) bool) (dropped int) {
 	now = clamp(now)
 	t := p.table
@@ -258,9 +257,9 @@ func (p *Partition) EvictFor(now bucket.Instant, k int, first func(partition int
 	return dropped
 }
 
-// evictFraction drops a part (0 to 1) of the partition's lines, as long as needed returns true.
+// evictFraction drops up to a fraction (0 to 1) of the partition's entries, while needed returns true.
 func (p *Partition) evictFraction(now bucket.Instant, part float64, needed func() bool) (dropped int) {
-	for capacity := int(float64(p.entryCount())*part) + 1; dropped < capacity && needed(); {
+	for quota := int(float64(p.entryCount())*part) + 1; dropped < quota && needed(); {
 		n, _ := p.evict(now, nil)
 		if n == 0 {
 			break
@@ -270,5 +269,5 @@ func (p *Partition) evictFraction(now bucket.Instant, part float64, needed func(
 	return dropped
 }
 
-// evictStep is how much a partition loses before the next one must give, so that none loses all.
+// evictStep is the fraction that one partition loses in each round, so that none loses everything.
 const evictStep = 1.0 / 16

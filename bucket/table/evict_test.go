@@ -19,13 +19,13 @@ func openTable(parts, maxEntries int) *Table {
 	return t
 }
 
-// takeOn spends on the partition that the want belongs to.
+// takeOn spends on the partition that the limit request belongs to.
 func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w LimitRequest) bucket.Outcome {
 	t.Helper()
 	return take(t, tab.Partition(w.ID.Partition(len(tab.partitions))), now, hits, w)
 }
 
-// A small table with many partitions finds a line to drop in whichever partition it is.
+// A small table with many partitions finds an entry to drop in whichever partition it is.
 func TestEvictionFindsAnEvictableLineAnywhere(t *testing.T) {
 	tab := openTable(4093, 10)
 	for i := range 500 {
@@ -43,7 +43,7 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	var blocked []LimitRequest
 	for i := range 60 {
 		w := request(sliding(1, time.Hour), "blocked "+strconv.Itoa(i))
-		takeOn(t, tab, noon, 1, w) // the limit is used up: the line denies from here on
+		takeOn(t, tab, noon, 1, w) // the limit is used up: the entry denies from here on
 		blocked = append(blocked, w)
 	}
 	for i := range 3000 {
@@ -61,8 +61,8 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	}
 }
 
-// If every line denies, a new key finds no room, and finds that out without looking at each line
-// again. When a line stops denying or expires, there is room.
+// If every entry denies, a new key finds no capacity, and finds that out without looking at each entry
+// again. When an entry stops denying or expires, there is capacity.
 func TestFullOfDenyingLines(t *testing.T) {
 	const parts, entries = 7, 700
 	tab := openTable(parts, entries)
@@ -90,7 +90,7 @@ func TestFullOfDenyingLines(t *testing.T) {
 	}
 	full(now, 1001)
 
-	// A refund: the line no longer denies. In fact it is removed.
+	// A refund: the entry no longer denies. In fact it is removed.
 	w := request(sliding(5, time.Hour), "17")
 	refund(t, tab.Partition(w.ID.Partition(parts)), now, 1, 0, w)
 	if out := takeOn(t, tab, now, 1, key(1002)); !out.Allowed {
@@ -98,7 +98,7 @@ func TestFullOfDenyingLines(t *testing.T) {
 	}
 	full(now, 1003)
 
-	// A raised limit: the line allows hits again, so it may be dropped.
+	// A raised limit: the entry allows hits again, so it may be dropped.
 	if out := takeOn(t, tab, now, 1, request(sliding(5, time.Hour), "18")); !out.Allowed {
 		t.Fatalf("%+v", out)
 	}
@@ -114,14 +114,14 @@ func TestFullOfDenyingLines(t *testing.T) {
 	}
 }
 
-// No check looks through a whole large table. If it finds nothing among some thousands of lines,
-// the table counts as full. Later checks search further on, until one finds the line that can be
+// No check looks through a whole large table. If it finds nothing among some thousands of entries,
+// the table counts as full. Later checks search further on, until one finds the entry that can be
 // dropped.
 func TestSearchForRoomIsBounded(t *testing.T) {
 	const parts, entries = 8, 4 * evictElsewhereEntries
 	tab := openTable(parts, entries)
 	key := uint64(0)
-	in := func(part uint64, l bucket.Limit) LimitRequest { // a want in this partition
+	in := func(part uint64, l bucket.Limit) LimitRequest { // a limit request in this partition
 		key++
 		return LimitRequest{ID: ID{Key: key*0x9e3779b97f4a7c15&^(parts-1) | part, Entry: uint64(l.Window) << hashBits}, Limit: l}
 	}
@@ -182,7 +182,7 @@ func TestAttemptsAreDroppedFirst(t *testing.T) {
 	}
 }
 
-// A check that needs several new lines gets all of them or none.
+// A check that needs several new entries gets all of them or none.
 func TestSeveralLinesOrNone(t *testing.T) {
 	p := openTable(1, 4).Partition(0)
 	for _, k := range []string{"a", "b"} {
@@ -192,7 +192,7 @@ func TestSeveralLinesOrNone(t *testing.T) {
 	if out := take(t, p, noon, 1, ws...); !out.Full || p.Len() != 2 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
-	ws[2].Shadow = true // a shadow want never denies, so it does not fail if there is no room
+	ws[2].Shadow = true // a shadow limit request never denies, so it does not fail if there is no capacity
 	if out := allowed(t, p, noon, 1, ws...); out.Full || p.Len() != 4 {
 		t.Fatalf("%+v, %d lines", out, p.Len())
 	}
@@ -229,7 +229,7 @@ func TestClear(t *testing.T) {
 	allowed(t, p, noon, 1, w)
 }
 
-// If a refund finds nothing to give back, or COUNT was lowered below what is left, the line still
+// If a refund finds nothing to give back, or COUNT was lowered below what is left, the entry still
 // denies and must not be dropped.
 func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 	p := openPartition(3)
@@ -276,7 +276,7 @@ func TestConcurrentSearchForRoom(t *testing.T) {
 	wg.Wait()
 }
 
-// MakeRoomFor drops no line that denies, and begins with the partitions that the caller prefers.
+// EvictFor drops no entry that denies, and begins with the partitions that the caller prefers.
 func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 	const parts, max = 8, 800
 	table := NewTable(Config{Partitions: parts, MaxEntries: max})

@@ -2,10 +2,10 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// Expire drops expired lines from the next n partitions, in turn, and returns how many it dropped.
-// Call it regularly: it frees memory, and changes no answer, because an expired line counts
-// nothing. It locks one partition at a time, for one pass over its lines (about 2,000 in a table of
-// 8 million). Partitions that are mostly empty afterwards shrink.
+// Expire drops expired entries from the next n partitions, round-robin, and returns how many it
+// dropped. Call it regularly to free memory. It affects no decision, because expired entries count
+// nothing. It locks one partition at a time, for one pass over its entries (about 2,000 in a table
+// of 8 million), and shrinks partitions that are mostly empty.
 func (t *Table) Expire(now bucket.Instant, n int) int {
 	now = clamp(now)
 	dropped := 0
@@ -32,22 +32,22 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 	return dropped
 }
 
-// expireIn keeps an expired line for a moment if a copy elsewhere has yet to hear of its last change.
+// expireIn keeps expired entries whose last change has not been replicated yet.
 func (p *Partition) expireIn(t *entryTable, now bucket.Instant) int {
 	dropped := t.removeIf(func(e *entry) bool { return p.expired(e, now) && !p.hasUnsentChange(e, now) })
 	p.shrink(t, 1)
 	return dropped
 }
 
-// SetMaxEntries changes how many lines the table may have. If it has more, they stay until Trim drops
+// SetMaxEntries changes how many entries the table may have. If it has more, they stay until Trim drops
 // them.
 func (t *Table) SetMaxEntries(n int) { t.maxEntries.Store(int64(max(1, n))) }
 
-// MaxEntries returns how many lines the table may have.
+// MaxEntries returns how many entries the table may have.
 func (t *Table) MaxEntries() int { return int(t.maxEntries.Load()) }
 
-// Trim drops lines from the next n partitions, in turn, while the table has more than SetMaxLines
-// allows. Every partition loses the same share. Lines that deny stay. It returns how many lines it
+// Trim evicts entries from the next n partitions, round-robin, while the table is above MaxEntries.
+// Every partition loses the same fraction, and denying entries stay. It returns how many it
 // dropped.
 func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 	now = clamp(now)
@@ -61,7 +61,7 @@ func (t *Table) Trim(now bucket.Instant, n int) (dropped int) {
 	return dropped
 }
 
-// trim drops a share (0 to 1) of the partition's lines, and frees their memory.
+// trim evicts a fraction (0 to 1) of the partition's entries, and frees their memory.
 func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,8 +72,7 @@ func (p *Partition) trim(now bucket.Instant, part float64) (dropped int) {
 	return dropped
 }
 
-// shrink frees the memory that a table no longer needs, if that is more than one part in `parts` of
-// what it needs.
+// shrink frees a table's excess memory, if that is more than 1/parts of what it needs.
 func (p *Partition) shrink(t *entryTable, parts int) {
 	before, size := t.bytes(), uint64(t.count+t.count/4+4)
 	switch need := sizeFor(size); {

@@ -34,8 +34,8 @@ func TestExpire(t *testing.T) {
 	}
 }
 
-// A token bucket's line that would be expired by itself stays while the bucket still refills
-// another history, even if Expire moves the line.
+// A token bucket's entry that would be expired by itself stays while the bucket still refills
+// another generation, even if Expire moves the entry.
 func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	const keys = 200
 	p := openPartition(10 * keys)
@@ -62,7 +62,7 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	}
 }
 
-// If the table may have fewer lines than before, Trim drops some of every partition, but none that
+// If the table may have fewer entries than before, Trim drops some of every partition, but none that
 // denies, and frees their memory.
 func TestTrimKeepsDenyingLines(t *testing.T) {
 	const parts, entries, most = 8, 8000, 3000

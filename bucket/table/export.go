@@ -7,37 +7,37 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// MaxPartitionEntries bounds the lines of one partition, in all histories, so that it fits into one
-// message (4 MiB). That is 32 times the average in a table of the default size. Beyond it, checks
-// that need a new line are answered as if the table were full.
+// MaxPartitionEntries bounds the entries of one partition, in all generations, so that it fits into
+// one message (4 MiB). That is 32 times the average in a table of the default size. Beyond it,
+// checks that need a new entry are treated as if the table were full.
 const MaxPartitionEntries = 1 << 16
 
-// Export are the lines of a partition, or those that changed, ready to be sent or stored. They have
-// no instants, only durations as of the moment of the export.
+// An Export holds all entries of a partition, or the changed ones, ready to be sent or stored. It
+// contains no instants, only durations relative to the time of the export.
 type Export struct {
-	// Seq is the partition's count of changes at the export.
+	// Seq is the partition's sequence number at the export.
 	Seq uint64
-	// Full: these are all lines of the partition. Otherwise they are those that changed since the
-	// export before.
+	// Full means that the export has all entries. Otherwise it has those that changed since the
+	// previous export.
 	Full bool
-	// Generations are at most four, the own one first, each name once.
+	// Generations has at most four elements with distinct names, the own generation first.
 	Generations []GenerationExport
-	// Retired are histories that the partition no longer has.
+	// Retired are generations that the partition no longer has.
 	Retired []RetiredGeneration
 
-	at bucket.Instant // when they were exported, by the exporting node's clock; 0 after they have travelled
+	at bucket.Instant // the time of the export on the exporting node's clock; not encoded
 }
 
-// A GenerationExport is a history, or a part of it.
+// A GenerationExport is the part of an Export that belongs to one generation.
 type GenerationExport struct {
 	Name GenerationName
-	// Seq orders the copies of one history: the larger one is newer.
+	// Seq orders the exports of one generation: a higher one is newer.
 	Seq uint64
 	// Records are sorted by ID.
 	Records []Record
 }
 
-// Len returns how many lines there are.
+// Len returns how many entries there are.
 func (export *Export) Len() int {
 	n := 0
 	for i := range export.Generations {
@@ -46,10 +46,10 @@ func (export *Export) Len() int {
 	return n
 }
 
-// DropExpired takes out the lines that count no more at some time after the export.
+// DropExpired removes the entries that expire within the given time after the export.
 func (export *Export) DropExpired(after time.Duration) {
-	// The lines of a token bucket in several histories refill one after the other (sum.go), so
-	// their times add up.
+	// The entries of a token bucket in several generations refill one after the other
+	// (generation_sum.go), so their times add up.
 	refills := map[ID]bucket.Instant{}
 	for _, c := range export.Generations {
 		for i := range c.Records {
@@ -64,11 +64,11 @@ func (export *Export) DropExpired(after time.Duration) {
 	}
 }
 
-// ExportAll exports all lines as they are at now, and begins a new round of changes: the next
-// ExportChanges has what changed after it.
+// ExportAll exports all entries as of now, and resets change tracking: the next ExportChanges has
+// only later changes.
 //
-// Expired lines and lines of attempts are left out. Lines of windows below BackupMinWindow are only
-// exported if shortWindows is true.
+// It omits expired entries and entries of attempts. It includes windows below MinReplicatedWindow
+// only if shortWindows is true.
 func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,25 +76,25 @@ func (p *Partition) ExportAll(now bucket.Instant, shortWindows bool) *Export {
 	return p.changesLocked(new(Export), clamp(now), shortWindows)
 }
 
-// Snapshot is ExportAll for a reader that does not follow the changes. It begins no new round.
+// Snapshot is ExportAll without the reset of change tracking, for a reader that is not a replica.
 func (p *Partition) Snapshot(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.export(new(Export), clamp(now), true, shortWindows, false)
 }
 
-// ExportChanges exports the lines that changed since the last ExportChanges or ExportAll. Lines
-// that expired since are among them, so that the copy drops them too.
+// ExportChanges exports the entries that changed since the last ExportChanges or ExportAll. That
+// includes those that have expired since, so that the replica drops them too.
 //
-// If shortWindows is true, all lines of windows below BackupMinWindow come too; that is for the end
-// of a handoff. After histories were merged, everything is exported, and Lines.Whole is true.
+// If shortWindows is true, it also exports all entries of windows below MinReplicatedWindow, as the
+// end of a handoff requires. After a merge it exports everything, and sets Export.Full.
 func (p *Partition) ExportChanges(now bucket.Instant, shortWindows bool) *Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.changesLocked(new(Export), clamp(now), shortWindows)
 }
 
-// changesLocked is ExportChanges, and uses the memory of ls.
+// changesLocked is ExportChanges into the memory of export.
 func (p *Partition) changesLocked(export *Export, now bucket.Instant, shortWindows bool) *Export {
 	p.export(export, now, p.exportAllNext, shortWindows, true)
 	p.changedRanges = keyRanges{}
@@ -103,8 +103,7 @@ func (p *Partition) changesLocked(export *Export, now bucket.Instant, shortWindo
 	return export
 }
 
-// export exports all lines, or those that changed. The next export of changes does without them if
-// unmark is true.
+// export exports all entries, or the changed ones. If unmark is true, it clears their changed bits.
 func (p *Partition) export(export *Export, now bucket.Instant, all, shortWindows, unmark bool) *Export {
 	export.Seq = p.own.seq
 	export.Full = all
@@ -137,7 +136,7 @@ func (p *Partition) export(export *Export, now bucket.Instant, all, shortWindows
 	return export
 }
 
-// eachChanged calls f with every changed line in these ranges of keys, and unmarks it.
+// eachChanged calls f with every changed entry in these ranges of keys, and unmarks it.
 func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	if gen.count == 0 {
 		return
@@ -159,7 +158,7 @@ func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	})
 }
 
-// add adds a history without records, and reuses the memory of one that was there before.
+// add appends a generation without records, reusing memory from an earlier export.
 func (export *Export) add(name GenerationName, seq uint64) *GenerationExport {
 	n := len(export.Generations)
 	if n == cap(export.Generations) {

@@ -7,36 +7,33 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A member that keeps a copy of a partition for a crash is sent the lines that changed, every few
-// milliseconds.
+// The holder sends changed entries to a partition's replicas every few milliseconds.
 //
-// Each line has a bit for that: it changed since it was last exported. To find these lines without
-// looking at all, the partition has a small map: a bit for each of 256 ranges of keys, set if a
-// line in the range may have changed. Lines are sorted by key, so those of a range lie together,
-// and moving them does not touch the map.
+// Each entry has a bit that is set if it changed since its last export. To avoid a full scan, the
+// partition also has a bitmap of 256 key ranges that may contain changed entries. Entries are
+// sorted by key, so a range is contiguous, and moving an entry does not affect the bitmap.
 //
-// Two sorts of lines take no part in this, do not raise Seq and are not copied for a crash: lines
-// of windows below BackupMinWindow, and lines of attempts.
+// Entries of attempts and of windows below MinReplicatedWindow are not replicated, and do not
+// increase Seq.
 
-// MinReplicatedWindow is the shortest window whose lines are copied for a crash. A shorter one is
-// nearly over before anybody notices the crash, and its lines change so often that they would be
-// most of what is sent. A handoff brings them too.
+// MinReplicatedWindow is the shortest window that is replicated. A shorter one is nearly over
+// before a crash is detected, and changes so often that it would dominate the traffic. A handoff
+// still transfers it.
 const MinReplicatedWindow = 5 * time.Second
 
 // This does not compile if a permit can be too short to be replicated.
 const _ = uint64(bucket.MinPlaceWindow - bucket.Window(MinReplicatedWindow/time.Millisecond))
 
-// minReplicatedID separates the two sorts: ID.Line is below it exactly if the window is below
-// BackupMinWindow.
+// minReplicatedID is the lowest ID.Entry with a window of at least MinReplicatedWindow.
 const minReplicatedID = uint64(MinReplicatedWindow/time.Millisecond) << hashBits
 
 func (id ID) short() bool { return id.Entry < minReplicatedID }
 
-// keepChangedFor is how long an expired line is kept if a copy has yet to hear of its change. It is
-// longer than it takes to send changes again that were not acknowledged.
+// keepChangedFor is how long an expired entry is kept if its last change has not been replicated.
+// It is longer than the retransmission of unacknowledged changes takes.
 const keepChangedFor = bucket.Instant(5 * time.Second / time.Microsecond)
 
-// keyRangeBits: there are 256 ranges of keys, each with about eight lines in a table of 8 million.
+// keyRangeBits gives 256 key ranges, each with about eight entries in a table of 8 million.
 const keyRangeBits = 8
 
 // keyRanges has a bit for each range of keys.
@@ -56,21 +53,22 @@ func (r *keyRanges) each(f func(first, last uint64)) {
 	}
 }
 
-// Seq returns the partition's count of changes. It rises with every change that a copy should have.
+// Seq returns the partition's sequence number, which increases with every change that is replicated.
 func (p *Partition) Seq() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.own.seq
 }
 
-// SetSeq makes the count of changes go on from seq. It never lowers it.
+// SetSeq raises the sequence number to seq. It never lowers it.
 func (p *Partition) SetSeq(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.own.seq = max(p.own.seq, seq)
 }
 
-// recordChange notes that a line has changed. Every check calls it, so it is short enough to be inlined.
+// recordChange tracks a change for replication. Every check calls it, so it is kept small enough to
+// be inlined.
 func (p *Partition) recordChange(e *entry) {
 	if e.id.Entry >= minReplicatedID {
 		p.own.seq++
@@ -80,22 +78,22 @@ func (p *Partition) recordChange(e *entry) {
 	}
 }
 
-// markChanged marks a line as changed since the last export.
+// markChanged marks an entry as changed since the last export.
 func (p *Partition) markChanged(e *entry) {
 	e.header |= changedMask
 	p.changedRanges.set(e.id.Key)
 	if e.kind() != token || len(p.others) == 0 {
 		return
 	}
-	// A token bucket refills its histories one after the other. Copies of its lines only add up if
-	// they are all exported at the same instant.
+	// A token bucket refills its generations in sequence, so their records only add up if they are
+	// exported at the same instant.
 	var buf [maxGenerations]*entry
 	for _, m := range p.entriesOf(e.id, tokenFamily, buf[:0]) {
 		m.header |= changedMask
 	}
 }
 
-// markDenying notes that the line denies. That keeps it under memory pressure, here and in a copy.
+// markDenying protects the entry from eviction, here and on the replicas.
 func (p *Partition) markDenying(e *entry) {
 	if !e.denying() {
 		e.setDenying()
@@ -103,20 +101,19 @@ func (p *Partition) markDenying(e *entry) {
 	}
 }
 
-// exportsChangesOf reports whether a copy will hear of the line's changes.
+// exportsChangesOf reports whether the entry's changes are replicated.
 func (p *Partition) exportsChangesOf(e *entry) bool {
 	return p.hasReplica && !e.id.short() && e.kind() != attempts
 }
 
-// hasUnsentChange reports whether an expired line must stay, because a copy has yet to hear of its
-// change.
+// hasUnsentChange reports whether an expired entry must stay until its last change is replicated.
 func (p *Partition) hasUnsentChange(e *entry, now bucket.Instant) bool {
 	return p.hasReplica && e.changed() && now < e.expiry()+keepChangedFor
 }
 
-// MarkChangedAgain is for exported lines that no member has acknowledged. They count as changed
-// again, so the next ExportChanges has them, and Seq rises. If the partition was shut meanwhile, it
-// does nothing: the changes are those of another holder.
+// MarkChangedAgain marks the entries of an unacknowledged export as changed, so the next
+// ExportChanges resends them with a higher Seq. It does nothing if the partition was closed
+// meanwhile, because the changes then belong to another holder.
 func (p *Partition) MarkChangedAgain(export *Export) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -147,8 +144,8 @@ func (p *Partition) markRecordChanged(gen *generation, r *Record, at bucket.Inst
 	}
 	e := gen.find(r.ID, r.family())
 	if e == nil {
-		// The line was removed meanwhile. An empty one takes its place until the copy has heard of
-		// that. If there is no room for it, the copy counts its hits for longer than necessary.
+		// The entry was removed meanwhile, so insert a tombstone until the removal is replicated.
+		// Without capacity for it, the replica counts the hits for longer than necessary.
 		if !p.hasReplica || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 			return
 		}

@@ -68,7 +68,7 @@ func TestSeq(t *testing.T) {
 	rose("a hit under it", true)
 }
 
-// Lines of short windows are only exported at the end of a handoff, lines of attempts never.
+// Entries of short windows are only exported at the end of a handoff, entries of attempts never.
 func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	short, long := request(sliding(5, time.Second), "k"), request(sliding(5, time.Minute), "k")
@@ -115,7 +115,7 @@ func TestSnapshotKeepsTheChanges(t *testing.T) {
 	}
 }
 
-// If a refund empties a line, the copy hears of it, even if Expire runs before that is acknowledged.
+// If a refund empties an entry, the copy hears of it, even if Expire runs before that is acknowledged.
 func TestCopyHearsOfRefundedLines(t *testing.T) {
 	w := request(sliding(5, time.Minute), "k")
 	for _, swept := range []bool{false, true} {
@@ -157,8 +157,8 @@ func TestMarkChangedAgainWhenShut(t *testing.T) {
 	}
 }
 
-// A token bucket refills its histories in turn, and the order changes when one is written. So the
-// lines of all histories are exported together.
+// A token bucket refills its generations in turn, and the order changes when one is written. So the
+// entries of all generations are exported together.
 func TestTokenLinesTravelTogether(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	w := request(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
@@ -168,7 +168,7 @@ func TestTokenLinesTravelTogether(t *testing.T) {
 	s.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, s, noon, 20, w)
 	p.Merge(prepare(t, p, noon+second, s.Snapshot(noon+second, false)))
-	q.Replace(prepare(t, q, noon+11*second, p.ExportAll(noon+11*second, false))) // the own line is refilled first
+	q.Replace(prepare(t, q, noon+11*second, p.ExportAll(noon+11*second, false))) // the own entry is refilled first
 	allowed(t, p, noon+12*second, 1, w)                                          // now the other one is
 	q.Apply(prepare(t, q, noon+12*second, p.ExportChanges(noon+12*second, false)))
 	if a, b := take(t, q, noon+13*second, 0, w).Current, take(t, p, noon+13*second, 0, w).Current; a != b {
@@ -176,7 +176,7 @@ func TestTokenLinesTravelTogether(t *testing.T) {
 	}
 }
 
-// A line whose change is never exported does not stay long after it has expired, because nobody may
+// An entry whose change is never exported does not stay long after it has expired, because nobody may
 // ever ask for the change.
 func TestUnsentChangesExpire(t *testing.T) {
 	p := openPartition(10)
@@ -191,7 +191,7 @@ func TestUnsentChangesExpire(t *testing.T) {
 	}
 }
 
-// Every change reaches the copy, while others spend, refund and expire lines.
+// Every change reaches the copy, while others spend, refund and expire entries.
 func TestConcurrentChangesReachTheCopy(t *testing.T) {
 	p, q := openPartition(10000), openPartition(10000)
 	p.SetGeneration(GenerationName{Epoch: 1})

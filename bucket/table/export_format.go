@@ -6,12 +6,11 @@ import (
 	"fmt"
 )
 
-// The format of Lines, on the wire and on disk. All numbers are little-endian words of 64 bits:
+// The format of an Export, on the wire and on disk. All numbers are little-endian 64-bit words:
 //   - Seq
-//   - the number of histories (8 bits), of past histories (8 bits), and whether the lines are whole
-//     (1 bit)
-//   - for each past history: epoch, start ID, Seq
-//   - for each history: epoch, start ID, Seq, number of records, and the records, eight words each
+//   - the number of generations (8 bits), the number of retired generations (8 bits), Full (1 bit)
+//   - for each retired generation: epoch, start ID, Seq
+//   - for each generation: epoch, start ID, Seq, number of records, and the records of eight words each
 
 // Sizes in bytes.
 const (
@@ -21,10 +20,10 @@ const (
 	recordSize           = 64
 )
 
-// ErrBadExport: these bytes were not made by AppendLines.
+// ErrBadExport is returned for bytes that are not a valid encoding of an Export.
 var ErrBadExport = errors.New("bucket: malformed counter data; it may be truncated or come from an incompatible release")
 
-// AppendExport appends the lines in the format above: at most 4 MiB and some 350 bytes.
+// AppendExport appends the encoding of an export, which takes at most 4 MiB plus about 350 bytes.
 func AppendExport(dst []byte, export *Export) []byte {
 	put := binary.LittleEndian.AppendUint64
 	dst = put(dst, export.Seq)
@@ -62,16 +61,16 @@ func (r *Record) read(b []byte) {
 	}
 }
 
-// ReadExport reads what AppendLines wrote, and returns the bytes behind it. It allocates no more
-// than b is long, and no more than MaxPartitionLines records. Its error is ErrBadLines. PrepareInto
-// checks what the records say.
+// ReadExport decodes what AppendExport wrote, and returns the remaining bytes. It allocates at most
+// len(b) bytes and MaxPartitionEntries records. Its error is ErrBadExport. It does not validate the
+// records; PrepareInto does.
 func ReadExport(b []byte) (export *Export, rest []byte, err error) {
 	export = new(Export)
 	rest, err = export.read(b)
 	return export, rest, err
 }
 
-// read is ReadLines, and reuses the memory of ls. After an error ls is empty.
+// read is ReadExport into the memory of export, which is empty after an error.
 func (export *Export) read(b []byte) (rest []byte, err error) {
 	defer func() {
 		if err != nil {
@@ -88,19 +87,19 @@ func (export *Export) read(b []byte) (rest []byte, err error) {
 	export.Generations = export.Generations[:0]
 	head := get(b[8:])
 	b = b[exportHeaderSize:]
-	histories, past := int(head&0xff), int(head>>8&0xff)
+	generations, retired := int(head&0xff), int(head>>8&0xff)
 	export.Full = head>>16 == 1
-	if head>>17 != 0 || histories > maxGenerations || past > maxRetired || len(b) < past*retiredSize {
-		return nil, fmt.Errorf("read counters of %d histories after %d past histories: %w", histories, past, ErrBadExport)
+	if head>>17 != 0 || generations > maxGenerations || retired > maxRetired || len(b) < retired*retiredSize {
+		return nil, fmt.Errorf("read counters of %d generations after %d retired generations: %w", generations, retired, ErrBadExport)
 	}
-	for range past {
+	for range retired {
 		export.Retired = append(export.Retired, RetiredGeneration{GenerationName{get(b), get(b[8:])}, get(b[16:])})
 		b = b[retiredSize:]
 	}
 	left := uint64(MaxPartitionEntries)
-	for range histories {
+	for range generations {
 		if len(b) < generationHeaderSize {
-			return nil, fmt.Errorf("read a history from %d bytes: %w", len(b), ErrBadExport)
+			return nil, fmt.Errorf("read a generation from %d bytes: %w", len(b), ErrBadExport)
 		}
 		c := export.add(GenerationName{get(b), get(b[8:])}, get(b[16:]))
 		n := get(b[24:])

@@ -34,7 +34,7 @@ func TestWireFormat(t *testing.T) {
 	}
 }
 
-// A count on the wire makes ReadLines allocate no more than the bytes that follow, and never more
+// A count on the wire makes ReadExport allocate no more than the bytes that follow, and never more
 // than a partition may have.
 func TestReadLinesRefuses(t *testing.T) {
 	good := AppendExport(nil, someExport(t))
@@ -77,7 +77,7 @@ func TestReadLinesRefuses(t *testing.T) {
 }
 
 // What is read is written again as the same bytes. Whatever a partition does with it, its count of
-// lines stays right.
+// entries stays right.
 func FuzzReadLines(f *testing.F) {
 	f.Add(AppendExport(nil, someExport(f)))
 	f.Add(AppendExport(nil, &Export{Seq: 9, Full: true}))

@@ -7,52 +7,53 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Packed has the lines of many partitions in one piece of memory. Every 50 ms a node sends and gets
-// thousands of lines, most of them alone in their partition. As Lines, each would take several
-// places in memory.
+// Packed holds the encoded exports of many partitions in one buffer. Every 50 ms a node sends and
+// receives thousands of entries, most of them the only change in their partition. An Export for
+// each would need several allocations.
 //
-// The lines of a partition are changes of one history (packedchanges.go), or Lines in the format of
-// AppendLines. Four bytes before them say how many lines there are, and in the highest bit, which
-// format they have.
+// Each partition is encoded either as changes of one generation (export_packed_changes.go) or by
+// AppendExport. A four-byte prefix has the number of entries, and the format in its highest bit.
 type Packed struct {
 	bytes []byte
-	ends  []uint32       // where the lines of each partition end
-	count int            // how many lines all partitions have
+	ends  []uint32       // where the entries of each partition end
+	count int            // how many entries all partitions have
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
-	entries  Export       // memory for changes that do not go from the table to bytes directly
-	received []entry      // memory for changes on their way from bytes to the table
-	rotation slotRotation // how their slots turn
+	entries  Export       // scratch memory for the general path
+	received []entry      // scratch memory for Apply
+	rotation slotRotation // cached for the entries in received
 }
 
 const (
 	packedHeaderSize = 4
-	packedChanges    = 1 << 31 // set if changes of one history follow
+	packedChanges    = 1 << 31 // set if changes of one generation follow
 )
 
 // Reset empties x. What is added next was exported at that instant, by the exporting node's clock.
 func (x *Packed) Reset(at bucket.Instant) {
-	x.bytes, x.ends, x.count, x.at = x.bytes[:0], x.ends[:0], 0, clamp(at)
+	x.bytes = x.bytes[:0]
+	x.ends = x.ends[:0]
+	x.count = 0
+	x.at = clamp(at)
 }
 
 // At returns the instant that Reset was given.
 func (x *Packed) At() bucket.Instant { return x.at }
 
-// Add adds the lines of the next partition.
+// Add adds the entries of the next partition.
 func (x *Packed) Add(export *Export) {
 	x.bytes = binary.LittleEndian.AppendUint32(x.bytes, uint32(export.Len()))
 	x.bytes = AppendExport(x.bytes, export)
 	x.end(export.Len())
 }
 
-// end notes that the lines of a partition end here.
+// end finishes the current partition.
 func (x *Packed) end(entries int) {
 	x.count += entries
 	x.ends = append(x.ends, uint32(len(x.bytes)))
 }
 
-// AddBytes adds the lines of the next partition as Bytes has returned them. It does not check them:
-// Read does.
+// AddBytes adds the next partition in the encoding that Bytes returns. ReadInto and Apply validate it.
 func (x *Packed) AddBytes(b []byte) {
 	x.bytes = append(x.bytes, b...)
 	n := 0
@@ -62,16 +63,16 @@ func (x *Packed) AddBytes(b []byte) {
 	x.end(min(n, MaxPartitionEntries))
 }
 
-// Len returns how many lines there are. Of lines that have travelled it returns what their sender says.
+// Len returns the number of entries. For received bytes, it is what the sender claims.
 func (x *Packed) Len() int { return x.count }
 
-// Size returns how many bytes all lines take.
+// Size returns how many bytes all entries take.
 func (x *Packed) Size() int { return len(x.bytes) }
 
 // Capacity returns how many bytes x has memory for. A caller uses it to decide whether to keep x.
 func (x *Packed) Capacity() int { return cap(x.bytes) }
 
-// Bytes returns the lines of partition k, counted in the order in which they were added.
+// Bytes returns the entries of partition k, counted in the order in which they were added.
 func (x *Packed) Bytes(k int) []byte {
 	begin := uint32(0)
 	if k > 0 {
@@ -80,7 +81,7 @@ func (x *Packed) Bytes(k int) []byte {
 	return x.bytes[begin:x.ends[k]]
 }
 
-// ReadInto reads the lines of partition k into ls, and reuses its memory. Its error is ErrBadLines.
+// ReadInto decodes partition k into export, and reuses its memory. Its error is ErrBadExport.
 func (x *Packed) ReadInto(export *Export, k int) error {
 	b := x.Bytes(k)
 	if len(b) < packedHeaderSize {

@@ -10,33 +10,32 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// Nearly all that a holder sends to a replica is changes of a partition with one history. They go
-// from the table to bytes, and from bytes to the table. All others take the general way, over Lines
-// and Prepared: AddChanges and Apply find out which way to take. The general way takes two to three
-// times as long, which is a tenth of the CPU of a busy node (BenchmarkChanges in
-// node/internal/cluster/control).
+// Nearly all replication traffic is changes of partitions with one generation. This fast path
+// encodes them straight from the table and decodes them straight into it. Everything else takes the
+// general path through Export and Prepared, which is two to three times as slow: a tenth of the CPU
+// of a busy node (BenchmarkChanges in node/internal/cluster/control).
 //
-// The format, in little-endian words of 64 bits where nothing else is said:
-//   - the partition's count of changes; the epoch and the start ID of the history
-//   - for each line, sorted by ID: a byte that says what follows; Key; Line, or only its lower half
-//     (32 bits) if the window is that of the line before; Clock; the marks that are not 0
+// The format, in little-endian 64-bit words unless stated otherwise:
+//   - the partition's sequence number, and the epoch and start ID of the generation
+//   - for each entry, sorted by ID: a byte of flags; ID.Key; ID.Entry, or only its lower 32 bits if
+//     the window is that of the previous entry; Header; the words of Data that are not 0
 //
-// These are the fields of a Record, with one exception. The slots of a sliding window mostly lie as
-// they do in the holder's table (asStored). Then aux is the phase of the holder's grid. The replica
-// turns the slots to its own clock. To that end the message says when it was exported (Packed.At).
+// These are the fields of a Record, with one exception. The slots of a sliding window are usually
+// sent as the holder stores them (rawSlots), with the holder's phase as param. The replica rotates
+// them to its own clock, using the time of the export (Packed.At).
 
 const (
 	changesHeaderSize = packedHeaderSize + 24
-	// The byte before a line has a bit for each of its marks that follows, and these two.
+	// The flags of an entry have a bit for each word of Data that follows, and these two.
 	sameWindow = 1 << 5
-	rawSlots   = 1 << 6 // slots as they lie in the holder's table
-	// minChangeSize and mostChange are the least and the largest number of bytes of a line.
+	rawSlots   = 1 << 6 // the slots are as the holder stores them
+	// minChangeSize and maxChangeSize bound the encoded size of an entry.
 	minChangeSize = 1 + 8 + 4 + 8
 	maxChangeSize = 1 + recordSize
 )
 
 // AddChanges exports the changes of the next partition, as Partition.ExportChanges does, and adds
-// them. It returns the partition's count of changes.
+// them. It returns the partition's sequence number.
 func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,7 +59,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	return p.own.seq
 }
 
-// appendChange appends a line as it is at now. before is the window of the line before.
+// appendChange encodes an entry as of now. before is the window of the previous entry.
 func (gs *generationSet) appendChange(dst []byte, e *entry, now bucket.Instant, before bucket.Window) []byte {
 	var r Record
 	head := byte(0)
@@ -95,8 +94,8 @@ func (gs *generationSet) appendChange(dst []byte, e *entry, now bucket.Instant, 
 	return dst[:len(dst)+n]
 }
 
-// readChange reads what appendChange wrote, and returns how many bytes that were: 0 if the bytes
-// are no line. r must be the line before. stored says that the slots lie as in the holder's table.
+// readChange decodes what appendChange wrote and returns its size, or 0 if it is malformed. r must
+// hold the previous record. stored reports the flag rawSlots.
 func (r *Record) readChange(b []byte) (size int, stored bool) {
 	head := b[0]
 	size = minChangeSize + 8*bits.OnesCount8(head&(sameWindow-1))
@@ -128,8 +127,8 @@ func (r *Record) readChange(b []byte) (size int, stored bool) {
 	return size, head&rawSlots != 0
 }
 
-// rawEntry makes l the line as it is in the holder's table. It returns false for one that
-// appendChange does not write in this way.
+// rawEntry decodes a record with rawSlots into e, on the holder's clock. It returns false if the
+// record is invalid.
 func (r *Record) rawEntry(e *entry, at bucket.Instant) bool {
 	k := r.kind()
 	w := r.ID.Window()
@@ -142,7 +141,7 @@ func (r *Record) rawEntry(e *entry, at bucket.Instant) bool {
 	return slots1 <= k && k <= slots4 && bucket.MinWindow <= w && w <= bucket.MaxWindow && 0 < left && left <= w.Micros() && phase <= paramMask
 }
 
-// readChanges is ReadInto for changes of one history.
+// readChanges is ReadInto for changes of one generation.
 func (x *Packed) readChanges(export *Export, b []byte) error {
 	export.Seq = 0
 	export.Full = false
@@ -182,16 +181,18 @@ func (x *Packed) readChanges(export *Export, b []byte) error {
 	return nil
 }
 
-// Apply puts the changes of partition k into p, as they are at now. They must make the count of
-// changes that seq says.
+// Apply applies the changes of partition k to p, as of now. Their sequence number must be seq.
 //
-// It returns false and changes nothing if these are not changes of p's own history, if there is no
-// room, or if anything is wrong. Then the caller must take the general way, which says why:
-// ReadInto, Partition.PrepareInto and Partition.Apply.
+// It returns false and changes nothing if they are not changes of p's own generation, do not fit,
+// or are invalid. The caller must then take the general path, which reports the error: ReadInto,
+// Partition.PrepareInto and Partition.Apply.
 func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool {
 	b, get := x.Bytes(k), binary.LittleEndian.Uint64
 	now = clamp(now)
-	if len(b) < changesHeaderSize || get(b[packedHeaderSize:]) != seq || !x.readReceived(b[changesHeaderSize:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.received))|packedChanges {
+	if len(b) < changesHeaderSize || get(b[packedHeaderSize:]) != seq {
+		return false
+	}
+	if !x.readReceived(b[changesHeaderSize:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.received))|packedChanges {
 		return false
 	}
 	name := GenerationName{get(b[packedHeaderSize+8:]), get(b[packedHeaderSize+16:])}
@@ -216,7 +217,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	return true
 }
 
-// readReceived makes lines from bytes.
+// readReceived decodes b into x.received, and reports whether it is valid.
 func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
 	x.received = x.received[:0]
 	var r Record
@@ -241,27 +242,26 @@ func (x *Packed) readReceived(b []byte, now bucket.Instant) bool {
 	return true
 }
 
-// A sliding window has a ring of slots (slots.go). Where the ring begins depends on the node's
-// clock. So when a line goes from a holder's table into that of a replica as it is, its ring must
-// be turned.
+// The position of a sliding window's slots in their ring depends on the node's clock
+// (entry_slots.go). So a replica must rotate slots that it receives as the holder stores them.
 
-// A slotRotation says how the slots of a line turn from the holder's clock to this node's. It is the
-// same for most lines of one message.
+// A slotRotation converts slots from the holder's clock to this node's. It is the same for most
+// entries of one message, so it is cached.
 type slotRotation struct {
-	// These say which lines it is for.
+	// The cache key.
 	window bucket.Window
-	layout uint64         // kind and phase, as in line.clock
-	ahead  bucket.Instant // this node's clock less the holder's
+	layout uint64         // kind and phase, as in entry.header
+	ahead  bucket.Instant // this node's clock minus the holder's
 
 	span  bucket.Instant
 	from  slotring.Layout
 	turn  uint64 // the slot that the ring begins with here
-	phase uint64 // of the grid here, rounded up
+	phase uint64 // on this node, rounded up
 	late  uint64 // by how many µs each slot begins later because of that
 }
 
-// rotateSlots makes a line of the holder's table one of this node's. It returns false if the last hit
-// would fall into the slot before its own. That is rare. Record.line can read such a line.
+// rotateSlots converts an entry from the holder's clock to this node's. It returns false in the
+// rare case that the last hit would move to the previous slot. Record.entry handles that case.
 func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
 	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.id.Window() || t.layout != layout || t.ahead != ahead {
 		*t = newSlotRotation(e, ahead)
@@ -291,5 +291,13 @@ func newSlotRotation(e *entry, ahead bucket.Instant) slotRotation {
 		phase = 0
 		moved++
 	}
-	return slotRotation{window: e.id.Window(), ahead: ahead, span: e.span(), from: g, turn: uint64((-moved%slots + slots) % slots), phase: phase, late: late}
+	return slotRotation{
+		window: e.id.Window(),
+		ahead:  ahead,
+		span:   e.span(),
+		from:   g,
+		turn:   uint64((-moved%slots + slots) % slots),
+		phase:  phase,
+		late:   late,
+	}
 }

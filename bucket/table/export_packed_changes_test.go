@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Whatever the bytes are: Packed.Apply stores no line that Prepare would refuse, and where it
+// Whatever the bytes are: Packed.Apply stores no entry that Prepare would refuse, and where it
 // refuses, nothing has changed.
 func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
@@ -78,7 +78,7 @@ func TestStoredSlotsTravel(t *testing.T) {
 	for range randomRuns(20_000) {
 		l, sent, ahead := randomSlots(r)
 		b := binary.LittleEndian.AppendUint32(nil, 1|packedChanges)
-		b = put(put(put(b, 5), 1), 1) // the count of changes, and the name of the history
+		b = put(put(put(b, 5), 1), 1) // the sequence number, and the name of the generation
 		b = put(put(append(b, rawSlots|0b11111), l.id.Key), l.id.Entry)
 		b = put(b, uint64(l.expiry()-sent)<<expiryShift|l.param()<<recordParamShift|uint64(l.kind()))
 		for _, m := range l.data {
@@ -124,7 +124,7 @@ func TestChangesWithoutRoom(t *testing.T) {
 	}
 }
 
-// No bytes may break anything. The lines that they make can be spent on and sent on.
+// No bytes may break anything. The entries that they make can be spent on and sent on.
 func FuzzChanges(f *testing.F) {
 	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	s.spend(20)

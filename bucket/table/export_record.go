@@ -8,24 +8,23 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// A Record is one line, ready to be sent: eight words of 64 bits. It has durations instead of
+// A Record is the exported form of an entry: eight 64-bit words. It has durations instead of
 // instants, so the clocks of two nodes need not agree.
 type Record struct {
 	ID ID
-	// Header has from the top: 52 bits, the time in µs from the export until the line expires; 8
-	// bits aux; 1 bit denying; 3 bits kind. 0 µs says that the line counts no more.
+	// Header has, from the most significant bit: 52 bits for the µs from the export until the entry
+	// expires, 8 bits param, 1 bit denying and 3 bits kind. 0 µs marks an expired or removed entry.
 	Header uint64
-	// Data depend on the kind:
-	//   - exact: aux marks. Each is how long before the last hit its own hit was, in the window's
-	//     units, rounded down. So no hit is older on arrival than it was.
-	//   - slots: the slots in order, that of the last hit at the end. aux says how far into its
-	//     slot the last hit was, in 256ths, rounded down. If hits are lent, the last hit is up to a
-	//     slot ahead of the export.
-	//   - fixed: hits; µs until the window ends (negative: it has ended, but its end is remembered); µs
-	//     since it began. aux is firstHit, inZone or 0.
-	//   - token: whole tokens that are missing; the fraction; µs since the bucket was full. What was
-	//     refilled until the export is subtracted already, at the COUNT that the line was last written
-	//     under.
+	// Data depends on the kind:
+	//   - exact: param ages. Each is the time from its hit to the last hit, in the window's units,
+	//     rounded down, so an import never makes a hit older.
+	//   - slots: the slots in order, ending with that of the last hit. param is the position of the
+	//     last hit within its slot, in 256ths, rounded down. During a lease, the last hit is up to
+	//     a slot after the export.
+	//   - fixed: the hits; µs until the window ends (negative if it has ended); µs since it started.
+	//     param is firstHit, inZone or 0.
+	//   - token: whole missing tokens; the fraction; µs since the bucket was full. The refill up to the
+	//     export is already subtracted, at the COUNT of the entry's last write.
 	Data [5]uint64
 }
 
@@ -33,11 +32,11 @@ const recordParamShift = 4
 
 func (r *Record) kind() kind { return kind(r.Header & kindMask) }
 
-// left returns how long after the export the line expires.
+// left returns how long after the export the entry expires.
 func (r *Record) left() bucket.Instant { return bucket.Instant(r.Header >> expiryShift) }
 func (r *Record) family() family       { return families[r.Header&kindMask] }
 
-// record returns the line as it is at now.
+// record exports an entry as of now.
 func (gs *generationSet) record(e *entry, now bucket.Instant) Record {
 	if gs.expired(e, now) {
 		return Record{ID: e.id, Header: uint64(e.kind())}
@@ -49,7 +48,7 @@ func (gs *generationSet) record(e *entry, now bucket.Instant) Record {
 	return r
 }
 
-// record is the part of Partition.record that needs no other line.
+// record is the part of generationSet.record that does not depend on other generations.
 func (e *entry) record(now bucket.Instant) Record {
 	r := Record{ID: e.id, Data: e.data}
 	param := uint64(0)
@@ -57,7 +56,7 @@ func (e *entry) record(now bucket.Instant) Record {
 	case exact:
 		span := e.span()
 		last, shift := e.expiry()-span, exactShift(span)
-		now = max(now, last) // if the clock jumped back, it counts as being at the last hit
+		now = max(now, last) // if the clock jumped backward, export as of the last hit
 		left := e.exactExpired(now)
 		param = e.param() - left
 		m := entry{id: e.id}
@@ -71,8 +70,8 @@ func (e *entry) record(now bucket.Instant) Record {
 		if now >= g.Start(newest+1) {
 			g.ClearPassed(&r.Data, newest, g.Slot(now))
 		} else if now < last-bucket.Instant(g.Width) {
-			// The clock jumped back. (Less than a slot is no jump: if hits are lent, the line has
-			// seen an instant ahead.)
+			// The clock jumped backward. Less than a slot is not a jump, because a lease moves the
+			// last hit into the future.
 			now = last
 		}
 		r.Data = g.Rotated(&r.Data, newest+1)
@@ -85,17 +84,16 @@ func (e *entry) record(now bucket.Instant) Record {
 	return r
 }
 
-// clampToTwoWindows cuts a time of a fixed window to two windows before or after the export. Nodes of the
-// release before refuse a record with more, and with it the whole partition. A line has more if it
-// was folded, if it was just dropped (dropLine), or if the clock jumped back.
+// clampToTwoWindows limits a duration in the record of a fixed window to two windows in either
+// direction. The previous release rejects a larger one, and the whole partition with it. An entry
+// can exceed the bound after compaction, after dropEntry, or if the clock jumped backward.
 func (e *entry) clampToTwoWindows(d bucket.Instant) bucket.Instant {
 	return min(max(d, -2*e.span()), 2*e.span())
 }
 
-// tokenRecord subtracts what was refilled. The bucket refills its histories one after the other
-// (sum.go), each for as long as its tokens take at the COUNT that its line was written under. So
-// the copy says what is missing of this history after its turn so far. Then copies of several
-// histories add up to what is missing of all.
+// tokenRecord subtracts what was refilled. The bucket refills its generations in sequence
+// (generation_sum.go), each for as long as its tokens take at the COUNT of its last write. The
+// record has what is still missing of this generation, so the records of all generations add up.
 func (gs *generationSet) tokenRecord(e *entry, now bucket.Instant, r *Record) {
 	var buf [maxGenerations]*entry
 	entries := gs.entriesOf(e.id, tokenFamily, buf[:0])
@@ -135,8 +133,8 @@ func portion(whole, frac uint64, a, b bucket.Instant, span uint64) (uint64, uint
 	return whole, frac
 }
 
-// entry returns the line of the record, with instants of this node's clock. It returns false for a
-// record that no export makes.
+// entry converts the record to an entry on this node's clock. It returns false if the record is
+// invalid.
 func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	e := entry{id: r.ID, header: r.Header & (denyingMask | kindMask), data: r.Data}
 	left := r.left()
@@ -154,7 +152,7 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	case exact:
 		ok = ok && param <= maxExact && e.exactFromRecord(last, param)
 	case slots1, slots2, slots4:
-		// If hits are lent until an instant ahead, the line expires a window after that.
+		// During a lease, the entry expires one window after the end of the lease.
 		if g := slotring.New(k.slotSize(), uint64(span), 0); left > span && left <= span+bucket.Instant(g.Width) {
 			ok = true
 		}
@@ -171,14 +169,14 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 		ok = false
 	}
 	if ok && left == 0 {
-		// The line counts no more. Of a fixed window, the end does not matter then.
+		// The entry has expired, so even the end of a fixed window is irrelevant.
 		e = entry{id: e.id, header: uint64(k)}
 		e.setExpiry(now)
 	}
 	return e, ok
 }
 
-// exactFromRecord turns the ages of the hits into marks.
+// exactFromRecord converts the ages of the hits to timestamps.
 func (e *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 	shift := exactShift(e.span())
 	units := exactUnits(last, shift)
@@ -195,30 +193,31 @@ func (e *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 	return true
 }
 
-// slotsFromRecord lays the slots out on a grid of this node's clock. Each slot of the record
-// becomes one of ours, which begins with it, or up to 1/128 of a slot later: a phase is rounded up.
-// If the last hit came before that, it counts as the first one of its slot.
+// slotsFromRecord maps the record's slots to this node's clock. Each becomes a local slot that
+// starts at the same time, or up to 1/128 of a slot later, because the phase is rounded up. A last
+// hit before that start moves to the start of its slot.
 func (e *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	span := e.span()
 	width := slotring.New(e.kind().slotSize(), uint64(span), 0).Width
 	begin := last - bucket.Instant(into*width>>8)
-	s, off := uint64(begin+slotring.Bias)/width, uint64(begin+slotring.Bias)%width // without a phase, it begins in our slot s
+	// without a phase, it begins in our slot s
+	s, off := uint64(begin+slotring.Bias)/width, uint64(begin+slotring.Bias)%width
 	phase := (off<<slotring.PhaseBits + width - 1) / width
 	if phase > paramMask { // the beginning of the next slot
 		s, phase = s+1, 0
 	}
 	g := slotring.New(e.kind().slotSize(), uint64(span), phase)
-	// The record's ring begins with our slot s+1, and ours with slot 0. So it is turned back by s+1
-	// slots, which is (n-1)*(s+1) forward.
+	// The record's ring starts with local slot s+1, and the entry's with slot 0. So it is rotated
+	// back by s+1 slots, which is (n-1)*(s+1) forward.
 	e.data = g.Rotated(&e.data, (g.SlotCount()-1)*(s+1))
 	e.header = e.header&(denyingMask|kindMask) | phase<<paramShift
 	e.setExpiry(max(last, g.Start(s)) + span)
 }
 
-// fixedFromRecord keeps an end that is not aligned to our clock. If it lies in the second half of
-// our window, it keeps the line until our own boundary (fixed.go).
+// fixedFromRecord preserves an end that is unaligned on this node's clock. If it is in the second
+// half of a local window, the entry is kept until the local boundary (entry_fixed.go).
 func (e *entry) fixedFromRecord(now bucket.Instant, param uint64) {
-	// earlier releases have stored them uncut
+	// Earlier releases stored these without clamping.
 	until, since := e.clampToTwoWindows(bucket.Instant(e.data[1])), e.clampToTwoWindows(bucket.Instant(e.data[2]))
 	end := now + until
 	e.data[fixedEnds], e.data[fixedBegan] = uint64(end), uint64(now-since)

@@ -39,7 +39,7 @@ func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 	return l, last + bucket.Instant(r.Int64N(int64(l.span()))), bucket.Instant(r.Int64N(int64(48*hour))) - 24*hour
 }
 
-// checkTransferred compares what counts of a line at its holder and on a node whose clock is ahead.
+// checkTransferred compares what counts of an entry at its holder and on a node whose clock is ahead.
 func checkTransferred(t *testing.T, l, here *entry, sent, ahead bucket.Instant) {
 	t.Helper()
 	width, last := bucket.Instant(l.layout().Width), l.expiry()-l.span()
@@ -54,7 +54,7 @@ func checkTransferred(t *testing.T, l, here *entry, sent, ahead bucket.Instant) 
 	}
 }
 
-// Windows that began with their first hits overlap, and are folded into one that is longer than two
+// Windows that began with their first hits overlap, and are compacted into one that is longer than two
 // of them. Earlier releases have stored its beginning as it is.
 func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	p, w := openPartition(10), request(withAlgorithm(sliding(5, time.Hour), bucket.FirstHitWindow, 0), "k")

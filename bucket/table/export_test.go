@@ -51,7 +51,7 @@ func (p *pair) fail(format string, args ...any) {
 	p.t.Fatalf(format, args...)
 }
 
-// request returns a want of one of a few keys. The windows of all limits are copied.
+// request returns a limit request of one of a few keys. The windows of all limits are copied.
 func (p *pair) request() LimitRequest {
 	w := lawRequests[p.r.IntN(len(lawRequests))]
 	if w.ID.short() {
@@ -69,7 +69,7 @@ func (p *pair) step() {
 	case 0:
 		p.now += bucket.Instant(p.r.Int64N(int64(40 * second)))
 	case 1:
-		// otherwise an expired line may be removed before its change was exported
+		// otherwise an expired entry may be removed before its change was exported
 		if p.now < p.exportedAt+keepChangedFor {
 			p.holder.table.Expire(p.now, 1)
 		}
@@ -160,7 +160,7 @@ func (p *pair) compare() {
 				got, want := take(p.t, p.replica, at+p.shift, 0, w).Current, take(p.t, p.holder, at, 0, w).Current
 				before := take(p.t, p.holder, max(at-late, p.now), 0, w).Current
 				if w.Limit.Algorithm == bucket.TokenBucket {
-					before++ // each line rounds a part of a token up
+					before++ // each entry rounds a part of a token up
 				}
 				if got < want || got > before {
 					p.fail("%v of %s: %v later the copy has %d, the holder %d, and a little before %d", w.Limit, k, at-p.now, got, want, before)

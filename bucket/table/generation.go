@@ -7,9 +7,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A GenerationName names a history: the epoch and start ID of the node that claimed the partition and
-// began it. The name stays when the partition is handed over. The zero name is that of a partition
-// that nobody has named yet.
+// A GenerationName identifies a generation by the epoch and start ID of the node that claimed the
+// partition. A handoff keeps the name. The zero name belongs to a partition that was never claimed.
 type GenerationName struct{ Epoch, StartID uint64 }
 
 func (n GenerationName) compare(o GenerationName) int {
@@ -18,14 +17,14 @@ func (n GenerationName) compare(o GenerationName) int {
 
 // A generation is what was spent in a partition since a node claimed it.
 //
-// A partition has more than one after a split or a crash: two nodes held it at the same time, or
-// the new holder got an older copy late. Each history has its own line for a key. All of them count
-// (sum.go), and only the own one is written.
+// A partition has several after a network partition or a crash: two nodes held it at the same time,
+// or the new holder received an older replica late. Each generation has its own entry for a key.
+// All of them count (generation_sum.go), but checks write to only one, called the own generation.
 type generation struct {
 	entryTable
-	// seq orders the copies of this history: it rises with every change. For the own history it is
-	// also the partition's count of changes (Seq), which must never fall. So when another history
-	// becomes the own one, it goes on from the larger of the two.
+	// seq orders the exports of this generation, and increases with every change. That of the own
+	// generation is also the partition's Seq, which must never decrease. So a generation that
+	// becomes the own one continues from the higher of the two.
 	seq  uint64
 	name GenerationName // unique within the partition
 }
@@ -38,13 +37,12 @@ type generationSet struct {
 	others []*generation // at most maxGenerations-1 between calls
 }
 
-// maxGenerations is how many histories a partition may have: the own one, and three that count besides.
+// maxGenerations allows the own generation and three others.
 const maxGenerations = 4
 
-// SetGeneration makes the named history the one that checks write to. After a handoff the partition
-// has a copy of it, and the history goes on. After a claim it has none, and a new history begins.
-// The history that was written before keeps counting. If there are too many now, the two oldest of
-// the others are folded into one (fold.go).
+// SetGeneration selects the generation that checks write to. After a handoff the partition already
+// has it, and it continues. After a claim a new one starts. The previous generation keeps counting.
+// If there are too many now, the two oldest are compacted (generation_compact.go).
 func (p *Partition) SetGeneration(name GenerationName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +65,7 @@ func (p *Partition) SetGeneration(name GenerationName) {
 	p.exportAllNext = true
 }
 
-// generationNamed returns the history with this name, or nil.
+// generationNamed returns the generation with this name, or nil.
 func (gs *generationSet) generationNamed(name GenerationName) *generation {
 	if gs.own.name == name {
 		return &gs.own
@@ -80,14 +78,14 @@ func (gs *generationSet) generationNamed(name GenerationName) *generation {
 	return nil
 }
 
-// retire notes an empty history as past. The caller takes it out of the partition.
+// retire adds an empty generation to the retired ones. The caller removes it from the partition.
 func (p *Partition) retire(gen *generation) {
 	p.freeEntries(gen)
 	p.retired.add(RetiredGeneration{gen.name, gen.seq})
 }
 
-// dropEmptyGenerations removes the other histories that have no lines. Checks are faster if only one
-// history is left.
+// dropEmptyGenerations removes the other generations that have no entries. Checks are faster if
+// only one generation is left.
 func (p *Partition) dropEmptyGenerations() {
 	p.others = slices.DeleteFunc(p.others, func(gen *generation) bool {
 		if gen.count == 0 {
@@ -97,7 +95,7 @@ func (p *Partition) dropEmptyGenerations() {
 	})
 }
 
-// limitGenerations folds the oldest histories until there are at most maxHistories.
+// limitGenerations compacts the oldest generations until there are at most maxGenerations.
 func (p *Partition) limitGenerations() {
 	if len(p.others) >= maxGenerations {
 		p.dropEmptyGenerations()
@@ -107,7 +105,7 @@ func (p *Partition) limitGenerations() {
 	}
 }
 
-// generations yields all histories, the own one first.
+// generations yields all generations, the own generation first.
 func (gs *generationSet) generations(yield func(*generation) bool) {
 	if !yield(&gs.own) {
 		return
@@ -119,7 +117,7 @@ func (gs *generationSet) generations(yield func(*generation) bool) {
 	}
 }
 
-// entriesOf appends the lines that all histories have for an ID.
+// entriesOf appends the entries that all generations have for an ID.
 func (gs *generationSet) entriesOf(id ID, f family, to []*entry) []*entry {
 	for gen := range gs.generations {
 		if e := gen.find(id, f); e != nil {
@@ -129,8 +127,8 @@ func (gs *generationSet) entriesOf(id ID, f family, to []*entry) []*entry {
 	return to
 }
 
-// expired reports whether nothing spent on the line counts any more. The lines of a token bucket in
-// several histories refill one after the other (sum.go), so none of them is expired before all are.
+// expired reports whether nothing in the entry counts. The entries of a token bucket in several
+// generations refill in sequence (generation_sum.go), so they expire together.
 func (gs *generationSet) expired(e *entry, now bucket.Instant) bool {
 	if now < e.expiry() {
 		return false
@@ -141,7 +139,7 @@ func (gs *generationSet) expired(e *entry, now bucket.Instant) bool {
 	var buf [maxGenerations]*entry
 	entries := gs.entriesOf(e.id, tokenFamily, buf[:0])
 	if !slices.Contains(entries, e) {
-		// lineTable.removeIf moves lines while it calls this, so find may miss l.
+		// entryTable.removeIf moves entries while it calls this, so find may miss e.
 		entries = append(entries, e)
 	}
 	return now >= fullAgainAt(entries)

@@ -5,29 +5,29 @@ import (
 	"slices"
 )
 
-// If a partition has too many histories, the two oldest of the others are folded into one, line by
-// line. That happens if it is claimed again and again within one window, or after a split.
+// If a partition has too many generations, the two oldest are compacted into one, entry by entry.
+// That happens if it is claimed repeatedly within one window, or after a network partition. The own
+// generation is never compacted.
 //
-// Compared with the two lines apart, the folded line obeys these laws:
-//   - Nothing that counts leaves sooner.
-//   - A hit in a sliding window counts for at most one slot longer, of the folded line's kind. Ten
-//     hits and fewer stay exact.
-//   - Two fixed windows that ran at the same time become one, with the later end. Their ends differ
-//     only if the two holders' clocks did. If they did not run at the same time, the earlier one is
-//     over.
-//   - A token bucket is exact, except for what the older line refilled until the later one was written.
-//     That is computed at the COUNT that the older one was last written under, as in a Record.
+// Compared with the two separate entries, the compacted one has these properties:
+//   - No hit expires sooner.
+//   - A hit in a sliding window counts for at most one slot longer, of the compacted entry's kind. Up
+//     to ten hits stay exact.
+//   - Two overlapping fixed windows become one, with the later end. Their ends differ only by the
+//     clock skew of the holders. If they do not overlap, the earlier one has ended.
+//   - A token bucket is exact, except for what the older entry refilled until the newer one was
+//     written. That is computed at the COUNT of the older one's last write, as in a Record.
 //
-// The name of the result is computed from the two names, so nodes that fold the same histories
-// agree on it. The two names are remembered as past: a later copy of either contains what is
-// already counted here, so it is ignored. Hits that only that copy had are lost, which is the price
-// of a fifth history.
+// The name of the result is derived from the two names, so nodes that compact the same generations
+// agree on it. Both names are retired: a later export of either overlaps with what is counted here,
+// so it is ignored. Hits that only that export had are lost, which is the price of a fifth
+// generation.
 
-// compactOldest folds the two others with the lowest names.
+// compactOldest compacts the two other generations with the lowest names.
 func (p *Partition) compactOldest() {
 	slices.SortFunc(p.others, func(a, b *generation) int { return a.name.compare(b.name) })
 	older, newer := p.others[0], p.others[1]
-	past := []RetiredGeneration{{older.name, compactedSeq}, {newer.name, compactedSeq}}
+	retired := []RetiredGeneration{{older.name, compactedSeq}, {newer.name, compactedSeq}}
 	name := compactedName(older.name, newer.name)
 	to, from := newer, older // the smaller one is put into the larger one
 	if from.count > to.count {
@@ -55,8 +55,8 @@ func (p *Partition) compactOldest() {
 	to.name, to.seq = name, addSat(older.seq, newer.seq)
 	p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == from })
 	if twin != nil {
-		// Another node has folded the same two, and its result was merged here. Of two copies of a
-		// history the newer one counts. With both, no other node would take the partition.
+		// Another node compacted the same two, and its result was merged here. Keep the newer one:
+		// other nodes reject a partition that has a name twice.
 		if twin.seq > to.seq {
 			twin = to
 		}
@@ -64,21 +64,21 @@ func (p *Partition) compactOldest() {
 		p.freeEntries(twin)
 		p.others = slices.DeleteFunc(p.others, func(h *generation) bool { return h == twin })
 	}
-	p.retired.add(past...)
+	p.retired.add(retired...)
 	p.table.compacted.Add(1)
 	p.exportAllNext = true
 	p.clearEvictHint()
 }
 
-// compactedName returns the name of two histories in one. Its epoch is that of the later one, and its
-// start ID is no node's.
+// compactedName returns the name of two compacted generations. It has the later epoch, and a hash
+// instead of a start ID.
 func compactedName(a, b GenerationName) GenerationName {
 	x := (a.Epoch+1)*0x9e3779b97f4a7c15 ^ a.StartID
 	x = bits.RotateLeft64(x*0xbf58476d1ce4e5b9, 31) ^ (b.Epoch+1)*0x94d049bb133111eb ^ b.StartID
 	return GenerationName{max(a.Epoch, b.Epoch), x * 0x9e3779b97f4a7c15}
 }
 
-// compactEntry adds what l counts to m. Both are still in their histories.
+// compactEntry adds what e counts to m. Both are still in their generations.
 func (gs *generationSet) compactEntry(m, e *entry) {
 	flags := (m.header | e.header) & denyingMask
 	switch m.kind() {
@@ -116,7 +116,7 @@ func (e *entry) compactSliding(o *entry) {
 		return
 	}
 	aux := uint64(0)
-	if newer.kind() == k { // on the newer line's own grid its hits stay where they are
+	if newer.kind() == k { // keep the newer entry's phase, so that its hits do not move
 		aux = newer.param()
 	}
 	e.setHits(max(k, slots1), aux, last, h)
@@ -139,8 +139,8 @@ func (e *entry) compactFixed(o *entry) {
 	*e = later
 }
 
-// compactToken makes one line of two, written when the later one was. It has the later one's tokens,
-// and so many of the older one's that the bucket takes as long to refill as before.
+// compactToken combines two token entries as of the later write. The result has the newer entry's
+// missing tokens, plus enough of the older one's that the refill takes as long as before.
 func (gs *generationSet) compactToken(m, e *entry) {
 	older, newer := *e, *m
 	if older.writtenAt() > newer.writtenAt() {

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// compactedAndNot returns a partition with random histories, and a copy of it in which the two oldest
-// are folded.
+// compactedAndNot returns a partition with random generations, and a copy of it in which the two oldest
+// are compacted.
 func compactedAndNot(t testing.TB, seed uint64, others int) (apart, together *Partition, now bucket.Instant) {
 	apart, now = openPartition(1000), noon+110*second
 	for n := range uint64(others) {
@@ -37,7 +37,7 @@ func compactedAndNot(t testing.TB, seed uint64, others int) (apart, together *Pa
 	return apart, together, now
 }
 
-// A folded history never counts less than the two did, and no hit for longer than one slot more.
+// A compacted generation never counts less than the two did, and no hit for longer than one slot more.
 func TestFoldedHistoriesCountTheSame(t *testing.T) {
 	for seed := range uint64(randomRuns(120)) {
 		apart, together, now := compactedAndNot(t, seed, 2+int(seed%2))
@@ -59,7 +59,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 				switch w.Limit.Algorithm {
 				case bucket.TokenBucket:
 					later = take(t, apart, at, 0, w).Current
-					before = later + 1 // each line rounds a part of a token up
+					before = later + 1 // each entry rounds a part of a token up
 				case bucket.FixedWindow:
 					before = take(t, apart, at, 0, w).Current
 				}
@@ -71,7 +71,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 	}
 }
 
-// coarsest returns the length of the widest slot or unit that the want's lines have.
+// coarsest returns the length of the widest slot or unit that the limit request's entries have.
 func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	wide := bucket.Instant(1)
 	for _, l := range p.entriesOf(w.ID, familyOf(w.Limit.Algorithm), nil) {
@@ -83,8 +83,8 @@ func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 	return wide
 }
 
-// Compared with a model that knows the time of every hit, folding never lets too many pass,
-// whatever the kinds, grids and clocks of the lines.
+// Compared with a model that knows the time of every hit, compaction never lets too many pass,
+// whatever the kinds, layouts and clocks of the entries.
 func TestFoldingIsNeverOver(t *testing.T) {
 	for seed := range uint64(randomRuns(1000)) {
 		r := rand.New(rand.NewPCG(seed, 6))
@@ -114,7 +114,7 @@ func TestFoldingIsNeverOver(t *testing.T) {
 	}
 }
 
-// A fifth claim is never refused. It folds two histories, and everything still counts.
+// A fifth claim is never refused. It compacts two generations, and everything still counts.
 func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(100, time.Minute), "k")
@@ -135,7 +135,7 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	if n := len(p.Snapshot(noon, true).Retired); n != maxRetired {
 		t.Errorf("%d past histories are known, want the last %d", n, maxRetired)
 	}
-	// Copies of folded histories are ignored, even with a higher Seq.
+	// Copies of compacted generations are ignored, even with a higher Seq.
 	for _, ls := range copies[8:] {
 		for i := range ls.Generations {
 			ls.Generations[i].Seq += 100
@@ -147,7 +147,7 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 			t.Fatalf("%d are used after a late copy", out.Current)
 		}
 	}
-	// The folded history and the past names travel with the partition.
+	// The compacted generation and the past names travel with the partition.
 	q := openPartition(10)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
 	if a, b := take(t, q, noon, 0, w).Current, len(q.retired); a != 12 || b != maxRetired {
@@ -155,8 +155,8 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 	}
 }
 
-// If two members fold the same histories, both know the result as one history, and the copy with
-// more in it is the newer.
+// If two members compact the same generations, both know the result as one generation, and the copy
+// with more in it is the newer.
 func TestEqualFoldsAreOneHistory(t *testing.T) {
 	w := request(sliding(100, time.Minute), "k")
 	member := func(hits ...uint32) *Partition {
@@ -186,8 +186,8 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 	}
 }
 
-// A member has two histories, and merges a copy in which another member has folded them. When it
-// folds them itself, it has one history of that name, and others can read what it exports.
+// A member has two generations, and merges a copy in which another member has compacted them. When it
+// compacts them itself, it has one generation of that name, and others can read what it exports.
 func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	w := request(sliding(100, time.Minute), "k")
 	p := openPartition(100)
@@ -208,7 +208,7 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	}
 }
 
-// Merging eight histories at once leaves four, with the same sum.
+// Merging eight generations at once leaves four, with the same sum.
 func TestMergingManyHistoriesFolds(t *testing.T) {
 	w := request(sliding(1000, time.Minute), "k")
 	side := func(first uint64) *Partition {
@@ -232,7 +232,7 @@ func TestMergingManyHistoriesFolds(t *testing.T) {
 	}
 }
 
-// The hits of the newer line leave when they would have left anyway, because its grid stays.
+// The hits of the newer entry leave when they would have left anyway, because its layout stays.
 func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 	w := request(sliding(200, time.Minute), "k")
 	p := openPartition(10)
@@ -252,7 +252,7 @@ func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 	}
 }
 
-// If one of the two lines denies, the folded one does.
+// If one of the two entries denies, the compacted one does.
 func TestFoldedLinesDeny(t *testing.T) {
 	for _, count := range []uint32{5, 20} {
 		for denying := range 2 {
@@ -277,7 +277,8 @@ func TestFoldedLinesDeny(t *testing.T) {
 	}
 }
 
-// When all lines of another history have expired, Expire removes it. Only a newer copy brings it back.
+// When all entries of another generation have expired, Expire removes it. Only a newer copy brings
+// it back.
 func TestEmptyHistoryIsForgotten(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(10, time.Minute), "k")
@@ -302,7 +303,7 @@ func TestEmptyHistoryIsForgotten(t *testing.T) {
 }
 
 // Without a receipt, or with one from before a claim, a refund takes the oldest hits, whichever
-// history they are in.
+// generation they are in.
 func TestRefundAfterAClaim(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(100, time.Minute), withAlgorithm(sliding(100, time.Minute), bucket.FixedWindow, 0)} {
 		p := openPartition(10)

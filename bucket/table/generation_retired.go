@@ -2,22 +2,21 @@ package table
 
 import "slices"
 
-// A RetiredGeneration is a history that a partition no longer has, because all its lines expired or
-// because it was folded into another one. If a copy of it arrives late, the copy is ignored unless
-// its Seq is higher.
+// A RetiredGeneration was removed from its partition, because all its entries expired or because it
+// was compacted. A late export of it is ignored unless it has a higher Seq.
 type RetiredGeneration struct {
 	Name GenerationName
-	// Seq is how far the history had come. For a folded one it is the largest number there is, so
-	// no copy is ever accepted: it would count what is already in the folded history once more.
+	// Seq is the generation's last sequence number. For a compacted one it is the maximum, so that
+	// no export is accepted: that would count its hits twice.
 	Seq uint64
 }
 
-// maxRetired bounds how many past histories are remembered. A copy comes late if it was on its way, or
-// with a member that was cut off. Four histories may be live at a time, so eight past ones reach
-// back far enough.
+// maxRetired bounds the retired generations of a partition. An export is late if it was in flight,
+// or on a member behind a network partition. Four generations can be live at a time, so eight
+// retired ones reach back far enough.
 const maxRetired = 8
 
-// compactedSeq is PastHistory.Seq of a history that was folded.
+// compactedSeq is the Seq of a generation that was retired by compaction.
 const compactedSeq = 1<<64 - 1
 
 // A retiredList has the latest maxRetired retired generations, oldest first, each name once.
@@ -36,7 +35,7 @@ func (list *retiredList) add(retired ...RetiredGeneration) {
 	}
 }
 
-// seq returns how far a past history had come, or 0.
+// seq returns the Seq of a retired generation, or 0.
 func (list *retiredList) seq(name GenerationName) uint64 {
 	for _, x := range *list {
 		if x.Name == name {

@@ -7,14 +7,14 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// If a partition has several histories, checks are decided on their sum: what each of them spent
-// counts, and only the own one is written.
+// If a partition has several generations, checks are decided on their sum. Only the own generation
+// is written.
 //
-// The hits of windows simply add up. Tokens do not: if every history's bucket refilled for itself,
-// two would refill twice as fast. So the lines count as one bucket, which refills them one after
-// the other, in the order in which they were last written.
+// The hits of windows simply add up. Tokens do not: two independent buckets would refill twice as
+// fast. So the entries form one bucket, which refills them in sequence, in the order of their last
+// writes.
 
-// usedInAll returns how many hits count at now, of all histories.
+// usedInAll returns how many hits count at now, of all generations.
 func (ev *evaluation) usedInAll(req *LimitRequest, now bucket.Instant) uint64 {
 	entries := ev.all[:ev.generations]
 	if req.Limit.Algorithm == bucket.TokenBucket {
@@ -31,11 +31,11 @@ func (ev *evaluation) usedInAll(req *LimitRequest, now bucket.Instant) uint64 {
 	return n
 }
 
-// waitInAll returns the instant at which `need` of the used hits no longer count. It searches for
-// it by halves, which is fast enough for a rare case.
+// waitInAll returns the instant by which `need` of the used hits have expired. It uses binary
+// search, which is fast enough for this rare case.
 func (ev *evaluation) waitInAll(req *LimitRequest, now bucket.Instant, need uint64) bucket.Instant {
 	entries := ev.all[:ev.generations]
-	var last bucket.Instant // by then all lines have expired
+	var last bucket.Instant // by then all entries have expired
 	if req.Limit.Algorithm == bucket.TokenBucket {
 		last = fullAgainAt(entries)
 	}
@@ -54,8 +54,8 @@ func (ev *evaluation) waitInAll(req *LimitRequest, now bucket.Instant, need uint
 	return hi
 }
 
-// spendWithOthers spends the tally's amount on the own line. It makes up for a clock that is behind
-// what the other histories have seen.
+// spendWithOthers spends the evaluation's amount on the own entry. It compensates for a clock that
+// is behind what the other generations have seen.
 func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
 	switch req.Limit.Algorithm {
 	case bucket.TokenBucket:
@@ -74,7 +74,7 @@ func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
 			}
 		}
 	case bucket.FirstHitWindow:
-		// A window that another history has begun goes on in the own line, and ends when it would have.
+		// A window that another generation started continues in the own entry, with the same end.
 		end := now
 		for _, e := range ev.all[:ev.generations] {
 			end = max(end, e.fixedEnd())
@@ -87,12 +87,12 @@ func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
 	ev.own.spend(now, req, ev.amount)
 }
 
-// sortByWrite sorts the lines of a token bucket by when they were last written.
+// sortByWrite sorts the entries of a token bucket by when they were last written.
 func sortByWrite(entries []*entry) {
 	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.writtenAt(), b.writtenAt()) })
 }
 
-// unrefilled returns how many tokens are missing of what all lines spent. It sorts them.
+// unrefilled returns the missing tokens of all entries together. It sorts entries.
 func unrefilled(entries []*entry, now bucket.Instant, count uint32) (whole, frac uint64) {
 	if now >= fullAgainAt(entries) {
 		return 0, 0
@@ -116,7 +116,7 @@ func unrefilled(entries []*entry, now bucket.Instant, count uint32) (whole, frac
 	return whole, frac
 }
 
-// fullAgainAt returns when all lines of a token bucket will be refilled, each at the COUNT that it
+// fullAgainAt returns when all entries of a token bucket will be refilled, each at the COUNT that it
 // was written under.
 func fullAgainAt(entries []*entry) bucket.Instant {
 	sortByWrite(entries)
@@ -128,9 +128,9 @@ func fullAgainAt(entries []*entry) bucket.Instant {
 	return min(end, maxExpiry)
 }
 
-// writeTokenSum writes the own line so that `spend` tokens more or `give` tokens fewer are missing
-// in all, but never fewer than none. The own line is then the last one written, so the bucket
-// refills the others first. That is why what is missing of them is subtracted as if they were
+// writeTokenSum writes the own entry so that the total of missing tokens increases by `spend` or
+// decreases by `give`, but not below zero. The own entry is then the last one written, so the
+// bucket refills the others first. That is why their missing tokens are computed as if they were
 // alone.
 func (ev *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
 	entries := ev.all[:ev.generations]

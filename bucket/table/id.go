@@ -8,10 +8,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// An ID names one line: what a caller's key has spent under one limit. All limits on a key share
-// ID.Key, so they meet in one partition. The COUNT of COUNT/WINDOW and the burst are not part of
-// the ID, so a raised limit works on the live line. Only hashes leave the node that was asked,
-// never the key's own bytes.
+// An ID identifies the entry of one key under one limit. All limits on a key share ID.Key, so they
+// are in the same partition. COUNT and burst are not part of the ID, so a changed limit applies to
+// the live entry. Only hashes leave the node that receives a check, never the key itself.
 type ID struct {
 	// Key is the first half of the key's hash.
 	Key uint64 `json:"Key" msgpack:"Key"`
@@ -20,13 +19,13 @@ type ID struct {
 	Entry uint64 `json:"Line" msgpack:"Line"`
 }
 
-// Partition returns which of n partitions has the line.
+// Partition returns which of n partitions has the entry.
 func (id ID) Partition(n int) int { return int(id.Key % uint64(n)) }
 
-// Window returns the window of the line's limit.
+// Window returns the window of the entry's limit.
 func (id ID) Window() bucket.Window { return bucket.Window(id.Entry >> hashBits) }
 
-// Attempts returns the ID of the line that counts denied attempts beside this one (`count_denied`).
+// Attempts returns the ID of the companion entry that counts denied attempts (`count_denied`).
 func (id ID) Attempts() ID { return ID{id.Key, id.Entry ^ attemptsSalt} }
 
 const (
@@ -35,7 +34,7 @@ const (
 	attemptsSalt = 0x5a5a5a5
 )
 
-// A KeyHash stands for a key inside the cluster: 128 bits of SipHash-2-4 under the cluster's hash key.
+// A KeyHash represents a key inside the cluster: 128 bits of SipHash-2-4 under the cluster's hash key.
 type KeyHash struct {
 	// Key picks the partition and is the first half of every ID of this key.
 	Key  uint64
@@ -45,18 +44,18 @@ type KeyHash struct {
 // Partition returns which of n partitions has the key.
 func (k KeyHash) Partition(n int) int { return int(k.Key % uint64(n)) }
 
-// ID returns the ID of the line that a limit of this window and scope has for the key. Scope comes
-// from [Limit.Scope].
+// ID returns the ID of the key's entry under a limit with this window and scope. The scope comes
+// from [bucket.Limit.Scope].
 func (k KeyHash) ID(w bucket.Window, scope uint64) ID {
-	// The multiplication mixes both hashes before 28 bits are kept. Without it, two limits whose
-	// scopes agree in these bits would share a line for every key. So they do for one of 268
-	// million keys.
+	// The multiplication mixes both hashes before they are truncated to 28 bits. Without it, two
+	// limits whose scopes agree in those bits would collide for every key, instead of for one key
+	// in 268 million.
 	x := (k.rest ^ scope) * 0x9e3779b97f4a7c15
 	return ID{k.Key, uint64(w)<<hashBits | x>>(64-hashBits)}
 }
 
-// Job returns the ID under which a job of this key is counted. Jobs of all keys in a partition are
-// in one place, so two keys may use the same id.
+// Job returns the ID under which a job of this key is recorded. The jobs of a partition share one
+// namespace, so mixing in the key lets two keys use the same job ID.
 func (k KeyHash) Job(id bucket.JobID) bucket.JobID {
 	if id == 0 {
 		return 0
@@ -66,8 +65,8 @@ func (k KeyHash) Job(id bucket.JobID) bucket.JobID {
 	return bucket.JobID(notZero(siphash.Hash(k.Key, k.rest, b[:])))
 }
 
-// Value returns what stands for a value that a limit counts under this key. value is the result of
-// NewJobID, or 0: there is none. Two of 10,000 values are taken for one in 1 of 100 cases.
+// Value hashes a distinct value under this key. value is the result of bucket.NewJobID, or 0 for
+// none. Among 10,000 values, a collision has a probability of about 1%.
 func (k KeyHash) Value(value bucket.JobID) uint32 {
 	if value == 0 {
 		return 0
@@ -75,7 +74,7 @@ func (k KeyHash) Value(value bucket.JobID) uint32 {
 	return uint32(notZero(uint64(uint32(k.Job(value)))))
 }
 
-// notZero leaves 0 free. It stands for no job, and for no value.
+// notZero reserves 0, which means no job or no value.
 func notZero(x uint64) uint64 { return max(x, 1) }
 
 // A Hasher hashes callers' keys with the cluster's secret hash key. Callers that could predict the
@@ -98,8 +97,8 @@ func (h Hasher) Key(key []byte) KeyHash {
 	return KeyHash{a, b}
 }
 
-// Fingerprint returns a hash of the hash key. Peers compare it, and refuse each other if it
-// differs. Nobody can find a random hash key from it.
+// Fingerprint returns a hash of the hash key. Peers with different fingerprints reject each other.
+// It does not reveal a random hash key.
 func (h Hasher) Fingerprint() uint64 {
 	return siphash.Hash(h.k0, h.k1, []byte("fingerprint"))
 }

@@ -2,11 +2,11 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// The three ways to use lines that arrived. All was checked by PrepareInto, so none of them can fail.
+// Replace, Apply and Merge are the second step of an import. PrepareInto has validated the entries
+// and reserved their capacity, so these cannot fail.
 
-// Replace drops everything and puts in the lines, which must be whole. The partition is then as the
-// exported one was, its own history and count of changes included, until SetHistory begins another
-// history. Gate and epoch stay.
+// Replace replaces the partition's contents with a full export, including its own generation and
+// sequence number. The access state and the epoch do not change.
 func (p *Partition) Replace(pr *Prepared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -35,9 +35,8 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.clearEvictHint()
 }
 
-// Apply puts changes into the histories with their names, line by line. It ignores changes that are
-// older than what is here. Applying changes twice is as applying them once. If the lines are whole,
-// they replace what is here.
+// Apply applies changes to the generations with the same names, entry by entry. It is idempotent,
+// and ignores changes that are older than the partition. A newer full export replaces the contents.
 func (p *Partition) Apply(pr *Prepared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,9 +68,9 @@ func (p *Partition) Apply(pr *Prepared) {
 	p.clearEvictHint()
 }
 
-// applyEntry puts in one line, or drops it if it has expired at now. It returns how many lines it
-// added. If newer is false, the changes are as old as what is here. Then it only adds missing
-// lines: those of short windows, which the export before left out.
+// applyEntry stores one entry, or removes it if it has expired at now. It returns how many entries
+// it added. If newer is false, the changes have the partition's Seq. It then only adds missing
+// entries: those of short windows, which the previous export omitted.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
 	is, expired := gen.find(e.id, e.family()), now >= e.expiry()
 	switch {
@@ -88,11 +87,11 @@ func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, ne
 	return 0
 }
 
-// Merge adds what another node has spent to a partition that has a history of its own. Histories
-// with new names are added. A copy of another history that is here replaces it if it is newer. If
-// there are too many histories then, the oldest are folded (fold.go).
+// Merge adds what another node has spent to a partition that has its own generation. Generations
+// with new names are added, and known ones are replaced if the export is newer. If there are then
+// too many, the oldest are compacted (generation_compact.go).
 //
-// Merge ignores copies of the own history, late copies of past histories, and lines that are not whole.
+// Merge ignores the own generation, late exports of retired generations, and exports that are not full.
 func (p *Partition) Merge(pr *Prepared) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Lines that arrive at a full table: those that deny push out others, and of the rest as many stay
-// as there is room for.
+// Entries that arrive at a full table: those that deny push out others, and of the rest as many stay
+// as there is capacity for.
 func TestWhatDeniesFindsRoom(t *testing.T) {
 	const most, spent, begun = 20, 6, 8
 	for _, way := range []struct {
@@ -69,7 +69,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 	}
 }
 
-// A table full of lines that deny has no room, and keeps them all.
+// A table full of entries that deny has no capacity, and keeps them all.
 func TestNothingFitsBesideWhatDenies(t *testing.T) {
 	tab := openTable(2, 5)
 	for i := range 5 {

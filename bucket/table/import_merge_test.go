@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A source spends random hits, and exports copies of its history.
+// A source spends random hits, and exports copies of its generation.
 type source struct {
 	p    *Partition
 	name GenerationName
@@ -45,7 +45,7 @@ func (s *source) export(t testing.TB, now bucket.Instant) *GenerationExport {
 	return exportGeneration(t, s.p, now, s.name)
 }
 
-// exportGeneration exports one history.
+// exportGeneration exports one generation.
 func exportGeneration(t testing.TB, p *Partition, now bucket.Instant, name GenerationName) *GenerationExport {
 	t.Helper()
 	ls := p.Snapshot(now, true)
@@ -88,8 +88,8 @@ func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*GenerationExpo
 	}
 }
 
-// Merging twice is as merging once. The newest copy of a history wins in whatever order they come.
-// Histories of different names add up in any order.
+// Merging twice is as merging once. The newest copy of a generation wins in whatever order they come.
+// Generations of different names add up in any order.
 func TestMergeLaws(t *testing.T) {
 	for seed := range uint64(randomRuns(600)) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -139,7 +139,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 		}
 		for i, w := range lawRequests {
 			got := take(t, p, end, 0, w).Current
-			// Each history rounds a part of a token up, and the sum does so once.
+			// Each generation rounds a part of a token up, and the sum does so once.
 			if parts := uint64(0); got > least[i] || (got < least[i] && (w.Limit.Algorithm != bucket.TokenBucket || got+2 < least[i]+parts)) {
 				t.Fatalf("seed %d: %v: %d used, the histories have %d", seed, w.Limit, got, least[i])
 			}
@@ -147,7 +147,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 	}
 }
 
-// Handing a line over k times, each time to another clock, makes it stricter by less than k/100 of
+// Handing an entry over k times, each time to another clock, makes it stricter by less than k/100 of
 // a slot, and never lets too many pass.
 func TestManyHandoffsKeepThePhase(t *testing.T) {
 	const k = 50
@@ -166,7 +166,7 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 		}
 		for _, w := range lawRequests {
 			if w.Limit.Algorithm == bucket.FixedWindow {
-				continue // the line is kept until this clock's boundary
+				continue // the entry is kept until this clock's boundary
 			}
 			// It may be stricter by k/100 of a slot, and k microseconds.
 			late := strictness(w.Limit.Window, w.Limit.Count)*k/100 + k
@@ -181,7 +181,7 @@ func TestManyHandoffsKeepThePhase(t *testing.T) {
 	}
 }
 
-// 60 hits, and then 5 on each side of a split, are 70 hits and not 130.
+// 60 hits, and then 5 on each side of a network partition, are 70 hits and not 130.
 func TestCommonPastCountsOnce(t *testing.T) {
 	w := request(sliding(200, time.Hour), "k")
 	holder := openPartition(10)
@@ -206,7 +206,7 @@ func TestCommonPastCountsOnce(t *testing.T) {
 	if hs := backup.Generations(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
 		t.Fatalf("%+v", hs)
 	}
-	// After it is handed back with both histories, the old one goes on.
+	// After it is handed back with both generations, the old one goes on.
 	holder.Replace(prepare(t, holder, noon+second, backup.ExportAll(noon+second, true)))
 	if out := take(t, holder, noon+second, 0, w); out.Current != 70 {
 		t.Fatalf("%d counted, not 70", out.Current)

@@ -9,39 +9,39 @@ import (
 )
 
 var (
-	// ErrFull: the table or the partition would have more lines than it may.
+	// ErrFull means that an import would exceed the capacity of the table or the partition.
 	ErrFull = errors.New("bucket: no capacity for the counters: the table has reached max-counters, or the partition has 65,536")
-	// ErrTooManyGenerations: the lines are of more histories than a partition can have.
-	ErrTooManyGenerations = errors.New("bucket: counters of more than four histories; the sender may run an incompatible release")
-	// ErrBadRecord: a record that no export makes, or records in the wrong order.
+	// ErrTooManyGenerations means that an export has more generations than a partition can have.
+	ErrTooManyGenerations = errors.New("bucket: counters of more than four generations; the sender may run an incompatible release")
+	// ErrBadRecord means that an export has an invalid record, or records in the wrong order.
 	ErrBadRecord = errors.New("bucket: invalid counter record; the sender may run an incompatible release")
 )
 
-// A Prepared holds lines that arrived. They are checked, and their room in the table is reserved,
-// so that using them cannot fail. Every Prepared must be used by Replace, Apply, Merge or Discard.
-// Using it again does nothing. It is for one goroutine.
+// A Prepared is a validated import whose capacity is reserved, so applying it cannot fail. It must
+// be consumed by Replace, Apply, Merge or Discard; further calls do nothing. It is not safe for
+// concurrent use.
 type Prepared struct {
-	partition   *Partition     // nil: it was used
-	asOf        bucket.Instant // when the lines were made
-	seq         uint64         // the sender's count of changes
-	full        bool           // see Lines.Whole
+	partition   *Partition     // nil once it is consumed
+	asOf        bucket.Instant // when the records were converted
+	seq         uint64         // the sender's sequence number
+	full        bool           // see Export.Full
 	generations []preparedGeneration
 	retired     []RetiredGeneration
-	reserved    int // lines that the table counts for this Prepared
+	reserved    int // entries that the table counts for this Prepared
 }
 
 type preparedGeneration struct {
 	name    GenerationName
 	seq     uint64
-	entries []entry // sorted by ID; of changes, those that have expired are to be dropped
+	entries []entry // sorted by ID; in changes, an expired entry means a removal
 }
 
-// PrepareInto makes lines from what arrived, as they are at now, and reserves room for them. It
-// reuses the memory of pr, which must be new or used. Use the result with Replace or Apply if the
-// partition is shut, and with Merge if it is not. Until then, lines that leave this partition make
-// no room for others.
+// PrepareInto converts an export to entries as of now, and reserves capacity for them. It reuses
+// the memory of pr, which must be new or consumed. Pass the result to Replace or Apply if the
+// partition is closed, and to Merge otherwise. Until then, removing entries from this partition
+// frees no capacity.
 //
-// Errors are ErrFull, ErrHistories and ErrBadRecord. After an error pr counts as used.
+// Errors are ErrFull, ErrTooManyGenerations and ErrBadRecord. After an error, pr counts as consumed.
 func (p *Partition) PrepareInto(pr *Prepared, now bucket.Instant, export *Export) error {
 	return p.prepare(pr, now, export, false)
 }
@@ -52,17 +52,17 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 	}
 	now = clamp(now)
 	if len(export.Generations) > maxGenerations {
-		return fmt.Errorf("prepare counters of %d histories: %w", len(export.Generations), ErrTooManyGenerations)
+		return fmt.Errorf("prepare counters of %d generations: %w", len(export.Generations), ErrTooManyGenerations)
 	}
 	if n := export.Len(); n > MaxPartitionEntries {
 		return fmt.Errorf("prepare %d counters: %w", n, ErrFull)
 	}
-	past := slices.Clone(export.Retired[:min(len(export.Retired), maxRetired)]) // it becomes the partition's
-	*pr = Prepared{asOf: now, seq: export.Seq, full: export.Full, retired: past, generations: pr.generations[:0]}
+	retired := slices.Clone(export.Retired[:min(len(export.Retired), maxRetired)]) // it becomes the partition's
+	*pr = Prepared{asOf: now, seq: export.Seq, full: export.Full, retired: retired, generations: pr.generations[:0]}
 	for i := range export.Generations {
 		c := &export.Generations[i]
 		if slices.ContainsFunc(pr.generations, func(o preparedGeneration) bool { return o.name == c.Name }) {
-			return fmt.Errorf("prepare history %v twice: %w", c.Name, ErrBadRecord)
+			return fmt.Errorf("prepare generation %v twice: %w", c.Name, ErrBadRecord)
 		}
 		x := pr.add(c)
 		var err error
@@ -74,8 +74,8 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := pr.len(); !pr.full && p.entryCount()+n <= MaxPartitionEntries && p.table.reserve(n) {
-		// Changes reserve room as if all of them were new lines. To find out which are would take
-		// as long as applying them, and that releases what was too much.
+		// Reserve capacity as if all changes were new entries. Looking them up would take as long
+		// as applying them, and Apply releases the excess.
 		pr.partition, pr.reserved = p, n
 		p.preparedCount++
 		return nil
@@ -93,7 +93,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 	return nil
 }
 
-// add adds a history without lines, and reuses the memory of one that was there before.
+// add appends a generation without entries, reusing memory from an earlier import.
 func (pr *Prepared) add(c *GenerationExport) *preparedGeneration {
 	n := len(pr.generations)
 	if n == cap(pr.generations) {
@@ -106,12 +106,11 @@ func (pr *Prepared) add(c *GenerationExport) *preparedGeneration {
 	return x
 }
 
-// appendEntries appends the lines as they are at now. If the copy is whole, it leaves out those that have
-// expired. It checks that the records are sorted, that none comes twice, and that no key has too
-// many.
+// appendEntries appends the entries as of now, omitting expired ones from a full export. It
+// verifies that the records are sorted and unique, and that no key has too many.
 func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole bool) ([]entry, error) {
 	list = slices.Grow(list, len(c.Records))
-	run := 0 // lines of the current key
+	run := 0 // entries of the current key
 	for i := range c.Records {
 		r := &c.Records[i]
 		e, ok := r.entry(now)
@@ -128,7 +127,7 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 			ok = c.Records[j].family() != r.family()
 		}
 		if !ok {
-			return nil, fmt.Errorf("record %d of history %v: %w", i, c.Name, ErrBadRecord)
+			return nil, fmt.Errorf("record %d of generation %v: %w", i, c.Name, ErrBadRecord)
 		}
 		if !whole || now < e.expiry() {
 			list = append(list, e)
@@ -137,13 +136,13 @@ func (c *GenerationExport) appendEntries(list []entry, now bucket.Instant, whole
 	return list, nil
 }
 
-// capacityFor returns how many lines the table will have more once pr is used, and how many the
-// partition will have. It does not know how pr will be used, so it returns the most of all ways.
+// capacityFor returns how many entries pr adds to the table, and how many the partition will have.
+// It does not know how pr will be consumed, so it returns the worst case.
 func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 	have, n := p.entryCount(), pr.len()
-	credit := p.preparedCount == 0 // else another Prepared may count on the room of the lines that are here
+	credit := p.preparedCount == 0 // otherwise another Prepared may rely on the capacity of the current entries
 	if !pr.full || (p.access == Closed && pr.seq == p.own.seq) {
-		// Apply adds lines one by one.
+		// Apply adds entries one by one.
 		for _, c := range pr.generations {
 			more += c.missing(p.generationNamed(c.name))
 		}
@@ -170,7 +169,7 @@ func (p *Partition) capacityFor(pr *Prepared) (more, total int) {
 	return more, total
 }
 
-// missing returns how many of the lines h does not have.
+// missing returns how many of the entries gen does not have.
 func (x *preparedGeneration) missing(gen *generation) int {
 	k := 0
 	for i := range x.entries {
@@ -189,15 +188,16 @@ func (pr *Prepared) len() int {
 	return n
 }
 
-// markUsed returns false if pr was used before. The caller holds the partition's lock.
+// markUsed consumes pr, and returns false if it was already consumed. The caller holds the
+// partition's lock.
 func (pr *Prepared) markUsed(p *Partition) bool {
 	ok := pr.partition == p
 	pr.partition = nil
 	return ok
 }
 
-// finishPrepared corrects the table's count of lines: `put` lines came in, and pr had reserved room
-// for more or fewer.
+// finishPrepared corrects the table's entry count, after `put` entries were added under pr's
+// reservation.
 func (p *Partition) finishPrepared(pr *Prepared, put int) {
 	d := put - pr.reserved
 	p.preparedCount--
@@ -208,8 +208,8 @@ func (p *Partition) finishPrepared(pr *Prepared, put int) {
 	p.table.entries.Add(int64(d))
 }
 
-// release counts k lines fewer. While a Prepared waits, the table keeps counting them, because the
-// Prepared may need their room.
+// release frees the capacity of k entries. While a Prepared is outstanding that is deferred,
+// because it may rely on the capacity.
 func (p *Partition) release(k int) {
 	if p.preparedCount > 0 {
 		p.freedWhilePrepared += k
@@ -218,7 +218,7 @@ func (p *Partition) release(k int) {
 	p.table.release(k)
 }
 
-// Discard releases the reserved room. It does nothing if pr is nil or was used.
+// Discard releases the reserved capacity. It does nothing if pr is nil or consumed.
 func (pr *Prepared) Discard() {
 	if pr == nil || pr.partition == nil {
 		return
@@ -230,23 +230,21 @@ func (pr *Prepared) Discard() {
 	p.finishPrepared(pr, 0)
 }
 
-// PrepareWhatFits is PrepareInto for a table that may be full. It gives room to lines that deny
-// before all others:
+// PrepareWhatFits is PrepareInto for a table that may be full. It gives priority to denying entries:
 //
-//   - New lines that deny nothing are left out, as many as do not fit.
-//   - New lines that deny push out lines that deny nothing, of any partition.
+//   - New entries that are not denying are skipped if they do not fit (Stats.Skipped).
+//   - New denying entries evict entries of any partition that are not denying.
 //
-// So it returns ErrFull only if the table is full of lines that deny. Stats.LeftOut counts what had
-// no room.
+// So it returns ErrFull only if the table is full of denying entries.
 func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, export *Export) error {
 	return p.prepare(pr, now, export, true)
 }
 
-// reserveNew reserves room for the lines of pr that the partition does not have. With whatFits it
-// may leave some out.
+// reserveNew reserves capacity for the entries of pr that the partition does not have. With
+// whatFits it may skip some.
 func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) bool {
 	t := p.table
-	for range 100 { // checks may take the room first
+	for range 100 { // checks may take the capacity first
 		pr.reserved, _ = p.capacityFor(pr)
 		if pr.reserved == 0 || t.reserve(pr.reserved) {
 			return true
@@ -269,8 +267,7 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 	return false
 }
 
-// skipEntries takes up to k lines out of pr that deny nothing and that the partition does not have. It
-// returns how many.
+// skipEntries removes from pr up to k new entries that are not denying, and returns how many.
 func (gs *generationSet) skipEntries(pr *Prepared, k int) (n int) {
 	for i := range pr.generations {
 		c := &pr.generations[i]

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// partOf returns a shut partition of a table with several.
+// partOf returns a closed partition of a table with several.
 func partOf(tab *Table, i int) *Partition {
 	p := tab.Partition(i)
 	p.SetState(Closed, 0)
@@ -42,7 +42,7 @@ func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
 	if out := take(t, tab.Partition(1), noon+second, 1, request(sliding(1, time.Hour), "x")); !out.Full || p.Len() != 8 {
 		t.Fatalf("lines are dropped, and it makes no room: %+v, %d lines", out, p.Len())
 	}
-	// Lines that leave meanwhile make no room for others.
+	// Entries that leave meanwhile make no capacity for others.
 	tab.Expire(noon+2*hour, 2)
 	if p.Len() != 0 {
 		t.Fatalf("%d lines", p.Len())
@@ -123,7 +123,7 @@ func TestBadLinesAreRefused(t *testing.T) {
 	}
 }
 
-// A partition never has more lines than fit into a message, neither by new keys nor by merging.
+// A partition never has more entries than fit into a message, neither by new keys nor by merging.
 func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	p := openPartition(2 * MaxPartitionEntries)
 	lim := sliding(1, time.Hour)
@@ -148,12 +148,12 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	if n := p.ExportAll(noon, true).Len(); n != MaxPartitionEntries {
 		t.Fatalf("%d lines travel", n)
 	}
-	// Expired lines make room.
+	// Expired entries free capacity.
 	p.Merge(prepare(t, p, noon+2*hour, ls))
 	allowed(t, p, noon+2*hour, 1, more)
 }
 
-// Whatever happens, the table counts the lines that there are, and never has more than it may.
+// Whatever happens, the table counts the entries that there are, and never has more than it may.
 func TestRoomIsCounted(t *testing.T) {
 	const parts, most = 4, 60
 	for seed := range uint64(randomRuns(60)) {
@@ -198,7 +198,8 @@ func TestRoomIsCounted(t *testing.T) {
 							waiting = waiting[:n-1]
 							_, access := p.State()
 							switch {
-							case r.IntN(4) == 0 || shut != (access == Closed): // no room was reserved for that use
+							// no capacity was reserved for that use
+							case r.IntN(4) == 0 || shut != (access == Closed):
 								pr.Discard()
 							case !shut:
 								p.Merge(pr)
@@ -215,7 +216,7 @@ func TestRoomIsCounted(t *testing.T) {
 							p.Refund(now, []LimitRequest{w}, 1, out.Receipt, &out)
 						}
 					}
-					// reserve counts lines for a moment before it refuses them
+					// reserve counts entries for a moment before it refuses them
 					if n := p.table.Stats().Entries; n > most+2*parts {
 						t.Errorf("%d lines are counted", n)
 					}

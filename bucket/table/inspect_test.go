@@ -4,14 +4,14 @@ import "github.com/stint-limiter/stint/bucket"
 
 // What only tests ask of a partition.
 
-// A GenerationInfo says how far a partition's copy of a history reaches.
+// A GenerationInfo says how far a partition's copy of a generation reaches.
 type GenerationInfo struct {
 	Name    GenerationName
-	Seq     uint64 // rises with every change of the history
+	Seq     uint64 // rises with every change of the generation
 	Entries int
 }
 
-// Generations lists the partition's histories, the own one first.
+// Generations lists the partition's generations, the own generation first.
 func (p *Partition) Generations() []GenerationInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()

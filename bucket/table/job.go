@@ -29,9 +29,9 @@ func (j Job) Valid(hits int64) bool {
 	return j.Op.Known() && minHits <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
 }
 
-// Do decides a check of a job. Where it spends, it spends on all wants or none, as Take does. A
-// check of a job that was counted already spends nothing and is allowed; Outcome.Repeat says so.
-// With 0 hits, Once and Charge only look.
+// Do decides a check that belongs to a job. Like Take, it spends on all limits or on none. If the
+// job was already counted, it spends nothing, allows the check and sets Outcome.Repeat. With 0
+// hits, Once and Charge only peek.
 //
 // Errors are those of Take, and ErrBadJob.
 func (p *Partition) Do(now bucket.Instant, reqs []LimitRequest, job Job, hits int64, out *bucket.Outcome) error {
@@ -70,7 +70,7 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 		state, by := p.jobState(now, job.ID), -1
 		known := p.isRepeat(now, reqs, job, state)
 		if !known && state >= jobEnded {
-			by = firstConcurrencyLimit(reqs) // a late copy of a reservation must get no place
+			by = firstConcurrencyLimit(reqs) // a late duplicate of a reservation must not acquire a permit
 		}
 		if known || by >= 0 {
 			p.reportWithoutSpending(now, reqs, by, out)
@@ -94,12 +94,12 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
-// isRepeat reports whether a job was counted, so that a repeated check spends nothing. mark is what
-// markOf says of it.
+// isRepeat reports whether a job was already counted, so that a repeated check spends nothing.
+// state is the result of jobState.
 //
-// The mark of a job lasts a minute, and its place may end sooner or later. Under a limit on what
-// runs at once only the place says that the job may run. So a job whose place has ended must take a
-// new one.
+// A job record lasts a minute, and a permit may expire sooner or later. Under a concurrency limit
+// only the permit entitles the job to run, so a job whose permit has expired must acquire a new
+// one.
 func (gs *generationSet) isRepeat(now bucket.Instant, reqs []LimitRequest, job Job, state uint64) bool {
 	if firstConcurrencyLimit(reqs) >= 0 {
 		return state < jobEnded && gs.hasPermits(now, reqs, job.ID)
@@ -115,8 +115,8 @@ func (gs *generationSet) isRepeat(now bucket.Instant, reqs []LimitRequest, job J
 	return false
 }
 
-// undo gives back what a job has spent under every want, and forgets the job. It does nothing for
-// an unknown job, nor for a settled one, whose hits were given back already.
+// undo refunds what a job has spent under every limit, and removes its entries. It does nothing for
+// an unknown job, or for a settled one, which was already refunded.
 func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits uint64, out *bucket.Outcome) {
 	if state := p.jobState(now, job); state >= jobEnded {
 		p.reportAllowed(now, reqs, out)
@@ -145,7 +145,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 	p.reportAllowed(now, reqs, out)
 }
 
-// reportAllowed says how the limits stand, to a check that is allowed and may have given hits back.
+// reportAllowed reports the state of the limits for an allowed check that may have refunded hits.
 func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *bucket.Outcome) {
 	p.reportWithoutSpending(now, reqs, -1, out)
 	for i := range reqs {
@@ -155,7 +155,8 @@ func (p *Partition) reportAllowed(now bucket.Instant, reqs []LimitRequest, out *
 	}
 }
 
-// reportWithoutSpending says how the limits stand, to a check that want `by` denies; -1: it is allowed.
+// reportWithoutSpending reports the state of the limits for a check that limit `by` denies, or that
+// is allowed if by is -1.
 func (p *Partition) reportWithoutSpending(now bucket.Instant, reqs []LimitRequest, by int, out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: by < 0}
 	evs := p.evaluations(len(reqs))

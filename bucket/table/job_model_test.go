@@ -45,9 +45,9 @@ func (ns jobNotes) drop(job bucket.JobID, side uint8) {
 	}
 }
 
-// share makes known to both sides of a split what was there before. heal makes one side of two: of
-// what was there before, the first side's own state counts, and to that comes what the second side
-// has alone.
+// share makes known to both sides of a network partition what was there before. heal makes one side
+// of two: of what was there before, the first side's own state counts, and to that comes what the
+// second side has alone.
 func (h *jobHit) share() { h.sides, h.born = 3*min(h.sides, 1), 3 }
 
 func (h *jobHit) heal() {
@@ -66,7 +66,7 @@ type jobLimit struct {
 	// after a move.
 	unclear bucket.Instant
 	slack   bucket.Instant // how much longer a hit may count
-	healed  bool           // a split has ended; while it lasted, two token buckets refilled
+	healed  bool           // a network partition has ended; while it lasted, two token buckets refilled
 }
 
 // used returns how many hits count, as if each stayed for `late` longer.

@@ -2,19 +2,19 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A job that reserves hits does not know its cost yet. For each limit it leaves a ticket: how many
-// hits are reserved, and when. Settling compares the ticket with the true cost:
+// A job that reserves hits does not know its cost yet. It writes a ticket for each limit, with the
+// number of hits and the time. Settlement compares the ticket with the actual cost:
 //
-//	cost below the reserved hits   the rest goes back, out of the moment at which it was reserved
-//	cost above                     the difference is spent now, whatever the limit says
+//	cost below the reservation  the rest is refunded from the instant of the reservation
+//	cost above the reservation  the difference is spent now, even beyond the limit
 //
-// The moment matters. If the oldest hits left instead, newer ones would go on counting: a caller of
-// 100000/1m that reserves 4000 and uses 800 would get 39 calls a minute and not 102.
+// The instant matters. If the oldest hits were refunded instead, newer ones would keep counting:
+// under 100000/1m, a caller that reserves 4000 and uses 800 would get 39 calls a minute instead of 102.
 //
-// The first settlement wins. It leaves a mark, also for an unknown job: a reservation that comes
-// late, after its settlement, then spends nothing.
+// The first settlement wins. It writes a job record even for an unknown job, so that a reservation
+// that arrives after its settlement spends nothing.
 
-// settle settles a job under all wants, and ends its places.
+// settle settles a job under all limits, and releases its permits.
 func (p *Partition) settle(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, cost int64, out *bucket.Outcome) {
 	repeat, found := p.jobState(now, job) >= jobSettled, false
 	evs := p.evaluations(len(reqs))
@@ -74,18 +74,18 @@ func (gs *generationSet) reservedBy(now bucket.Instant, reqs []LimitRequest, job
 	return hits, found
 }
 
-// countedAt returns when a job was counted, or -1 if that is forgotten.
+// countedAt returns when a job was counted, or -1 if its record is gone.
 func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.Instant {
 	at := bucket.Instant(-1)
 	gs.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { at = e.fixedStart() })
 	return at
 }
 
-// settleTicket gives back what a job has reserved under one limit and not used. It returns what it
-// has used beyond, and whether there was a ticket.
+// settleTicket refunds what a job has reserved under one limit and not used. It returns the cost
+// beyond the reservation, and whether there was a ticket.
 //
-// After a split there may be a ticket in several histories, each with hits of its own. They are
-// reserved for the same job, so its cost is taken from one after the other.
+// After a network partition, several generations may have a ticket, each with its own hits. They
+// belong to the same job, so its cost is deducted from them in sequence.
 func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
 	left := uint64(max(cost, 0))
 	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
@@ -106,8 +106,8 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 	return left, true
 }
 
-// Reserved returns how many hits of a limit are reserved by jobs that are not settled yet. It looks
-// at all lines of the partition, so it is too slow for checks.
+// Reserved returns how many hits of a limit are reserved by unsettled jobs. It scans the whole
+// partition, so it is too slow for checks.
 func (p *Partition) Reserved(now bucket.Instant, req *LimitRequest) (hits uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,7 +116,7 @@ func (p *Partition) Reserved(now bucket.Instant, req *LimitRequest) (hits uint64
 	return hits
 }
 
-// eachTicket calls f with each open ticket of a limit. It looks at all lines of the partition.
+// eachTicket calls f with each open ticket of a limit. It scans the whole partition.
 func (gs *generationSet) eachTicket(now bucket.Instant, req *LimitRequest, f func(*entry)) {
 	ticket := ticketID(0, req.ID).Entry
 	for gen := range gs.generations {
@@ -128,7 +128,7 @@ func (gs *generationSet) eachTicket(now bucket.Instant, req *LimitRequest, f fun
 	}
 }
 
-// reservedAtLeast reports whether so much of what a tally has counted belongs to open reservations.
+// reservedAtLeast reports whether at least `amount` of the used hits belong to open reservations.
 func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *evaluation, op bucket.Op, amount uint64) bool {
 	if p.pending == nil && op != bucket.Reserve {
 		return false
@@ -154,8 +154,8 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 	if reserved >= amount {
 		return true
 	}
-	// The list lacks what was reserved before a handoff. The slow search is rare: it mostly ends in
-	// a lockout.
+	// The list lacks reservations from before a handoff. The full scan is rare, because it usually
+	// ends in a lockout.
 	reserved = 0
 	p.eachTicket(now, req, func(e *entry) {
 		at, transferred := p.auxWrittenAt(e)
@@ -167,8 +167,8 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 	return reserved >= amount
 }
 
-// refundReserved takes hits that were spent at an instant out of the history that they were spent in. at
-// and travelled come from notedAt.
+// refundReserved refunds reserved hits from the generation in which they were spent. at and
+// transferred come from auxWrittenAt.
 func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req *LimitRequest, hits uint64, gen *generation) {
 	e := gen.find(req.ID, familyOf(req.Limit.Algorithm))
 	if e == nil || hits == 0 {
@@ -177,8 +177,8 @@ func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req
 	if req.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
 		var buf [maxGenerations]*entry
 		if len(p.entriesOf(req.ID, tokenFamily, buf[:0])) > 1 {
-			// The lines refill one after the other, as one bucket. Only the own one can be written
-			// for all.
+			// The entries refill in sequence as one bucket, whose total can be changed only through
+			// the own entry.
 			p.refundLocked(now, at, req, hits)
 			return
 		}
@@ -189,17 +189,16 @@ func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req
 	p.refundEntry(now, at, req, hits, gen, e)
 }
 
-// asFirstHits is for hits whose instant is only known to lie within two travelTime from `at`. If
-// the line began within that time, they seem to be from before it, and nothing would come back. It
-// returns the line's beginning instead, and the hits that surely count since then.
+// asFirstHits adjusts a refund of hits that were spent up to 2*maxTransferSkew after `at`. If the
+// entry started within that time, they would appear to predate it, and nothing would be refunded.
+// It then returns the entry's start, and the hits that certainly count since then.
 //
-// A window that begins with its first hit gives nothing back: the hits may be the last ones of the
-// window before.
+// A first-hit window gets no adjustment, because the hits may be the last ones of the previous window.
 func (e *entry) asFirstHits(at bucket.Instant, req *LimitRequest, hits uint64) (bucket.Instant, uint64) {
 	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*maxTransferSkew }
 	switch req.Limit.Algorithm {
 	case bucket.FixedWindow:
-		// only for the length: the line's end may be of another clock
+		// Only the length is used, because the entry's end may come from another clock.
 		start, end := req.Bounds(e.fixedEnd() - e.span()/2)
 		if mayBeFirst(e.fixedStart()) && at >= e.fixedEnd()-(end-start) {
 			return e.fixedStart(), hits
@@ -213,8 +212,8 @@ func (e *entry) asFirstHits(at bucket.Instant, req *LimitRequest, hits uint64) (
 	return at, hits
 }
 
-// charge spends the amounts of the tallies, whatever the limits say. If there is no room for a
-// line, its amount is not spent.
+// charge spends the amounts of the evaluations, even beyond the limits. If the table has no
+// capacity for the entries, it spends nothing.
 func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, evs []evaluation) {
 	for i := range reqs {
 		p.findEntries(&reqs[i], &evs[i])

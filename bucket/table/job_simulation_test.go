@@ -11,7 +11,7 @@ import (
 // This file runs random checks of jobs on a partition that moves, is split and merged, and compares
 // every answer with the model.
 
-// A jobSide is the holder on one side of a split.
+// A jobSide is the holder on one side of a network partition.
 type jobSide struct {
 	p     *Partition
 	bit   uint8
@@ -51,7 +51,7 @@ func newJobSimulation(t testing.TB, r *rand.Rand) *jobSimulation {
 				l.Burst = l.Count + uint32(r.IntN(100))
 			}
 			x := &jobLimit{want: LimitRequest{ID: hasher.Key([]byte("k")).ID(l.Window, l.Scope("", "inline")), Limit: l}}
-			if l.Algorithm == bucket.SlidingWindow { // a charge may make the line coarser, step by step
+			if l.Algorithm == bucket.SlidingWindow { // a charge may make the entry coarser, step by step
 				x.slack = strictness(l.Window, l.Count, 1, 1<<20)
 			}
 			w.limits = append(w.limits, x)
@@ -61,7 +61,7 @@ func newJobSimulation(t testing.TB, r *rand.Rand) *jobSimulation {
 	return w
 }
 
-// A logged is a line of the log, which is only written if the test fails.
+// A logged is an entry of the log, which is only written if the test fails.
 type logged struct {
 	format string
 	args   []any
@@ -222,7 +222,8 @@ func (w *jobSimulation) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	w.compare(s, out.Each)
 }
 
-// refundReserved takes out what a job has reserved beyond its cost, and returns what it has cost beyond that.
+// refundReserved takes out what a job has reserved beyond its cost, and returns what it has cost
+// beyond that.
 func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
 	for _, x := range tickets {
 		for i := range l.hits {
@@ -332,7 +333,7 @@ func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 	}
 }
 
-// move hands the partition over, splits the cluster, or heals the split.
+// move hands the partition over, splits the cluster, or heals the network partition.
 func (w *jobSimulation) move(s *jobSide) {
 	w.moves++
 	name := GenerationName{Epoch: uint64(w.moves)}
@@ -349,7 +350,9 @@ func (w *jobSimulation) move(s *jobSide) {
 		w.eachHit((*jobHit).heal)
 		for _, l := range w.limits {
 			l.healed = true
-			l.cloud(w.now) // the second side counts hits of before the split that only it has given back
+			// the second side counts hits of before the network partition that only it has given
+			// back
+			l.cloud(w.now)
 		}
 		w.sides = w.sides[:1]
 		w.logf("%d merge: %v", w.now, a.p.Generations())

@@ -222,7 +222,7 @@ func TestSettleAFirstReservationAfterAMove(t *testing.T) {
 }
 
 // A reservation of the window before gives nothing back, also if the next window began less than
-// travelTime after it.
+// maxTransferSkew after it.
 func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 	for _, text := range []string{"3600/1h fixed_window", "3600/1h first_hit_window"} {
 		p := openPartition(10)

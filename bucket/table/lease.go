@@ -7,53 +7,56 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// A holder can lend hits to another member: it spends them here in advance, and the member hands
-// them out without asking for each.
+// A holder can lease hits to another member: it spends them in advance, and the member allows
+// checks from them without a round trip.
 //
-// The member may hand them out at any moment until the loan ends, and the holder does not learn
-// when. So each algorithm charges them in a way that is right for every moment:
-//   - A sliding window in slots charges them to the instant at which the loan ends. That is within the
-//     current slot, so they leave when it does. The line has then seen an instant that is less than a slot
-//     ahead. What is spent meanwhile goes into the same slot.
-//   - A fixed window charges them to itself, and the loan ends before the window does.
-//   - A token bucket that is nearly full would not refill what is handed out at the end of the
-//     loan. So the tokens that it refills during the loan count as spent too, unless at least as
-//     many are missing already.
+// The member may use them at any time until the lease ends, and the holder does not learn when. So
+// each algorithm charges them in a way that is safe for the whole term:
+//   - A sliding window with slots charges them at the end of the lease. That is within the current
+//     slot, so they expire with it. The entry's last hit is then less than a slot in the future, and
+//     hits spent meanwhile go into the same slot.
+//   - A fixed window charges them to the current window, and the lease ends before it does.
+//   - A token bucket that is nearly full would not refill hits that are used at the end of the lease.
+//     So the tokens that it refills during the lease count as spent too, unless at least as many are
+//     already missing.
 //
-// Nothing is lent from a line that stores the time of each hit, because these times are not known.
-// Nor if the partition has several histories, or if COUNT is below LeaseMinCount.
+// An entry with exact timestamps grants no lease, because the times of the hits would be unknown.
+// Neither does a partition with several generations, or a limit below LeaseMinCount.
 
-// LeaseMinCount is the smallest COUNT that is lent from. Below it, `remaining` is exact on every node.
+// LeaseMinCount is the lowest COUNT that grants leases. Below it, `remaining` is exact on every node.
 const LeaseMinCount = 1000
 
 const (
-	// minLeaseTerm: a shorter loan would be over before it is of use.
+	// minLeaseTerm excludes leases that would end before they are useful.
 	minLeaseTerm = bucket.Instant(5 * time.Millisecond / time.Microsecond)
-	// maxLeaseTerm is what fits into a token bucket's line, and longer than hits should be out of sight.
+	// maxLeaseTerm fits into a token bucket's param. Hits should not be out of the holder's sight
+	// for longer anyway.
 	maxLeaseTerm = bucket.Instant(500 * time.Millisecond / time.Microsecond)
-	// tokenLeaseDivisor: a token bucket lends for a twentieth of its window at most, because what it
-	// refills in that time may count as spent.
+	// tokenLeaseDivisor limits a token bucket's lease to a twentieth of its window, because the
+	// refill during the lease may count as spent.
 	tokenLeaseDivisor = 20
 )
 
-// Lease spends up to `hits` hits on every want, for another member to hand out within the term. The
-// member returns once what it did not hand out, by ReturnLoan with out.Receipt. Then exactly what
-// was handed out stays spent; of a token bucket, at most what it refills during the term more. What
-// does not come back stays spent.
+// Lease spends up to `hits` hits on every limit, for another member to use within the term. The
+// member returns the unused hits once, by ReturnLease with out.Receipt. Exactly the used hits then
+// stay spent; in a token bucket, at most the refill during the term in addition. Hits that are not
+// returned stay spent.
 //
-// The term is at most `most` and 500 ms, and at least 5 ms. It ends within the slot or window that
+// The term is at least 5 ms, and at most maxTerm and 500 ms. It ends within the slot or window that
 // the hits are charged to.
 //
-// If nothing can be lent, granted is 0 and nothing is spent. That is so if
-//   - nothing is left, or a denied check waits for hits that are on loan (loans.go);
-//   - a want is a shadow, counts denied attempts or no hits, locks callers out, or has a COUNT
+// granted is 0, and nothing is spent, if
+//   - nothing remains, or a denied check is waiting for leased hits (pending.go);
+//   - a limit is a shadow, counts denied attempts or anything but hits, has a lockout, or has a COUNT
 //     below LeaseMinCount;
-//   - a line stores the time of each hit, or the partition has several histories;
-//   - the clock is behind the slot or window that the line has seen, or the term would be too short.
+//   - an entry has exact timestamps, or the partition has several generations;
+//   - the clock is behind the entry's slot or window, or the term would be too short.
 //
-// out says how the limits stand afterwards; Allowed is true. During the term, a wait that callers
-// are told may be too short by the rest of the term. Errors are those of Take.
-func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, capacity time.Duration, out *bucket.Outcome) (granted uint32, term time.Duration, err error) {
+// out has the state of the limits afterward, with Allowed set. During the term, a reported wait may
+// be too short by the rest of the term. Errors are those of Take.
+func (p *Partition) Lease(
+	now bucket.Instant, reqs []LimitRequest, hits uint32, maxTerm time.Duration, out *bucket.Outcome,
+) (granted uint32, term time.Duration, err error) {
 	if err := p.lockToDecide(reqs); err != nil {
 		return 0, 0, err
 	}
@@ -64,7 +67,7 @@ func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, 
 		p.evaluate(now, &reqs[i], 0, &evs[i])
 	}
 	*out = bucket.Outcome{Each: out.Each, By: -1, Allowed: true}
-	n, d := p.leasable(now, reqs, evs, uint64(hits), min(bucket.Instant(capacity/time.Microsecond), maxLeaseTerm))
+	n, d := p.leasable(now, reqs, evs, uint64(hits), min(bucket.Instant(maxTerm/time.Microsecond), maxLeaseTerm))
 	for i := range evs {
 		evs[i].amount = n
 	}
@@ -81,21 +84,22 @@ func (p *Partition) Lease(now bucket.Instant, reqs []LimitRequest, hits uint32, 
 	return granted, term, nil
 }
 
-// leasable returns how many hits can be lent, and for how long.
+// leasable returns how many hits can be leased, and for how long.
 func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
 	if len(p.others) > 0 {
 		return 0, 0
 	}
 	for i := range reqs {
 		req := &reqs[i]
-		if req.Shadow || req.CountDenied || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Limit.Count < LeaseMinCount || p.pending.leasingPaused(now, req.ID) {
+		countsOnlyHits := req.Limit.Unit == bucket.Hits && !req.Shadow && !req.CountDenied && !req.Limit.LocksOut()
+		if !countsOnlyHits || req.Limit.Count < LeaseMinCount || p.pending.leasingPaused(now, req.ID) {
 			return 0, 0
 		}
 		term = min(term, evs[i].longestTerm(now, req))
 	}
 	for i := range reqs {
 		if reqs[i].Limit.Algorithm == bucket.TokenBucket {
-			term = (now+term)>>leaseStep<<leaseStep - now // the end is a whole step, as the line notes it
+			term = (now+term)>>leaseStep<<leaseStep - now // the entry stores the end in whole steps
 			break
 		}
 	}
@@ -117,8 +121,8 @@ func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []eval
 	return n, term
 }
 
-// longestTerm returns for how long hits of the want may be lent: until the last microsecond of
-// their slot or window.
+// longestTerm returns the longest lease under this limit: until the last microsecond of the current
+// slot or window.
 func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.Instant {
 	e := ev.own
 	switch req.Limit.Algorithm {
@@ -136,7 +140,7 @@ func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.
 		}
 		return e.fixedNextEnd(now, req) - 1 - now
 	}
-	// The grid that a new line will have.
+	// The layout that a new entry will have.
 	if e == nil || now >= e.expiry() {
 		g := slotring.New(kindFor(&req.Limit).slotSize(), uint64(req.ID.Window().Micros()), 0)
 		return g.Start(g.Slot(now)+1) - 1 - now
@@ -147,15 +151,16 @@ func (ev *evaluation) longestTerm(now bucket.Instant, req *LimitRequest) bucket.
 	return ev.slots.layout.Start(ev.slots.current+1) - 1 - now
 }
 
-// spendLeased spends the tally's amount, to be handed out until end.
+// spendLeased spends the evaluation's amount for a lease that lasts until end.
 func (ev *evaluation) spendLeased(now, end bucket.Instant, req *LimitRequest) {
 	switch {
 	case req.Limit.Algorithm == bucket.TokenBucket:
 		ev.own.tokenLease(now, end, &req.Limit, ev.amount)
-		ev.used = ev.own.used(now, req.Limit.Count) - ev.amount // what refills during the loan may count as used too
+		// what refills during the lease may count as used too
+		ev.used = ev.own.used(now, req.Limit.Count) - ev.amount
 	case req.Limit.Algorithm != bucket.SlidingWindow:
 		ev.own.spend(now, req, ev.amount)
-	case ev.slots.valid: // not line.spend: at `end` the line may have expired, but it counts until then
+	case ev.slots.valid: // not entry.spend: at `end` the entry may have expired, but it counts until then
 		ev.own.slotsAdd(&ev.slots, end, ev.amount)
 	default:
 		ev.own.spend(end, req, ev.amount)

@@ -24,8 +24,9 @@ func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most tim
 	return n, now.Add(term), out
 }
 
-// A leaseSimulation runs random events: hits are spent and lent, and lent hits are handed out at any moment
-// of the loan. Its model knows when each hit was spent or handed out, and not when it was lent.
+// A leaseSimulation runs random events: hits are spent and leased, and leased hits are handed out
+// at any moment of the lease. Its model knows when each hit was spent or handed out, and not when
+// it was leased.
 type leaseSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -98,7 +99,7 @@ func (h *leaseSimulation) passTime() {
 	case 7:
 		d = span - 2 + bucket.Instant(h.r.Int64N(5))
 	case 8:
-		if len(h.loans) > 0 { // until the end of a loan, or just before it
+		if len(h.loans) > 0 { // until the end of a lease, or just before it
 			d = max(0, h.loans[h.r.IntN(len(h.loans))].end-h.real-bucket.Instant(h.r.IntN(2)))
 		}
 	}
@@ -132,7 +133,7 @@ func (h *leaseSimulation) admitted(n uint32) {
 	}
 }
 
-// idealSpent returns what a line would count that knew the moment of every hit.
+// idealSpent returns what an entry would count that knew the moment of every hit.
 func (h *leaseSimulation) idealSpent(i int, l bucket.Limit) uint64 {
 	span := l.Window.Micros()
 	from := h.real - span + 1
@@ -201,10 +202,10 @@ func (h *leaseSimulation) step() {
 		if got > 0 {
 			h.loans = append(h.loans, grant{got, h.real + end - h.now, out.Receipt})
 			for i := range h.truth {
-				h.truth[i] = append(h.truth[i], tokens{h.real, 0}) // a loan begins a window
+				h.truth[i] = append(h.truth[i], tokens{h.real, 0}) // a lease begins a window
 			}
 		}
-	case 4, 5, 6: // the borrower hands hits out
+	case 4, 5, 6: // the leaseholder hands hits out
 		if len(h.loans) == 0 {
 			return
 		}
@@ -238,7 +239,7 @@ func (h *leaseSimulation) step() {
 	if uint64(out.Limit) < out.Current && out.By >= 0 && len(h.specs[out.By].limits) == 1 && out.Allowed {
 		h.fail("allowed with %d of %d spent", out.Current, out.Limit)
 	}
-	for i, w := range ws { // the line counts at least what really counts
+	for i, w := range ws { // the entry counts at least what really counts
 		if w.Limit.Most() > 0 {
 			out := take(h.t, h.p, h.now, 0, w)
 			if got := h.idealSpent(i, w.Limit); out.Current < got {
@@ -251,7 +252,7 @@ func (h *leaseSimulation) step() {
 	}
 }
 
-// Lent hits may be handed out at any moment of the loan, and still no window or bucket ever exceeds
+// Leased hits may be handed out at any moment of the lease, and still no window or bucket ever exceeds
 // its limit.
 func TestLentHitsAreNeverOver(t *testing.T) {
 	lent := 0
@@ -268,7 +269,7 @@ func TestLentHitsAreNeverOver(t *testing.T) {
 	}
 }
 
-// After the unused hits of a loan came back, exactly what was handed out is spent.
+// After the unused hits of a lease came back, exactly what was handed out is spent.
 func TestUnusedHitsComeBack(t *testing.T) {
 	for _, l := range []bucket.Limit{
 		sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second), withAlgorithm(sliding(5000, 10*time.Second), bucket.FixedWindow, 0),
@@ -288,7 +289,7 @@ func TestUnusedHitsComeBack(t *testing.T) {
 				other := allowed(t, p, now+50_000, 7, w).Receipt
 				least := uint64(before) + 107
 				most := least
-				if l.Algorithm == bucket.TokenBucket { // 5000 in 10 s are 75 during the loan
+				if l.Algorithm == bucket.TokenBucket { // 5000 in 10 s are 75 during the lease
 					least, most = 107+max(75, uint64(before))-75, uint64(before)+107+75
 				}
 				out = refund(t, p, end-early, 200, out.Receipt, w)
@@ -394,8 +395,8 @@ func TestWhenNothingIsLent(t *testing.T) {
 	}
 }
 
-// A bucket that is full when hits are lent does not refill those that are handed out at the end of
-// the loan. Together with what is spent meanwhile they stay within burst.
+// A bucket that is full when hits are leased does not refill those that are handed out at the end of
+// the lease. Together with what is spent meanwhile they stay within burst.
 func TestLoanFromAFullBucket(t *testing.T) {
 	l := withAlgorithm(sliding(1000, time.Second), bucket.TokenBucket, 1000)
 	p, w := openPartition(10), request(l, "k")
@@ -408,7 +409,7 @@ func TestLoanFromAFullBucket(t *testing.T) {
 	if out := take(t, p, end, 0, w); out.Current != uint64(got) {
 		t.Fatalf("%+v", out)
 	}
-	// Under a raised COUNT nothing refills before the loan ends, because all of it may be handed
+	// Under a raised COUNT nothing refills before the lease ends, because all of it may be handed
 	// out at the end.
 	for _, when := range []bucket.Instant{end - 1, end, end + 10} {
 		p := openPartition(10)
@@ -420,7 +421,7 @@ func TestLoanFromAFullBucket(t *testing.T) {
 	}
 }
 
-// A copy of a line counts lent hits as long as the line does: a window from the end of the loan.
+// A copy of an entry counts leased hits as long as the entry does: a window from the end of the lease.
 func TestCopiesOfLentHits(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second)} {
 		for _, shift := range []bucket.Instant{0, 12345, 10 * minute} {
@@ -457,7 +458,7 @@ func TestLendAllocatesNothing(t *testing.T) {
 	}
 }
 
-// The end of a window that came from another node is not aligned to this clock. Hits that were lent
+// The end of a window that came from another node is not aligned to this clock. Hits that were leased
 // in it must not be refunded to the next window, even if a check that was decided late has spent
 // there at an earlier instant.
 func TestUnusedHitsAndTheNextFixedWindow(t *testing.T) {

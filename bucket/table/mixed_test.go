@@ -71,7 +71,7 @@ func TestCopyOfMixedChecks(t *testing.T) {
 		some := twoLimits(t, x.r)
 		if scoped(some[0], "k").ID == scoped(some[1], "k").ID {
 			// a copy refills tokens at the COUNT that they were spent under, whatever another limit
-			// on the line says
+			// on the entry says
 			some = some[:1]
 		}
 		x.sendAll()

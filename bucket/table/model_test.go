@@ -8,16 +8,16 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// The dumb model: it keeps every hit's time and counts. There is one per line. Where the real thing
+// The dumb model: it keeps every hit's time and counts. There is one per entry. Where the real thing
 // is allowed to be stricter (slots), the model says between what and what the count may be: `least`
 // is the truth, which never may be exceeded, and `most` is what a hit that stays one slot too long
 // would make of it.
 
-// A model is a simple limiter that stores the time of every hit. There is one for each line. Where
-// a real line may be stricter (slots), the model returns a range for its count: `least` is the
+// A model is a simple limiter that stores the time of every hit. There is one for each entry. Where
+// a real entry may be stricter (slots), the model returns a range for its count: `least` is the
 // truth, and `most` counts each hit for one slot longer.
 type model interface {
-	// used returns the least and the most that a line may count at now.
+	// used returns the least and the most that an entry may count at now.
 	used(now bucket.Instant, l bucket.Limit) (least, most uint64)
 	spend(now bucket.Instant, l bucket.Limit, n uint64) bucket.Instant
 	// refund takes out n hits that were spent when the clock said `when` and that count as spent at
@@ -41,7 +41,7 @@ type modelSliding struct {
 	span, strict bucket.Instant
 	truth, late  modelHits
 	// until is when nothing counts any more: one window after the last hit, whatever the slots. If
-	// the last hit was refunded, a line only knows the slot of the hit before, not its time.
+	// the last hit was refunded, an entry only knows the slot of the hit before, not its time.
 	until bucket.Instant
 }
 
@@ -228,7 +228,7 @@ type modelToken struct {
 	full  bucket.Instant // when it will be full again, at the COUNT it was last written under
 	ideal []tokens
 	apart bool // ideal may be less than spent
-	sums  bool // something was refunded while other histories counted too, which rewrites the line
+	sums  bool // something was refunded while other generations counted too, which rewrites the entry
 }
 
 // tokens were spent at a time. A negative number was refunded, the oldest first.
@@ -292,7 +292,7 @@ func (d *modelToken) write(now bucket.Instant, l bucket.Limit, level *big.Int) {
 
 func (d *modelToken) spend(now bucket.Instant, l bucket.Limit, n uint64) bucket.Instant {
 	if d.apart && d.never(now, l).Sign() == 0 {
-		// all was refunded, so the line may be gone. If the clock has jumped back since, hits count
+		// all was refunded, so the entry may be gone. If the clock has jumped back since, hits count
 		// from now
 		d.ideal = nil
 	}
@@ -351,7 +351,7 @@ func (d *modelToken) refund(now, when, at bucket.Instant, l bucket.Limit, n uint
 	d.write(d.at, l, d.spent.Sub(d.spent, less)) // d.at must remain the time of the last spending
 }
 
-// strictness returns how much longer than its window a hit may count on a line that saw these COUNTs.
+// strictness returns how much longer than its window a hit may count on an entry that saw these COUNTs.
 func strictness(w bucket.Window, counts ...uint32) bucket.Instant {
 	span := bucket.Instant(w) * 1000
 	lo, hi := slots4, empty

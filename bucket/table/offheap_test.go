@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The collector is told that lines lie outside its heap. So must those that arrive from another
+// The collector is told that entries lie outside its heap. So must those that arrive from another
 // node or from a snapshot, or the collector would run all the time.
 func TestLinesArriveOutsideTheHeap(t *testing.T) {
 	from := openPartition(1000)
@@ -45,5 +45,5 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 	}
 }
 
-// onHeap reports whether the lines lie on the heap. Elsewhere there is room behind them.
+// onHeap reports whether the entries lie on the heap. Elsewhere there is capacity behind them.
 func onHeap(h *generation) bool { return len(h.Items) == cap(h.Items) }

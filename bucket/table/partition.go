@@ -8,97 +8,94 @@ import (
 )
 
 var (
-	// ErrNotHeld: the partition's gate is shut, so this node does not decide for it.
+	// ErrNotHeld means that the partition is closed, because this node is not its holder.
 	ErrNotHeld = errors.New("bucket: partition not held by this node")
-	// ErrFrozen: the partition is being handed over to another node. Ask again in a moment.
+	// ErrFrozen means that the partition is being handed off to another node. Retry shortly.
 	ErrFrozen = errors.New("bucket: partition frozen for a handoff")
-	// ErrBadLimits: the caller should have checked the wants. There are none or more than MaxWants,
-	// they are of several keys, or a limit is not valid or not of its line's window. Nothing was
-	// spent.
-	ErrBadLimits = errors.New("bucket: wants must be 1 to 64 valid limits on counters of one key; validate them first")
+	// ErrBadLimits means that a check has no limits or more than bucket.MaxWants, that they belong
+	// to several keys, or that one is invalid or does not match the window of its ID. Nothing was
+	// spent. Callers should validate checks first.
+	ErrBadLimits = errors.New("bucket: a check must have 1 to 64 valid limits on counters of one key; validate them first")
 )
 
-// A AccessState says whether a partition's lines may be spent on.
+// An AccessState says whether a partition decides checks.
 type AccessState uint8
 
 const (
 	Closed AccessState = iota // another node decides; Take returns ErrNotHeld
 	Open                      // this node decides
-	Frozen                    // on its way to another node; Take returns ErrFrozen
+	Frozen                    // a handoff is in progress; Take returns ErrFrozen
 )
 
-// A Partition holds the lines of its keys. It is the unit that moves between nodes, and the unit of
-// locking: gate, epoch and lines are under one mutex, so after SetState has shut the gate nothing
-// more is spent.
+// A Partition stores the entries of its keys. It is the unit of transfer between nodes, and of
+// locking: one mutex protects the access state, the epoch and the entries, so nothing is spent
+// after SetState has closed it.
 //
-//	        SetState        SetState
-//	Shut ───────────▶ Open ◀────────▶ Frozen        and from each back to Shut
+//	          SetState        SetState
+//	Closed ───────────▶ Open ◀────────▶ Frozen        and from each back to Closed
 //
 // Package node/internal/cluster/hold decides which node holds a partition.
 //
-// The lines are in up to four histories (see history). The size is 256 bytes, so that no two
-// partitions share a cache line. The order of the fields matters: a check touches the first two
-// cache lines, and the third if it marks a line as changed.
+// Its size is 256 bytes, so that no two partitions share a cache line. The order of the fields
+// matters: a check touches the first two cache lines, and the third if it marks an entry as
+// changed.
 type Partition struct {
 	mu     sync.Mutex // protects following fields
 	access AccessState
-	// exportAllNext: the next ExportChanges must export everything, because changedRanges does not
-	// cover all changes.
+	// exportAllNext forces the next ExportChanges to be full, because changedRanges does not cover
+	// all changes.
 	exportAllNext bool
-	// hasReplica: another member has a copy of these lines, so expired lines stay until their last
-	// change was exported.
+	// hasReplica keeps expired entries until their last change is exported.
 	hasReplica bool
 	generationSet
-	epoch uint64 // the hold under which this node decides; receipts carry a part of it
-	// nothingToEvictUntil: until this instant no line here can be evicted, because all of them
-	// deny. 0: not known. Whoever adds a line or makes one stop denying calls clearEvictHint. See
-	// evict.go.
+	epoch uint64 // of this node's hold; receipts carry its low bits
+	// nothingToEvictUntil is the instant until which all entries are denying, or 0 if unknown. Code
+	// that adds an entry or clears a denying bit must call clearEvictHint. See evict.go.
 	nothingToEvictUntil bucket.Instant
 
-	changedRanges keyRanges       // ranges of keys that may have lines marked as changed
+	changedRanges keyRanges       // ranges of keys that may have entries marked as changed
 	table         *Table          // the one that this partition belongs to
-	pending       *pendingRefunds // hits that were lent or reserved under this epoch, and may come back; nil: none
-	preparedCount int             // Prepareds that are not used yet; while there are any, nothing is evicted here
+	pending       *pendingRefunds // leases and reservations of this epoch; nil if there were none
+	preparedCount int             // outstanding Prepareds; while there are any, nothing is evicted
 
-	// histories that were here and must not be counted again, oldest first; at most maxPast
+	// retired lists the removed generations, which must not be counted again.
 	retired retiredList
-	// lines that left since preparedCount rose above 0; the table still counts them, as the
-	// Prepareds may need their room
+	// freedWhilePrepared counts the entries removed since preparedCount rose above 0. The table
+	// still counts them, because the Prepareds may rely on their capacity.
 	freedWhilePrepared int
-	evictCursor        int          // the place at which the next search for a line to evict goes on
-	evaluationBuf      []evaluation // scratch memory of a check with several wants
+	evictCursor        int          // the index at which the next eviction resumes
+	evaluationBuf      []evaluation // scratch memory for checks
 	_                  [8]byte      // fills the cache line
 }
 
-// SetState opens, freezes or shuts the partition, and sets its epoch. Take uses the same lock, so
-// once SetState has returned nothing is spent under the old state.
+// SetState opens, freezes or closes the partition, and sets its epoch. Take uses the same lock, so
+// nothing is spent under the old state after SetState returns.
 func (p *Partition) SetState(g AccessState, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if epoch != p.epoch {
-		// What is left of these loans goes back to the node that made them under the old epoch, or
-		// to nobody.
+		// Unused hits of these leases are returned under the old epoch, or not at all.
 		p.pending = nil
 	}
 	p.access, p.epoch = g, epoch
 }
 
-// State returns the partition's epoch and gate.
+// State returns the partition's epoch and access state.
 func (p *Partition) State() (uint64, AccessState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.epoch, p.access
 }
 
-// Len returns how many lines the partition has, in all histories.
+// Len returns how many entries the partition has, in all generations.
 func (p *Partition) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.entryCount()
 }
 
-// Clear drops every line and every history, and forgets past ones, as if the partition had never
-// been here. It returns how many lines there were. Gate, epoch and the count of changes stay.
+// Clear drops all entries and generations, including the retired ones, and returns the number of
+// entries. It keeps the access state and the epoch, and the sequence number never decreases.
 func (p *Partition) Clear() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,7 +104,7 @@ func (p *Partition) Clear() int {
 	return n
 }
 
-// clearLocked returns how many lines there were. The caller must release them.
+// clearLocked returns how many entries there were. The caller must release them.
 func (p *Partition) clearLocked() int {
 	n := 0
 	for gen := range p.generations {
@@ -126,14 +123,13 @@ func (p *Partition) clearLocked() int {
 	return n
 }
 
-// freeEntries frees the memory of a history's lines.
+// freeEntries frees the memory of a generation's entries.
 func (p *Partition) freeEntries(gen *generation) {
 	p.table.bytes.Add(-gen.bytes())
 	gen.drop()
 }
 
-// lockToDecide locks the partition, if this node may decide these wants. After an error it is not
-// locked.
+// lockToDecide validates reqs and locks the partition if it is open. After an error it is not locked.
 func (p *Partition) lockToDecide(reqs []LimitRequest) error {
 	if err := validateRequests(reqs); err != nil {
 		return err

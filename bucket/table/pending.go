@@ -7,44 +7,44 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Hits on loan count as spent (lend.go), but what the borrower does not hand out comes back when
-// the loan ends. Reserved hits count as spent, too (settle.go), but what the job does not use comes
-// back when it is settled. A check that is denied because of them may pass then. So a partition
-// remembers both while they are out, and tells a denied caller to come back when they may be back,
-// if that is sooner.
+// Leased hits count as spent (lease.go), but the unused ones are returned when the lease ends.
+// Reserved hits count as spent too (job_settle.go), but the unused ones are refunded at settlement.
+// A check that they deny may be allowed then. So a partition tracks both, and shortens the retry
+// time of a denial to when they may be refunded.
 //
-// How much will come back is not known, so the caller may be denied again. Until the moment that it
-// was told, nothing more is lent from the line. Otherwise the hits that it waits for would leave
-// again before it comes.
+// The size of the refund is unknown, so the retry may be denied again. The entry grants no new
+// lease until the reported retry time, which could otherwise take the hits that the caller is
+// waiting for.
 //
-// Only the told wait depends on this. Whether a check is allowed depends on what is spent.
+// This affects only reported waits. Whether a check is allowed depends only on what is spent.
 
-// LeaseReturnTime is how long after the end of a loan the rest of it is usually back. The borrower
-// finds it with its next tick and sends it.
+// LeaseReturnTime is the usual delay between the end of a lease and the return of its unused hits.
+// The member sends them on its next tick.
 const LeaseReturnTime = 25 * time.Millisecond
 
 const (
 	leaseReturn = bucket.Instant(LeaseReturnTime / time.Microsecond)
-	// leaseGracePeriod is how long after its end a loan is still expected. Later, all of it was
-	// handed out or the rest is lost.
+	// leaseGracePeriod is how long after its end a lease's return is still expected. After that,
+	// its hits were all used or the return was lost.
 	leaseGracePeriod = bucket.Instant(400 * time.Millisecond / time.Microsecond)
-	// maxPending bounds what a partition remembers of each kind. Beyond it the oldest are forgotten,
-	// and callers are told longer waits.
+	// maxPending bounds each list of pendingRefunds. Beyond it the oldest items are dropped, and
+	// reported waits are longer.
 	maxPending = 1024
 )
 
-// A pendingHits is what one loan took from one line.
+// A pendingHits is what one lease or reservation took from one entry.
 type pendingHits struct {
 	id   ID
 	hits uint64
 	ends bucket.Instant
 }
 
-// pendingRefunds are the loans of a partition.
+// pendingRefunds tracks the hits of a partition that may still be refunded. removeLease,
+// removeReserved and leasingPaused accept a nil receiver.
 type pendingRefunds struct {
-	leased   []pendingHits // those that may still come back, oldest first
-	reserved []pendingHits // by jobs that are not settled, oldest first; `ends` is when they were reserved
-	paused   []pendingHits // lines from which nothing is lent until `ends`, because a denied check waits for them
+	leased   []pendingHits // oldest first
+	reserved []pendingHits // of unsettled jobs, oldest first; `ends` is the time of the reservation
+	paused   []pendingHits // entries that grant no lease until `ends`, because a denied check is waiting
 }
 
 // ensurePending returns the partition's pendingRefunds, and allocates them on first use.
@@ -57,8 +57,7 @@ func (p *Partition) ensurePending() *pendingRefunds {
 
 func (item *pendingHits) overdue(now bucket.Instant) bool { return now >= item.ends+leaseGracePeriod }
 
-// stillCounts reports whether the lent hits still count on their line. Those that no longer do will
-// not come back.
+// stillCounts reports whether the hits still count on their entry. Expired hits are not refunded.
 func (item *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
 	switch {
 	case on == nil:
@@ -71,7 +70,7 @@ func (item *pendingHits) stillCounts(now bucket.Instant, on *entry) bool {
 	return now < item.ends+on.span()
 }
 
-// addLease remembers that n hits of every want are lent until end.
+// addLease remembers that n hits of every limit request are leased until end.
 func (r *pendingRefunds) addLease(now, end bucket.Instant, reqs []LimitRequest, n uint64) {
 	r.leased = slices.DeleteFunc(r.leased, func(item pendingHits) bool { return item.overdue(now) })
 	if more := len(r.leased) + len(reqs) - maxPending; more > 0 {
@@ -84,7 +83,7 @@ func (r *pendingRefunds) addLease(now, end bucket.Instant, reqs []LimitRequest, 
 	}
 }
 
-// removeLease forgets the loan that ended at `end`, because its rest came back.
+// removeLease removes the lease that ended at `end`, because its unused hits were returned.
 func (r *pendingRefunds) removeLease(end bucket.Instant, reqs []LimitRequest, unused uint64) {
 	if r == nil {
 		return
@@ -94,8 +93,8 @@ func (r *pendingRefunds) removeLease(end bucket.Instant, reqs []LimitRequest, un
 	}
 }
 
-// withoutPending removes a loan of a line. Two of them may end at the same instant, that of their
-// slot. Either will do if it was large enough.
+// withoutPending removes one item of an entry. Two leases may end at the same instant, the end of
+// their slot. Either matches if it was large enough.
 func withoutPending(all []pendingHits, of ID, end bucket.Instant, hits uint64) []pendingHits {
 	if k := slices.IndexFunc(all, func(item pendingHits) bool { return item.id == of && item.ends == end && item.hits >= hits }); k >= 0 {
 		return slices.Delete(all, k, k+1)
@@ -103,7 +102,7 @@ func withoutPending(all []pendingHits, of ID, end bucket.Instant, hits uint64) [
 	return all
 }
 
-// addReserved remembers that a job has reserved hits of a line.
+// addReserved remembers that a job has reserved hits of an entry.
 func (r *pendingRefunds) addReserved(now bucket.Instant, of ID, hits uint64) {
 	if len(r.reserved) == maxPending {
 		// a quarter at once, as each deletion moves the rest
@@ -112,15 +111,15 @@ func (r *pendingRefunds) addReserved(now bucket.Instant, of ID, hits uint64) {
 	r.reserved = append(r.reserved, pendingHits{of, hits, now})
 }
 
-// removeReserved forgets hits that were reserved at an instant, because their job is settled.
+// removeReserved removes a reservation, because its job was settled or undone.
 func (r *pendingRefunds) removeReserved(at bucket.Instant, of ID, hits uint64) {
 	if r != nil {
 		r.reserved = withoutPending(r.reserved, of, at, hits)
 	}
 }
 
-// shortenWaits shortens Retry and Reset of a limit that denies or has nothing left, to the time at
-// which its loans may be back. n hits were asked for.
+// shortenWaits shortens Retry and Reset of a limit that denies or is used up, to the time at which
+// its pending hits may be refunded. n is the cost of the check.
 func (r *pendingRefunds) shortenWaits(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
 	capacity := uint64(req.Limit.Most())
 	if s.Retry > 0 {
@@ -138,11 +137,10 @@ func (r *pendingRefunds) shortenWaits(now bucket.Instant, req *LimitRequest, ev 
 	}
 }
 
-// waitWithRefunds returns how long it takes until `need` of the used hits no longer count, if all
-// that is lent or reserved comes back. Without such hits it takes `alone`.
+// waitWithRefunds returns the time until `need` of the used hits are free, if all pending hits are
+// refunded. alone is that time without refunds.
 //
-// Which loan brings back how much is not known, so the wait is until the last one is back. A job
-// may end at any moment.
+// How much each lease returns is unknown, so it waits for the last one. A job may end at any moment.
 func (r *pendingRefunds) waitWithRefunds(now bucket.Instant, req *LimitRequest, ev *evaluation, need uint64, alone time.Duration) time.Duration {
 	var back uint64
 	var ends bucket.Instant
@@ -153,7 +151,7 @@ func (r *pendingRefunds) waitWithRefunds(now bucket.Instant, req *LimitRequest, 
 		}
 	}
 	if back > 0 {
-		// A loan that is late is given as much time again as it is late already.
+		// For an overdue lease, the wait doubles: it is as long as the delay so far.
 		wait = max(ends+leaseReturn, now+now-ends).Sub(now)
 	}
 	for i := range r.reserved {
@@ -170,7 +168,7 @@ func (r *pendingRefunds) waitWithRefunds(now bucket.Instant, req *LimitRequest, 
 	return min(wait, alone)
 }
 
-// pauseLeasing makes sure that nothing is lent from a line until a moment.
+// pauseLeasing stops an entry from granting leases until the given instant.
 func (r *pendingRefunds) pauseLeasing(now bucket.Instant, id ID, until bucket.Instant) {
 	r.paused = slices.DeleteFunc(r.paused, func(item pendingHits) bool { return item.id == id || now >= item.ends })
 	if len(r.paused) < maxPending {
@@ -178,7 +176,7 @@ func (r *pendingRefunds) pauseLeasing(now bucket.Instant, id ID, until bucket.In
 	}
 }
 
-// leasingPaused reports whether a denied check waits for hits of this line that are on loan.
+// leasingPaused reports whether a denied check is waiting for leased hits of this entry.
 func (r *pendingRefunds) leasingPaused(now bucket.Instant, id ID) bool {
 	return r != nil && slices.ContainsFunc(r.paused, func(item pendingHits) bool { return item.id == id && now < item.ends })
 }

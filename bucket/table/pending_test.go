@@ -19,7 +19,7 @@ func returnLease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r 
 	}
 }
 
-// A check that is denied because of lent hits is told to come back when they are back, and passes
+// A check that is denied because of leased hits is told to come back when they are back, and passes
 // then. That holds for every algorithm, for one hit and for many, and for every way to decide a
 // check.
 func TestDeniedCallersWaitForLoans(t *testing.T) {
@@ -34,7 +34,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 			allowed(t, p, now, l.Most()-100, w)
 			got, end, loan := lease(t, p, now, 100, term, w)
 			now += 20_000
-			// a token bucket lends one hit less
+			// a token bucket leases one hit less
 			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
 				allowed(t, p, now, left, w)
 			}
@@ -61,7 +61,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 	}
 }
 
-// Of several limits that deny, the one with the longest wait decides. A loan only shortens the wait
+// Of several limits that deny, the one with the longest wait decides. A lease only shortens the wait
 // of its own limit.
 func TestLoansAndSeveralLimits(t *testing.T) {
 	p := openPartition(10)
@@ -99,7 +99,7 @@ func TestLoansAndHitsThatLeave(t *testing.T) {
 	}
 }
 
-// Whoever takes the last hit while others are on loan is told when there will be more.
+// Whoever takes the last hit while others are leased is told when there will be more.
 func TestLastHitBesideALoan(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, time.Hour), withAlgorithm(sliding(1000, time.Hour), bucket.FixedWindow, 0)} {
 		p, w := openPartition(10), request(l, "k")
@@ -117,7 +117,7 @@ func TestLastHitBesideALoan(t *testing.T) {
 	}
 }
 
-// The refund of a hit that was handed out carries the loan's receipt. The loan goes on.
+// The refund of a hit that was handed out carries the lease's receipt. The lease goes on.
 func TestRefundEndsNoLoan(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
@@ -134,7 +134,7 @@ func TestRefundEndsNoLoan(t *testing.T) {
 	}
 }
 
-// A caller waits a few more times for a loan that is late, not for a whole window, and not every
+// A caller waits a few more times for a lease that is late, not for a whole window, and not every
 // moment.
 func TestLateLoan(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
@@ -156,7 +156,7 @@ func TestLateLoan(t *testing.T) {
 	}
 }
 
-// While a denied check waits for lent hits, nothing more is lent. Otherwise a member that borrows
+// While a denied check waits for leased hits, nothing more is leased. Otherwise a member that borrows
 // again and again could make it wait for ever.
 func TestNothingIsLentWhileACheckWaits(t *testing.T) {
 	p := openPartition(10)
@@ -178,7 +178,7 @@ func TestNothingIsLentWhileACheckWaits(t *testing.T) {
 	}
 }
 
-// Under another epoch the partition has no loans, because their unused hits do not come to it.
+// Under another epoch the partition has no leases, because their unused hits do not come to it.
 func TestLoansOfAnotherEpoch(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
@@ -194,8 +194,8 @@ func TestLoansOfAnotherEpoch(t *testing.T) {
 	}
 }
 
-// If everything that is lent comes back in time and nothing else is spent, a check passes at the
-// time it was told. That is never later than without loans.
+// If everything that is leased comes back in time and nothing else is spent, a check passes at the
+// time it was told. That is never later than without leases.
 func TestWaitsAreTrueBesideLoans(t *testing.T) {
 	waited := 0
 	for seed := range randomRuns(20_000) {
@@ -246,7 +246,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 				returnLease(t, p, x.end, x.hits, x.r, ws...)
 			}
 		}
-		short := time.Duration(0) // how much a wait may be too short; see Lend
+		short := time.Duration(0) // how much a wait may be too short; see Lease
 		if told.Retry > time.Second || slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
 			short = time.Duration(len(lent)) * term
 		}

@@ -6,24 +6,24 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/prefetch"
 )
 
-// Finding a line in a large table takes a read from memory, and often another one for the
-// partition. The decision itself takes a tenth of that time. For a single check nothing can be
-// done. For a batch the reads can overlap: while the first line is loaded, so are the others.
+// Finding an entry in a large table costs a cache miss, and often a second one for the partition.
+// The decision itself takes a tenth of that time. A single check cannot avoid this, but the misses
+// of a batch can overlap.
 
-// A Location says where a line will be searched for.
+// A Location identifies an entry to prefetch.
 type Location struct {
 	Partition int
 	Key       uint64
 }
 
-// MaxPrefetch is how many lines should be prefetched at once. With more, the first ones leave the
+// MaxPrefetch is how many entries should be prefetched at once. With more, the first ones leave the
 // processor's cache before they are used.
 const MaxPrefetch = 16
 
-// Prefetch starts to load the lines at these locations into the processor's cache, and does not
+// Prefetch starts to load the entries at these locations into the processor's cache, and does not
 // wait for them. It only makes the next checks faster. It may be called from any goroutine.
 //
-// The second pass prefetches the lines, whose addresses depend on what the first pass has loaded.
+// The second pass prefetches the entries, whose addresses depend on what the first pass has loaded.
 // Reading a partition's table needs its lock. If the lock is taken, the partition is in use, and
 // probably in the cache.
 func (t *Table) Prefetch(locations []Location) {
@@ -54,7 +54,7 @@ func (p *Partition) prefetch() {
 	}
 }
 
-// prefetchEntry prefetches the line at a key's home.
+// prefetchEntry prefetches the entry at a key's home.
 func (t *entryTable) prefetchEntry(key uint64) {
 	if t.count > 0 {
 		prefetch.Line(unsafe.Pointer(t.at(t.home(key))))

@@ -21,7 +21,7 @@ func TestPrefetchChangesNothing(t *testing.T) {
 		}
 		return used
 	}
-	tab.Prefetch(places) // there are no lines yet
+	tab.Prefetch(places) // there are no entries yet
 	tab.Prefetch(nil)
 	take(noon)
 	tab.Prefetch(places)

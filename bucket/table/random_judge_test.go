@@ -132,7 +132,7 @@ func sameOutcome(a, b bucket.Outcome) bool {
 }
 
 // checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and
-// compares the answers and lines.
+// compares the answers and entries.
 func (h *timeline) checkWithoutEach(before *Partition, ws []LimitRequest, n uint32, out bucket.Outcome) {
 	other := clone(before)
 	var o bucket.Outcome

@@ -21,7 +21,7 @@ type timeline struct {
 	back    bool           // the clock may jump back
 	shift   bucket.Instant // how much the node's clock is ahead
 	moving  bool           // the partition is handed over
-	claims  bool           // new histories are begun
+	claims  bool           // new generations are begun
 	moves   int
 	loose   bool // and hits were refunded since, so only "never too many" is checked
 	specs   []spec
@@ -224,7 +224,7 @@ func show(ws []LimitRequest) string {
 func (h *timeline) used(i int, l bucket.Limit) (least, most uint64) {
 	least, most = h.entries[i].used(h.now, l)
 	if l.Algorithm == bucket.TokenBucket && h.moves > 0 {
-		// Several histories are refilled one after the other, and each rounds its time up to a µs.
+		// Several generations are refilled one after the other, and each rounds its time up to a µs.
 		most += 1 + 4*uint64(l.Count)/uint64(l.Window.Micros())
 	}
 	if h.loose {
@@ -242,11 +242,11 @@ func (h *timeline) refund(ws []LimitRequest) {
 		h.taken = slices.Delete(h.taken, i, i+1)
 		for i, at := range k.at {
 			if at < 0 {
-				continue // a shadow want that would have denied: nothing was spent
+				continue // a shadow limit request that would have denied: nothing was spent
 			}
 			if d, ok := h.entries[i].(*modelToken); ok {
 				if len(h.specs[i].limits) > 1 && k.when < d.at {
-					continue // the line does not remember under which COUNTs it refilled meanwhile
+					continue // the entry does not remember under which COUNTs it refilled meanwhile
 				}
 				d.sums = d.sums || len(h.p.others) > 0
 			}
@@ -256,7 +256,7 @@ func (h *timeline) refund(ws []LimitRequest) {
 		h.p.Refund(h.clock(), ws, 0, 0, &out)
 		h.log = append(h.log, fmt.Sprintf("%d give %d of %d back to %s: %+v", h.now, k.hits, k.when, show(ws), out))
 	} else if len(h.p.others) == 0 || !slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
-		// A refund to a token bucket reaches only the own history, and the model has only one.
+		// A refund to a token bucket reaches only the own generation, and the model has only one.
 		n := h.hits(ws)
 		h.p.Refund(h.clock(), ws, n, 0, &out)
 		h.log = append(h.log, fmt.Sprintf("%d give %d back to %s: %+v", h.now, n, show(ws), out))
@@ -273,7 +273,7 @@ func (h *timeline) refund(ws []LimitRequest) {
 
 func (h *timeline) clock() bucket.Instant { return h.now + h.shift }
 
-// handOver hands the partition over to a node with another clock, or begins a new history as a
+// handOver hands the partition over to a node with another clock, or begins a new generation as a
 // claim does. Neither changes anything for the model.
 func (h *timeline) handOver() {
 	if h.r.IntN(3) > 0 || !h.moving {

@@ -6,19 +6,18 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Refund gives hits back, but never more than were spent. With a receipt it takes out the hits that
-// this receipt is for. Without one it takes out the oldest hits, beginning with those of other
-// histories; of a token bucket it takes only those of the own history. Hits that no longer count
-// are not given back. Giving back the largest number of hits without a receipt resets the limit:
-// nothing counts any more in any history, a lockout ends, and offences are forgotten.
+// Refund returns hits, but never more than were spent, and no expired ones. With a receipt it
+// removes the hits of that receipt. Without one it removes the oldest hits, starting with other
+// generations; in a token bucket, only those of the own generation. Refunding bucket.MaxHits
+// without a receipt resets the limit in all generations, including its lockout and violations.
 //
-// out says how the limits stand afterwards; Allowed is true. A refund of 0 hits changes nothing.
+// out has the state of the limits afterward, with Allowed set. A refund of 0 hits changes nothing.
 // Errors are those of Take.
 func (p *Partition) Refund(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
 	return p.refund(now, reqs, hits, r, false, out)
 }
 
-// ReturnLease is Refund for the hits of a loan that were not handed out. The loan is over then.
+// ReturnLease is Refund for the unused hits of a lease. It ends the lease.
 func (p *Partition) ReturnLease(now bucket.Instant, reqs []LimitRequest, hits uint32, r bucket.Receipt, out *bucket.Outcome) error {
 	return p.refund(now, reqs, hits, r, true, out)
 }
@@ -36,7 +35,7 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	return nil
 }
 
-// refundAndReport refunds hits. The outcome has the most that went back under any limit.
+// refundAndReport refunds hits, and reports the largest refund under any limit as Outcome.Replaced.
 func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
 	var before [bucket.MaxWants]uint64
 	evs := p.evaluations(len(reqs))
@@ -55,7 +54,7 @@ func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hit
 	}
 }
 
-// refundAll gives hits back under every want.
+// refundAll refunds hits under every limit.
 func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt) {
 	at := receiptInstant(r, p.epoch)
 	for i := range reqs {
@@ -65,7 +64,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 		case hits == 0 || isDuplicate(reqs, i):
 		case req.Limit.Unit == bucket.Places:
 			p.releasePermits(now, req, int(hits))
-		// of another epoch: somebody else may have brought the value, too
+			// The receipt is from another epoch, so another check may have sent the value too.
 		case req.Limit.Unit == bucket.Values && r != 0 && at < 0:
 		case req.Limit.Unit == bucket.Values:
 			p.refundValue(now, at, req, 0)
@@ -75,7 +74,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 	}
 }
 
-// reset forgets all that was spent under a want, in all histories, and the offences against it.
+// reset removes a limit's hits and violations from all generations.
 func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 	switch {
 	case req.Limit.Unit >= bucket.Places:
@@ -112,7 +111,7 @@ func (p *Partition) refundLocked(now, at bucket.Instant, req *LimitRequest, hits
 			if at >= 0 {
 				hits = ev.tokenRefundable(at, req.Limit.Count, hits)
 			}
-			// as of the last spending, which the next refund counts from
+			// Write as of the last spend, from which the next refund is computed.
 			ev.writeTokenSum(0, req.Limit.Count, 0, hits)
 		}
 		p.afterRefund(e)
@@ -132,11 +131,11 @@ func (p *Partition) refundEntry(now, at bucket.Instant, req *LimitRequest, hits 
 	}
 }
 
-// dropEntry drops a line that counts nothing more.
+// dropEntry removes an entry, or turns it into a tombstone if it is replicated.
 func (p *Partition) dropEntry(now bucket.Instant, gen *generation, e *entry) {
 	p.afterRefund(e)
 	if p.exportsChangesOf(e) {
-		// The line stays for a moment with nothing spent, so that the next export tells the copy.
+		// The empty entry stays until the next export has sent the removal to the replica.
 		e.end(now)
 		return
 	}
@@ -150,7 +149,7 @@ func (p *Partition) afterRefund(e *entry) {
 	p.recordChange(e)
 }
 
-// isDuplicate reports whether an earlier want has the same line.
+// isDuplicate reports whether an earlier limit request has the same entry.
 func isDuplicate(reqs []LimitRequest, i int) bool {
 	for j := range i {
 		if reqs[j].ID == reqs[i].ID && reqs[j].Limit.Algorithm == reqs[i].Limit.Algorithm {

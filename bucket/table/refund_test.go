@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A reset forgets all that was spent: whatever the limit counts, whichever history has it, and also
+// A reset forgets all that was spent: whatever the limit counts, whichever generation has it, and also
 // in the copy.
 func TestResetForgetsAll(t *testing.T) {
 	for _, text := range []string{"6/1h", "60/1h", "6/1h fixed_window", "6/1h first_hit_window", "6/1h token_bucket", "6/1h requests", "6/1h token_bucket requests", "6/1h distinct"} {
@@ -101,7 +101,7 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 	}
 }
 
-// After a claim a token bucket has a line in two histories. A refund is no spending, so the next
+// After a claim a token bucket has an entry in two generations. A refund is no spending, so the next
 // refund gives back as much.
 func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 	p, w := openPartition(10), request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")

@@ -2,7 +2,8 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// A LimitRequest is one limit of a check, together with the counter that the check's hits are counted on.
+// A LimitRequest is one limit of a check, together with the counter that the check's hits are
+// counted on.
 type LimitRequest struct {
 	// ID identifies the counter. Its window must be the limit's.
 	ID    ID
@@ -23,7 +24,7 @@ type LimitRequest struct {
 	Calendar bucket.Calendar
 }
 
-// validateRequests returns ErrBadWants for what a caller should have refused before.
+// validateRequests returns ErrBadLimits for what the caller should have rejected.
 func validateRequests(reqs []LimitRequest) error {
 	if len(reqs) == 0 || len(reqs) > bucket.MaxWants {
 		return ErrBadLimits
@@ -37,7 +38,7 @@ func validateRequests(reqs []LimitRequest) error {
 	return nil
 }
 
-// Bounds returns the aligned window that t is in: its first instant, and the first one after it.
+// Bounds returns the start and the exclusive end of the aligned window that contains t.
 func (req *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {
 	if req.Calendar != 0 {
 		return req.Calendar.Bounds(t)

@@ -9,7 +9,7 @@ import (
 )
 
 // A partition's changes go to two copies. Copy a gets new memory in each round. Copy b always gets
-// the same memory again, for the exported changes, the lines that are read, and what is prepared
+// the same memory again, for the exported changes, the entries that are read, and what is prepared
 // from them. Both copies must stay the same.
 func TestReusedMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
@@ -70,7 +70,7 @@ func TestReusedMemory(t *testing.T) {
 	}
 }
 
-// A Prepared that was not applied yet still reserves room in its partition. To use its memory again
+// A Prepared that was not applied yet still reserves capacity in its partition. To use its memory again
 // is a mistake of the caller.
 func TestWaitingPreparedCannotBeReused(t *testing.T) {
 	p := NewTable(Config{Partitions: 1}).Partition(0)

@@ -88,7 +88,7 @@ func (l *longest) String() string {
 
 // TestRSS fills a table, lets half of it expire, and fills it again beyond its maximum. It prints
 // the memory, and the longest times for which a partition was locked. It checks only the number of
-// lines and their memory. The times depend on the machine, and include reading the clock, page
+// entries and their memory. The times depend on the machine, and include reading the clock, page
 // faults and the garbage collector.
 func TestRSS(t *testing.T) {
 	n := *rssKeys
@@ -158,7 +158,7 @@ func TestRSS(t *testing.T) {
 		runtime.GC()
 		debug.FreeOSMemory()
 	})
-	// A line takes 64 bytes. The rest is free slots, and a few pages for each partition.
+	// An entry takes 64 bytes. The rest is free slots, and a few pages for each partition.
 	bound := int64(n)*100 + int64(*rssParts)*2*int64(os.Getpagesize())
 	if resident, _ := rss(t); resident-base > bound {
 		t.Errorf("a table of %d lines takes %d bytes of memory, want at most %d", n, resident-base, bound)

@@ -6,21 +6,20 @@ import "sync/atomic"
 // concurrent use.
 type Table struct {
 	partitions []Partition  // fixed length; see Config.Partitions
-	maxEntries atomic.Int64 // bound on lines; only SetMaxLines changes it
+	maxEntries atomic.Int64 // bound on entries; only SetMaxEntries changes it
 
-	// entries counts the lines that exist and those that are reserved for lines to come. It exceeds
-	// maxLines for a moment in reserve, and after SetMaxLines lowered that, until Trim is done.
-	// bytes is the memory of all lines, and of the room between them.
+	// entries counts existing and reserved entries. It exceeds maxEntries briefly in reserve, and
+	// after SetMaxEntries until Trim has caught up. bytes is their memory, including gaps.
 	entries, bytes atomic.Int64
-	// These only rise; see Stats.
+	// These only increase; see Stats.
 	expired, evicted, full atomic.Uint64
 	compacted, jobsEvicted atomic.Uint64
 	skipped                atomic.Uint64
 
-	// counts the partitions that Expire has visited, so the next call goes on from there
+	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64
 	trimCursor   atomic.Uint64 // the same for Trim
-	evict        evictState    // what is known of lines that could be evicted
+	evict        evictState
 }
 
 // A Config configures a Table.
@@ -32,10 +31,10 @@ type Config struct {
 	MaxEntries int
 }
 
-// DefaultMaxEntries is used if Config.MaxLines is 0.
+// DefaultMaxEntries is used if Config.MaxEntries is 0.
 const DefaultMaxEntries = 8 << 20
 
-// NewTable returns an empty table. All its partitions are shut: they decide no checks until they
+// NewTable returns an empty table. All its partitions are closed: they decide no checks until they
 // are opened.
 func NewTable(c Config) *Table {
 	if c.MaxEntries <= 0 {
@@ -52,20 +51,19 @@ func NewTable(c Config) *Table {
 // Partition returns partition i, from 0.
 func (t *Table) Partition(i int) *Partition { return &t.partitions[i] }
 
-// Stats are a table's counters, for metrics. Lines, Max and Bytes are of this moment, the others
-// only rise.
+// Stats are a table's metrics. Entries, Max and Bytes are gauges, and the others are counters.
 type Stats struct {
-	Entries int64  // lines, reserved ones included
-	Max     int64  // the most there may be; see SetMaxLines
-	Bytes   int64  // memory of all lines, and of the room between them
-	Expired uint64 // lines dropped after they expired
-	Evicted uint64 // lines dropped before they expired, to make room
-	Full    uint64 // checks that found no room
-	Skipped uint64 // lines that arrived from other nodes and found no room; see PrepareWhatFits
-	// JobsEvicted counts marks and tickets of jobs that were dropped early, because a partition had
-	// too many (forget.go).
+	Entries int64  // entries, reserved ones included
+	Max     int64  // see SetMaxEntries
+	Bytes   int64  // memory of all entries, including gaps
+	Expired uint64 // entries dropped after they expired
+	Evicted uint64 // entries dropped before they expired, to free capacity
+	Full    uint64 // checks that found no capacity
+	Skipped uint64 // imported entries that did not fit; see PrepareWhatFits
+	// JobsEvicted counts job records and tickets that were evicted early, because a partition had
+	// too many (maxJobEntries).
 	JobsEvicted uint64
-	Compacted   uint64 // how often two histories became one because a partition had too many
+	Compacted   uint64 // compactions of two generations into one
 }
 
 // Stats returns the table's counters.
@@ -83,7 +81,7 @@ func (t *Table) Stats() Stats {
 	}
 }
 
-// reserve counts k lines that are about to be made, if there is room for all of them.
+// reserve reserves capacity for all of k entries or for none, and reports which.
 func (t *Table) reserve(k int) bool {
 	if t.entries.Add(int64(k)) <= t.maxEntries.Load() {
 		return true
@@ -92,5 +90,5 @@ func (t *Table) reserve(k int) bool {
 	return false
 }
 
-// release counts k lines fewer.
+// release frees the capacity of k entries.
 func (t *Table) release(k int) { t.entries.Add(-int64(k)) }

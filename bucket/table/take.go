@@ -6,12 +6,12 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Take decides one check. If all wants allow it, it spends hits on every one of them, else on none.
-// With 0 hits it is a peek: it says whether one hit would be allowed and how the limits stand, and
-// changes nothing.
+// Take decides one check. It spends the hits on every limit if all allow it, and on none otherwise.
+// With 0 hits it is a peek: it reports the state of the limits and whether one hit would be
+// allowed, and changes nothing.
 //
-// There are 1 to MaxWants wants, all with the same ID.Key. Errors are ErrNotHeld, ErrFrozen and
-// ErrBadWants.
+// reqs has 1 to bucket.MaxWants elements, all with the same ID.Key. Errors are ErrNotHeld,
+// ErrFrozen and ErrBadLimits.
 func (p *Partition) Take(now bucket.Instant, reqs []LimitRequest, hits uint32, out *bucket.Outcome) error {
 	if err := p.lockToDecide(reqs); err != nil {
 		return err
@@ -30,14 +30,13 @@ func (p *Partition) takeLocked(now bucket.Instant, reqs []LimitRequest, hits uin
 	p.decide(now, reqs, Job{}, uint64(hits), out, p.evaluations(len(reqs)))
 }
 
-// decide counts what is used under every want, spends on all of them or none, and reports how they
-// stand.
+// decide evaluates every limit, spends on all of them or none, and reports their state.
 func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hits uint64, out *bucket.Outcome, evs []evaluation) {
 	resetOutcome(out)
 	n := max(hits, 1)
 	exceeded, auxEntries := false, 0
 	if job.ID != 0 {
-		auxEntries = 1 // the mark
+		auxEntries = 1 // the job record
 	}
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
@@ -87,16 +86,16 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	p.writeAuxEntries(now, reqs, evs, job, hits, auxEntries)
 }
 
-// reportFull answers so many checks that the table is full.
+// reportFull reports a full table, and counts it for `times` checks.
 func (p *Partition) reportFull(out *bucket.Outcome, times uint32) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Full: true}
 	clear(out.Each)
 	p.table.full.Add(uint64(times))
 }
 
-// insertMissing makes the lines that the wants need and do not have: all of them, or none if the
-// table is full. A shadow want never denies, so if there is only room for the others, the shadow
-// goes without a line. It also reserves room for notes of a job.
+// insertMissing inserts all missing entries of the check, or none if the table is full. A shadow
+// limit never denies, so it gets no entry if there is capacity only for the others. It also
+// reserves capacity for the auxiliary entries.
 func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, evs []evaluation, auxEntries int) bool {
 	missing, needed := 0, 0
 	for i := range reqs {
@@ -111,7 +110,7 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, evs [
 		return true
 	}
 	if len(p.own.ofKey(reqs[0].ID.Key))+missing > maxKeyEntries {
-		return false // see lineTable: more lines of one key would slow down its neighbours
+		return false // see entryTable: more entries of one key would slow down its neighbors
 	}
 	reserved := missing
 	if !p.reserveEvicting(now, reqs, missing+auxEntries) {
@@ -133,15 +132,14 @@ func (p *Partition) insertMissing(now bucket.Instant, reqs []LimitRequest, evs [
 		reserved--
 		missing--
 	}
-	p.table.release(reserved) // two wants may need the same line
+	p.table.release(reserved) // two limit requests may need the same entry
 	for i := range reqs {
-		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved lines
+		p.findEntries(&reqs[i], &evs[i]) // evicting and inserting has moved entries
 	}
 	return true
 }
 
-// spend spends the amount of every tally. lentUntil is above 0 if another member hands the hits out
-// until then.
+// spend spends the amount of every evaluation. leasedUntil is the end of a lease, or 0.
 func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, evs []evaluation) {
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
@@ -165,7 +163,7 @@ func (p *Partition) spend(now, leasedUntil bucket.Instant, reqs []LimitRequest, 
 	}
 }
 
-// spendEvaluated spends the amount of one tally on its line.
+// spendEvaluated spends the amount of one evaluation on its entry.
 func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *evaluation) {
 	switch {
 	case ev.slots.valid:
@@ -178,7 +176,7 @@ func (p *Partition) spendEvaluated(now bucket.Instant, req *LimitRequest, ev *ev
 	p.afterSpend(req, ev)
 }
 
-// afterSpend notes that the amount of a tally was spent on its line.
+// afterSpend updates the evaluation, the denying bit and change tracking after a spend.
 func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
 	ev.used += ev.amount
 	if ev.used >= uint64(req.Limit.Most()) {
@@ -190,9 +188,9 @@ func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
 	p.recordChange(ev.own)
 }
 
-// spentEarlier reports whether want i has the line of an earlier want, which was spent on already.
-// Callers should merge such wants. If they did not, the hits are counted once, and the strictest
-// limit holds.
+// spentEarlier reports whether limit i shares its entry with an earlier limit that has already
+// spent on it. Callers should merge such limits. If they do not, the hits count once and the
+// strictest limit applies.
 func spentEarlier(evs []evaluation, i int) bool {
 	for j := range i {
 		if evs[j].own == evs[i].own && evs[j].amount > 0 {
@@ -202,8 +200,8 @@ func spentEarlier(evs []evaluation, i int) bool {
 	return false
 }
 
-// afterDenial marks the lines that deny, so that they are not evicted, and counts the denied
-// attempts of wants that ask for it.
+// afterDenial protects the denying entries from eviction, and counts the attempt for limits with
+// CountDenied.
 func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64) {
 	for i := range reqs {
 		if req, ev := &reqs[i], &evs[i]; !ev.fits && !req.Shadow {
@@ -219,12 +217,12 @@ func (p *Partition) afterDenial(now bucket.Instant, reqs []LimitRequest, evs []e
 	}
 	if counted {
 		for i := range reqs {
-			p.findEntries(&reqs[i], &evs[i]) // inserting lines of attempts has moved others
+			p.findEntries(&reqs[i], &evs[i]) // inserting entries of attempts has moved others
 		}
 	}
 }
 
-// markAllDenying marks the lines of a want as denying, in all histories.
+// markAllDenying marks the entries of a limit request as denying, in all generations.
 func (p *Partition) markAllDenying(req *LimitRequest, ev *evaluation) {
 	if req.Limit.Unit == bucket.Values {
 		p.markValuesDenying(req)
@@ -237,8 +235,8 @@ func (p *Partition) markAllDenying(req *LimitRequest, ev *evaluation) {
 	}
 }
 
-// countAttempt counts denied hits on the line beside the want's own. It evicts nothing for that: an
-// attempt that is not counted does no harm.
+// countAttempt counts denied hits on the limit's entry of attempts. It evicts nothing, because an
+// uncounted attempt is harmless.
 func (p *Partition) countAttempt(now bucket.Instant, req *LimitRequest, n uint64) {
 	e := p.own.find(req.ID.Attempts(), attemptsFamily)
 	if e == nil {
@@ -253,14 +251,14 @@ func (p *Partition) countAttempt(now bucket.Instant, req *LimitRequest, n uint64
 	e.slotsSpend(now, n)
 }
 
-// insert makes a line of the own history. The caller has reserved its room in the table.
+// insert adds an entry to the own generation. The caller has reserved its capacity.
 func (p *Partition) insert(id ID, k kind) *entry {
 	e := p.insertIn(&p.own, id, k)
 	p.clearEvictHint()
 	return e
 }
 
-// insertIn is insert for any history. Its callers must call clearEvictHint.
+// insertIn is insert for any generation. Its callers must call clearEvictHint.
 func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
 	before := gen.bytes()
 	gen.grow(1)
@@ -271,12 +269,14 @@ func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
 	return e
 }
 
-// TakeUpTo decides `times` equal checks of `hits` each, as so many calls of Take in a row would,
-// and returns how many were allowed. granted gets the answer of the last one that was allowed,
-// denied that of the first one that was denied. If there is none, it is left as it was.
+// TakeUpTo decides `times` identical checks, like consecutive calls of Take, and returns how many
+// were allowed. granted receives the outcome of the last allowed check, and denied that of the
+// first denied one. Each is unchanged if there is no such check.
 //
-// Only nodes of the release before this one send equal checks together.
-func (p *Partition) TakeUpTo(now bucket.Instant, reqs []LimitRequest, hits, times uint32, granted, denied *bucket.Outcome) (allowed uint32, err error) {
+// Only nodes of the previous release coalesce identical checks.
+func (p *Partition) TakeUpTo(
+	now bucket.Instant, reqs []LimitRequest, hits, times uint32, granted, denied *bucket.Outcome,
+) (allowed uint32, err error) {
 	if err := p.lockToDecide(reqs); err != nil {
 		return 0, err
 	}

@@ -6,24 +6,22 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A evaluation is what a check finds out about one of its wants, a limit on its key, and what it then
-// spends. After a split or a crash a partition has several histories (doc.go), and the want may
-// have a line in each.
+// An evaluation is the working state of a check for one of its limits: what is used, and what to
+// spend. The limit may have an entry in each generation.
 type evaluation struct {
-	own         *entry                 // the line to spend on; nil: there is none yet
-	all         [maxGenerations]*entry // the lines of all histories, if another one than the own has a line
-	generations int                    // how many there are in all; 0: at most the own one
-	used        uint64                 // what counts now, in all histories: hits, jobs that run, or different values
+	own         *entry                 // the entry to spend on; nil: there is none yet
+	all         [maxGenerations]*entry // the entries of all generations, if any other generation has one
+	generations int                    // length of all; 0 if there is at most the own entry
+	used        uint64                 // hits, permits or distinct values, in all generations
 	fits        bool                   // used and what the check spends are within the limit
 	amount      uint64                 // what to spend
-	ends        bucket.Instant         // when the first of the jobs or values that count will end
-	locked      bucket.Instant         // until when the caller is locked out (offence.go); 0: it is not
-	// how the hits in own lie in time; valid only if own has slots and is the only line
+	ends        bucket.Instant         // when the first active permit or value expires
+	locked      bucket.Instant         // the end of the caller's lockout, or 0
+	// slots is valid only if own has slots and is the only entry.
 	slots slotView
 }
 
-// evaluations returns n tallies for one check. They still have what an earlier check found out, until
-// tally is called.
+// evaluations returns scratch memory for n evaluations. They hold stale data until evaluate is called.
 func (p *Partition) evaluations(n int) []evaluation {
 	if len(p.evaluationBuf) < n {
 		p.evaluationBuf = make([]evaluation, n)
@@ -31,8 +29,7 @@ func (p *Partition) evaluations(n int) []evaluation {
 	return p.evaluationBuf[:n]
 }
 
-// evaluate counts what is used under a want. What the check itself has already counts for nothing: the
-// place of its job, or its value.
+// evaluate counts what is used under a limit, excluding the check's own permit or distinct value.
 func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
 	ev.locked = 0
 	if req.Limit.LocksOut() {
@@ -53,7 +50,7 @@ func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job buc
 	ev.countUsed(req, now)
 }
 
-// amount returns what a check with so many hits spends under a want.
+// amount returns what a check with so many hits spends under a limit request.
 func (req *LimitRequest) amount(hits uint64) uint64 {
 	if req.Limit.Unit == bucket.Hits {
 		return hits
@@ -61,7 +58,7 @@ func (req *LimitRequest) amount(hits uint64) uint64 {
 	return min(hits, 1)
 }
 
-// findEntries finds the want's lines in all histories.
+// findEntries finds the limit request's entries in all generations.
 func (gs *generationSet) findEntries(req *LimitRequest, ev *evaluation) {
 	f := familyOf(req.Limit.Algorithm)
 	ev.own, ev.generations = gs.own.find(req.ID, f), 0
@@ -95,8 +92,7 @@ func (ev *evaluation) remaining(req *LimitRequest) uint32 {
 	return uint32(subSat(uint64(req.Limit.Most()), ev.used))
 }
 
-// timeUntil returns how long it takes until `need` of the used hits no longer count. need is above
-// 0, and at most t.used.
+// timeUntil returns the time until `need` of the used hits have expired. need is from 1 to ev.used.
 func (ev *evaluation) timeUntil(req *LimitRequest, now bucket.Instant, need uint64) time.Duration {
 	var at bucket.Instant
 	switch {
@@ -112,7 +108,7 @@ func (ev *evaluation) timeUntil(req *LimitRequest, now bucket.Instant, need uint
 		return clampWait(at-now, maxWait)
 	case req.Calendar != 0: // a day may have 25 hours
 		this, next := req.Calendar.Lengths()
-		if req.ID.Window() == bucket.Month { // the line's month may have begun under another renewal day
+		if req.ID.Window() == bucket.Month { // the entry's month may have begun under another renewal day
 			this = max(this, bucket.Month.Micros())
 		}
 		return clampWait(at-now, max(this, next))

@@ -5,9 +5,8 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-// takeFast decides a check of one plain limit whose line exists, as decide would. In batches
-// most of the time goes into such checks. It returns false, and has changed nothing, if the check
-// is not that plain.
+// takeFast is the fast path of decide, for one plain limit whose entry exists. Such checks dominate
+// the time of a batch. For any other check it returns false and changes nothing.
 func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, out *bucket.Outcome) bool {
 	if n == 0 || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Shadow || req.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
@@ -36,16 +35,16 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 	return true
 }
 
-// takeSlots does the same on the line itself. It returns false, and has changed nothing, if more
-// than one slot has passed or the line must change its kind.
+// takeSlots is takeFast without an evaluation: it works on the entry's slots in place. It returns
+// false and changes nothing if more than one slot has passed or the entry must change its kind.
 func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n uint64, out *bucket.Outcome) bool {
 	span := req.ID.Window().Micros()
 	g := slotring.New(e.kind().slotSize(), uint64(span), e.param())
 	m, expiry := &e.data, e.expiry()
 	last := expiry - span
 	cur := g.Slot(max(now, last))
-	// The line has nearly always seen the current slot, or the one before it. Then only the slot
-	// whose place the current one takes has passed.
+	// The last hit is nearly always in the current slot or the previous one. Then the only expired
+	// hits are at the current slot's position in the ring.
 	var used, there uint64
 	switch {
 	case last >= g.Start(cur):
@@ -84,7 +83,9 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 	if fits {
 		out.Receipt = receipt(now, p.epoch)
 	}
-	out.Limit, out.Remaining, out.Current = uint32(capacity), uint32(subSat(capacity, used)), used
+	out.Limit = uint32(capacity)
+	out.Remaining = uint32(subSat(capacity, used))
+	out.Current = used
 	out.Reset, out.Retry = 0, 0
 	if used == 0 {
 		return true
@@ -94,7 +95,7 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 		need = used - capacity + 1
 	}
 	at := min(g.LeavesAt(cur), expiry)
-	if used != there { // else all hits are in the current slot, and the search would go once round the ring
+	if used != there { // otherwise all hits are in the current slot, and Wait would scan the whole ring
 		at = g.Wait(m, cur, need, expiry)
 	}
 	out.Reset = clampWait(at-now, span)

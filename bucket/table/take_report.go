@@ -6,14 +6,14 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// report fills in how the wants stand, and which of them decided; see Outcome.By. n is how many
-// hits were asked for.
+// report fills in the state of the limits, and which one decided (Outcome.By). n is the cost of the
+// check.
 func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, out *bucket.Outcome) {
 	each := len(out.Each) == len(reqs)
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
-		// The state of a want that cannot decide is only computed if the caller wants it: finding
-		// its Reset takes as long as a whole check.
+		// Skip a limit that cannot decide, unless the caller requested Each: computing its Reset
+		// takes as long as a whole check.
 		candidate := !req.Shadow && ev.fits == out.Allowed
 		if candidate && out.Allowed && out.By >= 0 && ev.remaining(req) > out.Remaining {
 			candidate = false
@@ -53,7 +53,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 	}
 }
 
-// state fills in how one want's limit stands.
+// state fills in the state of one limit.
 func (p *Partition) state(now bucket.Instant, req *LimitRequest, ev *evaluation, n uint64, s *bucket.State) {
 	s.Reset, s.Retry = 0, 0
 	capacity := uint64(req.Limit.Most())
@@ -84,9 +84,8 @@ func (p *Partition) state(now bucket.Instant, req *LimitRequest, ev *evaluation,
 	}
 }
 
-// clampWait returns the time d as callers are told it: at least 1 µs, and not longer than the window.
-// It would be longer only if the clock jumped back, if hits are lent, or if a fixed window was made
-// longer (fixed.go).
+// clampWait limits a reported wait to between 1 µs and the window. It can be longer only if the
+// clock jumped backward, during a lease, or if a fixed window was extended (entry_fixed.go).
 func clampWait(d, window bucket.Instant) time.Duration {
 	return time.Duration(min(max(d, 1), window)) * time.Microsecond
 }
@@ -99,7 +98,7 @@ func receipt(at bucket.Instant, epoch uint64) bucket.Receipt {
 	return bucket.Receipt(uint64(at)<<epochBits | epoch&(1<<epochBits-1))
 }
 
-// instant returns the moment that the receipt names, or -1.
+// receiptInstant returns the instant in a receipt, or -1 if it is zero or from another epoch.
 func receiptInstant(r bucket.Receipt, epoch uint64) bucket.Instant {
 	if r == 0 || uint64(r)&(1<<epochBits-1) != epoch&(1<<epochBits-1) {
 		return -1
@@ -107,8 +106,8 @@ func receiptInstant(r bucket.Receipt, epoch uint64) bucket.Instant {
 	return bucket.Instant(r >> epochBits)
 }
 
-// begin overwrites all but Each. It does so field by field: one assignment of the whole Outcome
-// took a tenth of a check.
+// resetOutcome resets everything but Each. It assigns field by field, because assigning the whole
+// Outcome took a tenth of a check.
 func resetOutcome(o *bucket.Outcome) {
 	o.Allowed = true
 	o.Never = false

@@ -33,7 +33,7 @@ func TestLineIsACacheLine(t *testing.T) {
 	}
 }
 
-// openPartition returns an open partition of a table with room for so many lines.
+// openPartition returns an open partition of a table with capacity for so many entries.
 func openPartition(maxEntries int) *Partition {
 	p := NewTable(Config{Partitions: 1, MaxEntries: maxEntries}).Partition(0)
 	p.SetState(Open, 1)
@@ -42,7 +42,7 @@ func openPartition(maxEntries int) *Partition {
 
 var hasher = NewHasher(nil)
 
-// request returns the want of a limit on a key.
+// request returns the limit request of a limit on a key.
 func request(l bucket.Limit, key string) LimitRequest {
 	return LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l}
 }
@@ -101,7 +101,7 @@ func TestNeverTwiceTheLimitAcrossSlots(t *testing.T) {
 	allowed(t, p, noon+65990*second/1000, 100, w)
 }
 
-// COUNT is not part of a line. What was spent under one COUNT counts under another.
+// COUNT is not part of an entry. What was spent under one COUNT counts under another.
 func TestCountMayChange(t *testing.T) {
 	p := openPartition(10)
 	ten, twenty := request(sliding(10, time.Minute), "k"), request(sliding(20, time.Minute), "k")
@@ -120,7 +120,7 @@ func TestCountMayChange(t *testing.T) {
 	}
 }
 
-// A caller that keeps to 90 % of a sliding limit is never denied, whatever the line's kind.
+// A caller that keeps to 90 % of a sliding limit is never denied, whatever the entry's kind.
 func TestPacedCallerIsNeverDenied(t *testing.T) {
 	for _, count := range []uint32{1, 7, 10, 11, 100, 255, 256, 5000, 65535, 65536, 80000} {
 		p, w := openPartition(10), request(sliding(count, time.Minute), "k")
@@ -270,7 +270,7 @@ func TestBadWants(t *testing.T) {
 	}
 }
 
-// Callers should merge wants of one line. If they do not, the strictest limit holds, and the hits
+// Callers should merge wants of one entry. If they do not, the strictest limit holds, and the hits
 // are counted once.
 func TestTwoWantsOfOneLine(t *testing.T) {
 	p := openPartition(10)
@@ -400,7 +400,7 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 	}
 }
 
-// Counting an attempt makes a line, which moves the lines of other wants.
+// Counting an attempt makes an entry, which moves the entries of other limit requests.
 func TestAttemptsWithOtherWants(t *testing.T) {
 	for k := range 200 {
 		key := "k" + strconv.Itoa(k)
@@ -453,7 +453,7 @@ func TestFirstHitWindow(t *testing.T) {
 }
 
 // A batch is decided at the instant at which it began. Its hit can be refunded even if another
-// check has begun the line at a later instant. A hit of the window before cannot be refunded from
+// check has begun the entry at a later instant. A hit of the window before cannot be refunded from
 // this one.
 func TestRefundOfAHitBeforeTheFirst(t *testing.T) {
 	w := request(bucket.Limit{Count: 2, Window: 60_000, Algorithm: bucket.FixedWindow}, "k")

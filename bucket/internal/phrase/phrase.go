@@ -1,5 +1,5 @@
-// Package phrase finds the limit that a text for humans means, such as "5,000 requests per hour",
-// "500 RPM" or "100/minute".
+// Package phrase converts a limit in natural language, such as "5,000 requests per hour", "500 RPM"
+// or "100/minute", to Stint's syntax. Parse errors use it for their hints.
 package phrase
 
 import (
@@ -18,7 +18,7 @@ var unitWords = map[string]string{
 	"w": "w", "wk": "w", "week": "w",
 }
 
-// algorithmWords has what other limiters call the algorithms.
+// algorithmWords maps the names that other rate limiters use to Stint's algorithms.
 var algorithmWords = map[string]string{
 	"fixed": fixedWindow, "window": fixedWindow, "calendar": fixedWindow,
 	"sliding": slidingWindow, "rolling": slidingWindow, "rolling_window": slidingWindow, "sliding_log": slidingWindow,
@@ -28,7 +28,7 @@ var algorithmWords = map[string]string{
 
 const fixedWindow, slidingWindow, tokenBucket = "fixed_window", "sliding_window", "token_bucket"
 
-// Algorithm returns the name of the algorithm that other limiters call by a word. "": none is known.
+// Algorithm returns Stint's name for an algorithm of another rate limiter, or "" if it is unknown.
 func Algorithm(word string) string {
 	return algorithmWords[strings.ToLower(strings.ReplaceAll(word, "-", "_"))]
 }
@@ -42,8 +42,8 @@ const Dashes = "-\u2010\u2011\u2012–—−•*"
 // betweenLimits is what stands between two limits. A comma between digits belongs to a number.
 var betweenLimits = regexp.MustCompile(`([^\d\s])\s*(?:[,;]| and )\s*(\d)`)
 
-// plainText returns a text without what keyboards and word processors add: wide letters, other
-// slashes, and the dash or comma of a list.
+// plainText normalizes a pasted text: it replaces full-width letters and other slashes, and removes
+// the dash or comma of a list.
 func plainText(s string) string {
 	s = strings.Map(func(r rune) rune {
 		switch {
@@ -57,8 +57,8 @@ func plainText(s string) string {
 	return strings.Trim(s, " \t,;")
 }
 
-// Meaning returns the limit that a text means, in the form for which valid returns true. "": it is
-// not clear what the text means.
+// Meaning returns the limit that a text means, in a form that valid accepts. It returns "" if the
+// text is ambiguous.
 func Meaning(text string, valid func(limit string) bool) string {
 	text = plainText(text)
 	if item := strings.TrimLeft(text, Dashes); item != text && strings.HasPrefix(item, " ") {
@@ -95,7 +95,7 @@ func asLimit(text string, valid func(string) bool) string {
 		words = nil
 	}
 	if window == "month" && len(words) == 0 {
-		words = []string{fixedWindow} // a month has no length, so only the calendar's can be meant
+		words = []string{fixedWindow} // a month has no fixed length, so it must be the calendar month
 	}
 	for i, w := range words {
 		if a := Algorithm(w); a != "" {
@@ -109,8 +109,8 @@ func asLimit(text string, valid func(string) bool) string {
 	return text
 }
 
-// countWord reads a number such as 5000, 5,000, 5 000, 30k, 1e3, 1.5m or 50+, and returns it with
-// digits alone. Of 1.5 it returns 3, in 2 parts.
+// countWord parses a number such as 5000, 5,000, 5 000, 30k, 1e3, 1.5m or 50+ into plain digits. A
+// fraction is returned as count/parts, such as 3/2 for 1.5.
 func countWord(s string) (count string, parts uint64, rest string) {
 	end := 0
 	for end < len(s) && isDigit(s[end]) {
@@ -160,7 +160,7 @@ func countWord(s string) (count string, parts uint64, rest string) {
 	return strconv.FormatUint(n, 10), parts, strings.TrimPrefix(after, "+")
 }
 
-// times returns a window that is so many times as long. "": there is none.
+// times multiplies a window by n. It returns "" if that is not possible.
 func times(window string, n uint64) string {
 	if n == 1 || window == "" {
 		return window
@@ -180,7 +180,7 @@ func threeDigits(s string) bool {
 	return len(s) >= 3 && isDigit(s[0]) && isDigit(s[1]) && isDigit(s[2]) && (len(s) == 3 || !isDigit(s[3]))
 }
 
-// letters returns the word at the beginning of s, behind blanks, and what follows it.
+// letters returns the first word of s after any spaces, and the rest.
 func letters(s string) (word, rest string) {
 	s = strings.TrimLeft(s, " \t")
 	end := 0
@@ -217,7 +217,7 @@ func windowPhrase(s string) (window, rest string) {
 	return "", s
 }
 
-// partWords has what people call parts of a unit.
+// partWords has the words for fractions of a unit.
 var partWords = map[string]map[string]string{
 	"half":    {"m": "30s", "h": "30m", "d": "12h"},
 	"quarter": {"m": "15s", "h": "15m", "d": "6h"},
@@ -252,7 +252,7 @@ func oneSpan(s string) (window, rest string) {
 	}
 	number, after := s[:end], s[end:]
 	if strings.HasPrefix(after, "M") && len(after) == 1 {
-		return "", s // months for some, and minutes for others
+		return "", s // ambiguous: months or minutes
 	}
 	unit, after := letters(after)
 	if number == "" && (unit == "one" || unit == "a" || unit == "an") {

@@ -23,8 +23,8 @@ type registry struct {
 // A Zone has the rules of a time zone.
 type Zone struct {
 	*time.Location
-	// Latest is memory for what a caller has last computed from the rules: one entry each for the
-	// day, the week, the calendar month, and the months that start on the days 1 to 31.
+	// Latest caches the caller's most recent results for this zone: one element each for the day,
+	// the week, the calendar month, and the months that start on the days 1 to 31.
 	Latest [3 + 31]atomic.Uint64
 }
 
@@ -33,20 +33,19 @@ var known = sync.OnceValue(func() *registry {
 	return &registry{names, make([]atomic.Pointer[Zone], len(names))}
 })
 
-// Find returns the number of the time zone with this name. Numbers are only good within this program.
+// Find returns the number of the time zone with this name. Numbers are valid only within this program.
 func Find(name string) (number int, found bool) { return slices.BinarySearch(known().names, name) }
 
 // Name returns the name of a zone.
 func Name(number int) string { return known().names[number] }
 
-// Near returns the name that differs from text in a few letters at one place, or "". The area may
-// be missing.
+// Near returns a name that differs from text in a few adjacent letters, or "". text may omit the area.
 func Near(text string) (nearest string) {
 	text = strings.ToLower(strings.ReplaceAll(text, " ", "_"))
 	fewest := 3
 	for _, name := range known().names {
 		if !strings.Contains(name, "/") || strings.HasPrefix(name, "Etc/") {
-			continue // nobody who writes CST means CET, and Etc/GMT+8 is eight hours behind
+			continue // CST is no typo of CET, and Etc/GMT+8 is eight hours behind UTC
 		}
 		whole := strings.ToLower(name)
 		for _, as := range []string{whole, whole[strings.LastIndex(whole, "/")+1:]} {
@@ -58,8 +57,7 @@ func Near(text string) (nearest string) {
 	return nearest
 }
 
-// differing returns how many bytes of the longer text are between what both have at the beginning
-// and at the end.
+// differing returns the length of the longer text without the common prefix and suffix.
 func differing(a, b string) int {
 	if len(a) > len(b) {
 		a, b = b, a

@@ -1,14 +1,14 @@
-// Package offheap has long rows of memory that grow and shrink in place.
+// Package offheap provides large arrays that grow and shrink in place.
 //
-// A row that grows must neither leave garbage as large as itself nor stop its users for long. So a
-// row of more than a page lies in a space: a range of addresses that is longer than the row. The
-// system gives a page its memory when something is first written there. So the row takes no more
-// memory than its length.
+// Growing an array must neither leave garbage of its own size nor stall its users for long. So a
+// [Row] of more than a page lives in a space: a reserved range of virtual addresses that is longer
+// than the row. The kernel allocates a page on its first write, so the row uses no more memory than
+// its length.
 //
-// When the row has filled its space, it moves to one that is four times as long. That copies it,
-// once for each fourfold growth.
+// A row that has filled its space moves to one four times as long, so it is copied once per
+// fourfold growth.
 //
-// Short rows lie on Go's heap, and so do all rows where the system reserves no addresses
+// Short rows are on the Go heap, as are all rows on systems without address reservation
 // (space_other.go).
 package offheap
 
@@ -17,14 +17,15 @@ import (
 	"unsafe"
 )
 
-// A Row is a row of items without pointers: the garbage collector does not look into spaces.
+// A Row is a resizable array. Its items must not contain pointers, because the garbage collector
+// does not scan spaces.
 type Row[T any] struct {
 	Items []T
-	space *space // where they lie; nil: on the heap
+	space *space // nil if the items are on the heap
 }
 
-// pageBytes is the size of a page of memory. A row that is not longer is on the heap: it would
-// waste a part of the page.
+// pageBytes is the size of a page. Rows up to this size are on the heap, where they waste no
+// partial page.
 const pageBytes = 4096
 
 func size[T any]() int {
@@ -32,7 +33,7 @@ func size[T any]() int {
 	return int(unsafe.Sizeof(item))
 }
 
-// Round returns how long a row is that needs so many items: a power of two from 8 on, then whole pages.
+// Round rounds a length up to one that a row should have: a power of two from 8 on, then whole pages.
 func Round[T any](n int) int {
 	onPage := pageBytes / size[T]()
 	for k := 8; k < onPage; k *= 2 {
@@ -43,7 +44,7 @@ func Round[T any](n int) int {
 	return (n + onPage - 1) / onPage * onPage
 }
 
-// Resize makes the row n items long. New items are zero. So must be those that are cut off.
+// Resize sets the length of the row. New items are zero, and items that are cut off must be zero.
 func (r *Row[T]) Resize(n int) {
 	if n == len(r.Items) {
 		return
@@ -80,11 +81,11 @@ func bytesOf[T any](items []T) []byte {
 
 // A space is a range of addresses for one row.
 type space struct {
-	bytes   []byte // those behind the row are 0
+	bytes   []byte // zero beyond the end of the row
 	cleanup runtime.Cleanup
 }
 
-// reserve returns a space for a row of so many bytes and more, or nil if there is none.
+// reserve returns a space of at least n bytes, or nil if there is none.
 func reserve(n int) *space {
 	bytes := spaces.take(n)
 	if bytes == nil {
@@ -99,5 +100,5 @@ func reserve(n int) *space {
 func (s *space) free() {
 	s.cleanup.Stop()
 	spaces.put(s.bytes)
-	runtime.KeepAlive(s) // until here, or the collector would free it as well
+	runtime.KeepAlive(s) // otherwise the cleanup could free it a second time
 }

@@ -9,25 +9,25 @@ import (
 )
 
 const (
-	// minSpace is how many bytes the shortest space has. Others have 4, 16, 64 or 256 times as
-	// many, up to 8 MiB.
+	// minSpace is the size of the smallest space. The others are 4, 16, 64 or 256 times as large,
+	// up to 8 MiB.
 	minSpace   = 32 << 10
 	spaceSizes = 5 // how many lengths there are
 	// reservation is how many bytes of addresses are reserved at once. They take no memory.
 	reservation = 64 << 20
 )
 
-// spaces has the spaces that are not in use. Their addresses stay reserved. Memory that a row no
-// longer needs goes back to the system at once.
+// spaces is the free list. The addresses of unused spaces stay reserved, but their memory is
+// returned to the kernel immediately.
 var spaces spaceList
 
 type spaceList struct {
 	mu   sync.Mutex // protects following fields
 	free [spaceSizes][][]byte
-	rest []byte // what is left of the last reservation; if it is too short, it is given up: it is only addresses
+	rest []byte // the rest of the last reservation; abandoned if too short, which wastes only addresses
 }
 
-// take returns a space of at least n bytes, all 0. nil: there is none, and the caller uses the heap.
+// take returns a zeroed space of at least n bytes. If it returns nil, the caller uses the heap.
 func (s *spaceList) take(n int) []byte {
 	size, k := minSpace, 0
 	for size < n {
@@ -57,7 +57,7 @@ func (s *spaceList) take(n int) []byte {
 	return b
 }
 
-// put takes back a whole space that take has returned. It may have any contents.
+// put frees a whole space from take. It need not be zeroed.
 func (s *spaceList) put(b []byte) {
 	freeMemory(b)
 	k := 0
@@ -71,8 +71,8 @@ func (s *spaceList) put(b []byte) {
 
 var systemPage = os.Getpagesize()
 
-// freeMemory sets a part of a space to 0, and returns its memory to the system. It can only do so
-// for whole pages, and the part may begin or end inside of one.
+// freeMemory zeroes part of a space, and returns the whole pages in it to the kernel. The part need
+// not be page-aligned.
 func freeMemory(b []byte) {
 	first := -int(uintptr(unsafe.Pointer(&b[0]))) & (systemPage - 1)
 	end := first + max(len(b)-first, 0)/systemPage*systemPage

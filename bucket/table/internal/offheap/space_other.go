@@ -2,7 +2,7 @@
 
 package offheap
 
-// spaces has none: a row is copied each time it grows.
+// spaces is always empty here, so a row is copied each time it grows.
 var spaces spaceList
 
 type spaceList struct{}

@@ -8,10 +8,11 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// PhaseBits is how finely a phase is stored: aux has as many bits.
+// PhaseBits is the precision of a phase: the slots are shifted by phase/2^PhaseBits of their width.
 const PhaseBits = 7
 
-// Bias is added to instants before they are divided, so that those before 1970 round in the same direction. A test's clock may start at 0 and receive an entry that is a window old.
+// Bias is added to instants before they are divided, so that those before 1970 round in the same
+// direction. A test's clock may start at 0 and receive an entry that is a window old.
 const Bias = 1 << 46
 
 // A Size is the size of one slot. Larger slots count more hits, but there are fewer of them.
@@ -23,25 +24,25 @@ const (
 	FourBytes
 )
 
-// A Layout says how a line's slots lie in time, and in the five words of the line that have their
-// hits (slots.go has the reasons):
+// A Layout maps instants to slots, and slots to bits of the five words:
 //
-//	kind     slots   in a word
-//	slots1   40      8 of 8 bits
-//	slots2   20      4 of 16 bits
-//	slots4   10      2 of 32 bits
+//	size       slots  per word
+//	OneByte    40     8
+//	TwoBytes   20     4
+//	FourBytes  10     2
 //
-// Slots are numbered from the beginning of time, and slot s is at the place s modulo their number.
-// `x & 3` and `x & 63` change nothing: they spare the compiler a check of the shift.
-// 64 bits each, so that a grid stays in registers: with narrower fields, building it took a third
-// of a check
+// Slots are numbered from the beginning of time, and slot s is at position s modulo their number.
+//
+// The masks `& 3` and `& 63` change no result, but let the compiler omit range checks of shifts.
+// All fields have 64 bits so that a Layout stays in registers: with narrower fields, building it
+// took a third of a check.
 type Layout struct {
 	Width, Offset uint64 // µs
 	lanesLog      uint64 // log2 of how many slots are in a word: 3, 2 or 1
 }
 
-// New returns the grid of a line. The window is one slot shorter than all slots, so that a hit
-// at the end of a slot counts long enough.
+// New returns the layout for a window of span µs. The window is one slot shorter than the ring, so
+// that a hit at the end of a slot counts long enough. A size above FourBytes means FourBytes.
 func New(size Size, span, phase uint64) Layout {
 	var g Layout
 	switch size { // with constants, because dividing by a variable costs several times as much
@@ -62,7 +63,7 @@ func (g Layout) IsWidest() bool { return g.lanesLog <= 1 }
 // SlotCount returns the number of slots in the ring.
 func (g Layout) SlotCount() uint64 { return 5 << (g.lanesLog & 3) }
 
-// lanes returns how many slots are in a word of marks.
+// lanes returns the number of slots per word.
 func (g Layout) lanes() uint64 { return 1 << (g.lanesLog & 3) }
 
 // Slot returns the number of the slot that t is in.
@@ -85,18 +86,19 @@ func (g Layout) position(s uint64) (word, shift uint64) {
 	return s >> (g.lanesLog & 3) % 5, s & (g.lanes() - 1) << g.bitsLog()
 }
 
+// Hits returns the count of slot s.
 func (g Layout) Hits(m *[5]uint64, s uint64) uint64 {
 	w, shift := g.position(s)
 	return m[w] >> (shift & 63) & g.MaxHits()
 }
 
-// SetHits sets the hits of slot s to n, at most maxHits.
+// SetHits sets the count of slot s to n, which is at most MaxHits.
 func (g Layout) SetHits(m *[5]uint64, s, n uint64) {
 	w, shift := g.position(s)
 	m[w] = m[w]&^(g.MaxHits()<<(shift&63)) | n<<(shift&63)
 }
 
-// Rotated returns the ring turned so that it begins at slot s.
+// Rotated returns the ring rotated so that it starts at slot s.
 func (g Layout) Rotated(m *[5]uint64, s uint64) (to [5]uint64) {
 	w, shift := g.position(s)
 	for i := range uint64(5) { // a shift by 64 gives 0, as it should
@@ -105,7 +107,7 @@ func (g Layout) Rotated(m *[5]uint64, s uint64) (to [5]uint64) {
 	return to
 }
 
-// Sum returns the hits of all slots. It adds neighbours in lanes of twice their width, all lanes of
+// Sum returns the hits of all slots. It adds neighbors in lanes of twice their width, all lanes of
 // a word at once.
 func (g Layout) Sum(m *[5]uint64) uint64 {
 	var t uint64
@@ -144,8 +146,8 @@ func (g Layout) addLanes(t uint64) uint64 {
 	return t
 }
 
-// ClearPassed empties the slots after s, up to cur, which is not before s. Their places in the ring
-// still hold hits that no longer count.
+// ClearPassed empties the slots after s, up to cur, which is not before s. Their positions in the
+// ring still hold expired hits.
 func (g Layout) ClearPassed(m *[5]uint64, s, cur uint64) {
 	k := cur - s
 	if k >= g.SlotCount() {
@@ -165,9 +167,9 @@ func (g Layout) ClearPassed(m *[5]uint64, s, cur uint64) {
 	}
 }
 
-// Wait returns the instant at which `need` of the hits no longer count, at the latest when the line
-// expires. It works without clearPassed: it looks from the oldest slot on, and finds enough hits
-// before it comes to those that no longer count.
+// Wait returns the instant by which `need` hits have expired, or expiry if that is sooner. It does
+// not need ClearPassed: it scans from the oldest live slot, and finds enough hits before it wraps
+// around to the expired ones.
 func (g Layout) Wait(m *[5]uint64, cur, need uint64, expiry bucket.Instant) bucket.Instant {
 	for s, n := g.oldest(m, cur-(g.SlotCount()-1)); s <= cur; s, n = g.oldest(m, s+1) {
 		if n >= need {
@@ -181,7 +183,7 @@ func (g Layout) Wait(m *[5]uint64, cur, need uint64, expiry bucket.Instant) buck
 	return expiry
 }
 
-// oldest returns the first slot from s on that has hits, and how many. It looks once round the ring.
+// oldest returns the first slot from s on that has hits, and their number. It scans the ring once.
 func (g Layout) oldest(m *[5]uint64, s uint64) (slot, hits uint64) {
 	w, shift := g.position(s)
 	at := s &^ (g.lanes() - 1) // the slot at the beginning of s's word

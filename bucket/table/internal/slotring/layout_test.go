@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A ring is the slots of a line as a plain list of counts.
+// A ring is the slots of an entry as a plain list of counts.
 type ring []uint64
 
 func (r ring) at(s uint64) *uint64 { return &r[s%uint64(len(r))] }
@@ -39,7 +39,7 @@ func (r ring) wait(g Layout, cur, need uint64, fresh bucket.Instant) bucket.Inst
 	return fresh
 }
 
-// randomRing returns a ring with hits in some or all of its slots, and the marks of a line with the
+// randomRing returns a ring with hits in some or all of its slots, and the marks of an entry with the
 // same hits.
 func randomRing(r *rand.Rand, g Layout) (ring, [5]uint64) {
 	to, m := make(ring, g.SlotCount()), [5]uint64{}

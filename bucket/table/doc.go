@@ -1,0 +1,108 @@
+// Package table is the counting engine: it stores a node's counters and decides checks on them. It
+// serves Stint's own nodes and may change in any release; package bucket has the stable API. It has
+// no clock, because time is an argument, and it does no I/O.
+//
+// # Terms
+//
+//   - An entry is a counter: what one key has spent under one limit. It takes 64 bytes.
+//   - An auxiliary entry stores other state in the same format: a job record, a ticket for a
+//     reservation, a permit of a concurrency limit, a distinct value, or violations.
+//   - A [LimitRequest] is one limit of a check, with the [ID] of its entry.
+//   - A [Partition] stores the entries of many keys under one lock. All entries of a key are in the
+//     same partition, so one check decides its limits atomically. A cluster has 4093 partitions.
+//     Each has one holder, the node that decides its checks.
+//   - A [Table] stores all partitions of one node and bounds the number of entries.
+//   - A lease is a number of hits that the holder spends in advance, so that another node can allow
+//     them without a round trip ([Partition.Lease]).
+//   - An [Export] has a partition's entries for replication, handoff and snapshots.
+//   - A generation is what was spent in a partition since a node claimed it. After a network
+//     partition or a crash, a partition can have several generations. All of them count.
+//
+// The package example uses a limit, a table and a partition.
+//
+// # Files
+//
+//	take*.go             deciding a check; start here
+//	job*.go              idempotent checks, reservations and settlement
+//	lease.go, refund.go  leases and refunds; pending.go has their effect on retry times
+//	entry*.go            the layout of an entry, the algorithms, and the hash table
+//	aux_*.go             auxiliary entries
+//	generation*.go       adding up, compacting and retiring generations
+//	export*.go           change tracking and encoding
+//	import_*.go          validating and applying an export
+//	evict.go, expire.go  freeing memory
+//
+// # How a check is decided
+//
+// [Partition.Take] finds the counter, counts the hits that are still in the window, and spends the
+// new hits if they fit. The algorithms are described at the top of entry_exact.go and entry_slots.go
+// (sliding_window), entry_fixed.go and entry_token.go.
+//
+// A counter stores what was spent, never what is left. COUNT is passed with each check, so a changed
+// limit applies to the live counter.
+//
+// # Replication and handoff
+//
+//	holder                                         replica, or the next holder
+//	ExportAll      ─────────── Export ──────────▶  PrepareInto, Replace
+//	ExportChanges  ─────────── Export ──────────▶  PrepareInto, Apply        repeatedly
+//	                                               not acknowledged: MarkChangedAgain on the holder
+//
+//	handoff    the holder freezes the partition and exports the last changes, including short windows;
+//	           the next holder applies them, calls SetGeneration with the same name and opens the partition
+//	failover   a member with a replica calls SetGeneration with a new name and opens the partition
+//	merge      after a network partition, a member sends what only it has counted: ExportAll,
+//	           then PrepareInto and Merge on the holder
+//
+// Exports contain durations instead of timestamps, so clocks need not be synchronized. PrepareInto
+// rejects invalid input, and no step after it can fail. Tests check these properties:
+//
+//   - An export of a generation replaces an older export of it, and is ignored if it is the older one.
+//     Exports may therefore arrive late, twice or out of order.
+//   - Generations with different names add up, each counted once. A partition has at most four; beyond
+//     that, the oldest are compacted into one (generation_compact.go).
+//   - A full export plus all later changes decides checks as the original does.
+//   - Replication never shortens the time for which a hit counts. It may extend it by 3/256 of a
+//     slot, or by one unit of an exact timestamp.
+//   - PrepareInto reserves capacity, so the table never exceeds its bound.
+//
+// # Guarantees
+//
+//   - No over-admission: at most COUNT hits in any window (sliding_window), at most COUNT in each
+//     aligned window (fixed_window), or at most burst at once and COUNT per window (token_bucket).
+//     Refunded hits do not count.
+//   - Little under-admission: a sliding window with COUNT up to 10 is accurate to 16 ms. Above that,
+//     a hit may count for one slot longer: 1/39 of the window up to COUNT 255, 1/19 up to 65535, and
+//     1/9 beyond. A caller that stays within 90% of its limit is therefore never denied. If COUNT is
+//     raised on a live counter, the old slots also count until it expires. The other algorithms are
+//     exact.
+//   - The retry time of a denial is accurate to the microsecond if nothing else is spent meanwhile.
+//     For windows it never exceeds the window. If hits are leased, it is the time at which they may
+//     be returned, and the retry may be denied again.
+//   - These guarantees hold whenever during a lease its hits are used. Returned hits are available
+//     again.
+//   - A clock that jumps backward allows no extra hits. Retry times are then capped at the window.
+//     Receipts from before the jump must not be used after it.
+//   - Memory pressure never evicts a counter that is denying (evict.go).
+//
+// # Out of scope
+//
+// This package does not know which node holds a partition; package node/internal/cluster/hold does.
+// It sees hashes, not keys. It reports a full table and leaves the decision to its caller. It sends
+// nothing.
+//
+// # Edge cases
+//
+//   - A peek (0 hits) reports whether one hit would be allowed, but its State is the state before
+//     that hit. Remaining is therefore what is actually left.
+//   - A token bucket's counter expires according to the COUNT under which it was last written, even
+//     if COUNT was lowered since. A decision must not depend on whether Expire has already removed
+//     the counter.
+//   - A receipt carries 12 bits of the epoch. Under another epoch it matches nothing, and a refund
+//     removes the oldest hits instead. This never allows an extra hit.
+//   - A counter that has expired or was fully refunded stays for up to 5 s, until that change is
+//     replicated (export_changes.go).
+//   - Windows shorter than 5 s are not replicated, but a handoff transfers them.
+//   - A key has at most 4096 counters, because they are adjacent in the table and more would slow
+//     down lookups of neighboring keys.
+package table
