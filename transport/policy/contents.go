@@ -141,7 +141,7 @@ func (r *rule) withoutAnswers() string {
 		all = append(all, "the estimated cost is never corrected")
 	}
 	switch { // a concurrency limit cannot be enforced if nothing reports the end of a request
-	case !cost.HasConcurrencyLimit(r.everyLimit()):
+	case !cost.HasConcurrencyLimit(r.allLimits()):
 	case r.shadow:
 		all = append(all, "concurrent requests are not counted")
 	case r.mode == transport.Allow:

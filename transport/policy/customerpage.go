@@ -40,14 +40,14 @@ type customerPage struct {
 const maxLabel = 80
 
 var customerPageFields = []yamlfile.Field[*reader, *customerPage]{
-	yamlfile.TextKey("provider", func(d *reader, c *customerPage, val *yaml.Node, text string) { c.provider = d.label(val, text) }),
+	yamlfile.TextKey("provider", func(d *reader, c *customerPage, val *yaml.Node, text string) { c.provider = d.checkLabel(val, text) }),
 	yamlfile.TextKey("customer", readCustomerName),
 	yamlfile.MapKey("rules", readRuleLabels),
 }
 
 var ruleLabelFields = []yamlfile.Field[*reader, *RuleLabel]{
-	yamlfile.TextKey("title", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.label(val, text) }),
-	yamlfile.TextKey("unit", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.label(val, text) }),
+	yamlfile.TextKey("title", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.checkLabel(val, text) }),
+	yamlfile.TextKey("unit", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.checkLabel(val, text) }),
 	yamlfile.TextKey("hits_per_unit", readHitsPerUnit),
 }
 
@@ -55,7 +55,7 @@ func readCustomerPage(d *reader, p *Policy, _, val *yaml.Node) {
 	yamlfile.Fields(d, val, "customer_page", customerPageFields, &p.customerPage)
 }
 
-func (d *reader) label(at *yaml.Node, text string) string {
+func (d *reader) checkLabel(at *yaml.Node, text string) string {
 	if utf8.RuneCountInString(text) > maxLabel {
 		d.Errorf(at, "", "a name on the customer page must have at most %d characters", maxLabel)
 	}

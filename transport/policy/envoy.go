@@ -177,7 +177,7 @@ func readEnvoyName(d *reader, r *rule, key, val *yaml.Node) {
 }
 
 // indexDescriptors indexes the rules by descriptor, and validates `replaces`.
-func (d *reader) descriptors() {
+func (d *reader) indexDescriptors() {
 	named := map[string]*rule{}
 	for i, r := range d.p.rules {
 		named[r.name] = r

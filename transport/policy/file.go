@@ -51,7 +51,7 @@ func newReader(now time.Time, file string, tables ...File) *reader {
 	of := &yamlfile.Decoder{File: file}
 	who := &callers.Reader{Decoder: of, Callers: &p.who, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
 	isAttribute := func(name string) bool { return slices.Contains(p.who.AttributeNames(), name) }
-	return &reader{Reader: who, now: now, p: p, tables: tables, sent: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
+	return &reader{Reader: who, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
 }
 
 func newPolicy(file string) *Policy {
@@ -62,7 +62,7 @@ func newPolicy(file string) *Policy {
 
 func (d *reader) read(src []byte) Problems {
 	if root := d.Open(src, "policy"); root != nil && d.Plain(root) {
-		d.policy(root)
+		d.readPolicy(root)
 	}
 	if !d.Problems.Err() {
 		d.p.tables = d.FinishTables(d.p.usesOf)
@@ -84,7 +84,7 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 		p.Name = name
 		p.Line = val.Line
 		d.policyNameAt = val
-		d.named(val, "name")
+		d.checkName(val, "name")
 	}),
 	yamlfile.TextKey("domain", readDomain),
 	yamlfile.FlagKey[*reader]("method_override", func(p *Policy) *bool { return &p.who.MethodOverride }),
@@ -104,11 +104,11 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.MapKey("client_ip", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
 	yamlfile.MapKey("tables", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadTables(val, d.tables) }),
 	yamlfile.MapKey("attributes", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
-	yamlfile.MapKey("key", func(d *reader, p *Policy, key, val *yaml.Node) { d.key, d.keyAt = d.Keys(val) }),
+	yamlfile.MapKey("key", func(d *reader, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
 	yamlfile.MapKey("headers", func(d *reader, p *Policy, key, val *yaml.Node) {
-		p.answers.Headers = response.MergeHeaders(nil, d.sent.ReadHeaders(val))
+		p.answers.Headers = response.MergeHeaders(nil, d.responses.ReadHeaders(val))
 	}),
-	yamlfile.MapKey("denied", func(d *reader, p *Policy, key, val *yaml.Node) { d.sent.ReadDenied(&p.denied, val) }),
+	yamlfile.MapKey("denied", func(d *reader, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }),
 	yamlfile.MapKey("exempt", func(d *reader, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),
 	yamlfile.MapKey("rules", readRules),
 	yamlfile.MapKey("notify", readNotify),
@@ -116,16 +116,16 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 	yamlfile.MapKey("customer_page", readCustomerPage),
 }
 
-func (d *reader) policy(root *yaml.Node) {
-	if d.manifest(root) {
+func (d *reader) readPolicy(root *yaml.Node) {
+	if d.rejectManifest(root) {
 		return
 	}
-	root = d.indented(root)
+	root = d.reindentRules(root)
 	seen := yamlfile.Fields(d, root, "a policy", policyFields, d.p)
 	if root.Kind != yaml.MappingNode {
 		return
 	}
-	d.picksExist()
+	d.checkTemplateLimits()
 	if seen["name"] == nil {
 		d.At(Error, yamlfile.FirstOf(root), "name: my-api", "name is missing")
 	}
@@ -134,7 +134,7 @@ func (d *reader) policy(root *yaml.Node) {
 	}
 }
 
-func (d *reader) manifest(root *yaml.Node) bool {
+func (d *reader) rejectManifest(root *yaml.Node) bool {
 	kind := yamlfile.ValueOf(root, "kind")
 	if kind == nil || yamlfile.ValueOf(root, "apiVersion") == nil {
 		return false
@@ -148,7 +148,7 @@ func (d *reader) manifest(root *yaml.Node) bool {
 }
 
 // reindentRules reports rules that are siblings of `rules:` instead of its children. It returns a tree with them moved under it, so that parsing can continue.
-func (d *reader) indented(root *yaml.Node) *yaml.Node {
+func (d *reader) reindentRules(root *yaml.Node) *yaml.Node {
 	if rules := yamlfile.ValueOf(root, "rules"); rules == nil || !yamlfile.IsNull(rules) {
 		return root
 	}
@@ -176,7 +176,7 @@ func (d *reader) indented(root *yaml.Node) *yaml.Node {
 	return &moved
 }
 
-func (d *reader) named(n *yaml.Node, what string) {
+func (d *reader) checkName(n *yaml.Node, what string) {
 	const most = 32 // names appear in headers, logs and metrics
 	if len(n.Value) > most || !yamlfile.IsRuleName(n.Value) {
 		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", most),
@@ -190,12 +190,12 @@ type reader struct {
 	*callers.Reader
 	p                     *Policy
 	now                   time.Time // determines which overrides have expired
-	sent                  *response.Reader
+	responses             *response.Reader
 	policyNameAt, rulesAt *yaml.Node
 	domainAt              *yaml.Node    // nil: the file has no domain
 	timeZoneAt            *yaml.Node    // nil: the file has no time zone
-	key                   []callers.Key // for rules without their own
-	keyAt                 []*yaml.Node
+	defaultKey            []callers.Key // for rules without their own
+	defaultKeyAt          []*yaml.Node
 	tables                []File
 	rule                  *rule // the rule being parsed
 }

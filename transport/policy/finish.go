@@ -123,7 +123,7 @@ func (p *Policy) prepare(d *response.Denied) {
 
 // settlingOf returns how a rule's reservations are settled, or nil if it needs none. Rules that settle alike share one value, so that pointers can be compared.
 func (p *Policy) settlingOf(r *rule) *cost.SettlementRule {
-	if len(r.outcomes.Statuses) == 0 && !r.cost.Response.Known() && !cost.HasConcurrencyLimit(r.everyLimit()) {
+	if len(r.outcomes.Statuses) == 0 && !r.cost.Response.Known() && !cost.HasConcurrencyLimit(r.allLimits()) {
 		return nil
 	}
 	s := &cost.SettlementRule{Outcomes: r.outcomes, Cost: r.cost.Response}

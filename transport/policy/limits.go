@@ -15,11 +15,11 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-func (d *reader) limitsOrNone(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
+func (d *reader) readLimitsOrUnlimited(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
 	list := d.Items(n, "limits")
 	unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == Unlimited
 	if !unlimited {
-		limits, list = d.limits(n)
+		limits, list = d.readLimits(n)
 	}
 	return limits, list, unlimited
 }
@@ -33,7 +33,7 @@ var (
 )
 
 // limitHint returns a hint for an invalid limit that was meant to deny everything, allow everything or count bytes. Otherwise it returns "".
-func allOrNothing(limit string) string {
+func limitHint(limit string) string {
 	count, _, _ := strings.Cut(limit, "/")
 	switch word := strings.ToLower(limit); {
 	case count == "0" || slices.Contains([]string{"deny", "block", Blocked}, word):
@@ -46,7 +46,7 @@ func allOrNothing(limit string) string {
 	return ""
 }
 
-func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node) {
+func (d *reader) readLimits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node) {
 	at = []*yaml.Node{}
 	list := d.Joined(d.Items(n, "limits"))
 	switch {
@@ -67,7 +67,7 @@ func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node
 		text, distinct := cutDistinct(s)
 		b, err := bucket.Parse(text)
 		if bad := new(bucket.ParseError); errors.As(err, &bad) {
-			fault := yamlfile.Fault{At: bad.At, N: bad.Len, Msg: bad.Msg, Hint: cmp.Or(allOrNothing(s), bad.Hint)}
+			fault := yamlfile.Fault{At: bad.At, N: bad.Len, Msg: bad.Msg, Hint: cmp.Or(limitHint(s), bad.Hint)}
 			d.Fault(item, "limit "+yamlfile.Quote(s)+": ", fault)
 			continue
 		}
@@ -89,7 +89,7 @@ func (d *reader) limits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node
 }
 
 // applyOptions copies the rule's shadow, shared and lockout settings, and countDenied, to limits.
-func (r *rule) mark(limits []transport.Limit, countDenied bool) {
+func (r *rule) applyOptions(limits []transport.Limit, countDenied bool) {
 	for i := range limits {
 		l := &limits[i]
 		l.Shadow, l.CountDenied = r.shadow, countDenied
@@ -104,12 +104,12 @@ func (r *rule) mark(limits []transport.Limit, countDenied bool) {
 }
 
 // checkSharedRules rejects two shared rules that use the same counter, because a request that matches both would be charged twice.
-func (d *reader) sharedApart() {
+func (d *reader) checkSharedRules() {
 	shared := slices.DeleteFunc(slices.Clone(d.p.rules), func(r *rule) bool { return !r.shared })
 	for i, r := range shared {
 		for _, o := range shared[:i] {
 			sameKey := anyEqual(r.keys, o.keys, slices.Equal[callers.Key])
-			if sameKey && anyEqual(r.everyLimit(), o.everyLimit(), func(a, b transport.Limit) bool { return a.Scope == b.Scope }) {
+			if sameKey && anyEqual(r.allLimits(), o.allLimits(), func(a, b transport.Limit) bool { return a.Scope == b.Scope }) {
 				d.Errorf(r.at.name, "", "shared rules %s and %s have the same key, window and algorithm, "+
 					"so they would share one counter: merge them, or change one window",
 					yamlfile.Quote(o.name), yamlfile.Quote(r.name))
@@ -122,7 +122,7 @@ func anyEqual[T any](a, b []T, equal func(a, b T) bool) bool {
 	return slices.ContainsFunc(a, func(x T) bool { return slices.ContainsFunc(b, func(y T) bool { return equal(x, y) }) })
 }
 
-func (r *rule) everyLimit() []transport.Limit {
+func (r *rule) allLimits() []transport.Limit {
 	all := slices.Clone(r.limits)
 	for i := range r.overrides {
 		all = append(all, r.overrides[i].limits...)
@@ -177,14 +177,14 @@ func readOverrides(d *reader, r *rule, key, val *yaml.Node) {
 			continue
 		}
 		if at := seen["key"]; at != nil {
-			d.overrideKey(at, &o)
+			d.lintOverrideKey(at, &o)
 		} else {
 			d.Errorf(yamlfile.FirstOf(n), "key: { user: 42 }", "the override is missing key, which selects its callers")
 		}
 		if seen["limits"] == nil {
 			d.Errorf(yamlfile.FirstOf(n), "limits: 1000/1m, or limits: unlimited", "the override is missing limits")
 		}
-		r.mark(o.limits, d.p.countDenied)
+		r.applyOptions(o.limits, d.p.countDenied)
 		r.overrides = append(r.overrides, o)
 	}
 }
@@ -204,13 +204,13 @@ func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
 }
 
 // lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It is skipped if the file has errors, because a misspelled key would look missing.
-func (d *reader) overrideKey(at *yaml.Node, o *override) {
+func (d *reader) lintOverrideKey(at *yaml.Node, o *override) {
 	if d.Problems.Err() {
 		return
 	}
 	keys := d.rule.keys
 	if d.rule.at.keys == nil {
-		keys = d.key
+		keys = d.defaultKey
 	}
 	held := func(k callers.Key) bool {
 		return yamlfile.Every(o.match, func(c *callers.Condition) bool { return slices.Contains(k, c.Attribute) })
@@ -239,7 +239,7 @@ func (d *reader) overrideKey(at *yaml.Node, o *override) {
 
 func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 	var at []*yaml.Node
-	o.limits, at, _ = d.limitsOrNone(val)
+	o.limits, at, _ = d.readLimitsOrUnlimited(val)
 	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
 	for i := range o.limits {
 		l := &o.limits[i]

@@ -20,22 +20,22 @@ import (
 // This file finds constructs that are valid but probably mistakes (warnings), or worth knowing (notes). It runs only on files without errors, because most warnings about a partial policy would be wrong. lint_callers.go finds ways to evade a limit.
 
 func (d *reader) lint() {
-	d.attributes()
-	d.withoutProxies()
-	d.evasions()
-	d.freedByClaim()
-	d.chosenPlans()
-	d.plansFromQuery()
-	d.freesAll()
-	d.keysTogether()
-	d.atOtherDoors()
-	d.idle()
-	d.combinations()
-	d.timeZone()
+	d.lintAttributes()
+	d.lintMissingProxies()
+	d.lintSpoofableKeys()
+	d.lintSpoofableExemptions()
+	d.lintPlanHeaders()
+	d.lintPlanQueries()
+	d.lintExemptsAll()
+	d.lintKeyCount()
+	d.lintIntegrations()
+	d.lintRedundantLimits()
+	d.lintConflicts()
+	d.lintTimeZone()
 	isCurrent := func(use response.ValueUse) bool { return use.Value == response.ValueCurrent }
 	// Without count_denied, ${current} in a denial always equals ${limit}.
-	if i := slices.IndexFunc(d.sent.Uses, isCurrent); i >= 0 && !d.p.countDenied {
-		use := d.sent.Uses[i]
+	if i := slices.IndexFunc(d.responses.Uses, isCurrent); i >= 0 && !d.p.countDenied {
+		use := d.responses.Uses[i]
 		d.Fault(use.In, "", yamlfile.Fault{
 			Severity: Note,
 			At:       use.At,
@@ -44,12 +44,12 @@ func (d *reader) lint() {
 			Hint:     "count_denied: true",
 		})
 	}
-	d.otherValues()
-	d.uncovered()
+	d.lintUncoveredValues()
+	d.lintUncoveredRequests()
 }
 
 // lintAttributes warns about unused attributes, and about credential headers that are not marked secret. Their values would appear in keys, explanations and logs.
-func (d *reader) attributes() {
+func (d *reader) lintAttributes() {
 	for i, n := range d.Reader.NameAt {
 		if !d.Used[i] {
 			d.At(Warning, n, "", "attribute %s is not used by any key", yamlfile.Quote(n.Value))
@@ -67,7 +67,7 @@ func (d *reader) attributes() {
 }
 
 // lintUncoveredRequests notes that some requests may have no limit.
-func (d *reader) uncovered() {
+func (d *reader) lintUncoveredRequests() {
 	// Descriptor rules are ignored: Envoy users expect that an unmatched descriptor has no limit.
 	ofRequests := func(r *rule) bool { return len(r.descriptor) == 0 }
 	limitsAll := func(r *rule) bool { return len(r.when) == 0 && !r.shadow && (r.otherwise || coversAll(r)) }
@@ -77,7 +77,7 @@ func (d *reader) uncovered() {
 }
 
 // lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several values but none covers the rest. A new or misspelled plan would have no limit.
-func (d *reader) otherValues() {
+func (d *reader) lintUncoveredValues() {
 	for a := range d.p.who.Attributes {
 		if d.p.isNetwork(a) || d.p.who.Attributes[a].Secret {
 			continue
@@ -92,7 +92,7 @@ func (d *reader) otherValues() {
 			}
 			none, others = none || c.Absent, others || c.Not || slices.Contains(c.Values, "*")
 			all = yamlfile.With(all, c.Values...)
-			if open == nil && len(c.Values) > 0 && !r.unlimited && !d.limitedAnyway(r, a) {
+			if open == nil && len(c.Values) > 0 && !r.unlimited && !d.hasFallback(r, a) {
 				open = r
 			}
 		}
@@ -114,7 +114,7 @@ func (d *reader) otherValues() {
 }
 
 // hasFallback reports whether a rule with a rate limit and no condition on attribute a covers r's requests at the same cost, or is an unconditional `otherwise`.
-func (d *reader) limitedAnyway(r *rule, a int) bool {
+func (d *reader) hasFallback(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
 		if o.shadow || o.condition(a) != nil {
 			return false
@@ -167,31 +167,31 @@ func covers(a, b *rule) bool {
 func sameKeys(a, b *rule) bool { return slices.EqualFunc(a.keys, b.keys, slices.Equal[callers.Key]) }
 
 // lintRedundantLimits notes limits that can never deny first, because another limit counts at least the same hits and always denies earlier.
-func (d *reader) idle() {
+func (d *reader) lintRedundantLimits() {
 	costs := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).cost.Text() + (*r).outcomes.Explained() })
 	for i, r := range d.p.rules {
 		if r.shadow || r.unlimited || r.blocked || len(r.overrides) > 0 || r.quota != nil {
 			continue
 		}
 		told := make([]bool, len(r.limits))
-		d.idleBeside(r, r, false, told)
+		d.noteRedundant(r, r, false, told)
 		// 1,000 rules make a million pairs, so the cheap comparisons come first.
 		for o, other := range d.p.rules {
 			alwaysCounts := !other.shadow && !other.blocked && other.quota == nil &&
 				len(other.overrides) == 0 && len(other.exempt) == 0
 			if o != i && alwaysCounts && costs[o] == costs[i] && sameKeys(other, r) && covers(other, r) {
-				d.idleBeside(r, other, o > i && covers(r, other), told)
+				d.noteRedundant(r, other, o > i && covers(r, other), told)
 			}
 		}
 	}
 }
 
 // noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
-func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
+func (d *reader) noteRedundant(r, other *rule, alikeAndFirst bool, told []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
-			never, also := neverBefore(l.Limit, by.Limit)
-			alike, _ := neverBefore(by.Limit, l.Limit)
+			never, also := neverDeniesBefore(l.Limit, by.Limit)
+			alike, _ := neverDeniesBefore(by.Limit, l.Limit)
 			if told[j] || !never || (alike && (alikeAndFirst || (r == other && j <= k))) {
 				continue
 			}
@@ -207,7 +207,7 @@ func (d *reader) idleBeside(r, other *rule, alikeAndFirst bool, told []bool) {
 }
 
 // neverDeniesBefore reports whether limit l can never deny before limit `by`, which counts all hits of l. also is a suffix for the note, usually empty.
-func neverBefore(l, by bucket.Limit) (never bool, also string) {
+func neverDeniesBefore(l, by bucket.Limit) (never bool, also string) {
 	same := l.Algorithm == by.Algorithm && l.Window == by.Window
 	switch {
 	case l.Unit != by.Unit: // they count different things
@@ -233,11 +233,11 @@ func neverBefore(l, by bucket.Limit) (never bool, also string) {
 }
 
 // checkTemplateLimits checks that every window or rule that a template refers to exists.
-func (d *reader) picksExist() {
+func (d *reader) checkTemplateLimits() {
 	var windows []bucket.Window
 	var rules, texts []string
 	for _, r := range d.p.rules {
-		limits := r.everyLimit()
+		limits := r.allLimits()
 		if len(limits) > 0 && !r.shadow {
 			rules = append(rules, r.name)
 		}
@@ -247,7 +247,7 @@ func (d *reader) picksExist() {
 			}
 		}
 	}
-	for _, use := range d.sent.Uses {
+	for _, use := range d.responses.Uses {
 		of, text := use.Of, use.In.Value[use.At:use.At+use.N]
 		switch {
 		// Either the limits are invalid and already reported, or the template selects none.
@@ -266,9 +266,9 @@ func (d *reader) picksExist() {
 const followsTimeZone = "it only applies to fixed_window limits with a day, week or month window"
 
 // lintTimeZone reports limits that an author might expect to follow the policy's time zone, but that do not.
-func (d *reader) timeZone() {
+func (d *reader) lintTimeZone() {
 	follows := func(l transport.Limit) bool { return l.TimeZone != 0 }
-	if d.p.timeZone != 0 && !slices.ContainsFunc(d.p.rules, func(r *rule) bool { return slices.ContainsFunc(r.everyLimit(), follows) }) {
+	if d.p.timeZone != 0 && !slices.ContainsFunc(d.p.rules, func(r *rule) bool { return slices.ContainsFunc(r.allLimits(), follows) }) {
 		d.At(Warning, d.timeZoneAt, "limits: 1000/day fixed_window", "time_zone has no effect: %s", followsTimeZone)
 		return
 	}

@@ -14,13 +14,13 @@ import (
 // This file finds limits that callers could evade or would share by accident: those keyed by address, or by values that no gateway has verified.
 
 // lintMissingProxies warns if callers are counted by address and trusted_proxies is not set. An explicit `[]` silences it.
-func (d *reader) withoutProxies() {
+func (d *reader) lintMissingProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
 		if i < 0 || d.p.who.ClientIP.Configured {
 			continue
 		}
-		at := d.keyAt
+		at := d.defaultKeyAt
 		if r.at.keys != nil {
 			at = r.at.keys
 		}
@@ -34,7 +34,7 @@ func (d *reader) withoutProxies() {
 }
 
 // lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
-func (d *reader) chosenPlans() {
+func (d *reader) lintPlanHeaders() {
 	var told []string
 	ip := &d.p.who.ClientIP
 	for a := range d.p.who.Attributes {
@@ -71,7 +71,7 @@ func (r *rule) keyWith(a int) int {
 }
 
 // lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request to get a new counter. It does not warn if another rule counts the same requests by a key that cannot be spoofed.
-func (d *reader) evasions() {
+func (d *reader) lintSpoofableKeys() {
 	var told []int
 	for _, r := range d.p.rules {
 		if r.shadow {
@@ -79,13 +79,13 @@ func (d *reader) evasions() {
 		}
 		for i, k := range r.keys {
 			for _, a := range k {
-				if !d.p.madeUp(a) || r.lists(a) || slices.Contains(told, a) || d.heldBy(r, k) {
+				if !d.p.madeUp(a) || r.enumerates(a) || slices.Contains(told, a) || d.hasBackstop(r, k) {
 					continue
 				}
 				told = append(told, a)
 				name := d.p.who.Attributes[a].Name
 				rest := callers.Key{callers.IPAttribute}
-				if sure := d.sure(k); len(sure) > 0 {
+				if sure := d.unspoofableParts(k); len(sure) > 0 {
 					rest = sure
 				}
 				d.AtPart(Warning, r.keyAt(i), name, "", "rule "+yamlfile.Quote(r.name)+": a caller can evade it by sending a new "+name+
@@ -96,27 +96,27 @@ func (d *reader) evasions() {
 }
 
 // enumerates reports whether the rule applies only to a fixed list of values of an attribute.
-func (r *rule) lists(a int) bool {
+func (r *rule) enumerates(a int) bool {
 	c := r.condition(a)
 	return c != nil && !c.Not && !slices.ContainsFunc(c.Values, func(v string) bool { return strings.Contains(v, "*") })
 }
 
 // unspoofableParts returns the parts of a key that callers cannot spoof.
-func (d *reader) sure(k callers.Key) callers.Key {
+func (d *reader) unspoofableParts(k callers.Key) callers.Key {
 	return slices.DeleteFunc(slices.Clone(k), d.p.madeUp)
 }
 
 // hasBackstop reports whether another rule counts all requests of r that have key k, under a key that cannot be spoofed.
-func (d *reader) heldBy(r *rule, k callers.Key) bool {
+func (d *reader) hasBackstop(r *rule, k callers.Key) bool {
 	return slices.ContainsFunc(d.p.rules, func(other *rule) bool {
 		if other == r || other.shadow || !covers(other, r) {
 			return false
 		}
 		// The other rule uses the first of its keys whose parts are all present. The parts of k and the address are always present, and the caller chooses which others to send. So no key up to that one may be spoofable.
 		i := slices.IndexFunc(other.keys, func(o callers.Key) bool {
-			return len(d.sure(o)) < len(o) || callers.Subset(slices.DeleteFunc(slices.Clone(o), d.p.isNetwork), k)
+			return len(d.unspoofableParts(o)) < len(o) || callers.Subset(slices.DeleteFunc(slices.Clone(o), d.p.isNetwork), k)
 		})
-		return i >= 0 && len(d.sure(other.keys[i])) == len(other.keys[i])
+		return i >= 0 && len(d.unspoofableParts(other.keys[i])) == len(other.keys[i])
 	})
 }
 
@@ -128,7 +128,7 @@ func (d *reader) onlyInBody(a int) bool {
 }
 
 // lintIntegrations notes features that do not work in integrations that see less than stint proxy. Most forward-auth proxies do not send the request body, and none sends the API's response.
-func (d *reader) atOtherDoors() {
+func (d *reader) lintIntegrations() {
 	const notForwarded = " comes from the request body, which nginx and Caddy do not forward; behind them "
 	for _, r := range d.p.rules {
 		rule := yamlfile.Quote(r.name)
@@ -169,7 +169,7 @@ func (d *reader) atOtherDoors() {
 }
 
 // lintKeyCount warns if a request with all attributes present, for which every rule uses its first key, has too many keys. It warns about one rule only, because further warnings would repeat it.
-func (d *reader) keysTogether() {
+func (d *reader) lintKeyCount() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
 		var keys []planned
@@ -196,11 +196,11 @@ func (d *reader) keysTogether() {
 }
 
 // unlimitedFields are the fields that have an effect in a rule with `limits: unlimited`.
-var besideUnlimited = []string{"match", "descriptor", "replaces", "when", "limits"}
+var unlimitedFields = []string{"match", "descriptor", "replaces", "when", "limits"}
 
-func (d *reader) unlimited(r *rule, seen map[string]*yaml.Node) {
+func (d *reader) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 	for i := range ruleFields {
-		if name := ruleFields[i].Name; seen[name] != nil && !slices.Contains(besideUnlimited, name) {
+		if name := ruleFields[i].Name; seen[name] != nil && !slices.Contains(unlimitedFields, name) {
 			d.Errorf(seen[name], "", "%s has no effect: a request that matches a rule with limits: unlimited is exempt from all limits", name)
 		}
 	}
@@ -210,7 +210,7 @@ func (d *reader) unlimited(r *rule, seen map[string]*yaml.Node) {
 }
 
 // lintSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a value.
-func (d *reader) freedByClaim() {
+func (d *reader) lintSpoofableExemptions() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {
 			a := &d.p.who.Attributes[c.Attribute]
@@ -223,7 +223,7 @@ func (d *reader) freedByClaim() {
 	}
 }
 
-func (d *reader) freesAll() {
+func (d *reader) lintExemptsAll() {
 	for _, e := range d.p.exempt {
 		if len(e.Patterns) > 0 && e.Patterns[0].Covers(&everyPath) {
 			d.At(Warning, d.rulesAt, "", "exempt %s matches every request: this policy limits nothing", yamlfile.Quote(e.Patterns[0].Text))

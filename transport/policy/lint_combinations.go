@@ -11,17 +11,17 @@ import (
 
 // This file warns about features that conflict. These are not errors, because released versions accept them.
 
-func (d *reader) combinations() {
+func (d *reader) lintConflicts() {
 	for _, r := range d.p.rules {
-		d.shadowWithEffect(r)
-		d.lockoutOfEveryone(r)
-		d.lockoutWithDelay(r)
-		d.clearOfEveryone(r)
+		d.lintShadowEffects(r)
+		d.lintGlobalLockout(r)
+		d.lintLockoutWithDelay(r)
+		d.lintGlobalClear(r)
 	}
 }
 
 // lintShadowEffects warns about settings with which a shadow rule changes responses.
-func (d *reader) shadowWithEffect(r *rule) {
+func (d *reader) lintShadowEffects(r *rule) {
 	if !r.shadow {
 		return
 	}
@@ -53,7 +53,7 @@ func displaces(r, other *rule) bool {
 }
 
 func (r *rule) locksOut() bool {
-	return slices.ContainsFunc(r.everyLimit(), func(l transport.Limit) bool { return l.LocksOut() })
+	return slices.ContainsFunc(r.allLimits(), func(l transport.Limit) bool { return l.LocksOut() })
 }
 
 // everyoneKey returns the index of the key `everyone` among the rule's keys, or -1.
@@ -61,21 +61,21 @@ func (r *rule) everyoneKey() int {
 	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return len(k) == 0 })
 }
 
-func (d *reader) lockoutOfEveryone(r *rule) {
+func (d *reader) lintGlobalLockout(r *rule) {
 	if i := r.everyoneKey(); i >= 0 && r.locksOut() {
 		d.At(Warning, r.keyAt(i), "move the lockout to a rule with key: [ip]",
 			"rule %s has a lockout and counts by everyone: one caller can lock out all others", yamlfile.Quote(r.name))
 	}
 }
 
-func (d *reader) clearOfEveryone(r *rule) {
+func (d *reader) lintGlobalClear(r *rule) {
 	if i := r.everyoneKey(); i >= 0 && len(r.outcomes.Clear) > 0 {
 		d.At(Warning, r.keyAt(i), "use clear only if the key is the account",
 			"rule %s has outcomes.clear and counts by everyone: one caller's response resets the count of all", yamlfile.Quote(r.name))
 	}
 }
 
-func (d *reader) lockoutWithDelay(r *rule) {
+func (d *reader) lintLockoutWithDelay(r *rule) {
 	if r.delay > 0 && r.locksOut() {
 		d.At(Warning, r.at.name, "remove lockout= or delay",
 			"delay has no effect on a limit with a lockout: rule %s locks out a caller that exceeds it, and queues nothing", yamlfile.Quote(r.name))

@@ -37,7 +37,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 	// SplitFiles parses some files, one at a time, so each of them must fit the budget.
 	for _, f := range files {
 		if mayNameTables(f) {
-			if problems := takeForPolicy(budget, f); problems != nil {
+			if problems := reserveForPolicy(budget, f); problems != nil {
 				return nil, problems
 			}
 			budget.Used = 0
@@ -45,10 +45,10 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 	}
 	var all Problems
 	var policies []*Policy
-	files, tables := policiesAndTables(files)
+	files, tables := splitFiles(files)
 	for _, f := range files {
 		before := budget.Used
-		if problems := takeForPolicy(budget, f); problems != nil {
+		if problems := reserveForPolicy(budget, f); problems != nil {
 			return nil, append(all, problems...)
 		}
 		d := newReader(now, f.Name, tables...)
@@ -74,7 +74,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 	return policies, all
 }
 
-func takeForPolicy(budget *table.Budget, f File) Problems {
+func reserveForPolicy(budget *table.Budget, f File) Problems {
 	if len(f.Src) > MaxFile { // rejected without being parsed
 		return nil
 	}
@@ -136,4 +136,4 @@ func (l *Loader) HashSecrets(now time.Time, files []File, hashKey []byte) (Hashe
 }
 
 // SplitFiles separates policy files from the tables that they name.
-func SplitFiles(files []File) (policies, tables []File) { return policiesAndTables(files) }
+func SplitFiles(files []File) (policies, tables []File) { return splitFiles(files) }

@@ -125,13 +125,13 @@ func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
 }
 
 // splitFiles separates policies from tables. A table is a file that another file refers to. Every other file must be a policy, because a node that skipped one would lack its limits.
-func policiesAndTables(files []File) (policies, tables []File) {
+func splitFiles(files []File) (policies, tables []File) {
 	var named []string
 	for _, f := range files {
-		named = append(named, tablesOf(f)...)
+		named = append(named, tablePaths(f)...)
 	}
 	for _, f := range files {
-		if slices.Contains(named, f.Name) && tablesOf(f) == nil {
+		if slices.Contains(named, f.Name) && tablePaths(f) == nil {
 			tables = append(tables, f)
 		} else {
 			policies = append(policies, f)
@@ -146,7 +146,7 @@ func mayNameTables(f File) bool {
 }
 
 // tablePaths returns the paths of the tables that a file refers to.
-func tablesOf(f File) (paths []string) {
+func tablePaths(f File) (paths []string) {
 	if !mayNameTables(f) {
 		return nil
 	}
@@ -163,7 +163,7 @@ func tablesOf(f File) (paths []string) {
 func WithTables(policies []File) []File {
 	files := slices.Clone(policies)
 	for _, f := range policies {
-		for _, path := range tablesOf(f) {
+		for _, path := range tablePaths(f) {
 			src, err := readFile(path, callers.MaxTable)
 			if err == nil && !slices.ContainsFunc(files, func(f File) bool { return f.Name == path }) {
 				files = append(files, File{Name: path, Src: src})

@@ -41,7 +41,7 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 			readQuota(d, r, val)
 			return
 		}
-		r.limits, r.at.limits, r.unlimited = d.limitsOrNone(val)
+		r.limits, r.at.limits, r.unlimited = d.readLimitsOrUnlimited(val)
 	}),
 	yamlfile.MapKey("renews_on", readRenewsOn),
 	yamlfile.MapKey("lockout", readLockout),
@@ -51,7 +51,7 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 	yamlfile.MapKey("overrides", readOverrides),
 	yamlfile.MapKey("denied", func(d *reader, r *rule, key, val *yaml.Node) {
 		own := d.p.denied // omitted fields are inherited from the policy
-		d.sent.ReadDenied(&own, val)
+		d.responses.ReadDenied(&own, val)
 		r.denied = &own
 	}),
 }
@@ -69,7 +69,7 @@ func readRules(d *reader, p *Policy, key, val *yaml.Node) {
 	}
 	d.rulesAt = key
 	d.Entries(val, "rules", "rule ", func(name, val *yaml.Node) {
-		d.named(name, "rule")
+		d.checkName(name, "rule")
 		r := &rule{name: name.Value, at: &places{name: name}, mode: p.mode, onSplit: p.onSplit}
 		what := "rule " + yamlfile.Quote(name.Value)
 		if yamlfile.IsNull(val) {
@@ -87,24 +87,24 @@ func readRules(d *reader, p *Policy, key, val *yaml.Node) {
 		case r.blocked && seen["cost"] != nil:
 			d.Errorf(seen["cost"], "", "cost has no effect: a rule with limits: blocked denies every request")
 		case r.unlimited:
-			d.unlimited(r, seen)
+			d.checkUnlimited(r, seen)
 		case r.at.keys != nil:
 		case seen["descriptor"] != nil: // it counts by the whole descriptor
-		case d.keyAt != nil:
-			r.keys = d.key
+		case d.defaultKeyAt != nil:
+			r.keys = d.defaultKey
 		default:
 			d.Errorf(name, "key: [ip]", "%s has no key, and the policy has no default key", what)
 		}
 		if r.at.limits == nil {
 			d.Errorf(name, "", "%s has no limits", what)
 		}
-		d.wildcards(r)
+		d.checkWildcards(r)
 		d.checkRenewal(r, seen["renews_on"])
-		r.mark(r.limits, p.countDenied)
+		r.applyOptions(r.limits, p.countDenied)
 		p.rules = append(p.rules, r)
 	})
-	d.descriptors()
-	d.together(key)
+	d.indexDescriptors()
+	d.checkTotals(key)
 }
 
 func readMatch(d *reader, r *rule, key, val *yaml.Node) {
@@ -131,7 +131,7 @@ func (r *rule) keyAt(i int) *yaml.Node {
 }
 
 // checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard in the policy's default key may be missing if another key follows. One in the rule's own key is required.
-func (d *reader) wildcards(r *rule) {
+func (d *reader) checkWildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
 		sources := d.p.who.Attributes[a].Sources
 		if len(sources) == 0 || !yamlfile.Every(sources, func(s *request.Source) bool { return s.Kind == request.FromPath }) {
@@ -163,8 +163,8 @@ func (d *reader) wildcards(r *rule) {
 }
 
 // checkTotals checks the maximums across rules: patterns in the policy, and the limits and keys of the rules that match every request.
-func (d *reader) together(key *yaml.Node) {
-	d.sharedApart()
+func (d *reader) checkTotals(key *yaml.Node) {
+	d.checkSharedRules()
 	patterns, limits := len(d.p.exempt), 0
 	var lists []string
 	for _, r := range d.p.rules {
@@ -200,9 +200,9 @@ type quota struct {
 }
 
 var quotaFields = []yamlfile.Field[*reader, *rule]{
-	yamlfile.MapKey("at_most", func(d *reader, r *rule, key, val *yaml.Node) { r.quota.most = d.oneLimit(r, val) }),
+	yamlfile.MapKey("at_most", func(d *reader, r *rule, key, val *yaml.Node) { r.quota.most = d.readOneLimit(r, val) }),
 	yamlfile.MapKey("else", func(d *reader, r *rule, key, val *yaml.Node) {
-		other, most := d.oneLimit(r, val), r.quota.most
+		other, most := d.readOneLimit(r, val), r.quota.most
 		r.limits = []transport.Limit{other}
 		if most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
 			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, most.Text)
@@ -219,8 +219,8 @@ var quotaFields = []yamlfile.Field[*reader, *rule]{
 	}),
 }
 
-func (d *reader) oneLimit(r *rule, n *yaml.Node) transport.Limit {
-	limits, at := d.limits(n)
+func (d *reader) readOneLimit(r *rule, n *yaml.Node) transport.Limit {
+	limits, at := d.readLimits(n)
 	r.at.limits = at
 	if len(limits) == 0 {
 		return transport.Limit{}

@@ -48,7 +48,7 @@ func (d *reader) checkRenewal(r *rule, at *yaml.Node) {
 	if r.renewal == nil || r.unlimited || d.Problems.Err() {
 		return
 	}
-	if !slices.ContainsFunc(r.everyLimit(), followsBillingDay) {
+	if !slices.ContainsFunc(r.allLimits(), followsBillingDay) {
 		d.Errorf(at, "limits: 10000/month fixed_window",
 			"renews_on has no effect: it applies to fixed_window limits of a month that have no renews_on= of their own")
 		return
