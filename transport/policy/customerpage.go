@@ -39,30 +39,30 @@ type customerPage struct {
 // maxLabel is the maximum length of a name on the customer page, in characters.
 const maxLabel = 80
 
-var customerPageFields = []yamlfile.Field[*reader, *customerPage]{
-	yamlfile.TextKey("provider", func(d *reader, c *customerPage, val *yaml.Node, text string) { c.provider = d.checkLabel(val, text) }),
+var customerPageFields = []yamlfile.Field[*parser, *customerPage]{
+	yamlfile.TextKey("provider", func(d *parser, c *customerPage, val *yaml.Node, text string) { c.provider = d.checkLabel(val, text) }),
 	yamlfile.TextKey("customer", readCustomerName),
 	yamlfile.MapKey("rules", readRuleLabels),
 }
 
-var ruleLabelFields = []yamlfile.Field[*reader, *RuleLabel]{
-	yamlfile.TextKey("title", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.checkLabel(val, text) }),
-	yamlfile.TextKey("unit", func(d *reader, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.checkLabel(val, text) }),
+var ruleLabelFields = []yamlfile.Field[*parser, *RuleLabel]{
+	yamlfile.TextKey("title", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Title = d.checkLabel(val, text) }),
+	yamlfile.TextKey("unit", func(d *parser, l *RuleLabel, val *yaml.Node, text string) { l.Unit = d.checkLabel(val, text) }),
 	yamlfile.TextKey("hits_per_unit", readHitsPerUnit),
 }
 
-func readCustomerPage(d *reader, p *Policy, _, val *yaml.Node) {
+func readCustomerPage(d *parser, p *Policy, _, val *yaml.Node) {
 	yamlfile.Fields(d, val, "customer_page", customerPageFields, &p.customerPage)
 }
 
-func (d *reader) checkLabel(at *yaml.Node, text string) string {
+func (d *parser) checkLabel(at *yaml.Node, text string) string {
 	if utf8.RuneCountInString(text) > maxLabel {
 		d.Errorf(at, "", "a name on the customer page must have at most %d characters", maxLabel)
 	}
 	return text
 }
 
-func readCustomerName(d *reader, c *customerPage, val *yaml.Node, name string) {
+func readCustomerName(d *parser, c *customerPage, val *yaml.Node, name string) {
 	attribute, found := d.Attribute(val, "customer")
 	if !found {
 		return
@@ -73,7 +73,7 @@ func readCustomerName(d *reader, c *customerPage, val *yaml.Node, name string) {
 	c.customer = []int{attribute}
 }
 
-func readRuleLabels(d *reader, c *customerPage, _, val *yaml.Node) {
+func readRuleLabels(d *parser, c *customerPage, _, val *yaml.Node) {
 	if val.Kind != yaml.MappingNode {
 		d.Errorf(val, "rules: { calls: { title: API calls } }", "customer_page.rules must be a map of rule names to labels")
 		return
@@ -94,7 +94,7 @@ func readRuleLabels(d *reader, c *customerPage, _, val *yaml.Node) {
 }
 
 // readHitsPerUnit accepts only powers of ten, so that every amount has an exact decimal form.
-func readHitsPerUnit(d *reader, l *RuleLabel, val *yaml.Node, text string) {
+func readHitsPerUnit(d *parser, l *RuleLabel, val *yaml.Node, text string) {
 	hits, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || strings.TrimRight(text, "0") != "1" {
 		d.Errorf(val, "hits_per_unit: 1000000", "hits_per_unit must be a power of ten from 1 to 1000000000")

@@ -117,7 +117,7 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 //	path=/api/*                    * matches any text
 //	{ together: path=/api/* }      all matching values share one counter
 
-func readDomain(d *reader, p *Policy, val *yaml.Node, domain string) {
+func readDomain(d *parser, p *Policy, val *yaml.Node, domain string) {
 	if domain == "" || len(domain) > callers.MaxDomain {
 		d.Errorf(val, "omit domain to use the policy name", "domain is %d bytes long; it must be 1 to %d", len(domain), callers.MaxDomain)
 	}
@@ -127,7 +127,7 @@ func readDomain(d *reader, p *Policy, val *yaml.Node, domain string) {
 // Domain returns the Envoy rate limit domain of the policy. It defaults to the policy's name.
 func (p *Policy) Domain() string { return cmp.Or(p.domain, p.Name) }
 
-func readDescriptor(d *reader, r *rule, key, val *yaml.Node) {
+func readDescriptor(d *parser, r *rule, key, val *yaml.Node) {
 	list := d.Items(val, "descriptor")
 	if len(list) == 0 || len(list) > MaxDescriptor {
 		d.Errorf(val, "descriptor: [remote_address]", "descriptor has %d entries; it must have 1 to %d", len(list), MaxDescriptor)
@@ -151,7 +151,7 @@ func readDescriptor(d *reader, r *rule, key, val *yaml.Node) {
 	}
 }
 
-func readReplaces(d *reader, r *rule, key, val *yaml.Node) {
+func readReplaces(d *parser, r *rule, key, val *yaml.Node) {
 	for n, s := range d.Texts(val, "replaces") {
 		r.replaces, r.at.replaces = append(r.replaces, s), append(r.at.replaces, n)
 	}
@@ -162,7 +162,7 @@ func readReplaces(d *reader, r *rule, key, val *yaml.Node) {
 
 const maxEnvoyName = 256
 
-func readEnvoyName(d *reader, r *rule, key, val *yaml.Node) {
+func readEnvoyName(d *parser, r *rule, key, val *yaml.Node) {
 	name, ok := d.Text(val, "envoy_name")
 	switch {
 	case !ok:
@@ -177,7 +177,7 @@ func readEnvoyName(d *reader, r *rule, key, val *yaml.Node) {
 }
 
 // indexDescriptors indexes the rules by descriptor, and validates `replaces`.
-func (d *reader) indexDescriptors() {
+func (d *parser) indexDescriptors() {
 	named := map[string]*rule{}
 	for i, r := range d.p.rules {
 		named[r.name] = r

@@ -19,7 +19,7 @@ import (
 // connection open.
 const MaxDelay = 30 * time.Second
 
-func readDelay(d *reader, r *rule, key, val *yaml.Node) {
+func readDelay(d *parser, r *rule, key, val *yaml.Node) {
 	s, ok := d.Text(val, "delay")
 	var err error
 	r.delay, err = time.ParseDuration(s)
@@ -153,7 +153,7 @@ func (plan *Plan) Lines(yield func(Wait) bool) {
 	}
 }
 
-func readLockout(d *reader, r *rule, key, val *yaml.Node) {
+func readLockout(d *parser, r *rule, key, val *yaml.Node) {
 	const hint = "lockout: 1h, or lockout: [2m, 1h, 3d]"
 	var times []string
 	for _, s := range d.Texts(val, "lockout", hint) {

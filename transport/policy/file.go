@@ -21,7 +21,7 @@ func Parse(file string, src []byte) (*Policy, Problems) { return ParseAt(time.No
 
 // ParseAt is like [Parse], but uses now to decide which overrides are reported as expired.
 func ParseAt(now time.Time, file string, src []byte) (*Policy, Problems) {
-	d := newReader(now, file)
+	d := newParser(now, file)
 	if ps := d.read(src); ps.Err() {
 		return nil, ps
 	}
@@ -37,7 +37,7 @@ func ParseInClear(file string, src, hashKey []byte) (*Policy, Problems) {
 // ParseFilesInClear is like [ParseInClear] for a policy that uses tables.
 func ParseFilesInClear(file File, hashKey []byte, tables ...File) (*Policy, Problems) {
 	hash := callers.NewSecretHash(hashKey)
-	d := newReader(time.Now(), file.Name, tables...)
+	d := newParser(time.Now(), file.Name, tables...)
 	d.Reader.PlaintextHasher = &hash
 	if ps := d.read(file.Src); ps.Err() {
 		return nil, ps
@@ -46,12 +46,12 @@ func ParseFilesInClear(file File, hashKey []byte, tables ...File) (*Policy, Prob
 	return d.p, nil
 }
 
-func newReader(now time.Time, file string, tables ...File) *reader {
+func newParser(now time.Time, file string, tables ...File) *parser {
 	p := newPolicy(file)
 	of := &yamlfile.Decoder{File: file}
 	who := &callers.Reader{Decoder: of, Callers: &p.who, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
 	isAttribute := func(name string) bool { return slices.Contains(p.who.AttributeNames(), name) }
-	return &reader{Reader: who, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
+	return &parser{Reader: who, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
 }
 
 func newPolicy(file string) *Policy {
@@ -60,7 +60,7 @@ func newPolicy(file string) *Policy {
 	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
 }
 
-func (d *reader) read(src []byte) Problems {
+func (d *parser) read(src []byte) Problems {
 	if root := d.Open(src, "policy"); root != nil && d.Plain(root) {
 		d.readPolicy(root)
 	}
@@ -79,18 +79,18 @@ func (d *reader) read(src []byte) Problems {
 }
 
 // policyFields defines the top level of the format. Fields are read in this order, so that definitions precede references.
-var policyFields = []yamlfile.Field[*reader, *Policy]{
-	yamlfile.TextKey("name", func(d *reader, p *Policy, val *yaml.Node, name string) {
+var policyFields = []yamlfile.Field[*parser, *Policy]{
+	yamlfile.TextKey("name", func(d *parser, p *Policy, val *yaml.Node, name string) {
 		p.Name = name
 		p.Line = val.Line
 		d.policyNameAt = val
 		d.checkName(val, "name")
 	}),
 	yamlfile.TextKey("domain", readDomain),
-	yamlfile.FlagKey[*reader]("method_override", func(p *Policy) *bool { return &p.who.MethodOverride }),
-	yamlfile.FlagKey[*reader]("ignore_case", func(p *Policy) *bool { return &p.who.IgnoreCase }),
-	yamlfile.FlagKey[*reader]("count_denied", func(p *Policy) *bool { return &p.countDenied }),
-	yamlfile.TextKey("time_zone", func(d *reader, p *Policy, val *yaml.Node, name string) { // where calendar days, weeks and months start
+	yamlfile.FlagKey[*parser]("method_override", func(p *Policy) *bool { return &p.who.MethodOverride }),
+	yamlfile.FlagKey[*parser]("ignore_case", func(p *Policy) *bool { return &p.who.IgnoreCase }),
+	yamlfile.FlagKey[*parser]("count_denied", func(p *Policy) *bool { return &p.countDenied }),
+	yamlfile.TextKey("time_zone", func(d *parser, p *Policy, val *yaml.Node, name string) { // where calendar days, weeks and months start
 		var err error
 		p.timeZone, err = bucket.ParseTimeZone(name)
 		if bad := new(bucket.ParseError); errors.As(err, &bad) {
@@ -98,25 +98,25 @@ var policyFields = []yamlfile.Field[*reader, *Policy]{
 		}
 		d.timeZoneAt = val
 	}),
-	yamlfile.WordKey[*reader]("failure_mode", func(p *Policy) *transport.Mode { return &p.mode }, transport.Allow, transport.Deny),
-	yamlfile.WordKey[*reader]("on_split", func(p *Policy) *transport.OnSplit { return &p.onSplit },
+	yamlfile.WordKey[*parser]("failure_mode", func(p *Policy) *transport.Mode { return &p.mode }, transport.Allow, transport.Deny),
+	yamlfile.WordKey[*parser]("on_split", func(p *Policy) *transport.OnSplit { return &p.onSplit },
 		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
-	yamlfile.MapKey("client_ip", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
-	yamlfile.MapKey("tables", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadTables(val, d.tables) }),
-	yamlfile.MapKey("attributes", func(d *reader, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
-	yamlfile.MapKey("key", func(d *reader, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
-	yamlfile.MapKey("headers", func(d *reader, p *Policy, key, val *yaml.Node) {
+	yamlfile.MapKey("client_ip", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
+	yamlfile.MapKey("tables", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadTables(val, d.tables) }),
+	yamlfile.MapKey("attributes", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
+	yamlfile.MapKey("key", func(d *parser, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
+	yamlfile.MapKey("headers", func(d *parser, p *Policy, key, val *yaml.Node) {
 		p.answers.Headers = response.MergeHeaders(nil, d.responses.ReadHeaders(val))
 	}),
-	yamlfile.MapKey("denied", func(d *reader, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }),
-	yamlfile.MapKey("exempt", func(d *reader, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),
+	yamlfile.MapKey("denied", func(d *parser, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }),
+	yamlfile.MapKey("exempt", func(d *parser, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),
 	yamlfile.MapKey("rules", readRules),
 	yamlfile.MapKey("notify", readNotify),
 	yamlfile.TextKey("quota_page", readQuotaPage),
 	yamlfile.MapKey("customer_page", readCustomerPage),
 }
 
-func (d *reader) readPolicy(root *yaml.Node) {
+func (d *parser) readPolicy(root *yaml.Node) {
 	if d.rejectManifest(root) {
 		return
 	}
@@ -134,7 +134,7 @@ func (d *reader) readPolicy(root *yaml.Node) {
 	}
 }
 
-func (d *reader) rejectManifest(root *yaml.Node) bool {
+func (d *parser) rejectManifest(root *yaml.Node) bool {
 	kind := yamlfile.ValueOf(root, "kind")
 	if kind == nil || yamlfile.ValueOf(root, "apiVersion") == nil {
 		return false
@@ -148,7 +148,7 @@ func (d *reader) rejectManifest(root *yaml.Node) bool {
 }
 
 // reindentRules reports rules that are siblings of `rules:` instead of its children. It returns a tree with them moved under it, so that parsing can continue.
-func (d *reader) reindentRules(root *yaml.Node) *yaml.Node {
+func (d *parser) reindentRules(root *yaml.Node) *yaml.Node {
 	if rules := yamlfile.ValueOf(root, "rules"); rules == nil || !yamlfile.IsNull(rules) {
 		return root
 	}
@@ -157,7 +157,7 @@ func (d *reader) reindentRules(root *yaml.Node) *yaml.Node {
 	var at *yaml.Node
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		key, val := root.Content[i], root.Content[i+1]
-		isField := slices.ContainsFunc(policyFields, func(f yamlfile.Field[*reader, *Policy]) bool { return f.Name == key.Value })
+		isField := slices.ContainsFunc(policyFields, func(f yamlfile.Field[*parser, *Policy]) bool { return f.Name == key.Value })
 		switch {
 		case key.Value == "rules":
 			at = key
@@ -176,7 +176,7 @@ func (d *reader) reindentRules(root *yaml.Node) *yaml.Node {
 	return &moved
 }
 
-func (d *reader) checkName(n *yaml.Node, what string) {
+func (d *parser) checkName(n *yaml.Node, what string) {
 	const most = 32 // names appear in headers, logs and metrics
 	if len(n.Value) > most || !yamlfile.IsRuleName(n.Value) {
 		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", most),
@@ -186,7 +186,7 @@ func (d *reader) checkName(n *yaml.Node, what string) {
 }
 
 // A parser holds the state for parsing one policy file.
-type reader struct {
+type parser struct {
 	*callers.Reader
 	p                     *Policy
 	now                   time.Time // determines which overrides have expired

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-func (d *reader) readLimitsOrUnlimited(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
+func (d *parser) readLimitsOrUnlimited(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node, unlimited bool) {
 	list := d.Items(n, "limits")
 	unlimited = len(list) == 1 && list[0].Kind == yaml.ScalarNode && list[0].Value == Unlimited
 	if !unlimited {
@@ -46,7 +46,7 @@ func limitHint(limit string) string {
 	return ""
 }
 
-func (d *reader) readLimits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node) {
+func (d *parser) readLimits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node) {
 	at = []*yaml.Node{}
 	list := d.Joined(d.Items(n, "limits"))
 	switch {
@@ -104,7 +104,7 @@ func (r *rule) applyOptions(limits []transport.Limit, countDenied bool) {
 }
 
 // checkSharedRules rejects two shared rules that use the same counter, because a request that matches both would be charged twice.
-func (d *reader) checkSharedRules() {
+func (d *parser) checkSharedRules() {
 	shared := slices.DeleteFunc(slices.Clone(d.p.rules), func(r *rule) bool { return !r.shared })
 	for i, r := range shared {
 		for _, o := range shared[:i] {
@@ -159,13 +159,13 @@ func (o *override) within(other *override) bool {
 	})
 }
 
-var overrideFields = []yamlfile.Field[*reader, *override]{
+var overrideFields = []yamlfile.Field[*parser, *override]{
 	yamlfile.MapKey(callers.OverridesKey, readOverrideKey),
 	yamlfile.MapKey("limits", readOverrideLimits),
 	yamlfile.TextKey("until", readUntil),
 }
 
-func readOverrides(d *reader, r *rule, key, val *yaml.Node) {
+func readOverrides(d *parser, r *rule, key, val *yaml.Node) {
 	if val.Kind != yaml.SequenceNode {
 		d.Errorf(val, "- key: { user: 42 }", "overrides must be a list of maps with the fields: key, limits, until")
 		return
@@ -189,7 +189,7 @@ func readOverrides(d *reader, r *rule, key, val *yaml.Node) {
 	}
 }
 
-func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
+func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
 	if val.Kind != yaml.MappingNode || len(val.Content) == 0 {
 		d.Errorf(val, "key: "+callers.SuggestCondition(val, "{ user: 42 }"), "an override's key must be a map of attributes to values")
 		return
@@ -204,7 +204,7 @@ func readOverrideKey(d *reader, o *override, key, val *yaml.Node) {
 }
 
 // lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It is skipped if the file has errors, because a misspelled key would look missing.
-func (d *reader) lintOverrideKey(at *yaml.Node, o *override) {
+func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 	if d.Problems.Err() {
 		return
 	}
@@ -237,7 +237,7 @@ func (d *reader) lintOverrideKey(at *yaml.Node, o *override) {
 	}
 }
 
-func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
+func readOverrideLimits(d *parser, o *override, key, val *yaml.Node) {
 	var at []*yaml.Node
 	o.limits, at, _ = d.readLimitsOrUnlimited(val)
 	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
@@ -263,7 +263,7 @@ func readOverrideLimits(d *reader, o *override, key, val *yaml.Node) {
 	o.limits = withRuleConcurrency(o.limits, d.rule.limits)
 }
 
-func readUntil(d *reader, o *override, val *yaml.Node, s string) {
+func readUntil(d *parser, o *override, val *yaml.Node, s string) {
 	// A date is inclusive: "until 30 June" lasts to the end of the 30th.
 	t, err := time.ParseInLocation(time.DateOnly, s, d.p.timeZone.Location())
 	if err == nil {

@@ -19,7 +19,7 @@ import (
 
 // This file finds constructs that are valid but probably mistakes (warnings), or worth knowing (notes). It runs only on files without errors, because most warnings about a partial policy would be wrong. lint_callers.go finds ways to evade a limit.
 
-func (d *reader) lint() {
+func (d *parser) lint() {
 	d.lintAttributes()
 	d.lintMissingProxies()
 	d.lintSpoofableKeys()
@@ -49,7 +49,7 @@ func (d *reader) lint() {
 }
 
 // lintAttributes warns about unused attributes, and about credential headers that are not marked secret. Their values would appear in keys, explanations and logs.
-func (d *reader) lintAttributes() {
+func (d *parser) lintAttributes() {
 	for i, n := range d.Reader.NameAt {
 		if !d.Used[i] {
 			d.At(Warning, n, "", "attribute %s is not used by any key", yamlfile.Quote(n.Value))
@@ -67,7 +67,7 @@ func (d *reader) lintAttributes() {
 }
 
 // lintUncoveredRequests notes that some requests may have no limit.
-func (d *reader) lintUncoveredRequests() {
+func (d *parser) lintUncoveredRequests() {
 	// Descriptor rules are ignored: Envoy users expect that an unmatched descriptor has no limit.
 	ofRequests := func(r *rule) bool { return len(r.descriptor) == 0 }
 	limitsAll := func(r *rule) bool { return len(r.when) == 0 && !r.shadow && (r.otherwise || coversAll(r)) }
@@ -77,7 +77,7 @@ func (d *reader) lintUncoveredRequests() {
 }
 
 // lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several values but none covers the rest. A new or misspelled plan would have no limit.
-func (d *reader) lintUncoveredValues() {
+func (d *parser) lintUncoveredValues() {
 	for a := range d.p.who.Attributes {
 		if d.p.isNetwork(a) || d.p.who.Attributes[a].Secret {
 			continue
@@ -114,7 +114,7 @@ func (d *reader) lintUncoveredValues() {
 }
 
 // hasFallback reports whether a rule with a rate limit and no condition on attribute a covers r's requests at the same cost, or is an unconditional `otherwise`.
-func (d *reader) hasFallback(r *rule, a int) bool {
+func (d *parser) hasFallback(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
 		if o.shadow || o.condition(a) != nil {
 			return false
@@ -167,7 +167,7 @@ func covers(a, b *rule) bool {
 func sameKeys(a, b *rule) bool { return slices.EqualFunc(a.keys, b.keys, slices.Equal[callers.Key]) }
 
 // lintRedundantLimits notes limits that can never deny first, because another limit counts at least the same hits and always denies earlier.
-func (d *reader) lintRedundantLimits() {
+func (d *parser) lintRedundantLimits() {
 	costs := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).cost.Text() + (*r).outcomes.Explained() })
 	for i, r := range d.p.rules {
 		if r.shadow || r.unlimited || r.blocked || len(r.overrides) > 0 || r.quota != nil {
@@ -187,7 +187,7 @@ func (d *reader) lintRedundantLimits() {
 }
 
 // noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
-func (d *reader) noteRedundant(r, other *rule, alikeAndFirst bool, told []bool) {
+func (d *parser) noteRedundant(r, other *rule, alikeAndFirst bool, told []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
 			never, also := neverDeniesBefore(l.Limit, by.Limit)
@@ -233,7 +233,7 @@ func neverDeniesBefore(l, by bucket.Limit) (never bool, also string) {
 }
 
 // checkTemplateLimits checks that every window or rule that a template refers to exists.
-func (d *reader) checkTemplateLimits() {
+func (d *parser) checkTemplateLimits() {
 	var windows []bucket.Window
 	var rules, texts []string
 	for _, r := range d.p.rules {
@@ -266,7 +266,7 @@ func (d *reader) checkTemplateLimits() {
 const followsTimeZone = "it only applies to fixed_window limits with a day, week or month window"
 
 // lintTimeZone reports limits that an author might expect to follow the policy's time zone, but that do not.
-func (d *reader) lintTimeZone() {
+func (d *parser) lintTimeZone() {
 	follows := func(l transport.Limit) bool { return l.TimeZone != 0 }
 	if d.p.timeZone != 0 && !slices.ContainsFunc(d.p.rules, func(r *rule) bool { return slices.ContainsFunc(r.allLimits(), follows) }) {
 		d.At(Warning, d.timeZoneAt, "limits: 1000/day fixed_window", "time_zone has no effect: %s", followsTimeZone)

@@ -14,7 +14,7 @@ import (
 // This file finds limits that callers could evade or would share by accident: those keyed by address, or by values that no gateway has verified.
 
 // lintMissingProxies warns if callers are counted by address and trusted_proxies is not set. An explicit `[]` silences it.
-func (d *reader) lintMissingProxies() {
+func (d *parser) lintMissingProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
 		if i < 0 || d.p.who.ClientIP.Configured {
@@ -34,7 +34,7 @@ func (d *reader) lintMissingProxies() {
 }
 
 // lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
-func (d *reader) lintPlanHeaders() {
+func (d *parser) lintPlanHeaders() {
 	var told []string
 	ip := &d.p.who.ClientIP
 	for a := range d.p.who.Attributes {
@@ -71,7 +71,7 @@ func (r *rule) keyWith(a int) int {
 }
 
 // lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request to get a new counter. It does not warn if another rule counts the same requests by a key that cannot be spoofed.
-func (d *reader) lintSpoofableKeys() {
+func (d *parser) lintSpoofableKeys() {
 	var told []int
 	for _, r := range d.p.rules {
 		if r.shadow {
@@ -102,12 +102,12 @@ func (r *rule) enumerates(a int) bool {
 }
 
 // unspoofableParts returns the parts of a key that callers cannot spoof.
-func (d *reader) unspoofableParts(k callers.Key) callers.Key {
+func (d *parser) unspoofableParts(k callers.Key) callers.Key {
 	return slices.DeleteFunc(slices.Clone(k), d.p.madeUp)
 }
 
 // hasBackstop reports whether another rule counts all requests of r that have key k, under a key that cannot be spoofed.
-func (d *reader) hasBackstop(r *rule, k callers.Key) bool {
+func (d *parser) hasBackstop(r *rule, k callers.Key) bool {
 	return slices.ContainsFunc(d.p.rules, func(other *rule) bool {
 		if other == r || other.shadow || !covers(other, r) {
 			return false
@@ -121,14 +121,14 @@ func (d *reader) hasBackstop(r *rule, k callers.Key) bool {
 }
 
 // onlyInBody reports whether an attribute can only come from the request's body.
-func (d *reader) onlyInBody(a int) bool {
+func (d *parser) onlyInBody(a int) bool {
 	places := d.p.who.Attributes[a].LeafSources
 	elsewhere := func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm }
 	return len(places) > 0 && !slices.ContainsFunc(places, elsewhere)
 }
 
 // lintIntegrations notes features that do not work in integrations that see less than stint proxy. Most forward-auth proxies do not send the request body, and none sends the API's response.
-func (d *reader) lintIntegrations() {
+func (d *parser) lintIntegrations() {
 	const notForwarded = " comes from the request body, which nginx and Caddy do not forward; behind them "
 	for _, r := range d.p.rules {
 		rule := yamlfile.Quote(r.name)
@@ -169,7 +169,7 @@ func (d *reader) lintIntegrations() {
 }
 
 // lintKeyCount warns if a request with all attributes present, for which every rule uses its first key, has too many keys. It warns about one rule only, because further warnings would repeat it.
-func (d *reader) lintKeyCount() {
+func (d *parser) lintKeyCount() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
 		var keys []planned
@@ -198,7 +198,7 @@ func (d *reader) lintKeyCount() {
 // unlimitedFields are the fields that have an effect in a rule with `limits: unlimited`.
 var unlimitedFields = []string{"match", "descriptor", "replaces", "when", "limits"}
 
-func (d *reader) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
+func (d *parser) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 	for i := range ruleFields {
 		if name := ruleFields[i].Name; seen[name] != nil && !slices.Contains(unlimitedFields, name) {
 			d.Errorf(seen[name], "", "%s has no effect: a request that matches a rule with limits: unlimited is exempt from all limits", name)
@@ -210,7 +210,7 @@ func (d *reader) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 }
 
 // lintSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a value.
-func (d *reader) lintSpoofableExemptions() {
+func (d *parser) lintSpoofableExemptions() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {
 			a := &d.p.who.Attributes[c.Attribute]
@@ -223,7 +223,7 @@ func (d *reader) lintSpoofableExemptions() {
 	}
 }
 
-func (d *reader) lintExemptsAll() {
+func (d *parser) lintExemptsAll() {
 	for _, e := range d.p.exempt {
 		if len(e.Patterns) > 0 && e.Patterns[0].Covers(&everyPath) {
 			d.At(Warning, d.rulesAt, "", "exempt %s matches every request: this policy limits nothing", yamlfile.Quote(e.Patterns[0].Text))

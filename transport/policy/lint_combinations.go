@@ -11,7 +11,7 @@ import (
 
 // This file warns about features that conflict. These are not errors, because released versions accept them.
 
-func (d *reader) lintConflicts() {
+func (d *parser) lintConflicts() {
 	for _, r := range d.p.rules {
 		d.lintShadowEffects(r)
 		d.lintGlobalLockout(r)
@@ -21,7 +21,7 @@ func (d *reader) lintConflicts() {
 }
 
 // lintShadowEffects warns about settings with which a shadow rule changes responses.
-func (d *reader) lintShadowEffects(r *rule) {
+func (d *parser) lintShadowEffects(r *rule) {
 	if !r.shadow {
 		return
 	}
@@ -61,21 +61,21 @@ func (r *rule) everyoneKey() int {
 	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return len(k) == 0 })
 }
 
-func (d *reader) lintGlobalLockout(r *rule) {
+func (d *parser) lintGlobalLockout(r *rule) {
 	if i := r.everyoneKey(); i >= 0 && r.locksOut() {
 		d.At(Warning, r.keyAt(i), "move the lockout to a rule with key: [ip]",
 			"rule %s has a lockout and counts by everyone: one caller can lock out all others", yamlfile.Quote(r.name))
 	}
 }
 
-func (d *reader) lintGlobalClear(r *rule) {
+func (d *parser) lintGlobalClear(r *rule) {
 	if i := r.everyoneKey(); i >= 0 && len(r.outcomes.Clear) > 0 {
 		d.At(Warning, r.keyAt(i), "use clear only if the key is the account",
 			"rule %s has outcomes.clear and counts by everyone: one caller's response resets the count of all", yamlfile.Quote(r.name))
 	}
 }
 
-func (d *reader) lintLockoutWithDelay(r *rule) {
+func (d *parser) lintLockoutWithDelay(r *rule) {
 	if r.delay > 0 && r.locksOut() {
 		d.At(Warning, r.at.name, "remove lockout= or delay",
 			"delay has no effect on a limit with a lockout: rule %s locks out a caller that exceeds it, and queues nothing", yamlfile.Quote(r.name))

@@ -14,7 +14,7 @@ import (
 var entitlement = regexp.MustCompile(`(?i)(^|[^a-z])(plan|tier|role|quota|subscription|premium|paid|pro|enterprise|vip|admin)([^a-z]|$)`)
 
 // lintPlanQueries warns about limits and costs that a caller selects with a query parameter.
-func (d *reader) lintPlanQueries() {
+func (d *parser) lintPlanQueries() {
 	var told []string
 	warn := func(a *callers.Attribute, at *yaml.Node) {
 		for _, s := range a.LeafSources {

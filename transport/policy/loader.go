@@ -51,7 +51,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 		if problems := reserveForPolicy(budget, f); problems != nil {
 			return nil, append(all, problems...)
 		}
-		d := newReader(now, f.Name, tables...)
+		d := newParser(now, f.Name, tables...)
 		d.Budget = budget
 		problems := d.read(f.Src)
 		if d.policyNameAt != nil {
@@ -85,7 +85,7 @@ func reserveForPolicy(budget *table.Budget, f File) Problems {
 }
 
 // reportDuplicate reports an error if an earlier policy has the same name or domain.
-func (d *reader) reportDuplicate(earlier []*Policy) {
+func (d *parser) reportDuplicate(earlier []*Policy) {
 	p := d.p
 	if i := slices.IndexFunc(earlier, func(o *Policy) bool { return o.Name == p.Name }); i >= 0 {
 		d.Errorf(d.policyNameAt, "", "policy %s is already defined at %s:%d", yamlfile.Quote(p.Name), earlier[i].File, earlier[i].Line)

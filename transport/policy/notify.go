@@ -40,8 +40,8 @@ const (
 // Notify returns the policy's webhooks in file order. The caller must not modify them.
 func (p *Policy) Notify() []Notification { return p.notify }
 
-var notifyFields = []yamlfile.Field[*reader, *Notification]{
-	yamlfile.TextKey("url", func(d *reader, to *Notification, val *yaml.Node, s string) {
+var notifyFields = []yamlfile.Field[*parser, *Notification]{
+	yamlfile.TextKey("url", func(d *parser, to *Notification, val *yaml.Node, s string) {
 		if u, err := url.Parse(s); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 			d.Errorf(val, "url: https://hooks.example.com/limits", "url must be an http or https URL")
 		} else if strings.Contains(s, "…") {
@@ -49,13 +49,13 @@ var notifyFields = []yamlfile.Field[*reader, *Notification]{
 		}
 		to.URL = s
 	}),
-	yamlfile.TextKey("secret_file", func(d *reader, to *Notification, val *yaml.Node, s string) {
+	yamlfile.TextKey("secret_file", func(d *parser, to *Notification, val *yaml.Node, s string) {
 		to.SecretFile = s
 		if s == "" {
 			d.Errorf(val, "", "secret_file: the file name is empty")
 		}
 	}),
-	yamlfile.MapKey("at", func(d *reader, to *Notification, key, val *yaml.Node) {
+	yamlfile.MapKey("at", func(d *parser, to *Notification, key, val *yaml.Node) {
 		to.Percent, to.Denied = nil, false // `at` replaces the defaults
 		for n, s := range d.Texts(val, "at") {
 			digits, isPercent := strings.CutSuffix(s, "%")
@@ -102,7 +102,7 @@ func (to *Notification) words() []string {
 	return words
 }
 
-func readNotify(d *reader, p *Policy, key, val *yaml.Node) {
+func readNotify(d *parser, p *Policy, key, val *yaml.Node) {
 	if val.Kind != yaml.SequenceNode {
 		d.Errorf(val, "- url: https://hooks.example.com/limits", "notify must be a list of maps with the fields: url, secret_file, at")
 		return

@@ -17,7 +17,7 @@ import (
 
 // This file implements `quota_page`: a path at which the integration itself returns the caller's usage. Requests for it are not counted.
 
-func readQuotaPage(d *reader, p *Policy, val *yaml.Node, s string) {
+func readQuotaPage(d *parser, p *Policy, val *yaml.Node, s string) {
 	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?#{} %*") {
 		d.Errorf(val, "quota_page: /rate_limit", "quota_page must be a path without wildcards")
 	}

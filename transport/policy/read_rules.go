@@ -15,20 +15,20 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-var ruleFields = []yamlfile.Field[*reader, *rule]{
+var ruleFields = []yamlfile.Field[*parser, *rule]{
 	yamlfile.MapKey("match", readMatch),
 	yamlfile.MapKey("descriptor", readDescriptor),
 	yamlfile.MapKey("replaces", readReplaces),
 	yamlfile.MapKey("envoy_name", readEnvoyName),
-	yamlfile.MapKey("when", func(d *reader, r *rule, key, val *yaml.Node) { r.when = d.When(val) }),
-	yamlfile.MapKey("exempt", func(d *reader, r *rule, key, val *yaml.Node) { r.exempt = d.Exemptions(val) }),
-	yamlfile.MapKey("key", func(d *reader, r *rule, key, val *yaml.Node) { r.keys, r.at.keys = d.Keys(val) }),
-	yamlfile.FlagKey[*reader]("shadow", func(r *rule) *bool { return &r.shadow }),
-	yamlfile.FlagKey[*reader]("shared", func(r *rule) *bool { return &r.shared }),
-	yamlfile.WordKey[*reader]("failure_mode", func(r *rule) *transport.Mode { return &r.mode }, transport.Allow, transport.Deny),
-	yamlfile.WordKey[*reader]("on_split", func(r *rule) *transport.OnSplit { return &r.onSplit },
+	yamlfile.MapKey("when", func(d *parser, r *rule, key, val *yaml.Node) { r.when = d.When(val) }),
+	yamlfile.MapKey("exempt", func(d *parser, r *rule, key, val *yaml.Node) { r.exempt = d.Exemptions(val) }),
+	yamlfile.MapKey("key", func(d *parser, r *rule, key, val *yaml.Node) { r.keys, r.at.keys = d.Keys(val) }),
+	yamlfile.FlagKey[*parser]("shadow", func(r *rule) *bool { return &r.shadow }),
+	yamlfile.FlagKey[*parser]("shared", func(r *rule) *bool { return &r.shared }),
+	yamlfile.WordKey[*parser]("failure_mode", func(r *rule) *transport.Mode { return &r.mode }, transport.Allow, transport.Deny),
+	yamlfile.WordKey[*parser]("on_split", func(r *rule) *transport.OnSplit { return &r.onSplit },
 		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
-	yamlfile.MapKey("limits", func(d *reader, r *rule, key, val *yaml.Node) {
+	yamlfile.MapKey("limits", func(d *parser, r *rule, key, val *yaml.Node) {
 		if list := d.Items(val, "limits"); len(list) == 1 && list[0].Value == Blocked {
 			limit := transport.NewLimit(d.p.Name, r.name, blockedLimit)
 			limit.Text = Blocked
@@ -45,18 +45,18 @@ var ruleFields = []yamlfile.Field[*reader, *rule]{
 	}),
 	yamlfile.MapKey("renews_on", readRenewsOn),
 	yamlfile.MapKey("lockout", readLockout),
-	yamlfile.MapKey("cost", func(d *reader, r *rule, key, val *yaml.Node) { r.cost.Read(d.Reader, r.limits, key, val) }),
-	yamlfile.MapKey("outcomes", func(d *reader, r *rule, key, val *yaml.Node) { r.outcomes.Read(d.Reader, val) }),
+	yamlfile.MapKey("cost", func(d *parser, r *rule, key, val *yaml.Node) { r.cost.Read(d.Reader, r.limits, key, val) }),
+	yamlfile.MapKey("outcomes", func(d *parser, r *rule, key, val *yaml.Node) { r.outcomes.Read(d.Reader, val) }),
 	yamlfile.MapKey("delay", readDelay),
 	yamlfile.MapKey("overrides", readOverrides),
-	yamlfile.MapKey("denied", func(d *reader, r *rule, key, val *yaml.Node) {
+	yamlfile.MapKey("denied", func(d *parser, r *rule, key, val *yaml.Node) {
 		own := d.p.denied // omitted fields are inherited from the policy
 		d.responses.ReadDenied(&own, val)
 		r.denied = &own
 	}),
 }
 
-func readRules(d *reader, p *Policy, key, val *yaml.Node) {
+func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 	switch n := len(val.Content) / 2; {
 	case val.Kind != yaml.MappingNode:
 		d.Errorf(val, "rules: { NAME: { limits: 100/1m } }", "rules must be a map of rule names to rules")
@@ -107,7 +107,7 @@ func readRules(d *reader, p *Policy, key, val *yaml.Node) {
 	d.checkTotals(key)
 }
 
-func readMatch(d *reader, r *rule, key, val *yaml.Node) {
+func readMatch(d *parser, r *rule, key, val *yaml.Node) {
 	for n, s := range d.Texts(val, "match", "omit match to apply the rule to every request") {
 		if s == "otherwise" {
 			if len(val.Content) > 1 {
@@ -131,7 +131,7 @@ func (r *rule) keyAt(i int) *yaml.Node {
 }
 
 // checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard in the policy's default key may be missing if another key follows. One in the rule's own key is required.
-func (d *reader) checkWildcards(r *rule) {
+func (d *parser) checkWildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
 		sources := d.p.who.Attributes[a].Sources
 		if len(sources) == 0 || !yamlfile.Every(sources, func(s *request.Source) bool { return s.Kind == request.FromPath }) {
@@ -163,7 +163,7 @@ func (d *reader) checkWildcards(r *rule) {
 }
 
 // checkTotals checks the maximums across rules: patterns in the policy, and the limits and keys of the rules that match every request.
-func (d *reader) checkTotals(key *yaml.Node) {
+func (d *parser) checkTotals(key *yaml.Node) {
 	d.checkSharedRules()
 	patterns, limits := len(d.p.exempt), 0
 	var lists []string
@@ -199,16 +199,16 @@ type quota struct {
 	most transport.Limit // `at_most`
 }
 
-var quotaFields = []yamlfile.Field[*reader, *rule]{
-	yamlfile.MapKey("at_most", func(d *reader, r *rule, key, val *yaml.Node) { r.quota.most = d.readOneLimit(r, val) }),
-	yamlfile.MapKey("else", func(d *reader, r *rule, key, val *yaml.Node) {
+var quotaFields = []yamlfile.Field[*parser, *rule]{
+	yamlfile.MapKey("at_most", func(d *parser, r *rule, key, val *yaml.Node) { r.quota.most = d.readOneLimit(r, val) }),
+	yamlfile.MapKey("else", func(d *parser, r *rule, key, val *yaml.Node) {
 		other, most := d.readOneLimit(r, val), r.quota.most
 		r.limits = []transport.Limit{other}
 		if most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
 			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, most.Text)
 		}
 	}),
-	yamlfile.MapKey("from", func(d *reader, r *rule, key, val *yaml.Node) {
+	yamlfile.MapKey("from", func(d *parser, r *rule, key, val *yaml.Node) {
 		a, found := d.Attribute(val, "limits")
 		d.p.who.Attributes[a].Compared = true
 		r.quota.from = a
@@ -219,7 +219,7 @@ var quotaFields = []yamlfile.Field[*reader, *rule]{
 	}),
 }
 
-func (d *reader) readOneLimit(r *rule, n *yaml.Node) transport.Limit {
+func (d *parser) readOneLimit(r *rule, n *yaml.Node) transport.Limit {
 	limits, at := d.readLimits(n)
 	r.at.limits = at
 	if len(limits) == 0 {
@@ -230,7 +230,7 @@ func (d *reader) readOneLimit(r *rule, n *yaml.Node) transport.Limit {
 	return limits[0]
 }
 
-func readQuota(d *reader, r *rule, val *yaml.Node) {
+func readQuota(d *parser, r *rule, val *yaml.Node) {
 	r.quota, r.at.limits = new(quota), []*yaml.Node{}
 	if seen := yamlfile.Fields(d, val, "limits", quotaFields, r); len(seen) < len(quotaFields) {
 		d.Errorf(val, "limits: { from: quota, at_most: 10000/1m, else: 100/1m }", "a limit taken from the request requires from, at_most and else")
@@ -241,7 +241,7 @@ func readQuota(d *reader, r *rule, val *yaml.Node) {
 
 // inheritOptions gives `else` the lockout, time zone and renewal day of `at_most`, unless it has its
 // own. Both use one counter, so `at_most` also follows a time zone or a day that only `else` names.
-func (d *reader) inheritOptions(other, most *transport.Limit) {
+func (d *parser) inheritOptions(other, most *transport.Limit) {
 	other.Lockout = cmp.Or(other.Lockout, most.Lockout)
 	other.RenewsOn = cmp.Or(other.RenewsOn, most.RenewsOn)
 	most.RenewsOn = cmp.Or(most.RenewsOn, other.RenewsOn)
@@ -318,7 +318,7 @@ func cutDistinct(limit string) (rest, attribute string) {
 }
 
 // readDistinct resolves the attribute whose distinct values a limit counts. A rule can have only one, because its limits are decided in one check.
-func (d *reader) readDistinct(item *yaml.Node, name string) bool {
+func (d *parser) readDistinct(item *yaml.Node, name string) bool {
 	if name == "" {
 		return d.Errorf(item, "5/1h distinct email", "distinct requires the attribute whose distinct values are counted")
 	}

@@ -22,7 +22,7 @@ type renewal struct {
 	from int // the attribute that has the day
 }
 
-func readRenewsOn(d *reader, r *rule, _, val *yaml.Node) {
+func readRenewsOn(d *parser, r *rule, _, val *yaml.Node) {
 	name, ok := d.Text(val, "renews_on")
 	if !ok {
 		return
@@ -44,7 +44,7 @@ func readRenewsOn(d *reader, r *rule, _, val *yaml.Node) {
 }
 
 // checkRenewal checks renews_on against the rule's limits and keys.
-func (d *reader) checkRenewal(r *rule, at *yaml.Node) {
+func (d *parser) checkRenewal(r *rule, at *yaml.Node) {
 	if r.renewal == nil || r.unlimited || d.Problems.Err() {
 		return
 	}
