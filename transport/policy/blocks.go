@@ -25,7 +25,7 @@ type Blocks interface {
 func (p *Policy) SetBlocks(blocks Blocks) { p.blocks.Store(&blocks) }
 
 // AttributeNames returns the names of the policy's attributes, including ip.
-func (p *Policy) AttributeNames() []string { return p.who.AttributeNames() }
+func (p *Policy) AttributeNames() []string { return p.identity.AttributeNames() }
 
 // A blockFinder looks up blocks, except for keys that the Checker receives anyway, because a lookup may take a round trip.
 type blockFinder struct {
@@ -133,7 +133,7 @@ func (plan *Plan) isBlocked(parts callers.Key) (blocked bool) {
 	if blocked || !slices.ContainsFunc(parts, func(a int) bool { return l.Attributes[a].DependsOnPath }) {
 		return blocked
 	}
-	for _, rule := range plan.policy.ofRequests {
+	for _, rule := range plan.policy.requestRules {
 		for i := range l.Targets {
 			l.Matched = &l.Targets[i]
 			m, _ := l.Applies(rule.patterns, nil, callers.Possibly)

@@ -132,12 +132,12 @@ func (plan *Plan) check(key *planned, c *combination, like *contribution) {
 		}
 		plan.settlings = append(plan.settlings, like.settling)
 	}
-	if steer := plan.policy.steer; steer != nil {
-		if needed := plan.policy.addresses; needed != nil && needed() {
+	if applyOverrides := plan.policy.applyOverrides; applyOverrides != nil {
+		if needed := plan.policy.needsAddress; needed != nil && needed() {
 			last.Address, _ = plan.lookup.AppendKey(nil, &byAddress, nil, false)
 		}
 		blocked := hasBlocked(last.Limits)
-		steer(last)
+		applyOverrides(last)
 		if blocked && !hasBlocked(last.Limits) {
 			last.Hits = 1 // an operator's override unblocks this caller
 		}

@@ -86,9 +86,9 @@ func (p *Policy) Sources() []Source {
 			}
 		}
 	}
-	for i := range p.who.Attributes {
+	for i := range p.identity.Attributes {
 		counts := func(r *rule) bool { return r.keyWith(i) >= 0 }
-		if a := &p.who.Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.rules, counts) {
+		if a := &p.identity.Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.rules, counts) {
 			add(a.Name, a.Sources, false)
 		}
 	}
@@ -101,18 +101,18 @@ func (p *Policy) Sources() []Source {
 // TrustsPeer reports whether peer is a trusted proxy. A proxy should forward client address headers
 // only from such a peer.
 func (p *Policy) TrustsPeer(peer netip.Addr) bool {
-	return p.who.ClientIP.Trusts(caller.PlainAddr(peer), 1)
+	return p.identity.ClientIP.Trusts(caller.PlainAddr(peer), 1)
 }
 
 // ClientHeaders returns the canonical names of the headers in which trusted proxies send the client
 // address.
-func (p *Policy) ClientHeaders() []string { return p.who.ClientIP.Headers }
+func (p *Policy) ClientHeaders() []string { return p.identity.ClientIP.Headers }
 
 // Unbelieved returns the name of a header that selects limits but that stint proxy never trusts,
 // because the policy does not set trusted_proxies. It returns "" if there is no such header.
 func (p *Policy) Unbelieved() string {
-	for _, a := range p.who.Attributes {
-		if !p.who.ClientIP.Configured && a.SetByGateway && a.Compared {
+	for _, a := range p.identity.Attributes {
+		if !p.identity.ClientIP.Configured && a.SetByGateway && a.Compared {
 			return a.GatewayHeader()
 		}
 	}

@@ -67,7 +67,7 @@ func readCustomerName(d *parser, c *customerPage, val *yaml.Node, name string) {
 	if !found {
 		return
 	}
-	if d.p.who.Attributes[attribute].Secret {
+	if d.p.identity.Attributes[attribute].Secret {
 		d.Errorf(val, "use a column of a table", "customer: %s is secret, so it cannot be shown", name)
 	}
 	c.customer = []int{attribute}
@@ -106,7 +106,7 @@ func readHitsPerUnit(d *parser, l *RuleLabel, val *yaml.Node, text string) {
 func (p *Policy) LabelsFor(key string) Labels {
 	page := &p.customerPage
 	labels := Labels{Provider: page.provider, Rules: page.rules}
-	name, ok := p.who.ParseName(key)
+	name, ok := p.identity.ParseName(key)
 	if !ok || len(page.customer) == 0 {
 		return labels
 	}
@@ -123,7 +123,7 @@ func (m *meaning) customerPage(p *Policy) {
 	page := &p.customerPage
 	m.other("provider", page.provider, "")
 	for _, attribute := range page.customer {
-		m.line("customer", p.who.Attributes[attribute].Name)
+		m.line("customer", p.identity.Attributes[attribute].Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(page.rules)) {
 		label := page.rules[name]

@@ -33,24 +33,24 @@ func (p *Policy) meaning() []byte {
 	var m meaning
 	m.line("policy", p.Name)
 	m.other("domain", p.Domain(), p.Name)
-	m.flag("ignore_case", p.who.IgnoreCase)
-	m.flag("method_override", p.who.MethodOverride)
+	m.flag("ignore_case", p.identity.IgnoreCase)
+	m.flag("method_override", p.identity.MethodOverride)
 	m.flag("count_denied", p.countDenied)
 	m.other("time_zone", p.timeZone.String(), "")
-	for _, prefix := range p.who.ClientIP.Trusted {
+	for _, prefix := range p.identity.ClientIP.Trusted {
 		m.line("trusted_proxy", prefix.String())
 	}
-	m.other("trusted_proxies", strconv.Itoa(p.who.ClientIP.Hops), "0")
-	if p.who.ClientIP.TrustsAny() { // without trusted proxies no header is read
-		m.line("client_ip headers", p.who.ClientIP.Headers...)
+	m.other("trusted_proxies", strconv.Itoa(p.identity.ClientIP.Hops), "0")
+	if p.identity.ClientIP.TrustsAny() { // without trusted proxies no header is read
+		m.line("client_ip headers", p.identity.ClientIP.Headers...)
 	}
-	m.other("ipv6_prefix", strconv.Itoa(p.who.Attributes[0].Sizes.IPv6), "64")
-	for _, a := range sorted(p.who.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
+	m.other("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
+	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
 		m.line("attribute", a.Name)
 		for _, s := range a.Sources {
 			m.line(" "+request.SourceKinds[s.Kind], s.Name)
 			if s.Rows != nil {
-				m.line("  by", p.who.Attributes[s.Attribute].Name, strconv.FormatUint(callers.RowsDigest(s.Rows), 16))
+				m.line("  by", p.identity.Attributes[s.Attribute].Name, strconv.FormatUint(callers.RowsDigest(s.Rows), 16))
 			}
 			m.flag("  secret", s.Secret)
 			m.flag("  lower", s.Lower)
@@ -89,18 +89,18 @@ func (m *meaning) rule(p *Policy, r *rule) {
 	m.flag(" unlimited", r.unlimited)
 	m.flag(" blocked", r.blocked)
 	for _, k := range r.keys {
-		m.line(" key", p.who.KeyText(k))
+		m.line(" key", p.identity.KeyText(k))
 	}
 	m.limits(" limit", r.limits)
 	for _, a := range r.distinct.Parts {
-		m.line(" distinct", p.who.Attributes[a].Name)
+		m.line(" distinct", p.identity.Attributes[a].Name)
 	}
 	if r.renewal != nil {
-		m.line(" renews_on", p.who.Attributes[r.renewal.from].Name)
+		m.line(" renews_on", p.identity.Attributes[r.renewal.from].Name)
 	}
 	if q := r.quota; q != nil {
-		m.line(" from", p.who.Attributes[q.from].Name)
-		m.limits("  at_most", []transport.Limit{q.most})
+		m.line(" from", p.identity.Attributes[q.from].Name)
+		m.limits("  at_most", []transport.Limit{q.atMost})
 	}
 	if c := &r.cost; c.Estimate() != "" {
 		hits := strconv.FormatUint(uint64(c.HitsOrOne()), 10)
@@ -132,7 +132,7 @@ func (m *meaning) rule(p *Policy, r *rule) {
 		m.other("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
 	}
 	// Hash the effective denial, so that it does not matter whether the rule or the policy defines it.
-	d := p.deniedBy(r)
+	d := p.denialOf(r)
 	m.line(" denied", strconv.Itoa(d.Status), d.SentType, d.Body.Text)
 	m.flag("  problem", d.Problem)
 	for _, o := range d.Cors {
@@ -152,8 +152,8 @@ func (m *meaning) exemptions(p *Policy, what string, list []callers.Exemption) {
 }
 
 func (m *meaning) conditions(p *Policy, what string, list []callers.Condition) {
-	for _, c := range sorted(list, func(c *callers.Condition) string { return p.who.Attributes[c.Attribute].Name }) {
-		m.line(what+p.who.Attributes[c.Attribute].Name, c.Values...)
+	for _, c := range sorted(list, func(c *callers.Condition) string { return p.identity.Attributes[c.Attribute].Name }) {
+		m.line(what+p.identity.Attributes[c.Attribute].Name, c.Values...)
 		m.flag("  absent", c.Absent)
 		m.flag("  not", c.Not)
 	}

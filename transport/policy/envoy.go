@@ -184,7 +184,7 @@ func (d *parser) indexDescriptors() {
 		if len(r.descriptor) == 0 {
 			continue
 		}
-		if at := d.p.who.AddDescriptor(r.descriptor, i); at > 0 {
+		if at := d.p.identity.AddDescriptor(r.descriptor, i); at > 0 {
 			before := d.p.rules[at-1]
 			d.Errorf(r.at.descriptor, "", "rule %s has the same descriptor as rule %s on line %d",
 				yamlfile.Quote(r.name), yamlfile.Quote(before.name), before.at.name.Line)

@@ -29,13 +29,13 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 		return t.showQuota(r, w)
 	}
 	tooMuch, plan := t.ask(r, true), &t.Plan
-	plan.lookup.Begin(&p.who, r) // reuse the plan's lookup for each rule in turn
-	by, described := plan.lookup.ExemptBy(p.free), plan.describe()
+	plan.lookup.Begin(&p.identity, r) // reuse the plan's lookup for each rule in turn
+	by, described := plan.lookup.ExemptBy(p.allExempt), plan.describe()
 	if by == nil && plan.Unlimited() {
 		by = &callers.Exemption{Rule: described.name}
 	}
 	if by != nil {
-		fmt.Fprintf(w, "no rule counts this request: it is %s\n", by.Text(&p.who))
+		fmt.Fprintf(w, "no rule counts this request: it is %s\n", by.Text(&p.identity))
 		return t.explainAnswer(r, w)
 	}
 	matched, wide := false, 0
@@ -49,8 +49,8 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 				why[i] = "no: it only matches " + yamlfile.Printable(rule.descriptorText())
 			case rest && matched:
 				why[i] = "no: another rule matches"
-			case rest && plan.lookup.ExemptBy(p.freeRest) != nil:
-				why[i] = "no: no other rule matches, and unmatched requests are " + plan.lookup.ExemptBy(p.freeRest).Text(&p.who)
+			case rest && plan.lookup.ExemptBy(p.otherwiseExempt) != nil:
+				why[i] = "no: no other rule matches, and unmatched requests are " + plan.lookup.ExemptBy(p.otherwiseExempt).Text(&p.identity)
 			default:
 				line, ok := plan.explain(rule, t.node.Now)
 				why[i], matched = line, matched || (ok && !rest && !rule.shadow)
@@ -162,7 +162,7 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 		limits = "limits " + limitTexts(c.limits) + ", because " + l.Describe(rule.quota.from, m)
 	}
 	if c.override >= 0 {
-		by := rule.exact[c.override]
+		by := rule.sortedOverrides[c.override]
 		limits = "override " + by.words() + ", because " + l.ConditionsText(by.match)
 	}
 	if rule.renewal != nil && len(c.limits) > 0 {
@@ -216,8 +216,8 @@ func Keys(p *Policy, o TryOptions, w io.Writer) error {
 	if len(plan.Checks) == 0 {
 		fmt.Fprintln(w, "# no rule counts this request")
 	}
-	plan.lookup.Begin(&p.who, r)
-	for i, a := range p.who.Attributes {
+	plan.lookup.Begin(&p.identity, r)
+	for i, a := range p.identity.Attributes {
 		if text, _, ok := plan.lookup.Value(i, nil); ok && !a.DependsOnPath && !a.Computed {
 			fmt.Fprintf(w, "# - key: { %s: %q }\n", a.Name, text)
 		}

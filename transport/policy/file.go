@@ -49,15 +49,15 @@ func ParseFilesInClear(file File, hashKey []byte, tables ...File) (*Policy, Prob
 func newParser(now time.Time, file string, tables ...File) *parser {
 	p := newPolicy(file)
 	of := &yamlfile.Decoder{File: file}
-	who := &callers.Reader{Decoder: of, Callers: &p.who, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
-	isAttribute := func(name string) bool { return slices.Contains(p.who.AttributeNames(), name) }
+	who := &callers.Reader{Decoder: of, Callers: &p.identity, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
+	isAttribute := func(name string) bool { return slices.Contains(p.identity.AttributeNames(), name) }
 	return &parser{Reader: who, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
 }
 
 func newPolicy(file string) *Policy {
 	who := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
 	who.SetIPv6Prefix(64)
-	return &Policy{File: file, who: who, denied: response.DefaultDenied(), ready: ready{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
+	return &Policy{File: file, identity: who, denied: response.DefaultDenied(), compiled: compiled{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
 }
 
 func (d *parser) read(src []byte) Problems {
@@ -68,7 +68,7 @@ func (d *parser) read(src []byte) Problems {
 		d.p.tables = d.FinishTables(d.p.usesOf)
 	}
 	if !d.Problems.Err() {
-		d.p.finish()
+		d.p.compile()
 		d.lint()
 	}
 	d.p.bytes = int64(compiledPerByte*len(src) + d.TableBytes)
@@ -87,8 +87,8 @@ var policyFields = []yamlfile.Field[*parser, *Policy]{
 		d.checkName(val, "name")
 	}),
 	yamlfile.TextKey("domain", readDomain),
-	yamlfile.FlagKey[*parser]("method_override", func(p *Policy) *bool { return &p.who.MethodOverride }),
-	yamlfile.FlagKey[*parser]("ignore_case", func(p *Policy) *bool { return &p.who.IgnoreCase }),
+	yamlfile.FlagKey[*parser]("method_override", func(p *Policy) *bool { return &p.identity.MethodOverride }),
+	yamlfile.FlagKey[*parser]("ignore_case", func(p *Policy) *bool { return &p.identity.IgnoreCase }),
 	yamlfile.FlagKey[*parser]("count_denied", func(p *Policy) *bool { return &p.countDenied }),
 	yamlfile.TextKey("time_zone", func(d *parser, p *Policy, val *yaml.Node, name string) { // where calendar days, weeks and months start
 		var err error

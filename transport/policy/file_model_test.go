@@ -64,11 +64,11 @@ denied: { headers: { X-Why: because }, body: sorry }
 		return strings.ReplaceAll(s, "\n", ";")
 	}
 	is("name", fmt.Sprint(p.Name, p.File, p.Line), "allall.yaml2")
-	is("trusted", p.who.ClientIP.Trusted[len(request.PrivateRanges):], "[192.0.2.7/32 198.51.100.0/24 2001:db8::/32]")
-	is("client_ip", fmt.Sprint(p.who.ClientIP.Headers, p.who.Attributes[0].Sizes.IPv6), "[X-Real-Ip] 56")
-	is("email", show1(p.who.Attributes[1].Sources), "json email false true;form email false false;")
-	is("token", show1(p.who.Attributes[2].Sources), "bearer Authorization true false;")
-	is("flags", fmt.Sprint(p.countDenied, p.who.IgnoreCase), "true true")
+	is("trusted", p.identity.ClientIP.Trusted[len(request.PrivateRanges):], "[192.0.2.7/32 198.51.100.0/24 2001:db8::/32]")
+	is("client_ip", fmt.Sprint(p.identity.ClientIP.Headers, p.identity.Attributes[0].Sizes.IPv6), "[X-Real-Ip] 56")
+	is("email", show1(p.identity.Attributes[1].Sources), "json email false true;form email false false;")
+	is("token", show1(p.identity.Attributes[2].Sources), "bearer Authorization true false;")
+	is("flags", fmt.Sprint(p.countDenied, p.identity.IgnoreCase), "true true")
 
 	one, two := p.rules[0], p.rules[1]
 	is("one's keys", one.keys, []callers.Key{{3}, {1}, {callers.IPAttribute}})
@@ -91,7 +91,7 @@ denied: { headers: { X-Why: because }, body: sorry }
 		}
 	}
 	is("two's limit", fmt.Sprint(two.limits[0].Text, two.limits[0].Shadow, two.limits[0].CountDenied), "1/1s token_bucket burst=3false true")
-	is("overrides", p.who.ConditionsText(one.overrides[0].match), "email is bob@example.com and ip is 192.0.2.1")
+	is("overrides", p.identity.ConditionsText(one.overrides[0].match), "email is bob@example.com and ip is 192.0.2.1")
 	is("until a day", one.overrides[0].until, time.Date(2027, 7, 1, 0, 0, 0, 0, time.UTC))
 	is("until an instant", one.overrides[1].until.UTC(), time.Date(2027, 6, 30, 8, 0, 0, 0, time.UTC))
 	is("unlimited", fmt.Sprint(len(one.overrides[0].limits) > 0, len(one.overrides[1].limits)), "true 0")

@@ -13,25 +13,25 @@ import (
 )
 
 // compiled holds what compile derives from the parsed file for evaluating requests: resolved names, merged header lists and indexes. Only the blocks and the combination cache change once the policy is in use.
-type ready struct {
-	answers response.Renderer
-	steer   func(*transport.Check) // set by SetOverrides, or nil
+type compiled struct {
+	answers        response.Renderer
+	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
 	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
-	addresses  func() bool
-	blocks     atomic.Pointer[Blocks] // set by SetBlocks
-	ofRequests []*rule                // the rules that have limits and no descriptor
+	needsAddress func() bool
+	blocks       atomic.Pointer[Blocks] // set by SetBlocks
+	requestRules []*rule                // the rules that have limits and no descriptor
 	// enforcedRules and shadowRules partition requestRules.
-	enforced, shadows []*rule
+	enforcedRules, shadowRules []*rule
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose descriptor matches no rule.
-	byName       map[string]*rule
-	free         []callers.Exemption // exempt from the whole policy
-	hasOtherwise bool
-	freeRest     []callers.Exemption // exempt from rules with `match: otherwise`
-	combinations combinations
+	byName          map[string]*rule
+	allExempt       []callers.Exemption // exempt from the whole policy
+	hasOtherwise    bool
+	otherwiseExempt []callers.Exemption // exempt from rules with `match: otherwise`
+	combinations    combinations
 }
 
 // newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse. Integrations that do not see responses get no concurrency limits.
-func (r *rule) allow(limits []transport.Limit) [2]*combination {
+func (r *rule) newLimitSets(limits []transport.Limit) [2]*combination {
 	without, fewer := cost.WithoutConcurrencyLimits(limits)
 	blind := r.alone(without)
 	switch {
@@ -47,27 +47,29 @@ func (r *rule) allow(limits []transport.Limit) [2]*combination {
 // SetHashKey sets the key used to hash secrets (`--hash-key-file`). All nodes of a cluster need the
 // same key. Without one, secrets are hashed with plain SHA-256. SetHashKey must be called before
 // the policy is first used.
-func (p *Policy) SetHashKey(hashKey []byte) { p.who.Hash = callers.NewSecretHash(hashKey) }
+func (p *Policy) SetHashKey(hashKey []byte) { p.identity.Hash = callers.NewSecretHash(hashKey) }
 
 // SetOverrides sets a function that [Policy.Plan] calls for each check. The function may replace
 // the check's limits with an operator's override for its key, but must not modify them in place. It
 // must be safe for concurrent use. SetOverrides must be called before the policy is first used.
-func (p *Policy) SetOverrides(steer func(*transport.Check)) { p.steer = steer }
+func (p *Policy) SetOverrides(applyOverrides func(*transport.Check)) {
+	p.applyOverrides = applyOverrides
+}
 
 // SetAddresses sets a function that reports whether checks currently need their Address field. The
 // function must be safe for concurrent use. SetAddresses must be called before the policy is first
 // used.
-func (p *Policy) SetAddresses(needed func() bool) { p.addresses = needed }
+func (p *Policy) SetAddresses(needed func() bool) { p.needsAddress = needed }
 
-func (p *Policy) finish() {
-	p.prepare(&p.denied)
+func (p *Policy) compile() {
+	p.compileDenial(&p.denied)
 	inline := &rule{name: transport.Inline, mode: p.mode, onSplit: p.onSplit, alternatives: []callers.Alternative{{Whole: true}}}
 	p.byName = map[string]*rule{transport.Inline: inline}
 	p.answers.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
-	p.free = slices.Clone(p.exempt)
+	p.allExempt = slices.Clone(p.exempt)
 	p.combinations.made.Store(&map[string]*combination{})
-	for i := range p.who.Attributes {
-		p.who.Names.Add(p.who.Attributes[i].LeafSources)
+	for i := range p.identity.Attributes {
+		p.identity.Names.Add(p.identity.Attributes[i].LeafSources)
 	}
 	for i, r := range p.rules {
 		r.index, p.byName[r.name] = i, r
@@ -76,39 +78,39 @@ func (p *Policy) finish() {
 		}
 		if len(r.descriptor) > 0 {
 			if r.keys == nil {
-				r.alternatives = []callers.Alternative{p.who.WholeDescriptor(r.descriptor)}
+				r.alternatives = []callers.Alternative{p.identity.WholeDescriptor(r.descriptor)}
 			}
 		} else if !r.unlimited {
-			p.ofRequests = append(p.ofRequests, r)
+			p.requestRules = append(p.requestRules, r)
 			if r.shadow {
-				p.shadows = append(p.shadows, r)
+				p.shadowRules = append(p.shadowRules, r)
 			} else {
-				p.enforced = append(p.enforced, r)
+				p.enforcedRules = append(p.enforcedRules, r)
 			}
 		}
 		p.hasOtherwise = p.hasOtherwise || r.otherwise
 		if free := (callers.Exemption{Patterns: r.patterns, When: r.when, Rule: r.name}); r.unlimited && r.otherwise {
-			p.freeRest = append(p.freeRest, free)
+			p.otherwiseExempt = append(p.otherwiseExempt, free)
 		} else if r.unlimited && len(r.descriptor) == 0 {
-			p.free = append(p.free, free)
+			p.allExempt = append(p.allExempt, free)
 		}
-		p.who.Names.Add(r.cost.Value.LeafSources)
+		p.identity.Names.Add(r.cost.Value.LeafSources)
 		r.settling = p.settlingOf(r)
-		r.allowances = r.allow(r.limits)
+		r.limitSets = r.newLimitSets(r.limits)
 		for j := range r.overrides {
-			r.overrides[j].allowances = r.allow(r.overrides[j].limits)
+			r.overrides[j].limitSets = r.newLimitSets(r.overrides[j].limits)
 		}
-		r.exact = mostExactFirst(r.overrides)
+		r.sortedOverrides = sortBySpecificity(r.overrides)
 		if r.denied != nil {
-			p.prepare(r.denied)
+			p.compileDenial(r.denied)
 		}
-		p.answers.Rules[r.name] = response.RuleResponse{Denied: p.deniedBy(r), HasSeveralLimits: len(r.allowances[0].limits) > 1}
+		p.answers.Rules[r.name] = response.RuleResponse{Denied: p.denialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1}
 	}
 }
 
-func (p *Policy) deniedBy(r *rule) *response.Denied { return cmp.Or(r.denied, &p.denied) }
+func (p *Policy) denialOf(r *rule) *response.Denied { return cmp.Or(r.denied, &p.denied) }
 
-func (p *Policy) prepare(d *response.Denied) {
+func (p *Policy) compileDenial(d *response.Denied) {
 	d.Sent = d.WithCORS(response.MergeHeaders(p.answers.Headers, d.Headers))
 	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
 	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.NeedsAllLimits }

@@ -59,7 +59,7 @@ func (plan *Plan) keepCertain() Head {
 	p, l := plan.policy, &plan.lookup
 	head := HeadPartial
 	mayMatch := false // a rule may keep `otherwise` from applying
-	for _, r := range p.enforced {
+	for _, r := range p.enforcedRules {
 		if l.BodyDecides(r.patterns, r.when) {
 			mayMatch = mayMatch || !r.otherwise
 			if recordsDenials(r.limits) {
@@ -67,8 +67,8 @@ func (plan *Plan) keepCertain() Head {
 			}
 		}
 	}
-	allInDoubt := l.BodyMayExempt(p.free)
-	otherwiseInDoubt := mayMatch || l.BodyMayExempt(p.freeRest)
+	allInDoubt := l.BodyMayExempt(p.allExempt)
+	otherwiseInDoubt := mayMatch || l.BodyMayExempt(p.otherwiseExempt)
 
 	for i := range plan.keys {
 		plan.keys[i].rules, plan.keys[i].enforced = 0, false
@@ -132,7 +132,7 @@ func recordsDenials(limits []transport.Limit) bool {
 // ClientAddress returns the client's address according to the first policy that trusts the peer as a proxy. If none does, it returns the peer's address.
 func ClientAddress(policies []*Policy, r *Request) netip.Addr {
 	for _, p := range policies {
-		if ip, header := p.who.ClientIP.Find(r); header != "" {
+		if ip, header := p.identity.ClientIP.Find(r); header != "" {
 			return ip
 		}
 	}

@@ -131,11 +131,11 @@ func (r *rule) allLimits() []transport.Limit {
 }
 
 // sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*, and 203.0.113.7 before 203.0.113.0/24. Among overrides that do not contain each other, those without a wildcard come first, and then file order decides.
-func mostExactFirst(list []override) []*override {
+func sortBySpecificity(list []override) []*override {
 	var out []*override
-	for _, withStar := range []bool{false, true} {
+	for _, withWildcard := range []bool{false, true} {
 		for i := range list {
-			if o := &list[i]; o.hasStar() == withStar {
+			if o := &list[i]; o.hasWildcard() == withWildcard {
 				at := slices.IndexFunc(out, func(before *override) bool { return o.within(before) && !before.within(o) })
 				if at < 0 {
 					at = len(out)
@@ -147,7 +147,7 @@ func mostExactFirst(list []override) []*override {
 	return out
 }
 
-func (o *override) hasStar() bool {
+func (o *override) hasWildcard() bool {
 	return slices.ContainsFunc(o.match, func(c callers.Condition) bool {
 		return slices.ContainsFunc(c.Matchers, func(m callers.Matcher) bool { return len(m.Pattern) > 1 })
 	})
@@ -198,7 +198,7 @@ func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
 	for _, c := range o.match {
 		if c.Absent && !c.Not {
 			d.Errorf(val, "", "this override never applies: a key that includes %s is only used when that attribute is present",
-				d.p.who.Attributes[c.Attribute].Name)
+				d.p.identity.Attributes[c.Attribute].Name)
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 	}
 	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource, not the caller.
 	claimed := func(c *callers.Condition) bool {
-		a := &d.p.who.Attributes[c.Attribute]
+		a := &d.p.identity.Attributes[c.Attribute]
 		return a.Spoofable && !a.Secret && !a.DependsOnPath
 	}
 	if len(o.match) > 0 && yamlfile.Every(o.match, claimed) {
@@ -233,7 +233,7 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 			be = "be anything but"
 		}
 		d.At(Warning, at, "also require ip, or an attribute that your gateway sets", "any caller can claim to %s %s %s and get this override",
-			be, d.p.who.Attributes[first.Attribute].Name, yamlfile.Quote(strings.Join(first.Values, " or ")))
+			be, d.p.identity.Attributes[first.Attribute].Name, yamlfile.Quote(strings.Join(first.Values, " or ")))
 	}
 }
 

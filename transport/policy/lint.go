@@ -54,7 +54,7 @@ func (d *parser) lintAttributes() {
 		if !d.Used[i] {
 			d.At(Warning, n, "", "attribute %s is not used by any key", yamlfile.Quote(n.Value))
 		}
-		for _, s := range d.p.who.Attributes[i].LeafSources {
+		for _, s := range d.p.identity.Attributes[i].LeafSources {
 			if s.Kind == request.FromHeader && !s.Secret && slices.Contains(callers.SecretHeaders, s.Name) {
 				hint := "{ header: " + s.Name + ", secret: true }"
 				if s.Name == "Authorization" {
@@ -78,8 +78,8 @@ func (d *parser) lintUncoveredRequests() {
 
 // lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several values but none covers the rest. A new or misspelled plan would have no limit.
 func (d *parser) lintUncoveredValues() {
-	for a := range d.p.who.Attributes {
-		if d.p.isNetwork(a) || d.p.who.Attributes[a].Secret {
+	for a := range d.p.identity.Attributes {
+		if d.p.isNetwork(a) || d.p.identity.Attributes[a].Secret {
 			continue
 		}
 		var open *rule // the first rule whose limits other values escape
@@ -104,7 +104,7 @@ func (d *parser) lintUncoveredValues() {
 		if len(rest) == 0 {
 			continue
 		}
-		name, without := d.p.who.Attributes[a].Name, ", or requests without it"
+		name, without := d.p.identity.Attributes[a].Name, ", or requests without it"
 		if none {
 			without = ""
 		}

@@ -17,7 +17,7 @@ import (
 func (d *parser) lintMissingProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
-		if i < 0 || d.p.who.ClientIP.Configured {
+		if i < 0 || d.p.identity.ClientIP.Configured {
 			continue
 		}
 		at := d.defaultKeyAt
@@ -25,7 +25,7 @@ func (d *parser) lintMissingProxies() {
 			at = r.at.keys
 		}
 		part := r.keys[i][slices.IndexFunc(r.keys[i], d.p.isNetwork)]
-		d.AtPart(Warning, at[i], d.p.who.Attributes[part].Name,
+		d.AtPart(Warning, at[i], d.p.identity.Attributes[part].Name,
 			"use client_ip: { trusted_proxies: [] } if clients connect directly, as to stint proxy, "+
 				"or [private] behind your own proxies",
 			"client_ip.trusted_proxies is not set: behind a proxy such as nginx, all callers would share the proxy's address")
@@ -36,16 +36,16 @@ func (d *parser) lintMissingProxies() {
 // lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
 func (d *parser) lintPlanHeaders() {
 	var told []string
-	ip := &d.p.who.ClientIP
-	for a := range d.p.who.Attributes {
-		if !d.p.who.Attributes[a].SetByGateway {
+	ip := &d.p.identity.ClientIP
+	for a := range d.p.identity.Attributes {
+		if !d.p.identity.Attributes[a].SetByGateway {
 			continue
 		}
-		header, at := d.p.who.Attributes[a].GatewayHeader(), d.Reader.NameAt[a]
+		header, at := d.p.identity.Attributes[a].GatewayHeader(), d.Reader.NameAt[a]
 		hint := "add your gateway to client_ip.trusted_proxies, and have it strip " + header + " from client requests"
 		table := "look the value up in a table, such as tables: { customers: customers.csv }; or " + hint
 		counts := func(r *rule) bool { return r.keyWith(a) >= 0 }
-		switch chosen := d.p.who.Attributes[a].Compared; {
+		switch chosen := d.p.identity.Attributes[a].Compared; {
 		case !chosen && ip.Configured && !ip.TrustsAny() && slices.ContainsFunc(d.p.rules, counts):
 			d.At(Note, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy also counts them by the rule's next key, if there is one", header)
@@ -83,7 +83,7 @@ func (d *parser) lintSpoofableKeys() {
 					continue
 				}
 				told = append(told, a)
-				name := d.p.who.Attributes[a].Name
+				name := d.p.identity.Attributes[a].Name
 				rest := callers.Key{callers.IPAttribute}
 				if sure := d.unspoofableParts(k); len(sure) > 0 {
 					rest = sure
@@ -122,7 +122,7 @@ func (d *parser) hasBackstop(r *rule, k callers.Key) bool {
 
 // onlyInBody reports whether an attribute can only come from the request's body.
 func (d *parser) onlyInBody(a int) bool {
-	places := d.p.who.Attributes[a].LeafSources
+	places := d.p.identity.Attributes[a].LeafSources
 	elsewhere := func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm }
 	return len(places) > 0 && !slices.ContainsFunc(places, elsewhere)
 }
@@ -132,7 +132,7 @@ func (d *parser) lintIntegrations() {
 	const notForwarded = " comes from the request body, which nginx and Caddy do not forward; behind them "
 	for _, r := range d.p.rules {
 		rule := yamlfile.Quote(r.name)
-		for a := range d.p.who.Attributes {
+		for a := range d.p.identity.Attributes {
 			i := r.keyWith(a)
 			if i < 0 || !d.onlyInBody(a) {
 				continue
@@ -141,7 +141,7 @@ func (d *parser) lintIntegrations() {
 			if next := slices.IndexFunc(r.keys[i:], func(k callers.Key) bool { return !slices.Contains(k, a) }); next > 0 {
 				there = "counts by " + d.Callers.KeyText(r.keys[i+next])
 			}
-			name := d.p.who.Attributes[a].Name
+			name := d.p.identity.Attributes[a].Name
 			d.AtPart(Note, r.keyAt(i), name, "", name+notForwarded+"rule "+rule+" "+there)
 		}
 		if i := slices.IndexFunc(r.when, func(c callers.Condition) bool { return d.onlyInBody(c.Attribute) }); i >= 0 {
@@ -150,7 +150,7 @@ func (d *parser) lintIntegrations() {
 				there = "applies regardless of its value"
 			}
 			d.At(Note, r.at.name, "", "when: %s"+notForwarded+"rule %s %s",
-				d.p.who.Attributes[r.when[i].Attribute].Name, rule, there)
+				d.p.identity.Attributes[r.when[i].Attribute].Name, rule, there)
 		}
 		c := &r.cost
 		fromBody := c.From.Kind == request.FromJSON || c.From.Kind == request.FromForm
@@ -213,12 +213,12 @@ func (d *parser) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 func (d *parser) lintSpoofableExemptions() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {
-			a := &d.p.who.Attributes[c.Attribute]
+			a := &d.p.identity.Attributes[c.Attribute]
 			return a.Spoofable && !a.DependsOnPath && (c.Not || c.Absent || !a.Secret || slices.Contains(c.Values, "*"))
 		}
 		if len(when) > 0 && yamlfile.Every(when, claimed) {
 			d.At(Warning, at, "also require ip, or an attribute that your gateway sets",
-				"any caller can bypass limits by sending a request where %s", d.p.who.ConditionText(&when[0]))
+				"any caller can bypass limits by sending a request where %s", d.p.identity.ConditionText(&when[0]))
 		}
 	}
 }

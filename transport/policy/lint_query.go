@@ -27,9 +27,9 @@ func (d *parser) lintPlanQueries() {
 				"the query parameter %s selects limits or costs, and any caller can set it", s.Name)
 		}
 	}
-	for i := range d.p.who.Attributes {
+	for i := range d.p.identity.Attributes {
 		// A table's row is found by a key, and that may be in the query.
-		if a := &d.p.who.Attributes[i]; a.Compared && a.Spoofable && !a.Secret {
+		if a := &d.p.identity.Attributes[i]; a.Compared && a.Spoofable && !a.Secret {
 			warn(a, d.Reader.NameAt[i])
 		}
 	}

@@ -45,7 +45,7 @@ type Named struct {
 // emptyPolicy resolves addresses when no policy is loaded.
 var withoutRules = func() *Policy {
 	p := newPolicy("")
-	p.finish()
+	p.compile()
 	return p
 }()
 
@@ -108,8 +108,8 @@ func (p *Policy) named(text string, now bucket.Instant) (list []Named) {
 // lowercase. For any other key it returns nil without allocating, so it can be called on every
 // check.
 func (p *Policy) KeysOf(key []byte, now bucket.Instant) []string {
-	for i := range p.who.Attributes {
-		a := &p.who.Attributes[i]
+	for i := range p.identity.Attributes {
+		a := &p.identity.Attributes[i]
 		if n := len(a.Name); (a.Secret || a.Lower) && len(key) > n && key[n] == '=' && string(key[:n]) == a.Name {
 			named, _ := p.namedBy(string(key), now, false)
 			return append(named.Keys, named.PlainKeys...)
@@ -121,10 +121,10 @@ func (p *Policy) KeysOf(key []byte, now bucket.Instant) []string {
 // HashedKey returns the key by which operators name the caller of a rule's key, if it has a plain
 // value of an attribute that also has a secret source. For any other key it returns nil.
 func (p *Policy) HashedKey(key []byte) []byte {
-	if !p.who.HasMixedAttribute(key) {
+	if !p.identity.HasMixedAttribute(key) {
 		return nil
 	}
-	name, ok := p.who.ParseName(string(key))
+	name, ok := p.identity.ParseName(string(key))
 	if !ok {
 		return nil
 	}
@@ -155,7 +155,7 @@ func Misspelt(policies []*Policy, text string) string {
 	name, value, _ := strings.Cut(text, "=")
 	names := []string{"ip"}
 	for _, p := range policies {
-		names = append(names, p.who.AttributeNames()...)
+		names = append(names, p.identity.AttributeNames()...)
 	}
 	meant := yamlfile.Nearest(strings.ToLower(strings.TrimSpace(name)), names)
 	if HasAttribute(text) && meant != "" && !slices.Contains(names, name) {
@@ -172,11 +172,11 @@ func (p *Policy) single() (names []string) {
 			case k.Whole && len(rule.descriptor) == 1:
 				names = yamlfile.With(names, rule.descriptor[0].Name)
 			case !k.Whole && len(k.Parts) == 1 && !p.isNetwork(k.Parts[0]):
-				names = yamlfile.With(names, p.who.Attributes[k.Parts[0]].Name)
+				names = yamlfile.With(names, p.identity.Attributes[k.Parts[0]].Name)
 			}
 		}
 	}
-	for _, a := range p.who.Attributes {
+	for _, a := range p.identity.Attributes {
 		if a.Secret {
 			names = yamlfile.With(names, a.Name)
 		}
@@ -186,7 +186,7 @@ func (p *Policy) single() (names []string) {
 
 // inTables returns Secret, Listed and Unlisted of a [Named] with one attribute.
 func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
-	name, ok := p.who.ParseName(text)
+	name, ok := p.identity.ParseName(text)
 	if !ok || len(name) != 1 {
 		return false, false, false
 	}
@@ -197,7 +197,7 @@ func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
 	}
 	plan.lookup.ConsultTables(caller)
 	attribute := name[0].Attribute
-	secret = p.who.Attributes[attribute].Secret
+	secret = p.identity.Attributes[attribute].Secret
 	return secret, secret && plan.lookup.HasRow(attribute), plan.lookup.IsInNoRow(attribute)
 }
 
@@ -211,7 +211,7 @@ func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Inst
 
 // resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys are needed.
 func (p *Policy) namedBy(text string, now bucket.Instant, whole bool) (n Named, ok bool) {
-	name, ok := p.who.ParseName(text)
+	name, ok := p.identity.ParseName(text)
 	if ok {
 		n.addCaller(p, name, now, whole)
 		n.Keys[0] = cmp.Or(n.Keys[0], text) // as in `user=`
@@ -305,9 +305,9 @@ func (p *Policy) PeeksOf(text string, now bucket.Instant) []transport.Check {
 	if v := p.describedView(text, now); v != nil {
 		all = v.appendPeeks(all)
 	}
-	name, ok := p.who.ParseName(text)
+	name, ok := p.identity.ParseName(text)
 	if !ok {
-		for _, rule := range p.ofRequests {
+		for _, rule := range p.requestRules {
 			all = appendPeeks(all, rule, []byte(text), rule.limits)
 		}
 		return all

@@ -105,7 +105,7 @@ func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 // match builds the checks for the rules that apply to a request.
 func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	p, l := plan.policy, &plan.lookup
-	if l.ExemptBy(p.free) != nil {
+	if l.ExemptBy(p.allExempt) != nil {
 		return nil
 	}
 	if r.Limit.Window != 0 {
@@ -121,12 +121,12 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 			plan.apply(rule, nil, now)
 		}
 	}
-	matched = plan.applyRules(p.enforced, matched, now)
+	matched = plan.applyRules(p.enforcedRules, matched, now)
 	if rule := plan.described; rule != nil && rule.shadow && !plan.replaced {
 		plan.apply(rule, nil, now)
 	}
-	if len(p.shadows) > 0 {
-		plan.applyRules(p.shadows, matched, now)
+	if len(p.shadowRules) > 0 {
+		plan.applyRules(p.shadowRules, matched, now)
 	}
 	return worse(plan.combine(), plan.places)
 }
@@ -151,7 +151,7 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 	}
 	// `otherwise` applies if any interpretation is unmatched, because the router may use that one.
 	l.Matched = &l.Targets[0]
-	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(plan.policy.freeRest) == nil {
+	if otherwise && matched != 1<<len(l.Targets)-1 && l.ExemptBy(plan.policy.otherwiseExempt) == nil {
 		for _, rule := range rules {
 			if rule.otherwise && l.AllHold(rule.when, nil, callers.Possibly) {
 				plan.apply(rule, nil, now)
@@ -171,7 +171,7 @@ func (plan *Plan) RespondAs(plans []*Plan) {
 
 func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	plan.policy, plan.sees = p, sees
-	plan.lookup.Begin(&p.who, r)
+	plan.lookup.Begin(&p.identity, r)
 	plan.origin, plan.Protocol = "", Protocol{}
 	if p.answers.Cors {
 		plan.origin = response.OriginOf(r)
@@ -255,16 +255,16 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 			by:          a,
 			override:    -1,
 			key:         k,
-			combination: rule.allowances[plan.sees],
+			combination: rule.limitSets[plan.sees],
 			value:       plan.valueOf(rule, m),
 			unclear:     unclear,
 		}
 		if plan.sees > 0 {
 			c.settling = rule.settling
 		}
-		for j, o := range rule.exact {
+		for j, o := range rule.sortedOverrides {
 			if plan.overrides(o, a, m) && (o.until.IsZero() || now < bucket.Instant(o.until.UnixMicro())) {
-				c.override, c.combination = j, o.allowances[plan.sees]
+				c.override, c.combination = j, o.limitSets[plan.sees]
 				break
 			}
 		}

@@ -30,7 +30,7 @@ type Policy struct {
 	File string // the file name, for messages
 	Line int    // the line of `name`
 
-	who         callers.Config
+	identity    callers.Config
 	domain      string  // the Envoy domain; "" means Name
 	rules       []*rule // in file order
 	denied      response.Denied
@@ -47,15 +47,15 @@ type Policy struct {
 	tables       []TableInfo
 	bytes        int64 // see Bytes
 
-	ready
+	compiled
 }
 
-func (p *Policy) madeUp(a int) bool    { return p.who.Attributes[a].Spoofable }
-func (p *Policy) isNetwork(a int) bool { return p.who.Attributes[a].IsNetwork() }
+func (p *Policy) madeUp(a int) bool    { return p.identity.Attributes[a].Spoofable }
+func (p *Policy) isNetwork(a int) bool { return p.identity.Attributes[a].IsNetwork() }
 
 type rule struct {
 	name      string
-	at        *places
+	at        *rulePositions
 	index     int
 	patterns  []pattern.Pattern
 	otherwise bool // `match: otherwise`: for requests that no other rule matches
@@ -85,24 +85,24 @@ type rule struct {
 	tally      tally
 
 	// These are set by compile.
-	alternatives []callers.Alternative
-	exact        []*override          // most specific first
-	settling     *cost.SettlementRule // nil if the cost is known in advance
-	allowances   [2]*combination
+	alternatives    []callers.Alternative
+	sortedOverrides []*override          // most specific first
+	settling        *cost.SettlementRule // nil if the cost is known in advance
+	limitSets       [2]*combination
 }
 
 // rulePositions holds the YAML nodes of a rule's fields, for messages. It is released after parsing.
-type places struct {
+type rulePositions struct {
 	name, descriptor              *yaml.Node
 	match, replaces, keys, limits []*yaml.Node // parallel to the rule's lists; nil if the field is absent
 }
 
 // An override replaces a rule's limits for one caller.
 type override struct {
-	match      []callers.Condition
-	limits     []transport.Limit // empty if the caller is unlimited
-	until      time.Time         // zero if it never expires
-	allowances [2]*combination
+	match     []callers.Condition
+	limits    []transport.Limit // empty if the caller is unlimited
+	until     time.Time         // zero if it never expires
+	limitSets [2]*combination
 }
 
 // ParseAll parses several policy files and the tables they refer to, like [ParseAt]. Policy names

@@ -54,7 +54,7 @@ func (p *Policy) publicPage() *document.Document {
 	if blocked := p.blockedWords(); blocked != "" {
 		say(blocked)
 	}
-	if free := publicExemptions(p.free); len(free) > 0 {
+	if free := publicExemptions(p.allExempt); len(free) > 0 {
 		say("Not limited: " + strings.Join(free, ", ") + ".")
 	}
 	if p.quotaPage != "" {
@@ -65,7 +65,7 @@ func (p *Policy) publicPage() *document.Document {
 	if lockouts := explainLockouts(rules); len(lockouts) > 0 {
 		say(lockouts...)
 	}
-	if p.who.MethodOverride {
+	if p.identity.MethodOverride {
 		say("A POST request that overrides its method, for example with X-HTTP-Method-Override, counts against the limits of both methods.")
 	}
 	if ok := p.exampleAnswer(rules[0], true); len(ok.Headers) > 0 {
@@ -99,7 +99,7 @@ func (p *Policy) publicRules() []*rule {
 func (p *Policy) statuses(rules []*rule) string {
 	var all []string
 	for _, r := range rules {
-		status := p.deniedBy(r).Status
+		status := p.denialOf(r).Status
 		all = yamlfile.With(all, strings.TrimSpace(fmt.Sprintf("%d %s", status, http.StatusText(status))))
 	}
 	return strings.Join(all, " or ")
@@ -168,10 +168,10 @@ func (p *Policy) callerWords(r *rule) string {
 func (p *Policy) attributeWords(a int) string {
 	if a == callers.IPAttribute {
 		return "IP address"
-	} else if s := p.who.Attributes[a].Sizes; p.isNetwork(a) {
+	} else if s := p.identity.Attributes[a].Sizes; p.isNetwork(a) {
 		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
 	}
-	return inWords(p.who.Attributes[a].Name)
+	return inWords(p.identity.Attributes[a].Name)
 }
 
 func (p *Policy) explainCallers(rules []*rule) (s []string) {
@@ -181,7 +181,7 @@ func (p *Policy) explainCallers(rules []*rule) (s []string) {
 	byIP := func(k callers.Key) bool { return slices.Contains(k, callers.IPAttribute) }
 	if slices.ContainsFunc(rules, func(r *rule) bool { return slices.ContainsFunc(r.keys, byIP) }) {
 		s = append(s, "All requests from one IP address are counted together.")
-		if n := p.who.Attributes[0].Sizes.IPv6; n < 128 {
+		if n := p.identity.Attributes[0].Sizes.IPv6; n < 128 {
 			s = append(s, fmt.Sprintf("IPv6 addresses in the same /%d network count as one caller.", n))
 		}
 	}
@@ -226,7 +226,7 @@ func (p *Policy) requestsOf(r *rule) string {
 		where = "all requests"
 	}
 	for i := range r.when {
-		if p.who.Attributes[r.when[i].Attribute].Computed { // it may name headers that a gateway sets
+		if p.identity.Attributes[r.when[i].Attribute].Computed { // it may name headers that a gateway sets
 			where += ", in some cases"
 			continue
 		}
@@ -259,7 +259,7 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 	if c.Not {
 		first, or = map[string]string{is: "is not ", begins: "does not begin with "}, ", nor "
 	}
-	text, last := "the "+inWords(p.who.Attributes[c.Attribute].Name)+" ", ""
+	text, last := "the "+inWords(p.identity.Attributes[c.Attribute].Name)+" ", ""
 	for i, v := range values {
 		verb := is
 		if v == "*" {

@@ -56,7 +56,7 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 	has := func(r *rule, of response.LimitSelector) bool {
 		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Matches(&l) })
 	}
-	for _, h := range slices.Concat(p.answers.Headers, p.deniedBy(r).Headers) {
+	for _, h := range slices.Concat(p.answers.Headers, p.denialOf(r).Headers) {
 		for _, part := range h.Value.Parts {
 			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return has(r, part.Of) }) {
 				continue

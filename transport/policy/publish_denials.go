@@ -42,8 +42,8 @@ func lockoutsInWords(r *rule) (text string) {
 			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + lockoutWords(l.Lockout)
 		}
 	}
-	if r.quota != nil && r.quota.most.LocksOut() && r.quota.most.Lockout != first {
-		text += "; exceeding your agreed quota locks you out for " + lockoutWords(r.quota.most.Lockout)
+	if r.quota != nil && r.quota.atMost.LocksOut() && r.quota.atMost.Lockout != first {
+		text += "; exceeding your agreed quota locks you out for " + lockoutWords(r.quota.atMost.Lockout)
 	}
 	return text
 }

@@ -70,7 +70,7 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 	d.rulesAt = key
 	d.Entries(val, "rules", "rule ", func(name, val *yaml.Node) {
 		d.checkName(name, "rule")
-		r := &rule{name: name.Value, at: &places{name: name}, mode: p.mode, onSplit: p.onSplit}
+		r := &rule{name: name.Value, at: &rulePositions{name: name}, mode: p.mode, onSplit: p.onSplit}
 		what := "rule " + yamlfile.Quote(name.Value)
 		if yamlfile.IsNull(val) {
 			val = &yaml.Node{Kind: yaml.MappingNode, Line: name.Line, Column: name.Column}
@@ -133,7 +133,7 @@ func (r *rule) keyAt(i int) *yaml.Node {
 // checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard in the policy's default key may be missing if another key follows. One in the rule's own key is required.
 func (d *parser) checkWildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
-		sources := d.p.who.Attributes[a].Sources
+		sources := d.p.identity.Attributes[a].Sources
 		if len(sources) == 0 || !yamlfile.Every(sources, func(s *request.Source) bool { return s.Kind == request.FromPath }) {
 			return // another source may have the value
 		}
@@ -195,14 +195,14 @@ func (d *parser) checkTotals(key *yaml.Node) {
 //
 // `else` is the rule's own limit. It has the same window and algorithm, so the counter carries over when a caller's COUNT changes.
 type quota struct {
-	from int             // the attribute with the COUNT
-	most transport.Limit // `at_most`
+	from   int             // the attribute with the COUNT
+	atMost transport.Limit // `at_most`
 }
 
 var quotaFields = []yamlfile.Field[*parser, *rule]{
-	yamlfile.MapKey("at_most", func(d *parser, r *rule, key, val *yaml.Node) { r.quota.most = d.readOneLimit(r, val) }),
+	yamlfile.MapKey("at_most", func(d *parser, r *rule, key, val *yaml.Node) { r.quota.atMost = d.readOneLimit(r, val) }),
 	yamlfile.MapKey("else", func(d *parser, r *rule, key, val *yaml.Node) {
-		other, most := d.readOneLimit(r, val), r.quota.most
+		other, most := d.readOneLimit(r, val), r.quota.atMost
 		r.limits = []transport.Limit{other}
 		if most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
 			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, most.Text)
@@ -210,11 +210,11 @@ var quotaFields = []yamlfile.Field[*parser, *rule]{
 	}),
 	yamlfile.MapKey("from", func(d *parser, r *rule, key, val *yaml.Node) {
 		a, found := d.Attribute(val, "limits")
-		d.p.who.Attributes[a].Compared = true
+		d.p.identity.Attributes[a].Compared = true
 		r.quota.from = a
 		if found && d.p.madeUp(a) {
 			d.At(Warning, val, "take it from a header that your gateway sets",
-				"any caller can spoof %s and get up to %s", val.Value, r.quota.most.Text)
+				"any caller can spoof %s and get up to %s", val.Value, r.quota.atMost.Text)
 		}
 	}),
 }
@@ -234,8 +234,8 @@ func readQuota(d *parser, r *rule, val *yaml.Node) {
 	r.quota, r.at.limits = new(quota), []*yaml.Node{}
 	if seen := yamlfile.Fields(d, val, "limits", quotaFields, r); len(seen) < len(quotaFields) {
 		d.Errorf(val, "limits: { from: quota, at_most: 10000/1m, else: 100/1m }", "a limit taken from the request requires from, at_most and else")
-	} else if len(r.limits) == 1 && r.quota.most.Count > 0 {
-		d.inheritOptions(&r.limits[0], &r.quota.most)
+	} else if len(r.limits) == 1 && r.quota.atMost.Count > 0 {
+		d.inheritOptions(&r.limits[0], &r.quota.atMost)
 	}
 }
 
@@ -266,7 +266,7 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	if !ok || (len(c.limits) == 0 && count > 0) {
 		return
 	}
-	count = min(count, q.most.Count)
+	count = min(count, q.atMost.Count)
 	if l.IsClaim(&l.Attributes[q.from]) {
 		count = min(count, c.rule.limits[0].Count)
 	}
@@ -280,17 +280,17 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 
 // overridesZeroQuota reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
 func (plan *Plan) isLetThrough(c *contribution) bool {
-	if plan.policy.steer == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
+	if plan.policy.applyOverrides == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
 		return false
 	}
 	probe := transport.Check{Key: plan.keys[c.key].text, Limits: c.rule.brought(0)}
-	plan.policy.steer(&probe)
+	plan.policy.applyOverrides(&probe)
 	return !hasBlocked(probe.Limits)
 }
 
 // quotaLimits returns the rule's limit with a COUNT from a request. A COUNT of 0 denies everything.
 func (r *rule) brought(count uint32) []transport.Limit {
-	l, most := r.limits[0], r.quota.most.Limit
+	l, most := r.limits[0], r.quota.atMost.Limit
 	l.Limit.Count = max(count, 1)
 	l.Lockout, l.TimeZone = cmp.Or(most.Lockout, l.Lockout), most.TimeZone
 	l.RenewsOn = most.RenewsOn

@@ -36,10 +36,10 @@ func readRenewsOn(d *parser, r *rule, _, val *yaml.Node) {
 	if !found {
 		return
 	}
-	if d.p.who.Attributes[attribute].Secret {
+	if d.p.identity.Attributes[attribute].Secret {
 		d.Errorf(val, "", "renews_on: %s is secret, so its value cannot be read as a day", name)
 	}
-	d.p.who.Attributes[attribute].Compared = true
+	d.p.identity.Attributes[attribute].Compared = true
 	r.renewal = &renewal{from: attribute}
 }
 
@@ -53,7 +53,7 @@ func (d *parser) checkRenewal(r *rule, at *yaml.Node) {
 			"renews_on has no effect: it applies to fixed_window limits of a month that have no renews_on= of their own")
 		return
 	}
-	attribute := &d.p.who.Attributes[r.renewal.from]
+	attribute := &d.p.identity.Attributes[r.renewal.from]
 	// A caller that selects another row by its key also selects another counter.
 	followsKey := yamlfile.Every(attribute.Sources, func(s *request.Source) bool {
 		return s.Kind == request.FromTable && len(r.keys) > 0 && slices.Contains(r.keys[0], s.Attribute)

@@ -57,7 +57,7 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 func (p *Policy) Summary() string {
 	rows := [][4]string{{"rule", "applies to", "counted by", "limits"}}
 	if len(p.exempt) > 0 {
-		rows = append(rows, rowsOf("", yamlfile.TextsOf(p.exempt, p.who.ExemptionText), notCounted, "exempt")...)
+		rows = append(rows, rowsOf("", yamlfile.TextsOf(p.exempt, p.identity.ExemptionText), notCounted, "exempt")...)
 	}
 	for _, r := range p.rules {
 		rows = append(rows, p.summaryRows(r)...)
@@ -108,25 +108,25 @@ func (p *Policy) summaryRows(r *rule) [][4]string {
 		if i > 0 {
 			word = "and "
 		}
-		where = append(where, "  "+word+p.who.ConditionText(&r.when[i]))
+		where = append(where, "  "+word+p.identity.ConditionText(&r.when[i]))
 	}
-	where = append(where, yamlfile.TextsOf(r.exempt, func(e *callers.Exemption) string { return "  except " + p.who.ExemptionText(e) })...)
+	where = append(where, yamlfile.TextsOf(r.exempt, func(e *callers.Exemption) string { return "  except " + p.identity.ExemptionText(e) })...)
 	if r.unlimited {
 		return rowsOf(r.name, where, notCounted, "unlimited: exempt from all rules")
 	}
-	keys := cmp.Or(yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string { return p.who.KeyText(*k) }), "descriptor")
+	keys := cmp.Or(yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string { return p.identity.KeyText(*k) }), "descriptor")
 	last := limitTexts(r.limits)
 	if r.quota != nil {
-		last = "from " + p.who.Attributes[r.quota.from].Name + ", at most " + r.quota.most.Text + ", else " + last
+		last = "from " + p.identity.Attributes[r.quota.from].Name + ", at most " + r.quota.atMost.Text + ", else " + last
 	}
 	if r.renewal != nil {
-		last += "; renews on " + p.who.Attributes[r.renewal.from].Name
+		last += "; renews on " + p.identity.Attributes[r.renewal.from].Name
 	}
 	for _, more := range []struct {
 		is   bool
 		text string
 	}{
-		{len(r.distinct.Parts) > 0, "counts distinct values of " + p.who.KeyText(r.distinct.Parts)},
+		{len(r.distinct.Parts) > 0, "counts distinct values of " + p.identity.KeyText(r.distinct.Parts)},
 		{r.cost.Text() != "" && !r.blocked, r.cost.Text()},
 		{len(r.outcomes.Statuses) > 0, strings.TrimPrefix(r.outcomes.Explained(), "; ")},
 		{r.delay > 0, "queues for up to " + r.delay.String()},

@@ -52,7 +52,7 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 			}
 		}
 	}
-	for _, a := range p.who.Attributes {
+	for _, a := range p.identity.Attributes {
 		addSources(a.Sources)
 	}
 	for _, e := range p.exempt {
@@ -74,7 +74,7 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 			uses.BillingDay = true
 		}
 		if r.quota != nil && r.quota.from == attribute {
-			uses.AtMost = r.quota.most.Text
+			uses.AtMost = r.quota.atMost.Text
 		}
 		if !slices.ContainsFunc(r.when, func(c callers.Condition) bool { return c.Attribute == attribute && !c.Not && !c.Absent }) {
 			uses.Fallbacks = append(uses.Fallbacks, r.name)

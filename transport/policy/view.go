@@ -56,8 +56,8 @@ func (plan *Plan) views(now bucket.Instant) (list []view) {
 	matchesAll := func(r *rule) bool {
 		return !r.otherwise && !r.shadow && len(r.patterns) == 0 && l.AllHold(r.when, nil, callers.Certainly)
 	}
-	nothingLeft := slices.ContainsFunc(p.ofRequests, matchesAll)
-	for _, rule := range p.ofRequests {
+	nothingLeft := slices.ContainsFunc(p.requestRules, matchesAll)
+	for _, rule := range p.requestRules {
 		if (rule.otherwise && nothingLeft) || !l.AllHold(rule.when, nil, callers.Possibly) {
 			continue
 		}
@@ -78,14 +78,14 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	key := &plan.keys[c.key]
 	v := &view{rule: rule, parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.name, Key: string(key.text)}}
 	v.Conditional = slices.ContainsFunc(rule.when, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
-	exempt := l.ExemptsCaller(p.free) || l.ExemptsCaller(rule.exempt) || (rule.otherwise && l.ExemptsCaller(p.freeRest))
+	exempt := l.ExemptsCaller(p.allExempt) || l.ExemptsCaller(rule.exempt) || (rule.otherwise && l.ExemptsCaller(p.otherwiseExempt))
 	if exempt || len(c.limits) == 0 {
 		v.check.Key = bytes.Clone(key.text)
 		return v
 	}
 	if rule.quota != nil && c.override == -1 && l.IsUnknown(rule.quota.from) {
 		v.DependsOn = l.Attributes[rule.quota.from].Name
-		c.combination = rule.alone(rule.brought(rule.quota.most.Count)).renewing(c.billingDay)
+		c.combination = rule.alone(rule.brought(rule.quota.atMost.Count)).renewing(c.billingDay)
 	}
 	v.UnknownRenewal = rule.renewal != nil && l.IsUnknown(rule.renewal.from)
 	plan.add(c, nil)
