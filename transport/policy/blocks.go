@@ -90,7 +90,7 @@ func (plan *Plan) addBlockedCheck(key []byte) {
 		plan.settlings = append(plan.settlings, nil)
 	}
 	if plan.Unlimited() {
-		plan.described = nil
+		plan.descriptorRule = nil
 	}
 }
 

@@ -35,7 +35,7 @@ func (plan *Plan) Times(n int64) {
 }
 
 // dropExcessKeys drops keys beyond MaxKeys. A caller must not evade a rule by sending extra tokens and cookies. So it first drops the keys of shadow rules, which is not an error, and then spoofable keys, starting with the last.
-func fit(keys []planned) (err error) {
+func dropExcessKeys(keys []plannedKey) (err error) {
 	n := 0
 	for i := range keys {
 		n += min(keys[i].rules, 1)
@@ -58,13 +58,13 @@ func fit(keys []planned) (err error) {
 	return err
 }
 
-func (plan *Plan) combine() error {
-	err := fit(plan.keys)
+func (plan *Plan) buildChecks() error {
+	err := dropExcessKeys(plan.keys)
 	for k := range plan.keys {
 		switch key := &plan.keys[k]; {
 		case key.rules == 0: // an override removes all its limits for this caller, or the key was dropped
 		case key.rules == 1:
-			plan.check(key, plan.applied[key.last].combination, &plan.applied[key.last])
+			plan.addCheck(key, plan.applied[key.last].combination, &plan.applied[key.last])
 		case plan.combineRules(k):
 			err = ErrLimits
 		}
@@ -74,35 +74,35 @@ func (plan *Plan) combine() error {
 
 // combineRules builds the checks for a key that several rules share: one for each cost and settlement. It reports whether limits had to be left out.
 func (plan *Plan) combineRules(k int) (cut bool) {
-	plan.dropShadowsBeyondRoom(k)
+	plan.dropExcessShadows(k)
 	limits := 0
 	for i := range plan.applied {
 		first := &plan.applied[i]
-		together := func(c *contribution) bool { return c.key == k && !c.dropped && c.goesWith(first) }
+		together := func(c *contribution) bool { return c.key == k && !c.dropped && c.sharesCheck(first) }
 		if !together(first) || slices.ContainsFunc(plan.applied[:i], func(c contribution) bool { return together(&c) }) {
 			continue
 		}
-		plan.scratch = append(plan.scratch[:0], byte(plan.sees))
+		plan.scratch = append(plan.scratch[:0], byte(plan.seesResponse))
 		for j := range plan.applied {
 			if together(&plan.applied[j]) {
-				plan.scratch = plan.applied[j].appendName(plan.scratch)
+				plan.scratch = plan.applied[j].appendCacheKey(plan.scratch)
 			}
 		}
 		c := plan.policy.combinations.get(plan.scratch, func() *combination {
-			return combined(slices.DeleteFunc(slices.Clone(plan.applied), func(c contribution) bool { return !together(&c) }))
+			return mergeCombinations(slices.DeleteFunc(slices.Clone(plan.applied), func(c contribution) bool { return !together(&c) }))
 		})
 		limits += len(c.limits)
 		if limits > bucket.MaxWants {
 			return true
 		}
-		plan.check(&plan.keys[k], c, first)
-		cut = cut || c.cut
+		plan.addCheck(&plan.keys[k], c, first)
+		cut = cut || c.truncated
 	}
 	return cut
 }
 
 // dropExcessShadows drops the shadow rules of a key whose limits would exceed the maximum per key.
-func (plan *Plan) dropShadowsBeyondRoom(k int) {
+func (plan *Plan) dropExcessShadows(k int) {
 	limits := 0
 	for i := range plan.applied {
 		if c := &plan.applied[i]; c.key == k {
@@ -114,7 +114,7 @@ func (plan *Plan) dropShadowsBeyondRoom(k int) {
 
 var byAddress = callers.Alternative{Parts: callers.Key{callers.IPAttribute}}
 
-func (plan *Plan) check(key *planned, c *combination, like *contribution) {
+func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) {
 	plan.Checks = append(plan.Checks, transport.Check{
 		Key:         key.text,
 		Limits:      c.limits,
@@ -172,12 +172,12 @@ type contribution struct {
 }
 
 // sharesCheck reports whether two contributions to one key can go into the same check.
-func (c *contribution) goesWith(o *contribution) bool {
+func (c *contribution) sharesCheck(o *contribution) bool {
 	return c.cost == o.cost && c.settling == o.settling && c.value == o.value
 }
 
 // appendCacheKey appends the bytes that identify the contribution within its policy.
-func (c *contribution) appendName(b []byte) []byte {
+func (c *contribution) appendCacheKey(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(c.rule.index))
 	b = binary.AppendVarint(b, int64(c.override))
 	return append(b, c.billingDay)
@@ -190,33 +190,33 @@ type combination struct {
 	mode    transport.Mode
 	onSplit transport.OnSplit
 	// concurrencyErr is set if a concurrency limit was left out because the integration does not see responses, and the rule does not fail open.
-	places error
-	cut    bool // limits beyond the maximum per check were left out
+	places    error
+	truncated bool // limits beyond the maximum per check were left out
 }
 
 type combinations struct {
-	mu   sync.Mutex // serializes writers; the map is copy-on-write
-	made atomic.Pointer[map[string]*combination]
+	mu    sync.Mutex // serializes writers; the map is copy-on-write
+	cache atomic.Pointer[map[string]*combination]
 }
 
 // get returns the cached combination for cacheKey, and calls build on a miss.
-func (c *combinations) get(name []byte, fresh func() *combination) *combination {
-	if found := (*c.made.Load())[string(name)]; found != nil {
+func (c *combinations) get(cacheKey []byte, build func() *combination) *combination {
+	if found := (*c.cache.Load())[string(cacheKey)]; found != nil {
 		return found
 	}
-	one := fresh()
+	one := build()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := *c.made.Load(); len(old) < maxCombinations {
+	if old := *c.cache.Load(); len(old) < maxCombinations {
 		next := maps.Clone(old)
-		next[string(name)] = one
-		c.made.Store(&next)
+		next[string(cacheKey)] = one
+		c.cache.Store(&next)
 	}
 	return one
 }
 
 // newCombination returns the combination of one rule's limits. A shadow rule always fails open.
-func (r *rule) alone(limits []transport.Limit) *combination {
+func (r *rule) newCombination(limits []transport.Limit) *combination {
 	if r.shadow {
 		return &combination{limits: limits, mode: transport.Allow}
 	}
@@ -224,11 +224,11 @@ func (r *rule) alone(limits []transport.Limit) *combination {
 }
 
 // mergeCombinations concatenates the limits in file order. The result fails closed if any rule does, and has the strictest on_split.
-func combined(of []contribution) *combination {
+func mergeCombinations(of []contribution) *combination {
 	all := &combination{mode: transport.Allow}
 	for _, c := range of {
 		room := bucket.MaxWants - len(all.limits)
-		all.cut = all.cut || len(c.limits) > room
+		all.truncated = all.truncated || len(c.limits) > room
 		all.limits = append(all.limits, c.limits[:min(len(c.limits), room)]...)
 		if c.mode == transport.Deny || all.mode == transport.Allow { // the default may be deny
 			all.mode = c.mode
@@ -239,18 +239,18 @@ func combined(of []contribution) *combination {
 }
 
 // addKey returns the index of an alternative's key in plan.keys, adding it if it is new. It returns -1 if a part is absent. If unreadable is set, unreadable parts are accepted.
-func (plan *Plan) key(a *callers.Alternative, m *pattern.Pattern, unclear bool) int {
+func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unclear bool) int {
 	from, ok := len(plan.keyText), false
 	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unclear)
 	if !ok {
 		return -1
 	}
 	text := slices.Clip(plan.keyText[from:])
-	if i := slices.IndexFunc(plan.keys, func(k planned) bool { return bytes.Equal(k.text, text) }); i >= 0 {
+	if i := slices.IndexFunc(plan.keys, func(k plannedKey) bool { return bytes.Equal(k.text, text) }); i >= 0 {
 		plan.keyText = plan.keyText[:from]
 		return i
 	}
 	claimed := plan.lookup.KeyHasClaim(a.Parts...)
-	plan.keys = append(plan.keys, planned{text: text, madeUp: (a.Spoofable || claimed) && !unclear, claimed: claimed})
+	plan.keys = append(plan.keys, plannedKey{text: text, madeUp: (a.Spoofable || claimed) && !unclear, untrusted: claimed})
 	return len(plan.keys) - 1
 }

@@ -124,7 +124,7 @@ func (p *Policy) Unbelieved() string {
 func (p *Policy) WithoutAnswers() []string {
 	var all []string
 	for _, r := range p.rules {
-		if s := r.withoutAnswers(); s != "" {
+		if s := r.withoutResponses(); s != "" {
 			all = append(all, "rule "+r.name+": "+s)
 		}
 	}
@@ -132,7 +132,7 @@ func (p *Policy) WithoutAnswers() []string {
 }
 
 // withoutResponses describes the rule's behavior in an integration that does not see responses. It returns "" if the rule does not need them.
-func (r *rule) withoutAnswers() string {
+func (r *rule) withoutResponses() string {
 	var all []string
 	if len(r.outcomes.Statuses) > 0 {
 		all = append(all, "every request counts, regardless of its response status")

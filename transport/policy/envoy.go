@@ -17,14 +17,14 @@ import (
 )
 
 // matchDescriptor returns the rule that applies to the request's descriptor, or nil.
-func (plan *Plan) describe() *rule {
+func (plan *Plan) matchDescriptor() *rule {
 	l := &plan.lookup
 	i := l.ByDescriptor()
 	if i == 0 || !l.AllHold(plan.policy.rules[i-1].when, nil, callers.Possibly) {
 		return nil
 	}
 	rule := plan.policy.rules[i-1]
-	l.Parts, plan.described = rule.descriptor, rule
+	l.Parts, plan.descriptorRule = rule.descriptor, rule
 	if plan.replaced {
 		return nil
 	}
@@ -32,11 +32,11 @@ func (plan *Plan) describe() *rule {
 }
 
 // planInlineLimit plans a descriptor that carries its own limit. The limit uses the key and the algorithm of the rule that it replaces. Without such a rule it is a fixed window over the whole descriptor, as in envoyproxy/ratelimit.
-func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
+func (plan *Plan) planInlineLimit(r *Request, now bucket.Instant) error {
 	l, own := &plan.lookup, r.Limit
 	own.Algorithm = bucket.FixedWindow
-	rule := plan.describe()
-	plan.described = nil
+	rule := plan.matchDescriptor()
+	plan.descriptorRule = nil
 	if rule == nil || rule.shadow { // the limit is enforced, so a shadow rule must not shape it
 		rule = plan.policy.byName[transport.Inline]
 		l.Parts = nil
@@ -59,7 +59,7 @@ func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 		limit.Text = Blocked
 		c.cost = blockedCost.Hits
 	}
-	plan.check(&plan.keys[c.key], rule.alone([]transport.Limit{limit}), &c)
+	plan.addCheck(&plan.keys[c.key], rule.newCombination([]transport.Limit{limit}), &c)
 	return nil
 }
 
@@ -67,18 +67,18 @@ func (plan *Plan) ownLimit(r *Request, now bucket.Instant) error {
 // `message_type=marketing,to_number=2061234567`.
 func ParseDescriptor(text string) (entries []Entry, err error) {
 	for rest, more := text, true; more; {
-		name, value, ok := cutText(rest, '=')
+		name, value, ok := cutUnquoted(rest, '=')
 		if !ok || name == "" {
 			return nil, fmt.Errorf("descriptor %s: expected NAME=VALUE,NAME=VALUE; quote any value that contains a comma", yamlfile.Quote(text))
 		}
-		value, rest, more = cutText(value, ',')
+		value, rest, more = cutUnquoted(value, ',')
 		entries = append(entries, Entry{Name: name, Value: value})
 	}
 	return entries, nil
 }
 
 // cutUnquoted is like strings.Cut, but the text before the separator may be quoted as in a key.
-func cutText(s string, separator byte) (text, rest string, found bool) {
+func cutUnquoted(s string, separator byte) (text, rest string, found bool) {
 	n := len(quoted.FindString(s))
 	if text, _, ok := caller.Unquote(s[:n]); ok && (n == len(s) || s[n] == separator) {
 		return text, s[min(n+1, len(s)):], n < len(s)
@@ -95,15 +95,15 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 	var worst error
 	var gone []string
 	for i, plan := range plans {
-		worst = worse(worst, p.Plan(&requests[i], now, plan))
-		if plan.described != nil {
-			gone = append(gone, plan.described.replaces...)
+		worst = moreSevere(worst, p.Plan(&requests[i], now, plan))
+		if plan.descriptorRule != nil {
+			gone = append(gone, plan.descriptorRule.replaces...)
 		}
 	}
 	for i, plan := range plans {
-		if plan.described != nil && slices.Contains(gone, plan.described.name) {
+		if plan.descriptorRule != nil && slices.Contains(gone, plan.descriptorRule.name) {
 			plan.replaced = true
-			worst = worse(worst, p.Plan(&requests[i], now, plan))
+			worst = moreSevere(worst, p.Plan(&requests[i], now, plan))
 			plan.replaced = false
 		}
 	}

@@ -30,7 +30,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	}
 	tooMuch, plan := t.ask(r, true), &t.Plan
 	plan.lookup.Begin(&p.identity, r) // reuse the plan's lookup for each rule in turn
-	by, described := plan.lookup.ExemptBy(p.allExempt), plan.describe()
+	by, described := plan.lookup.ExemptBy(p.allExempt), plan.matchDescriptor()
 	if by == nil && plan.Unlimited() {
 		by = &callers.Exemption{Rule: described.name}
 	}
@@ -66,7 +66,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	fmt.Fprint(w, "\n", plan.checksText())
 	for i := range plan.applied {
 		if rule := plan.applied[i].rule; plan.applied[i].settling != nil {
-			fmt.Fprintf(w, "rule %s at /v1/auth and /v1/check, which do not see the response: %s\n", rule.name, rule.withoutAnswers())
+			fmt.Fprintf(w, "rule %s at /v1/auth and /v1/check, which do not see the response: %s\n", rule.name, rule.withoutResponses())
 		}
 	}
 	return t.explainAnswer(r, w)

@@ -33,7 +33,7 @@ type compiled struct {
 // newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse. Integrations that do not see responses get no concurrency limits.
 func (r *rule) newLimitSets(limits []transport.Limit) [2]*combination {
 	without, fewer := cost.WithoutConcurrencyLimits(limits)
-	blind := r.alone(without)
+	blind := r.newCombination(without)
 	switch {
 	case !fewer || blind.mode == transport.Allow:
 	case blind.mode == transport.Deny:
@@ -41,7 +41,7 @@ func (r *rule) newLimitSets(limits []transport.Limit) [2]*combination {
 	default:
 		blind.places = ErrPlaces
 	}
-	return [2]*combination{blind, r.alone(limits)}
+	return [2]*combination{blind, r.newCombination(limits)}
 }
 
 // SetHashKey sets the key used to hash secrets (`--hash-key-file`). All nodes of a cluster need the
@@ -67,7 +67,7 @@ func (p *Policy) compile() {
 	p.byName = map[string]*rule{transport.Inline: inline}
 	p.answers.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
 	p.allExempt = slices.Clone(p.exempt)
-	p.combinations.made.Store(&map[string]*combination{})
+	p.combinations.cache.Store(&map[string]*combination{})
 	for i := range p.identity.Attributes {
 		p.identity.Names.Add(p.identity.Attributes[i].LeafSources)
 	}

@@ -44,7 +44,7 @@ func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, err
 	head, err := HeadComplete, plan.match(r, now)
 	if l.Deferred() {
 		head = plan.keepCertain()
-		err = worse(plan.combine(), plan.places)
+		err = moreSevere(plan.buildChecks(), plan.places)
 		l.ResetBodyValues()
 	}
 	if head == HeadInsufficient && plan.blockedKey() != nil {
@@ -94,7 +94,7 @@ func (plan *Plan) keepCertain() Head {
 		key.rules++
 		key.enforced = key.enforced || !c.rule.shadow
 		key.last = len(plan.applied)
-		plan.places = worse(plan.places, c.places)
+		plan.places = moreSevere(plan.places, c.places)
 		plan.applied = append(plan.applied, c)
 	}
 	return head

@@ -138,13 +138,13 @@ func (b *branch) yaml(w *strings.Builder, indent string) {
 func find(level []*branch, entries []Entry) (found *branch, counted string) {
 	for i, e := range entries {
 		var next *branch
-		for _, fit := range []func(*branch) bool{
+		for _, dropExcessKeys := range []func(*branch) bool{
 			func(b *branch) bool { return b.value == e.Value },
 			func(b *branch) bool { return strings.Contains(b.value, "*") && like(b.value, e.Value) },
 			func(b *branch) bool { return b.value == "" },
 		} {
 			for _, b := range level {
-				if next == nil && b.key == e.Name && fit(b) {
+				if next == nil && b.key == e.Name && dropExcessKeys(b) {
 					next = b
 				}
 			}

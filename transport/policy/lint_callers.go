@@ -161,7 +161,7 @@ func (d *parser) lintIntegrations() {
 			d.At(Note, r.at.name, fmt.Sprintf("cost: { %s: %s, max: 4096 }", request.SourceKinds[c.From.Kind], c.From.Name),
 				"a request with an unreadable body uses up the whole limit of rule %s, because its %s is unknown", rule, c.From.Name)
 		}
-		if s := r.withoutAnswers(); s != "" {
+		if s := r.withoutResponses(); s != "" {
 			d.At(Note, r.at.name, "", "rule %s needs an integration that sees the response, "+
 				"such as stint proxy or the Go middleware. At /v1/auth and /v1/check %s", rule, s)
 		}
@@ -172,16 +172,16 @@ func (d *parser) lintIntegrations() {
 func (d *parser) lintKeyCount() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
-		var keys []planned
+		var keys []plannedKey
 		for _, other := range d.p.rules {
 			if len(other.keys) == 0 || other.shadow || !covers(other, r) {
 				continue
 			}
 			if key := d.Callers.KeyText(other.keys[0]); !slices.Contains(met, key) {
-				met, keys = append(met, key), append(keys, planned{rules: 1, enforced: true, madeUp: slices.ContainsFunc(other.keys[0], d.p.madeUp)})
+				met, keys = append(met, key), append(keys, plannedKey{rules: 1, enforced: true, madeUp: slices.ContainsFunc(other.keys[0], d.p.madeUp)})
 			}
 		}
-		if fit(keys) != nil {
+		if dropExcessKeys(keys) != nil {
 			for k := range keys {
 				if keys[k].rules == 0 {
 					dropped = append(dropped, met[k])

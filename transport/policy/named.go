@@ -333,7 +333,7 @@ func (p *Policy) describedView(text string, now bucket.Instant) *view {
 	plan.lookup.Now = now
 	plan.lookup.Hashed = true
 	plan.lookup.Assume(nil, false)
-	if rule := plan.describe(); rule != nil {
+	if rule := plan.matchDescriptor(); rule != nil {
 		return plan.view(rule, now)
 	}
 	return nil

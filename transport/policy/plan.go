@@ -48,18 +48,18 @@ type Plan struct {
 	// [ProtocolOf] the request. Otherwise the denial is the one that the policy writes.
 	Protocol Protocol
 
-	policy *Policy
-	lookup callers.Lookup
-	sees   int // 1 if the integration sees responses, else 0; an index into limitSets
+	policy       *Policy
+	lookup       callers.Lookup
+	seesResponse int // 1 if the integration sees responses, else 0; an index into limitSets
 	// applied has an entry for each matching rule: the descriptor's first, then the others in file order, shadow rules last.
 	applied []contribution
 	// descriptorRule is the rule for the request's descriptor, or nil. It is not applied if replaced is set.
-	described *rule
-	replaced  bool
+	descriptorRule *rule
+	replaced       bool
 	// settlings is parallel to Checks. It is empty without a Job.
 	settlings []*cost.SettlementRule
 	places    error // set if the integration cannot enforce a rule's concurrency limit
-	keys      []planned
+	keys      []plannedKey
 	keyText   []byte
 	scratch   []byte
 	finder    blockFinder
@@ -67,13 +67,13 @@ type Plan struct {
 }
 
 // A plannedKey is one distinct key of a request.
-type planned struct {
-	text     []byte // a slice of Plan.keyText
-	rules    int    // the number of rules that count by it; 0 if it was dropped
-	madeUp   bool
-	enforced bool // a rule that can deny counts by it
-	claimed  bool // it has a header that no trusted proxy sent
-	last     int  // index of the last of these rules in applied
+type plannedKey struct {
+	text      []byte // a slice of Plan.keyText
+	rules     int    // the number of rules that count by it; 0 if it was dropped
+	madeUp    bool
+	enforced  bool // a rule that can deny counts by it
+	untrusted bool // it has a header that no trusted proxy sent
+	last      int  // index of the last of these rules in applied
 }
 
 // Plan matches a request against the rules and fills plan with the resulting checks. now determines
@@ -109,10 +109,10 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 		return nil
 	}
 	if r.Limit.Window != 0 {
-		return plan.ownLimit(r, now)
+		return plan.planInlineLimit(r, now)
 	}
 	var matched uint // bit i is set if a rule matches interpretation i of the path
-	if rule := plan.describe(); rule != nil {
+	if rule := plan.matchDescriptor(); rule != nil {
 		if rule.unlimited {
 			return nil
 		}
@@ -122,13 +122,13 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 		}
 	}
 	matched = plan.applyRules(p.enforcedRules, matched, now)
-	if rule := plan.described; rule != nil && rule.shadow && !plan.replaced {
+	if rule := plan.descriptorRule; rule != nil && rule.shadow && !plan.replaced {
 		plan.apply(rule, nil, now)
 	}
 	if len(p.shadowRules) > 0 {
 		plan.applyRules(p.shadowRules, matched, now)
 	}
-	return worse(plan.combine(), plan.places)
+	return moreSevere(plan.buildChecks(), plan.places)
 }
 
 // applyRules applies the rules that match the request. Bit i of matched is set if an enforced rule matches interpretation i of the path. It returns matched with these rules' bits added.
@@ -169,8 +169,8 @@ func (plan *Plan) RespondAs(plans []*Plan) {
 	}
 }
 
-func (plan *Plan) begin(p *Policy, r *Request, sees int) {
-	plan.policy, plan.sees = p, sees
+func (plan *Plan) begin(p *Policy, r *Request, seesResponse int) {
+	plan.policy, plan.seesResponse = p, seesResponse
 	plan.lookup.Begin(&p.identity, r)
 	plan.origin, plan.Protocol = "", Protocol{}
 	if p.answers.Cors {
@@ -178,7 +178,7 @@ func (plan *Plan) begin(p *Policy, r *Request, sees int) {
 	}
 	plan.settlings = plan.settlings[:0]
 	plan.places = nil
-	plan.described = nil
+	plan.descriptorRule = nil
 	plan.Looks = false
 	plan.Checks = plan.Checks[:0]
 	plan.applied = plan.applied[:0]
@@ -213,7 +213,7 @@ func (plan *Plan) apply(rule *rule, m *pattern.Pattern, now bucket.Instant) {
 	if ok {
 		plan.add(c, m)
 	}
-	if ok && plan.keys[c.key].claimed {
+	if ok && plan.keys[c.key].untrusted {
 		c, ok = plan.contribution(rule, m, now, false)
 		if ok {
 			plan.add(c, m)
@@ -223,7 +223,7 @@ func (plan *Plan) apply(rule *rule, m *pattern.Pattern, now bucket.Instant) {
 
 // add adds a contribution, unless an override has removed its limits.
 func (plan *Plan) add(c contribution, m *pattern.Pattern) {
-	plan.places = worse(plan.places, c.places)
+	plan.places = moreSevere(plan.places, c.places)
 	if len(c.limits) == 0 {
 		return
 	}
@@ -240,13 +240,13 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 }
 
 // contribution returns the key under which a rule counts the caller, and the limits after overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless allowUntrusted is set, only readable and trusted keys are used.
-func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, claims bool) (c contribution, ok bool) {
+func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, allowUntrusted bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unclear := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
-		if !claims && (unclear || plan.lookup.KeyHasClaim(a.Parts...)) {
+		if !allowUntrusted && (unclear || plan.lookup.KeyHasClaim(a.Parts...)) {
 			continue
 		}
-		k := plan.key(a, m, unclear)
+		k := plan.addKey(a, m, unclear)
 		if k < 0 {
 			continue
 		}
@@ -255,21 +255,21 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 			by:          a,
 			override:    -1,
 			key:         k,
-			combination: rule.limitSets[plan.sees],
-			value:       plan.valueOf(rule, m),
+			combination: rule.limitSets[plan.seesResponse],
+			value:       plan.distinctValue(rule, m),
 			unclear:     unclear,
 		}
-		if plan.sees > 0 {
+		if plan.seesResponse > 0 {
 			c.settling = rule.settling
 		}
 		for j, o := range rule.sortedOverrides {
-			if plan.overrides(o, a, m) && (o.until.IsZero() || now < bucket.Instant(o.until.UnixMicro())) {
-				c.override, c.combination = j, o.limitSets[plan.sees]
+			if plan.overrideApplies(o, a, m) && (o.until.IsZero() || now < bucket.Instant(o.until.UnixMicro())) {
+				c.override, c.combination = j, o.limitSets[plan.seesResponse]
 				break
 			}
 		}
 		if rule.quota != nil && c.override < 0 {
-			plan.bring(&c, m)
+			plan.applyQuota(&c, m)
 		}
 		if rule.renewal != nil {
 			plan.renew(&c, plan.billingDay(rule, m))
@@ -280,7 +280,7 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 }
 
 // overrideApplies reports whether the key in use has all attributes of an override, with matching values.
-func (plan *Plan) overrides(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
+func (plan *Plan) overrideApplies(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
 		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyHasClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
 	})

@@ -143,7 +143,7 @@ rules:
 		for _, mode := range modes {
 			of = append(of, contribution{combination: &combination{mode: mode}})
 		}
-		return combined(of).mode
+		return mergeCombinations(of).mode
 	}
 	if m(transport.Allow, transport.ByDefault) != transport.ByDefault || m(transport.ByDefault, transport.Deny, transport.Allow) != transport.Deny || m(transport.Allow) != transport.Allow {
 		t.Error("modes are put together wrongly")
@@ -208,7 +208,7 @@ func TestCombinationsAreBounded(t *testing.T) {
 			}
 		}
 	}
-	if n := len(*p.combinations.made.Load()); n != maxCombinations {
+	if n := len(*p.combinations.cache.Load()); n != maxCombinations {
 		t.Errorf("%d cached combinations, want %d", n, maxCombinations)
 	}
 }

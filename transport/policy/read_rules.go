@@ -255,7 +255,7 @@ func (d *parser) inheritOptions(other, most *transport.Limit) {
 }
 
 // applyQuota gives a contribution the limit that comes with the request. An untrusted header can only lower it.
-func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
+func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
 	if len(text) == 0 { // a failure to parse would allocate
@@ -270,26 +270,26 @@ func (plan *Plan) bring(c *contribution, m *pattern.Pattern) {
 	if l.IsClaim(&l.Attributes[q.from]) {
 		count = min(count, c.rule.limits[0].Count)
 	}
-	if count == 0 && plan.isLetThrough(c) {
+	if count == 0 && plan.overridesZeroQuota(c) {
 		return // the override replaces `else`, so the request keeps its cost and its unit
 	}
 	c.override = -2 - int(count)
-	plan.scratch = c.appendName(append(plan.scratch[:0], byte(plan.sees)))
-	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.alone(c.rule.brought(count)) })
+	plan.scratch = c.appendCacheKey(append(plan.scratch[:0], byte(plan.seesResponse)))
+	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.newCombination(c.rule.quotaLimits(count)) })
 }
 
 // overridesZeroQuota reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
-func (plan *Plan) isLetThrough(c *contribution) bool {
+func (plan *Plan) overridesZeroQuota(c *contribution) bool {
 	if plan.policy.applyOverrides == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
 		return false
 	}
-	probe := transport.Check{Key: plan.keys[c.key].text, Limits: c.rule.brought(0)}
+	probe := transport.Check{Key: plan.keys[c.key].text, Limits: c.rule.quotaLimits(0)}
 	plan.policy.applyOverrides(&probe)
 	return !hasBlocked(probe.Limits)
 }
 
 // quotaLimits returns the rule's limit with a COUNT from a request. A COUNT of 0 denies everything.
-func (r *rule) brought(count uint32) []transport.Limit {
+func (r *rule) quotaLimits(count uint32) []transport.Limit {
 	l, most := r.limits[0], r.quota.atMost.Limit
 	l.Limit.Count = max(count, 1)
 	l.Lockout, l.TimeZone = cmp.Or(most.Lockout, l.Lockout), most.TimeZone
@@ -332,7 +332,7 @@ func (d *parser) readDistinct(item *yaml.Node, name string) bool {
 }
 
 // distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a value share one hash.
-func (plan *Plan) valueOf(r *rule, m *pattern.Pattern) bucket.JobID {
+func (plan *Plan) distinctValue(r *rule, m *pattern.Pattern) bucket.JobID {
 	if len(r.distinct.Parts) == 0 {
 		return 0
 	}

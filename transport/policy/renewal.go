@@ -83,7 +83,7 @@ func (plan *Plan) renew(c *contribution, day uint8) {
 		return
 	}
 	c.billingDay = day
-	plan.scratch = c.appendName(append(plan.scratch[:0], byte(plan.sees)))
+	plan.scratch = c.appendCacheKey(append(plan.scratch[:0], byte(plan.seesResponse)))
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.renewing(day) })
 }
 

@@ -123,7 +123,7 @@ func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing
 		i = s.Allowed
 	}
 	if i < 0 {
-		return plan.inShadow(decisions, undone)
+		return plan.shadowStanding(decisions, undone)
 	}
 	d := &decisions[i]
 	state, _ := response.StateOf(&plan.Checks[i], d, d.By, undone)
@@ -136,7 +136,7 @@ func (plan *Plan) Standing(decisions []transport.Decision, undone bool) Standing
 
 // shadowStanding returns the result of a plan that has only shadow limits: allowed, by the limit
 // with the fewest remaining hits.
-func (plan *Plan) inShadow(decisions []transport.Decision, undone bool) Standing {
+func (plan *Plan) shadowStanding(decisions []transport.Decision, undone bool) Standing {
 	is := Standing{Allowed: true}
 	for i := range decisions {
 		d := &decisions[i]
@@ -156,7 +156,9 @@ func (plan *Plan) inShadow(decisions []transport.Decision, undone bool) Standing
 }
 
 // Unlimited reports whether the plan's descriptor matches a rule with `limits: unlimited`.
-func (plan *Plan) Unlimited() bool { return plan.described != nil && plan.described.unlimited }
+func (plan *Plan) Unlimited() bool {
+	return plan.descriptorRule != nil && plan.descriptorRule.unlimited
+}
 
 // Render builds the response from the decisions for a plan's checks. now must be wall clock time,
 // because clients compare the response's timestamps with its Date header.

@@ -252,10 +252,10 @@ func (t *Trial) Ask(r *Request, now time.Time) error {
 }
 
 // evaluate plans a request and decides it. seesResponse is ignored for a descriptor, because Envoy's rate limit filter never reports the response.
-func (t *Trial) ask(r *Request, sees bool) error {
+func (t *Trial) ask(r *Request, seesResponse bool) error {
 	t.asked++
 	t.Plan.Job = 0
-	if sees && len(r.Descriptor) == 0 {
+	if seesResponse && len(r.Descriptor) == 0 {
 		t.Plan.Job = bucket.JobID(t.asked)
 	}
 	err := t.policy.Plan(r, t.node.Now, &t.Plan)

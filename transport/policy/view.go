@@ -85,7 +85,7 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	}
 	if rule.quota != nil && c.override == -1 && l.IsUnknown(rule.quota.from) {
 		v.DependsOn = l.Attributes[rule.quota.from].Name
-		c.combination = rule.alone(rule.brought(rule.quota.atMost.Count)).renewing(c.billingDay)
+		c.combination = rule.newCombination(rule.quotaLimits(rule.quota.atMost.Count)).renewing(c.billingDay)
 	}
 	v.UnknownRenewal = rule.renewal != nil && l.IsUnknown(rule.renewal.from)
 	plan.add(c, nil)
@@ -93,7 +93,7 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	if added.limits[0].Text != Blocked && !plan.knowsCost(rule) {
 		added.cost = rule.cost.HitsOrOne()
 	}
-	plan.check(key, added.combination, added)
+	plan.addCheck(key, added.combination, added)
 	v.check = plan.Checks[len(plan.Checks)-1]
 	v.check.Key = bytes.Clone(key.text)
 	v.Cost, v.Limits = v.check.Hits, added.limits

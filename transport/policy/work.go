@@ -268,7 +268,7 @@ var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this int
 var errPlacesDeny = fmt.Errorf("%w", ErrPlaces)
 
 // moreSevere returns the error that takes precedence: one that fails closed, or else the first.
-func worse(a, b error) error {
+func moreSevere(a, b error) error {
 	if a == nil || errors.Is(b, errPlacesDeny) {
 		return b
 	}
