@@ -46,9 +46,9 @@ func dropExcessKeys(keys []plannedKey) (err error) {
 			n--
 		}
 	}
-	for _, madeUp := range [...]bool{true, false} {
+	for _, spoofable := range [...]bool{true, false} {
 		for k := len(keys) - 1; k >= 0 && n > MaxKeys; k-- {
-			if key := &keys[k]; key.rules > 0 && key.madeUp == madeUp {
+			if key := &keys[k]; key.rules > 0 && key.spoofable == spoofable {
 				n--
 				key.rules = 0
 				err = ErrKeys
@@ -167,7 +167,7 @@ type contribution struct {
 	value        bucket.JobID // see Plan.distinctValue
 	settling     *cost.SettlementRule
 	billingDay   uint8 // see Plan.billingDay
-	unclear      bool  // a part of the key was sent but cannot be parsed
+	unreadable   bool  // a part of the key was sent but cannot be parsed
 	dropped      bool  // a shadow rule whose key has too many limits
 }
 
@@ -239,9 +239,9 @@ func mergeCombinations(of []contribution) *combination {
 }
 
 // addKey returns the index of an alternative's key in plan.keys, adding it if it is new. It returns -1 if a part is absent. If unreadable is set, unreadable parts are accepted.
-func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unclear bool) int {
+func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable bool) int {
 	from, ok := len(plan.keyText), false
-	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unclear)
+	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unreadable)
 	if !ok {
 		return -1
 	}
@@ -251,6 +251,6 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unclear boo
 		return i
 	}
 	claimed := plan.lookup.KeyHasClaim(a.Parts...)
-	plan.keys = append(plan.keys, plannedKey{text: text, madeUp: (a.Spoofable || claimed) && !unclear, untrusted: claimed})
+	plan.keys = append(plan.keys, plannedKey{text: text, spoofable: (a.Spoofable || claimed) && !unreadable, untrusted: claimed})
 	return len(plan.keys) - 1
 }

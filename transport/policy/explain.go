@@ -148,7 +148,7 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 	var about []string
 	for i := range rule.alternatives {
 		a := &rule.alternatives[i]
-		if counted && !c.unclear && a == c.by {
+		if counted && !c.unreadable && a == c.by {
 			break
 		}
 		absent := slices.IndexFunc(a.Parts, func(a int) bool { _, _, ok := l.Value(a, m); return !ok })

@@ -97,14 +97,14 @@ func TestConditionExpressions(t *testing.T) {
 }
 
 func TestCostExpressions(t *testing.T) {
-	const byDefault, unclear = 2, 1000000
+	const byDefault, unreadable = 2, 1000000
 	for _, c := range []struct {
 		cost, sent string
 		want       int64
 	}{
 		{`int(request.query.n)`, "", byDefault},
 		{`int(request.query.n).orValue(100)`, "", 100},
-		{`int(request.query.n).orValue(100)`, "?n=x", unclear},
+		{`int(request.query.n).orValue(100)`, "?n=x", unreadable},
 		{`{"pro": 5}[plan].orValue(3)`, "X-Plan: team", 3},
 		{`size(request.json.to) + size(request.json.cc) * 5`, `{"to":[1,2,3]}`, 3},
 		{`size(request.json.cc + request.json.to)`, `{"to":[1,2,3],"cc":null}`, 3},

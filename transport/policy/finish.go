@@ -74,7 +74,7 @@ func (p *Policy) compile() {
 	for i, r := range p.rules {
 		r.index, p.byName[r.name] = i, r
 		for _, k := range r.keys {
-			r.alternatives = append(r.alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.madeUp)})
+			r.alternatives = append(r.alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.spoofable)})
 		}
 		if len(r.descriptor) > 0 {
 			if r.keys == nil {

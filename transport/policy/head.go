@@ -117,7 +117,7 @@ func (plan *Plan) dependsOnBody(c *contribution) bool {
 		if slices.ContainsFunc(a.Parts, l.DependsOnBody) {
 			return true
 		}
-		if a == c.by && !c.unclear {
+		if a == c.by && !c.unreadable {
 			break // later keys are not used
 		}
 	}

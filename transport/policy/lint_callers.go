@@ -79,7 +79,7 @@ func (d *parser) lintSpoofableKeys() {
 		}
 		for i, k := range r.keys {
 			for _, a := range k {
-				if !d.p.madeUp(a) || r.enumerates(a) || slices.Contains(told, a) || d.hasBackstop(r, k) {
+				if !d.p.spoofable(a) || r.enumerates(a) || slices.Contains(told, a) || d.hasBackstop(r, k) {
 					continue
 				}
 				told = append(told, a)
@@ -103,7 +103,7 @@ func (r *rule) enumerates(a int) bool {
 
 // unspoofableParts returns the parts of a key that callers cannot spoof.
 func (d *parser) unspoofableParts(k callers.Key) callers.Key {
-	return slices.DeleteFunc(slices.Clone(k), d.p.madeUp)
+	return slices.DeleteFunc(slices.Clone(k), d.p.spoofable)
 }
 
 // hasBackstop reports whether another rule counts all requests of r that have key k, under a key that cannot be spoofed.
@@ -178,7 +178,7 @@ func (d *parser) lintKeyCount() {
 				continue
 			}
 			if key := d.Callers.KeyText(other.keys[0]); !slices.Contains(met, key) {
-				met, keys = append(met, key), append(keys, plannedKey{rules: 1, enforced: true, madeUp: slices.ContainsFunc(other.keys[0], d.p.madeUp)})
+				met, keys = append(met, key), append(keys, plannedKey{rules: 1, enforced: true, spoofable: slices.ContainsFunc(other.keys[0], d.p.spoofable)})
 			}
 		}
 		if dropExcessKeys(keys) != nil {

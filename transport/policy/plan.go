@@ -70,7 +70,7 @@ type Plan struct {
 type plannedKey struct {
 	text      []byte // a slice of Plan.keyText
 	rules     int    // the number of rules that count by it; 0 if it was dropped
-	madeUp    bool
+	spoofable bool
 	enforced  bool // a rule that can deny counts by it
 	untrusted bool // it has a header that no trusted proxy sent
 	last      int  // index of the last of these rules in applied
@@ -242,11 +242,11 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 // contribution returns the key under which a rule counts the caller, and the limits after overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless allowUntrusted is set, only readable and trusted keys are used.
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, allowUntrusted bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
-		a, unclear := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
-		if !allowUntrusted && (unclear || plan.lookup.KeyHasClaim(a.Parts...)) {
+		a, unreadable := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
+		if !allowUntrusted && (unreadable || plan.lookup.KeyHasClaim(a.Parts...)) {
 			continue
 		}
-		k := plan.addKey(a, m, unclear)
+		k := plan.addKey(a, m, unreadable)
 		if k < 0 {
 			continue
 		}
@@ -257,7 +257,7 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 			key:         k,
 			combination: rule.limitSets[plan.seesResponse],
 			value:       plan.distinctValue(rule, m),
-			unclear:     unclear,
+			unreadable:  unreadable,
 		}
 		if plan.seesResponse > 0 {
 			c.settling = rule.settling

@@ -50,7 +50,7 @@ type Policy struct {
 	compiled
 }
 
-func (p *Policy) madeUp(a int) bool    { return p.identity.Attributes[a].Spoofable }
+func (p *Policy) spoofable(a int) bool { return p.identity.Attributes[a].Spoofable }
 func (p *Policy) isNetwork(a int) bool { return p.identity.Attributes[a].IsNetwork() }
 
 type rule struct {

@@ -212,7 +212,7 @@ var quotaFields = []yamlfile.Field[*parser, *rule]{
 		a, found := d.Attribute(val, "limits")
 		d.p.identity.Attributes[a].Compared = true
 		r.quota.from = a
-		if found && d.p.madeUp(a) {
+		if found && d.p.spoofable(a) {
 			d.At(Warning, val, "take it from a header that your gateway sets",
 				"any caller can spoof %s and get up to %s", val.Value, r.quota.atMost.Text)
 		}

@@ -27,9 +27,9 @@ type RuleStats struct {
 }
 
 type tally struct {
-	allowed, denied, wouldDeny, unclear, reserved, settled atomic.Uint64
-	estimated                                              atomic.Uint64
-	running                                                atomic.Int64
+	allowed, denied, wouldDeny, unreadable, reserved, settled atomic.Uint64
+	estimated                                                 atomic.Uint64
+	running                                                   atomic.Int64
 }
 
 // Tally records a request in the rule statistics. Call it after [Policy.Render], once per decided
@@ -39,8 +39,8 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 		p.byName[a.By.Rule].tally.denied.Add(1)
 	}
 	for i := range plan.applied {
-		if c := &plan.applied[i]; c.unclear {
-			c.rule.tally.unclear.Add(1)
+		if c := &plan.applied[i]; c.unreadable {
+			c.rule.tally.unreadable.Add(1)
 		}
 	}
 	plan.eachRule(decisions, func(rule string, shadowed bool) {
@@ -88,7 +88,7 @@ func (p *Policy) RuleStats() []RuleStats {
 			Allowed:   t.allowed.Load(),
 			Denied:    t.denied.Load(),
 			WouldDeny: t.wouldDeny.Load(),
-			Unclear:   t.unclear.Load(),
+			Unclear:   t.unreadable.Load(),
 			Running:   t.running.Load(),
 			Reserved:  t.reserved.Load(),
 			Settled:   t.settled.Load(),
