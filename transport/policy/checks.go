@@ -190,8 +190,8 @@ type combination struct {
 	mode    transport.Mode
 	onSplit transport.OnSplit
 	// concurrencyErr is set if a concurrency limit was left out because the integration does not see responses, and the rule does not fail open.
-	places    error
-	truncated bool // limits beyond the maximum per check were left out
+	concurrencyErr error
+	truncated      bool // limits beyond the maximum per check were left out
 }
 
 type combinations struct {

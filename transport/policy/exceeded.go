@@ -65,8 +65,8 @@ type Turn struct {
 	// Wait is the queue of the limit with the longest wait.
 	Wait
 
-	hopeless  bool
-	otherWait time.Duration // the longest wait of the limits that queue nothing
+	cannotWait bool
+	otherWait  time.Duration // the longest wait of the limits that queue nothing
 }
 
 // Add adds the decisions for a plan's checks.
@@ -78,7 +78,7 @@ func (t *Turn) Add(plan *Plan, decisions []transport.Decision) {
 		case d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull:
 			// Skipped, because another check was denied.
 		case d.By < 0 || d.By >= len(c.Limits) || d.Never || d.Blocked || d.Retry <= 0:
-			t.hopeless = true
+			t.cannotWait = true
 		default:
 			t.addDenial(plan, i, d.By, d.Retry)
 			for j := range d.Each {
@@ -98,7 +98,7 @@ func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
 	case !ok:
 		t.otherWait = max(t.otherWait, wait)
 	case t.Waited+wait > queue.Most:
-		t.hopeless = true
+		t.cannotWait = true
 	case wait > t.Next:
 		t.Wait = queue
 		t.Next = wait
@@ -107,7 +107,7 @@ func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
 
 // MayWait reports whether the request may wait for Next. A limit without a queue denies a request that has just arrived. It denies a queued one only at its turn, or if it will have no capacity before the delay ends.
 func (t *Turn) MayWait() bool {
-	if t.hopeless || t.Next == 0 {
+	if t.cannotWait || t.Next == 0 {
 		return false
 	}
 	return t.otherWait == 0 || (t.Waited > 0 && t.Waited+t.otherWait <= t.Most)
@@ -122,16 +122,16 @@ func (plan *Plan) Queue(check, limit int) (w Wait, ok bool) {
 	if rule.delay == 0 || l.Shadow || l.LocksOut() {
 		return Wait{}, false
 	}
-	return plan.lineOf(rule, l, c.Key), true
+	return plan.queueOf(rule, l, c.Key), true
 }
 
 // queueOf returns the queue for a rule and key.
-func (plan *Plan) lineOf(r *rule, l *transport.Limit, key []byte) Wait {
-	return Wait{Line: plan.policy.Name + "\x00" + r.name + "\x00" + string(key), Most: r.delay, Places: placesWithin(l, r.delay)}
+func (plan *Plan) queueOf(r *rule, l *transport.Limit, key []byte) Wait {
+	return Wait{Line: plan.policy.Name + "\x00" + r.name + "\x00" + string(key), Most: r.delay, Places: queueCapacity(l, r.delay)}
 }
 
 // queueCapacity returns how many requests a limit can allow within delay.
-func placesWithin(l *transport.Limit, delay time.Duration) int {
+func queueCapacity(l *transport.Limit, delay time.Duration) int {
 	most, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
 	switch {
 	case l.Unit == bucket.Places: // the duration of running requests is unknown

@@ -37,9 +37,9 @@ func (r *rule) newLimitSets(limits []transport.Limit) [2]*combination {
 	switch {
 	case !fewer || blind.mode == transport.Allow:
 	case blind.mode == transport.Deny:
-		blind.places = errPlacesDeny
+		blind.concurrencyErr = errConcurrencyDeny
 	default:
-		blind.places = ErrPlaces
+		blind.concurrencyErr = ErrPlaces
 	}
 	return [2]*combination{blind, r.newCombination(limits)}
 }

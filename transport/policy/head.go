@@ -44,7 +44,7 @@ func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, err
 	head, err := HeadComplete, plan.match(r, now)
 	if l.Deferred() {
 		head = plan.keepCertain()
-		err = moreSevere(plan.buildChecks(), plan.places)
+		err = moreSevere(plan.buildChecks(), plan.concurrencyErr)
 		l.ResetBodyValues()
 	}
 	if head == HeadInsufficient && plan.blockedKey() != nil {
@@ -75,7 +75,7 @@ func (plan *Plan) keepCertain() Head {
 	}
 	plan.Checks = plan.Checks[:0]
 	plan.settlings = plan.settlings[:0]
-	plan.places = nil
+	plan.concurrencyErr = nil
 	all := plan.applied
 	plan.applied = all[:0]
 	for _, c := range all {
@@ -94,7 +94,7 @@ func (plan *Plan) keepCertain() Head {
 		key.rules++
 		key.enforced = key.enforced || !c.rule.shadow
 		key.last = len(plan.applied)
-		plan.places = moreSevere(plan.places, c.places)
+		plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
 		plan.applied = append(plan.applied, c)
 	}
 	return head

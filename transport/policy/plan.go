@@ -57,13 +57,13 @@ type Plan struct {
 	descriptorRule *rule
 	replaced       bool
 	// settlings is parallel to Checks. It is empty without a Job.
-	settlings []*cost.SettlementRule
-	places    error // set if the integration cannot enforce a rule's concurrency limit
-	keys      []plannedKey
-	keyText   []byte
-	scratch   []byte
-	finder    blockFinder
-	origin    string // the request's CORS origin, if denials may name it
+	settlings      []*cost.SettlementRule
+	concurrencyErr error // set if the integration cannot enforce a rule's concurrency limit
+	keys           []plannedKey
+	keyText        []byte
+	scratch        []byte
+	finder         blockFinder
+	origin         string // the request's CORS origin, if denials may name it
 }
 
 // A plannedKey is one distinct key of a request.
@@ -128,7 +128,7 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	if len(p.shadowRules) > 0 {
 		plan.applyRules(p.shadowRules, matched, now)
 	}
-	return moreSevere(plan.buildChecks(), plan.places)
+	return moreSevere(plan.buildChecks(), plan.concurrencyErr)
 }
 
 // applyRules applies the rules that match the request. Bit i of matched is set if an enforced rule matches interpretation i of the path. It returns matched with these rules' bits added.
@@ -177,7 +177,7 @@ func (plan *Plan) begin(p *Policy, r *Request, seesResponse int) {
 		plan.origin = response.OriginOf(r)
 	}
 	plan.settlings = plan.settlings[:0]
-	plan.places = nil
+	plan.concurrencyErr = nil
 	plan.descriptorRule = nil
 	plan.Looks = false
 	plan.Checks = plan.Checks[:0]
@@ -223,7 +223,7 @@ func (plan *Plan) apply(rule *rule, m *pattern.Pattern, now bucket.Instant) {
 
 // add adds a contribution, unless an override has removed its limits.
 func (plan *Plan) add(c contribution, m *pattern.Pattern) {
-	plan.places = moreSevere(plan.places, c.places)
+	plan.concurrencyErr = moreSevere(plan.concurrencyErr, c.concurrencyErr)
 	if len(c.limits) == 0 {
 		return
 	}

@@ -31,7 +31,7 @@ func (p *Policy) ShowsQuota(r *Request) bool {
 }
 
 // maxQuotaRules bounds the work per request, because requests for the page are not rate limited.
-const maxQuota = 64
+const maxQuotaRules = 64
 
 // Quota returns one peek for each rule that counts the caller of r, regardless of path. It omits
 // shadow rules, and rules whose key is absent from r. [Policy.ReadQuota] builds the whole page.
@@ -64,7 +64,7 @@ func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check
 	plan.lookup.Now = now
 	plan.lookup.KeepCallerOnly()
 	for _, v := range plan.views(now) {
-		if v.rule.shadow || len(v.check.Limits) == 0 || len(checks) == maxQuota {
+		if v.rule.shadow || len(v.check.Limits) == 0 || len(checks) == maxQuotaRules {
 			continue
 		}
 		peek := v.check
@@ -77,7 +77,7 @@ func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check
 }
 
 // A quotaEntry is the state of one limit, with the field names of /v1/check.
-type quotaLine struct {
+type quotaEntry struct {
 	Rule        string   `json:"rule"`
 	Match       []string `json:"match,omitempty"` // omitted if the rule matches every request
 	Conditional bool     `json:"conditional,omitempty"`
@@ -90,7 +90,7 @@ type quotaLine struct {
 }
 
 func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Decision, terms RuleTerms, blocked bool) []byte {
-	lines := []quotaLine{}
+	lines := []quotaEntry{}
 	for i := range checks {
 		states := decisions[i].Each
 		if len(states) != len(checks[i].Limits) {
@@ -99,7 +99,7 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 		of := terms.Of(&checks[i])
 		for k, l := range checks[i].Limits {
 			s := states[k]
-			line := quotaLine{
+			line := quotaEntry{
 				Rule:        l.Rule,
 				Match:       yamlfile.TextsOf(p.byName[l.Rule].patterns, (*pattern.Pattern).Public),
 				Conditional: of.Conditional || of.DependsOn != "",
@@ -122,8 +122,8 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 		}
 	}
 	page, _ := json.Marshal(struct {
-		Blocked bool        `json:"blocked,omitempty"`
-		Limits  []quotaLine `json:"limits"`
+		Blocked bool         `json:"blocked,omitempty"`
+		Limits  []quotaEntry `json:"limits"`
 	}{blocked, lines})
 	return append(page, '\n')
 }

@@ -28,14 +28,14 @@ type Work struct {
 }
 
 type task struct {
-	check    transport.Check
-	settling *cost.SettlementRule
-	answer   *cost.Reader // nil if the cost does not depend on the response
-	known    bool         // a node has decided the reservation
-	places   bool
-	shadowed uint64 // the shadow limits that would have denied the request, and so have spent nothing
-	answered bool   // only its concurrency slots remain to be settled
-	tallies  []*tally
+	check        transport.Check
+	settling     *cost.SettlementRule
+	answer       *cost.Reader // nil if the cost does not depend on the response
+	known        bool         // a node has decided the reservation
+	holdsPermits bool
+	shadowed     uint64 // the shadow limits that would have denied the request, and so have spent nothing
+	answered     bool   // only its concurrency slots remain to be settled
+	tallies      []*tally
 }
 
 // renewalsPerTimeout is how often a concurrency slot is renewed within its timeout.
@@ -55,10 +55,10 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 			w = new(Work)
 		}
 		t := task{
-			check:    *c,
-			settling: plan.settlings[i],
-			known:    decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull,
-			places:   cost.HasConcurrencyLimit(c.Limits),
+			check:        *c,
+			settling:     plan.settlings[i],
+			known:        decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull,
+			holdsPermits: cost.HasConcurrencyLimit(c.Limits),
 		}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
 		t.shadowed = decisions[i].Shadowed
@@ -127,7 +127,7 @@ func (w *Work) Sent(bytes int64) {
 func (w *Work) RenewEvery() time.Duration {
 	every := time.Duration(0)
 	for i := range w.tasks {
-		if t := &w.tasks[i]; t.places && t.known {
+		if t := &w.tasks[i]; t.holdsPermits && t.known {
 			for _, l := range t.check.Limits {
 				if d := l.Window.Longest() / renewals; cost.IsConcurrencyLimit(l) && (every == 0 || d < every) {
 					every = d
@@ -143,14 +143,14 @@ func (w *Work) RenewEvery() time.Duration {
 func (w *Work) Renewals() []transport.Check {
 	var checks []transport.Check
 	for i := range w.tasks {
-		if t := &w.tasks[i]; t.places && t.known {
-			checks = append(checks, t.ofPlaces(bucket.Renew, 0))
+		if t := &w.tasks[i]; t.holdsPermits && t.known {
+			checks = append(checks, t.permitCheck(bucket.Renew, 0))
 		}
 	}
 	return checks
 }
 
-func (t *task) ofPlaces(op bucket.Op, hits int64) transport.Check {
+func (t *task) permitCheck(op bucket.Op, hits int64) transport.Check {
 	c := t.check
 	c.Op, c.Hits = op, hits
 	c.Limits = slices.DeleteFunc(slices.Clone(c.Limits), func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
@@ -185,8 +185,8 @@ func (w *Work) Settle(status int, header func(name string) []string) []transport
 		switch t := &w.tasks[i]; {
 		case !t.answered:
 			checks = t.settle(checks, t.check.Limits, status, header)
-		case t.places:
-			checks = append(checks, t.ofPlaces(bucket.Settle, bucket.AsReserved))
+		case t.holdsPermits:
+			checks = append(checks, t.permitCheck(bucket.Settle, bucket.AsReserved))
 		}
 		for _, of := range w.tasks[i].tallies {
 			of.running.Add(-1)
@@ -265,11 +265,11 @@ var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this int
 	"use stint proxy or the Go middleware")
 
 // errConcurrencyDeny is ErrPlaces for a rule with `failure_mode: deny`.
-var errPlacesDeny = fmt.Errorf("%w", ErrPlaces)
+var errConcurrencyDeny = fmt.Errorf("%w", ErrPlaces)
 
 // moreSevere returns the error that takes precedence: one that fails closed, or else the first.
 func moreSevere(a, b error) error {
-	if a == nil || errors.Is(b, errPlacesDeny) {
+	if a == nil || errors.Is(b, errConcurrencyDeny) {
 		return b
 	}
 	return a
@@ -279,7 +279,7 @@ func moreSevere(a, b error) error {
 // Deny if the rule that caused the error has `failure_mode: deny`, and otherwise the integration's
 // own mode, door.
 func FailureMode(err error, door transport.Mode) transport.Mode {
-	if errors.Is(err, errPlacesDeny) {
+	if errors.Is(err, errConcurrencyDeny) {
 		return transport.Deny
 	}
 	return door
