@@ -127,7 +127,7 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 	last := &plan.Checks[len(plan.Checks)-1]
 	if plan.Job != 0 {
 		if like.settling != nil {
-			last.Op, last.Job = bucket.Reserve, jobAfter(plan.Job, len(plan.settlings))
+			last.Op, last.Job = bucket.Reserve, deriveJob(plan.Job, len(plan.settlings))
 			last.Refundable = like.settling.Refundable()
 		}
 		plan.settlings = append(plan.settlings, like.settling)

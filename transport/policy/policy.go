@@ -82,7 +82,7 @@ type rule struct {
 	onSplit    transport.OnSplit
 	denied     *response.Denied // merged with the policy's; nil to use the policy's
 	delay      time.Duration    // how long a request may be queued; 0 denies it immediately
-	tally      tally
+	counters   ruleCounters
 
 	// These are set by compile.
 	alternatives    []callers.Alternative

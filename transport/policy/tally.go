@@ -26,7 +26,7 @@ type RuleStats struct {
 	Estimated uint64
 }
 
-type tally struct {
+type ruleCounters struct {
 	allowed, denied, wouldDeny, unreadable, reserved, settled atomic.Uint64
 	estimated                                                 atomic.Uint64
 	running                                                   atomic.Int64
@@ -36,15 +36,15 @@ type tally struct {
 // request and not for peeks. It is safe for concurrent use and does not allocate.
 func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 	if a.By != nil && !a.Allowed {
-		p.byName[a.By.Rule].tally.denied.Add(1)
+		p.byName[a.By.Rule].counters.denied.Add(1)
 	}
 	for i := range plan.applied {
 		if c := &plan.applied[i]; c.unreadable {
-			c.rule.tally.unreadable.Add(1)
+			c.rule.counters.unreadable.Add(1)
 		}
 	}
 	plan.eachRule(decisions, func(rule string, shadowed bool) {
-		switch t := &p.byName[rule].tally; {
+		switch t := &p.byName[rule].counters; {
 		case shadowed:
 			t.wouldDeny.Add(1)
 		case a.Allowed:
@@ -81,7 +81,7 @@ func (plan *Plan) WouldDeny(decisions []transport.Decision) (rules []string) {
 func (p *Policy) RuleStats() []RuleStats {
 	out := make([]RuleStats, 0, len(p.rules))
 	for _, r := range p.rules {
-		t := &r.tally
+		t := &r.counters
 		out = append(out, RuleStats{
 			Policy:    p.Name,
 			Rule:      r.name,

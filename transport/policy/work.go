@@ -24,22 +24,22 @@ import (
 // A Work holds the reservations that one allowed request must settle: estimated costs and
 // concurrency slots. It is not safe for concurrent use.
 type Work struct {
-	tasks []task
+	reservations []reservation
 }
 
-type task struct {
+type reservation struct {
 	check        transport.Check
 	settling     *cost.SettlementRule
-	answer       *cost.Reader // nil if the cost does not depend on the response
-	known        bool         // a node has decided the reservation
+	costReader   *cost.Reader // nil if the cost does not depend on the response
+	decided      bool         // a node has decided the reservation
 	holdsPermits bool
 	shadowed     uint64 // the shadow limits that would have denied the request, and so have spent nothing
 	answered     bool   // only its concurrency slots remain to be settled
-	tallies      []*tally
+	counters     []*ruleCounters
 }
 
 // renewalsPerTimeout is how often a concurrency slot is renewed within its timeout.
-const renewals = 3
+const renewalsPerTimeout = 3
 
 // Work returns what the request must settle when it ends, or nil if there is nothing. decisions are
 // the decisions for the plan's checks, and must all allow the request. The plan may be reused
@@ -54,26 +54,26 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 		if w == nil {
 			w = new(Work)
 		}
-		t := task{
+		t := reservation{
 			check:        *c,
 			settling:     plan.settlings[i],
-			known:        decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull,
+			decided:      decisions[i].Via != transport.ViaUnavailable && decisions[i].Via != transport.ViaFull,
 			holdsPermits: cost.HasConcurrencyLimit(c.Limits),
 		}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
 		t.shadowed = decisions[i].Shadowed
 		if t.settling.Cost.Known() {
-			t.answer = cost.NewReader(&t.settling.Cost)
+			t.costReader = cost.NewReader(&t.settling.Cost)
 		}
 		for j := range c.Limits {
 			if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
-				of := &plan.policy.byName[c.Limits[j].Rule].tally
+				of := &plan.policy.byName[c.Limits[j].Rule].counters
 				of.running.Add(1)
 				of.reserved.Add(uint64(c.Hits))
-				t.tallies = append(t.tallies, of)
+				t.counters = append(t.counters, of)
 			}
 		}
-		w.tasks = append(w.tasks, t)
+		w.reservations = append(w.reservations, t)
 	}
 	return w
 }
@@ -83,25 +83,25 @@ func (w *Work) And(more *Work) *Work {
 	if w == nil || more == nil {
 		return cmp.Or(w, more)
 	}
-	return &Work{append(w.tasks, more.tasks...)}
+	return &Work{append(w.reservations, more.reservations...)}
 }
 
 // Decided reports whether a node decided any of the reservations. If not, there may be no node to
 // settle with.
 func (w *Work) Decided() bool {
-	return slices.ContainsFunc(w.tasks, func(t task) bool { return t.known })
+	return slices.ContainsFunc(w.reservations, func(t reservation) bool { return t.decided })
 }
 
 // ReadsBody reports whether a cost may be in the response body, which must then be passed to
 // [Work.Read].
 func (w *Work) ReadsBody() bool {
-	return slices.ContainsFunc(w.tasks, func(t task) bool { return t.answer.ReadsBody() })
+	return slices.ContainsFunc(w.reservations, func(t reservation) bool { return t.costReader.ReadsBody() })
 }
 
 // Read consumes the next chunk of the response body. It does not retain part.
 func (w *Work) Read(part []byte) {
-	for i := range w.tasks {
-		if a := w.tasks[i].answer; a.ReadsBody() {
+	for i := range w.reservations {
+		if a := w.reservations[i].costReader; a.ReadsBody() {
 			a.Write(part)
 		}
 	}
@@ -110,13 +110,13 @@ func (w *Work) Read(part []byte) {
 // CountsSize reports whether a cost depends on the size of the response body, in which case
 // [Work.Sent] must be called.
 func (w *Work) CountsSize() bool {
-	return slices.ContainsFunc(w.tasks, func(t task) bool { return t.settling.Cost.Size != "" })
+	return slices.ContainsFunc(w.reservations, func(t reservation) bool { return t.settling.Cost.Size != "" })
 }
 
 // Sent records how many bytes of the response body were sent to the client.
 func (w *Work) Sent(bytes int64) {
-	for i := range w.tasks {
-		if a := w.tasks[i].answer; a != nil {
+	for i := range w.reservations {
+		if a := w.reservations[i].costReader; a != nil {
 			a.Sent = bytes
 		}
 	}
@@ -126,10 +126,10 @@ func (w *Work) Sent(bytes int64) {
 // if it holds none.
 func (w *Work) RenewEvery() time.Duration {
 	every := time.Duration(0)
-	for i := range w.tasks {
-		if t := &w.tasks[i]; t.holdsPermits && t.known {
+	for i := range w.reservations {
+		if t := &w.reservations[i]; t.holdsPermits && t.decided {
 			for _, l := range t.check.Limits {
-				if d := l.Window.Longest() / renewals; cost.IsConcurrencyLimit(l) && (every == 0 || d < every) {
+				if d := l.Window.Longest() / renewalsPerTimeout; cost.IsConcurrencyLimit(l) && (every == 0 || d < every) {
 					every = d
 				}
 			}
@@ -142,15 +142,15 @@ func (w *Work) RenewEvery() time.Duration {
 // slot has expired and another request may hold it.
 func (w *Work) Renewals() []transport.Check {
 	var checks []transport.Check
-	for i := range w.tasks {
-		if t := &w.tasks[i]; t.holdsPermits && t.known {
+	for i := range w.reservations {
+		if t := &w.reservations[i]; t.holdsPermits && t.decided {
 			checks = append(checks, t.permitCheck(bucket.Renew, 0))
 		}
 	}
 	return checks
 }
 
-func (t *task) permitCheck(op bucket.Op, hits int64) transport.Check {
+func (t *reservation) permitCheck(op bucket.Op, hits int64) transport.Check {
 	c := t.check
 	c.Op, c.Hits = op, hits
 	c.Limits = slices.DeleteFunc(slices.Clone(c.Limits), func(l transport.Limit) bool { return !cost.IsConcurrencyLimit(l) })
@@ -162,8 +162,8 @@ func (t *task) permitCheck(op bucket.Op, hits int64) transport.Check {
 // download can last for hours.
 func (w *Work) Answered(status int) []transport.Check {
 	var checks []transport.Check
-	for i := range w.tasks {
-		t := &w.tasks[i]
+	for i := range w.reservations {
+		t := &w.reservations[i]
 		limits, _ := cost.WithoutConcurrencyLimits(t.check.Limits)
 		if (t.settling.Cost.Known() && t.settling.Outcomes.Count(status)) || len(limits) == 0 {
 			continue
@@ -180,15 +180,15 @@ func (w *Work) Answered(status int) []transport.Check {
 // If the response does not count, the whole reservation is refunded. If the response does not
 // report the expected cost, the request costs at least the reservation and the cost's default.
 func (w *Work) Settle(status int, header func(name string) []string) []transport.Check {
-	checks := make([]transport.Check, 0, len(w.tasks))
-	for i := range w.tasks {
-		switch t := &w.tasks[i]; {
+	checks := make([]transport.Check, 0, len(w.reservations))
+	for i := range w.reservations {
+		switch t := &w.reservations[i]; {
 		case !t.answered:
 			checks = t.settle(checks, t.check.Limits, status, header)
 		case t.holdsPermits:
 			checks = append(checks, t.permitCheck(bucket.Settle, bucket.AsReserved))
 		}
-		for _, of := range w.tasks[i].tallies {
+		for _, of := range w.reservations[i].counters {
 			of.running.Add(-1)
 		}
 	}
@@ -196,20 +196,20 @@ func (w *Work) Settle(status int, header func(name string) []string) []transport
 }
 
 // settle appends the checks that settle a reservation under the given limits.
-func (t *task) settle(checks []transport.Check, limits []transport.Limit, status int, header func(name string) []string) []transport.Check {
+func (t *reservation) settle(checks []transport.Check, limits []transport.Limit, status int, header func(name string) []string) []transport.Check {
 	c, counts := t.check, t.settling.Outcomes.Count(status)
 	c.Op = bucket.Settle
 	c.Hits = bucket.AsReserved
 	c.Limits = limits
 	if !counts {
 		c.Hits = 0
-	} else if t.answer != nil {
-		hits, reported := t.answer.Hits(status, header)
+	} else if t.costReader != nil {
+		hits, reported := t.costReader.Hits(status, header)
 		if reported || hits > t.check.Hits {
 			c.Hits = hits
 		}
 		if !reported {
-			for _, of := range t.tallies {
+			for _, of := range t.counters {
 				of.estimated.Add(1)
 			}
 		}
@@ -218,22 +218,22 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 		c.Refundable = bucket.RefundableHits // the request counts even if it cost nothing
 	}
 	checks = append(checks, c)
-	if !counts && t.known { // via a client, or on an older release, settling does not refund `requests` limits
-		back := t.check
-		back.Limits = nil
+	if !counts && t.decided { // via a client, or on an older release, settling does not refund `requests` limits
+		refund := t.check
+		refund.Limits = nil
 		for i, l := range t.check.Limits {
 			if l.Unit == bucket.Requests && t.shadowed&(1<<i) == 0 {
-				back.Limits = append(back.Limits, l)
+				refund.Limits = append(refund.Limits, l)
 			}
 		}
-		back.Op = bucket.Once
-		back.Job = jobAfter(back.Job, MaxKeys*bucket.MaxWants)
-		back.Hits = -1
-		if len(back.Limits) > 0 {
-			checks = append(checks, back)
+		refund.Op = bucket.Once
+		refund.Job = deriveJob(refund.Job, MaxKeys*bucket.MaxWants)
+		refund.Hits = -1
+		if len(refund.Limits) > 0 {
+			checks = append(checks, refund)
 		}
 	}
-	if t.settling.Outcomes.Clears(status) && t.known {
+	if t.settling.Outcomes.Clears(status) && t.decided {
 		clear := t.check
 		clear.Op = bucket.Ask
 		clear.Job = 0
@@ -247,14 +247,14 @@ func (t *task) settle(checks []transport.Check, limits []transport.Limit, status
 	if c.Hits == bucket.AsReserved {
 		cost = uint64(t.check.Hits)
 	}
-	for _, of := range t.tallies {
+	for _, of := range t.counters {
 		of.settled.Add(cost)
 	}
 	return checks
 }
 
 // deriveJob returns the n-th job ID derived from job. Two checks of a request may have the same key, and job IDs must be unique per key.
-func jobAfter(job bucket.JobID, n int) bucket.JobID {
+func deriveJob(job bucket.JobID, n int) bucket.JobID {
 	const step = 0x9e3779b97f4a7c15 // odd, so its multiples cycle through all 64-bit values
 	return max(job+bucket.JobID(n)*step, 1)
 }
