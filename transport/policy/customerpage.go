@@ -119,9 +119,9 @@ func (p *Policy) LabelsFor(key string) Labels {
 	return labels
 }
 
-func (m *meaning) customerPage(p *Policy) {
+func (m *canonicalWriter) customerPage(p *Policy) {
 	page := &p.customerPage
-	m.other("provider", page.provider, "")
+	m.unlessDefault("provider", page.provider, "")
 	for _, attribute := range page.customer {
 		m.line("customer", p.identity.Attributes[attribute].Name)
 	}

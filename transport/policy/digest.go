@@ -24,27 +24,27 @@ import (
 // The digest is stable across machines and releases, so that an upgrade does not look like a policy
 // change. A new field must therefore add nothing to the hashed text when it has its default value.
 func (p *Policy) Digest() uint64 {
-	sum := sha256.Sum256(p.meaning())
+	sum := sha256.Sum256(p.canonicalText())
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
 // canonicalText returns the policy in a canonical form: one line per setting, with maps sorted by name. Lists keep their order, because it matters for keys and sources.
-func (p *Policy) meaning() []byte {
-	var m meaning
+func (p *Policy) canonicalText() []byte {
+	var m canonicalWriter
 	m.line("policy", p.Name)
-	m.other("domain", p.Domain(), p.Name)
+	m.unlessDefault("domain", p.Domain(), p.Name)
 	m.flag("ignore_case", p.identity.IgnoreCase)
 	m.flag("method_override", p.identity.MethodOverride)
 	m.flag("count_denied", p.countDenied)
-	m.other("time_zone", p.timeZone.String(), "")
+	m.unlessDefault("time_zone", p.timeZone.String(), "")
 	for _, prefix := range p.identity.ClientIP.Trusted {
 		m.line("trusted_proxy", prefix.String())
 	}
-	m.other("trusted_proxies", strconv.Itoa(p.identity.ClientIP.Hops), "0")
+	m.unlessDefault("trusted_proxies", strconv.Itoa(p.identity.ClientIP.Hops), "0")
 	if p.identity.ClientIP.TrustsAny() { // without trusted proxies no header is read
 		m.line("client_ip headers", p.identity.ClientIP.Headers...)
 	}
-	m.other("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
+	m.unlessDefault("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
 	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
 		m.line("attribute", a.Name)
 		for _, s := range a.Sources {
@@ -54,7 +54,7 @@ func (p *Policy) meaning() []byte {
 			}
 			m.flag("  secret", s.Secret)
 			m.flag("  lower", s.Lower)
-			m.other("  scheme", strings.ToLower(s.Scheme), "")
+			m.unlessDefault("  scheme", strings.ToLower(s.Scheme), "")
 		}
 	}
 	m.headers("header", p.answers.Headers)
@@ -70,7 +70,7 @@ func (p *Policy) meaning() []byte {
 	return m.text
 }
 
-func (m *meaning) rule(p *Policy, r *rule) {
+func (m *canonicalWriter) rule(p *Policy, r *rule) {
 	m.line("rule", r.name)
 	for i := range r.patterns {
 		m.pattern(&r.patterns[i])
@@ -80,7 +80,7 @@ func (m *meaning) rule(p *Policy, r *rule) {
 		m.line(" entry", r.descriptor[i].Name, r.descriptor[i].Value)
 		m.flag("  together", r.descriptor[i].Together)
 	}
-	m.other(" envoy_name", r.envoyName, "")
+	m.unlessDefault(" envoy_name", r.envoyName, "")
 	for _, name := range r.replaces {
 		m.line(" replaces", name)
 	}
@@ -116,20 +116,20 @@ func (m *meaning) rule(p *Policy, r *rule) {
 		m.flag("  "+strconv.QuoteToASCII(c.Expr.Name), c.Expr.Name != "")
 		m.flag("  size "+c.Size, c.Size != "")
 	}
-	m.other(" outcomes", strings.Join(r.outcomes.Statuses, " "), "")
+	m.unlessDefault(" outcomes", strings.Join(r.outcomes.Statuses, " "), "")
 	m.flag("  not", r.outcomes.Not)
-	m.other(" cleared", strings.Join(r.outcomes.Clear, " "), "")
+	m.unlessDefault(" cleared", strings.Join(r.outcomes.Clear, " "), "")
 	m.flag(" delay "+r.delay.String(), r.delay > 0)
 	m.flag(" shadow", r.shadow)
 	m.flag(" shared", r.shared)
-	m.other(" failure_mode", r.mode.String(), transport.ByDefault.String())
-	m.other(" on_split", r.onSplit.String(), transport.SplitDefault.String())
+	m.unlessDefault(" failure_mode", r.mode.String(), transport.ByDefault.String())
+	m.unlessDefault(" on_split", r.onSplit.String(), transport.SplitDefault.String())
 	for _, o := range r.overrides {
 		m.line(" override")
 		m.conditions(p, "  ", o.match)
 		m.limits("  limit", o.limits)
 		m.flag("  unlimited", len(o.limits) == 0)
-		m.other("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
+		m.unlessDefault("  until", o.until.UTC().Format(time.RFC3339), time.Time{}.Format(time.RFC3339))
 	}
 	// Hash the effective denial, so that it does not matter whether the rule or the policy defines it.
 	d := p.denialOf(r)
@@ -141,7 +141,7 @@ func (m *meaning) rule(p *Policy, r *rule) {
 	m.headers("  header", d.Sent)
 }
 
-func (m *meaning) exemptions(p *Policy, what string, list []callers.Exemption) {
+func (m *canonicalWriter) exemptions(p *Policy, what string, list []callers.Exemption) {
 	for i := range list {
 		m.line(what)
 		for j := range list[i].Patterns {
@@ -151,7 +151,7 @@ func (m *meaning) exemptions(p *Policy, what string, list []callers.Exemption) {
 	}
 }
 
-func (m *meaning) conditions(p *Policy, what string, list []callers.Condition) {
+func (m *canonicalWriter) conditions(p *Policy, what string, list []callers.Condition) {
 	for _, c := range sorted(list, func(c *callers.Condition) string { return p.identity.Attributes[c.Attribute].Name }) {
 		m.line(what+p.identity.Attributes[c.Attribute].Name, c.Values...)
 		m.flag("  absent", c.Absent)
@@ -159,7 +159,7 @@ func (m *meaning) conditions(p *Policy, what string, list []callers.Condition) {
 	}
 }
 
-func (m *meaning) pattern(p *pattern.Pattern) {
+func (m *canonicalWriter) pattern(p *pattern.Pattern) {
 	m.line(" match", strings.Join(p.Methods, ","), p.Host, strconv.Itoa(int(p.End)), p.Rest)
 	for _, s := range p.Segments {
 		m.line("  segment", s.Text)
@@ -170,7 +170,7 @@ func (m *meaning) pattern(p *pattern.Pattern) {
 	}
 }
 
-func (m *meaning) limits(what string, limits []transport.Limit) {
+func (m *canonicalWriter) limits(what string, limits []transport.Limit) {
 	for i := range limits {
 		l := &limits[i]
 		m.line(what, strconv.Itoa(int(l.Count)), strconv.Itoa(int(l.Window)), strconv.Itoa(int(l.Algorithm)), strconv.Itoa(int(l.Burst)))
@@ -178,22 +178,22 @@ func (m *meaning) limits(what string, limits []transport.Limit) {
 		m.flag("  concurrent", l.Unit == bucket.Places)
 		m.flag("  distinct", l.Unit == bucket.Values)
 		m.flag("  lockout "+l.Lockout.String(), l.LocksOut())
-		m.other("  time_zone", l.TimeZone.String(), "")
-		m.other("  renews_on", strconv.Itoa(int(l.RenewsOn)), "0")
+		m.unlessDefault("  time_zone", l.TimeZone.String(), "")
+		m.unlessDefault("  renews_on", strconv.Itoa(int(l.RenewsOn)), "0")
 	}
 }
 
-func (m *meaning) headers(what string, headers []response.HeaderTemplate) {
+func (m *canonicalWriter) headers(what string, headers []response.HeaderTemplate) {
 	for _, h := range sorted(headers, func(h *response.HeaderTemplate) string { return pattern.CanonicalHeader(h.Name) }) {
 		m.line(what, h.Name, h.Value.Text)
 	}
 }
 
 // A canonicalWriter builds the text that Digest hashes. Its labels must never change.
-type meaning struct{ text []byte }
+type canonicalWriter struct{ text []byte }
 
 // line appends a label and its values. Values are quoted, so that one cannot look like two or like the next line. They are escaped to ASCII, because the set of printable characters varies between Go releases.
-func (m *meaning) line(what string, values ...string) {
+func (m *canonicalWriter) line(what string, values ...string) {
 	m.text = append(m.text, what...)
 	for _, v := range values {
 		m.text = strconv.AppendQuoteToASCII(append(m.text, ' '), v)
@@ -202,14 +202,14 @@ func (m *meaning) line(what string, values ...string) {
 }
 
 // unlessDefault appends a line unless the value is the default.
-func (m *meaning) other(what, value, usual string) {
-	if value != usual {
+func (m *canonicalWriter) unlessDefault(what, value, defaultValue string) {
+	if value != defaultValue {
 		m.line(what, value)
 	}
 }
 
 // flag appends nothing for false, which is the default of every flag.
-func (m *meaning) flag(what string, set bool) {
+func (m *canonicalWriter) flag(what string, set bool) {
 	if set {
 		m.line(what)
 	}

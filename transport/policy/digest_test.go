@@ -45,7 +45,7 @@ const digestOfEverything = 0x4ae09499fc578874
 
 func TestDigestIsTheSameInEveryRelease(t *testing.T) {
 	if got := parse1(t, everything).Digest(); got != digestOfEverything {
-		t.Errorf("digest %#x, want %#x, of\n%s", got, uint64(digestOfEverything), parse1(t, everything).meaning())
+		t.Errorf("digest %#x, want %#x, of\n%s", got, uint64(digestOfEverything), parse1(t, everything).canonicalText())
 	}
 }
 
@@ -64,7 +64,7 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 		{"until: 2099-06-30", "until: 2099-07-01T02:00:00+02:00"},
 	} {
 		if src := replaced(t, c[0], c[1]); parse1(t, src).Digest() != want {
-			t.Errorf("%s instead of %s changed the digest, want no change:\n%s", c[1], c[0], parse1(t, src).meaning())
+			t.Errorf("%s instead of %s changed the digest, want no change:\n%s", c[1], c[0], parse1(t, src).canonicalText())
 		}
 	}
 	// The order of rules and attributes makes no difference, and so neither do the internal numbers
