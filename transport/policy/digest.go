@@ -59,7 +59,7 @@ func (p *Policy) canonicalText() []byte {
 	}
 	m.headers("header", p.answers.Headers)
 	for i := range p.notify {
-		m.line("notify", append(p.notify[i].words(), p.notify[i].URL)...)
+		m.line("notify", append(p.notify[i].subscriptions(), p.notify[i].URL)...)
 	}
 	m.flag("quota_page "+p.quotaPage, p.quotaPage != "")
 	m.customerPage(p)

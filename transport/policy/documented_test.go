@@ -86,14 +86,14 @@ func passing(t *testing.T, p *Policy, request string) (passes, by string) {
 	r := ask(t, strings.Trim(spans[0], "`"), more...)
 	trial := newTrial(p, now)
 	for n := range 6000 {
-		if err := trial.ask(r, true); err != nil {
+		if err := trial.evaluate(r, true); err != nil {
 			t.Fatal(err)
 		}
 		if !trial.Answer.Allowed {
 			return strconv.Itoa(n), trial.Answer.Rule
 		}
 		if answer != nil {
-			trial.end(answer)
+			trial.settle(answer)
 		}
 	}
 	return "always", ""

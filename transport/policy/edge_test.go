@@ -38,7 +38,7 @@ func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 			for range 12 {
 				r := ask(t, "GET /", append(headers(), "from "+from)...)
 				r.Edge = true
-				if err := trial.ask(r, false); err != nil {
+				if err := trial.evaluate(r, false); err != nil {
 					t.Fatal(err)
 				}
 				if trial.Answer.Allowed {

@@ -132,14 +132,14 @@ func (plan *Plan) queueOf(r *rule, l *transport.Limit, key []byte) Wait {
 
 // queueCapacity returns how many requests a limit can allow within delay.
 func queueCapacity(l *transport.Limit, delay time.Duration) int {
-	most, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
+	capacity, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
 	switch {
 	case l.Unit == bucket.Places: // the duration of running requests is unknown
-		return int(most * int64(delay/RunningPoll+1))
+		return int(capacity * int64(delay/RunningPoll+1))
 	case l.Algorithm == bucket.TokenBucket:
 		return int(max(float64(l.Count)*float64(delay)/float64(window), 1))
 	}
-	return int(most * int64(delay/window+1))
+	return int(capacity * int64(delay/window+1))
 }
 
 // Lines yields the queues that the request would join if it were denied. [Wait.Next] is not set.

@@ -28,7 +28,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 		fmt.Fprint(w, "no rule counts this request: it is for the quota_page, which stint proxy and the Go middleware serve directly\n")
 		return t.showQuota(r, w)
 	}
-	tooMuch, plan := t.ask(r, true), &t.Plan
+	planErr, plan := t.evaluate(r, true), &t.Plan
 	plan.lookup.Begin(&p.identity, r) // reuse the plan's lookup for each rule in turn
 	by, described := plan.lookup.ExemptBy(p.allExempt), plan.matchDescriptor()
 	if by == nil && plan.Unlimited() {
@@ -36,7 +36,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	}
 	if by != nil {
 		fmt.Fprintf(w, "no rule counts this request: it is %s\n", by.Text(&p.identity))
-		return t.explainAnswer(r, w)
+		return t.explainResponse(r, w)
 	}
 	matched, wide := false, 0
 	why := make([]string, len(p.rules))
@@ -60,8 +60,8 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	for i, rule := range p.rules {
 		fmt.Fprintf(w, "%-*s  %s\n", wide, rule.name, why[i])
 	}
-	if tooMuch != nil {
-		return tooMuch
+	if planErr != nil {
+		return planErr
 	}
 	fmt.Fprint(w, "\n", plan.checksText())
 	for i := range plan.applied {
@@ -69,7 +69,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 			fmt.Fprintf(w, "rule %s at /v1/auth and /v1/check, which do not see the response: %s\n", rule.name, rule.withoutResponses())
 		}
 	}
-	return t.explainAnswer(r, w)
+	return t.explainResponse(r, w)
 }
 
 func (plan *Plan) checksText() string {
@@ -97,7 +97,7 @@ func (plan *Plan) checksText() string {
 }
 
 // explainResponse writes the response. It also shows how stint proxy counts the request, if that differs because the peer is not a trusted proxy.
-func (t *Trial) explainAnswer(r *Request, w io.Writer) error {
+func (t *Trial) explainResponse(r *Request, w io.Writer) error {
 	edge, atEdge := Plan{Job: t.Plan.Job}, *r
 	atEdge.Edge = true
 	differs := t.policy.Plan(&atEdge, t.node.Now, &edge) == nil && edge.checksText() != t.Plan.checksText()
@@ -206,7 +206,7 @@ func Keys(p *Policy, o TryOptions, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := t.ask(r, true); err != nil {
+	if err := t.evaluate(r, true); err != nil {
 		return err
 	}
 	plan := &t.Plan

@@ -177,11 +177,11 @@ func (d *parser) reindentRules(root *yaml.Node) *yaml.Node {
 }
 
 func (d *parser) checkName(n *yaml.Node, what string) {
-	const most = 32 // names appear in headers, logs and metrics
-	if len(n.Value) > most || !yamlfile.IsRuleName(n.Value) {
-		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", most),
+	const maxName = 32 // names appear in headers, logs and metrics
+	if len(n.Value) > maxName || !yamlfile.IsRuleName(n.Value) {
+		d.Errorf(n, yamlfile.LikelyName(n.Value, "-", maxName),
 			"%s %s: must contain only lowercase letters, digits and -, at most %d characters",
-			what, yamlfile.Quote(n.Value), most)
+			what, yamlfile.Quote(n.Value), maxName)
 	}
 }
 

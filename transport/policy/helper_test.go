@@ -149,7 +149,7 @@ func (s *session) send(n int, r *Request) *Answer {
 	trial := &Trial{policy: s.p, node: s.m}
 	a := &trial.Answer
 	for i := range n {
-		if err := trial.ask(r, true); err != nil {
+		if err := trial.evaluate(r, true); err != nil {
 			s.t.Fatal(err)
 		}
 		if !a.Allowed && i < n-1 {

@@ -96,8 +96,8 @@ func (d *parser) lintUncoveredValues() {
 				open = r
 			}
 		}
-		const most = 10 // a longer list would make the note unreadable
-		if open == nil || others || len(all) < 2 || len(all) > most {
+		const maxValues = 10 // a longer list would make the note unreadable
+		if open == nil || others || len(all) < 2 || len(all) > maxValues {
 			continue
 		}
 		rest := slices.DeleteFunc(slices.Clone(all), func(v string) bool { return slices.Contains(open.condition(a).Values, v) })
@@ -173,29 +173,29 @@ func (d *parser) lintRedundantLimits() {
 		if r.shadow || r.unlimited || r.blocked || len(r.overrides) > 0 || r.quota != nil {
 			continue
 		}
-		told := make([]bool, len(r.limits))
-		d.noteRedundant(r, r, false, told)
+		reported := make([]bool, len(r.limits))
+		d.noteRedundant(r, r, false, reported)
 		// 1,000 rules make a million pairs, so the cheap comparisons come first.
 		for o, other := range d.p.rules {
 			alwaysCounts := !other.shadow && !other.blocked && other.quota == nil &&
 				len(other.overrides) == 0 && len(other.exempt) == 0
 			if o != i && alwaysCounts && costs[o] == costs[i] && sameKeys(other, r) && covers(other, r) {
-				d.noteRedundant(r, other, o > i && covers(r, other), told)
+				d.noteRedundant(r, other, o > i && covers(r, other), reported)
 			}
 		}
 	}
 }
 
 // noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
-func (d *parser) noteRedundant(r, other *rule, alikeAndFirst bool, told []bool) {
+func (d *parser) noteRedundant(r, other *rule, alikeAndFirst bool, reported []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
 			never, also := neverDeniesBefore(l.Limit, by.Limit)
 			alike, _ := neverDeniesBefore(by.Limit, l.Limit)
-			if told[j] || !never || (alike && (alikeAndFirst || (r == other && j <= k))) {
+			if reported[j] || !never || (alike && (alikeAndFirst || (r == other && j <= k))) {
 				continue
 			}
-			told[j] = true
+			reported[j] = true
 			if r == other {
 				d.At(Note, r.at.limits[j], "", "%s never denies before %s%s", l.Text, by.Text, also)
 				continue

@@ -35,7 +35,7 @@ func (d *parser) lintMissingProxies() {
 
 // lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
 func (d *parser) lintPlanHeaders() {
-	var told []string
+	var reported []string
 	ip := &d.p.identity.ClientIP
 	for a := range d.p.identity.Attributes {
 		if !d.p.identity.Attributes[a].SetByGateway {
@@ -52,7 +52,7 @@ func (d *parser) lintPlanHeaders() {
 			continue
 		case !chosen:
 			continue
-		case slices.Contains(told, header):
+		case slices.Contains(reported, header):
 		case ip.TrustsAny():
 			d.At(Note, at, "", "%s selects limits: a caller that can set this header can choose its own limits", header)
 		case ip.Configured:
@@ -61,7 +61,7 @@ func (d *parser) lintPlanHeaders() {
 		default:
 			d.At(Note, at, table, "%s selects limits: stint proxy accepts it only from trusted proxies, and none are configured", header)
 		}
-		told = append(told, header)
+		reported = append(reported, header)
 	}
 }
 
@@ -72,17 +72,17 @@ func (r *rule) keyWith(a int) int {
 
 // lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request to get a new counter. It does not warn if another rule counts the same requests by a key that cannot be spoofed.
 func (d *parser) lintSpoofableKeys() {
-	var told []int
+	var reported []int
 	for _, r := range d.p.rules {
 		if r.shadow {
 			continue
 		}
 		for i, k := range r.keys {
 			for _, a := range k {
-				if !d.p.spoofable(a) || r.enumerates(a) || slices.Contains(told, a) || d.hasBackstop(r, k) {
+				if !d.p.spoofable(a) || r.enumerates(a) || slices.Contains(reported, a) || d.hasBackstop(r, k) {
 					continue
 				}
-				told = append(told, a)
+				reported = append(reported, a)
 				name := d.p.identity.Attributes[a].Name
 				rest := callers.Key{callers.IPAttribute}
 				if sure := d.unspoofableParts(k); len(sure) > 0 {
@@ -137,20 +137,20 @@ func (d *parser) lintIntegrations() {
 			if i < 0 || !d.onlyInBody(a) {
 				continue
 			}
-			there := "is skipped"
+			effect := "is skipped"
 			if next := slices.IndexFunc(r.keys[i:], func(k callers.Key) bool { return !slices.Contains(k, a) }); next > 0 {
-				there = "counts by " + d.Callers.KeyText(r.keys[i+next])
+				effect = "counts by " + d.Callers.KeyText(r.keys[i+next])
 			}
 			name := d.p.identity.Attributes[a].Name
-			d.AtPart(Note, r.keyAt(i), name, "", name+notForwarded+"rule "+rule+" "+there)
+			d.AtPart(Note, r.keyAt(i), name, "", name+notForwarded+"rule "+rule+" "+effect)
 		}
 		if i := slices.IndexFunc(r.when, func(c callers.Condition) bool { return d.onlyInBody(c.Attribute) }); i >= 0 {
-			there := "never applies"
+			effect := "never applies"
 			if r.when[i].Absent != r.when[i].Not {
-				there = "applies regardless of its value"
+				effect = "applies regardless of its value"
 			}
 			d.At(Note, r.at.name, "", "when: %s"+notForwarded+"rule %s %s",
-				d.p.identity.Attributes[r.when[i].Attribute].Name, rule, there)
+				d.p.identity.Attributes[r.when[i].Attribute].Name, rule, effect)
 		}
 		c := &r.cost
 		fromBody := c.From.Kind == request.FromJSON || c.From.Kind == request.FromForm

@@ -15,14 +15,14 @@ var entitlement = regexp.MustCompile(`(?i)(^|[^a-z])(plan|tier|role|quota|subscr
 
 // lintPlanQueries warns about limits and costs that a caller selects with a query parameter.
 func (d *parser) lintPlanQueries() {
-	var told []string
+	var reported []string
 	warn := func(a *callers.Attribute, at *yaml.Node) {
 		for _, s := range a.LeafSources {
 			isPlan := entitlement.MatchString(s.Name) || entitlement.MatchString(a.Name)
-			if s.Kind != request.FromQuery || !isPlan || slices.Contains(told, s.Name) {
+			if s.Kind != request.FromQuery || !isPlan || slices.Contains(reported, s.Name) {
 				continue
 			}
-			told = append(told, s.Name)
+			reported = append(reported, s.Name)
 			d.At(Warning, at, "look the value up in a table, or take it from a header that your gateway sets",
 				"the query parameter %s selects limits or costs, and any caller can set it", s.Name)
 		}

@@ -43,7 +43,7 @@ type Named struct {
 }
 
 // emptyPolicy resolves addresses when no policy is loaded.
-var withoutRules = func() *Policy {
+var emptyPolicy = func() *Policy {
 	p := newPolicy("")
 	p.compile()
 	return p
@@ -53,15 +53,15 @@ var withoutRules = func() *Policy {
 // belong to more than one attribute. It returns none if no policy can interpret text, which can
 // then only be a raw key sent with a check.
 func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named) {
-	for _, p := range slices.Concat(policies, []*Policy{withoutRules}) {
-		for _, n := range p.named(text, now) {
+	for _, p := range slices.Concat(policies, []*Policy{emptyPolicy}) {
+		for _, n := range p.resolve(text, now) {
 			at := slices.IndexFunc(list, func(o Named) bool { return o.Attribute == n.Attribute })
 			if at < 0 {
 				list = append(list, n)
 				continue
 			}
 			same := &list[at]
-			if p != withoutRules {
+			if p != emptyPolicy {
 				same.Keys = yamlfile.With(same.Keys, n.Keys...)
 			}
 			same.merge(&n)
@@ -83,9 +83,9 @@ func (n *Named) merge(other *Named) {
 	n.BlockedBy = cmp.Or(n.BlockedBy, other.BlockedBy)
 }
 
-func (p *Policy) named(text string, now bucket.Instant) (list []Named) {
+func (p *Policy) resolve(text string, now bucket.Instant) (list []Named) {
 	text = strings.TrimSpace(text)
-	if n, ok := p.namedBy(text, now, true); ok {
+	if n, ok := p.resolveExplicit(text, now, true); ok {
 		return []Named{n}
 	}
 	if HasAttribute(text) {
@@ -94,8 +94,8 @@ func (p *Policy) named(text string, now bucket.Instant) (list []Named) {
 	if _, _, quoted := caller.Unquote(text); !quoted && !strings.Contains(text, "*") {
 		text = string(caller.AppendValue(nil, []byte(text), false))
 	}
-	for _, name := range p.single() {
-		if n, ok := p.namedBy(name+"="+text, now, true); ok {
+	for _, name := range p.bareValueAttributes() {
+		if n, ok := p.resolveExplicit(name+"="+text, now, true); ok {
 			n.Attribute = name
 			n.Secret, n.Listed, n.Unlisted = p.inTables(name + "=" + text)
 			list = append(list, n)
@@ -111,7 +111,7 @@ func (p *Policy) KeysOf(key []byte, now bucket.Instant) []string {
 	for i := range p.identity.Attributes {
 		a := &p.identity.Attributes[i]
 		if n := len(a.Name); (a.Secret || a.Lower) && len(key) > n && key[n] == '=' && string(key[:n]) == a.Name {
-			named, _ := p.namedBy(string(key), now, false)
+			named, _ := p.resolveExplicit(string(key), now, false)
 			return append(named.Keys, named.PlainKeys...)
 		}
 	}
@@ -165,7 +165,7 @@ func Misspelt(policies []*Policy, text string) string {
 }
 
 // bareValueAttributes returns the attributes that a bare value may belong to: those other than ip that form a key on their own, and all secret ones. Mistaking a secret for another attribute would store it in plain text.
-func (p *Policy) single() (names []string) {
+func (p *Policy) bareValueAttributes() (names []string) {
 	for _, rule := range p.rules {
 		for j := range rule.alternatives {
 			switch k := &rule.alternatives[j]; {
@@ -210,15 +210,15 @@ func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Inst
 }
 
 // resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys are needed.
-func (p *Policy) namedBy(text string, now bucket.Instant, whole bool) (n Named, ok bool) {
+func (p *Policy) resolveExplicit(text string, now bucket.Instant, complete bool) (n Named, ok bool) {
 	name, ok := p.identity.ParseName(text)
 	if ok {
-		n.addCaller(p, name, now, whole)
+		n.addCaller(p, name, now, complete)
 		n.Keys[0] = cmp.Or(n.Keys[0], text) // as in `user=`
 	}
-	described := p.describedView(text, now)
+	described := p.descriptorView(text, now)
 	if described == nil && ok && strings.HasPrefix(n.Keys[0], "ip=") {
-		described = p.describedView("remote_address="+strings.TrimPrefix(n.Keys[0], "ip="), now)
+		described = p.descriptorView("remote_address="+strings.TrimPrefix(n.Keys[0], "ip="), now)
 	} else if described != nil && len(n.Keys) == 0 {
 		n.Keys = []string{string(described.check.Key)}
 		if entries, _ := ParseDescriptor(text); strings.Contains(text, "*") && !strings.Contains(text, `"`) {
@@ -234,11 +234,11 @@ func (p *Policy) namedBy(text string, now bucket.Instant, whole bool) (n Named, 
 
 // addCaller adds the keys and limits of a name. If only some sources of an attribute are secret or
 // lowercase, the value may come from either kind, so the caller has two spellings.
-func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant, whole bool) {
+func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant, complete bool) {
 	for _, anySource := range []bool{false, true} {
 		plan, named := p.assume(name, anySource, now)
 		l := &plan.lookup
-		if whole {
+		if complete {
 			l.ConsultTables(named)
 		}
 		n.Group = n.Group || named.IsGroup()
@@ -251,7 +251,7 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 		} else {
 			n.Keys = yamlfile.With(n.Keys, keys...)
 		}
-		if whole && !named.IsGroup() {
+		if complete && !named.IsGroup() {
 			n.BlockedBy = cmp.Or(n.BlockedBy, string(plan.blockedKey()))
 		}
 		l.End()
@@ -302,7 +302,7 @@ const Unlimited = "unlimited"
 // If text cannot be parsed as a caller, it is treated as a raw key that any rule may have counted.
 func (p *Policy) PeeksOf(text string, now bucket.Instant) []transport.Check {
 	var all []transport.Check
-	if v := p.describedView(text, now); v != nil {
+	if v := p.descriptorView(text, now); v != nil {
 		all = v.appendPeeks(all)
 	}
 	name, ok := p.identity.ParseName(text)
@@ -321,8 +321,8 @@ func (p *Policy) PeeksOf(text string, now bucket.Instant) []transport.Check {
 	return all
 }
 
-// describedView returns the view of the rule for a key that is a descriptor, or nil.
-func (p *Policy) describedView(text string, now bucket.Instant) *view {
+// descriptorView returns the view of the rule for a key that is a descriptor, or nil.
+func (p *Policy) descriptorView(text string, now bucket.Instant) *view {
 	entries, err := ParseDescriptor(text)
 	if err != nil {
 		return nil

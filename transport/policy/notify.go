@@ -60,8 +60,8 @@ var notifyFields = []yamlfile.Field[*parser, *Notification]{
 		for n, s := range d.Texts(val, "at") {
 			digits, isPercent := strings.CutSuffix(s, "%")
 			percent, err := strconv.Atoi(digits)
-			marks := to.marks()
-			switch i := slices.IndexFunc(marks, func(m mark) bool { return m.word == s }); {
+			marks := to.eventFlags()
+			switch i := slices.IndexFunc(marks, func(m eventFlag) bool { return m.word == s }); {
 			case i >= 0:
 				*marks[i].set = true
 			case isPercent && err == nil && 1 <= percent && percent <= 100:
@@ -76,13 +76,13 @@ var notifyFields = []yamlfile.Field[*parser, *Notification]{
 	}),
 }
 
-type mark struct {
+type eventFlag struct {
 	word string
 	set  *bool
 }
 
-func (to *Notification) marks() []mark {
-	return []mark{
+func (to *Notification) eventFlags() []eventFlag {
+	return []eventFlag{
 		{MarkDenied, &to.Denied},
 		{MarkWouldDeny, &to.WouldDeny},
 		{MarkBlocked, &to.Blocked},
@@ -92,9 +92,9 @@ func (to *Notification) marks() []mark {
 }
 
 // subscriptions returns the entries of `at` in canonical order.
-func (to *Notification) words() []string {
+func (to *Notification) subscriptions() []string {
 	words := yamlfile.TextsOf(to.Percent, func(p *int) string { return strconv.Itoa(*p) + "%" })
-	for _, m := range to.marks() {
+	for _, m := range to.eventFlags() {
 		if *m.set {
 			words = append(words, m.word)
 		}

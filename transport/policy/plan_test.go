@@ -318,7 +318,7 @@ rules:
 		}
 		trial := newTrial(p, t0)
 		text := func() string { return string(httpText(&trial.Answer)) }
-		if err := trial.ask(r, true); err != nil || !trial.Answer.Allowed {
+		if err := trial.evaluate(r, true); err != nil || !trial.Answer.Allowed {
 			t.Fatalf("want the first request allowed, got %v: %s", err, text())
 		}
 		for _, secret := range []string{auth, cookie, xff} {

@@ -192,13 +192,13 @@ func ReadFiles(paths ...string) (files []File, unread Problems) {
 }
 
 // readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the system reports.
-func readFile(path string, most int64) ([]byte, error) {
+func readFile(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, most+1))
+	return io.ReadAll(io.LimitReader(f, maxBytes+1))
 }
 
 // ImportEnvoy converts one domain of an envoyproxy/ratelimit configuration to a policy file. The

@@ -32,7 +32,7 @@ func (p *Policy) publicPage() *document.Document {
 	say := func(s ...string) { d.Add(document.Block{Paragraph: strings.Join(s, " ")}) }
 	rules := p.publicRules()
 	if len(rules) == 0 {
-		say(cmp.Or(p.blockedWords(), "Requests are not limited."))
+		say(cmp.Or(p.describeBlocked(), "Requests are not limited."))
 		return d
 	}
 	intro := "A request that exceeds a limit receives " + p.statuses(rules) + " and does not count against your limits."
@@ -43,15 +43,15 @@ func (p *Policy) publicPage() *document.Document {
 	heading("Limits")
 	table := document.Block{Columns: []string{"Name", "Requests", "Limit", "Counted per"}}
 	for _, r := range rules {
-		limits := p.limitsInWords(r)
+		limits := p.describeLimits(r)
 		if r.delay > 0 {
 			limits += "; excess requests are queued for up to " + windowWords(bucket.Window(r.delay.Milliseconds()))
 		}
-		limits += r.cost.Public() + r.outcomes.Public() + lockoutsInWords(r)
-		table.Rows = append(table.Rows, []string{inWords(r.name), p.requestsOf(r), limits, p.callerWords(r)})
+		limits += r.cost.Public() + r.outcomes.Public() + describeLockouts(r)
+		table.Rows = append(table.Rows, []string{humanize(r.name), p.describeRequests(r), limits, p.describeKeys(r)})
 	}
 	d.Add(table)
-	if blocked := p.blockedWords(); blocked != "" {
+	if blocked := p.describeBlocked(); blocked != "" {
 		say(blocked)
 	}
 	if free := publicExemptions(p.allExempt); len(free) > 0 {
@@ -68,7 +68,7 @@ func (p *Policy) publicPage() *document.Document {
 	if p.identity.MethodOverride {
 		say("A POST request that overrides its method, for example with X-HTTP-Method-Override, counts against the limits of both methods.")
 	}
-	if ok := p.exampleAnswer(rules[0], true); len(ok.Headers) > 0 {
+	if ok := p.exampleResponse(rules[0], true); len(ok.Headers) > 0 {
 		heading("Headers")
 		say("Every response reports your rate limit status:")
 		d.Add(document.Block{Example: string(httpText(ok))})
@@ -78,14 +78,14 @@ func (p *Policy) publicPage() *document.Document {
 	common := false // the policy's default denial has been shown
 	for _, r := range rules {
 		if r.denied != nil {
-			say("The response for " + p.requestsOf(r) + " is:")
+			say("The response for " + p.describeRequests(r) + " is:")
 		} else if common {
 			continue
 		} else {
 			common = true
 			say("A denied request receives this response:")
 		}
-		d.Add(document.Block{Example: string(httpText(p.exampleAnswer(r, false)))})
+		d.Add(document.Block{Example: string(httpText(p.exampleResponse(r, false)))})
 	}
 	heading("Best practices")
 	d.Add(document.Block{List: p.advice()})
@@ -106,7 +106,7 @@ func (p *Policy) statuses(rules []*rule) string {
 }
 
 // humanize turns a name such as `magic-link` into "magic link".
-func inWords(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
+func humanize(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
 
 // LimitWords describes a limit in English, such as `100 per minute`.
 func LimitWords(l bucket.Limit) string { return limitWords(l, "values") }
@@ -152,31 +152,31 @@ func windowWords(w bucket.Window) string {
 }
 
 // describeKeys describes what a rule counts by, such as `token, else IP address`.
-func (p *Policy) callerWords(r *rule) string {
+func (p *Policy) describeKeys(r *rule) string {
 	if len(r.keys) == 0 {
 		several := slices.DeleteFunc(slices.Clone(r.descriptor), func(e callers.DescriptorPart) bool {
 			return e.Together || (e.Value != "" && !strings.Contains(e.Value, "*"))
 		})
-		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return inWords(e.Name) })
+		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return humanize(e.Name) })
 	}
-	attribute := func(a *int) string { return p.attributeWords(*a) }
+	attribute := func(a *int) string { return p.describeAttribute(*a) }
 	return yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string {
 		return cmp.Or(yamlfile.Join(*k, " and ", attribute), "all callers together")
 	})
 }
 
-func (p *Policy) attributeWords(a int) string {
+func (p *Policy) describeAttribute(a int) string {
 	if a == callers.IPAttribute {
 		return "IP address"
 	} else if s := p.identity.Attributes[a].Sizes; p.isNetwork(a) {
 		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
 	}
-	return inWords(p.identity.Attributes[a].Name)
+	return humanize(p.identity.Attributes[a].Name)
 }
 
 func (p *Policy) explainCallers(rules []*rule) (s []string) {
 	if i := slices.IndexFunc(rules, func(r *rule) bool { return len(r.keys) > 1 }); i >= 0 {
-		s = append(s, fmt.Sprintf("For “%s”, the first value present in the request is used.", p.callerWords(rules[i])))
+		s = append(s, fmt.Sprintf("For “%s”, the first value present in the request is used.", p.describeKeys(rules[i])))
 	}
 	byIP := func(k callers.Key) bool { return slices.Contains(k, callers.IPAttribute) }
 	if slices.ContainsFunc(rules, func(r *rule) bool { return slices.ContainsFunc(r.keys, byIP) }) {
@@ -215,7 +215,7 @@ func explainWindows(rules []*rule) (s []string) {
 }
 
 // describeRequests describes the requests that a rule counts. Of its exemptions it names only paths.
-func (p *Policy) requestsOf(r *rule) string {
+func (p *Policy) describeRequests(r *rule) string {
 	where := strings.Join(publicPatterns(r.patterns), ", ")
 	switch {
 	case len(r.descriptor) > 0:
@@ -259,7 +259,7 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 	if c.Not {
 		first, or = map[string]string{is: "is not ", begins: "does not begin with "}, ", nor "
 	}
-	text, last := "the "+inWords(p.identity.Attributes[c.Attribute].Name)+" ", ""
+	text, last := "the "+humanize(p.identity.Attributes[c.Attribute].Name)+" ", ""
 	for i, v := range values {
 		verb := is
 		if v == "*" {

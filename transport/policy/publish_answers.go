@@ -18,7 +18,7 @@ import (
 var exampleTime = bucket.Instant(time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC).UnixMicro())
 
 // exampleResponse returns the response for a sample caller. An allowed caller has used a quarter of each limit, and a denied one all of the first limit.
-func (p *Policy) exampleAnswer(r *rule, allowed bool) *Answer {
+func (p *Policy) exampleResponse(r *rule, allowed bool) *Answer {
 	plan := new(Plan)
 	var decisions []transport.Decision
 	for _, r := range p.exampleRules(r) {
@@ -33,12 +33,12 @@ func (p *Policy) exampleAnswer(r *rule, allowed bool) *Answer {
 func exampleDecision(r *rule, allowed bool) transport.Decision {
 	d := transport.Decision{Outcome: bucket.Outcome{Allowed: allowed, Each: make([]bucket.State, len(r.limits))}, Via: transport.ViaHolder}
 	for i, l := range r.limits {
-		most := l.Most()
-		spent := (most + 3) / 4 // at least this request
+		capacity := l.Most()
+		spent := (capacity + 3) / 4 // at least this request
 		if i == 0 && !allowed {
-			spent = most
+			spent = capacity
 		}
-		d.Each[i] = bucket.State{Limit: most, Remaining: most - spent, Current: uint64(spent), Reset: (l.Window.Longest() / 2).Round(time.Second)}
+		d.Each[i] = bucket.State{Limit: capacity, Remaining: capacity - spent, Current: uint64(spent), Reset: (l.Window.Longest() / 2).Round(time.Second)}
 		if !allowed && l.CountDenied {
 			d.Each[i].Current++
 		}
@@ -80,7 +80,7 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 			when = "denied requests only: "
 		}
 		always := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
-		if meaning := p.meaningOf(&h); meaning != "" && !slices.ContainsFunc(p.answers.Headers, always) {
+		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.answers.Headers, always) {
 			rows = append(rows, []string{document.Code(h.Name), when + meaning})
 		}
 	}
@@ -88,25 +88,25 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 }
 
 // describeHeader describes each value in a header. It returns "" if the header is constant.
-func (p *Policy) meaningOf(h *response.HeaderTemplate) string {
+func (p *Policy) describeHeader(h *response.HeaderTemplate) string {
 	text, last := "", response.Deciding
 	for _, part := range h.Value.Parts {
 		switch {
 		case part.Literal != "":
 			continue
 		case text != "" && part.Of != last:
-			text += pickWords(last)
+			text += describeSelection(last)
 			fallthrough
 		case text != "":
 			text += ", and "
 		}
 		meaning := part.Value.Meaning()
 		if p.countsAmounts(part.Of) {
-			meaning = ofAmounts.Replace(meaning)
+			meaning = amountWording.Replace(meaning)
 		}
 		text, last = text+meaning, part.Of
 	}
-	return text + pickWords(last)
+	return text + describeSelection(last)
 }
 
 // countsAmounts reports whether a selected limit counts costs, such as tokens, instead of requests.
@@ -120,7 +120,7 @@ func (p *Policy) countsAmounts(of response.LimitSelector) bool {
 }
 
 // amountWording adapts a header's description to limits that count costs.
-var ofAmounts = strings.NewReplacer(
+var amountWording = strings.NewReplacer(
 	"number of requests allowed", "amount allowed",
 	"number of requests remaining", "amount remaining",
 	"number of requests counted", "amount counted",
@@ -145,12 +145,12 @@ func (p *Policy) advice() []string {
 	return append(list, "Cache responses that rarely change.")
 }
 
-func pickWords(p response.LimitSelector) string {
+func describeSelection(p response.LimitSelector) string {
 	switch {
 	case p == response.Deciding:
 		return ""
 	case p.Rule == "":
 		return " (the limit per " + windowWords(p.Window) + ")"
 	}
-	return " (the limit on " + inWords(strings.TrimRight(p.Rule, "-*")) + ")"
+	return " (the limit on " + humanize(strings.TrimRight(p.Rule, "-*")) + ")"
 }

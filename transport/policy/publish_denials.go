@@ -11,10 +11,10 @@ import (
 
 // This file describes limits, lockouts and blocked rules on the public page. It reads the same limits that checks carry.
 
-func (p *Policy) limitsInWords(r *rule) string {
+func (p *Policy) describeLimits(r *rule) string {
 	values := "values"
 	if len(r.distinct.Parts) > 0 {
-		values += " of " + p.attributeWords(r.distinct.Parts[0])
+		values += " of " + p.describeAttribute(r.distinct.Parts[0])
 	}
 	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string {
 		words := limitWords(l.Limit, values)
@@ -30,7 +30,7 @@ func (p *Policy) limitsInWords(r *rule) string {
 }
 
 // describeLockouts returns a suffix for a rule's limits that describes its lockouts, or "".
-func lockoutsInWords(r *rule) (text string) {
+func describeLockouts(r *rule) (text string) {
 	first := r.limits[0].Lockout
 	same := yamlfile.Every(r.limits, func(l *transport.Limit) bool { return l.Lockout == first })
 	for _, l := range r.limits {
@@ -78,14 +78,14 @@ func explainLockouts(rules []*rule) (sentences []string) {
 }
 
 // describeBlocked says which requests are always denied, or returns "". It omits the conditions, because they would tell a blocked caller what to change.
-func (p *Policy) blockedWords() string {
+func (p *Policy) describeBlocked() string {
 	var requests []string
 	for _, r := range p.rules {
 		if !r.blocked || r.shadow {
 			continue
 		}
 		anyCaller := rule{patterns: r.patterns, otherwise: r.otherwise, exempt: r.exempt}
-		text := p.requestsOf(&anyCaller)
+		text := p.describeRequests(&anyCaller)
 		if len(r.when) > 0 || len(r.descriptor) > 0 {
 			text += ", for some callers or in some cases"
 		}

@@ -24,7 +24,7 @@ func TestAQuotaOfZeroSlotsDeniesWithoutTheResponse(t *testing.T) {
 rules: { jobs: { limits: { from: quota, at_most: 9 concurrent max=1m, else: 2 concurrent max=1m } } }
 `)
 	trial := newTrial(p, t0)
-	if err := trial.ask(ask(t, "GET /", "X-Quota: 0"), false); err != nil || trial.Answer.Allowed {
+	if err := trial.evaluate(ask(t, "GET /", "X-Quota: 0"), false); err != nil || trial.Answer.Allowed {
 		t.Errorf("a request with a quota of 0 got status %d and error %v, want a denial", trial.Answer.Status, err)
 	}
 }

@@ -202,10 +202,10 @@ type quota struct {
 var quotaFields = []yamlfile.Field[*parser, *rule]{
 	yamlfile.MapKey("at_most", func(d *parser, r *rule, key, val *yaml.Node) { r.quota.atMost = d.readOneLimit(r, val) }),
 	yamlfile.MapKey("else", func(d *parser, r *rule, key, val *yaml.Node) {
-		other, most := d.readOneLimit(r, val), r.quota.atMost
+		other, atMost := d.readOneLimit(r, val), r.quota.atMost
 		r.limits = []transport.Limit{other}
-		if most.Count > 0 && (other.Window != most.Window || other.Scope != most.Scope) {
-			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, most.Text)
+		if atMost.Count > 0 && (other.Window != atMost.Window || other.Scope != atMost.Scope) {
+			d.Errorf(val, "", "else: %s must have the same window and algorithm as at_most: %s", other.Text, atMost.Text)
 		}
 	}),
 	yamlfile.MapKey("from", func(d *parser, r *rule, key, val *yaml.Node) {
@@ -241,15 +241,15 @@ func readQuota(d *parser, r *rule, val *yaml.Node) {
 
 // inheritOptions gives `else` the lockout, time zone and renewal day of `at_most`, unless it has its
 // own. Both use one counter, so `at_most` also follows a time zone or a day that only `else` names.
-func (d *parser) inheritOptions(other, most *transport.Limit) {
-	other.Lockout = cmp.Or(other.Lockout, most.Lockout)
-	other.RenewsOn = cmp.Or(other.RenewsOn, most.RenewsOn)
-	most.RenewsOn = cmp.Or(most.RenewsOn, other.RenewsOn)
+func (d *parser) inheritOptions(other, atMost *transport.Limit) {
+	other.Lockout = cmp.Or(other.Lockout, atMost.Lockout)
+	other.RenewsOn = cmp.Or(other.RenewsOn, atMost.RenewsOn)
+	atMost.RenewsOn = cmp.Or(atMost.RenewsOn, other.RenewsOn)
 	namesZone := func(l *transport.Limit) bool { return l.TimeZone != 0 && l.TimeZone != d.p.timeZone }
 	if !namesZone(other) {
-		other.TimeZone = most.TimeZone
-	} else if !namesZone(most) {
-		most.TimeZone = other.TimeZone
+		other.TimeZone = atMost.TimeZone
+	} else if !namesZone(atMost) {
+		atMost.TimeZone = other.TimeZone
 	}
 	other.Text = other.Limit.String()
 }
@@ -290,12 +290,12 @@ func (plan *Plan) overridesZeroQuota(c *contribution) bool {
 
 // quotaLimits returns the rule's limit with a COUNT from a request. A COUNT of 0 denies everything.
 func (r *rule) quotaLimits(count uint32) []transport.Limit {
-	l, most := r.limits[0], r.quota.atMost.Limit
+	l, atMost := r.limits[0], r.quota.atMost.Limit
 	l.Limit.Count = max(count, 1)
-	l.Lockout, l.TimeZone = cmp.Or(most.Lockout, l.Lockout), most.TimeZone
-	l.RenewsOn = most.RenewsOn
+	l.Lockout, l.TimeZone = cmp.Or(atMost.Lockout, l.Lockout), atMost.TimeZone
+	l.RenewsOn = atMost.RenewsOn
 	if l.Algorithm == bucket.TokenBucket {
-		l.Burst = uint32(max(uint64(most.Burst)*uint64(count)/uint64(most.Count), 1))
+		l.Burst = uint32(max(uint64(atMost.Burst)*uint64(count)/uint64(atMost.Count), 1))
 	}
 	l.Text = l.Limit.String()
 	if count == 0 {

@@ -40,7 +40,7 @@ func instantOf(t *testing.T, text string) bucket.Instant {
 func exhaust(t *testing.T, trial *Trial, lines ...string) (allowed int, retry string) {
 	t.Helper()
 	for ; allowed < 1000; allowed++ {
-		if err := trial.ask(ask(t, "GET /", lines...), true); err != nil {
+		if err := trial.evaluate(ask(t, "GET /", lines...), true); err != nil {
 			t.Fatal(err)
 		}
 		if !trial.Answer.Allowed {
@@ -69,7 +69,7 @@ func TestBillingDay(t *testing.T) {
 			r := ask(t, "GET /", "from "+c.peer, "X-Day: "+c.day)
 			r.Edge = true
 			for range 2 {
-				if err := trial.ask(r, true); err != nil {
+				if err := trial.evaluate(r, true); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -14,7 +14,7 @@ func responses(t *testing.T, src string, r *Request) string {
 	trial := newTrial(parse1(t, src), t0)
 	var all strings.Builder
 	for range 5 {
-		err := trial.ask(r, true)
+		err := trial.evaluate(r, true)
 		fmt.Fprintf(&all, "%serror: %v\n", httpText(&trial.Answer), err)
 	}
 	return all.String()

@@ -218,9 +218,9 @@ var expectFields = []yamlfile.Field[*testReader, *testStep]{
 	}),
 }
 
-func expectInteger(name string, least, most int, of func(*stepResult) int) yamlfile.Field[*testReader, *testStep] {
+func expectInteger(name string, lowest, highest int, of func(*stepResult) int) yamlfile.Field[*testReader, *testStep] {
 	return yamlfile.MapKey(name, func(d *testReader, s *testStep, _, val *yaml.Node) {
-		want := d.integer(val, name, least, most)
+		want := d.integer(val, name, lowest, highest)
 		s.expect(val, name, strconv.Itoa(want), func(r *stepResult) string { return strconv.Itoa(of(r)) })
 	})
 }
@@ -272,12 +272,12 @@ func (d *testReader) body(n *yaml.Node) []byte {
 	return body
 }
 
-func (d *testReader) integer(n *yaml.Node, what string, least, most int) int {
+func (d *testReader) integer(n *yaml.Node, what string, lowest, highest int) int {
 	text, ok := d.Text(n, what)
 	number, err := strconv.Atoi(text)
-	if ok && (err != nil || number < least || number > most) {
-		d.Errorf(n, "", "%s: %s is not an integer from %d to %d", what, yamlfile.Quote(text), least, most)
-		return least
+	if ok && (err != nil || number < lowest || number > highest) {
+		d.Errorf(n, "", "%s: %s is not an integer from %d to %d", what, yamlfile.Quote(text), lowest, highest)
+		return lowest
 	}
 	return number
 }

@@ -109,7 +109,7 @@ func (t *Tests) send(trial *Trial, s *testStep, isFirst bool) (*stepResult, erro
 		result.allowed++
 		if s.Answer != nil {
 			result.status = s.Answer.Status
-			trial.end(s.Answer)
+			trial.settle(s.Answer)
 		}
 	}
 	for _, check := range trial.Plan.Checks {

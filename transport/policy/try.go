@@ -93,7 +93,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if o.N < 0 || o.N > MaxTry || o.Every < 0 || o.Every > 366*24*time.Hour {
 		return fmt.Errorf("cannot send %d requests at intervals of %v: the maximum is %d requests, at most 366 days apart", o.N, o.Every, MaxTry)
 	}
-	var first, delayed, last, denied tried // delayed is the first queued request, and last the last allowed one
+	var first, delayed, last, denied triedRequest // delayed is the first queued request, and last the last allowed one
 	start := t.node.Now
 	a := &t.Answer
 	sent := 0
@@ -103,17 +103,17 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 		return t.showQuota(r, w)
 	}
 	for sent < cmp.Or(o.N, MaxTry) && (o.N > 0 || denied.n == 0) {
-		came := start.Add(time.Duration(sent) * o.Every)
+		arrival := start.Add(time.Duration(sent) * o.Every)
 		sent++
-		if err := t.admit(r, came); err != nil {
+		if err := t.admit(r, arrival); err != nil {
 			return err
 		}
 		if len(t.Plan.Checks) == 0 {
 			fmt.Fprintf(w, "# no rule counts this request: it is not limited\n%s", httpText(a))
 			return nil
 		}
-		one := tried{sent, came.Sub(start), "", httpText(a)}
-		if waited := t.node.Now.Sub(came); a.Allowed && waited > 0 && delayed.n == 0 {
+		one := triedRequest{sent, arrival.Sub(start), "", httpText(a)}
+		if waited := t.node.Now.Sub(arrival); a.Allowed && waited > 0 && delayed.n == 0 {
 			delayed = one
 			delayed.by = waited.Round(time.Millisecond).String()
 		}
@@ -124,7 +124,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 			allowed++
 			last = one
 			if o.Answer != nil {
-				t.end(o.Answer)
+				t.settle(o.Answer)
 			}
 		} else if denied.n == 0 {
 			denied = one
@@ -153,13 +153,13 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 }
 
 // admit decides a request that arrives at the given time. If it is queued, the clock advances.
-func (t *Trial) admit(r *Request, came bucket.Instant) error {
-	t.node.Now = max(t.node.Now, came) // queued requests may have advanced the clock
-	if err := t.ask(r, true); err != nil {
+func (t *Trial) admit(r *Request, arrival bucket.Instant) error {
+	t.node.Now = max(t.node.Now, arrival) // queued requests may have advanced the clock
+	if err := t.evaluate(r, true); err != nil {
 		return fmt.Errorf("evaluate the policy: %w", err)
 	}
 	for !t.Answer.Allowed {
-		turn := Turn{Waited: t.node.Now.Sub(came)}
+		turn := Turn{Waited: t.node.Now.Sub(arrival)}
 		turn.Add(&t.Plan, t.Decisions)
 		if !turn.MayWait() {
 			break
@@ -170,14 +170,14 @@ func (t *Trial) admit(r *Request, came bucket.Instant) error {
 	return nil
 }
 
-type tried struct {
+type triedRequest struct {
 	n    int // the request's number, starting at 1
 	at   time.Duration
 	by   string // what denied it
 	text []byte
 }
 
-func (t *tried) write(w io.Writer, what string) {
+func (t *triedRequest) write(w io.Writer, what string) {
 	at := ""
 	if t.at > 0 {
 		at = ", after " + t.at.String()
@@ -213,10 +213,10 @@ type Trial struct {
 	Decisions []transport.Decision
 	Answer    Answer
 
-	policy  *Policy
-	node    *local.Node
-	asked   int
-	request transport.Request // reused to avoid allocation
+	policy   *Policy
+	node     *local.Node
+	requests int
+	request  transport.Request // reused to avoid allocation
 }
 
 const (
@@ -238,12 +238,12 @@ func NewTrial(p *Policy, maxLines int) *Trial {
 // long requests run, so it never enforces concurrency limits.
 func (t *Trial) Ask(r *Request, now time.Time) error {
 	t.node.Now = bucket.Instant(now.UnixMicro())
-	err := t.ask(r, t.Status != 0)
-	if t.asked%trialExpiresEvery == 0 {
+	err := t.evaluate(r, t.Status != 0)
+	if t.requests%trialExpiresEvery == 0 {
 		t.node.Table.Expire(t.node.Now, 1)
 	}
 	if t.Plan.Job != 0 && t.Answer.Allowed {
-		t.end(&TryAnswer{Status: t.Status, Size: t.Size})
+		t.settle(&TryAnswer{Status: t.Status, Size: t.Size})
 	}
 	if errors.Is(err, ErrPlaces) {
 		return nil
@@ -252,11 +252,11 @@ func (t *Trial) Ask(r *Request, now time.Time) error {
 }
 
 // evaluate plans a request and decides it. seesResponse is ignored for a descriptor, because Envoy's rate limit filter never reports the response.
-func (t *Trial) ask(r *Request, seesResponse bool) error {
-	t.asked++
+func (t *Trial) evaluate(r *Request, seesResponse bool) error {
+	t.requests++
 	t.Plan.Job = 0
 	if seesResponse && len(r.Descriptor) == 0 {
-		t.Plan.Job = bucket.JobID(t.asked)
+		t.Plan.Job = bucket.JobID(t.requests)
 	}
 	err := t.policy.Plan(r, t.node.Now, &t.Plan)
 	t.Plan.Protocol = ProtocolOf(r)
@@ -278,7 +278,7 @@ func (t *Trial) decide() {
 }
 
 // settle settles an allowed request with the API's response.
-func (t *Trial) end(with *TryAnswer) {
+func (t *Trial) settle(with *TryAnswer) {
 	work := t.Plan.Work(t.Decisions)
 	if work == nil {
 		return
