@@ -39,7 +39,7 @@ func TestTableLookupsDoNotAllocate(t *testing.T) {
 		p, _ := loadTable(c.policy, c.table)
 		p.SetHashKey([]byte("a hash key"))
 		wantTableLimit(t, p, "X-Api-Key: k1", "5/1m")
-		r, plan := ask(t, "GET /", "X-Api-Key: k1"), new(Plan)
+		r, plan := newRequest(t, "GET /", "X-Api-Key: k1"), new(Plan)
 		if n := testing.AllocsPerRun(100, func() { _ = p.Plan(r, t0, plan) }); n > 0 {
 			t.Errorf("%s: Plan allocates %v times, want 0", name, n)
 		}

@@ -19,7 +19,7 @@ rules:
 `
 
 func TestHeadersForEachWindow(t *testing.T) {
-	p := parse1(t, limitsByWindow+`
+	p := mustParse(t, limitsByWindow+`
 headers:
   X-RateLimit-Limit-Minute: ${limit/1m}
   X-RateLimit-Remaining-Minute: ${remaining/1m}
@@ -33,42 +33,42 @@ headers:
 		{"/login", "3 2 100 98 -"}, // the limit that may deny next
 		{"/files", "5 2 100 97 6 of 7, again at 2021-03-01T00:00:00.000Z"},
 	} {
-		a := s.send(1, ask(t, "GET "+c.request))
+		a := s.send(1, newRequest(t, "GET "+c.request))
 		got := strings.Join([]string{headerOf(a, "X-RateLimit-Limit-Minute"), headerOf(a, "X-RateLimit-Remaining-Minute"),
 			headerOf(a, "X-RateLimit-Limit-Hour"), headerOf(a, "X-RateLimit-Remaining-Hour"), headerOf(a, "X-Month")}, " ")
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", c.request, got, c.want)
 		}
 	}
-	s.send(2, ask(t, "GET /"))
-	if a := s.send(1, ask(t, "GET /")); a.Allowed || headerOf(a, "X-RateLimit-Remaining-Minute") != "0" || headerOf(a, "X-RateLimit-Remaining-Hour") != "95" {
+	s.send(2, newRequest(t, "GET /"))
+	if a := s.send(1, newRequest(t, "GET /")); a.Allowed || headerOf(a, "X-RateLimit-Remaining-Minute") != "0" || headerOf(a, "X-RateLimit-Remaining-Hour") != "95" {
 		t.Errorf("got %s\nwant a denial with 0 remaining per minute and 95 per hour", httpText(a))
 	}
 	// If the holder has not sent the state of every limit, only that of the deciding one is known.
-	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
+	got := mustRender(t, p, newRequest(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
 	if !strings.Contains(got, "\nX-RateLimit-Remaining-Hour: 0\n") || strings.Contains(got, "Minute") {
 		t.Errorf("got %s\nwant only the hourly headers, with 0 remaining", got)
 	}
 }
 
 func TestRetryAfterAsDate(t *testing.T) {
-	p := parse1(t, head+"key: [ip]\nrules: { r: { limits: 5/1m } }\ndenied: { headers: { Retry-After: \"${retry_after_date}\" } }\n")
+	p := mustParse(t, head+"key: [ip]\nrules: { r: { limits: 5/1m } }\ndenied: { headers: { Retry-After: \"${retry_after_date}\" } }\n")
 	for _, c := range []struct {
 		d    transport.Decision
 		want string
 	}{
 		{deniedBy(0, 5, 30*time.Second), "Mon, 01 Feb 2021 16:28:51 GMT"},
 		{deniedBy(0, 5, 30*time.Second+time.Microsecond), "Mon, 01 Feb 2021 16:28:52 GMT"},
-		{nobody(false), "Mon, 01 Feb 2021 16:28:22 GMT"},
+		{undecided(false), "Mon, 01 Feb 2021 16:28:22 GMT"},
 	} {
-		if got := render1(t, p, ask(t, "GET /"), t0, c.d); !strings.Contains(got, "\nRetry-After: "+c.want+"\n") {
+		if got := mustRender(t, p, newRequest(t, "GET /"), t0, c.d); !strings.Contains(got, "\nRetry-After: "+c.want+"\n") {
 			t.Errorf("want %s:\n%s", c.want, got)
 		}
 	}
 }
 
 func TestDenialForGRPC(t *testing.T) {
-	p := parse1(t, head+`
+	p := mustParse(t, head+`
 key: [ip]
 rules:
   web: { match: /web, limits: 5/1m }
@@ -82,9 +82,9 @@ denied: { body: '{"error": "slow down"}' }
 	}{
 		{"/web", deniedBy(0, 5, 9*time.Second), "429 Too Many Requests\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196910\nRetry-After: 9\nContent-Type: application/json\n\n{\"error\": \"slow down\"}\n"},
 		{"/shop.Cart/Add", deniedBy(0, 5, 9*time.Second), "200 OK\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196910\nRetry-After: 9\ngrpc-status: 8\ngrpc-message: 5 a minute\nContent-Type: application/grpc\n"},
-		{"/shop.Cart/Add", nobody(false), "200 OK\nRetry-After: 1\ngrpc-status: 14\ngrpc-message: 5 a minute\nContent-Type: application/grpc\n"},
+		{"/shop.Cart/Add", undecided(false), "200 OK\nRetry-After: 1\ngrpc-status: 14\ngrpc-message: 5 a minute\nContent-Type: application/grpc\n"},
 	} {
-		if got := render1(t, p, ask(t, "POST "+c.uri), t0, c.d); got != "HTTP/1.1 "+c.want {
+		if got := mustRender(t, p, newRequest(t, "POST "+c.uri), t0, c.d); got != "HTTP/1.1 "+c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.uri, got, c.want)
 		}
 	}
@@ -92,7 +92,7 @@ denied: { body: '{"error": "slow down"}' }
 
 func TestCORS(t *testing.T) {
 	policy := func(denied string) *Policy {
-		return parse1(t, head+"key: [ip]\nrules: { r: { limits: 5/1m } }\nheaders: { X-Left: \"${remaining}\" }\ndenied: { "+denied+" }\n")
+		return mustParse(t, head+"key: [ip]\nrules: { r: { limits: 5/1m } }\nheaders: { X-Left: \"${remaining}\" }\ndenied: { "+denied+" }\n")
 	}
 	const always = "Access-Control-Expose-Headers: X-Left, Retry-After\n"
 	listed := `cors: [https://app.example.com, "https://*.example.org", "http://localhost:3000"]`
@@ -110,23 +110,23 @@ func TestCORS(t *testing.T) {
 		{`cors: https://app.example.com, headers: { Vary: Accept }`, "", "Vary: Accept, Origin\n" + always},
 		{`cors: []`, "https://app.example.com", ""},
 	} {
-		r := ask(t, "GET /")
+		r := newRequest(t, "GET /")
 		if c.origin != "" {
-			r = ask(t, "GET /", "Origin: "+c.origin)
+			r = newRequest(t, "GET /", "Origin: "+c.origin)
 		}
-		got := render1(t, policy(c.denied), r, t0, deniedBy(0, 5, 9*time.Second))
+		got := mustRender(t, policy(c.denied), r, t0, deniedBy(0, 5, 9*time.Second))
 		_, got, _ = strings.Cut(got, "Retry-After: 9\n")
 		got, _, _ = strings.Cut(got, "Content-Type:")
 		if got != c.want {
 			t.Errorf("%s from %q:\n%swant\n%s", c.denied, c.origin, got, c.want)
 		}
-		if got := render1(t, policy(c.denied), r, t0, allowedBy(0, 5, 4, 0)); got != "HTTP/1.1 200 OK\nX-Left: 4\n" {
+		if got := mustRender(t, policy(c.denied), r, t0, allowedBy(0, 5, 4, 0)); got != "HTTP/1.1 200 OK\nX-Left: 4\n" {
 			t.Errorf("an allowed request has CORS headers, want them left to the backend: %s", got)
 		}
 	}
 	// The native API names the origin as an attribute.
 	r := &Request{Method: "GET", URI: "/", Attributes: map[string]string{"ip": "192.0.2.1", "origin": "https://app.example.com"}}
-	if got := render1(t, policy(listed), r, t0, nobody(false)); !strings.Contains(got, "503 Service Unavailable") || !strings.Contains(got, "Allow-Origin: https://app.example.com\n") {
+	if got := mustRender(t, policy(listed), r, t0, undecided(false)); !strings.Contains(got, "503 Service Unavailable") || !strings.Contains(got, "Allow-Origin: https://app.example.com\n") {
 		t.Errorf("no node could decide:\n%s", got)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // sources returns a policy that counts every request by one attribute, or by `ip` if that is absent.
 func sources(t testing.TB, source string) *Policy {
 	t.Helper()
-	return parse1(t, "name: p\nattributes: { a: "+source+" }\nrules: { r: { key: [a, ip], limits: 1/1m } }\n")
+	return mustParse(t, "name: p\nattributes: { a: "+source+" }\nrules: { r: { key: [a, ip], limits: 1/1m } }\n")
 }
 
 func keyOf(t testing.TB, p *Policy, r *Request) string {
@@ -107,7 +107,7 @@ func TestSources(t *testing.T) {
 				more = append(more, m)
 			}
 		}
-		if got := keyOf(t, sources(t, x.source), ask(t, "POST "+uri, more...)); got != x.want {
+		if got := keyOf(t, sources(t, x.source), newRequest(t, "POST "+uri, more...)); got != x.want {
 			t.Errorf("%s from %s: %s, want %s", x.source, x.request, got, x.want)
 		}
 	}
@@ -121,7 +121,7 @@ func TestNetworkOfGivenAddress(t *testing.T) {
 }
 
 func TestPathSource(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes: { id: { path: id } }
 rules:
@@ -129,13 +129,13 @@ rules:
   two: { match: "GET /{id}/{x}", key: [id], limits: 2/1m }
   three: { match: ["GET /a/7", "GET /a/{x}"], key: [ip], limits: 3/1m }
 `)
-	wantPlan(t, p, ask(t, "GET /a/7"), "id=7: one 1/1m; id=a: two 2/1m; ip=192.0.2.1: three 3/1m")
-	wantPlan(t, p, ask(t, "GET /a/a"), "id=a: one 1/1m, two 2/1m; ip=192.0.2.1: three 3/1m")
-	wantPlan(t, p, ask(t, "GET /a/x%2Fy"), `id="x/y": one 1/1m; id=a: two 2/1m; ip=192.0.2.1: three 3/1m`)
+	wantPlan(t, p, newRequest(t, "GET /a/7"), "id=7: one 1/1m; id=a: two 2/1m; ip=192.0.2.1: three 3/1m")
+	wantPlan(t, p, newRequest(t, "GET /a/a"), "id=a: one 1/1m, two 2/1m; ip=192.0.2.1: three 3/1m")
+	wantPlan(t, p, newRequest(t, "GET /a/x%2Fy"), `id="x/y": one 1/1m; id=a: two 2/1m; ip=192.0.2.1: three 3/1m`)
 }
 
 func TestAttributesByName(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 client_ip: { trusted_proxies: [private], ipv6_prefix: 64 }
 attributes:
@@ -179,18 +179,18 @@ func TestHashKey(t *testing.T) {
 		p := sources(t, "{ header: X-A, secret: true }")
 		p.SetHashKey([]byte(key))
 		for _, v := range []string{"12345", strings.Repeat("v", 300)} {
-			if got, want := keyOf(t, p, ask(t, "GET /", "X-A: "+v)), "a="+hashOf(key, v); got != want {
+			if got, want := keyOf(t, p, newRequest(t, "GET /", "X-A: "+v)), "a="+hashOf(key, v); got != want {
 				t.Errorf("under %q: %s, want %s", key, got, want)
 			}
 		}
-		if got, want := keyOf(t, p, ask(t, "GET /", "X-A: ")), absentKey; got != want {
+		if got, want := keyOf(t, p, newRequest(t, "GET /", "X-A: ")), absentKey; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
 }
 
 func TestKeyText(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { user: { header: X-U }, seller: { header: X-S } }\nrules: { r: { key: [user+seller, user], limits: 1/1m } }\n")
+	p := mustParse(t, "name: p\nattributes: { user: { header: X-U }, seller: { header: X-S } }\nrules: { r: { key: [user+seller, user], limits: 1/1m } }\n")
 	for _, x := range []struct{ user, seller, want string }{
 		{"42", "7", "user=42,seller=7"},
 		{"42", "", "user=42"},
@@ -225,11 +225,11 @@ func TestKeyText(t *testing.T) {
 func FuzzKey(f *testing.F) {
 	f.Add("42", "7", "42,seller=7", "")
 	f.Add(`a"`, `b\`, "\x00", "\xff")
-	p := parse1(f, "name: p\nattributes: { user: { header: X-U }, seller: { header: X-S } }\nrules: { r: { key: [user+seller, user, seller, ip], limits: 1/1m } }\n")
+	p := mustParse(f, "name: p\nattributes: { user: { header: X-U }, seller: { header: X-S } }\nrules: { r: { key: [user+seller, user, seller, ip], limits: 1/1m } }\n")
 	f.Fuzz(func(t *testing.T, u1, s1, u2, s2 string) {
 		of := func(u, s string) string {
 			h := map[string][]string{"X-U": {u}, "X-S": {s}}
-			return keyOf(t, p, &Request{URI: "/", Peer: ask(t, "GET /").Peer, Header: func(n string) []string { return h[n] }})
+			return keyOf(t, p, &Request{URI: "/", Peer: newRequest(t, "GET /").Peer, Header: func(n string) []string { return h[n] }})
 		}
 		one, two := of(u1, s1), of(u2, s2)
 		trim := func(s string) string { return strings.Trim(s, " \t") }
@@ -254,8 +254,8 @@ func TestNumberOfProxies(t *testing.T) {
 		{"2", "X-Forwarded-For: 198.51.100.7", "198.51.100.7"},
 		{"2", "Forwarded: for=1.2.3.4, for=203.0.113.1, for=_inner", "203.0.113.1"},
 	} {
-		p := parse1(t, "name: p\nclient_ip: { trusted_proxies: "+x.proxies+", headers: [Forwarded, X-Forwarded-For] }\nkey: [ip]\nrules: { r: { limits: 1/1m } }\n")
-		if got := keyOf(t, p, ask(t, "GET /", "from 198.51.100.9", x.headers)); got != "ip="+x.want {
+		p := mustParse(t, "name: p\nclient_ip: { trusted_proxies: "+x.proxies+", headers: [Forwarded, X-Forwarded-For] }\nkey: [ip]\nrules: { r: { limits: 1/1m } }\n")
+		if got := keyOf(t, p, newRequest(t, "GET /", "from 198.51.100.9", x.headers)); got != "ip="+x.want {
 			t.Errorf("%s proxies, %s: %s, want %s", x.proxies, x.headers, got, x.want)
 		}
 	}

@@ -16,7 +16,7 @@ attributes: { email: [{ json: email, lower: true }, { form: email, lower: true }
 rules: { login: { match: POST /login, key: [email], limits: 5/15m } }
 `
 
-func packed(pack func(io.Writer) io.WriteCloser, text string) string {
+func compressed(pack func(io.Writer) io.WriteCloser, text string) string {
 	var b bytes.Buffer
 	w := pack(&b)
 	io.WriteString(w, text)
@@ -25,11 +25,11 @@ func packed(pack func(io.Writer) io.WriteCloser, text string) string {
 }
 
 func gzipped(text string) string {
-	return packed(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, text)
+	return compressed(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, text)
 }
 
 // multipartForm builds a form as most clients do. Each part is `header|value`, and the header `email` stands for a field with that name.
-func multi(parts ...string) string {
+func multipartForm(parts ...string) string {
 	var b strings.Builder
 	for _, p := range parts {
 		head, value, _ := strings.Cut(p, "|")
@@ -49,15 +49,15 @@ func TestBodies(t *testing.T) {
 		mult = "Content-Type: multipart/form-data; boundary=b0undary"
 		gz   = "Content-Encoding: gzip"
 	)
-	zipped := packed(func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) }, "email=a@b.c")
-	bare := packed(func(w io.Writer) io.WriteCloser { f, _ := flate.NewWriter(w, 9); return f }, "email=a@b.c")
-	withComment := packed(func(w io.Writer) io.WriteCloser {
+	zipped := compressed(func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) }, "email=a@b.c")
+	bare := compressed(func(w io.Writer) io.WriteCloser { f, _ := flate.NewWriter(w, 9); return f }, "email=a@b.c")
+	withComment := compressed(func(w io.Writer) io.WriteCloser {
 		z := gzip.NewWriter(w)
 		z.Comment = "&email=a@b.c&"
 		return z
 	}, "email=x1")
 	disposition := "Content-Disposition: form-data; "
-	p := parse1(t, bodyPolicy)
+	p := mustParse(t, bodyPolicy)
 	for _, c := range []struct {
 		name, want string
 		headers    []string
@@ -114,33 +114,33 @@ func TestBodies(t *testing.T) {
 		{"JSON with a comment", "?", []string{json}, `/**/{"email":"a@b.c"}`},
 		{"a list", "-", []string{json}, `[{"email":"a@b.c"}]`},
 
-		{"multipart", "a@b.c", []string{mult}, multi("x|1", "email|A@b.c")},
-		{"multipart as .NET writes it", "a@b.c", []string{`Content-Type: multipart/form-data; boundary="b0undary"`}, multi("Content-Type: text/plain; charset=utf-8\r\nContent-Disposition: form-data; name=email|a@b.c")},
-		{"multipart as OkHttp writes it", "a@b.c", []string{mult}, multi(disposition + "name=\"email\"\r\nContent-Length: 5|a@b.c")},
-		{"multipart with a file", "a@b.c", []string{mult}, multi(disposition+`name="email"; filename="email.txt"; filename*=utf-8''email.txt|x1`, "email|a@b.c")},
-		{"multipart with a file without a name", "a@b.c", []string{mult}, multi(disposition + `name="email"; filename=""|a@b.c`)},
-		{"multipart, gzip", "a@b.c", []string{mult, gz}, gzipped(multi("email|a@b.c"))},
-		{"multipart without the field", "-", []string{mult}, multi("mail|a@b.c", "email|")},
-		{"multipart with a field twice", "?", []string{mult}, multi("email|x1", "email|a@b.c")},
-		{"multipart with a name in two ways", "?", []string{mult}, multi(disposition + `name=x; name*=utf-8''email|a@b.c`)},
-		{"multipart in base64", "?", []string{mult}, multi(disposition + "name=email\r\nContent-Transfer-Encoding: base64|YUBiLmM=")},
-		{"multipart with a folded line", "?", []string{mult}, multi("Content-Disposition: form-data;\r\n name=email|a@b.c")},
-		{"multipart with a lone line feed", "?", []string{mult}, strings.Replace(multi("x|1", "email|a@b.c"), "1\r\n", "1\n", 1)},
-		{"multipart behind other text", "?", []string{mult}, `{"email":"a@b.c"}` + "\r\n" + multi("email|x1")},
-		{"multipart with more behind it", "?", []string{mult}, multi("email|x1") + multi("email|a@b.c")},
-		{"multipart that is cut off", "?", []string{mult}, multi("email|a@b.c")[:60]},
-		{"multipart without a type", "?", nil, multi("email|a@b.c")},
+		{"multipart", "a@b.c", []string{mult}, multipartForm("x|1", "email|A@b.c")},
+		{"multipart as .NET writes it", "a@b.c", []string{`Content-Type: multipart/form-data; boundary="b0undary"`}, multipartForm("Content-Type: text/plain; charset=utf-8\r\nContent-Disposition: form-data; name=email|a@b.c")},
+		{"multipart as OkHttp writes it", "a@b.c", []string{mult}, multipartForm(disposition + "name=\"email\"\r\nContent-Length: 5|a@b.c")},
+		{"multipart with a file", "a@b.c", []string{mult}, multipartForm(disposition+`name="email"; filename="email.txt"; filename*=utf-8''email.txt|x1`, "email|a@b.c")},
+		{"multipart with a file without a name", "a@b.c", []string{mult}, multipartForm(disposition + `name="email"; filename=""|a@b.c`)},
+		{"multipart, gzip", "a@b.c", []string{mult, gz}, gzipped(multipartForm("email|a@b.c"))},
+		{"multipart without the field", "-", []string{mult}, multipartForm("mail|a@b.c", "email|")},
+		{"multipart with a field twice", "?", []string{mult}, multipartForm("email|x1", "email|a@b.c")},
+		{"multipart with a name in two ways", "?", []string{mult}, multipartForm(disposition + `name=x; name*=utf-8''email|a@b.c`)},
+		{"multipart in base64", "?", []string{mult}, multipartForm(disposition + "name=email\r\nContent-Transfer-Encoding: base64|YUBiLmM=")},
+		{"multipart with a folded line", "?", []string{mult}, multipartForm("Content-Disposition: form-data;\r\n name=email|a@b.c")},
+		{"multipart with a lone line feed", "?", []string{mult}, strings.Replace(multipartForm("x|1", "email|a@b.c"), "1\r\n", "1\n", 1)},
+		{"multipart behind other text", "?", []string{mult}, `{"email":"a@b.c"}` + "\r\n" + multipartForm("email|x1")},
+		{"multipart with more behind it", "?", []string{mult}, multipartForm("email|x1") + multipartForm("email|a@b.c")},
+		{"multipart that is cut off", "?", []string{mult}, multipartForm("email|a@b.c")[:60]},
+		{"multipart without a type", "?", nil, multipartForm("email|a@b.c")},
 		{"something without a type", "?", nil, "\x0b\x05\x80email"},
-		{"multipart without a boundary", "?", []string{"Content-Type: multipart/form-data"}, multi("email|a@b.c")},
-		{"multipart with two boundaries", "?", []string{mult + "; boundary=x"}, multi("email|a@b.c")},
+		{"multipart without a boundary", "?", []string{"Content-Type: multipart/form-data"}, multipartForm("email|a@b.c")},
+		{"multipart with two boundaries", "?", []string{mult + "; boundary=x"}, multipartForm("email|a@b.c")},
 		{"a part without a header", "?", []string{mult}, "--b0undary\r\n\r\nx\r\n--b0undary--"},
 	} {
 		want := "email=" + c.want + ": login 5/15m"
 		if c.want == "-" {
 			want = ""
 		}
-		r := ask(t, "POST /login", append(c.headers, "body "+c.body)...)
-		if got := plan1(t, p, r); got != want {
+		r := newRequest(t, "POST /login", append(c.headers, "body "+c.body)...)
+		if got := mustPlan(t, p, r); got != want {
 			t.Errorf("%s: planned %q, want %q", c.name, got, want)
 		}
 	}
@@ -148,9 +148,9 @@ func TestBodies(t *testing.T) {
 
 // Policies that read nothing from bodies do not pay for those that do.
 func TestBodiesThatNobodyReadsCostNothing(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { u: { header: X-User } }\nrules: { r: { key: [u, ip], limits: 1/1m } }\n")
+	p := mustParse(t, "name: p\nattributes: { u: { header: X-User } }\nrules: { r: { key: [u, ip], limits: 1/1m } }\n")
 	lines := map[string][]string{"X-User": {"7"}, "Content-Type": {"multipart/form-data; boundary=b0undary"}, "Content-Encoding": {"gzip"}}
-	r := &Request{Method: http.MethodPost, URI: "/", Header: func(n string) []string { return lines[n] }, Body: []byte(gzipped(multi("email|a@b.c")))}
+	r := &Request{Method: http.MethodPost, URI: "/", Header: func(n string) []string { return lines[n] }, Body: []byte(gzipped(multipartForm("email|a@b.c")))}
 	var plan Plan
 	if n := testing.AllocsPerRun(100, func() { p.Plan(r, t0, &plan) }); n > 0 {
 		t.Errorf("%v allocations, want 0", n)
@@ -159,7 +159,7 @@ func TestBodiesThatNobodyReadsCostNothing(t *testing.T) {
 
 // A dotted path selects a nested field, or a field whose name contains the dot.
 func TestJSONPath(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { k: { json: meta.key } }\nrules: { r: { key: [k], limits: 1/1m } }\n")
+	p := mustParse(t, "name: p\nattributes: { k: { json: meta.key } }\nrules: { r: { key: [k], limits: 1/1m } }\n")
 	for body, want := range map[string]string{
 		`{"meta":{"key":"a"}}`: "k=a",
 		"\n{ \"x\": {\"key\":\"b\"}, \"Meta\" : { \"KEY\" : 7.0 } }": "k=7",
@@ -178,7 +178,7 @@ func TestJSONPath(t *testing.T) {
 		`{"meta":"key"}`:                       "",
 		`{"meta":{}}`:                          "",
 	} {
-		if got, _, _ := strings.Cut(plan1(t, p, ask(t, "POST /", "body "+body)), ": "); got != want {
+		if got, _, _ := strings.Cut(mustPlan(t, p, newRequest(t, "POST /", "body "+body)), ": "); got != want {
 			t.Errorf("%s: counted by %q, want %q", body, got, want)
 		}
 	}

@@ -52,7 +52,7 @@ func peeked(p *Policy, caller string) string {
 }
 
 func TestPeeksOfACaller(t *testing.T) {
-	p := parse1(t, callersPolicy)
+	p := mustParse(t, callersPolicy)
 	for typed, want := range map[string]string{
 		"user=7":                        "user=7: all 5/1m; user=7: all 50/1h; user=7: paid 8/1m",
 		"user=42":                       "user=42: all 1000/1m; user=42: paid 8/1m",
@@ -92,7 +92,7 @@ func TestPeeksOfACaller(t *testing.T) {
 
 // A key that `stint policy key` prints is a caller, and stands for itself.
 func TestKeysAreCallers(t *testing.T) {
-	p := parse1(t, callersPolicy)
+	p := mustParse(t, callersPolicy)
 	long := strings.Repeat("x", callers.MaxPart+1)
 	for _, o := range []TryOptions{
 		{URL: "/", From: netip.MustParseAddr("2001:db8:8::1")}, {URL: "/"},
@@ -118,7 +118,7 @@ func TestKeysAreCallers(t *testing.T) {
 }
 
 func FuzzPeeks(f *testing.F) {
-	p := parse1(f, callersPolicy)
+	p := mustParse(f, callersPolicy)
 	for _, s := range []string{"user=7", `user="\x`, `user="a",`, "ip=::/0", "ip=", "=", ",", `token="s",email=`} {
 		f.Add(s)
 	}

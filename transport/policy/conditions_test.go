@@ -55,13 +55,13 @@ func TestConditions(t *testing.T) {
 		// An unreadable value may be anything.
 		{"kind: batch", map[string]bool{`body {"kind":"batch"}`: true, `body {"kind":"one"}`: false, large: true, `body {"kind":"one","kind":"batch"}`: true}},
 	} {
-		p := parse1(t, strings.Replace(conditioned, "%s", c.when, 1))
+		p := mustParse(t, strings.Replace(conditioned, "%s", c.when, 1))
 		for sent, want := range c.applies {
-			r := ask(t, "GET /?"+sent)
+			r := newRequest(t, "GET /?"+sent)
 			if strings.Contains(sent, " ") {
-				r = ask(t, "GET /", sent)
+				r = newRequest(t, "GET /", sent)
 			}
-			if got := plan1(t, p, r) != ""; got != want {
+			if got := mustPlan(t, p, r) != ""; got != want {
 				t.Errorf("when: { %s } with %.60q: applies %v, want %v", c.when, sent, got, want)
 			}
 		}
@@ -69,8 +69,8 @@ func TestConditions(t *testing.T) {
 }
 
 // The most specific matching override applies. One without a wildcard precedes those with one.
-func TestOverridesByStarAndNetwork(t *testing.T) {
-	p := parse1(t, `
+func TestOverridesByWildcardAndNetwork(t *testing.T) {
+	p := mustParse(t, `
 name: p
 client_ip: { trusted_proxies: [] }
 attributes: { user: { header: X-User }, token: { bearer: Authorization } }
@@ -93,11 +93,11 @@ rules:
 		{"", "192.0.2.1", "30/1m"}, {"", "192.0.2.7", "31/1m"}, {"", "2001:db8:6::1", "32/1m"}, {"", "2001:db8:5:7::1", "33/1m"}, {"", "203.0.113.1", "5/1m"},
 		{"zed", "192.0.2.7", "31/1m"}, // an exact name precedes a wildcard
 	} {
-		r := ask(t, "GET /", "from "+c.from)
+		r := newRequest(t, "GET /", "from "+c.from)
 		if c.user != "" {
-			r = ask(t, "GET /", "from "+c.from, "X-User: "+c.user)
+			r = newRequest(t, "GET /", "from "+c.from, "X-User: "+c.user)
 		}
-		if got := plan1(t, p, r); !strings.HasSuffix(got, " "+c.want) {
+		if got := mustPlan(t, p, r); !strings.HasSuffix(got, " "+c.want) {
 			t.Errorf("%s from %s: %s, want %s", c.user, c.from, got, c.want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestContents(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes:
   user: [{ header: x-user-id }, { cookie: sid }]
@@ -44,7 +44,7 @@ func TestReadsHost(t *testing.T) {
 		{"{ exempt: api.example.com/search, limits: 5/1m }", true},
 		{"{ cost: { api.example.com/search: 5 }, limits: 5/1m }", true},
 	} {
-		if got := parse1(t, "name: p\nkey: [ip]\nrules:\n  one: "+c.rule).ReadsHost(); got != c.want {
+		if got := mustParse(t, "name: p\nkey: [ip]\nrules:\n  one: "+c.rule).ReadsHost(); got != c.want {
 			t.Errorf("rule %s reads the host: %v, want %v", c.rule, got, c.want)
 		}
 	}

@@ -21,7 +21,7 @@ func inUTF16(order binary.AppendByteOrder, s string) []byte {
 func TestSavedByWindows(t *testing.T) {
 	for _, name := range append(ExampleNames(), "init") {
 		saved := string(mustExample(name)) + "# 😀 ü\n"
-		want := parse1(t, saved)
+		want := mustParse(t, saved)
 		for how, src := range map[string][]byte{
 			"a byte order mark": []byte("\ufeff" + saved), "CRLF": []byte(strings.ReplaceAll(saved, "\n", "\r\n")),
 			"UTF-16LE": inUTF16(binary.LittleEndian, "\ufeff"+saved), "UTF-16BE": inUTF16(binary.BigEndian, "\ufeff"+saved),

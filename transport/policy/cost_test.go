@@ -31,7 +31,7 @@ func hitsOf(t *testing.T, p *Policy, r *Request) string {
 // A caller cannot lower its cost by a value that only the application understands.
 func TestCostIsReadStrictly(t *testing.T) {
 	source := func(cost string) *Policy {
-		return parse1(t, "name: p\nkey: [ip]\nrules: { r: { cost: { "+cost+" }, limits: [5000/1m, 90000/1d] } }\n")
+		return mustParse(t, "name: p\nkey: [ip]\nrules: { r: { cost: { "+cost+" }, limits: [5000/1m, 90000/1d] } }\n")
 	}
 	json := source("json: max_tokens, default: 1000")
 	bounded := source("json: max_tokens, default: 1000, max: 4096")
@@ -60,11 +60,11 @@ func TestCostIsReadStrictly(t *testing.T) {
 		{bounded, `body {"max_tokens":812}`, 812}, {bounded, `body {"max_tokens":6000}`, 4096}, {bounded, `body {"max_tokens":-1}`, 4096}, {bounded, `body {}`, 1000},
 	} {
 		want := fmt.Sprintf("r 5000/1m × %d, r 90000/1d × %d", c.want, c.want)
-		if got := hitsOf(t, c.p, ask(t, "GET /", c.sent)); got != want {
+		if got := hitsOf(t, c.p, newRequest(t, "GET /", c.sent)); got != want {
 			t.Errorf("%.60q: %s, want %s", c.sent, got, want)
 		}
 	}
-	if got := hitsOf(t, header, ask(t, "GET /", "X-Cost: 1", "X-Cost: 9")); !strings.HasSuffix(got, "× 5000") {
+	if got := hitsOf(t, header, newRequest(t, "GET /", "X-Cost: 1", "X-Cost: 9")); !strings.HasSuffix(got, "× 5000") {
 		t.Errorf("two different costs give %s, want 5000 hits", got)
 	}
 }
@@ -82,7 +82,7 @@ rules:
 
 // Rules with one key may have different costs. Each limit is charged its own, all or nothing.
 func TestEachLimitHasItsOwnCost(t *testing.T) {
-	p := parse1(t, tokens)
+	p := mustParse(t, tokens)
 	for _, c := range []struct{ request, body, want string }{
 		{"GET /", "", "requests 60/1m × 1, all-day 5000/1d × 1, tokens 100000/1m × 1000"},
 		{"GET /", `{"max_tokens":1}`, "requests 60/1m × 1, tokens 100000/1m × 1, all-day 5000/1d × 1"},
@@ -90,19 +90,19 @@ func TestEachLimitHasItsOwnCost(t *testing.T) {
 		{"GET /search", "", "requests 60/1m × 1, all-day 5000/1d × 1, tokens 100000/1m × 1000, searches 100/1m × 5, hourly 300/1h × 5"},
 		{"GET /search", `{"max_tokens":5}`, "requests 60/1m × 1, all-day 5000/1d × 1, tokens 100000/1m × 5, searches 100/1m × 5, hourly 300/1h × 5"},
 	} {
-		if got := hitsOf(t, p, ask(t, c.request, "body "+c.body)); got != c.want {
+		if got := hitsOf(t, p, newRequest(t, c.request, "body "+c.body)); got != c.want {
 			t.Errorf("%s %s: %s, want %s", c.request, c.body, got, c.want)
 		}
 	}
 	s := newSession(t, p)
-	big := ask(t, "GET /", `body {"max_tokens":30000}`)
+	big := newRequest(t, "GET /", `body {"max_tokens":30000}`)
 	if a := s.admits(3, big); a.Rule != "tokens" || headerOf(a, "Retry-After") != "60" {
 		t.Errorf("denied by %s for %s s, want tokens for 60 s", a.Rule, headerOf(a, "Retry-After"))
 	}
 	for range 30 {
 		s.send(1, big) // denied: it must not use up the 60 requests
 	}
-	if a := s.admits(57, ask(t, "GET /", `body {"max_tokens":10}`)); a.Rule != "requests" {
+	if a := s.admits(57, newRequest(t, "GET /", `body {"max_tokens":10}`)); a.Rule != "requests" {
 		t.Errorf("denied by %s, want requests", a.Rule)
 	}
 }
@@ -118,8 +118,8 @@ func TestCostUnderAnotherName(t *testing.T) {
 		{"json", "/", `{"rows":7}`, 7}, {"json", "/", `{"Rows":7}`, 100}, {"json", "/", `{"Rows":700}`, 700},
 		{"form", "/", "rows=7", 7}, {"form", "/", "rows[]=7", 100}, {"form", "/", "+rows=700", 700},
 	} {
-		p := parse1(t, "name: p\nkey: [ip]\nrules: { r: { cost: { "+c.kind+": rows, default: 100 }, limits: 5000/1m } }\n")
-		if got := hitsOf(t, p, ask(t, "POST "+c.uri, "body "+c.body)); got != fmt.Sprintf("r 5000/1m × %d", c.want) {
+		p := mustParse(t, "name: p\nkey: [ip]\nrules: { r: { cost: { "+c.kind+": rows, default: 100 }, limits: 5000/1m } }\n")
+		if got := hitsOf(t, p, newRequest(t, "POST "+c.uri, "body "+c.body)); got != fmt.Sprintf("r 5000/1m × %d", c.want) {
 			t.Errorf("%s %s %s: %s, want %d", c.kind, c.uri, c.body, got, c.want)
 		}
 	}
@@ -127,7 +127,7 @@ func TestCostUnderAnotherName(t *testing.T) {
 
 // Requests with different costs may share one counter.
 func TestCostsByPattern(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 key: [ip]
 rules: { points: { cost: { GET /search: 5, "POST,DELETE /": 2, POST /exports/: 20 }, limits: 100/1m } }
@@ -136,20 +136,20 @@ rules: { points: { cost: { GET /search: 5, "POST,DELETE /": 2, POST /exports/: 2
 		"GET /": 1, "GET /search": 5, "GET /search?q=1": 5, "POST /search": 2, "POST /exports/7": 20, "DELETE /exports/7": 2,
 		"POST /exports%2f7": 20, "POST /x/..%2fexports/7": 20, // the highest of all readings
 	} {
-		if got := hitsOf(t, p, ask(t, request)); got != fmt.Sprintf("points 100/1m × %d", want) {
+		if got := hitsOf(t, p, newRequest(t, request)); got != fmt.Sprintf("points 100/1m × %d", want) {
 			t.Errorf("%s: %s, want %d", request, got, want)
 		}
 	}
-	cheap := parse1(t, "name: p\nkey: [ip]\nrules: { r: { cost: { GET /static/: 1, default: 20 }, limits: 100/1m } }\n")
+	cheap := mustParse(t, "name: p\nkey: [ip]\nrules: { r: { cost: { GET /static/: 1, default: 20 }, limits: 100/1m } }\n")
 	for _, request := range []string{"GET /exports/..%2fstatic/7", "GET /exports/..;/static/7", "GET /static/../exports"} {
-		if got := hitsOf(t, cheap, ask(t, request)); got != "r 100/1m × 20" {
+		if got := hitsOf(t, cheap, newRequest(t, request)); got != "r 100/1m × 20" {
 			t.Errorf("%s: %s, but some routers do not read it as a cheap path", request, got)
 		}
 	}
 	s := newSession(t, p)
-	s.send(3, ask(t, "POST /exports/"))
-	s.send(30, ask(t, "GET /"))
-	s.admits(2, ask(t, "GET /search"))
+	s.send(3, newRequest(t, "POST /exports/"))
+	s.send(30, newRequest(t, "GET /"))
+	s.admits(2, newRequest(t, "GET /search"))
 	if got := p.Summary(); !strings.Contains(got, "100/1m; costs 5 for GET /search, 2 for POST,DELETE /, 20 for POST /exports/, else 1\n") {
 		t.Errorf("Summary() = %s\nwant the cost of each pattern", got)
 	}
@@ -157,10 +157,10 @@ rules: { points: { cost: { GET /search: 5, "POST,DELETE /": 2, POST /exports/: 2
 
 // An integration may multiply a plan's cost.
 func TestTimes(t *testing.T) {
-	p := parse1(t, tokens)
+	p := mustParse(t, tokens)
 	for _, c := range []struct{ times, one, thousand int64 }{{1, 1, 1000}, {0, 0, 0}, {3, 3, 3000}, {-2, -2, -2000}, {transport.MaxHits, transport.MaxHits, transport.MaxHits}, {-transport.MaxHits, -transport.MaxHits, -transport.MaxHits}} {
 		var plan Plan
-		if err := p.Plan(ask(t, "GET /"), t0, &plan); err != nil {
+		if err := p.Plan(newRequest(t, "GET /"), t0, &plan); err != nil {
 			t.Fatal(err)
 		}
 		plan.Times(c.times)
@@ -179,13 +179,13 @@ func TestCostsAreBounded(t *testing.T) {
 		fmt.Fprintf(&b, "  r%d: { match: /x, cost: %d, limits: 1000/1m }\n", i, i+1)
 	}
 	var plan Plan
-	if err := parse1(t, b.String()).Plan(ask(t, "GET /x"), t0, &plan); err != ErrLimits || len(plan.Checks) != bucket.MaxWants {
+	if err := mustParse(t, b.String()).Plan(newRequest(t, "GET /x"), t0, &plan); err != ErrLimits || len(plan.Checks) != bucket.MaxWants {
 		t.Errorf("Plan() = %v with %d checks, want ErrLimits and the maximum number", err, len(plan.Checks))
 	}
 }
 
 func TestPlanWithCostsAllocatesNothing(t *testing.T) {
-	p := parse1(t, strings.Replace(tokens, "json: max_tokens", "header: X-Cost", 1)+"exempt: [GET /healthz, { ip: 203.0.113.0/24 }]\n")
+	p := mustParse(t, strings.Replace(tokens, "json: max_tokens", "header: X-Cost", 1)+"exempt: [GET /healthz, { ip: 203.0.113.0/24 }]\n")
 	lines := map[string][]string{"X-Cost": {"812.5"}}
 	r := &Request{Method: "GET", URI: "/search", Peer: netip.MustParseAddr("10.0.0.1"), Header: func(n string) []string { return lines[n] }}
 	var plan Plan
@@ -200,7 +200,7 @@ func TestPlanWithCostsAllocatesNothing(t *testing.T) {
 }
 
 func TestCostsAreExplained(t *testing.T) {
-	p := parse1(t, tokens)
+	p := mustParse(t, tokens)
 	var b strings.Builder
 	if err := Explain(p, TryOptions{URL: "/search", Body: []byte(`{"max_tokens":812}`), Header: http.Header{}, Now: time.UnixMicro(int64(t0))}, &b); err != nil {
 		t.Fatal(err)

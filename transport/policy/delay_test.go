@@ -16,7 +16,7 @@ rules:
 
 // Every command shows the delay and the quota page.
 func TestDelayAndQuotaPageAreExplained(t *testing.T) {
-	p := parse1(t, delayed)
+	p := mustParse(t, delayed)
 	var b strings.Builder
 	for _, o := range []TryOptions{{URL: "/items"}, {URL: "/rate_limit"}} {
 		if err := Try(p, o, &b); err != nil {
@@ -50,7 +50,7 @@ func TestDelayAndQuotaPageAreExplained(t *testing.T) {
 	if t.Failed() {
 		t.Log(got)
 	}
-	if without := parse1(t, strings.NewReplacer(", delay: 300ms", "", "quota_page: /rate_limit\n", "").Replace(delayed)); without.Digest() == p.Digest() {
+	if without := mustParse(t, strings.NewReplacer(", delay: 300ms", "", "quota_page: /rate_limit\n", "").Replace(delayed)); without.Digest() == p.Digest() {
 		t.Error("Digest() did not change, want it to cover delay and quota_page")
 	}
 }

@@ -14,11 +14,11 @@ func described(t testing.TB, p *Policy, descriptor string) string {
 		t.Fatal(err)
 	}
 	r := OfDescriptor(entries)
-	return plan1(t, p, &r)
+	return mustPlan(t, p, &r)
 }
 
 func TestDescriptors(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: messaging
 attributes:
   api_key: { descriptor: x-api-key, secret: true }
@@ -63,12 +63,12 @@ rules:
 		}
 	}
 	// A request by HTTP has no descriptor.
-	wantPlan(t, p, ask(t, "GET /files/a"), "")
+	wantPlan(t, p, newRequest(t, "GET /files/a"), "")
 }
 
 // A rule without a descriptor counts by the entries as it counts by attributes.
 func TestEntriesAreAttributes(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: api
 client_ip: { trusted_proxies: [private] }
 attributes: { user: [{ header: X-User-Id }, { descriptor: x-user }] }
@@ -96,7 +96,7 @@ rules:
 
 // A check by attributes has no order. It reaches the rule with the same entries, under the same key.
 func TestDescriptorByAttributes(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: a
 rules:
   ab:   { descriptor: [a, b], limits: 1/1m }
@@ -115,17 +115,17 @@ rules:
 		{map[string]string{"b": "2"}, ""},
 		{map[string]string{"x": "2"}, ""},
 	} {
-		if got := plan1(t, p, &Request{Attributes: c.attributes}); got != c.want {
+		if got := mustPlan(t, p, &Request{Attributes: c.attributes}); got != c.want {
 			t.Errorf("%v: planned\n     %s\nwant %s", c.attributes, got, c.want)
 		}
 	}
-	if got, want := plan1(t, p, &Request{Method: "GET", URI: "/x", Attributes: map[string]string{"x": ""}}), `method=GET,path="/x": path 4/1m`; got != want {
+	if got, want := mustPlan(t, p, &Request{Method: "GET", URI: "/x", Attributes: map[string]string{"x": ""}}), `method=GET,path="/x": path 4/1m`; got != want {
 		t.Errorf("planned %s, want %s", got, want)
 	}
 }
 
 func TestReplaces(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: a
 rules:
   read: { descriptor: [kind=read, user], limits: 5/1s }
@@ -161,7 +161,7 @@ rules:
 
 // The key of a descriptor leads back to its rule, for explanations and for operators.
 func TestPeeksOfDescriptor(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: a
 attributes: { k: { descriptor: k, secret: true } }
 rules:

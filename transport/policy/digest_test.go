@@ -44,13 +44,13 @@ rules:
 const digestOfEverything = 0x4ae09499fc578874
 
 func TestDigestIsTheSameInEveryRelease(t *testing.T) {
-	if got := parse1(t, everything).Digest(); got != digestOfEverything {
-		t.Errorf("digest %#x, want %#x, of\n%s", got, uint64(digestOfEverything), parse1(t, everything).canonicalText())
+	if got := mustParse(t, everything).Digest(); got != digestOfEverything {
+		t.Errorf("digest %#x, want %#x, of\n%s", got, uint64(digestOfEverything), mustParse(t, everything).canonicalText())
 	}
 }
 
 func TestDigestIsOfTheMeaning(t *testing.T) {
-	want := parse1(t, everything).Digest()
+	want := mustParse(t, everything).Digest()
 	for _, c := range [][2]string{
 		{"name: shop", "name: 'shop' # ours"},
 		{"client_ip: { trusted_proxies: [10.0.0.0/8], headers: [X-Real-Ip], ipv6_prefix: 56 }", "client_ip: { ipv6_prefix: /56, headers: x-real-ip, trusted_proxies: 10.1.2.3/8 }"},
@@ -63,8 +63,8 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 		{"203.0.113.0/24, user: 42", "203.0.113.9/24, user: '42'"},
 		{"until: 2099-06-30", "until: 2099-07-01T02:00:00+02:00"},
 	} {
-		if src := replaced(t, c[0], c[1]); parse1(t, src).Digest() != want {
-			t.Errorf("%s instead of %s changed the digest, want no change:\n%s", c[1], c[0], parse1(t, src).canonicalText())
+		if src := replaced(t, c[0], c[1]); mustParse(t, src).Digest() != want {
+			t.Errorf("%s instead of %s changed the digest, want no change:\n%s", c[1], c[0], mustParse(t, src).canonicalText())
 		}
 	}
 	// The order of rules and attributes makes no difference, and so neither do the internal numbers
@@ -73,7 +73,7 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 	all, login, _ := strings.Cut(rules, "  login:")
 	src := strings.Replace(head, "  plan: { header: X-Plan }\n", "", 1)
 	src = strings.Replace(src, "attributes:\n", "attributes:\n  plan: { header: X-Plan }\n", 1)
-	if parse1(t, src+"rules:\n  login:"+login+all).Digest() != want {
+	if mustParse(t, src+"rules:\n  login:"+login+all).Digest() != want {
 		t.Error("the order of rules and attributes makes a difference")
 	}
 }
@@ -125,10 +125,10 @@ func TestDigestHasEveryField(t *testing.T) {
 	for _, field := range []string{"tables", "table", "by", "column"} {
 		changes[field] = [][2]string{} // TestTablesCountForTheDigest
 	}
-	was := parse1(t, everything).Digest()
+	was := mustParse(t, everything).Digest()
 	for field, list := range changes {
 		for _, c := range list {
-			if parse1(t, replaced(t, c[0], c[1])).Digest() == was {
+			if mustParse(t, replaced(t, c[0], c[1])).Digest() == was {
 				t.Errorf("%s: %q for %q makes no difference", field, c[1], c[0])
 			}
 		}

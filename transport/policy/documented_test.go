@@ -83,7 +83,7 @@ func passing(t *testing.T, p *Policy, request string) (passes, by string) {
 		}
 		more = append(more, s)
 	}
-	r := ask(t, strings.Trim(spans[0], "`"), more...)
+	r := newRequest(t, strings.Trim(spans[0], "`"), more...)
 	trial := newTrial(p, now)
 	for n := range 6000 {
 		if err := trial.evaluate(r, true); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // At the edge, spoofed headers never let more requests through, under any policy. Headers from a trusted proxy are honored.
-func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
+func TestSpoofedHeadersGainNothing(t *testing.T) {
 	pick := func(of ...string) string { return of[rand.IntN(len(of))] }
 	invented := func() []string {
 		headers := []string{"X-Plan: " + pick("a", "b"), "X-User: " + pick("a", "b", "c", "d"), "X-Size: " + pick("1", "9"), "X-Plan: " + pick("a", "b")}
@@ -36,7 +36,7 @@ func TestNobodyGetsMoreByInventedHeaders(t *testing.T) {
 		passes := func(from string, headers func() []string) (passed int) {
 			trial := newTrial(p, t0)
 			for range 12 {
-				r := ask(t, "GET /", append(headers(), "from "+from)...)
+				r := newRequest(t, "GET /", append(headers(), "from "+from)...)
 				r.Edge = true
 				if err := trial.evaluate(r, false); err != nil {
 					t.Fatal(err)

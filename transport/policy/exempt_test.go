@@ -25,7 +25,7 @@ rules:
 // What is exempt from the policy is counted by no rule. What is exempt from a rule is counted by
 // the others.
 func TestExempt(t *testing.T) {
-	p := parse1(t, exemptions)
+	p := mustParse(t, exemptions)
 	all, key := "ip=192.0.2.1: all 10/1m", "X-API-Key: k"
 	for _, c := range []struct {
 		request string
@@ -53,7 +53,7 @@ func TestExempt(t *testing.T) {
 		{"GET /status%2f..%2fadmin", nil, all},
 		{"GET /files/..%2fadmin", nil, all},
 	} {
-		if got := plan1(t, p, ask(t, c.request, c.more...)); got != c.want {
+		if got := mustPlan(t, p, newRequest(t, c.request, c.more...)); got != c.want {
 			t.Errorf("%s %v: planned %q, want %q", c.request, c.more, got, c.want)
 		}
 	}
@@ -61,7 +61,7 @@ func TestExempt(t *testing.T) {
 
 // `otherwise` with `limits: unlimited` ends the list of rules, for all requests or for some.
 func TestTheRestIsUnlimited(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 key: [ip]
 rules:
@@ -69,26 +69,26 @@ rules:
   office: { match: otherwise, when: { ip: 203.0.113.0/24 }, limits: unlimited }
   rest: { match: otherwise, limits: 1/1m }
 `)
-	wantPlan(t, p, ask(t, "GET /a", "from 203.0.113.9"), "ip=203.0.113.9: a 5/1m")
-	wantPlan(t, p, ask(t, "GET /b", "from 203.0.113.9"), "")
-	wantPlan(t, p, ask(t, "GET /b"), "ip=192.0.2.1: rest 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /a", "from 203.0.113.9"), "ip=203.0.113.9: a 5/1m")
+	wantPlan(t, p, newRequest(t, "GET /b", "from 203.0.113.9"), "")
+	wantPlan(t, p, newRequest(t, "GET /b"), "ip=192.0.2.1: rest 1/1m")
 }
 
 // A whole address block is free, with a token and without. This is the policy of an office that is
 // never limited.
 func TestExemptRequestsAreNeverDenied(t *testing.T) {
-	p := parse1(t, exemptions)
+	p := mustParse(t, exemptions)
 	s := newSession(t, p)
-	for _, r := range []*Request{ask(t, "GET /", "from 203.0.113.9"), ask(t, "GET /", "from 203.0.113.9", "X-API-Key: k"), ask(t, "OPTIONS /login")} {
+	for _, r := range []*Request{newRequest(t, "GET /", "from 203.0.113.9"), newRequest(t, "GET /", "from 203.0.113.9", "X-API-Key: k"), newRequest(t, "OPTIONS /login")} {
 		if a := s.send(50, r); !a.Allowed || len(a.Headers) > 0 {
 			t.Errorf("%s from %v: allowed %v, headers %v; want allowed without headers", r.URI, r.Peer, a.Allowed, a.Headers)
 		}
 	}
-	s.admits(5, ask(t, "POST /login"))
+	s.admits(5, newRequest(t, "POST /login"))
 }
 
 func TestExemptIsExplained(t *testing.T) {
-	p := parse1(t, exemptions)
+	p := mustParse(t, exemptions)
 	explain := func(method, url string, header http.Header) string {
 		var b bytes.Buffer
 		if err := Explain(p, TryOptions{Method: method, URL: url, Header: header, Now: time.UnixMicro(int64(t0))}, &b); err != nil {

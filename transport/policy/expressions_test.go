@@ -21,7 +21,7 @@ attributes:
 // plannedUnder returns the checks of a request under one rule.
 func plannedUnder(t *testing.T, rule string, r *Request) *Plan {
 	t.Helper()
-	p := parse1(t, expressionHead+"rules: { r: { limits: 1000000/1m, "+rule+" } }")
+	p := mustParse(t, expressionHead+"rules: { r: { limits: 1000000/1m, "+rule+" } }")
 	plan := new(Plan)
 	if err := p.Plan(r, t0, plan); err != nil {
 		t.Fatal(err)
@@ -32,13 +32,13 @@ func plannedUnder(t *testing.T, rule string, r *Request) *Plan {
 func expressionRequest(t *testing.T, sent string) *Request {
 	switch {
 	case sent == "" || sent[0] == '?':
-		return ask(t, "POST /a"+sent)
+		return newRequest(t, "POST /a"+sent)
 	case sent[0] == '{' || sent[0] == '[':
-		r := ask(t, "POST /a", "Content-Type: application/json")
+		r := newRequest(t, "POST /a", "Content-Type: application/json")
 		r.Stream = request.WholeBody(sent)
 		return r
 	}
-	return ask(t, "POST /a", sent)
+	return newRequest(t, "POST /a", sent)
 }
 
 var longPrompt = `{"prompt":"` + strings.Repeat(`é\n\ud83d\ude00x`, 17_500) + `"}`
@@ -153,8 +153,8 @@ func TestSpoofedHeadersGainNothingInExpressions(t *testing.T) {
 		`cost: { answer: { expr: 'response.json.n * int(weight)' } }`,
 	} {
 		for peer, wantFull := range map[string]bool{"192.0.2.1": true, "10.0.0.1": false} {
-			s := newSession(t, parse1(t, expressionHead+"rules: { r: { limits: 100/1m, "+rule+" } }"))
-			r := ask(t, "GET /", "X-Plan: pro", "from "+peer)
+			s := newSession(t, mustParse(t, expressionHead+"rules: { r: { limits: 100/1m, "+rule+" } }"))
+			r := newRequest(t, "GET /", "X-Plan: pro", "from "+peer)
 			r.Edge = true
 			run, a := s.begin(r)
 			cost := int64(0)
@@ -190,9 +190,9 @@ func TestAdviceOnExpressions(t *testing.T) {
 }
 
 func TestResponsesWithoutAFigureAreCounted(t *testing.T) {
-	s := newSession(t, parse1(t, jobs))
+	s := newSession(t, mustParse(t, jobs))
 	for _, body := range []string{`{"usage":{"total_tokens":7}}`, `{}`} {
-		r, _ := s.begin(ask(t, "POST /chat", `body {"max_tokens":1}`))
+		r, _ := s.begin(newRequest(t, "POST /chat", `body {"max_tokens":1}`))
 		r.end(200, body)
 	}
 	if got := s.p.RuleStats()[1]; got.Estimated != 1 || got.Settled != 107 {

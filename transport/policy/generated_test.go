@@ -52,7 +52,7 @@ func TestGeneratedPolicies(t *testing.T) {
 			continue
 		}
 		used++
-		again := parse1(t, src)
+		again := mustParse(t, src)
 		if again.Digest() != p.Digest() || again.Summary() != p.Summary() {
 			t.Fatalf("%s\nhas another meaning when it is read again", src)
 		}

@@ -18,7 +18,7 @@ import (
 // wants it.
 const t0 = bucket.Instant(1612196901 * 1e6)
 
-func parse1(t testing.TB, src string) *Policy {
+func mustParse(t testing.TB, src string) *Policy {
 	t.Helper()
 	p, ps := ParseAt(time.UnixMicro(int64(t0)), "p.yaml", []byte(src))
 	if ps.Err() {
@@ -33,11 +33,11 @@ func example(t testing.TB, name string) *Policy {
 	if !ok {
 		t.Fatalf("no example %s", name)
 	}
-	return parse1(t, string(src))
+	return mustParse(t, string(src))
 }
 
 // newRequest builds a request from `METHOD URI` and headers such as `Name: value`. `from ADDRESS` sets the peer, and `body TEXT` the body.
-func ask(t testing.TB, line string, more ...string) *Request {
+func newRequest(t testing.TB, line string, more ...string) *Request {
 	t.Helper()
 	method, uri, ok := strings.Cut(line, " ")
 	if !ok {
@@ -63,7 +63,7 @@ func ask(t testing.TB, line string, more ...string) *Request {
 }
 
 // mustPlan returns a request's plan as text: `key: rule limit, rule limit; key: …`.
-func plan1(t testing.TB, p *Policy, r *Request) string {
+func mustPlan(t testing.TB, p *Policy, r *Request) string {
 	t.Helper()
 	var plan Plan
 	if err := p.Plan(r, t0, &plan); err != nil {
@@ -86,13 +86,13 @@ func planText(plan *Plan) string {
 
 func wantPlan(t *testing.T, p *Policy, r *Request, want string) {
 	t.Helper()
-	if got := plan1(t, p, r); got != want {
+	if got := mustPlan(t, p, r); got != want {
 		t.Errorf("%s %s: planned\n     %s\nwant %s", r.Method, r.URI, got, want)
 	}
 }
 
 // mustRender renders decisions and returns the response as HTTP text.
-func render1(t testing.TB, p *Policy, r *Request, now bucket.Instant, decisions ...transport.Decision) string {
+func mustRender(t testing.TB, p *Policy, r *Request, now bucket.Instant, decisions ...transport.Decision) string {
 	t.Helper()
 	var plan Plan
 	var a Answer
@@ -119,7 +119,7 @@ func deniedBy(by int, limit uint32, retry time.Duration) (d transport.Decision) 
 	return d
 }
 
-func nobody(allowed bool) (d transport.Decision) {
+func undecided(allowed bool) (d transport.Decision) {
 	d.Allowed = allowed
 	d.By = -1
 	d.Via = transport.ViaUnavailable

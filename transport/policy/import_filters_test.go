@@ -27,7 +27,7 @@ func importEnvoy(t *testing.T, envoy, service string) (*Policy, string) {
 	for _, p := range ps.Of(Warning) {
 		warnings = append(warnings, p.Message)
 	}
-	return parse1(t, string(out)), strings.Join(warnings, "\n")
+	return mustParse(t, string(out)), strings.Join(warnings, "\n")
 }
 
 // countsOf returns the counts of the limits that apply to a request, such as "1 2".
@@ -35,7 +35,7 @@ func countsOf(t *testing.T, p *Policy, request string) string {
 	t.Helper()
 	parts := strings.Split(request, "|")
 	var counts []string
-	for _, limit := range limitsOf(t, p, ask(t, parts[0], parts[1:]...)) {
+	for _, limit := range limitsOf(t, p, newRequest(t, parts[0], parts[1:]...)) {
 		count, _, _ := strings.Cut(limit, "/")
 		counts = append(counts, count)
 	}

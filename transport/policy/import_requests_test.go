@@ -110,14 +110,14 @@ func TestImportRoutes(t *testing.T) {
 		if more != "" {
 			headers = strings.Split(more, "|")
 		}
-		got := limitsOf(t, byRequest, ask(t, line, headers...))
+		got := limitsOf(t, byRequest, newRequest(t, line, headers...))
 		slices.Sort(got)
 		slices.Sort(want)
 		if !slices.Equal(got, want) {
 			t.Errorf("%s has %q, and Envoy's descriptors %q", c.request, got, want)
 		}
 	}
-	s, chat := newSession(t, byRequest), ask(t, "POST /models/m1:generate", "X-Org: 7")
+	s, chat := newSession(t, byRequest), newRequest(t, "POST /models/m1:generate", "X-Org: 7")
 	job, _ := s.begin(chat)
 	s.m.Check(&transport.Request{Checks: job.Settle(200, http.Header{"X-Tokens": {"50"}}.Values)})
 	if s.send(1, chat).Allowed {
@@ -168,9 +168,9 @@ func TestImportedRoutesFreeNothingThatEnvoyLimits(t *testing.T) {
 			t.Errorf("%s\nwant a warning of %q, got: %s", c.hosts, c.warns, text(ps))
 			continue
 		}
-		p := parse1(t, string(out))
+		p := mustParse(t, string(out))
 		for _, path := range slices.Concat(c.limited, c.free) {
-			if got, want := len(limitsOf(t, p, ask(t, "GET "+path))) > 0, slices.Contains(c.limited, path); got != want {
+			if got, want := len(limitsOf(t, p, newRequest(t, "GET "+path))) > 0, slices.Contains(c.limited, path); got != want {
 				t.Errorf("%s\n%s is limited: %v, want %v", c.hosts, path, got, want)
 			}
 		}

@@ -24,7 +24,7 @@ rules:
 			t.Fatalf("want no errors, got:\n%s", text(ps))
 		}
 		var plan Plan
-		if err := p.Plan(ask(t, "GET /", "X-Api-Key: abc123"), t0, &plan); err != nil || len(plan.Checks) != 2 || plan.Checks[0].Limits[0].Text != "5/1m" {
+		if err := p.Plan(newRequest(t, "GET /", "X-Api-Key: abc123"), t0, &plan); err != nil || len(plan.Checks) != 2 || plan.Checks[0].Limits[0].Text != "5/1m" {
 			t.Errorf("with the hash key %q: %s", hashKey, planText(&plan))
 		}
 		if got := string(plan.Checks[0].Key); hashKey == "" && got != "k=sha256:6ca13d52ca70c883" {

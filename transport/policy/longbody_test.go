@@ -22,7 +22,7 @@ func (c counter) Write(b []byte) (int, error) { c.read += len(b); return len(b),
 
 // A long body is read only as far as the rules need.
 func TestLongBodies(t *testing.T) {
-	p := parse1(t, `name: p
+	p := mustParse(t, `name: p
 attributes: { user: { json: user }, email: { form: email }, both: [{ json: name }, { form: name }] }
 rules:
   user: { match: /user, key: [user], limits: 5/1m }
@@ -48,22 +48,22 @@ rules:
 		{"a form", "/email", "application/x-www-form-urlencoded", "x=" + long + "&email=a%40b.c", "email=a@b.c", false},
 		{"a form with a field twice", "/email", "application/x-www-form-urlencoded", "email=x&x=" + long + "&email=a", "email=?", false},
 		{"a form, and a semicolon in a long value", "/email", "application/x-www-form-urlencoded", "x=" + long + ";email=a", "email=?", false},
-		{"a picture and a field", "/email", "multipart/form-data; boundary=b0undary", multi(`Content-Disposition: form-data; name="x"; filename="a.png"|`+long, "email|a"), "email=a", false},
-		{"a long value in front of a field", "/email", "multipart/form-data; boundary=b0undary", multi("x|"+long, "email|a"), "email=a", false},
+		{"a picture and a field", "/email", "multipart/form-data; boundary=b0undary", multipartForm(`Content-Disposition: form-data; name="x"; filename="a.png"|`+long, "email|a"), "email=a", false},
+		{"a long value in front of a field", "/email", "multipart/form-data; boundary=b0undary", multipartForm("x|"+long, "email|a"), "email=a", false},
 		{"either of two kinds", "/both", "application/json", `{"name":"a","x":"` + long + `"}`, "both=a", true},
 		{"nothing that a rule needs", "/none", "application/json", `{"user":"a","x":"` + long + `"}`, "ip=192.0.2.1", true},
 	} {
 		u := &upload{text: x.body}
-		r := ask(t, "POST "+x.uri, "Content-Type: "+x.kind)
+		r := newRequest(t, "POST "+x.uri, "Content-Type: "+x.kind)
 		r.Stream = u
-		if got, _, _ := strings.Cut(plan1(t, p, r), ": "); got != x.want || x.part != (u.read < len(x.body)) {
+		if got, _, _ := strings.Cut(mustPlan(t, p, r), ": "); got != x.want || x.part != (u.read < len(x.body)) {
 			t.Errorf("%s: counted by %q, want %q; read %d of %d", x.name, got, x.want, u.read, len(x.body))
 		}
 	}
 	u := &upload{text: strings.Repeat(" ", DefaultMaxBody) + `{"user":"a"}`}
-	r := ask(t, "POST /user", "Content-Type: application/json")
+	r := newRequest(t, "POST /user", "Content-Type: application/json")
 	r.Stream = u
-	if !strings.HasPrefix(plan1(t, p, r), "user=?: ") {
-		t.Errorf("plan beyond the body limit = %s, want the key user=?", plan1(t, p, r))
+	if !strings.HasPrefix(mustPlan(t, p, r), "user=?: ") {
+		t.Errorf("plan beyond the body limit = %s, want the key user=?", mustPlan(t, p, r))
 	}
 }

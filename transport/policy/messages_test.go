@@ -31,7 +31,7 @@ const notCovered = "requests that match no rule are not limited (add a rule with
 
 var testDay = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
-func told(ps Problems) []string {
+func problemLines(ps Problems) []string {
 	var got []string
 	for _, p := range ps {
 		if p.Message == notCovered {
@@ -54,7 +54,7 @@ func runMessages(t *testing.T, cases []messageCase) {
 	for _, c := range cases {
 		t.Run(c.row, func(t *testing.T) {
 			p, ps := ParseAt(testDay, "a.yaml", []byte(c.policy))
-			got, want := strings.Join(told(ps), "\n"), strings.Join(c.want, "\n")
+			got, want := strings.Join(problemLines(ps), "\n"), strings.Join(c.want, "\n")
 			if got != want {
 				t.Errorf("policy:\n%s\n got:\n%s\nwant:\n%s", c.policy, got, want)
 			}

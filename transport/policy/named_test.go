@@ -26,7 +26,7 @@ rules:
 
 // Every spelling of a caller resolves to the key that rules use.
 func TestCallersAsPeopleWriteThem(t *testing.T) {
-	p := parse1(t, namedCallers)
+	p := mustParse(t, namedCallers)
 	const token = "token=sha256:1ec1c26b50d5d3c5"
 	for text, want := range map[string]string{
 		"ip=203.0.113.7": "ip=203.0.113.7", "203.0.113.7": "ip=203.0.113.7", " IP = 203.0.113.7 ": "ip=203.0.113.7", `ip="203.0.113.7"`: "ip=203.0.113.7",

@@ -30,8 +30,8 @@ func TestMessagesOutcomes(t *testing.T) {
 }
 
 // Outcomes appear in the summary, in explanations and on the public page.
-func TestOutcomesForPeople(t *testing.T) {
-	p := parse1(t, byIP+`
+func TestOutcomesAreExplained(t *testing.T) {
+	p := mustParse(t, byIP+`
 rules:
   login:   { match: POST /login, limits: 5/15m, outcomes: [401, 403] }
   tokens:  { match: POST /chat, limits: [100000/1m, 60/1m requests], outcomes: { not: 5xx }, cost: { default: 1000, answer: { json: usage.total_tokens } } }
@@ -78,7 +78,7 @@ rule exports: its requests are denied with 503, because its concurrency limit ca
 
 // Try completes each request with the given response.
 func TestTryWithAnAnswer(t *testing.T) {
-	p := parse1(t, jobs)
+	p := mustParse(t, jobs)
 	for _, x := range []struct {
 		request string
 		answer  *TryAnswer

@@ -16,7 +16,7 @@ import (
 )
 
 func TestAllRulesThatMatchApply(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes: { user: { header: X-User-Id }, plan: { header: X-Plan } }
 key: [user, ip]
@@ -27,16 +27,16 @@ rules:
   by-ip: { match: /items/, key: [ip], limits: 3/1m }
   free: { when: { plan: [free, trial*] }, limits: 2/1m }
 `)
-	wantPlan(t, p, ask(t, "GET /"), "ip=192.0.2.1: all 10/1m, all 100/1h")
-	wantPlan(t, p, ask(t, "GET /items/7"), "ip=192.0.2.1: all 10/1m, all 100/1h, items 5/1m, item 4/1m, by-ip 3/1m")
-	wantPlan(t, p, ask(t, "PUT /items/7", "X-User-Id: 42"), "user=42: all 10/1m, all 100/1h, item 4/1m; ip=192.0.2.1: by-ip 3/1m")
-	wantPlan(t, p, ask(t, "GET /", "X-User-Id: 42", "X-Plan: free"), "user=42: all 10/1m, all 100/1h, free 2/1m")
-	wantPlan(t, p, ask(t, "GET /", "X-Plan: trial-2026"), "ip=192.0.2.1: all 10/1m, all 100/1h, free 2/1m")
-	wantPlan(t, p, ask(t, "GET /", "X-Plan: fre"), "ip=192.0.2.1: all 10/1m, all 100/1h")
+	wantPlan(t, p, newRequest(t, "GET /"), "ip=192.0.2.1: all 10/1m, all 100/1h")
+	wantPlan(t, p, newRequest(t, "GET /items/7"), "ip=192.0.2.1: all 10/1m, all 100/1h, items 5/1m, item 4/1m, by-ip 3/1m")
+	wantPlan(t, p, newRequest(t, "PUT /items/7", "X-User-Id: 42"), "user=42: all 10/1m, all 100/1h, item 4/1m; ip=192.0.2.1: by-ip 3/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "X-User-Id: 42", "X-Plan: free"), "user=42: all 10/1m, all 100/1h, free 2/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "X-Plan: trial-2026"), "ip=192.0.2.1: all 10/1m, all 100/1h, free 2/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "X-Plan: fre"), "ip=192.0.2.1: all 10/1m, all 100/1h")
 }
 
 func TestOtherwise(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes: { user: { header: X-User-Id }, plan: { header: X-Plan } }
 key: [ip]
@@ -47,15 +47,15 @@ rules:
   pro: { match: GET /pro, when: { plan: pro }, limits: 5/1m }
   late: { match: otherwise, limits: 9/1h }
 `)
-	wantPlan(t, p, ask(t, "GET /items"), "ip=192.0.2.1: items 5/1m")
-	wantPlan(t, p, ask(t, "GET /else"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
-	wantPlan(t, p, ask(t, "OPTIONS *"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
-	wantPlan(t, p, ask(t, "GET /mine"), "") // the rule matches, but none of its keys is present
-	wantPlan(t, p, ask(t, "GET /pro"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
+	wantPlan(t, p, newRequest(t, "GET /items"), "ip=192.0.2.1: items 5/1m")
+	wantPlan(t, p, newRequest(t, "GET /else"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
+	wantPlan(t, p, newRequest(t, "OPTIONS *"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
+	wantPlan(t, p, newRequest(t, "GET /mine"), "") // the rule matches, but none of its keys is present
+	wantPlan(t, p, newRequest(t, "GET /pro"), "ip=192.0.2.1: rest 1/1m, late 9/1h")
 }
 
 func TestWhenAddress(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 rules:
   inside: { when: { ip: [10.0.0.0/8, "2001:db8::/32", 192.0.2.*] }, key: [ip], limits: 1/1m }
@@ -66,12 +66,12 @@ rules:
 		"2001:db8::1":      "ip=2001:db8::/64: inside 1/1m",
 		"2001:db8:0:7::99": "ip=2001:db8:0:7::/64: inside 1/1m, home 2/1m",
 	} {
-		wantPlan(t, p, ask(t, "GET /", "from "+ip), want)
+		wantPlan(t, p, newRequest(t, "GET /", "from "+ip), want)
 	}
 }
 
 func TestOverrides(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes:
   token: { bearer: Authorization }
@@ -93,24 +93,24 @@ rules:
 		Request *Request
 		want    string
 	}{
-		{ask(t, "GET /", "Authorization: Bearer 12345"), "token=sha256:5994471abb01112a: r 1000/1m"},
-		{ask(t, "GET /", "Authorization: Bearer 1"), "token=" + hashOf("", "1") + ": r 10/1m, r 100/1h"},
-		{ask(t, "GET /?seller=7", "X-User-Id: bob"), "user=bob,seller=7: r 20/1m"},
-		{ask(t, "GET /?seller=8", "X-User-Id: bob"), "user=bob,seller=8: r 30/1m"},
-		{ask(t, "GET /", "X-User-Id: bob"), "user=bob: r 30/1m"},
-		{ask(t, "GET /", "X-User-Id: eve"), ""},
-		{ask(t, "GET /?seller=8", "X-User-Id: eve"), ""},
-		{ask(t, "GET /", "from 2001:db8::99"), "ip=2001:db8::/64: r 40/1m"},
-		{ask(t, "GET /", "from 2001:db8:1::99"), "ip=2001:db8:1::/64: r 10/1m, r 100/1h"},
+		{newRequest(t, "GET /", "Authorization: Bearer 12345"), "token=sha256:5994471abb01112a: r 1000/1m"},
+		{newRequest(t, "GET /", "Authorization: Bearer 1"), "token=" + hashOf("", "1") + ": r 10/1m, r 100/1h"},
+		{newRequest(t, "GET /?seller=7", "X-User-Id: bob"), "user=bob,seller=7: r 20/1m"},
+		{newRequest(t, "GET /?seller=8", "X-User-Id: bob"), "user=bob,seller=8: r 30/1m"},
+		{newRequest(t, "GET /", "X-User-Id: bob"), "user=bob: r 30/1m"},
+		{newRequest(t, "GET /", "X-User-Id: eve"), ""},
+		{newRequest(t, "GET /?seller=8", "X-User-Id: eve"), ""},
+		{newRequest(t, "GET /", "from 2001:db8::99"), "ip=2001:db8::/64: r 40/1m"},
+		{newRequest(t, "GET /", "from 2001:db8:1::99"), "ip=2001:db8:1::/64: r 10/1m, r 100/1h"},
 		// The rule does not count this caller by address.
-		{ask(t, "GET /", "from 2001:db8::99", "X-User-Id: alice"), "user=alice: r 10/1m, r 100/1h"},
+		{newRequest(t, "GET /", "from 2001:db8::99", "X-User-Id: alice"), "user=alice: r 10/1m, r 100/1h"},
 	} {
 		wantPlan(t, p, x.Request, x.want)
 	}
 	// Once the second override has expired, the next matching one applies.
 	var plan Plan
 	later := bucket.Instant(time.Date(2021, 2, 4, 0, 0, 0, 0, time.UTC).UnixMicro())
-	if err := p.Plan(ask(t, "GET /", "X-User-Id: bob"), later, &plan); err != nil {
+	if err := p.Plan(newRequest(t, "GET /", "X-User-Id: bob"), later, &plan); err != nil {
 		t.Fatal(err)
 	}
 	if got := planText(&plan); got != "user=bob: r 50/1m" {
@@ -119,7 +119,7 @@ rules:
 }
 
 func TestFailureModeAndSplit(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 key: [ip]
 rules:
@@ -131,7 +131,7 @@ rules:
 `)
 	for uri, want := range map[string]string{"/a": "allow full", "/s": "allow ", "/c": "deny deny", "/a/b": "deny deny", "/d": fmt.Sprint(p.rules[2].mode, " share")} {
 		var plan Plan
-		if err := p.Plan(ask(t, "GET "+uri), t0, &plan); err != nil {
+		if err := p.Plan(newRequest(t, "GET "+uri), t0, &plan); err != nil {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(plan.Checks[0].Unavailable, " ", plan.Checks[0].OnSplit); got != want {
@@ -164,24 +164,24 @@ func many(n int, key func(i int) string) string {
 	return b.String()
 }
 
-func TestTooMuchAtOnce(t *testing.T) {
-	p := parse1(t, many(9, func(i int) string { return fmt.Sprintf("a%d", i) }))
+func TestTooManyKeysOrLimits(t *testing.T) {
+	p := mustParse(t, many(9, func(i int) string { return fmt.Sprintf("a%d", i) }))
 	var all []string
 	for i := range 9 {
 		all = append(all, fmt.Sprintf("X-A%d: %d", i, i))
 	}
 	var plan Plan
-	if err := p.Plan(ask(t, "GET /x/", all[1:]...), t0, &plan); err != nil || len(plan.Checks) != 8 {
+	if err := p.Plan(newRequest(t, "GET /x/", all[1:]...), t0, &plan); err != nil || len(plan.Checks) != 8 {
 		t.Errorf("eight keys: Plan() = %v, %s; want 8 checks", err, planText(&plan))
 	}
-	if err := p.Plan(ask(t, "GET /x/", all...), t0, &plan); !errors.Is(err, ErrKeys) {
+	if err := p.Plan(newRequest(t, "GET /x/", all...), t0, &plan); !errors.Is(err, ErrKeys) {
 		t.Errorf("nine keys: Plan() = %v, want ErrKeys", err)
 	}
 	if got := planText(&plan); len(plan.Checks) != 8 || strings.Contains(got, "a8") {
 		t.Errorf("nine keys: plan = %s, want 8 checks without a8", got)
 	}
-	p = parse1(t, many(65, func(int) string { return "ip" }))
-	if err := p.Plan(ask(t, "GET /x/"), t0, &plan); !errors.Is(err, ErrLimits) || len(plan.Checks[0].Limits) != bucket.MaxWants {
+	p = mustParse(t, many(65, func(int) string { return "ip" }))
+	if err := p.Plan(newRequest(t, "GET /x/"), t0, &plan); !errors.Is(err, ErrLimits) || len(plan.Checks[0].Limits) != bucket.MaxWants {
 		t.Errorf("65 limits: Plan() = %v, want ErrLimits and the maximum number of limits", err)
 	}
 }
@@ -189,7 +189,7 @@ func TestTooMuchAtOnce(t *testing.T) {
 // The cache of rule combinations is bounded, and plans stay correct when it is full.
 func TestCombinationsAreBounded(t *testing.T) {
 	const rules = 20
-	p := parse1(t, many(rules, func(i int) string { return fmt.Sprintf("a%d, ip", i) }))
+	p := mustParse(t, many(rules, func(i int) string { return fmt.Sprintf("a%d, ip", i) }))
 	var plan Plan
 	for n := range rules * rules * rules { // choose three rules that have a key of their own
 		h := map[string]bool{}
@@ -199,7 +199,7 @@ func TestCombinationsAreBounded(t *testing.T) {
 		if a, b, c := n%rules, n/rules%rules, n/rules/rules; a > b || b > c {
 			continue // the same three rules in another order
 		}
-		if err := p.Plan(ask(t, "GET /x/", slices.Collect(maps.Keys(h))...), t0, &plan); err != nil {
+		if err := p.Plan(newRequest(t, "GET /x/", slices.Collect(maps.Keys(h))...), t0, &plan); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range plan.Checks {
@@ -217,8 +217,8 @@ func TestCombinationsAreBounded(t *testing.T) {
 func TestPlanIsUsedAgain(t *testing.T) {
 	p := example(t, "ipto")
 	var one, two, again Plan
-	r1 := ask(t, "GET /assets", "Authorization: Bearer 1")
-	r2 := ask(t, "GET /assets", "Authorization: Bearer 2")
+	r1 := newRequest(t, "GET /assets", "Authorization: Bearer 1")
+	r2 := newRequest(t, "GET /assets", "Authorization: Bearer 2")
 	for plan, r := range map[*Plan]*Request{&one: r1, &two: r2} {
 		if err := p.Plan(r, t0, plan); err != nil {
 			t.Fatal(err)
@@ -227,7 +227,7 @@ func TestPlanIsUsedAgain(t *testing.T) {
 	if &one.Checks[0].Limits[0] != &two.Checks[0].Limits[0] {
 		t.Error("the same rules gave two slices of limits")
 	}
-	for _, r := range []*Request{ask(t, "POST /auth/login", "body "+`{"email":"a@b.c"}`), ask(t, "GET /"), ask(t, "GET /wallet/btc/x"), r1} {
+	for _, r := range []*Request{newRequest(t, "POST /auth/login", "body "+`{"email":"a@b.c"}`), newRequest(t, "GET /"), newRequest(t, "GET /wallet/btc/x"), r1} {
 		var fresh Plan
 		if err := p.Plan(r, t0, &fresh); err != nil {
 			t.Fatal(err)
@@ -253,7 +253,7 @@ func TestPlanFromManyGoroutines(t *testing.T) {
 			var plan Plan
 			for i := range 200 {
 				uri := []string{"/assets", "/search", "/balance", "/wallet/x", "/none"}[(g+i)%5]
-				if err := p.Plan(ask(t, "GET "+uri, "Authorization: Bearer x"), t0, &plan); err != nil {
+				if err := p.Plan(newRequest(t, "GET "+uri, "Authorization: Bearer x"), t0, &plan); err != nil {
 					t.Error(err)
 				}
 				want := 4
@@ -291,7 +291,7 @@ rules:
   mail: { match: POST /auth/login, key: [email, q, ip], when: { ip: [10.*, 0.0.0.0/0] }, limits: 2/1m, shadow: true }
   rest: { match: otherwise, key: [sid], limits: 1/1m }
 `
-	p := parse1(f, src)
+	p := mustParse(f, src)
 	f.Fuzz(func(t *testing.T, method, uri, host, auth, xff, cookie string, body []byte) {
 		h := map[string][]string{"Authorization": {auth}, "X-Forwarded-For": {xff}, "Cookie": {cookie, cookie}}
 		r := &Request{Method: method, URI: uri, Host: host, Body: body, Peer: netip.MustParseAddr("10.0.0.1"), Header: func(n string) []string { return h[n] }}
@@ -346,7 +346,7 @@ func BenchmarkPlan(b *testing.B) {
 // An override of one blocked rule does not unblock another rule that matches.
 func TestAnOverrideOpensOnlyItsBlockedRule(t *testing.T) {
 	for opened, want := range map[string]bool{"a": false, "b": false, "a b": true} {
-		p := parse1(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { a: { limits: blocked }, b: { limits: blocked } }\n")
+		p := mustParse(t, "name: p\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { a: { limits: blocked }, b: { limits: blocked } }\n")
 		p.SetOverrides(func(c *transport.Check) {
 			c.Limits = slices.Clone(c.Limits)
 			for i, l := range c.Limits {
@@ -355,7 +355,7 @@ func TestAnOverrideOpensOnlyItsBlockedRule(t *testing.T) {
 				}
 			}
 		})
-		if got := newSession(t, p).send(1, ask(t, "GET /")).Allowed; got != want {
+		if got := newSession(t, p).send(1, newRequest(t, "GET /")).Allowed; got != want {
 			t.Errorf("with overrides for %s, the request passes: %v", opened, got)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestThePageHasEverythingThatDenies(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes: { email: { json: email }, agent: { header: User-Agent } }
 key: [ip]

@@ -7,7 +7,7 @@ import (
 
 // The public page lists exempt requests and costs, but no exempt callers.
 func TestPublicPageOfExemptionsAndCosts(t *testing.T) {
-	page := markdownPage(t, parse1(t, `
+	page := markdownPage(t, mustParse(t, `
 name: p
 attributes: { plan: { header: X-Plan } }
 key: [ip]
@@ -35,14 +35,14 @@ rules:
 	if t.Failed() {
 		t.Log(page)
 	}
-	if page := markdownPage(t, parse1(t, "name: p\nkey: [ip]\nrules: { all: { limits: unlimited } }\n")); !strings.Contains(page, "Requests are not limited.") {
+	if page := markdownPage(t, mustParse(t, "name: p\nkey: [ip]\nrules: { all: { limits: unlimited } }\n")); !strings.Contains(page, "Requests are not limited.") {
 		t.Errorf("page = %s\nwant it to say that requests are not limited", page)
 	}
 }
 
 // A limit on tokens is not described as counting requests. An example has spent at least its own request.
 func TestPublicPageOfHeadersAboutCosts(t *testing.T) {
-	p := parse1(t, `name: chat
+	p := mustParse(t, `name: chat
 key: [ip]
 rules:
   requests: { limits: 3/1m }

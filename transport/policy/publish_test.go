@@ -58,7 +58,7 @@ func TestPublicPageOfProviders(t *testing.T) {
 
 // The page describes every kind of limit, and reveals no internals.
 func TestPublicPage(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: shop
 attributes:
   user: { header: X-Gateway-User }
@@ -95,7 +95,7 @@ rules:
 
 // A policy that denies nothing has a page, too.
 func TestPublicPageWithoutLimits(t *testing.T) {
-	page := markdownPage(t, parse1(t, "name: shop\nkey: [ip]\nrules: { planned: { limits: 5/1m, shadow: true } }\n"))
+	page := markdownPage(t, mustParse(t, "name: shop\nkey: [ip]\nrules: { planned: { limits: 5/1m, shadow: true } }\n"))
 	if !strings.Contains(page, "Requests are not limited.") {
 		t.Errorf("page = %s\nwant it to say that requests are not limited", page)
 	}

@@ -4,8 +4,8 @@ import "testing"
 
 // A limit that comes with the request is cached per COUNT.
 func TestQuotaAllocatesNothing(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { quota: { header: X-Quota } }\nrules: { a: { key: [ip], limits: { from: quota, at_most: 500/1s token_bucket burst=1000, else: 5/1s token_bucket } } }\n")
-	r, plan := ask(t, "GET /", "X-Quota: 50"), new(Plan)
+	p := mustParse(t, "name: p\nattributes: { quota: { header: X-Quota } }\nrules: { a: { key: [ip], limits: { from: quota, at_most: 500/1s token_bucket burst=1000, else: 5/1s token_bucket } } }\n")
+	r, plan := newRequest(t, "GET /", "X-Quota: 50"), new(Plan)
 	if n := testing.AllocsPerRun(100, func() {
 		if err := p.Plan(r, t0, plan); err != nil {
 			t.Fatal(err)
@@ -20,11 +20,11 @@ func TestQuotaAllocatesNothing(t *testing.T) {
 
 // An integration that cannot enforce a concurrency limit can still enforce one of 0.
 func TestAQuotaOfZeroSlotsDeniesWithoutTheResponse(t *testing.T) {
-	p := parse1(t, perAddress+`attributes: { quota: { header: X-Quota } }
+	p := mustParse(t, perAddress+`attributes: { quota: { header: X-Quota } }
 rules: { jobs: { limits: { from: quota, at_most: 9 concurrent max=1m, else: 2 concurrent max=1m } } }
 `)
 	trial := newTrial(p, t0)
-	if err := trial.evaluate(ask(t, "GET /", "X-Quota: 0"), false); err != nil || trial.Answer.Allowed {
+	if err := trial.evaluate(newRequest(t, "GET /", "X-Quota: 0"), false); err != nil || trial.Answer.Allowed {
 		t.Errorf("a request with a quota of 0 got status %d and error %v, want a denial", trial.Answer.Status, err)
 	}
 }

@@ -18,8 +18,8 @@ rules:
   login:    { match: POST /login, limits: 3/1d, outcomes: { count: 401, clear: 2xx } }
 `
 
-func TestRememberingForPeople(t *testing.T) {
-	p := parse1(t, remembering)
+func TestLockoutAndDistinctAreExplained(t *testing.T) {
+	p := mustParse(t, remembering)
 	diff(t, p.Summary(), `  rule      applies to       counted by  limits
   box       GET /box         ip          3/5s lockout=1m/1h
   accounts  POST /accounts   ip          2/1h distinct; counts distinct values of email
@@ -31,9 +31,9 @@ func TestRememberingForPeople(t *testing.T) {
 
 // A caller that exceeds the limit is locked out for a minute, and the next time for an hour.
 func TestLockoutOfARule(t *testing.T) {
-	s := newSession(t, parse1(t, remembering))
+	s := newSession(t, mustParse(t, remembering))
 	for _, want := range []string{"60", "3600", "3600"} {
-		if a := s.admits(3, ask(t, "GET /box")); headerOf(a, "Retry-After") != want {
+		if a := s.admits(3, newRequest(t, "GET /box")); headerOf(a, "Retry-After") != want {
 			t.Errorf("the caller is told to wait %s s, not %s", headerOf(a, "Retry-After"), want)
 		}
 		s.wait(time.Duration(atoi(t, want)) * time.Second)
@@ -41,10 +41,10 @@ func TestLockoutOfARule(t *testing.T) {
 }
 
 // Retrying one account is allowed. A third account is denied, but the first two still work.
-func TestDifferentValues(t *testing.T) {
-	s := newSession(t, parse1(t, remembering))
+func TestDistinctValues(t *testing.T) {
+	s := newSession(t, mustParse(t, remembering))
 	try := func(email string) *Answer {
-		return s.send(1, ask(t, "POST /accounts", "Content-Type: application/json", `body {"email":"`+email+`"}`))
+		return s.send(1, newRequest(t, "POST /accounts", "Content-Type: application/json", `body {"email":"`+email+`"}`))
 	}
 	for _, email := range []string{"ann@example.com", "ann@example.com", "Ann@example.com", "bob@example.com", "ann@example.com"} {
 		if a := try(email); !a.Allowed {
@@ -63,8 +63,8 @@ func TestDifferentValues(t *testing.T) {
 
 // A successful login clears earlier failures.
 func TestOutcomesThatClear(t *testing.T) {
-	s := newSession(t, parse1(t, remembering))
-	login := ask(t, "POST /login")
+	s := newSession(t, mustParse(t, remembering))
+	login := newRequest(t, "POST /login")
 	for range 4 {
 		for range 2 {
 			r, _ := s.begin(login)
@@ -87,7 +87,7 @@ func TestOutcomesThatClear(t *testing.T) {
 	}
 }
 
-func TestMessagesRemembering(t *testing.T) {
+func TestMessagesLockoutAndDistinct(t *testing.T) {
 	one := func(rule string) string { return top + "rules:\n" + rest + "  x: { " + rule + " }\n" }
 	runMessages(t, []messageCase{
 		{"a time without a unit", one("limits: 5/1m, lockout: 5"), []string{`7:31+1 lockout: a lockout duration must be a number and a unit: "5" | lockout: 1h, or lockout: [2m, 1h, 3d]`}},
@@ -99,7 +99,7 @@ func TestMessagesRemembering(t *testing.T) {
 }
 
 // An override keeps the rule's lockout and its distinct unit.
-func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
+func TestOverridesKeepLockoutAndDistinct(t *testing.T) {
 	parse := func(text string) bucket.Limit {
 		l, err := bucket.Parse(text)
 		if err != nil {
@@ -136,9 +136,9 @@ func TestOverridesKeepWhatALimitRemembers(t *testing.T) {
 
 // A successful login also clears a limit that counts requests instead of hits.
 func TestOutcomesClearALimitOnRequests(t *testing.T) {
-	s := newSession(t, parse1(t, "name: a\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules:\n  login: { limits: 5/1d requests, outcomes: { count: 401, clear: 200 } }\n"))
+	s := newSession(t, mustParse(t, "name: a\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules:\n  login: { limits: 5/1d requests, outcomes: { count: 401, clear: 200 } }\n"))
 	for _, status := range []int{401, 401, 401, 200} {
-		r, _ := s.begin(ask(t, "POST /login"))
+		r, _ := s.begin(newRequest(t, "POST /login"))
 		r.end(status, "")
 	}
 	s.wantSpent("login", "5/1d requests 0")

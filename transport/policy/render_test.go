@@ -25,8 +25,8 @@ headers: { X-Limit: "${limit} ${remaining} ${reset} ${rule}" }
 `
 
 func TestRenderAllowed(t *testing.T) {
-	p := parse1(t, twoKeys)
-	r := ask(t, "GET /", "X-User-Id: 42")
+	p := mustParse(t, twoKeys)
+	r := newRequest(t, "GET /", "X-User-Id: 42")
 	for _, x := range []struct {
 		name string
 		d    []transport.Decision
@@ -34,21 +34,21 @@ func TestRenderAllowed(t *testing.T) {
 	}{
 		{"the least remaining", []transport.Decision{allowedBy(1, 100, 7, time.Minute), allowedBy(0, 50, 3, time.Second)}, "50 3 1 all"},
 		{"ties to the later reset", []transport.Decision{allowedBy(1, 100, 3, time.Minute), allowedBy(0, 50, 3, time.Second)}, "100 3 60 mine"},
-		{"what nobody decided does not show", []transport.Decision{allowedBy(0, 10, 7, 10*time.Second), nobody(true)}, "10 7 10 mine"},
+		{"what nobody decided does not show", []transport.Decision{allowedBy(0, 10, 7, 10*time.Second), undecided(true)}, "10 7 10 mine"},
 	} {
 		want := "HTTP/1.1 200 OK\nX-Limit: " + x.want + "\n"
-		if got := render1(t, p, r, t0, x.d...); got != want {
+		if got := mustRender(t, p, r, t0, x.d...); got != want {
 			t.Errorf("%s: got\n%s\nwant\n%s", x.name, got, want)
 		}
 	}
-	if got := render1(t, p, r, t0, nobody(true), nobody(true)); got != "HTTP/1.1 200 OK\n" {
+	if got := mustRender(t, p, r, t0, undecided(true), undecided(true)); got != "HTTP/1.1 200 OK\n" {
 		t.Errorf("failing open: got\n%s\nwant 200 without headers", got)
 	}
 }
 
 func TestRenderDenied(t *testing.T) {
-	p := parse1(t, twoKeys)
-	r := ask(t, "GET /", "X-User-Id: 42")
+	p := mustParse(t, twoKeys)
+	r := newRequest(t, "GET /", "X-User-Id: 42")
 	mine := `HTTP/1.1 429 Too Many Requests
 X-Limit: 100 0 90 mine
 Retry-After: 90
@@ -68,9 +68,9 @@ Content-Type: application/problem+json
 		{"the longest wait", []transport.Decision{deniedBy(1, 100, 90*time.Second), deniedBy(0, 50, 20*time.Second)}, strings.Replace(mine, "NAMES", `"mine-1h","all"`, 1)},
 		{"the other denies", []transport.Decision{allowedBy(1, 100, 1, 0), deniedBy(0, 50, 20*time.Second)}, all},
 		{"never is the longest, and says no time", []transport.Decision{deniedBy(1, 100, 90*time.Second), never}, "HTTP/1.1 403 Forbidden\nX-Limit: 50 0 0 all\nX-Why: all\nContent-Type: text/plain; charset=utf-8\n\nno 50\n"},
-		{"a real denial beats what nobody decided", []transport.Decision{nobody(false), deniedBy(0, 50, 20*time.Second)}, all},
+		{"a real denial beats what nobody decided", []transport.Decision{undecided(false), deniedBy(0, 50, 20*time.Second)}, all},
 	} {
-		if got := render1(t, p, r, t0, x.d...); got != x.want {
+		if got := mustRender(t, p, r, t0, x.d...); got != x.want {
 			t.Errorf("%s:\n%s\nwant\n%s", x.name, got, x.want)
 		}
 	}
@@ -89,16 +89,16 @@ func TestRenderCostsTooMuch(t *testing.T) {
 		if c.denied != "" {
 			file += "denied: " + c.denied + "\n"
 		}
-		s := newSession(t, parse1(t, file))
+		s := newSession(t, mustParse(t, file))
 		if c.body == "" {
 			c.body = `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,` +
 				`"detail":"the request costs 36055, and the limit allows 30000 at once: it will not pass later either","violated-policies":["tokens"]}`
 		}
 		want := "HTTP/1.1 429 Too Many Requests\n" + c.headers + "\n\n" + c.body + "\n"
-		if got := string(httpText(s.send(1, ask(t, "POST /v1/chat", "X-Tokens: 36055")))); got != want {
+		if got := string(httpText(s.send(1, newRequest(t, "POST /v1/chat", "X-Tokens: 36055")))); got != want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, want)
 		}
-		if a := s.send(1, ask(t, "GET /old")); a.Allowed || strings.Contains(string(httpText(a)), "Retry-After") {
+		if a := s.send(1, newRequest(t, "GET /old")); a.Allowed || strings.Contains(string(httpText(a)), "Retry-After") {
 			t.Errorf("%s, blocked: got\n%s\nwant a denial without Retry-After", name, httpText(a))
 		}
 	}
@@ -118,42 +118,42 @@ Content-Type: application/json
   "message": "Too many requests. Please try again later."
 }
 `
-	r := ask(t, "GET /verify")
-	if got := render1(t, p, r, t0, nobody(false)); got != want {
+	r := newRequest(t, "GET /verify")
+	if got := mustRender(t, p, r, t0, undecided(false)); got != want {
 		t.Errorf("failing closed: got\n%s\nwant\n%s", got, want)
 	}
-	if got := render1(t, p, r, t0, nobody(true)); got != "HTTP/1.1 200 OK\n" {
+	if got := mustRender(t, p, r, t0, undecided(true)); got != "HTTP/1.1 200 OK\n" {
 		t.Errorf("failing open: got\n%s\nwant 200 without headers", got)
 	}
-	full := nobody(false)
+	full := undecided(false)
 	full.Via = transport.ViaFull
-	if got := render1(t, p, r, t0, full); got != want {
+	if got := mustRender(t, p, r, t0, full); got != want {
 		t.Errorf("memory full: got\n%s\nwant\n%s", got, want)
 	}
-	p = parse1(t, head+`
+	p = mustParse(t, head+`
 rules: { r: { key: [ip], limits: 5/1m } }
 headers: { X-L: "${limit}", X-Static: yes }
 denied: { headers: { Retry-After: ~ } }
 `)
 	want = "HTTP/1.1 503 Service Unavailable\nX-Static: yes\nRetry-After: 1\nContent-Type: application/problem+json\n\n" +
 		`{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"the rate limiter cannot decide on this request right now; try again shortly"}` + "\n"
-	if got := render1(t, p, r, t0, nobody(false)); got != want {
+	if got := mustRender(t, p, r, t0, undecided(false)); got != want {
 		t.Errorf("the default body: got\n%s\nwant\n%s", got, want)
 	}
 }
 
 func TestRenderNoRule(t *testing.T) {
-	if got := render1(t, example(t, "web3market"), ask(t, "GET /other"), t0); got != "HTTP/1.1 200 OK\n" {
+	if got := mustRender(t, example(t, "web3market"), newRequest(t, "GET /other"), t0); got != "HTTP/1.1 200 OK\n" {
 		t.Errorf("got\n%s\nwant 200 without headers", got)
 	}
 }
 
 func TestRenderDefaults(t *testing.T) {
-	p := parse1(t, head+"rules: { r: { key: [ip], limits: 5/1m } }\n")
-	if got := render1(t, p, ask(t, "GET /"), t0, allowedBy(0, 5, 4, 60*time.Second)); got != "HTTP/1.1 200 OK\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 4\nX-RateLimit-Reset: 1612196961\n" {
+	p := mustParse(t, head+"rules: { r: { key: [ip], limits: 5/1m } }\n")
+	if got := mustRender(t, p, newRequest(t, "GET /"), t0, allowedBy(0, 5, 4, 60*time.Second)); got != "HTTP/1.1 200 OK\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 4\nX-RateLimit-Reset: 1612196961\n" {
 		t.Errorf("got\n%s\nwant 200 with the default headers", got)
 	}
-	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(0, 5, 30*time.Second))
+	got := mustRender(t, p, newRequest(t, "GET /"), t0, deniedBy(0, 5, 30*time.Second))
 	top, body, _ := strings.Cut(got, "\n\n")
 	if top != "HTTP/1.1 429 Too Many Requests\nX-RateLimit-Limit: 5\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 1612196931\nRetry-After: 30\nContent-Type: application/problem+json" {
 		t.Errorf("got\n%s\nwant 429 with the default headers", top)
@@ -168,7 +168,7 @@ func TestRenderDefaults(t *testing.T) {
 }
 
 func TestRenderHeadersAreLaidOver(t *testing.T) {
-	p := parse1(t, head+`
+	p := mustParse(t, head+`
 rules:
   a: { match: /a, key: [ip], limits: 5/1m }
   b: { match: /b, key: [ip], limits: 5/1m, denied: { headers: { x-one: over, X-Two: ~, Content-Type: text/html }, body: "<p>" } }
@@ -181,18 +181,18 @@ denied: { headers: { X-Three: three } }
 		"/b": "x-one: over\nRetry-After: 9\nX-Three: three\nContent-Type: text/html\n\n<p>",
 		"/c": "X-One: one\nX-Two: two\nRetry-After: 9\nX-Three: three\n\nc",
 	} {
-		got := render1(t, p, ask(t, "GET "+uri), t0, deniedBy(0, 5, 9*time.Second))
+		got := mustRender(t, p, newRequest(t, "GET "+uri), t0, deniedBy(0, 5, 9*time.Second))
 		if !strings.HasPrefix(got, "HTTP/1.1 429 Too Many Requests\n"+want) {
 			t.Errorf("%s: got\n%s\nwant 429 with\n%s", uri, got, want)
 		}
 	}
-	if got := render1(t, p, ask(t, "GET /b"), t0, allowedBy(0, 5, 1, 0)); got != "HTTP/1.1 200 OK\nX-One: one\nX-Two: two\n" {
+	if got := mustRender(t, p, newRequest(t, "GET /b"), t0, allowedBy(0, 5, 1, 0)); got != "HTTP/1.1 200 OK\nX-One: one\nX-Two: two\n" {
 		t.Errorf("got\n%s\nwant 200 with only X-One and X-Two", got)
 	}
 }
 
 func TestRenderShadow(t *testing.T) {
-	p := parse1(t, head+`
+	p := mustParse(t, head+`
 rules:
   real: { key: [ip], limits: 5/1m }
   trial: { key: [ip], limits: 1/1m, shadow: true }
@@ -201,26 +201,26 @@ headers: { X: "${rule} ${remaining}", RateLimit-Policy: "${ratelimit_policy}" }
 `)
 	s := newSession(t, p)
 	for i, want := range []string{"real 4", "real 3", "real 2", "real 1", "real 0"} {
-		if a := s.send(1, ask(t, "GET /")); headerOf(a, "X") != want || headerOf(a, "RateLimit-Policy") != `"real";q=5;w=60` {
+		if a := s.send(1, newRequest(t, "GET /")); headerOf(a, "X") != want || headerOf(a, "RateLimit-Policy") != `"real";q=5;w=60` {
 			t.Errorf("request %d: got %s\nwant X: %s, and only the enforced rule's policy", i+1, httpText(a), want)
 		}
 	}
-	if a := s.send(1, ask(t, "GET /")); a.Allowed || a.Rule != "real" {
+	if a := s.send(1, newRequest(t, "GET /")); a.Allowed || a.Rule != "real" {
 		t.Errorf("the sixth request: got %s\nwant a denial by rule real", httpText(a))
 	}
 	// Even if the holder reports a shadow limit as the deciding one, the response does not show it.
-	if got := render1(t, p, ask(t, "GET /"), t0, allowedBy(1, 1, 0, time.Minute)); got != "HTTP/1.1 200 OK\n" {
+	if got := mustRender(t, p, newRequest(t, "GET /"), t0, allowedBy(1, 1, 0, time.Minute)); got != "HTTP/1.1 200 OK\n" {
 		t.Errorf("decided by a shadow limit: got %s\nwant 200 without headers", got)
 	}
 	// A key with only a shadow rule is never shown, however often it is used.
-	s = newSession(t, parse1(t, head+"\nrules: { quiet: { match: /q, key: [user], limits: 1/1m, shadow: true } }\n"))
-	if a := s.send(3, ask(t, "GET /q", "X-User-Id: 1")); !a.Allowed || len(a.Headers) > 0 || a.By != nil {
+	s = newSession(t, mustParse(t, head+"\nrules: { quiet: { match: /q, key: [user], limits: 1/1m, shadow: true } }\n"))
+	if a := s.send(3, newRequest(t, "GET /q", "X-User-Id: 1")); !a.Allowed || len(a.Headers) > 0 || a.By != nil {
 		t.Errorf("only a shadow rule: got %s\nwant 200 without headers", httpText(a))
 	}
 }
 
 func TestRenderFields(t *testing.T) {
-	p := parse1(t, head+`
+	p := mustParse(t, head+`
 key: [ip]
 rules:
   global: { limits: [10/1m, 100/1h] }
@@ -229,7 +229,7 @@ rules:
 headers: { RateLimit: "${ratelimit}", RateLimit-Policy: "${ratelimit_policy}" }
 `)
 	s := newSession(t, p)
-	a := s.send(1, ask(t, "GET /items", "X-User-Id: 42"))
+	a := s.send(1, newRequest(t, "GET /items", "X-User-Id: 42"))
 	if got, want := headerOf(a, "RateLimit-Policy"), `"global-1m";q=10;w=60, "global-1h";q=100;w=3600, "items";q=3;w=1, "mine";q=4;w=60`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
@@ -237,13 +237,13 @@ headers: { RateLimit: "${ratelimit}", RateLimit-Policy: "${ratelimit_policy}" }
 		t.Errorf("%s, want %s", got, want)
 	}
 	// Only the state of the deciding limit is known, so the response has only that.
-	got := render1(t, p, ask(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
+	got := mustRender(t, p, newRequest(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))
 	if !strings.Contains(got, "\nRateLimit: \"global-1h\";a=0;w=90;r=0;t=90\n") {
 		t.Errorf("got %s\nwant only global-1h in RateLimit", got)
 	}
 	var plan Plan
 	q := example(t, "web3market")
-	if err := q.Plan(ask(t, "GET /verify"), t0, &plan); err != nil || plan.Checks[0].Each {
+	if err := q.Plan(newRequest(t, "GET /verify"), t0, &plan); err != nil || plan.Checks[0].Each {
 		t.Errorf("web3market asks for the state of every limit")
 	}
 }
@@ -251,7 +251,7 @@ headers: { RateLimit: "${ratelimit}", RateLimit-Policy: "${ratelimit_policy}" }
 // Times are never early and never late by a second. On a denial the reset and the retry are the
 // same number.
 func TestRenderRounding(t *testing.T) {
-	p := parse1(t, head+`
+	p := mustParse(t, head+`
 rules: { r: { key: [ip], limits: 5/1m } }
 headers: { X: "${reset} ${reset_unix} ${retry_after} ${reset_time}" }
 `)
@@ -265,7 +265,7 @@ headers: { X: "${reset} ${reset_unix} ${retry_after} ${reset_time}" }
 		wait = min(wait, time.Minute)
 		var plan Plan
 		var a Answer
-		if err := p.Plan(ask(t, "GET /"), now, &plan); err != nil {
+		if err := p.Plan(newRequest(t, "GET /"), now, &plan); err != nil {
 			t.Fatal(err)
 		}
 		p.Render(&plan, []transport.Decision{deniedBy(0, 5, wait)}, now, &a)
@@ -295,7 +295,7 @@ headers: { X: "${reset} ${reset_unix} ${retry_after} ${reset_time}" }
 		{deniedBy(0, 5, 0), "0 1612196901 1 2021-02-01T16:28:21.000Z"},
 		{deniedBy(0, 5, time.Microsecond), "1 1612196902 1 2021-02-01T16:28:22.000Z"},
 	} {
-		if got := render1(t, p, ask(t, "GET /"), t0, x.d); !strings.Contains(got, "\nX: "+x.want+"\n") {
+		if got := mustRender(t, p, newRequest(t, "GET /"), t0, x.d); !strings.Contains(got, "\nX: "+x.want+"\n") {
 			t.Errorf("%+v: got\n%s\nwant X: %s", x.d.State, got, x.want)
 		}
 	}
@@ -305,7 +305,7 @@ func TestRenderAllocatesNothingTheSecondTime(t *testing.T) {
 	p := example(t, "web3market")
 	var plan Plan
 	var a Answer
-	if err := p.Plan(ask(t, "GET /verify"), t0, &plan); err != nil {
+	if err := p.Plan(newRequest(t, "GET /verify"), t0, &plan); err != nil {
 		t.Fatal(err)
 	}
 	denied, allowed := []transport.Decision{deniedBy(0, 120, 34*time.Second)}, []transport.Decision{allowedBy(0, 120, 87, time.Second)}
@@ -334,7 +334,7 @@ func TestRenderAllocatesNothingTheSecondTime(t *testing.T) {
 func FuzzRender(f *testing.F) {
 	f.Add(true, false, 0, uint32(5), uint32(4), int64(1e9), int64(0), uint8(0))
 	f.Add(false, true, -1, uint32(5), uint32(0), int64(-1), int64(1<<62), uint8(5))
-	p := parse1(f, twoKeys)
+	p := mustParse(f, twoKeys)
 	f.Fuzz(func(t *testing.T, ok, never bool, by int, limit, remaining uint32, reset, retry int64, via uint8) {
 		d := transport.Decision{Via: transport.Via(via)}
 		d.Allowed = ok
@@ -343,7 +343,7 @@ func FuzzRender(f *testing.F) {
 		d.State = bucket.State{Limit: limit, Remaining: remaining, Reset: time.Duration(reset), Retry: time.Duration(retry)}
 		var plan Plan
 		var a Answer
-		if err := p.Plan(ask(t, "GET /", "X-User-Id: 42"), t0, &plan); err != nil {
+		if err := p.Plan(newRequest(t, "GET /", "X-User-Id: 42"), t0, &plan); err != nil {
 			t.Fatal(err)
 		}
 		p.Render(&plan, []transport.Decision{d, d}, t0, &a)

@@ -40,7 +40,7 @@ func instantOf(t *testing.T, text string) bucket.Instant {
 func exhaust(t *testing.T, trial *Trial, lines ...string) (allowed int, retry string) {
 	t.Helper()
 	for ; allowed < 1000; allowed++ {
-		if err := trial.evaluate(ask(t, "GET /", lines...), true); err != nil {
+		if err := trial.evaluate(newRequest(t, "GET /", lines...), true); err != nil {
 			t.Fatal(err)
 		}
 		if !trial.Answer.Allowed {
@@ -66,7 +66,7 @@ func TestBillingDay(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := parseBilling(t, billingPolicy+"time_zone: "+c.zone)
 			trial := newTrial(p, instantOf(t, "2027-02-10T12:00:00Z"))
-			r := ask(t, "GET /", "from "+c.peer, "X-Day: "+c.day)
+			r := newRequest(t, "GET /", "from "+c.peer, "X-Day: "+c.day)
 			r.Edge = true
 			for range 2 {
 				if err := trial.evaluate(r, true); err != nil {
@@ -104,7 +104,7 @@ func TestChangeOfBillingDayOrPlanKeepsCount(t *testing.T) {
 
 func TestOperatorOverrideKeepsBillingDay(t *testing.T) {
 	var plan Plan
-	if err := parseBilling(t, billingPolicy).Plan(ask(t, "GET /", "from 10.0.0.1", "X-Day: 15"), t0, &plan); err != nil {
+	if err := parseBilling(t, billingPolicy).Plan(newRequest(t, "GET /", "from 10.0.0.1", "X-Day: 15"), t0, &plan); err != nil {
 		t.Fatal(err)
 	}
 	override := bucket.Limit{Count: 7, Window: bucket.Month, Algorithm: bucket.FixedWindow}
@@ -116,7 +116,7 @@ func TestOperatorOverrideKeepsBillingDay(t *testing.T) {
 
 func TestBillingDayDoesNotAllocate(t *testing.T) {
 	p := parseBilling(t, billingPolicy)
-	r := ask(t, "GET /", "from 10.0.0.1", "X-Day: 2026-01-31")
+	r := newRequest(t, "GET /", "from 10.0.0.1", "X-Day: 2026-01-31")
 	var plan Plan
 	if n := testing.AllocsPerRun(100, func() { _ = p.Plan(r, t0, &plan) }); n != 0 {
 		t.Errorf("Plan allocates %v times, want 0", n)

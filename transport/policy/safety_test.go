@@ -20,8 +20,8 @@ func TestSafety01NeverLooserThanTheRouter(t *testing.T) {
 		"/verify", "/verify/", "//verify/", "/./verify", "/x/../verify", "/%76erify", "/x/%2e%2e/verify", "/..//verify",
 		"/verify?x=/", "http://api.example/verify", "http:/verify", "/verify/.",
 	} {
-		wantPlan(t, p, ask(t, "GET "+uri), "ip=192.0.2.1: verify 120/1m")
-		wantPlan(t, p, ask(t, "HEAD "+uri), "ip=192.0.2.1: verify 120/1m")
+		wantPlan(t, p, newRequest(t, "GET "+uri), "ip=192.0.2.1: verify 120/1m")
+		wantPlan(t, p, newRequest(t, "HEAD "+uri), "ip=192.0.2.1: verify 120/1m")
 	}
 	// If routers read a path in different ways, the limiter reads it in both.
 	for _, uri := range []string{
@@ -29,9 +29,9 @@ func TestSafety01NeverLooserThanTheRouter(t *testing.T) {
 		"/verify;jsessionid=1", "/;/verify;/", "/x/..;/verify", // servlets
 		"/verify#", "/verify#/x?y", // Node
 	} {
-		wantPlan(t, p, ask(t, "GET "+uri), "ip=192.0.2.1: verify 120/1m")
+		wantPlan(t, p, newRequest(t, "GET "+uri), "ip=192.0.2.1: verify 120/1m")
 	}
-	p = parse1(t, `name: p
+	p = mustParse(t, `name: p
 attributes: { id: { path: id }, seller: { query: seller } }
 key: [id, seller, ip]
 rules:
@@ -40,32 +40,32 @@ rules:
   rest: { match: otherwise, limits: 3/1m }
 `)
 	const rest = "ip=192.0.2.1: rest 3/1m"
-	wantPlan(t, p, ask(t, "GET /items/7;x=1"), "id=7: item 1/1m")
-	wantPlan(t, p, ask(t, "GET /items/7%2F8"), `id="7/8": item 1/1m; `+rest)
-	wantPlan(t, p, ask(t, "GET /items/7%2Fpart"), `id="7/part": item 1/1m; ip=192.0.2.1: part 2/1m`)
-	wantPlan(t, p, ask(t, "GET /secret/..;/items/7"), "id=7: item 1/1m; "+rest) // `otherwise` cannot be evaded
-	wantPlan(t, p, ask(t, "GET /?a;b#c"), rest)
+	wantPlan(t, p, newRequest(t, "GET /items/7;x=1"), "id=7: item 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /items/7%2F8"), `id="7/8": item 1/1m; `+rest)
+	wantPlan(t, p, newRequest(t, "GET /items/7%2Fpart"), `id="7/part": item 1/1m; ip=192.0.2.1: part 2/1m`)
+	wantPlan(t, p, newRequest(t, "GET /secret/..;/items/7"), "id=7: item 1/1m; "+rest) // `otherwise` cannot be evaded
+	wantPlan(t, p, newRequest(t, "GET /?a;b#c"), rest)
 	// a router that does not resolve `..`
-	wantPlan(t, p, ask(t, "GET /secret/../items/7"), "id=7: item 1/1m; "+rest)
-	wantPlan(t, p, ask(t, "GET /?seller=7#1"), "seller=7: rest 3/1m")
-	p = parse1(t, "name: p\nkey: [ip]\nrules:\n  hooks: { match: /hooks/, limits: 1/1m }\n  status: { match: /status, limits: 9/1m }\n")
-	wantPlan(t, p, ask(t, "POST /hooks/../status"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
-	wantPlan(t, p, ask(t, "POST /hooks%2F%2e.%2Fstatus"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
+	wantPlan(t, p, newRequest(t, "GET /secret/../items/7"), "id=7: item 1/1m; "+rest)
+	wantPlan(t, p, newRequest(t, "GET /?seller=7#1"), "seller=7: rest 3/1m")
+	p = mustParse(t, "name: p\nkey: [ip]\nrules:\n  hooks: { match: /hooks/, limits: 1/1m }\n  status: { match: /status, limits: 9/1m }\n")
+	wantPlan(t, p, newRequest(t, "POST /hooks/../status"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
+	wantPlan(t, p, newRequest(t, "POST /hooks%2F%2e.%2Fstatus"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
 }
 
 // 2. A value that is sent twice in different forms is absent, so a caller cannot get a new counter for each request.
 func TestSafety02TwiceIsAbsent(t *testing.T) {
 	p := example(t, "xola")
 	for i := range 50 {
-		wantPlan(t, p, ask(t, fmt.Sprintf("GET /x?seller=x%d&seller=real", i), "X-User-Id: 42"), "user=42: api 900/30m")
-		wantPlan(t, p, ask(t, fmt.Sprintf("GET /x?seller=x%d;seller=real", i), "X-User-Id: 42"), "user=42: api 900/30m")
-		wantPlan(t, p, ask(t, "GET /x?seller=7", fmt.Sprintf("X-User-Id: x%d", i), "X-User-Id: 42"), "ip=192.0.2.1: api 900/30m")
+		wantPlan(t, p, newRequest(t, fmt.Sprintf("GET /x?seller=x%d&seller=real", i), "X-User-Id: 42"), "user=42: api 900/30m")
+		wantPlan(t, p, newRequest(t, fmt.Sprintf("GET /x?seller=x%d;seller=real", i), "X-User-Id: 42"), "user=42: api 900/30m")
+		wantPlan(t, p, newRequest(t, "GET /x?seller=7", fmt.Sprintf("X-User-Id: x%d", i), "X-User-Id: 42"), "ip=192.0.2.1: api 900/30m")
 	}
 	p = example(t, "ipto")
 	token := "token=" + hashOf("", "t")
 	for i := range 50 {
 		body := fmt.Sprintf(`body {"email":"x%d","Email":"real"}`, i)
-		wantPlan(t, p, ask(t, "POST /auth/login", "Authorization: Bearer t", body),
+		wantPlan(t, p, newRequest(t, "POST /auth/login", "Authorization: Bearer t", body),
 			token+": global 100/1m, global 1000/1h, global 10000/1d; ip=192.0.2.1: magic-link 3/1h")
 	}
 }
@@ -75,21 +75,21 @@ func TestSafety03EmptyIsAbsent(t *testing.T) {
 	p := example(t, "ipto")
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
 	for _, more := range []string{"X: no body", "body ", "body {", `body {"email":""}`, `body {"email":"  "}`, `body {"mail":"a"}`, "body email=a", large} {
-		wantPlan(t, p, ask(t, "POST /auth/login", "Authorization: Bearer ", more),
+		wantPlan(t, p, newRequest(t, "POST /auth/login", "Authorization: Bearer ", more),
 			"ip=192.0.2.1: global 100/1m, global 1000/1h, global 10000/1d, magic-link 3/1h")
 	}
-	wantPlan(t, example(t, "xola"), ask(t, "GET /?seller=", "X-User-Id: "), "ip=192.0.2.1: api 900/30m")
+	wantPlan(t, example(t, "xola"), newRequest(t, "GET /?seller=", "X-User-Id: "), "ip=192.0.2.1: api 900/30m")
 	// A body of exactly MaxBody is read.
 	body := `body {"email":"a@b.c","x":""}`
 	body = body[:len(body)-2] + strings.Repeat("x", MaxBody-len(body)+len("body ")) + `"}`
-	r := ask(t, "POST /auth/login", body)
-	if len(r.Body) != MaxBody || !strings.Contains(plan1(t, p, r), "email="+hashOf("", "a@b.c")) {
-		t.Errorf("a body of %d bytes: plan = %s, want the email as key", len(r.Body), plan1(t, p, r))
+	r := newRequest(t, "POST /auth/login", body)
+	if len(r.Body) != MaxBody || !strings.Contains(mustPlan(t, p, r), "email="+hashOf("", "a@b.c")) {
+		t.Errorf("a body of %d bytes: plan = %s, want the email as key", len(r.Body), mustPlan(t, p, r))
 	}
 }
 
 // 4. Callers can spoof a key that no gateway has verified. `check` warns about it, and a rule with key [ip] limits it.
-func TestSafety04MadeUpKeys(t *testing.T) {
+func TestSafety04SpoofedKeys(t *testing.T) {
 	src, _ := Example("ipto")
 	_, ps := Parse("ipto.yaml", src)
 	if !strings.Contains(text(ps), "a caller can evade it by sending a new token with each request") {
@@ -97,15 +97,15 @@ func TestSafety04MadeUpKeys(t *testing.T) {
 	}
 	s := newSession(t, example(t, "license-api"))
 	for i := range 60 {
-		s.send(1, ask(t, "POST /license-keys/validate", fmt.Sprintf("Authorization: Bearer made-up-%d", i)))
+		s.send(1, newRequest(t, "POST /license-keys/validate", fmt.Sprintf("Authorization: Bearer made-up-%d", i)))
 	}
-	if a := s.send(1, ask(t, "POST /license-keys/validate", "Authorization: Bearer made-up-61")); a.Allowed || a.Rule != "validate" {
+	if a := s.send(1, newRequest(t, "POST /license-keys/validate", "Authorization: Bearer made-up-61")); a.Allowed || a.Rule != "validate" {
 		t.Errorf("the 61st token in a minute: %s", httpText(a))
 	}
 }
 
 // Spoofed keys do not displace the others.
-func TestSafety04MadeUpKeysDoNotCrowdOut(t *testing.T) {
+func TestSafety04SpoofedKeysDoNotCrowdOut(t *testing.T) {
 	p, ps := ParseAt(time.UnixMicro(int64(t0)), "p.yaml", []byte(`name: p
 client_ip: { trusted_proxies: [private] }
 attributes: { a: { cookie: a }, b: { cookie: b }, c: { query: c }, d: { header: User-Agent }, e: { cookie: e }, f: { cookie: f }, g: { cookie: g }, h: { cookie: h } }
@@ -124,7 +124,7 @@ rules:
 		t.Errorf("want a warning that key h is dropped, got:\n%s", text(ps))
 	}
 	var plan Plan
-	if err := p.Plan(ask(t, "GET /x?c=1", "Cookie: a=1; b=2; e=e; f=f; g=g; h=h", "User-Agent: d"), t0, &plan); !errors.Is(err, ErrKeys) {
+	if err := p.Plan(newRequest(t, "GET /x?c=1", "Cookie: a=1; b=2; e=e; f=f; g=g; h=h", "User-Agent: d"), t0, &plan); !errors.Is(err, ErrKeys) {
 		t.Errorf("nine keys: Plan() = %v, want ErrKeys", err)
 	}
 	if got, want := planText(&plan), "; ip=192.0.2.1: ip 1/1m"; !strings.HasSuffix(got, want) || strings.Contains(got, ": h ") {
@@ -176,17 +176,17 @@ rules:
 //  5. A header names a caller by its whole value. Nothing is read from inside a token that no
 //     gateway has verified.
 func TestSafety05HeadersAsTheyCome(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { user: { header: X-User-Id } }\nrules: { r: { key: [user, ip], limits: 1/1m } }\n")
+	p := mustParse(t, "name: p\nattributes: { user: { header: X-User-Id } }\nrules: { r: { key: [user, ip], limits: 1/1m } }\n")
 	jwt := "eyJhbGciOiJub25lIn0.eyJzdWIiOiI0MiIsIlgtVXNlci1JZCI6IjQyIn0."
-	wantPlan(t, p, ask(t, "GET /", "Authorization: Bearer "+jwt), "ip=192.0.2.1: r 1/1m")
-	wantPlan(t, p, ask(t, "GET /", "x-user-id: 42"), "user=42: r 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "Authorization: Bearer "+jwt), "ip=192.0.2.1: r 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "x-user-id: 42"), "user=42: r 1/1m")
 	if _, ps := Parse("p.yaml", []byte("name: p\nattributes: { user: { jwt: sub } }\nrules: { r: { key: [user], limits: 1/1m } }\n")); !ps.Err() {
 		t.Error("the source jwt was accepted, want an error")
 	}
 }
 
 // 6. Secrets are in no key, limit or answer, and not in the output of try, explain and key.
-func TestSafety06SecretsNeverTravel(t *testing.T) {
+func TestSafety06SecretsAreNeverRevealed(t *testing.T) {
 	p := example(t, "ipto")
 	p.SetHashKey([]byte("the cluster's"))
 	const secret, mail = "s3cr3t-t0ken", "alice@example.org"
@@ -195,7 +195,7 @@ func TestSafety06SecretsNeverTravel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := plan1(t, p, r)
+	got := mustPlan(t, p, r)
 	if want := "token=" + hashOf("the cluster's", secret); !strings.Contains(got, want) {
 		t.Errorf("%s has no %s", got, want)
 	}
@@ -217,24 +217,24 @@ func TestSafety06SecretsNeverTravel(t *testing.T) {
 			t.Errorf("secret %q is revealed:\n%s\n%s", s, got, out.String())
 		}
 	}
-	p = parse1(t, "name: p\nattributes: { c: { cookie: sid } }\nrules: { r: { key: [c], limits: 1/1m } }\n")
-	wantPlan(t, p, ask(t, "GET /", "Cookie: sid="+secret), "c="+hashOf("", secret)+": r 1/1m")
+	p = mustParse(t, "name: p\nattributes: { c: { cookie: sid } }\nrules: { r: { key: [c], limits: 1/1m } }\n")
+	wantPlan(t, p, newRequest(t, "GET /", "Cookie: sid="+secret), "c="+hashOf("", secret)+": r 1/1m")
 }
 
 // 7. Long values are hashed, control characters are escaped, and no value can look like another pair.
 func TestSafety07KeysCannotBeForged(t *testing.T) {
-	p := parse1(t, "name: p\nattributes: { user: { header: X-User-Id }, seller: { query: seller } }\nrules: { r: { key: [user+seller, user], limits: 1/1m } }\n")
-	real := keyOf(t, p, ask(t, "GET /?seller=7", "X-User-Id: 42"))
+	p := mustParse(t, "name: p\nattributes: { user: { header: X-User-Id }, seller: { query: seller } }\nrules: { r: { key: [user+seller, user], limits: 1/1m } }\n")
+	real := keyOf(t, p, newRequest(t, "GET /?seller=7", "X-User-Id: 42"))
 	for _, user := range []string{"42,seller=7", `42",seller="7`, `42\",seller=7`, "user=42,seller=7"} {
-		if got := keyOf(t, p, ask(t, "GET /", "X-User-Id: "+user)); got == real || (strings.Count(got, "=") > 1 && !strings.Contains(got, `"`)) {
+		if got := keyOf(t, p, newRequest(t, "GET /", "X-User-Id: "+user)); got == real || (strings.Count(got, "=") > 1 && !strings.Contains(got, `"`)) {
 			t.Errorf("user %q has key %s, want one that cannot be mistaken for another", user, got)
 		}
 	}
-	if got := keyOf(t, p, ask(t, "GET /?seller=%0a%1b%00", "X-User-Id: 42")); got != `user=42,seller="\x0a\x1b\x00"` {
+	if got := keyOf(t, p, newRequest(t, "GET /?seller=%0a%1b%00", "X-User-Id: 42")); got != `user=42,seller="\x0a\x1b\x00"` {
 		t.Errorf("key = %s, want control characters escaped", got)
 	}
 	long := strings.Repeat("x", 10000)
-	if got := keyOf(t, p, ask(t, "GET /?seller="+long, "X-User-Id: "+long)); got != "user="+hashOf("", long)+",seller="+hashOf("", long) {
+	if got := keyOf(t, p, newRequest(t, "GET /?seller="+long, "X-User-Id: "+long)); got != "user="+hashOf("", long)+",seller="+hashOf("", long) {
 		t.Errorf("key = %s, want long parts hashed", got)
 	}
 }
@@ -254,7 +254,7 @@ func TestSafety08Bodies(t *testing.T) {
 		"a=1&" + strings.Repeat("b=2&", (MaxBody+4)/4):          absentKey,
 		`{"a":"x","pad":"` + strings.Repeat("p", 60<<10) + `"}`: "a=x",
 	} {
-		r := ask(t, "POST /", "body "+body)
+		r := newRequest(t, "POST /", "body "+body)
 		if got := keyOf(t, p, r); got != want {
 			t.Errorf("%.40s: %s, want %s", body, got, want)
 		}
@@ -267,10 +267,10 @@ func TestSafety08Bodies(t *testing.T) {
 // 9. A counter's identity is the policy, rule, window, algorithm and key, but not COUNT.
 func TestSafety09IdentityOfABucket(t *testing.T) {
 	policy := func(name, rule, limit string) *Policy {
-		return parse1(t, fmt.Sprintf("name: %s\nrules: { %s: { key: [ip], limits: %s } }\n", name, rule, limit))
+		return mustParse(t, fmt.Sprintf("name: %s\nrules: { %s: { key: [ip], limits: %s } }\n", name, rule, limit))
 	}
 	s := newSession(t, policy("p", "r", "5/1m"))
-	if a := s.admits(5, ask(t, "GET /")); a.Allowed {
+	if a := s.admits(5, newRequest(t, "GET /")); a.Allowed {
 		t.Fatal("the sixth request was allowed, want a denial")
 	}
 	for _, x := range []struct {
@@ -283,7 +283,7 @@ func TestSafety09IdentityOfABucket(t *testing.T) {
 		{policy("p", "other", "8/1m"), "7"},
 		{policy("q", "r", "8/1m"), "7"},
 	} {
-		if a := (&session{t: t, p: x.p, m: s.m}).send(1, ask(t, "GET /")); headerOf(a, "X-RateLimit-Remaining") != x.left {
+		if a := (&session{t: t, p: x.p, m: s.m}).send(1, newRequest(t, "GET /")); headerOf(a, "X-RateLimit-Remaining") != x.left {
 			t.Errorf("%s %s %s: %s left, want %s", x.p.Name, x.p.rules[0].name, x.p.rules[0].limits[0].Text, headerOf(a, "X-RateLimit-Remaining"), x.left)
 		}
 	}
@@ -293,7 +293,7 @@ func TestSafety09IdentityOfABucket(t *testing.T) {
 //     hits are spent.
 func TestSafety10OneKeyOneTake(t *testing.T) {
 	p := example(t, "ipto")
-	r := ask(t, "POST /assets", "Authorization: Bearer t")
+	r := newRequest(t, "POST /assets", "Authorization: Bearer t")
 	var plan Plan
 	if err := p.Plan(r, t0, &plan); err != nil || len(plan.Checks) != 1 || len(plan.Checks[0].Limits) != 4 {
 		t.Fatalf("Plan() = %v, %s; want 1 check with 4 limits", err, planText(&plan))
@@ -301,7 +301,7 @@ func TestSafety10OneKeyOneTake(t *testing.T) {
 	s := newSession(t, p)
 	s.admits(10, r)
 	var again Plan
-	if err := p.Plan(ask(t, "GET /", "Authorization: Bearer t"), t0, &again); err != nil {
+	if err := p.Plan(newRequest(t, "GET /", "Authorization: Bearer t"), t0, &again); err != nil {
 		t.Fatal(err)
 	}
 	again.Checks[0].Hits = 0

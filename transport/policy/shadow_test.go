@@ -11,7 +11,7 @@ const perAddress = "name: api\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\n"
 // responses returns the responses to five equal requests.
 func responses(t *testing.T, src string, r *Request) string {
 	t.Helper()
-	trial := newTrial(parse1(t, src), t0)
+	trial := newTrial(mustParse(t, src), t0)
 	var all strings.Builder
 	for range 5 {
 		err := trial.evaluate(r, true)
@@ -40,7 +40,7 @@ func TestShadowRuleChangesNoResponse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			head := perAddress + "attributes:\n" + attributes + "rules:\n"
 			shadow := "  dry: { match: /search, shadow: true, " + c.shadow + " }\n"
-			r := ask(t, "GET /search?a=1")
+			r := newRequest(t, "GET /search?a=1")
 			got, want := responses(t, head+shadow+c.rules, r), responses(t, head+c.rules, r)
 			if got != want {
 				t.Errorf("responses with the shadow rule:\n%s\nwant those without it:\n%s", got, want)

@@ -3,25 +3,25 @@ package policy
 import "testing"
 
 func TestNamesThatPHPRewritesAreCounted(t *testing.T) {
-	p := parse1(t, `name: api
+	p := mustParse(t, `name: api
 client_ip: { trusted_proxies: [] }
 attributes: { key: [{ query: api_key }, { form: api_key }], session: { cookie: session_id } }
 rules: { all: { key: [key, session, ip], limits: 1/1m } }
 `)
 	const form = "Content-Type: application/x-www-form-urlencoded"
-	byKey, bySession := plan1(t, p, ask(t, "GET /?api_key=K")), plan1(t, p, ask(t, "GET /", "Cookie: session_id=K"))
-	wantPlan(t, p, ask(t, "GET /?api[key=K"), byKey)
-	wantPlan(t, p, ask(t, "GET /?api%5Bkey=K"), byKey)
-	wantPlan(t, p, ask(t, "POST /", form, "body api[key=K"), byKey)
+	byKey, bySession := mustPlan(t, p, newRequest(t, "GET /?api_key=K")), mustPlan(t, p, newRequest(t, "GET /", "Cookie: session_id=K"))
+	wantPlan(t, p, newRequest(t, "GET /?api[key=K"), byKey)
+	wantPlan(t, p, newRequest(t, "GET /?api%5Bkey=K"), byKey)
+	wantPlan(t, p, newRequest(t, "POST /", form, "body api[key=K"), byKey)
 	for _, name := range []string{"session.id", "session id", "session[id"} {
-		wantPlan(t, p, ask(t, "GET /", "Cookie: "+name+"=K"), bySession)
+		wantPlan(t, p, newRequest(t, "GET /", "Cookie: "+name+"=K"), bySession)
 	}
-	wantPlan(t, p, ask(t, "GET /", "Cookie: session_id=decoy; session.id=K"), "ip=192.0.2.1: all 1/1m")
-	wantPlan(t, p, ask(t, "GET /?api[ke]=K"), "ip=192.0.2.1: all 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /", "Cookie: session_id=decoy; session.id=K"), "ip=192.0.2.1: all 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /?api[ke]=K"), "ip=192.0.2.1: all 1/1m")
 }
 
 func TestTheHeaderOfACostIsGivenInAnyCase(t *testing.T) {
-	p := parse1(t, "name: api\nrules: { all: { key: everyone, limits: 100/1m, cost: { header: X-Cost } } }\n")
+	p := mustParse(t, "name: api\nrules: { all: { key: everyone, limits: 100/1m, cost: { header: X-Cost } } }\n")
 	for _, r := range []Request{{Attributes: map[string]string{"x-cost": "7"}}, OfDescriptor([]Entry{{Name: "x-COST", Value: "7"}})} {
 		var plan Plan
 		if err := p.Plan(&r, t0, &plan); err != nil || len(plan.Checks) != 1 || plan.Checks[0].Hits != 7 {
@@ -32,7 +32,7 @@ func TestTheHeaderOfACostIsGivenInAnyCase(t *testing.T) {
 
 func TestADescriptorNamesTheOrigin(t *testing.T) {
 	const origin = "https://app.example.com"
-	p := parse1(t, "name: api\ndenied: { cors: ["+origin+"] }\nrules: { all: { descriptor: [origin], limits: 1/1m } }\n")
+	p := mustParse(t, "name: api\ndenied: { cors: ["+origin+"] }\nrules: { all: { descriptor: [origin], limits: 1/1m } }\n")
 	r := OfDescriptor([]Entry{{Name: "origin", Value: origin}})
 	if got := headerOf(newSession(t, p).admits(1, &r), "Access-Control-Allow-Origin"); got != origin {
 		t.Errorf("Access-Control-Allow-Origin is %q, want %q", got, origin)

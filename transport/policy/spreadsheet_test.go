@@ -33,7 +33,7 @@ func loadTable(policy, table string) (*Policy, string) {
 
 func wantTableLimit(t *testing.T, p *Policy, request, want string) {
 	t.Helper()
-	if got := strings.Join(limitsOf(t, p, ask(t, "GET /", request)), " "); got != want {
+	if got := strings.Join(limitsOf(t, p, newRequest(t, "GET /", request)), " "); got != want {
 		t.Errorf("a request with %s has the limit %q, want %q", request, got, want)
 	}
 }

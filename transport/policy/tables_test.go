@@ -53,14 +53,14 @@ func TestMistakesInTables(t *testing.T) {
 // A table in YAML means the same, and so does one with the separators of a spreadsheet.
 func TestTablesCountForTheDigest(t *testing.T) {
 	one, _ := parseTable(withTable, "customers.csv", "api_key,plan\nk1,pro\nk2,free\n")
-	same, wrong := parseTable(strings.Replace(withTable, "customers.csv", "customers.yaml", 1), "customers.yaml", "- [plan, api_key]\n- [free, k2]\n- [pro, k1]\n")
+	same, errorText := parseTable(strings.Replace(withTable, "customers.csv", "customers.yaml", 1), "customers.yaml", "- [plan, api_key]\n- [free, k2]\n- [pro, k1]\n")
 	other, _ := parseTable(withTable, "customers.csv", "api_key,plan\nk1,pro\nk2,pro\n")
 	if same == nil {
-		t.Fatalf("want no errors, got: %s", wrong)
+		t.Fatalf("want no errors, got: %s", errorText)
 	}
 	for _, separator := range []string{";", "\t"} {
-		if p, wrong := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,plan\nk1,pro\nk2,free\n", ",", separator)); p == nil || p.Digest() != one.Digest() {
-			t.Errorf("separator %q: want the same digest; problems: %s", separator, wrong)
+		if p, errorText := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,plan\nk1,pro\nk2,free\n", ",", separator)); p == nil || p.Digest() != one.Digest() {
+			t.Errorf("separator %q: want the same digest; problems: %s", separator, errorText)
 		}
 	}
 	if one.Digest() != same.Digest() || one.Digest() == other.Digest() {
@@ -71,9 +71,9 @@ func TestTablesCountForTheDigest(t *testing.T) {
 // Spreadsheets save an empty cell as two separators in a row.
 func TestTablesHaveEmptyCells(t *testing.T) {
 	for _, separator := range []string{",", ";", "\t"} {
-		p, wrong := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,name,plan\nk1,,pro\n", ",", separator))
+		p, errorText := parseTable(withTable, "customers.csv", strings.ReplaceAll("api_key,name,plan\nk1,,pro\n", ",", separator))
 		if p == nil {
-			t.Errorf("separator %q: want no errors, got: %s", separator, wrong)
+			t.Errorf("separator %q: want no errors, got: %s", separator, errorText)
 		}
 	}
 }
@@ -98,9 +98,9 @@ func TestNobodyHasTheRowOfAnother(t *testing.T) {
 		"api_key=k2": strings.Replace(withTable, ", secret: true", "", 1),
 		"user=k1,api_key=sha256:0123456789abcdef": strings.Replace(withTable, "attributes: {", "attributes: { user: { header: X-User-Id },", 1),
 	} {
-		p, wrong := parseTable(policy, "customers.csv", "api_key,plan\nk1,pro\n,pro\n")
+		p, errorText := parseTable(policy, "customers.csv", "api_key,plan\nk1,pro\n,pro\n")
 		if p == nil {
-			t.Fatalf("want no errors, got: %s", wrong)
+			t.Fatalf("want no errors, got: %s", errorText)
 		}
 		for _, c := range p.PeeksOf(caller, t0) {
 			if got := c.Limits[0].Rule; got != "free" {
@@ -112,9 +112,9 @@ func TestNobodyHasTheRowOfAnother(t *testing.T) {
 
 // Sources includes what expressions and tables read, because integrations and replays rely on it.
 func TestSourcesOfExpressionsAndTables(t *testing.T) {
-	p, wrong := parseTable(strings.Replace(withTable, "rules: {", "rules: { x: { when: 'request.path == now.getHours(\"UTC\") + request.json.a + request.headers[\"x-b\"]', key: [ip], limits: 1/1m, cost: { expr: 'size(plan)' } },", 1), "customers.csv", "api_key,plan\n")
+	p, errorText := parseTable(strings.Replace(withTable, "rules: {", "rules: { x: { when: 'request.path == now.getHours(\"UTC\") + request.json.a + request.headers[\"x-b\"]', key: [ip], limits: 1/1m, cost: { expr: 'size(plan)' } },", 1), "customers.csv", "api_key,plan\n")
 	if p == nil {
-		t.Fatalf("want no errors, got: %s", wrong)
+		t.Fatalf("want no errors, got: %s", errorText)
 	}
 	if got, want := fmt.Sprint(p.Sources()), "[{api_key header: X-Api-Key X-Api-Key false false} {a json: a  true false} {X-B header: X-B X-B false false}]"; got != want {
 		t.Errorf("the sources are\n%s, want\n%s", got, want)
@@ -132,8 +132,8 @@ func TestTablesAreTheFilesThatPoliciesName(t *testing.T) {
 		"marked.yml":    "\ufeff- [api_key, plan]\n- [k1, pro]\n",
 		"rows.json":     `[["api_key", "plan"], ["k1", "pro"]]`,
 	} {
-		if p, wrong := parseTable(strings.Replace(withTable, "customers.csv", name, 1), name, table); p == nil || p.Digest() != want.Digest() {
-			t.Errorf("%s is not the same table: %s", name, wrong)
+		if p, errorText := parseTable(strings.Replace(withTable, "customers.csv", name, 1), name, table); p == nil || p.Digest() != want.Digest() {
+			t.Errorf("%s is not the same table: %s", name, errorText)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 // A row matches any spelling of its address or hash. A row that can never match is an error, because it may be meant to block.
 func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
 	byAddress := strings.Replace(withTable, "by: api_key", "by: ip", 1)
-	for _, c := range []struct{ policy, table, request, wrong string }{
+	for _, c := range []struct{ policy, table, request, errorText string }{
 		{withTable, fmt.Sprintf("api_key,plan\nSHA256:%X,pro\n", sha256.Sum256([]byte("k1"))), "X-Api-Key: k1", ""},
 		{withTable, "api_key,plan\n,free\n,pro\nk1,pro\n", "X-Api-Key: k1", ""},
 		{byAddress, "ip,plan\n203.0.113.7/32,pro\n", "from 203.0.113.7", ""},
@@ -177,10 +177,10 @@ func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
 		{byAddress, "ip,plan\n203.0.113.0/24,pro\n", "from 203.0.113.7", ""},
 		{byAddress, "ip,plan\n203.0.113,pro\n", "", `row 2, column ip: "203.0.113" is not an address`},
 	} {
-		p, wrong := parseTable(c.policy, "customers.csv", c.table)
-		if (p == nil) != (c.wrong != "") || !strings.Contains(wrong, c.wrong) {
-			t.Errorf("%q: got the mistake %q, want %q", c.table, wrong, c.wrong)
-		} else if p != nil && !slices.Equal(limitsOf(t, p, ask(t, "GET /", c.request)), []string{"5/1m"}) {
+		p, errorText := parseTable(c.policy, "customers.csv", c.table)
+		if (p == nil) != (c.errorText != "") || !strings.Contains(errorText, c.errorText) {
+			t.Errorf("%q: got the mistake %q, want %q", c.table, errorText, c.errorText)
+		} else if p != nil && !slices.Equal(limitsOf(t, p, newRequest(t, "GET /", c.request)), []string{"5/1m"}) {
 			t.Errorf("%q: the row is not for the request with %s", c.table, c.request)
 		}
 	}

@@ -12,7 +12,7 @@ rules:
   login: { match: POST /login, limits: 3/1m }
   rest:  { match: otherwise, limits: 9/1m }
 `
-	with, without := parse1(t, rules+"method_override: true\n"), parse1(t, rules)
+	with, without := mustParse(t, rules+"method_override: true\n"), mustParse(t, rules)
 	for _, c := range []struct {
 		request       string
 		headers       []string
@@ -27,7 +27,7 @@ rules:
 		{"DELETE /items/7", []string{"X-Http-Method-Override: GET"}, "erase 2/1m", "erase 2/1m"},
 	} {
 		for p, want := range map[*Policy]string{with: c.want, without: c.without} {
-			if got := plan1(t, p, ask(t, c.request, c.headers...)); got != "ip=192.0.2.1: "+want {
+			if got := mustPlan(t, p, newRequest(t, c.request, c.headers...)); got != "ip=192.0.2.1: "+want {
 				t.Errorf("%s with %v: %s, want %s", c.request, c.headers, got, want)
 			}
 		}

@@ -68,13 +68,13 @@ tests:
   not limited:
     - { request: /, expect: { rules: [] } }
 `
-	if output, passed := runTests(t, parse1(t, testedPolicy), []byte(src)); !passed || !strings.HasSuffix(output, "t.yaml: 6 passed, 0 failed\n") {
+	if output, passed := runTests(t, mustParse(t, testedPolicy), []byte(src)); !passed || !strings.HasSuffix(output, "t.yaml: 6 passed, 0 failed\n") {
 		t.Errorf("want 6 tests to pass, got:\n%s", output)
 	}
 }
 
 func TestPolicyTestsThatFail(t *testing.T) {
-	p := parse1(t, testedPolicy)
+	p := mustParse(t, testedPolicy)
 	for step, want := range map[string]string{
 		"request: /jobs, expect: { allowed: 0 }":                   "FAIL  a\n      step 2: /jobs\n      t.yaml:4: allowed: got 1, want 0\n      the last request (rules: [jobs]) got:\n        HTTP/1.1 200 OK\n",
 		"request: /, expect: { denied: 1 }":                        "denied: got 0, want 1",

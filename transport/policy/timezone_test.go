@@ -20,7 +20,7 @@ rules:
 // A day in Shanghai begins at 16:00 UTC. The wait in the headers is right to the second, also on a
 // day of 25 hours.
 func TestTimeZoneOfAPolicy(t *testing.T) {
-	p := parse1(t, inShanghai)
+	p := mustParse(t, inShanghai)
 	s := newSession(t, p)
 	at := func(text string) {
 		now, err := time.Parse(time.RFC3339, text)
@@ -30,21 +30,21 @@ func TestTimeZoneOfAPolicy(t *testing.T) {
 		s.m.Now = bucket.Instant(now.UnixMicro())
 	}
 	at("2026-10-25T15:59:50Z")
-	if a := s.admits(3, ask(t, "GET /a")); headerOf(a, "Retry-After") != "10" {
+	if a := s.admits(3, newRequest(t, "GET /a")); headerOf(a, "Retry-After") != "10" {
 		t.Errorf("ten seconds before midnight: Retry-After %s", headerOf(a, "Retry-After"))
 	}
 	at("2026-10-25T16:00:00Z")
-	if a := s.admits(3, ask(t, "GET /a")); headerOf(a, "Retry-After") != "86400" {
+	if a := s.admits(3, newRequest(t, "GET /a")); headerOf(a, "Retry-After") != "86400" {
 		t.Errorf("at midnight: Retry-After %s", headerOf(a, "Retry-After"))
 	}
 	at("2026-10-01T00:00:00Z")
-	if a := s.admits(5, ask(t, "GET /b")); headerOf(a, "Retry-After") != "2674800" { // until 23:00 UTC on the 31st
+	if a := s.admits(5, newRequest(t, "GET /b")); headerOf(a, "Retry-After") != "2674800" { // until 23:00 UTC on the 31st
 		t.Errorf("in a month of 31 days and an hour: Retry-After %s", headerOf(a, "Retry-After"))
 	}
 }
 
-func TestTimeZoneForPeople(t *testing.T) {
-	p := parse1(t, inShanghai)
+func TestTimeZoneIsExplained(t *testing.T) {
+	p := mustParse(t, inShanghai)
 	for _, want := range []string{"3/1d fixed_window time_zone=Asia/Shanghai\n", "5/month fixed_window time_zone=Europe/Berlin, 100/1m\n"} {
 		if !strings.Contains(p.Summary(), want) {
 			t.Errorf("the summary has no %q:\n%s", want, p.Summary())

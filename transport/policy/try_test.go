@@ -63,7 +63,7 @@ X-RateLimit-Reset: 1612200501
 	if got := tryOut(t, example(t, "web3market"), TryOptions{URL: "/other"}); got != "# no rule counts this request: it is not limited\nHTTP/1.1 200 OK\n" {
 		t.Errorf("Try() =\n%s\nwant a request that no rule counts", got)
 	}
-	if got := tryOut(t, parse1(t, "name: p\nrules: { r: { key: [ip], limits: 2/1s } }\n"), TryOptions{URL: "/", N: 9, Every: 400 * time.Millisecond}); !strings.Contains(got, "the last allowed, after denials\n") {
+	if got := tryOut(t, mustParse(t, "name: p\nrules: { r: { key: [ip], limits: 2/1s } }\n"), TryOptions{URL: "/", N: 9, Every: 400 * time.Millisecond}); !strings.Contains(got, "the last allowed, after denials\n") {
 		t.Errorf("Try() =\n%s\nwant a request allowed after denials", got)
 	}
 }
@@ -84,7 +84,7 @@ func TestTryOptions(t *testing.T) {
 }
 
 func TestExplain(t *testing.T) {
-	p := parse1(t, `
+	p := mustParse(t, `
 name: p
 attributes:
   user: { header: X-User-Id }

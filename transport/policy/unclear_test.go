@@ -20,7 +20,7 @@ rules:
 // A rule that has one key cannot be evaded by a value that the limiter cannot read. Requests
 // without any value are not counted.
 func TestUnclearValuesCount(t *testing.T) {
-	p := parse1(t, loginPolicy)
+	p := mustParse(t, loginPolicy)
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
 	for _, c := range []struct {
 		want, request string
@@ -52,7 +52,7 @@ func TestUnclearValuesCount(t *testing.T) {
 		{"token=?: calls 5/15m", "GET /calls", []string{"Authorization: Bearer a", "Authorization: Bearer b"}},
 		{"", "GET /calls", []string{"Authorization: Basic a"}},
 	} {
-		if got := plan1(t, p, ask(t, c.request, c.more...)); got != c.want {
+		if got := mustPlan(t, p, newRequest(t, c.request, c.more...)); got != c.want {
 			t.Errorf("%s %.60q: planned %q, want %q", c.request, c.more, got, c.want)
 		}
 	}
@@ -60,11 +60,11 @@ func TestUnclearValuesCount(t *testing.T) {
 
 // Logins with two email addresses share one limit, whatever the first address is. A metric shows them, and an operator can query their key.
 func TestUnclearLoginsAreLimited(t *testing.T) {
-	p := parse1(t, loginPolicy)
+	p := mustParse(t, loginPolicy)
 	s := newSession(t, p)
 	allowed := 0
 	for i := range 20 {
-		if s.send(1, ask(t, "POST /login", fmt.Sprintf(`body {"email":"x%d","email":"a@b.c"}`, i))).Allowed {
+		if s.send(1, newRequest(t, "POST /login", fmt.Sprintf(`body {"email":"x%d","email":"a@b.c"}`, i))).Allowed {
 			allowed++
 		}
 	}
@@ -76,7 +76,7 @@ func TestUnclearLoginsAreLimited(t *testing.T) {
 	}
 
 	var plan Plan
-	if err := p.Plan(ask(t, "POST /login", `body {"email":"x","email":"a@b.c"}`), t0, &plan); err != nil {
+	if err := p.Plan(newRequest(t, "POST /login", `body {"email":"x","email":"a@b.c"}`), t0, &plan); err != nil {
 		t.Fatal(err)
 	}
 	p.Tally(&plan, make([]transport.Decision, 1), &Answer{Allowed: true})
@@ -86,7 +86,7 @@ func TestUnclearLoginsAreLimited(t *testing.T) {
 }
 
 func TestAnUnclearConditionDoesNotLiftOtherwise(t *testing.T) {
-	p := parse1(t, `name: api
+	p := mustParse(t, `name: api
 attributes: { plan: { json: plan } }
 key: [ip]
 rules:
@@ -94,6 +94,6 @@ rules:
   rest: { match: otherwise, limits: 10/1m }
 `)
 	const json = "Content-Type: application/json"
-	wantPlan(t, p, ask(t, "POST /", json, `body {"plan":"pro"}`), "ip=192.0.2.1: pro 1000/1m")
-	wantPlan(t, p, ask(t, "POST /", json, `body {"x":[`), "ip=192.0.2.1: pro 1000/1m, rest 10/1m")
+	wantPlan(t, p, newRequest(t, "POST /", json, `body {"plan":"pro"}`), "ip=192.0.2.1: pro 1000/1m")
+	wantPlan(t, p, newRequest(t, "POST /", json, `body {"x":[`), "ip=192.0.2.1: pro 1000/1m, rest 10/1m")
 }

@@ -83,8 +83,8 @@ func (s *session) wantSpent(rule, want string) {
 
 // Only failed logins count. One that could exceed the limit is denied before the API sees it, even while others are in flight.
 func TestOnlyFailuresCount(t *testing.T) {
-	s := newSession(t, parse1(t, jobs))
-	login := ask(t, "POST /login")
+	s := newSession(t, mustParse(t, jobs))
+	login := newRequest(t, "POST /login")
 	for range 10 {
 		r, _ := s.begin(login)
 		r.end(200, "")
@@ -109,7 +109,7 @@ func TestOnlyFailuresCount(t *testing.T) {
 }
 
 // The request gives an estimate, and the response the final cost. An API error costs nothing under any limit of the rule.
-func TestTheAnswerSaysTheCost(t *testing.T) {
+func TestCostFromResponse(t *testing.T) {
 	for _, x := range []struct {
 		request, reserved string
 		status            int
@@ -123,14 +123,14 @@ func TestTheAnswerSaysTheCost(t *testing.T) {
 		{`{}`, "100", 400, ``, "100"},
 		{`{}`, "100", 200, `{"usage":{"total_tokens":0}}`, "0"},
 	} {
-		s := newSession(t, parse1(t, jobs))
-		r, _ := s.begin(ask(t, "POST /chat", "body "+x.request))
+		s := newSession(t, mustParse(t, jobs))
+		r, _ := s.begin(newRequest(t, "POST /chat", "body "+x.request))
 		s.wantSpent("chat", "1000/1m "+x.reserved+", 5/1m requests 1")
 		r.end(x.status, x.answer)
 		s.wantSpent("chat", "1000/1m "+x.settled+", 5/1m requests 1")
 	}
-	s := newSession(t, parse1(t, jobs))
-	r, _ := s.begin(ask(t, "POST /chat"))
+	s := newSession(t, mustParse(t, jobs))
+	r, _ := s.begin(newRequest(t, "POST /chat"))
 	r.end(502, `{"usage":{"total_tokens":812}}`)
 	s.wantSpent("chat", "1000/1m 0, 5/1m requests 0")
 	s.wantSpent("all", "100/1m 1")
@@ -138,12 +138,12 @@ func TestTheAnswerSaysTheCost(t *testing.T) {
 
 // A request that another key denies is refunded its reservation and its concurrency slot.
 func TestADeniedRequestReservesNothing(t *testing.T) {
-	s := newSession(t, parse1(t, byIP+`
+	s := newSession(t, mustParse(t, byIP+`
 rules:
   exports: { key: [ip], limits: [2 concurrent max=30s, 5/1m requests], cost: { answer: { header: X-Cost } } }
   user:    { key: [user], limits: 1/1m }
 `))
-	r := ask(t, "POST /exports", "X-User-Id: 7")
+	r := newRequest(t, "POST /exports", "X-User-Id: 7")
 	s.begin(r)
 	if _, a := s.begin(r); a.Allowed || a.Rule != "user" {
 		t.Fatalf("got %+v, want a denial by rule user", a)
@@ -152,9 +152,9 @@ rules:
 }
 
 // A concurrency slot is released when the request ends, or after max unless it is renewed.
-func TestWhatRunsAtOnce(t *testing.T) {
-	s := newSession(t, parse1(t, jobs))
-	export := ask(t, "POST /exports")
+func TestConcurrencyLimits(t *testing.T) {
+	s := newSession(t, mustParse(t, jobs))
+	export := newRequest(t, "POST /exports")
 	first, _ := s.begin(export)
 	second, _ := s.begin(export)
 	_, a := s.begin(export)
@@ -185,8 +185,8 @@ func TestWhatRunsAtOnce(t *testing.T) {
 }
 
 // What depends only on the status is settled when the response starts. Concurrency slots and costs in the body are settled at the end.
-func TestTheAnswerBegins(t *testing.T) {
-	s := newSession(t, parse1(t, byIP+`
+func TestSettlingWhenTheResponseStarts(t *testing.T) {
+	s := newSession(t, mustParse(t, byIP+`
 rules:
   exports: { match: POST /exports, limits: [5/1h, 2 concurrent max=5m, 9/1h requests], outcomes: { not: 5xx } }
   chat:    { match: POST /chat, limits: 1000/1h, outcomes: { not: 5xx }, cost: { default: 100, answer: { header: X-Cost } } }
@@ -201,8 +201,8 @@ rules:
 		}
 		s.m.Check(&transport.Request{Checks: checks})
 	}
-	good, _ := s.begin(ask(t, "POST /exports"))
-	bad, _ := s.begin(ask(t, "POST /exports"))
+	good, _ := s.begin(newRequest(t, "POST /exports"))
+	bad, _ := s.begin(newRequest(t, "POST /exports"))
 	answered(good, 200)
 	answered(bad, 502)
 	s.wantSpent("exports", "5/1h 1, 2 concurrent max=5m 2, 9/1h requests 1")
@@ -210,9 +210,9 @@ rules:
 	good.end(200, "")
 	bad.end(502, "")
 	s.wantSpent("exports", "5/1h 1, 2 concurrent max=5m 0, 9/1h requests 1")
-	chat, _ := s.begin(ask(t, "POST /chat"))
+	chat, _ := s.begin(newRequest(t, "POST /chat"))
 	answered(chat, 200)
-	failed, _ := s.begin(ask(t, "POST /chat"))
+	failed, _ := s.begin(newRequest(t, "POST /chat"))
 	answered(failed, 500)
 	s.wantSpent("chat", "1000/1h 100")
 	for _, stats := range s.p.RuleStats() {
@@ -223,9 +223,9 @@ rules:
 }
 
 // Only concurrency limits are renewed. A client sends each rule's limits separately, and nodes refuse to renew other limits.
-func TestRenewalsAreOfPlaces(t *testing.T) {
-	s := newSession(t, parse1(t, byIP+"\nrules: { exports: { limits: [50/1d, 2 concurrent max=30s] } }\n"))
-	r, _ := s.begin(ask(t, "GET /"))
+func TestOnlyConcurrencyLimitsAreRenewed(t *testing.T) {
+	s := newSession(t, mustParse(t, byIP+"\nrules: { exports: { limits: [50/1d, 2 concurrent max=30s] } }\n"))
+	r, _ := s.begin(newRequest(t, "GET /"))
 	all := r.Renewals()
 	if len(all) != 1 || all[0].Valid() != nil || len(all[0].Limits) != 1 || all[0].Limits[0].Text != "2 concurrent max=30s" {
 		t.Errorf("Renewals() = %+v, want one valid check with only the concurrency limit", all)
@@ -234,12 +234,12 @@ func TestRenewalsAreOfPlaces(t *testing.T) {
 
 // A changed policy settles what the old one has reserved, and nothing else.
 func TestSettlingSurvivesAReload(t *testing.T) {
-	s := newSession(t, parse1(t, jobs))
-	chat, _ := s.begin(ask(t, "POST /chat"))
-	export, _ := s.begin(ask(t, "POST /exports"))
+	s := newSession(t, mustParse(t, jobs))
+	chat, _ := s.begin(newRequest(t, "POST /chat"))
+	export, _ := s.begin(newRequest(t, "POST /exports"))
 	old := s.p
-	s.p = parse1(t, byIP+"\nrules: { all: { limits: 100/1m } }\n")
-	other, _ := s.begin(ask(t, "POST /chat"))
+	s.p = mustParse(t, byIP+"\nrules: { all: { limits: 100/1m } }\n")
+	other, _ := s.begin(newRequest(t, "POST /chat"))
 	if other.Work != nil {
 		t.Error("the new policy reserves something")
 	}
@@ -253,7 +253,7 @@ func TestSettlingSurvivesAReload(t *testing.T) {
 // Rules of one key that are settled differently, or cost different hits, have a check each, and
 // each check an id of its own.
 func TestChecksOfOneKeyHaveDifferentIDs(t *testing.T) {
-	p := parse1(t, byIP+`
+	p := mustParse(t, byIP+`
 rules:
   a: { limits: 10/1m, outcomes: 401 }
   b: { limits: 10/2m, outcomes: 401, cost: 2 }
@@ -262,7 +262,7 @@ rules:
   e: { limits: 10/5m }
 `)
 	plan := Plan{Job: 5}
-	if err := p.Plan(ask(t, "GET /"), t0, &plan); err != nil {
+	if err := p.Plan(newRequest(t, "GET /"), t0, &plan); err != nil {
 		t.Fatal(err)
 	}
 	if got := planText(&plan); got != "ip=192.0.2.1: a 10/1m, d 10/4m; ip=192.0.2.1: b 10/2m; ip=192.0.2.1: c 10/3m; ip=192.0.2.1: e 10/5m" {
@@ -276,7 +276,7 @@ rules:
 		seen[c.Job] = true
 	}
 	s := newSession(t, p)
-	r, _ := s.begin(ask(t, "GET /"))
+	r, _ := s.begin(newRequest(t, "GET /"))
 	s.wantSpent("b", "10/2m 2")
 	r.end(404, "")
 	for rule, want := range map[string]string{"a": "10/1m 0", "b": "10/2m 0", "c": "10/3m 1", "d": "10/4m 0", "e": "10/5m 1"} {
@@ -285,7 +285,7 @@ rules:
 }
 
 // An integration that does not see responses counts estimates and every outcome. failure_mode decides concurrency limits.
-func TestDoorsWithoutAnswers(t *testing.T) {
+func TestIntegrationsWithoutResponses(t *testing.T) {
 	for _, x := range []struct {
 		rule   string
 		checks string
@@ -299,9 +299,9 @@ func TestDoorsWithoutAnswers(t *testing.T) {
 		{"limits: 2 concurrent max=5m, failure_mode: allow", "", false, nil},
 		{"limits: 2 concurrent max=5m, shadow: true, failure_mode: deny", "", false, nil},
 	} {
-		p := parse1(t, byIP+"\nrules: { x: { "+x.rule+" } }\n")
+		p := mustParse(t, byIP+"\nrules: { x: { "+x.rule+" } }\n")
 		var plan Plan
-		err := p.Plan(ask(t, "GET /"), t0, &plan)
+		err := p.Plan(newRequest(t, "GET /"), t0, &plan)
 		if !errors.Is(err, x.err) || planText(&plan) != x.checks || FailureMode(err, transport.Allow).Allows() == x.denies {
 			t.Errorf("%s: Plan() = %v, %q; want %v, %q, failing closed: %v", x.rule, err, planText(&plan), x.err, x.checks, x.denies)
 		}
@@ -315,9 +315,9 @@ func TestDoorsWithoutAnswers(t *testing.T) {
 
 // Plans do not allocate, with or without a Job.
 func TestPlansWithAJobAllocateNothing(t *testing.T) {
-	plain := parse1(t, byIP+"\nrules: { all: { limits: 100/1m }, login: { match: POST /login, limits: 5/15m } }\n")
-	r := ask(t, "POST /login")
-	for _, p := range []*Policy{plain, parse1(t, jobs)} {
+	plain := mustParse(t, byIP+"\nrules: { all: { limits: 100/1m }, login: { match: POST /login, limits: 5/15m } }\n")
+	r := newRequest(t, "POST /login")
+	for _, p := range []*Policy{plain, mustParse(t, jobs)} {
 		plan := Plan{Job: 7}
 		n := testing.AllocsPerRun(100, func() {
 			if err := p.Plan(r, t0, &plan); err != nil {
