@@ -10,8 +10,8 @@ import (
 //	[TYPE] TIME BALANCER CLIENT:PORT TARGET:PORT 3 TIMERS STATUS TARGET'S STATUS RECEIVED SENT "REQUEST" "USER AGENT" …
 func (p *parser) readALB(line string, e *Entry) (err error) {
 	kind, rest, _ := strings.Cut(line, " ")
-	classic := iso(line) && strings.Count(rest, ":") > 1
-	if !classic && (!isMethod(strings.TrimSuffix(kind, "2")) || !iso(rest)) {
+	classic := hasISOTime(line) && strings.Count(rest, ":") > 1
+	if !classic && (!isMethod(strings.TrimSuffix(kind, "2")) || !hasISOTime(rest)) {
 		return errUnknown
 	}
 	e.fields = appendFields(e.fields, line)
@@ -20,14 +20,14 @@ func (p *parser) readALB(line string, e *Entry) (err error) {
 		f = append([]string{""}, f...)
 	}
 	if len(f) < 14 {
-		return errShort
+		return errTruncated
 	}
 	e.Time, err = p.times.read(f[1], time.RFC3339Nano)
 	if err != nil {
 		return err
 	}
 	ok := false
-	e.Client, ok = address(f[3])
+	e.Client, ok = parseAddress(f[3])
 	if !ok {
 		return errClient
 	}

@@ -18,9 +18,9 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	}
 	logged, rest, ok := strings.Cut(rest, "]")
 	if !ok {
-		return errShort
+		return errTruncated
 	}
-	e.Time, err = p.times.common(logged)
+	e.Time, err = p.times.parseCommon(logged)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	e.fields = appendFields(e.fields, rest)
 	f := e.fields[behind:]
 	if len(f) < 2 {
-		return errShort
+		return errTruncated
 	}
 	if err := e.setRequest(f[0]); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 func (e *Entry) readHead(head string) error {
 	first, rest, _ := strings.Cut(head, " ")
 	if second, behind, ok := strings.Cut(rest, " "); ok && strings.Contains(behind, " ") {
-		if ip, ok := address(second); ok && ip.IsValid() {
+		if ip, ok := parseAddress(second); ok && ip.IsValid() {
 			e.Host = first
 			e.fields = append(e.fields, first)
 			first, rest = second, behind
@@ -61,7 +61,7 @@ func (e *Entry) readHead(head string) error {
 	if !ok {
 		return errUnknown
 	}
-	e.Client, ok = address(first)
+	e.Client, ok = parseAddress(first)
 	if !ok {
 		return errClient
 	}

@@ -36,7 +36,7 @@ func (e *Entry) Header(name string) []string {
 		if h.name != name {
 			continue
 		}
-		if isNothing(h.value) {
+		if isAbsent(h.value) {
 			return nil
 		}
 		return []string{h.value}
@@ -57,22 +57,22 @@ func (e *Entry) Header(name string) []string {
 // is the field's position, starting at 1; text in quotes or brackets is one field.
 func (e *Entry) Field(name string) (string, bool) {
 	if e.object != nil {
-		s := text(find(e.object, name))
-		return s, !isNothing(s)
+		s := jsonText(find(e.object, name))
+		return s, !isAbsent(s)
 	}
 	for i := range e.names {
 		if e.names[i] == name {
-			return e.fields[i], !isNothing(e.fields[i])
+			return e.fields[i], !isAbsent(e.fields[i])
 		}
 	}
 	if n, err := strconv.Atoi(name); err == nil && n >= 1 && n <= len(e.fields) {
-		return e.fields[n-1], !isNothing(e.fields[n-1])
+		return e.fields[n-1], !isAbsent(e.fields[n-1])
 	}
 	return "", false
 }
 
 // isAbsent reports whether a logged value is a placeholder for an absent or redacted one.
-func isNothing(s string) bool { return s == "" || s == "-" || s == "REDACTED" }
+func isAbsent(s string) bool { return s == "" || s == "-" || s == "REDACTED" }
 
 // setRequest reads `GET /items?id=7 HTTP/1.1`.
 func (e *Entry) setRequest(s string) error {
@@ -107,8 +107,8 @@ func (e *Entry) setStatus(s string) {
 func (e *Entry) setSize(s string) { e.Size, _ = strconv.ParseInt(s, 10, 64) }
 
 // parseAddress parses an address with or without port and brackets. An absent value or a Unix socket gives the zero Addr and true.
-func address(s string) (ip netip.Addr, ok bool) {
-	if isNothing(s) || s == "unix:" || s == "@" {
+func parseAddress(s string) (ip netip.Addr, ok bool) {
+	if isAbsent(s) || s == "unix:" || s == "@" {
 		return netip.Addr{}, true
 	}
 	if s[0] != '[' && strings.Count(s, ":") != 1 {
@@ -125,6 +125,6 @@ func address(s string) (ip netip.Addr, ok bool) {
 // setForwarded parses X-Forwarded-For from a proxy that appends its client there and logs it nowhere else.
 func (e *Entry) setForwarded(list string) {
 	i := strings.LastIndexByte(list, ',')
-	e.Client, _ = address(strings.TrimSpace(list[i+1:]))
+	e.Client, _ = parseAddress(strings.TrimSpace(list[i+1:]))
 	e.headers = append(e.headers, header{"X-Forwarded-For", list[:max(i, 0)]})
 }

@@ -12,13 +12,13 @@ import (
 //
 // Only Istio has the client's address in a field of its own.
 func (p *parser) readEnvoy(line string, e *Entry) (err error) {
-	if line[0] != '[' || !iso(line[1:]) {
+	if line[0] != '[' || !hasISOTime(line[1:]) {
 		return errUnknown
 	}
 	e.fields = appendFields(e.fields, line)
 	f := e.fields
 	if len(f) < 3 {
-		return errShort
+		return errTruncated
 	}
 	e.Time, err = p.times.read(f[0], time.RFC3339Nano)
 	if err != nil {
@@ -36,15 +36,15 @@ func (p *parser) readEnvoy(line string, e *Entry) (err error) {
 		e.setSize(f[at])
 	}
 	if len(f) < list+4 {
-		return errShort
+		return errTruncated
 	}
 	e.headers = append(e.headers, header{"User-Agent", f[list+1]}, header{"X-Request-Id", f[list+2]})
 	e.Host = f[list+3]
-	if isNothing(e.Host) {
+	if isAbsent(e.Host) {
 		e.Host = ""
 	}
 	if istio && len(f) > 19 {
-		e.Client, _ = address(f[19])
+		e.Client, _ = parseAddress(f[19])
 		e.headers = append(e.headers, header{"X-Forwarded-For", f[list]})
 	} else {
 		e.setForwarded(f[list])

@@ -50,7 +50,7 @@ func unescape(s string) string {
 		}
 		i++
 		if s[i] == 'x' && i+2 < len(s) {
-			high, low := digit(s[i+1]), digit(s[i+2])
+			high, low := hexDigit(s[i+1]), hexDigit(s[i+2])
 			if high < 16 && low < 16 {
 				b.WriteByte(high<<4 | low)
 				i += 2
@@ -67,7 +67,7 @@ func unescape(s string) string {
 }
 
 // hexDigit returns the value of a hexadecimal digit, or 16.
-func digit(c byte) byte {
+func hexDigit(c byte) byte {
 	switch {
 	case c-'0' < 10:
 		return c - '0'

@@ -42,7 +42,7 @@ var (
 	errUnknown = errors.New("the line matches no known log format")
 	// Servers also log idle connections and traffic that is not HTTP. A rate limiter never sees those.
 	errNoRequest = errors.New("no request: the connection sent nothing, or did not speak HTTP")
-	errShort     = errors.New("the line is truncated")
+	errTruncated = errors.New("the line is truncated")
 	errTime      = errors.New("the timestamp cannot be parsed")
 	errClient    = errors.New("the client is not an IP address")
 )

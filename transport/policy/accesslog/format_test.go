@@ -121,7 +121,7 @@ func TestUnreadLines(t *testing.T) {
 		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "\x16\x03\x01" 400 150`, errNoRequest.Error()},
 		{`203.0.113.9 - - [20/Foo/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 5`, errTime.Error()},
 		{`host.example.com - - [20/Dec/2026:10:00:05 +0000] "GET / HTTP/1.1" 200 5`, errClient.Error()},
-		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET / HT`, errShort.Error()},
+		{`203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET / HT`, errTruncated.Error()},
 		{`2026/12/20 10:00:05 [error] 7#7: *1 open() "/x" failed`, errUnknown.Error()},
 		{`{"level":"info","msg":"started","ts":1797760805.25}`, errNamedMethod.Error()},
 		{`{"time":"yesterday","method":"GET","path":"/"}`, errNamedTime.Error()},
@@ -224,7 +224,7 @@ func readAll(t *testing.T, text, format string) {
 		if err != nil {
 			return
 		}
-		if e.Method == "" || e.URI == "" || e.Time.Before(last) || !isTime(e.Time) {
+		if e.Method == "" || e.URI == "" || e.Time.Before(last) || !isPlausible(e.Time) {
 			t.Fatalf("Next() = %+v, want a method, a URI and a plausible, monotonic time", e)
 		}
 		last = e.Time

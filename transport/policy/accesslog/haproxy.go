@@ -11,13 +11,13 @@ func (p *parser) readHAProxy(line string, e *Entry) (err error) {
 	if !ok || strings.ContainsAny(client, ` "{`) || !hasCommonTime(rest) {
 		return errUnknown
 	}
-	e.Client, ok = address(client)
+	e.Client, ok = parseAddress(client)
 	if !ok {
 		return errClient
 	}
 	e.fields = appendFields(e.fields, line)
 	if len(e.fields) < 6 {
-		return errShort
+		return errTruncated
 	}
 	e.Time, err = p.times.read(e.fields[1], "02/Jan/2006:15:04:05.000")
 	if err != nil {
@@ -30,7 +30,7 @@ func (p *parser) readHAProxy(line string, e *Entry) (err error) {
 	_, quoted, _ := strings.Cut(rest, `"`)
 	request, _, ok := cutQuoted(quoted)
 	if !ok {
-		return errShort
+		return errTruncated
 	}
 	return e.setRequest(request)
 }

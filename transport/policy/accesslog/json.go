@@ -18,15 +18,15 @@ func (p *parser) readJSON(line string, e *Entry) error {
 	if err != nil {
 		return errJSON
 	}
-	if s := text(o.Get("log")); s != "" && o.Exists("stream") {
+	if s := jsonText(o.Get("log")); s != "" && o.Exists("stream") {
 		return p.read(strings.TrimSpace(s), e) // Docker wraps the container's line
 	}
 	e.object = o
-	return p.readNamed(e, func(of *part) string { return text(pick(o, of)) })
+	return p.readNamed(e, func(of *part) string { return jsonText(findPart(o, of)) })
 }
 
 // findPart returns the value of the first of a part's names that is a string or number in o.
-func pick(o *fastjson.Value, of *part) *fastjson.Value {
+func findPart(o *fastjson.Value, of *part) *fastjson.Value {
 	if of.last != "" {
 		if v := scalar(find(o, of.last)); v != nil {
 			return v
@@ -64,7 +64,7 @@ func find(o *fastjson.Value, name string) *fastjson.Value {
 }
 
 // jsonText returns a value as a string. For an array it returns the first element.
-func text(v *fastjson.Value) string {
+func jsonText(v *fastjson.Value) string {
 	if v == nil {
 		return ""
 	}
@@ -75,7 +75,7 @@ func text(v *fastjson.Value) string {
 		return v.String()
 	case fastjson.TypeArray:
 		if list := v.GetArray(); len(list) > 0 {
-			return text(list[0])
+			return jsonText(list[0])
 		}
 	}
 	return ""
@@ -83,8 +83,8 @@ func text(v *fastjson.Value) string {
 
 // jsonHeader finds a request header. Caddy and others log an object with all headers. Traefik logs request_X-User, and nginx http_x_user, after its variable names.
 func jsonHeader(o *fastjson.Value, name string) []string {
-	for _, place := range [...]string{"request.headers", "headers", "request_headers", "req.headers"} {
-		headers := find(o, place)
+	for _, path := range [...]string{"request.headers", "headers", "request_headers", "req.headers"} {
+		headers := find(o, path)
 		if headers == nil || headers.Type() != fastjson.TypeObject {
 			continue
 		}
@@ -94,30 +94,30 @@ func jsonHeader(o *fastjson.Value, name string) []string {
 				found = v
 			}
 		})
-		return values(found)
+		return jsonValues(found)
 	}
-	small := strings.ToLower(strings.ReplaceAll(name, "-", "_"))
-	for _, key := range [...]string{"request_" + name, "http_" + small, small, strings.ToLower(name), name} {
-		if v := values(o.Get(key)); v != nil {
+	snakeCase := strings.ToLower(strings.ReplaceAll(name, "-", "_"))
+	for _, key := range [...]string{"request_" + name, "http_" + snakeCase, snakeCase, strings.ToLower(name), name} {
+		if v := jsonValues(o.Get(key)); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-func values(v *fastjson.Value) []string {
+func jsonValues(v *fastjson.Value) []string {
 	if v == nil {
 		return nil
 	}
 	if v.Type() != fastjson.TypeArray {
-		if s := text(v); !isNothing(s) {
+		if s := jsonText(v); !isAbsent(s) {
 			return []string{s}
 		}
 		return nil
 	}
 	var out []string
 	for _, one := range v.GetArray() {
-		if s := text(one); !isNothing(s) {
+		if s := jsonText(one); !isAbsent(s) {
 			out = append(out, s)
 		}
 	}

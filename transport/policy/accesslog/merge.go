@@ -29,10 +29,10 @@ type Merged struct {
 
 type source struct {
 	Log
-	first  time.Time // the time of its first request, or zero
-	file   io.Closer
-	reader *Reader
-	next   *Entry // nil if not read yet
+	firstTime time.Time // the time of its first request, or zero
+	file      io.Closer
+	reader    *Reader
+	next      *Entry // nil if not read yet
 }
 
 // Merge orders logs by their first request and returns a reader over all of them.
@@ -47,7 +47,7 @@ func Merge(form Form, logs []Log) (*Merged, error) {
 			for range 1000 { // a log without a request in this many lines sorts first
 				e, err := s.reader.Next()
 				if err == nil {
-					s.first = e.Time
+					s.firstTime = e.Time
 				}
 				if u := (*Unread)(nil); !errors.As(err, &u) {
 					break
@@ -59,7 +59,7 @@ func Merge(form Form, logs []Log) (*Merged, error) {
 		}
 		m.waiting = append(m.waiting, s)
 	}
-	slices.SortStableFunc(m.waiting, func(a, b *source) int { return a.first.Compare(b.first) })
+	slices.SortStableFunc(m.waiting, func(a, b *source) int { return a.firstTime.Compare(b.firstTime) })
 	return m, nil
 }
 
@@ -104,7 +104,7 @@ func (m *Merged) Next() (*Entry, error) {
 			if s.next == nil {
 				e, err := s.reader.Next()
 				if errors.Is(err, io.EOF) {
-					if err := m.end(i); err != nil {
+					if err := m.finish(i); err != nil {
 						return nil, err
 					}
 					i--
@@ -119,7 +119,7 @@ func (m *Merged) Next() (*Entry, error) {
 				earliest = s
 			}
 		}
-		if len(m.waiting) > 0 && (earliest == nil || !earliest.next.Time.Before(m.waiting[0].first)) {
+		if len(m.waiting) > 0 && (earliest == nil || !earliest.next.Time.Before(m.waiting[0].firstTime)) {
 			s := m.waiting[0]
 			m.waiting = m.waiting[1:]
 			if err := s.start(m.form); err != nil {
@@ -137,7 +137,7 @@ func (m *Merged) Next() (*Entry, error) {
 }
 
 // finish closes an open log that has reached its end.
-func (m *Merged) end(i int) error {
+func (m *Merged) finish(i int) error {
 	s := m.open[i]
 	n, by := s.reader.SetBack()
 	m.steps, m.stepped = m.steps+n, m.stepped+by

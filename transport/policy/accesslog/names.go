@@ -80,7 +80,7 @@ var (
 
 // readNamed fills in the entry from fields with names. get returns the first value of a part's names.
 func (p *parser) readNamed(e *Entry, get func(*part) string) (err error) {
-	e.Time, err = p.times.any(get(&p.parts.time))
+	e.Time, err = p.times.parseAny(get(&p.parts.time))
 	if err != nil {
 		return errNamedTime
 	}
@@ -101,15 +101,15 @@ func (p *parser) readNamed(e *Entry, get func(*part) string) (err error) {
 		}
 	}
 	if strings.IndexByte(e.URI, '?') < 0 {
-		if q := strings.TrimPrefix(get(&p.parts.query), "?"); !isNothing(q) {
+		if q := strings.TrimPrefix(get(&p.parts.query), "?"); !isAbsent(q) {
 			e.URI += "?" + q
 		}
 	}
 	e.Host = get(&p.parts.host)
-	if isNothing(e.Host) {
+	if isAbsent(e.Host) {
 		e.Host = ""
 	}
-	client, ok := address(get(&p.parts.client))
+	client, ok := parseAddress(get(&p.parts.client))
 	if !ok {
 		return errClient
 	}

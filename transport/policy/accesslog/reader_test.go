@@ -63,9 +63,9 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-func TestPackedWithoutEnd(t *testing.T) {
+func TestNestedCompressionIsBounded(t *testing.T) {
 	text := common(time.Now(), "/")
-	for range maxPacked + 1 {
+	for range maxGzipLayers + 1 {
 		text = zipped(t, text)
 	}
 	if _, err := Open("access.log", strings.NewReader(text), Form{}); err == nil || !strings.Contains(err.Error(), "more than 3 nested layers") {

@@ -18,7 +18,7 @@ func (c *timeCache) read(s string, layouts ...string) (time.Time, error) {
 		return c.time, nil
 	}
 	for _, layout := range layouts {
-		if t, err := time.Parse(layout, s); err == nil && isTime(t) {
+		if t, err := time.Parse(layout, s); err == nil && isPlausible(t) {
 			c.text, c.time = s, t
 			return t, nil
 		}
@@ -26,15 +26,15 @@ func (c *timeCache) read(s string, layouts ...string) (time.Time, error) {
 	return time.Time{}, errTime
 }
 
-// common reads 21/Dec/2026:06:10:59 +0000.
-func (c *timeCache) common(s string) (time.Time, error) {
+// parseCommon reads 21/Dec/2026:06:10:59 +0000.
+func (c *timeCache) parseCommon(s string) (time.Time, error) {
 	return c.read(s, "02/Jan/2006:15:04:05 -0700", "02/Jan/2006:15:04:05.999999999 -0700")
 }
 
 // parseAny parses a timestamp in RFC 3339 (also with a space or without a zone), in the common log format, or as a number. The default zone is UTC.
-func (c *timeCache) any(s string) (time.Time, error) {
+func (c *timeCache) parseAny(s string) (time.Time, error) {
 	if n, err := strconv.ParseFloat(s, 64); err == nil {
-		return fromNumber(s, n)
+		return parseUnix(s, n)
 	}
 	return c.read(s,
 		time.RFC3339Nano,
@@ -49,7 +49,7 @@ func (c *timeCache) any(s string) (time.Time, error) {
 }
 
 // parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. The magnitude gives the unit, assuming a date from 2001 to 2100.
-func fromNumber(s string, n float64) (time.Time, error) {
+func parseUnix(s string, n float64) (time.Time, error) {
 	if whole, err := strconv.ParseInt(s, 10, 64); err == nil {
 		switch {
 		case whole > 1e18:
@@ -70,12 +70,12 @@ func fromNumber(s string, n float64) (time.Time, error) {
 }
 
 // isPlausible reports whether t is a plausible log time. Counters cannot represent times from 2110 on.
-func isTime(t time.Time) bool { return t.Year() >= 1990 && t.Year() < 2110 }
+func isPlausible(t time.Time) bool { return t.Year() >= 1990 && t.Year() < 2110 }
 
 // hasCommonTime reports whether a text looks like the beginning of 21/Dec/2026:06:10:59.
 func hasCommonTime(s string) bool { return len(s) > 11 && s[2] == '/' && s[6] == '/' && s[11] == ':' }
 
-// iso reports whether a text looks like the beginning of 2026-12-21T06:10:59.
-func iso(s string) bool {
+// hasISOTime reports whether a text looks like the beginning of 2026-12-21T06:10:59.
+func hasISOTime(s string) bool {
 	return len(s) > 10 && s[4] == '-' && s[7] == '-' && strings.IndexByte("T ", s[10]) >= 0
 }
