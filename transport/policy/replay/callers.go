@@ -9,13 +9,13 @@ import (
 
 // A caller is one key of one rule.
 type caller struct {
-	name     string // the key; set only once a request is denied
-	requests uint64
-	denied   uint64
-	deniedBy limitSet
-	other    bool // it had an override, so it is left out of proposals
-	sampled  bool
-	spent    hits // only of sampled callers
+	name       string // the key; set only once a request is denied
+	requests   uint64
+	denied     uint64
+	deniedBy   limitSet
+	overridden bool // it had an override, so it is left out of proposals
+	sampled    bool
+	spent      hitLog // only of sampled callers
 }
 
 // A limitSet has bit i for limit i of a rule.
@@ -32,14 +32,14 @@ const (
 
 // A sampling selects the callers whose hits are recorded. It starts with all callers, and is halved whenever the memory budget is exhausted. Selection is by key hash, so a caller has either all or none of its requests in the sample.
 type sampling struct {
-	room, used int
-	halvings   uint // the sample is one caller in 2^halvings
+	budget, used int
+	halvings     uint // the sample is one caller in 2^halvings
 }
 
 // ratio returns n, where one in n callers is in the sample.
-func (s *sampling) part() uint64 { return 1 << s.halvings }
+func (s *sampling) ratio() uint64 { return 1 << s.halvings }
 
-func (s *sampling) has(key table.KeyHash) bool { return key.Key>>32&(s.part()-1) == 0 }
+func (s *sampling) has(key table.KeyHash) bool { return key.Key>>32&(s.ratio()-1) == 0 }
 
 // find returns the rule's record for a caller. It creates one if the caller is sampled or denied, and otherwise may return nil.
 func (s *sampling) find(of *rule, key table.KeyHash, denied bool) *caller {
@@ -75,7 +75,7 @@ func (s *sampling) halve(rules []*rule) {
 				if c.denied < least {
 					continue
 				}
-				c.spent = hits{}
+				c.spent = hitLog{}
 			}
 			kept[key] = c
 			s.used += callerSize + c.spent.size()

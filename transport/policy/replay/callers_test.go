@@ -18,7 +18,7 @@ func TestSample(t *testing.T) {
 		t.Fatalf("want no errors, got %v", problems)
 	}
 	r := New(p)
-	r.callers.room = 200 << 10
+	r.callers.budget = 200 << 10
 	random, at := rand.New(rand.NewPCG(1, 2)), time.Date(2026, 12, 20, 9, 0, 0, 0, time.UTC)
 	const callers, greedy = 5000, 5
 	ask := func(caller, times int) {
@@ -36,7 +36,7 @@ func TestSample(t *testing.T) {
 	}
 	report := r.Report(99, greedy)
 	rule := report.Rules[0]
-	if report.Sample < 4 || r.callers.used > r.callers.room {
+	if report.Sample < 4 || r.callers.used > r.callers.budget {
 		t.Errorf("the sample is 1 of %d, and takes %d bytes", report.Sample, r.callers.used)
 	}
 	if rule.Callers < callers*8/10 || rule.Callers > callers*12/10 || rule.Limits[0].Proposed != "10/1h" {
@@ -57,7 +57,7 @@ func TestHits(t *testing.T) {
 		at bucket.Instant
 		n  uint64
 	}
-	var h hits
+	var h hitLog
 	var want []hit
 	at := bucket.Instant(1797757200_000_000)
 	for i, since := range []bucket.Instant{0, 0, second, 1, 3600 * second, second + 1, 300 * 86400 * second} {

@@ -11,7 +11,7 @@ import (
 // Each record starts with a varint: the time since the previous record, and two flag bits. Bit 0 means that the time is in seconds, as in most logs, instead of microseconds. Bit 1 means that a second varint follows with the number of hits, which otherwise is 1.
 //
 // A record with 0 hits is an attempt that the API's response refunded. It still needed capacity for one hit.
-type hits struct {
+type hitLog struct {
 	total  uint64 // the largest COUNT the caller may need, including one refunded attempt
 	last   bucket.Instant
 	log    []byte
@@ -28,7 +28,7 @@ const (
 const second = 1_000_000
 
 // add records hits at a time no earlier than the previous record. It returns the bytes newly allocated.
-func (h *hits) add(at bucket.Instant, n uint64) int {
+func (h *hitLog) add(at bucket.Instant, n uint64) int {
 	since, before := uint64(at-h.last), cap(h.log)
 	v := since << flagBits
 	if since%second == 0 {
@@ -51,16 +51,16 @@ func (h *hits) add(at bucket.Instant, n uint64) int {
 }
 
 // addValue records the distinct value of the last record. It returns the bytes newly allocated.
-func (h *hits) addValue(value uint32) int {
+func (h *hitLog) addValue(value uint32) int {
 	before := h.size()
 	h.values = append(h.values, value)
 	return h.size() - before
 }
 
-func (h *hits) size() int { return cap(h.log) + 4*cap(h.values) }
+func (h *hitLog) size() int { return cap(h.log) + 4*cap(h.values) }
 
 // all yields the records in order.
-func (h *hits) all(yield func(at bucket.Instant, n uint64) bool) {
+func (h *hitLog) all(yield func(at bucket.Instant, n uint64) bool) {
 	at := bucket.Instant(0)
 	for log := h.log; len(log) > 0; {
 		v, size := binary.Uvarint(log)

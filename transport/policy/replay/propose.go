@@ -20,7 +20,7 @@ type proposer struct {
 	all       []int // the indexes of all limits
 	partition *table.Partition
 	key       uint64 // of the caller that was tried last
-	wants     []table.LimitRequest
+	requests  []table.LimitRequest
 }
 
 // propose returns limits with the rule's windows and algorithms, each as small as possible, so that
@@ -34,19 +34,19 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 	for i := range limits {
 		p.all = append(p.all, i)
 	}
-	found := p.each(spare)
-	if len(limits) == 1 || p.enough(found, spare) {
+	found := p.smallestEach(spare)
+	if len(limits) == 1 || p.deniesAtMost(found, spare) {
 		return found
 	}
 	// The limits deny different callers, and too many in total. Allowing each limit an equal share of spare is always safe, so bisect between that and spare.
 	few, many := spare/len(limits), spare
-	found = p.each(few)
+	found = p.smallestEach(few)
 	for range maxRounds {
 		if few+1 >= many {
 			break
 		}
 		half := few + (many-few)/2
-		if tried := p.each(half); p.enough(tried, spare) {
+		if tried := p.smallestEach(half); p.deniesAtMost(tried, spare) {
 			found, few = tried, half
 		} else {
 			many = half
@@ -59,7 +59,7 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 const maxRounds = 5
 
 // smallestEach returns the smallest limits that each, on its own, deny at most `spare` callers.
-func (p *proposer) each(spare int) []bucket.Limit {
+func (p *proposer) smallestEach(spare int) []bucket.Limit {
 	found := make([]bucket.Limit, len(p.limits))
 	for i := range found {
 		found[i] = p.smallest(i, spare)
@@ -76,7 +76,7 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 		high = min(high, bucket.MaxValues)
 	}
 	for next := high; ; {
-		used, ok := p.used(i, withCount(of, next), spare)
+		used, ok := p.peakUsage(i, withCount(of, next), spare)
 		if ok {
 			high = next
 		} else {
@@ -97,13 +97,13 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 }
 
 // peakUsage returns the highest usage under the limit, ignoring the `spare` heaviest callers. ok is false if the limit denies more than `spare` callers.
-func (p *proposer) used(i int, l bucket.Limit, spare int) (most uint64, ok bool) {
-	highest := make(numbers, 0, spare+1) // the lowest one of them is the result
+func (p *proposer) peakUsage(i int, l bucket.Limit, spare int) (peak uint64, ok bool) {
+	highest := make(minHeap, 0, spare+1) // the lowest one of them is the result
 	for _, c := range p.callers {
 		if len(highest) > spare && c.spent.total <= highest[0] {
 			break // the remaining callers have even fewer hits
 		}
-		used, kept := p.keeps(c, []int{i}, []bucket.Limit{l})
+		used, kept := p.simulate(c, []int{i}, []bucket.Limit{l})
 		if !kept {
 			used = math.MaxUint64
 		}
@@ -122,13 +122,13 @@ func (p *proposer) used(i int, l bucket.Limit, spare int) (most uint64, ok bool)
 }
 
 // A minHeap implements heap.Interface, without Pop.
-type numbers []uint64
+type minHeap []uint64
 
-func (n numbers) Len() int           { return len(n) }
-func (n numbers) Less(i, j int) bool { return n[i] < n[j] }
-func (n numbers) Swap(i, j int)      { n[i], n[j] = n[j], n[i] }
-func (n *numbers) Push(x any)        { *n = append(*n, x.(uint64)) }
-func (n *numbers) Pop() any          { panic("replay: Pop is not supported") }
+func (n minHeap) Len() int           { return len(n) }
+func (n minHeap) Less(i, j int) bool { return n[i] < n[j] }
+func (n minHeap) Swap(i, j int)      { n[i], n[j] = n[j], n[i] }
+func (n *minHeap) Push(x any)        { *n = append(*n, x.(uint64)) }
+func (n *minHeap) Pop() any          { panic("replay: Pop is not supported") }
 
 // withCount returns the limit with another count. The burst of a token bucket changes with it.
 func withCount(l bucket.Limit, count uint64) bucket.Limit {
@@ -141,16 +141,16 @@ func withCount(l bucket.Limit, count uint64) bucket.Limit {
 }
 
 // deniesAtMost reports whether limits, in place of the rule's, deny at most `spare` callers.
-func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
-	least := uint64(math.MaxUint64)
+func (p *proposer) deniesAtMost(limits []bucket.Limit, spare int) bool {
+	minCount := uint64(math.MaxUint64)
 	for _, l := range limits {
-		least = min(least, uint64(l.Count))
+		minCount = min(minCount, uint64(l.Count))
 	}
 	for _, c := range p.callers {
-		if c.spent.total <= least {
+		if c.spent.total <= minCount {
 			return true // the remaining callers have even fewer hits
 		}
-		if _, ok := p.keeps(c, p.all, limits); !ok {
+		if _, ok := p.simulate(c, p.all, limits); !ok {
 			spare--
 			if spare < 0 {
 				return false
@@ -161,15 +161,15 @@ func (p *proposer) enough(limits []bucket.Limit, spare int) bool {
 }
 
 // simulate replays one caller's hits under limits, which replace the rule's limits at the given indexes. It returns the peak usage, and whether every hit was allowed.
-func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most uint64, ok bool) {
+func (p *proposer) simulate(c *caller, indexes []int, limits []bucket.Limit) (peak uint64, ok bool) {
 	if p.partition.Len() > 64 { // a small table is fast
 		p.partition.Clear()
 	}
 	p.key++
 	key := table.KeyHash{Key: p.key}
-	p.wants = p.wants[:0]
+	p.requests = p.requests[:0]
 	for i, l := range limits {
-		p.wants = append(p.wants, table.LimitRequest{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
+		p.requests = append(p.requests, table.LimitRequest{ID: key.ID(l.Window, p.limits[indexes[i]].Scope), Limit: l})
 	}
 	var out bucket.Outcome
 	values := c.spent.values
@@ -178,16 +178,16 @@ func (p *proposer) keeps(c *caller, indexes []int, limits []bucket.Limit) (most 
 		if len(values) > 0 {
 			value, values = values[0], values[1:]
 		}
-		for i := range p.wants {
-			p.wants[i].Calendar, p.wants[i].Value = limits[i].CalendarAt(at), value
+		for i := range p.requests {
+			p.requests[i].Calendar, p.requests[i].Value = limits[i].CalendarAt(at), value
 		}
-		if n > math.MaxUint32 || p.partition.Take(at, p.wants, uint32(max(n, 1)), &out) != nil || !out.Allowed {
+		if n > math.MaxUint32 || p.partition.Take(at, p.requests, uint32(max(n, 1)), &out) != nil || !out.Allowed {
 			return 0, false
 		}
-		most = max(most, out.Current)
-		if n == 0 && p.partition.Refund(at, p.wants, 1, out.Receipt, &out) != nil {
+		peak = max(peak, out.Current)
+		if n == 0 && p.partition.Refund(at, p.requests, 1, out.Receipt, &out) != nil {
 			return 0, false
 		}
 	}
-	return most, true
+	return peak, true
 }

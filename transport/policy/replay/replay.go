@@ -44,7 +44,7 @@ type Replay struct {
 type rule struct {
 	// Rule excludes concurrency limits, because a log does not say how long a request ran.
 	policy.Rule
-	places           []transport.Limit // the excluded limits
+	concurrency      []transport.Limit // the excluded limits
 	requests, denied uint64
 	deniedBy         []uint64 // by limit
 	callers          map[table.KeyHash]*caller
@@ -52,10 +52,10 @@ type rule struct {
 
 // New returns an empty replay for p.
 func New(p *policy.Policy) *Replay {
-	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: table.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{room: maxMemory}}
+	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: table.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{budget: maxMemory}}
 	for _, of := range p.Rules() {
 		one := &rule{Rule: of, callers: map[table.KeyHash]*caller{}}
-		one.Limits, one.places = withoutPlaces(of.Limits)
+		one.Limits, one.concurrency = splitConcurrency(of.Limits)
 		one.deniedBy = make([]uint64, len(one.Limits))
 		r.rules = append(r.rules, one)
 		r.byName[of.Name] = one
@@ -64,12 +64,12 @@ func New(p *policy.Policy) *Replay {
 }
 
 // splitConcurrency separates rate limits from concurrency limits.
-func withoutPlaces(limits []transport.Limit) (others, places []transport.Limit) {
-	if !slices.ContainsFunc(limits, isPlaces) {
+func splitConcurrency(limits []transport.Limit) (others, places []transport.Limit) {
+	if !slices.ContainsFunc(limits, isConcurrency) {
 		return limits, nil
 	}
 	for _, l := range limits {
-		if isPlaces(l) {
+		if isConcurrency(l) {
 			places = append(places, l)
 		} else {
 			others = append(others, l)
@@ -78,7 +78,7 @@ func withoutPlaces(limits []transport.Limit) (others, places []transport.Limit) 
 	return others, places
 }
 
-func isPlaces(l transport.Limit) bool { return l.Unit == bucket.Places }
+func isConcurrency(l transport.Limit) bool { return l.Unit == bucket.Places }
 
 // Add runs one request through the policy. now must not be earlier than the previous request.
 // status is the API's response status, or 0 if it is not logged.
@@ -114,7 +114,7 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 			for to < len(checks[i].Limits) && checks[i].Limits[to].Rule == checks[i].Limits[from].Rule {
 				to++
 			}
-			r.count(at, key, i, from, to)
+			r.record(at, key, i, from, to)
 			from = to
 		}
 	}
@@ -122,14 +122,14 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 }
 
 // record records the decision of one rule, whose limits are [from:to] of the check.
-func (r *Replay) count(at bucket.Instant, key table.KeyHash, check, from, to int) {
+func (r *Replay) record(at bucket.Instant, key table.KeyHash, check, from, to int) {
 	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]
 	of := r.byName[c.Limits[from].Rule]
-	limits, _ := withoutPlaces(c.Limits[from:to])
+	limits, _ := splitConcurrency(c.Limits[from:to])
 	own := isOwn(limits, of.Limits)
 	var denied limitSet
 	for i, at := 0, from; at < to; at++ {
-		if isPlaces(c.Limits[at]) {
+		if isConcurrency(c.Limits[at]) {
 			continue
 		}
 		if d.Shadowed&(1<<at) != 0 || (!r.trial.Answer.Allowed && r.trial.Answer.By == &c.Limits[at]) {
@@ -149,7 +149,7 @@ func (r *Replay) count(at bucket.Instant, key table.KeyHash, check, from, to int
 		return
 	}
 	caller.requests++
-	caller.other = caller.other || !own
+	caller.overridden = caller.overridden || !own
 	if denied != 0 {
 		caller.denied++
 		if caller.name == "" {
@@ -168,7 +168,7 @@ func (r *Replay) count(at bucket.Instant, key table.KeyHash, check, from, to int
 			}
 		}
 	}
-	if r.callers.used > r.callers.room {
+	if r.callers.used > r.callers.budget {
 		r.callers.halve(r.rules)
 	}
 }

@@ -168,7 +168,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 // A log does not say how long a request ran, so concurrency limits are skipped.
-func TestPlacesAreLeftOut(t *testing.T) {
+func TestConcurrencyLimitsAreSkipped(t *testing.T) {
 	for _, status := range []int{0, 200} {
 		r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  all: { limits: [1 concurrent max=5m, 2/1m] }\n"))
 		for range 3 {

@@ -68,9 +68,9 @@ type Caller struct {
 // list.
 func (r *Replay) Report(percentile float64, top int) *Report {
 	out := &Report{From: r.from.UTC(), To: r.to.UTC(), Requests: r.requests, Denied: r.denied, Uncounted: r.uncounted, TooMuch: r.tooMuch,
-		Sample: r.callers.part(), Forgotten: r.trial.Forgotten(), Percentile: percentile, Rules: []Rule{}, Top: []Caller{}}
+		Sample: r.callers.ratio(), Forgotten: r.trial.Forgotten(), Percentile: percentile, Rules: []Rule{}, Top: []Caller{}}
 	for _, of := range r.rules {
-		out.Rules = append(out.Rules, of.report(percentile, r.callers.part()))
+		out.Rules = append(out.Rules, of.report(percentile, r.callers.ratio()))
 		for _, c := range of.callers {
 			if c.denied > 0 {
 				out.Top = append(out.Top, Caller{c.name, of.Name, c.requests, c.denied})
@@ -84,7 +84,7 @@ func (r *Replay) Report(percentile float64, top int) *Report {
 	return out
 }
 
-func (of *rule) report(percentile float64, part uint64) Rule {
+func (of *rule) report(percentile float64, ratio uint64) Rule {
 	out := Rule{Rule: of.Name, Shadow: of.Shadow, Requests: of.requests, Denied: of.denied, Limits: []Limit{}}
 	deniedBy := make([]uint64, len(of.Limits))
 	var plain []*caller
@@ -92,21 +92,21 @@ func (of *rule) report(percentile float64, part uint64) Rule {
 		if !c.sampled {
 			continue
 		}
-		out.Callers += part
+		out.Callers += ratio
 		if c.denied > 0 {
-			out.DeniedCallers += part
+			out.DeniedCallers += ratio
 		}
 		for i := range deniedBy {
 			if c.deniedBy&(1<<i) != 0 {
-				deniedBy[i] += part
+				deniedBy[i] += ratio
 			}
 		}
-		if !c.other {
+		if !c.overridden {
 			plain = append(plain, c)
 		}
 	}
 	var proposed []bucket.Limit
-	for _, l := range of.places {
+	for _, l := range of.concurrency {
 		out.NotTried = append(out.NotTried, l.Text)
 	}
 	if len(plain) > 0 && len(of.Limits) > 0 {
