@@ -18,7 +18,7 @@ import (
 // This file reads Envoy's rate_limits, whose actions build the descriptor of a request.
 
 // A rateLimitAction is one item of Envoy's rate_limits on one route: it builds one descriptor.
-type description struct {
+type rateLimitAction struct {
 	entries      []entry
 	where        scope
 	cost, limits string // "" means a cost of 1, and the limits of the rate limit service
@@ -38,7 +38,7 @@ func (im *envoyImport) attribute(name, source string) string {
 	if slices.Contains([]string{"ip", "method", "path", "host"}, name) || !(name[0] >= 'a') {
 		name = "request_" + name
 	}
-	name = unused(name[:min(len(name), 28)], "_", func(name string) bool {
+	name = uniqueName(name[:min(len(name), 28)], "_", func(name string) bool {
 		return slices.ContainsFunc(im.attributes, func(a [2]string) bool { return a[0] == name && a[1] != source })
 	})
 	im.attributes = yamlfile.With(im.attributes, [2]string{name, source})
@@ -48,12 +48,12 @@ func (im *envoyImport) attribute(name, source string) string {
 func expression(text string) string { return "{ expr: '" + strings.ReplaceAll(text, "'", "''") + "' }" }
 
 // readRateLimit reads one item of rate_limits.
-func (im *envoyImport) describe(limit field, where scope) {
+func (im *envoyImport) readRateLimit(limit field, where scope) {
 	if limit.node.Kind != yaml.MappingNode {
 		limit.doc.Errorf(limit.key, "", "rate_limits must be a list of maps")
 		return
 	}
-	d := description{where: where, line: limit.node.Line, file: limit.doc.File}
+	d := rateLimitAction{where: where, line: limit.node.Line, file: limit.doc.File}
 	for _, item := range limit.get("actions").items() {
 		for _, action := range item.entries() {
 			e, ok := im.entry(action)
@@ -79,7 +79,7 @@ func (im *envoyImport) describe(limit field, where scope) {
 	}
 	d.cost = costOf(limit)
 	if d.cost != "0" { // a cost of 0 only peeks, which the rule that spends also does
-		im.described = append(im.described, d)
+		im.actions = append(im.actions, d)
 	}
 }
 
@@ -108,10 +108,10 @@ func (im *envoyImport) entry(a field) (entry, bool) {
 	case "remote_address":
 		return entry{name: kind, attribute: "ip"}, true
 	case "masked_remote_address":
-		source := ofMasks(cmp.Or(a.text("v4_prefix_mask_len"), "32"), cmp.Or(a.text("v6_prefix_mask_len"), "128"))
+		source := maskSource(cmp.Or(a.text("v4_prefix_mask_len"), "32"), cmp.Or(a.text("v6_prefix_mask_len"), "128"))
 		return entry{name: kind, attribute: im.attribute("network", source)}, source != ""
 	case "request_headers":
-		return from(a.text("descriptor_key"), ofHeader(a.text("header_name")))
+		return from(a.text("descriptor_key"), headerSource(a.text("header_name")))
 	case "query_parameters":
 		return from(a.text("descriptor_key"), "{ query: "+yamlfile.PlainOrQuoted(a.text("query_parameter_name"))+" }")
 	case "header_value_match":
@@ -131,9 +131,9 @@ func (im *envoyImport) entry(a field) (entry, bool) {
 // isFormat reports whether a value has a command such as %REQ(x-user)%, which Envoy substitutes.
 var isFormat = regexp.MustCompile(`%[A-Z_]+(?:\(.*\))?(?::\d+)?%`).MatchString
 
-// ofMasks returns the source for masked_remote_address, or "". Envoy Gateway writes a mask of 0 for
+// maskSource returns the source for masked_remote_address, or "". Envoy Gateway writes a mask of 0 for
 // a rule that applies to every address, and the source `ip` has no such mask.
-func ofMasks(v4, v6 string) string {
+func maskSource(v4, v6 string) string {
 	if v4 != "0" && v6 != "0" {
 		return "{ ip: " + v4 + "/" + v6 + " }"
 	}
@@ -147,8 +147,8 @@ func ofMasks(v4, v6 string) string {
 
 const pathSource = "{ expr: request.path }"
 
-// ofHeader returns the source for a header, or "".
-func ofHeader(name string) string {
+// headerSource returns the source for a header, or "".
+func headerSource(name string) string {
 	switch {
 	case name == ":path":
 		return pathSource
@@ -165,13 +165,13 @@ func ofHeader(name string) string {
 	return "{ header: " + yamlfile.PlainOrQuoted(name) + " }"
 }
 
-var ofMessage = regexp.MustCompile(`^%(REQ|RESP)\(([\w-]+)\)%$`)
+var headerCommand = regexp.MustCompile(`^%(REQ|RESP)\(([\w-]+)\)%$`)
 
 // costOf returns the cost that hits_addend stands for, or "" for the default.
 func costOf(limit field) string {
 	addend := limit.get("hits_addend")
 	number, format := addend.text("number"), addend.text("format")
-	m := ofMessage.FindStringSubmatch(format)
+	m := headerCommand.FindStringSubmatch(format)
 	limit.is("apply_on_stream_done", "false")
 	switch {
 	case addend.flag("is_negative_hits"):

@@ -73,7 +73,7 @@ func (im *envoyImport) readEnvoy() {
 			continue
 		}
 		for _, limit := range f.config.get("rate_limits").items() {
-			im.describe(limit, scope{match: []string{"/"}})
+			im.readRateLimit(limit, scope{match: []string{"/"}})
 		}
 	}
 }

@@ -48,7 +48,7 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 	switch {
 	case all.Err():
 		return nil, all
-	case len(im.rules)+len(im.described) == 0:
+	case len(im.rules)+len(im.actions) == 0:
 		return nil, append(all, yamlfile.Problem{File: files[0].Name, Message: "the configuration has no descriptors, so there is nothing to import"})
 	case len(im.rules) > yamlfile.MaxRules:
 		return nil, append(all, yamlfile.Problem{
@@ -57,14 +57,14 @@ func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) (
 			Hint:    "split the domain in two; Envoy sets the domain per listener or route",
 		})
 	}
-	all = append(all, im.resolve()...)
+	all = append(all, im.resolveReplaces()...)
 	write := im.write
-	if len(im.described) > 0 {
-		rules, ps := im.requests()
+	if len(im.actions) > 0 {
+		rules, ps := im.requestRules()
 		all = append(all, ps...)
 		write = func(b *strings.Builder, files []yamlfile.File) { im.writeRequests(b, files, rules) }
 	}
-	text := im.page(files, write)
+	text := im.render(files, write)
 	if ps := check(text); ps.Err() { // for example, the result may exceed a size limit
 		return nil, append(all, ps.Of(yamlfile.Error)...)
 	}
@@ -87,9 +87,9 @@ type envoyImport struct {
 	metrics []*yaml.Node        // the fields of this file that are only about metrics
 
 	// These come from Envoy's own configuration, if it is given.
-	ways       [][]callers.DescriptorPart // the path from the root to each descriptor
+	paths      [][]callers.DescriptorPart // the path from the root to each descriptor
 	attributes [][2]string                // names and sources
-	described  []description
+	actions    []rateLimitAction
 	documents  []*document
 	failClosed bool // a filter has failure_mode_deny
 }
@@ -212,12 +212,12 @@ var envoyLimitFields = []yamlfile.Field[*envoyImport, *envoyLimit]{
 }
 
 // descriptors reads a list of descriptors. path has the entries of its ancestors.
-func (im *envoyImport) descriptors(list *yaml.Node, way []callers.DescriptorPart, id string) {
+func (im *envoyImport) descriptors(list *yaml.Node, path []callers.DescriptorPart, id string) {
 	if list.Kind != yaml.SequenceNode {
 		im.Errorf(list, "- key: remote_address", "descriptors must be a list")
 		return
 	}
-	if len(way) == callers.MaxDescriptor {
+	if len(path) == callers.MaxDescriptor {
 		im.Errorf(list, "", "descriptors are nested more than %d levels deep", callers.MaxDescriptor)
 		return
 	}
@@ -241,16 +241,16 @@ func (im *envoyImport) descriptors(list *yaml.Node, way []callers.DescriptorPart
 		case e.share && !strings.Contains(e.value, "*"):
 			im.Errorf(seen["share_threshold"], "", "share_threshold requires a value with a *")
 		}
-		way := append(slices.Clone(way), callers.DescriptorPart{Name: e.key, Value: e.value, Together: e.share})
+		path := append(slices.Clone(path), callers.DescriptorPart{Name: e.key, Value: e.value, Together: e.share})
 		id := id + callers.EntryName(e.key) + callers.EntryName(e.value)
 		if before := im.first[id]; before != "" {
 			im.Errorf(yamlfile.FirstOf(n), "", "duplicate descriptor; first defined at %s", before)
 			continue
 		}
-		im.first[id], im.ways = im.where(n), append(im.ways, way)
-		im.add(e, n, way)
+		im.first[id], im.paths = im.where(n), append(im.paths, path)
+		im.add(e, n, path)
 		if e.next != nil {
-			im.descriptors(e.next, way, id)
+			im.descriptors(e.next, path, id)
 		}
 	}
 }
@@ -266,13 +266,13 @@ func (im *envoyImport) add(e *envoyDescriptor, n *yaml.Node, parts []callers.Des
 		r.limits = im.limit(l)
 		r.shadow = e.shadow
 		r.replaces = l.replaces
-		r.called = l.name
+		r.envoyName = l.name
 		if slices.Contains(l.replaces, l.name) && l.name != "" {
 			im.Errorf(l.at, "", "rate_limit replaces itself")
 		}
 	}
-	r.name = im.ruleName(r.called, parts)
-	im.named[r.called] = append(im.named[r.called], r.name)
+	r.name = im.ruleName(r.envoyName, parts)
+	im.named[r.envoyName] = append(im.named[r.envoyName], r.name)
 	im.rules = append(im.rules, r)
 }
 

@@ -34,16 +34,16 @@ func (r *requestRule) uses(attribute string) bool {
 }
 
 // requestRules builds the rules for all descriptors that Envoy sends.
-func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
-	for i := range im.described {
-		d := &im.described[i]
+func (im *envoyImport) requestRules() (rules []*requestRule, ps yamlfile.Problems) {
+	for i := range im.actions {
+		d := &im.actions[i]
 		met := false
 		for k := range im.rules {
 			r := &im.rules[k]
 			if r.limits == unlimited || len(r.parts) != len(d.entries) {
 				continue
 			}
-			if rule := im.request(r, d); rule != nil {
+			if rule := im.requestRule(r, d); rule != nil {
 				met = true
 				rules = merge(rules, rule)
 			}
@@ -54,7 +54,7 @@ func (im *envoyImport) requests() (rules []*requestRule, ps yamlfile.Problems) {
 			for _, e := range d.entries {
 				own.parts = append(own.parts, callers.DescriptorPart{Name: e.name, Value: e.constant})
 			}
-			rules = merge(rules, im.request(own, d))
+			rules = merge(rules, im.requestRule(own, d))
 		}
 		if !met {
 			names := yamlfile.Join(d.entries, ", ", func(e *entry) string { return e.name })
@@ -119,21 +119,21 @@ func matchesAllPaths(pattern *string) bool {
 }
 
 // requestRule returns the rule by which limit r counts the requests of d, or nil if r does not match d.
-func (im *envoyImport) request(r *importedRule, d *description) *requestRule {
+func (im *envoyImport) requestRule(r *importedRule, d *rateLimitAction) *requestRule {
 	rule := &requestRule{of: r, routes: []scope{d.where}, limits: cmp.Or(d.limits, r.limits), cost: d.cost}
 	for i := range r.parts {
 		e, part := &d.entries[i], &r.parts[i]
 		if part.Name != e.name {
 			return nil
 		}
-		special := im.before(r.parts[:i+1])
+		special := im.precedingValues(r.parts[:i+1])
 		if e.attribute == "" {
-			if !fits(part.Value, e.constant) || slices.ContainsFunc(special, func(v string) bool { return fits(v, e.constant) }) {
+			if !valueMatches(part.Value, e.constant) || slices.ContainsFunc(special, func(v string) bool { return valueMatches(v, e.constant) }) {
 				return nil
 			}
 			continue
 		}
-		if e.only != "" && !fits(part.Value, e.only) {
+		if e.only != "" && !valueMatches(part.Value, e.only) {
 			return nil
 		}
 		isPath := strings.HasPrefix(part.Value, "/") && slices.Contains(im.attributes, [2]string{e.attribute, pathSource})
@@ -159,16 +159,16 @@ func (im *envoyImport) request(r *importedRule, d *description) *requestRule {
 }
 
 // precedingValues returns the sibling values that take precedence over the last entry of path.
-func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
-	last := len(way) - 1
-	for _, other := range im.ways {
-		if len(other) != len(way) || !slices.Equal(other[:last], way[:last]) || other[last].Name != way[last].Name {
+func (im *envoyImport) precedingValues(path []callers.DescriptorPart) (values []string) {
+	last := len(path) - 1
+	for _, other := range im.paths {
+		if len(other) != len(path) || !slices.Equal(other[:last], path[:last]) || other[last].Name != path[last].Name {
 			continue
 		}
 		switch v := other[last].Value; {
-		case v == way[last].Value && strings.Contains(v, "*"):
+		case v == path[last].Value && strings.Contains(v, "*"):
 			return values // later patterns have lower precedence
-		case v != "" && v != way[last].Value && (way[last].Value == "" || (strings.Contains(way[last].Value, "*") && fits(way[last].Value, v))):
+		case v != "" && v != path[last].Value && (path[last].Value == "" || (strings.Contains(path[last].Value, "*") && valueMatches(path[last].Value, v))):
 			values = append(values, v)
 		}
 	}
@@ -176,6 +176,6 @@ func (im *envoyImport) before(way []callers.DescriptorPart) (values []string) {
 }
 
 // valueMatches reports whether a configured descriptor value matches an entry's value.
-func fits(want, value string) bool {
+func valueMatches(want, value string) bool {
 	return want == "" || caller.NewPattern(want).Fits([]byte(value))
 }

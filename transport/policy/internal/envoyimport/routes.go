@@ -35,10 +35,10 @@ func (im *envoyImport) routeConfig(config field, filters []filter) {
 			skipOtherFilters(route, filters)
 			patterns, exact := patternsOf(route.get("match"), domains[i])
 			where := scope{match: patterns, exempt: taken}
-			if !answersItself(route) {
+			if !respondsDirectly(route) {
 				for _, f := range filters {
 					for _, limit := range im.rateLimits(f, route, host, config) {
-						im.describe(limit, where)
+						im.readRateLimit(limit, where)
 					}
 				}
 			}
@@ -50,7 +50,7 @@ func (im *envoyImport) routeConfig(config field, filters []filter) {
 }
 
 // respondsDirectly reports whether a route has no upstream. Envoy does not limit such requests.
-func answersItself(route field) bool {
+func respondsDirectly(route field) bool {
 	redirect, response := route.get("redirect"), route.get("direct_response")
 	redirect.consume()
 	response.consume()
@@ -124,7 +124,7 @@ func pathsOf(match field) (paths []string, exact bool) {
 	}
 	if template := match.text("path_match_policy.typed_config.path_template"); template != "" {
 		match.get("path_match_policy").consume()
-		return []string{ofTemplate(template)}, true
+		return []string{templatePattern(template)}, true
 	}
 	if below := match.text("path_separated_prefix"); below != "" {
 		return []string{literalPath(below) + "/{rest...}"}, true
@@ -167,8 +167,8 @@ var (
 	allSegments = regexp.MustCompile(`\{\w+=\*\*\}|\*\*`)
 )
 
-// ofTemplate turns a URI template of Envoy into a pattern.
-func ofTemplate(s string) string {
+// templatePattern turns a URI template of Envoy into a pattern.
+func templatePattern(s string) string {
 	s = allSegments.ReplaceAllString(oneSegment.ReplaceAllString(s, "{$1}"), "{rest...}")
 	for n := 1; strings.Contains(s, "*"); n++ {
 		s = strings.Replace(s, "*", "{any"+strconv.Itoa(n)+"}", 1)

@@ -23,10 +23,10 @@ const importHead = `# Stint policy imported from %s.
 `
 
 // render returns the policy file: its top-level fields, followed by the rules.
-func (im *envoyImport) page(files []yamlfile.File, rules func(b *strings.Builder, files []yamlfile.File)) []byte {
+func (im *envoyImport) render(files []yamlfile.File, rules func(b *strings.Builder, files []yamlfile.File)) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, importHead, yamlfile.Join(files, ", ", func(f *yamlfile.File) string { return yamlfile.Printable(filepath.Base(f.Name)) }))
-	name := cmp.Or(short(slug(im.domain), maxRuleName), "envoy")
+	name := cmp.Or(truncate(slug(im.domain), maxRuleName), "envoy")
 	fmt.Fprintf(&b, "name: %s\n", name)
 	if im.domain != "" && name != im.domain {
 		fmt.Fprintf(&b, "domain: %s\n", yamlfile.PlainOrQuoted(im.domain))
@@ -46,7 +46,7 @@ func (im *envoyImport) write(b *strings.Builder, files []yamlfile.File) {
 			{"descriptor", inBrackets(partTexts(r.parts))},
 			{"limits", r.limits},
 			{"replaces", inBrackets(strings.Join(r.replaces, ", "))},
-			{"envoy_name", yamlfile.PlainOrQuoted(r.called)},
+			{"envoy_name", yamlfile.PlainOrQuoted(r.envoyName)},
 		})
 	}
 }
@@ -90,7 +90,7 @@ func (im *envoyImport) writeRequests(b *strings.Builder, files []yamlfile.File, 
 			when = "{ " + strings.Join(r.when, ", ") + " }"
 		}
 		key := cmp.Or(inBrackets(strings.Join(r.key, "+")), "everyone")
-		r.of.write(b, files, im.ruleName(r.of.called, r.of.parts), [][2]string{
+		r.of.write(b, files, im.ruleName(r.of.envoyName, r.of.parts), [][2]string{
 			{"match", match},
 			{"exempt", yamlfile.PlainList(r.exempt)},
 			{"when", when},
@@ -124,35 +124,37 @@ func slug(s string) string {
 
 var notInName = regexp.MustCompile(`[^0-9a-z]+`)
 
-func short(name string, most int) string { return strings.Trim(name[:min(len(name), most)], "-") }
+func truncate(name string, maxLen int) string {
+	return strings.Trim(name[:min(len(name), maxLen)], "-")
+}
 
 // ruleName returns a unique rule name, derived from the limit's name or else from the descriptor.
-func (im *envoyImport) ruleName(called string, parts []callers.DescriptorPart) string {
+func (im *envoyImport) ruleName(envoyName string, parts []callers.DescriptorPart) string {
 	all, values := "", ""
 	for _, p := range parts {
 		all += p.Name + "-" + p.Value + "-"
 		values += cmp.Or(p.Value, p.Name) + "-"
 	}
-	name := cmp.Or(slug(called), slug(all))
+	name := cmp.Or(slug(envoyName), slug(all))
 	if len(name) > maxRuleName {
 		name = slug(values)
 	}
-	name = unused(short(cmp.Or(name, "rule"), maxRuleName), "-", func(name string) bool { return im.taken[name] })
+	name = uniqueName(truncate(cmp.Or(name, "rule"), maxRuleName), "-", func(name string) bool { return im.taken[name] })
 	im.taken[name] = true
 	return name
 }
 
 // uniqueName appends a number to a name that is taken.
-func unused(name, between string, taken func(name string) bool) string {
+func uniqueName(name, between string, taken func(name string) bool) string {
 	free := name
 	for n := 2; taken(free); n++ {
 		end := between + strconv.Itoa(n)
-		free = short(name, maxRuleName-len(end)) + end
+		free = truncate(name, maxRuleName-len(end)) + end
 	}
 	return free
 }
 
-func (im *envoyImport) resolve() (ps yamlfile.Problems) {
+func (im *envoyImport) resolveReplaces() (ps yamlfile.Problems) {
 	for i := range im.rules {
 		r := &im.rules[i]
 		var rules []string
@@ -169,14 +171,14 @@ func (im *envoyImport) resolve() (ps yamlfile.Problems) {
 
 // An importedRule is one descriptor with a limit, or without any.
 type importedRule struct {
-	name     string
-	parts    []callers.DescriptorPart
-	limits   string
-	shadow   bool
-	replaces []string // limit names at first; rule names after resolveReplaces
-	called   string   // the limit's name in the configuration
-	file     string
-	line     int
+	name      string
+	parts     []callers.DescriptorPart
+	limits    string
+	shadow    bool
+	replaces  []string // limit names at first; rule names after resolveReplaces
+	envoyName string   // the limit's name in the configuration
+	file      string
+	line      int
 }
 
 func (r *importedRule) warning(hint, message string) yamlfile.Problem {
