@@ -60,9 +60,9 @@ var (
 	}).Parse(pageHTML))
 
 	markdownPage = template.Must(template.New("").Funcs(template.FuncMap{
-		"text": func(s string) string { return inline(s, escaped, fenced) },
+		"text": func(s string) string { return inline(s, escapeMarkdown, codeSpan) },
 		"cell": func(s string) string { // a vertical bar must be escaped even inside code
-			return inline(s, escaped, func(s string) string { return fenced(strings.ReplaceAll(s, "|", `\|`)) })
+			return inline(s, escapeMarkdown, func(s string) string { return codeSpan(strings.ReplaceAll(s, "|", `\|`)) })
 		},
 		"fenced": func(s string) string {
 			s = strings.TrimRight(s, "\n")
@@ -78,7 +78,7 @@ func (d *Document) WriteHTML(w io.Writer) error { return htmlPage.Execute(w, d) 
 func (d *Document) WriteMarkdown(w io.Writer) error { return markdownPage.Execute(w, d) }
 
 // codeSpan formats s as inline Markdown code.
-func fenced(s string) string {
+func codeSpan(s string) string {
 	s = oneLine(s)
 	f := fence(s, 1)
 	if strings.HasPrefix(s, "`") || strings.HasSuffix(s, "`") {
@@ -93,7 +93,7 @@ var (
 )
 
 // escapeMarkdown escapes every character that Markdown could treat as markup.
-func escaped(s string) string {
+func escapeMarkdown(s string) string {
 	return numbered.ReplaceAllString(marks.ReplaceAllString(oneLine(s), `\$0`), `$1\$2`)
 }
 
@@ -107,8 +107,8 @@ func oneLine(s string) string {
 }
 
 // fence returns a run of at least minLen backquotes that does not occur in s.
-func fence(s string, least int) string {
-	f := strings.Repeat("`", least)
+func fence(s string, minLen int) string {
+	f := strings.Repeat("`", minLen)
 	for strings.Contains(s, f) {
 		f += "`"
 	}
