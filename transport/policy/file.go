@@ -61,7 +61,7 @@ func newPolicy(file string) *Policy {
 }
 
 func (d *parser) read(src []byte) Problems {
-	if root := d.Open(src, "policy"); root != nil && d.Plain(root) {
+	if root := d.Open(src, "policy"); root != nil && d.CheckLookalikes(root) {
 		d.readPolicy(root)
 	}
 	if !d.Problems.Err() {

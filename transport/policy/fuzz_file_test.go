@@ -50,7 +50,7 @@ func FuzzParse(f *testing.F) {
 		if (p == nil) != ps.Err() {
 			t.Fatalf("policy: %v, errors: %v; want exactly one of them", p != nil, ps.Err())
 		}
-		page := yamlfile.NewPage(strings.TrimPrefix(string(src), "\ufeff"))
+		page := yamlfile.NewSource(strings.TrimPrefix(string(src), "\ufeff"))
 		for i, pr := range ps {
 			if pr.Line < 0 || pr.Line > len(page.Lines) || (pr.Line > 0 && (pr.Col < 1 || pr.Len < 1)) || pr.Message == "" || !utf8.ValidString(pr.Source) {
 				t.Errorf("problem %d = %+v, want a valid position, message and source", i, pr)

@@ -48,7 +48,7 @@ func limitHint(limit string) string {
 
 func (d *parser) readLimits(n *yaml.Node) (limits []transport.Limit, at []*yaml.Node) {
 	at = []*yaml.Node{}
-	list := d.Joined(d.Items(n, "limits"))
+	list := d.JoinNumbers(d.Items(n, "limits"))
 	switch {
 	case n.Kind == yaml.MappingNode:
 		d.Errorf(n, "limits: [100/1m, 1000/1h]", "limits must be written as COUNT/WINDOW, not as a map")

@@ -91,7 +91,7 @@ func (d *parser) lintUncoveredValues() {
 				continue
 			}
 			none, others = none || c.Absent, others || c.Not || slices.Contains(c.Values, "*")
-			all = yamlfile.With(all, c.Values...)
+			all = yamlfile.AppendUnique(all, c.Values...)
 			if open == nil && len(c.Values) > 0 && !r.unlimited && !d.hasFallback(r, a) {
 				open = r
 			}

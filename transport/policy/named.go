@@ -62,7 +62,7 @@ func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named)
 			}
 			same := &list[at]
 			if p != emptyPolicy {
-				same.Keys = yamlfile.With(same.Keys, n.Keys...)
+				same.Keys = yamlfile.AppendUnique(same.Keys, n.Keys...)
 			}
 			same.merge(&n)
 		}
@@ -75,7 +75,7 @@ func (n *Named) merge(other *Named) {
 	n.Secret = n.Secret || other.Secret
 	n.Listed = n.Listed || other.Listed
 	n.Unlisted = n.Unlisted && other.Unlisted
-	n.PlainKeys = yamlfile.With(n.PlainKeys, other.PlainKeys...)
+	n.PlainKeys = yamlfile.AppendUnique(n.PlainKeys, other.PlainKeys...)
 	n.Own = append(n.Own, other.Own...)
 	n.Derived = append(n.Derived, other.Derived...)
 	n.Others = append(n.Others, other.Others...)
@@ -170,15 +170,15 @@ func (p *Policy) bareValueAttributes() (names []string) {
 		for j := range rule.alternatives {
 			switch k := &rule.alternatives[j]; {
 			case k.Whole && len(rule.descriptor) == 1:
-				names = yamlfile.With(names, rule.descriptor[0].Name)
+				names = yamlfile.AppendUnique(names, rule.descriptor[0].Name)
 			case !k.Whole && len(k.Parts) == 1 && !p.isNetwork(k.Parts[0]):
-				names = yamlfile.With(names, p.identity.Attributes[k.Parts[0]].Name)
+				names = yamlfile.AppendUnique(names, p.identity.Attributes[k.Parts[0]].Name)
 			}
 		}
 	}
 	for _, a := range p.identity.Attributes {
 		if a.Secret {
-			names = yamlfile.With(names, a.Name)
+			names = yamlfile.AppendUnique(names, a.Name)
 		}
 	}
 	return names
@@ -247,9 +247,9 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 			keys = []string{l.KeyOf(named, named.Attributes)}
 		}
 		if named.InClear {
-			n.PlainKeys = yamlfile.With(n.PlainKeys, keys...)
+			n.PlainKeys = yamlfile.AppendUnique(n.PlainKeys, keys...)
 		} else {
-			n.Keys = yamlfile.With(n.Keys, keys...)
+			n.Keys = yamlfile.AppendUnique(n.Keys, keys...)
 		}
 		if complete && !named.IsGroup() {
 			n.BlockedBy = cmp.Or(n.BlockedBy, string(plan.blockedKey()))

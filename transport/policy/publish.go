@@ -100,7 +100,7 @@ func (p *Policy) statuses(rules []*rule) string {
 	var all []string
 	for _, r := range rules {
 		status := p.denialOf(r).Status
-		all = yamlfile.With(all, strings.TrimSpace(fmt.Sprintf("%d %s", status, http.StatusText(status))))
+		all = yamlfile.AppendUnique(all, strings.TrimSpace(fmt.Sprintf("%d %s", status, http.StatusText(status))))
 	}
 	return strings.Join(all, " or ")
 }

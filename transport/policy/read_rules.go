@@ -174,7 +174,7 @@ func (d *parser) checkTotals(key *yaml.Node) {
 		}
 		limits += len(r.limits)
 		if len(r.keys) == 1 {
-			lists = yamlfile.With(lists, d.Callers.KeyText(r.keys[0]))
+			lists = yamlfile.AppendUnique(lists, d.Callers.KeyText(r.keys[0]))
 		}
 	}
 	if patterns > MaxPatterns {

@@ -114,7 +114,7 @@ func (t *Tests) send(trial *Trial, s *testStep, isFirst bool) (*stepResult, erro
 	}
 	for _, check := range trial.Plan.Checks {
 		for _, limit := range check.Limits {
-			result.rules = yamlfile.With(result.rules, limit.Rule)
+			result.rules = yamlfile.AppendUnique(result.rules, limit.Rule)
 		}
 	}
 	return result, nil

@@ -54,7 +54,7 @@ func (n *descriptorNode) branch(e request.Entry) *descriptorNode {
 	} else if n.next == nil {
 		n.next = map[request.Entry]*descriptorNode{}
 	}
-	node, n.names = &descriptorNode{Entry: e, pattern: caller.NewPattern(e.Value)}, yamlfile.With(n.names, e.Name)
+	node, n.names = &descriptorNode{Entry: e, pattern: caller.NewPattern(e.Value)}, yamlfile.AppendUnique(n.names, e.Name)
 	n.next[e] = node
 	if len(node.pattern) > 1 {
 		n.globs = append(n.globs, node)
@@ -205,7 +205,7 @@ func (a *Attribute) describedBy(entry string) bool {
 func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	node := &p.descriptors
 	for _, part := range parts {
-		p.descriptorNames = yamlfile.With(p.descriptorNames, part.Name)
+		p.descriptorNames = yamlfile.AppendUnique(p.descriptorNames, part.Name)
 		node = node.branch(request.Entry{Name: part.Name, Value: part.Value})
 	}
 	before, node.rule = node.rule, cmp.Or(node.rule, rule+1)

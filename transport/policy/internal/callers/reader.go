@@ -108,7 +108,7 @@ func (d *Reader) attributeName(n *yaml.Node) bool {
 	case "method", "path", "host":
 		return d.Errorf(n, "choose another name", "%s is reserved for the request's %s in the native API and cannot be an attribute name", yamlfile.Quote(s), s)
 	}
-	ok := len(s) <= most && s == strings.ToLower(s) && yamlfile.IsOf(s, "-_") && s[0] >= 'a'
+	ok := len(s) <= most && s == strings.ToLower(s) && yamlfile.IsAlnumOr(s, "-_") && s[0] >= 'a'
 	if !ok {
 		d.Errorf(n, yamlfile.LikelyName(s, "_", most), "attribute %s: must start with a letter and contain only lowercase letters, digits, _ and -, at most %d characters", yamlfile.Quote(s), most)
 	}

@@ -153,7 +153,7 @@ var damagedKeys = []struct {
 
 // keyProblem explains why a key is unlikely to match any request. It returns "" for an ordinary key.
 func (c *tableColumn) keyProblem(key string, secret bool) (problem, hint string) {
-	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsOddBlank(r) || r == utf8.RuneError }
+	isInvisible := func(r rune) bool { return unicode.IsControl(r) || yamlfile.IsInvisible(r) || r == utf8.RuneError }
 	if _, err := netip.ParseAddr(key); err == nil {
 		return "", ""
 	}

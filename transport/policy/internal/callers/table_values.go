@@ -118,11 +118,11 @@ func (c *tableColumn) checkNames(uses AttributeUses) {
 func (u *AttributeUses) names() []string {
 	var names []string
 	for _, c := range u.Conditions {
-		names = yamlfile.With(names, c.Values...)
+		names = yamlfile.AppendUnique(names, c.Values...)
 	}
 	for _, text := range u.Expressions {
 		for _, m := range stringLiteral.FindAllStringSubmatch(text, -1) {
-			names = yamlfile.With(names, cmp.Or(m[1], m[2]))
+			names = yamlfile.AppendUnique(names, cmp.Or(m[1], m[2]))
 		}
 	}
 	return names

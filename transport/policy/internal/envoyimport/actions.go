@@ -41,7 +41,7 @@ func (im *envoyImport) attribute(name, source string) string {
 	name = uniqueName(name[:min(len(name), 28)], "_", func(name string) bool {
 		return slices.ContainsFunc(im.attributes, func(a [2]string) bool { return a[0] == name && a[1] != source })
 	})
-	im.attributes = yamlfile.With(im.attributes, [2]string{name, source})
+	im.attributes = yamlfile.AppendUnique(im.attributes, [2]string{name, source})
 	return name
 }
 

@@ -193,7 +193,7 @@ func (d *document) reportLeftovers() {
 		switch name := f.name(); {
 		case name == "@type" || name == "name": // labels
 		case slices.Contains(unrelated, name):
-			ignored = yamlfile.With(ignored, name)
+			ignored = yamlfile.AppendUnique(ignored, name)
 			first = cmp.Or(first, f.key)
 		default:
 			f.warn("check that the imported rules match the same requests as Envoy", "%s is not imported", f.key.Value)

@@ -70,7 +70,7 @@ func domainsOf(host field) (list []string) {
 		if name == "*" {
 			name = ""
 		}
-		list = yamlfile.With(list, name)
+		list = yamlfile.AppendUnique(list, name)
 	}
 	if len(list) == 0 || slices.Contains(list, "") {
 		return []string{""}
@@ -86,7 +86,7 @@ func moreSpecific(own, all []string) (patterns []string) {
 			return domain == "" || (wild && strings.HasSuffix(other, suffix))
 		}
 		if !slices.Contains(own, other) && slices.ContainsFunc(own, covers) {
-			patterns = yamlfile.With(patterns, other+"/")
+			patterns = yamlfile.AppendUnique(patterns, other+"/")
 		}
 	}
 	return patterns

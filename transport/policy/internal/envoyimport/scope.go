@@ -18,7 +18,7 @@ func union(scopes []scope) (all scope, lost []string) {
 	for i, s := range scopes {
 		unreachable := func(match string) bool { return coveredBy(s.exempt, match) }
 		scopes[i].match = slices.DeleteFunc(slices.Clone(s.match), unreachable)
-		all.match = yamlfile.With(all.match, scopes[i].match...)
+		all.match = yamlfile.AppendUnique(all.match, scopes[i].match...)
 	}
 	for _, s := range scopes {
 		for _, exempt := range s.exempt {
@@ -26,9 +26,9 @@ func union(scopes []scope) (all scope, lost []string) {
 			switch {
 			case !overlapsAny(s.match, exempt) || slices.Contains(all.match, exempt):
 			case slices.ContainsFunc(scopes, limits):
-				lost = yamlfile.With(lost, exempt)
+				lost = yamlfile.AppendUnique(lost, exempt)
 			default:
-				all.exempt = yamlfile.With(all.exempt, exempt)
+				all.exempt = yamlfile.AppendUnique(all.exempt, exempt)
 			}
 		}
 	}

@@ -162,7 +162,7 @@ func (im *envoyImport) resolveReplaces() (ps yamlfile.Problems) {
 			if len(im.named[name]) == 0 {
 				ps = append(ps, r.warning("the entry is ignored", "replaces: unknown limit "+yamlfile.Quote(name)))
 			}
-			rules = yamlfile.With(rules, im.named[name]...)
+			rules = yamlfile.AppendUnique(rules, im.named[name]...)
 		}
 		r.replaces = rules
 	}

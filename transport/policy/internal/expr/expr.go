@@ -277,7 +277,7 @@ var celEquivalents = map[string]string{
 
 // offset converts a line and a zero-based column, in characters, to a byte offset.
 func offset(text string, line, column int) int {
-	return min(yamlfile.NewPage(text).Offset(line, column+1), max(len(text)-1, 0))
+	return min(yamlfile.NewSource(text).Offset(line, column+1), max(len(text)-1, 0))
 }
 
 func describeType(t *cel.Type) string {

@@ -127,7 +127,7 @@ func (p *Pattern) readMethods(methods []string, bad func(at, n int, hint, format
 		case up != m:
 			bad(at, len(m), repairPattern(p.Text), "method %q must be uppercase", m)
 		default:
-			p.Methods = yamlfile.With(p.Methods, m)
+			p.Methods = yamlfile.AppendUnique(p.Methods, m)
 		}
 	}
 	if any {
@@ -154,10 +154,10 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 	if i := slices.IndexFunc(p.Methods, func(m string) bool { return !knownMethod(m) }); i >= 0 {
 		warn(p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], knownMethods))
 	}
-	if i := strings.IndexFunc(s, func(r rune) bool { return yamlfile.Typed.Replace(string(r)) != string(r) }); i >= 0 {
+	if i := strings.IndexFunc(s, func(r rune) bool { return yamlfile.ASCIIPunctuation.Replace(string(r)) != string(r) }); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(s[i:])
-		typed := yamlfile.Quote(yamlfile.Typed.Replace(string(r)))
-		warn(string(r), " is a typographic form of "+typed+", which request paths rarely contain", yamlfile.Typed.Replace(s))
+		typed := yamlfile.Quote(yamlfile.ASCIIPunctuation.Replace(string(r)))
+		warn(string(r), " is a typographic form of "+typed+", which request paths rarely contain", yamlfile.ASCIIPunctuation.Replace(s))
 	}
 	return p, true
 }

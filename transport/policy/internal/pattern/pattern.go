@@ -59,7 +59,7 @@ func parse(text string) (Pattern, []yamlfile.Fault) {
 	bad := func(at, n int, hint, format string, args ...any) {
 		faults = append(faults, yamlfile.Fault{At: at, N: max(n, 1), Msg: fmt.Sprintf(format, args...), Hint: hint})
 	}
-	switch odd := strings.IndexFunc(text, yamlfile.IsOddBlank); {
+	switch odd := strings.IndexFunc(text, yamlfile.IsInvisible); {
 	case strings.TrimSpace(text) == "":
 		bad(0, len(text), "GET /items", "the pattern is empty")
 	case len(text) > maxPattern:
@@ -232,11 +232,11 @@ func repairPattern(text string) string {
 var unclosed = regexp.MustCompile(`(\{[^}/]*)(/|$)`)
 
 func IsToken(s string) bool {
-	return yamlfile.IsOf(s, "!#$%&'*+-.^_`|~") // RFC 9110, 5.6.2
+	return yamlfile.IsAlnumOr(s, "!#$%&'*+-.^_`|~") // RFC 9110, 5.6.2
 }
 
 func IsHost(s string) bool {
-	return yamlfile.IsOf(s, ".-_")
+	return yamlfile.IsAlnumOr(s, ".-_")
 }
 
 // IsHostPattern reports whether s can be the host of a pattern. A word without a dot is more likely a path that lacks its slash.

@@ -98,7 +98,7 @@ func (t *Target) Parse(uri, host string, as Interpretation) {
 	}
 	if uri == "" || uri[0] != '/' { // http://host/path, or http:/path, which Go's server accepts, too
 		scheme, rest, _ := strings.Cut(uri, ":")
-		if len(scheme) == len(uri) || !yamlfile.IsOf(scheme, "+-.") || scheme[0]|0x20-'a' >= 26 {
+		if len(scheme) == len(uri) || !yamlfile.IsAlnumOr(scheme, "+-.") || scheme[0]|0x20-'a' >= 26 {
 			return
 		}
 		if behind, found := strings.CutPrefix(rest, "//"); found {

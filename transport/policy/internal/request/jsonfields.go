@@ -195,9 +195,9 @@ func (n *BodyFields) Add(sources []Source) {
 	for i := range sources {
 		switch s := &sources[i]; {
 		case s.Kind == FromJSON:
-			n.json = yamlfile.With(n.json, WantedField{s.Name, s.Shape})
+			n.json = yamlfile.AppendUnique(n.json, WantedField{s.Name, s.Shape})
 		case s.Kind == FromForm:
-			n.form = yamlfile.With(n.form, s.Name)
+			n.form = yamlfile.AppendUnique(n.form, s.Name)
 		}
 	}
 }

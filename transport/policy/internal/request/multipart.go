@@ -82,7 +82,7 @@ func (r *partReader) isComplete() bool {
 func readPartHead(head string) (name string, isFile, ok bool) {
 	for line := range strings.SplitSeq(head, "\r\n") {
 		field, value, found := strings.Cut(line, ":")
-		if !found || !yamlfile.IsOf(field, "-") || strings.ContainsFunc(line, isControl) {
+		if !found || !yamlfile.IsAlnumOr(field, "-") || strings.ContainsFunc(line, isControl) {
 			return "", false, false
 		}
 		switch strings.ToLower(field) {

@@ -82,8 +82,8 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 	// encoding/json reports only the first byte of a multi-byte character.
 	if r, size := utf8.DecodeRuneInString(text[min(f.At, len(text)):]); r >= utf8.RuneSelf {
 		f.N, f.Msg = size, yamlfile.Quote(string(r))+" is not valid JSON here"
-		if yamlfile.IsOddBlank(r) || strings.ContainsRune(yamlfile.TypographicQuotes, r) {
-			f.Msg, f.Hint = yamlfile.Odd(r)
+		if yamlfile.IsInvisible(r) || strings.ContainsRune(yamlfile.TypographicQuotes, r) {
+			f.Msg, f.Hint = yamlfile.DescribeLookalike(r)
 			f.Msg = strings.Replace(f.Msg, "YAML", "JSON", 1)
 		}
 	}

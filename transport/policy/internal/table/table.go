@@ -255,7 +255,7 @@ func Fold(text string) string {
 
 // trim removes spaces and invisible characters from both ends of a cell. Ctrl-Z ends files from DOS.
 func trim(cell string) string {
-	return strings.TrimFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || yamlfile.IsOddBlank(r) || r == 0x1a })
+	return strings.TrimFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || yamlfile.IsInvisible(r) || r == 0x1a })
 }
 
 var formulaError = regexp.MustCompile(`^(?:#N/[AD]|#NV|#[\p{Lu}¡¿][\p{Lu}\d/_]+[!?]|###+|Err:\d{3})$`)

@@ -16,7 +16,7 @@ var listFields = []string{
 }
 
 // rejoinValues reports values that a comma has split, and returns the map with them rejoined. names are the map's known fields.
-func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
+func (d *Decoder) rejoinValues(n *yaml.Node, names []string) *yaml.Node {
 	if n.Style&yaml.FlowStyle == 0 {
 		return n
 	}
@@ -28,15 +28,15 @@ func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 		for i += 2; i+1 < len(n.Content); i += 2 {
 			rest, behind := n.Content[i], n.Content[i+1]
 			isRest := known && rest.Kind == yaml.ScalarNode && !slices.Contains(names, rest.Value) && DidYouMean(rest.Value, names) == ""
-			if !IsNull(behind) || behind.Value != "" || (!isRest && !d.cutAtComma(parts[len(parts)-1], rest)) {
+			if !IsNull(behind) || behind.Value != "" || (!isRest && !d.isSplitNumber(parts[len(parts)-1], rest)) {
 				break
 			}
 			parts = append(parts, rest)
 		}
-		parts = d.Joined(parts)
+		parts = d.JoinNumbers(parts)
 		val := parts[0]
 		if len(parts) > 1 {
-			val = d.wasCut(field.Value, parts)
+			val = d.reportSplitValue(field.Value, parts)
 		}
 		whole.Content = append(whole.Content, field, val)
 	}
@@ -44,7 +44,7 @@ func (d *Decoder) uncut(n *yaml.Node, names []string) *yaml.Node {
 }
 
 // reportSplitValue reports a value that a comma has split, and returns a node to parse instead.
-func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
+func (d *Decoder) reportSplitValue(field string, parts []*yaml.Node) *yaml.Node {
 	whole := Join(parts, ", ", func(n **yaml.Node) string { return (*n).Value })
 	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Line: parts[0].Line, Column: parts[0].Column, Content: parts}
 	hint := "[" + whole + "]"
@@ -59,10 +59,10 @@ func (d *Decoder) wasCut(field string, parts []*yaml.Node) *yaml.Node {
 }
 
 // JoinNumbers rejoins list items that are one number split at a comma, so that a message can quote the whole limit.
-func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
+func (d *Decoder) JoinNumbers(parts []*yaml.Node) (whole []*yaml.Node) {
 	for i, rest := range parts {
 		last := len(whole) - 1
-		if i == 0 || !d.cutAtComma(whole[last], rest) {
+		if i == 0 || !d.isSplitNumber(whole[last], rest) {
 			whole = append(whole, rest)
 			continue
 		}
@@ -74,7 +74,7 @@ func (d *Decoder) Joined(parts []*yaml.Node) (whole []*yaml.Node) {
 }
 
 // isSplitNumber reports whether two values are one number with a thousands separator or a decimal comma.
-func (d *Decoder) cutAtComma(a, b *yaml.Node) bool {
+func (d *Decoder) isSplitNumber(a, b *yaml.Node) bool {
 	if a.Kind != yaml.ScalarNode || b.Kind != yaml.ScalarNode || a.Style != 0 || b.Style != 0 || a.Value == "" || len(b.Value) < 3 {
 		return false
 	}

@@ -16,32 +16,32 @@ import (
 
 // A Decoder decodes one file and collects its problems. Call Open first and Finish last.
 type Decoder struct {
-	*page
+	*source
 	File     string
 	Problems Problems
 	// secrets are the byte ranges of the source that messages must mask.
 	secrets  [][2]int
 	Depth    int  // the maximum nesting depth; 0 means MaxDepth
 	SkipNull bool // treat a field without a value as absent
-	lost     int  // the number of problems beyond MaxProblems
+	omitted  int  // the number of problems beyond MaxProblems
 }
 
 func (d *Decoder) base() *Decoder { return d }
 
 // Open parses src and returns its root node, or nil after reporting why it cannot. what names the kind of file, for messages.
 func (d *Decoder) Open(src []byte, what string) *yaml.Node {
-	d.page = NewPage("")
+	d.source = NewSource("")
 	if len(src) > MaxFile {
 		d.Problems = Problems{{File: d.File, Message: "the file is larger than 1 MiB", Hint: "is it a " + what + "?"}}
 		return nil
 	}
-	d.page = NewPage(string(UTF8(src)))
+	d.source = NewSource(string(UTF8(src)))
 	root, bad := d.tree()
 	if bad != nil {
 		d.Report(Error, bad.At, bad.N, bad.Msg, bad.Hint)
 		return nil
 	}
-	if !d.bounded(root) {
+	if !d.withinLimits(root) {
 		return nil
 	}
 	return Deref(root)
@@ -50,11 +50,11 @@ func (d *Decoder) Open(src []byte, what string) *yaml.Node {
 // Report reports a problem about the n bytes at offset at.
 func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
 	if len(d.Problems) >= MaxProblems {
-		d.lost++
+		d.omitted++
 		return
 	}
 	at = min(at, len(d.src))
-	line, col := d.place(at)
+	line, col := d.position(at)
 	if at+n > d.Lines[line-1]+len(d.Line(line)) {
 		n = d.Lines[line-1] + len(strings.TrimRight(d.Line(line), " \t")) - at // the carets must stay on one line
 	}
@@ -66,7 +66,7 @@ func (d *Decoder) Report(s Severity, at, n int, msg, hint string) {
 func (d *Decoder) At(s Severity, n *yaml.Node, hint, format string, args ...any) {
 	at, size := d.Offset(n.Line, n.Column), 1
 	if n.Kind == yaml.ScalarNode {
-		to := d.Spread(n)
+		to := d.ValueOffsets(n)
 		at, size = to[0], to[len(to)-1]-to[0]
 	}
 	d.Report(s, at, size, fmt.Sprintf(format, args...), hint)
@@ -80,7 +80,7 @@ func (d *Decoder) Errorf(n *yaml.Node, hint, format string, args ...any) bool {
 
 // Fault reports a problem in bytes f.At to f.At+f.N of a scalar's value, and returns false.
 func (d *Decoder) Fault(n *yaml.Node, prefix string, f Fault) bool {
-	to := d.Spread(n)
+	to := d.ValueOffsets(n)
 	from := min(max(f.At, 0), len(n.Value))
 	end := min(from+max(f.N, 0), len(n.Value))
 	d.Report(f.Severity, to[from], to[end]-to[from], prefix+f.Msg, f.Hint)
@@ -94,14 +94,14 @@ func (d *Decoder) Finish() Problems {
 	for _, s := range slices.Compact(d.secrets) { // one may be there twice, through an alias
 		src = src[:s[0]] + letter.ReplaceAllString(src[s[0]:s[1]], "*") + src[s[1]:]
 	}
-	masked := NewPage(src)
+	masked := NewSource(src)
 	for i := range d.Problems {
 		d.Problems[i].Source, d.Problems[i].shift = clip(masked.Line(d.Problems[i].Line), d.Problems[i].Col)
 	}
 	slices.SortStableFunc(d.Problems, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Col-b.Col) })
-	if d.lost > 0 {
-		d.Problems = append(d.Problems, Problem{File: d.File, Severity: Note, Message: fmt.Sprintf("and %s more", Plural(d.lost, "problem"))})
-		d.lost = 0
+	if d.omitted > 0 {
+		d.Problems = append(d.Problems, Problem{File: d.File, Severity: Note, Message: fmt.Sprintf("and %s more", Plural(d.omitted, "problem"))})
+		d.omitted = 0
 	}
 	return d.Problems
 }
@@ -110,17 +110,17 @@ var letter = regexp.MustCompile(`[^\r\n\x{85}\x{2028}\x{2029}]`)
 
 // clip shortens a very long line to the part around a column.
 func clip(line string, col int) (part string, shift int) {
-	const most = 200
-	if len(line) <= most && utf8.ValidString(line) {
+	const maxWidth = 200
+	if len(line) <= maxWidth && utf8.ValidString(line) {
 		return line, 0
 	}
 	r := []rune(line) // each byte that is not UTF-8 becomes U+FFFD, and columns count in the same way
-	shift = min(max(col-most/2, 0), max(len(r)-most, 0))
-	return string(r[shift:min(shift+most, len(r))]), shift
+	shift = min(max(col-maxWidth/2, 0), max(len(r)-maxWidth, 0))
+	return string(r[shift:min(shift+maxWidth, len(r))]), shift
 }
 
 // withinLimits reports whether the tree stays within MaxDepth and MaxAliases. If not, it must not be read.
-func (d *Decoder) bounded(root *yaml.Node) bool {
+func (d *Decoder) withinLimits(root *yaml.Node) bool {
 	const maxNodes = 4 * MaxFile // more than any file can have without aliases
 	aliases, nodes := 0, 0
 	var walk func(n *yaml.Node, depth int) bool
@@ -158,7 +158,7 @@ func Deref(n *yaml.Node) *yaml.Node {
 func (d *Decoder) Hide(n *yaml.Node) {
 	n = Deref(n)
 	if n.Kind == yaml.ScalarNode {
-		to := d.Spread(n)
+		to := d.ValueOffsets(n)
 		d.secrets = append(d.secrets, [2]int{to[0], to[len(to)-1]})
 	}
 	for _, c := range n.Content {

@@ -55,7 +55,7 @@ func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T
 		return seen
 	}
 	vals := make(map[string]*yaml.Node)
-	d.Entries(d.uncut(n, names), what, "", func(key, val *yaml.Node) {
+	d.Entries(d.rejoinValues(n, names), what, "", func(key, val *yaml.Node) {
 		name := key.Value
 		if d.SkipNull && IsNull(val) {
 			return

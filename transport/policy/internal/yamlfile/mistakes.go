@@ -32,17 +32,17 @@ func UTF8(text []byte) []byte {
 }
 
 // invisibleChars look like a space or like nothing, but are neither a space nor a tab.
-const oddBlanks = "\u00a0\u00ad\u1680\u180e\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u200b\u200e\u200f" +
+const invisibleChars = "\u00a0\u00ad\u1680\u180e\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u200b\u200e\u200f" +
 	"\u202a\u202b\u202c\u202d\u202e\u202f\u205f\u2060\u2061\u2062\u2063\u2064\u3000\ufeff"
 
-func IsOddBlank(r rune) bool { return r >= utf8.RuneSelf && strings.ContainsRune(oddBlanks, r) }
+func IsInvisible(r rune) bool { return r >= utf8.RuneSelf && strings.ContainsRune(invisibleChars, r) }
 
 // DescribeLookalike returns the message and hint for an invisible character or a typographic quote.
-func Odd(r rune) (msg, hint string) {
+func DescribeLookalike(r rune) (msg, hint string) {
 	switch {
 	case r == 0xa0:
 		return "no-break space where YAML requires a regular space", "retype the space"
-	case IsOddBlank(r):
+	case IsInvisible(r):
 		return fmt.Sprintf("invisible character %U", r), "delete it, or quote the value to keep it"
 	}
 	return "YAML does not treat typographic quotes as quotes", `use " or '`
@@ -51,14 +51,14 @@ func Odd(r rune) (msg, hint string) {
 const TypographicQuotes = "“”„‟‘’‚‛"
 
 // ASCIIPunctuation undoes the substitutions of word processors.
-var Typed = strings.NewReplacer(
+var ASCIIPunctuation = strings.NewReplacer(
 	"\u2010", "-", "\u2011", "-", "\u2012", "-", "–", "-", "—", "-", "−", "-",
 	"‘", "'", "’", "'", "“", `"`, "”", `"`, "…", "...",
 )
 
 // lookalikeInSyntax matches a lookalike character at a position where it changes how YAML parses the line.
-var oddPlace = regexp.MustCompile(`^[ \t]*(?:- +)*([` + oddBlanks + `])` +
-	`|^[ \t]*(?:- +)*[\w-]+:([` + oddBlanks + `])` +
+var lookalikeInSyntax = regexp.MustCompile(`^[ \t]*(?:- +)*([` + invisibleChars + `])` +
+	`|^[ \t]*(?:- +)*[\w-]+:([` + invisibleChars + `])` +
 	`|[:\[{,-] +([` + TypographicQuotes + `])`)
 
 // isFence reports whether a line is a Markdown code fence. Inside a YAML value it would be indented.
@@ -67,7 +67,7 @@ func isFence(line string) bool {
 }
 
 // fenceHint says what to delete, given that line n is the first fence.
-func (p *page) unfence(n int) string {
+func (p *source) fenceHint(n int) string {
 	for last := len(p.Lines); last > n; last-- {
 		if !isFence(p.Line(last)) {
 			continue
@@ -81,7 +81,7 @@ func (p *page) unfence(n int) string {
 }
 
 // findPasteError returns the first code fence or lookalike character up to line last that may explain a syntax error, or nil.
-func (p *page) copied(last int) *Fault {
+func (p *source) findPasteError(last int) *Fault {
 	for n := 1; n <= last; n++ {
 		line := p.Line(n)
 		if isFence(line) {
@@ -89,16 +89,16 @@ func (p *page) copied(last int) *Fault {
 				At:   p.Lines[n-1],
 				N:    len(strings.TrimRight(line, " \t")),
 				Msg:  "invalid YAML: this line is a Markdown code fence",
-				Hint: p.unfence(n),
+				Hint: p.fenceHint(n),
 			}
 		}
-		for _, at := range oddPlace.FindAllStringSubmatchIndex(line, -1) {
+		for _, at := range lookalikeInSyntax.FindAllStringSubmatchIndex(line, -1) {
 			i := max(at[2], at[4], at[6])
 			if comment := strings.IndexByte(line, '#'); comment >= 0 && comment < i {
 				break
 			}
 			r, size := utf8.DecodeRuneInString(line[i:])
-			msg, hint := Odd(r)
+			msg, hint := DescribeLookalike(r)
 			return &Fault{At: p.Lines[n-1] + i, N: size, Msg: "invalid YAML: " + msg, Hint: hint}
 		}
 	}
@@ -106,7 +106,7 @@ func (p *page) copied(last int) *Fault {
 }
 
 // CheckLookalikes reports lookalike characters in unquoted scalars, and returns false if there are any. It skips response bodies and header values, where they may be intended.
-func (d *Decoder) Plain(n *yaml.Node) bool {
+func (d *Decoder) CheckLookalikes(n *yaml.Node) bool {
 	ok := true
 	for i, c := range n.Content {
 		isValue := n.Kind == yaml.MappingNode && i%2 == 1
@@ -114,19 +114,19 @@ func (d *Decoder) Plain(n *yaml.Node) bool {
 		case isValue && n.Content[i-1].Value == "body":
 		case isValue && n.Content[i-1].Value == "headers" && c.Kind == yaml.MappingNode:
 			for j := 0; j < len(c.Content); j += 2 {
-				ok = d.Plain(c.Content[j]) && ok
+				ok = d.CheckLookalikes(c.Content[j]) && ok
 			}
 		default:
-			ok = d.Plain(c) && ok
+			ok = d.CheckLookalikes(c) && ok
 		}
 	}
-	if at := oddText.FindStringIndex(n.Value); at != nil && n.Kind == yaml.ScalarNode && n.Style&^yaml.TaggedStyle == 0 {
+	if at := lookalikeInScalar.FindStringIndex(n.Value); at != nil && n.Kind == yaml.ScalarNode && n.Style&^yaml.TaggedStyle == 0 {
 		r, size := utf8.DecodeRuneInString(n.Value[at[0]:])
-		msg, hint := Odd(r)
+		msg, hint := DescribeLookalike(r)
 		return d.Fault(n, "", Fault{At: at[0], N: size, Msg: msg, Hint: hint})
 	}
 	return ok
 }
 
 // lookalikeInScalar matches an invisible character, or a leading typographic quote.
-var oddText = regexp.MustCompile(`^[` + TypographicQuotes + `]|[` + oddBlanks + `]`)
+var lookalikeInScalar = regexp.MustCompile(`^[` + TypographicQuotes + `]|[` + invisibleChars + `]`)

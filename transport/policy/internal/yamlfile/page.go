@@ -11,13 +11,13 @@ import (
 )
 
 // A source is the text of a file. It maps each byte of a scalar's value to where it was written, so that carets mark the exact text even inside quotes, escapes and block scalars.
-type page struct {
+type source struct {
 	src   string // without the byte order mark
 	Lines []int  // the offset at which each line begins
 }
 
-func NewPage(src string) *page {
-	p := &page{src: src, Lines: []int{0}}
+func NewSource(src string) *source {
+	p := &source{src: src, Lines: []int{0}}
 	for i := 0; i < len(src); {
 		n := lineBreak(src[i:])
 		if n > 0 {
@@ -37,7 +37,7 @@ func lineBreak(s string) int {
 var breaks = []string{"\r\n", "\n", "\r", "\u0085", "\u2028", "\u2029", ""}
 
 // Line returns a line without its break. The first line is 1.
-func (p *page) Line(n int) string {
+func (p *source) Line(n int) string {
 	if n < 1 || n > len(p.Lines) {
 		return ""
 	}
@@ -49,7 +49,7 @@ func (p *page) Line(n int) string {
 }
 
 // Offset returns the offset of a line and column, which both count from 1.
-func (p *page) Offset(line, col int) int {
+func (p *source) Offset(line, col int) int {
 	if line < 1 || line > len(p.Lines) {
 		return len(p.src)
 	}
@@ -61,7 +61,7 @@ func (p *page) Offset(line, col int) int {
 	return at
 }
 
-func (p *page) place(at int) (line, col int) {
+func (p *source) position(at int) (line, col int) {
 	line, found := slices.BinarySearch(p.Lines, at)
 	if found {
 		line++
@@ -70,14 +70,14 @@ func (p *page) place(at int) (line, col int) {
 }
 
 // ValueOffsets returns the source offset of each byte of a scalar's value, and of its end. YAML changes only white space and escapes, so all other bytes appear in order.
-func (p *page) Spread(n *yaml.Node) []int {
+func (p *source) ValueOffsets(n *yaml.Node) []int {
 	start := p.Offset(n.Line, n.Column)
 	start += len(properties.FindString(p.src[start:]))
 	s := start
 	double, single := n.Style&yaml.DoubleQuotedStyle != 0, n.Style&yaml.SingleQuotedStyle != 0
 	switch {
 	case n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0: // the text begins below the | or >
-		line, _ := p.place(s)
+		line, _ := p.position(s)
 		s = p.Offset(line+1, 1)
 	case double || single:
 		s++

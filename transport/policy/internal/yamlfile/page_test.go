@@ -8,7 +8,7 @@ import (
 )
 
 // The test marks with § in the source where the `wrong` part of a value begins and ends.
-func TestSpread(t *testing.T) {
+func TestValueOffsets(t *testing.T) {
 	for _, c := range []string{
 		"a: one §wrong§ two\n",
 		"a: 'it''s §wrong§'\n",
@@ -45,7 +45,7 @@ func TestSpread(t *testing.T) {
 			}
 		}
 		find(&doc)
-		at := NewPage(src).Spread(n)
+		at := NewSource(src).ValueOffsets(n)
 		i := strings.Index(n.Value, "wrong")
 		if begin, end := at[i], at[i+len("wrong")]; begin != len(from) || end != len(from)+len(wrong) {
 			t.Errorf("%q: `wrong` is said to be %d to %d, %q", c, begin, end, src[begin:end])
@@ -53,13 +53,13 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-func TestPlaces(t *testing.T) {
-	p := NewPage("é1\r\n2\u0085\u20283\n")
+func TestPositions(t *testing.T) {
+	p := NewSource("é1\r\n2\u0085\u20283\n")
 	for _, c := range []struct {
 		line, col, at int
 		text          string
 	}{{1, 1, 0, "é1"}, {1, 2, 2, "é1"}, {2, 1, 5, "2"}, {3, 1, 8, ""}, {4, 1, 11, "3"}, {5, 1, 13, ""}} {
-		line, col := p.place(c.at)
+		line, col := p.position(c.at)
 		if at := p.Offset(c.line, c.col); line != c.line || col != c.col || at != c.at || p.Line(c.line) != c.text {
 			t.Errorf("%d:%d is byte %d, want %d; byte %d is %d:%d; the line is %q, want %q", c.line, c.col, at, c.at, c.at, line, col, p.Line(c.line), c.text)
 		}
@@ -78,7 +78,7 @@ func FuzzSpread(f *testing.F) {
 		if len(src) > 1<<14 || strings.HasPrefix(string(src), "\ufeff") {
 			return
 		}
-		p := NewPage(string(src))
+		p := NewSource(string(src))
 		root, bad := p.tree()
 		if bad != nil {
 			return
@@ -86,7 +86,7 @@ func FuzzSpread(f *testing.F) {
 		var walk func(n *yaml.Node)
 		walk = func(n *yaml.Node) {
 			if n.Kind == yaml.ScalarNode {
-				at := p.Spread(n)
+				at := p.ValueOffsets(n)
 				if len(at) != len(n.Value)+1 {
 					t.Fatalf("%d offsets for %d bytes, want one more than bytes", len(at), len(n.Value))
 				}

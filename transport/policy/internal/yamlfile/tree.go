@@ -34,7 +34,7 @@ const (
 	MaxProblems = 1000
 )
 
-func (p *page) tree() (*yaml.Node, *Fault) {
+func (p *source) tree() (*yaml.Node, *Fault) {
 	if e := p.badBytes(); e != nil {
 		return nil, e
 	}
@@ -70,7 +70,7 @@ func decode(dec *yaml.Decoder) (root *yaml.Node, err error) {
 	return doc.Content[0], nil
 }
 
-func (p *page) badBytes() *Fault {
+func (p *source) badBytes() *Fault {
 	for i, r := range p.src {
 		if r == utf8.RuneError && !strings.HasPrefix(p.src[i:], string(utf8.RuneError)) {
 			return &Fault{At: i, N: 1, Msg: "invalid YAML: the file is not valid UTF-8", Hint: "save it as UTF-8"}
@@ -83,26 +83,26 @@ func (p *page) badBytes() *Fault {
 	return nil
 }
 
-func (p *page) secondDocument(root *yaml.Node) *Fault {
+func (p *source) secondDocument(root *yaml.Node) *Fault {
 	for n := root.Line + 1; n <= len(p.Lines); n++ {
 		if s := p.Line(n); strings.HasPrefix(s, "---") || strings.HasPrefix(s, "...") {
 			return &Fault{At: p.Lines[n-1], N: 3, Msg: "a file can contain only one policy", Hint: "use one file per policy, and repeat --policy"}
 		}
 	}
-	if e := p.copied(len(p.Lines)); e != nil {
+	if e := p.findPasteError(len(p.Lines)); e != nil {
 		return e
 	}
 	return &Fault{Msg: "a file can contain only one policy"}
 }
 
 // translate rewrites a syntax error for the policy's author, at the position of the mistake.
-func (p *page) translate(err error) *Fault {
+func (p *source) translate(err error) *Fault {
 	e := new(yaml.LoadError)
 	if !errors.As(err, &e) {
 		return &Fault{Msg: "invalid YAML: " + strings.TrimPrefix(err.Error(), "yaml: ")}
 	}
 	n := min(e.Mark.Line, len(p.Lines))
-	if f := p.copied(n); f != nil {
+	if f := p.findPasteError(n); f != nil {
 		return f
 	}
 	if f := p.bracesInFlow(n); f != nil && strings.HasPrefix(e.Message, "did not find expected") {
@@ -171,7 +171,7 @@ var braces = regexp.MustCompile(`([{\[,:] *)` +
 	`((?:(?:[A-Z]+, *)*[A-Za-z]+ +)?[^\s"',{}\[\]]*(?:/[^\s"',{}\[\]]*|\$)` + // methods, and the text before the first {
 	`\{[^\s"',{}]*\}(?:[^\s"',\]{}]|\{[^\s"',{}]*\})*)`)
 
-func (p *page) bracesInFlow(n int) *Fault {
+func (p *source) bracesInFlow(n int) *Fault {
 	line := p.Line(n)
 	m := braces.FindStringSubmatchIndex(line)
 	if m == nil {

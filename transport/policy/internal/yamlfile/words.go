@@ -14,7 +14,7 @@ import (
 // This file suggests a known word for an unknown one. It tries the vocabulary of other limiters, then a known word with the same prefix, and then the smallest edit distance. A prefix outranks the distance: `fixed` is seven edits from fixed_window, but certainly means it.
 
 // synonyms lists our words with their equivalents in other limiters, proxies and frameworks. A foreign word may be listed under several of ours, because only one of those is valid at any position in the file.
-var foreign = []struct{ ours, theirs string }{
+var synonyms = []struct{ ours, theirs string }{
 	{"reset_unix", "epoch unix timestamp"},
 	{"reset_time", "timestamp"},
 	{"limits", "rate rate_limit ratelimits requests_per_unit quota"},
@@ -60,17 +60,17 @@ func Nearest(word string, candidates []string) string {
 	}
 	// A word such as reset_epoch may contain a synonym.
 	for _, part := range append([]string{w}, strings.Split(w, "_")...) {
-		for _, f := range foreign {
+		for _, f := range synonyms {
 			if slices.Contains(strings.Fields(f.theirs), part) && slices.Contains(candidates, f.ours) {
 				return f.ours
 			}
 		}
 	}
 	// closest returns the candidate with the smallest distance below bound.
-	least := func(most int, distance func(c string) int) (best string) {
+	closest := func(bound int, distance func(c string) int) (best string) {
 		for _, c := range candidates {
-			if d := distance(c); d < most {
-				best, most = c, d
+			if d := distance(c); d < bound {
+				best, bound = c, d
 			}
 		}
 		return best
@@ -82,9 +82,9 @@ func Nearest(word string, candidates []string) string {
 		return 0
 	}
 	return cmp.Or(
-		least(maxWord, func(c string) int { return len(c) + maxWord*(1-min(begins(c, w), 1)) }),
-		least(max(1, len(w)/3)+1, func(c string) int { return edits(w, strings.ToLower(c)) }),
-		least(0, func(c string) int { return -begins(w, c) })) // such as limits_per_minute: a known word with something after it
+		closest(maxWord, func(c string) int { return len(c) + maxWord*(1-min(begins(c, w), 1)) }),
+		closest(max(1, len(w)/3)+1, func(c string) int { return editDistance(w, strings.ToLower(c)) }),
+		closest(0, func(c string) int { return -begins(w, c) })) // such as limits_per_minute: a known word with something after it
 }
 
 // DidYouMean returns a hint for an unknown word: the nearest candidate, or "" if none is near.
@@ -96,7 +96,7 @@ func DidYouMean(word string, candidates []string) string {
 }
 
 // editDistance returns the number of insertions, deletions, substitutions and adjacent transpositions that turn a into b (optimal string alignment).
-func edits(a, b string) int {
+func editDistance(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)
@@ -118,11 +118,11 @@ func edits(a, b string) int {
 
 // Quote returns a text from the file for a message, shortened if it is long.
 func Quote(s string) string {
-	const most = 80
-	if len(s) <= most {
+	const maxLen = 80
+	if len(s) <= maxLen {
 		return strconv.Quote(s)
 	}
-	return strconv.Quote(strings.ToValidUTF8(s[:most], "")) + "..."
+	return strconv.Quote(strings.ToValidUTF8(s[:maxLen], "")) + "..."
 }
 
 // Printable replaces characters that could control the terminal.
@@ -155,12 +155,12 @@ func Plural(n int, word string) string {
 	return fmt.Sprintf("%d %ss", n, word)
 }
 
-func IsRuleName(s string) bool { return s == strings.ToLower(s) && IsOf(s, "-") }
+func IsRuleName(s string) bool { return s == strings.ToLower(s) && IsAlnumOr(s, "-") }
 
 // LikelyName suggests a valid name, such as code-search for `Code_Search`, or returns "". If the separator is _, the name must start with a letter.
-func LikelyName(s, between string, most int) string {
+func LikelyName(s, between string, maxLen int) string {
 	name := strings.NewReplacer("_", between, " ", between, ".", between, "/", between).Replace(strings.ToLower(strings.TrimSpace(s)))
-	if len(name) > most || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || (between == "_" && name[0] < 'a') {
+	if len(name) > maxLen || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || (between == "_" && name[0] < 'a') {
 		return ""
 	}
 	return name
@@ -187,7 +187,7 @@ func IsASCII(s string) bool {
 
 // PlainOrQuoted formats s as a YAML scalar that is also valid in flow style.
 func PlainOrQuoted(s string) string {
-	if IsOf(s, "_-./=") && IsAlnum(s[0]) && IsAlnum(s[len(s)-1]) && len(s) < 100 && !slices.Contains([]string{"null", "Null", "NULL"}, s) {
+	if IsAlnumOr(s, "_-./=") && IsAlnum(s[0]) && IsAlnum(s[len(s)-1]) && len(s) < 100 && !slices.Contains([]string{"null", "Null", "NULL"}, s) {
 		return s
 	}
 	return strconv.QuoteToASCII(s)
@@ -203,7 +203,7 @@ func PlainList(texts []string) string {
 }
 
 // IsAlnumOr reports whether s is not empty and has only ASCII letters, digits and the characters in marks.
-func IsOf(s, marks string) bool {
+func IsAlnumOr(s, marks string) bool {
 	isOther := func(r rune) bool { return r >= utf8.RuneSelf || (!IsAlnum(byte(r)) && !strings.ContainsRune(marks, r)) }
 	return s != "" && !strings.ContainsFunc(s, isOther)
 }
@@ -218,7 +218,7 @@ func Every[T any](list []T, is func(*T) bool) bool {
 }
 
 // AppendUnique appends the elements that list does not contain yet.
-func With[T comparable](list []T, more ...T) []T {
+func AppendUnique[T comparable](list []T, more ...T) []T {
 	for _, one := range more {
 		if !slices.Contains(list, one) {
 			list = append(list, one)
