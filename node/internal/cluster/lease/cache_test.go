@@ -19,15 +19,15 @@ var hasher = table.NewHasher(nil)
 // wantsOf returns the wants of a check of a key under these limits.
 func wantsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
 	t.Helper()
-	var wants []table.LimitRequest
+	var requests []table.LimitRequest
 	for _, text := range limits {
 		l, err := bucket.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		wants = append(wants, table.LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l})
+		requests = append(requests, table.LimitRequest{ID: hasher.Key([]byte(key)).ID(l.Window, bucket.Scope("", "inline", l.Window, l.Algorithm)), Limit: l})
 	}
-	return wants
+	return requests
 }
 
 // allowed is a holder's answer: allowed, with so many hits left.
