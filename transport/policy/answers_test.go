@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
@@ -42,7 +43,7 @@ headers:
 	}
 	s.send(2, newRequest(t, "GET /"))
 	if a := s.send(1, newRequest(t, "GET /")); a.Allowed || headerOf(a, "X-RateLimit-Remaining-Minute") != "0" || headerOf(a, "X-RateLimit-Remaining-Hour") != "95" {
-		t.Errorf("got %s\nwant a denial with 0 remaining per minute and 95 per hour", httpText(a))
+		t.Errorf("got %s\nwant a denial with 0 remaining per minute and 95 per hour", describe.Response(a))
 	}
 	// If the holder has not sent the state of every limit, only that of the deciding one is known.
 	got := mustRender(t, p, newRequest(t, "GET /"), t0, deniedBy(1, 100, 90*time.Second))

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
@@ -101,7 +102,7 @@ func (t *Trial) explainResponse(r *Request, w io.Writer) error {
 	edge, atEdge := Plan{Job: t.Plan.Job}, *r
 	atEdge.Edge = true
 	differs := t.policy.Plan(&atEdge, t.node.Now, &edge) == nil && edge.checksText() != t.Plan.checksText()
-	_, err := fmt.Fprintf(w, "\nresponse to the first such request:\n%s", httpText(&t.Answer))
+	_, err := fmt.Fprintf(w, "\nresponse to the first such request:\n%s", describe.Response(&t.Answer))
 	if differs {
 		fmt.Fprintf(w, "\nstint proxy lets headers raise limits only if a trusted proxy sends them, and %s is not one. "+
 			"Add your gateway to client_ip.trusted_proxies. Otherwise stint proxy counts the request as follows:\n%s",

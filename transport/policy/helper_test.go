@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 // t0 is the time of most tests. It is a whole second, so that rounding only shows where a test
@@ -103,7 +104,7 @@ func mustRender(t testing.TB, p *Policy, r *Request, now bucket.Instant, decisio
 		t.Fatalf("planned %s, want %d checks", planText(&plan), len(decisions))
 	}
 	p.Render(&plan, decisions, now, &a)
-	return string(httpText(&a))
+	return string(describe.Response(&a))
 }
 
 // allowedBy and deniedBy return a decision by the limit with index `by`.

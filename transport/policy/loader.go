@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/policy/internal/envoyimport"
+	"github.com/stint-limiter/stint/transport/policy/internal/fileset"
 	"github.com/stint-limiter/stint/transport/policy/internal/table"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
@@ -36,7 +38,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 	}()
 	// SplitFiles parses some files, one at a time, so each of them must fit the budget.
 	for _, f := range files {
-		if mayNameTables(f) {
+		if fileset.MayNameTables(f) {
 			if problems := reserveForPolicy(budget, f); problems != nil {
 				return nil, problems
 			}
@@ -45,7 +47,7 @@ func (l *Loader) parse(now time.Time, files []File, uses map[string][]callers.Co
 	}
 	var all Problems
 	var policies []*Policy
-	files, tables := splitFiles(files)
+	files, tables := fileset.Split(files)
 	for _, f := range files {
 		before := budget.Used
 		if problems := reserveForPolicy(budget, f); problems != nil {
@@ -136,4 +138,39 @@ func (l *Loader) HashSecrets(now time.Time, files []File, hashKey []byte) (Hashe
 }
 
 // SplitFiles separates policy files from the tables that they name.
-func SplitFiles(files []File) (policies, tables []File) { return splitFiles(files) }
+func SplitFiles(files []File) (policies, tables []File) { return fileset.Split(files) }
+
+// WithTables returns policies followed by the tables they refer to, read from each policy's
+// directory. Missing tables are left for [ParseAll] to report.
+func WithTables(policies []File) []File { return fileset.WithTables(policies) }
+
+// ReadFiles reads the files at paths as UTF-8 without validating them, and appends the tables they
+// refer to. An unreadable file is reported as a problem.
+func ReadFiles(paths ...string) (files []File, unread Problems) { return fileset.Read(paths...) }
+
+// ParseAll parses several policy files and the tables they refer to, like [ParseAt]. Policy names
+// must be unique, because the name is part of every counter's identity. Problems are returned in
+// file order. If there is an error, the policies are nil.
+func ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
+	return new(Loader).ParseAll(now, files)
+}
+
+// Load reads the policy files at paths and parses them with [ParseAll]. An unreadable file is
+// reported as a problem.
+func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
+	files, unread := ReadFiles(paths...)
+	policies, ps := ParseAll(now, files)
+	ps = append(unread, ps...)
+	if ps.Err() {
+		return nil, ps
+	}
+	return policies, ps
+}
+
+// ImportEnvoy converts one domain of an envoyproxy/ratelimit configuration to a policy file. The
+// rules match descriptors, or HTTP requests if files also includes Envoy's own route configuration.
+// The problems list what could not be imported and what to do about it. If there is an error, the
+// policy is nil.
+func ImportEnvoy(files []File) ([]byte, Problems) {
+	return envoyimport.Envoy(files, func(policy []byte) Problems { _, ps := Parse("the policy", policy); return ps })
+}

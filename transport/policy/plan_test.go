@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 func TestAllRulesThatMatchApply(t *testing.T) {
@@ -317,7 +318,7 @@ rules:
 			}
 		}
 		trial := newTrial(p, t0)
-		text := func() string { return string(httpText(&trial.Answer)) }
+		text := func() string { return string(describe.Response(&trial.Answer)) }
 		if err := trial.evaluate(r, true); err != nil || !trial.Answer.Allowed {
 			t.Fatalf("want the first request allowed, got %v: %s", err, text())
 		}

@@ -1,26 +1,18 @@
 package policy
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
-	"fmt"
-	"io"
-	"os"
-	"path/filepath"
-	"slices"
 	"time"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/envoyimport"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
-	"go.yaml.in/yaml/v4"
 )
 
 // A Policy is a validated, compiled policy file, as returned by [Parse]. It is safe for concurrent
@@ -103,110 +95,6 @@ type override struct {
 	limits    []transport.Limit // empty if the caller is unlimited
 	until     time.Time         // zero if it never expires
 	limitSets [2]*combination
-}
-
-// ParseAll parses several policy files and the tables they refer to, like [ParseAt]. Policy names
-// must be unique, because the name is part of every counter's identity. Problems are returned in
-// file order. If there is an error, the policies are nil.
-func ParseAll(now time.Time, files []File) ([]*Policy, Problems) {
-	return new(Loader).ParseAll(now, files)
-}
-
-// Load reads the policy files at paths and parses them with [ParseAll]. An unreadable file is
-// reported as a problem.
-func Load(now time.Time, paths ...string) ([]*Policy, Problems) {
-	files, unread := ReadFiles(paths...)
-	policies, ps := ParseAll(now, files)
-	ps = append(unread, ps...)
-	if ps.Err() {
-		return nil, ps
-	}
-	return policies, ps
-}
-
-// splitFiles separates policies from tables. A table is a file that another file refers to. Every other file must be a policy, because a node that skipped one would lack its limits.
-func splitFiles(files []File) (policies, tables []File) {
-	var named []string
-	for _, f := range files {
-		named = append(named, tablePaths(f)...)
-	}
-	for _, f := range files {
-		if slices.Contains(named, f.Name) && tablePaths(f) == nil {
-			tables = append(tables, f)
-		} else {
-			policies = append(policies, f)
-		}
-	}
-	return policies, tables
-}
-
-// mayNameTables spares most tables from being parsed as policies.
-func mayNameTables(f File) bool {
-	return len(f.Src) <= MaxFile && bytes.Contains(UTF8(f.Src), []byte("tables"))
-}
-
-// tablePaths returns the paths of the tables that a file refers to.
-func tablePaths(f File) (paths []string) {
-	if !mayNameTables(f) {
-		return nil
-	}
-	d, none := yamlfile.Decoder{File: f.Name}, new(yaml.Node)
-	names := cmp.Or(yamlfile.ValueOf(cmp.Or(d.Open(f.Src, "policy"), none), "tables"), none)
-	for i := 1; i < len(names.Content); i += 2 {
-		paths = append(paths, filepath.Join(filepath.Dir(f.Name), filepath.Base(names.Content[i].Value)))
-	}
-	return paths
-}
-
-// WithTables returns policies followed by the tables they refer to, read from each policy's
-// directory. Missing tables are left for [ParseAll] to report.
-func WithTables(policies []File) []File {
-	files := slices.Clone(policies)
-	for _, f := range policies {
-		for _, path := range tablePaths(f) {
-			src, err := readFile(path, callers.MaxTable)
-			if err == nil && !slices.ContainsFunc(files, func(f File) bool { return f.Name == path }) {
-				files = append(files, File{Name: path, Src: src})
-			}
-		}
-	}
-	return files
-}
-
-// ReadFiles reads the files at paths as UTF-8 without validating them, and appends the tables they
-// refer to. An unreadable file is reported as a problem.
-func ReadFiles(paths ...string) (files []File, unread Problems) {
-	for _, path := range paths {
-		src, err := readFile(path, MaxFile)
-		if err != nil {
-			unread = append(unread, Problem{
-				File:    path,
-				Message: fmt.Sprintf("cannot read the policy: %v", errors.Unwrap(err)),
-				Hint:    "check the path",
-			})
-			continue
-		}
-		files = append(files, File{Name: path, Src: UTF8(src)})
-	}
-	return WithTables(files), unread
-}
-
-// readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the system reports.
-func readFile(path string, maxBytes int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxBytes+1))
-}
-
-// ImportEnvoy converts one domain of an envoyproxy/ratelimit configuration to a policy file. The
-// rules match descriptors, or HTTP requests if files also includes Envoy's own route configuration.
-// The problems list what could not be imported and what to do about it. If there is an error, the
-// policy is nil.
-func ImportEnvoy(files []File) ([]byte, Problems) {
-	return envoyimport.Envoy(files, func(policy []byte) Problems { _, ps := Parse("the policy", policy); return ps })
 }
 
 type (

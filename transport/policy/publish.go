@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
@@ -41,16 +42,16 @@ func (p *Policy) publicPage() *document.Document {
 	}
 	say(intro)
 	heading("Limits")
-	table := document.Block{Columns: []string{"Name", "Requests", "Limit", "Counted per"}}
+	limitsTable := document.Block{Columns: []string{"Name", "Requests", "Limit", "Counted per"}}
 	for _, r := range rules {
 		limits := p.describeLimits(r)
 		if r.delay > 0 {
-			limits += "; excess requests are queued for up to " + windowWords(bucket.Window(r.delay.Milliseconds()))
+			limits += "; excess requests are queued for up to " + describe.Window(bucket.Window(r.delay.Milliseconds()))
 		}
 		limits += r.cost.Public() + r.outcomes.Public() + describeLockouts(r)
-		table.Rows = append(table.Rows, []string{humanize(r.name), p.describeRequests(r), limits, p.describeKeys(r)})
+		limitsTable.Rows = append(limitsTable.Rows, []string{describe.Name(r.name), p.describeRequests(r), limits, p.describeKeys(r)})
 	}
-	d.Add(table)
+	d.Add(limitsTable)
 	if blocked := p.describeBlocked(); blocked != "" {
 		say(blocked)
 	}
@@ -71,7 +72,7 @@ func (p *Policy) publicPage() *document.Document {
 	if ok := p.exampleResponse(rules[0], true); len(ok.Headers) > 0 {
 		heading("Headers")
 		say("Every response reports your rate limit status:")
-		d.Add(document.Block{Example: string(httpText(ok))})
+		d.Add(document.Block{Example: string(describe.Response(ok))})
 		d.Add(document.Block{Columns: []string{"Header", "Meaning"}, Rows: p.headerMeanings()})
 	}
 	heading("Exceeding a limit")
@@ -85,7 +86,7 @@ func (p *Policy) publicPage() *document.Document {
 			common = true
 			say("A denied request receives this response:")
 		}
-		d.Add(document.Block{Example: string(httpText(p.exampleResponse(r, false)))})
+		d.Add(document.Block{Example: string(describe.Response(p.exampleResponse(r, false)))})
 	}
 	heading("Best practices")
 	d.Add(document.Block{List: p.advice()})
@@ -105,51 +106,8 @@ func (p *Policy) statuses(rules []*rule) string {
 	return strings.Join(all, " or ")
 }
 
-// humanize turns a name such as `magic-link` into "magic link".
-func humanize(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
-
 // LimitWords describes a limit in English, such as `100 per minute`.
-func LimitWords(l bucket.Limit) string { return limitWords(l, "values") }
-
-// limitWords is LimitWords with a noun phrase for what a `distinct` limit counts.
-func limitWords(l bucket.Limit, values string) string {
-	if l.Unit == bucket.Places {
-		return fmt.Sprintf("%d concurrent", l.Count)
-	}
-	unit := ""
-	switch l.Unit {
-	case bucket.Requests:
-		unit = " requests"
-	case bucket.Values:
-		unit = " different " + values
-	}
-	if l.RenewsOn != 0 {
-		return fmt.Sprintf("%d%s per month (renews on day %d, %s)", l.Count, unit, l.RenewsOn, cmp.Or(l.TimeZone.String(), "UTC"))
-	}
-	s := fmt.Sprintf("%d%s per %s", l.Count, unit, windowWords(l.Window))
-	switch {
-	case l.Algorithm == bucket.TokenBucket && l.Burst != l.Count:
-		s += fmt.Sprintf(", with bursts of up to %d", l.Burst)
-	case l.TimeZone != 0:
-		s += " (fixed window, " + l.TimeZone.String() + ")"
-	case l.Algorithm == bucket.FixedWindow && l.Window != bucket.Month:
-		s += " (fixed window)"
-	case l.Algorithm == bucket.FirstHitWindow:
-		s += " (starting at the first request)"
-	}
-	return s
-}
-
-// windowWords returns the length of a window: `minute`, `30 minutes`.
-func windowWords(w bucket.Window) string {
-	if w == bucket.Month {
-		return "calendar month"
-	}
-	units := []string{"week", "day", "hour", "minute", "second", "millisecond"}
-	lengths := []bucket.Window{7 * 24 * 3600_000, 24 * 3600_000, 3600_000, 60_000, 1000, 1}
-	i := slices.IndexFunc(lengths, func(length bucket.Window) bool { return w%length == 0 })
-	return strings.TrimPrefix(yamlfile.Plural(int(w/lengths[i]), units[i]), "1 ")
-}
+func LimitWords(l bucket.Limit) string { return describe.Limit(l, "values") }
 
 // describeKeys describes what a rule counts by, such as `token, else IP address`.
 func (p *Policy) describeKeys(r *rule) string {
@@ -157,7 +115,7 @@ func (p *Policy) describeKeys(r *rule) string {
 		several := slices.DeleteFunc(slices.Clone(r.descriptor), func(e callers.DescriptorPart) bool {
 			return e.Together || (e.Value != "" && !strings.Contains(e.Value, "*"))
 		})
-		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return humanize(e.Name) })
+		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return describe.Name(e.Name) })
 	}
 	attribute := func(a *int) string { return p.describeAttribute(*a) }
 	return yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string {
@@ -171,7 +129,7 @@ func (p *Policy) describeAttribute(a int) string {
 	} else if s := p.identity.Attributes[a].Sizes; p.isNetwork(a) {
 		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
 	}
-	return humanize(p.identity.Attributes[a].Name)
+	return describe.Name(p.identity.Attributes[a].Name)
 }
 
 func (p *Policy) explainCallers(rules []*rule) (s []string) {
@@ -259,7 +217,7 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 	if c.Not {
 		first, or = map[string]string{is: "is not ", begins: "does not begin with "}, ", nor "
 	}
-	text, last := "the "+humanize(p.identity.Attributes[c.Attribute].Name)+" ", ""
+	text, last := "the "+describe.Name(p.identity.Attributes[c.Attribute].Name)+" ", ""
 	for i, v := range values {
 		verb := is
 		if v == "*" {

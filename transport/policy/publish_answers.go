@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
@@ -150,7 +151,7 @@ func describeSelection(p response.LimitSelector) string {
 	case p == response.Deciding:
 		return ""
 	case p.Rule == "":
-		return " (the limit per " + windowWords(p.Window) + ")"
+		return " (the limit per " + describe.Window(p.Window) + ")"
 	}
-	return " (the limit on " + humanize(strings.TrimRight(p.Rule, "-*")) + ")"
+	return " (the limit on " + describe.Name(strings.TrimRight(p.Rule, "-*")) + ")"
 }

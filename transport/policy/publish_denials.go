@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -17,7 +17,7 @@ func (p *Policy) describeLimits(r *rule) string {
 		values += " of " + p.describeAttribute(r.distinct.Parts[0])
 	}
 	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string {
-		words := limitWords(l.Limit, values)
+		words := describe.Limit(l.Limit, values)
 		if r.renewal != nil {
 			return strings.Replace(words, "calendar month", "billing month", 1)
 		}
@@ -37,26 +37,15 @@ func describeLockouts(r *rule) (text string) {
 		switch {
 		case !l.LocksOut():
 		case same:
-			text = "; exceeding this locks you out for " + lockoutWords(l.Lockout)
+			text = "; exceeding this locks you out for " + describe.Lockout(l.Lockout)
 		default:
-			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + lockoutWords(l.Lockout)
+			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + describe.Lockout(l.Lockout)
 		}
 	}
 	if r.quota != nil && r.quota.atMost.LocksOut() && r.quota.atMost.Lockout != first {
-		text += "; exceeding your agreed quota locks you out for " + lockoutWords(r.quota.atMost.Lockout)
+		text += "; exceeding your agreed quota locks you out for " + describe.Lockout(r.quota.atMost.Lockout)
 	}
 	return text
-}
-
-// lockoutWords returns a text such as `2 minutes, then 1 hour, then 3 days`.
-func lockoutWords(l bucket.Lockout) string {
-	return yamlfile.Join(l.Durations(), ", then ", func(w *bucket.Window) string {
-		words := windowWords(*w)
-		if !strings.Contains(words, " ") {
-			return "1 " + words
-		}
-		return words
-	})
 }
 
 func explainLockouts(rules []*rule) (sentences []string) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 const head = `
@@ -95,11 +96,11 @@ func TestRenderCostsTooMuch(t *testing.T) {
 				`"detail":"the request costs 36055, and the limit allows 30000 at once: it will not pass later either","violated-policies":["tokens"]}`
 		}
 		want := "HTTP/1.1 429 Too Many Requests\n" + c.headers + "\n\n" + c.body + "\n"
-		if got := string(httpText(s.send(1, newRequest(t, "POST /v1/chat", "X-Tokens: 36055")))); got != want {
+		if got := string(describe.Response(s.send(1, newRequest(t, "POST /v1/chat", "X-Tokens: 36055")))); got != want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, want)
 		}
-		if a := s.send(1, newRequest(t, "GET /old")); a.Allowed || strings.Contains(string(httpText(a)), "Retry-After") {
-			t.Errorf("%s, blocked: got\n%s\nwant a denial without Retry-After", name, httpText(a))
+		if a := s.send(1, newRequest(t, "GET /old")); a.Allowed || strings.Contains(string(describe.Response(a)), "Retry-After") {
+			t.Errorf("%s, blocked: got\n%s\nwant a denial without Retry-After", name, describe.Response(a))
 		}
 	}
 }
@@ -202,11 +203,11 @@ headers: { X: "${rule} ${remaining}", RateLimit-Policy: "${ratelimit_policy}" }
 	s := newSession(t, p)
 	for i, want := range []string{"real 4", "real 3", "real 2", "real 1", "real 0"} {
 		if a := s.send(1, newRequest(t, "GET /")); headerOf(a, "X") != want || headerOf(a, "RateLimit-Policy") != `"real";q=5;w=60` {
-			t.Errorf("request %d: got %s\nwant X: %s, and only the enforced rule's policy", i+1, httpText(a), want)
+			t.Errorf("request %d: got %s\nwant X: %s, and only the enforced rule's policy", i+1, describe.Response(a), want)
 		}
 	}
 	if a := s.send(1, newRequest(t, "GET /")); a.Allowed || a.Rule != "real" {
-		t.Errorf("the sixth request: got %s\nwant a denial by rule real", httpText(a))
+		t.Errorf("the sixth request: got %s\nwant a denial by rule real", describe.Response(a))
 	}
 	// Even if the holder reports a shadow limit as the deciding one, the response does not show it.
 	if got := mustRender(t, p, newRequest(t, "GET /"), t0, allowedBy(1, 1, 0, time.Minute)); got != "HTTP/1.1 200 OK\n" {
@@ -215,7 +216,7 @@ headers: { X: "${rule} ${remaining}", RateLimit-Policy: "${ratelimit_policy}" }
 	// A key with only a shadow rule is never shown, however often it is used.
 	s = newSession(t, mustParse(t, head+"\nrules: { quiet: { match: /q, key: [user], limits: 1/1m, shadow: true } }\n"))
 	if a := s.send(3, newRequest(t, "GET /q", "X-User-Id: 1")); !a.Allowed || len(a.Headers) > 0 || a.By != nil {
-		t.Errorf("only a shadow rule: got %s\nwant 200 without headers", httpText(a))
+		t.Errorf("only a shadow rule: got %s\nwant 200 without headers", describe.Response(a))
 	}
 }
 
@@ -313,15 +314,15 @@ func TestRenderAllocatesNothingTheSecondTime(t *testing.T) {
 	kept := headerOf(&a, "Retry-After")
 	p.Render(&plan, allowed, t0, &a)
 	if a.Body != nil || !a.Allowed || a.Status != 200 || len(a.Headers) != 2 {
-		t.Errorf("an answer used again: %s", httpText(&a))
+		t.Errorf("an answer used again: %s", describe.Response(&a))
 	}
 	if kept != "34" {
 		t.Errorf("a header's value was overwritten: %q", kept)
 	}
 	p.Render(&plan, denied, t0, &a)
-	want := string(httpText(&a))
+	want := string(describe.Response(&a))
 	p.Render(&plan, denied, t0, &a)
-	if got := string(httpText(&a)); got != want {
+	if got := string(describe.Response(&a)); got != want {
 		t.Errorf("rendered again: got\n%s\nwant\n%s", got, want)
 	}
 	for name, d := range map[string][]transport.Decision{"denied": denied, "allowed": allowed} {
@@ -348,12 +349,12 @@ func FuzzRender(f *testing.F) {
 		}
 		p.Render(&plan, []transport.Decision{d, d}, t0, &a)
 		if a.Allowed != ok {
-			t.Fatalf("%+v: got %s\nwant the response to follow the decision", d, httpText(&a))
+			t.Fatalf("%+v: got %s\nwant the response to follow the decision", d, describe.Response(&a))
 		}
 		if !ok {
 			after := headerOf(&a, "Retry-After")
 			if n, err := strconv.Atoi(after); (err != nil || n < 1) && !(never && after == "") {
-				t.Fatalf("%+v: got %s\nwant a positive Retry-After", d, httpText(&a))
+				t.Fatalf("%+v: got %s\nwant a positive Retry-After", d, describe.Response(&a))
 			}
 		}
 	})

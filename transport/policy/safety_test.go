@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 // These are the safety properties of a policy, with one test each.
@@ -100,7 +101,7 @@ func TestSafety04SpoofedKeys(t *testing.T) {
 		s.send(1, newRequest(t, "POST /license-keys/validate", fmt.Sprintf("Authorization: Bearer made-up-%d", i)))
 	}
 	if a := s.send(1, newRequest(t, "POST /license-keys/validate", "Authorization: Bearer made-up-61")); a.Allowed || a.Rule != "validate" {
-		t.Errorf("the 61st token in a minute: %s", httpText(a))
+		t.Errorf("the 61st token in a minute: %s", describe.Response(a))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 // These tests follow the pages of the four providers, sentence by sentence. Each statement about
@@ -27,15 +29,15 @@ func TestSeedWeb3Market(t *testing.T) {
 		r := newRequest(t, c.request)
 		first := s.send(1, r)
 		if headerOf(first, "X-RateLimit-Limit") != itoa(c.limit) || headerOf(first, "X-RateLimit-Remaining") != itoa(c.limit-1) {
-			t.Errorf("%s: got %s\nwant a limit of %d with one hit spent", c.sentence, httpText(first), c.limit)
+			t.Errorf("%s: got %s\nwant a limit of %d with one hit spent", c.sentence, describe.Response(first), c.limit)
 		}
 		if headerOf(first, "Retry-After") != "-" || headerOf(first, "X-RateLimit-Reset") != "-" || len(first.Headers) != 2 || first.Body != nil {
-			t.Errorf("Retry-After: Included only on 429 responses: %s", httpText(first))
+			t.Errorf("Retry-After: Included only on 429 responses: %s", describe.Response(first))
 		}
 		s.wait(26 * time.Second)
 		a := s.admits(c.limit-1, r)
 		if a.Status != 429 || headerOf(a, "X-RateLimit-Limit") != itoa(c.limit) || headerOf(a, "X-RateLimit-Remaining") != "0" || headerOf(a, "Content-Type") != "application/json" {
-			t.Errorf("HTTP/1.1 429 Too Many Requests, X-RateLimit-Remaining: 0, Content-Type: application/json: %s", httpText(a))
+			t.Errorf("HTTP/1.1 429 Too Many Requests, X-RateLimit-Remaining: 0, Content-Type: application/json: %s", describe.Response(a))
 		}
 		if string(a.Body) != body {
 			t.Errorf("body =\n%s\nwant\n%s", a.Body, body)
@@ -101,7 +103,7 @@ func TestSeedXola(t *testing.T) {
 	}
 	// "The header and the response of each API call": X-RateLimit-Limit: 900 … 0 … Reset, Retry-After
 	if a.Status != 429 || headerOf(a, "X-RateLimit-Limit") != "900" || headerOf(a, "X-RateLimit-Remaining") != "0" {
-		t.Errorf("got %s\nwant 429 with 0 of 900 remaining", httpText(a))
+		t.Errorf("got %s\nwant 429 with 0 of 900 remaining", describe.Response(a))
 	}
 	// "current": 905
 	for range 4 {
@@ -182,7 +184,7 @@ func TestSeedIPTO(t *testing.T) {
 	s := newSession(t, p)
 	a := s.send(1, newRequest(t, "GET /search", bearer))
 	if headerOf(a, "X-RateLimit-Limit") != "50" || headerOf(a, "X-RateLimit-Remaining") != "49" || headerOf(a, "X-RateLimit-Reset") != "1612196961" || len(a.Headers) != 3 {
-		t.Errorf("got %s\nwant exactly Limit 50, Remaining 49 and Reset 1612196961", httpText(a))
+		t.Errorf("got %s\nwant exactly Limit 50, Remaining 49 and Reset 1612196961", describe.Response(a))
 	}
 	// "When you exceed a rate limit, you'll receive a 429 Too Many Requests response": detail and
 	// retry_after
@@ -190,7 +192,7 @@ func TestSeedIPTO(t *testing.T) {
 	a = s.admits(5, newRequest(t, "POST /balance/withdraw", bearer))
 	n := headerOf(a, "Retry-After")
 	if a.Status != 429 || string(a.Body) != "{\n  \"detail\": \"Rate limit exceeded\",\n  \"retry_after\": "+n+"\n}\n" || n != "3600" || headerOf(a, "Content-Type") != "application/json" {
-		t.Errorf("got %s\nwant 429 with the published JSON body and retry_after 3600", httpText(a))
+		t.Errorf("got %s\nwant 429 with the published JSON body and retry_after 3600", describe.Response(a))
 	}
 	// Each e-mail address gets three links an hour, whoever asks. A denied request does not count
 	// for the token.
@@ -199,10 +201,10 @@ func TestSeedIPTO(t *testing.T) {
 		s.send(1, newRequest(t, "POST /auth/login", "from 192.0.2."+itoa(i+1), `body {"email":"a@b.c"}`))
 	}
 	if a := s.send(1, newRequest(t, "POST /auth/login", "from 192.0.2.9", `body {"email":" A@B.C "}`)); a.Allowed || a.Rule != "magic-link" {
-		t.Errorf("the fourth link: got %s\nwant a denial by magic-link", httpText(a))
+		t.Errorf("the fourth link: got %s\nwant a denial by magic-link", describe.Response(a))
 	}
 	if a := s.send(1, newRequest(t, "GET /other", "from 192.0.2.9")); headerOf(a, "X-RateLimit-Remaining") != "99" {
-		t.Errorf("the denied login spent a hit of the address: %s", httpText(a))
+		t.Errorf("the denied login spent a hit of the address: %s", describe.Response(a))
 	}
 }
 
@@ -228,12 +230,12 @@ func TestSeedLicenseAPI(t *testing.T) {
 	a := s.admits(10, newRequest(t, "POST /license-keys/activate", bearer))
 	if a.Status != 429 || headerOf(a, "Retry-After") != "60" || headerOf(a, "X-RateLimit-Limit") != "10" || headerOf(a, "X-RateLimit-Remaining") != "0" ||
 		string(a.Body) != `{ "message": "Too many activation attempts. Please try again later.", "code": 3 }`+"\n" {
-		t.Errorf("got %s\nwant the published denial for activations", httpText(a))
+		t.Errorf("got %s\nwant the published denial for activations", describe.Response(a))
 	}
 	s = newSession(t, p)
 	a = s.admits(300, newRequest(t, "GET /x"))
 	if string(a.Body) != `{ "message": "Too many requests. Please try again later.", "code": 3 }`+"\n" || headerOf(a, "Content-Type") != "application/json" {
-		t.Errorf("got %s\nwant the published default denial", httpText(a))
+		t.Errorf("got %s\nwant the published default denial", describe.Response(a))
 	}
 	// A token has its own allocation, from any number of addresses.
 	s = newSession(t, p)
@@ -241,7 +243,7 @@ func TestSeedLicenseAPI(t *testing.T) {
 		s.send(1, newRequest(t, "GET /x", bearer, "from 10.0.0.1", "X-Forwarded-For: 198.51.100."+itoa(i%200)))
 	}
 	if a := s.send(1, newRequest(t, "GET /x", bearer, "from 203.0.113.1")); a.Allowed || a.Rule != "per-token" {
-		t.Errorf("the 601st by one token: %s", httpText(a))
+		t.Errorf("the 601st by one token: %s", describe.Response(a))
 	}
 	if !s.send(1, newRequest(t, "GET /x", "Authorization: Bearer other", "from 203.0.113.1")).Allowed {
 		t.Error("another token is denied")

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 const perAddress = "name: api\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\n"
@@ -15,7 +17,7 @@ func responses(t *testing.T, src string, r *Request) string {
 	var all strings.Builder
 	for range 5 {
 		err := trial.evaluate(r, true)
-		fmt.Fprintf(&all, "%serror: %v\n", httpText(&trial.Answer), err)
+		fmt.Fprintf(&all, "%serror: %v\n", describe.Response(&trial.Answer), err)
 	}
 	return all.String()
 }

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
+	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
 // This file implements dry runs: sample requests go through the same code as in an integration, with local counters.
@@ -109,10 +109,10 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 			return err
 		}
 		if len(t.Plan.Checks) == 0 {
-			fmt.Fprintf(w, "# no rule counts this request: it is not limited\n%s", httpText(a))
+			fmt.Fprintf(w, "# no rule counts this request: it is not limited\n%s", describe.Response(a))
 			return nil
 		}
-		one := triedRequest{sent, arrival.Sub(start), "", httpText(a)}
+		one := triedRequest{sent, arrival.Sub(start), "", describe.Response(a)}
 		if waited := t.node.Now.Sub(arrival); a.Allowed && waited > 0 && delayed.n == 0 {
 			delayed = one
 			delayed.by = waited.Round(time.Millisecond).String()
@@ -183,19 +183,6 @@ func (t *triedRequest) write(w io.Writer, what string) {
 		at = ", after " + t.at.String()
 	}
 	fmt.Fprintf(w, "# request %d%s: %s\n%s\n", t.n, at, what, t.text)
-}
-
-// httpText formats a response as HTTP/1.1, but with LF line endings.
-func httpText(a *Answer) []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "HTTP/1.1 %d %s\n", a.Status, http.StatusText(a.Status))
-	for _, h := range a.Headers {
-		fmt.Fprintf(&b, "%s: %s\n", h.Name, h.Value)
-	}
-	if len(a.Body) > 0 {
-		fmt.Fprintf(&b, "\n%s\n", bytes.TrimSuffix(a.Body, []byte("\n")))
-	}
-	return b.Bytes()
 }
 
 // A Trial decides requests as a node would, with real counters, but locally and in simulated time.

@@ -1,4 +1,12 @@
-package policy
+// Package testfile parses and runs the files of `stint policy test`. It compares results and writes
+// the report; a [Sender] decides the requests.
+//
+//	tests:
+//	  logins are limited:
+//	    - request: POST /login
+//	      times: 11
+//	      expect: { allowed: 10, status: 429, rule: login }
+package testfile
 
 import (
 	"encoding/json"
@@ -13,20 +21,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads the files of `stint policy test`, and testrun.go runs them.
-//
-//	tests:
-//	  logins are limited:
-//	    - request: POST /login
-//	      times: 11
-//	      expect: { allowed: 10, status: 429, rule: login }
-
-// Tests is a file of requests and their expected results, as returned by [ParseTests].
+// Tests is a file of requests and their expected results, as returned by [Parse].
 type Tests struct {
-	policy  *Policy
 	file    string
 	start   time.Time
 	headers http.Header // for every request
@@ -36,31 +36,54 @@ type Tests struct {
 // A testCase is a named sequence of steps that share their counters and their clock.
 type testCase struct {
 	name  string
-	steps []*testStep
+	steps []*Step
 }
 
-// A testStep sends one request, possibly several times.
-type testStep struct {
-	TryOptions // Now is zero unless the step sets the clock, and a header without values is removed
-	label      string
-	line       int
-	after      time.Duration
-	expected   []expectation
+// A Step sends one request, possibly several times.
+type Step struct {
+	Method, URL string
+	Header      http.Header // a name without values removes the file's header
+	Body        []byte
+	Descriptor  []request.Entry
+	From        netip.Addr
+	N           int           // the number of requests
+	Every       time.Duration // the interval between them
+	Now         time.Time     // zero unless the step sets the clock
+	After       time.Duration // the time since the previous request
+	Response    *Response     // nil leaves the requests in flight
+
+	label    string
+	line     int
+	expected []expectation
+}
+
+// A Response is the API's simulated response to each request of a step.
+type Response struct {
+	Status int
+	Header http.Header
+	Body   []byte
+	Size   int64
 }
 
 // defaultTestStart is a Monday and the first of a month, so that every calendar window in UTC has
 // just begun.
 var defaultTestStart = time.Date(2027, time.February, 1, 0, 0, 0, 0, time.UTC)
 
-type testReader struct {
-	*yamlfile.Decoder
-	policy *Policy
+// A Policy is what the parser needs from the policy under test.
+type Policy struct {
+	Rules           []string
+	ParseDescriptor func(text string) ([]request.Entry, error)
 }
 
-// ParseTests reads a test file for a policy. If there is an error, the tests are nil.
-func ParseTests(p *Policy, file File) (*Tests, Problems) {
-	d := &testReader{&yamlfile.Decoder{File: file.Name}, p}
-	tests := &Tests{policy: p, file: file.Name, start: defaultTestStart}
+type parser struct {
+	*yamlfile.Decoder
+	policy Policy
+}
+
+// Parse parses a test file. If there is an error, the tests are nil.
+func Parse(p Policy, file yamlfile.File) (*Tests, yamlfile.Problems) {
+	d := &parser{&yamlfile.Decoder{File: file.Name}, p}
+	tests := &Tests{file: file.Name, start: defaultTestStart}
 	if root := d.Open(file.Src, "test file"); root != nil {
 		seen := yamlfile.Fields(d, root, "a test file", testFileFields, tests)
 		if root.Kind == yaml.MappingNode && seen["tests"] == nil {
@@ -74,10 +97,10 @@ func ParseTests(p *Policy, file File) (*Tests, Problems) {
 	return tests, problems
 }
 
-var testFileFields = []yamlfile.Field[*testReader, *Tests]{
-	yamlfile.TextKey("start", func(d *testReader, t *Tests, val *yaml.Node, _ string) { t.start = d.time(val) }),
-	yamlfile.MapKey("headers", func(d *testReader, t *Tests, _, val *yaml.Node) { t.headers = d.headers(val) }),
-	yamlfile.MapKey("tests", func(d *testReader, t *Tests, key, val *yaml.Node) {
+var testFileFields = []yamlfile.Field[*parser, *Tests]{
+	yamlfile.TextKey("start", func(d *parser, t *Tests, val *yaml.Node, _ string) { t.start = d.time(val) }),
+	yamlfile.MapKey("headers", func(d *parser, t *Tests, _, val *yaml.Node) { t.headers = d.headers(val) }),
+	yamlfile.MapKey("tests", func(d *parser, t *Tests, key, val *yaml.Node) {
 		if val.Kind != yaml.MappingNode || len(val.Content) == 0 {
 			d.Errorf(key, "logins are limited: [{ request: POST /login, expect: { status: 200 } }]", "tests must be a map of names to lists of steps")
 			return
@@ -86,21 +109,21 @@ var testFileFields = []yamlfile.Field[*testReader, *Tests]{
 	}),
 }
 
-func (d *testReader) testCase(name, steps *yaml.Node) testCase {
+func (d *parser) testCase(name, steps *yaml.Node) testCase {
 	c := testCase{name: name.Value}
 	before := len(d.Problems)
 	for _, n := range d.Items(steps, "a test") {
 		c.steps = append(c.steps, d.step(n))
 	}
-	hasExpectation := slices.ContainsFunc(c.steps, func(s *testStep) bool { return len(s.expected) > 0 })
+	hasExpectation := slices.ContainsFunc(c.steps, func(s *Step) bool { return len(s.expected) > 0 })
 	if !hasExpectation && len(d.Problems) == before {
 		d.Errorf(name, "expect: { status: 200 }", "test %s expects nothing, so it cannot fail", yamlfile.Quote(c.name))
 	}
 	return c
 }
 
-func (d *testReader) step(n *yaml.Node) *testStep {
-	s := &testStep{line: n.Line, TryOptions: TryOptions{N: 1, Answer: &TryAnswer{Status: http.StatusOK}}}
+func (d *parser) step(n *yaml.Node) *Step {
+	s := &Step{line: n.Line, N: 1, Response: &Response{Status: http.StatusOK}}
 	seen := yamlfile.Fields(d, n, "a step", testStepFields, s)
 	if n.Kind != yaml.MappingNode {
 		return s
@@ -124,8 +147,8 @@ func (d *testReader) step(n *yaml.Node) *testStep {
 
 const maxTestStep = 10 * 366 * 24 * time.Hour
 
-var testStepFields = []yamlfile.Field[*testReader, *testStep]{
-	yamlfile.TextKey("request", func(d *testReader, s *testStep, val *yaml.Node, text string) {
+var testStepFields = []yamlfile.Field[*parser, *Step]{
+	yamlfile.TextKey("request", func(d *parser, s *Step, val *yaml.Node, text string) {
 		s.label = text
 		s.Method = http.MethodGet
 		s.URL = text
@@ -136,35 +159,35 @@ var testStepFields = []yamlfile.Field[*testReader, *testStep]{
 			d.Errorf(val, "request: GET /items?page=2", "request %s: expected a method and a URL", yamlfile.Quote(text))
 		}
 	}),
-	yamlfile.TextKey("descriptor", func(d *testReader, s *testStep, val *yaml.Node, text string) {
+	yamlfile.TextKey("descriptor", func(d *parser, s *Step, val *yaml.Node, text string) {
 		var err error
 		s.label = "descriptor " + text
-		s.Descriptor, err = ParseDescriptor(text)
+		s.Descriptor, err = d.policy.ParseDescriptor(text)
 		if err != nil {
 			d.Errorf(val, "descriptor: path=/login,remote_address=203.0.113.9", "%v", err)
 		}
 	}),
-	yamlfile.TextKey("from", func(d *testReader, s *testStep, val *yaml.Node, text string) {
+	yamlfile.TextKey("from", func(d *parser, s *Step, val *yaml.Node, text string) {
 		var err error
 		s.From, err = netip.ParseAddr(text)
 		if err != nil {
 			d.Errorf(val, "from: 203.0.113.9", "from: %s is not an IP address", yamlfile.Quote(text))
 		}
 	}),
-	yamlfile.MapKey("headers", func(d *testReader, s *testStep, _, val *yaml.Node) { s.Header = d.headers(val) }),
-	yamlfile.MapKey("body", func(d *testReader, s *testStep, _, val *yaml.Node) { s.Body = d.body(val) }),
-	yamlfile.MapKey("times", func(d *testReader, s *testStep, _, val *yaml.Node) { s.N = d.integer(val, "times", 1, maxTestRequests) }),
-	yamlfile.TextKey("every", func(d *testReader, s *testStep, val *yaml.Node, _ string) { s.Every = d.duration(val) }),
-	yamlfile.TextKey("after", func(d *testReader, s *testStep, val *yaml.Node, _ string) { s.after = d.duration(val) }),
-	yamlfile.TextKey("at", func(d *testReader, s *testStep, val *yaml.Node, _ string) { s.Now = d.time(val) }),
-	yamlfile.MapKey("response", func(d *testReader, s *testStep, _, val *yaml.Node) {
+	yamlfile.MapKey("headers", func(d *parser, s *Step, _, val *yaml.Node) { s.Header = d.headers(val) }),
+	yamlfile.MapKey("body", func(d *parser, s *Step, _, val *yaml.Node) { s.Body = d.body(val) }),
+	yamlfile.MapKey("times", func(d *parser, s *Step, _, val *yaml.Node) { s.N = d.integer(val, "times", 1, maxTestRequests) }),
+	yamlfile.TextKey("every", func(d *parser, s *Step, val *yaml.Node, _ string) { s.Every = d.duration(val) }),
+	yamlfile.TextKey("after", func(d *parser, s *Step, val *yaml.Node, _ string) { s.After = d.duration(val) }),
+	yamlfile.TextKey("at", func(d *parser, s *Step, val *yaml.Node, _ string) { s.Now = d.time(val) }),
+	yamlfile.MapKey("response", func(d *parser, s *Step, _, val *yaml.Node) {
 		if val.Value == "pending" {
-			s.Answer = nil
+			s.Response = nil
 			return
 		}
-		yamlfile.Fields(d, val, "response, unless it is pending,", testResponseFields, s.Answer)
+		yamlfile.Fields(d, val, "response, unless it is pending,", testResponseFields, s.Response)
 	}),
-	yamlfile.MapKey("expect", func(d *testReader, s *testStep, _, val *yaml.Node) {
+	yamlfile.MapKey("expect", func(d *parser, s *Step, _, val *yaml.Node) {
 		yamlfile.Fields(d, val, "expect", expectFields, s)
 	}),
 }
@@ -172,45 +195,45 @@ var testStepFields = []yamlfile.Field[*testReader, *testStep]{
 // maxTestRequests is enough to exhaust a daily quota of a million.
 const maxTestRequests = 2_000_000
 
-var testResponseFields = []yamlfile.Field[*testReader, *TryAnswer]{
-	yamlfile.MapKey("status", func(d *testReader, a *TryAnswer, _, val *yaml.Node) { a.Status = d.integer(val, "status", 200, 599) }),
-	yamlfile.MapKey("headers", func(d *testReader, a *TryAnswer, _, val *yaml.Node) { a.Header = d.headers(val) }),
-	yamlfile.MapKey("body", func(d *testReader, a *TryAnswer, _, val *yaml.Node) { a.Body = d.body(val) }),
-	yamlfile.MapKey("size", func(d *testReader, a *TryAnswer, _, val *yaml.Node) {
+var testResponseFields = []yamlfile.Field[*parser, *Response]{
+	yamlfile.MapKey("status", func(d *parser, a *Response, _, val *yaml.Node) { a.Status = d.integer(val, "status", 200, 599) }),
+	yamlfile.MapKey("headers", func(d *parser, a *Response, _, val *yaml.Node) { a.Header = d.headers(val) }),
+	yamlfile.MapKey("body", func(d *parser, a *Response, _, val *yaml.Node) { a.Body = d.body(val) }),
+	yamlfile.MapKey("size", func(d *parser, a *Response, _, val *yaml.Node) {
 		a.Size = int64(d.integer(val, "size", 0, 1<<31-1))
 	}),
 }
 
-var expectFields = []yamlfile.Field[*testReader, *testStep]{
-	expectInteger("allowed", 0, maxTestRequests, func(r *stepResult) int { return r.allowed }),
-	expectInteger("denied", 0, maxTestRequests, func(r *stepResult) int { return r.denied }),
-	expectInteger("status", 200, 599, func(r *stepResult) int { return r.status }),
-	yamlfile.TextKey("rule", func(d *testReader, s *testStep, val *yaml.Node, name string) {
+var expectFields = []yamlfile.Field[*parser, *Step]{
+	expectInteger("allowed", 0, maxTestRequests, func(r *Result) int { return r.Allowed }),
+	expectInteger("denied", 0, maxTestRequests, func(r *Result) int { return r.Denied }),
+	expectInteger("status", 200, 599, func(r *Result) int { return r.Status }),
+	yamlfile.TextKey("rule", func(d *parser, s *Step, val *yaml.Node, name string) {
 		d.ruleExists(val)
-		s.expect(val, "rule", name, func(r *stepResult) string { return orNone(r.answer.Rule) })
+		s.expect(val, "rule", name, func(r *Result) string { return orNone(r.Answer.Rule) })
 	}),
-	yamlfile.MapKey("rules", func(d *testReader, s *testStep, _, val *yaml.Node) {
+	yamlfile.MapKey("rules", func(d *parser, s *Step, _, val *yaml.Node) {
 		var names []string
 		for n, name := range d.Texts(val, "rules") {
 			d.ruleExists(n)
 			names = append(names, name)
 		}
-		s.expect(val, "rules", ruleList(names), func(r *stepResult) string { return ruleList(r.rules) })
+		s.expect(val, "rules", ruleList(names), func(r *Result) string { return ruleList(r.Rules) })
 	}),
-	yamlfile.TextKey("delay", func(d *testReader, s *testStep, val *yaml.Node, _ string) {
+	yamlfile.TextKey("delay", func(d *parser, s *Step, val *yaml.Node, _ string) {
 		text := func(delay time.Duration) string { return delay.Round(time.Millisecond).String() }
-		s.expect(val, "delay", text(d.duration(val)), func(r *stepResult) string { return text(r.delay) })
+		s.expect(val, "delay", text(d.duration(val)), func(r *Result) string { return text(r.Delay) })
 	}),
-	yamlfile.MapKey("headers", func(d *testReader, s *testStep, _, val *yaml.Node) {
+	yamlfile.MapKey("headers", func(d *parser, s *Step, _, val *yaml.Node) {
 		headers := d.headers(val)
 		for _, name := range slices.Sorted(maps.Keys(headers)) {
-			s.expect(val, "header "+name, headerList(headers[name]), func(r *stepResult) string { return headerList(r.header(name)) })
+			s.expect(val, "header "+name, headerList(headers[name]), func(r *Result) string { return headerList(r.header(name)) })
 		}
 	}),
-	yamlfile.TextKey("body_contains", func(d *testReader, s *testStep, val *yaml.Node, part string) {
+	yamlfile.TextKey("body_contains", func(d *parser, s *Step, val *yaml.Node, part string) {
 		want := "one that contains " + strconv.Quote(part)
-		s.expect(val, "body", want, func(r *stepResult) string {
-			if strings.Contains(string(r.answer.Body), part) {
+		s.expect(val, "body", want, func(r *Result) string {
+			if strings.Contains(string(r.Answer.Body), part) {
 				return want
 			}
 			return "one without it"
@@ -218,26 +241,26 @@ var expectFields = []yamlfile.Field[*testReader, *testStep]{
 	}),
 }
 
-func expectInteger(name string, lowest, highest int, of func(*stepResult) int) yamlfile.Field[*testReader, *testStep] {
-	return yamlfile.MapKey(name, func(d *testReader, s *testStep, _, val *yaml.Node) {
+func expectInteger(name string, lowest, highest int, of func(*Result) int) yamlfile.Field[*parser, *Step] {
+	return yamlfile.MapKey(name, func(d *parser, s *Step, _, val *yaml.Node) {
 		want := d.integer(val, name, lowest, highest)
-		s.expect(val, name, strconv.Itoa(want), func(r *stepResult) string { return strconv.Itoa(of(r)) })
+		s.expect(val, name, strconv.Itoa(want), func(r *Result) string { return strconv.Itoa(of(r)) })
 	})
 }
 
-func (s *testStep) expect(at *yaml.Node, what, want string, got func(*stepResult) string) {
+func (s *Step) expect(at *yaml.Node, what, want string, got func(*Result) string) {
 	s.expected = append(s.expected, expectation{at.Line, what, want, got})
 }
 
-func (d *testReader) ruleExists(n *yaml.Node) {
-	names := yamlfile.TextsOf(d.policy.Rules(), func(r *Rule) string { return r.Name })
+func (d *parser) ruleExists(n *yaml.Node) {
+	names := d.policy.Rules
 	if !slices.Contains(names, n.Value) {
 		d.Errorf(n, yamlfile.DidYouMean(n.Value, names), "the policy has no rule %s", yamlfile.Quote(n.Value))
 	}
 }
 
 // headers reads a map of names to values. A name whose value is ~ has no values.
-func (d *testReader) headers(n *yaml.Node) http.Header {
+func (d *parser) headers(n *yaml.Node) http.Header {
 	headers := http.Header{}
 	if n.Kind != yaml.MappingNode {
 		d.Errorf(n, "headers: { X-User-Id: 42 }", "headers must be a map of names to values")
@@ -256,7 +279,7 @@ func (d *testReader) headers(n *yaml.Node) http.Header {
 }
 
 // body reads a string, or a map or list that is encoded as JSON.
-func (d *testReader) body(n *yaml.Node) []byte {
+func (d *parser) body(n *yaml.Node) []byte {
 	if n.Kind == yaml.ScalarNode {
 		return []byte(n.Value)
 	}
@@ -272,7 +295,7 @@ func (d *testReader) body(n *yaml.Node) []byte {
 	return body
 }
 
-func (d *testReader) integer(n *yaml.Node, what string, lowest, highest int) int {
+func (d *parser) integer(n *yaml.Node, what string, lowest, highest int) int {
 	text, ok := d.Text(n, what)
 	number, err := strconv.Atoi(text)
 	if ok && (err != nil || number < lowest || number > highest) {
@@ -283,7 +306,7 @@ func (d *testReader) integer(n *yaml.Node, what string, lowest, highest int) int
 }
 
 // duration reads a Go duration or a number of days.
-func (d *testReader) duration(n *yaml.Node) time.Duration {
+func (d *parser) duration(n *yaml.Node) time.Duration {
 	duration, err := time.ParseDuration(n.Value)
 	if text, found := strings.CutSuffix(n.Value, "d"); found {
 		var days uint64
@@ -297,7 +320,7 @@ func (d *testReader) duration(n *yaml.Node) time.Duration {
 	return duration
 }
 
-func (d *testReader) time(n *yaml.Node) time.Time {
+func (d *parser) time(n *yaml.Node) time.Time {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
 		if t, err := time.Parse(layout, n.Value); err == nil && t.Year() >= 2000 && t.Year() <= 2100 {
 			return t

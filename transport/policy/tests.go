@@ -1,0 +1,88 @@
+package policy
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/policy/internal/testfile"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+)
+
+// Tests is a file of requests and their expected results, as returned by [ParseTests].
+type Tests struct {
+	policy *Policy
+	file   *testfile.Tests
+}
+
+// ParseTests reads a test file for a policy. If there is an error, the tests are nil.
+func ParseTests(p *Policy, file File) (*Tests, Problems) {
+	rules := yamlfile.TextsOf(p.Rules(), func(r *Rule) string { return r.Name })
+	parsed, problems := testfile.Parse(testfile.Policy{Rules: rules, ParseDescriptor: ParseDescriptor}, file)
+	if parsed == nil {
+		return nil, problems
+	}
+	return &Tests{policy: p, file: parsed}, problems
+}
+
+// Run runs every test with empty counters, in simulated time. It writes one line for each test,
+// the differences of those that fail, and the totals. It returns how many tests failed.
+func (t *Tests) Run(w io.Writer) (failed int, err error) {
+	return t.file.Run(w, func(start time.Time) testfile.Sender {
+		return &testSender{trial: &Trial{policy: t.policy, node: local.New(bucket.Instant(start.UnixMicro()), 1, 1<<16)}}
+	})
+}
+
+// A testSender decides the steps of one test in a Trial.
+type testSender struct {
+	trial   *Trial
+	started bool
+}
+
+// Send sends the requests of a step. Only the first step of a test may set the clock back.
+func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Result, error) {
+	trial := t.trial
+	start := trial.node.Now.Add(s.After)
+	if !s.Now.IsZero() {
+		start = bucket.Instant(s.Now.UnixMicro())
+	}
+	if !t.started {
+		t.started = true
+		trial.node = local.New(start, 1, 1<<16)
+	} else if start < trial.node.Now {
+		previous := time.UnixMicro(int64(trial.node.Now)).UTC()
+		return nil, fmt.Errorf("at is earlier than the previous request, at %s", previous.Format(time.RFC3339))
+	}
+	options := TryOptions{Method: s.Method, URL: s.URL, Header: header, Body: s.Body, Descriptor: s.Descriptor, From: s.From}
+	request, err := options.request()
+	if err != nil {
+		return nil, err
+	}
+	result := &testfile.Result{Answer: &trial.Answer}
+	for i := range s.N {
+		arrival := start.Add(time.Duration(i) * s.Every)
+		if err := trial.admit(request, arrival); err != nil {
+			return nil, err
+		}
+		result.Delay = trial.node.Now.Sub(arrival)
+		result.Status = trial.Answer.Status
+		if !trial.Answer.Allowed {
+			result.Denied++
+			continue
+		}
+		result.Allowed++
+		if s.Response != nil {
+			result.Status = s.Response.Status
+			trial.settle((*TryAnswer)(s.Response))
+		}
+	}
+	for _, check := range trial.Plan.Checks {
+		for _, limit := range check.Limits {
+			result.Rules = yamlfile.AppendUnique(result.Rules, limit.Rule)
+		}
+	}
+	return result, nil
+}
