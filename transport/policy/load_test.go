@@ -1,37 +1,72 @@
 package policy
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/table"
 )
 
-// A plain-text secret is an error, but the command that prints its hash can parse the file. The hash equals that of a request.
-func TestParseInClear(t *testing.T) {
-	const src = `
-name: keys
-client_ip: { trusted_proxies: [private] }
-attributes: { k: { header: X-API-Key, secret: true, lower: true } }
+func filesWithTable(name, text string) []File {
+	policy := "name: api\ntables: { customers: " + name + ` }
+attributes:
+  api_key: { header: X-Api-Key, secret: true }
+  plan: { table: customers, by: api_key, column: plan }
+key: [api_key]
 rules:
-  all: { key: [k], limits: 3/1m, overrides: [{ key: { k: ABC123 }, limits: 5/1m }] }
-  some: { when: { k: abc123 }, key: [ip], limits: 9/1m }
+  pro: { when: { plan: pro }, limits: 9/1h }
+  free: { when: { plan: { not: pro } }, limits: 1/1h }
 `
-	if p, ps := Parse("a.yaml", []byte(src)); p != nil || ps.Count(Error) != 2 || strings.Contains(text(ps), "123") {
-		t.Fatalf("want 2 errors that do not show the secret, got:\n%s", text(ps))
+	return []File{{Name: "api.yaml", Src: []byte(policy)}, {Name: name, Src: []byte(text)}}
+}
+
+func repeatRows(n int, format string) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, format, i)
 	}
-	for _, hashKey := range []string{"", "a key of the cluster"} {
-		p, ps := ParseInClear("a.yaml", []byte(src), []byte(hashKey))
-		if p == nil {
-			t.Fatalf("want no errors, got:\n%s", text(ps))
-		}
-		var plan Plan
-		if err := p.Plan(newRequest(t, "GET /", "X-Api-Key: abc123"), t0, &plan); err != nil || len(plan.Checks) != 2 || plan.Checks[0].Limits[0].Text != "5/1m" {
-			t.Errorf("with the hash key %q: %s", hashKey, planText(&plan))
-		}
-		if got := string(plan.Checks[0].Key); hashKey == "" && got != "k=sha256:6ca13d52ca70c883" {
-			t.Errorf("key = %s, want k=sha256:6ca13d52ca70c883", got)
-		}
+	return b.String()
+}
+
+func TestLoaderRefusesBeforeItAllocates(t *testing.T) {
+	const limit = 8 << 20
+	for name, files := range map[string][]File{
+		"many cells":   filesWithTable("t.csv", "api_key,plan\n"+strings.Repeat(",", 2<<20)),
+		"many rows":    filesWithTable("t.csv", "api_key,plan\n"+repeatRows(table.MaxRows, "k%d,pro\n")),
+		"YAML table":   filesWithTable("t.yaml", "- [api_key, plan]\n"+repeatRows(20_000, "- [k%d, pro]\n")),
+		"JSON table":   filesWithTable("t.json", "["+strings.Repeat("[],", 600_000)+"[]]"),
+		"dense policy": {{Name: "api.yaml", Src: []byte("tables: [" + strings.Repeat("a,", 400_000) + "]")}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			refused := 0
+			loader := Loader{MaxBytes: limit, Refused: func() { refused++ }}
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			_, problems := loader.ParseAll(time.Now(), files)
+			runtime.ReadMemStats(&after)
+			if refused != 1 || !strings.Contains(fmt.Sprint(problems), "not enough memory") {
+				t.Errorf("ParseAll = %v with %d refusals, want one for lack of memory", problems, refused)
+			}
+			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2*limit {
+				t.Errorf("ParseAll allocated %d MiB with a limit of %d MiB", allocated>>20, limit>>20)
+			}
+		})
 	}
-	if p, ps := ParseInClear("a.yaml", []byte(src+"x: y\n"), nil); p != nil || !ps.Err() {
-		t.Error("other mistakes are ignored")
+}
+
+func TestHashSecretsWritesTwoHashesInACellOfAFullTable(t *testing.T) {
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte("secret")))
+	files := filesWithTable("t.csv", "api_key,plan\n"+digest+",pro\n"+strings.Repeat("#\n", table.MaxRows))
+	hashed, problems := new(Loader).HashSecrets(time.Now(), files, nil)
+	if problems.Err() {
+		t.Fatalf("want no errors, got %v", problems)
+	}
+	want := "api_key,plan\n" + HashSecret(nil, []byte(digest)) + "+sha256:" + digest[:16] + ",pro\n"
+	if got := string(hashed.Files[1].Src); got != want {
+		t.Errorf("HashSecrets returned the table %q, want %q", got, want)
 	}
 }

@@ -3,13 +3,19 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file applies overrides to a rule's limits, whether they come from the policy file or from an operator.
+// This file parses overrides, and applies them to a rule's limits, whether they come from the policy file or from an operator.
 
 // Override returns the limit that applies when l overrides a rule's limits. The result inherits the
 // lockout, the renewal day and the unit (`requests` or `distinct`) of the limit that it stands for,
@@ -111,4 +117,152 @@ func withRuleConcurrency(override, rule []transport.Limit) []transport.Limit {
 		}
 	}
 	return override
+}
+
+// sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*, and 203.0.113.7 before 203.0.113.0/24. Among overrides that do not contain each other, those without a wildcard come first, and then file order decides.
+func sortBySpecificity(list []override) []*override {
+	var out []*override
+	for _, withWildcard := range []bool{false, true} {
+		for i := range list {
+			if o := &list[i]; o.hasWildcard() == withWildcard {
+				at := slices.IndexFunc(out, func(before *override) bool { return o.within(before) && !before.within(o) })
+				if at < 0 {
+					at = len(out)
+				}
+				out = slices.Insert(out, at, o)
+			}
+		}
+	}
+	return out
+}
+
+func (o *override) hasWildcard() bool {
+	return slices.ContainsFunc(o.match, func(c callers.Condition) bool {
+		return slices.ContainsFunc(c.Matchers, func(m callers.Matcher) bool { return len(m.Pattern) > 1 })
+	})
+}
+
+func (o *override) within(other *override) bool {
+	return len(other.match) <= len(o.match) && yamlfile.Every(other.match, func(wider *callers.Condition) bool {
+		return slices.ContainsFunc(o.match, func(c callers.Condition) bool { return c.Within(wider) })
+	})
+}
+
+var overrideFields = []yamlfile.Field[*parser, *override]{
+	yamlfile.MapKey(callers.OverridesKey, readOverrideKey),
+	yamlfile.MapKey("limits", readOverrideLimits),
+	yamlfile.TextKey("until", readUntil),
+}
+
+func readOverrides(d *parser, r *rule, key, val *yaml.Node) {
+	if val.Kind != yaml.SequenceNode {
+		d.Errorf(val, "- key: { user: 42 }", "overrides must be a list of maps with the fields: key, limits, until")
+		return
+	}
+	for _, n := range d.Items(val, "overrides") {
+		var o override
+		seen := yamlfile.Fields(d, n, "an override", overrideFields, &o)
+		if n.Kind != yaml.MappingNode {
+			continue
+		}
+		if at := seen["key"]; at != nil {
+			d.lintOverrideKey(at, &o)
+		} else {
+			d.Errorf(yamlfile.FirstOf(n), "key: { user: 42 }", "the override is missing key, which selects its callers")
+		}
+		if seen["limits"] == nil {
+			d.Errorf(yamlfile.FirstOf(n), "limits: 1000/1m, or limits: unlimited", "the override is missing limits")
+		}
+		r.applyOptions(o.limits, d.p.countDenied)
+		r.overrides = append(r.overrides, o)
+	}
+}
+
+func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
+	if val.Kind != yaml.MappingNode || len(val.Content) == 0 {
+		d.Errorf(val, "key: "+callers.SuggestCondition(val, "{ user: 42 }"), "an override's key must be a map of attributes to values")
+		return
+	}
+	o.match = d.Conditions(val, callers.OverridesKey)
+	for _, c := range o.match {
+		if c.Absent && !c.Not {
+			d.Errorf(val, "", "this override never applies: a key that includes %s is only used when that attribute is present",
+				d.p.identity.Attributes[c.Attribute].Name)
+		}
+	}
+}
+
+// lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It is skipped if the file has errors, because a misspelled key would look missing.
+func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
+	if d.Problems.Err() {
+		return
+	}
+	keys := d.rule.keys
+	if d.rule.at.keys == nil {
+		keys = d.defaultKey
+	}
+	held := func(k callers.Key) bool {
+		return yamlfile.Every(o.match, func(c *callers.Condition) bool { return slices.Contains(k, c.Attribute) })
+	}
+	byIP := func(c callers.Condition) bool { return c.Attribute == callers.IPAttribute }
+	if len(keys) > 0 && !slices.ContainsFunc(keys, held) {
+		d.At(Warning, at, "", "this override never applies: no key of rule %s includes all of its attributes", yamlfile.Quote(d.rule.name))
+	} else if len(keys) > 0 && len(o.limits) == 0 && !held(keys[0]) && slices.ContainsFunc(o.match, byIP) {
+		d.At(Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
+			"this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
+	}
+	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource, not the caller.
+	claimed := func(c *callers.Condition) bool {
+		a := &d.p.identity.Attributes[c.Attribute]
+		return a.Spoofable && !a.Secret && !a.DependsOnPath
+	}
+	if len(o.match) > 0 && yamlfile.Every(o.match, claimed) {
+		first, be := o.match[0], "be"
+		if first.Not {
+			be = "be anything but"
+		}
+		d.At(Warning, at, "also require ip, or an attribute that your gateway sets", "any caller can claim to %s %s %s and get this override",
+			be, d.p.identity.Attributes[first.Attribute].Name, yamlfile.Quote(strings.Join(first.Values, " or ")))
+	}
+}
+
+func readOverrideLimits(d *parser, o *override, key, val *yaml.Node) {
+	var at []*yaml.Node
+	o.limits, at, _ = d.readLimitsOrUnlimited(val)
+	// The rule's limits are already parsed, because `limits` precedes `overrides` in ruleFields.
+	for i := range o.limits {
+		l := &o.limits[i]
+		if kept := Override(d.rule.limits, l.Limit); kept != l.Limit {
+			l.Limit = kept
+			l.Text = kept.String()
+			l.Scope = kept.Scope(d.p.Name, d.rule.name)
+		}
+		known, other := len(d.rule.limits) == 0, "window"
+		windows := yamlfile.Join(d.rule.limits, ", ", func(of *transport.Limit) string {
+			known = known || (of.Window == l.Window && of.Algorithm == l.Algorithm && of.Unit == l.Unit)
+			if of.Window == l.Window {
+				other = "algorithm"
+			}
+			return strings.TrimLeft(of.Text[strings.IndexAny(of.Text+" ", "/ "):], "/ ")
+		})
+		if !known {
+			d.At(Warning, at[i], "", "override %s: the rule has %s; a different %s starts a new counter", l.Text, windows, other)
+		}
+	}
+	o.limits = withRuleConcurrency(o.limits, d.rule.limits)
+}
+
+func readUntil(d *parser, o *override, val *yaml.Node, s string) {
+	// A date is inclusive: "until 30 June" lasts to the end of the 30th.
+	t, err := time.ParseInLocation(time.DateOnly, s, d.p.timeZone.Location())
+	if err == nil {
+		t = t.AddDate(0, 0, 1)
+	} else if t, err = time.Parse(time.RFC3339, s); err != nil {
+		d.Errorf(val, "until: 2027-06-30", "until: %s is not a date", yamlfile.Quote(s))
+		return
+	}
+	o.until = t
+	if !t.After(d.now) {
+		d.At(Warning, val, "", "this override expired on %s", s)
+	}
 }

@@ -151,3 +151,10 @@ type File struct {
 	Name string
 	Src  []byte
 }
+
+// A Fault is a problem inside one scalar: the bytes At to At+N, what is wrong, and a suggested fix.
+type Fault struct {
+	At, N     int
+	Msg, Hint string
+	Severity  Severity
+}

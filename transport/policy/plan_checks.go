@@ -254,3 +254,12 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 	plan.keys = append(plan.keys, plannedKey{text: text, spoofable: (a.Spoofable || claimed) && !unreadable, untrusted: claimed})
 	return len(plan.keys) - 1
 }
+
+// distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a value share one hash.
+func (plan *Plan) distinctValue(r *rule, m *pattern.Pattern) bucket.JobID {
+	if len(r.distinct.Parts) == 0 {
+		return 0
+	}
+	plan.scratch, _ = plan.lookup.AppendKey(plan.scratch[:0], &r.distinct, m, true)
+	return bucket.NewJobID(plan.scratch)
+}

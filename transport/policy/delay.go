@@ -1,19 +1,17 @@
 package policy
 
 import (
-	"errors"
 	"slices"
-	"strings"
 	"time"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
-	"go.yaml.in/yaml/v4"
 )
 
-// This file handles requests that exceed a limit. With `delay`, an integration that holds the request queues it instead of denying it. With `lockout: [2m, 1h]`, the caller is locked out.
+// This file implements `delay`: an integration that holds a request queues it instead of denying it.
 
 // MaxDelay is the longest delay a rule may set. It is bounded because a queued request holds a
 // connection open.
@@ -150,23 +148,5 @@ func (plan *Plan) Lines(yield func(Wait) bool) {
 				return
 			}
 		}
-	}
-}
-
-func readLockout(d *parser, r *rule, key, val *yaml.Node) {
-	const hint = "lockout: 1h, or lockout: [2m, 1h, 3d]"
-	var times []string
-	for _, s := range d.Texts(val, "lockout", hint) {
-		times = append(times, s)
-	}
-	l, err := bucket.Parse("1/1s lockout=" + strings.Join(times, "/"))
-	switch bad := new(bucket.ParseError); {
-	case len(times) == 0:
-	case errors.As(err, &bad):
-		d.Errorf(val, hint, "lockout: %s", bad.Msg)
-	case r.unlimited || r.blocked || yamlfile.Every(r.limits, func(l *transport.Limit) bool { return cost.IsConcurrencyLimit(*l) }):
-		d.Errorf(key, "", "lockout has no effect: rule %s has no rate limit that a caller can exceed", yamlfile.Quote(r.name))
-	default:
-		r.lockout = l.Lockout
 	}
 }

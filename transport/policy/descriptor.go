@@ -8,12 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v4"
+
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
-	"go.yaml.in/yaml/v4"
 )
 
 // matchDescriptor returns the rule that applies to the request's descriptor, or nil.
@@ -203,4 +204,9 @@ func (d *parser) indexDescriptors() {
 			}
 		}
 	}
+}
+
+// Unlimited reports whether the plan's descriptor matches a rule with `limits: unlimited`.
+func (plan *Plan) Unlimited() bool {
+	return plan.descriptorRule != nil && plan.descriptorRule.unlimited
 }
