@@ -27,7 +27,8 @@ func (p *Policy) SetBlocks(blocks Blocks) { p.blocks.Store(&blocks) }
 // AttributeNames returns the names of the policy's attributes, including ip.
 func (p *Policy) AttributeNames() []string { return p.identity.AttributeNames() }
 
-// A blockFinder looks up blocks, except for keys that the Checker receives anyway, because a lookup may take a round trip.
+// A blockFinder looks up blocks, except for keys that the Checker receives anyway, because a lookup
+// may take a round trip.
 type blockFinder struct {
 	blocks  Blocks
 	checked []transport.Check
@@ -97,7 +98,8 @@ func (plan *Plan) addBlockedCheck(key []byte) {
 // blockedKey returns a key of the request that is blocked, or nil.
 func (plan *Plan) blockedKey() []byte { return plan.findBlock(false) }
 
-// findBlock implements blockedKey. If sendsChecks is set, it may leave the checks' own keys to the Checker.
+// findBlock implements blockedKey. If sendsChecks is set, it may leave the checks' own keys to the
+// Checker.
 func (plan *Plan) findBlock(sendsChecks bool) []byte {
 	blocks := plan.policy.blocks.Load()
 	if blocks == nil {

@@ -28,7 +28,8 @@ func gzipped(text string) string {
 	return compressed(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }, text)
 }
 
-// multipartForm builds a form as most clients do. Each part is `header|value`, and the header `email` stands for a field with that name.
+// multipartForm builds a form as most clients do. Each part is `header|value`, and the header
+// `email` stands for a field with that name.
 func multipartForm(parts ...string) string {
 	var b strings.Builder
 	for _, p := range parts {
@@ -41,7 +42,8 @@ func multipartForm(parts ...string) string {
 	return b.String() + "--b0undary--\r\n"
 }
 
-// Bodies are parsed as applications parse them. An ambiguous body counts under email=?, and is never left uncounted.
+// Bodies are parsed as applications parse them. An ambiguous body counts under email=?, and is
+// never left uncounted.
 func TestBodies(t *testing.T) {
 	const (
 		form = "Content-Type: application/x-www-form-urlencoded"

@@ -12,7 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// compiled holds what compile derives from the parsed file for evaluating requests: resolved names, merged header lists and indexes. Only the blocks and the combination cache change once the policy is in use.
+// compiled holds what compile derives from the parsed file for evaluating requests: resolved names,
+// merged header lists and indexes. Only the blocks and the combination cache change once the policy
+// is in use.
 type compiled struct {
 	answers        response.Renderer
 	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
@@ -22,7 +24,8 @@ type compiled struct {
 	requestRules []*rule                // the rules that have limits and no descriptor
 	// enforcedRules and shadowRules partition requestRules.
 	enforcedRules, shadowRules []*rule
-	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose descriptor matches no rule.
+	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose
+	// descriptor matches no rule.
 	byName          map[string]*rule
 	allExempt       []callers.Exemption // exempt from the whole policy
 	hasOtherwise    bool
@@ -30,7 +33,8 @@ type compiled struct {
 	combinations    combinations
 }
 
-// newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse. Integrations that do not see responses get no concurrency limits.
+// newLimitSets returns the limits of a rule or an override, indexed by Plan.seesResponse.
+// Integrations that do not see responses get no concurrency limits.
 func (r *rule) newLimitSets(limits []transport.Limit) [2]*combination {
 	without, fewer := cost.WithoutConcurrencyLimits(limits)
 	blind := r.newCombination(without)
@@ -123,7 +127,8 @@ func (p *Policy) compileDenial(d *response.Denied) {
 	d.DeriveVariants()
 }
 
-// settlingOf returns how a rule's reservations are settled, or nil if it needs none. Rules that settle alike share one value, so that pointers can be compared.
+// settlingOf returns how a rule's reservations are settled, or nil if it needs none. Rules that
+// settle alike share one value, so that pointers can be compared.
 func (p *Policy) settlingOf(r *rule) *cost.SettlementRule {
 	if len(r.outcomes.Statuses) == 0 && !r.cost.Response.Known() && !cost.HasConcurrencyLimit(r.allLimits()) {
 		return nil

@@ -133,7 +133,8 @@ func TestContentType(t *testing.T) {
 	}
 }
 
-// Slots lengthen a sliding window slightly. So a limit that is only just large enough is not redundant: 600/1h may deny what 10/1m allows.
+// Slots lengthen a sliding window slightly. So a limit that is only just large enough is not
+// redundant: 600/1h may deny what 10/1m allows.
 func TestNeverBeforeLeavesRoomForSlots(t *testing.T) {
 	for limits, noted := range map[string]bool{"10/1m, 600/1h": false, "10/1m, 669/1h": false, "10/1m, 670/1h": true,
 		"10/1m, 600/1h fixed_window": true, "10/1m, 599/1h fixed_window": false, "10/1m fixed_window, 700/1h": false} {

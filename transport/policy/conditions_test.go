@@ -46,7 +46,8 @@ func TestConditions(t *testing.T) {
 		{"ip: { not: 192.0.2.0/24 }", map[string]bool{"": false, "from 203.0.113.9": true}},
 		{"token: ~", map[string]bool{"": true, "Authorization: Bearer x": false}},
 		{"plan: free, team: { not: red }", map[string]bool{"": false, "plan=free": true, "X-Team: red": false}},
-		// The application may use any of several values. So one match is enough, and adding a second value does not bypass the limit.
+		// The application may use any of several values. So one match is enough, and adding a
+		// second value does not bypass the limit.
 		{"plan: free", map[string]bool{"plan=pro&plan=free": true, "plan=free&plan=pro": true, "plan=free;plan=pro": true, "plan=pro&plan=team": false}},
 		{"plan: { not: pro }", map[string]bool{"plan=pro&plan=free": true, "plan=pro&plan=pro": false}},
 		{"plan: ~", map[string]bool{"plan=pro&plan=free": false}},

@@ -103,7 +103,9 @@ func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
 	}
 }
 
-// MayWait reports whether the request may wait for Next. A limit without a queue denies a request that has just arrived. It denies a queued one only at its turn, or if it will have no capacity before the delay ends.
+// MayWait reports whether the request may wait for Next. A limit without a queue denies a request
+// that has just arrived. It denies a queued one only at its turn, or if it will have no capacity
+// before the delay ends.
 func (t *Turn) MayWait() bool {
 	if t.cannotWait || t.Next == 0 {
 		return false

@@ -32,7 +32,9 @@ func (plan *Plan) matchDescriptor() *rule {
 	return rule
 }
 
-// planInlineLimit plans a descriptor that carries its own limit. The limit uses the key and the algorithm of the rule that it replaces. Without such a rule it is a fixed window over the whole descriptor, as in envoyproxy/ratelimit.
+// planInlineLimit plans a descriptor that carries its own limit. The limit uses the key and the
+// algorithm of the rule that it replaces. Without such a rule it is a fixed window over the whole
+// descriptor, as in envoyproxy/ratelimit.
 func (plan *Plan) planInlineLimit(r *Request, now bucket.Instant) error {
 	l, own := &plan.lookup, r.Limit
 	own.Algorithm = bucket.FixedWindow
@@ -111,7 +113,8 @@ func (p *Policy) PlanAll(requests []Request, now bucket.Instant, plans []*Plan) 
 	return worst
 }
 
-// The functions below parse the fields for Envoy: the policy's `domain`, and a rule's `descriptor`, `replaces` and `envoy_name`. A descriptor entry has one of these forms:
+// The functions below parse the fields for Envoy: the policy's `domain`, and a rule's `descriptor`,
+// `replaces` and `envoy_name`. A descriptor entry has one of these forms:
 //
 //	to_number                      any value; each value has its own counter
 //	message_type=marketing         exactly this value

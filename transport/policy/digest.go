@@ -28,7 +28,8 @@ func (p *Policy) Digest() uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-// canonicalText returns the policy in a canonical form: one line per setting, with maps sorted by name. Lists keep their order, because it matters for keys and sources.
+// canonicalText returns the policy in a canonical form: one line per setting, with maps sorted by
+// name. Lists keep their order, because it matters for keys and sources.
 func (p *Policy) canonicalText() []byte {
 	var m canonicalWriter
 	m.line("policy", p.Name)
@@ -192,7 +193,9 @@ func (m *canonicalWriter) headers(what string, headers []response.HeaderTemplate
 // A canonicalWriter builds the text that Digest hashes. Its labels must never change.
 type canonicalWriter struct{ text []byte }
 
-// line appends a label and its values. Values are quoted, so that one cannot look like two or like the next line. They are escaped to ASCII, because the set of printable characters varies between Go releases.
+// line appends a label and its values. Values are quoted, so that one cannot look like two or like
+// the next line. They are escaped to ASCII, because the set of printable characters varies between
+// Go releases.
 func (m *canonicalWriter) line(what string, values ...string) {
 	m.text = append(m.text, what...)
 	for _, v := range values {

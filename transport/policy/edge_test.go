@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// At the edge, spoofed headers never let more requests through, under any policy. Headers from a trusted proxy are honored.
+// At the edge, spoofed headers never let more requests through, under any policy. Headers from a
+// trusted proxy are honored.
 func TestSpoofedHeadersGainNothing(t *testing.T) {
 	pick := func(of ...string) string { return of[rand.IntN(len(of))] }
 	invented := func() []string {

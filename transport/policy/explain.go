@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file explains a request: which rules match it, how and why each counts it, and the response. Secrets are shown as hashes.
+// This file explains a request: which rules match it, how and why each counts it, and the response.
+// Secrets are shown as hashes.
 
 // Explain writes whether and why each rule matches the sample request, followed by the resulting
 // checks and the response to the first such request.
@@ -97,7 +98,8 @@ func (plan *Plan) checksText() string {
 	return s.String()
 }
 
-// explainResponse writes the response. It also shows how stint proxy counts the request, if that differs because the peer is not a trusted proxy.
+// explainResponse writes the response. It also shows how stint proxy counts the request, if that
+// differs because the peer is not a trusted proxy.
 func (t *Trial) explainResponse(r *Request, w io.Writer) error {
 	edge, atEdge := Plan{Job: t.Plan.Job}, *r
 	atEdge.Edge = true

@@ -37,7 +37,8 @@ func example(t testing.TB, name string) *Policy {
 	return mustParse(t, string(src))
 }
 
-// newRequest builds a request from `METHOD URI` and headers such as `Name: value`. `from ADDRESS` sets the peer, and `body TEXT` the body.
+// newRequest builds a request from `METHOD URI` and headers such as `Name: value`. `from ADDRESS`
+// sets the peer, and `body TEXT` the body.
 func newRequest(t testing.TB, line string, more ...string) *Request {
 	t.Helper()
 	method, uri, ok := strings.Cut(line, " ")

@@ -60,7 +60,8 @@ const envoyConfig = `route_config:
                 limit: { rate_limit: { unit: DAY, requests_per_unit: 9 } }
 `
 
-// With Envoy's own configuration, the imported rules match requests. Each request gets the same limits as the descriptors that Envoy would send for it.
+// With Envoy's own configuration, the imported rules match requests. Each request gets the same
+// limits as the descriptors that Envoy would send for it.
 func TestImportRoutes(t *testing.T) {
 	service := File{Name: "ratelimit.yaml", Src: []byte(serviceConfig)}
 	read := func(files ...File) *Policy {

@@ -134,7 +134,8 @@ func (b *branch) yaml(w *strings.Builder, indent string) {
 	}
 }
 
-// find models the lookup of envoyproxy/ratelimit. At each level it takes the exact value, else the first matching pattern, else the bare name. It returns the branch and the counter's identity.
+// find models the lookup of envoyproxy/ratelimit. At each level it takes the exact value, else the
+// first matching pattern, else the bare name. It returns the branch and the counter's identity.
 func find(level []*branch, entries []Entry) (found *branch, counted string) {
 	for i, e := range entries {
 		var next *branch

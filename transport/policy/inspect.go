@@ -131,7 +131,8 @@ func (p *Policy) WithoutAnswers() []string {
 	return all
 }
 
-// withoutResponses describes the rule's behavior in an integration that does not see responses. It returns "" if the rule does not need them.
+// withoutResponses describes the rule's behavior in an integration that does not see responses. It
+// returns "" if the rule does not need them.
 func (r *rule) withoutResponses() string {
 	var all []string
 	if len(r.outcomes.Statuses) > 0 {

@@ -17,7 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds constructs that are valid but probably mistakes (warnings), or worth knowing (notes). It runs only on files without errors, because most warnings about a partial policy would be wrong. lint_callers.go finds ways to evade a limit.
+// This file finds constructs that are valid but probably mistakes (warnings), or worth knowing
+// (notes). It runs only on files without errors, because most warnings about a partial policy would
+// be wrong. lint_callers.go finds ways to evade a limit.
 
 func (d *parser) lint() {
 	d.lintAttributes()
@@ -48,7 +50,8 @@ func (d *parser) lint() {
 	d.lintUncoveredRequests()
 }
 
-// lintAttributes warns about unused attributes, and about credential headers that are not marked secret. Their values would appear in keys, explanations and logs.
+// lintAttributes warns about unused attributes, and about credential headers that are not marked
+// secret. Their values would appear in keys, explanations and logs.
 func (d *parser) lintAttributes() {
 	for i, n := range d.Reader.NameAt {
 		if !d.Used[i] {
@@ -76,7 +79,8 @@ func (d *parser) lintUncoveredRequests() {
 	}
 }
 
-// lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several values but none covers the rest. A new or misspelled plan would have no limit.
+// lintUncoveredValues notes an attribute, such as the customer's plan, for which rules list several
+// values but none covers the rest. A new or misspelled plan would have no limit.
 func (d *parser) lintUncoveredValues() {
 	for a := range d.p.identity.Attributes {
 		if d.p.isNetwork(a) || d.p.identity.Attributes[a].Secret {
@@ -113,7 +117,8 @@ func (d *parser) lintUncoveredValues() {
 	}
 }
 
-// hasFallback reports whether a rule with a rate limit and no condition on attribute a covers r's requests at the same cost, or is an unconditional `otherwise`.
+// hasFallback reports whether a rule with a rate limit and no condition on attribute a covers r's
+// requests at the same cost, or is an unconditional `otherwise`.
 func (d *parser) hasFallback(r *rule, a int) bool {
 	return slices.ContainsFunc(d.p.rules, func(o *rule) bool {
 		if o.shadow || o.condition(a) != nil {
@@ -143,7 +148,8 @@ func coversAll(r *rule) bool {
 
 var everyPath, _ = pattern.Parse("/")
 
-// covers reports whether rule a applies to every request that rule b applies to. It returns false when in doubt.
+// covers reports whether rule a applies to every request that rule b applies to. It returns false
+// when in doubt.
 func covers(a, b *rule) bool {
 	if a == b {
 		return true
@@ -166,7 +172,8 @@ func covers(a, b *rule) bool {
 
 func sameKeys(a, b *rule) bool { return slices.EqualFunc(a.keys, b.keys, slices.Equal[callers.Key]) }
 
-// lintRedundantLimits notes limits that can never deny first, because another limit counts at least the same hits and always denies earlier.
+// lintRedundantLimits notes limits that can never deny first, because another limit counts at least
+// the same hits and always denies earlier.
 func (d *parser) lintRedundantLimits() {
 	costs := yamlfile.TextsOf(d.p.rules, func(r **rule) string { return (*r).cost.Text() + (*r).outcomes.Explained() })
 	for i, r := range d.p.rules {
@@ -186,7 +193,8 @@ func (d *parser) lintRedundantLimits() {
 	}
 }
 
-// noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
+// noteRedundant notes the limits of r that are made redundant by other, which counts all hits of r
+// under the same key. other may be r itself. Of two equivalent limits, only the second is noted.
 func (d *parser) noteRedundant(r, other *rule, alikeAndFirst bool, reported []bool) {
 	for j, l := range r.limits {
 		for k, by := range other.limits {
@@ -206,7 +214,8 @@ func (d *parser) noteRedundant(r, other *rule, alikeAndFirst bool, reported []bo
 	}
 }
 
-// neverDeniesBefore reports whether limit l can never deny before limit `by`, which counts all hits of l. also is a suffix for the note, usually empty.
+// neverDeniesBefore reports whether limit l can never deny before limit `by`, which counts all hits
+// of l. also is a suffix for the note, usually empty.
 func neverDeniesBefore(l, by bucket.Limit) (never bool, also string) {
 	same := l.Algorithm == by.Algorithm && l.Window == by.Window
 	switch {
@@ -265,7 +274,8 @@ func (d *parser) checkTemplateLimits() {
 
 const followsTimeZone = "it only applies to fixed_window limits with a day, week or month window"
 
-// lintTimeZone reports limits that an author might expect to follow the policy's time zone, but that do not.
+// lintTimeZone reports limits that an author might expect to follow the policy's time zone, but
+// that do not.
 func (d *parser) lintTimeZone() {
 	follows := func(l transport.Limit) bool { return l.TimeZone != 0 }
 	if d.p.timeZone != 0 && !slices.ContainsFunc(d.p.rules, func(r *rule) bool { return slices.ContainsFunc(r.allLimits(), follows) }) {

@@ -13,9 +13,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file finds limits that callers could evade or would share by accident: those keyed by address, or by values that no gateway has verified.
+// This file finds limits that callers could evade or would share by accident: those keyed by
+// address, or by values that no gateway has verified.
 
-// lintMissingProxies warns if callers are counted by address and trusted_proxies is not set. An explicit `[]` silences it.
+// lintMissingProxies warns if callers are counted by address and trusted_proxies is not set. An
+// explicit `[]` silences it.
 func (d *parser) lintMissingProxies() {
 	for _, r := range d.p.rules {
 		i := slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.ContainsFunc(k, d.p.isNetwork) })
@@ -35,7 +37,8 @@ func (d *parser) lintMissingProxies() {
 	}
 }
 
-// lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them, callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
+// lintPlanHeaders reports headers that select a caller's limits. Unless a gateway sets them,
+// callers choose their own limits. It is a warning if the file says that there is no trusted proxy.
 func (d *parser) lintPlanHeaders() {
 	var reported []string
 	ip := &d.p.identity.ClientIP
@@ -72,7 +75,9 @@ func (r *rule) keyWith(a int) int {
 	return slices.IndexFunc(r.keys, func(k callers.Key) bool { return slices.Contains(k, a) })
 }
 
-// lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request to get a new counter. It does not warn if another rule counts the same requests by a key that cannot be spoofed.
+// lintSpoofableKeys warns, once per attribute, about keys that a caller can change on every request
+// to get a new counter. It does not warn if another rule counts the same requests by a key that
+// cannot be spoofed.
 func (d *parser) lintSpoofableKeys() {
 	var reported []int
 	for _, r := range d.p.rules {
@@ -108,13 +113,16 @@ func (d *parser) unspoofableParts(k callers.Key) callers.Key {
 	return slices.DeleteFunc(slices.Clone(k), d.p.spoofable)
 }
 
-// hasBackstop reports whether another rule counts all requests of r that have key k, under a key that cannot be spoofed.
+// hasBackstop reports whether another rule counts all requests of r that have key k, under a key
+// that cannot be spoofed.
 func (d *parser) hasBackstop(r *rule, k callers.Key) bool {
 	return slices.ContainsFunc(d.p.rules, func(other *rule) bool {
 		if other == r || other.shadow || !covers(other, r) {
 			return false
 		}
-		// The other rule uses the first of its keys whose parts are all present. The parts of k and the address are always present, and the caller chooses which others to send. So no key up to that one may be spoofable.
+		// The other rule uses the first of its keys whose parts are all present. The parts of k and
+		// the address are always present, and the caller chooses which others to send. So no key up
+		// to that one may be spoofable.
 		i := slices.IndexFunc(other.keys, func(o callers.Key) bool {
 			return len(d.unspoofableParts(o)) < len(o) || callers.Subset(slices.DeleteFunc(slices.Clone(o), d.p.isNetwork), k)
 		})
@@ -129,7 +137,8 @@ func (d *parser) onlyInBody(a int) bool {
 	return len(places) > 0 && !slices.ContainsFunc(places, elsewhere)
 }
 
-// lintIntegrations notes features that do not work in integrations that see less than stint proxy. Most forward-auth proxies do not send the request body, and none sends the API's response.
+// lintIntegrations notes features that do not work in integrations that see less than stint proxy.
+// Most forward-auth proxies do not send the request body, and none sends the API's response.
 func (d *parser) lintIntegrations() {
 	const notForwarded = " comes from the request body, which nginx and Caddy do not forward; behind them "
 	for _, r := range d.p.rules {
@@ -170,7 +179,8 @@ func (d *parser) lintIntegrations() {
 	}
 }
 
-// lintKeyCount warns if a request with all attributes present, for which every rule uses its first key, has too many keys. It warns about one rule only, because further warnings would repeat it.
+// lintKeyCount warns if a request with all attributes present, for which every rule uses its first
+// key, has too many keys. It warns about one rule only, because further warnings would repeat it.
 func (d *parser) lintKeyCount() {
 	for _, r := range d.p.rules {
 		var met, dropped []string
@@ -211,7 +221,8 @@ func (d *parser) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 	}
 }
 
-// lintSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a value.
+// lintSpoofableExemptions warns about exemptions that any caller can get by spoofing or omitting a
+// value.
 func (d *parser) lintSpoofableExemptions() {
 	for at, when := range d.Exempt {
 		claimed := func(c *callers.Condition) bool {

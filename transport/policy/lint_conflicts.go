@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file warns about features that conflict. These are not errors, because released versions accept them.
+// This file warns about features that conflict. These are not errors, because released versions
+// accept them.
 
 func (d *parser) lintConflicts() {
 	for _, r := range d.p.rules {

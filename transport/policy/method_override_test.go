@@ -2,7 +2,8 @@ package policy
 
 import "testing"
 
-// An application that honors X-HTTP-Method-Override treats a POST as a DELETE. Both methods count, because the application may also ignore the header.
+// An application that honors X-HTTP-Method-Override treats a POST as a DELETE. Both methods count,
+// because the application may also ignore the header.
 func TestMethodOverride(t *testing.T) {
 	const rules = `name: p
 client_ip: { trusted_proxies: [private] }

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file parses overrides, and applies them to a rule's limits, whether they come from the policy file or from an operator.
+// This file parses overrides, and applies them to a rule's limits, whether they come from the
+// policy file or from an operator.
 
 // Override returns the limit that applies when l overrides a rule's limits. The result inherits the
 // lockout, the renewal day and the unit (`requests` or `distinct`) of the limit that it stands for,
@@ -119,7 +120,9 @@ func withRuleConcurrency(override, rule []transport.Limit) []transport.Limit {
 	return override
 }
 
-// sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*, and 203.0.113.7 before 203.0.113.0/24. Among overrides that do not contain each other, those without a wildcard come first, and then file order decides.
+// sortBySpecificity orders overrides so that the most specific comes first: corp-7 before corp-*,
+// and 203.0.113.7 before 203.0.113.0/24. Among overrides that do not contain each other, those
+// without a wildcard come first, and then file order decides.
 func sortBySpecificity(list []override) []*override {
 	var out []*override
 	for _, withWildcard := range []bool{false, true} {
@@ -192,7 +195,8 @@ func readOverrideKey(d *parser, o *override, key, val *yaml.Node) {
 	}
 }
 
-// lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It is skipped if the file has errors, because a misspelled key would look missing.
+// lintOverrideKey warns about an override that no caller can get, or that any caller can claim. It
+// is skipped if the file has errors, because a misspelled key would look missing.
 func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 	if d.Problems.Err() {
 		return
@@ -211,7 +215,8 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 		d.At(Note, at, "to exempt every request from an address, use exempt: [{ ip: … }]",
 			"this override only applies to callers without %s; all others are counted by that key", d.Callers.KeyText(keys[0]))
 	}
-	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource, not the caller.
+	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource,
+	// not the caller.
 	claimed := func(c *callers.Condition) bool {
 		a := &d.p.identity.Attributes[c.Attribute]
 		return a.Spoofable && !a.Secret && !a.DependsOnPath

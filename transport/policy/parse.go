@@ -78,7 +78,8 @@ func (d *parser) read(src []byte) Problems {
 	return d.Finish()
 }
 
-// policyFields defines the top level of the format. Fields are read in this order, so that definitions precede references.
+// policyFields defines the top level of the format. Fields are read in this order, so that
+// definitions precede references.
 var policyFields = []yamlfile.Field[*parser, *Policy]{
 	yamlfile.TextKey("name", func(d *parser, p *Policy, val *yaml.Node, name string) {
 		p.Name = name
@@ -147,7 +148,8 @@ func (d *parser) rejectManifest(root *yaml.Node) bool {
 	return true
 }
 
-// reindentRules reports rules that are siblings of `rules:` instead of its children. It returns a tree with them moved under it, so that parsing can continue.
+// reindentRules reports rules that are siblings of `rules:` instead of its children. It returns a
+// tree with them moved under it, so that parsing can continue.
 func (d *parser) reindentRules(root *yaml.Node) *yaml.Node {
 	if rules := yamlfile.ValueOf(root, "rules"); rules == nil || !yamlfile.IsNull(rules) {
 		return root

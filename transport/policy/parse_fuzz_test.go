@@ -34,7 +34,8 @@ func seeds(f *testing.F) {
 	}
 }
 
-// For any input, Parse terminates within its memory limit, every problem has a valid position, and parsing twice gives the same policy.
+// For any input, Parse terminates within its memory limit, every problem has a valid position, and
+// parsing twice gives the same policy.
 func FuzzParse(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, src []byte) {

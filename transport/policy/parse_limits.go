@@ -33,7 +33,8 @@ var (
 	blockedCost  = cost.Cost{Hits: 2}
 )
 
-// limitHint returns a hint for an invalid limit that was meant to deny everything, allow everything or count bytes. Otherwise it returns "".
+// limitHint returns a hint for an invalid limit that was meant to deny everything, allow everything
+// or count bytes. Otherwise it returns "".
 func limitHint(limit string) string {
 	count, _, _ := strings.Cut(limit, "/")
 	switch word := strings.ToLower(limit); {
@@ -104,7 +105,8 @@ func (r *rule) applyOptions(limits []transport.Limit, countDenied bool) {
 	}
 }
 
-// checkSharedRules rejects two shared rules that use the same counter, because a request that matches both would be charged twice.
+// checkSharedRules rejects two shared rules that use the same counter, because a request that
+// matches both would be charged twice.
 func (d *parser) checkSharedRules() {
 	shared := slices.DeleteFunc(slices.Clone(d.p.rules), func(r *rule) bool { return !r.shared })
 	for i, r := range shared {
@@ -152,7 +154,8 @@ func readLockout(d *parser, r *rule, key, val *yaml.Node) {
 // distinctWord precedes the attribute whose distinct values a limit counts.
 const distinctWord = "distinct"
 
-// cutDistinct removes the attribute from a limit such as `5/1h distinct email`. attribute is "" if there is none.
+// cutDistinct removes the attribute from a limit such as `5/1h distinct email`. attribute is "" if
+// there is none.
 func cutDistinct(limit string) (rest, attribute string) {
 	words := strings.Fields(limit)
 	at := slices.Index(words, distinctWord) + 1
@@ -162,7 +165,8 @@ func cutDistinct(limit string) (rest, attribute string) {
 	return strings.Join(slices.Delete(slices.Clone(words), at, at+1), " "), words[at]
 }
 
-// readDistinct resolves the attribute whose distinct values a limit counts. A rule can have only one, because its limits are decided in one check.
+// readDistinct resolves the attribute whose distinct values a limit counts. A rule can have only
+// one, because its limits are decided in one check.
 func (d *parser) readDistinct(item *yaml.Node, name string) bool {
 	if name == "" {
 		return d.Errorf(item, "5/1h distinct email", "distinct requires the attribute whose distinct values are counted")

@@ -128,7 +128,9 @@ func (r *rule) keyAt(i int) *yaml.Node {
 	return r.at.keys[i]
 }
 
-// checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard in the policy's default key may be missing if another key follows. One in the rule's own key is required.
+// checkWildcards checks that a rule's patterns define the path wildcards that it uses. A wildcard
+// in the policy's default key may be missing if another key follows. One in the rule's own key is
+// required.
 func (d *parser) checkWildcards(r *rule) {
 	check := func(what string, a int, at *yaml.Node) {
 		sources := d.p.identity.Attributes[a].Sources
@@ -160,7 +162,8 @@ func (d *parser) checkWildcards(r *rule) {
 	}
 }
 
-// checkTotals checks the maximums across rules: patterns in the policy, and the limits and keys of the rules that match every request.
+// checkTotals checks the maximums across rules: patterns in the policy, and the limits and keys of
+// the rules that match every request.
 func (d *parser) checkTotals(key *yaml.Node) {
 	d.checkSharedRules()
 	patterns, limits := len(d.p.exempt), 0

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A plain-text secret is an error, but the command that prints its hash can parse the file. The hash equals that of a request.
+// A plain-text secret is an error, but the command that prints its hash can parse the file. The
+// hash equals that of a request.
 func TestParseInClear(t *testing.T) {
 	const src = `
 name: keys

@@ -82,7 +82,8 @@ func TestPeeksOfACaller(t *testing.T) {
 			t.Errorf("%s:\n     %s\nwant %s", typed, got, want)
 		}
 	}
-	// Text that is not a caller, such as the hash of a long key, is a raw key that any rule may have counted.
+	// Text that is not a caller, such as the hash of a long key, is a raw key that any rule may
+	// have counted.
 	for _, typed := range []string{"account:42", "sha256:1ec1c26b50d5d3c5", "colour=red", "user"} {
 		if got := p.PeeksOf(typed, t0); len(got) != 7 || string(got[0].Key) != typed {
 			t.Errorf("PeeksOf(%s) = %s, want 7 peeks with that key", typed, peeked(p, typed))

@@ -51,9 +51,11 @@ type Plan struct {
 	policy       *Policy
 	lookup       callers.Lookup
 	seesResponse int // 1 if the integration sees responses, else 0; an index into limitSets
-	// applied has an entry for each matching rule: the descriptor's first, then the others in file order, shadow rules last.
+	// applied has an entry for each matching rule: the descriptor's first, then the others in file
+	// order, shadow rules last.
 	applied []contribution
-	// descriptorRule is the rule for the request's descriptor, or nil. It is not applied if replaced is set.
+	// descriptorRule is the rule for the request's descriptor, or nil. It is not applied if
+	// replaced is set.
 	descriptorRule *rule
 	replaced       bool
 	// settlings is parallel to Checks. It is empty without a Job.
@@ -85,7 +87,8 @@ type plannedKey struct {
 // of its keys whose parts are all present. If there is none, the rule is skipped, unless a part was
 // sent but is unreadable; all such requests share a key such as email=?.
 //
-// Shadow rules are planned last and get the remaining capacity. They never displace `otherwise`, a key or a limit of another rule, and never cause an error.
+// Shadow rules are planned last and get the remaining capacity. They never displace `otherwise`, a
+// key or a limit of another rule, and never cause an error.
 //
 // A request that is exempt from the policy has no checks. A request that is exempt from a rule
 // still counts as matched by that rule.
@@ -131,7 +134,8 @@ func (plan *Plan) match(r *Request, now bucket.Instant) error {
 	return moreSevere(plan.buildChecks(), plan.concurrencyErr)
 }
 
-// applyRules applies the rules that match the request. Bit i of matched is set if an enforced rule matches interpretation i of the path. It returns matched with these rules' bits added.
+// applyRules applies the rules that match the request. Bit i of matched is set if an enforced rule
+// matches interpretation i of the path. It returns matched with these rules' bits added.
 func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) uint {
 	l := &plan.lookup
 	otherwise := plan.policy.hasOtherwise
@@ -144,7 +148,8 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 			continue
 		}
 		plan.apply(rule, m, now)
-		// A condition that holds only through a spoofed or unreadable value must not disable `otherwise`.
+		// A condition that holds only through a spoofed or unreadable value must not disable
+		// `otherwise`.
 		if otherwise && !rule.shadow && l.AllHold(rule.when, m, callers.Certainly) {
 			matched |= by
 		}
@@ -161,7 +166,8 @@ func (plan *Plan) applyRules(rules []*rule, matched uint, now bucket.Instant) ui
 	return matched
 }
 
-// RespondAs copies the caller's CORS origin to a plan that combines the checks of several plans. It uses the first plan that has an origin.
+// RespondAs copies the caller's CORS origin to a plan that combines the checks of several plans. It
+// uses the first plan that has an origin.
 func (plan *Plan) RespondAs(plans []*Plan) {
 	plan.origin = ""
 	for _, other := range plans {
@@ -186,7 +192,10 @@ func (plan *Plan) begin(p *Policy, r *Request, seesResponse int) {
 	plan.keyText = plan.keyText[:0]
 }
 
-// matchesAny reports for which interpretations of the path a rule other than `otherwise` applies: bit i of `by` is interpretation i. It sets lookup.Matched to the one that m matched. A normalized interpretation is preferred, because its values are shorter: /items/7;1 and /items/7;2 may both mean 7.
+// matchesAny reports for which interpretations of the path a rule other than `otherwise` applies:
+// bit i of `by` is interpretation i. It sets lookup.Matched to the one that m matched. A normalized
+// interpretation is preferred, because its values are shorter: /items/7;1 and /items/7;2 may both
+// mean 7.
 func (plan *Plan) matchesAny(rule *rule) (m *pattern.Pattern, by uint) {
 	l := &plan.lookup
 	matched := &l.Targets[0]
@@ -239,7 +248,9 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	plan.applied = append(plan.applied, c)
 }
 
-// contribution returns the key under which a rule counts the caller, and the limits after overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless allowUntrusted is set, only readable and trusted keys are used.
+// contribution returns the key under which a rule counts the caller, and the limits after
+// overrides. ok is false if no key is complete. Keys with an unreadable part are tried last. Unless
+// allowUntrusted is set, only readable and trusted keys are used.
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, allowUntrusted bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unreadable := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
@@ -279,7 +290,8 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 	return c, false
 }
 
-// overrideApplies reports whether the key in use has all attributes of an override, with matching values.
+// overrideApplies reports whether the key in use has all attributes of an override, with matching
+// values.
 func (plan *Plan) overrideApplies(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
 		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyHasClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)

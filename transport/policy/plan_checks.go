@@ -15,7 +15,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
-// This file builds a plan's checks from the rules that apply. A check has a single cost, so rules with the same key but different costs get separate checks. Those are sent together and decided all or nothing (transport.Together).
+// This file builds a plan's checks from the rules that apply. A check has a single cost, so rules
+// with the same key but different costs get separate checks. Those are sent together and decided
+// all or nothing (transport.Together).
 
 // Times multiplies the cost of every check by n. Zero turns the checks into peeks, and a negative n
 // into refunds.
@@ -34,7 +36,9 @@ func (plan *Plan) Times(n int64) {
 	}
 }
 
-// dropExcessKeys drops keys beyond MaxKeys. A caller must not evade a rule by sending extra tokens and cookies. So it first drops the keys of shadow rules, which is not an error, and then spoofable keys, starting with the last.
+// dropExcessKeys drops keys beyond MaxKeys. A caller must not evade a rule by sending extra tokens
+// and cookies. So it first drops the keys of shadow rules, which is not an error, and then
+// spoofable keys, starting with the last.
 func dropExcessKeys(keys []plannedKey) (err error) {
 	n := 0
 	for i := range keys {
@@ -72,7 +76,8 @@ func (plan *Plan) buildChecks() error {
 	return err
 }
 
-// combineRules builds the checks for a key that several rules share: one for each cost and settlement. It reports whether limits had to be left out.
+// combineRules builds the checks for a key that several rules share: one for each cost and
+// settlement. It reports whether limits had to be left out.
 func (plan *Plan) combineRules(k int) (cut bool) {
 	plan.dropExcessShadows(k)
 	limits := 0
@@ -151,7 +156,10 @@ func hasBlocked(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Text == Blocked })
 }
 
-// When several rules count a request under the same key, their limits go into one check and must not change afterward. Most requests match one of a few combinations of rules, so combinations are cached. With many overlapping patterns, callers could create any number of them by varying the path, so beyond maxCombinations they are built per request.
+// When several rules count a request under the same key, their limits go into one check and must
+// not change afterward. Most requests match one of a few combinations of rules, so combinations are
+// cached. With many overlapping patterns, callers could create any number of them by varying the
+// path, so beyond maxCombinations they are built per request.
 
 const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 1.6 MB for a policy
 
@@ -159,7 +167,8 @@ const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 
 type contribution struct {
 	rule *rule
 	by   *callers.Alternative
-	// override is an index into rule.sortedOverrides, -1 for the rule's own limits, or -2-COUNT for a quota from the request.
+	// override is an index into rule.sortedOverrides, -1 for the rule's own limits, or -2-COUNT for
+	// a quota from the request.
 	override     int
 	key          int          // index in Plan.keys
 	*combination              // this rule's limits alone
@@ -189,7 +198,8 @@ type combination struct {
 	limits  []transport.Limit
 	mode    transport.Mode
 	onSplit transport.OnSplit
-	// concurrencyErr is set if a concurrency limit was left out because the integration does not see responses, and the rule does not fail open.
+	// concurrencyErr is set if a concurrency limit was left out because the integration does not
+	// see responses, and the rule does not fail open.
 	concurrencyErr error
 	truncated      bool // limits beyond the maximum per check were left out
 }
@@ -223,7 +233,8 @@ func (r *rule) newCombination(limits []transport.Limit) *combination {
 	return &combination{limits: limits, mode: r.mode, onSplit: r.onSplit}
 }
 
-// mergeCombinations concatenates the limits in file order. The result fails closed if any rule does, and has the strictest on_split.
+// mergeCombinations concatenates the limits in file order. The result fails closed if any rule
+// does, and has the strictest on_split.
 func mergeCombinations(of []contribution) *combination {
 	all := &combination{mode: transport.Allow}
 	for _, c := range of {
@@ -238,7 +249,8 @@ func mergeCombinations(of []contribution) *combination {
 	return all
 }
 
-// addKey returns the index of an alternative's key in plan.keys, adding it if it is new. It returns -1 if a part is absent. If unreadable is set, unreadable parts are accepted.
+// addKey returns the index of an alternative's key in plan.keys, adding it if it is new. It returns
+// -1 if a part is absent. If unreadable is set, unreadable parts are accepted.
 func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable bool) int {
 	from, ok := len(plan.keyText), false
 	plan.keyText, ok = plan.lookup.AppendKey(plan.keyText, a, m, unreadable)
@@ -255,7 +267,8 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 	return len(plan.keys) - 1
 }
 
-// distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a value share one hash.
+// distinctValue returns a hash of the value that a `distinct` limit counts. Requests without a
+// value share one hash.
 func (plan *Plan) distinctValue(r *rule, m *pattern.Pattern) bucket.JobID {
 	if len(r.distinct.Parts) == 0 {
 		return 0

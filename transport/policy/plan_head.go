@@ -129,7 +129,8 @@ func recordsDenials(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.CountDenied || l.LocksOut() })
 }
 
-// ClientAddress returns the client's address according to the first policy that trusts the peer as a proxy. If none does, it returns the peer's address.
+// ClientAddress returns the client's address according to the first policy that trusts the peer as
+// a proxy. If none does, it returns the peer's address.
 func ClientAddress(policies []*Policy, r *Request) netip.Addr {
 	for _, p := range policies {
 		if ip, header := p.identity.ClientIP.Find(r); header != "" {

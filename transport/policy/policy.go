@@ -51,7 +51,8 @@ type rule struct {
 	index     int
 	patterns  []pattern.Pattern
 	otherwise bool // `match: otherwise`: for requests that no other rule matches
-	// descriptor has the entries that an Envoy descriptor must match. It is nil for a rule that matches requests.
+	// descriptor has the entries that an Envoy descriptor must match. It is nil for a rule that
+	// matches requests.
 	descriptor []callers.DescriptorPart
 	replaces   []string // rules that do not apply when this one matches
 	envoyName  string   // the limit name reported to Envoy, or ""

@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file writes the rate limit documentation that an API provider publishes. It must not reveal internals: shadow rules, overrides, exempt callers, or the headers that a gateway sets.
+// This file writes the rate limit documentation that an API provider publishes. It must not reveal
+// internals: shadow rules, overrides, exempt callers, or the headers that a gateway sets.
 
 // WriteMarkdown writes the policy's public rate limit documentation as Markdown. It omits shadow
 // rules, overrides, exempt callers and gateway headers.
@@ -293,7 +294,8 @@ func explainLockouts(rules []*rule) (sentences []string) {
 	return sentences
 }
 
-// describeBlocked says which requests are always denied, or returns "". It omits the conditions, because they would tell a blocked caller what to change.
+// describeBlocked says which requests are always denied, or returns "". It omits the conditions,
+// because they would tell a blocked caller what to change.
 func (p *Policy) describeBlocked() string {
 	var requests []string
 	for _, r := range p.rules {

@@ -18,7 +18,8 @@ import (
 // same page.
 var exampleTime = bucket.Instant(time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC).UnixMicro())
 
-// exampleResponse returns the response for a sample caller. An allowed caller has used a quarter of each limit, and a denied one all of the first limit.
+// exampleResponse returns the response for a sample caller. An allowed caller has used a quarter of
+// each limit, and a denied one all of the first limit.
 func (p *Policy) exampleResponse(r *rule, allowed bool) *Answer {
 	plan := new(Plan)
 	var decisions []transport.Decision
@@ -73,7 +74,8 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 	return rules
 }
 
-// headerMeanings describes the headers that carry rate limit values: those of every response, then those of denials.
+// headerMeanings describes the headers that carry rate limit values: those of every response, then
+// those of denials.
 func (p *Policy) headerMeanings() (rows [][]string) {
 	for i, h := range slices.Concat(p.answers.Headers, p.denied.Headers) {
 		when := ""

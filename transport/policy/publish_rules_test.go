@@ -40,7 +40,8 @@ rules:
 	}
 }
 
-// A limit on tokens is not described as counting requests. An example has spent at least its own request.
+// A limit on tokens is not described as counting requests. An example has spent at least its own
+// request.
 func TestPublicPageOfHeadersAboutCosts(t *testing.T) {
 	p := mustParse(t, `name: chat
 key: [ip]

@@ -16,7 +16,8 @@ import (
 //
 //	limits: { from: quota, at_most: 10000/1m, else: 100/1m }
 //
-// `else` is the rule's own limit. It has the same window and algorithm, so the counter carries over when a caller's COUNT changes.
+// `else` is the rule's own limit. It has the same window and algorithm, so the counter carries over
+// when a caller's COUNT changes.
 type quota struct {
 	from   int             // the attribute with the COUNT
 	atMost transport.Limit // `at_most`
@@ -77,7 +78,8 @@ func (d *parser) inheritOptions(other, atMost *transport.Limit) {
 	other.Text = other.Limit.String()
 }
 
-// applyQuota gives a contribution the limit that comes with the request. An untrusted header can only lower it.
+// applyQuota gives a contribution the limit that comes with the request. An untrusted header can
+// only lower it.
 func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 	l, q := &plan.lookup, c.rule.quota
 	text, _, _ := l.Value(q.from, m)
@@ -101,7 +103,8 @@ func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 	c.combination = plan.policy.combinations.get(plan.scratch, func() *combination { return c.rule.newCombination(c.rule.quotaLimits(count)) })
 }
 
-// overridesZeroQuota reports whether an operator's override replaces the rate limit of a caller whose quota is 0.
+// overridesZeroQuota reports whether an operator's override replaces the rate limit of a caller
+// whose quota is 0.
 func (plan *Plan) overridesZeroQuota(c *contribution) bool {
 	if plan.policy.applyOverrides == nil || cost.IsConcurrencyLimit(c.rule.limits[0]) {
 		return false

@@ -15,7 +15,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file implements `quota_page`: a path at which the integration itself returns the caller's usage. Requests for it are not counted.
+// This file implements `quota_page`: a path at which the integration itself returns the caller's
+// usage. Requests for it are not counted.
 
 func readQuotaPage(d *parser, p *Policy, val *yaml.Node, s string) {
 	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?#{} %*") {

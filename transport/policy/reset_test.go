@@ -10,7 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A response is rendered shortly after the decision, and the deciding node's clock may be skewed. The end of a fixed window is still exact to the second in every form, and the same as in `stint policy try`.
+// A response is rendered shortly after the decision, and the deciding node's clock may be skewed.
+// The end of a fixed window is still exact to the second in every form, and the same as in `stint
+// policy try`.
 func TestTheEndOfAFixedWindowIsToldExactly(t *testing.T) {
 	const form = "${reset_unix} ${reset_time}"
 	for _, x := range []struct{ limit, end string }{

@@ -136,7 +136,8 @@ func (p *Policy) HashedKey(key []byte) []byte {
 	return nil
 }
 
-// HashSecret returns a secret as it appears in keys, such as sha256:1ec1c26b50d5d3c5. See [Policy.SetHashKey].
+// HashSecret returns a secret as it appears in keys, such as sha256:1ec1c26b50d5d3c5. See
+// [Policy.SetHashKey].
 func HashSecret(hashKey, secret []byte) string {
 	hash := callers.NewSecretHash(hashKey)
 	return hash.Of(secret)
@@ -164,7 +165,9 @@ func Misspelt(policies []*Policy, text string) string {
 	return ""
 }
 
-// bareValueAttributes returns the attributes that a bare value may belong to: those other than ip that form a key on their own, and all secret ones. Mistaking a secret for another attribute would store it in plain text.
+// bareValueAttributes returns the attributes that a bare value may belong to: those other than ip
+// that form a key on their own, and all secret ones. Mistaking a secret for another attribute would
+// store it in plain text.
 func (p *Policy) bareValueAttributes() (names []string) {
 	for _, rule := range p.rules {
 		for j := range rule.alternatives {
@@ -201,7 +204,8 @@ func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
 	return secret, secret && plan.lookup.HasRow(attribute), plan.lookup.IsInNoRow(attribute)
 }
 
-// assume returns a plan for a hypothetical request that has only the named attributes. See callers.Lookup.Assume.
+// assume returns a plan for a hypothetical request that has only the named attributes. See
+// callers.Lookup.Assume.
 func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Instant) (*Plan, *callers.Assumed) {
 	plan := new(Plan)
 	plan.begin(p, &Request{}, 1)
@@ -209,7 +213,8 @@ func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Inst
 	return plan, plan.lookup.Assume(name, anySource)
 }
 
-// resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys are needed.
+// resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys
+// are needed.
 func (p *Policy) resolveExplicit(text string, now bucket.Instant, complete bool) (n Named, ok bool) {
 	name, ok := p.identity.ParseName(text)
 	if ok {

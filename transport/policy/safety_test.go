@@ -44,7 +44,8 @@ rules:
 	wantPlan(t, p, newRequest(t, "GET /items/7;x=1"), "id=7: item 1/1m")
 	wantPlan(t, p, newRequest(t, "GET /items/7%2F8"), `id="7/8": item 1/1m; `+rest)
 	wantPlan(t, p, newRequest(t, "GET /items/7%2Fpart"), `id="7/part": item 1/1m; ip=192.0.2.1: part 2/1m`)
-	wantPlan(t, p, newRequest(t, "GET /secret/..;/items/7"), "id=7: item 1/1m; "+rest) // `otherwise` cannot be evaded
+	// `otherwise` cannot be evaded
+	wantPlan(t, p, newRequest(t, "GET /secret/..;/items/7"), "id=7: item 1/1m; "+rest)
 	wantPlan(t, p, newRequest(t, "GET /?a;b#c"), rest)
 	// a router that does not resolve `..`
 	wantPlan(t, p, newRequest(t, "GET /secret/../items/7"), "id=7: item 1/1m; "+rest)
@@ -54,7 +55,8 @@ rules:
 	wantPlan(t, p, newRequest(t, "POST /hooks%2F%2e.%2Fstatus"), "ip=192.0.2.1: hooks 1/1m, status 9/1m")
 }
 
-// 2. A value that is sent twice in different forms is absent, so a caller cannot get a new counter for each request.
+//  2. A value that is sent twice in different forms is absent, so a caller cannot get a new counter
+//     for each request.
 func TestSafety02TwiceIsAbsent(t *testing.T) {
 	p := example(t, "xola")
 	for i := range 50 {
@@ -71,7 +73,8 @@ func TestSafety02TwiceIsAbsent(t *testing.T) {
 	}
 }
 
-// 3. An empty value is absent. So is a value in a body that the integration did not see, that cannot be parsed, or that is too large.
+//  3. An empty value is absent. So is a value in a body that the integration did not see, that
+//     cannot be parsed, or that is too large.
 func TestSafety03EmptyIsAbsent(t *testing.T) {
 	p := example(t, "ipto")
 	large := `body {"email":"a@b.c","x":"` + strings.Repeat("x", MaxBody) + `"}`
@@ -89,7 +92,8 @@ func TestSafety03EmptyIsAbsent(t *testing.T) {
 	}
 }
 
-// 4. Callers can spoof a key that no gateway has verified. `check` warns about it, and a rule with key [ip] limits it.
+//  4. Callers can spoof a key that no gateway has verified. `check` warns about it, and a rule with
+//     key [ip] limits it.
 func TestSafety04SpoofedKeys(t *testing.T) {
 	src, _ := Example("ipto")
 	_, ps := Parse("ipto.yaml", src)

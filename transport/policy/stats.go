@@ -51,7 +51,8 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 	})
 }
 
-// eachRule calls f for each rule that counted the request. shadowed is set for a shadow rule that would have denied it.
+// eachRule calls f for each rule that counted the request. shadowed is set for a shadow rule that
+// would have denied it.
 func (plan *Plan) eachRule(decisions []transport.Decision, f func(rule string, shadowed bool)) {
 	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
 		limits := plan.Checks[i].Limits

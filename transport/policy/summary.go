@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file summarizes a policy as a table, because a valid file may still not do what its author intends.
+// This file summarizes a policy as a table, because a valid file may still not do what its author
+// intends.
 
 // WriteCheck writes the output of `stint policy check` for one file: its errors and warnings and,
 // if there are no errors, its summary and notes. p may be nil, as returned by [Parse].

@@ -165,7 +165,8 @@ func TestATableThatIsTooLargeIsRefused(t *testing.T) {
 	}
 }
 
-// A row matches any spelling of its address or hash. A row that can never match is an error, because it may be meant to block.
+// A row matches any spelling of its address or hash. A row that can never match is an error,
+// because it may be meant to block.
 func TestKeysOfTablesAreReadAsPeopleWriteThem(t *testing.T) {
 	byAddress := strings.Replace(withTable, "by: api_key", "by: ip", 1)
 	for _, c := range []struct{ policy, table, request, errorText string }{

@@ -38,7 +38,8 @@ func TestTimeZoneOfAPolicy(t *testing.T) {
 		t.Errorf("at midnight: Retry-After %s", headerOf(a, "Retry-After"))
 	}
 	at("2026-10-01T00:00:00Z")
-	if a := s.admits(5, newRequest(t, "GET /b")); headerOf(a, "Retry-After") != "2674800" { // until 23:00 UTC on the 31st
+	// until 23:00 UTC on the 31st
+	if a := s.admits(5, newRequest(t, "GET /b")); headerOf(a, "Retry-After") != "2674800" {
 		t.Errorf("in a month of 31 days and an hour: Retry-After %s", headerOf(a, "Retry-After"))
 	}
 }

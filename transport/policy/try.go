@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
-// This file implements dry runs: sample requests go through the same code as in an integration, with local counters.
+// This file implements dry runs: sample requests go through the same code as in an integration,
+// with local counters.
 
 // TryOptions describes the sample requests for [Try], [Explain] and [Keys].
 type TryOptions struct {
@@ -93,7 +94,8 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if o.N < 0 || o.N > MaxTry || o.Every < 0 || o.Every > 366*24*time.Hour {
 		return fmt.Errorf("cannot send %d requests at intervals of %v: the maximum is %d requests, at most 366 days apart", o.N, o.Every, MaxTry)
 	}
-	var first, delayed, last, denied triedRequest // delayed is the first queued request, and last the last allowed one
+	// delayed is the first queued request, and last the last allowed one
+	var first, delayed, last, denied triedRequest
 	start := t.node.Now
 	a := &t.Answer
 	sent := 0
@@ -208,7 +210,8 @@ type Trial struct {
 
 const (
 	trialPartitions = 1 << 10
-	// A trial expires the counters of one partition after this many requests. A full sweep then takes 131,072 requests, so most counters of a busy trial are live.
+	// A trial expires the counters of one partition after this many requests. A full sweep then
+	// takes 131,072 requests, so most counters of a busy trial are live.
 	trialExpiresEvery = 1 << 7
 )
 
@@ -238,7 +241,8 @@ func (t *Trial) Ask(r *Request, now time.Time) error {
 	return err
 }
 
-// evaluate plans a request and decides it. seesResponse is ignored for a descriptor, because Envoy's rate limit filter never reports the response.
+// evaluate plans a request and decides it. seesResponse is ignored for a descriptor, because
+// Envoy's rate limit filter never reports the response.
 func (t *Trial) evaluate(r *Request, seesResponse bool) error {
 	t.requests++
 	t.Plan.Job = 0

@@ -58,7 +58,8 @@ func TestUnclearValuesCount(t *testing.T) {
 	}
 }
 
-// Logins with two email addresses share one limit, whatever the first address is. A metric shows them, and an operator can query their key.
+// Logins with two email addresses share one limit, whatever the first address is. A metric shows
+// them, and an operator can query their key.
 func TestUnclearLoginsAreLimited(t *testing.T) {
 	p := mustParse(t, loginPolicy)
 	s := newSession(t, p)

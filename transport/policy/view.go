@@ -9,7 +9,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 )
 
-// Operator commands, the quota page and the customer page all show how a caller's next request would be counted. This file derives that from the code that plans real requests. The plan's lookup tracks which parts of the request are unknown.
+// Operator commands, the quota page and the customer page all show how a caller's next request
+// would be counted. This file derives that from the code that plans real requests. The plan's
+// lookup tracks which parts of the request are unknown.
 
 // Terms says how one rule counts the next request of a caller.
 type Terms struct {

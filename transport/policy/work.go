@@ -13,13 +13,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
-// A request whose cost depends on the response, or that takes a concurrency slot, is a job: its checks reserve before the API sees the request, and settle when it ends. This needs an integration that sees the response. Such an integration:
+// A request whose cost depends on the response, or that takes a concurrency slot, is a job: its
+// checks reserve before the API sees the request, and settle when it ends. This needs an
+// integration that sees the response. Such an integration:
 //
 //  1. sets Plan.Job to a random number, and calls Policy.Plan and transport.Together;
 //  2. calls Plan.Work if the request is allowed;
 //  3. calls Work.Answered when the response starts, and Work.Settle when it ends.
 //
-// A Work keeps the checks as planned, so it settles exactly what was reserved even if the policy has been reloaded.
+// A Work keeps the checks as planned, so it settles exactly what was reserved even if the policy
+// has been reloaded.
 
 // A Work holds the reservations that one allowed request must settle: estimated costs and
 // concurrency slots. It is not safe for concurrent use.
@@ -253,7 +256,8 @@ func (t *reservation) settle(checks []transport.Check, limits []transport.Limit,
 	return checks
 }
 
-// deriveJob returns the n-th job ID derived from job. Two checks of a request may have the same key, and job IDs must be unique per key.
+// deriveJob returns the n-th job ID derived from job. Two checks of a request may have the same
+// key, and job IDs must be unique per key.
 func deriveJob(job bucket.JobID, n int) bucket.JobID {
 	const step = 0x9e3779b97f4a7c15 // odd, so its multiples cycle through all 64-bit values
 	return max(job+bucket.JobID(n)*step, 1)

@@ -81,7 +81,8 @@ func (s *session) wantSpent(rule, want string) {
 	}
 }
 
-// Only failed logins count. One that could exceed the limit is denied before the API sees it, even while others are in flight.
+// Only failed logins count. One that could exceed the limit is denied before the API sees it, even
+// while others are in flight.
 func TestOnlyFailuresCount(t *testing.T) {
 	s := newSession(t, mustParse(t, jobs))
 	login := newRequest(t, "POST /login")
@@ -108,7 +109,8 @@ func TestOnlyFailuresCount(t *testing.T) {
 	}
 }
 
-// The request gives an estimate, and the response the final cost. An API error costs nothing under any limit of the rule.
+// The request gives an estimate, and the response the final cost. An API error costs nothing under
+// any limit of the rule.
 func TestCostFromResponse(t *testing.T) {
 	for _, x := range []struct {
 		request, reserved string
@@ -184,7 +186,8 @@ func TestConcurrencyLimits(t *testing.T) {
 	}
 }
 
-// What depends only on the status is settled when the response starts. Concurrency slots and costs in the body are settled at the end.
+// What depends only on the status is settled when the response starts. Concurrency slots and costs
+// in the body are settled at the end.
 func TestSettlingWhenTheResponseStarts(t *testing.T) {
 	s := newSession(t, mustParse(t, byIP+`
 rules:
@@ -222,7 +225,8 @@ rules:
 	}
 }
 
-// Only concurrency limits are renewed. A client sends each rule's limits separately, and nodes refuse to renew other limits.
+// Only concurrency limits are renewed. A client sends each rule's limits separately, and nodes
+// refuse to renew other limits.
 func TestOnlyConcurrencyLimitsAreRenewed(t *testing.T) {
 	s := newSession(t, mustParse(t, byIP+"\nrules: { exports: { limits: [50/1d, 2 concurrent max=30s] } }\n"))
 	r, _ := s.begin(newRequest(t, "GET /"))
@@ -284,7 +288,8 @@ rules:
 	}
 }
 
-// An integration that does not see responses counts estimates and every outcome. failure_mode decides concurrency limits.
+// An integration that does not see responses counts estimates and every outcome. failure_mode
+// decides concurrency limits.
 func TestIntegrationsWithoutResponses(t *testing.T) {
 	for _, x := range []struct {
 		rule   string

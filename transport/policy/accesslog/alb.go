@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// readALB parses the access logs of the AWS Application Load Balancer, and of the Classic Load Balancer, which have no TYPE.
+// readALB parses the access logs of the AWS Application Load Balancer, and of the Classic Load
+// Balancer, which have no TYPE.
 //
 //	[TYPE] TIME BALANCER CLIENT:PORT TARGET:PORT 3 TIMERS STATUS TARGET'S STATUS RECEIVED SENT "REQUEST" "USER AGENT" …
 func (p *parser) readALB(line string, e *Entry) (err error) {

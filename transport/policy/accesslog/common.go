@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// readCommon parses the common and combined log formats of nginx, Apache, Traefik and others. A virtual host may precede the line, and any fields may follow it.
+// readCommon parses the common and combined log formats of nginx, Apache, Traefik and others. A
+// virtual host may precede the line, and any fields may follow it.
 //
 //	[HOST] CLIENT IDENT USER [TIME] "REQUEST" STATUS SIZE ["REFERER" "USER AGENT" …]
 func (p *parser) readCommon(line string, e *Entry) (err error) {
@@ -47,7 +48,8 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	return nil
 }
 
-// readHead parses the fields before the timestamp. If the second field is an address, the first is a virtual host, which may also be an address. A user name may contain spaces.
+// readHead parses the fields before the timestamp. If the second field is an address, the first is
+// a virtual host, which may also be an address. A user name may contain spaces.
 func (e *Entry) readHead(head string) error {
 	first, rest, _ := strings.Cut(head, " ")
 	if second, behind, ok := strings.Cut(rest, " "); ok && strings.Contains(behind, " ") {

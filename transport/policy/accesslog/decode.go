@@ -11,9 +11,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// This file turns a log file into UTF-8 text. It decompresses gzip and decodes UTF-16, which Windows writes.
+// This file turns a log file into UTF-8 text. It decompresses gzip and decodes UTF-16, which
+// Windows writes.
 
-// unsupportedCompression lists the magic bytes of formats that are not decompressed here, each with a command that can do it.
+// unsupportedCompression lists the magic bytes of formats that are not decompressed here, each with
+// a command that can do it.
 var unsupportedCompression = []struct{ magic, name, command string }{
 	{"\x28\xb5\x2f\xfd", "zstd", "zstdcat"},
 	{"\xfd7zXZ\x00", "xz", "xzcat"},
@@ -24,7 +26,8 @@ var unsupportedCompression = []struct{ magic, name, command string }{
 // maxGzipLayers bounds nested compression, because some files decompress to themselves.
 const maxGzipLayers = 3
 
-// decode returns the text of a stream. It detects the encoding from the first bytes, not from the file name.
+// decode returns the text of a stream. It detects the encoding from the first bytes, not from the
+// file name.
 func decode(r io.Reader) (*bufio.Reader, error) { return decompress(r, maxGzipLayers) }
 
 // decompress is decode with a limit on the remaining layers of gzip.

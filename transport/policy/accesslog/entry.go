@@ -106,7 +106,8 @@ func (e *Entry) setStatus(s string) {
 // setSize parses the response size. An invalid one is 0.
 func (e *Entry) setSize(s string) { e.Size, _ = strconv.ParseInt(s, 10, 64) }
 
-// parseAddress parses an address with or without port and brackets. An absent value or a Unix socket gives the zero Addr and true.
+// parseAddress parses an address with or without port and brackets. An absent value or a Unix
+// socket gives the zero Addr and true.
 func parseAddress(s string) (ip netip.Addr, ok bool) {
 	if isAbsent(s) || s == "unix:" || s == "@" {
 		return netip.Addr{}, true
@@ -122,7 +123,8 @@ func parseAddress(s string) (ip netip.Addr, ok bool) {
 	return ip.Unmap().WithZone(""), err == nil
 }
 
-// setForwarded parses X-Forwarded-For from a proxy that appends its client there and logs it nowhere else.
+// setForwarded parses X-Forwarded-For from a proxy that appends its client there and logs it
+// nowhere else.
 func (e *Entry) setForwarded(list string) {
 	i := strings.LastIndexByte(list, ',')
 	e.Client, _ = parseAddress(strings.TrimSpace(list[i+1:]))

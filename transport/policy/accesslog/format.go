@@ -8,7 +8,8 @@ import (
 	"github.com/valyala/fastjson"
 )
 
-// A format parses one line into an empty entry. Its errors never quote the line, which may contain secrets.
+// A format parses one line into an empty entry. Its errors never quote the line, which may contain
+// secrets.
 type format struct {
 	name string
 	read func(p *parser, line string, e *Entry) error
@@ -86,7 +87,8 @@ func newParser(form Form) (*parser, error) {
 		name, strings.Join(Formats(), ", "))
 }
 
-// read parses a line in any candidate format. If none matches, it returns the error of the format that the line resembles.
+// read parses a line in any candidate format. If none matches, it returns the error of the format
+// that the line resembles.
 func (p *parser) read(line string, e *Entry) error {
 	if !p.exact {
 		line = withoutPrefix(line)

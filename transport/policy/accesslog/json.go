@@ -81,7 +81,8 @@ func jsonText(v *fastjson.Value) string {
 	return ""
 }
 
-// jsonHeader finds a request header. Caddy and others log an object with all headers. Traefik logs request_X-User, and nginx http_x_user, after its variable names.
+// jsonHeader finds a request header. Caddy and others log an object with all headers. Traefik logs
+// request_X-User, and nginx http_x_user, after its variable names.
 func jsonHeader(o *fastjson.Value, name string) []string {
 	for _, path := range [...]string{"request.headers", "headers", "request_headers", "req.headers"} {
 		headers := find(o, path)

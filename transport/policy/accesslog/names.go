@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// A part is one property of a request, with the field names that logs use for it, the most reliable first. A dot selects a field of a nested object.
+// A part is one property of a request, with the field names that logs use for it, the most reliable
+// first. A dot selects a field of a nested object.
 type part struct {
 	names []string
 	last  string // the name found in the previous line, which is tried first

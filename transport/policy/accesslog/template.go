@@ -32,7 +32,8 @@ var (
 	apacheLine = regexp.MustCompile(`(?s)^\s*(?:LogFormat|CustomLog\s+\S+)\s+"((?:[^"\\]|\\.)*)".*$`)
 )
 
-// withoutDirective extracts the format string, whether the user pasted a whole directive or only its argument.
+// withoutDirective extracts the format string, whether the user pasted a whole directive or only
+// its argument.
 func withoutDirective(s string) string {
 	if m := logFormat.FindStringSubmatch(s); m != nil {
 		whole := ""

@@ -31,7 +31,8 @@ func (c *timeCache) parseCommon(s string) (time.Time, error) {
 	return c.read(s, "02/Jan/2006:15:04:05 -0700", "02/Jan/2006:15:04:05.999999999 -0700")
 }
 
-// parseAny parses a timestamp in RFC 3339 (also with a space or without a zone), in the common log format, or as a number. The default zone is UTC.
+// parseAny parses a timestamp in RFC 3339 (also with a space or without a zone), in the common log
+// format, or as a number. The default zone is UTC.
 func (c *timeCache) parseAny(s string) (time.Time, error) {
 	if n, err := strconv.ParseFloat(s, 64); err == nil {
 		return parseUnix(s, n)
@@ -48,7 +49,8 @@ func (c *timeCache) parseAny(s string) (time.Time, error) {
 	)
 }
 
-// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. The magnitude gives the unit, assuming a date from 2001 to 2100.
+// parseUnix parses a Unix time in seconds, milliseconds, microseconds or nanoseconds. The magnitude
+// gives the unit, assuming a date from 2001 to 2100.
 func parseUnix(s string, n float64) (time.Time, error) {
 	if whole, err := strconv.ParseInt(s, 10, 64); err == nil {
 		switch {

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A w3c parses the W3C extended log format of IIS, CloudFront and others. A #Fields: directive names the fields of the lines that follow it.
+// A w3c parses the W3C extended log format of IIS, CloudFront and others. A #Fields: directive
+// names the fields of the lines that follow it.
 //
 //	#Fields: date time c-ip cs-method cs-uri-stem cs-uri-query sc-status cs(User-Agent)
 //	2026-12-20 10:00:05 203.0.113.9 GET /items q=1 200 curl/8
@@ -28,7 +29,8 @@ func newW3C(line string) (f format, ok bool) {
 }
 
 func (w *w3c) read(p *parser, line string, e *Entry) error {
-	// CloudFront separates fields with tabs, and percent-encodes values a second time. IIS separates them with spaces, and writes a space inside a field as +.
+	// CloudFront separates fields with tabs, and percent-encodes values a second time. IIS
+	// separates them with spaces, and writes a space inside a field as +.
 	tabs := strings.IndexByte(line, '\t') >= 0
 	if tabs {
 		e.fields = append(e.fields, strings.Split(line, "\t")...)

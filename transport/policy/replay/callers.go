@@ -30,7 +30,9 @@ const (
 	keptDenied = 10_000
 )
 
-// A sampling selects the callers whose hits are recorded. It starts with all callers, and is halved whenever the memory budget is exhausted. Selection is by key hash, so a caller has either all or none of its requests in the sample.
+// A sampling selects the callers whose hits are recorded. It starts with all callers, and is halved
+// whenever the memory budget is exhausted. Selection is by key hash, so a caller has either all or
+// none of its requests in the sample.
 type sampling struct {
 	budget, used int
 	halvings     uint // the sample is one caller in 2^halvings
@@ -41,7 +43,8 @@ func (s *sampling) ratio() uint64 { return 1 << s.halvings }
 
 func (s *sampling) has(key table.KeyHash) bool { return key.Key>>32&(s.ratio()-1) == 0 }
 
-// find returns the rule's record for a caller. It creates one if the caller is sampled or denied, and otherwise may return nil.
+// find returns the rule's record for a caller. It creates one if the caller is sampled or denied,
+// and otherwise may return nil.
 func (s *sampling) find(of *rule, key table.KeyHash, denied bool) *caller {
 	c := of.callers[key]
 	if c == nil && (denied || s.has(key)) {

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// With little memory the replay keeps a sample. It still estimates the number of callers and their limit, and keeps the most denied callers.
+// With little memory the replay keeps a sample. It still estimates the number of callers and their
+// limit, and keeps the most denied callers.
 func TestSample(t *testing.T) {
 	p, problems := policy.Parse("p.yaml", []byte("name: p\nkey: [ip]\nrules:\n  all: { limits: 20/1h }\n"))
 	if problems.Err() {

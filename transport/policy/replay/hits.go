@@ -8,9 +8,12 @@ import (
 
 // A hitLog records when one caller spent hits, and how many.
 //
-// Each record starts with a varint: the time since the previous record, and two flag bits. Bit 0 means that the time is in seconds, as in most logs, instead of microseconds. Bit 1 means that a second varint follows with the number of hits, which otherwise is 1.
+// Each record starts with a varint: the time since the previous record, and two flag bits. Bit 0
+// means that the time is in seconds, as in most logs, instead of microseconds. Bit 1 means that a
+// second varint follows with the number of hits, which otherwise is 1.
 //
-// A record with 0 hits is an attempt that the API's response refunded. It still needed capacity for one hit.
+// A record with 0 hits is an attempt that the API's response refunded. It still needed capacity for
+// one hit.
 type hitLog struct {
 	total  uint64 // the largest COUNT the caller may need, including one refunded attempt
 	last   bucket.Instant

@@ -11,7 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// This file finds the smallest limits that enough callers would have stayed within. It does not model the algorithms: it replays each caller's hits on real counters, and verifies every limit that it returns.
+// This file finds the smallest limits that enough callers would have stayed within. It does not
+// model the algorithms: it replays each caller's hits on real counters, and verifies every limit
+// that it returns.
 
 // A proposer tries limits on the callers of one rule.
 type proposer struct {
@@ -38,7 +40,8 @@ func propose(callers []*caller, limits []transport.Limit, spare int) []bucket.Li
 	if len(limits) == 1 || p.deniesAtMost(found, spare) {
 		return found
 	}
-	// The limits deny different callers, and too many in total. Allowing each limit an equal share of spare is always safe, so bisect between that and spare.
+	// The limits deny different callers, and too many in total. Allowing each limit an equal share
+	// of spare is always safe, so bisect between that and spare.
 	few, many := spare/len(limits), spare
 	found = p.smallestEach(few)
 	for range maxRounds {
@@ -67,7 +70,10 @@ func (p *proposer) smallestEach(spare int) []bucket.Limit {
 	return found
 }
 
-// smallest searches for the smallest COUNT between low, which denies too many callers, and high, which does not. The peak usage under one candidate gives the next. For windows that is nearly always the result. For a token bucket it is only a lower bound, because a smaller COUNT refills more slowly.
+// smallest searches for the smallest COUNT between low, which denies too many callers, and high,
+// which does not. The peak usage under one candidate gives the next. For windows that is nearly
+// always the result. For a token bucket it is only a lower bound, because a smaller COUNT refills
+// more slowly.
 func (p *proposer) smallest(i, spare int) bucket.Limit {
 	of := p.limits[i].Limit
 	// No limit denies a caller that has fewer hits in the whole log.
@@ -96,7 +102,8 @@ func (p *proposer) smallest(i, spare int) bucket.Limit {
 	}
 }
 
-// peakUsage returns the highest usage under the limit, ignoring the `spare` heaviest callers. ok is false if the limit denies more than `spare` callers.
+// peakUsage returns the highest usage under the limit, ignoring the `spare` heaviest callers. ok is
+// false if the limit denies more than `spare` callers.
 func (p *proposer) peakUsage(i int, l bucket.Limit, spare int) (peak uint64, ok bool) {
 	highest := make(minHeap, 0, spare+1) // the lowest one of them is the result
 	for _, c := range p.callers {
@@ -160,7 +167,8 @@ func (p *proposer) deniesAtMost(limits []bucket.Limit, spare int) bool {
 	return true
 }
 
-// simulate replays one caller's hits under limits, which replace the rule's limits at the given indexes. It returns the peak usage, and whether every hit was allowed.
+// simulate replays one caller's hits under limits, which replace the rule's limits at the given
+// indexes. It returns the peak usage, and whether every hit was allowed.
 func (p *proposer) simulate(c *caller, indexes []int, limits []bucket.Limit) (peak uint64, ok bool) {
 	if p.partition.Len() > 64 { // a small table is fast
 		p.partition.Clear()

@@ -65,7 +65,8 @@ func randomLog(random *rand.Rand, callers, lines int) []line {
 	return log
 }
 
-// A second replay with the proposed limits admits the requested percentile of callers. For a rule with one limit, a COUNT smaller by one does not.
+// A second replay with the proposed limits admits the requested percentile of callers. For a rule
+// with one limit, a COUNT smaller by one does not.
 func TestProposedLimitsAreTheSmallest(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	pool := []string{"3/1s", "10/1m", "100/10m", "1000/1h", "70000/1d", "5/1m fixed_window", "40/month fixed_window", "2/10s token_bucket", "10/1m token_bucket burst=25"}
@@ -154,7 +155,8 @@ func TestOverridesAreNotProposed(t *testing.T) {
 	}
 }
 
-// Given response statuses, a rule counts what it would on a node. A proposal leaves capacity for one attempt after the last that counted.
+// Given response statuses, a rule counts what it would on a node. A proposal leaves capacity for
+// one attempt after the last that counted.
 func TestOutcomes(t *testing.T) {
 	r := replay.New(parse(t, "name: p\nkey: [ip]\nrules:\n  login: { limits: 2/1m, outcomes: 401 }\n"))
 	for i, status := range []int{200, 200, 200, 401, 200, 401, 200, 401} {
@@ -219,7 +221,8 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// A proposal for a distinct limit depends on a caller's distinct values, not on how often it sends each.
+// A proposal for a distinct limit depends on a caller's distinct values, not on how often it sends
+// each.
 func TestProposalForDifferentValues(t *testing.T) {
 	const text = "name: p\nattributes: { email: { query: email } }\nkey: [ip]\nrules:\n  accounts: { limits: 5/1h distinct email }\n"
 	for different, want := range map[int]string{3: "3/1h distinct", 8: "8/1h distinct", 1200: "1000/1h distinct"} {

@@ -17,7 +17,8 @@ import (
 // Name turns a name such as `magic-link` into "magic link".
 func Name(name string) string { return strings.NewReplacer("-", " ", "_", " ").Replace(name) }
 
-// Limit returns a text such as `100 per minute`. values is the noun phrase for what a `distinct` limit counts.
+// Limit returns a text such as `100 per minute`. values is the noun phrase for what a `distinct`
+// limit counts.
 func Limit(l bucket.Limit, values string) string {
 	if l.Unit == bucket.Places {
 		return fmt.Sprintf("%d concurrent", l.Count)

@@ -1,4 +1,5 @@
-// Package document writes a short document of headings, paragraphs, tables, lists and examples as Markdown or HTML. All text is escaped, so it can never become markup.
+// Package document writes a short document of headings, paragraphs, tables, lists and examples as
+// Markdown or HTML. All text is escaped, so it can never become markup.
 package document
 
 import (
@@ -74,7 +75,8 @@ var (
 // WriteHTML writes the document as a standalone HTML page.
 func (d *Document) WriteHTML(w io.Writer) error { return htmlPage.Execute(w, d) }
 
-// WriteMarkdown writes the document as GitHub Flavored Markdown, which GitLab and most site generators also read.
+// WriteMarkdown writes the document as GitHub Flavored Markdown, which GitLab and most site
+// generators also read.
 func (d *Document) WriteMarkdown(w io.Writer) error { return markdownPage.Execute(w, d) }
 
 // codeSpan formats s as inline Markdown code.

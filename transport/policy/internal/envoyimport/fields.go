@@ -12,7 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file accounts for every field of Envoy's own configuration. The import reads it only through the type field, which records what was read. Unread fields are reported at the end, so a field that Envoy adds later is never dropped silently.
+// This file accounts for every field of Envoy's own configuration. The import reads it only through
+// the type field, which records what was read. Unread fields are reported at the end, so a field
+// that Envoy adds later is never dropped silently.
 
 // A document is one file of Envoy's own configuration.
 type document struct {

@@ -24,11 +24,16 @@ import (
 //	      - key: to_number
 //	        rate_limit: { unit: day, requests_per_unit: 5 }
 //
-// Its descriptors form a tree. Each limit becomes a rule with the whole path from the root. So does a leaf without a limit, which exempts what it matches. Descriptor rules are searched in the same order as that tree, so every descriptor gets the same limit.
+// Its descriptors form a tree. Each limit becomes a rule with the whole path from the root. So does
+// a leaf without a limit, which exempts what it matches. Descriptor rules are searched in the same
+// order as that tree, so every descriptor gets the same limit.
 //
-// If Envoy's own configuration is also given, the rules match requests instead. filters.go, routes.go and actions.go read it, fields.go reports what they skip, and requests.go builds the rules.
+// If Envoy's own configuration is also given, the rules match requests instead. filters.go,
+// routes.go and actions.go read it, fields.go reports what they skip, and requests.go builds the
+// rules.
 
-// Envoy converts the configuration of one domain to a policy file, or returns nil if there is an error. The problems list what was not imported. check validates the result.
+// Envoy converts the configuration of one domain to a policy file, or returns nil if there is an
+// error. The problems list what was not imported. check validates the result.
 func Envoy(files []yamlfile.File, check func(policy []byte) yamlfile.Problems) ([]byte, yamlfile.Problems) {
 	im := &envoyImport{named: map[string][]string{}, first: map[string]string{}, taken: map[string]bool{}}
 	var all yamlfile.Problems

@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file builds rules that match requests. It combines the descriptor that Envoy sends for a request with the limit that the rate limit service has for that descriptor.
+// This file builds rules that match requests. It combines the descriptor that Envoy sends for a
+// request with the limit that the rate limit service has for that descriptor.
 //
 //	rate_limits:                                            rules:
 //	  - actions:                                              path-login-remote-address:
@@ -101,7 +102,8 @@ func (im *envoyImport) unimported(rules []*requestRule) (ps yamlfile.Problems) {
 	return ps
 }
 
-// merge adds a rule. If an existing rule differs only in its routes, it adds the routes there, because they share a counter.
+// merge adds a rule. If an existing rule differs only in its routes, it adds the routes there,
+// because they share a counter.
 func merge(rules []*requestRule, r *requestRule) []*requestRule {
 	for _, o := range rules {
 		sameLimit := o.of.file == r.of.file && o.of.line == r.of.line && slices.Equal(o.of.parts, r.of.parts)

@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// Split separates policies from tables. A table is a file that another file refers to. Every other file must be a policy, because a node that skipped one would lack its limits.
+// Split separates policies from tables. A table is a file that another file refers to. Every other
+// file must be a policy, because a node that skipped one would lack its limits.
 func Split(files []yamlfile.File) (policies, tables []yamlfile.File) {
 	var named []string
 	for _, f := range files {
@@ -85,7 +86,8 @@ func Read(paths ...string) (files []yamlfile.File, unread yamlfile.Problems) {
 	return WithTables(files), unread
 }
 
-// readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the system reports.
+// readFile reads at most maxBytes+1 bytes, so that an oversized file is detected whatever size the
+// system reports.
 func readFile(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

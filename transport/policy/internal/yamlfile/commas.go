@@ -7,7 +7,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// In flow style, { } and [ ], a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field named 1000/1h without a value, and `{ limits: 5,000/1h }` has one named 000/1h. This file detects such fields and suggests the intended value.
+// In flow style, { } and [ ], a comma ends a value. So `{ limits: 100/1m, 1000/1h }` has a field
+// named 1000/1h without a value, and `{ limits: 5,000/1h }` has one named 000/1h. This file detects
+// such fields and suggests the intended value.
 
 // listFields are fields whose values can be lists.
 var listFields = []string{
@@ -15,7 +17,8 @@ var listFields = []string{
 	"descriptor", "replaces",
 }
 
-// rejoinValues reports values that a comma has split, and returns the map with them rejoined. names are the map's known fields.
+// rejoinValues reports values that a comma has split, and returns the map with them rejoined. names
+// are the map's known fields.
 func (d *Decoder) rejoinValues(n *yaml.Node, names []string) *yaml.Node {
 	if n.Style&yaml.FlowStyle == 0 {
 		return n
@@ -58,7 +61,8 @@ func (d *Decoder) reportSplitValue(field string, parts []*yaml.Node) *yaml.Node 
 	return list
 }
 
-// JoinNumbers rejoins list items that are one number split at a comma, so that a message can quote the whole limit.
+// JoinNumbers rejoins list items that are one number split at a comma, so that a message can quote
+// the whole limit.
 func (d *Decoder) JoinNumbers(parts []*yaml.Node) (whole []*yaml.Node) {
 	for i, rest := range parts {
 		last := len(whole) - 1
@@ -73,7 +77,8 @@ func (d *Decoder) JoinNumbers(parts []*yaml.Node) (whole []*yaml.Node) {
 	return whole
 }
 
-// isSplitNumber reports whether two values are one number with a thousands separator or a decimal comma.
+// isSplitNumber reports whether two values are one number with a thousands separator or a decimal
+// comma.
 func (d *Decoder) isSplitNumber(a, b *yaml.Node) bool {
 	if a.Kind != yaml.ScalarNode || b.Kind != yaml.ScalarNode || a.Style != 0 || b.Style != 0 || a.Value == "" || len(b.Value) < 3 {
 		return false

@@ -1,6 +1,9 @@
-// Package yamlfile decodes YAML files that people edit. It reports all problems in one pass, each with its position and a suggested fix.
+// Package yamlfile decodes YAML files that people edit. It reports all problems in one pass, each
+// with its position and a suggested fix.
 //
-// The YAML library's own decoding does not give the positions and hints that this needs. So a Decoder walks the library's nodes, guided by tables of fields. It maps each byte of a value to its source position (source.go), and translates syntax errors (syntax.go).
+// The YAML library's own decoding does not give the positions and hints that this needs. So a
+// Decoder walks the library's nodes, guided by tables of fields. It maps each byte of a value to
+// its source position (source.go), and translates syntax errors (syntax.go).
 package yamlfile
 
 import (
@@ -28,7 +31,8 @@ type Decoder struct {
 
 func (d *Decoder) base() *Decoder { return d }
 
-// Open parses src and returns its root node, or nil after reporting why it cannot. what names the kind of file, for messages.
+// Open parses src and returns its root node, or nil after reporting why it cannot. what names the
+// kind of file, for messages.
 func (d *Decoder) Open(src []byte, what string) *yaml.Node {
 	d.source = NewSource("")
 	if len(src) > MaxFile {
@@ -119,7 +123,8 @@ func clip(line string, col int) (part string, shift int) {
 	return string(r[shift:min(shift+maxWidth, len(r))]), shift
 }
 
-// withinLimits reports whether the tree stays within MaxDepth and MaxAliases. If not, it must not be read.
+// withinLimits reports whether the tree stays within MaxDepth and MaxAliases. If not, it must not
+// be read.
 func (d *Decoder) withinLimits(root *yaml.Node) bool {
 	const maxNodes = 4 * MaxFile // more than any file can have without aliases
 	aliases, nodes := 0, 0

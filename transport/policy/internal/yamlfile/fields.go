@@ -9,7 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A Field is one key of a map, with the function that reads its value. Tables of fields define the file format, and the JSON Schema is tested against them.
+// A Field is one key of a map, with the function that reads its value. Tables of fields define the
+// file format, and the JSON Schema is tested against them.
 type Field[D, T any] struct {
 	Name string
 	read func(d D, into T, key, val *yaml.Node)
@@ -45,7 +46,8 @@ func WordKey[D reader, T any, V fmt.Stringer](name string, of func(T) *V, values
 
 type reader interface{ base() *Decoder }
 
-// Fields reads a map in the order of table, and reports unknown and duplicate keys. It returns the key nodes of the fields present.
+// Fields reads a map in the order of table, and reports unknown and duplicate keys. It returns the
+// key nodes of the fields present.
 func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T], into T) map[string]*yaml.Node {
 	d := of.base()
 	seen := make(map[string]*yaml.Node)
@@ -81,7 +83,8 @@ func Fields[D reader, T any](of D, n *yaml.Node, what string, table []Field[D, T
 	return seen
 }
 
-// Entries calls f for each entry of a map, and reports duplicates. kind names an entry in messages; it ends with a space or is empty.
+// Entries calls f for each entry of a map, and reports duplicates. kind names an entry in messages;
+// it ends with a space or is empty.
 func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml.Node)) {
 	if len(n.Content)/2 > MaxItems {
 		d.Errorf(n, "", "%s has %d entries; the maximum is %d", what, len(n.Content)/2, MaxItems)
@@ -103,7 +106,8 @@ func (d *Decoder) Entries(n *yaml.Node, what, kind string, f func(key, val *yaml
 	}
 }
 
-// Items returns the items of a list. Any other node is a list of one. If a hint is given, an empty list is an error.
+// Items returns the items of a list. Any other node is a list of one. If a hint is given, an empty
+// list is an error.
 func (d *Decoder) Items(n *yaml.Node, what string, hint ...string) []*yaml.Node {
 	switch {
 	case n.Kind != yaml.SequenceNode:

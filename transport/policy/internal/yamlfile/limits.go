@@ -6,12 +6,14 @@ const (
 	MaxFile = 1 << 20
 	// MaxRules limits the rules of a policy, because each request is compared with each rule.
 	MaxRules = 1000
-	// MaxPatterns limits the patterns of all rules, for the same reason, and because the linter compares every pair.
+	// MaxPatterns limits the patterns of all rules, for the same reason, and because the linter
+	// compares every pair.
 	MaxPatterns = 4000
 	// MaxRuleLimits limits the limits of a rule or an override, because a check takes all of them
 	// under one lock.
 	MaxRuleLimits = 16
-	// MaxAliases limits how many YAML aliases are followed, including nested ones. Without it, a few hundred bytes could expand to gigabytes.
+	// MaxAliases limits how many YAML aliases are followed, including nested ones. Without it, a
+	// few hundred bytes could expand to gigabytes.
 	MaxAliases = 64
 	// MaxDepth limits how deep the YAML nests. The format needs 7 levels.
 	MaxDepth = 16

@@ -10,9 +10,12 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Files get saved on Windows, or pasted from web pages, chats and word processors. This file decodes UTF-16, and finds characters that only look like YAML syntax. They are rejected outside quotes; inside quotes they may be intended.
+// Files get saved on Windows, or pasted from web pages, chats and word processors. This file
+// decodes UTF-16, and finds characters that only look like YAML syntax. They are rejected outside
+// quotes; inside quotes they may be intended.
 
-// UTF8 converts text to UTF-8 without a byte order mark. Some Windows editors and shells write UTF-16. Any other encoding is returned unchanged.
+// UTF8 converts text to UTF-8 without a byte order mark. Some Windows editors and shells write
+// UTF-16. Any other encoding is returned unchanged.
 func UTF8(text []byte) []byte {
 	if s, found := strings.CutPrefix(string(text[:min(3, len(text))]), "\ufeff"); found && s == "" {
 		return text[3:]
@@ -56,7 +59,8 @@ var ASCIIPunctuation = strings.NewReplacer(
 	"‘", "'", "’", "'", "“", `"`, "”", `"`, "…", "...",
 )
 
-// lookalikeInSyntax matches a lookalike character at a position where it changes how YAML parses the line.
+// lookalikeInSyntax matches a lookalike character at a position where it changes how YAML parses
+// the line.
 var lookalikeInSyntax = regexp.MustCompile(`^[ \t]*(?:- +)*([` + invisibleChars + `])` +
 	`|^[ \t]*(?:- +)*[\w-]+:([` + invisibleChars + `])` +
 	`|[:\[{,-] +([` + TypographicQuotes + `])`)
@@ -80,7 +84,8 @@ func (p *source) fenceHint(n int) string {
 	return "delete it"
 }
 
-// findPasteError returns the first code fence or lookalike character up to line last that may explain a syntax error, or nil.
+// findPasteError returns the first code fence or lookalike character up to line last that may
+// explain a syntax error, or nil.
 func (p *source) findPasteError(last int) *Fault {
 	for n := 1; n <= last; n++ {
 		line := p.Line(n)
@@ -105,7 +110,8 @@ func (p *source) findPasteError(last int) *Fault {
 	return nil
 }
 
-// CheckLookalikes reports lookalike characters in unquoted scalars, and returns false if there are any. It skips response bodies and header values, where they may be intended.
+// CheckLookalikes reports lookalike characters in unquoted scalars, and returns false if there are
+// any. It skips response bodies and header values, where they may be intended.
 func (d *Decoder) CheckLookalikes(n *yaml.Node) bool {
 	ok := true
 	for i, c := range n.Content {

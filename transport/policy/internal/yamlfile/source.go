@@ -10,7 +10,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A source is the text of a file. It maps each byte of a scalar's value to where it was written, so that carets mark the exact text even inside quotes, escapes and block scalars.
+// A source is the text of a file. It maps each byte of a scalar's value to where it was written, so
+// that carets mark the exact text even inside quotes, escapes and block scalars.
 type source struct {
 	src   string // without the byte order mark
 	Lines []int  // the offset at which each line begins
@@ -69,7 +70,8 @@ func (p *source) position(at int) (line, col int) {
 	return line, utf8.RuneCountInString(p.src[p.Lines[line-1]:at]) + 1
 }
 
-// ValueOffsets returns the source offset of each byte of a scalar's value, and of its end. YAML changes only white space and escapes, so all other bytes appear in order.
+// ValueOffsets returns the source offset of each byte of a scalar's value, and of its end. YAML
+// changes only white space and escapes, so all other bytes appear in order.
 func (p *source) ValueOffsets(n *yaml.Node) []int {
 	start := p.Offset(n.Line, n.Column)
 	start += len(properties.FindString(p.src[start:]))

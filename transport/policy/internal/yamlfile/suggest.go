@@ -6,9 +6,13 @@ import (
 	"strings"
 )
 
-// This file suggests a known word for an unknown one. It tries the vocabulary of other limiters, then a known word with the same prefix, and then the smallest edit distance. A prefix outranks the distance: `fixed` is seven edits from fixed_window, but certainly means it.
+// This file suggests a known word for an unknown one. It tries the vocabulary of other limiters,
+// then a known word with the same prefix, and then the smallest edit distance. A prefix outranks
+// the distance: `fixed` is seven edits from fixed_window, but certainly means it.
 
-// synonyms lists our words with their equivalents in other limiters, proxies and frameworks. A foreign word may be listed under several of ours, because only one of those is valid at any position in the file.
+// synonyms lists our words with their equivalents in other limiters, proxies and frameworks. A
+// foreign word may be listed under several of ours, because only one of those is valid at any
+// position in the file.
 var synonyms = []struct{ ours, theirs string }{
 	{"reset_unix", "epoch unix timestamp"},
 	{"reset_time", "timestamp"},
@@ -90,7 +94,8 @@ func DidYouMean(word string, candidates []string) string {
 	return ""
 }
 
-// editDistance returns the number of insertions, deletions, substitutions and adjacent transpositions that turn a into b (optimal string alignment).
+// editDistance returns the number of insertions, deletions, substitutions and adjacent
+// transpositions that turn a into b (optimal string alignment).
 func editDistance(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {

@@ -11,7 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file parses bytes into a tree of YAML nodes. It translates the library's syntax errors, which describe the parser's state, into the likely mistake and its position.
+// This file parses bytes into a tree of YAML nodes. It translates the library's syntax errors,
+// which describe the parser's state, into the likely mistake and its position.
 
 func (p *source) tree() (*yaml.Node, *Fault) {
 	if e := p.badBytes(); e != nil {
@@ -35,7 +36,8 @@ func (p *source) tree() (*yaml.Node, *Fault) {
 	return root, nil
 }
 
-// decode returns the root of the next document. It turns a panic in the library into an error, because a file must never crash a node that reloads it.
+// decode returns the root of the next document. It turns a panic in the library into an error,
+// because a file must never crash a node that reloads it.
 func decode(dec *yaml.Decoder) (root *yaml.Node, err error) {
 	defer func() {
 		if r := recover(); r != nil {

@@ -53,7 +53,8 @@ func Plural(n int, word string) string {
 
 func IsRuleName(s string) bool { return s == strings.ToLower(s) && IsAlnumOr(s, "-") }
 
-// LikelyName suggests a valid name, such as code-search for `Code_Search`, or returns "". If the separator is _, the name must start with a letter.
+// LikelyName suggests a valid name, such as code-search for `Code_Search`, or returns "". If the
+// separator is _, the name must start with a letter.
 func LikelyName(s, between string, maxLen int) string {
 	name := strings.NewReplacer("_", between, " ", between, ".", between, "/", between).Replace(strings.ToLower(strings.TrimSpace(s)))
 	if len(name) > maxLen || !IsRuleName(strings.ReplaceAll(name, "_", "-")) || (between == "_" && name[0] < 'a') {
@@ -91,7 +92,8 @@ func PlainList(texts []string) string {
 	return list
 }
 
-// IsAlnumOr reports whether s is not empty and has only ASCII letters, digits and the characters in marks.
+// IsAlnumOr reports whether s is not empty and has only ASCII letters, digits and the characters in
+// marks.
 func IsAlnumOr(s, marks string) bool {
 	isOther := func(r rune) bool { return r >= utf8.RuneSelf || (!IsAlnum(byte(r)) && !strings.ContainsRune(marks, r)) }
 	return s != "" && !strings.ContainsFunc(s, isOther)
