@@ -273,7 +273,7 @@ func (n *Notifier) HandleRequest(_ peer.Member, q *eventqueue.Request) (eventque
 // peek looks whether keys have room again.
 func (n *Notifier) peek(list []eventqueue.Delivery) {
 	now := time.Now()
-	used, recovered := n.recovered(list)
+	used, recovered := n.peekUsage(list)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i := range list {
@@ -283,7 +283,7 @@ func (n *Notifier) peek(list []eventqueue.Delivery) {
 
 // recovered returns for each notice how much of the limit its key has used, and whether that is less
 // than the lowest mark. It is false where nobody can say. It spends nothing.
-func (n *Notifier) recovered(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
+func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
 	for i := range list {

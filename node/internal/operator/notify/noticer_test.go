@@ -178,11 +178,11 @@ func TestRoomAgain(t *testing.T) {
 		n.node.Check(shopCheck(t, "42"))
 	}
 	list := []eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
-	if used, recovered := n.recovered(list); used[1] != 4 || recovered[0] || !recovered[1] {
+	if used, recovered := n.peekUsage(list); used[1] != 4 || recovered[0] || !recovered[1] {
 		t.Errorf("with 4 of 5 used: %v, %v", used, recovered)
 	}
 	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
-		if _, recovered := n.recovered([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); recovered[0] {
+		if _, recovered := n.peekUsage([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); recovered[0] {
 			t.Errorf("there is room under the limit %q", limit)
 		}
 	}
