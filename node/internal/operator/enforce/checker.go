@@ -15,13 +15,12 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Checker is the node as all doors ask it: without the checks that operators have blocked. It
-// records how often each key is asked for.
+// A Checker wraps the node for all integrations. It applies overrides, denies blocked checks without contacting a holder, and records usage.
 type Checker struct {
 	*node.Node
 	*Directory
 	usage *usage.Recorder
-	// notifier hears of answers that webhooks want to know of.
+	// notifier turns decisions into webhook events.
 	notifier *notify.Notifier
 	denials  *denialLog
 	watchers *BlockWatchers
@@ -83,7 +82,7 @@ func (s Checker) check(r *transport.Request) {
 	}
 }
 
-// decide asks the node, and compares the answers with the marks of webhooks.
+// decide calls the node, and compares the decisions with the webhooks' triggers.
 func (s Checker) decide(r *transport.Request) {
 	if w := s.notifier.Watcher(); w != nil {
 		w.Check(s.Node, r)
@@ -92,8 +91,7 @@ func (s Checker) decide(r *transport.Request) {
 	s.Node.Check(r)
 }
 
-// Denied is transport.Denier's. A block is a denial that needs no holder, so a blocked caller costs
-// other keys nothing.
+// Denied implements transport.Denier. A block is a denial that needs no holder, so a blocked caller spends nothing from the request's other keys.
 func (s Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
 	if denied {
@@ -115,7 +113,7 @@ func (s Checker) knownDenied(r *transport.Request) bool {
 	r.Decisions = r.Decisions[:0]
 	made := false
 	for i := range r.Checks {
-		d := transport.Decision{Outcome: bucket.Outcome{By: -1}, Via: transport.ViaDeniedCache} // not made
+		d := transport.Decision{Outcome: bucket.Outcome{By: -1}, Via: transport.ViaDeniedCache} // not evaluated
 		if b := blocks[i]; b != nil {
 			if denied := s.deny(&r.Checks[i], b); !made {
 				d, made = denied, true
@@ -144,8 +142,7 @@ func (s Checker) match(c *transport.Check) *overrides.Match {
 	return s.forPolicyKey(c.Key[c.Caller:], whole...)
 }
 
-// shownKey returns the key by which operators know the caller of a check. Names that a program puts
-// in front of it are shown as those of a rule.
+// shownKey returns the key by which operators know the caller of a check. A prefix that a client adds is shown as a policy and rule name.
 func shownKey(c *transport.Check) []byte {
 	if c.Limits[0].Policy == "" {
 		return c.Key
@@ -153,8 +150,7 @@ func shownKey(c *transport.Check) []byte {
 	return c.Key[c.Caller:]
 }
 
-// deniedKey returns the key by which operators know whom a denial is for. If another key of the
-// request is blocked, it is that key.
+// deniedKey returns the key to which a denial is attributed. If another key of the request is blocked, that is the one.
 func (s Checker) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
 		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.forPolicyKey(c.Address).BlockAt(now) != nil {
@@ -164,8 +160,7 @@ func (s Checker) deniedKey(c *transport.Check) []byte {
 	return shownKey(c)
 }
 
-// overrideClientChecks does for checks of programs that apply a policy themselves what SetOverrides does for
-// those of this node's policies.
+// overrideClientChecks applies overrides to the checks of clients that evaluate a policy themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
 func (s Checker) overrideClientChecks(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
@@ -174,8 +169,7 @@ func (s Checker) overrideClientChecks(checks []transport.Check) {
 	}
 }
 
-// blocks returns the blocks in force, by check. Nil: none is blocked. Checks that give hits back
-// are never blocked, nor those that tell the cost of admitted work.
+// blocks returns the active block of each check, or nil if no check is blocked. Refunds and settlements of admitted work are never blocked.
 func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.Table.Empty() {
 		return nil
@@ -195,8 +189,7 @@ func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	return blocks
 }
 
-// blockOf returns the block that denies a check, or nil. said has the records of the check's own
-// key. A block of any other key of the request denies it too.
+// blockOf returns the block that denies a check, or nil. match has the records of the check's own key. A block on any other key of the request also denies it.
 func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Time) *overrides.Record {
 	if b := match.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
@@ -204,9 +197,7 @@ func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Ti
 	return s.forPolicyKey(c.Address).BlockAt(now)
 }
 
-// Override gives a check of a policy the limits that operators have set for its key. If the key is
-// blocked and all its limits are in the shadow, the first steps out of it: a block denies all the
-// same.
+// Override applies a key's overrides to a check from a policy. If the key is blocked and has only shadow limits, the first one becomes enforcing, so that the block still denies.
 func (s Checker) Override(c *transport.Check) {
 	if s.Table.Empty() {
 		return
@@ -221,8 +212,7 @@ func (s Checker) Override(c *transport.Check) {
 	}
 }
 
-// applyOverrides replaces the limits of each rule that an override is for. Of the overrides that fit, the
-// most specific one counts.
+// applyOverrides replaces the limits of each rule that has an override. The most specific matching override wins.
 func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
@@ -240,7 +230,7 @@ func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
 	}
 }
 
-// firstRuleLimits returns the limits at the beginning of a list that are of one rule.
+// firstRuleLimits returns the leading limits that belong to the same rule.
 func firstRuleLimits(limits []transport.Limit) []transport.Limit {
 	n := 1
 	for n < len(limits) && sameRule(&limits[n], &limits[0]) {
@@ -251,17 +241,15 @@ func firstRuleLimits(limits []transport.Limit) []transport.Limit {
 
 func overrideOf(l *transport.Limit, match *overrides.Match, now time.Time) *overrides.Limits {
 	if l.Policy == "" {
-		return nil // it came with the request
+		return nil // an inline limit
 	}
 	return match.LimitsAt(l.Policy, l.Rule, now)
 }
 
-// blockedRetry is how long a blocked caller is told to wait at most. The block may be taken back
-// before its time.
+// blockedRetry caps the retry time that a blocked caller gets, because the block may be removed before it expires.
 const blockedRetry = time.Minute
 
-// deny returns the answer to a blocked check, and has webhooks hear of it. The answer names the
-// first limit that may deny.
+// deny returns the decision for a blocked check, and reports it to the webhooks. The decision names the first limit that is not a shadow limit.
 func (s Checker) deny(c *transport.Check, b *overrides.Record) transport.Decision {
 	if w := s.notifier.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)
@@ -275,7 +263,9 @@ func (s Checker) deny(c *transport.Check, b *overrides.Record) transport.Decisio
 		left = min(left, max(time.Until(time.UnixMilli(b.Expires)), time.Millisecond))
 	}
 	d := transport.Decision{Via: transport.ViaDeniedCache, Blocked: true}
-	d.By, d.Limit, d.Reset, d.Retry = by, c.Limits[by].Most(), left, left
+	d.By = by
+	d.Limit = c.Limits[by].Most()
+	d.Reset, d.Retry = left, left
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))
 		for i := range d.Each {

@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A denialLog writes a log line for a few of the denied checks, and says for how many denials each
-// line stands.
+// A denialLog logs a sample of the denied checks. Each line says how many denials it represents.
 type denialLog struct {
 	log      *slog.Logger
 	interval time.Duration // between two lines
@@ -19,7 +18,7 @@ type denialLog struct {
 	next  atomic.Int64 // when the next line may come, in nanoseconds since began
 }
 
-// newDenialLog returns nil if there are to be no lines.
+// newDenialLog returns nil if denials are not logged.
 func newDenialLog(linesPerMinute int, now time.Time, log *slog.Logger) *denialLog {
 	if linesPerMinute <= 0 {
 		return nil
@@ -27,7 +26,7 @@ func newDenialLog(linesPerMinute int, now time.Time, log *slog.Logger) *denialLo
 	return &denialLog{log: log, interval: time.Minute / time.Duration(linesPerMinute), began: now}
 }
 
-// denied takes note of a denial by a limit. Nearly always it only counts.
+// denied counts a denial, and logs it if the interval has passed.
 func (d *denialLog) denied(now time.Time, key []byte, l *transport.Limit, blocked func() bool) {
 	n := d.since.Add(1)
 	at, next := int64(now.Sub(d.began)), d.next.Load()

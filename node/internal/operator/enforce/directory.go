@@ -8,17 +8,14 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Directory finds the overrides and blocks of a key. A key may have a secret in clear, while
-// records have only its hash, so the directory also looks for the key's other spellings. Checks and
-// the operator's views share it. It implements policy.Blocks.
+// A Directory finds the overrides and blocks of a key. A key may contain a secret in plain text, while records have only its hash, so the directory also tries the key's other spellings. Checks and the admin API share it. It implements policy.Blocks.
 type Directory struct {
 	Table    *overrides.Table
 	Policies func() []*policy.Policy
 	HashKey  []byte
 }
 
-// forPolicyKey returns the records for a key that a policy has written, or nil. keys are other names of
-// the same check, which come first.
+// forPolicyKey returns the records for a key that a policy built, or nil. keys are other keys of the same check, and take precedence.
 func (d *Directory) forPolicyKey(key []byte, keys ...[]byte) *overrides.Match {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.Policies() {
@@ -29,7 +26,7 @@ func (d *Directory) forPolicyKey(key []byte, keys ...[]byte) *overrides.Match {
 	return d.Table.Find(keys...)
 }
 
-// ForClientKey is ofRule for a key that a program has written.
+// ForClientKey is like forPolicyKey, for a key that a client or an operator wrote.
 func (d *Directory) ForClientKey(key []byte, keys ...[]byte) *overrides.Match {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.Policies() {
@@ -43,10 +40,10 @@ func (d *Directory) ForClientKey(key []byte, keys ...[]byte) *overrides.Match {
 	return d.Table.Find(keys...)
 }
 
-// anyBlock stands for the blocks of an attribute in the answer to a probe.
+// anyBlock represents all blocks on an attribute in the response to a probe.
 var anyBlock = &overrides.Match{Block: &overrides.Record{Kind: overrides.Block}}
 
-// forProbe answers a program that asks whether an attribute has blocks. See caller.BlockProbe.
+// forProbe tells a client whether an attribute has any blocks. See caller.BlockProbe.
 func (d *Directory) forProbe(attribute []byte) *overrides.Match {
 	isSingle := func(names []string) bool { return len(names) == 1 }
 	if slices.ContainsFunc(d.Table.BlockedAttributes()[string(attribute)], isSingle) {

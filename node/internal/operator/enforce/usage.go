@@ -10,14 +10,13 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// decisionBuffers are for the answers of requests with many checks: the recorder takes many at once
-// quicker.
+// decisionBuffers are for requests with many checks, because the recorder is faster with a batch.
 var decisionBuffers = sync.Pool{New: func() any { return new([128]usage.Decision) }}
 
-// record takes the answers of a request into the usage.
+// record adds the decisions of a request to the usage.
 func (s Checker) record(r *transport.Request) {
 	if len(r.Checks) == 1 {
-		var few [2]usage.Decision // quicker than the pool
+		var few [2]usage.Decision // faster than the pool
 		s.recordIn(few[:0], r)
 		return
 	}
@@ -26,8 +25,7 @@ func (s Checker) record(r *transport.Request) {
 	decisionBuffers.Put(many)
 }
 
-// recordIn records a request. It gathers answers in the memory of an empty list, which has no keys
-// when recordIn returns.
+// recordIn records a request, with the empty list as its buffer. It clears the buffer before it returns, so that the pool retains no keys.
 func (s Checker) recordIn(list []usage.Decision, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -79,7 +77,7 @@ func (s Checker) recordIn(list []usage.Decision, r *transport.Request) {
 	clear(list)
 }
 
-// recordCorrection records what a settlement or a refund has changed of the cost of earlier requests.
+// recordCorrection records how a settlement or a refund changed the cost of earlier requests.
 func (s Checker) recordCorrection(c *transport.Check, d *transport.Decision) {
 	correction, ok := correctionOf(c, d)
 	for k := range c.Limits {
@@ -114,18 +112,15 @@ func countsHits(l transport.Limit) bool { return l.Unit == bucket.Hits }
 
 func sameRule(a, b *transport.Limit) bool { return a.Rule == b.Rule && a.Policy == b.Policy }
 
-// Unrecord is transport.Recorder's.
+// Unrecord implements transport.Recorder.
 func (s Checker) Unrecord(checks []transport.Check) {
 	s.record(&transport.Request{Checks: checks, Decisions: make([]transport.Decision, len(checks)), Undo: true})
 }
 
-// RecordDenial records a request that a door has denied itself, because others wait for their place
-// in front of it.
+// RecordDenial records a request that a door denied itself, because other requests are queued ahead of it.
 func (s Checker) RecordDenial(r *transport.Request) { s.record(r) }
 
-// decidedBy returns the limit that has decided a check, as an index into its limits. If
-// failure_mode or on_full has denied the check, it is the first limit that may deny. It is -1 if
-// the check was not decided, and if it was allowed without a limit.
+// decidedBy returns the index of the limit that decided a check. If failure_mode or on_full denied the check, it is the first limit that is not a shadow limit. It is -1 if the check was not decided, or was allowed without a limit.
 func decidedBy(c *transport.Check, d *transport.Decision) int {
 	if d.By >= 0 && d.By < len(c.Limits) {
 		return d.By

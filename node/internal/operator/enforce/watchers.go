@@ -20,7 +20,7 @@ func (s Checker) Blocks(checks []transport.Check) bool { return s.blocks(checks)
 func (s Checker) WatchBlocks(changed func()) (stop func()) {
 	stop = s.watchers.add(changed)
 	if !s.Table.Empty() {
-		changed() // a block may have come since the request was decided
+		changed() // a block may have been added since the request was decided
 	}
 	return stop
 }
@@ -47,7 +47,7 @@ func (w *BlockWatchers) add(f func()) (remove func()) {
 	}
 }
 
-// Notify has all watchers called soon. It does not block.
+// Notify calls all watchers in the background. Changes in quick succession share one round of calls.
 func (w *BlockWatchers) Notify() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

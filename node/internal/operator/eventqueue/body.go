@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A body is what a webhook gets.
+// A body is the JSON that a webhook receives.
 type body struct {
 	Type      string    `json:"type"`
 	Timestamp time.Time `json:"timestamp"`
@@ -33,7 +33,7 @@ type faultData struct {
 	Text   string `json:"text"`
 }
 
-// The marks that have a type of their own. All others are percentages.
+// bodyTypes maps triggers to event types. All other triggers are percentages.
 var bodyTypes = map[string]string{"denied": "limit.denied", "would-deny": "limit.would-deny", "blocked": "key.blocked", Recovered: "limit.recovered", "node-fault": "node.fault"}
 
 // Body returns the JSON for the webhook.
@@ -55,13 +55,13 @@ func (n *Event) Body() []byte {
 	return marshal(b)
 }
 
-// maxBodyTime is the last time that JSON can have.
+// maxBodyTime is the latest time that encoding/json accepts.
 var maxBodyTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-// bodyTime returns a time of a notice for its body. Another member or a file may have said any number.
+// bodyTime converts Unix milliseconds. It clamps them, because they may come from a peer or a file.
 func bodyTime(ms int64) time.Time { return time.UnixMilli(min(max(ms, 0), maxBodyTime)).UTC() }
 
-// TestBody returns the JSON of a message that only shows that a webhook works.
+// TestBody returns the JSON of a test event.
 func TestBody(now time.Time, policy, node string) []byte {
 	return marshal(body{Type: "test", Timestamp: now.UTC().Truncate(time.Millisecond), Data: map[string]string{"policy": policy, "node": node}})
 }
@@ -69,7 +69,7 @@ func TestBody(now time.Time, policy, node string) []byte {
 func marshal(b body) []byte {
 	text, err := json.Marshal(b)
 	if err != nil {
-		panic(err) // all fields are texts, numbers and times
+		panic(err) // all fields are strings, numbers and times
 	}
 	return text
 }

@@ -11,14 +11,12 @@ type Result uint8
 
 const (
 	Delivered      Result = iota
-	Failed                // to be tried again
-	Gone                  // the webhook wants no more notices
+	Failed                // the delivery will be retried
+	Gone                  // the webhook responded with 410 and wants no more events
 	UnknownWebhook        // no policy of this node has the webhook
 )
 
-// Sent takes in how a delivery ended. pause is how long the webhook wants to be left alone; 0: it
-// did not say. Sent reports whether the notice is given up, and whether the webhook has begun to
-// fail, or takes notices again.
+// Sent records the result of a delivery. pause is the webhook's Retry-After, or 0. Sent reports whether the event was given up, and whether the webhook has started to fail or has recovered.
 func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration) (givenUp, changed bool) {
 	t := m.targets[d.Target]
 	t.sending--
@@ -35,7 +33,7 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 	case Failed:
 		m.Count(d.Policy, "failed", 1)
 		changed = t.failures == 0
-		if !now.Before(t.next) { // others that began at the same time do not count
+		if !now.Before(t.next) { // concurrent deliveries count as one failure
 			t.failures++
 			t.next = now.Add(m.backoff(t.failures))
 		}
@@ -64,19 +62,18 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 	return false, changed
 }
 
-// goneID returns the ID of a notice that no webhook gets. When it is done, the webhook wants no more
-// notices. So the members tell each other that a webhook has ended as they tell what was delivered.
+// goneID returns the ID of a pseudo-event that is done once a webhook has responded with 410. That way, members learn of a disabled webhook as they learn of deliveries.
 func goneID(target string) ID { return (&Event{Target: target}).ID() }
 
-// forever is until when a webhook has ended, unless Reopen is called.
+// forever is how long a webhook stays disabled, unless Reopen is called.
 const forever = math.MaxInt64
 
-// Reopen has webhooks that have ended get notices again.
+// Reopen enables the webhooks that responded with 410.
 func (m *Machine) Reopen() {
 	maps.DeleteFunc(m.done, func(_ ID, d done) bool { return d.until == forever })
 }
 
-// end finishes a notice, and tells the member that is to know.
+// end finishes an event, and announces that to the first two members of its subject.
 func (m *Machine) end(now time.Time, d *Delivery) {
 	m.finish(now, d.ID, d.Until)
 	p := m.ranking.of(d.ID.Subject)
@@ -89,7 +86,7 @@ func (m *Machine) giveUp(now time.Time, d *Delivery) {
 	m.end(now, d)
 }
 
-// Peeked takes in how much of its limit a key has used, and whether it has room again.
+// Peeked records how much of its limit a key has used, and whether it has recovered.
 func (m *Machine) Peeked(now time.Time, d *Delivery, used uint32, hasRecovered bool) {
 	w := m.waiting[d.ID]
 	if w == nil {
@@ -97,7 +94,9 @@ func (m *Machine) Peeked(now time.Time, d *Delivery, used uint32, hasRecovered b
 	}
 	w.peeking = false
 	if hasRecovered {
-		w.next, w.Used, w.RecoveredAt = now, used, now.UnixMilli()
+		w.next = now
+		w.Used = used
+		w.RecoveredAt = now.UnixMilli()
 		return
 	}
 	w.next = now.Add(w.pause)

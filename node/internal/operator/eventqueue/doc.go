@@ -1,23 +1,21 @@
-// Package eventqueue decides which node delivers a notice, and when, so that a webhook gets it once.
+// Package eventqueue decides which node delivers a webhook event, and when, so that the webhook normally receives it once.
 //
-// There is no consensus. Each notice has an ID that all nodes compute alike. For each key, all
-// members are ranked by a hash (rank.go). The first one delivers:
+// There is no consensus. Every node computes the same ID for an event, and ranks the members by rendezvous hashing of its subject (rank.go). The first member delivers, and the second keeps a replica:
 //
-//		a node that sees   the first                     the second
-//		    |---- hand in ---->|                             |
-//		    |                  |---- claim ----------------->|   "do you know that it was delivered? if not, keep a copy"
-//		    |                  |==== webhook                 |
-//		    |                  |---- done ------------------>|
-//		    |---- hand in ---->|                             |   again every few seconds, until the answer is "done"
-//		    |<--- done --------|                             |
+//	any node            first                         second
+//	    |---- forward ---->|                             |
+//	    |                  |---- claim ----------------->|   responds "done", or stores a replica
+//	    |                  |==== webhook                 |
+//	    |                  |---- done ------------------>|
+//	    |---- forward ---->|                             |   repeated until the response is "done"
+//	    |<--- done --------|                             |
 //
-//	  - If the first dies, the second becomes the first, and has a copy or knows that the notice was delivered.
-//	  - If a newcomer becomes the first, the old first is the second, and the newcomer asks it before it delivers.
-//	  - Whenever the first two of a key change, the others tell them what was delivered.
+// When membership changes:
+//   - If the first fails, the second takes over. It has a replica, or knows of the delivery.
+//   - If a new member becomes the first, the old first is the second, and receives the claim.
+//   - Whenever the first two of a subject change, the others tell them what was delivered.
 //
-// So a webhook gets a notice twice only if the first dies after the webhook has answered and before
-// the second has heard of it, or while members do not reach each other. Both copies have the same
-// ID, so the webhook can drop the second one.
+// So an event is delivered twice only if the first fails after the webhook has responded and before the second knows, or during a network partition. Both deliveries have the same ID, so the webhook can deduplicate them.
 //
-// [Machine] is pure: time and messages are arguments. Package noticer has the sockets.
+// [Machine] is pure: time and messages are arguments. Package notify does the I/O.
 package eventqueue

@@ -8,63 +8,64 @@ import (
 	"time"
 )
 
-// Bounds of what a node keeps and does at once.
+// These bound the memory of a node.
 const (
-	maxPerTarget = 1000    // notices that wait for one webhook, and as many that wait until a key has room
-	maxWaiting   = 10_000  // notices that wait in all
-	maxDone      = 100_000 // notices that are known to be delivered
+	maxPerTarget = 1000    // per webhook, separately for recovery events and all others
+	maxWaiting   = 10_000  // pending events in total
+	maxDone      = 100_000 // remembered deliveries
 )
 
-// A Machine decides for one node what it does about notices (doc.go shows the messages between
-// nodes). It has no clock and no network. It is not safe for concurrent use.
+// A Machine is one node's state in the delivery protocol (see the package documentation). It has no clock and no network. It is not safe for concurrent use.
 type Machine struct {
 	self        Member
 	random      *rand.Rand
 	others      []Member  // all other live members
-	stopping    []Member  // those of them that are about to stop, and take no notices
-	leaving     bool      // this node is about to stop
-	ranking     ranking   // of the members that take notices
-	settleUntil time.Time // until then, the others may still be telling this node what they delivered before it came
-	restored    Saved     // what was waiting before a restart, until the node has settled
-	changes     uint64    // grows with everything that a restart must not forget
+	stopping    []Member  // those of them that are shutting down and accept no events
+	leaving     bool      // this node is shutting down
+	ranking     ranking   // of the members that accept events
+	settleUntil time.Time // until then, peers may still announce deliveries from before this node joined
+	restored    Saved     // the events from before a restart, until settleUntil
+	changes     uint64    // increases with every change that must be saved
 	counts      map[string]map[string]uint64
 
 	waiting map[ID]*waiting
 	done    map[ID]done
 	targets map[string]*target
 
-	// By the name of a member:
-	calls       map[string]*Call // the question that it has yet to answer
-	pendingDone map[string][]ID  // notices that were delivered, and it does not know yet
+	// By member name:
+	calls       map[string]*Call // the request that is being built or awaits its response
+	pendingDone map[string][]ID  // deliveries not yet announced to the member
 }
 
-// A waiting notice is not delivered yet, as far as this node knows.
+// A waiting event has not been delivered, as far as this node knows.
 type waiting struct {
 	Delivery
-	next time.Time // when to do the next thing about it
+	next time.Time // when the next step is due
 
-	// Another member must have a copy of the notice: the one that is to deliver it, or if that is
-	// this node, the second one.
-	attempts   int       // how often this node has asked it to take the copy
-	replica    Member    // it has the copy
-	yieldUntil time.Time // it is about to deliver the notice, and this node does not before
+	// One other member must have a replica of the event: the first, or the second if this node is the first.
+	attempts   int       // requests sent to that member
+	replica    Member    // the member that has confirmed its replica
+	yieldUntil time.Time // another member has claimed the event, so this node does not deliver earlier
 
 	// If this node delivers it:
 	sending bool
 	tries   int
 
-	// If the notice says that a key has room again, this node peeks at the key's count until that
-	// is so:
+	// For a recovery event, this node peeks at the key's counter until the key has recovered:
 	peeking bool
 	pause   time.Duration // between two peeks
 }
 
-// resetReplica makes this node look for a member that has a copy.
-func (w *waiting) resetReplica(now time.Time) { w.next, w.attempts, w.replica = now, 0, Member{} }
+// resetReplica makes this node replicate the event again.
+func (w *waiting) resetReplica(now time.Time) {
+	w.next = now
+	w.attempts = 0
+	w.replica = Member{}
+}
 
 type done struct {
-	until   int64     // as in Notice
-	expires time.Time // copies of the notice may be on their way until then
+	until   int64     // as in Event
+	expires time.Time // replicas of the event may still arrive until then
 }
 
 // New returns the machine of a node.
@@ -75,7 +76,7 @@ func New(self Member, random *rand.Rand) *Machine {
 	}
 }
 
-// SetMembers tells which other members are live, sorted by name.
+// SetMembers sets the other live members, sorted by name.
 func (m *Machine) SetMembers(now time.Time, others []Member) {
 	m.others = slices.Clone(others)
 	m.stopping = slices.DeleteFunc(m.stopping, func(o Member) bool { return !slices.Contains(others, o) })
@@ -85,8 +86,7 @@ func (m *Machine) SetMembers(now time.Time, others []Member) {
 	m.rank(now)
 }
 
-// rank finds out which members take notices now. New ones must hear what was delivered, and notices
-// may be for another member to deliver.
+// rank recomputes which members accept events. New members must learn of past deliveries, and pending events may now belong to another member.
 func (m *Machine) rank(now time.Time) {
 	all := slices.DeleteFunc(slices.Clone(m.others), func(o Member) bool { return slices.Contains(m.stopping, o) })
 	if !m.leaving {
@@ -115,17 +115,16 @@ func (m *Machine) rank(now time.Time) {
 	}
 }
 
-// Leave makes this node hand all that it has to the others. It begins no delivery any more.
+// Leave makes this node hand off all its events. It starts no further delivery.
 func (m *Machine) Leave(now time.Time) {
 	m.leaving = true
 	m.rank(now)
 	for _, w := range m.waiting {
-		w.resetReplica(now) // members that have a copy may leave too
+		w.resetReplica(now) // members that have a replica may be leaving too
 	}
 }
 
-// Remaining returns the notices that would be lost with this node, after Leave. busy is true while
-// others may still take them.
+// Remaining returns, after Leave, the events that would be lost with this node. busy is true while peers may still accept them.
 func (m *Machine) Remaining() (rest []Delivery, busy bool) {
 	for _, w := range m.waiting {
 		handed := slices.Contains(m.ranking.members, w.replica)
@@ -137,7 +136,7 @@ func (m *Machine) Remaining() (rest []Delivery, busy bool) {
 	return rest, busy || len(m.pendingDone) > 0
 }
 
-// Add takes in a notice that this node has a reason for, unless it is known.
+// Add queues an event that this node has observed, unless it is already known.
 func (m *Machine) Add(now time.Time, n Event) {
 	id := n.ID()
 	if _, known := m.doneUntil(id, &n); !known && m.waiting[id] == nil && m.enqueue(now, id, n) == nil {
@@ -145,10 +144,7 @@ func (m *Machine) Add(now time.Time, n Event) {
 	}
 }
 
-// doneUntil reports whether a notice was delivered, or comes too early after the one of the window
-// before, which was delivered or waits. A window that slides has no beginning, but the number in
-// the ID changes at fixed times. So a key that stays near its limit could otherwise get two notices
-// in a moment.
+// doneUntil reports whether an event was delivered, or follows the previous window's event too closely. A sliding window has no start, but the number in the ID changes at fixed times. So a key that stays near its limit could otherwise cause two events in quick succession.
 func (m *Machine) doneUntil(id ID, n *Event) (until int64, known bool) {
 	before := ID{id.Subject, id.Window - 1}
 	until = max(m.done[id].until, m.done[before].until)
@@ -158,9 +154,9 @@ func (m *Machine) doneUntil(id ID, n *Event) (until int64, known bool) {
 	return until, until > n.Seen
 }
 
-// enqueue has a notice wait. It returns nil if there is no room.
+// enqueue adds a pending event. It returns nil if the queue is full.
 func (m *Machine) enqueue(now time.Time, id ID, n Event) *waiting {
-	if n.Trigger == Recovered { // a key that stays near its limit for long is to recover once
+	if n.Trigger == Recovered { // a key that stays near its limit for many windows recovers only once
 		if w := m.waiting[ID{id.Subject, id.Window - 1}]; w != nil {
 			m.finish(now, w.ID, w.Until)
 		}
@@ -177,7 +173,7 @@ func (m *Machine) enqueue(now time.Time, id ID, n Event) *waiting {
 	return w
 }
 
-// drop forgets a waiting notice.
+// drop removes a pending event.
 func (m *Machine) drop(id ID) {
 	m.changes++
 	w := m.waiting[id]
@@ -185,16 +181,15 @@ func (m *Machine) drop(id ID) {
 	m.target(w.Target).waiting[w.Trigger == Recovered]--
 }
 
-// finish forbids notices with this ID for reasons that were seen before a time: one was delivered
-// or given up, or it comes too early.
+// finish suppresses the events with this ID that were observed before until. It is called when one was delivered, was given up, or came too early.
 func (m *Machine) finish(now time.Time, id ID, until int64) {
 	w := m.waiting[id]
 	if w != nil && w.Seen >= until {
-		return // the reason of this one came later
+		return // the pending event was observed later
 	}
 	d, known := m.done[id]
 	if !known && len(m.done) >= maxDone {
-		for other := range m.done { // a small chance that a notice comes twice is better than no bound
+		for other := range m.done { // a rare duplicate is better than unbounded memory
 			delete(m.done, other)
 			break
 		}
@@ -207,7 +202,7 @@ func (m *Machine) finish(now time.Time, id ID, until int64) {
 		return
 	}
 	m.drop(id)
-	if w.Below > 0 && w.Trigger != Recovered { // the webhook also wants to hear when the key has room again
+	if w.Below > 0 && w.Trigger != Recovered { // the webhook also wants the recovery event
 		m.Add(now, w.recovery())
 	}
 }
@@ -219,18 +214,17 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// announceDone has a member hear that a notice was delivered.
+// announceDone queues the announcement of a delivery to a member.
 func (m *Machine) announceDone(o Member, id ID) {
 	if o.Name != "" && o != m.self && len(m.pendingDone[o.Name]) < maxDone {
 		m.pendingDone[o.Name] = append(m.pendingDone[o.Name], id)
 	}
 }
 
-// maxCounts bounds the policies that are counted. Operators may push policies with ever new names.
+// maxCounts bounds the policies that are counted, because operators can keep pushing new names.
 const maxCounts = 1000
 
-// Count counts notices of a policy by what became of them: sent, failed (a try), undelivered or
-// dropped.
+// Count adds to a policy's counter for a result: sent, failed (per attempt), undelivered or dropped.
 func (m *Machine) Count(policy, result string, more uint64) {
 	if m.counts[policy] == nil && len(m.counts) >= maxCounts {
 		policy = "other"
@@ -241,8 +235,7 @@ func (m *Machine) Count(policy, result string, more uint64) {
 	m.counts[policy][result] += more
 }
 
-// Counts returns what Count has counted, by policy, and how many notices wait, without those for
-// keys that have no room yet.
+// Counts returns the counters and the number of pending events, by policy. Recovery events that are not yet true do not count as pending.
 func (m *Machine) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	results, waiting = map[string]map[string]uint64{}, map[string]int{}
 	for policy, counts := range m.counts {

@@ -10,45 +10,42 @@ import (
 	"time"
 )
 
-// A Event is what one webhook is told once. Times are Unix milliseconds.
+// An Event is one notification to one webhook. Times are Unix milliseconds.
 type Event struct {
 	Policy  string `json:"policy"`
 	Target  string `json:"target"`         // the hash of the webhook's URL, see TargetOf
-	Trigger string `json:"mark"`           // a word of `at`: 80%, denied, …
-	Rule    string `json:"rule,omitempty"` // of a fault: its cause
-	Key     string `json:"key,omitempty"`  // of a fault: the node's name
+	Trigger string `json:"mark"`           // a value of the policy's `at`: 80%, denied, …
+	Rule    string `json:"rule,omitempty"` // for a node fault, its cause
+	Key     string `json:"key,omitempty"`  // for a node fault, the node's name
 	Limit   string `json:"limit,omitempty"`
-	// Instance tells notices apart that are otherwise equal: two blocks of one key, or two runs of one
-	// node.
+	// Instance distinguishes events that are otherwise equal: two blocks of one key, or two runs of one node.
 	Instance uint64 `json:"case,omitempty"`
 
-	// Window is the number of the limit's window. There is one notice for each.
+	// Window is the number of the limit's window. There is at most one event per window.
 	Window int64 `json:"window,omitempty"`
-	// Seen is when a node saw the reason. Until Until there is no other notice of the same kind.
+	// Seen is when a node observed the trigger. Equal events are suppressed until Until.
 	Seen  int64 `json:"seen"`
 	Until int64 `json:"until"`
-	// RecoveredAt is when a key was found to have room again. 0: it has none, or the notice is about
-	// something else.
+	// RecoveredAt is when the key was found to have recovered. It is 0 before that, and for other triggers.
 	RecoveredAt int64 `json:"room_since,omitempty"`
 
 	Max  uint32 `json:"most,omitempty"` // hits that the limit allows
-	Used uint32 `json:"used,omitempty"` // hits that were spent when the reason was seen
-	// Below is not 0 if another notice is to follow when less than so many percent are used.
+	Used uint32 `json:"used,omitempty"` // hits that were spent at Seen
+	// Below, if not 0, asks for a recovery event once less than this percentage is used.
 	Below int    `json:"below,omitempty"`
-	Text  string `json:"text,omitempty"` // what is wrong with a node
+	Text  string `json:"text,omitempty"` // describes a node fault
 }
 
-// Recovered is the mark of the notice that follows when a key has room again.
+// Recovered is the trigger of the event that follows when a key has capacity again.
 const Recovered = "recovered"
 
-// An ID is the same on all nodes, for the same notice.
+// An ID identifies an event. All nodes compute the same one.
 type ID struct {
 	Subject Subject
 	Window  int64
 }
 
-// A Subject is a hash of all that a notice is about, without its window. The same node delivers the
-// notices of all windows.
+// A Subject is a hash of an event's identity without its window, so that the same node delivers the events of all windows.
 type Subject [16]byte
 
 // ID returns the notice's ID.
@@ -61,8 +58,7 @@ func (n *Event) ID() ID {
 	return ID{Subject(sum[:16]), n.Window}
 }
 
-// TargetOf returns the name that nodes have for a URL. URLs may be secret or long, so nodes do not
-// send them to each other.
+// TargetOf returns the ID of a webhook URL. URLs may be secret or long, so nodes do not exchange them.
 func TargetOf(url string) string {
 	sum := sha256.Sum256([]byte(url))
 	return hex.EncodeToString(sum[:8])
@@ -96,13 +92,13 @@ func (id *ID) UnmarshalText(text []byte) error {
 // window returns the length of the limit's window.
 func (n *Event) window() time.Duration { return time.Duration(n.Until-n.Seen) * time.Millisecond }
 
-// deliverable reports whether the notice is true already.
+// deliverable is false for a recovery event whose key has not recovered yet.
 func (n *Event) deliverable() bool { return n.Trigger != Recovered || n.RecoveredAt > 0 }
 
 // since returns when the notice became true.
 func (n *Event) since() time.Time { return time.UnixMilli(max(n.Seen, n.RecoveredAt)) }
 
-// recovery returns the notice that follows this one.
+// recovery returns the recovery event that follows this one.
 func (n *Event) recovery() Event {
 	r := *n
 	r.Trigger = Recovered

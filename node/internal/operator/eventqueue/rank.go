@@ -6,8 +6,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Member is one run of a node. A node that was restarted has forgotten everything, so it is
-// another member.
+// A Member is one run of a node. A restarted node has lost its state, so it is a different member.
 type Member struct {
 	Name    string
 	StartID uint64
@@ -18,8 +17,7 @@ type pair struct{ first, second Member }
 
 func (p pair) has(m Member) bool { return p.first == m || p.second == m }
 
-// ranking ranks members. Each member has a score for each subject, so another member that comes or
-// goes does not change their order.
+// A ranking orders members by rendezvous hashing. A member that joins or leaves does not change the order of the others.
 type ranking struct {
 	members []Member
 	hashes  []uint64 // of their names

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// Saved is what a node keeps on disk, so that a cluster whose nodes all stop sends each notice once.
+// Saved is what a node stores on disk, so that a restart of the whole cluster neither loses nor repeats events.
 type Saved struct {
 	Format  int     `json:"stint_notices"` // 1
 	SavedMS int64   `json:"saved_ms"`
@@ -23,13 +23,12 @@ type Saved struct {
 	Done    []Done  `json:"done"`
 }
 
-// Changes grows with each change of what Save returns.
+// Changes increases whenever the result of Save changes.
 func (m *Machine) Changes() uint64 { return m.changes }
 
-// Save returns what the node is to know after a restart.
+// Save returns the state to restore after a restart.
 func (m *Machine) Save(now time.Time) Saved {
-	// Until the restored notices are taken back, nobody knows whether the cluster went on without
-	// them. So they keep their date.
+	// Restored events keep their date until they are requeued, because only then is it known whether the cluster kept running.
 	s := Saved{Format: 1, SavedMS: cmp.Or(m.restored.SavedMS, now.UnixMilli()), Waiting: slices.Clone(m.restored.Waiting)}
 	for _, w := range m.waiting {
 		s.Waiting = append(s.Waiting, w.Event)
@@ -40,7 +39,7 @@ func (m *Machine) Save(now time.Time) Saved {
 	return s
 }
 
-// Restore takes in what Save has returned before the node was stopped. It is called first.
+// Restore loads the result of Save. Call it before any other method.
 func (m *Machine) Restore(now time.Time, s Saved) {
 	for _, d := range s.Done {
 		m.finish(now, d.ID, d.Until)
@@ -49,8 +48,7 @@ func (m *Machine) Restore(now time.Time, s Saved) {
 	m.settleUntil = now.Add(restartTime)
 }
 
-// requeueRestored takes in the notices that were waiting when the node was stopped. If the cluster went on
-// for long without this node, the others have delivered them, and may have forgotten that.
+// requeueRestored queues the events that were pending at shutdown. It drops them if the cluster has long been running without this node: the peers have delivered them, and may no longer remember that.
 func (m *Machine) requeueRestored(now time.Time) {
 	saved := time.UnixMilli(m.restored.SavedMS)
 	older := func(o Member) bool { return o.StartID < uint64(saved.UnixNano()) }

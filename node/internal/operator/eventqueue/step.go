@@ -7,32 +7,30 @@ import (
 )
 
 const (
-	// maxBatch bounds the notices of each list in a question, and maxBatchDone the deliveries. A
-	// question is then smaller than peer.MaxQuery.
+	// maxBatch bounds each list of events in a request, and maxBatchDone its list of deliveries. Together they keep a request below peer.MaxQuery.
 	maxBatch     = 100
 	maxBatchDone = 2000
-	// MaxValues is more than the JSON of a question or an answer has: some 20 values for each
-	// notice, and 3 for each delivery.
+	// MaxValues bounds the JSON values in a request or a response: about 20 per event, and 3 per delivery.
 	MaxValues = 20*2*maxBatch + 4*(2*maxBatch+maxBatchDone) + 100
 
-	maxSending = 4  // deliveries to one webhook at a time
+	maxSending = 4  // concurrent deliveries to one webhook
 	maxPeeks   = 50 // peeks that one step begins
 )
 
-// Work is what a node is to do after a step.
+// Work is what the caller must do after a step.
 type Work struct {
 	Calls   []Call
 	Sends   []Delivery // call Sent with the result
-	Peeks   []Delivery // look how much of the limit the key has used, and call Peeked
+	Peeks   []Delivery // peek at the key's counter, and call Peeked
 	GivenUp []GivenUp  // these could not be delivered
 }
 
-// An Call is a question to another member. Call Heard with its answer.
+// A Call is a request to another member. Pass its response to HandleResponse.
 type Call struct {
 	To string
 	Request
-	doneCount int  // how many of m.tell are in Done, or are out of date
-	sent      bool // it has left this node
+	doneCount int  // how many of Machine.pendingDone are in Done, or are obsolete
+	sent      bool // Step has returned it
 }
 
 // A Delivery is a notice with its ID.
@@ -41,7 +39,7 @@ type Delivery struct {
 	Event
 }
 
-// A GivenUp is a notice that is not delivered any more.
+// A GivenUp is an event whose delivery is no longer attempted.
 type GivenUp struct {
 	Delivery
 	Why string
@@ -49,13 +47,13 @@ type GivenUp struct {
 
 // A target is one webhook.
 type target struct {
-	waiting  map[bool]int // its notices; true: those that wait until a key has room
+	waiting  map[bool]int // the number of its pending events, by whether they are recovery events
 	sending  int
-	failures int       // in a row
-	next     time.Time // no delivery before
+	failures int       // consecutive
+	next     time.Time // the earliest time of the next delivery
 }
 
-// ready reports whether a delivery may begin. While a webhook fails it gets one notice at a time.
+// ready reports whether a delivery may start. A failing webhook gets one event at a time.
 func (t *target) ready(now time.Time) bool {
 	if t.failures > 0 {
 		return t.sending == 0 && !now.Before(t.next)
@@ -63,7 +61,7 @@ func (t *target) ready(now time.Time) bool {
 	return t.sending < maxSending
 }
 
-// Step returns what is to be done now. Call it a few times a second, and after each answer.
+// Step returns the work that is due. Call it a few times a second, and after each response.
 func (m *Machine) Step(now time.Time) (work Work) {
 	if m.restored.Format > 0 && !now.Before(m.settleUntil) {
 		m.requeueRestored(now)
@@ -73,7 +71,7 @@ func (m *Machine) Step(now time.Time) (work Work) {
 		switch {
 		case now.Before(w.next) || w.sending || w.peeking:
 		case w.replica != (Member{}) && now.Sub(time.UnixMilli(w.Seen)) > giveUpAfter+2*w.window()+replicaLifetime:
-			m.drop(w.ID) // a copy of something that all others have forgotten
+			m.drop(w.ID) // a replica of an event that no peer remembers
 		case m.mayDeliver(now, w):
 			due = append(due, w)
 		}
@@ -106,7 +104,7 @@ func (m *Machine) Step(now time.Time) (work Work) {
 	return work
 }
 
-// target returns what is known of a webhook.
+// target returns the state of a webhook, and creates it if necessary.
 func (m *Machine) target(name string) *target {
 	t := m.targets[name]
 	if t == nil {
@@ -116,7 +114,7 @@ func (m *Machine) target(name string) *target {
 	return t
 }
 
-// giveUpReason returns why a notice will not be delivered. "": it may be.
+// giveUpReason returns why an event will never be delivered, or "".
 func (m *Machine) giveUpReason(now time.Time, w *waiting) string {
 	if now.Sub(w.since()) > giveUpAfter {
 		return tooOld
@@ -129,8 +127,7 @@ func (m *Machine) giveUpReason(now time.Time, w *waiting) string {
 
 const tooOld = "the event expired"
 
-// mayDeliver reports whether this node is to deliver a notice now. If not, it gives the notice to
-// the member that must have it before.
+// mayDeliver reports whether this node should deliver an event now. If not, it forwards the event to the first member, or claims it at the second.
 func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	p := m.ranking.of(w.ID.Subject)
 	if p.first != m.self {
@@ -155,7 +152,7 @@ func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	return false
 }
 
-// peek begins to look whether a key has room again.
+// peek schedules a test of whether a key has recovered.
 func (m *Machine) peek(now time.Time, w *waiting, work *Work) {
 	if w.pause == 0 {
 		w.pause = min(max(w.window()/10, minPeekInterval), maxPeekInterval)
@@ -165,17 +162,17 @@ func (m *Machine) peek(now time.Time, w *waiting, work *Work) {
 		}
 	}
 	if now.Sub(time.UnixMilli(w.Seen)) > 2*w.window()+maxPeekInterval {
-		m.finish(now, w.ID, w.Until) // a later notice has brought another one like this
+		m.finish(now, w.ID, w.Until) // a later event has queued its own recovery event
 		return
 	}
 	w.peeking = true
 	work.Peeks = append(work.Peeks, w.Delivery)
 }
 
-// removeExpired drops what no copy can refer to any more.
+// removeExpired drops the deliveries that no replica can refer to any more, and idle webhooks.
 func (m *Machine) removeExpired(now time.Time) {
 	seen := 0
-	for id, d := range m.done { // in random order, so all have their turn
+	for id, d := range m.done { // map order is random, so every entry is visited eventually
 		if now.After(d.expires) {
 			delete(m.done, id)
 		}
@@ -191,8 +188,7 @@ func (m *Machine) removeExpired(now time.Time) {
 	}
 }
 
-// callTo returns the question that a member gets with this step. Nil: there is no such member, or it
-// has yet to answer the last one.
+// callTo returns this step's request to a member. It returns nil if there is no such member, or if the previous request still awaits its response.
 func (m *Machine) callTo(member string) *Call {
 	a := m.calls[member]
 	if a == nil && member != "" {
@@ -205,7 +201,7 @@ func (m *Machine) callTo(member string) *Call {
 	return a
 }
 
-// flushDone has the members hear what was delivered.
+// flushDone adds the queued announcements of deliveries to the requests.
 func (m *Machine) flushDone() {
 	for name, ids := range m.pendingDone {
 		a := m.callTo(name)

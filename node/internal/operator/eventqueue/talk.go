@@ -5,32 +5,31 @@ import (
 	"time"
 )
 
-// A Request is what one member tells another, and what it wants to know.
+// A Request is a message from one member to another.
 type Request struct {
-	// Events are for the other member to deliver.
+	// Events are forwarded for the receiver to deliver.
 	Events []Event `json:"notices,omitempty"`
-	// Claims are notices that the sender is about to deliver, unless the answer says that they are
-	// done or busy.
+	// Claims are events that the sender will deliver, unless the response lists them as done or busy.
 	Claims []Event `json:"claims,omitempty"`
-	// Done were delivered.
+	// Done announces finished events.
 	Done []Done `json:"done,omitempty"`
 }
 
-// Done says that a notice was delivered, or given up. Until Until there is no other one.
+// Done says that an event was delivered or given up. Equal events are suppressed until Until.
 type Done struct {
 	ID    ID    `json:"id"`
 	Until int64 `json:"until"`
 }
 
-// A Response answers a Question.
+// A Response is the response to a Request.
 type Response struct {
 	Done []Done `json:"done,omitempty"`
-	Busy []ID   `json:"busy,omitempty"` // the other member is delivering these
-	// Leaving: the other member is about to stop, and has taken nothing.
+	Busy []ID   `json:"busy,omitempty"` // the receiver is delivering these
+	// Leaving says that the receiver is shutting down, and has accepted nothing.
 	Leaving bool `json:"leaving,omitempty"`
 }
 
-// HandleRequest answers another member.
+// HandleRequest responds to another member.
 func (m *Machine) HandleRequest(now time.Time, q *Request) (r Response) {
 	for _, d := range q.Done {
 		m.finish(now, d.ID, d.Until)
@@ -51,7 +50,9 @@ func (m *Machine) HandleRequest(now time.Time, q *Request) (r Response) {
 		}
 		switch {
 		case claimed && w != nil:
-			w.Event, w.yieldUntil, w.next = n, now.Add(yieldTime), now.Add(minForwardInterval)
+			w.Event = n
+			w.yieldUntil = now.Add(yieldTime)
+			w.next = now.Add(minForwardInterval)
 		case w == nil && !m.leaving && !claimed:
 			m.Count(n.Policy, "dropped", 1)
 			r.Done = append(r.Done, Done{id, n.Until})
@@ -61,11 +62,11 @@ func (m *Machine) HandleRequest(now time.Time, q *Request) (r Response) {
 	return r
 }
 
-// HandleResponse takes in what a member has answered. nil: it has not.
+// HandleResponse processes the response to a call. r is nil if the call failed.
 func (m *Machine) HandleResponse(now time.Time, a *Call, r *Response) {
 	delete(m.calls, a.To)
 	if r == nil {
-		return // the timers of the notices ask again
+		return // the events' timers cause a retry
 	}
 	if told := m.pendingDone[a.To]; len(told) > a.doneCount {
 		m.pendingDone[a.To] = told[a.doneCount:]
@@ -90,7 +91,7 @@ func (m *Machine) HandleResponse(now time.Time, a *Call, r *Response) {
 		switch {
 		case w == nil:
 		case slices.Contains(r.Busy, w.ID):
-			w.attempts = 0 // it answers, so this node waits for it
+			w.attempts = 0 // the member responds, so this node keeps waiting for it
 		default:
 			w.replica = to
 			if i < len(a.Claims) {

@@ -3,43 +3,35 @@ package eventqueue
 import "time"
 
 const (
-	// settleTime is how long a node that has met the others delivers nothing. In this time they
-	// tell it what was delivered before.
+	// settleTime is how long a node delivers nothing after it joins. Meanwhile its peers announce earlier deliveries.
 	settleTime = 3 * time.Second
-	// restartTime is the same for a node that was stopped. Nodes that were stopped with it come
-	// back in this time, and tell what they delivered.
+	// restartTime is settleTime for a restarted node. It also gives the nodes that stopped with it time to return.
 	restartTime = 5 * time.Second
 
-	// minForwardInterval is the pause after which a node hands a notice in again, until it hears that it
-	// was delivered. Each next one is twice as long, up to handInMost.
+	// A node forwards an event repeatedly until it learns of the delivery. The interval doubles from minForwardInterval to maxForwardInterval.
 	minForwardInterval = 2 * time.Second
 	maxForwardInterval = 30 * time.Second
 
-	// claimPause is the pause between two claims of a notice, and maxClaims how many may get no
-	// answer. Then the node delivers without a confirmation.
+	// claimPause is the time between two claims of an event. After maxClaims without a response, the node delivers without confirmation.
 	claimPause = time.Second
 	maxClaims  = 15
-	// yieldTime is how long a member that has claimed a notice gets before another one claims it.
+	// yieldTime is how long a claim keeps other members from claiming the same event.
 	yieldTime = 10 * time.Second
 
-	// minBackoff is the pause after a delivery has failed. Each next one is twice as long, up to
-	// retryMost.
+	// The backoff after failed deliveries doubles from minBackoff to maxBackoff.
 	minBackoff = time.Second
 	maxBackoff = time.Minute
-	// giveUpAfter is how old a notice gets.
+	// giveUpAfter is the maximum age of a pending event.
 	giveUpAfter = 24 * time.Hour
-	// unknownWebhookPause is how often a node looks for the webhook in its policies, and maxStrangers how
-	// often it does so in vain. During a rollout only some nodes have a new policy.
+	// An event for a webhook that this node's policies lack is retried a few times, because during a rollout only some nodes have a new policy.
 	unknownWebhookPause    = 5 * time.Second
 	maxUnknownWebhookTries = 12
 
-	// The first peek at a key comes after a tenth of its window, within these bounds. Each pause is
-	// half as long again as the one before.
+	// The first peek at a key comes after a tenth of its window, within these bounds. The interval then grows by half each time.
 	minPeekInterval = time.Second
 	maxPeekInterval = 5 * time.Minute
 
-	// replicaLifetime is how long a node remembers a delivery at least. Members that have copies hear of
-	// it in this time.
+	// replicaLifetime is the minimum time for which a delivery is remembered. Members with a replica learn of the delivery within it.
 	replicaLifetime = 10 * time.Minute
 )
 

@@ -11,13 +11,11 @@ import (
 )
 
 const (
-	// maxResponseBytes is what earlier releases read, less the head of an answer.
+	// maxResponseBytes is the largest message that earlier releases read, minus the header.
 	maxResponseBytes = 1<<20 - 4096
-	// queryTimeout is how long all nodes together may take to answer a person. The admin port gives
-	// up after 30 s.
+	// queryTimeout bounds a query of the whole cluster. The admin port times out after 30 s.
 	queryTimeout = 25 * time.Second
-	// handleTimeout is how long this node may take to answer another one, which waits for two
-	// seconds.
+	// handleTimeout bounds the response to a peer, which waits for two seconds.
 	handleTimeout = 1900 * time.Millisecond
 )
 
@@ -26,7 +24,7 @@ func (h *Service) HandleQueries(server *peer.Server) {
 	server.HandleQuery(peer.QueryHistory, h.handleRequest)
 }
 
-// handleRequest answers another member.
+// handleRequest responds to a peer.
 func (h *Service) handleRequest(_ peer.Member, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), handleTimeout)
 	defer cancel()
@@ -63,7 +61,7 @@ func (h *Service) source(member string) usagehistory.Source {
 	})
 }
 
-// members returns the members that have neither left nor been forgotten.
+// members returns the members that have neither left nor been removed.
 func (h *Service) members() []usagehistory.Member {
 	var list []usagehistory.Member
 	for _, m := range h.config.Node.Gossip().View().Members {

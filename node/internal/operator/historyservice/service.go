@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/saver"
 )
 
-// saveInterval is how often the history is checked for what the disk lacks.
+// saveInterval is how often the history is polled for unsaved changes.
 const saveInterval = 500 * time.Millisecond
 
 // A Service moves what the recorder has counted into the history, and from there to the disk and
@@ -82,7 +82,7 @@ func (h *Service) save(now time.Time, isLast bool) error {
 	return err
 }
 
-// count ends each slice of the recorder by the clock, so that none belongs to two minutes.
+// count rotates the recorder at multiples of usage.SliceTime, so that no slice spans two minutes.
 func (h *Service) count(ctx context.Context, toReplicate, toMaintain chan<- struct{}) {
 	defer close(toReplicate)
 	defer close(toMaintain)
@@ -108,7 +108,7 @@ func (h *Service) count(ctx context.Context, toReplicate, toMaintain chan<- stru
 	}
 }
 
-// HandOver ends the history once nobody asks this node any more, and sends it to the members that stay.
+// HandOver ends the history and sends it to the remaining members. Call it once the node serves no more checks.
 func (h *Service) HandOver(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -120,7 +120,7 @@ func (h *Service) HandOver(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// Stop saves what is new.
+// Stop saves the history for the last time, and closes its file.
 func (h *Service) Stop() { h.saver.Stop(saver.LastWait) }
 
 // Stats returns nil if the history is only in memory.

@@ -20,39 +20,34 @@ import (
 )
 
 const (
-	// syncInterval is how often a node compares its table with another one's, and how often it is
-	// saved at most.
+	// syncInterval is how often a node compares its table with a peer's. It is also the minimum time between two saves.
 	syncInterval = time.Second
-	// backOffAfter is how many comparisons in a row may find tables that differ and change nothing.
-	// Then each next one waits twice as long, up to calmest.
+	// After backOffAfter consecutive syncs that find a difference but change nothing, the interval doubles each time, up to maxSyncInterval.
 	backOffAfter    = 3
 	maxSyncInterval = time.Minute
-	// initialSyncTimeout is how long a node that starts is unready at most because no other member has told
-	// it what operators said.
+	// initialSyncTimeout bounds how long a starting node stays unready while it waits for its first sync.
 	initialSyncTimeout = 3 * time.Second
-	// maxParallelPushes bounds the members that are told at the same time.
+	// maxParallelPushes bounds the peers that are called concurrently.
 	maxParallelPushes = 32
-	// rewriteInterval is when a table that has not changed is saved again. The date in the file must not
-	// grow old: see overrides.Table.Load.
+	// rewriteInterval is how often an unchanged table is saved, so that the file never becomes stale. See overrides.Table.Load.
 	rewriteInterval = 24 * time.Hour
-	// startedTogether is how much earlier than this node another one may have started if all were
-	// stopped.
+	// startedTogether is how much earlier a peer may have started and still count as part of the same restart of the whole cluster.
 	startedTogether = 5 * time.Minute
 )
 
-// Manager keeps a node's table equal to those of others.
+// A Manager applies operators' changes, and keeps the node's table equal to those of its peers. It is safe for concurrent use after Start.
 type Manager struct {
 	table     *overrides.Table
 	directory *enforce.Directory
 	policies  *policyset.Set
 	node      *node.Node
-	// query is the node's Ask.
+	// query sends a query to a peer.
 	query peerjson.Client
 	view  func() *members.View
 	log   *slog.Logger
 
 	path    string       // "": the table is not saved
-	saver   *saver.Saver // nil until start, and without a path
+	saver   *saver.Saver // nil until Start, and without a path
 	unsaved atomic.Bool
 	// synchronized reports that the node has compared its table with a peer's, or has given up.
 	synchronized atomic.Bool
@@ -60,8 +55,7 @@ type Manager struct {
 
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
-	// stale has the records of a file older than 90 days, until it is known whether the cluster went
-	// on without this node.
+	// stale holds the records of a file older than 90 days, until the node knows whether the cluster kept running without it.
 	stale []json.RawMessage
 }
 
@@ -104,9 +98,11 @@ func New(c Config) (*Manager, error) {
 	return s, nil
 }
 
-// Start begins to save the table, until stop. The node is there now.
+// Start connects the manager to its node, and saves the table in the background until Stop.
 func (s *Manager) Start(n *node.Node) {
-	s.node, s.query, s.view = n, n.Ask, n.Gossip().View
+	s.node = n
+	s.query = n.Ask
+	s.view = n.Gossip().View
 	if s.path != "" {
 		s.saver = saver.Start("overrides and blocks", syncInterval, func(now time.Time, last bool) error {
 			return s.save(now, last)
@@ -120,7 +116,7 @@ func (s *Manager) Stop() { s.saver.Stop(saver.LastWait) }
 // Table returns the node's table.
 func (s *Manager) Table() *overrides.Table { return s.table }
 
-// LivePeers returns the other members that are there.
+// LivePeers returns the names of the other live members.
 func (s *Manager) LivePeers() []string { return s.membersThat(members.Member.Live) }
 
 func (s *Manager) membersThat(is func(members.Member) bool) (names []string) {
@@ -133,7 +129,7 @@ func (s *Manager) membersThat(is func(members.Member) bool) (names []string) {
 	return names
 }
 
-// applyAccepted logs what was news, and applies pushed policies.
+// applyAccepted logs the records that a merge accepted, and activates pushed policies.
 func (s *Manager) applyAccepted(accepted []overrides.Record, from string) {
 	if len(accepted) > 0 {
 		defer s.policies.Follow(s.table.Policies)
@@ -154,7 +150,13 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	if r.Removed {
 		what += " removed"
 	}
-	for _, a := range [][2]string{{"policy", r.Policy}, {"rule", r.Rule}, {"limits", strings.Join(r.Limits, ", ")}, {"author", r.Author}, {"reason", r.Reason}} {
+	for _, a := range [][2]string{
+		{"policy", r.Policy},
+		{"rule", r.Rule},
+		{"limits", strings.Join(r.Limits, ", ")},
+		{"author", r.Author},
+		{"reason", r.Reason},
+	} {
 		if a[1] != "" {
 			args = append(args, a[0], a[1])
 		}
@@ -168,8 +170,7 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	s.log.Info("operator: "+what, append(args, more...)...)
 }
 
-// Put takes in what an operator says, and tells all members. It returns once those that answer have
-// it. The others hear of it by comparing.
+// Put stores an operator's change and sends it to all members. It returns once those that respond have it. The others get it with their next sync.
 func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
@@ -181,13 +182,13 @@ func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error
 	if err := json.Unmarshal(raw, &stored); err != nil {
 		return result, err
 	}
-	r.Push = stored.Push // pushed policies have their number now
+	r.Push = stored.Push // the table numbers the pushes
 	result.Push = r.Push
 	s.logRecord(&r, "from", "this node")
 	before := s.policies.Names()
 	s.policies.Follow(s.table.Policies)
 	result.Refused = refusedChecks(before, s.policies.Names())
-	// A member that gossip takes for dead may only have stood still, and still answer its callers.
+	// A member that gossip has declared dead may only have stalled, and still serve its clients.
 	others := s.membersThat(func(m members.Member) bool { return m.Live() || m.State == members.Dead })
 	replies, errs := make([]overrides.Response, len(others)), make([]error, len(others))
 	wait.All(len(others), maxParallelPushes, func(i int) { replies[i], errs[i] = s.call(others[i], overrides.Push(raw)) })
@@ -222,8 +223,7 @@ func (s *Manager) Page(after string, limit int) (overrides.Page, error) {
 // OfKey returns the active overrides and blocks that have exactly this key.
 func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
 
-// Find returns what is said of a key and of its groups, the most exact first. blocked is the block
-// that denies it, or nil.
+// Find returns the active records of a key and of its groups, the most specific first. blocked is the block that denies the key, or nil.
 func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
 	all := s.directory.ForClientKey([]byte(key))

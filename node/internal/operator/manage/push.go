@@ -18,38 +18,35 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// An operator pushes policies to all nodes through one of them:
+// A policy push has two phases:
 //
-//	stint policy push ─► a node ── can you use these files? ──► every other member      one that cannot: nothing changes anywhere
-//	                            ── the record with all files ─► every other member      each applies them before it answers
+//	stint policy push ─► a node ── trial: can you load these files? ─► each peer   one rejection cancels the push
+//	                            ── the record with all files ────────► each peer   applies them before it responds
 //
-// A member that is away meets the record when it is back, as it hears of overrides and blocks. If
-// it cannot use the files, it goes on with the policies that it has.
+// A member that was down gets the record with its next sync, like overrides and blocks. If it cannot load the files, it keeps its active policies.
 
 const (
-	// trialTimeout is how long a member may be silent before a push is refused for it. After a crash,
-	// gossip takes 4 to 6 s to call the member dead.
+	// trialTimeout is how long a member may fail to respond before the push is rejected. After a crash, gossip takes 4 to 6 s to declare the member dead.
 	trialTimeout = 8 * time.Second
-	// trialRetryInterval is the time between two questions to a silent member.
+	// trialRetryInterval is the time between two trials at an unresponsive member.
 	trialRetryInterval = 200 * time.Millisecond
-	// runningTimeout is how long other members may take to say which policies they apply.
+	// runningTimeout is how long peers may take to report their active policies.
 	runningTimeout = 500 * time.Millisecond
-	// maxRunningQueries bounds the members that are asked for it at a time.
+	// maxRunningQueries bounds the peers that one call of RunningAt queries.
 	maxRunningQueries = 100
-	// maxTrialValues is more than the JSON of a trial or its answer has.
+	// maxTrialValues bounds the JSON values in a trial and in its response.
 	maxTrialValues = 1000
 )
 
-// A trial asks a member whether it can use some files. Without files it asks which policies the
-// member applies.
+// A trial asks a member whether it can load some files. Without files, it only asks which policies are active.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
 }
 
-// A trialResponse answers a trial.
+// A trialResponse is the response to a trial.
 type trialResponse struct {
 	overrides.Running
-	// Rejection says why the member cannot use the files. "": it can.
+	// Rejection says why the member cannot load the files. It is empty if it can.
 	Rejection string `json:"no,omitempty"`
 	// Large says that the member reads pushes up to overrides.MaxPolicies.
 	Large bool `json:"large,omitempty"`
@@ -93,7 +90,8 @@ func (c *trialCache) result(files overrides.Files, try func([]overrides.File) er
 	}
 	err := try(files)
 	if time.Since(began) >= slowTrial {
-		c.sum, c.err, c.until = sum, err, time.Now().Add(trialTimeout)
+		c.sum, c.err = sum, err
+		c.until = time.Now().Add(trialTimeout)
 	}
 	return err
 }
@@ -121,7 +119,7 @@ func (s *Manager) PushPolicies(ctx context.Context, r overrides.Record) (result 
 	return result, err
 }
 
-// tryAtPeers returns a overrides.RefusedError if a live member cannot use some files.
+// tryAtPeers returns an overrides.RefusedError if a live member cannot load the files.
 func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	others := s.LivePeers()
 	if len(others) == 0 {
@@ -153,8 +151,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	return nil
 }
 
-// tryAt returns why a member cannot use some files. "": it can, or it is gone. With large, the
-// member must also be of a release that reads large pushes.
+// tryAt returns why a member cannot load the files, or "" if it can or is gone. With large, the member's release must also accept large pushes.
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
 	answered := wait.Until(ctx, trialRetryInterval, func() bool {
 		var a trialResponse
@@ -171,7 +168,7 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 			return true
 		}
 		m, listed := s.view().Get(member)
-		// its process has ended, and gossip may not have noticed yet
+		// A refused connection means that the process has exited, which gossip may not know yet.
 		return !listed || !m.Live() || errors.Is(err, syscall.ECONNREFUSED)
 	})
 	if !answered {
@@ -180,7 +177,7 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 	return why
 }
 
-// refusedChecks says which checks are refused since these policies are in force. "": none.
+// refusedChecks describes the checks that are rejected after the active policies changed from before to now. It returns "" if there are none.
 func refusedChecks(before, now []string) string {
 	if len(before) == 1 && len(now) > 1 {
 		return fmt.Sprintf("there are now %d policies: checks that do not name one are rejected", len(now))
@@ -192,15 +189,13 @@ func refusedChecks(before, now []string) string {
 	return "checks that name the policy " + strings.Join(gone, " or ") + " are now rejected"
 }
 
-// Policies returns what operators have said last about all policies: pushed files, or their
-// removal. Nil: nothing.
+// Policies returns the record of the last push or of its removal, or nil.
 func (s *Manager) Policies() *overrides.Record { return s.table.Policies() }
 
-// Running says which policies this node applies.
+// Running says which policies are active on this node.
 func (s *Manager) Running() overrides.Running { return s.policies.Running() }
 
-// RunningAt asks other members which policies they apply. Those that do not answer at once are left
-// out.
+// RunningAt queries the active policies of other members. It omits those that do not respond in time.
 func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]overrides.Running {
 	names := s.LivePeers()
 	members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(names, name) })

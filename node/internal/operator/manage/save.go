@@ -7,9 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// finishStartup is called when this node knows what the others know, is alone, or has waited for long
-// enough. What an old file has counts if the whole cluster was stopped: nobody can have removed
-// anything since. Else the others have what is still in force.
+// finishStartup is called after the initial sync, or its timeout. The records of a stale file are used only if the whole cluster was stopped, because then nobody can have removed one. Otherwise the peers have all that are still active.
 func (s *Manager) finishStartup(began time.Time) {
 	s.saving.Lock()
 	old := s.stale
@@ -36,7 +34,7 @@ func (s *Manager) clusterKeptRunning(began time.Time) bool {
 	})
 }
 
-// save writes the table to disk if it has changed, or if the file grows old.
+// save writes the table to disk if it has changed, or if the file is due for a rewrite.
 func (s *Manager) save(now time.Time, last bool) error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
@@ -65,7 +63,7 @@ func (s *Manager) save(now time.Time, last bool) error {
 	return nil
 }
 
-// renewFile gives the file today's date, now that the table is known to be the cluster's.
+// renewFile schedules a save, which updates the file's date. Call it once the table is known to equal the cluster's.
 func (s *Manager) renewFile() {
 	s.saving.Lock()
 	defer s.saving.Unlock()

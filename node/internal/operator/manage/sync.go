@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Run compares the table with those of others, until the node is stopped.
+// Run synchronizes the table with the peers' and prunes it, until running ends. The node is not ready before the initial sync.
 func (s *Manager) Run(running context.Context) {
 	began := time.Now()
 	startup, cancel := context.WithTimeout(running, initialSyncTimeout)
@@ -55,8 +55,7 @@ func (s *Manager) Run(running context.Context) {
 	}
 }
 
-// initialSync reports whether this node knows what operators have said: it has compared its table with
-// that of another member, or is alone.
+// initialSync tries to sync once. It reports whether the table is now up to date, which it also is on a node without peers.
 func (s *Manager) initialSync() bool {
 	if len(s.LivePeers()) == 0 {
 		return s.node.Phase() != node.Starting
@@ -65,8 +64,7 @@ func (s *Manager) initialSync() bool {
 	return err == nil && (changed || !differed)
 }
 
-// syncWithPeer makes the table equal to that of one other member, unless all say that theirs are equal
-// already. One comparison moves what fits some messages, so there are more until nothing moves.
+// syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same checksum. One round transfers only a few messages, so it repeats until nothing changes.
 func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	others := slices.DeleteFunc(s.LivePeers(), s.node.SaysTheSame)
 	if len(others) == 0 {
@@ -74,7 +72,7 @@ func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	}
 	with := others[rand.IntN(len(others))]
 	for {
-		taken := 0 // by the other member
+		taken := 0 // records that the peer accepted
 		accepted, differs, err := s.table.Sync(time.Now(), func(q overrides.Request) (overrides.Response, error) {
 			r, err := s.call(with, q)
 			taken += r.Accepted
@@ -93,7 +91,7 @@ func (s *Manager) call(member string, q overrides.Request) (r overrides.Response
 	return r, s.query.Query(context.Background(), member, peer.QuerySteering, q, &r, peerjson.MaxValues)
 }
 
-// handleRequest answers another member.
+// handleRequest responds to a peer's sync or push.
 func (s *Manager) handleRequest(from peer.Member, q *overrides.Request) (overrides.Response, error) {
 	r, accepted, err := s.table.HandleRequest(time.Now(), q)
 	s.applyAccepted(accepted, from.Name)

@@ -14,13 +14,12 @@ import (
 )
 
 const (
-	// testTimeout is how long all tests may take, so that the operator gets an answer. testsAtOnce
-	// bounds the connections.
+	// testTimeout bounds all tests together, so that the operator gets a response. maxParallelTests bounds the connections.
 	testTimeout      = 8 * time.Second
 	maxParallelTests = 32
 )
 
-// Test sends a message to each webhook of the policies, once.
+// Test sends one test event to each webhook of the active policies.
 func (n *Notifier) Test(ctx context.Context) []admin.NoticeTest {
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// checkSecrets warns of files that cannot be used, before the first notice needs them.
+// checkSecrets warns of unusable secret files before the first event needs them.
 func (n *Notifier) checkSecrets(all []*policy.Policy) {
 	for _, p := range all {
 		for _, to := range p.Notify() {
@@ -24,7 +24,7 @@ func (n *Notifier) checkSecrets(all []*policy.Policy) {
 	}
 }
 
-// deliver sends a notice once.
+// deliver makes one attempt to send an event.
 func (n *Notifier) deliver(d eventqueue.Delivery) {
 	result, why := eventqueue.UnknownWebhook, "no policy on this node has this webhook"
 	busy := &webhook.BusyError{}
@@ -59,7 +59,7 @@ func (n *Notifier) deliver(d eventqueue.Delivery) {
 	n.stepSoon()
 }
 
-// find returns the webhook of a notice; nil: the policy has it no more, or not yet.
+// find returns the webhook of an event, or nil if no active policy has it.
 func (n *Notifier) find(d *eventqueue.Delivery) *policy.Notification {
 	for _, p := range n.c.Policies.All() {
 		if p.Name != d.Policy {
@@ -74,7 +74,7 @@ func (n *Notifier) find(d *eventqueue.Delivery) *policy.Notification {
 	return nil
 }
 
-// hostOf returns as much of a notice's webhook as may be shown.
+// hostOf returns the part of an event's webhook URL that is safe to log.
 func (n *Notifier) hostOf(d *eventqueue.Delivery) string {
 	if to := n.find(d); to != nil {
 		return webhook.Host(to.URL)
@@ -82,7 +82,7 @@ func (n *Notifier) hostOf(d *eventqueue.Delivery) string {
 	return "?"
 }
 
-// giveUp writes down a notice that could not be delivered.
+// giveUp appends an undeliverable event to the dead-letter file, or logs it if there is none.
 func (n *Notifier) giveUp(d *eventqueue.Delivery, why string) {
 	log := n.c.Log.With("policy", d.Policy, "webhook", n.hostOf(d), "why", why)
 	if n.undelivered == nil {

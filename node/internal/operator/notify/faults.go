@@ -9,24 +9,22 @@ import (
 )
 
 const (
-	// missingAfter is how long a member is dead before the webhooks hear of it. A restart takes less.
+	// missingAfter is how long a member must be dead to cause an event. A restart takes less.
 	missingAfter = 10 * time.Second
-	// unreadyAfter is how long a node is not ready before they hear of it.
+	// unreadyAfter is how long a node must be unready to cause an event.
 	unreadyAfter = time.Minute
 )
 
-// missing is the cause of the fault that a member does not answer.
+// missing is the cause of the fault for an unresponsive member.
 const missing = "missing"
 
-// faults notices what is wrong with this node, and which members are missing. It is pure. The zero
-// value has seen nothing.
+// faults tracks how long this node has been unready, and which members are missing. It is pure, and its zero value is ready to use.
 type faults struct {
 	live  map[string]uint64       // start IDs of members that this node has seen alive, by name
 	since map[[2]string]time.Time // when a fault was first seen, by node and cause
 }
 
-// poll returns all faults that have lasted for so long that people want to know. Each names its
-// node, the run of the node, the cause and a text.
+// poll returns the faults that have lasted long enough to report. Each has its node, the node's start ID, a cause and a text.
 func (f *faults) poll(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Event) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
 	add := func(x eventqueue.Event, after time.Duration) {
@@ -45,7 +43,7 @@ func (f *faults) poll(now time.Time, v *members.View, obstacles []node.Obstacle)
 		case m.Name == v.Self:
 		case m.Live():
 			live[m.Name] = m.StartID
-		case m.State == members.Dead && seen: // it said no goodbye, and nobody has given it up
+		case m.State == members.Dead && seen: // it neither left gracefully nor was removed
 			live[m.Name] = startID
 			add(eventqueue.Event{Key: m.Name, Instance: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
 		}

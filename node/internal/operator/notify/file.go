@@ -7,13 +7,12 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// With Config.Data a node keeps on disk which notices wait and which were delivered. Without that,
-// a cluster that is stopped whole would forget the first, and send the second again.
+// With Config.Data, a node saves which events are pending and which were delivered. Otherwise a restart of the whole cluster would lose the former and repeat the latter.
 
-// saveInterval is how often that is written at most.
+// saveInterval is the minimum time between two saves.
 const saveInterval = time.Second
 
-// restore reads what the node knew before it was stopped.
+// restore loads the state from before the last shutdown.
 func (n *Notifier) restore(path string) {
 	n.path = path
 	saved, err := eventqueue.Read(path)
@@ -32,14 +31,14 @@ func (n *Notifier) restore(path string) {
 	}
 }
 
-// Saved returns what the node is to know after a restart.
+// Saved returns the state to restore after a restart.
 func (n *Notifier) Saved(now time.Time) eventqueue.Saved {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.machine.Save(now)
 }
 
-// save writes what has changed since the last time.
+// save writes the file if the state has changed.
 func (n *Notifier) save(now time.Time, _ bool) error {
 	n.mu.Lock()
 	changes := n.machine.Changes()

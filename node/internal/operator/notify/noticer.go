@@ -1,14 +1,13 @@
-// Package notify tells webhooks of what happens to keys and nodes. Package notices decides which
-// member does what. This one has the clock, the sockets and the file.
+// Package notify sends webhook events about keys and nodes. Package eventqueue decides which member delivers an event; this package has the clock, the sockets and the file.
 //
-//	sightings.go  compares the answers to checks with the marks of webhooks
-//	faults.go     notices what is wrong with nodes
-//	noticer.go    the loop: it asks other members, and looks whether keys have room again
-//	deliver.go    sends a notice, or gives it up
-//	file.go       keeps notices over a restart
-//	admin.go      what operators ask for: tests and counters
+//	watcher.go   compares decisions with the webhooks' triggers
+//	faults.go    detects node faults
+//	notifier.go  the loop: calls peers, and peeks whether keys have recovered
+//	deliver.go   sends an event, or gives it up
+//	file.go      keeps events across a restart
+//	admin.go     test events and counters for operators
 //
-// Like package admin it stands on top of package node, which does not know of it.
+// Like package admin, it imports package node, which does not know of it.
 package notify
 
 import (
@@ -37,23 +36,21 @@ import (
 )
 
 const (
-	// stepInterval is how often the noticer looks at what was seen.
+	// stepInterval is how often the notifier processes new observations.
 	stepInterval = 250 * time.Millisecond
-	// faultPollInterval is how often it looks for faults.
+	// faultPollInterval is how often it polls for node faults.
 	faultPollInterval = time.Second
-	// maxHandoffWait is how long a node that stops waits for the answers of webhooks, and for members
-	// that take its notices. It is never more than a quarter of the time that is left: counts are
-	// more important.
+	// maxHandoffWait bounds how long a stopping node waits for webhooks to respond and for peers to accept its events. The wait is also limited to a quarter of the remaining time, because the handoff of counters matters more.
 	maxHandoffWait = 2 * time.Second
 )
 
 // A Config says for which node a Noticer works.
 type Config struct {
 	Self     eventqueue.Member
-	Data     string // the directory for its files; "": it has none
+	Data     string // the data directory; if it is empty, nothing is saved
 	Private  bool   // webhooks may have private addresses
 	Policies *policyset.Set
-	// CertificateWarning returns a sentence if the node's certificate ends soon, or "".
+	// CertificateWarning returns a sentence if the node's certificate expires soon, or "".
 	CertificateWarning func(now time.Time) string
 	Log                *slog.Logger
 }
@@ -71,23 +68,23 @@ type Notifier struct {
 	node           Node
 	view           func() *members.View
 	sender         *webhook.Sender
-	undelivered    *webhook.Undelivered // nil: there is no directory for it
-	undeliveredLog rate.Sometimes       // for the log, which names the file of undelivered notices
-	path           string               // of the file of notices; "": they are not saved
-	saver          *saver.Saver         // nil until start, and without a path
-	written        uint64               // the changes of the machine that are in the file; only the saver uses it
+	undelivered    *webhook.Undelivered // nil without Config.Data
+	undeliveredLog rate.Sometimes       // limits the log lines that name the dead-letter file
+	path           string               // of the saved state; empty without Config.Data
+	saver          *saver.Saver         // nil until Start, and without a path
+	written        uint64               // Machine.Changes at the last save; only the saver uses it
 
 	watch atomic.Pointer[Watcher]
 
 	// Only run uses these.
-	lastPolicies []*policy.Policy // that watch was made of
-	lastView     *members.View    // that the machine knows
+	lastPolicies []*policy.Policy // from which watch was built
+	lastView     *members.View    // last passed to the machine
 
 	mu      sync.Mutex // protects the following fields
 	machine *eventqueue.Machine
 	faults  faults
 
-	wake    chan struct{} // has a value when a step is due at once
+	wake    chan struct{} // signals that a step is due immediately
 	tasks   sync.WaitGroup
 	sending context.Context // of tasks
 	cancel  context.CancelFunc
@@ -110,7 +107,7 @@ func New(c Config) *Notifier {
 	return n
 }
 
-// Start begins to look. view has the members.
+// Start starts the notifier's loop. view returns the current members.
 func (n *Notifier) Start(of Node, view func() *members.View) {
 	n.node, n.view = of, view
 	n.refresh()
@@ -120,7 +117,7 @@ func (n *Notifier) Start(of Node, view func() *members.View) {
 	}
 }
 
-// Watcher returns what is to see the answers to checks. Nil: no policy has webhooks for its keys.
+// Watcher returns the observer of decisions, or nil if no policy has a webhook for key events.
 func (n *Notifier) Watcher() *Watcher { return n.watch.Load() }
 
 func (n *Notifier) run() {
@@ -145,7 +142,7 @@ func (n *Notifier) run() {
 	}
 }
 
-// refresh takes in which policies and members there are now.
+// refresh picks up changes of the policies and of the membership.
 func (n *Notifier) refresh() {
 	if all := n.c.Policies.All(); !slices.Equal(all, n.lastPolicies) || n.lastPolicies == nil {
 		n.lastPolicies = slices.Clone(all)
@@ -171,7 +168,7 @@ func (n *Notifier) refresh() {
 	n.machine.SetMembers(time.Now(), others)
 }
 
-// enqueueObserved makes notices of what a watcher has seen.
+// enqueueObserved turns a watcher's observations into events.
 func (n *Notifier) enqueueObserved(now time.Time, w *Watcher) {
 	if w == nil {
 		return
@@ -202,7 +199,10 @@ func (n *Notifier) pollFaults(now time.Time) {
 				continue
 			}
 			for _, f := range list {
-				f.Policy, f.Target, f.Trigger, f.Seen = p.Name, eventqueue.TargetOf(to.URL), policy.MarkNodeFault, now.UnixMilli()
+				f.Policy = p.Name
+				f.Target = eventqueue.TargetOf(to.URL)
+				f.Trigger = policy.MarkNodeFault
+				f.Seen = now.UnixMilli()
 				f.Window, f.Until = sliding(day, now)
 				n.machine.Add(now, f)
 			}
@@ -210,14 +210,14 @@ func (n *Notifier) pollFaults(now time.Time) {
 	}
 }
 
-// MissingSince returns when a member stopped answering, or zero.
+// MissingSince returns when a member stopped responding, or the zero time.
 func (n *Notifier) MissingSince(member string) time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.faults.since[[2]string{member, missing}]
 }
 
-// step does what the machine says.
+// step starts the work that the machine has due.
 func (n *Notifier) step() {
 	n.mu.Lock()
 	work := n.machine.Step(time.Now())
@@ -244,7 +244,7 @@ func (n *Notifier) stepSoon() {
 	}
 }
 
-// call asks another member.
+// call sends a request to a peer, and passes the response to the machine.
 func (n *Notifier) call(a eventqueue.Call) {
 	reply := &eventqueue.Response{}
 	if err := peerjson.Client(n.node.Ask).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
@@ -259,7 +259,7 @@ func (n *Notifier) call(a eventqueue.Call) {
 	}
 }
 
-// HandleRequest answers another member.
+// HandleRequest responds to a peer.
 func (n *Notifier) HandleRequest(_ peer.Member, q *eventqueue.Request) (eventqueue.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -270,7 +270,7 @@ func (n *Notifier) HandleRequest(_ peer.Member, q *eventqueue.Request) (eventque
 	return reply, nil
 }
 
-// peek looks whether keys have room again.
+// peek tests whether keys have recovered, and passes the results to the machine.
 func (n *Notifier) peek(list []eventqueue.Delivery) {
 	now := time.Now()
 	used, recovered := n.peekUsage(list)
@@ -281,8 +281,7 @@ func (n *Notifier) peek(list []eventqueue.Delivery) {
 	}
 }
 
-// recovered returns for each notice how much of the limit its key has used, and whether that is less
-// than the lowest mark. It is false where nobody can say. It spends nothing.
+// peekUsage returns for each event how much of the limit its key has used, and whether that is below the lowest trigger. The latter is false if no node can decide. It spends nothing.
 func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check
@@ -292,7 +291,8 @@ func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recover
 			continue // the rule is blocked, or a newer release has other limits
 		}
 		of = append(of, i)
-		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{n.c.Policies.Limit(list[i].Policy, list[i].Rule, l)}})
+		limit := n.c.Policies.Limit(list[i].Policy, list[i].Rule, l)
+		r.Checks = append(r.Checks, transport.Check{Key: []byte(list[i].Key), Limits: []transport.Limit{limit}})
 	}
 	n.node.Check(&r)
 	used, recovered = make([]uint32, len(list)), make([]bool, len(list))
@@ -304,8 +304,7 @@ func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recover
 	return used, recovered
 }
 
-// Stop hands all notices to the other members. If there are none, they stay in the file until the
-// next start.
+// Stop hands off all events to the peers. Without peers, they stay in the file until the next start.
 func (n *Notifier) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()

@@ -17,53 +17,48 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Each answer is compared with the marks of the policies' webhooks. This is on the way of each
-// check, so it only notes what may need a notice. The rest is done by the noticer, a few times a
-// second.
+// Every decision is compared with the triggers of the policies' webhooks. That happens on the path of a check, so it only records observations. The notifier turns them into events a few times a second.
 
 const (
-	maxObservations = 2000 // between two looks of the noticer
-	// reobserveInterval is how often the same state of a key is noted again. The notice may have been lost
-	// with a node.
+	maxObservations = 2000 // between two steps of the notifier
+	// reobserveInterval is how often the same state of a key is recorded again, because the event may have been lost with a node.
 	reobserveInterval = 10 * time.Second
-	// dedupeTableSize is the size of the table that knows what was noted already.
+	// dedupeTableSize is the number of slots in the table of recent observations.
 	dedupeTableSize = 1 << 14
-	// minEventWindow is the shortest window for notices. A key that is always over a limit of 10/1s would
-	// get one each second.
+	// minEventWindow is the minimum time between equal events. Otherwise a key that stays over a limit of 10/1s would cause one every second.
 	minEventWindow = time.Minute
 	day            = 24 * time.Hour
 )
 
-// A Watcher compares answers with the marks of some policies. It does not change, except for what
-// it has noted.
+// A Watcher compares decisions with the triggers of a fixed set of policies. It is safe for concurrent use.
 type Watcher struct {
 	policies []watchedPolicy
-	percent  bool // a policy has a mark such as 80%
+	percent  bool // a policy has a trigger such as 80%
 	now      func() time.Time
 	seed     maphash.Seed
 	recent   [dedupeTableSize]atomic.Uint64
 
 	full         atomic.Bool
-	mu           sync.Mutex // protects seen
+	mu           sync.Mutex // protects observations
 	observations []observation
 }
 
-// watchedPolicy is a policy with webhooks for its keys.
+// A watchedPolicy is a policy with webhooks for key events.
 type watchedPolicy struct {
 	name    string
-	salt    uint64 // makes what is noted of a key differ by policy
+	salt    uint64 // separates a key's observations by policy
 	to      []policy.Notification
 	percent []int // of all webhooks, sorted
 	denied  bool
-	shadow  bool // a webhook wants to know whom a rule in the shadow would deny
+	shadow  bool // a webhook has the trigger would-deny
 	blocked bool
-	dropped *atomic.Uint64 // sightings that found no room
+	dropped *atomic.Uint64 // observations dropped because the buffer was full
 }
 
-// A observation is a state of a key that may need notices.
+// An observation is a state of a key that may cause events.
 type observation struct {
 	policy           *watchedPolicy
-	eventqueue.Event // what all of them say
+	eventqueue.Event // the fields that all its events share
 	limit            bucket.Limit
 	denied, shadow   bool
 	block            uint64 // the stamp of the operator's block; 0: none
@@ -102,7 +97,7 @@ func (w *Watcher) find(policy string) *watchedPolicy {
 	return nil
 }
 
-// Check has a request decided, and compares the answers with the marks.
+// Check passes a request to a checker, and compares the decisions with the triggers.
 func (w *Watcher) Check(by transport.Checker, r *transport.Request) {
 	var changed checkSet
 	if w.percent {
@@ -112,14 +107,13 @@ func (w *Watcher) Check(by transport.Checker, r *transport.Request) {
 	w.observe(r, &changed)
 }
 
-// Observe compares the answers of a request that is decided already.
+// Observe compares the decisions of a finished request with the triggers.
 func (w *Watcher) Observe(r *transport.Request) { w.observe(r, &checkSet{}) }
 
 // checkSet has a bit for each check of a request.
 type checkSet [(transport.MaxChecks + 63) / 64]uint64
 
-// requestAllStates asks for the states of all limits where a policy has a mark such as 80%. The state of the
-// deciding limit is not enough: of 100/1m and 5000/1d that is nearly always the first.
+// requestAllStates sets Check.Each where a policy has a trigger such as 80%. The state of the deciding limit is not enough: of 100/1m and 5000/1d, that is nearly always the first.
 func (w *Watcher) requestAllStates(checks []transport.Check) (changed checkSet) {
 	for i := range checks[:min(len(checks), transport.MaxChecks)] {
 		c := &checks[i]
@@ -137,8 +131,7 @@ func (w *Watcher) requestAllStates(checks []transport.Check) (changed checkSet) 
 	return changed
 }
 
-// observe compares the answers of a request with the marks. changed is what askEach has returned; the
-// checks are then as they were.
+// observe compares the decisions of a request with the triggers. It also undoes the changes that requestAllStates reported in changed.
 func (w *Watcher) observe(r *transport.Request, changed *checkSet) {
 	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -164,16 +157,16 @@ func (w *Watcher) observe(r *transport.Request, changed *checkSet) {
 	}
 }
 
-// compare notes the state of one limit if it has reached a mark.
+// compare records the state of one limit if it has reached a trigger.
 func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied bool) {
 	l := &c.Limits[limit]
 	p := w.find(l.Policy)
-	// 0: the side of a split cluster has no share of another limit, and so looked at none
+	// A limit of 0 was not evaluated: this side of a network partition has no share of another limit.
 	if p == nil || l.Shadow || s.Limit == 0 {
 		return
 	}
 	used := s.Limit - min(s.Remaining, s.Limit)
-	reached := 0 // how many marks
+	reached := 0 // the number of triggers
 	for reached < len(p.percent) && uint64(used)*100 >= uint64(p.percent[reached])*uint64(s.Limit) {
 		reached++
 	}
@@ -186,14 +179,14 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 	}
 }
 
-// shadowed notes that a limit in the shadow would have denied a check.
+// shadowed records that a shadow limit would have denied a check.
 func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
 		w.record(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, observation{policy: p, shadow: true, Event: eventqueue.Event{Limit: l.Text}})
 	}
 }
 
-// Blocked notes that an operator's block has denied a check.
+// Blocked records that a block has denied a check.
 func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 	for k := range c.Limits {
 		l := &c.Limits[k]
@@ -206,8 +199,7 @@ func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 	}
 }
 
-// record keeps a sighting of a key, unless the same state was noted in the last seconds. If there is
-// no room, it is dropped.
+// record buffers an observation, unless the same state of the key was recorded recently. If the buffer is full, it counts the observation as dropped.
 func (w *Watcher) record(key []byte, state uint64, rule string, s observation) {
 	now := w.now()
 	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15
@@ -221,7 +213,10 @@ func (w *Watcher) record(key []byte, state uint64, rule string, s observation) {
 		s.policy.dropped.Add(1)
 		return
 	}
-	s.Policy, s.Rule, s.Key, s.Seen = s.policy.name, rule, string(key), now.UnixMilli()
+	s.Policy = s.policy.name
+	s.Rule = rule
+	s.Key = string(key)
+	s.Seen = now.UnixMilli()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.observations = append(w.observations, s)
@@ -230,7 +225,7 @@ func (w *Watcher) record(key []byte, state uint64, rule string, s observation) {
 	}
 }
 
-// drain returns what was noted since the last call.
+// drain returns the observations since the last call.
 func (w *Watcher) drain() []observation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -240,7 +235,7 @@ func (w *Watcher) drain() []observation {
 	return seen
 }
 
-// events returns the notices that a sighting needs.
+// events returns the events that an observation causes.
 func (s *observation) events() (list []eventqueue.Event) {
 	at := time.UnixMilli(s.Seen)
 	for _, to := range s.policy.to {
@@ -279,7 +274,7 @@ func (s *observation) events() (list []eventqueue.Event) {
 	return list
 }
 
-// windowOf returns the number of the limit's window, and until when there is one notice.
+// windowOf returns the number of the limit's window, and until when equal events are suppressed.
 func windowOf(l bucket.Limit, at time.Time) (number, until int64) {
 	if l.Algorithm == bucket.FixedWindow && l.Window.Longest() >= minEventWindow {
 		number, end := l.Aligned(at)

@@ -8,17 +8,16 @@ import (
 	"time"
 )
 
-// How two members make their tables equal. The one that asks calls Compare, the other one answers
-// with Answer. All is JSON:
+// Anti-entropy between two members. One calls Sync, and the other responds with HandleRequest. All messages are JSON:
 //
-//	asks: sum of all records            answered: the same, or the sums of the 256 parts
-//	asks: versions in some parts        answered: records that the asker lacks, and the ids of those that the other one lacks
-//	asks: takes these records           answered: how many were news, and newer ones of the same identity
+//	request                      response
+//	checksum of all records      nothing if it is equal, or else the checksums of the 256 parts
+//	versions in differing parts  records that the sender lacks, and the IDs that the receiver lacks
+//	records                      how many were accepted, and newer records of the same identity
 //
-// What does not fit a message comes with the next comparison.
+// What does not fit in a message is sent with the next sync.
 
-// maxMessage bounds the records in one message, unless there is only one. Pushed policies may be
-// larger. Both fit peer.MaxQuery together with maxVersions ids.
+// maxMessage bounds the bytes of records in one message. A single record may be larger, as pushed policies are. Either fits peer.MaxQuery together with maxVersions IDs.
 const maxMessage = 512 << 10
 
 // A batch has the records of one message.
@@ -37,22 +36,22 @@ func (p *batch) add(raw []byte) {
 // maxVersions bounds the versions in one question, 80 bytes each.
 const maxVersions = 8000
 
-// A Request is what one member asks another.
+// A Request is one step of a sync, or a push of new records.
 type Request struct {
 	Sum      *uint64            `json:"sum,omitempty"`      // of all records
 	Parts    []int              `json:"parts,omitempty"`    // whose versions follow
 	Versions map[uint64]version `json:"versions,omitempty"` // by id
-	Records  []json.RawMessage  `json:"records,omitempty"`  // to be taken in
+	Records  []json.RawMessage  `json:"records,omitempty"`  // to merge
 }
 
-// A Response answers a Question.
+// A Response is the response to a Request.
 type Response struct {
 	Sums     []uint64          `json:"sums,omitempty"`    // of the parts; none: the tables are equal
-	Records  []json.RawMessage `json:"records,omitempty"` // that the asker lacks
-	Wanted   []uint64          `json:"wanted,omitempty"`  // ids of those that the answerer lacks
-	Accepted int               `json:"news,omitempty"`    // of the records that it was to take in
-	Groups   bool              `json:"groups,omitempty"`  // it knows groups of callers (Record.Group)
-	// Revision is the answerer's. Releases before the first revision leave it out.
+	Records  []json.RawMessage `json:"records,omitempty"` // that the sender lacks
+	Wanted   []uint64          `json:"wanted,omitempty"`  // IDs of the records that the receiver lacks
+	Accepted int               `json:"news,omitempty"`    // how many of the request's records were new
+	Groups   bool              `json:"groups,omitempty"`  // the receiver supports Record.Group
+	// Revision is the receiver's. Releases before the first revision omit it.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -60,14 +59,16 @@ type Response struct {
 // Record.KeepOthers, blocks of attributes by which no rule counts, and blocks of hashed keys.
 const Revision = 1
 
-// Push returns the question that has another member take in records.
+// Push returns a request that makes a peer merge records.
 func Push(raws ...json.RawMessage) Request { return Request{Records: raws} }
 
-// HandleRequest answers another member's question, and returns the records in it that were news.
+// HandleRequest responds to a peer, and returns the request's records that were new to this table.
 func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted []Record, err error) {
 	if len(q.Records) > 0 {
 		accepted, err = t.Merge(now, q.Records)
-		r.Accepted, r.Records, r.Groups = len(accepted), t.newerThan(q.Records), true
+		r.Accepted = len(accepted)
+		r.Records = t.newerThan(q.Records)
+		r.Groups = true
 		r.Revision = Revision
 		return r, accepted, err
 	}
@@ -104,7 +105,7 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 	return r, nil, nil
 }
 
-// newerThan returns the records of this table that win against some others, as many as fit a message.
+// newerThan returns the records of this table that supersede any of raws, as many as fit in a message.
 func (t *Table) newerThan(raws []json.RawMessage) []json.RawMessage {
 	var newer batch
 	for _, raw := range raws {
@@ -115,7 +116,7 @@ func (t *Table) newerThan(raws []json.RawMessage) []json.RawMessage {
 	return newer.raws
 }
 
-// winnerOver returns the entry of this table that wins against a record, or nil.
+// winnerOver returns the entry that supersedes a record, or nil.
 func (t *Table) winnerOver(raw []byte) *entry {
 	var other struct { // without the files, which may be large
 		Kind   string `json:"kind"`
@@ -138,7 +139,7 @@ func (t *Table) winnerOver(raw []byte) *entry {
 	return nil
 }
 
-// Checksum returns a sum of all records. Tables with the same sum are equal.
+// Checksum returns a checksum of all records. Tables with the same checksum are taken to be equal.
 func (t *Table) Checksum() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,9 +153,7 @@ func (t *Table) checksumLocked() (sum uint64) {
 	return sum
 }
 
-// Sync makes this table and that of another member equal, as far as fits some messages. ask
-// sends a question to that member. It returns the records that were news here, and whether the
-// tables differed.
+// Sync makes this table and a peer's equal, as far as a few messages allow. ask sends a request to the peer. Sync returns the records that were new here, and whether the tables differed.
 func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
 	sum := t.Checksum()
 	r, err := ask(Request{Sum: &sum})
@@ -183,7 +182,7 @@ func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accept
 	return accepted, true, nil
 }
 
-// versions returns questions with the versions in parts that differ.
+// versions returns requests with the versions of all records in the parts that differ.
 func (t *Table) versions(sums []uint64) (questions []Request) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,7 +207,7 @@ func (t *Table) versions(sums []uint64) (questions []Request) {
 	return questions
 }
 
-// records returns those of some ids, as many as fit a message.
+// records returns the records with these IDs, as many as fit in a message.
 func (t *Table) records(ids []uint64) []json.RawMessage {
 	t.mu.Lock()
 	defer t.mu.Unlock()

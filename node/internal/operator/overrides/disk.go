@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// The table on disk: a head and then the records, each a line of JSON as it came. Later changes
-// may follow the records that the head counts.
+// The file has a header and then the records, each a line of JSON exactly as it was received. Later changes may be appended after the records that the header counts.
 
 // A fileHeader is the first line.
 type fileHeader struct {
@@ -34,7 +33,7 @@ type journal struct {
 	// capacity is how many more records may be appended. With 0, the next save rewrites the file.
 	capacity int
 	pending  []json.RawMessage
-	// appended reports that the file has records beyond the count in its head.
+	// appended reports that the file has more records than its header counts.
 	appended bool
 }
 
@@ -42,7 +41,7 @@ type journal struct {
 const minRecordsToAppend = 1000
 
 func (j *journal) add(e *entry) {
-	if j.capacity == 0 || e.Kind == Policies { // the previous push should leave the disk
+	if j.capacity == 0 || e.Kind == Policies { // a rewrite removes the previous push from the disk
 		j.capacity, j.pending = 0, nil
 		return
 	}
@@ -73,7 +72,7 @@ func (t *Table) Save(path string, now time.Time) error {
 	return err
 }
 
-// rawRecords returns all records as they came. t.mu is locked.
+// rawRecords returns all records as they were received. The caller holds t.mu.
 func (t *Table) rawRecords() []json.RawMessage {
 	list := make([]json.RawMessage, 0, len(t.all))
 	for _, e := range t.all {
@@ -123,12 +122,9 @@ func writeLines(w io.Writer, records []json.RawMessage) error {
 	return nil
 }
 
-// Load takes in what Save has written, and returns how many records that were. Without a file there
-// are none.
+// Load merges the file that Save wrote, and returns the number of records. A missing file is empty.
 //
-// It takes in nothing of a file older than 90 days, and returns its records. Members may have
-// forgotten by then which of them an operator has removed since. They are for Merge if no member
-// has run in the meantime.
+// A file older than 90 days is stale: the peers may have pruned the tombstones of its records. Load then merges nothing and returns the records in old. The caller may merge them if no member has run in the meantime.
 func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

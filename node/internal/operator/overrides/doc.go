@@ -1,15 +1,11 @@
-// Package overrides is the table of what operators say: this customer has another limit, that one
-// is blocked. Every member has the whole table.
+// Package overrides is the replicated table of operators' changes: overrides, blocks, revocations of portal links, and pushed policies. Every member has the whole table.
 //
-// A record says one thing of one key. It has a version, and the newest version wins, on every
-// member in the same way. A removal is a record too. So members may hear of records late, twice and
-// in any order, and still end with the same table:
+// Records are versioned, and the last writer wins on every member alike. A removal is a record too, a tombstone. So members converge even if records arrive late, twice or out of order:
 //
-//	operator ─► any node: Table.Put ─► other nodes: Table.Merge     at once
-//	          each node compares with another one, chosen by chance     once a second (Compare, Answer)
+//	operator ─► any node: Table.Put ─► its peers: Table.Merge   immediately
+//	each node ─► a random peer: Table.Sync, Table.HandleRequest  once a second
 //
-// Records are hashed and passed on as the bytes that came. A kind of record that a later release
-// adds is kept and passed on, and has no effect here.
+// Records are hashed and forwarded as the bytes that were received. A kind of record from a later release is stored and forwarded, and has no effect.
 //
-// Table.Find is for checks: it reads immutable maps and takes no lock.
+// Table.Find is on the path of a check: it reads an immutable index and takes no lock.
 package overrides

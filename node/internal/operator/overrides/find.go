@@ -12,31 +12,29 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// Find is for every check. So it reads an index that never changes, and takes no lock. A change
-// makes the next index, which shares nearly all of the last one. A record has a place in it:
+// Find runs for every check, so it reads an immutable radix tree and takes no lock. A change builds the next tree, which shares most nodes with the previous one. The index key of a record is:
 //
-//	ip=203.0.113.7, ip=203.0.113.0/24   the bits of the network. So the place of a network is the beginning of those of its addresses
-//	user=corp-*                         a list, which Find compares with the key one by one
+//	ip=203.0.113.7, ip=203.0.113.0/24   networkPrefix and the network's bits: a prefix of its addresses' keys
+//	user=corp-*                         wildcardPrefix and the pattern; Find tries these one by one
 //	all others                          the key itself
 //
-// The first byte of the first two is in no key, because keys are UTF-8.
+// The two prefix bytes occur in no key, because keys are UTF-8.
 
 const (
 	networkPrefix  = 0xff
 	wildcardPrefix = 0xfe
 )
 
-// maxWildcards bounds the groups with a star, because each check of such an attribute is compared with
-// all of them.
+// maxWildcards bounds the wildcard groups, because each check is compared with all of them.
 const maxWildcards = 256
 
-// An index has what is to be found. It never changes.
+// An index has the active overrides and blocks. It is immutable.
 type index struct {
-	tree       *iradix.Tree          // *Said by place
+	tree       *iradix.Tree          // *Match by index key
 	attributes map[string][][]string // see Table.BlockedAttributes
 	hashedKeys bool                  // see Table.HasHashedKeys
-	addresses  bool                  // there is a place of a network
-	groups     []groupMatch          // with stars, the most exact first
+	addresses  bool                  // the tree has an address or a network
+	groups     []groupMatch          // the wildcard groups, the most specific first
 }
 
 type groupMatch struct {
@@ -44,21 +42,20 @@ type groupMatch struct {
 	match *Match
 }
 
-// Match is what operators have said of one key, or of a group that it is in. It never changes.
+// A Match has the overrides and the block of one key, or of a group that contains it. It is immutable.
 type Match struct {
 	Block     *Record
-	Overrides []Limits // the most special rule first
+	Overrides []Limits // the most specific rule first
 	Wider     *Match   // of the next wider group; nil: there is none
 }
 
-// Limits are an override's.
+// Limits is an override with its parsed limits.
 type Limits struct {
 	*Record
 	Limits []bucket.Limit
 }
 
-// BlockAt returns the block that is in force, or nil. The most exact word counts: an override for
-// all rules frees one caller of a blocked network.
+// BlockAt returns the active block, or nil. The most specific record wins, so an override for all rules exempts one caller in a blocked network.
 func (s *Match) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
 		if s.Block != nil && s.Block.IsActive(now) {
@@ -71,7 +68,7 @@ func (s *Match) BlockAt(now time.Time) *Record {
 	return nil
 }
 
-// LimitsAt returns the override for a rule that is in force, or nil.
+// LimitsAt returns the active override for a rule, or nil.
 func (s *Match) LimitsAt(policy, rule string, now time.Time) *Limits {
 	for ; s != nil; s = s.Wider {
 		for i := range s.Overrides {
@@ -83,7 +80,7 @@ func (s *Match) LimitsAt(policy, rule string, now time.Time) *Limits {
 	return nil
 }
 
-// Then returns s with what is said of a wider group behind it.
+// Then returns s followed by the match of a wider group. Either may be nil.
 func (s *Match) Then(wider *Match) *Match {
 	if s == nil || wider == nil {
 		return cmp.Or(s, wider)
@@ -93,7 +90,7 @@ func (s *Match) Then(wider *Match) *Match {
 	return &both
 }
 
-// indexKeyOf returns where Find looks for a record.
+// indexKeyOf returns the key of a record in the index.
 func indexKeyOf(r *Record) string {
 	if r.Kind != Override && r.Kind != Block {
 		return r.Key
@@ -110,10 +107,10 @@ func indexKeyOf(r *Record) string {
 	return r.Key
 }
 
-// isWildcard reports whether a place is that of a group with a star.
+// isWildcard reports whether an index key belongs to a wildcard group.
 func isWildcard(indexKey string) bool { return indexKey != "" && indexKey[0] == wildcardPrefix }
 
-// maxNetworkKey is how long the place of an IPv6 address is.
+// maxNetworkKey is the length of an IPv6 address's index key.
 const maxNetworkKey = 2 + 128
 
 // appendNetworkKey appends a byte for each bit of a network.
@@ -126,11 +123,10 @@ func appendNetworkKey(b []byte, p netip.Prefix) []byte {
 	return b
 }
 
-// Empty reports whether there is nothing to find.
+// Empty reports whether the index has no overrides or blocks.
 func (t *Table) Empty() bool { return t.index.Load().tree.Len() == 0 }
 
-// Find returns what operators have said of a caller and of its groups, the most exact first, or
-// nil. keys are the ways to write the caller. Records in it may be over by now.
+// Find returns the records of a caller and of its groups, the most specific first, or nil. keys are the caller's spellings. The records may have expired.
 func (t *Table) Find(keys ...[]byte) (match *Match) {
 	x := t.index.Load()
 	if x.tree.Len() == 0 {
@@ -154,7 +150,7 @@ func (t *Table) Find(keys ...[]byte) (match *Match) {
 	return match
 }
 
-// ofAddress returns what is said of the address that a key names, and of its networks.
+// ofAddress returns the records of the address in a key, and of its networks.
 func (x *index) ofAddress(key []byte) (match *Match) {
 	at, ok := caller.Address(key)
 	if !ok {
@@ -168,12 +164,14 @@ func (x *index) ofAddress(key []byte) (match *Match) {
 	return match
 }
 
-// publish has Find return what is said now at the places that have changed.
+// publish updates the index at the keys that have changed.
 func (t *Table) publish() {
 	if len(t.touched) == 0 {
 		return
 	}
-	next, tree, wildcardsChanged := *t.index.Load(), t.index.Load().tree.Txn(), false
+	next := *t.index.Load()
+	tree := next.tree.Txn()
+	wildcardsChanged := false
 	names := false
 	for _, indexKey := range t.touched {
 		var old any
@@ -191,7 +189,9 @@ func (t *Table) publish() {
 	if names {
 		t.indexNames(&next)
 	}
-	t.touched, next.tree, next.addresses = nil, tree.Commit(), false
+	t.touched = nil
+	next.tree = tree.Commit()
+	next.addresses = false
 	next.tree.Root().WalkPrefix([]byte{networkPrefix}, func([]byte, any) bool {
 		next.addresses = true
 		return true
@@ -208,7 +208,7 @@ func (t *Table) publish() {
 	t.changed()
 }
 
-// match returns what the records at a place say, or nil.
+// match returns the active records at an index key, or nil.
 func (t *Table) match(indexKey string) *Match {
 	s := &Match{}
 	for _, e := range t.byIndexKey[indexKey] {
@@ -217,7 +217,7 @@ func (t *Table) match(indexKey string) *Match {
 		case e.Kind == Block:
 			s.Block = &e.Record
 		case e.Kind == Override:
-			if limits, err := e.parseLimits(); err == nil { // a later release may know other limits
+			if limits, err := e.parseLimits(); err == nil { // a later release may have other kinds of limits
 				s.Overrides = append(s.Overrides, Limits{&e.Record, limits})
 			}
 		}

@@ -11,17 +11,15 @@ import (
 	"unicode"
 )
 
-// Pushed policies are one record with all their files. So members have all of them or none. The
-// record takes the place of the one before, and its removal gives the members their own files back.
+// Pushed policies are one record with all their files, so a member has all of them or none. The record replaces the previous push. Its removal returns the members to their local files.
 
 // Bounds of pushed policies. MaxPolicies fit maxLargeRecord even if they cannot be compressed.
 const (
-	// MaxPolicies is the most bytes that the files may have together, with their names.
+	// MaxPolicies is the maximum total size of the files and their names, in bytes.
 	MaxPolicies = 8 << 20
-	// Releases up to cdada140 read at most so many bytes of files, in a record of at most this size.
+	// Releases up to cdada140 have these lower bounds for the files and for their record.
 	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
-	// maxUncompressed is the longest text that a record has as it is. Nodes of the neighbour release read
-	// no other, and push at most so much.
+	// maxUncompressed is the size above which a file is compressed. Older releases read only uncompressed files, and push at most this much.
 	maxUncompressed = 512 << 10
 	maxFiles        = 100
 	maxFileName     = 64
@@ -36,11 +34,11 @@ type File struct {
 	Text []byte `json:"text"`
 }
 
-// fileRecord is a File as a record has it.
+// fileRecord is the encoded form of a File.
 type fileRecord struct {
 	Name string `json:"name"`
 	Text []byte `json:"text"`
-	Gzip []byte `json:"gzip,omitempty"` // in the place of the text
+	Gzip []byte `json:"gzip,omitempty"` // instead of Text
 }
 
 func (f File) MarshalJSON() ([]byte, error) {
@@ -75,14 +73,14 @@ func (files Files) Size() (size int) {
 func (files Files) FitOlderReleases(encoded int) bool {
 	const otherFields = 4 << 10
 	for _, f := range files {
-		if bytes.Contains(f.Text, []byte("+sha256:")) { // they would take two hashes in a cell for a secret
+		if bytes.Contains(f.Text, []byte("+sha256:")) { // they would mistake two hashes in one cell for a secret
 			return false
 		}
 	}
 	return files.Size() <= olderMaxPolicies && encoded+otherFields <= olderMaxRecord
 }
 
-// UnmarshalJSON refuses files that unfold to more than MaxPolicies together.
+// UnmarshalJSON rejects files that decompress to more than MaxPolicies in total.
 func (files *Files) UnmarshalJSON(raw []byte) error {
 	var records []fileRecord
 	if err := json.Unmarshal(raw, &records); err != nil {
@@ -110,22 +108,21 @@ func (files *Files) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// Running says which policies a member applies.
+// Running says which policies are active on a member.
 type Running struct {
-	Push int64 `json:"push"` // the number of pushed ones; 0: those of its own files
-	// Refused says why the member cannot use those that were pushed last. "": it uses them, or
-	// there are none.
+	Push int64 `json:"push"` // the number of the push, or 0 for the member's local files
+	// Refused says why the member cannot load the last push. It is empty if it can, or if there is none.
 	Refused string `json:"refused,omitempty"`
 }
 
-// A RefusedError says which members cannot use the files that an operator wants to push, and why.
+// A RefusedError says which members cannot load a push, and why.
 type RefusedError string
 
 func (e RefusedError) Error() string {
 	return "push rejected, because not every node can load these policies: " + string(e)
 }
 
-// validPolicies returns an error for the operator if the record cannot be meant.
+// validPolicies returns an error for the operator if the push is invalid.
 func (r *Record) validPolicies() error {
 	switch {
 	case r.Removed:
@@ -151,8 +148,7 @@ func (r *Record) validPolicies() error {
 	return nil
 }
 
-// validFileName accepts only what is a file's name on every system, because the files can be
-// written to a directory again.
+// validFileName accepts only names that are valid on every operating system, because the files can be downloaded into a directory.
 func validFileName(name string) error {
 	if name == "" || len(name) > maxFileName || strings.HasPrefix(name, ".") ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`/\:*?"<>|`, r) }) {
@@ -161,7 +157,7 @@ func validFileName(name string) error {
 	return nil
 }
 
-// nextPush returns the number of a record that an operator says to this node.
+// nextPush returns the value of Record.Push for a new record.
 func (t *Table) nextPush(r *Record) int64 {
 	switch {
 	case r.Kind != Policies:

@@ -18,52 +18,47 @@ import (
 const (
 	// Override gives a key other limits than those of a policy's rules.
 	Override = "override"
-	// Block denies a key everything.
+	// Block denies every request of a key.
 	Block = "block"
-	// Revocation ends all links to a customer's page that were made before it.
+	// Revocation invalidates all earlier links to a customer's page.
 	Revocation = "revocation"
-	// Policies are policy files for all members, in the place of their own (policies.go).
+	// Policies replaces the local policy files of all members (policies.go).
 	Policies = "policies"
 	// LinkEpoch marks since when the revocations are complete (links.go).
 	LinkEpoch = "link-epoch"
 )
 
-// A Record is one thing that an operator has said. What identifies it are Kind, Key, Policy and
-// Rule: a later record of the same identity takes its place.
+// A Record is one change by an operator. Its identity is Kind, Key, Policy and Rule. A later record with the same identity replaces it.
 type Record struct {
 	Kind string `json:"kind"`
 	// Key is written as `stint policy key` and /v1/explain write it: user=42.
 	Key string `json:"key"`
-	// Group says that Key names many callers: ip=203.0.113.0/24, user=corp-*. Members of a release
-	// without it take Key for that of one caller, whom nobody is.
+	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*. Releases without groups treat Key as a literal, which matches nobody.
 	Group bool `json:"group,omitempty"`
-	// Policy and Rule say which rules an override is for. "": all that count by the key.
+	// Policy and Rule select the rules to which an override applies. Empty means all that count by the key.
 	Policy string `json:"policy,omitempty"`
 	Rule   string `json:"rule,omitempty"`
 	// Limits are those of an override.
 	Limits []string `json:"limits,omitempty"`
 	// KeepOthers says that an override replaces only the limits with the same window and unit.
 	KeepOthers bool `json:"keep_others,omitempty"`
-	// Push counts how often policies were pushed: 1, 2, 3. Their removal has the number of the last
-	// push.
+	// Push numbers the policy pushes from 1. A removal has the number of the last push.
 	Push int64 `json:"push,omitempty"`
 	// Files are pushed policies.
 	Files  Files  `json:"files,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	Author string `json:"author,omitempty"`
-	// Expires is when the record has no effect any more, in Unix milliseconds. 0: never.
+	// Expires is when the record stops applying, in Unix milliseconds. 0 means never.
 	Expires int64 `json:"expires_ms,omitempty"`
-	// Removed says that the operator has taken an earlier record back.
+	// Removed marks a tombstone: the operator has removed an earlier record.
 	Removed bool `json:"removed,omitempty"`
-	// Kept is until when members keep the record at least, in Unix milliseconds, though it has no
-	// effect any more. It replaces another record, and a member that was away may still have that
-	// one. 0: it replaces none.
+	// Kept is until when members retain the record even if it is inactive, in Unix milliseconds. It replaces another record, which a member that was down may still have. It is 0 if the record replaces none.
 	Kept int64 `json:"kept_ms,omitempty"`
 
 	// Stamp is when the record was made, in Unix milliseconds, or one more than the highest stamp
 	// that its node had seen.
 	Stamp int64 `json:"stamp,omitempty"`
-	// Node is the start ID of the node that the operator told.
+	// Node is the start ID of the node that created the record.
 	Node uint64 `json:"node,omitempty"`
 }
 
@@ -78,34 +73,32 @@ const (
 	maxAuthor = 64
 	maxName   = 64 // of a policy or a rule
 	maxLimits = transport.MaxLimits
-	// maxStamp leaves room for higher ones, so that a record from a broken clock can be replaced.
+	// maxStamp leaves higher values free, so that a record from a broken clock can be replaced.
 	maxStamp = 1 << 53
 )
 
-// PutResult says what came of a record that its node has told the other members.
+// A PutResult describes how a new record reached the other members.
 type PutResult struct {
 	Push   int64    // the number of pushed policies
-	Missed []string // members that did not answer
+	Missed []string // members that did not respond
 	// NoGroups are members of a release that does not know groups of callers.
 	NoGroups []string
 	// Outdated are members that do not know everything of this Revision.
 	Outdated []string
-	// Refused says which checks fail since other policies are in force. "": none.
+	// Refused describes the checks that the new policies reject. It is empty if there are none.
 	Refused string
 	// InClear names the columns of pushed tables that have secrets and could not be hashed.
 	InClear []string
-	// Newer is in force instead: another operator has changed the same thing at the same time. Nil:
-	// there is none.
+	// Newer is the record of a concurrent change that has superseded this one, or nil.
 	Newer *Record
 }
 
-// IsActive says whether the record has an effect at a time.
+// IsActive reports whether the record applies at a time.
 func (r *Record) IsActive(now time.Time) bool {
 	return !r.Removed && (r.Expires == 0 || now.UnixMilli() < r.Expires)
 }
 
-// retainUntil is when members may forget the record. If they forgot it earlier, a member that was
-// away could bring back what it replaces.
+// retainUntil returns when members may prune the record. If they did so earlier, a member that was down could resurrect the record that it replaces.
 func (r *Record) retainUntil() time.Time {
 	switch {
 	case r.Removed && r.Kept != 0:
@@ -118,12 +111,10 @@ func (r *Record) retainUntil() time.Time {
 	return time.UnixMilli(maxStamp)
 }
 
-// keepReplaced is how long a member may be away and still offer what it has on disk. So a record
-// that replaces another one is kept for as long, or until the other one would be forgotten by
-// itself.
+// keepReplaced is how long a member may be down and still use its stored records. So a record that replaces another is retained for that long, or until the other would have been pruned anyway.
 const keepReplaced = 90 * 24 * time.Hour
 
-// Valid returns an error for the operator if the record cannot be meant.
+// Valid returns an error for the operator if the record is invalid.
 func (r *Record) Valid() error {
 	if err := transport.ValidKey([]byte(r.Key)); err != nil {
 		return err
@@ -168,19 +159,17 @@ func (r *Record) parseLimits() ([]bucket.Limit, error) {
 	return limits, nil
 }
 
-// An entry is a record as the table has it.
+// An entry is a record in the table.
 type entry struct {
 	Record
-	indexKey string // where Find looks for it
-	raw      []byte // as it came
+	indexKey string // see indexKeyOf
+	raw      []byte // as it was received
 	id       uint64 // hash of its identity
 	sum      uint64 // hash of raw
-	inactive bool   // it is a removal, or Forget has found that it has expired. The index does not have it
+	inactive bool   // it is a tombstone, or Prune found it expired; the index omits it
 }
 
-// keepOthersSentinel ends the limits of an override with KeepOthers, on the wire and on disk. Older
-// releases ignore an override with a limit that they cannot parse. Without the mark they would
-// apply it, and lift the other limits.
+// keepOthersSentinel is appended to the limits of an override with KeepOthers, on the wire and on disk. Older releases ignore an override with a limit that they cannot parse. Without the sentinel they would apply it, and lift the other limits.
 const keepOthersSentinel = "keep_others"
 
 func newEntry(r *Record) (*entry, error) {
@@ -195,8 +184,7 @@ func newEntry(r *Record) (*entry, error) {
 	return readEntry(raw)
 }
 
-// readEntry reads a record that another member or a disk has. It is kept if this release does not
-// know its kind.
+// readEntry decodes a record from a peer or from disk. It accepts kinds that this release does not know.
 func readEntry(raw []byte) (*entry, error) {
 	if len(raw) > maxLargeRecord {
 		return nil, fmt.Errorf("record of %d bytes; the maximum is %d", len(raw), maxLargeRecord)
@@ -208,7 +196,9 @@ func readEntry(raw []byte) (*entry, error) {
 	if (e.Kind == Override || e.Kind == Block || e.Kind == Revocation) && len(raw) > maxRecord {
 		return nil, fmt.Errorf("%s of %d bytes; the maximum is %d", e.Kind, len(raw), maxRecord)
 	}
-	if e.Kind == "" || e.Key == "" || e.Stamp <= 0 || e.Stamp > maxStamp || e.Expires < 0 || e.Expires > maxStamp || e.Kept < 0 || e.Kept > maxStamp || e.Push < 0 || e.Push > maxStamp {
+	inRange := func(n int64) bool { return n >= 0 && n <= maxStamp }
+	hasValidNumbers := inRange(e.Stamp) && inRange(e.Expires) && inRange(e.Kept) && inRange(e.Push)
+	if e.Kind == "" || e.Key == "" || e.Stamp == 0 || !hasValidNumbers {
 		return nil, errors.New("read record: missing kind, key or time")
 	}
 	if e.KeepOthers {

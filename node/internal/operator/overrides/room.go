@@ -5,11 +5,9 @@ import (
 	"time"
 )
 
-// This file decides whether a table has room for another record. Only the node that an operator
-// calls refuses one: if merging did, two full tables would never agree.
+// This file enforces the capacity of a table. Only the node that an operator calls rejects a record: if merging did, two full tables would never converge.
 
-// MaxRecords bounds the active overrides, blocks and revocations. There may be twice as many with
-// those that have ended and are still kept.
+// MaxRecords bounds the active overrides, blocks and revocations. Together with inactive records that are still retained, there may be twice as many.
 const MaxRecords = 100_000
 
 var (
@@ -20,7 +18,7 @@ var (
 	errTooManyRetained = fmt.Errorf("the maximum of %d overrides and blocks, including expired and removed ones, is reached: nodes retain those for up to 90 days", 2*MaxRecords)
 )
 
-// What a record takes on the heap beside its texts. TestBytesCoverTheHeap compares them with it.
+// The heap usage of a record, apart from its strings. TestBytesCoverTheHeap verifies these.
 const (
 	entryBytes = 460 // the entry, and its slots in the maps
 	indexBytes = 720 // its nodes in the index, while it is active
@@ -46,7 +44,7 @@ func (t *Table) Bytes() int64 { return t.bytes.Load() }
 // error. admit must not call the table, except for Bytes. Call SetBudget before the first Put.
 func (t *Table) SetBudget(admit func(bytes int64) error) { t.admit = admit }
 
-// checkCapacity returns an error if there is no room for e in the place of old, which may be nil.
+// checkCapacity returns an error if e does not fit in place of old, which may be nil.
 func (t *Table) checkCapacity(now time.Time, old, e *entry) error {
 	if e.Removed || !e.isCounted() {
 		return nil
@@ -86,7 +84,7 @@ func (t *Table) exceeded(old, e *entry) error {
 // longer than the one that it replaces, and a full node should still accept it.
 const smallGrowth = 64
 
-// count adds an entry to the totals and the list. Call uncount before its field over changes.
+// count adds an entry to the totals and the list. Call uncount before changing e.inactive.
 func (t *Table) count(e *entry) {
 	t.bytes.Add(e.bytes())
 	if e.inactive {

@@ -14,13 +14,13 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 )
 
-// parts is for comparing tables: a record belongs to the part id % parts.
+// parts is the number of checksums that a sync compares. A record belongs to part id % parts.
 const parts = 256
 
-// ErrNone is returned by Put for the removal of a record that is not there.
+// ErrNone is returned by Put for the removal of a record that does not exist.
 var ErrNone = errors.New("no such override or block")
 
-// A Table has the records of all operators. Its methods may be called from any goroutine.
+// A Table has all records. It is safe for concurrent use.
 type Table struct {
 	node    uint64 // start ID, for versions
 	changed func()
@@ -29,13 +29,13 @@ type Table struct {
 
 	mu         sync.Mutex            // protects the following fields
 	all        map[uint64]*entry     // by id
-	byIndexKey map[string][]*entry   // the same by place
-	touched    []string              // places that have changed since the last publish
+	byIndexKey map[string][]*entry   // the same entries by index key
+	touched    []string              // index keys that have changed since the last publish
 	names      map[string]int        // how many blocks have a key with these attribute names
 	sums       [parts]uint64         // sum of the hashes of each part's records
-	maxStamp   int64                 // stamp
+	maxStamp   int64                 // the highest Record.Stamp seen
 	pushes     int64                 // highest Record.Push
-	listed     *btree.BTreeG[*entry] // the overrides and blocks that are not over, by key
+	listed     *btree.BTreeG[*entry] // the active overrides and blocks, by key
 	active     int                   // records that count toward MaxRecords
 	nextExpiry int64                 // no active record expires earlier
 	linkEpoch  int64                 // see LinkEpoch
@@ -54,14 +54,17 @@ func NewTable(node uint64, changed func()) *Table {
 	return t
 }
 
-// Put takes in what an operator says to this node, and returns the record with its version.
+// Put stores an operator's change, and returns the encoded record with its version.
 func (t *Table) Put(now time.Time, r Record) (raw []byte, err error) {
 	if err := r.Valid(); err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.Stamp, r.Node, r.Kept, r.Push = max(now.UnixMilli(), t.maxStamp+1), t.node, 0, t.nextPush(&r)
+	r.Stamp = max(now.UnixMilli(), t.maxStamp+1)
+	r.Node = t.node
+	r.Kept = 0
+	r.Push = t.nextPush(&r)
 	old := t.all[hash(r.identity())]
 	if r.Removed && (old == nil || old.Removed) {
 		return nil, ErrNone
@@ -76,12 +79,12 @@ func (t *Table) Put(now time.Time, r Record) (raw []byte, err error) {
 	if err := t.checkCapacity(now, old, e); err != nil {
 		return nil, err
 	}
-	t.store(t.all[e.id], e) // roomFor may have forgotten the old one
+	t.store(t.all[e.id], e) // checkCapacity may have pruned old
 	t.publish()
 	return e.raw, nil
 }
 
-// Newer returns the record that has taken the place of one that Put has returned, or nil.
+// Newer returns the record that has superseded one that Put returned, or nil.
 func (t *Table) Newer(than json.RawMessage) *Record {
 	if e := t.winnerOver(than); e != nil {
 		return &e.Record
@@ -89,8 +92,7 @@ func (t *Table) Newer(than json.RawMessage) *Record {
 	return nil
 }
 
-// Merge takes in records of another member, or from disk, and returns those that were news. The
-// error is that of the first one that cannot be read.
+// Merge stores records from a peer or from disk, and returns those that were new. The error is that of the first unreadable record.
 func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,7 +119,7 @@ func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record,
 	return accepted, err
 }
 
-// store puts an entry in the place of an old one of its identity, which may be nil. Then publish.
+// store replaces old, which may be nil, with an entry of the same identity. The caller must publish.
 func (t *Table) store(old, e *entry) {
 	if old != nil {
 		t.remove(old)
@@ -133,7 +135,7 @@ func (t *Table) store(old, e *entry) {
 	}
 }
 
-// remove takes an entry out. Then publish.
+// remove deletes an entry. The caller must publish.
 func (t *Table) remove(e *entry) {
 	delete(t.all, e.id)
 	t.uncount(e)
@@ -146,7 +148,7 @@ func (t *Table) remove(e *entry) {
 	}
 }
 
-// Prune drops records that are over for everybody. Those that are over and still kept leave the index.
+// Prune deletes the records whose retention has ended, and removes expired ones from the index.
 func (t *Table) Prune(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -171,7 +173,7 @@ func (t *Table) pruneLocked(now time.Time) {
 	t.publish()
 }
 
-// get returns the last record of a kind about a key, also if it is a removal. Nil: there is none.
+// get returns the latest record of a kind for a key, even a tombstone, or nil.
 func (t *Table) get(kind, key string) *Record {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -181,8 +183,7 @@ func (t *Table) get(kind, key string) *Record {
 	return nil
 }
 
-// Policies returns what operators have said last about all policies: the files that they have
-// pushed, or the removal of these. Nil: nothing.
+// Policies returns the record of the last push or of its removal, or nil.
 func (t *Table) Policies() *Record { return t.get(Policies, PoliciesKey) }
 
 // Revocation returns the stamp of the revocation of a key's links. 0: there is none.

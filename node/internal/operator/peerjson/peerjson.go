@@ -1,4 +1,4 @@
-// Package peerjson has queries in JSON: a node asks another one a question, and gets an answer.
+// Package peerjson sends and handles queries between nodes in JSON, with bounded memory.
 package peerjson
 
 import (
@@ -10,10 +10,10 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// An Client sends a query to another node, and returns its answer. Node.Ask is one.
+// A Client sends an encoded query to a member, and returns the encoded response.
 type Client func(ctx context.Context, member string, kind peer.QueryKind, request []byte) ([]byte, error)
 
-// Query asks another node, and reads an answer with at most so many values.
+// Query sends a request to a member, and decodes a response of at most maxValues JSON values.
 func (ask Client) Query(ctx context.Context, member string, kind peer.QueryKind, request, response any, maxValues int) error {
 	text, err := json.Marshal(request)
 	if err == nil {
@@ -25,20 +25,18 @@ func (ask Client) Query(ctx context.Context, member string, kind peer.QueryKind,
 	return unmarshal(text, response, maxValues)
 }
 
-// QueryAll asks other members the same at the same time. The answers and errors are in the order of
-// the members.
+// QueryAll sends the same request to several members in parallel. The responses and errors are in the order of the members.
 func QueryAll[A any](ctx context.Context, ask Client, members []string, kind peer.QueryKind, request any, maxValues int) ([]A, []error) {
 	responses, errs := make([]A, len(members)), make([]error, len(members))
 	wait.All(len(members), len(members), func(i int) { errs[i] = ask.Query(ctx, members[i], kind, request, &responses[i], maxValues) })
 	return responses, errs
 }
 
-// Handler returns a function for peer.Server.HandleQuery. It reads questions with at most so many
-// values.
+// Handler adapts a function for peer.Server.HandleQuery. It rejects requests with more than maxValues JSON values.
 func Handler[Q, A any](maxValues int, response func(from peer.Member, q *Q) (A, error)) func(peer.Member, []byte) ([]byte, error) {
 	return func(from peer.Member, request []byte) ([]byte, error) {
 		var q Q
-		if len(request) > 0 { // nodes of the neighbour release ask for usage without one
+		if len(request) > 0 { // older releases send the usage query without a body
 			if err := unmarshal(request, &q, maxValues); err != nil {
 				return nil, err
 			}
@@ -55,9 +53,7 @@ func Handler[Q, A any](maxValues int, response func(from peer.Member, q *Q) (A, 
 // as many.
 const MaxValues = 200_000
 
-// unmarshal is json.Unmarshal for a message of another node. Three bytes can stand for a structure
-// of hundreds, so a megabyte could take a hundred times as much memory. unmarshal counts the values
-// first, and takes memory only if there are at most so many.
+// unmarshal is json.Unmarshal for a peer's message. Three bytes can decode to a struct of hundreds, so a megabyte could allocate a hundred times as much. unmarshal therefore counts the values before it allocates.
 func unmarshal(text []byte, into any, maxValues int) error {
 	if n := countValues(text); n > maxValues {
 		return fmt.Errorf("the message has %d values; the maximum is %d", n, maxValues)
@@ -65,8 +61,7 @@ func unmarshal(text []byte, into any, maxValues int) error {
 	return json.Unmarshal(text, into)
 }
 
-// countValues returns how many values JSON has at most: each begins the text, a list or an object, or
-// follows a comma.
+// countValues returns an upper bound for the values in a JSON text: each one starts the text, an array or an object, or follows a comma.
 func countValues(text []byte) int {
 	n, quoted := 1, false
 	for i := 0; i < len(text); i++ {

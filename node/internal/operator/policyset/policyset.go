@@ -1,4 +1,4 @@
-// Package policyset has the policies in force on a node.
+// Package policyset loads a node's policies, and swaps them on a reload or a push.
 package policyset
 
 import (
@@ -15,17 +15,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Set is the policies in force: those that an operator has pushed to all nodes, or else those of
-// the node's own files. Doors ask for them once a request; a change swaps them whole.
+// A Set has the active policies: the pushed ones, or else those of the node's local files. Doors read them once per request, and a change replaces them atomically.
 type Set struct {
 	paths   []string
 	hashKey []byte
 	log     *slog.Logger
-	// override gives checks the limits that operators have set for their keys.
+	// override applies a key's overrides to a check.
 	override func(*transport.Check)
 	// blocks has the callers that operators have blocked. It may be nil.
 	blocks policy.Blocks
-	// seesResponses says that the node has a door that sees the API's answers.
+	// seesResponses says that the node has a door that sees the API's responses.
 	seesResponses bool
 
 	active                atomic.Pointer[[]*policy.Policy]
@@ -33,17 +32,17 @@ type Set struct {
 	ownBytes, pushedBytes atomic.Int64
 	state                 atomic.Pointer[overrides.Running]
 
-	mu       sync.Mutex                // protects the following fields, and changes of now and state
+	mu       sync.Mutex                // protects the following fields, and writes to active and state
 	budget   Budget                    // nil: memory is not limited
-	own      []*policy.Policy          // of the node's files
-	pushed   *overrides.Record         // nil: the node's own files are to be in force
-	onChange func([]peer.PolicyDigest) // the node's; nil: there is none yet
+	own      []*policy.Policy          // from the local files
+	pushed   *overrides.Record         // nil if the local files apply
+	onChange func([]peer.PolicyDigest) // nil until Subscribe
 }
 
-// A PolicyError says that policy files have mistakes.
+// A PolicyError reports invalid policy files.
 type PolicyError struct{ Problems policy.Problems }
 
-// maxProblemsShown bounds the mistakes in an error. One mistake often causes others.
+// maxProblemsShown bounds the problems in an error's text. One problem often causes others.
 const maxProblemsShown = 3
 
 func (e *PolicyError) Error() string {
@@ -57,8 +56,7 @@ func (e *PolicyError) Error() string {
 	return strings.Join(texts, ", ")
 }
 
-// New reads the policy files that a node is started with. A mistake in any refuses the start.
-// Warnings are logged.
+// New loads the local policy files. It returns a *PolicyError if any is invalid, and logs warnings.
 func New(paths []string, hashKey []byte, override func(*transport.Check), blocks policy.Blocks, seesResponses bool, log *slog.Logger) (*Set, error) {
 	s := &Set{paths: paths, hashKey: hashKey, override: override, blocks: blocks, seesResponses: seesResponses, log: log}
 	policies, problems := s.load()
@@ -70,7 +68,7 @@ func New(paths []string, hashKey []byte, override func(*transport.Check), blocks
 	return s, nil
 }
 
-// load reads the node's own files.
+// load reads the local files.
 func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	files, unread := policy.ReadFiles(s.paths...)
 	policies, problems := s.read(files, 0)
@@ -86,8 +84,7 @@ func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	return policies, problems
 }
 
-// Reload reads the files again. Where they have a mistake, every one is logged and the old policies
-// stay in force. Pushed policies stay in force too.
+// Reload reads the local files again. If they are invalid, it logs every error and keeps the active policies. Pushed policies also stay active.
 func (s *Set) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,14 +97,14 @@ func (s *Set) Reload() {
 		s.setOwn(policies)
 	}
 	if s.pushed != nil || !problems.Err() {
-		s.apply() // what kept this node from using pushed ones may be repaired
+		s.apply() // the reason why a push could not be loaded may be gone
 	}
 }
 
-// Failed reports whether the last Reload was refused.
+// Failed reports whether the last Reload failed.
 func (s *Set) Failed() bool { return s.failed.Load() }
 
-// Follow applies what operators have said last about all policies. latest returns that; it may be nil.
+// Follow activates the last push, or the local files after its removal. latest returns the record of either, or nil.
 func (s *Set) Follow(latest func() *overrides.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +119,7 @@ func (s *Set) Follow(latest func() *overrides.Record) {
 	s.apply()
 }
 
-// apply puts the policies in force that are to be. If the node cannot use pushed ones, it goes on
-// with those that it has. s.mu is locked.
+// apply activates the pushed policies, or the local ones if there is no push. If a push cannot be loaded, the active policies stay. The caller holds s.mu.
 func (s *Set) apply() {
 	if s.pushed == nil {
 		s.use(s.own, 0)
@@ -144,7 +140,7 @@ func (s *Set) apply() {
 		"hint", "they replace this node's policy files; see stint policy pushed")
 }
 
-// use puts policies in force. push is their number, or 0 for those of the node's own files.
+// use activates policies. push is their number, or 0 for the local files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.active.Store(&policies)
 	if push > 0 {
@@ -170,8 +166,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 // Running says which policies are in force.
 func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
-// Subscribe tells the node which policies are in force, now and after each change, for the members to
-// compare.
+// Subscribe calls node with the digests of the active policies, now and after each change. Members compare these digests.
 func (s *Set) Subscribe(node func([]peer.PolicyDigest)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -187,10 +182,10 @@ func (s *Set) digests() []peer.PolicyDigest {
 	return list
 }
 
-// All returns the policies in force.
+// All returns the active policies.
 func (s *Set) All() []*policy.Policy { return *s.active.Load() }
 
-// Limit returns a limit that counts on the line of a policy's rule.
+// Limit returns a limit that uses the counter of a policy's rule.
 func (s *Set) Limit(policyName, rule string, of bucket.Limit) transport.Limit {
 	l := transport.NewLimit(policyName, rule, of)
 	for _, p := range s.All() {
@@ -201,7 +196,7 @@ func (s *Set) Limit(policyName, rule string, of bucket.Limit) transport.Limit {
 	return l
 }
 
-// Names returns the names of the policies in force.
+// Names returns the names of the active policies.
 func (s *Set) Names() []string {
 	names := []string{}
 	for _, p := range s.All() {

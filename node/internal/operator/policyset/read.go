@@ -12,9 +12,9 @@ import (
 
 // A Budget limits the memory of policies.
 type Budget interface {
-	// LoadRoom returns how many bytes reading may take for a moment.
+	// LoadRoom returns how many bytes loading may allocate temporarily.
 	LoadRoom() int64
-	// Admit returns an error if so many more bytes cannot be kept.
+	// Admit returns an error if this many additional bytes do not fit.
 	Admit(bytes int64) error
 	// CountRefusal records that reading needed more than LoadRoom.
 	CountRefusal()
@@ -52,7 +52,7 @@ func (s *Set) admit(bytes int64) error {
 // recordBytes estimates the memory of a record, which has its files both as text and encoded.
 func recordBytes(files overrides.Files) int64 { return 2 * int64(files.Size()) }
 
-// loader returns a loader that leaves so many bytes of the budget untouched.
+// loader returns a loader that leaves reserved bytes of the budget unused.
 func (s *Set) loader(reserved int64) *policy.Loader {
 	if s.budget == nil {
 		return &policy.Loader{}
@@ -60,7 +60,7 @@ func (s *Set) loader(reserved int64) *policy.Loader {
 	return &policy.Loader{MaxBytes: max(s.budget.LoadRoom()-reserved, 1), Refused: s.budget.CountRefusal}
 }
 
-// read makes policies that this node can apply, from its own files or from pushed ones.
+// read parses local or pushed files, and connects the policies to this node's overrides and blocks.
 func (s *Set) read(files []policy.File, reserved int64) ([]*policy.Policy, policy.Problems) {
 	policies, problems := s.loader(reserved).ParseAll(time.Now(), files)
 	for _, p := range policies {
@@ -100,7 +100,7 @@ func (s *Set) Try(files []overrides.File) error {
 	return s.admitPush(policies, files)
 }
 
-// admitPush returns an error if a push does not fit in the place of the active one.
+// admitPush returns an error if a push does not fit in place of the active one.
 func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error {
 	growth := bytesOf(policies) + recordBytes(files)
 	if s.pushed != nil {
@@ -109,8 +109,7 @@ func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error 
 	return s.admit(growth)
 }
 
-// HashSecrets is like Try, and also returns the files with hashes in the place of the secrets in
-// their tables. inClear names the columns where that is not possible.
+// HashSecrets is like Try, and also returns the files with the secrets in their tables replaced by hashes. inClear names the columns where that is not possible.
 func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

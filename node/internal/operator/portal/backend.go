@@ -64,8 +64,7 @@ func (s *Backend) NewLink(key string, ends time.Time) (string, error) {
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.BaseURL, "/"), Path, l.Seal(s.Sealer)), nil
 }
 
-// Limits returns how the limits of a key stand, and whether an operator has blocked it. Of shadow
-// limits it names only the rule.
+// Limits returns the state of a key's limits, and whether the key is blocked. For a shadow limit it returns only the rule.
 func (s *Backend) Limits(key string) (limits []Limit, blocked bool) {
 	_, block := s.Manager.Find(key)
 	blocked = block != nil

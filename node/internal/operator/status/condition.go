@@ -16,10 +16,10 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// maxNamed is how many nodes a sentence about a move names at most.
+// maxNamed bounds the nodes or backends that one sentence names.
 const maxNamed = 4
 
-// condition says how this node is, for people at any node.
+// condition returns this node's faults and rebalancing progress.
 func (s *Reporter) condition() *admin.Condition {
 	stats := s.Node.Stats()
 	c := &counters{Stats: &stats, history: s.HistoryStats()}
@@ -49,8 +49,7 @@ func (s *Reporter) condition() *admin.Condition {
 	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.Name, &stats, time.Now()), Faults: faults, Copies: s.Node.CopyReport()}
 }
 
-// CertificateWarning returns a sentence about a certificate that has ended or soon will. "": there
-// is time.
+// CertificateWarning returns a sentence if the certificate from path has expired or soon will, and otherwise "". cert may be nil.
 func CertificateWarning(cert *certificate.Certificate, path string, now time.Time) string {
 	switch end, soon := cert.End(now); {
 	case !soon:
@@ -62,8 +61,7 @@ func CertificateWarning(cert *certificate.Certificate, path string, now time.Tim
 	}
 }
 
-// describeMove returns a sentence about the partitions that come to a node, or about those that
-// came last. "": none has.
+// describeMove returns a sentence about the partitions that are moving to a node, or else about the last move. It returns "" if there was none.
 func describeMove(name string, s *node.Stats, now time.Time) string {
 	if n := s.Counts.HomeNotHeld; n > 0 {
 		return fmt.Sprintf("%s is taking over %s%s.", name, plural(n, "partition"), origins(s.Coming))
@@ -101,13 +99,12 @@ func origins(from map[string]int) string {
 // counters are what a node has counted since it started.
 type counters struct {
 	*node.Stats
-	history    *usagehistory.Stats // nil: the history is in memory alone
+	history    *usagehistory.Stats // nil if the history is only in memory
 	logDropped uint64
 	eventsLost uint64
 }
 
-// faults returns a sentence or three for each kind of fault that has happened. There are as many
-// kinds as causes below.
+// faults returns one entry for each kind of fault that has occurred since the node started.
 func (c *counters) faults() []admin.Fault {
 	list := []admin.Fault{}
 	add := func(cause string, count uint64, text string) {
@@ -119,7 +116,7 @@ func (c *counters) faults() []admin.Fault {
 	add("reset", resets, plural(resets, "partition")+" restarted empty on this node because no reachable node had a replica. Affected callers may have been granted their limit again. See this node's log for the time.")
 	rehashed := c.Resets["hash-key"]
 	add("hash-key", rehashed, plural(rehashed, "partition")+" restarted empty because this node started apart from the cluster and then adopted its hash key. The hits that it counted alone are lost, so callers may have been granted their limit again.")
-	copied := c.HeldBecause["copied"] - min(c.Restarted, c.HeldBecause["copied"]) // they are read at two moments
+	copied := c.HeldBecause["copied"] - min(c.Restarted, c.HeldBecause["copied"]) // the two are not read atomically
 	add("takeover", copied, "This node took over "+plural(copied, "partition")+" from unresponsive nodes, using replicas. The last hits that those nodes allowed may be lost. Check whether they crashed or stalled.")
 	add("pause", c.Pauses, "This node stalled "+plural(c.Pauses, "time")+", for "+roughly(c.PausedFor)+" in total. It was paused or starved of CPU, and confirmed its partitions with its peers before resuming. Hits at that moment may have exceeded a limit. Give it more CPU, or raise --patience on all nodes.")
 	undecided := c.Decisions[transport.ViaUnavailable][0] + c.Decisions[transport.ViaUnavailable][1]
@@ -147,7 +144,7 @@ func plural[N int | uint64](n N, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// roughly returns a time in its largest unit, as people say it.
+// roughly formats a duration as a whole number of a suitable unit.
 func roughly(d time.Duration) string {
 	switch {
 	case d < time.Second:
@@ -162,8 +159,7 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
 
-// backendFaults returns a fault while backends of the API are down. It says which, and why. s may
-// be nil.
+// backendFaults returns a fault while backends of the proxy are down, with their names and the reasons. s may be nil.
 func backendFaults(s *proxy.Stats) []admin.Fault {
 	if s == nil {
 		return nil

@@ -16,16 +16,15 @@ import (
 // queryTimeout is how long other nodes may take to report.
 const queryTimeout = time.Second
 
-// A nodeReport is what a node answers to peer.QueryUsage.
+// A nodeReport is the response to peer.QueryUsage.
 type nodeReport struct {
 	usage.Report
-	Condition *admin.Condition `json:"condition,omitempty"` // nil: the release is too old to say it
-	// Programs are the rules of programs that apply policies themselves.
+	Condition *admin.Condition `json:"condition,omitempty"` // nil from older releases
+	// Programs are the rules of clients that evaluate policies themselves.
 	Programs []admin.Program `json:"programs,omitempty"`
 }
 
-// handleRequest reports to another member. The question may have records: then only keys are reported
-// to which one applies. A node of an older release reports all.
+// handleRequest reports to a peer. If the request has records, only keys that match one are reported. Older releases ignore that filter.
 func (s *Reporter) handleRequest(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
 	return s.localReport(*of), nil
 }
@@ -34,8 +33,7 @@ func (s *Reporter) localReport(of []overrides.Record) nodeReport {
 	return nodeReport{s.Recorder.Report(time.Now(), overrides.Applies(of)), s.condition(), s.Programs()}
 }
 
-// Usage returns what all nodes were asked in the last minute, how they are, and the names of
-// nodes that have not reported. With records it has only keys to which one of them applies.
+// Usage returns the cluster's traffic in the last minute, each node's condition, and the names of the nodes that did not respond. With records, it lists only keys that match one.
 func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.localReport(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
