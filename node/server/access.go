@@ -12,14 +12,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
 
-// An accessSet decides who may use the ports for callers and operators.
+// An accessSet controls access to the ports for clients and operators.
 type accessSet struct {
-	tokens *access.Tokens           // nil: nobody needs one
+	tokens *access.Tokens           // nil if no token is required
 	guards map[string]*access.Guard // by the port's name
 	open   []openPort
 }
 
-// An openPort lets everybody do something who reaches it.
+// An openPort is a warning about a port without authentication.
 type openPort struct{ text, hint string }
 
 func (c *Config) newAccess() (*accessSet, error) {
@@ -42,16 +42,17 @@ func (c *Config) newAccess() (*accessSet, error) {
 				"set --token-file on the nodes, or restrict the port to your own hosts"})
 		}
 	}
-	// The address that the other nodes are told does not matter, because a wildcard listens on all
-	// addresses.
-	if c.isOpen(resources.Peers) && len(c.Secret) == 0 && !(net.ParseIP(c.PeersBind).IsLoopback() && net.ParseIP(c.GossipBind).IsLoopback()) {
-		text := fmt.Sprintf("any host that reaches %s and %s can join the cluster and change its counters", hostPort(c.PeersBind, c.Port+PeersOffset), hostPort(c.GossipBind, c.Port+GossipOffset))
+	// The advertised address does not matter, because a wildcard bind listens on all addresses.
+	isLoopback := net.ParseIP(c.PeersBind).IsLoopback() && net.ParseIP(c.GossipBind).IsLoopback()
+	if c.isOpen(resources.Peers) && len(c.Secret) == 0 && !isLoopback {
+		text := fmt.Sprintf("any host that reaches %s and %s can join the cluster and change its counters",
+			hostPort(c.PeersBind, c.Port+PeersOffset), hostPort(c.GossipBind, c.Port+GossipOffset))
 		s.open = append(s.open, openPort{text, "give all nodes the same --secret-file"})
 	}
 	return s, nil
 }
 
-// openCertificate returns nil if the ports speak no TLS.
+// openCertificate returns nil without TLS.
 func (c *Config) openCertificate() (*certificate.Certificate, error) {
 	cert, err := certificate.Open(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Log)
 	if err != nil {
@@ -60,7 +61,7 @@ func (c *Config) openCertificate() (*certificate.Certificate, error) {
 	return cert, nil
 }
 
-// hostNames returns the names that lead to the nodes of this cluster, as far as the settings tell.
+// hostNames returns the hostnames of this cluster's nodes that the settings mention.
 func (c *Config) hostNames() []string {
 	names := append([]string{c.Name, c.Advertise}, c.AllowedHosts...)
 	if host, err := os.Hostname(); err == nil {
@@ -75,7 +76,7 @@ func (c *Config) hostNames() []string {
 	return names
 }
 
-// warn logs what is open to everybody.
+// warn logs the ports without authentication.
 func (s *accessSet) warn(log *slog.Logger) {
 	for _, p := range s.open {
 		log.Warn("port is open without authentication", "risk", p.text, "hint", p.hint)

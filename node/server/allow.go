@@ -6,8 +6,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An allowCall is the memory of one call of Allow. Calls share it through a pool, so that none
-// allocates.
+// An allowCall is the memory of one call of Allow. It is pooled, so that Allow does not allocate.
 type allowCall struct {
 	request  transport.Request
 	check    [1]transport.Check
@@ -24,7 +23,7 @@ func (s *Server) Allow(key string, limits ...string) (transport.Decision, error)
 	if err != nil {
 		return transport.Decision{}, err
 	}
-	if len(key) > transport.MaxKey { // the pool must not keep memory of any size
+	if len(key) > transport.MaxKey { // the pool must not retain oversized buffers
 		return transport.Decision{}, transport.ValidKey([]byte(key))
 	}
 	call := allowCalls.Get().(*allowCall)

@@ -29,8 +29,7 @@ const (
 	GRPCOffset   = 4 // only with Config.GRPC
 	RESPOffset   = 5 // only with Config.RESP
 
-	// maxPort leaves room for the other ports, also for those that are closed unless a Config asks
-	// for them.
+	// maxPort leaves space for all other ports, including the optional ones.
 	maxPort = 65535 - 5
 )
 
@@ -178,10 +177,10 @@ type Config struct {
 // maxPatience, a failover takes half a minute.
 const minPatience, maxPatience = 0.5, 100
 
-// maxBody is far more than any request whose fields somebody would limit by.
+// maxBody is far larger than any request body whose fields a policy would read.
 const maxBody = 1 << 30
 
-// maxLogDenials is a hundred lines a second: more is no sample.
+// maxLogDenials is a hundred lines a second. More would not be a sample.
 const maxLogDenials = 6000
 
 // ErrConfig is wrapped by every error about an invalid Config. The text of such an error starts
@@ -191,8 +190,7 @@ var ErrConfig = errors.New("invalid setting")
 // A PolicyError reports invalid policy files. Its Problems field lists every problem.
 type PolicyError = policyset.PolicyError
 
-// A taggedError wraps an error such as ErrConfig that says what to do, but its text is only that of
-// its cause.
+// A taggedError matches a sentinel such as ErrConfig in errors.Is, but has only the text of its cause.
 type taggedError struct {
 	error
 	sentinel error
@@ -253,7 +251,7 @@ func (c *Config) checkBounds() error {
 		return configError("log-denials %d: want 0 to %d lines per minute", c.LogDenials, maxLogDenials)
 	case c.UsageKeys < usagehistory.DayKeys || c.UsageKeys > usagehistory.MaxDayKeys:
 		return configError("usage-keys %d: want %d to %d", c.UsageKeys, usagehistory.DayKeys, usagehistory.MaxDayKeys)
-	case !(c.Patience >= minPatience && c.Patience <= maxPatience): // written so that it refuses NaN too
+	case !(c.Patience >= minPatience && c.Patience <= maxPatience): // negated, so that it also rejects NaN
 		return configError("patience %v: want %v to %v", c.Patience, minPatience, maxPatience)
 	case c.Copies < 0 || c.Copies > hold.MaxReplicas:
 		return configError("replicas %d: want 0 to %d", c.Copies, hold.MaxReplicas)
@@ -272,7 +270,9 @@ func (c *Config) checkCustomerPages() error {
 	if c.CustomerPages == "" {
 		return nil
 	}
-	if u, err := url.Parse(c.CustomerPages); err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
+	u, err := url.Parse(c.CustomerPages)
+	isHTTP := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isHTTP || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
 		return configError("customer-pages %q: want the URL at which customers reach the check port or the proxy, such as https://limits.example.com", c.CustomerPages)
 	}
 	if len(c.Secret) == 0 || c.ownSecret {
@@ -281,9 +281,7 @@ func (c *Config) checkCustomerPages() error {
 	return nil
 }
 
-// requireSecretWithTokens sees to it that a node with tokens has a secret. Without one, everybody who
-// reaches the ports for nodes could do without a token what others need one for. A node that joins
-// nobody gets a secret that nobody else knows.
+// requireSecretWithTokens ensures that a node with tokens has a secret. Otherwise anyone who reaches the peer and gossip ports could bypass the tokens. A node without seeds gets a random secret.
 func (c *Config) requireSecretWithTokens() error {
 	if c.TokenFile == "" || len(c.Secret) > 0 || c.NoNetwork {
 		return nil
@@ -295,8 +293,7 @@ func (c *Config) requireSecretWithTokens() error {
 	return nil
 }
 
-// timers returns the timers of the node. Without a network no other node can take over while this
-// one is paused. So it may be paused for long, and still go on deciding.
+// timers returns the timers of the node. Without a network, no other node can take over while this one stalls, so it keeps deciding even after a long stall.
 func (c *Config) timers() hold.Timers {
 	if !c.NoNetwork {
 		return hold.Patience(c.Patience)

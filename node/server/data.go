@@ -8,15 +8,13 @@ import (
 )
 
 const (
-	// exitGrace is what a node may take beyond LeaveTimeout until its process has ended.
+	// exitGrace is how long a node's process may take to exit after LeaveTimeout.
 	exitGrace = time.Second
-	// slowDiskWarning is when the log first says that the disk under Config.Data has not answered yet. It
-	// says so again after twice the time, and so on.
+	// slowDiskWarning is when the log first warns that the disk under Config.Data has not responded. The interval doubles after each warning.
 	slowDiskWarning = 2 * time.Second
 )
 
-// reserveData makes the directory for snapshots, and refuses the start where counts that are stored
-// there would be lost. It waits for as long as the disk takes, and says so.
+// reserveData creates and locks the data directory, and fails if starting would lose the counters stored there. It waits for as long as the disk takes, and logs that.
 func (c *Config) reserveData() error {
 	reserved := make(chan error, 1)
 	go func() { reserved <- c.reserve() }()

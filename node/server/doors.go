@@ -17,9 +17,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// doorSet is the doors of a node.
+// A doorSet has the integrations of a node.
 type doorSet struct {
-	door.Config // that they share
+	door.Config // shared by all doors
 
 	check *native.Door
 	auth  *forwardauth.Door
@@ -30,10 +30,12 @@ type doorSet struct {
 	portal *portal.Door // nil without Config.CustomerPages
 }
 
-// newDoors makes the doors. missing says that another member has a policy which this node lacks.
+// newDoors creates the doors. missing reports whether a peer has a policy that this node lacks.
 func newDoors(c door.Config, missing func(policy string) bool) *doorSet {
 	d := &doorSet{Config: c, check: native.New(c), auth: forwardauth.New(c), rls: envoyrls.New(c)}
-	d.check.Missing, d.auth.Missing, d.rls.Missing = missing, missing, missing
+	d.check.Missing = missing
+	d.auth.Missing = missing
+	d.rls.Missing = missing
 	return d
 }
 
@@ -48,27 +50,27 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	return routes
 }
 
-// openGRPC makes the doors that only the port for gRPC needs. Some of them also speak HTTP, on the
-// port for checks.
+// openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the check port.
 func (d *doorSet) openGRPC(health func() gubernator.Health) {
-	// without policies
-	d.envoy, d.guber = envoy.New(d.Config), gubernator.New(door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log})
-	d.envoy.Missing, d.guber.Health = d.check.Missing, health
+	d.envoy = envoy.New(d.Config)
+	d.envoy.Missing = d.check.Missing
+	d.guber = gubernator.New(door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log}) // it uses no policies
+	d.guber.Health = health
 }
 
-// below returns what answers requests below a route.
+// below returns the handlers for paths below a route.
 func (d *doorSet) below() map[string]fasthttp.RequestHandler {
 	return map[string]fasthttp.RequestHandler{forwardauth.Path: d.auth.HandleBelow}
 }
 
-// callers returns whom a text names, with the limits that policies and operators have for them.
+// callers returns the callers that a text names, with their limits after overrides.
 func (d *doorSet) callers(text string) []policy.Named {
 	return policy.Callers(d.Policies(), text, d.Clock.Wall().Now())
 }
 
 func (d *doorSet) misspelt(text string) string { return policy.Misspelt(d.Policies(), text) }
 
-// programs returns the rules of programs that apply policies themselves.
+// programs returns the rules of clients that evaluate policies themselves.
 func (d *doorSet) programs() (list []admin.Program) {
 	for _, limits := range d.check.Programs() {
 		p := admin.Program{Policy: limits[0].Policy, Rule: limits[0].Rule}
@@ -80,12 +82,16 @@ func (d *doorSet) programs() (list []admin.Program) {
 	return list
 }
 
-// doorStats returns the counters of all doors that only answer questions.
+// doorStats returns the counters of all doors except the proxy.
 func (s *Server) doorStats() []admin.DoorStats {
 	d := s.doors
 	all := []admin.DoorStats{batchStats("check", d.check.Stats()), requestStats("auth", d.auth.Stats())}
 	if d.guber != nil {
-		all = append(all, batchStats("gubernator", d.guber.Stats()), requestStats("envoy-rls", d.rls.Stats()), requestStats("ext-authz", d.envoy.Stats()))
+		all = append(all,
+			batchStats("gubernator", d.guber.Stats()),
+			requestStats("envoy-rls", d.rls.Stats()),
+			requestStats("ext-authz", d.envoy.Stats()),
+		)
 	}
 	if d.portal != nil {
 		all = append(all, admin.DoorStats{Door: "customer", Answers: d.portal.Stats()})
@@ -96,8 +102,7 @@ func (s *Server) doorStats() []admin.DoorStats {
 	return all
 }
 
-// requestStats returns the counters of a door whose requests are allowed or denied, and ofBatches
-// those of one whose requests have several checks.
+// requestStats returns the counters of a door whose requests are allowed or denied, and batchStats those of a door whose requests have several checks.
 func requestStats(name string, s door.Stats) admin.DoorStats {
 	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
@@ -106,7 +111,7 @@ func batchStats(name string, s door.Stats) admin.DoorStats {
 	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
 
-// rules returns the counters of every rule of the policies in force.
+// rules returns the counters of every rule of the active policies.
 func (d *doorSet) rules() (all []policy.RuleStats) {
 	for _, p := range d.Policies() {
 		all = append(all, p.RuleStats()...)

@@ -13,17 +13,17 @@ import (
 	"github.com/stint-limiter/stint/transport/gubernator"
 )
 
-// openGRPC serves the port for gRPC. It waits as the port for checks does until the node can decide.
+// openGRPC serves the gRPC port. Like the check port, it waits until the node can decide.
 func (s *Server) openGRPC(l net.Listener) {
 	c := grpcserver.Config{
 		Services: []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber}, Ready: s.node.Ready, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
 		Connections: s.budgets.Of(resources.GRPC, resources.Connections), Requests: s.budgets.Of(resources.GRPC, resources.Requests), Messages: s.budgets.Of(resources.GRPC, resources.Messages),
 		TLS: s.cert.Settings(resources.GRPC),
 	}
-	// without tokens there is nothing to refuse, because no page can make a browser speak gRPC
+	// Without tokens no guard is needed, because a web page cannot make a browser send gRPC.
 	if s.access.tokens != nil {
 		c.Guard = func(method string, header func(string) string) *transport.Problem {
-			// the route of a method is that of its service
+			// A method's route is that of its service.
 			_, refusal := s.access.guards[resources.GRPC].Allow(path.Dir(method), "POST", "", header)
 			return refusal
 		}
@@ -35,7 +35,7 @@ func (s *Server) openGRPC(l net.Listener) {
 	})
 }
 
-// healthForGubernator is what the node says of itself to gubernator's clients.
+// healthForGubernator returns the response to gubernator's health check.
 func (s *Server) healthForGubernator() gubernator.Health {
 	own := hostPort(s.c.ChecksBind, s.c.Port+GRPCOffset)
 	h := gubernator.Health{Address: own}
@@ -58,8 +58,7 @@ func (s *Server) healthForGubernator() gubernator.Health {
 	return h
 }
 
-// grpcAddress returns where a member answers callers that speak gRPC, by its address for checks.
-// "": the address cannot be read.
+// grpcAddress derives a member's gRPC address from the address of its check port. It returns "" if that is invalid.
 func grpcAddress(checks string) string {
 	host, text, err := net.SplitHostPort(checks)
 	port, bad := strconv.Atoi(text)

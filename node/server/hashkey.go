@@ -9,10 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
-// agreeOnHashKey returns the hash key that the node starts with. It is that of the file if there is
-// one. Else it is that of the counts under Config.Data, or it is made from the secret, and the
-// other nodes may have another one. Without a secret everybody could read what nodes say to each
-// other, so the key is public.
+// agreeOnHashKey returns the hash key with which the node starts. Config.HashKey comes first. Without a secret the key is public, because anyone can read the traffic between nodes. Otherwise it is the key of the stored counters, or is derived from the secret, and the peers may have a different one.
 func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	if len(c.HashKey) > 0 {
 		return hashkey.Fixed(table.NewHasher(c.HashKey))
@@ -26,15 +23,13 @@ func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 			return hashkey.FromData(h.Key, h.Written, startID)
 		}
 	}
-	if c.ownSecret { // the next run has another one
+	if c.ownSecret { // the next run has a different secret
 		return hashkey.FromPublic(startID)
 	}
 	return hashkey.FromSecret(c.Secret, startID)
 }
 
-// logPublicHashKey says once what it means that the cluster can have no random hash key, if other
-// machines reach the checks. With a secret the nodes agree on a key later, and package node says so
-// if it is public.
+// logPublicHashKey logs the risk of a public hash key, if other hosts can reach the check port. With a secret the nodes agree on a key later, and package node logs if that one is public.
 func (c *Config) logPublicHashKey() {
 	if len(c.HashKey) > 0 || len(c.Secret) > 0 || net.ParseIP(c.ChecksBind).IsLoopback() {
 		return

@@ -6,11 +6,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
-// joinHintEvery is how often a node without --join looks whether it is still alone.
+// joinHintEvery is how often a node without --join polls for peers.
 const joinHintEvery = time.Second
 
-// warnOfMissingJoin warns once where others have joined a node that has nobody to --join itself: after a
-// restart it would begin alone, and grant again what is spent.
+// warnOfMissingJoin warns once if a peer joins a node that has no --join. After a restart that node would start alone, with empty counters.
 func (s *Server) warnOfMissingJoin(seeds []string) {
 	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasPeers) {
 		return

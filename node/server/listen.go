@@ -13,16 +13,15 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 )
 
-// A port is where callers, operators or other nodes reach this node. Gossip and the API of
-// Config.Proxy have listeners of their own.
+// A port is a TCP listener of this node. Gossip and Config.Proxy have their own listeners.
 type port struct {
-	name   string // as package resources has it
+	name   string // as in package resources
 	bind   string
 	offset int    // from Config.Port
-	risk   string // what everybody may do who reaches it, if no token is needed. "": the port is for nodes
+	risk   string // what anyone can do there if no token is required; empty for the peer port
 }
 
-// ports returns those that are open.
+// ports returns the enabled ports.
 func (c *Config) ports() []port {
 	return slices.DeleteFunc([]port{
 		{resources.Checks, c.ChecksBind, 0, "spend and refund hits of any key"},
@@ -39,8 +38,7 @@ func (c *Config) isOpen(name string) bool {
 	return !c.NoNetwork && !closed[name]
 }
 
-// checkBinds returns an error if the node cannot listen on the addresses, or the other nodes could
-// not call it there. It turns localhost and [::1] into addresses.
+// checkBinds returns an error if the node cannot listen on the addresses, or its peers could not reach it there. It normalizes localhost and [::1].
 func (c *Config) checkBinds() error {
 	c.Advertise = strings.Trim(c.Advertise, "[]")
 	for _, a := range []struct {
@@ -70,7 +68,7 @@ func (c *Config) checkBinds() error {
 	return nil
 }
 
-// listeners are those of the open ports, by name.
+// listeners has the listeners of the enabled ports, by name.
 type listeners map[string]net.Listener
 
 // listen opens all ports, or none.
@@ -108,14 +106,14 @@ func (c *Config) seeds() ([]string, error) {
 			continue
 		}
 		host, port, err := net.SplitHostPort(j)
-		if err != nil { // there is no port, or there are colons that are no IPv6 address
+		if err != nil { // no port, or colons that are not an IPv6 address
 			host, port = strings.Trim(j, "[]"), own
 			if _, bad := netip.ParseAddr(host); bad != nil && strings.Contains(host, ":") {
 				return nil, configError("join %q: want HOST or HOST:GOSSIPPORT: %w", j, err)
 			}
 		}
 		if port == own && (host == c.GossipBind || host == c.Name) {
-			continue // not Advertise: that may be another node's, where settings were copied
+			continue // Advertise is not compared: copied settings may have another node's
 		}
 		out = append(out, net.JoinHostPort(host, port))
 	}

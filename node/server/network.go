@@ -24,7 +24,7 @@ func (c *Config) listenTCP(address string) (net.Listener, error) {
 	if c.Network != nil {
 		return c.Network.Listen(address)
 	}
-	// The kernel is late to empty the accept queue of a multipath port: see package acceptqueue.
+	// With multipath TCP, the kernel is slow to empty the accept queue. See package acceptqueue.
 	var lc net.ListenConfig
 	lc.SetMultipathTCP(false)
 	return lc.Listen(context.Background(), "tcp", address)

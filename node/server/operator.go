@@ -143,9 +143,7 @@ func (s *Server) failedReloads() map[string]bool {
 	return map[string]bool{"policy files": s.policies.Failed(), "token file": s.access.tokens.Failed(), "TLS files": tls}
 }
 
-// certificateStats returns when the certificate ends, whether that is soon, and whether newer files
-// for TLS were refused: those of the certificate, or the authorities of backends. Without a
-// certificate the time is zero.
+// certificateStats returns when the certificate expires, whether that is soon, and whether the last reload of the certificate or of the backends' CAs failed. Without a certificate the time is zero.
 func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 	end, soon = s.cert.End(time.Now())
 	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())

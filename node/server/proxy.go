@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start.
-// So the program learns of a port in use before the node has joined anybody.
+// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start. It tries the port, so that a conflict shows before the node joins the cluster.
 func (c *Config) fillProxy() error {
 	if c.Proxy == nil {
 		return nil
@@ -43,7 +42,7 @@ func (c *Config) listenForAPI() (net.Listener, error) {
 	return l, nil
 }
 
-// openProxy starts the proxy, whose port opens once the node can decide. The node is not ready before.
+// openProxy starts the proxy, whose port opens once the node can decide. Until then the node is not ready.
 func (s *Server) openProxy() {
 	if s.c.Proxy == nil {
 		return
@@ -57,7 +56,7 @@ func (s *Server) openProxy() {
 	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {
 		if !s.canDecide() {
-			return nil // the node was stopped before
+			return nil // the node was stopped first
 		}
 		l, err := s.c.listenForAPI()
 		if err != nil {
@@ -73,9 +72,7 @@ func (s *Server) openProxy() {
 // samplePrivateAddress is an address that `private` trusts, and that no policy names by itself.
 var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 
-// warnOfTrust warns if clients that reach the API from a private network, or through a router that
-// hides their address, can say where they come from. It also warns if nobody can say which plan a
-// client has.
+// warnOfTrust warns if clients on a private network, or behind NAT, can spoof their IP address. It also warns if a header that selects limits has no trusted source.
 func (s *Server) warnOfTrust(at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
 	for _, p := range s.policies.All() {
@@ -91,11 +88,10 @@ func (s *Server) warnOfTrust(at net.Addr) {
 	}
 }
 
-// maxReadyWait is how long the API waits for a node that has begun, but is not ready. Such a node can
-// decide by asking others.
+// maxReadyWait is how long the proxy waits for a node that has started but is not ready. Such a node can decide by forwarding checks.
 const maxReadyWait = 5 * time.Second
 
-// canDecide waits until the node can decide. It returns false if the node is stopped before.
+// canDecide waits until the node can decide. It returns false if the node is stopped first.
 func (s *Server) canDecide() bool {
 	wait.Until(s.running, pollInterval, s.hasStarted)
 	ready, cancel := context.WithTimeout(s.running, maxReadyWait)
@@ -104,7 +100,7 @@ func (s *Server) canDecide() bool {
 	return s.running.Err() == nil
 }
 
-// stopProxy serves the API's clients for the time of the drain, and then finishes what runs.
+// stopProxy keeps serving for the drain period, and then finishes the requests in flight.
 func (s *Server) stopProxy(ctx context.Context, drain time.Duration) error {
 	if s.proxy == nil {
 		return nil

@@ -40,10 +40,10 @@ func (s *Server) SetSecrets(secret, accept []byte) error {
 	return nil
 }
 
-// hasPeers reports whether other nodes are there.
+// hasPeers reports whether there are other live members.
 func (s *Server) hasPeers() bool { return len(s.manager.LivePeers()) > 0 }
 
-// peerStats returns the counters of the port for other nodes.
+// peerStats returns the counters of the peer port.
 func (s *Server) peerStats() admin.PeerStats {
 	s.secrets.Lock()
 	accepted := s.secretsAccepted()
@@ -55,7 +55,7 @@ func (s *Server) peerStats() admin.PeerStats {
 	}
 }
 
-// secretsAccepted returns how many secrets the node accepts. s.secrets is locked.
+// secretsAccepted returns how many secrets the node accepts. The caller holds s.secrets.
 func (s *Server) secretsAccepted() int {
 	n := 0
 	for _, secret := range [][]byte{s.c.Secret, s.c.AcceptSecret} {

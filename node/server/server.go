@@ -53,31 +53,31 @@ type Server struct {
 	directory   *enforce.Directory
 	notifier    *notify.Notifier
 	access      *accessSet
-	checker     enforce.Checker // the node, and what operators say
+	checker     enforce.Checker // the node with overrides and blocks applied
 	usage       *usage.Recorder
 	history     *historyservice.Service
 	status      *status.Reporter
 	portal      *portal.Backend // nil without Config.CustomerPages
 	budgets     resources.Shares
 	stateBudget *resources.State
-	cert        *certificate.Certificate // nil: the ports speak no TLS
+	cert        *certificate.Certificate // nil without TLS
 
 	// Nil with Config.NoNetwork.
 	members *members.Members
 	checks  *httpserver.Server
 	resp    *resp.Server // nil without Config.RESP
 	peers   *peer.Server
-	auth    *peer.Auth // nil: the cluster has no secret
+	auth    *peer.Auth // nil without a secret
 	admin   *http.Server
-	proxy   *proxy.Proxy       // nil: there is no API behind this node
+	proxy   *proxy.Proxy       // nil without Config.Proxy
 	grpc    *grpcserver.Server // nil without Config.GRPC
 
-	saving  sync.WaitGroup // the historian's stop
+	saving  sync.WaitGroup // the last save of the usage history
 	secrets sync.Mutex     // protects c.Secret and c.AcceptSecret
 
 	blockWatchers enforce.BlockWatchers
 
-	failed  chan error      // something that the node cannot live without has failed
+	failed  chan error      // receives fatal errors
 	running context.Context // until Stop
 	end     context.CancelFunc
 }
@@ -100,7 +100,7 @@ func Start(c Config) (_ *Server, err error) {
 	s := &Server{c: c, log: c.Log, clock: transport.NewClock(), limits: transport.NewLimitCache(), failed: make(chan error, 4)}
 	s.running, s.end = context.WithCancel(context.Background())
 	override := func(c *transport.Check) { s.checker.Override(c) }
-	s.directory = &enforce.Directory{HashKey: c.HashKey} // startNode completes it
+	s.directory = &enforce.Directory{HashKey: c.HashKey} // loadOperatorState completes it
 	s.policies, err = policyset.New(c.Policies, c.HashKey, override, s.directory, c.Proxy != nil, c.Log)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.handlePeerQueries()
 	s.openPortal()
-	s.openProxy() // before the pages that show how it is
+	s.openProxy() // before the admin port, which reports on it
 	s.open(ports)
 	go s.warnOfMissingJoin(seeds)
 	return s, nil
@@ -202,7 +202,9 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			return peer.NewClient(p)
 		},
 		Server: func(p peer.ServerConfig) (_ *peer.Server, err error) {
-			p.Auth, p.Log, p.Connections, p.Messages = s.auth, s.logger("peer"), s.budgets.Of(resources.Peers, resources.Connections), s.budgets.Of(resources.Peers, resources.Messages)
+			p.Auth, p.Log = s.auth, s.logger("peer")
+			p.Connections = s.budgets.Of(resources.Peers, resources.Connections)
+			p.Messages = s.budgets.Of(resources.Peers, resources.Messages)
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
@@ -245,7 +247,8 @@ func (s *Server) open(ports listeners) {
 	}
 	s.serve("peers", func() error { return s.peers.Serve(ports[resources.Peers]) })
 	s.serve("admin", func() error {
-		if err := s.admin.Serve(s.cert.Listen(budget.Listen(ports[resources.Admin], s.budgets.Of(resources.Admin, resources.Connections)), resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
+		limited := budget.Listen(ports[resources.Admin], s.budgets.Of(resources.Admin, resources.Connections))
+		if err := s.admin.Serve(s.cert.Listen(limited, resources.Admin)); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
@@ -261,15 +264,13 @@ func (s *Server) open(ports listeners) {
 	}()
 }
 
-// pollInterval is how often the node looks whether it has begun, or is ready.
+// pollInterval is how often the node's startup and readiness are polled.
 const pollInterval = 5 * time.Millisecond
 
-// maxStartupWait is how long callers of a node that has just started wait for it to begin, times patience.
+// maxStartupWait, times Config.Patience, is how long the first clients wait for the node to start.
 const maxStartupWait = 500 * time.Millisecond
 
-// awaitStartup waits until the node can decide, but not for long. Callers that come before wait in
-// the port's queue. A load balancer that does not ask /readyz sends them as soon as the port is
-// open, and failure_mode would answer them all.
+// awaitStartup waits briefly until the node can decide. Meanwhile clients wait in the accept queue. A load balancer that ignores /readyz sends requests as soon as the port is open, and all of them would get the failure mode.
 func (s *Server) awaitStartup() {
 	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(maxStartupWait)*s.c.Patience))
 	defer cancel()
@@ -278,7 +279,7 @@ func (s *Server) awaitStartup() {
 
 func (s *Server) hasStarted() bool { return s.node.Phase() != node.Starting }
 
-// serve runs one of the servers; that it ends of itself is fatal.
+// serve runs one of the servers in the background. An error from it is fatal.
 func (s *Server) serve(what string, f func() error) {
 	go func() {
 		if err := f(); err != nil {

@@ -9,23 +9,16 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/wait"
 )
 
-// How a node stops:
+// A graceful shutdown has these phases:
 //
-//	Stop ──── drain ──────────────── finish ─────── hand over ───── goodbye ── end
-//	/readyz   new connections are    the port       the others      0.2 s at
-//	is red    accepted and answered  is closed      take over       least
-//	          └──── drain ─────────┘
-//	└──────────────────────── LeaveTimeout ──────────────────────────────────────┘
+//	Stop ──── drain ──────────────── finish ─────── hand off ────── leave ── end
+//	/readyz   new connections are    the port       the peers       at least
+//	fails     accepted and served    is closed      take over       0.2 s
+//	└──────────────────────── LeaveTimeout ────────────────────────────────────┘
 //
-// Load balancers go on sending callers for seconds after /readyz is red. So the port stays open
-// meanwhile, and each answer tells its caller to close the connection. The node keeps its
-// partitions until the drain is over. If it handed them over before, all nodes that are stopped at
-// the same time would hand them to each other, and the callers of the last drain could find no
-// holder.
+// Load balancers keep sending requests for seconds after /readyz fails. So the port stays open during the drain, and each response tells the client to close its connection. The node keeps its partitions until the drain is over. Otherwise nodes that stop together would hand them to each other, and requests at the end of the drain could find no holder.
 
-// lastResponseWait is how long kept connections get for a last answer when there is no drain. Without it
-// a caller that sends a request just as its idle connection is closed would not know whether the
-// request was counted.
+// lastResponseWait is how long keep-alive connections are served when there is no drain. Otherwise a client that sends a request just as its idle connection closes would not know whether it was counted.
 const lastResponseWait = 500 * time.Millisecond
 
 // Close stops the node without draining. Use it when no load balancer sends requests to the node.
@@ -58,8 +51,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))
 	}
-	// until here this node has heard operators and members. The next process may read the files
-	// once the node is closed
+	// The table could change until here. It must be saved before Close, after which the next process may read the files.
 	s.manager.Stop()
 	keep(s.node.Close())
 	if !s.c.NoNetwork {
@@ -69,12 +61,9 @@ func (s *Server) Stop(drain time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// finishDoors answers callers until the drain is over, and finishes what is in flight. Until it
-// returns this node decides what it holds, so that every check is answered as ever. Then the others
-// hear that the node leaves, and take its partitions over; what they ask is answered `moved` until
-// they have. The pipes and gossip go last.
+// finishDoors serves clients until the drain is over, and finishes the requests in flight. Until it returns, the node keeps deciding for its partitions. Then the peers learn that it is leaving and take them over; until they have, their checks get the response `moved`. Peer connections and gossip close last.
 func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func(error)) {
-	// The doors get no more than a part of the time: a slow caller must not cost the goodbye.
+	// The doors get only a part of the time, so that a slow client cannot prevent the handoff.
 	ctx, cancel := context.WithTimeout(ctx, s.c.LeaveTimeout*6/10)
 	defer cancel()
 	var others sync.WaitGroup
@@ -94,8 +83,7 @@ func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func
 // which hits are lost. It returns nil if the snapshot was saved or none was needed.
 func (s *Server) Unsaved() error { return s.node.Unsaved() }
 
-// drainDoors serves callers for so long, and tells each to close its connection. Where that is no
-// time at all, only callers with an open connection are waited for, for a moment.
+// drainDoors serves clients for the drain period, and tells each to close its connection. With a period of 0, it waits briefly and only for open connections.
 func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {
 	if drain > 0 {
 		ctx, cancel := context.WithTimeout(ctx, drain)

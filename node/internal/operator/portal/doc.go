@@ -1,12 +1,6 @@
-// Package portal shows a customer their own limits and use, on a page of the check port and of the
-// proxy's port.
+// Package portal shows customers their own limits and usage, on a page of the check port and of the proxy's port.
 //
-// An operator makes a link to the page, and gives it to the customer. The link names the customer's
-// key and its end, sealed with the cluster's secret. So no node has to know which links there are,
-// and nobody can read or change one. A link ends at its time, or when an operator revokes all links
-// of its key (steering.Revocation).
+// An operator creates a link to the page and gives it to the customer. The link contains the customer's key and an expiry, encrypted and authenticated with the cluster secret. So no node stores links, and nobody can read or forge one. A link is valid until it expires, or until an operator revokes all links of its key (overrides.Revocation).
 //
-// Strangers reach the port. So a link that is not good costs no more than the seal's check, and
-// always gets the same answer. What a good one shows is computed for one customer at a time, and
-// the history is asked for once a minute at most.
+// Untrusted clients reach these ports. An invalid link therefore costs only its decryption, and always gets the same response. Pages are rendered one at a time, and a customer's history is queried at most once a minute.
 package portal

@@ -20,28 +20,28 @@ import (
 // &format=csv.
 const Path = "/v1/customer"
 
-// A Config says what a door shows.
+// A Config supplies a Door with its data.
 type Config struct {
 	Sealer Sealer
-	// Revocation returns the stamp of the newest revocation of a key's links. 0: there was none.
+	// Revocation returns the stamp of the newest revocation of a key's links, or 0.
 	Revocation func(key string) int64
 	// Epoch returns the stamp since which all revocations are known, or 0 if there is none.
 	// synchronized is false while a starting node may lack revocations that its peers have.
 	Epoch func() (stamp int64, synchronized bool)
-	// Limits returns how the limits of a key stand now, and whether it is blocked.
+	// Limits returns the current state of a key's limits, and whether it is blocked.
 	Limits func(key string) (limits []Limit, blocked bool)
 	// Labels returns the names that a policy wants a customer to see.
 	Labels func(policy, key string) policy.Labels
-	// History asks all nodes.
+	// History queries the usage history of all nodes.
 	History func(context.Context, *usagehistory.Query) usagehistory.Result
 	Log     *slog.Logger
 }
 
-// A Door answers customers.
+// A Door serves the customer pages.
 type Door struct {
 	Config
-	renderLock chan struct{}           // has an entry while a page is made
-	cache      map[string]*cachedUsage // by key; only the request that has the turn uses it
+	renderLock chan struct{}           // holds a value while a page is rendered
+	cache      map[string]*cachedUsage // by key; protected by renderLock
 	stats      struct{ shown, refused, busy atomic.Uint64 }
 }
 
@@ -50,17 +50,15 @@ func New(c Config) *Door {
 	return &Door{Config: c, renderLock: make(chan struct{}, 1), cache: map[string]*cachedUsage{}}
 }
 
-// Stats returns how many requests were answered in which way.
+// Stats returns the number of responses by result.
 func (d *Door) Stats() map[string]uint64 {
 	return map[string]uint64{"ok": d.stats.shown.Load(), "refused": d.stats.refused.Load(), "unavailable": d.stats.busy.Load()}
 }
 
 const (
-	// queueTimeout is how long a request waits for those of others, and makeMost how long the nodes may
-	// take for their history.
+	// queueTimeout bounds the wait for renderLock, and historyTimeout the history queries.
 	queueTimeout, historyTimeout = 5 * time.Second, 10 * time.Second
-	// invalidLinkText is the answer to each link that is not good. It does not say why, so nobody learns
-	// which customers there are.
+	// invalidLinkText is the response to every invalid link. It gives no reason, so that nobody can learn which customers exist.
 	invalidLinkText = "This link is invalid or has expired. Ask your API provider for a new one.\n"
 	busyText        = "The server is busy. Try again in a few seconds.\n"
 )
@@ -75,7 +73,7 @@ type response struct {
 
 const plainText = "text/plain; charset=utf-8"
 
-// protectiveHeaders say that a response is for one person, and that no other page may show it.
+// protectiveHeaders prevent caching, framing and indexing, and keep the link out of Referer headers.
 var protectiveHeaders = [][2]string{
 	{"Cache-Control", "no-store"},
 	{"Referrer-Policy", "no-referrer"},
@@ -85,7 +83,7 @@ var protectiveHeaders = [][2]string{
 	{"Content-Security-Policy", contentPolicy},
 }
 
-// Handle answers a request on the check port.
+// Handle serves a request on the check port.
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	query := ctx.QueryArgs()
 	r := d.respond(ctx.IsGet() || ctx.IsHead(), query.Peek("link"), string(query.Peek("format")))
@@ -97,8 +95,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	ctx.SetBody(r.body)
 }
 
-// Intercept answers a request on the API's port if it has a link that this cluster has made, and
-// reports whether it did. All other requests belong to the API, which may use the same path.
+// Intercept serves a request on the proxy's port if it has a link from this cluster, and reports whether it did. All other requests belong to the API, which may use the same path.
 func (d *Door) Intercept(w http.ResponseWriter, request *http.Request) bool {
 	if request.URL.Path != Path {
 		return false

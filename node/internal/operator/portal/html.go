@@ -26,12 +26,13 @@ var pageTemplate = template.Must(template.New("").Funcs(template.FuncMap{
 
 const timeLayout = "Jan 2, 2006, 15:04"
 
-// contentPolicy lets the page use its own style, and nothing else. It has no script.
+// contentPolicy is the Content-Security-Policy. It allows only the page's own stylesheet.
 var contentPolicy = func() string {
 	_, rest, _ := strings.Cut(pageHTML, "<style>")
 	style, _, _ := strings.Cut(rest, "</style>")
 	sum := sha256.Sum256([]byte(style))
-	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; form-action 'none'; frame-ancestors 'none'; base-uri 'none'"
+	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; " +
+		"form-action 'none'; frame-ancestors 'none'; base-uri 'none'"
 }()
 
 func (p *Page) writeHTML(w io.Writer, link string) error {
@@ -68,7 +69,7 @@ func (r *Rule) Amount(hits int64) string {
 	return strings.TrimSpace(readable(hits, r.HitsPerUnit) + " " + r.Unit)
 }
 
-// A quota is a limit in the words of the page. A field that does not apply is empty.
+// A quota is a limit formatted for the page. A field that does not apply is empty.
 type quota struct {
 	Limit
 	UsedText, OfText, LeftText, CostText, ResetText, RetryText string
@@ -76,7 +77,7 @@ type quota struct {
 	Nearly uint64
 }
 
-// Quotas returns the limits of a rule in the words of the page.
+// Quotas returns the limits of a rule, formatted for the page.
 func (r *Rule) Quotas() (quotas []quota) {
 	for _, l := range r.Limits {
 		quotas = append(quotas, r.quota(l))

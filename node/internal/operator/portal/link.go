@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A Sealer seals texts with the cluster's secret, and opens them on any node.
+// A Sealer encrypts and authenticates links with the cluster secret, so that any node can open them.
 type Sealer interface {
 	SealLink(text []byte) []byte
 	OpenLink(sealed []byte) (text []byte, ok bool)
@@ -16,11 +16,9 @@ type Sealer interface {
 type Link struct {
 	Key       string
 	ExpiresAt time.Time
-	// Revocation is the stamp of the newest revocation of the key's links that was known when the
-	// link was made. 0: there was none. A newer one ends the link.
+	// Revocation is the stamp of the key's newest revocation when the link was created, or 0. A newer revocation invalidates the link.
 	Revocation int64
-	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link ends
-	// when the cluster loses its revocations. Links of releases up to cdada140 do not have it.
+	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link becomes invalid if the cluster loses its revocations. Releases up to cdada140 do not set it.
 	InEpoch bool
 }
 
@@ -31,13 +29,13 @@ func flagInEpoch(varint []byte) []byte {
 	return append(varint, 0)
 }
 
-// encoding takes each link in one form alone.
+// encoding is strict, so that each link has exactly one spelling.
 var encoding = base64.RawURLEncoding.Strict()
 
 // maxLink is longer than any link's text. A key has 512 bytes at most.
 const maxLink = 1024
 
-// Seal returns the link as the page's URL has it.
+// Seal returns the value of the URL's link parameter.
 func (l *Link) Seal(s Sealer) string {
 	text := binary.AppendVarint(nil, l.ExpiresAt.Unix())
 	if l.InEpoch {
@@ -47,7 +45,7 @@ func (l *Link) Seal(s Sealer) string {
 	return encoding.EncodeToString(s.SealLink(append(text, l.Key...)))
 }
 
-// open reads a link that somebody has sent.
+// open decodes and authenticates a link from a request.
 func open(s Sealer, sent []byte) (l Link, ok bool) {
 	if len(sent) > maxLink {
 		return l, false

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// A Page is what a customer sees. It has nothing of other customers, of operators or of nodes.
+// A Page is what a customer sees. It reveals nothing about other customers, operators or nodes.
 type Page struct {
 	Key string `json:"key"`
 	// Provider and Customer are the names that the policy gives, if any.
@@ -34,7 +34,7 @@ type Gap struct {
 	To   time.Time `json:"to"`
 }
 
-// A Rule is one that counts the customer's requests.
+// A Rule is a rule that counts the customer's requests.
 type Rule struct {
 	ID   usage.Rule `json:"-"`
 	Name string     `json:"name"`
@@ -47,7 +47,7 @@ type Rule struct {
 	Days        []PeriodUsage `json:"days"`  // the last 30
 }
 
-// A Limit is how one limit of the customer stands.
+// A Limit is the current state of one of the customer's limits.
 type Limit struct {
 	Rule  usage.Rule `json:"-"`
 	Limit string     `json:"limit"` // as the policy has it: 1000/1h
@@ -58,25 +58,25 @@ type Limit struct {
 	Left   uint32       `json:"left"`
 	// Cost is the number of hits of a request, if that is more than 1.
 	Cost int64 `json:"cost,omitempty"`
-	// AtMost says that the limit comes with each request. Most and Left are then upper bounds.
+	// AtMost says that the limit comes with each request. Max and Left are then upper bounds.
 	AtMost bool `json:"at_most,omitempty"`
-	// RetryMS is the time until the next request may pass. 0: it may now.
+	// RetryMS is the time until the next request is allowed, or 0.
 	RetryMS int64 `json:"retry_ms"`
 	// ResetsAt is when the count returns to zero. It is zero for a limit without such a time.
 	ResetsAt time.Time `json:"resets_at,omitzero"`
-	// Conditional says that the rule may be one of another plan.
+	// Conditional says that the rule may belong to another plan.
 	Conditional bool `json:"-"`
-	// Shadow says that the rule denies nobody yet, so the customer does not see it.
+	// Shadow says that the rule is not enforced, so the page hides it.
 	Shadow bool `json:"-"`
 }
 
-// PeriodUsage is what the customer has asked in an hour or a day.
+// PeriodUsage is the customer's usage in one hour or day.
 type PeriodUsage struct {
 	From time.Time `json:"from"`
 	usage.Counts
 }
 
-// cachedUsage is what the history says of a customer.
+// cachedUsage is one customer's usage history.
 type cachedUsage struct {
 	read  time.Time
 	rules []Rule // without their limits
@@ -84,20 +84,23 @@ type cachedUsage struct {
 }
 
 const (
-	// cacheTTL is how often the history is asked for a customer.
+	// cacheTTL is how long a customer's history is reused.
 	cacheTTL = time.Minute
-	// maxCacheEntries bounds the memory for what was read: some KB for each customer.
+	// maxCacheEntries bounds the cache, which takes a few KB per customer.
 	maxCacheEntries = 2000
 )
 
-// read asks all nodes for the history of a customer.
+// read queries the history of a customer.
 func (d *Door) read(ctx context.Context, key string, now time.Time) *cachedUsage {
 	p := &cachedUsage{read: now}
 	for _, x := range []struct {
 		unit usagehistory.Unit
 		n    int
 		of   func(*Rule) *[]PeriodUsage
-	}{{usagehistory.Hour, 24, func(r *Rule) *[]PeriodUsage { return &r.Hours }}, {usagehistory.Day, 30, func(r *Rule) *[]PeriodUsage { return &r.Days }}} {
+	}{
+		{usagehistory.Hour, 24, func(r *Rule) *[]PeriodUsage { return &r.Hours }},
+		{usagehistory.Day, 30, func(r *Rule) *[]PeriodUsage { return &r.Days }},
+	} {
 		first := now.UTC().Truncate(x.unit.Length()).Add(-time.Duration(x.n-1) * x.unit.Length())
 		result := d.History(ctx, &usagehistory.Query{From: first, To: now, Each: true, Unit: x.unit, Key: key})
 		for _, gap := range result.Gaps {
@@ -140,7 +143,7 @@ func mergeGaps(gaps []Gap) (merged []Gap) {
 	return merged
 }
 
-// rule returns a rule of the past, and adds it if it is not there.
+// rule returns the rule with this ID, and adds it if necessary.
 func (p *cachedUsage) rule(id usage.Rule) *Rule {
 	i := slices.IndexFunc(p.rules, func(r Rule) bool { return r.ID == id })
 	if i < 0 {
@@ -150,8 +153,7 @@ func (p *cachedUsage) rule(id usage.Rule) *Rule {
 	return &p.rules[i]
 }
 
-// page returns what the customer of a link sees now. Limits that have never counted the customer
-// may be those of another plan. They are left out, unless the rule has a label and surely applies.
+// page builds the page for a link. Limits that have never counted the customer may belong to another plan. They are omitted, unless the rule has a label and certainly applies.
 func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
 	cached := d.cache[l.Key]
 	if cached == nil || now.Sub(cached.read) >= cacheTTL {

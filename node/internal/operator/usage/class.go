@@ -1,7 +1,6 @@
 package usage
 
-// A class is a kind of keys with its own share of the memory. Anyone can make up addresses, so they
-// must not push customers out.
+// A class is a kind of key with its own memory budget. Addresses are cheap to vary, so they must not evict customers.
 type class int
 
 const (
@@ -41,7 +40,7 @@ func (c Capacity) of(class class) int {
 	return c.Customers
 }
 
-// A Bound is the most requests and hits that a key without an entry can have had.
+// A Bound is an upper bound for the requests and hits of any key without an entry.
 type Bound struct {
 	Requests, Hits int64
 }
@@ -79,7 +78,7 @@ func (s *Sums) setBounds(bounds [classes]Bound) {
 	}
 }
 
-// Join adds the entries of other, which has other keys for the same time.
+// Join adds the entries of other, which has different keys for the same period.
 func (s *Sums) Join(other *Sums) {
 	own, theirs := s.bounds(), other.bounds()
 	s.setBounds([classes]Bound{own[addresses].max(theirs[addresses]), own[customers].max(theirs[customers])})

@@ -1,12 +1,9 @@
-// Package usage counts how many requests each key makes under each rule: how many were allowed, how
-// many were denied, and the hits that they cost.
+// Package usage counts how many requests each key makes under each rule: how many were allowed, how many were denied, and the hits that they cost.
 //
-// There may be millions of keys. So memory keeps the heaviest ones, and each count states by how
-// much it may be too low (Entry.Error). Counts of rules are exact. Addresses and customers have
-// separate shares of that memory (class.go).
+// There may be millions of keys, so only the heaviest are kept, and each count states by how much it may be too low (Entry.Error). The totals of rules are exact. Addresses and customers have separate memory budgets (class.go).
 //
-//	Recorder   counts what this node answers, in slices of five seconds
-//	Sums       are the counts of one slice, or of any other time
-//	Total      adds up the Sums of several times or nodes; the errors add up too
-//	Report     is what was asked in the last minute
+//	Recorder   counts this node's decisions, in slices of five seconds
+//	Sums       are the counts of one slice, or of any other period
+//	Total      adds up the Sums of several periods or nodes; the errors add up too
+//	Report     is the traffic of the last minute
 package usage

@@ -9,40 +9,38 @@ import (
 )
 
 const (
-	// SliceTime is how often Turn is to be called. A crash loses at most so much usage.
+	// SliceTime is how often to call Rotate. A crash loses at most this much usage.
 	SliceTime = 5 * time.Second
-	// recentSlices are in a report beside the present one: together they are the last minute.
+	// recentSlices ended slices and the current one make up the last minute.
 	recentSlices = 11
-	// parts share the keys, so that callers rarely wait for each other.
+	// Keys are spread over parts, each with its own lock, to reduce contention.
 	partsPerClass = 8
 	parts         = partsPerClass * int(classes)
-	// perPart is how many keys a part keeps of addresses. A part of customers begins smaller, and
-	// grows.
+	// perPart is the capacity of a part for addresses. A part for customers starts at firstCustomers, and grows.
 	perPart        = 1024
 	firstCustomers = 128
 	// recentEntries bounds each of the slices that are kept for reports of the last minute.
 	recentEntries = 4096
 )
 
-// An Decision is what is recorded of one decision.
+// A Decision is the outcome of one check under one rule.
 type Decision struct {
 	Key     []byte
 	Rule    Rule
 	Allowed bool
-	// WouldDeny says that the rule is in the shadow, and would have denied the request.
+	// WouldDeny says that a shadow rule would have denied the request.
 	WouldDeny bool
-	// Undone takes an answer back that was recorded as allowed, in this slice or the one before.
+	// Undone refunds a decision that was recorded as allowed, in this slice or the previous one.
 	Undone bool
-	// Corrects says that this is no request: Hits are added to, or subtracted from, what earlier
-	// ones cost.
+	// Corrects says that this is not a request: Hits adjusts the cost of earlier ones.
 	Corrects bool
-	// IsUnknown says of a correction that only a bound is known. Hits are added to the key's error.
+	// IsUnknown says that only an upper bound of a correction is known. Hits is added to the key's error.
 	IsUnknown        bool
-	Hits             int64  // that the request costs if it is allowed
-	Limit, Remaining uint32 // 0 and 0: not known
+	Hits             int64  // the cost of the request if it is allowed
+	Limit, Remaining uint32 // both 0 if unknown
 }
 
-// A Recorder counts what this node answers. Its methods may be called from any goroutine.
+// A Recorder counts this node's decisions. It is safe for concurrent use.
 type Recorder struct {
 	seed  maphash.Seed
 	parts [parts]part
@@ -51,25 +49,24 @@ type Recorder struct {
 	ended  []Slice     // the newest last
 	totals []RuleTotal // of all ended slices
 	denied streaks
-	began  time.Time // the present slice
+	began  time.Time // the start of the current slice
 }
 
 type part struct {
-	mu       sync.Mutex // protects present and before
+	mu       sync.Mutex // protects current and previous
 	current  *summary
-	previous *summary // the slice that ended last. Only its takenBack changes
-	spare    *summary // is empty, and takes the place of the present one. Recorder.mu protects it
-	_        [32]byte // the next part is in another cache line
+	previous *summary // the slice that ended last; only its refunds change
+	spare    *summary // empty, becomes current at the next Rotate; protected by Recorder.mu
+	_        [32]byte // avoids false sharing with the next part
 }
 
-// A Slice is what was asked from one moment to another.
+// A Slice is the usage between two rotations.
 type Slice struct {
 	Begins, Ends time.Time
 	Sums
 }
 
-// NewRecorder returns one whose first slice begins now. A slice is exact for so many entries of
-// customers.
+// NewRecorder returns a recorder whose first slice begins now. A slice is exact for up to customerEntries entries of customers.
 func NewRecorder(now time.Time, customerEntries int) *Recorder {
 	r := newRecorder(now, perPart)
 	share := customerEntries / partsPerClass
@@ -87,7 +84,9 @@ func newRecorder(now time.Time, perPart int) *Recorder {
 	r := &Recorder{seed: maphash.MakeSeed(), began: now, denied: streaks{}}
 	for i := range r.parts {
 		p := &r.parts[i]
-		p.current, p.previous, p.spare = newSummary(r.seed, perPart), newSummary(r.seed, perPart), newSummary(r.seed, perPart)
+		p.current = newSummary(r.seed, perPart)
+		p.previous = newSummary(r.seed, perPart)
+		p.spare = newSummary(r.seed, perPart)
 	}
 	return r
 }
@@ -96,7 +95,7 @@ func partOf(key []byte, hash uint64) int {
 	return int(classOf(key))*partsPerClass + int(hash%partsPerClass)
 }
 
-// Add records an answer.
+// Add records a decision.
 func (r *Recorder) Add(a *Decision) {
 	hash := maphash.Bytes(r.seed, a.Key)
 	p := &r.parts[partOf(a.Key, hash)]
@@ -105,7 +104,7 @@ func (r *Recorder) Add(a *Decision) {
 	p.mu.Unlock()
 }
 
-// AddAll records the answers of a request. It takes the lock of each part once for up to 64 of them.
+// AddAll records the decisions of a request. It locks each part once per 64 decisions.
 func (r *Recorder) AddAll(decisions []Decision) {
 	if len(decisions) == 1 {
 		r.Add(&decisions[0])
@@ -115,7 +114,7 @@ func (r *Recorder) AddAll(decisions []Decision) {
 		some := decisions[:min(len(decisions), 64)]
 		decisions = decisions[len(some):]
 		var hashes [64]uint64
-		var of [parts]uint64 // has a bit for each answer of a part
+		var of [parts]uint64 // has a bit for each decision of a part
 		for i := range some {
 			hashes[i] = maphash.Bytes(r.seed, some[i].Key)
 			of[partOf(some[i].Key, hashes[i])] |= 1 << i
@@ -136,7 +135,7 @@ func (r *Recorder) AddAll(decisions []Decision) {
 	}
 }
 
-// Rotate ends the present slice and returns it. Add never waits for more than the exchange of pointers.
+// Rotate ends the current slice and returns it. It blocks Add only while it swaps pointers.
 func (r *Recorder) Rotate(now time.Time) Slice {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,7 +162,7 @@ func (r *Recorder) Rotate(now time.Time) Slice {
 	return s
 }
 
-// join puts the sums of all parts together. No key is in two of them.
+// join combines the sums of all parts, whose keys are disjoint.
 func (r *Recorder) join(of func(*part) Sums) Sums {
 	var all Sums
 	var bounds [classes]Bound
@@ -181,7 +180,7 @@ func (r *Recorder) join(of func(*part) Sums) Sums {
 	return all
 }
 
-// Current returns what was counted since the last turn, and goes on counting.
+// Current returns the slice since the last Rotate, without ending it.
 func (r *Recorder) Current(now time.Time) Slice {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,13 +9,13 @@ import (
 // MaxEntries is how many keys a report has at most.
 const MaxEntries = 1000
 
-// A Report is what was asked in the last minute.
+// A Report is the traffic of the last minute.
 type Report struct {
 	Seconds float64 `json:"seconds"`
 	Allowed int64   `json:"allowed"` // of all keys
 	Denied  int64   `json:"denied"`
 	Entries []Entry `json:"entries"` // the heaviest first
-	// Unseen is the most requests that a key can have had which has no entry.
+	// Unseen is an upper bound for the requests of any key without an entry.
 	Unseen     int64 `json:"unseen,omitempty"`
 	UnseenHits int64 `json:"unseen_hits,omitempty"`
 	// Rules are the totals of all rules since their nodes started, sorted by name. The difference
@@ -23,8 +23,7 @@ type Report struct {
 	Rules []RuleTotal `json:"rules"`
 }
 
-// Report returns the heaviest keys of the last minute: of those for which of returns true, or of
-// all if it is nil.
+// Report returns the heaviest keys of the last minute. If of is not nil, it selects the keys.
 func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -32,7 +31,7 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	recent := NewTotal(0)
 	began := r.began
 	for i := range r.ended {
-		// Turn may come a little late
+		// Rotate may be a little late.
 		if s := &r.ended[i]; now.Sub(s.Begins) <= (recentSlices+1)*SliceTime+SliceTime/2 {
 			recent.Add(&s.Sums)
 			if s.Begins.Before(began) {
@@ -54,7 +53,7 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 	return out
 }
 
-// Merge adds up the reports of several nodes for a person.
+// Merge adds up the reports of several nodes for display.
 func Merge(reports []Report) (out Report) {
 	recent := NewTotal(0)
 	recent.useMinRemaining = true
@@ -72,6 +71,8 @@ func Merge(reports []Report) (out Report) {
 		s.Entries[i].Counts = s.Entries[i].Counts.Shown()
 	}
 	out.Allowed, out.Denied = max(out.Allowed, 0), max(out.Denied, 0)
-	out.Entries, out.Unseen, out.UnseenHits, out.Rules = s.Entries, s.Unseen, s.UnseenHits, addRules(since...)
+	out.Entries = s.Entries
+	out.Unseen, out.UnseenHits = s.Unseen, s.UnseenHits
+	out.Rules = addRules(since...)
 	return out
 }

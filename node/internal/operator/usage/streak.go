@@ -6,20 +6,18 @@ import (
 )
 
 const (
-	// streakTimeout is how long a key is not denied until its streak is over.
+	// streakTimeout is how long a key must go without a denial for its streak to end.
 	streakTimeout = 10 * time.Minute
-	// maxStreaks bounds the memory. A key for which there is no room is denied since the slice that
-	// says so.
+	// maxStreaks bounds the memory. The streak of a key that does not fit starts anew with each slice.
 	maxStreaks = 20_000
 )
 
-// A streak is a time in which a key was denied again and again, or in which a rule in the shadow
-// would have denied it.
+// A streak is a period in which a key was denied repeatedly, or would have been by a shadow rule.
 type streak struct{ begins, ends time.Time }
 
 type streaks map[entryID]streak
 
-// annotate says of the entries of a slice since when they are denied.
+// annotate updates the streaks from a slice, and sets Entry.Since in it.
 func (all streaks) annotate(s *Slice) {
 	maps.DeleteFunc(all, func(_ entryID, k streak) bool { return s.Begins.Sub(k.ends) > streakTimeout })
 	for i := range s.Entries {

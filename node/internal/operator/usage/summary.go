@@ -13,60 +13,50 @@ import (
 // large.
 const cellsPerCounter = 2
 
-// fewRules are compared quicker than looked up.
+// Up to fewRules rules are searched linearly, which is faster than a map.
 const fewRules = 8
 
-// A summary has the heaviest keys of one slice. It is for one goroutine at a time.
+// A summary finds the heavy hitters of one slice. It is not safe for concurrent use.
 //
-// Each key belongs to a cell. A heavy key has a counter. Of all other keys only their cell knows
-// something: the most requests that any one of them can have had.
+// Each key hashes to a cell. A heavy key has a counter. For all its other keys, the cell keeps only an upper bound of their requests.
 //
-// A request of a key without a counter raises that bound by one. A key gets a counter once the
-// bound of its cell is above `light`, and the counter may have missed as much as the bound was.
-// When all counters are taken, one that has had no more than light makes room, and its cell's bound
-// rises to what it may have had. When none is so light, light rises. So light is 0 until there are
-// more keys than counters, and until then all counts are exact. After that a request of a rare key
-// changes a cell, and no more.
+// A request of a key without a counter raises that bound by one. The key gets a counter once the bound has reached the threshold, and the counter's error starts at the bound. When all counters are in use, one at or below the threshold is evicted, and its cell's bound rises to cover it. If there is none, the threshold rises. So the threshold is 0, and all counts are exact, until there are more keys than counters. After that, a request of a rare key touches only a cell.
 //
-// This is Filtered Space-Saving (Homem and Carvalho 2010), except that light rises in steps. So
-// equal keys do not take the counters from each other all the time.
+// This is Filtered Space-Saving (Homem and Carvalho 2010), except that the threshold rises in steps. That keeps keys of equal weight from constantly evicting each other.
 type summary struct {
 	seed  maphash.Seed
 	cells []cell // a power of two
-	// extraHits is, for each cell, how many more hits than requests one of its keys without a
-	// counter can have had. Most requests cost one hit and do not touch it.
+	// extraHits bounds, for each cell, by how much the hits of a key without a counter exceed its requests. Most requests cost one hit and do not touch it.
 	extraHits []int64
 	counters  []counter // up to its capacity
-	keys      [][]byte  // of the counters. Those behind the last counter keep their memory
+	keys      [][]byte  // of the counters; unused elements keep their memory for reuse
 	threshold uint32
-	capacity  int // to which counters may grow
-	hand      int // the counter that drop has looked at last
-	// refunds is what was taken back during the next slice from keys that have a counter here, by
-	// the counter's place.
+	capacity  int // the maximum number of counters
+	hand      int // the clock hand of evict
+	// refunds has the refunds that arrived during the next slice, by the index of the key's counter.
 	refunds map[int]Counts
 
 	rules     []countedRule
 	ruleIndex map[Rule]int
-	last      int // the rule of the last answer, which is often that of the next one
+	last      int // the rule of the last decision, which is often that of the next one
 }
 
-// A cell stands for all ids that have some bits in common. There are eight in a cache line.
+// A cell is a hash bucket of IDs. Eight fit in a cache line.
 type cell struct {
-	requests uint32 // the most that one of its keys without a counter can have had
-	first    uint16 // its newest counter, counted from 1. 0: it has none
-	// has a bit for each of its counters (mark), so that most keys without one are known without a
-	// look at counters
+	requests uint32 // an upper bound for each of its keys without a counter
+	first    uint16 // the index of its newest counter plus 1, or 0
+	// filter is a small Bloom filter of its counters (filterBit), so that most misses read no counter.
 	filter uint16
 }
 
-// A counter is what is counted of one key under one rule. It fills a cache line.
+// A counter counts one key under one rule. It fills a cache line.
 type counter struct {
 	id uint64
 	Counts
-	missedHits       int64  // the most that the key can have had before it came here
-	missed           uint32 // the same of requests
+	missedHits       int64  // an upper bound for the key's hits before it got this counter
+	missed           uint32 // the same for requests
 	rule             uint32 // in summary.rules
-	limit, remaining uint32 // as the last answer had them
+	limit, remaining uint32 // from the last decision
 	wouldDeny        uint32 // as Entry.WouldDeny
 	next             uint16 // the next counter of the cell, as in cell.first
 }
@@ -76,12 +66,12 @@ type countedRule struct {
 	salt uint64 // makes the ids of a key differ by rule
 }
 
-// newSummary returns a summary with room for size keys, a power of two.
+// newSummary returns a summary for size keys. size must be a power of two.
 func newSummary(seed maphash.Seed, size int) *summary {
 	return &summary{seed: seed, capacity: size, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), ruleIndex: map[Rule]int{}, refunds: map[int]Counts{}}
 }
 
-// add counts an answer. hash is that of its key. before is the summary of the slice before.
+// add counts a decision. hash is that of its key, and before is the previous slice's summary.
 func (s *summary) add(hash uint64, a *Decision, before *summary) {
 	rule := s.rule(&a.Rule)
 	total := &s.rules[rule]
@@ -126,9 +116,7 @@ func (s *summary) add(hash uint64, a *Decision, before *summary) {
 	}
 }
 
-// prefetch loads what add will read into the processor's cache. of has a bit for each of the hashes
-// that will be added. It takes all answers to be of the last rule: for those of another one it
-// loads the wrong places, which does no harm.
+// prefetch loads what add will read into the CPU cache. of has a bit for each hash that will be added. It assumes that all decisions are of the last rule; a wrong guess is harmless.
 func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	if s.last >= len(s.rules) {
 		return
@@ -145,13 +133,9 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	}
 }
 
-// undo takes an allowed answer back, of this slice or the one before. Its count must not stay,
-// wherever it is.
+// undo refunds an allowed decision of this slice or the previous one, wherever it was counted.
 //
-// If the key had a counter at the end of the slice before, the answer may be in that one. So it is
-// noted there until this slice ends: a counter of this slice may be dropped, and would forget it.
-// Else the answer can only be in a counter of this slice. The bounds of cells stay: another key may
-// have had as much.
+// If the key had a counter at the end of the previous slice, the decision may be in that one. The refund is kept there until this slice ends, because a counter of this slice could be evicted and lose it. Otherwise the decision can only be in a counter of this slice. The bounds of cells do not change, because they also cover other keys.
 func (s *summary) undo(id uint64, hits int64, before *summary) {
 	refund := Counts{Allowed: 1, Hits: hits}
 	if i := before.find(id); i >= 0 {
@@ -167,16 +151,16 @@ func (s *summary) undo(id uint64, hits int64, before *summary) {
 	}
 }
 
-// cell returns the place of an id's cell.
+// cell returns the index of an ID's cell.
 func (s *summary) cell(id uint64) int { return int(id >> 32 & uint64(len(s.cells)-1)) }
 
-// hits returns the most hits that a key of a cell can have had without a counter.
+// hits returns an upper bound for the hits of a cell's keys without a counter.
 func (s *summary) hits(cell int) int64 { return int64(s.cells[cell].requests) + s.extraHits[cell] }
 
-// filterBit returns the bit of an id in cell.marks.
+// filterBit returns the bit of an ID in cell.filter.
 func filterBit(id uint64) uint16 { return 1 << (id >> 60) }
 
-// find returns the place of an id's counter. -1: it has none.
+// find returns the index of an ID's counter, or -1.
 func (s *summary) find(id uint64) int {
 	cell := &s.cells[s.cell(id)]
 	if cell.filter&filterBit(id) == 0 {
@@ -189,7 +173,7 @@ func (s *summary) find(id uint64) int {
 	return i
 }
 
-// rule returns the place of a rule in s.rules.
+// rule returns the index of a rule in s.rules, and adds the rule if necessary.
 func (s *summary) rule(r *Rule) int {
 	if s.last < len(s.rules) && s.rules[s.last].Rule == *r {
 		return s.last
@@ -210,7 +194,7 @@ func (s *summary) rule(r *Rule) int {
 	return i
 }
 
-// insert returns the place of a new counter.
+// insert returns the index of a new counter.
 func (s *summary) insert(id uint64, rule int, key []byte) int {
 	i := len(s.counters)
 	if i == cap(s.counters) && i < s.capacity {
@@ -229,10 +213,10 @@ func (s *summary) insert(id uint64, rule int, key []byte) int {
 	return i
 }
 
-// maxCounters is what the links of a cell can name.
+// maxCounters is the most that the 16-bit links of a cell's list can address.
 const maxCounters = math.MaxUint16
 
-// grow doubles the room for counters. None was dropped yet, so the cells have no bounds to keep.
+// grow doubles the space for counters. None was evicted yet, so the cells have no bounds to keep.
 func (s *summary) grow() {
 	size := min(2*cap(s.counters), s.capacity)
 	s.counters = append(make([]counter, 0, size), s.counters...)
@@ -247,7 +231,7 @@ func (s *summary) grow() {
 	}
 }
 
-// evict takes the counter from a light key, and returns its place.
+// evict frees the counter of a key at or below the threshold, and returns its index.
 func (s *summary) evict() int {
 	for {
 		lightest := uint32(math.MaxUint32)
@@ -273,7 +257,7 @@ func (s *summary) evict() int {
 	}
 }
 
-// unlink takes a counter out of its cell.
+// unlink removes a counter from its cell's list, and rebuilds the filter.
 func (s *summary) unlink(of *cell, counter int) {
 	of.filter = 0
 	for link := &of.first; *link > 0; {
@@ -312,7 +296,7 @@ func (s *summary) sums(before *summary) Sums {
 	return out
 }
 
-// clear forgets all, and keeps the memory.
+// clear resets the summary, and keeps its memory.
 func (s *summary) clear() {
 	clear(s.cells)
 	clear(s.extraHits)

@@ -16,10 +16,7 @@ func (r Rule) Compare(other Rule) int {
 	return cmp.Or(cmp.Compare(r.Policy, other.Policy), cmp.Compare(r.Rule, other.Rule))
 }
 
-// Counts are numbers of requests, and the hits that the allowed ones cost. Those of a rule may be
-// negative for a short time: a request that one key has denied is taken back from the other keys
-// that it asked for, and a new slice may have begun meanwhile. Those of a key are not (TakenBack),
-// except in answers of older releases.
+// Counts are numbers of requests, and the hits that the allowed ones cost. A rule's counts can be negative in one slice: when one key denies a request, its other keys are refunded, possibly in the next slice. A key's counts are not (see Refund), except in responses of older releases.
 type Counts struct {
 	Allowed int64 `json:"allowed"`
 	Denied  int64 `json:"denied"`
@@ -35,7 +32,7 @@ func (c *Counts) add(other *Counts) {
 	c.Hits += other.Hits
 }
 
-// subtract subtracts n, but nothing goes below zero. It returns what is left of n.
+// subtract subtracts n without going below zero, and returns the remainder of n.
 func (c *Counts) subtract(n Counts) (left Counts) {
 	allowed, hits := min(n.Allowed, c.Allowed), min(n.Hits, c.Hits)
 	c.Allowed -= allowed
@@ -43,16 +40,16 @@ func (c *Counts) subtract(n Counts) (left Counts) {
 	return Counts{Allowed: n.Allowed - allowed, Hits: n.Hits - hits}
 }
 
-// Shown returns the counts for a person: none is negative.
+// Shown returns the counts for display, with negative ones as zero.
 func (c Counts) Shown() Counts { return Counts{max(c.Allowed, 0), max(c.Denied, 0), max(c.Hits, 0)} }
 
-// A RuleTotal is what was asked under one rule.
+// A RuleTotal is the usage of all keys under one rule.
 type RuleTotal struct {
 	Rule
 	Counts
 }
 
-// An Entry is what one key has asked under one rule.
+// An Entry is the usage of one key under one rule.
 type Entry struct {
 	Key string `json:"key"`
 	Rule
@@ -60,52 +57,49 @@ type Entry struct {
 	// Error and HitsError say how many more requests and hits there may have been than were counted.
 	Error     int64 `json:"error,omitempty"`
 	HitsError int64 `json:"hits_error,omitempty"`
-	// Limit and Remaining are those of the newest answer that knew them.
+	// Limit and Remaining are from the newest decision that had them.
 	Limit     uint32 `json:"limit,omitempty"`
 	Remaining uint32 `json:"remaining"`
-	// WouldDeny says how many of the allowed requests a rule in the shadow would have denied.
+	// WouldDeny is how many of the allowed requests a shadow rule would have denied.
 	WouldDeny int64 `json:"would_deny,omitempty"`
-	// Since is when the key began to be denied, or would have by a rule in the shadow, in Unix
-	// milliseconds. 0: it is not denied.
+	// Since is when the key's streak of denials or would-be denials began, in Unix milliseconds, or 0.
 	Since int64 `json:"since_ms,omitempty"`
-	// Blocked says that an operator's block denies the key now. Only the answer for people has it.
+	// Blocked says that a block denies the key now. Only the admin API sets it.
 	Blocked bool `json:"blocked,omitempty"`
 }
 
-// upperBound returns the most requests and hits that the key can have had.
+// upperBound returns the key's requests and hits including their errors.
 func (e *Entry) upperBound() (requests, hits int64) {
 	return e.Requests() + e.Error, e.Hits + e.HitsError
 }
 
-// Refund says by how much the count of a key is too high in the time before.
+// A Refund says by how much a key's count in the previous period is too high.
 type Refund struct {
 	Key string
 	Rule
 	Counts
 }
 
-// Sums are what was asked in some time.
+// Sums are the usage of one period.
 type Sums struct {
-	// Refunds is to be subtracted from the time before. If that has no entry for the key, nothing
-	// needs to be.
+	// Refunds apply to the previous period. Those for a key without an entry there can be ignored.
 	Refunds []Refund
 	Entries []Entry // the heaviest keys
-	// Unseen and UnseenHits are the most requests and hits that a key without an entry can have had.
+	// Unseen and UnseenHits are upper bounds for the requests and hits of any key without an entry.
 	Unseen, UnseenHits int64
-	// UnseenCustomers is a lower bound than Unseen for keys that are not addresses, or nil.
+	// UnseenCustomers is a tighter bound than Unseen for keys that are not addresses, or nil.
 	UnseenCustomers *Bound
 	Rules           []RuleTotal // of all keys
 }
 
-// KeepDenied keeps the entries of keys that were denied, or that a rule in the shadow would have
-// denied: the n with the most such requests, sorted.
+// KeepDenied keeps the n entries with the most denials and would-be denials, sorted. It drops those without any.
 func (s *Sums) KeepDenied(n int) {
 	s.Entries = slices.DeleteFunc(s.Entries, func(e Entry) bool { return e.Denied+e.WouldDeny <= 0 })
 	slices.SortStableFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(b.Denied+b.WouldDeny, a.Denied+a.WouldDeny) })
 	s.Entries = s.Entries[:min(len(s.Entries), n)]
 }
 
-// Unlisted returns what the keys without an entry have asked, by rule.
+// Unlisted returns the usage of all keys without an entry, by rule.
 func (s *Sums) Unlisted() (list []RuleTotal) {
 	listed := map[Rule]Counts{}
 	for i := range s.Entries {
@@ -190,16 +184,14 @@ func (s *Sums) sort() {
 	})
 }
 
-// leaveOut raises the bound of an entry's class to what its key can have had.
+// leaveOut raises the bound of an entry's class, so that it covers the entry once that is dropped.
 func leaveOut(bounds *[classes]Bound, e *Entry) {
 	requests, hits := e.upperBound()
 	bound := &bounds[classOf(e.Key)]
 	*bound = bound.max(Bound{requests, hits})
 }
 
-// trim drops entries that hardly say more than Unseen does, and keeps the `most` ones with the most
-// requests in any case. Where all keys are equal, nearly all entries are such ones, and they would
-// only cost those time that add up slices.
+// trim drops entries that are barely above Unseen, but always keeps the maxEntries heaviest. With uniform traffic nearly all entries are like that, and they would only slow down the adding of slices.
 func (s *Sums) trim(maxEntries int) {
 	if s.Unseen == 0 || len(s.Entries) <= maxEntries {
 		return

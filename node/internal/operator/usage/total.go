@@ -8,14 +8,13 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// A Total adds up the sums of several times, or of several nodes.
+// A Total adds up the sums of several periods or nodes.
 //
-// A key without an entry in some of them may have had as many requests there as their Unseen says.
-// So its Error grows by that.
+// A key without an entry in one of them may have had up to its Unseen requests there, so the key's Error grows by that.
 type Total struct {
 	entries map[entryID]*addedEntry
 	rules   map[Rule]Counts
-	// unseen is the most that a key can have had which is not in entries.
+	// unseen is an upper bound for any key that is not in entries.
 	unseen                   [classes]Bound
 	sizes                    [classes]int
 	capacity                 Capacity
@@ -27,8 +26,7 @@ type entryID struct {
 	rule Rule
 }
 
-// idOf returns a key with its rule. Older releases have written the names of a program's rule into
-// the key.
+// idOf returns a key with its rule. Older releases prefixed the key with the names of a client's policy and rule.
 func idOf(key string, rule Rule) entryID {
 	if policy, name, at := caller.CutRule([]byte(key)); at > 0 {
 		return entryID{key[at:], Rule{string(policy), string(name)}}
@@ -39,11 +37,10 @@ func idOf(key string, rule Rule) entryID {
 // HasRuleName reports whether a key begins with the names of a rule, which a Total removes.
 func HasRuleName(key string) bool { return idOf(key, Rule{}).key != key }
 
-// SameKey reports whether a key that was counted is this one, whichever node has counted it.
+// SameKey reports whether a counted key equals key, whichever release counted it.
 func SameKey(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
 
-// addedEntry is an Entry whose Error lacks what the key may have had in sums without it: that is
-// Total.unseen - present.
+// An addedEntry is an Entry whose Error does not yet include the bounds of the sums that lacked the key. Those are Total.unseen minus present.
 type addedEntry struct {
 	Entry
 	present Bound
@@ -58,7 +55,7 @@ func NewTotalFor(capacity Capacity) *Total {
 	return &Total{entries: map[entryID]*addedEntry{}, rules: map[Rule]Counts{}, capacity: capacity}
 }
 
-// Add adds sums. Those of a later time come later.
+// Add adds sums. Call it in chronological order, so that refunds find their entries.
 func (t *Total) Add(s *Sums) {
 	for i := range s.Refunds {
 		b := &s.Refunds[i]
@@ -110,15 +107,14 @@ func (t *Total) entry(a *addedEntry) Entry {
 	absent := t.unseen[classOf(a.Key)].minus(a.present)
 	e.Error += absent.Requests
 	e.HitsError += absent.Hits
-	e.WouldDeny = min(e.WouldDeny, max(e.Allowed, 0)) // some may have been taken back
+	e.WouldDeny = min(e.WouldDeny, max(e.Allowed, 0)) // some may have been refunded
 	return e
 }
 
-// cut drops all but the heaviest entries of a class. A dropped key may come back, so unseen grows to
-// what it can have had.
+// cut drops all but the heaviest entries of a class. A dropped key may return, so unseen grows to cover it.
 func (t *Total) cut(class class, maxEntries int) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
-	// by the most requests that each can have had. t.unseen is the same for all
+	// Sort by upper bound. t.unseen is the same for all entries, so it is left out.
 	slices.SortFunc(all, func(a, b *addedEntry) int {
 		return cmp.Compare(b.Requests()+b.Error-b.present.Requests, a.Requests()+a.Error-a.present.Requests)
 	})
@@ -128,10 +124,12 @@ func (t *Total) cut(class class, maxEntries int) {
 		leaveOut(&raised, &e)
 		delete(t.entries, entryID{a.Key, a.Rule})
 	}
-	for _, a := range all[:maxEntries] { // what these keys have had does not change
+	for _, a := range all[:maxEntries] { // the errors of these keys must not change
 		a.present = a.present.plus(raised[class].minus(t.unseen[class]))
 	}
-	t.unseen, t.sizes[class], t.dropped = raised, maxEntries, true
+	t.unseen = raised
+	t.sizes[class] = maxEntries
+	t.dropped = true
 }
 
 // HasDropped reports whether more entries were added than the total keeps.

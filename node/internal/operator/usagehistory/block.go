@@ -14,26 +14,23 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A block has the sums of one time as MessagePack, compressed by zlib, which adds a checksum:
+// A block has the sums of one period as MessagePack, compressed by zlib, which adds a checksum:
 //
 //	[3, unseen, unseen hits, the same two for customers,
-//	 [policy, rule, allowed, denied, hits, …],             for each rule
-//	 [key, rule, allowed, denied, hits, error, hits error, would deny, since, …]]   for each key; its rule is a place in the list above
+//	 [policy, rule, allowed, denied, hits, …],
+//	 [key, rule index, allowed, denied, hits, error, hits error, would deny, since, …]]
 //
-// It is what nodes answer with, and a shard of a stored block. Format 2 has no bounds for
-// customers, and format 1 also ends with the hits error. Disks have these from earlier releases,
-// and nodes of those releases are answered in them.
+// The first list repeats for each rule, and the second for each key. Responses and the shards of stored blocks use this encoding. Format 2 has no bounds for customers, and in format 1 a key also ends with the hits error. Files of earlier releases contain these formats, and nodes of those releases get their responses in them.
 
 const (
 	blockFormat = 3
 	ruleFields  = 5
-	// maxInflated and maxTotals bound what is in the blocks of one answer together. It has at most
-	// some 60,000 keys of 512 bytes.
+	// maxInflated and maxTotals bound all blocks of one response together. A response has at most about 60,000 keys of 512 bytes.
 	maxInflated = 64 << 20
 	maxTotals   = 200_000
 )
 
-// Bounds are how much blocks may still unfold to.
+// decodeLimits are the decompressed bytes and the rows that may still be decoded.
 type decodeLimits struct{ bytes, totals int64 }
 
 func newDecodeLimits() *decodeLimits { return &decodeLimits{maxInflated, maxTotals} }
@@ -58,7 +55,7 @@ func encode(s *usage.Sums, format int) []byte {
 	for i := range s.Rules {
 		ruleIndex[s.Rules[i].Rule] = int64(i)
 	}
-	var out bytes.Buffer // takes everything, so none of the errors below can be
+	var out bytes.Buffer // writes to it never fail, so the errors below are ignored
 	e := msgpack.NewEncoder(&out)
 	ints := func(all ...int64) {
 		for _, n := range all {
@@ -99,8 +96,7 @@ func compress(plain []byte) []byte {
 	return bytes.Clone(out.Bytes())
 }
 
-// decode reads a block, and takes what it unfolds to from the bounds. Of its keys it returns those
-// that are wanted.
+// decode decodes a block, and charges its size to left. It returns the keys that wanted selects, or none if wanted is nil.
 func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *decodeLimits) (s usage.Sums, err error) {
 	z, err := zlib.NewReader(bytes.NewReader(block))
 	if err != nil {
@@ -150,7 +146,9 @@ func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *deco
 	}
 	for n := array(); n > 0 && err == nil; n -= ruleFields {
 		total()
-		s.Rules = append(s.Rules, usage.RuleTotal{Rule: usage.Rule{Policy: text(), Rule: text()}, Counts: usage.Counts{Allowed: number(), Denied: number(), Hits: number()}})
+		rule := usage.Rule{Policy: text(), Rule: text()}
+		counts := usage.Counts{Allowed: number(), Denied: number(), Hits: number()}
+		s.Rules = append(s.Rules, usage.RuleTotal{Rule: rule, Counts: counts})
 	}
 	if wanted == nil {
 		_, end := io.Copy(io.Discard, d.Buffered()) // only the end has the checksum

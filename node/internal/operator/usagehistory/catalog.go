@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A catalog is what one node knows and holds of some days.
+// A catalog lists the runs that a node knows, and the slices that it stores, for a range of days.
 type catalog struct {
 	Self RunID     `json:"self"`
 	Runs []run     `json:"runs"`
@@ -16,7 +16,7 @@ type catalog struct {
 	IsLoading bool `json:"loading,omitempty"`
 }
 
-// A holding is how many slices of a run a node has, by the start of their day.
+// A holding is the number of a run's slices that a node stores, by the start of their day.
 type holding struct {
 	Run    RunID         `json:"run"`
 	Slices map[int64]int `json:"slices"`
@@ -57,8 +57,7 @@ func (h *History) slicesByDay(u Unit, from, to int64) (count map[runDay]int, old
 	return count, oldest
 }
 
-// holdings returns what the history has of some whole days. A unit whose blocks cover fewer slices
-// than the day has was dropped, here or at the node that sent the blocks.
+// holdings returns what the history stores of a range of whole days. If a unit's blocks cover fewer slices than the day has, some were evicted, here or at the node that sent them.
 func (h *History) holdings(from, to int64) []holding {
 	byRun := map[RunID]*holding{}
 	all, _ := h.slicesByDay(Day, from, to)

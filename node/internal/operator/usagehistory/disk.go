@@ -19,16 +19,15 @@ import (
 )
 
 const (
-	// MaxFile bounds the file of a node, for the default number of customers. When three quarters
-	// of it are full, the oldest blocks go before their time.
+	// MaxFile bounds a node's file, for the default number of customers. When it is three quarters full, the oldest blocks are evicted early.
 	MaxFile = 384 << 20
-	// lockWait is how long a node waits for the process that has the file open. It may be about to end.
+	// lockWait is how long a node waits for the file's lock. The process that has it may be about to exit.
 	lockWait = 5 * time.Second
 )
 
-// A disk keeps blocks in a file, a bbolt database (records.go).
+// A disk keeps blocks in a bbolt database (records.go).
 //
-// Its methods may hang for as long as the disk does. So no caller of the node's may wait for them.
+// Its methods block for as long as the disk does, so no check may wait for them.
 type disk struct {
 	path string
 	node string // whose file it is
@@ -39,16 +38,16 @@ type disk struct {
 
 	mu      sync.RWMutex // protects the rest; read holds it shared
 	db      *bbolt.DB    // nil: the file is not open
-	refused error        // why it could not be opened; nil: nothing has tried yet
+	refused error        // why it could not be opened; nil before the first attempt
 }
 
 // Path returns the name of a node's file in a directory.
 func Path(dir, node string) string { return filepath.Join(dir, node+".usage") }
 
-// errNotOpen is returned for a file that nothing has tried to open yet.
+// errNotOpen is returned before the first attempt to open the file.
 var errNotOpen = errors.New("the file is not open yet")
 
-// errDamaged is wrapped by the errors that no other try will mend.
+// errDamaged is wrapped by errors that a retry cannot fix.
 var errDamaged = errors.New("the file is corrupt")
 
 // open opens the file, if it is not open. A damaged file is renamed, and a new one takes its place.
@@ -78,8 +77,7 @@ func (d *disk) tryOpen() error {
 				return err
 			}
 		}
-		// The list of free pages is an array, bbolt's default: it fills the first gap that is large
-		// enough. The map that bbolt also offers fills any gap, and leaves many small ones.
+		// The freelist is an array, bbolt's default, which allocates first-fit. The hash map that bbolt also offers picks any gap, and fragments the file.
 		db, err = bbolt.Open(d.path, 0o600, &bbolt.Options{Timeout: lockWait, MaxSize: int(d.max)})
 		return err
 	})
@@ -87,11 +85,11 @@ func (d *disk) tryOpen() error {
 		return errors.New("the file is locked by another process")
 	}
 	if err != nil && isNew {
-		_ = os.Remove(d.path) // a full disk took a part of it, which would pass for a damaged file
+		_ = os.Remove(d.path) // a full disk left a partial file, which would later look corrupt
 		return err
 	}
 	if refused := syscall.Errno(0); errors.As(err, &refused) {
-		return err // by the system, so the file may be good
+		return err // an error of the operating system, so the file may be intact
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDamaged, err)
@@ -103,12 +101,12 @@ func (d *disk) tryOpen() error {
 	return nil
 }
 
-// setAside renames a damaged file, so that somebody may look at it.
+// setAside renames a corrupt file, so that an operator can inspect it.
 func (d *disk) setAside(now time.Time, why error) error {
 	d.mu.Lock()
 	if db := d.db; db != nil {
 		d.db = nil
-		go func() { _ = guard(db.Close) }() // it may wait for ever for what the damage has interrupted
+		go func() { _ = guard(db.Close) }() // it may wait forever for a transaction that panicked
 	}
 	d.mu.Unlock()
 	aside, err := datafile.SetAside(d.path, "damaged", now)
@@ -121,8 +119,7 @@ func (d *disk) setAside(now time.Time, why error) error {
 	return nil
 }
 
-// guard calls f. Where the file is damaged, or the disk cannot read it, bbolt panics or its mapped
-// memory faults. guard makes that an error.
+// guard calls f, and turns a panic or a memory fault into an error. bbolt causes both on a corrupt or unreadable file.
 func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

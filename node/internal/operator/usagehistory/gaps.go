@@ -31,7 +31,7 @@ const (
 	reasonDiskRead = "its disk cannot be read: %s"
 )
 
-// gaps returns what is known to be missing from the answers for some spans.
+// gaps returns what is known to be missing from the responses for some spans.
 func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 	var gaps []Gap
 	adder := func(node string) addGap {
@@ -53,10 +53,10 @@ func (p *plan) gaps(spans []Span, now time.Time) []Gap {
 	return gaps
 }
 
-// An addGap notes a gap of one node, between two times in Unix seconds.
+// An addGap records a gap of one node, between two times in Unix seconds.
 type addGap func(from, to int64, reason string)
 
-// findGapsAround finds the times for which a run has made no blocks that could be counted.
+// findGapsAround finds the periods for which a run produced no usable blocks.
 func (p *plan) findGapsAround(r *run, now int64, add addGap) {
 	end := cmp.Or(r.GoneAt, now) + 1
 	source := p.catalogs[p.sources[r.RunID]]
@@ -75,7 +75,7 @@ func (p *plan) findGapsAround(r *run, now int64, add addGap) {
 	}
 }
 
-// findMissingBlocks compares what a run has made with what the node that answers for it holds.
+// findMissingBlocks compares the slices that a run had with those that its source stores.
 func (p *plan) findMissingBlocks(r *run, spans []Span, add addGap) {
 	source := p.catalogs[p.sources[r.RunID]]
 	expected, held := r.Slices, source.holdingOf(r.RunID)
@@ -98,7 +98,7 @@ func (p *plan) hasRun(matches func(*run) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.runs)), matches)
 }
 
-// ownRun returns what a catalog says of a run, if it is that run's own. c may be nil.
+// ownRun returns a catalog's record of a run, if the catalog is from that run. c may be nil.
 func (c *catalog) ownRun(id RunID) *run {
 	if c == nil || c.Self != id {
 		return nil
@@ -106,8 +106,7 @@ func (c *catalog) ownRun(id RunID) *run {
 	return c.runOf(id)
 }
 
-// isOnDisk reports whether the usage of a run of an earlier release is in the answers: because the
-// node still runs that release, or because a later run has found its file.
+// isOnDisk reports whether the responses include the usage of a run of an earlier release: because the node still runs that release, or because a later run has found its file.
 func (p *plan) isOnDisk(r *run) bool {
 	if older := p.older[r.Node]; older != nil {
 		isRunning := !p.hasRun(func(other *run) bool { return other.Node == r.Node && other.Start > r.Start })
@@ -117,7 +116,7 @@ func (p *plan) isOnDisk(r *run) bool {
 	return legacy != nil && legacy.Began <= r.Through && legacy.Through >= r.Began
 }
 
-// clip returns the gaps within a time, sorted, and joins those that follow each other.
+// clip restricts gaps to a time range, sorts them, and merges adjacent ones.
 func clip(gaps []Gap, from, to time.Time) []Gap {
 	slices.SortFunc(gaps, func(a, b Gap) int {
 		return cmp.Or(strings.Compare(a.Node, b.Node), strings.Compare(a.Reason, b.Reason), a.From.Compare(b.From))

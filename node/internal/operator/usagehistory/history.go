@@ -27,7 +27,7 @@ func (id blockID) parent(u Unit) blockID {
 type block struct {
 	blockID
 	slices, size int
-	// arrival numbers the blocks in the order in which this node got them.
+	// arrival numbers the blocks in the order in which this node received them.
 	arrival uint64
 	data    []byte // nil once it is on disk
 }
@@ -37,7 +37,7 @@ type Config struct {
 	Self RunID
 	// Path is the file in which blocks are kept. If it is empty, they are kept in memory.
 	Path string
-	// Keys is for how many customers the history is exact.
+	// Keys is the number of customers for which the history is exact.
 	Keys     int
 	Recorder *usage.Recorder
 	Log      *slog.Logger
@@ -46,10 +46,10 @@ type Config struct {
 // A History keeps the blocks of this node and replicas of others'. It is safe for concurrent use.
 type History struct {
 	Config
-	disk     *disk         // nil: the history is in memory alone
-	inFlight chan struct{} // has an entry for each question that is being answered
+	disk     *disk         // nil if the history is only in memory
+	inFlight chan struct{} // a semaphore for the requests that are being handled
 
-	// reading is shared by those who read blocks outside mu. No block is dropped meanwhile.
+	// reading is read-locked while blocks are read outside mu, which prevents their eviction from disk.
 	reading sync.RWMutex
 
 	mu       sync.Mutex // protects the rest, and no slice of the recorder ends while it is held
@@ -58,7 +58,7 @@ type History struct {
 	arrivals uint64
 	// bytes is the size of all blocks, and unsavedBytes of those in memory.
 	bytes, unsavedBytes int64
-	// horizons says for each unit before which time blocks may have been dropped.
+	// horizons says for each unit before which time blocks may have been evicted.
 	horizons [unitCount]int64
 	incoming map[blockID][]byte // blocks of which some chunks have arrived
 	saving   saveState
@@ -77,14 +77,14 @@ func New(c Config, now time.Time) *History {
 // scaled returns a size for the default number of customers, raised for this history's.
 func (h *History) scaled(bytes int64) int64 { return bytes * int64(max(h.Keys, DayKeys)) / DayKeys }
 
-// Rotate ends a slice of the recorder and makes a block of it.
+// Rotate ends a slice of the recorder, and stores it as a block.
 func (h *History) Rotate(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.addSlice(new(h.Recorder.Rotate(now)))
 }
 
-// End is the last Turn of a node that stops.
+// End is the last Rotate of a node that stops.
 func (h *History) End(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -112,8 +112,7 @@ func (h *History) sliceID(s *usage.Slice) blockID {
 	return blockID{Run: h.Self, Unit: sliceUnit, Start: start, Serial: h.arrivals + 1}
 }
 
-// netSums returns the sums of a slice in which what it takes back from the slice before is
-// negative counts. The earlier block cannot change any more.
+// netSums returns the sums of a slice with its refunds as negative counts, because the previous slice's block is immutable.
 func netSums(s *usage.Slice) usage.Sums {
 	own := s.Sums
 	if len(s.Refunds) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
@@ -165,8 +164,7 @@ func (h *History) isCovered(id blockID, upTo Unit) bool {
 	return false
 }
 
-// cover returns blocks that count each request of a time once. They are of the unit u, and finer
-// where a run has not summed them. Earlier releases wrote every unit for all their requests.
+// cover returns blocks that count each request of a time range exactly once. They have the unit u, or a finer one where a run has not rolled them up. Earlier releases wrote every unit for all their requests.
 func (h *History) cover(u Unit, from, to int64, hasRun func(RunID) bool) []block {
 	var list []block
 	for id, b := range h.blocks {
@@ -213,7 +211,7 @@ func (h *History) read(blocks []block, f func(data [][]byte)) error {
 	return err
 }
 
-// begins returns when the history begins, as exactly as is known. 0: nothing was asked yet.
+// begins returns when the history begins, as precisely as is known, or 0 if it is empty.
 func (h *History) begins() int64 {
 	var oldest [unitCount]int64
 	for id := range h.blocks {
@@ -224,7 +222,7 @@ func (h *History) begins() int64 {
 		}
 	}
 	begins := oldest[Day]
-	// the first hour of the first day, and the first minute of that hour, if they are still kept
+	// Refine it to the first hour of that day and the first minute of that hour, if those are retained.
 	for u := Day; u > Minute; u-- {
 		if finer := oldest[u-1]; u.startOf(finer) == begins {
 			begins = finer

@@ -10,17 +10,15 @@ import (
 )
 
 const (
-	// maxValues bounds the values in a question or an answer: a period has five of them.
+	// maxValues bounds the values in a message. A period has five.
 	maxValues = 5*maxPeriods + 100
-	// maxNested is how deep lists may lie in lists: a period is a map in a list in a map.
+	// maxNested bounds the nesting depth. A period is a map in an array in a map.
 	maxNested = 5
 )
 
 var errManyValues = errors.New("too many values")
 
-// read reads a question or an answer of another node. Package msgpack takes memory for each length
-// that a message names, and follows lists in lists for as long as they go on. So the values are
-// counted first.
+// read decodes a peer's request or response. Package msgpack allocates by the lengths in a message, and recurses without limit, so read counts the values first.
 func read(message []byte, into any) error {
 	left := maxValues
 	err := count(msgpack.NewDecoder(bytes.NewReader(message)), &left, maxNested)
@@ -33,7 +31,7 @@ func read(message []byte, into any) error {
 	return nil
 }
 
-// count reads one value, with those in it.
+// count skips one value with its children, and subtracts their number from left.
 func count(d *msgpack.Decoder, left *int, nested int) error {
 	*left--
 	if *left < 0 || nested == 0 {

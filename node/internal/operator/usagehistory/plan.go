@@ -9,25 +9,25 @@ import (
 	"time"
 )
 
-// A plan says which node answers for which runs, so that each request is counted once.
+// A plan assigns each run to one node, its source, so that each request is counted once.
 type plan struct {
 	from, to int64
 	catalogs map[string]*catalog
-	// older has the nodes of earlier releases. Each answers for all that it has.
+	// older has the nodes of earlier releases. Each reports everything that it stores.
 	older map[string]*Response
 	runs  runSet
-	// sources has the node that answers for each run.
+	// sources has the node that reports each run.
 	sources map[RunID]string
 }
 
-// makePlan asks all nodes for their catalogs. It returns the names of those that fail.
+// makePlan fetches the catalogs of all nodes. It returns the names of those that fail.
 func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) (p *plan, silent []string) {
 	p = &plan{from: from.Unix(), to: to.Unix() + 1, catalogs: map[string]*catalog{}, older: map[string]*Response{}, runs: runSet{}, sources: map[RunID]string{}}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for name, source := range nodes {
 		all.Go(func() {
-			// An earlier release ignores the range of the catalog, and answers for no time at all.
+			// An earlier release ignores these fields, and responds for an empty time range.
 			answer, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
 			var c catalog
 			if err == nil && answer.Catalog != nil {
@@ -50,8 +50,7 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	return p, silent
 }
 
-// chooseSources gives each run to the node that holds most of it. A live run has the newest counts
-// itself, so it gives way only to a replica that has more of its blocks.
+// chooseSources assigns each run to the node that stores most of it. A live run has the newest counts itself, so a replica is preferred only if it has more of the run's blocks.
 func (p *plan) chooseSources() {
 	maxSlices := map[RunID]int{}
 	for name, c := range p.catalogs {
@@ -67,7 +66,7 @@ func (p *plan) chooseSources() {
 	for _, name := range slices.Sorted(maps.Keys(p.catalogs)) {
 		for _, held := range p.catalogs[name].Held {
 			if held.Run.isLegacy() && p.older[held.Run.Node] != nil {
-				continue // the node was rolled back, and answers for these blocks itself
+				continue // the node was rolled back, and reports these blocks itself
 			}
 			n, best := sumOf(held.Slices), p.sources[held.Run]
 			keepsLonger := n == maxSlices[held.Run] && best != "" && held.Horizons[Minute] < p.catalogs[best].holdingOf(held.Run).Horizons[Minute]
@@ -104,7 +103,7 @@ func (c *catalog) runOf(id RunID) *run {
 	return nil
 }
 
-// runsFor returns the value of Question.Runs for a node.
+// runsFor returns the value of Request.Runs for a node.
 func (p *plan) runsFor(name string) []byte {
 	if p.older[name] != nil {
 		return nil
@@ -119,7 +118,7 @@ func (p *plan) runsFor(name string) []byte {
 	return encoded
 }
 
-// knows reports whether a run of a node has told of itself.
+// knows reports whether a run of a node has announced itself.
 func (p *plan) knows(node string) bool {
 	return p.hasRun(func(r *run) bool { return r.Node == node && !r.Silent })
 }

@@ -15,22 +15,22 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A Query is what a person asks the whole cluster.
+// A Query selects usage from the history of the whole cluster.
 type Query struct {
 	From, To time.Time
-	Each     bool // each Unit for itself, else one total
+	Each     bool // one period per Unit instead of one total
 	Unit     Unit
 	ByRule   bool
-	Denied   bool // only keys that were denied, or that a rule in the shadow would have denied, these first
-	Rows     int  // the most rows of each period; 0: all that fit
-	// DayKeys is how many keys of a day the nodes keep; 0: DayKeys.
+	Denied   bool // only keys with denials or would-be denials, sorted by those
+	Rows     int  // the maximum number of rows per period; 0 means all that fit
+	// DayKeys is the number of customers that the nodes keep per day. 0 means the default.
 	DayKeys int
-	// Key, Policy and Rule choose what is counted. "": all of them.
+	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key, Policy, Rule string
 }
 
 const (
-	// maxPeriods and minRows bound an answer. See Query.maxRows.
+	// maxPeriods and minRows bound a result. See Query.maxRows.
 	maxPeriods = 3000
 	minRows    = 100_000
 )
@@ -41,22 +41,21 @@ func (q *Query) maxRows() int {
 	return max(minRows, capacity.Customers+capacity.Addresses)
 }
 
-// A Source asks a node.
+// A Source sends a request to one node.
 type Source func(context.Context, Request) (Response, error)
 
-// A Result answers a query.
+// A Result is the result of a query.
 type Result struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	Per  string    `json:"per,omitempty"` // minute, hour, day or month; "" for one total
-	// Begins is when the history begins, on the node that has the longest. It is missing if there
-	// is none yet.
+	// Begins is the earliest start of any node's history, or nil if all are empty.
 	Begins *time.Time `json:"begins,omitempty"`
-	Nodes  int        `json:"nodes"`             // that have answered
+	Nodes  int        `json:"nodes"`             // that responded
 	Absent []string   `json:"missing,omitempty"` // members whose counts are missing
 	// InMemory names nodes without --data. Their history is lost if its replicas stop too.
 	InMemory []string `json:"in_memory,omitempty"`
-	// Failed says by node why what is on its disk is missing.
+	// Failed has, by node, the error that prevented reading its disk.
 	Failed map[string]string `json:"failed,omitempty"`
 	// Complete is true if nothing is known to be missing. Otherwise Gaps says what is.
 	Complete bool           `json:"complete"`
@@ -64,30 +63,29 @@ type Result struct {
 	Periods  []ResultPeriod `json:"periods"`
 }
 
-// A ResultPeriod is what the cluster was asked in some time.
+// A ResultPeriod is the cluster's usage in one period.
 type ResultPeriod struct {
 	From    time.Time `json:"from"`
 	Entries []Row     `json:"entries"`
-	// Unseen and UnseenHits are the most requests and hits that a key without a row can have had.
+	// Unseen and UnseenHits are upper bounds for the requests and hits of any key without a row.
 	Unseen     int64 `json:"unseen"`
 	UnseenHits int64 `json:"unseen_hits"`
-	// Unlisted is what all keys without a row have asked, by rule: with the rows it is all that the
-	// nodes have counted.
+	// Unlisted is the usage of all keys without a row, by rule. Together with the rows, it is everything that the nodes counted.
 	Unlisted []usage.RuleTotal `json:"unlisted,omitempty"`
 }
 
-// A Row is what one key has asked under one rule, or all keys of a rule.
+// A Row is the usage of one key under one rule, or of all keys of a rule.
 type Row struct {
 	Key string `json:"key,omitempty"`
 	usage.Rule
 	usage.Counts
 	Error     int64 `json:"error"`
 	HitsError int64 `json:"hits_error"`
-	WouldDeny int64 `json:"would_deny,omitempty"` // as usage.Entry has them
+	WouldDeny int64 `json:"would_deny,omitempty"` // as in usage.Entry
 	Since     int64 `json:"since_ms,omitempty"`
 }
 
-// Check returns an error if the query asks for too much at once.
+// Check returns an error if the query is invalid or too large.
 func (q *Query) Check() error {
 	if q.Unit > Month {
 		return errors.New("want minutes, hours, days or months")
@@ -101,8 +99,7 @@ func (q *Query) Check() error {
 	return nil
 }
 
-// intervals returns the query's time. Each stretch gets a total, or has units for which each node
-// answers one by one. Its spans are what nodes are asked for at once.
+// intervals splits the query's time range. An interval becomes one period of the result, or one per unit if eachUnit. Each of its spans is one round of requests to the nodes.
 func (q *Query) intervals(now time.Time) (list [][]Span) {
 	switch {
 	case !q.Each:
@@ -124,8 +121,7 @@ func (q *Query) intervals(now time.Time) (list [][]Span) {
 	return list
 }
 
-// cut cuts a span, so that a node of an earlier release reads or sends no more than so many keys for
-// one answer. Later releases say when they need that.
+// cut splits a span, so that a node of an earlier release reads or sends at most this many keys per response. Later releases ask for a split when they need one.
 func (q *Query) cut(s Span, keys int) (list []Span) {
 	step := time.Duration(max(keys/s.Unit.olderKeys(q.DayKeys), 1)) * s.Unit.Length()
 	for from := s.From; from.Before(s.To); from = from.Add(step) {
@@ -138,8 +134,7 @@ func (q *Query) cut(s Span, keys int) (list []Span) {
 	return list
 }
 
-// Ask asks all nodes, by their names, and adds up their answers. A node that fails to answer once is
-// not asked again. absent has the members that cannot be asked, each as "NAME (STATE)".
+// Ask queries all nodes, and adds up their responses. A node that fails once is not queried again. absent lists the members that cannot be queried, each as "NAME (STATE)".
 func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
 	intervals := q.intervals(now)
 	spans := slices.Concat(intervals...)
@@ -183,8 +178,7 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 
 const noResponse = "no response"
 
-// nameGaps fills in what the result lacks. A member that cannot be asked is missing only where no
-// replica stands in for it.
+// nameGaps records what the result lacks. A member that cannot be queried is missing only where no replica covers for it.
 func (g *aggregator) nameGaps(spans []Span, now time.Time) {
 	r := &g.result
 	gaps := append(r.Gaps, g.plan.gaps(spans, now)...)
@@ -207,22 +201,22 @@ func (g *aggregator) nameGaps(spans []Span, now time.Time) {
 	r.Absent = slices.Compact(r.Absent)
 }
 
-// A aggregator is a query that is being answered.
+// An aggregator is the state of a running query.
 type aggregator struct {
 	query    *Query
 	plan     *plan
 	nodes    map[string]Source
-	absent   map[string]string // the states of the members that do not answer
-	start    int64             // of the stretch
+	absent   map[string]string // the states of the members that do not respond
+	start    int64             // of the current interval
 	rowsLeft int
 
-	mu     sync.Mutex     // protects the rest while several nodes answer
+	mu     sync.Mutex     // protects the rest while nodes are queried in parallel
 	parts  map[string]int // in how many parts a node sends its keys
 	totals map[int64]*usage.Total
 	result Result
 }
 
-// queryAll asks all nodes for some time at once.
+// queryAll queries all nodes in parallel for one span.
 func (g *aggregator) queryAll(ctx context.Context, s Span) {
 	var all sync.WaitGroup
 	var silent []string
@@ -246,13 +240,12 @@ func (g *aggregator) queryAll(ctx context.Context, s Span) {
 	for _, name := range silent {
 		delete(g.nodes, name)
 		g.absent[name] = noResponse
-		// The node may also have answered for replicas, so the gap is not limited to its own runs.
+		// The node may also be the source for replicas, so the gap is not limited to its own runs.
 		g.result.Gaps = append(g.result.Gaps, Gap{name, s.From.UTC(), g.result.To, reasonSilent})
 	}
 }
 
-// queryNode asks one node. If its answer is too long for one message, it asks for each half of the
-// time, and then for some of the keys at a time.
+// queryNode queries one node. If the response does not fit in one message, it halves the span, and then splits the keys into parts.
 func (g *aggregator) queryNode(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
 	ask := Request{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
@@ -295,13 +288,12 @@ func (g *aggregator) queryNode(ctx context.Context, name string, source Source, 
 	}
 }
 
-// eachUnit reports whether nodes answer for each unit.
+// eachUnit reports whether nodes respond with one period per unit.
 func (q *Query) eachUnit() bool { return q.Each && q.Unit != Month }
 
-// read adds the periods of an answer to the sums of its node. The answers of one question have
-// other keys each, and the same rules.
+// read adds the periods of a response to the sums of its node. The parts of one request have disjoint keys and the same rule totals.
 func (g *aggregator) read(a *Response, s Span, sums map[int64]*usage.Sums) error {
-	all := newDecodeLimits() // of the whole answer
+	all := newDecodeLimits() // for the whole response
 	for _, p := range a.Periods {
 		start := p.Start
 		if !g.query.eachUnit() {
@@ -322,7 +314,7 @@ func (g *aggregator) read(a *Response, s Span, sums map[int64]*usage.Sums) error
 	return nil
 }
 
-// merge adds what a node has answered to the result.
+// merge adds one node's sums to the result.
 func (g *aggregator) merge(name string, a *Response, sums map[int64]*usage.Sums, parts int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -345,7 +337,7 @@ func (g *aggregator) merge(name string, a *Response, sums map[int64]*usage.Sums,
 	}
 }
 
-// finish makes periods of the result of what was added up for a stretch, which ends at end.
+// finish turns the totals of an interval, which ends at end, into periods of the result.
 func (g *aggregator) finish(end time.Time) {
 	q := g.query
 	for _, start := range slices.Sorted(maps.Keys(g.totals)) {

@@ -14,68 +14,67 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A Request asks one node for what it was asked.
+// A Request queries one node's history. The tags are the names on the wire.
 type Request struct {
-	Format int   `msgpack:"Format"` // of blocks that the asker reads; 0 and 1: the first
+	Format int   `msgpack:"Format"` // the newest block format that the sender reads; 0 means 1
 	Unit   Unit  `msgpack:"Unit"`
-	From   int64 `msgpack:"From"`   // Unix seconds; blocks that began between them
-	To     int64 `msgpack:"To"`     // Unix seconds; blocks that began between them
-	Each   bool  `msgpack:"Each"`   // each unit for itself. Else all are one period
-	ByRule bool  `msgpack:"ByRule"` // the totals of rules alone
-	// Key, Policy and Rule choose what is counted. "": all of them.
+	From   int64 `msgpack:"From"`   // Unix seconds, inclusive
+	To     int64 `msgpack:"To"`     // Unix seconds, exclusive
+	Each   bool  `msgpack:"Each"`   // one period per unit instead of one total
+	ByRule bool  `msgpack:"ByRule"` // only the totals of rules
+	// Key, Policy and Rule filter the usage. An empty one matches everything.
 	Key    string `msgpack:"Key"`
 	Policy string `msgpack:"Policy"`
 	Rule   string `msgpack:"Rule"`
-	// Part of Parts chooses keys by their hash. With Parts, the node drops no key, and says
-	// ManyKeys instead.
+	// Part of Parts selects keys by their hash. With Parts, the node sets ManyKeys instead of dropping keys.
 	Part  int `msgpack:"Part"`
 	Parts int `msgpack:"Parts"`
 	// Runs lists the runs to count, as JSON. An earlier release sends none, and gets this node's own.
 	Runs []byte `msgpack:"Runs"`
 
-	// With CatalogTo, the question is instead what the node holds of that time (plan.go).
+	// With CatalogTo, the request is instead for the node's catalog of that range (plan.go).
 	CatalogFrom int64 `msgpack:"CatalogFrom"`
 	CatalogTo   int64 `msgpack:"CatalogTo"`
-	// With Sync, it is instead a message of replication (receive.go).
+	// With Sync, it is instead a replication message (receive.go).
 	Sync []byte `msgpack:"Sync"`
 }
 
-// An Response is that of one node.
+// A Response is one node's response to a Request.
 type Response struct {
-	Begins  int64  `msgpack:"Begins"` // when the node's history begins, in Unix seconds. 0: it has none
+	Begins  int64  `msgpack:"Begins"` // the start of the node's history in Unix seconds, or 0
 	OnDisk  bool   `msgpack:"OnDisk"`
-	Failed  string `msgpack:"Failed"`  // why the history on disk is missing in this answer
-	TooLong bool   `msgpack:"TooLong"` // ask for less time at once
-	// ManyKeys says that there are too many keys for one answer: ask for them in more parts.
+	Failed  string `msgpack:"Failed"`  // why the history on disk is missing from this response
+	TooLong bool   `msgpack:"TooLong"` // the sender must split the time range
+	// ManyKeys says that the keys do not fit in one response, so the sender must use more parts.
 	ManyKeys bool     `msgpack:"ManyKeys"`
 	Periods  []Period `msgpack:"Periods"`
 
-	// Catalog and Sync answer those kinds of questions, as JSON. An earlier release sends neither.
+	// Catalog and Sync respond to those kinds of requests, as JSON. An earlier release sends neither.
 	Catalog []byte `msgpack:"Catalog"`
 	Sync    []byte `msgpack:"Sync"`
 }
 
-// A Period is what was asked in one of the question's times.
+// A Period is the usage of one period of a request.
 type Period struct {
 	Start int64  `msgpack:"Start"`
 	Block []byte `msgpack:"Block"` // see block.go
 }
 
 const (
-	// maxConcurrentRequests is how many questions a node answers at the same time.
+	// maxConcurrentRequests bounds the usage queries that a node handles at once.
 	maxConcurrentRequests = 2
 	// maxKeysPerPeriod bounds the keys of one period while it is added up. Lighter ones are dropped, and
 	// the errors say so.
 	maxKeysPerPeriod = 20_000
 	// maxParts is more than a month of the most keys needs.
 	maxParts = 64
-	// maxEntriesRead bounds the work for one answer, which the asker awaits for two seconds.
+	// maxEntriesRead bounds the work for one response, for which the sender waits two seconds.
 	maxEntriesRead = 400_000
-	// maxEntriesHeld bounds the memory for an answer that has a period for each unit.
+	// maxEntriesHeld bounds the memory for a response with one period per unit.
 	maxEntriesHeld = 60_000
 )
 
-// wants reports whether a rule is asked for.
+// wants reports whether the request selects a rule.
 func (q *Request) wants(r usage.Rule) bool {
 	return (q.Policy == "" || q.Policy == r.Policy) && (q.Rule == "" || q.Rule == r.Rule)
 }
@@ -84,7 +83,7 @@ func (q *Request) wantsKey(key string, r usage.Rule) bool {
 	return (q.Key == "" || usage.SameKey(key, q.Key)) && q.wants(r) && (q.Parts < 2 || int(crc32.ChecksumIEEE([]byte(key))%uint32(q.Parts)) == q.Part)
 }
 
-// Handle answers a question, with at most so many bytes. It gives up when ctx ends: a disk may hang.
+// Handle responds to a request with at most maxBytes. It gives up when ctx ends, because a disk may hang.
 func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response, error) {
 	if q.Sync != nil {
 		return h.sync(q.Sync)
@@ -115,7 +114,7 @@ func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response
 	}
 }
 
-// selection returns which entries the question is about.
+// selection returns the entries that the request selects.
 func (q *Request) selection() selection {
 	sel := selection{hasEntry: q.wantsKey, capacity: usage.Capacity{Addresses: maxKeysPerPeriod, Customers: maxKeysPerPeriod}}
 	switch {
@@ -130,7 +129,7 @@ func (q *Request) selection() selection {
 	return sel
 }
 
-// hasRun returns a function that reports whether a run is asked for.
+// hasRun returns a function that reports whether the request selects a run.
 func (q *Request) hasRun(self RunID) (func(RunID) bool, error) {
 	if q.Runs == nil {
 		return func(id RunID) bool { return id.Node == self.Node }, nil
@@ -144,7 +143,7 @@ func (q *Request) hasRun(self RunID) (func(RunID) bool, error) {
 	return func(id RunID) bool { return set[id] }, err
 }
 
-// blocksFor returns the blocks that a question is about, with one for the slice that has not ended.
+// blocksFor returns the blocks that a request selects, including one for the current slice.
 func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) (blocks []block, begins int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -162,8 +161,7 @@ func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) 
 	return blocks, begins
 }
 
-// isTooMuchWork reports whether the asker should split the question. bytesPerEntry is typical of a
-// stored block.
+// isTooMuchWork reports whether the sender should split the request. bytesPerEntry is typical of a stored block.
 func (q *Request) isTooMuchWork(blocks []block) bool {
 	const bytesPerEntry = 8
 	if q.Key != "" || q.ByRule || q.Runs == nil {
@@ -217,7 +215,7 @@ func (h *History) respond(q *Request, maxBytes int) (a Response, err error) {
 	}
 }
 
-// sumPeriods adds up blocks for each period of a question, and notes in a what cannot be read.
+// sumPeriods adds up the blocks of each period. It records read errors in a.
 func (h *History) sumPeriods(q *Request, blocks []block, a *Response) map[int64]*summed {
 	if h.disk != nil {
 		a.OnDisk = true
@@ -245,8 +243,7 @@ func (h *History) sumPeriods(q *Request, blocks []block, a *Response) map[int64]
 	return periods
 }
 
-// pack makes the periods of the answer, each with at most so many keys. It returns how many bytes
-// they take, and whether keys are missing.
+// pack encodes the periods of the response, each with at most this many keys. It returns their size, and whether keys were dropped.
 func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size int, dropped bool) {
 	a.Periods = nil
 	for start, s := range periods {
@@ -259,13 +256,13 @@ func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size i
 		}
 		p := Period{start, encode(&s.Sums, min(max(q.Format, 1), blockFormat))}
 		a.Periods = append(a.Periods, p)
-		size += len(p.Block) + 64 // and what surrounds it
+		size += len(p.Block) + 64 // with the period's framing
 	}
 	slices.SortFunc(a.Periods, func(a, b Period) int { return cmp.Compare(a.Start, b.Start) })
 	return size, dropped
 }
 
-// HandleEncoded answers another node: question and answer are MessagePack.
+// HandleEncoded is like Handle, for a peer's request in MessagePack.
 func (h *History) HandleEncoded(ctx context.Context, question []byte, maxBytes int) ([]byte, error) {
 	var q Request
 	if err := read(question, &q); err != nil {
@@ -278,8 +275,7 @@ func (h *History) HandleEncoded(ctx context.Context, question []byte, maxBytes i
 	return msgpack.Marshal(&a)
 }
 
-// RemoteSource returns a Source that asks another node by a function that takes a question there, and
-// returns the answer.
+// RemoteSource returns a Source that encodes each request, passes it to send, and decodes the response.
 func RemoteSource(send func(ctx context.Context, question []byte) ([]byte, error)) Source {
 	return func(ctx context.Context, q Request) (a Response, err error) {
 		question, err := msgpack.Marshal(&q)

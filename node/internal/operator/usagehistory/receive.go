@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// A syncRequest is a message of replication. It has one of its fields.
+// A syncRequest is a replication message. Exactly one of its fields is set.
 type syncRequest struct {
 	Runs   []run     `json:"runs,omitempty"`
 	Offer  []blockID `json:"offer,omitempty"`
@@ -33,7 +33,7 @@ const (
 	maxBlock = 64 << 20
 	// maxIncoming bounds the blocks that are being received at one time.
 	maxIncoming = 4
-	// maxKnownRuns is a restart of each of 100 nodes in every week of the retention, twice over.
+	// maxKnownRuns allows 100 nodes to restart twice a week throughout the retention period.
 	maxKnownRuns = 20_000
 	maxNodeName  = 64
 )
@@ -45,7 +45,7 @@ func (id blockID) isValid() bool {
 	return isStored && id.Run.isValid() && id.Start >= 0
 }
 
-// sync handles a message of replication.
+// sync handles a replication message.
 func (h *History) sync(message []byte) (Response, error) {
 	var request syncRequest
 	if err := json.Unmarshal(message, &request); err != nil {
@@ -93,7 +93,7 @@ func (h *History) accept(request *syncRequest) (reply syncResponse, err error) {
 	return reply, nil
 }
 
-// wants reports whether the history lacks a block, and would not drop it at once.
+// wants reports whether the history lacks a block, and would not evict it immediately.
 func (h *History) wants(id blockID) bool {
 	switch {
 	case !id.isValid() || h.blocks[id] != nil:

@@ -53,7 +53,7 @@ func (d *disk) locate(id blockID) (bucket, key []byte) {
 	return []byte(blocksBucket), append(key, id.Run.Node...)
 }
 
-// idAt is the inverse of place.
+// idAt is the inverse of locate.
 func (d *disk) idAt(bucket string, key []byte) (blockID, error) {
 	number := func(at int) uint64 { return binary.BigEndian.Uint64(key[at:]) }
 	if u, err := ParseUnit(bucket); err == nil && len(key) == legacyKeySize {

@@ -17,13 +17,12 @@ import (
 type Member struct {
 	RunID
 	Zone string
-	// IsLive is false for a member that has failed, and may still be serving behind a partition.
+	// IsLive is false for a member that is declared dead. It may still serve behind a network partition.
 	IsLive, IsLeaving bool
 	Source            Source
 }
 
-// A Replicator sends a history's blocks to the nodes that should have replicas. Only one goroutine
-// at a time uses it.
+// A Replicator sends a history's blocks to the nodes that should have replicas. It is not safe for concurrent use.
 type Replicator struct {
 	history *History
 	// replicas is how many nodes besides its own should have each run.
@@ -34,15 +33,15 @@ type Replicator struct {
 // A peerState is what one member has accepted.
 type peerState struct {
 	offered                    map[RunID]uint64 // for each run, up to which arrival its blocks were offered
-	announcedAt                time.Time        // when the member was last told of this run
+	announcedAt                time.Time        // when this run was last announced to the member
 	failingSince, offeredAllAt time.Time
-	// knowsAll is set once the member was told of all runs.
+	// knowsAll is set once all runs were announced to the member.
 	knowsAll bool
 	// isOlder is set if the member's release has no replicas of usage.
 	isOlder bool
 }
 
-// announceEvery is how often members without a replica are told how far this run has come.
+// announceEvery is how often this run's progress is announced to members without a replica.
 const announceEvery = time.Minute
 
 const (
@@ -83,8 +82,7 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 	}
 }
 
-// HandOver sends all that this node holds to the members that stay. A member that fails is replaced
-// by the next. It returns an error if there are other members and none has accepted the blocks.
+// HandOver sends all blocks of this node to the remaining members. A member that fails is replaced by the next. It returns an error if there are other members and none has accepted the blocks.
 func (r *Replicator) HandOver(ctx context.Context, members []Member, now time.Time) error {
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.RunID == r.history.Self || !m.IsLive })
 	for _, p := range r.peers {
@@ -184,8 +182,7 @@ func (r *Replicator) assign(live []Member) map[RunID][]RunID {
 	return due
 }
 
-// replicaNodes returns the n members that should hold the runs of a node: the node itself, then members of
-// other zones, in the order of rendezvous hashing.
+// replicaNodes returns the n members that should store the runs of a node: the node itself, then members of other zones, in the order of rendezvous hashing.
 func replicaNodes(node string, candidates []Member, n int) []Member {
 	zone := ""
 	if i := slices.IndexFunc(candidates, func(m Member) bool { return m.Node == node }); i >= 0 {
@@ -218,8 +215,7 @@ const (
 	maxChunk = 512 << 10
 )
 
-// update sends a member the blocks of some runs that it lacks, and then what is known of the runs.
-// In that order, a crash in between leaves no run that promises more than has arrived.
+// update sends a member the blocks that it lacks of some runs, and then the runs' records. In that order, a crash in between leaves no record that promises more than has arrived.
 func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due []RunID, now time.Time) error {
 	h := r.history
 	h.mu.Lock()
@@ -262,7 +258,7 @@ func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due 
 	return nil
 }
 
-// offer names blocks to a member, and sends those that it wants.
+// offer sends a member the IDs of blocks, and then the blocks that it wants.
 func (r *Replicator) offer(blocks []*block, call func(*syncRequest) (syncResponse, error)) error {
 	var request syncRequest
 	for _, b := range blocks {
@@ -351,8 +347,7 @@ func (h *History) blockData(id blockID) (data []byte) {
 	return data
 }
 
-// observe notes the runs of members that have not told of them, and the runs that are no members
-// any more.
+// observe adds the runs of members that have not announced themselves, and marks the runs that are no longer members.
 func (h *History) observe(members []Member, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

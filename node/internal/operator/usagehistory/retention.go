@@ -11,7 +11,7 @@ func (h *History) retention(u Unit) time.Duration {
 	if h.disk != nil {
 		return units[u].onDisk
 	}
-	return units[u].inMemory + u.Length() + maxRequestDelay // a unit stays while a part of it may be asked for
+	return units[u].inMemory + u.Length() + maxRequestDelay // a unit stays while a query may cover a part of it
 }
 
 // isRedundant reports whether the requests of a block are also in a coarser one.
@@ -19,7 +19,7 @@ func (h *History) isRedundant(id blockID) bool {
 	return h.isCovered(id, Day) || (id.Run.isLegacy() && id.Unit != Day)
 }
 
-// evictExpired drops what has outlived its retention. Blocks that were never summed stay as long as days do.
+// evictExpired evicts the blocks that are past their retention. Blocks that were never rolled up stay as long as days do.
 func (h *History) evictExpired(now time.Time) {
 	var old []*block
 	for id, b := range h.blocks {
@@ -49,9 +49,7 @@ func (h *History) evictExpired(now time.Time) {
 // maxMemory bounds the blocks that are in memory, for the default number of customers.
 const maxMemory = 24 << 20
 
-// evictToFit drops blocks until the rest fits the file and the memory. Minutes go first, then hours,
-// and last the only blocks that have their requests, each the oldest first. Only a caller that
-// has locked h.reading may drop from the disk.
+// evictToFit evicts blocks until the rest fits the file and the memory. Minutes go first, then hours, and last the blocks that no coarser one covers, each oldest first. fromDisk requires that the caller holds h.reading exclusively.
 func (h *History) evictToFit(fromDisk bool) {
 	exceedsMemory := func() bool {
 		if h.disk != nil && !h.saving.isFailing {

@@ -8,14 +8,13 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// Maintain sums the units that have ended, and drops the blocks that are too old or do
-// not fit. It can take seconds. Only one goroutine calls it.
+// Maintain rolls up the units that have ended, and evicts the blocks that have expired or do not fit. It can take seconds. Only one goroutine calls it.
 func (h *History) Maintain(now time.Time) {
 	for i, u := range levels[1:] {
 		h.rollUp(levels[i], u, now)
 	}
 	if !h.reading.TryLock() {
-		return // a query may hang on the disk; the next call drops the blocks
+		return // a query may hang on the disk; the next call evicts the blocks
 	}
 	defer h.reading.Unlock()
 	h.mu.Lock()
@@ -24,7 +23,7 @@ func (h *History) Maintain(now time.Time) {
 	h.evictToFit(true)
 }
 
-// abandonedAfter is how long after a run has gone it is assumed not to return from a partition.
+// abandonedAfter is how long after a run has gone it is assumed not to return from a network partition.
 const abandonedAfter = 2 * day
 
 // summableUntil returns before which time this node may sum the blocks of a run: its own run's up
@@ -87,7 +86,7 @@ func (h *History) rollUp(finer, u Unit, now time.Time) {
 // A summed is the result of adding up blocks.
 type summed struct {
 	usage.Sums
-	dropped bool // it had no room for all entries
+	dropped bool // not all entries fit
 }
 
 // sum adds up blocks. With an error, it lacks those that cannot be read. The caller holds h.reading.

@@ -21,12 +21,11 @@ type run struct {
 	Slices map[int64]int `json:"slices,omitempty"`
 	// Ended is set if the node stopped gracefully, so that nothing follows Through.
 	Ended bool `json:"ended,omitempty"`
-	// GoneAt is when a run that has not ended was found to be no member any more.
+	// GoneAt is when a run that has not ended was found to be no longer a member.
 	GoneAt int64 `json:"gone_at,omitempty"`
-	// LostFile is set if the run has found the node's file damaged, with all that it knew of
-	// earlier runs.
+	// LostFile is set if the run found the node's file corrupt, and so lost its records of earlier runs.
 	LostFile bool `json:"lost_file,omitempty"`
-	// Silent is set if the run is known only from gossip. Earlier releases do not tell of theirs.
+	// Silent is set if the run is known only from gossip. Earlier releases do not announce their runs.
 	Silent bool `json:"silent,omitempty"`
 }
 
@@ -36,7 +35,7 @@ func (r *run) clone() run {
 	return copied
 }
 
-// merge takes in what another node knows of the same run. The order of merges does not matter.
+// merge adds another node's record of the same run. It is commutative.
 func (r *run) merge(other *run) {
 	if r.Silent != other.Silent {
 		if r.Silent {
@@ -84,7 +83,7 @@ func (s runSet) learn(r *run) bool {
 	return !isSame || !maps.Equal(known.Slices, before.Slices)
 }
 
-// earlier returns the earlier of two moments, of which 0 is none.
+// earlier returns the earlier of two times, where 0 means unset.
 func earlier(a, b int64) int64 {
 	if a == 0 || (b != 0 && b < a) {
 		return b

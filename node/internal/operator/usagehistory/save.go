@@ -10,9 +10,9 @@ import (
 
 // Stats are for metrics.
 type Stats struct {
-	Saved    time.Time // when the disk had all; zero: not yet
+	Saved    time.Time // when the file was last up to date, or zero
 	Saves    uint64
-	Failures uint64 // times that the disk did not take what was new
+	Failures uint64 // failed saves
 	Bytes    int64  // of the file
 }
 
@@ -28,11 +28,10 @@ type saveState struct {
 	fragmentation int64
 }
 
-// idleSaveEvery is how often the file learns that nothing was asked, which shortens the gap that a
-// crash leaves.
+// idleSaveEvery is how often an idle node saves its progress, which shortens the gap that a crash leaves.
 const idleSaveEvery = time.Minute
 
-// Stats returns nil if the history is in memory alone. It never waits for the disk.
+// Stats returns nil if the history is only in memory. It never waits for the disk.
 func (h *History) Stats() *Stats {
 	if h.disk == nil {
 		return nil
@@ -42,8 +41,7 @@ func (h *History) Stats() *Stats {
 	return new(h.saving.stats)
 }
 
-// Save writes to disk what is new, and what has failed before. It takes as long as the disk does, so
-// only one goroutine calls it, and nothing waits for that.
+// Save writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine calls it, and nothing waits for that one.
 func (h *History) Save(now time.Time) error {
 	if h.disk == nil {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// A Unit is how long the time of one block is. All units begin by UTC.
+// A Unit is the length of a block's period. All units are aligned to UTC.
 type Unit uint8
 
 // The units.
@@ -17,7 +17,7 @@ const (
 	Hour
 	Day
 	unitCount
-	// Month is for people alone: it is made of days.
+	// Month is only for queries, which build it from days.
 	Month = unitCount
 	// sliceUnit is one slice of the recorder. Its blocks are kept only until their minute has one.
 	sliceUnit = Month + 1
@@ -43,7 +43,7 @@ var units = [...]struct {
 
 const (
 	day = 24 * time.Hour
-	// DayKeys is for how many customers a history is exact by default, and MaxDayKeys is the most.
+	// DayKeys is the default number of customers for which a history is exact, and MaxDayKeys the maximum.
 	DayKeys, MaxDayKeys = 10_000, 100_000
 	// rulesPerCustomer is under how many rules each of them can be counted, on average.
 	rulesPerCustomer = 5
@@ -60,7 +60,7 @@ func (u Unit) String() string { return units[u].name }
 // Length returns how long a unit is.
 func (u Unit) Length() time.Duration { return units[u].length }
 
-// begin returns when the unit began that has a moment in it.
+// begin returns the start of the unit that contains t.
 func (u Unit) begin(t time.Time) time.Time { return t.UTC().Truncate(units[u].length) }
 
 // olderKeys returns how many keys of a unit an earlier release keeps, if those of a day are dayKeys.
@@ -80,10 +80,10 @@ func (u Unit) coarser(last Unit) []Unit {
 // isWithin reports whether u is the level last or a finer one.
 func (u Unit) isWithin(last Unit) bool { return slices.Index(levels, u) <= slices.Index(levels, last) }
 
-// startOf returns when the unit began that has a moment in it, both in Unix seconds.
+// startOf is like begin, in Unix seconds.
 func (u Unit) startOf(second int64) int64 { return second - second%int64(u.Length()/time.Second) }
 
-// end returns the first end of a unit that is not before a moment.
+// end rounds t up to a boundary of the unit.
 func (u Unit) end(t time.Time) time.Time { return u.begin(t.Add(u.Length() - 1)) }
 
 // ParseUnit reads minute, hour, day or month.
@@ -96,14 +96,13 @@ func ParseUnit(s string) (Unit, error) {
 	return 0, fmt.Errorf("%q: want minute, hour, day or month", s)
 }
 
-// A Span is some units in a row.
+// A Span is a range of consecutive units.
 type Span struct {
 	Unit     Unit
 	From, To time.Time
 }
 
-// finest returns the finest unit that is kept for a time that began so long ago, on nodes without a
-// disk too.
+// finest returns the finest unit that is retained for this long, even on nodes without a disk.
 func finest(ago time.Duration) Unit {
 	for u := range Day {
 		if ago <= units[u].inMemory+maxRequestDelay {
@@ -113,13 +112,10 @@ func finest(ago time.Duration) Unit {
 	return Day
 }
 
-// maxRequestDelay is more than a question takes to get here. So one about the last 7 days is not about a
-// little more.
+// maxRequestDelay is more than a request takes to arrive. It keeps a query for the last 7 days from counting as a slightly longer one.
 const maxRequestDelay = time.Minute
 
-// Cover returns spans that make up the time between two moments, with as few units as possible. The
-// time grows to whole units: to minutes if it begins in the last two hours, to hours if it begins
-// in the last seven days, else to days.
+// Cover returns spans that cover a time range with as few units as possible. The range is widened to whole units: to minutes if it begins in the last two hours, to hours if it begins in the last seven days, and otherwise to days.
 func Cover(from, to, now time.Time) []Span {
 	fine := finest(now.Sub(from))
 	from = fine.begin(from)
@@ -127,8 +123,7 @@ func Cover(from, to, now time.Time) []Span {
 	var spans []Span
 	for from.Before(to) {
 		u := Day
-		// The present day may be used as well if the time goes on until now: nothing after now is
-		// in it.
+		// If the range extends to now, the current day may be used too, because it has nothing later.
 		for u > fine && (!u.begin(from).Equal(from) || (from.Add(u.Length()).After(to) && now.After(to))) {
 			u--
 		}

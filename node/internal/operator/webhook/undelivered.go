@@ -10,12 +10,10 @@ import (
 	"time"
 )
 
-// maxFile is how large a file of undelivered messages gets. Then it becomes FILE.1, in the place of
-// an older one.
+// maxFile is the size at which the file is rotated to FILE.1, which replaces an older one.
 const maxFile = 8 << 20
 
-// An Undelivered file has the messages that could not be delivered, one a line. Many goroutines may
-// use it.
+// Undelivered is a dead-letter file with one message per line. It is safe for concurrent use.
 type Undelivered struct {
 	path string
 	max  int64

@@ -27,31 +27,30 @@ import (
 )
 
 const (
-	// timeout bounds a request, with its answer.
+	// timeout bounds a request and its response.
 	timeout = 15 * time.Second
-	// maxResponseBytes bounds what is read of an answer. Only its status matters; the rest is read so that
-	// the connection can be used again.
+	// maxResponseBytes bounds what is read of a response. Only the status matters; the body is read so that the connection can be reused.
 	maxResponseBytes = 64 << 10
 	// maxSecrets bounds a file with secrets.
 	maxSecrets = 64 << 10
 )
 
-// ErrGone is returned when a webhook answers 410: it wants no more messages.
+// ErrGone is returned when a webhook responds with 410, which means that it wants no more messages.
 var ErrGone = errors.New("the webhook responded with 410 Gone")
 
-// A BusyError says for how long a webhook wants no other message.
+// A BusyError is a failed delivery whose response has a Retry-After header.
 type BusyError struct {
 	error
 	For time.Duration
 }
 
-// A Message is what a webhook gets. All tries to deliver a message have the same ID.
+// A Message is what a webhook receives. All attempts to deliver it have the same ID.
 type Message struct {
 	ID   string
 	Body []byte // JSON
 }
 
-// A Sender sends messages. Many goroutines may use it.
+// A Sender sends messages. It is safe for concurrent use.
 type Sender struct{ client http.Client }
 
 // NewSender returns a sender. Unless private is set it connects to no private, loopback, link-local
@@ -74,9 +73,7 @@ func NewSender(private bool) *Sender {
 
 var public = ssrf.New(ssrf.WithAnyPort())
 
-// guard refuses a connection to an address that is not public. It is called after the name was
-// resolved, for each address. Where a network has no IPv4, names resolve to addresses of its
-// translator (NAT64), which are as public as the IPv4 address in them.
+// guard prevents SSRF by rejecting connections to addresses that are not public. It runs after name resolution, for each address. A NAT64 address is as public as the IPv4 address that it embeds.
 func guard(network, address string, c syscall.RawConn) error {
 	err := public.Safe(network, address, c)
 	if to, bad := netip.ParseAddrPort(address); bad == nil && ssrf.IPv6NAT64Prefix.Contains(to.Addr()) {
@@ -92,8 +89,7 @@ func guard(network, address string, c syscall.RawConn) error {
 // Close closes idle connections.
 func (s *Sender) Close() { s.client.CloseIdleConnections() }
 
-// Send sends a message once. The message is signed with each secret in the file, so that secrets
-// can be replaced one after the other. Without a file it is not signed.
+// Send makes one attempt to send a message. It signs the message with each secret in the file, which allows secret rotation. Without a file, the message is not signed.
 func (s *Sender) Send(ctx context.Context, to, secretFile string, m Message) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(m.Body))
 	if err != nil {
@@ -158,7 +154,7 @@ func sign(secretFile string, now time.Time, m Message) (string, error) {
 	return strings.Join(signatures, " "), nil
 }
 
-// Secrets reads a file with secrets, one a line.
+// Secrets reads a file with one secret per line.
 func Secrets(file string) ([]*standardwebhooks.Webhook, error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -183,7 +179,7 @@ func Secrets(file string) ([]*standardwebhooks.Webhook, error) {
 	return secrets, nil
 }
 
-// Host returns as much of a URL as may be shown.
+// Host returns the part of a URL that is safe to log.
 func Host(to string) string {
 	u, err := url.Parse(to)
 	if err != nil {
