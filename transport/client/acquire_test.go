@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 )
 
-// Five jobs of 20 s share two places of 6 s, which are renewed while the work runs.
+// Five jobs of 20 s share two permits of 6 s, which are renewed while the work runs.
 func TestAcquire(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
 		var running, top, ran atomic.Int32
@@ -41,7 +41,7 @@ func TestAcquire(t *testing.T) {
 	})
 }
 
-// The place is given back if the work fails or panics, and if no node answers when it ends.
+// The permit is released if the work fails or panics, and if no node responds when it ends.
 func TestAReleaseIsNotForgotten(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		check, broken := Check{Key: "k", Limits: []string{exports}}, errors.New("broken")
@@ -57,7 +57,7 @@ func TestAReleaseIsNotForgotten(t *testing.T) {
 			c.Acquire(context.Background(), check, func(context.Context, *Job) error { panic("x") })
 		}()
 		if n := used(t, c, "k", exports); n != 0 {
-			t.Errorf("%d places are used", n)
+			t.Errorf("%d permits are in use, want 0", n)
 		}
 		refuse := func(is bool) {
 			for _, f := range nw.nodes {
@@ -80,7 +80,7 @@ func TestAReleaseIsNotForgotten(t *testing.T) {
 	})
 }
 
-// If no node renews the place, the work is told before another job can have it.
+// If no node renews the permit, the work is canceled before another job can acquire it.
 func TestAPlaceThatIsLost(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		within(t, 5*time.Second, 7*time.Second, func() {
@@ -104,7 +104,7 @@ func TestAcquireDenied(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
 		check := Check{Key: "k", Limits: []string{"1 concurrent max=1h"}}
 		c.Acquire(context.Background(), check, func(ctx context.Context, _ *Job) error {
-			never := func(context.Context, *Job) error { t.Error("it ran"); return nil }
+			never := func(context.Context, *Job) error { t.Error("the work ran, want it denied"); return nil }
 			within(t, 0, time.Second/2, func() {
 				if err := c.TryAcquire(ctx, check, never); !errors.Is(err, ErrDenied) {
 					t.Error(err)
@@ -126,7 +126,7 @@ func TestAcquireDenied(t *testing.T) {
 	})
 }
 
-// If the holder has no room for a place, the work runs without one, and nothing ends it.
+// If the holder has no memory for a permit, the work runs without one and is not canceled.
 func TestAcquireFromAFullNode(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		nw.withBuckets().SetMaxEntries(1)
@@ -139,7 +139,7 @@ func TestAcquireFromAFullNode(t *testing.T) {
 	})
 }
 
-// A cost that no check can have counts as the largest one, and the place is free again.
+// An excessive cost is capped, and the permit is still released.
 func TestAcquireAtAnyCost(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
 		for cost, want := range map[int64]uint32{1 << 40: 4_000_000_000, -7: 5} {
@@ -155,7 +155,7 @@ func TestAcquireAtAnyCost(t *testing.T) {
 	})
 }
 
-// Work that was denied until its context ended may come again with the same ID, and pays then.
+// A job that was denied until its context ended may be retried with the same ID, and is charged then.
 func TestAcquireAgain(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, _ *network, c *Client) {
 		check := Check{Key: "k", Limits: []string{"10/5s"}, Hits: 10, ID: "april"}
@@ -169,13 +169,13 @@ func TestAcquireAgain(t *testing.T) {
 			t.Error(err)
 		}
 		if n := used(t, c, "k", "10/5s"); n != 10 {
-			t.Errorf("%d hits are used", n)
+			t.Errorf("%d hits are used, want 10", n)
 		}
 	})
 }
 
-// While no node answers, work may run without a place (Config.OnError). What is left to settle
-// takes a bounded number of goroutines.
+// During an outage, work may run without a permit (Config.OnError). Pending settlements use a
+// bounded number of goroutines.
 func TestAcquireInAnOutage(t *testing.T) {
 	inNetwork(t, Config{OnError: transport.Allow}, func(t *testing.T, nw *network, c *Client) {
 		for _, f := range nw.nodes {

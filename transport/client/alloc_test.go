@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// In steady state a check allocates nothing. The test asks over loopback, and counts the
-// allocations of the whole process, the server included.
+// In steady state a check does not allocate. The test runs over loopback and counts the allocations
+// of the whole process, including the server.
 func TestNothingIsAllocatedForACheck(t *testing.T) {
 	s := serveYes(t)
 	// so that a busy machine does not fail checks
@@ -27,11 +27,11 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	for name, ctx := range map[string]context.Context{"without a deadline": context.Background(), "with one": ctx} {
 		per := testing.AllocsPerRun(2000, func() {
 			if d, err := c.Allow(ctx, "account:42", "100/1m", "1000/1h"); err != nil || !d.Allowed {
-				t.Fatalf("%+v, %v", d, err)
+				t.Fatalf("Allow() = %+v, %v; want allowed", d, err)
 			}
 		})
 		if per >= 1 {
-			t.Errorf("%s: %.2f allocations a check", name, per)
+			t.Errorf("%s: %.2f allocations per check, want 0", name, per)
 		}
 	}
 	r := transport.Request{Deadline: time.Now().Add(time.Minute)}
@@ -41,7 +41,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	per := testing.AllocsPerRun(200, func() {
 		c.Check(&r)
 		if !r.Decisions[99].Allowed {
-			t.Fatal("denied")
+			t.Fatal("the last check was denied, want allowed")
 		}
 	})
 	if per >= 10 { // both ends empty their pools now and then; one allocation for each check would be 100
@@ -55,7 +55,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 	}
 	per = testing.AllocsPerRun(100, func() {
 		if d, _ := c.Allow(ctx, "denied", "100/1m"); d.Allowed {
-			t.Fatal("allowed")
+			t.Fatal("Allow() was allowed, want a denial")
 		}
 	})
 	if per >= 1 {

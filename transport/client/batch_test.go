@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// While a request is in flight, the next checks gather. They go in one request when the first is
-// answered.
+// Checks are queued while a request is in flight, and sent as one batch when it completes.
 func TestBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -40,10 +39,10 @@ func TestBatches(t *testing.T) {
 		close(gate)
 		wg.Wait()
 		if n := len(n0.counter.Batches); n != 2 || len(n0.counter.Batches[1]) != 50 {
-			t.Errorf("%d requests", n)
+			t.Errorf("%d requests, want 2, the second with 50 checks", n)
 		}
 		if s := c.Stats(); s.Requests != 2 || s.Checks != 51 || s.Dials != 1 || s.Failed != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want 2 requests, 51 checks, 1 dial and no failure", s)
 		}
 		c.Close()
 		nw.close()
@@ -62,7 +61,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		}
 		ds, err := c.DoBatch(context.Background(), checks, nil)
 		if err != nil || len(ds) != 2500 {
-			t.Fatalf("%d, %v", len(ds), err)
+			t.Fatalf("DoBatch() = %d decisions, %v; want 2500", len(ds), err)
 		}
 		var left int64 = 2000
 		for i, d := range ds { // the checks take effect in order over all three requests
@@ -71,11 +70,11 @@ func TestBatchesAreBounded(t *testing.T) {
 				left -= checks[i].Hits
 			}
 			if d.Allowed != ok || int64(d.Remaining) != left {
-				t.Fatalf("check %d: %+v, with %d left", i, d, left)
+				t.Fatalf("check %d = %+v, want %d remaining", i, d, left)
 			}
 		}
 		if n := len(n0.counter.Batches); n != 3 || len(n0.counter.Batches[0]) != 1000 {
-			t.Errorf("%d requests", n)
+			t.Errorf("%d requests, want 3, the first with 1000 checks", n)
 		}
 		// 900 callers, each with a key of half a KiB and 16 limits, all wait for one request.
 		var limits []string
@@ -108,7 +107,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		close(gate2)
 		wg.Wait()
 		if n := n0.requests() - had; n != 3 {
-			t.Errorf("%d requests", n)
+			t.Errorf("%d requests, want 3", n)
 		}
 		c.Close()
 		nw.close()
@@ -125,7 +124,7 @@ func TestOrder(t *testing.T) {
 			wg.Go(func() {
 				for i := range 10 {
 					if d := allowed(t, c, fmt.Sprint("own", g), "10/1m"); d.Remaining != uint32(9-i) {
-						t.Errorf("%d. check: %+v", i, d)
+						t.Errorf("check %d = %+v, want Remaining to count down from 9", i, d)
 					}
 				}
 				denied(t, c, fmt.Sprint("own", g), "10/1m")
@@ -134,7 +133,7 @@ func TestOrder(t *testing.T) {
 		wg.Wait()
 		for addr, f := range nw.nodes {
 			if f.requests() == 0 {
-				t.Errorf("%s was not asked", addr)
+				t.Errorf("%s got no request", addr)
 			}
 		}
 		c.Close()
@@ -156,12 +155,12 @@ func TestQueueFull(t *testing.T) {
 		synctest.Wait()
 		within(t, 0, 0, func() {
 			if d, err := c.Allow(context.Background(), "k", "10/1m"); !errors.Is(err, ErrQueueFull) || !d.Allowed {
-				t.Errorf("%+v, %v", d, err)
+				t.Errorf("Allow() = %+v, %v; want it to fail open with ErrQueueFull", d, err)
 			}
 		})
 		close(gate)
 		wg.Wait()
-		for range 30 { // there is room again
+		for range 30 { // the queue has capacity again
 			allowed(t, c, "later", "100/1m")
 		}
 		c.Close()
@@ -190,7 +189,7 @@ func TestOneBadCheck(t *testing.T) {
 			wg.Go(func() { // no policy is loaded
 				d, err := c.Do(context.Background(), Check{Attributes: map[string]string{"method": "GET", "path": "/"}})
 				if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "rejected by n0:1: no policy is loaded") || d.Allowed {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Do() = %+v, %v; want a denial with the node's ErrInvalid", d, err)
 				}
 			})
 		}
@@ -199,7 +198,7 @@ func TestOneBadCheck(t *testing.T) {
 		wg.Wait()
 		for i := range 5 {
 			if n := nw.spent(fmt.Sprint(i), "10/1m"); n != 1 {
-				t.Errorf("%d spent", n)
+				t.Errorf("%d hits spent, want 1", n)
 			}
 		}
 		n0.set(func(f *fake) {
@@ -209,7 +208,7 @@ func TestOneBadCheck(t *testing.T) {
 			t.Error(err)
 		}
 		if s := c.Stats(); s.Skipped != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want no node skipped", s)
 		}
 		c.Close()
 		nw.close()

@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// yes allows every check at no cost, so the benchmarks measure only the way there and back.
+// allowAll allows every check at no cost, so the benchmarks measure only the round trip.
 type yes struct{ deny *atomic.Bool }
 
 func (y yes) Check(r *transport.Request) {
@@ -47,7 +47,7 @@ type server struct {
 	deny atomic.Bool
 }
 
-// serveYes runs a real server with the native door until the test ends.
+// serveAllowAll runs a real server with the native door until the test ends.
 func serveYes(t testing.TB) *server {
 	t.Helper()
 	ln := listen(t)
@@ -82,7 +82,7 @@ var benchKey = func() (keys [benchKeys]string) {
 	return keys
 }()
 
-// each lets 64 callers do b.N checks. It reports the rate, and the CPU of the process: callers,
+// runCallers runs b.N checks on 64 callers. It reports the throughput, and the CPU time of callers,
 // client and server together.
 func each(b *testing.B, caller func(i int) (check func(n int) error, end func())) {
 	b.Helper()
@@ -145,8 +145,8 @@ func clientCallers(b *testing.B, addrs []string, conns int) {
 }
 
 // BenchmarkOnePerRequest sends one check per HTTP request, over one connection per goroutine. It
-// uses this package's own connections, which is the cheapest way, and common HTTP clients. They
-// write the request by hand as the client does, and search the answer for one word.
+// compares this package's own connections with common HTTP clients. All encode the request
+// directly, as the client does, and only search the response for one field.
 func BenchmarkOnePerRequest(b *testing.B) {
 	for _, with := range []string{"raw", "fasthttp", "nethttp"} {
 		b.Run(with, func(b *testing.B) {

@@ -121,7 +121,14 @@ func (k *call) reset() {
 
 // addCheck appends a check whose key and limits are valid. want requests a receipt.
 func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) *item {
-	item := item{from: len(k.buf), hits: hits, limits: limits, hash: maphash.Bytes(keySeed, key), job: job.isExplicit(), idempotent: job.isIdempotent()}
+	item := item{
+		from:       len(k.buf),
+		hits:       hits,
+		limits:     limits,
+		hash:       maphash.Bytes(keySeed, key),
+		job:        job.isExplicit(),
+		idempotent: job.isIdempotent(),
+	}
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
 	item.to = len(k.buf)
 	if c.denied != nil {

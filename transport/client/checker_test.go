@@ -32,8 +32,8 @@ func post(d *native.Door, body string) string {
 	return fmt.Sprint(ctx.Response.StatusCode(), " ", string(ctx.Response.Body()))
 }
 
-// A door over a client gives the same answers as a door over a node, byte for byte. The requests
-// are random, with limits and with a policy.
+// A door over a client returns the same bytes as a door over a node, for random requests with
+// limits and with a policy.
 func TestDoorOverAClient(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop
@@ -111,7 +111,7 @@ func TestCheckOfSeveralRules(t *testing.T) {
 				got = append(got, s.Remaining)
 			}
 			if d.Allowed != (i < 2) || d.By != 1 || d.Limit != 2 || !reflect.DeepEqual(got, left) || d.Shadowed&^0b100 != 0 || (d.Shadowed != 0) != (i > 0) {
-				t.Errorf("%d: %+v, each %v, not %v", i, d, got, left)
+				t.Errorf("check %d = %+v with remaining %v, want %v and only the first two allowed", i, d, got, left)
 			}
 		}
 		c.Close()
@@ -119,7 +119,7 @@ func TestCheckOfSeveralRules(t *testing.T) {
 	})
 }
 
-// Undoing a job gives back its requests too, though the API has no word for it.
+// Undoing a job also refunds its requests, although the API has no such operation.
 func TestUndoGivesRequestsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -145,7 +145,7 @@ func TestUndoGivesRequestsBack(t *testing.T) {
 	})
 }
 
-// A settlement that a node could decide only in part takes nothing back: it is sent again as a whole.
+// A settlement that a node could decide only in part is not rolled back. It is resent in full.
 func TestPartOfASettlement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -174,8 +174,8 @@ func TestPartOfASettlement(t *testing.T) {
 	})
 }
 
-// If no node can decide, the check's own mode answers it. A key that is too long together with its
-// rule's name still counts.
+// If no node can decide, the check's own failure mode applies. A key that is too long together with
+// its rule's name still counts.
 func TestCheckerModes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -194,14 +194,14 @@ func TestCheckerModes(t *testing.T) {
 		}
 		for i, d := range ask(800) {
 			if !d.Allowed || d.By != 0 || d.Remaining != uint32(2999-i) || d.Via != transport.ViaHolder || d.Receipt == 0 {
-				t.Fatalf("%d: %+v", i, d)
+				t.Fatalf("check %d = %+v, want allowed by the holder, with a receipt", i, d)
 			}
 		}
 		f.counter.Answer = cannotDecide(false)
 		for range 2 {
 			for i, d := range ask(1) {
 				if d.Allowed != (i == 1) || d.Via != transport.ViaUnavailable || d.By != -1 {
-					t.Errorf("%d: %+v", i, d)
+					t.Errorf("check %d = %+v, want its own failure mode via unavailable", i, d)
 				}
 			}
 			f.set(func(f *fake) { f.refuse = true })
@@ -215,8 +215,8 @@ func TestCheckerModes(t *testing.T) {
 	})
 }
 
-// A request that waits for its place asks several times. Under each rule it must count the time
-// that it passes.
+// A request that waits for a permit sends several checks. The one that is allowed must count under
+// every rule.
 func TestRequestThatHasWaitedCounts(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop
@@ -245,15 +245,14 @@ rules:
 	})
 }
 
-// decided has the client decide one check. The request may have the memory of an earlier one, as
-// those of doors have.
+// decided sends one check through the client. r may be reused, as doors do.
 func decided(c *Client, r *transport.Request, check transport.Check) transport.Decision {
 	r.Checks, r.Deadline = []transport.Check{check}, time.Now().Add(time.Second)
 	c.Check(r)
 	return r.Decisions[0]
 }
 
-// A reservation takes a place even with 0 hits. If another rule denies it, the place is free again.
+// A reservation takes a permit even with 0 hits. If another rule denies it, the permit is released.
 func TestDeniedReservationOfNoHits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -264,7 +263,7 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 		for i := range 3 {
 			job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{wide, narrow}, Op: bucket.Reserve, Job: bucket.JobID(i + 1)}
 			if d := decided(c, &r, job); d.Allowed != (i == 0) {
-				t.Errorf("job %d: %+v", i+1, d)
+				t.Errorf("job %d = %+v, want only the first allowed", i+1, d)
 			}
 		}
 		if d := decided(c, &r, transport.Check{Key: []byte("k"), Limits: []transport.Limit{wide}}); d.Remaining != 4 {
@@ -275,8 +274,8 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 	})
 }
 
-// A door gives nothing back for a job that was counted before. So it must hear of that, and of a
-// settlement.
+// A door refunds nothing for a job that was already counted, so the client must report Repeat and
+// Settled.
 func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -289,14 +288,14 @@ func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 		}
 		job.Op = bucket.Settle
 		if !decided(c, &r, job).Settled {
-			t.Errorf("the settlement: %+v", r.Decisions[0])
+			t.Errorf("settlement = %+v, want Settled", r.Decisions[0])
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// A reservation that the client has sent again is no repeat to its caller: it has spent, and a door
+// A reservation that the client retried is not a repeat for its caller: it did spend, and a door
 // must be able to undo it.
 func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -309,15 +308,14 @@ func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{limit("p", "a", "9/1m")}, Hits: 2, Op: bucket.Reserve, Job: 7}
 		if d := decided(c, new(transport.Request), job); !d.Allowed || d.Repeat || d.Remaining != 7 || c.Stats().Again != 1 {
-			t.Errorf("%+v after %+v", d, c.Stats())
+			t.Errorf("decision = %+v, Stats() = %+v; want allowed after 1 retry, 7 remaining, no Repeat", d, c.Stats())
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// A remembered denial has the state of its own limit, and not that of the caller who was decided in
-// the same memory before.
+// A cached denial has the state of its own limit, not stale state from a reused request.
 func TestRememberedDenialHasItsOwnState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -329,15 +327,15 @@ func TestRememberedDenialHasItsOwnState(t *testing.T) {
 			decided(c, &r, check)
 		}
 		if d := decided(c, &r, ann); d.Via != transport.ViaDeniedCache || len(d.Each) != 1 || d.Each[0] != d.State {
-			t.Errorf("%+v", d)
+			t.Errorf("decision = %+v, want a cached denial whose Each equals its State", d)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// The values of attributes are what callers have sent, and nodes take any bytes there. An error
-// would let such a caller through a program that ignores errors.
+// Attribute values come from end users, and nodes accept any bytes. An error would let such a user
+// through a program that ignores errors.
 func TestAttributeThatIsNoText(t *testing.T) {
 	policies := doortest.Policies(t, "name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }")
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
@@ -347,14 +345,14 @@ func TestAttributeThatIsNoText(t *testing.T) {
 		for _, want := range []bool{true, false} {
 			d, err := c.Do(t.Context(), Check{Attributes: map[string]string{"method": "GET", "path": "/caf\xe9", "ip": "192.0.2.1"}})
 			if err != nil || d.Allowed != want || d.Rule != "all" {
-				t.Errorf("%+v, %v", d, err)
+				t.Errorf("Do() = %+v, %v; want a decision by the rule all", d, err)
 			}
 		}
 	})
 }
 
-// Nodes know no limit that is called blocked. A rule with it must deny all the same, and leave the
-// other rules of the request whole.
+// The API has no limit called blocked. A rule with it must still deny, without affecting the
+// request's other rules.
 func TestBlockedRule(t *testing.T) {
 	p := doortest.Policy(t, `
 name: shop

@@ -26,7 +26,7 @@ func TestConfig(t *testing.T) {
 		{Addrs: []string{"a:1"}, OnError: 7},
 	} {
 		if c, err := New(cfg); err == nil {
-			t.Errorf("%+v made a client", cfg)
+			t.Errorf("New(%+v) succeeded, want an error", cfg)
 			c.Close()
 		}
 	}
@@ -38,15 +38,15 @@ func TestAllow(t *testing.T) {
 		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
 		d := allowed(t, c, "account:42", "2/1m", "100/1h")
 		if d.By != "2/1m" || d.Limit != 2 || d.Remaining != 1 || d.Retry != 0 || d.Reset != 59*time.Second || d.Via != transport.ViaHolder {
-			t.Errorf("%+v", d)
+			t.Errorf("Allow() = %+v, want 1 of 2/1m remaining and a reset in 59s, via the holder", d)
 		}
 		allowed(t, c, "account:42", "2/1m", "100/1h")
 		d = denied(t, c, "account:42", "2/1m", "100/1h")
 		if d.By != "2/1m" || d.Remaining != 0 || d.Retry != 59*time.Second || d.Never || d.Receipt != 0 {
-			t.Errorf("%+v", d)
+			t.Errorf("Allow() = %+v, want a denial by 2/1m with a retry in 59s", d)
 		}
 		if n := nw.spent("account:42", "100/1h"); n != 2 {
-			t.Errorf("%d spent", n)
+			t.Errorf("%d hits spent, want 2", n)
 		}
 		c.Close()
 		nw.close()
@@ -61,30 +61,30 @@ func TestDo(t *testing.T) {
 			t.Helper()
 			d, err := c.Do(context.Background(), k)
 			if err != nil {
-				t.Errorf("%+v: %v", k, err)
+				t.Errorf("Do(%+v): %v", k, err)
 			}
 			return d
 		}
 		k := Check{Key: "job", Limits: []string{"10/1m"}, Hits: 3, WantReceipt: true}
 		took := do(k)
 		if !took.Allowed || took.Remaining != 7 || took.Receipt == 0 {
-			t.Errorf("took %+v", took)
+			t.Errorf("spend = %+v, want allowed with 7 remaining and a receipt", took)
 		}
 		if d := do(Check{Key: "job", Limits: []string{"10/1m"}, Peek: true}); !d.Allowed || d.Remaining != 7 {
-			t.Errorf("a peek: %+v", d)
+			t.Errorf("peek = %+v, want allowed with 7 remaining", d)
 		}
 		if d := do(Check{Key: "job", Limits: []string{"10/1m"}, Hits: -3, Receipt: took.Receipt}); !d.Allowed || d.Remaining != 10 {
-			t.Errorf("gave back: %+v", d)
+			t.Errorf("refund = %+v, want allowed with 10 remaining", d)
 		}
 		if d := do(Check{Key: "job", Limits: []string{"10/1m"}, Hits: 1000}); d.Allowed || !d.Never {
 			t.Errorf("more than the limit has: %+v", d)
 		}
 		if d := do(Check{Key: "big", Limits: []string{"4294967295/1h"}, Hits: 4294967295}); !d.Allowed || d.Remaining != 0 {
-			t.Errorf("all there is: %+v", d)
+			t.Errorf("maximum hits = %+v, want allowed with 0 remaining", d)
 		}
 		long := strings.Repeat("ключ", 64) // 512 bytes
 		if d := do(Check{Key: long, Limits: []string{"10/1m"}, Hits: 200}); !d.Never {
-			t.Errorf("the longest key: %+v", d)
+			t.Errorf("longest key = %+v, want Never", d)
 		}
 		c.Close()
 		nw.close()
@@ -118,15 +118,15 @@ func TestInvalid(t *testing.T) {
 		} {
 			d, err := c.Do(context.Background(), k)
 			if !errors.Is(err, ErrInvalid) || d.Allowed || d.Via != transport.ViaUnavailable {
-				t.Errorf("%+.60v: %+v, %v", k, d, err)
+				t.Errorf("Do(%+.60v) = %+v, %v; want a denial with ErrInvalid", k, d, err)
 			}
 			if ds, err := c.DoBatch(context.Background(), []Check{{Key: "fine", Limits: limits}, k}, nil); !errors.Is(err, ErrInvalid) ||
 				!strings.Contains(err.Error(), "checks[1]") || len(ds) != 2 || ds[0].Allowed {
-				t.Errorf("%+.60v in a batch: %+v, %v", k, ds, err)
+				t.Errorf("DoBatch with %+.60v = %+v, %v; want denials with ErrInvalid for checks[1]", k, ds, err)
 			}
 		}
 		if n := nw.nodes["n0:1"].requests(); n != 0 {
-			t.Errorf("%d requests", n)
+			t.Errorf("%d requests, want 0", n)
 		}
 		c.Close()
 		nw.close()
@@ -145,7 +145,7 @@ func TestClose(t *testing.T) {
 		for i := range 40 {
 			wg.Go(func() {
 				if d, err := c.Allow(context.Background(), fmt.Sprint(i), "10/1m"); !errors.Is(err, ErrClosed) || d.Allowed {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Allow() = %+v, %v; want a denial with ErrClosed", d, err)
 				}
 			})
 		}
@@ -161,8 +161,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// A node may answer that it could not decide. Then its failure mode holds, unless the client has
-// one of its own.
+// If a node cannot decide, its failure mode applies, unless the client has its own.
 func TestUndecided(t *testing.T) {
 	for _, node := range []bool{true, false} {
 		for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
@@ -173,10 +172,10 @@ func TestUndecided(t *testing.T) {
 				want := (node && mode == transport.ByDefault) || mode == transport.Allow
 				d, err := c.Allow(context.Background(), "k", "10/1m")
 				if d.Allowed != want || d.Via != transport.ViaUnavailable || !errors.Is(err, ErrUndecided) || !strings.Contains(err.Error(), "n0:1") {
-					t.Errorf("node %v, client %v: %+v, %v", node, mode, d, err)
+					t.Errorf("node mode %v, client mode %v: Allow() = %+v, %v; want the failure mode's decision with ErrUndecided", node, mode, d, err)
 				}
 				if s := c.Stats(); s.Undecided != 1 || s.Failed != 0 || s.Skipped != 0 || s.Requests != 1 {
-					t.Errorf("%+v", s)
+					t.Errorf("Stats() = %+v, want 1 request, 1 undecided and no failure", s)
 				}
 				c.Close()
 				nw.close()

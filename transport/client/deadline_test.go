@@ -14,7 +14,7 @@ import (
 )
 
 // A call returns at its deadline, with the failure mode's decision and an error that names the node
-// that was asked.
+// it tried.
 func TestDeadline(t *testing.T) {
 	for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
 		synctest.Test(t, func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestDeadline(t *testing.T) {
 				var e *Error
 				if d.Allowed != (mode != transport.Deny) || d.Via != transport.ViaUnavailable || !errors.As(err, &e) ||
 					!errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "n0:1") {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Allow() = %+v, %v; want the failure mode's decision and a deadline error that names n0:1", d, err)
 				}
 			})
 			c.Close()
@@ -37,8 +37,8 @@ func TestDeadline(t *testing.T) {
 			nw.close()
 		})
 	}
-	// Without a deadline in the context, Config.Timeout holds. Both requests tell the node how much
-	// time it has.
+	// Without a deadline in the context, Config.Timeout applies. Both requests send their timeout
+	// to the node.
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		gate := make(chan struct{})
@@ -54,7 +54,7 @@ func TestDeadline(t *testing.T) {
 		// 275, 87
 		for addr, want := range map[string]string{"n0:1": "\xaatimeout_ms\xcd\x01\x13", "n1:1": "\xaatimeout_ms\xcd\x00\x57"} {
 			if f := nw.nodes[addr]; f.requests() != 1 || !strings.HasSuffix(string(f.bodies[0]), want) {
-				t.Errorf("%s: %q", addr, f.bodies)
+				t.Errorf("%s received %q, want one request with the right timeout_ms", addr, f.bodies)
 			}
 		}
 		c.Close()
@@ -89,7 +89,7 @@ func TestDeadlinesInOneRequest(t *testing.T) {
 				}
 				within(t, 0, at, func() {
 					if _, err := c.Allow(ctx, fmt.Sprint(i), "10/1m"); (err == nil) != (patience == 500) {
-						t.Errorf("%d ms: %v", patience, err)
+						t.Errorf("timeout of %d ms: error %v, want success only with 500 ms", patience, err)
 					}
 				})
 			})
@@ -98,20 +98,22 @@ func TestDeadlinesInOneRequest(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		close(gate)
 		wg.Wait()
-		// The second request goes after 110 of the 500 ms, and asks for an answer 25 ms early.
+		// The second request is sent after 110 of the 500 ms, and its timeout is 25 ms shorter than
+		// the rest.
 		if n := len(n0.bodies); n != 2 || !strings.HasSuffix(string(n0.bodies[1]), "\xaatimeout_ms\xcd\x01\x6d") {
-			t.Errorf("%d requests, %q", n, n0.bodies[n-1])
+			t.Errorf("%d requests, the last %q; want 2, with timeout_ms 365", n, n0.bodies[n-1])
 		}
-		// A check whose caller had left before is not in the request.
+		// An abandoned check is not in the request.
 		if a, b := nw.spent("0", "10/1m"), nw.spent("3", "10/1m"); a != 0 || b != 1 {
-			t.Errorf("%d and %d spent", a, b)
+			t.Errorf("%d and %d hits spent, want 0 and 1", a, b)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// If the context is over, no node is asked. If it ends later, the call returns at once.
+// If the context is already done, nothing is sent. If it is canceled later, the call returns
+// immediately.
 func TestCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -122,7 +124,7 @@ func TestCancel(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		if d, err := c.Allow(ctx, "k", "10/1m"); !errors.Is(err, context.Canceled) || !d.Allowed || n0.requests() != 0 {
-			t.Errorf("%+v, %v, %d requests", d, err, n0.requests())
+			t.Errorf("Allow() = %+v, %v after %d requests; want it to fail open with context.Canceled and no request", d, err, n0.requests())
 		}
 		ctx, cancel = context.WithCancel(context.Background())
 		time.AfterFunc(5*time.Millisecond, cancel)
@@ -131,7 +133,7 @@ func TestCancel(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		// A check whose caller leaves before it is sent is never sent.
+		// A check that is abandoned while queued is never sent.
 		ctx, cancel = context.WithCancel(context.Background())
 		time.AfterFunc(5*time.Millisecond, cancel)
 		if _, err := c.Allow(ctx, "queued", "10/1m"); !errors.Is(err, context.Canceled) {
@@ -143,7 +145,7 @@ func TestCancel(t *testing.T) {
 			t.Errorf("%d spent by who had left before it was sent", n)
 		}
 		if s := c.Stats(); s.Late != 1 || s.Failed != 3 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want 1 late and 3 failed", s)
 		}
 		c.Close()
 		nw.close()

@@ -24,11 +24,11 @@ func denying(retry time.Duration) (*network, *fake) {
 	return nw, f
 }
 
-// A caller that keeps asking causes one request until the retry moment, or one each second if that
+// A caller that keeps retrying causes one request until the retry time, or one per second if that
 // is later.
 func TestDeniedUntilRetry(t *testing.T) {
 	for retry, ttl := range map[time.Duration]time.Duration{
-		300 * time.Millisecond: 299 * time.Millisecond, // an answer's times are rounded up to milliseconds
+		300 * time.Millisecond: 299 * time.Millisecond, // durations in a response are rounded up to milliseconds
 		59 * time.Second:       time.Second,
 		2 * time.Millisecond:   time.Millisecond,
 		time.Millisecond:       0,
@@ -38,23 +38,23 @@ func TestDeniedUntilRetry(t *testing.T) {
 			c := made(t, nw, Config{Addrs: []string{"n0:1"}})
 			allowed(t, c, "k", "1/1m")
 			if d := denied(t, c, "k", "1/1m"); d.Via != transport.ViaHolder {
-				t.Errorf("%+v", d)
+				t.Errorf("first denial = %+v, want via the holder", d)
 			}
 			began, had := time.Now(), f.requests()
 			for ; time.Since(began) < ttl; time.Sleep(ttl / 10) {
 				d := denied(t, c, "k", "1/1m")
 				if d.Via != transport.ViaDeniedCache || d.Retry != retry-time.Since(began) || d.Reset != d.Retry || d.By != "1/1m" || d.Limit != 1 {
-					t.Fatalf("after %v: %+v", time.Since(began), d)
+					t.Fatalf("denial after %v = %+v, want it cached, with Retry and Reset counting down", time.Since(began), d)
 				}
 			}
 			if n := f.requests(); n != had {
-				t.Errorf("%d requests", n-had)
+				t.Errorf("%d requests while the denial is cached, want 0", n-had)
 			}
 			if d := denied(t, c, "k", "1/1m"); d.Via != transport.ViaHolder {
-				t.Errorf("after %v: %+v", time.Since(began), d)
+				t.Errorf("denial after %v = %+v, want via the holder", time.Since(began), d)
 			}
 			if s := c.Stats(); (s.Denied > 0) != (ttl > 0) || s.Failed != 0 {
-				t.Errorf("%+v", s)
+				t.Errorf("Stats() = %+v, want cached denials only if there is a TTL, and no failure", s)
 			}
 			c.Close()
 			nw.close()
@@ -62,8 +62,8 @@ func TestDeniedUntilRetry(t *testing.T) {
 	}
 }
 
-// A remembered denial answers checks of as many or more hits, and no check of fewer hits, other
-// limits or other keys.
+// A cached denial applies to checks of as many or more hits, but not to fewer hits, other limits or
+// other keys.
 func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)
@@ -78,39 +78,39 @@ func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 		}
 		ask("k", 6, "10/1m")
 		if d := ask("k", 5, "10/1m"); d.Allowed || d.Via != transport.ViaHolder {
-			t.Errorf("%+v", d)
+			t.Errorf("5 hits = %+v, want a denial via the holder", d)
 		}
 		if d := ask("k", 6, "10/1m"); d.Allowed || d.Via != transport.ViaDeniedCache {
-			t.Errorf("more: %+v", d)
+			t.Errorf("more hits = %+v, want a cached denial", d)
 		}
 		if d := ask("k", 0, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
-			t.Errorf("a peek: %+v", d)
+			t.Errorf("peek = %+v, want allowed via the holder", d)
 		}
 		if d := ask("k", 4, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
-			t.Errorf("fewer: %+v", d)
+			t.Errorf("fewer hits = %+v, want allowed via the holder", d)
 		}
 		if d := ask("k2", 5, "10/1m"); !d.Allowed {
-			t.Errorf("another key: %+v", d)
+			t.Errorf("another key = %+v, want allowed", d)
 		}
 		if d := ask("k", 5, "11/1m"); d.Via != transport.ViaHolder {
-			t.Errorf("another limit: %+v", d)
+			t.Errorf("another limit = %+v, want via the holder", d)
 		}
 		if d := ask("k", 5, "10/1m", "100/1h"); d.Via != transport.ViaHolder {
-			t.Errorf("one limit more: %+v", d)
+			t.Errorf("an additional limit = %+v, want via the holder", d)
 		}
-		// The limit will never allow it, but the denial is remembered for only a second.
+		// The limit will never allow it, but the denial is cached for only a second.
 		if d := ask("n", 11, "10/1m"); !d.Never || d.Via != transport.ViaHolder {
-			t.Errorf("%+v", d)
+			t.Errorf("11 hits = %+v, want Never via the holder", d)
 		}
 		if d := ask("n", 12, "10/1m"); !d.Never || d.Via != transport.ViaDeniedCache {
-			t.Errorf("%+v", d)
+			t.Errorf("12 hits = %+v, want Never from the cache", d)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// Hits that are given back through this client end the denial at once, even within one batch.
+// A refund through this client drops the denial immediately, even within one batch.
 func TestGiveBackEndsADenial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)
@@ -123,7 +123,7 @@ func TestGiveBackEndsADenial(t *testing.T) {
 		}
 		allowed(t, c, "k", "1/1m")
 		denied(t, c, "k", "1/1m")
-		// A denial that arrives between the beginning and the end of a give-back is dropped.
+		// A denial that arrives while a refund is in flight is dropped.
 		limits, err := c.limitCache.Limits([][]byte{[]byte("1/1m")})
 		if err != nil {
 			t.Fatal(err)
@@ -132,7 +132,7 @@ func TestGiveBackEndsADenial(t *testing.T) {
 		back.addCheck(c, []byte("k"), limits, -1, 0, false, jobOf{})
 		denied(t, c, "k", "1/1m")
 		if d := denied(t, c, "k", "1/1m"); d.Via != transport.ViaDeniedCache {
-			t.Errorf("%+v", d)
+			t.Errorf("denial = %+v, want it cached", d)
 		}
 		back.deadline = c.now() + int64(time.Second)
 		if _, err := c.roundTrip(ctx, back, c.now()); err != nil {
@@ -144,14 +144,14 @@ func TestGiveBackEndsADenial(t *testing.T) {
 			{Key: "k", Limits: []string{"1/1m"}}, {Key: "k", Limits: []string{"1/1m"}, Hits: -1}, {Key: "k", Limits: []string{"1/1m"}},
 		}, nil)
 		if err != nil || ds[0].Allowed || ds[0].Via != transport.ViaDeniedCache || !ds[2].Allowed {
-			t.Errorf("%+v, %v", ds, err)
+			t.Errorf("DoBatch() = %+v, %v; want a cached denial before the refund and allowed after it", ds, err)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// A denial that was decided before a give-back, but arrives after it, is not remembered.
+// A denial that was decided before a refund, but arrives after it, is not cached.
 func TestLateDenialIsNotRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -171,14 +171,14 @@ func TestLateDenialIsNotRemembered(t *testing.T) {
 			}
 			c.storeDenial(k, item, &no)
 			if _, is := c.findDenial(k, item, c.now()); is == late {
-				t.Errorf("late %v: remembered %v", late, is)
+				t.Errorf("late %v: cached = %v, want the opposite", late, is)
 			}
 		}
 		c.Close()
 	})
 }
 
-// The memory for denials is limited. If a denial was replaced, the client asks again.
+// The cache is bounded. After an eviction, the client sends the check again.
 func TestDenialsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, f := denying(time.Minute)
@@ -206,14 +206,14 @@ func TestDenialsAreBounded(t *testing.T) {
 			denied(t, off, "1", "1/1m")
 		}
 		if n := f.requests() - had; n != 10 {
-			t.Errorf("%d requests without a cache", n)
+			t.Errorf("%d requests without a cache, want 10", n)
 		}
 		off.Close()
 		nw.close()
 	})
 }
 
-// Only denials by a limit are remembered, and not those by a full table or a failure mode.
+// Only denials by a limit are cached, not those by a full table or a failure mode.
 func TestOnlyDenialsByALimitAreRemembered(t *testing.T) {
 	for _, answer := range []func(*transport.Check, *transport.Decision){
 		doortest.Nobody(false),
@@ -228,11 +228,11 @@ func TestOnlyDenialsByALimitAreRemembered(t *testing.T) {
 			c := made(t, nw, Config{Addrs: []string{"n0:1"}})
 			for range 3 {
 				if d, _ := c.Allow(context.Background(), "k", "1/1m"); d.Allowed || d.Via == transport.ViaDeniedCache {
-					t.Errorf("%+v", d)
+					t.Errorf("Allow() = %+v, want an uncached denial", d)
 				}
 			}
 			if n := f.requests(); n != 3 {
-				t.Errorf("%d requests", n)
+				t.Errorf("%d requests, want 3", n)
 			}
 			c.Close()
 			nw.close()

@@ -29,7 +29,9 @@ const (
 
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
 // and the limits end.
-func appendCheck(b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) (out []byte, keyEnd, limitsEnd int) {
+func appendCheck(
+	b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf,
+) (out []byte, keyEnd, limitsEnd int) {
 	first := len(b)
 	b = append(b, "\x82\xa3key"...) // a map of two fields; appendField counts the others
 	b = msgpack.AppendString(b, key)

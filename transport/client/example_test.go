@@ -74,7 +74,7 @@ func ExampleClient_Do() {
 	defer c.Close()
 	ctx := context.Background()
 
-	// A job takes five, and gives back what it did not need.
+	// A job spends five hits and refunds those it did not need.
 	limits := []string{"100/1h"}
 	took, err := c.Do(ctx, client.Check{Key: "jobs:7", Limits: limits, Hits: 5, WantReceipt: true})
 	fmt.Println(took.Allowed, took.Remaining, err)

@@ -22,7 +22,7 @@ func cannotDecide(allow bool) func(*transport.Check, *transport.Decision) {
 	return doortest.Nobody(allow)
 }
 
-// Each kind of failure, with a check that spends hits, one that gives hits back, and a peek.
+// Each kind of failure, with a check that spends hits, a refund and a peek.
 func TestFailover(t *testing.T) {
 	status := func(code int) func(int, *fasthttp.RequestCtx) bool {
 		return func(_ int, ctx *fasthttp.RequestCtx) bool { ctx.SetStatusCode(code); return true }
@@ -40,7 +40,7 @@ func TestFailover(t *testing.T) {
 		fail  func(f *fake)
 		maybe bool          // the node may have decided the check
 		spent int64         // hits that count for a check of one hit that is sent again
-		takes time.Duration // until the other node has answered
+		takes time.Duration // until the other node has responded
 	}{
 		{"the connection is refused", func(f *fake) { f.refuse = true }, false, 1, 0},
 		{"the host is gone", func(f *fake) { f.silent = true }, false, 1, 750 * time.Millisecond},
@@ -92,7 +92,7 @@ func TestFailover(t *testing.T) {
 					within(t, takes, takes, func() {
 						d, err := c.Allow(context.Background(), "spend", "10/1m")
 						if d.Allowed != again || (err == nil) != again || (err != nil && !strings.Contains(err.Error(), "n0:1")) {
-							t.Errorf("%+v, %v", d, err)
+							t.Errorf("Allow() = %+v, %v; want success if it is retried, or else an error that names n0:1", d, err)
 						}
 					})
 					if !hang {
@@ -107,29 +107,28 @@ func TestFailover(t *testing.T) {
 					if n := nw.nodes["n1:1"].requests(); (n == 1) != again {
 						t.Errorf("the other node had %d requests", n)
 					}
-					// From now on the client does not ask the node.
+					// From now on the client skips the node.
 					had := f.requests()
 					within(t, 0, 0, func() { allowed(t, c, "spend", "10/1m") })
 					if f.requests() != had {
 						t.Error("a node that failed was asked again")
 					}
 					if s := c.Stats(); s.Skipped != 1 {
-						t.Errorf("%+v", s)
+						t.Errorf("Stats() = %+v, want 1 node skipped", s)
 					}
 					c.Close()
 
-					// A check that gives hits back is sent again only if certainly no node has
-					// decided it.
+					// A refund is retried only if no node can have decided it.
 					c = fresh()
 					_, err := c.Do(context.Background(), Check{Key: "back", Limits: []string{"10/1m"}, Hits: -1})
 					if (err == nil) == x.maybe {
-						t.Errorf("a give-back: %v", err)
+						t.Errorf("refund: error %v, want one only if the node may have decided it", err)
 					}
 					c.Close()
 					// A peek may always be sent again.
 					c = fresh()
 					if _, err := c.Do(context.Background(), Check{Key: "look", Limits: []string{"10/1m"}, Peek: true}); err != nil {
-						t.Errorf("a peek: %v", err)
+						t.Errorf("peek: %v, want a successful retry", err)
 					}
 					c.Close()
 					close(gate)
@@ -150,18 +149,17 @@ func TestRetryOnce(t *testing.T) {
 		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1", "n3:1"}})
 		d, err := c.Allow(context.Background(), "k", "10/1m")
 		if err == nil || !d.Allowed || !strings.Contains(err.Error(), "n0:1 failed") || !strings.Contains(err.Error(), "n1:1 was tried") {
-			t.Errorf("%+v, %v", d, err)
+			t.Errorf("Allow() = %+v, %v; want it to fail open with an error that names both nodes", d, err)
 		}
 		if n := nw.spent("k", "10/1m"); n != 2 {
-			t.Errorf("%d spent", n)
+			t.Errorf("%d hits spent, want 2", n)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// While no node is up, calls fail at once and send nothing. Probes at growing intervals find the
-// nodes when they are back.
+// While no node is up, calls fail immediately and send nothing. Probes detect when the nodes recover.
 func TestOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -176,19 +174,19 @@ func TestOutage(t *testing.T) {
 			within(t, 0, 0, func() {
 				d, err := c.Allow(context.Background(), "k", "10/1m")
 				if d.Allowed || !errors.Is(err, ErrNoNode) || !strings.Contains(err.Error(), "n0:1 failed: connect: ") || !strings.Contains(err.Error(), "n1:1 failed") {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Allow() = %+v, %v; want a denial with ErrNoNode that names both nodes", d, err)
 				}
 			})
 		}
 		if n, _ := nw.nodes["n0:1"].seen(); n != 1 {
-			t.Errorf("%d dials", n)
+			t.Errorf("%d dials, want 1", n)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		// The pauses are 100, 200, 400, … ms, less up to half. That makes 4 to 12 dials in the
 		// first 6 s, and then one every 2.5 to 5 s.
 		if n, _ := nw.nodes["n0:1"].seen(); n < 15 || n > 34 {
-			t.Errorf("%d dials in a minute", n)
+			t.Errorf("%d dials in a minute, want 15 to 34", n)
 		}
 		refuse(false)
 		time.Sleep(5 * time.Second)
@@ -203,8 +201,7 @@ func TestOutage(t *testing.T) {
 	})
 }
 
-// The pause after a failure doubles each time, up to a maximum. It is random, so that many clients
-// do not come back together.
+// The backoff doubles up to a maximum. It is jittered, so that many clients do not retry together.
 func TestNodeBackoff(t *testing.T) {
 	cfg := Config{Addrs: []string{"n0:1"}}
 	if err := cfg.validateAndSetDefaults(); err != nil {
@@ -218,7 +215,7 @@ func TestNodeBackoff(t *testing.T) {
 			d := cfg.backoff(fails)
 			seen[d] = true
 			if d < most/2 || d > most {
-				t.Errorf("after %d failures: %v", fails, d)
+				t.Errorf("backoff(%d) = %v, want 50 to 100 percent of the doubled backoff", fails, d)
 			}
 		}
 		if len(seen) < 25 {
@@ -226,11 +223,11 @@ func TestNodeBackoff(t *testing.T) {
 		}
 	}
 	if d := cfg.backoff(1 << 30); d < 2500*time.Millisecond || d > 5*time.Second {
-		t.Errorf("%v", d)
+		t.Errorf("backoff(1<<30) = %v, want 2.5s to 5s", d)
 	}
 }
 
-// A node that accepts probes but never answers them stays skipped, even while other nodes are asked.
+// A node that accepts probes but never responds stays skipped while other nodes serve the checks.
 func TestProbesThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -250,14 +247,14 @@ func TestProbesThatHang(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		allowed(t, c, "k", "1000/1m")
 		if n := f.requests(); n != maxConsecutiveTimeouts+1 {
-			t.Errorf("%d requests at home", n)
+			t.Errorf("the preferred node got %d requests, want maxConsecutiveTimeouts+1", n)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// If a node answers probes but fails with checks, the pauses between the probes grow.
+// If a node passes probes but fails real checks, the backoff grows.
 func TestFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -282,8 +279,7 @@ func TestFlapping(t *testing.T) {
 	})
 }
 
-// A node that answers with Connection: close is leaving. The client asks the others, and the
-// leaving node only if there are no others.
+// A node that responds with Connection: close is leaving. The client uses it only if there is no other.
 func TestLeaving(t *testing.T) {
 	for _, addrs := range [][]string{{"n0:1", "n1:1"}, {"n0:1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -300,7 +296,7 @@ func TestLeaving(t *testing.T) {
 				want = 10
 			}
 			if n := f.requests(); n != want {
-				t.Errorf("%d requests", n)
+				t.Errorf("the leaving node got %d requests, want %d", n, want)
 			}
 			f.set(func(f *fake) { f.handle = nil })
 			time.Sleep(5 * time.Second)
@@ -308,7 +304,7 @@ func TestLeaving(t *testing.T) {
 				allowed(t, c, "k", "1000/1m")
 			}
 			if n := f.requests(); n != want+2 || nw.spent("k", "1000/1m") != 12 {
-				t.Errorf("%d requests, %d spent", n, nw.spent("k", "1000/1m"))
+				t.Errorf("%d requests and %d hits spent, want %d and 12", n, nw.spent("k", "1000/1m"), want+2)
 			}
 			c.Close()
 			nw.close()
@@ -316,8 +312,7 @@ func TestLeaving(t *testing.T) {
 	}
 }
 
-// If a connection that was used before breaks, the node stays up, and the client asks it over a new
-// one.
+// If a reused connection breaks, the node stays up and the client reconnects.
 func TestReusedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -327,7 +322,7 @@ func TestReusedConnection(t *testing.T) {
 		synctest.Wait()
 		allowed(t, c, "k", "10/1m")
 		if s := c.Stats(); s.Skipped != 0 || s.Dials != 2 || nw.spent("k", "10/1m") != 2 {
-			t.Errorf("%+v, %d spent", s, nw.spent("k", "10/1m"))
+			t.Errorf("Stats() = %+v, %d hits spent; want 2 dials, no node skipped and 2 hits", s, nw.spent("k", "10/1m"))
 		}
 		// The node may be down, so the check, which may be sent only once more, goes to another node.
 		n0 := nw.nodes["n0:1"]
@@ -338,22 +333,21 @@ func TestReusedConnection(t *testing.T) {
 		n0.set(func(f *fake) { f.refuse, f.after = false, nil })
 		allowed(t, c, "k2", "10/1m")
 		if s := c.Stats(); s.Again != 1 || s.Skipped != 0 || nw.nodes["n1:1"].requests() != 1 || nw.spent("k2", "10/1m") != 3 {
-			t.Errorf("%+v, %d spent", s, nw.spent("k2", "10/1m"))
+			t.Errorf("Stats() = %+v, %d hits spent; want 1 retry on n1:1, no node skipped and 3 hits", s, nw.spent("k2", "10/1m"))
 		}
 		had := c.Stats().Dials
 		// A connection that was idle for too long is not used again.
 		time.Sleep(2 * defaultMaxIdle)
 		allowed(t, c, "k", "10/1m")
 		if s := c.Stats(); s.Dials != had+1 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want one more dial", s)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// Over TCP the client sees that a node has closed an idle connection before it sends a request. So
-// even a check that gives hits back succeeds.
+// Over TCP the client detects a closed idle connection before it sends, so even a refund succeeds.
 func TestClosedWhileIdle(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -373,21 +367,21 @@ func TestClosedWhileIdle(t *testing.T) {
 	defer k.Close()
 	other := <-accepted
 	if !isOpen(k) {
-		t.Error("an open connection")
+		t.Error("isOpen() = false for an open connection")
 	}
 	other.Close()
 	ln.Close()
-	// The FIN is on its way. Read waits for it without consuming it.
+	// The FIN is in flight. Read waits for it without consuming it.
 	if _, err := k.Read(make([]byte, 1)); err != io.EOF {
 		t.Error(err)
 	}
 	if isOpen(k) {
-		t.Error("a closed connection")
+		t.Error("isOpen() = true for a closed connection")
 	}
 }
 
-// Calls fail, leave and are answered late, all at the same time, while nodes come and go. No call
-// is lost, and none gets the answer of another.
+// Calls fail, are abandoned and complete late while nodes come and go. No call is lost, and none
+// gets another's decision.
 func TestChurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"n0:1", "n1:1", "n2:1"}
@@ -406,20 +400,20 @@ func TestChurn(t *testing.T) {
 		var wg sync.WaitGroup
 		for g := range 50 {
 			wg.Go(func() {
-				limit := fmt.Sprintf("%d/1m", 100000+g) // so that an answer shows which goroutine's it is
+				limit := fmt.Sprintf("%d/1m", 100000+g) // identifies the goroutine in the decision
 				for i := range 100 {
 					ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+(g+i)%40)*time.Millisecond)
 					d, err := c.Allow(ctx, fmt.Sprint("k", g), limit)
 					cancel()
 					if (err == nil && (d.Limit != uint32(100000+g) || d.By != limit)) || (err != nil && !d.Allowed) {
-						t.Errorf("%+v, %v", d, err)
+						t.Errorf("Allow() = %+v, %v; want this goroutine's limit, or to fail open", d, err)
 					}
 				}
 			})
 		}
 		wg.Wait()
 		if s := c.Stats(); s.Late == 0 || s.Again == 0 || s.Failed == 0 || s.Skipped == 0 {
-			t.Errorf("nothing happened: %+v", s)
+			t.Errorf("Stats() = %+v, want late, retried, failed and skipped all above 0", s)
 		}
 		c.Close()
 		nw.close()

@@ -23,8 +23,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The second goroutine below begins with the first answer that fasthttp writes. That must not
-	// be inside a synctest bubble.
+	// fasthttp starts the second goroutine below with its first response. That must not happen
+	// inside a synctest bubble.
 	var first fasthttp.Response
 	if err := first.Write(bufio.NewWriter(io.Discard)); err != nil {
 		panic(err)
@@ -65,7 +65,7 @@ type fake struct {
 	before func(request int)
 	// called instead of the door; if it returns false, the door handles the request
 	handle func(request int, ctx *fasthttp.RequestCtx) bool
-	// called after a request was handled, before the answer is sent
+	// called after a request was handled, before the response is sent
 	after func(request int) (hangUp bool)
 }
 
@@ -176,8 +176,8 @@ func (f *fake) set(change func(f *fake)) {
 	change(f)
 }
 
-// unable makes the node answer that it could not decide any check, probes included. late: it
-// answers only when its time is over.
+// unable makes the node report every check as undecided, including probes. If late is set, it
+// responds only at its timeout.
 func (f *fake) unable(allow, late bool) {
 	counter := doortest.New()
 	counter.Answer = cannotDecide(allow)
@@ -244,7 +244,7 @@ func (nw *network) spent(key, limit string) int64 {
 	return 0
 }
 
-// made returns a client of the network whose first lane asks the first node.
+// newTestClient returns a client of the network whose first stream uses the first node.
 func made(t testing.TB, nw *network, cfg Config) *Client {
 	t.Helper()
 	cfg.Dial = nw.dial
@@ -260,13 +260,12 @@ func made(t testing.TB, nw *network, cfg Config) *Client {
 	return c
 }
 
-// allowed and denied ask for one hit. They fail the test if the answer is another one, or if there
-// is an error.
+// allowed and denied check one hit, and fail the test on an error or the opposite decision.
 func allowed(t testing.TB, c *Client, key string, limits ...string) Decision {
 	t.Helper()
 	d, err := c.Allow(context.Background(), key, limits...)
 	if err != nil || !d.Allowed {
-		t.Errorf("%s under %s: %+v, %v", key, limits, d, err)
+		t.Errorf("Allow(%s, %s) = %+v, %v; want allowed", key, limits, d, err)
 	}
 	return d
 }
@@ -275,18 +274,18 @@ func denied(t testing.TB, c *Client, key string, limits ...string) Decision {
 	t.Helper()
 	d, err := c.Allow(context.Background(), key, limits...)
 	if err != nil || d.Allowed {
-		t.Errorf("%s under %s: %+v, %v", key, limits, d, err)
+		t.Errorf("Allow(%s, %s) = %+v, %v; want a denial", key, limits, d, err)
 	}
 	return d
 }
 
-// within fails the test if f takes less or more fake time than this.
+// within fails the test unless f takes a simulated time in this range.
 func within(t testing.TB, least, most time.Duration, f func()) {
 	t.Helper()
 	began := time.Now()
 	f()
 	if took := time.Since(began); took < least || took > most {
-		t.Errorf("took %v, not %v to %v", took, least, most)
+		t.Errorf("took %v, want %v to %v", took, least, most)
 	}
 }
 

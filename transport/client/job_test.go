@@ -20,7 +20,7 @@ func (nw *network) withBuckets() *testnode.Node {
 	return holder
 }
 
-// used returns how many hits or places of a key are used.
+// used returns how many hits or permits of a key are in use.
 func used(t *testing.T, c *Client, key, limit string) uint32 {
 	t.Helper()
 	d, err := c.Do(context.Background(), Check{Key: key, Limits: []string{limit}, Peek: true})
@@ -30,7 +30,7 @@ func used(t *testing.T, c *Client, key, limit string) uint32 {
 	return d.Limit - d.Remaining
 }
 
-// inNetwork runs f with a client of two nodes, in fake time.
+// inNetwork runs f with a client of two nodes, in simulated time.
 func inNetwork(t *testing.T, cfg Config, f func(t *testing.T, nw *network, c *Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func inNetwork(t *testing.T, cfg Config, f func(t *testing.T, nw *network, c *Cl
 
 const exports = "2 concurrent max=6s"
 
-// A node counts a check, and hangs up before it answers. With RetryCounted, and for charges, the
+// A node counts a check and disconnects before it responds. With RetryCounted, and for charges, the
 // hits count once.
 func TestRetriesCountOnce(t *testing.T) {
 	for _, x := range []struct {
@@ -58,7 +58,7 @@ func TestRetriesCountOnce(t *testing.T) {
 			nw.nodes["a:1"].set(func(f *fake) { f.after = func(int) bool { return true } })
 			d, err := c.Do(context.Background(), Check{Key: "k", Limits: []string{"100/1h"}, Op: x.op})
 			if x.want == 1 && (err != nil || !d.Allowed || !d.Repeat) {
-				t.Errorf("%v %v: %+v, %v", x.retry, x.op, d, err)
+				t.Errorf("retry %v, op %v: Do() = %+v, %v; want an allowed repeat", x.retry, x.op, d, err)
 			}
 			if n := used(t, c, "k", "100/1h"); n != x.want {
 				t.Errorf("%v %v: %d hits are used, want %d", x.retry, x.op, n, x.want)
@@ -67,7 +67,7 @@ func TestRetriesCountOnce(t *testing.T) {
 	}
 }
 
-// What is wrong with a check of a job shows before it is sent.
+// An invalid job is rejected before it is sent.
 func TestInvalidJobs(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		for _, check := range []Check{
@@ -80,7 +80,7 @@ func TestInvalidJobs(t *testing.T) {
 				check.Limits = []string{"100/1h"}
 			}
 			if _, err := c.Do(context.Background(), check); !errors.Is(err, ErrInvalid) {
-				t.Errorf("%+v: %v", check, err)
+				t.Errorf("Do(%+v): error %v, want ErrInvalid", check, err)
 			}
 		}
 		planned := Check{Attributes: map[string]string{"path": "/"}}
@@ -92,7 +92,7 @@ func TestInvalidJobs(t *testing.T) {
 			t.Errorf("a check for a policy was charged: %v", err)
 		}
 		if n := nw.nodes["a:1"].requests(); n != 0 {
-			t.Errorf("%d requests were sent", n)
+			t.Errorf("%d requests were sent, want 0", n)
 		}
 	})
 }

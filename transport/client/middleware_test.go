@@ -15,8 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 )
 
-// A policy can say more than the API of nodes. Under any two kinds of rules, a middleware over a
-// client answers as one over a node.
+// A policy can express more than the nodes' API. For any two kinds of rules, a middleware over a
+// client responds like one over a node.
 func TestMiddlewareOverAClient(t *testing.T) {
 	rules := []string{
 		"limits: 4/1m",
@@ -34,7 +34,7 @@ func TestMiddlewareOverAClient(t *testing.T) {
 		"limits: 3/1m, outcomes: 401",
 		"limits: 3/1m, outcomes: { count: 401, clear: 200 }",
 		"limits: [20/1m, 4/1m requests], cost: 3",
-		// Over a client, the request of a job that is undone leaves the oldest slot, and not its
+		// Over a client, undoing a job refunds its request from the oldest slot rather than its
 		// own. So this window is longer than the test.
 		"limits: [20/1m, 9/1h requests], cost: { default: 4, answer: { header: X-Cost } }, outcomes: { not: 5xx }",
 		"limits: 1 concurrent max=1m",

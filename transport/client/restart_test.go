@@ -10,8 +10,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// A cluster is restarted node by node. Each node stops as soon as the one before is back. No call
-// fails, even if the client's probes come late.
+// In a rolling restart, each node stops as soon as the previous one is back. No call fails, even if
+// the client's probes are late.
 func TestRollingRestart(t *testing.T) {
 	for _, drains := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestRollingRestart(t *testing.T) {
 			for range 4 {
 				for _, addr := range addrs {
 					f := nw.nodes[addr]
-					if drains { // it still answers for a while, and says that it is leaving
+					if drains { // it keeps responding for a while, with Connection: close
 						f.set(func(f *fake) {
 							f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { f.door.Handle(ctx); ctx.SetConnectionClose(); return true }
 						})
@@ -42,7 +42,7 @@ func TestRollingRestart(t *testing.T) {
 				}
 			}
 			if n := nw.spent("k", "100000/1h"); n != calls {
-				t.Errorf("%d calls, %d spent", calls, n)
+				t.Errorf("%d calls spent %d hits, want one each", calls, n)
 			}
 			c.Close()
 			nw.close()
@@ -50,8 +50,8 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// Some proxies close each connection after one answer. After an outage the client asks such a node
-// again.
+// Some proxies close the connection after every response. The client uses such a node again after
+// an outage.
 func TestConnectionCloseAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
@@ -72,8 +72,7 @@ func TestConnectionCloseAfterAnOutage(t *testing.T) {
 	})
 }
 
-// If a host is gone, a call still gets its answer from another node, whatever the check is and
-// however little time it has.
+// If a host is unreachable, any check fails over to another node, however short its timeout.
 func TestGoneHost(t *testing.T) {
 	for _, retry := range []Retry{RetryOnce, RetryNever} {
 		for _, hits := range []int64{1, -1} {
@@ -83,7 +82,7 @@ func TestGoneHost(t *testing.T) {
 					nw.nodes["n0:1"].silent, nw.nodes["n1:1"].silent = true, true
 					c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}, Retry: retry, Timeout: timeout})
 					if _, err := c.Do(context.Background(), Check{Key: "k", Limits: []string{"10/1m"}, Hits: hits}); err != nil {
-						t.Errorf("%d hits, %v: %v", hits, timeout, err)
+						t.Errorf("Do() with %d hits and a timeout of %v: %v", hits, timeout, err)
 					}
 					c.Close()
 					nw.close()
@@ -115,15 +114,15 @@ func TestSlowToConnect(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if failed > 20 {
-			t.Errorf("%d of 100 calls failed", failed)
+			t.Errorf("%d of 100 calls failed, want at most 20", failed)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// A node may close idle connections early, and says so in a header. The client does not use a
-// connection that is about to be closed.
+// A node may announce a short idle timeout. The client does not use a connection that is about to
+// be closed.
 func TestKeepAlive(t *testing.T) {
 	for header, idle := range map[string]time.Duration{
 		"timeout=8": 6 * time.Second, "max=100, Timeout = 20": 15 * time.Second, "timeout=3600": defaultMaxIdle, "timeout=-1": defaultMaxIdle, "timeout": defaultMaxIdle, "": defaultMaxIdle,
@@ -142,7 +141,7 @@ func TestKeepAlive(t *testing.T) {
 				allowed(t, c, "k", "10/1m")
 			}
 			if s := c.Stats(); s.Dials != 2 {
-				t.Errorf("%q: %d connections", header, s.Dials)
+				t.Errorf("%q: %d connections, want 2", header, s.Dials)
 			}
 			c.Close()
 			nw.close()
@@ -150,7 +149,8 @@ func TestKeepAlive(t *testing.T) {
 	}
 }
 
-// A node that is too slow for the callers stays down, even if it answers a probe that waits longer.
+// A node that is too slow for the callers stays down, even if it would pass a probe with a longer
+// timeout.
 func TestSlowNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -166,7 +166,7 @@ func TestSlowNode(t *testing.T) {
 			t.Errorf("%d requests to a node that is too slow", n)
 		}
 		f.set(func(f *fake) { f.handle = nil })
-		// a probe that is under way fails, and the next one may be this far off
+		// A probe in flight fails, and the next may be this far off.
 		time.Sleep(c.cfg.Attempt + c.cfg.MaxBackoff)
 		allowed(t, c, "k", "1000/1m")
 		if n := f.requests(); n != 2 || nw.spent("k", "1000/1m") != 602 { // the first hit counted twice

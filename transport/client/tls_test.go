@@ -33,7 +33,7 @@ func TestClosedWhileIdleWithTLS(t *testing.T) {
 	go func() {
 		k, err := ln.Accept()
 		if err == nil {
-			_, err = io.CopyN(k, k, 1) // one request and its answer
+			_, err = io.CopyN(k, k, 1) // one request and its response
 			<-closeIt
 			k.Close()
 		}
@@ -51,16 +51,16 @@ func TestClosedWhileIdleWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !isOpen(k) {
-		t.Error("an open connection")
+		t.Error("isOpen() = false for an open connection")
 	}
 	close(closeIt)
 	if err := <-served; err != nil {
 		t.Fatal(err)
 	}
-	// the end is on its way. A read would wait for it, but an idle client does not read
+	// The close is in flight. A read would wait for it, but an idle client does not read.
 	for until := time.Now().Add(time.Minute); isOpen(k); time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("a closed connection")
+			t.Fatal("isOpen() = true for a closed connection")
 		}
 	}
 }

@@ -17,12 +17,12 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// If a node cannot decide, the same call asks another node that can. When the first one can decide
-// again, the client asks it again.
+// If a node cannot decide, the same call fails over to one that can. The client returns to the
+// first node once it recovers.
 func TestUnableNode(t *testing.T) {
 	for _, x := range []struct {
 		name     string
-		unable   int // how many of the three nodes cannot decide; the client asks these first
+		unable   int // how many of the three nodes cannot decide; the client tries these first
 		late     bool
 		allow    bool
 		retry    Retry
@@ -49,10 +49,10 @@ func TestUnableNode(t *testing.T) {
 				within(t, 0, x.takes, func() {
 					d, err := c.Allow(context.Background(), "k", "1000/1m")
 					if (err == nil) != x.first || (err != nil && (!errors.Is(err, ErrUndecided) || d.Allowed != x.allow)) {
-						t.Errorf("%+v, %v", d, err)
+						t.Errorf("Allow() = %+v, %v; want a decision if a retry is allowed, or else ErrUndecided", d, err)
 					}
 				})
-				// From then on the client asks another node.
+				// From then on the client uses another node.
 				for range 100 {
 					within(t, 0, 0, func() { allowed(t, c, "k", "1000/1m") })
 					time.Sleep(100 * time.Millisecond)
@@ -62,11 +62,11 @@ func TestUnableNode(t *testing.T) {
 					t.Errorf("%d requests to a node that cannot decide", n)
 				}
 				if _, probes := n0.seen(); probes < 4 || probes > 10 {
-					t.Errorf("%d probes in 10 s", probes)
+					t.Errorf("%d probes in 10 s, want 4 to 10", probes)
 				}
-				// The client asks the first node again. No hit was lost or counted twice.
+				// The client uses the first node again. No hit was lost or counted twice.
 				n0.set(func(f *fake) { f.handle = nil })
-				time.Sleep(6 * time.Second) // MaxBackoff, and one probe that is still answered late
+				time.Sleep(6 * time.Second) // MaxBackoff, and one more slow probe
 				allowed(t, c, "k", "1000/1m")
 				want := int64(101)
 				if x.first {
@@ -97,7 +97,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 			within(t, 0, 0, func() {
 				d, err := c.Allow(context.Background(), "k", "1000/1m")
 				if d.Allowed || d.Via != transport.ViaUnavailable || !errors.Is(err, ErrUndecided) {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Allow() = %+v, %v; want a denial with ErrUndecided", d, err)
 				}
 				if i > 0 && (!strings.Contains(err.Error(), "n0:1 failed: it responds, but cannot decide") || !strings.Contains(err.Error(), "n2:1")) {
 					t.Errorf("an error that does not say who was asked: %v", err)
@@ -106,7 +106,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if s := c.Stats(); s.Requests != calls+2 || s.Undecided != calls || s.Passed != 2 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want one undecided request per call, and 2 passed on", s)
 		}
 		nw.nodes["n2:1"].set(func(f *fake) { f.handle = nil })
 		time.Sleep(time.Second)
@@ -116,8 +116,8 @@ func TestNoNodeCanDecide(t *testing.T) {
 	})
 }
 
-// A check that gives hits back is not passed on, because the node may have given them back. The
-// next check goes to a node that can decide.
+// An undecided refund is not retried, because the node may have applied it. The next check goes to
+// a node that can decide.
 func TestUnableToGiveBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -127,18 +127,18 @@ func TestUnableToGiveBack(t *testing.T) {
 			{Key: "a", Limits: []string{"10/1m"}, Hits: 3}, {Key: "b", Limits: []string{"10/1m"}, Hits: -1}, {Key: "a", Limits: []string{"10/1m"}, Peek: true},
 		}, nil)
 		if !errors.Is(err, ErrUndecided) || ds[0].Remaining != 7 || ds[1].Via != transport.ViaUnavailable || ds[2].Remaining != 7 {
-			t.Errorf("%+v, %v", ds, err)
+			t.Errorf("DoBatch() = %+v, %v; want only the refund undecided, and 7 remaining", ds, err)
 		}
 		if d, err := c.Do(context.Background(), Check{Key: "a", Limits: []string{"10/1m"}, Hits: -1}); err != nil || d.Remaining != 8 {
-			t.Errorf("%+v, %v", d, err)
+			t.Errorf("refund = %+v, %v; want 8 remaining", d, err)
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// A node may decide only some keys. If another node can decide the others, the client leaves the
-// first one, and all callers who share a request get their answers.
+// A node may decide only some keys. If another node can decide the rest, the client switches to it,
+// and all callers in the batch get their decisions.
 func TestPartlyUnable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -167,21 +167,20 @@ func TestPartlyUnable(t *testing.T) {
 		wg.Wait()
 		for i := range 20 {
 			if x, y := nw.spent(fmt.Sprint("x", i), "10/1m"), nw.spent(fmt.Sprint("y", i), "10/1m"); x != 1 || y != 1 {
-				t.Errorf("%d and %d spent", x, y)
+				t.Errorf("%d and %d hits spent, want 1 each", x, y)
 			}
 		}
 		had := n0.requests()
 		allowed(t, c, "x", "10/1m")
 		if n := n0.requests(); n != had || c.Stats().Passed != 20 {
-			t.Errorf("%d requests more, %+v", n-had, c.Stats())
+			t.Errorf("%d more requests to the first node, Stats() = %+v; want none, and 20 passed on", n-had, c.Stats())
 		}
 		c.Close()
 		nw.close()
 	})
 }
 
-// The check of a caller with little time is passed on, too. But one late answer does not make the
-// node unable.
+// A check with a short timeout is also retried, but one late response does not mark the node unable.
 func TestUnableWithLittleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
@@ -198,7 +197,7 @@ func TestUnableWithLittleTime(t *testing.T) {
 	})
 }
 
-// If the second node fails, the answer of the first one holds. No hit is sent a third time.
+// If the second node fails, the first node's response applies. No hit is sent a third time.
 func TestUnableThenBroken(t *testing.T) {
 	for _, allow := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -209,10 +208,10 @@ func TestUnableThenBroken(t *testing.T) {
 			}
 			c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}})
 			if d, err := c.Allow(context.Background(), "k", "10/1m"); d.Allowed != allow || !errors.Is(err, ErrUndecided) {
-				t.Errorf("%+v, %v", d, err)
+				t.Errorf("Allow() = %+v, %v; want the first node's failure mode with ErrUndecided", d, err)
 			}
 			if n := nw.spent("k", "10/1m"); n != 2 {
-				t.Errorf("%d spent", n)
+				t.Errorf("%d hits spent, want 2", n)
 			}
 			c.Close()
 			nw.close()
@@ -220,8 +219,8 @@ func TestUnableThenBroken(t *testing.T) {
 	}
 }
 
-// A node without a policy decides all other checks. The client leaves it while it lacks the policy,
-// and tries it once a minute.
+// A node that lacks a policy still decides other checks. The client avoids it meanwhile, and
+// retries it once a minute.
 func TestMissingPolicy(t *testing.T) {
 	for _, limited := range []bool{true, false} { // a key that the node cannot decide has the same effect
 		synctest.Test(t, func(t *testing.T) {
@@ -244,7 +243,7 @@ func TestMissingPolicy(t *testing.T) {
 			ask := func() {
 				t.Helper()
 				if d, err := c.Do(context.Background(), check); err != nil || !d.Allowed || d.Limit != 100000 {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Do() = %+v, %v; want allowed under a limit of 100000", d, err)
 				}
 			}
 			for range 3000 { // five minutes
@@ -274,7 +273,7 @@ func TestMissingPolicy(t *testing.T) {
 	}
 }
 
-// While the only node that answers cannot decide, the client probes the others more often.
+// While the only responsive node cannot decide, the client probes the others more often.
 func TestOtherNodesAreProbedOften(t *testing.T) {
 	for _, back := range []time.Duration{0, 17 * time.Second} { // after the first node became unable
 		synctest.Test(t, func(t *testing.T) {

@@ -54,7 +54,7 @@ func TestDecode(t *testing.T) {
 		}
 		k := callOf(t, 2)
 		if err := readResponse(body, []*call{k}); err != nil {
-			t.Errorf("%v: %v", x.wire, err)
+			t.Errorf("readResponse(%v): %v", x.wire, err)
 		} else if !reflect.DeepEqual(k.decisions[1], x.want) {
 			t.Errorf("%v: %+v, not %+v", x.wire, k.decisions[1], x.want)
 		}
@@ -76,7 +76,7 @@ func TestDecode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if readResponse(body, []*call{callOf(t, 1)}) == nil {
-			t.Errorf("%v is good", bad)
+			t.Errorf("readResponse(%v) succeeded, want an error", bad)
 		}
 	}
 }
@@ -94,17 +94,17 @@ func TestAnswersThatClaimTooMuch(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		for range 100 {
 			if readResponse([]byte(body), []*call{k}) == nil {
-				t.Errorf("%q is good", body)
+				t.Errorf("readResponse(%q) succeeded, want an error", body)
 			}
 		}
 		runtime.ReadMemStats(&after)
 		if grown := after.TotalAlloc - before.TotalAlloc; grown > 1<<20 {
-			t.Errorf("%q: %d bytes", body, grown)
+			t.Errorf("readResponse(%q) allocated %d bytes, want at most 1 MiB", body, grown)
 		}
 	}
 }
 
-// The encoder writes the words of package wire, and each of them.
+// The encoder writes every field of package wire, under the same name.
 func TestEncode(t *testing.T) {
 	type check = wire.Check
 	n := func(n int64) *int64 { return &n }
@@ -133,7 +133,7 @@ func TestEncode(t *testing.T) {
 		{Check{Key: "k", Limits: []string{exports}, ID: "j", Op: Renew}, check{Key: "k", Limits: []string{exports}, ID: "j", Renew: true}},
 	} {
 		if err := c.add(k, &x.ask); err != nil {
-			t.Errorf("%+v: %v", x.ask, err)
+			t.Errorf("add(%+v): %v", x.ask, err)
 		}
 		want = append(want, x.want)
 	}
@@ -142,14 +142,14 @@ func TestEncode(t *testing.T) {
 	request := l.writeRequest(node, 200*time.Millisecond)
 	head, body, _ := bytes.Cut(request, []byte("\r\n\r\n"))
 	if lines := strings.Split(string(head), "\r\n"); lines[0] != "POST /v1/check HTTP/1.1" || lines[1] != "Host: host:7070" {
-		t.Errorf("%q", lines)
+		t.Errorf("request head = %q, want POST /v1/check for host:7070", lines)
 	}
 	var got wire.Request
 	words := msgpack.NewDecoder(bytes.NewReader(body))
 	words.SetCustomStructTag("json")
 	words.DisallowUnknownFields(true)
 	if err := words.Decode(&got); err != nil || got.Timeout != 175 {
-		t.Errorf("%v, timeout %d", err, got.Timeout)
+		t.Errorf("Decode() = %v with timeout %d, want 175", err, got.Timeout)
 	}
 	if !reflect.DeepEqual(got.Checks, want) {
 		t.Errorf("%+v\nnot %+v", got.Checks, want)
@@ -157,7 +157,7 @@ func TestEncode(t *testing.T) {
 	hasEachField(t, got.Checks...)
 }
 
-// The decoder knows each word of package wire.
+// The decoder knows every field of package wire.
 func TestDecodeEachWord(t *testing.T) {
 	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
 		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no"}
@@ -172,12 +172,12 @@ func TestDecodeEachWord(t *testing.T) {
 		Repeat: true, Settled: true, Receipt: 0xbeef, Rule: "r", Current: 93, Shadow: []string{"a"}, Answer: &Answer{429, []Header{{"A", "b"}}, []byte("no")}}
 	k := callOf(t, 1)
 	if err := readResponse(body.Bytes(), []*call{k}); err != nil || !reflect.DeepEqual(k.decisions[0], want) {
-		t.Errorf("%+v, %v", k.decisions[0], err)
+		t.Errorf("readResponse() = %+v, %v; want %+v", k.decisions[0], err, want)
 	}
 }
 
-// hasEachField fails for a field that none of the examples has. So a new word of package wire fails
-// until the client knows it.
+// hasEachField fails if no example sets some field, so a new field in package wire fails the test
+// until the client supports it.
 func hasEachField[T any](t *testing.T, examples ...T) {
 	t.Helper()
 	for field := range reflect.TypeFor[T]().Fields() {
@@ -205,7 +205,7 @@ func FuzzAnswer(f *testing.F) {
 		err := readResponse(body, []*call{k})
 		d := &k.decisions[0]
 		if err == nil && (d.Retry < 0 || d.Reset < 0 || d.Retry > maxWait || d.Via.String() == "unknown") {
-			t.Fatalf("%+v", d)
+			t.Fatalf("decision = %+v, want durations in range and a known Via", d)
 		}
 		size := len(d.By) + len(d.Rule)
 		for _, s := range d.Shadow {

@@ -44,7 +44,7 @@ headers: { X-RateLimit-Remaining: "${remaining}" }
 denied: { status: 429, headers: { Retry-After: "${retry_after}" }, body: "slow down, ${rule}" }
 `
 
-// start serves a door on a real connection, and returns a client of Envoy's own making.
+// start serves a door on a real connection, and returns Envoy's generated client.
 func start(t *testing.T, checker transport.Checker, files ...string) (*Door, auth.AuthorizationClient) {
 	t.Helper()
 	d := New(Config{Checker: checker, Policies: doortest.Policies(t, files...)})
@@ -88,7 +88,7 @@ func request(line string, headers ...string) *auth.CheckRequest {
 	}}
 }
 
-// ask sends a request, and returns the answer in short: `200 X-RateLimit-Remaining=1`.
+// ask sends a request, and summarizes the response: `200 X-RateLimit-Remaining=1`.
 func ask(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) string {
 	t.Helper()
 	out, err := client.Check(t.Context(), in)
@@ -104,7 +104,7 @@ func ask(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) s
 		headers = denied.Headers
 	}
 	if (code == 200) != (out.Status.Code == int32(codes.OK)) {
-		t.Errorf("%d with the status %v", code, out.Status)
+		t.Errorf("HTTP status %d with gRPC status %v, want OK exactly for 200", code, out.Status)
 	}
 	parts := []string{fmt.Sprint(code)}
 	for _, h := range headers {
@@ -129,19 +129,19 @@ func TestAnswers(t *testing.T) {
 		}
 	}
 	if got := ask(t, client, request("GET /other from 192.0.2.1")); got != "200" {
-		t.Errorf("a request without limits: %s", got)
+		t.Errorf("a request without limits = %s, want 200", got)
 	}
 	out, err := client.Check(t.Context(), request("GET /items from 192.0.2.1"))
 	if m := out.GetDynamicMetadata().AsMap(); err != nil || m["rule"] != "all" || m["limit"] != 2.0 || m["remaining"] != 0.0 {
 		t.Errorf("the metadata for access logs: %v, %v", m, err)
 	}
 	if s := d.Stats(); s != (Stats{Allowed: 3, Unmatched: 1, Denied: 2}) {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v, want 3 allowed, 1 unmatched and 2 denied", s)
 	}
 }
 
-// The policy finds the caller in all that Envoy sends. Two requests of one caller have the same
-// line, so the second one is denied or has less left.
+// The policy identifies the caller from anything that Envoy sends. Two requests of one caller share
+// a counter, so the second is denied or has fewer hits remaining.
 func TestCallers(t *testing.T) {
 	body := func(in *auth.CheckRequest, text string, headers ...string) *auth.CheckRequest {
 		in.Attributes.Request.Http.Body = text
@@ -203,7 +203,7 @@ func (dirty) Marshal(v any) ([]byte, error) {
 func (dirty) Unmarshal(data []byte, v any) error { return proto.Unmarshal(data, v.(proto.Message)) }
 func (dirty) Name() string                       { return "proto" }
 
-// Bytes that are no text do not free a request of its limits. Envoy lets it pass if its call fails.
+// Invalid UTF-8 does not exempt a request from its limits, although Envoy fails open if the call fails.
 func TestNotUTF8(t *testing.T) {
 	_, client := start(t, doortest.New(), shop)
 	for i, code := range []int{200, 200, 429} {
@@ -213,12 +213,12 @@ func TestNotUTF8(t *testing.T) {
 			t.Fatal(err)
 		}
 		if denied := out.GetDeniedResponse(); (denied != nil) != (code == 429) {
-			t.Errorf("request %d: %v", i+1, out)
+			t.Errorf("request %d: response = %v, want status %d", i+1, out, code)
 		}
 	}
 }
 
-// What is no request gets an error of gRPC, spends nothing, and the next call is answered.
+// An invalid call gets a gRPC error and spends nothing, and the next call succeeds.
 func TestBadCalls(t *testing.T) {
 	c := doortest.New()
 	d, client := start(t, c, shop, strings.Replace(shop, "name: shop", "name: api", 1))
@@ -242,7 +242,7 @@ func TestBadCalls(t *testing.T) {
 		t.Errorf("bad calls were decided: %v; %+v", c.Batches, d.Stats())
 	}
 	if got := ask(t, client, named(request("GET /items from 192.0.2.1"), "api")); got != "200 X-RateLimit-Remaining=1" {
-		t.Error(got)
+		t.Errorf("a valid call afterwards = %s, want 200 with 1 remaining", got)
 	}
 	d.Missing = func(name string) bool { return name == "next" }
 	if got := ask(t, client, named(request("GET /items from 192.0.2.1"), "next")); got != "200" {
@@ -250,7 +250,7 @@ func TestBadCalls(t *testing.T) {
 	}
 }
 
-// If no node can decide, the rule's failure_mode answers, and not Envoy.
+// If no node can decide, the rule's failure_mode applies rather than Envoy's.
 func TestNoNodeCanDecide(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) {
@@ -263,12 +263,11 @@ func TestNoNodeCanDecide(t *testing.T) {
 		}
 	}
 	if n := d.Stats().Unavailable; n != 2 {
-		t.Errorf("%d are counted", n)
+		t.Errorf("Unavailable = %d, want 2", n)
 	}
 }
 
-// Nodes get as much time as is left before Envoy gives up, and before a denial has given back what
-// it took.
+// Nodes get Envoy's remaining timeout, less the time that a denial needs for its refunds.
 func TestTimeToDecide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for timeout, want := range map[time.Duration]time.Duration{

@@ -19,8 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Envoy's own types accept the configurations of the page: each name is known, and each value is
-// within its bounds.
+// Envoy's own types validate the configurations in the manual.
 func TestConfigurationsOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/integrations/envoy.md")
 	if err != nil {
@@ -59,7 +58,7 @@ func TestConfigurationsOfThePage(t *testing.T) {
 	var grpc filter.ExtAuthz
 	unpack(t, connections.HttpFilters[0].GetTypedConfig(), &grpc)
 	if err := grpc.ValidateAll(); err != nil || grpc.GetGrpcService().Timeout.AsDuration() != defaultEnvoyTimeout {
-		t.Errorf("%v: %v", &grpc, err)
+		t.Errorf("ValidateAll() = %v for %v, want a valid filter with the default timeout", &grpc, err)
 	}
 
 	var r route.Route
@@ -67,7 +66,7 @@ func TestConfigurationsOfThePage(t *testing.T) {
 	var own filter.ExtAuthzPerRoute
 	unpack(t, r.TypedPerFilterConfig["envoy.filters.http.ext_authz"], &own)
 	if own.GetCheckSettings().ContextExtensions[policyExtension] == "" {
-		t.Errorf("no policy: %v", &own)
+		t.Errorf("route settings = %v, want a policy name", &own)
 	}
 
 	var f manager.HttpFilter
@@ -75,7 +74,7 @@ func TestConfigurationsOfThePage(t *testing.T) {
 	var http filter.ExtAuthz
 	unpack(t, f.GetTypedConfig(), &http)
 	if err := http.ValidateAll(); err != nil || http.GetHttpService().PathPrefix != "/v1/auth" {
-		t.Errorf("%v: %v", &http, err)
+		t.Errorf("ValidateAll() = %v for %v, want a valid filter with the prefix /v1/auth", &http, err)
 	}
 }
 

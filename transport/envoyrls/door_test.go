@@ -73,15 +73,15 @@ func TestAnswers(t *testing.T) {
 		{"quiet=1", "OK; OK 1/1MINUTE left 0"},
 		{"quiet=1", "OK; OK 1/1MINUTE left 0"},
 		{"long=1", "OK; OK 9/15MINUTE left 8"},
-		// Hits of one descriptor: more, a look, and back.
+		// Hits of one descriptor: several, a peek and a refund.
 		{"to=9+3", "OK; OK 5/1HOUR left 2"},
 		{"to=9+0", "OK; OK 5/1HOUR left 2"},
 		{"to=9-2", "OK; OK 5/1HOUR left 4"},
-		// A rule's own cost counts for a look.
+		// A peek uses the rule's own cost.
 		{"big=1+0", "OK; OK 5/1HOUR left 5"},
 		{"big=1", "OK; OK 5/1HOUR left 2"},
 		{"big=1+0", "OVER_LIMIT; OVER_LIMIT 5/1HOUR left 2"},
-		// What a call reports is spent, whatever is left and whatever else is denied.
+		// A charge is spent even if the limit is exhausted or another descriptor is denied.
 		{"to=10+4", "OK; OK 5/1HOUR left 1"},
 		{"to=10+3|to=11", "OVER_LIMIT; OVER_LIMIT 5/1HOUR left 0; OK 5/1HOUR left 5"},
 		{"to=10-2", "OK; OK 5/1HOUR left 0"},
@@ -97,7 +97,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// The policy's headers are on each answer. Those of a denial and its body are on denials.
+// Every response has the policy's headers. Only denials have the denial's headers and body.
 func TestHeadersAndBody(t *testing.T) {
 	w := newWorld(t, messaging)
 	for i, want := range []string{
@@ -116,7 +116,7 @@ func TestHeadersAndBody(t *testing.T) {
 			t.Errorf("answer %d has %q, want %q", i+1, got, want)
 		}
 		if reset := r.Statuses[0].DurationUntilReset.AsDuration(); reset != 59*time.Second {
-			t.Errorf("answer %d resets in %v", i+1, reset)
+			t.Errorf("response %d resets in %v, want 59s", i+1, reset)
 		}
 		if rule := r.DynamicMetadata.GetFields()["rule"].GetStringValue(); (rule == "marketing") != (i == 2) {
 			t.Errorf("answer %d has the metadata %v", i+1, r.DynamicMetadata)
@@ -133,7 +133,7 @@ func TestHitsOfTheCall(t *testing.T) {
 	}
 }
 
-// A descriptor may bring a limit, which counts in the place of the rule's.
+// A descriptor's limit override replaces the rule's limit.
 func TestLimitOfTheDescriptor(t *testing.T) {
 	w := newWorld(t, messaging)
 	send := func(text string, unit typev3.RateLimitUnit, n, times uint32) string {
@@ -150,12 +150,12 @@ func TestLimitOfTheDescriptor(t *testing.T) {
 	}
 	for _, c := range []struct{ got, want string }{
 		{send("to=7", typev3.RateLimitUnit_HOUR, 2, 0), "OK; OK 2/1HOUR left 1"},
-		{w.ask("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 3"}, // the same count
+		{w.ask("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 3"}, // the same counter
 		{send("to=7", typev3.RateLimitUnit_HOUR, 2, 0), "OVER_LIMIT; OVER_LIMIT 2/1HOUR left 0"},
 		{send("new=7,x=y", typev3.RateLimitUnit_MINUTE, 2, 10), "OK; OK 2/10MINUTE left 1"},
 		{send("to=1", typev3.RateLimitUnit_MONTH, 2, 0), "OK; OK 2/1MONTH left 1"},
 		{send("to=5", typev3.RateLimitUnit_DAY, 0, 0), "OVER_LIMIT; OVER_LIMIT 0/1DAY left 0"},
-		// The rule's limits count where this one cannot be read.
+		// The rule's limits apply if the override is invalid.
 		{send("to=14", typev3.RateLimitUnit_UNKNOWN, 9, 0), "OK; OK 5/1HOUR left 4"},
 		{send("to=14", typev3.RateLimitUnit_YEAR, 9, 2), "OK; OK 5/1HOUR left 3"},
 	} {
@@ -190,7 +190,7 @@ func TestBadInput(t *testing.T) {
 		"a megabyte":           {&rls.RateLimitRequest{Domain: "messaging_prod", Descriptors: entry("k", strings.Repeat("x", 1<<20))}, codes.ResourceExhausted, "larger than max"},
 	} {
 		if _, err := w.send(c.r); status.Code(err) != c.want || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error %v, want %v with %q", name, err, c.want, c.says)
 		}
 	}
 	if len(w.counter.Batches) > 0 {
@@ -200,12 +200,12 @@ func TestBadInput(t *testing.T) {
 		t.Errorf("after bad input: %s, want %s", got, want)
 	}
 	if s := w.door.Stats(); s.Bad != 4 || s.Allowed != 1 { // a message that is too large does not reach the door
-		t.Errorf("stats: %+v", s)
+		t.Errorf("Stats() = %+v, want 4 bad and 1 allowed", s)
 	}
 }
 
-// Envoy lets a request pass if its call fails. So a caller must not be able to make it fail: what
-// cannot be read of one descriptor leaves the others as they are.
+// Envoy fails open if its call fails, so a caller must not be able to make it fail. An invalid part
+// of one descriptor does not affect the others.
 func TestUnreadableParts(t *testing.T) {
 	w := newWorldOver(t, testnode.New(), messaging)
 	limited := descriptors(t, "to=7")[0]
@@ -257,7 +257,7 @@ func TestNotUTF8(t *testing.T) {
 		}
 	}
 	if key := string(w.counter.Batches[0][0].Key); key != `to="\xff"` {
-		t.Errorf("counted by %s", key)
+		t.Errorf("key = %s, want the invalid byte escaped", key)
 	}
 }
 
@@ -268,7 +268,7 @@ func (raw) Marshal(v any) ([]byte, error)      { return *v.(*[]byte), nil }
 func (raw) Unmarshal(data []byte, v any) error { *v.(*[]byte) = data; return nil }
 func (raw) Name() string                       { return "proto" }
 
-// The deadline leaves Envoy time to hear the answer, whatever the call allows.
+// The deadline always leaves time for the response to reach Envoy.
 func TestDeadline(t *testing.T) {
 	now := time.Now()
 	for allowed, want := range map[time.Duration]time.Duration{20 * time.Millisecond: Timeout, time.Second: 750 * time.Millisecond, time.Minute: time.Second, 8 * time.Millisecond: 6 * time.Millisecond, -time.Second: 0} {
@@ -283,7 +283,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// If no node can decide, failure_mode answers, and the answer says so.
+// If no node can decide, failure_mode applies, and the response shows it.
 func TestNobodyDecides(t *testing.T) {
 	w := newWorld(t, messaging)
 	for _, allow := range []bool{true, false} {
@@ -297,7 +297,7 @@ func TestNobodyDecides(t *testing.T) {
 			want = "OVER_LIMIT; OVER_LIMIT"
 		}
 		if got := short(r); got != want || r.DynamicMetadata.GetFields()["via"].GetStringValue() != "unavailable" {
-			t.Errorf("failure_mode allow=%v: %s, %v", allow, got, r.DynamicMetadata)
+			t.Errorf("failure_mode allow=%v: got %s, %v; want %s via unavailable", allow, got, r.DynamicMetadata, want)
 		}
 	}
 	w.door.Missing = func(name string) bool { return name == "late" }
@@ -305,11 +305,11 @@ func TestNobodyDecides(t *testing.T) {
 		t.Errorf("a policy that this node lacks: %s, want %s", got, want)
 	}
 	if s := w.door.Stats(); s.Unavailable != 3 || s.Unplanned != 1 {
-		t.Errorf("stats: %+v", s)
+		t.Errorf("Stats() = %+v, want 3 unavailable and 1 unplanned", s)
 	}
 }
 
-// An answer does not wait until all hits are given back. The hits go back all the same.
+// A response does not wait for slow refunds, which are still applied.
 func TestLateGiveBack(t *testing.T) {
 	w := newWorld(t, messaging)
 	slow := &slowGiveBack{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
@@ -322,7 +322,7 @@ func TestLateGiveBack(t *testing.T) {
 		w.ask("messaging_prod", "long=3+0")
 		slow.wait <- struct{}{}
 		if back := <-slow.done; len(back) != 1 || string(back[0].Key) != "to=8" || back[0].Hits != -1 {
-			t.Fatalf("given back: %v", back)
+			t.Fatalf("refunds = %v, want 1 hit for to=8", back)
 		}
 	}
 }

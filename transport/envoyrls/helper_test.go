@@ -21,8 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A world is a door on a real port, over a Checker that counts by hand, and a client made from
-// Envoy's own description.
+// A fixture is a door on a real port, over a fake Checker, with Envoy's generated client.
 type world struct {
 	t       testing.TB
 	door    *Door
@@ -60,8 +59,8 @@ func newWorldOver(t testing.TB, checker transport.Checker, policies ...string) *
 	return w
 }
 
-// descriptors turns `a=1,b=2|c=3` into two descriptors. +5 at the end of one adds 5 hits, and -5
-// gives them back.
+// descriptors turns `a=1,b=2|c=3` into two descriptors. A suffix of +5 spends 5 hits, and -5
+// refunds them.
 func descriptors(t testing.TB, text string) (all []*ratelimit.RateLimitDescriptor) {
 	t.Helper()
 	for one := range strings.SplitSeq(text, "|") {
@@ -93,8 +92,8 @@ func (w *world) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	return w.client.ShouldRateLimit(ctx, r)
 }
 
-// ask sends one hit for each descriptor, and returns the answer in short: the code of the call, and
-// for each descriptor its code, limit and what is left.
+// ask sends one hit for each descriptor, and summarizes the response: the overall code, and each
+// descriptor's code, limit and remaining hits.
 func (w *world) ask(domain, text string) string {
 	w.t.Helper()
 	out, err := w.send(&rls.RateLimitRequest{Domain: domain, Descriptors: descriptors(w.t, text)})

@@ -18,8 +18,7 @@ headers: { X-Left: "${remaining}" }
 denied: { body: "${rule}" }
 `
 
-// A request takes what it costs under each rule, or nothing. Asking for the text of the denial
-// takes nothing, too.
+// A request spends its cost under every rule, or nothing. Rendering the denial spends nothing either.
 func TestCosts(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})
@@ -34,7 +33,7 @@ func TestCosts(t *testing.T) {
 		spent += n
 	}
 	if spent != 2+80 {
-		t.Errorf("%d hits are spent: %v", spent, c.Spent)
+		t.Errorf("%d hits spent, want 82: %v", spent, c.Spent)
 	}
 }
 
@@ -47,6 +46,6 @@ func TestExemptRequestsHaveNoHeaders(t *testing.T) {
 		}
 	}
 	if len(c.Batches) > 0 {
-		t.Errorf("counted: %+v", c.Batches)
+		t.Errorf("the Checker got %+v, want nothing", c.Batches)
 	}
 }

@@ -125,11 +125,11 @@ func TestCaddyAndTraefik(t *testing.T) {
 	r := ask(t, d, "", a...)
 	expect(t, r, 429, "0", "59", slow)
 	if string(r.Header.ContentType()) != "application/json" || string(r.Header.Peek("X-Limit")) != "2" {
-		t.Errorf("%s", &r.Header)
+		t.Errorf("headers = %s, want JSON and X-Limit: 2", &r.Header)
 	}
 	// Another client address, as client_ip finds it.
 	expect(t, ask(t, d, "", get("/assets", "192.0.2.2")...), 200, "1", "", "")
-	// The client has sent a forged address, which stands before the one that the proxy saw.
+	// The client has spoofed an address, which precedes the one that the proxy saw.
 	expect(t, ask(t, d, "", get("/assets", "192.0.2.9, 192.0.2.1")...), 429, "0", "59", slow)
 	// No rule matches.
 	r = ask(t, d, "", get("/health", "192.0.2.1")...)
@@ -138,7 +138,7 @@ func TestCaddyAndTraefik(t *testing.T) {
 		t.Errorf("headers where no rule matched: %s", &r.Header)
 	}
 	if s := d.Stats(); s != (Stats{Allowed: 4, Unmatched: 1, Denied: 2}) {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want 4 allowed, 1 unmatched and 2 denied", s)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestNginx(t *testing.T) {
 	a := nginx("/user/7", "192.0.2.1")
 	expect(t, ask(t, d, "?deny_status=403", a...), 200, "1", "", "")
 
-	// The proxy asks for a denial, but no request was denied. It gets a denial, and nothing is counted.
+	// The proxy requests a denial although no request was denied. It gets one, and nothing is counted.
 	expect(t, ask(t, d, "?denial=1", a...), 429, "1", "1", slow)
 	expect(t, ask(t, d, "?deny_status=403", a...), 200, "0", "", "")
 
@@ -159,12 +159,12 @@ func TestNginx(t *testing.T) {
 	expect(t, ask(t, d, "?denial=1&deny_status=420", a...), 420, "0", "59", slow)
 	for _, batch := range c.Batches[4:] {
 		if batch[0].Hits != 0 {
-			t.Errorf("rendering a denial took %+v", batch)
+			t.Errorf("rendering a denial sent %+v, want a peek", batch)
 		}
 	}
 	for at, n := range c.Spent {
 		if n != 2 {
-			t.Errorf("%v has %d", at, n)
+			t.Errorf("%v has %d hits spent, want 2", at, n)
 		}
 	}
 	// With denial=0 the request is checked as usual.
@@ -178,7 +178,7 @@ func TestNginx(t *testing.T) {
 		r := ask(t, d, "?denial=1", nginx(uri, "192.0.2.4")...)
 		expect(t, r, 429, "", "1", "-")
 		if string(r.Header.ContentType()) != "application/problem+json" {
-			t.Errorf("%s: %s", uri, &r.Header)
+			t.Errorf("%s: headers = %s, want application/problem+json", uri, &r.Header)
 		}
 	}
 }
@@ -192,16 +192,16 @@ func TestSeveralKeys(t *testing.T) {
 	}
 	expect(t, ask("192.0.2.1", "e"), 200, "0", "", "")
 	expect(t, ask("192.0.2.2", "e"), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
-	// The second address got its hit back.
+	// The second address was refunded.
 	if len(c.Batches) != 3 || c.Batches[2][0].Hits != -1 || c.Batches[2][0].Receipt != doortest.Receipt || string(c.Batches[2][0].Key) != string(c.Batches[1][0].Key) {
-		t.Errorf("%+v", c.Batches)
+		t.Errorf("batches = %+v, want the third to refund the second with its receipt", c.Batches)
 	}
-	// A peek spends nothing, so it gives nothing back.
+	// A peek spends nothing, so it needs no refund.
 	c.Batches = nil
 	expect(t, askBody(t, d, "?denial=1", `{"email":"e"}`, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: 192.0.2.3", "Content-Type: application/json"),
 		429, "-", "59", `{"error":"slow down","rule":"login"}`)
 	if len(c.Batches) != 1 {
-		t.Errorf("%+v", c.Batches)
+		t.Errorf("batches = %+v, want 1", c.Batches)
 	}
 }
 
@@ -242,7 +242,7 @@ func TestRefused(t *testing.T) {
 		t.Errorf("bad requests were decided: %v", c.Batches)
 	}
 	if s := d.Stats(); s.Bad != 21 || s.Allowed+s.Denied != 0 {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want 21 bad and none decided", s)
 	}
 
 	// A header that is there twice with the same value is accepted. So are both kinds of headers if
@@ -255,8 +255,8 @@ func TestRefused(t *testing.T) {
 	expect(t, ask(t, two, "?policy=bar", a...), 200, "1", "", "")
 }
 
-// If the cluster has a policy that this node lacks, failure_mode answers. The answer and the
-// counters say so.
+// If the cluster has a policy that this node lacks, failure_mode applies. The response and the
+// counters show it.
 func TestMissingPolicy(t *testing.T) {
 	missing := func(name string) bool { return name == "" || name == "bar" }
 	a := get("/assets", "192.0.2.1")
@@ -269,11 +269,11 @@ func TestMissingPolicy(t *testing.T) {
 		r := ask(t, d, x.query, a...)
 		expect(t, r, 200, "", "", "")
 		if via := string(r.Header.Peek(HeaderVia)); via != "unavailable" {
-			t.Errorf("%s: %s is %q", x.query, HeaderVia, via)
+			t.Errorf("%s: %s = %q, want unavailable", x.query, HeaderVia, via)
 		}
 		expect(t, ask(t, d, x.query+"&denial=1", a...), 429, "", "1", "-")
 		if s := d.Stats(); s != (Stats{Allowed: 1, Rendered: 1, Unavailable: 2, Unplanned: 2, Missing: 2}) {
-			t.Errorf("%s: counted %+v", x.query, s)
+			t.Errorf("%s: Stats() = %+v, want 1 allowed, 1 rendered, and 2 unavailable, unplanned and missing", x.query, s)
 		}
 
 		d = New(Config{Checker: doortest.New(), Policies: x.policies, FailureMode: transport.Deny})
@@ -317,13 +317,13 @@ func TestUndecided(t *testing.T) {
 	r := ask(t, d, "", get("/assets", "192.0.2.1")...)
 	expect(t, r, 200, "", "", "")
 	if via := string(r.Header.Peek(HeaderVia)); via != "unavailable" {
-		t.Errorf("%s is %q", HeaderVia, via)
+		t.Errorf("%s = %q, want unavailable", HeaderVia, via)
 	}
 	d = New(Config{Checker: c, Policies: doortest.Policies(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))})
 	expect(t, ask(t, d, "", get("/assets", "192.0.2.1")...), 503, "", "1", slow)
 	expect(t, ask(t, d, "?deny_status=403", get("/assets", "192.0.2.1")...), 403, "", "1", slow)
 	if s := d.Stats(); s != (Stats{Denied: 2, Unavailable: 2}) {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want 2 denied and unavailable", s)
 	}
 }
 
@@ -340,12 +340,12 @@ denied: { headers: { content-type: text/x }, body: "no" }
 	r := ask(t, d, "", get("/", "192.0.2.1")...)
 	lines := r.Header.String()
 	if !strings.Contains(lines, "\r\nX-RateLimit-Limit: 1\r\n") || strings.Count(strings.ToLower(lines), "content-type: ") != 1 || string(r.Header.ContentType()) != "text/x" {
-		t.Errorf("%s", lines)
+		t.Errorf("headers = %s, want X-RateLimit-Limit as spelled and one Content-Type, text/x", lines)
 	}
 }
 
-// If a request has more keys than a policy may count, failure_mode answers. If it allows, the keys
-// in the plan still count.
+// If a request has more keys than a policy may count, failure_mode applies. If it fails open, the
+// keys in the plan still count.
 func TestUnplanned(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("name: many\nattributes:\n")
@@ -364,7 +364,7 @@ func TestUnplanned(t *testing.T) {
 	expect(t, ask(t, d, "", a...), 503, "-", "1", "-")
 	expect(t, ask(t, d, "?deny_status=403", a...), 403, "-", "1", "-")
 	if len(c.Batches) > 0 {
-		t.Error("asked")
+		t.Error("the Checker was called, want no checks")
 	}
 	d = New(Config{Checker: c, Policies: doortest.Policies(t, text.String())})
 	expect(t, ask(t, d, "", a...), 200, "-", "-", "")
@@ -394,7 +394,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// A request may have any method. Callers at the same time do not get each other's answers.
+// A request may have any method. Concurrent callers do not get each other's responses.
 func TestConcurrent(t *testing.T) {
 	c := doortest.New()
 	c.Forget = true
@@ -414,7 +414,7 @@ func TestConcurrent(t *testing.T) {
 	wg.Wait()
 }
 
-// Whatever headers a client makes its proxy pass on, the door answers, and never with a 500.
+// Whatever headers a proxy forwards from its client, the door responds, and never with a 500.
 func FuzzDoor(f *testing.F) {
 	f.Add("", "GET", "/assets", "192.0.2.1", "", []byte(""))
 	f.Add("?denial=1", "POST", "/login?a=%zz", "192.0.2.1, ::1", "shop.example", []byte(`{"email":"e"}`))
@@ -435,13 +435,13 @@ func FuzzDoor(f *testing.F) {
 		ctx.Request.SetBody(body)
 		d.Handle(&ctx)
 		if s := ctx.Response.StatusCode(); s != 200 && (s < 400 || s >= 600 || (s == http.StatusInternalServerError && !strings.Contains(query, "deny_status"))) {
-			t.Fatalf("answered %d %s", s, ctx.Response.Body())
+			t.Fatalf("response = %d %s, want 200 or an error status other than 500", s, ctx.Response.Body())
 		}
 	})
 }
 
-// A proxy takes any 2xx for a yes. So a denial for gRPC callers has its status 200 only where the
-// proxy shows it to the caller.
+// A proxy treats any 2xx as allowed. A gRPC denial therefore has status 200 only where the proxy
+// relays it to the caller.
 func TestDenialForGRPC(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, `
 name: rpc
@@ -459,7 +459,7 @@ denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.c
 		header, denied := r.Header.String(), i > 0
 		if r.StatusCode() != c.status || strings.Contains(header, "\ngrpc-status: 8\r") != denied ||
 			strings.Contains(header, "\nAccess-Control-Allow-Origin: https://app.example.com\r") != denied {
-			t.Errorf("request %d: %s", i+1, header)
+			t.Errorf("request %d: headers = %s, want the denial's headers only on a denial", i+1, header)
 		}
 	}
 	if r := ask(t, d, "?denial=1", get("/cart", "203.0.113.9")...); r.StatusCode() != 429 || len(r.Body()) == 0 {
@@ -481,7 +481,7 @@ func TestBodiesThatAreTooLong(t *testing.T) {
 func TestMaxBody(t *testing.T) {
 	for _, c := range []struct {
 		most, before int64 // before: the bytes in front of the field
-		second       int   // the status for a second caller; callers that cannot be told count together
+		second       int   // the status for a second caller; unidentified callers share a counter
 	}{
 		{1000, 500, 200},
 		{1000, 2000, 429},
@@ -492,7 +492,7 @@ func TestMaxBody(t *testing.T) {
 			body := fmt.Sprintf(`{"text":"%s","email":"x%d"}`, strings.Repeat("a", int(c.before)), i)
 			r := askBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")
 			if r.StatusCode() != want {
-				t.Errorf("%+v: caller %d gets %d", c, i+1, r.StatusCode())
+				t.Errorf("%+v: caller %d got status %d, want %d", c, i+1, r.StatusCode(), want)
 			}
 		}
 	}

@@ -57,7 +57,9 @@ func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 					Path + " without a path suffix, and Envoy must not forward the header")
 			}
 		}
-		r.Method, r.Host, r.URI = string(h.Method()), string(h.Host()), string(target[slash:])
+		r.Method = string(h.Method())
+		r.Host = string(h.Host())
+		r.URI = string(target[slash:])
 		readCommon(ctx, r)
 		if r.Stream != nil && string(h.Peek(admission.PartialBody)) == "true" {
 			r.Stream = policy.CutBody

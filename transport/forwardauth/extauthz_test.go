@@ -56,7 +56,7 @@ func TestEnvoy(t *testing.T) {
 	expect(t, login("d", ""), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
 }
 
-// Envoy takes a 5xx for a failure, and may then let the request pass.
+// Envoy treats a 5xx as a failure, and may then fail open.
 func TestEnvoyNeverGets5xx(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Nobody(false)(k, d) }
@@ -65,7 +65,7 @@ func TestEnvoyNeverGets5xx(t *testing.T) {
 	c.Answer = nil
 	for i, want := range []int{200, 429} {
 		if r := below(t, d, "GET /v1/auth/assets", ""); r.StatusCode() != want {
-			t.Errorf("request %d: %d", i+1, r.StatusCode())
+			t.Errorf("request %d: status %d, want %d", i+1, r.StatusCode(), want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// An echo is a service with one method, which answers what it is asked, or as the test says.
+// An echo is a service with one method, which echoes its input or does what the test says.
 type echo func(ctx context.Context, text string) string
 
 func (e echo) Register(r grpc.ServiceRegistrar) {
@@ -88,8 +88,7 @@ func say(ctx context.Context, client *grpc.ClientConn, text string) (string, err
 	return out.Value, err
 }
 
-// Whatever a caller does wrong, it gets an error of gRPC, and the next call on the same connection
-// is answered.
+// Every invalid call gets a gRPC error, and the next call on the same connection succeeds.
 func TestBadCalls(t *testing.T) {
 	s, client := serve(t, Config{}, func(_ context.Context, text string) string {
 		if text == "panic" {
@@ -122,11 +121,11 @@ func TestBadCalls(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.what, err, c.want)
 		}
 		if text, err := say(t.Context(), client, "again"); text != "again" || err != nil {
-			t.Errorf("after %s: %q, %v", c.what, text, err)
+			t.Errorf("the call after %s = %q, %v; want an echo", c.what, text, err)
 		}
 	}
 	if n := s.Stats().Panics; n != 1 {
-		t.Errorf("%d panics are counted", n)
+		t.Errorf("Panics = %d, want 1", n)
 	}
 }
 
@@ -175,10 +174,10 @@ func TestHealth(t *testing.T) {
 			}
 		}
 		if all, err := h.List(t.Context(), &grpc_health_v1.HealthListRequest{}); all.GetStatuses()["test.Echo"].GetStatus() != grpc_health_v1.HealthCheckResponse_SERVING {
-			t.Errorf("the list is %v, %v", all, err)
+			t.Errorf("List() = %v, %v; want test.Echo serving", all, err)
 		}
 		if _, err := h.Check(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: "test.Other"}); status.Code(err) != codes.NotFound {
-			t.Errorf("an unknown service: %v", err)
+			t.Errorf("Check of an unknown service: %v, want NOT_FOUND", err)
 		}
 		unknown, err := h.Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: "test.Other"})
 		if err != nil {
@@ -190,8 +189,7 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// A server that ends answers the calls that it has, and ends streams that would never end. It takes
-// no more calls.
+// Shutdown finishes the calls in flight, aborts endless streams, and accepts no more calls.
 func TestShutdown(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		arrived, answer := make(chan bool), make(chan bool)
@@ -213,7 +211,7 @@ func TestShutdown(t *testing.T) {
 		}
 		names.Send(&grpc_reflection_v1.ServerReflectionRequest{MessageRequest: &grpc_reflection_v1.ServerReflectionRequest_ListServices{}})
 		if r, err := names.Recv(); len(r.GetListServicesResponse().GetService()) != 4 {
-			t.Errorf("the services are %v, %v", r, err)
+			t.Errorf("reflection lists %v, %v; want 4 services", r, err)
 		}
 		got := make(chan string)
 		go func() {
@@ -236,7 +234,7 @@ func TestShutdown(t *testing.T) {
 		}
 		close(answer)
 		if text := <-got; text != "answered" {
-			t.Error(text)
+			t.Errorf("the call in flight returned %q, want answered", text)
 		}
 		if err := <-ended; err != nil { // the stream of the reflection service is still open
 			t.Error(err)
@@ -247,7 +245,7 @@ func TestShutdown(t *testing.T) {
 	})
 }
 
-// A caller that keeps a call from ending holds the server up for the time that it is given.
+// A call that never ends delays Shutdown only until its context is done.
 func TestShutdownHasAnEnd(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		arrived := make(chan bool)
@@ -266,8 +264,8 @@ func TestShutdownHasAnEnd(t *testing.T) {
 	})
 }
 
-// A new connection takes the place of the one that was silent for longest. Its caller notices
-// nothing, because gRPC connects again.
+// At the limit, a new connection evicts the one that has been idle longest. That client notices
+// nothing, because gRPC reconnects.
 func TestTooManyConnections(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, client := serve(t, Config{Concurrency: 1}, func(_ context.Context, text string) string { return text })
@@ -277,7 +275,7 @@ func TestTooManyConnections(t *testing.T) {
 			for _, c := range []*grpc.ClientConn{client, second} {
 				out := new(wrapperspb.StringValue)
 				if err := c.Invoke(t.Context(), "/test.Echo/Say", wrapperspb.String("a"), out, grpc.WaitForReady(true)); err != nil || out.Value != "a" {
-					t.Errorf("%q, %v", out.Value, err)
+					t.Errorf("Invoke() = %q, %v; want an echo", out.Value, err)
 				}
 			}
 		}
@@ -287,7 +285,7 @@ func TestTooManyConnections(t *testing.T) {
 	})
 }
 
-// Calls beyond a share are refused. Whoever sends half of a message holds memory for all of it.
+// Calls beyond a budget are rejected. A partly sent message holds memory for its full length.
 func TestCallsHaveShares(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan bool), make(chan bool)
@@ -308,7 +306,7 @@ func TestCallsHaveShares(t *testing.T) {
 			<-running
 		}
 		if _, err := say(t.Context(), client, "a"); status.Code(err) != codes.ResourceExhausted {
-			t.Errorf("a third call: %v", err)
+			t.Errorf("a third call: %v, want RESOURCE_EXHAUSTED", err)
 		}
 		close(finish)
 		for range 2 {
@@ -351,7 +349,7 @@ func TestCallsHaveShares(t *testing.T) {
 		<-ended
 		sockettest.Until(t, func() bool { return s.Config.Messages.Stats().Used == 0 })
 		if out, err := say(t.Context(), client, strings.Repeat("a", 100<<10)); err != nil || len(out) != 100<<10 {
-			t.Errorf("a long call: %d bytes, %v", len(out), err)
+			t.Errorf("a long call = %d bytes, %v; want an echo of 100 KiB", len(out), err)
 		}
 		if m, r := s.Config.Messages.Stats().Used, s.Config.Requests.Stats().Used; m != 0 || r != 0 {
 			t.Errorf("%d bytes and %d calls are taken when all is done", m, r)

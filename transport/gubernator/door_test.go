@@ -39,8 +39,8 @@ func serve(t *testing.T, checker transport.Checker) (*Door, *grpc.ClientConn) {
 	return d, c
 }
 
-// call sends the request that the JSON says, and returns the answer as JSON. The client has no code
-// of the door, only its schema.
+// callJSON sends a request given as JSON, and returns the response as JSON. It shares only the
+// schema with the door.
 func callJSON(t *testing.T, c *grpc.ClientConn, method, request string) (string, error) {
 	t.Helper()
 	messages := schema().Messages()
@@ -78,17 +78,17 @@ func TestRequest(t *testing.T) {
 		t.Errorf("the check is %s under %s", k.Key, k.Limits[0].Text)
 	}
 	if _, err := callJSON(t, c, "GetRateLimits", `{"requests":[`+strings.Repeat(one+",", maxItems)+one+`]}`); status.Code(err) != codes.OutOfRange {
-		t.Errorf("1001 items: %v", err)
+		t.Errorf("1001 items: %v, want OUT_OF_RANGE", err)
 	}
 	if got, err := callJSON(t, c, "HealthCheck", `{}`); got != `{"status":"healthy","peer_count":1}` {
-		t.Errorf("health: %s %v", got, err)
+		t.Errorf("HealthCheck = %s, %v; want healthy with 1 peer", got, err)
 	}
 	if got, err := callJSON(t, c, "LiveCheck", `{}`); got != `{}` {
-		t.Errorf("live: %s %v", got, err)
+		t.Errorf("LiveCheck = %s, %v; want {}", got, err)
 	}
 }
 
-// What each algorithm, behavior and field comes to: the checks, and the answer.
+// The checks and the response for each algorithm, behavior and field.
 func TestItems(t *testing.T) {
 	for _, c := range []struct {
 		what, item string
@@ -151,8 +151,8 @@ func TestItems(t *testing.T) {
 	}
 }
 
-// Nodes cut the caller's name out of the key. Bytes that are not UTF-8 change the length of what
-// stands in front of it.
+// Nodes find the caller at an offset in the key. Replacing invalid UTF-8 in the name changes that
+// offset.
 func TestCallerBehindANameThatIsNoText(t *testing.T) {
 	for _, name := range []string{"login", "log\xffin", strings.Repeat("\xff", 40)} {
 		counter := doortest.New()

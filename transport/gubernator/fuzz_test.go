@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// FuzzRequest compares the reader with that of the protobuf library, which takes a little less: it
-// refuses texts that are not UTF-8.
+// FuzzRequest compares the parser with the protobuf library, which is stricter: it rejects strings
+// that are not UTF-8.
 func FuzzRequest(f *testing.F) {
 	f.Add([]byte(clientSent))
 	f.Add([]byte("\n\x04\n\x02ab"))
@@ -26,7 +26,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		m := dynamicpb.NewMessage(requestType)
 		if proto.Unmarshal(b, m) == nil && err != nil {
-			t.Fatalf("%q is good, but: %v", b, err)
+			t.Fatalf("%q is valid protobuf, but was rejected: %v", b, err)
 		} else if n := m.Get(requestType.Fields().ByNumber(1)).List().Len(); err == nil && proto.Unmarshal(b, m) == nil && n != len(c.items) {
 			t.Fatalf("%d items, want %d", len(c.items), n)
 		}
@@ -36,12 +36,12 @@ func FuzzRequest(f *testing.F) {
 			out = a.appendProto(out)
 		}
 		if err := proto.Unmarshal(out, dynamicpb.NewMessage(schema().Messages().ByName("GetRateLimitsResp"))); err != nil {
-			t.Fatalf("the answer %q: %v", out, err)
+			t.Fatalf("the response %q is not valid protobuf: %v", out, err)
 		}
 	})
 }
 
-// valid is a Checker that wants good checks.
+// valid is a Checker that requires valid checks.
 type valid struct {
 	testing.TB
 	*doortest.Counter

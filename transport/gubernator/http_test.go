@@ -52,18 +52,18 @@ func TestJSON(t *testing.T) {
 		}
 	}
 	if s := d.Stats(); s != (Stats{OK: 3, Bad: 4, TooLarge: 2}) {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v, want 3 OK, 4 bad and 2 too large", s)
 	}
 	d.Health = func() Health { return Health{Problem: "this node is stopping"} }
 	var ctx fasthttp.RequestCtx
 	ctx.Request.Header.SetMethod("GET")
 	d.Routes()[PathHealth](&ctx)
 	if ctx.Response.StatusCode() != 503 || !strings.Contains(string(ctx.Response.Body()), `{"code":14,"message":"this node is stopping"`) {
-		t.Errorf("%d %s", ctx.Response.StatusCode(), ctx.Response.Body())
+		t.Errorf("response = %d %s, want 503 with code 14", ctx.Response.StatusCode(), ctx.Response.Body())
 	}
 }
 
-// If no node can decide, the failure mode does, and the answer says so.
+// If no node can decide, the failure mode applies, and the response shows it.
 func TestUnavailable(t *testing.T) {
 	for _, allow := range []bool{true, false} {
 		counter := doortest.New()
@@ -74,12 +74,12 @@ func TestUnavailable(t *testing.T) {
 			t.Errorf("%s %v\nwant %s", got, err, want)
 		}
 		if d.Stats() != (Stats{Unavailable: 1}) {
-			t.Errorf("%+v", d.Stats())
+			t.Errorf("Stats() = %+v, want 1 unavailable", d.Stats())
 		}
 	}
 }
 
-// Others take hits while a denied item drains: it tries again with what is left then.
+// If others spend hits while a denied item drains, it retries with what is left.
 func TestDrainAgainstOthers(t *testing.T) {
 	counter := doortest.New()
 	counter.Answer = func(k *transport.Check, d *transport.Decision) {
@@ -90,7 +90,7 @@ func TestDrainAgainstOthers(t *testing.T) {
 	_, client := serve(t, counter)
 	got, err := callJSON(t, client, "GetRateLimits", `{"requests":[{"name":"a","unique_key":"1","hits":9,"limit":5,"duration":60000,"behavior":32,"created_at":1}]}`)
 	if err != nil || !strings.HasPrefix(got, `{"responses":[{"status":"OVER_LIMIT","limit":"5"`) || len(counter.Batches) != 3 || counter.Batches[2][0].Hits != 3 {
-		t.Errorf("%s %v after %d batches", got, err, len(counter.Batches))
+		t.Errorf("got %s, %v after %d batches; want OVER_LIMIT after 3, the last with 3 hits", got, err, len(counter.Batches))
 	}
 }
 

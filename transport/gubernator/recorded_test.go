@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// What gubernator's own code (v2.13.0) makes of messages. .ci/gubernator asks a node with that
+// Messages recorded from gubernator's own code (v2.13.0). .ci/gubernator tests a node with that
 // code, but takes minutes to build.
 const (
 	clientSent = "\n\x14\n\x05login\x12\x03ann\x18\x01 \x05(\xe0\xd4\x03" +
@@ -19,7 +19,7 @@ const (
 func TestReadsWhatTheClientSends(t *testing.T) {
 	items, err := readItems(nil, []byte(clientSent))
 	if err != nil || len(items) != 2 {
-		t.Fatalf("%d items, %v", len(items), err)
+		t.Fatalf("readItems() = %d items, %v; want 2", len(items), err)
 	}
 	a, b := items[0], items[1]
 	if string(a.name) != "login" || string(a.key) != "ann" || a.hits != 1 || a.terms != (terms{limit: 5, duration: 60000}) || a.behavior != 0 || a.createdAt != 0 {

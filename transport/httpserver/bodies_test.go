@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A proxy that asks may pass on the body of its client, which can be longer than any batch of
-// checks. Of one that is too long even for that, the door gets the announcement alone.
+// A proxy may forward its client's body, which can be longer than any batch of checks. If it
+// exceeds MaxBody too, the door gets only the headers.
 func TestLongBodiesOfClients(t *testing.T) {
 	length := func(ctx *fasthttp.RequestCtx) {
 		fmt.Fprint(ctx, len(ctx.Request.Body()), " of ", ctx.Request.Header.ContentLength())
@@ -32,20 +32,20 @@ func TestLongBodiesOfClients(t *testing.T) {
 	} {
 		_, got := say(t, l, fmt.Sprintf("POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", x.path, x.size, strings.Repeat(" ", x.size)))
 		if !strings.Contains(got, x.want) {
-			t.Errorf("%s with %d bytes: %s", x.path, x.size, got)
+			t.Errorf("%s with %d bytes: response = %s, want %s", x.path, x.size, got, x.want)
 		}
 	}
-	// Traefik names no length.
+	// Traefik sends no Content-Length.
 	chunks := strings.Repeat("100000\r\n"+strings.Repeat(" ", 1<<20)+"\r\n", 2) + "0\r\n\r\n"
 	for path, want := range map[string]string{"/v1/auth": "0 of -1", "/v1/auth;policy=a/chat": "0 of -1", "/v1/check": "the body exceeds 1048576 bytes"} {
 		if _, got := say(t, l, "GET "+path+" HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"+chunks); !strings.Contains(got, want) {
-			t.Errorf("%s with chunks: %s", path, got)
+			t.Errorf("%s, chunked: response = %s, want %s", path, got, want)
 		}
 	}
 	sockettest.Until(t, func() bool { return claimed(s) == 0 }) // memory is released after the response is sent
 }
 
-// A body in chunks claims memory before anybody knows that it is empty.
+// A chunked body reserves memory before it is known to be empty.
 func TestEmptyChunksGiveTheirMemoryBack(t *testing.T) {
 	s, l := started(t, Config{})
 	r, body := say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n")

@@ -17,8 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// These tests are about what a request says about its connection, in the forms that clients and
-// proxies use.
+// These tests cover the headers that control a connection, in the forms that clients and proxies use.
 
 // dial connects to the server that served started. Reads on the connection fail after a while.
 func dial(t *testing.T, addr string) (sockettest.Conn, *bufio.Reader) {
@@ -27,7 +26,7 @@ func dial(t *testing.T, addr string) (sockettest.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// serving runs a server until the test ends. Its door answers with the request's body.
+// serving runs a server until the test ends. Its door echoes the request's body.
 func serving(t *testing.T, c Config) (*Server, string) {
 	t.Helper()
 	if c.Routes == nil {
@@ -41,8 +40,8 @@ func serving(t *testing.T, c Config) (*Server, string) {
 	return s, l.Addr().String()
 }
 
-// ended reports whether the server ends the connection after the answer. If nothing happens for a
-// while, it counts as kept, so the test must run under sockettest.Simulate.
+// ended reports whether the server closes the connection after the response. It uses a timeout, so
+// the test must run under sockettest.Simulate.
 func ended(t *testing.T, c net.Conn, in *bufio.Reader) bool {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(200 * time.Millisecond)); err != nil {
@@ -114,8 +113,8 @@ func TestConnectionOptions(t *testing.T) {
 	})
 }
 
-// A proxy in front may have seen the end of a body at another place. Then the connection ends, and
-// the bytes after the body are never read as a request (RFC 9112, sections 6.1 and 6.3).
+// If the framing of a body is ambiguous, the connection closes, and the following bytes are never
+// read as a request (RFC 9112, sections 6.1 and 6.3).
 func TestDoubtfulLengthsEndTheConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
@@ -152,14 +151,13 @@ func TestDoubtfulLengthsEndTheConnection(t *testing.T) {
 	})
 }
 
-// A client that waits for 100 Continue gets it, in whatever form it asks. It does not get it for a
-// body that will be refused.
+// A client gets 100 Continue for any valid form of Expect, but not for a body that will be rejected.
 func TestExpect(t *testing.T) {
 	_, addr := serving(t, Config{})
 	for _, x := range []struct {
 		version, expect string
 		length          int
-		status          int // of the first answer
+		status          int // of the first response
 	}{
 		{"1.1", "100-continue", 1, 100},
 		{"1.1", "100-Continue", 1, 100},
@@ -184,22 +182,21 @@ func TestExpect(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, body := read(t, in); body != "1 bytes: a" {
-			t.Errorf("Expect: %s: %s", x.expect, body)
+			t.Errorf("Expect: %s: body = %s, want 1 bytes: a", x.expect, body)
 		}
 	}
 
-	// HTTP/1.0 has no 100 Continue. Such a client would take it for the whole answer.
+	// HTTP/1.0 has no 100 Continue. Such a client would mistake it for the final response.
 	c, in := dial(t, addr)
 	if _, err := io.WriteString(c, "POST /twin HTTP/1.0\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\na"); err != nil {
 		t.Fatal(err)
 	}
 	if r, body := read(t, in); r.StatusCode != 200 || body != "1 bytes: a" {
-		t.Errorf("HTTP/1.0: %d %s", r.StatusCode, body)
+		t.Errorf("HTTP/1.0: response = %d %s, want 200", r.StatusCode, body)
 	}
 }
 
-// A client may pause before it asks whether it may send a body: after it has connected, and after
-// an answer.
+// A client may be idle before it sends Expect, both after connecting and after a response.
 func TestExpectAfterAPause(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const most = 200 * time.Millisecond
@@ -254,7 +251,7 @@ func TestRefusalsArrive(t *testing.T) {
 				}
 				r, err := http.ReadResponse(in, nil)
 				if err != nil {
-					t.Errorf("%.20q, try %d: no answer: %v", x.head, i, err)
+					t.Errorf("%.20q, attempt %d: no response: %v", x.head, i, err)
 					break
 				}
 				body, err := io.ReadAll(r.Body)
@@ -271,7 +268,7 @@ func TestRefusalsArrive(t *testing.T) {
 	})
 }
 
-// Requests behind the last one do not destroy its answer.
+// Pipelined requests after the last one do not cause a reset that loses its response.
 func TestLastAnswerArrives(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
@@ -284,7 +281,7 @@ func TestLastAnswerArrives(t *testing.T) {
 				t.Fatalf("reset while sending: %v", err)
 			}
 			if r, body := read(t, in); body != "1 bytes: a" || !r.Close {
-				t.Errorf("%s %s", r.Header, body)
+				t.Errorf("response = %s %s, want the first request's, with Connection: close", r.Header, body)
 			}
 			if !ended(t, c, in) {
 				t.Error("the connection stays open")
@@ -303,7 +300,7 @@ func TestLingerIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, _ := read(t, in); r.StatusCode != 413 {
-			t.Fatal(r.Status)
+			t.Fatalf("status = %s, want 413", r.Status)
 		}
 		sockettest.Until(t, func() bool { return s.Stats().Connections == 0 }) // although c is still open
 
@@ -315,7 +312,7 @@ func TestLingerIsBounded(t *testing.T) {
 			_, err = c.Write(endless)
 		}
 		if err == nil || socket.IsTimeout(err) {
-			t.Errorf("%d bytes were taken: %v", sent, err)
+			t.Errorf("sent %d bytes, error %v; want the server to close the connection", sent, err)
 		}
 	})
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// For a new connection the one ends that was idle for longest.
+// At the limit, a new connection evicts the one that has been idle longest.
 func TestLongestIdleEnds(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := serving(t, Config{Concurrency: 2})
@@ -34,14 +34,14 @@ func TestLongestIdleEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r, _ := read(t, in); r.StatusCode != 200 {
-				t.Fatal(r.Status)
+				t.Fatalf("status = %s, want 200", r.Status)
 			}
 		}
 		busy, busyIn := dial(t, addr)
 		ask(busy, busyIn)
 		idle, idleIn := dial(t, addr)
 		ask(idle, idleIn)
-		time.Sleep(3 * pollTimeout) // the server notes the time of a request only so often
+		time.Sleep(3 * pollTimeout) // the server records the last use only this often
 		ask(busy, busyIn)
 		third, thirdIn := dial(t, addr)
 		ask(third, thirdIn)
@@ -51,13 +51,13 @@ func TestLongestIdleEnds(t *testing.T) {
 		ask(busy, busyIn)
 		ask(third, thirdIn)
 		if n := s.Stats().Refused; n != 0 {
-			t.Errorf("%d refused", n)
+			t.Errorf("Refused = %d, want 0", n)
 		}
 	})
 }
 
-// Connections that have to end for others still have requests under way. Then a new one gets a
-// normal refusal, even if the client sends its request before it reads.
+// If the evicted connections still have requests in flight, a new one gets a proper 503, even if
+// the client writes before it reads.
 func TestConnectionTooMany(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan struct{}), make(chan struct{})
@@ -77,11 +77,11 @@ func TestConnectionTooMany(t *testing.T) {
 			r, body := read(t, in)
 			problem(t, r, body, 503, "connection limit reached")
 			if r.Header.Get("Retry-After") != "1" || !r.Close || !ended(t, c, in) {
-				t.Errorf("%s", r.Header)
+				t.Errorf("headers = %s, want Retry-After: 1 and a closed connection", r.Header)
 			}
 		}
 		if n := s.Stats().Refused; n != 3 {
-			t.Errorf("%d refused", n)
+			t.Errorf("Refused = %d, want 3", n)
 		}
 		close(finish)
 		sockettest.Until(t, func() bool { return s.conns.Len() <= 2 })
@@ -107,15 +107,15 @@ func TestHalfARequestEndsForOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, _ := read(t, in); r.StatusCode != 200 {
-			t.Error(r.Status)
+			t.Errorf("status = %s, want 200", r.Status)
 		}
 		if r, _ := read(t, halfIn); r.StatusCode != 408 || !r.Close {
-			t.Errorf("half a request: %s", r.Status)
+			t.Errorf("half a request: status %s, want 408 with Connection: close", r.Status)
 		}
 	})
 }
 
-// A client that goes on sending after its last answer does not keep its place from others.
+// A client that keeps sending after its last response does not block new connections.
 func TestRefusedBodyEndsForOthers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{Concurrency: 1})
@@ -124,7 +124,7 @@ func TestRefusedBodyEndsForOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, _ := read(t, largeIn); r.StatusCode != 413 {
-			t.Fatal(r.Status)
+			t.Fatalf("status = %s, want 413", r.Status)
 		}
 		sent := make(chan struct{})
 		go func() {
@@ -142,7 +142,7 @@ func TestRefusedBodyEndsForOthers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r, _ := read(t, in); r.StatusCode != 200 {
-				t.Errorf("another client: %s", r.Status)
+				t.Errorf("another client: status %s, want 200", r.Status)
 			}
 		}
 		_ = large.Close()
@@ -150,14 +150,14 @@ func TestRefusedBodyEndsForOthers(t *testing.T) {
 	})
 }
 
-// A client that asks to keep its connection is told for how long, whichever code answers the request.
+// A keep-alive client is told the idle timeout, on the fast path as well.
 func TestKeepAlive(t *testing.T) {
 	_, addr := serving(t, Config{IdleTimeout: 90500 * time.Millisecond})
 	c, in := dial(t, addr)
 	for _, x := range []struct{ option, says string }{
 		{"", ""}, {"keep-alive", "timeout=90"}, {"Keep-Alive", "timeout=90"}, {"TE", ""}, {"close", ""},
 	} {
-		// the requests with b and nobody have the known head
+		// The requests with b and nobody have the cached head.
 		for _, body := range []string{"a", "b", "nobody", "long"} {
 			raw := strings.Replace(twinPost(body), "\r\n", "\r\nConnection: "+x.option+"\r\n", 1)
 			if _, err := io.WriteString(c, raw); err != nil {
@@ -165,7 +165,7 @@ func TestKeepAlive(t *testing.T) {
 			}
 			r, _ := read(t, in)
 			if r.Header.Get("Keep-Alive") != x.says || (r.Header.Get("Connection") == "keep-alive") != (x.says != "") {
-				t.Errorf("%q, %q: %s", x.option, body, r.Header)
+				t.Errorf("%q, %q: headers = %s, want Keep-Alive %q", x.option, body, r.Header, x.says)
 			}
 			if r.Close {
 				return
@@ -186,7 +186,7 @@ func TestOpenedBeforeItIsNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, err := http.ReadResponse(in, nil); err != nil || r.StatusCode != 200 {
-			t.Errorf("%v, %v", r, err)
+			t.Errorf("response = %v, %v; want 200", r, err)
 		}
 
 		_, in = dial(t, addr)
@@ -198,16 +198,16 @@ func TestOpenedBeforeItIsNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, err := http.ReadResponse(in, nil); err != nil || r.StatusCode != 408 {
-			t.Errorf("half a request: %v, %v", r, err)
+			t.Errorf("half a request: response = %v, %v; want 408", r, err)
 		}
 		if n := s.Stats().Malformed; n != 1 {
-			t.Errorf("%d malformed", n)
+			t.Errorf("Malformed = %d, want 1", n)
 		}
 	})
 }
 
-// Shutdown answers a request that has just arrived on an idle connection. This one arrived while no
-// goroutine was reading.
+// Shutdown serves a request that has just arrived on an idle connection, while no goroutine was
+// reading.
 func TestShutdownLooksOnceMore(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(twin).Handle}})
@@ -225,7 +225,7 @@ func TestShutdownLooksOnceMore(t *testing.T) {
 		}
 		b, err := io.ReadAll(here)
 		if err != nil || !strings.Contains(string(b), "1 bytes: a") || !strings.Contains(string(b), "Connection: close") {
-			t.Errorf("%q, %v", b, err)
+			t.Errorf("read %q, %v; want the response with Connection: close", b, err)
 		}
 		if err := <-gone; err != nil {
 			t.Error(err)
@@ -257,7 +257,7 @@ func TestConnectionsThatWereWaiting(t *testing.T) {
 		}
 		for _, c := range clients {
 			if b, err := io.ReadAll(c); err != nil || !strings.Contains(string(b), "1 bytes: a") {
-				t.Errorf("%q, %v", b, err)
+				t.Errorf("read %q, %v; want the response", b, err)
 			}
 		}
 	})
@@ -278,7 +278,7 @@ func TestOutOfFiles(t *testing.T) {
 			t.Error(err)
 		}
 		if b, err := io.ReadAll(here); err != nil || !strings.Contains(string(b), "1 bytes: a") {
-			t.Errorf("%q, %v", b, err)
+			t.Errorf("read %q, %v; want the response", b, err)
 		}
 		_ = here.Close()
 		if err := s.Shutdown(context.Background()); err != nil {
@@ -307,7 +307,7 @@ func (l *failing) Addr() net.Addr { return l.then.Addr() }
 
 // leftovers is a listener that still returns connections after it was closed.
 type leftovers struct {
-	asked  chan struct{} // gets an entry for each call of Accept; nil: nobody wants to know
+	asked  chan struct{} // signaled by each call of Accept, unless nil
 	closed chan struct{}
 	left   []net.Conn
 }
@@ -372,12 +372,12 @@ func TestTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		if body, err := io.ReadAll(r.Body); string(body) != "1 bytes: a" || err != nil {
-			t.Errorf("%s, %v", body, err)
+			t.Errorf("body = %s, %v; want 1 bytes: a", body, err)
 		}
 		_ = r.Body.Close()
 	}
 	if !secure || w.short == 0 {
-		t.Errorf("TLS %v, %d repeats", secure, w.short)
+		t.Errorf("TLS %v, %d requests on the fast path; want TLS and at least one", secure, w.short)
 	}
 	r, err := client.Post(url, "a/b", strings.NewReader(strings.Repeat(" ", 3<<20)))
 	if err != nil {
@@ -385,7 +385,7 @@ func TestTLS(t *testing.T) {
 	}
 	_ = r.Body.Close()
 	if r.StatusCode != 413 {
-		t.Error(r.Status)
+		t.Errorf("status = %s, want 413", r.Status)
 	}
 	// A client without TLS is told, also if it sends more than the server reads.
 	r, err = http.Post("http://"+l.Addr().String()+"/twin", "a/b", strings.NewReader(strings.Repeat(" ", 64<<10)))
@@ -394,7 +394,7 @@ func TestTLS(t *testing.T) {
 	}
 	_ = r.Body.Close()
 	if r.StatusCode != 426 {
-		t.Error(r.Status)
+		t.Errorf("status = %s, want 426", r.Status)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), sockettest.Patience)
 	defer cancel()

@@ -17,15 +17,14 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// Clients that call all the time lose no call while the server drains, whether they open a
-// connection for each call or keep one. A client that calls rarely, over a connection from before,
-// gets its answer, too.
+// Busy clients lose no request while the server drains, with or without keep-alive. A mostly idle
+// client on an older connection gets its response too.
 func TestDrainLosesNoCall(t *testing.T) {
 	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(still).Handle}})
 	seldom, served := overTCP(t, s)
 	addr := seldom.RemoteAddr().String()
 	seldomIn := bufio.NewReader(seldom)
-	// call sends one request, and reports whether the answer was the last one on its connection.
+	// call sends one request, and reports whether the response was the connection's last.
 	call := func(c net.Conn, in *bufio.Reader) (last bool) {
 		if _, err := io.WriteString(c, twinPost("abc")); err != nil {
 			t.Error(err)
@@ -33,11 +32,11 @@ func TestDrainLosesNoCall(t *testing.T) {
 		}
 		r, err := http.ReadResponse(in, nil)
 		if err != nil {
-			t.Errorf("no answer: %v", err)
+			t.Errorf("no response: %v", err)
 			return true
 		}
 		if body, err := io.ReadAll(r.Body); r.StatusCode != 200 || string(body) != "abc" {
-			t.Errorf("%d %s, %v", r.StatusCode, body, err)
+			t.Errorf("response = %d %s, %v; want 200 abc", r.StatusCode, body, err)
 		}
 		return r.Close
 	}
@@ -97,7 +96,7 @@ func TestDrainLosesNoCall(t *testing.T) {
 	}
 }
 
-// While the server drains, every answer says that it is the last one on its connection.
+// While the server drains, every response has Connection: close.
 func TestEveryAnswerOfADrainSaysClose(t *testing.T) {
 	s, l := started(t, Config{})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
@@ -108,7 +107,7 @@ func TestEveryAnswerOfADrainSaysClose(t *testing.T) {
 		strings.Replace(post(good), "\r\n", "\r\nConnection: keep-alive\r\n", 1),
 	} {
 		if r, body := say(t, l, raw); !r.Close {
-			t.Errorf("%q: %d %s %s", raw, r.StatusCode, r.Header, body)
+			t.Errorf("%q: response = %d %s %s, want Connection: close", raw, r.StatusCode, r.Header, body)
 		}
 	}
 }

@@ -23,8 +23,9 @@ import (
 //
 // Only MessagePack requests to /v1/check use this path. With one check per request on a single
 // node, it saves about 15% of the node's CPU time: 16 instead of 19 to 20 µs per check on 2 cores.
-// Batching and forwarding between nodes dilute the gain. To measure it, build a second binary in
-// which Keep returns immediately, run this command for both in turn, and compare the CPU column:
+// No gain was measurable on three nodes, where forwarding dominates. To measure it, build a second
+// binary in which Keep returns immediately, run this command for both in turn, and compare the CPU
+// column:
 //
 //	go run ./bench run -stint BINARY -servers stint -nodes 1 -workloads uniform
 //
@@ -73,7 +74,10 @@ func (c *conn) Keep(h *fasthttp.RequestHeader, d door.Direct) {
 		return
 	}
 	if k.store(h) {
-		k.door, k.second, k.keepAlive, k.guardVersion = d, 0, wantsKeepAlive(h), c.guardVersion
+		k.door = d
+		k.second = 0
+		k.keepAlive = wantsKeepAlive(h)
+		k.guardVersion = c.guardVersion
 	}
 }
 

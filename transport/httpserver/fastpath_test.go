@@ -19,10 +19,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A twin is a door that can answer a request in two ways: through fasthttp (long) or from the body
-// alone (short). The text of the body says what happens.
+// A twin is a door that serves requests both through fasthttp and on the fast path. The body
+// selects its behavior.
 type twin struct {
-	long, short int // how often each way was used
+	long, short int // requests served by each path
 	in, out     chan struct{}
 	conn        *conn
 }
@@ -76,8 +76,8 @@ func twinPost(body string) string {
 	return fmt.Sprintf("POST /twin HTTP/1.1\r\nHost: x\r\nContent-Type: a/b\r\ncontent-length:  %d\r\nAccept: */*\r\n\r\n%s", len(body), body)
 }
 
-// fasthttp reads the first request of a connection, and each later one with a new head. The answers
-// are the same either way.
+// fasthttp parses the first request of a connection, and each later one with a new head. The
+// responses are the same on both paths.
 func TestRepeats(t *testing.T) {
 	w := new(twin)
 	_, l := started(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
@@ -110,7 +110,7 @@ func TestRepeats(t *testing.T) {
 		}
 		r, body := read(t, in)
 		if body != x.answer || r.Header.Get("Content-Type") != media || r.Close || r.Header.Get("Date") == "" || r.ContentLength != int64(len(body)) {
-			t.Errorf("%d: %d %s %.100q", i, r.StatusCode, r.Header, body)
+			t.Errorf("request %d: response = %d %s %.100q, want %s %.100q", i, r.StatusCode, r.Header, body, media, x.answer)
 		}
 		if w.long != x.long || w.short != x.short {
 			t.Errorf("%d: went the long way %d times and the short one %d, want %d and %d", i, w.long, w.short, x.long, x.short)
@@ -121,7 +121,7 @@ func TestRepeats(t *testing.T) {
 	}
 }
 
-// If a client sends a new head each time, the connection stops remembering them.
+// If a client sends a new head each time, the connection stops caching them.
 func TestHeadsThatChange(t *testing.T) {
 	w := new(twin)
 	s := w.server()
@@ -135,11 +135,11 @@ func TestHeadsThatChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	if w.long != 20 || w.conn.cached.misses != maxHeadMisses || !bytes.Contains(w.conn.cached.after, []byte("a/7")) {
-		t.Errorf("answered %d, learnt %d: %q", w.long, w.conn.cached.misses, w.conn.cached.after)
+		t.Errorf("%d requests on the normal path, %d misses, cached %q; want 20, maxHeadMisses and the eighth head", w.long, w.conn.cached.misses, w.conn.cached.after)
 	}
 }
 
-// A panic while a request with the known head is answered ends only that connection.
+// A panic on the fast path closes only that connection.
 func TestPanicInARepeat(t *testing.T) {
 	w := new(twin)
 	s, l := started(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
@@ -161,16 +161,16 @@ func TestPanicInARepeat(t *testing.T) {
 		}
 	}
 	if _, err := in.ReadByte(); err != io.EOF || s.Stats().Panics != 1 || w.long != 1 {
-		t.Errorf("%v, %+v, %d the long way", err, s.Stats(), w.long)
+		t.Errorf("read: %v, Stats() = %+v, %d on the normal path; want EOF, 1 panic and 1 request", err, s.Stats(), w.long)
 	}
 }
 
-// Drain or Shutdown begins while a request with the known head is answered. The answer still goes
-// out, and says Connection: close.
+// If Drain or Shutdown starts during a request on the fast path, its response is still sent, with
+// Connection: close.
 func TestEndOfRepeats(t *testing.T) {
 	for _, x := range []struct {
 		drain  bool
-		before int // requests before; from repeatsFirst on, all are answered within one read
+		before int // earlier requests; from readsBeforePolling on, readEach serves them
 	}{{false, 1}, {true, 1}, {false, 3 * readsBeforePolling}, {true, 3 * readsBeforePolling}} {
 		drain := x.drain
 		w := &twin{in: make(chan struct{}, 1), out: make(chan struct{})}
@@ -195,7 +195,7 @@ func TestEndOfRepeats(t *testing.T) {
 			sockettest.Until(t, s.draining.Load)
 			w.out <- struct{}{}
 			if r, body := read(t, in); body != "4 bytes: wait" || !r.Close {
-				t.Errorf("%q, close %v", body, r.Close)
+				t.Errorf("body %q, close %v; want the response with Connection: close", body, r.Close)
 			}
 			enough()
 		} else {
@@ -203,7 +203,7 @@ func TestEndOfRepeats(t *testing.T) {
 			sockettest.Until(t, func() bool { return w.conn.closing.Load() })
 			w.out <- struct{}{}
 			if r, body := read(t, in); body != "4 bytes: wait" || !r.Close {
-				t.Errorf("%q, close %v", body, r.Close)
+				t.Errorf("body %q, close %v; want the response with Connection: close", body, r.Close)
 			}
 		}
 		if _, err := in.ReadByte(); err != io.EOF {
@@ -224,7 +224,7 @@ func TestEndOfRepeats(t *testing.T) {
 
 var dates = regexp.MustCompile("\r\nDate: [^\r]*")
 
-// talk lets a server read the chunks one by one, and returns its answers without their dates.
+// serveChunks feeds the chunks to a server one by one, and returns its responses without their dates.
 func talk(t testing.TB, repeats bool, chunks ...string) (string, *twin) {
 	w := new(twin)
 	s := w.server()
@@ -255,7 +255,7 @@ func (c *spoken) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// For any requests, the answers of the short way are the same as those of the long way.
+// For any input, the fast path and the normal path write the same responses.
 func FuzzRepeats(f *testing.F) {
 	good := twinPost("abc")
 	f.Add(good, good, 0)
@@ -315,7 +315,7 @@ func TestServingAllocatesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n, err := c.Read(answer); err != nil || n == 0 {
-				t.Fatal(n, err)
+				t.Fatalf("Read() = %d, %v; want a response", n, err)
 			}
 		}
 		for range 100 {

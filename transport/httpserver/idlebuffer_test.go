@@ -9,7 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// An idle connection keeps no memory of the large requests and answers that it has had.
+// An idle connection does not keep the buffers of earlier large requests and responses.
 func TestIdleConnectionsKeepNoBodies(t *testing.T) {
 	long := strings.Repeat("a", 1<<20-100)
 	_, addr := serving(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString(long) }}})
@@ -27,7 +27,7 @@ func TestIdleConnectionsKeepNoBodies(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, body := read(t, in); body != long {
-			t.Fatalf("%d bytes came back", len(body))
+			t.Fatalf("echoed %d bytes, want %d", len(body), len(long))
 		}
 	}
 	if kept := heap() - before; kept > 5<<20 {

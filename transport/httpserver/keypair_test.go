@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Files in another form than PEM are refused with the command that turns them into it.
+// A file that is not plain PEM is rejected with the command that converts it.
 func TestKeyPair(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

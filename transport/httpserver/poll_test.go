@@ -15,8 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// These tests are about requests with the known head that are answered within one read
-// (socket.ReadEach).
+// These tests cover fast path requests that are served inside socket.ReadEach.
 
 // overTCP lets the server serve one connection: over TCP, unless the test is simulated. The result
 // of Serve comes through served.
@@ -50,8 +49,8 @@ func shut(t *testing.T, s *Server, served chan error) {
 	}
 }
 
-// A client that does not wait for answers gets all of them, in order. Some requests go through
-// fasthttp, and sometimes more requests arrive than one read can hold.
+// A pipelining client gets all responses in order. Some requests go through fasthttp, and sometimes
+// more arrive than one read can hold.
 func TestRequestsInARow(t *testing.T) {
 	for seed := range uint64(10) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -111,11 +110,11 @@ func TestHalfClosed(t *testing.T) {
 			_ = c.CloseWrite()
 			for range left {
 				if _, body := read(t, in); body != "1 bytes: a" {
-					t.Fatal(body)
+					t.Fatalf("body = %q, want 1 bytes: a", body)
 				}
 			}
 			if _, err := in.ReadByte(); err != io.EOF {
-				t.Errorf("%d requests, together %v: %v", n, together, err)
+				t.Errorf("%d requests, pipelined %v: read error %v, want EOF", n, together, err)
 			}
 		}
 	}
@@ -154,7 +153,7 @@ func TestBusyForLong(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, body := read(t, in); body != "1 bytes: a" {
-				t.Fatal(body)
+				t.Fatalf("body = %q, want 1 bytes: a", body)
 			}
 		}
 	})

@@ -70,7 +70,7 @@ func started(t *testing.T, c Config) (*Server, *fasthttputil.InmemoryListener) {
 	return s, l
 }
 
-// say sends raw bytes on a new connection and reads one answer.
+// sendRaw writes raw bytes on a new connection and reads one response.
 func say(t *testing.T, l *fasthttputil.InmemoryListener, raw string) (*http.Response, string) {
 	t.Helper()
 	c, err := l.Dial()
@@ -86,7 +86,7 @@ func read(t *testing.T, br *bufio.Reader) (*http.Response, string) {
 	t.Helper()
 	r, err := http.ReadResponse(br, nil)
 	if err != nil {
-		t.Fatalf("no answer: %v", err)
+		t.Fatalf("no response: %v", err)
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -102,7 +102,7 @@ func problem(t *testing.T, r *http.Response, body string, status int, says strin
 		Detail string
 	}
 	if err := json.Unmarshal([]byte(body), &p); err != nil {
-		t.Fatalf("%d %s: %v", r.StatusCode, body, err)
+		t.Fatalf("response %d %s is not a problem: %v", r.StatusCode, body, err)
 	}
 	if r.StatusCode != status || p.Status != status || r.Header.Get("Content-Type") != "application/problem+json" || !strings.Contains(p.Detail, says) {
 		t.Errorf("got %d %s %s\nwant %d, %q", r.StatusCode, r.Header.Get("Content-Type"), body, status, says)
@@ -121,10 +121,10 @@ func TestServed(t *testing.T) {
 	_, l := started(t, Config{})
 	r, body := say(t, l, post(good))
 	if r.StatusCode != 200 || body != answer || r.Header.Get("Content-Type") != "application/json" {
-		t.Errorf("%d %s %s", r.StatusCode, r.Header, body)
+		t.Errorf("response = %d %s %s, want 200 with the JSON %s", r.StatusCode, r.Header, body, answer)
 	}
 	if _, there := r.Header["Server"]; there {
-		t.Errorf("tells its server: %s", r.Header)
+		t.Errorf("headers = %s, want no Server header", r.Header)
 	}
 
 	// A connection carries many requests, one after the other or together. A bad check does not end it.
@@ -146,20 +146,20 @@ func TestServed(t *testing.T) {
 		_, _ = io.WriteString(c, fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", len(good)))
 	}()
 	if line, err := br.ReadString('\n'); err != nil || !strings.HasPrefix(line, "HTTP/1.1 100") {
-		t.Fatalf("%q, %v", line, err)
+		t.Fatalf("read %q, %v; want 100 Continue", line, err)
 	}
 	if _, err := br.ReadString('\n'); err != nil {
 		t.Fatal(err)
 	}
 	go func() { _, _ = io.WriteString(c, good) }()
 	if r, body := read(t, br); r.StatusCode != 200 || body != answer {
-		t.Errorf("%d %s", r.StatusCode, body)
+		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 	}
 
 	// Clients that do not know the length of their body send it in chunks.
 	chunked := fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n", 10, good[:10], len(good)-10, good[10:])
 	if r, body := say(t, l, chunked); r.StatusCode != 200 || body != answer {
-		t.Errorf("%d %s", r.StatusCode, body)
+		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestRefused(t *testing.T) {
 	r, body = say(t, l, "GET /v1/check HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 405, "send POST")
 	if r.Header.Get("Allow") != "POST" {
-		t.Errorf("Allow: %q", r.Header.Get("Allow"))
+		t.Errorf("Allow = %q, want POST", r.Header.Get("Allow"))
 	}
 
 	// Bodies that are too large, with and without a declared length, and the largest one that is
@@ -189,7 +189,7 @@ func TestRefused(t *testing.T) {
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
 	r, body = say(t, l, post(good+strings.Repeat(" ", 1<<20-len(good))))
 	if r.StatusCode != 200 {
-		t.Errorf("1 MiB: %d %s", r.StatusCode, body)
+		t.Errorf("1 MiB: response = %d %s, want 200", r.StatusCode, body)
 	}
 
 	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", MaxHeader)+"\r\n\r\n")
@@ -205,16 +205,14 @@ func TestRefused(t *testing.T) {
 	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n")
 	problem(t, r, body, 400, "not an HTTP request")
 	if st := s.Stats(); st.NotFound != 2 || st.Malformed != 7 || st.Panics != 0 {
-		t.Errorf("counted %+v", st)
+		t.Errorf("Stats() = %+v, want 2 not found, 7 malformed and no panic", st)
 	}
 	if r, _ := say(t, l, post(good)); r.StatusCode != 200 {
-		t.Errorf("after all that: %d", r.StatusCode)
+		t.Errorf("a valid request afterwards: status %d, want 200", r.StatusCode)
 	}
 }
 
-// A client that does not finish its request is cut off after ReadTimeout. The deadline is set once,
-// when a request may begin, so single bytes now and then do not extend it. A guard sees only
-// headers. So a request that may not come in is refused before its large body has arrived.
+// A guard sees only headers, so an unauthorized request is rejected before its large body has arrived.
 func TestGuard(t *testing.T) {
 	_, l := started(t, Config{Guard: func(path []byte, h *fasthttp.RequestHeader) *transport.Problem {
 		if string(path) == "/v1/check" && string(h.Peek("X")) != "good" {
@@ -231,7 +229,7 @@ func TestGuard(t *testing.T) {
 		r, body := say(t, l, c.request)
 		problem(t, r, body, 401, "who are you?")
 		if r.Header.Get("WWW-Authenticate") != "Bearer" {
-			t.Errorf("%s: %s", c.what, r.Header)
+			t.Errorf("%s: headers = %s, want WWW-Authenticate: Bearer", c.what, r.Header)
 		}
 	}
 	if r, body := say(t, l, strings.Replace(post(good), "Host", "X: good\r\nHost", 1)); r.StatusCode != 200 {
@@ -257,10 +255,12 @@ func TestLogHasNoSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if log := lines.String(); strings.Count(log, "error when reading request headers") != 4 || strings.Contains(log, "s3cret") {
-		t.Errorf("the log has\n%s", log)
+		t.Errorf("want 4 header errors without the secret; the log has\n%s", log)
 	}
 }
 
+// A client that does not finish its request is disconnected after ReadTimeout. The deadline is set
+// once per request, so trickling bytes does not extend it.
 func TestSlow(t *testing.T) {
 	_, l := started(t, Config{ReadTimeout: 30 * time.Millisecond})
 	for _, part := range []string{
@@ -287,13 +287,13 @@ func TestBodyMemory(t *testing.T) {
 	r, body := say(t, l, big)
 	problem(t, r, body, 503, "too many concurrent large requests")
 	if r.Header.Get("Retry-After") != "1" {
-		t.Errorf("%s", r.Header)
+		t.Errorf("headers = %s, want Retry-After: 1", r.Header)
 	}
 	r, body = say(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
 	problem(t, r, body, 503, "too many concurrent large requests")
 	for _, small := range []string{post(good), chunked + fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good)} {
 		if r, body := say(t, l, small); r.StatusCode != 200 || body != answer {
-			t.Errorf("%d %s", r.StatusCode, body)
+			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 		}
 	}
 	s.config.Bodies.Give(2 << 20)
@@ -318,7 +318,7 @@ func TestBodyMemory(t *testing.T) {
 	sockettest.Until(t, func() bool { return claimed(s) == 0 })
 	for range 5 {
 		if r, body := say(t, l, big); r.StatusCode != 200 || body != answer {
-			t.Errorf("%d %s", r.StatusCode, body)
+			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 		}
 		sockettest.Until(t, func() bool { return claimed(s) == 0 })
 	}
@@ -348,14 +348,14 @@ func TestPanic(t *testing.T) {
 	r, body := say(t, l, "GET /bug HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 500, "internal error")
 	if r, body := say(t, l, "GET /fine HTTP/1.1\r\nHost: x\r\n\r\n"); r.StatusCode != 200 || body != "fine" {
-		t.Errorf("%d %s", r.StatusCode, body)
+		t.Errorf("response = %d %s, want 200 fine", r.StatusCode, body)
 	}
 	if s.Stats().Panics != 1 {
-		t.Errorf("counted %+v", s.Stats())
+		t.Errorf("Stats() = %+v, want 1 panic", s.Stats())
 	}
 }
 
-// Shutdown finishes the requests that are being answered, and closes idle connections.
+// Shutdown finishes the requests in flight, and closes idle connections.
 func TestShutdown(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		in, out := make(chan struct{}), make(chan struct{})
@@ -384,11 +384,11 @@ func TestShutdown(t *testing.T) {
 		short, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		defer cancel()
 		if err := s.Shutdown(short); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("left without waiting: %v", err)
+			t.Errorf("Shutdown() = %v, want context.DeadlineExceeded", err)
 		}
 		close(out)
 		if r, body := read(t, busyReader); r.StatusCode != 200 || body != "done" {
-			t.Errorf("%d %s", r.StatusCode, body)
+			t.Errorf("response = %d %s, want 200 done", r.StatusCode, body)
 		}
 		long, cancel2 := context.WithTimeout(context.Background(), sockettest.Patience)
 		defer cancel2()
@@ -402,12 +402,12 @@ func TestShutdown(t *testing.T) {
 			t.Errorf("the idle connection is open: %v", err)
 		}
 		if _, err := sockettest.Dialer(t)(t.Context(), "tcp", l.Addr().String()); err == nil {
-			t.Error("takes connections")
+			t.Error("a dial after Shutdown succeeded, want an error")
 		}
 	})
 }
 
-// Any bytes lead to an answer or to a closed connection, and the server goes on.
+// Any input leads to a response or a closed connection, and the server keeps running.
 func FuzzServer(f *testing.F) {
 	f.Add([]byte(post(good)))
 	f.Add([]byte("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"che\r\n"))
@@ -418,10 +418,10 @@ func FuzzServer(f *testing.F) {
 		c := &said{in: bytes.NewReader(raw)}
 		_ = s.fast.ServeConn(s.conn(c))
 		if s.Stats().Panics > 0 {
-			t.Fatal("a panic")
+			t.Fatal("the server recovered from a panic")
 		}
 		if out := c.out.Bytes(); len(out) > 0 && !bytes.HasPrefix(out, []byte("HTTP/1.1 ")) {
-			t.Fatalf("answered %q", out)
+			t.Fatalf("the server wrote %q, want an HTTP response", out)
 		}
 	})
 }

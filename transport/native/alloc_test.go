@@ -17,7 +17,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 	for _, body := range []string{one, hundred, toMsgpack(t, one), toMsgpack(t, hundred)} {
 		// Half an allocation allows for the garbage collector, which may empty the pool in between.
 		if n := testing.AllocsPerRun(200, warm(d, body)); n >= 0.5 {
-			t.Errorf("%.60q…: %v allocations", body, n)
+			t.Errorf("%.60q…: %v allocations, want 0", body, n)
 		}
 	}
 }
@@ -30,10 +30,10 @@ func TestAnswerAllocatesNothing(t *testing.T) {
 		raw, receivedAt := []byte(body), time.Now()
 		if n := testing.AllocsPerRun(200, func() {
 			if _, status := d.Answer(out, raw, receivedAt); status != 200 {
-				t.Fatal(status)
+				t.Fatalf("Answer() = status %d, want 200", status)
 			}
 		}); n >= 0.5 {
-			t.Errorf("%d checks: %v allocations", checks, n)
+			t.Errorf("%d checks: %v allocations, want 0", checks, n)
 		}
 	}
 }

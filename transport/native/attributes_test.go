@@ -57,7 +57,7 @@ func TestAttributesGolden(t *testing.T) {
 	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.1","token":"t"},"hits":2}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":5,"remaining":2,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":3,"shadow":["watch"]}]}`)
 
-	// The answer that the policy would send, allowed and denied.
+	// The policy's HTTP response, allowed and denied.
 	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"policy":"shop","render":true},{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"hits":5,"render":true}]}`, 200,
 		`{"decisions":[`+
 			`{"allowed":true,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":1,"status":200,"headers":{"X-Limit":"5","X-Left":"4"}},`+
@@ -85,7 +85,7 @@ func TestAttributesSecretAndLower(t *testing.T) {
 	post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"bob@example.com"}}]}`)
 	a, b := asked(t, c, 0), asked(t, c, 1)
 	if len(a) != 2 || len(b) != 2 || string(a[1].Key) != string(b[1].Key) || !strings.Contains(string(a[1].Key), "bob@example.com") {
-		t.Errorf("keys %s and %s", a[len(a)-1].Key, b[len(b)-1].Key)
+		t.Errorf("keys are %s and %s, want both with bob@example.com", a[len(a)-1].Key, b[len(b)-1].Key)
 	}
 }
 
@@ -99,17 +99,17 @@ func TestPick(t *testing.T) {
 	d = New(Config{Checker: doortest.New(), Policies: set(one)})
 	refused(t, d, asset(`,"policy":"bar"`), 400, 0, `unknown policy "bar"; loaded: shop`)
 	if r := post(t, d, asset("")); r.StatusCode() != 200 {
-		t.Errorf("%s", r.Body())
+		t.Errorf("response = %s, want status 200", r.Body())
 	}
 	d = New(Config{Checker: doortest.New(), Policies: set(one, two)})
 	refused(t, d, asset(""), 400, 0, "several policies are loaded; set policy to one of: shop, bar")
 	if r := post(t, d, asset(`,"policy":"bar"`)); r.StatusCode() != 200 {
-		t.Errorf("%s", r.Body())
+		t.Errorf("response = %s, want status 200", r.Body())
 	}
 }
 
-// If the cluster has a policy that this node lacks, failure_mode answers the checks that need it.
-// The others are decided.
+// If the cluster has a policy that this node lacks, failure_mode applies to the checks that need
+// it. The others are decided.
 func TestMissingPolicy(t *testing.T) {
 	missing := func(name string) bool { return name == "" || name == "bar" }
 	needs := func(name string) string {
@@ -125,10 +125,10 @@ func TestMissingPolicy(t *testing.T) {
 		answered(t, d, request(x.check), 200, `{"decisions":[`+unavailable+`]}`)
 		r := post(t, d, request(x.check, `{"key":"k","limits":["1/1m"]}`, x.check))
 		if want := `{"decisions":[` + unavailable + `,{"allowed":true,"limit":1,`; !strings.HasPrefix(string(r.Body()), want) || !strings.HasSuffix(string(r.Body()), unavailable+`]}`) {
-			t.Errorf("%s", r.Body())
+			t.Errorf("response = %s, want only the middle check decided", r.Body())
 		}
 		if s := d.Stats(); s.Missing != 3 || s.Unplanned != 3 || s.Via[transport.ViaUnavailable] != 3 || s.Allowed != 4 || s.Bad != 0 {
-			t.Errorf("counted %+v", s)
+			t.Errorf("Stats() = %+v, want 3 missing, unplanned and unavailable, and 4 allowed", s)
 		}
 
 		d = New(Config{Checker: doortest.New(), Policies: set(x.loaded...), FailureMode: transport.Deny})
@@ -154,7 +154,7 @@ func TestAttributesAllOrNothing(t *testing.T) {
 		refused(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"`+ip+`"}}]}`, 400, 0, "a list of addresses; send only the caller's address")
 	}
 	if len(c.Batches) != 0 {
-		t.Errorf("asked for %v", c.Batches)
+		t.Errorf("the Checker got %v, want nothing", c.Batches)
 	}
 }
 
@@ -168,28 +168,28 @@ func asset(token string) string {
 
 func request(items ...string) string { return `{"checks":[` + strings.Join(items, ",") + `]}` }
 
-// If one key denies, the hits of the other key go back to the slot that they came from. The whole
-// request needs one batch for that.
+// If one key denies, the other key's hits are refunded to their original slot. All refunds of a
+// request go in one batch.
 func TestGivenBack(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, request(login("t0", "e"), login("t1", "e"), login("t2", "f")))
 	c.Batches = nil
-	// Only e has no room left. The three items share no keys.
+	// Only e is exhausted. The three items share no keys.
 	r := post(t, d, request(login("t3", "e"), login("t4", "f"), login("t5", "g")))
 	if want := `{"decisions":[{"allowed":false,"limit":2,"remaining":0,"reset_ms":59000,"retry_ms":59000,"by":"2/1h","via":"holder","rule":"login","current":2},{"allowed":true,`; !strings.HasPrefix(string(r.Body()), want) {
 		t.Errorf("got  %s\nwant %s…", r.Body(), want)
 	}
 	if len(c.Batches) != 2 || len(c.Batches[0]) != 6 || len(c.Batches[1]) != 1 {
-		t.Fatalf("asked for %v", c.Batches)
+		t.Fatalf("the Checker got %v, want batches of 6 checks and 1", c.Batches)
 	}
 	took, back := c.Batches[0][0], c.Batches[1][0]
 	if string(back.Key) != string(took.Key) || back.Hits != -1 || back.Receipt != 0xbeef {
-		t.Errorf("took %+v\ngave back %+v", took, back)
+		t.Errorf("spent %+v\nrefunded %+v\nwant 1 hit on the same key, with the receipt", took, back)
 	}
 	for at, n := range c.Spent {
 		if at.Key == string(took.Key) && n != 0 {
-			t.Errorf("%s still has %d", at.Key, n)
+			t.Errorf("%s has %d hits spent, want 0", at.Key, n)
 		}
 	}
 }
@@ -203,12 +203,11 @@ func TestRounds(t *testing.T) {
 		t.Fatalf("two items on one e-mail took %d batches", len(c.Batches))
 	}
 	c.Batches = nil
-	// e denies four logins of t, and t gets its hits back. So all five hits of t are left for the
-	// assets.
+	// e denies four logins of t, which are refunded. So all five hits of t are left for the assets.
 	post(t, d, request(login("t", "e"), login("t", "e"), login("t", "e"), login("t", "e")))
 	r := post(t, d, request(login("t", "e"), asset("t"), asset("t"), asset("t"), asset("t"), asset("t"), asset("t")))
 	if n := strings.Count(string(r.Body()), `"allowed":true`); n != 5 {
-		t.Errorf("%d assets allowed, not 5: %s", n, r.Body())
+		t.Errorf("%d assets allowed, want 5: %s", n, r.Body())
 	}
 }
 
@@ -265,18 +264,18 @@ func TestAttributesUndecided(t *testing.T) {
 	d := New(Config{Checker: c, Policies: set(p)})
 	c.Answer = func(k *transport.Check, d *transport.Decision) {
 		if k.Unavailable != transport.Deny {
-			t.Errorf("check %s has mode %v", k.Key, k.Unavailable)
+			t.Errorf("check %s has failure mode %v, want deny", k.Key, k.Unavailable)
 		}
 		doortest.Nobody(k.Unavailable.Allows())(k, d)
 	}
 	r := post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"e"},"render":true}]}`)
 	if want := `{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{`; r.StatusCode() != 503 || !strings.HasPrefix(string(r.Body()), want) || !strings.Contains(string(r.Body()), `"Retry-After":"1"`) {
-		t.Errorf("%d %s", r.StatusCode(), r.Body())
+		t.Errorf("response = %d %s, want a rendered 503 with Retry-After", r.StatusCode(), r.Body())
 	}
 }
 
-// If a policy cannot be applied in full, failure_mode answers. If it allows, the keys in the plan
-// still count.
+// If a policy cannot be applied in full, failure_mode applies. If it fails open, the keys in the
+// plan still count.
 func TestUnplanned(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("name: many\nattributes:\n")
@@ -293,20 +292,20 @@ func TestUnplanned(t *testing.T) {
 	d := New(Config{Checker: c, Policies: set(p), FailureMode: transport.Deny})
 	answered(t, d, body, 503, `{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{"Retry-After":"1"}}]}`)
 	if len(c.Batches) != 0 {
-		t.Error("asked")
+		t.Error("the Checker was called, want no checks")
 	}
 	d = New(Config{Checker: c, Policies: set(p)})
-	for _, want := range []string{`"allowed":true`, `"allowed":false`} { // r0 has room for one
+	for _, want := range []string{`"allowed":true`, `"allowed":false`} { // r0 allows one
 		if r := post(t, d, body); !strings.Contains(string(r.Body()), want) {
-			t.Errorf("%s", r.Body())
+			t.Errorf("response = %s, want %s", r.Body(), want)
 		}
 	}
 	if n := d.Stats().Unplanned; n != 2 {
-		t.Errorf("counted %d", n)
+		t.Errorf("Unplanned = %d, want 2", n)
 	}
 }
 
-// Policies change while requests are under way, and each request uses only one set of them.
+// Policies change while requests are in flight, and each request uses only one version of them.
 func TestPoliciesSwapped(t *testing.T) {
 	one, two := doortest.Policy(t, shop), doortest.Policy(t, strings.Replace(shop, "5/1m", "500/1m", 1))
 	var now atomic.Pointer[policy.Policy]
@@ -321,7 +320,7 @@ func TestPoliciesSwapped(t *testing.T) {
 				r := post(t, d, request(asset(fmt.Sprint(g, i)), login(fmt.Sprint(g, i), fmt.Sprint(g, i))))
 				var got struct{ Decisions []struct{ Allowed bool } }
 				if err := json.Unmarshal(r.Body(), &got); err != nil || len(got.Decisions) != 2 || !got.Decisions[0].Allowed || !got.Decisions[1].Allowed {
-					t.Errorf("%d %s", r.StatusCode(), r.Body())
+					t.Errorf("response = %d %s, want two allowed decisions", r.StatusCode(), r.Body())
 					return
 				}
 				now.Store([]*policy.Policy{one, two}[i%2])
@@ -331,7 +330,7 @@ func TestPoliciesSwapped(t *testing.T) {
 	wg.Wait()
 }
 
-// What a caller has sent need not be text. It does not spoil the request, and counts as it does at
+// Attribute values need not be UTF-8. They do not invalidate the request, and count as they do at
 // the doors for proxies.
 func TestAttributesThatAreNotText(t *testing.T) {
 	p := doortest.Policy(t, "name: p\nattributes: { user: { header: X-User } }\nrules: { each: { key: [user], limits: 9/1m }, all: { match: OPTIONS /, key: [user], limits: 5/1m } }\n")
@@ -339,18 +338,18 @@ func TestAttributesThatAreNotText(t *testing.T) {
 	d := New(Config{Checker: c, Policies: set(p)})
 	for _, user := range []string{"ann\xff", `ann\udcff`} {
 		if r := post(t, d, `{"checks":[{"attributes":{"path":"/x","user":"`+user+`"}},{"attributes":{"path":"*","method":"OPTIONS","user":"bob"}}]}`); r.StatusCode() != 200 {
-			t.Errorf("%q: %s", user, r.Body())
+			t.Errorf("%q: response = %s, want status 200", user, r.Body())
 		}
 		if got := c.Batches[len(c.Batches)-1]; string(got[0].Key) != `user="ann\xff"` || len(got[1].Limits) != 2 {
-			t.Errorf("%q is counted by %s", user, got[0].Key)
+			t.Errorf("%q has the key %s, want the invalid byte escaped", user, got[0].Key)
 		}
 	}
 	if r := post(t, d, `{"checks":[{"attributes":{"path":"/x","user":"\ud834"}}]}`); r.StatusCode() != 200 {
-		t.Errorf("half of a pair: %s", r.Body())
+		t.Errorf("unpaired surrogate: response = %s, want status 200", r.Body())
 	}
 }
 
-// A look says whether the whole request would pass, and spends nothing.
+// A peek reports whether the whole request would be allowed, and spends nothing.
 func TestLookAtACost(t *testing.T) {
 	p := doortest.Policy(t, "name: p\nkey: [ip]\nrules: { old: { match: /old, limits: blocked }, big: { match: /big, limits: 5/1m, cost: 3 } }\n")
 	d := New(Config{Checker: testnode.New(), Policies: set(p)})
@@ -368,7 +367,7 @@ func TestLookAtACost(t *testing.T) {
 	}
 }
 
-// A program that forgets the address, or misspells it, would walk round the limit unseen.
+// A program that omits or misspells the address would otherwise bypass the limit unnoticed.
 func TestAnUncountedCheckShowsInTheLog(t *testing.T) {
 	for attributes, said := range map[string]bool{
 		`"method":"GET","path":"/x","ip":"192.0.2.1"`: false, `"method":"GET","path":"/x","IP":"192.0.2.1"`: true, `"method":"GET","url":"/x","ip":"192.0.2.1"`: true,
@@ -379,7 +378,7 @@ func TestAnUncountedCheckShowsInTheLog(t *testing.T) {
 			post(t, d, `{"checks":[{"attributes":{`+attributes+`}}]}`)
 		}
 		if n := strings.Count(log.String(), "check with incomplete attributes"); n > 1 || (n == 1) != said {
-			t.Errorf("%s: %q", attributes, log.String())
+			t.Errorf("%s: log = %q, want one warning: %v", attributes, log.String(), said)
 		}
 	}
 }

@@ -31,6 +31,6 @@ rules:
 		spent += n
 	}
 	if spent != 3+50 {
-		t.Errorf("%d hits are spent: %v", spent, c.Spent)
+		t.Errorf("%d hits spent, want 53: %v", spent, c.Spent)
 	}
 }

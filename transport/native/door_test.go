@@ -22,14 +22,14 @@ func TestOneBatch(t *testing.T) {
 		checks = append(checks, fmt.Sprintf(`{"key":"k%d","limits":["%d/1m"],"hits":%d}`, i%7, 1+i%5, i%3))
 	}
 	if r := post(t, d, `{"checks":[`+strings.Join(checks, ",")+`]}`); r.StatusCode() != 200 {
-		t.Fatalf("%d %s", r.StatusCode(), r.Body())
+		t.Fatalf("response = %d %s, want 200", r.StatusCode(), r.Body())
 	}
 	if len(c.Batches) != 1 {
-		t.Fatalf("%d batches", len(c.Batches))
+		t.Fatalf("%d batches, want 1", len(c.Batches))
 	}
 	for i, k := range asked(t, c, 0) {
 		if string(k.Key) != fmt.Sprintf("k%d", i%7) || k.Hits != int64(i%3) || k.Limits[0].Text != fmt.Sprintf("%d/1m", 1+i%5) {
-			t.Errorf("check %d is %+v", i, k)
+			t.Errorf("check %d = %+v, want the key, hits and limit that were sent", i, k)
 		}
 		if err := k.Valid(); err != nil {
 			t.Error(err)
@@ -65,7 +65,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// Many callers at the same time, each with its own bodies, never get each other's answers.
+// Concurrent callers never get each other's responses.
 func TestConcurrent(t *testing.T) {
 	c := doortest.New()
 	c.Forget = true
@@ -79,15 +79,15 @@ func TestConcurrent(t *testing.T) {
 				want := fmt.Sprintf(`{"decisions":[{"allowed":true,"limit":%d,"remaining":%d,`, 1000+g, 1000+g-i-1)
 				if g%2 == 0 {
 					if r := post(t, d, text); r.StatusCode() != 200 || !strings.HasPrefix(string(r.Body()), want) {
-						t.Errorf("%s: %d %s", text, r.StatusCode(), r.Body())
+						t.Errorf("%s: response = %d %s, want 200 %s…", text, r.StatusCode(), r.Body(), want)
 						return
 					}
 				} else if r := post(t, d, toMsgpack(t, text)); r.StatusCode() != 200 || string(r.Header.ContentType()) != "application/msgpack" {
-					t.Errorf("%s: %d %s", text, r.StatusCode(), r.Body())
+					t.Errorf("%s: response = %d %s, want 200 in MessagePack", text, r.StatusCode(), r.Body())
 					return
 				}
 				if r := post(t, d, bad); r.StatusCode() != 400 {
-					t.Errorf("%s: %d", bad, r.StatusCode())
+					t.Errorf("%s: status %d, want 400", bad, r.StatusCode())
 					return
 				}
 			}
@@ -96,7 +96,7 @@ func TestConcurrent(t *testing.T) {
 	wg.Wait()
 }
 
-// still allows every check without a look at it, and allocates nothing.
+// allowAll allows every check without inspecting it, and does not allocate.
 type still struct{}
 
 func (still) Check(r *transport.Request) {
@@ -133,7 +133,7 @@ func warm(d *Door, body string) func() {
 	return call
 }
 
-// Answer gives the same answer to a request in MessagePack as Handle. If it cannot answer, it
+// Answer returns the same response to a MessagePack request as Handle. If it declines a request, it
 // leaves the body unchanged.
 func TestAnswer(t *testing.T) {
 	c := doortest.New()
@@ -156,17 +156,17 @@ func TestAnswer(t *testing.T) {
 		t.Errorf("became %q with the next request", answer)
 	}
 	if s := d.Stats(); s.OK != 2 || s.Unavailable != 3 || s.Checks != 9 {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want 2 OK, 3 unavailable and 9 checks", s)
 	}
 	asked := len(c.Batches)
 	for _, body := range []string{"", "{", `{"checks":[` + good + `]}`, two[:len(two)-1], "\x80", "\x81\xa6checks\x90", strings.Repeat("\x00", 100)} {
 		b := []byte(body)
 		if answer, status := d.Answer([]byte("before"), b, time.Now()); status != 0 || string(answer) != "before" || string(b) != body {
-			t.Errorf("%q: %d %q", body, status, answer)
+			t.Errorf("Answer(%q) = %d %q, want status 0 and both buffers unchanged", body, status, answer)
 		}
 	}
 	if s := d.Stats(); s.Bad != 0 || len(c.Batches) != asked {
-		t.Errorf("%d were decided, counted %+v", len(c.Batches)-asked, s)
+		t.Errorf("%d batches decided, Stats() = %+v; want none decided and none bad", len(c.Batches)-asked, s)
 	}
 }
 

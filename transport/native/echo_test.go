@@ -103,7 +103,7 @@ func benchmarkServer(b *testing.B, serve func(net.Listener) error, shutdown func
 					b.Fatal(err)
 				}
 			}
-			// All answers to the same request have the same length, which the first one shows.
+			// All responses to the same request have the length of the first.
 			ask(0)
 			length := 0
 			for err == nil {
@@ -143,7 +143,8 @@ func (l *oneListener) Accept() (net.Conn, error) {
 func (l *oneListener) Close() error   { close(l.closed); return nil }
 func (l *oneListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// An endless is a connection that sends the same request so many times, and reads the answers.
+// An endless is a connection that repeats one request a fixed number of times, and discards the
+// responses.
 type endless struct {
 	request []byte
 	at      int // in the request

@@ -18,16 +18,16 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
 
-// asked returns the checks of batch i.
+// batchAt returns the checks of batch i.
 func asked(t testing.TB, c *doortest.Counter, i int) []transport.Check {
 	t.Helper()
 	if i >= len(c.Batches) {
-		t.Fatalf("asked %d times, not %d", len(c.Batches), i+1)
+		t.Fatalf("%d batches, want at least %d", len(c.Batches), i+1)
 	}
 	return c.Batches[i]
 }
 
-// post sends a body to the door and returns the answer.
+// post sends a body to the door and returns the response.
 func post(t testing.TB, d *Door, body string) *fasthttp.Response {
 	t.Helper()
 	var ctx fasthttp.RequestCtx
@@ -39,7 +39,7 @@ func post(t testing.TB, d *Door, body string) *fasthttp.Response {
 	return &ctx.Response
 }
 
-// answered sends a body, and expects this status, content type and answer.
+// expectResponse sends a body, and checks the response's status, content type and body.
 func answered(t testing.TB, d *Door, body string, status int, want string) {
 	t.Helper()
 	r := post(t, d, body)

@@ -18,7 +18,7 @@ func refused(t testing.TB, d *Door, body string, status, check int, says string)
 	r := post(t, d, body)
 	show := body[:min(len(body), 200)]
 	if r.StatusCode() != status || string(r.Header.ContentType()) != "application/problem+json" {
-		t.Errorf("%q: answered %d %s %s", show, r.StatusCode(), r.Header.ContentType(), r.Body())
+		t.Errorf("%q: response = %d %s %s, want a problem with the expected status", show, r.StatusCode(), r.Header.ContentType(), r.Body())
 		return
 	}
 	p := struct {
@@ -37,7 +37,7 @@ func refused(t testing.TB, d *Door, body string, status, check int, says string)
 		t.Errorf("%q: %s\nwant check %d, %q", show, r.Body(), check, says)
 	}
 	if len(p.Detail) > 1000 {
-		t.Errorf("%q: a problem of %d bytes", show, len(p.Detail))
+		t.Errorf("%q: the problem's detail has %d bytes, want at most 1000", show, len(p.Detail))
 	}
 }
 
@@ -107,7 +107,7 @@ func TestRefused(t *testing.T) {
 		t.Errorf("%d bad requests were decided", len(c.Batches))
 	}
 	if s := d.Stats(); s.Bad == 0 || s.OK+s.Unavailable+s.TooLarge+s.Checks != 0 {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want only bad requests", s)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestRefusedJSON(t *testing.T) {
 	}
 	for _, deep := range []string{strings.Repeat(`{"checks":[`, 90000), `{"checks":` + strings.Repeat(`[`, 1<<20-20)} {
 		if r := post(t, d, deep); r.StatusCode() != 400 {
-			t.Errorf("deep nesting: %d", r.StatusCode())
+			t.Errorf("deep nesting: status %d, want 400", r.StatusCode())
 		}
 	}
 	if len(c.Batches) > 0 {
@@ -244,15 +244,15 @@ func TestTooLarge(t *testing.T) {
 	refused(t, d, toMsgpack(t, more), 413, -1, "checks: more than 1000")
 	refused(t, d, `{"checks":[`+good+`]}`+strings.Repeat(" ", 1<<20), 413, -1, "the maximum is 1048576")
 	if len(c.Batches) > 0 {
-		t.Error("decided")
+		t.Error("the Checker was called, want no checks")
 	}
 	for _, body := range []string{most, toMsgpack(t, most), `{"checks":[` + good + `]}` + strings.Repeat(" ", 1<<20-len(good)-13)} {
 		if r := post(t, d, body); r.StatusCode() != 200 {
-			t.Errorf("%d bytes: %d %s", len(body), r.StatusCode(), r.Body())
+			t.Errorf("%d bytes: response = %d %s, want 200", len(body), r.StatusCode(), r.Body())
 		}
 	}
 	if s := d.Stats(); s.TooLarge != 3 || s.OK != 3 || s.Bad != 0 || s.Checks != 2001 {
-		t.Errorf("counted %+v", s)
+		t.Errorf("Stats() = %+v, want 3 too large, 3 OK and 2001 checks", s)
 	}
 }
 
@@ -264,7 +264,7 @@ func TestMethod(t *testing.T) {
 		ctx.Request.Header.SetMethod(m)
 		d.Handle(&ctx)
 		if ctx.Response.StatusCode() != 405 || string(ctx.Response.Header.Peek("Allow")) != "POST" || string(ctx.Response.Header.ContentType()) != "application/problem+json" {
-			t.Errorf("%s: %d, Allow %q", m, ctx.Response.StatusCode(), ctx.Response.Header.Peek("Allow"))
+			t.Errorf("%s: status %d, Allow %q; want a 405 problem that allows POST", m, ctx.Response.StatusCode(), ctx.Response.Header.Peek("Allow"))
 		}
 	}
 }

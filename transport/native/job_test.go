@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// What a check says of its job reaches the Checker, and the answer tells what became of it, in both
-// formats.
+// A check's job fields reach the Checker, and the response reports the job's state, in both formats.
 func TestJobs(t *testing.T) {
 	id := bucket.NewJobID([]byte("job-7"))
 	for _, x := range []struct {
@@ -57,14 +56,14 @@ func TestJobs(t *testing.T) {
 	}
 }
 
-// To renew a place spends nothing, whatever its hits say.
+// Renewing a permit spends nothing, whatever its hits are.
 func TestRenewingHasNoHits(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c})
 	for i, hits := range []string{``, `,"hits":3`} {
 		post(t, d, `{"checks":[{"key":"k","limits":["2 concurrent max=1m"],"id":"j","renew":true`+hits+`}]}`)
 		if got := asked(t, c, i)[0]; got.Op != bucket.Renew || got.Hits != 0 {
-			t.Errorf("%q: %v with %d hits", hits, got.Op, got.Hits)
+			t.Errorf("%q: op %v with %d hits, want Renew with 0", hits, got.Op, got.Hits)
 		}
 	}
 }

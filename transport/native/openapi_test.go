@@ -58,7 +58,7 @@ func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
 	text := appendDecision(nil, &v, true)
 	schema := openapitest.Load(t, openapi.Checks).Components.Schemas["Decision"]
 	if err := openapitest.Fits(schema, text); err != nil {
-		t.Errorf("%s: %v", text, err)
+		t.Errorf("%s does not match the schema: %v", text, err)
 	}
 	var fields map[string]any
 	if err := json.Unmarshal(text, &fields); err != nil {
@@ -69,8 +69,8 @@ func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
 	}
 }
 
-// The node accepts each request that the document allows, and refuses all others. Each answer is as
-// the document says.
+// The node accepts exactly the requests that the document allows, and every response matches the
+// document.
 func TestOpenAPIAgreesWithTheDoor(t *testing.T) {
 	schemas := openapitest.Load(t, openapi.Checks).Components.Schemas
 	d := New(Config{Checker: doortest.New(), Policies: set(doortest.Policy(t, shop))})

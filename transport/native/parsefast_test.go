@@ -14,11 +14,10 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// walked hides that a source is a msgpackSource. So the walk reads each value, and does not use
-// quickCheck.
+// slowSource hides that a source is a msgpackSource, so that the parser does not use readCheckFast.
 type walked struct{ *msgpackSource }
 
-// whole has everything that reading a request produces.
+// A parseResult is everything that parsing a request produces.
 type whole struct {
 	err     string
 	at      int
@@ -51,8 +50,8 @@ func readWhole(d *Door, body []byte, quick bool) whole {
 	return w
 }
 
-// For any body, the quick reader and the walk have the same result, or the same error about the
-// same check.
+// For any body, the fast path and the general parser yield the same result, or the same error for
+// the same check.
 func FuzzQuick(f *testing.F) {
 	for _, s := range jsonSeeds[:5] {
 		f.Add([]byte(toMsgpack(f, s)))
@@ -76,7 +75,7 @@ func FuzzQuick(f *testing.F) {
 
 const plainQuick = "\x83\xa3key\xa1k\xa6limits\x91\xa42/1m\xa4hits\x01"
 
-// quickSeeds are checks, and whether quickCheck can read them.
+// quickSeeds are checks, and whether readCheckFast can read them.
 var quickSeeds = []struct {
 	body  string
 	quick bool
@@ -119,8 +118,8 @@ var quickSeeds = []struct {
 	{"\x82\xaaattributes\x80\xa4hits\x01", false},
 }
 
-// quickCheck reads the checks that it should read. Otherwise the test above would compare the walk
-// with itself. It leaves all other checks unread.
+// readCheckFast reads exactly the checks that it should. Otherwise the fuzz test above would
+// compare the general parser with itself.
 func TestQuickCheck(t *testing.T) {
 	d := New(Config{Checker: doortest.New()})
 	for _, x := range quickSeeds {
@@ -128,7 +127,7 @@ func TestQuickCheck(t *testing.T) {
 			c := d.acquire(time.Now())
 			c.memo = c.memo[:0]
 			if remembered != "" && !c.readCheckFast(quickSource(remembered)) {
-				t.Fatalf("%q: not read quickly", remembered)
+				t.Fatalf("readCheckFast(%q) = false, want true", remembered)
 			}
 			before := len(c.round.Checks)
 			s := *quickSource(x.body)
@@ -150,18 +149,17 @@ func TestQuickCheck(t *testing.T) {
 	}
 }
 
-// The limits that a call remembers belong to their bytes, whoever sent them, and use no memory of
-// an old request.
+// Memoized limits depend only on their bytes, and do not alias an earlier request.
 func TestRememberedLimits(t *testing.T) {
 	c := New(Config{Checker: doortest.New()}).acquire(time.Now())
 	defer c.release()
 	var buffer [512]byte
 	read := func(body string) string {
 		t.Helper()
-		b := buffer[:copy(buffer[:], body)] // the next request is at the same place in memory, as on a connection
+		b := buffer[:copy(buffer[:], body)] // reuses the buffer, as a connection does
 		limits, rest := c.readLimitsFast(b)
 		if limits == nil || len(rest) != 0 {
-			t.Fatalf("%q: not read", body)
+			t.Fatalf("readLimitsFast(%q) did not read the whole array", body)
 		}
 		var s string
 		for i := range limits {
@@ -178,12 +176,12 @@ func TestRememberedLimits(t *testing.T) {
 			t.Errorf("%q is %s, want %s", x[0], got, x[1])
 		}
 		if len(c.memo) > maxMemo {
-			t.Errorf("remembers %d bytes", len(c.memo))
+			t.Errorf("the memo has %d bytes, want at most maxMemo", len(c.memo))
 		}
 	}
 }
 
-// The quick writer and the normal one write the same bytes.
+// The fast path and the general encoder write the same bytes.
 func TestAppendDecisionFast(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	number := func() uint64 { return r.Uint64() >> r.IntN(64) }

@@ -118,7 +118,9 @@ func (c *call) writeResponse(json bool) int {
 // viewPlain fills in the view of a check with its own key. It returns true if no node could decide.
 func (c *call) viewPlain(it *item, v *view) bool {
 	d, k := &c.round.Decisions[it.first], &c.round.Checks[it.first]
-	v.allowed, v.via, v.never = d.Allowed, d.Via.String(), d.Never
+	v.allowed = d.Allowed
+	v.via = d.Via.String()
+	v.never = d.Never
 	v.state(d, limitOf(d, k))
 	if it.receipt && d.Allowed && k.Hits > 0 {
 		v.receipt = d.Receipt

@@ -19,8 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// A plainCheck has what the walk has read, in a form that can be compared with the result of a
-// general decoder.
+// A plainCheck is a parsed check in a form that can be compared with the result of a general decoder.
 type plainCheck struct {
 	key     string
 	limits  string
@@ -305,8 +304,8 @@ func FuzzMsgpack(f *testing.F) {
 	})
 }
 
-// A request may only allocate this much, whatever its body says. A check has at least 20 bytes of
-// body, and needs some hundred bytes for its place in the batch, its decision and its answer.
+// A request's allocations are bounded by its size. A check takes at least 20 bytes of body, and
+// needs a few hundred for its batch entry, decision and response.
 func FuzzBudget(f *testing.F) {
 	for _, s := range jsonSeeds {
 		f.Add([]byte(s))
@@ -338,7 +337,7 @@ func FuzzBudget(f *testing.F) {
 			switch r.StatusCode() {
 			case 200, 400, 413:
 			default:
-				t.Fatalf("%q: answered %d", body, r.StatusCode())
+				t.Fatalf("%q: unexpected status %d", body, r.StatusCode())
 			}
 			clear(c.Spent)
 		}
@@ -356,7 +355,7 @@ func TestMsgpackWidths(t *testing.T) {
 					body := "\x81\xa6checks" + a + m + "\xa3key" + key + "\xa6limits" + a + "\xa49/1m\xa4hits" + hits
 					got, _, err := readPlain(d, []byte(body), false)
 					if err != nil || len(got) != 1 || got[0] != (plainCheck{key: "k", limits: "9/1m;", hits: 5}) {
-						t.Fatalf("%q: %v, %v", body, got, err)
+						t.Fatalf("readPlain(%q) = %v, %v; want key k with 5 hits under 9/1m", body, got, err)
 					}
 				}
 			}
@@ -366,7 +365,7 @@ func TestMsgpackWidths(t *testing.T) {
 		"\xd3\xff\xff\xff\xff\x00\x00\x00\x01": -4294967295, "\xce\xff\xff\xff\xff": 4294967295, "\x7f": 127, "\xcc\xff": 255} {
 		s := *quickSource(bytes)
 		if got, err := s.integer(); got != want || err != nil || len(s.B) != 0 {
-			t.Errorf("%q: %d, %v", bytes, got, err)
+			t.Errorf("integer() of %q = %d, %v; want %d", bytes, got, err, want)
 		}
 	}
 }
@@ -379,14 +378,14 @@ func TestTruncated(t *testing.T) {
 	for _, body := range []string{text, toMsgpack(t, text)} {
 		for n := range len(body) {
 			if r := post(t, d, body[:n]); r.StatusCode() != 400 {
-				t.Fatalf("%q: %d", body[:n], r.StatusCode())
+				t.Fatalf("%q: status %d, want 400", body[:n], r.StatusCode())
 			}
 		}
 		if r := post(t, d, body); r.StatusCode() != 200 {
-			t.Fatalf("%q: %d %s", body, r.StatusCode(), r.Body())
+			t.Fatalf("%q: response = %d %s, want 200", body, r.StatusCode(), r.Body())
 		}
 	}
 	if len(c.Batches) != 2 {
-		t.Errorf("decided %d requests", len(c.Batches))
+		t.Errorf("%d requests were decided, want 2", len(c.Batches))
 	}
 }

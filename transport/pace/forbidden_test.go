@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// GitHub answers 403 as well as 429 if a limit is reached. A 403 for another reason is returned at
-// once.
+// GitHub reports an exhausted limit with 403 as well as 429. Any other 403 is returned immediately.
 func TestForbiddenAsALimit(t *testing.T) {
 	const s = time.Second
 	for name, x := range map[string]struct {
 		headers []string
-		waits   time.Duration // -1: the answer is returned at once
+		waits   time.Duration // -1 if the response is returned immediately
 	}{
 		"a secondary limit":        {[]string{"Retry-After: 5"}, 5 * s},
 		"nothing left":             {[]string{"X-RateLimit-Limit: 60", "X-RateLimit-Remaining: 0", "X-RateLimit-Reset: 30"}, 30 * s},
@@ -43,7 +42,7 @@ func TestForbiddenAsALimit(t *testing.T) {
 				within(t, max(x.waits, 0), max(x.waits, 0), func() {
 					resp, err := tr.RoundTrip(req)
 					if err != nil || (resp.StatusCode == 403) != (x.waits < 0) {
-						t.Errorf("%s %s: %v, %v", method, name, resp, err)
+						t.Errorf("%s %s = %v, %v; want a 403 only if it reports no limit", method, name, resp, err)
 					}
 				})
 			})
@@ -59,7 +58,7 @@ func TestForbiddenHoldsOthers(t *testing.T) {
 				a := &api{answer: func(int, *http.Request) *http.Response { return respond(status, header) }}
 				tr := &Transport{Base: a, SlowDown: 0.2, Attempts: 1}
 				if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != status {
-					t.Errorf("%v, %v", resp, err)
+					t.Errorf("GET = %v, %v; want status %d", resp, err, status)
 				}
 				within(t, 20*time.Second, 20*time.Second, func() {
 					if _, err := get(t, tr, context.Background()); err != nil {
@@ -71,7 +70,7 @@ func TestForbiddenHoldsOthers(t *testing.T) {
 	}
 }
 
-// If an answer describes several limits, the one that needs the slowest pace decides, even if
+// If a response describes several limits, the one that needs the slowest pace applies, even if
 // another has fewer requests left.
 func TestSlowDownForTheSlowest(t *testing.T) {
 	tr := &Transport{SlowDown: 0.2}
@@ -82,7 +81,7 @@ func TestSlowDownForTheSlowest(t *testing.T) {
 	}
 	tr.updatePace(req, respond(200, `RateLimit-Policy: burst;q=10;w=1, daily;q=1000;w=86400`, `RateLimit: burst;a=8;w=1`, `RateLimit: daily;a=9;w=3000`), now)
 	if p := tr.paces["https://api.example.com"]; p == nil || p.interval != 300*time.Second {
-		t.Errorf("%+v", p)
+		t.Errorf("pace = %+v, want an interval of 300s", p)
 	}
 }
 
@@ -104,14 +103,14 @@ func TestAMinuteIsWaitedFor(t *testing.T) {
 			tr := &Transport{Base: a, random: func() float64 { return 0.999 }}
 			within(t, 0, time.Minute+2*time.Second, func() {
 				if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != want {
-					t.Errorf("%s: %v, %v", header, resp, err)
+					t.Errorf("%s: GET = %v, %v; want status %d", header, resp, err, want)
 				}
 			})
 		})
 	}
 }
 
-// An answer that never ends does not block the caller, and one without a body works.
+// A response body that never ends does not block the caller, and a nil body works.
 func TestAnswersThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := []*http.Response{respond(429, "Retry-After: 3"), respond(429, "Retry-After: 3"), respond(200)}
@@ -122,7 +121,7 @@ func TestAnswersThatHang(t *testing.T) {
 		tr := &Transport{Base: roundTripper(func(*http.Request) (*http.Response, error) { n++; return answers[n-1], nil }), random: func() float64 { return 0 }}
 		within(t, 6*time.Second, 6*time.Second, func() {
 			if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != 200 {
-				t.Errorf("%v, %v", resp, err)
+				t.Errorf("GET = %v, %v; want status 200", resp, err)
 			}
 		})
 		if _, err := end.Write([]byte("more")); err != io.ErrClosedPipe {
@@ -144,7 +143,7 @@ func TestDefaultTransport(t *testing.T) {
 	tr := &Transport{}
 	tr.CloseIdleConnections()
 	if _, err := get(t, tr, context.Background()); err != nil || asked != 1 {
-		t.Errorf("%d requests, %v", asked, err)
+		t.Errorf("%d requests, error %v; want 1 and none", asked, err)
 	}
 	(&Transport{Base: http.DefaultTransport}).CloseIdleConnections()
 
@@ -153,6 +152,6 @@ func TestDefaultTransport(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := get(t, tr, ctx); err == nil { // Go's own transport sends nothing if the context is over
-		t.Error("no error")
+		t.Error("GET with a canceled context succeeded, want an error")
 	}
 }

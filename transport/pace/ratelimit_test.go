@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The headers of the four pages and of the IETF's drafts.
+// The headers that four APIs document, and those of the IETF drafts.
 func TestReadRateLimit(t *testing.T) {
 	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	const s = time.Second
@@ -38,7 +38,7 @@ func TestReadRateLimit(t *testing.T) {
 	}
 }
 
-// Headers as real APIs write them. The answer arrives half a second after its Date.
+// Headers as real APIs write them. The response arrives half a second after its Date.
 func TestReadRateLimitAsItIsWritten(t *testing.T) {
 	const s = time.Second
 	parseDate := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
@@ -51,8 +51,8 @@ func TestReadRateLimitAsItIsWritten(t *testing.T) {
 		{[]string{"X-Rate-Limit-Limit: 600", "X-Rate-Limit-Remaining: 0", fmt.Sprint("X-Rate-Limit-Reset: ", parseDate.Unix()+40)}, RateLimit{600, 0, 40 * s}},
 		{[]string{"X-Rate-Limit-Remaining: 3", "X-RateLimit-Remaining: 7"}, RateLimit{Unknown, 3, Unknown}},
 
-		// Draft 12 of the IETF has a and w. There are also answers with both drafts, and names with
-		// and without quotes, in any case.
+		// IETF draft 12 has a and w. Some responses mix drafts, and names may be quoted and in any
+		// case.
 		{[]string{`RateLimit: "default";a=0;w=5`}, RateLimit{Unknown, 0, 5 * s}},
 		{[]string{`RateLimit-Policy: Default;q=100;w=60`, `RateLimit: "default";a=0;w=5`}, RateLimit{100, 0, 5 * s}},
 		{[]string{`RateLimit-Policy: "default";q=100;w=60`, `RateLimit: DEFAULT ; a = 9 ; w = 5`}, RateLimit{100, 9, 5 * s}},
@@ -130,7 +130,7 @@ func TestRetryAfter(t *testing.T) {
 		}
 	}
 	if got, _ := RetryAfter(respond(429, "Retry-After: 5", "Retry-After: 60").Header, now); got != 60*s {
-		t.Errorf("of two lines: %v", got)
+		t.Errorf("RetryAfter of two lines = %v, want 60s", got)
 	}
 }
 
@@ -145,10 +145,10 @@ func FuzzReadRateLimit(f *testing.F) {
 			"Ratelimit": {quota, remaining}, "Ratelimit-Policy": {quota}, "Date": {reset}, "Retry-After": {reset, remaining}}
 		l := ReadRateLimit(h, now)
 		if l.Limit < Unknown || l.Remaining < Unknown || l.Reset < Unknown || l.Reset > maxReset {
-			t.Errorf("%+v", l)
+			t.Errorf("ReadRateLimit() = %+v, want all fields in range", l)
 		}
 		if d, ok := RetryAfter(h, now); d < 0 || d > maxReset || (!ok && d != 0) {
-			t.Errorf("%v, %v", d, ok)
+			t.Errorf("RetryAfter() = %v, %v; want a delay in range", d, ok)
 		}
 		tr := &Transport{SlowDown: 1}
 		req, _ := http.NewRequest("GET", "https://api.example.com/", nil)
@@ -156,7 +156,7 @@ func FuzzReadRateLimit(f *testing.F) {
 			resp := &http.Response{StatusCode: status, Header: h}
 			tr.updatePace(req, resp, now)
 			if wait, _ := tr.shouldRetry(req, resp, 1, now); wait < 0 || wait > time.Minute+2*time.Second {
-				t.Errorf("%d: waits %v", status, wait)
+				t.Errorf("status %d: delay %v, want 0 to 62s", status, wait)
 			}
 			if wait := tr.takeTurn(t.Context(), req, now); wait < 0 || wait > time.Minute+time.Second {
 				t.Errorf("%d: its turn is in %v", status, wait)

@@ -14,12 +14,12 @@ import (
 	"time"
 )
 
-// An api gives the answers of the test, and records when it was asked.
+// An api serves scripted responses and records when it was called.
 type api struct {
 	answer func(n int, req *http.Request) *http.Response // n counts from 1
 	at     []time.Time
 	bodies []string
-	open   int // answers whose body is not closed
+	open   int // responses whose body is not closed
 }
 
 func (a *api) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -59,7 +59,7 @@ func (b *body) Close() error {
 	return nil
 }
 
-// respond returns an answer with headers `Name: value`.
+// respond returns a response with headers given as `Name: value`.
 func respond(status int, headers ...string) *http.Response {
 	resp := &http.Response{StatusCode: status, Header: http.Header{}}
 	for _, h := range headers {
@@ -143,20 +143,20 @@ func TestPagesDenials(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				// The last answer is returned unchanged, with its body unread.
+				// The last response is returned unchanged, with its body unread.
 				b, err := io.ReadAll(resp.Body)
 				if resp.StatusCode < 400 || string(b) != "answer 4" || err != nil || a.open != 1 {
-					t.Errorf("%d %q %v, %d bodies open", resp.StatusCode, b, err, a.open)
+					t.Errorf("got %d %q, %v with %d bodies open; want the fourth denial, and only its body open", resp.StatusCode, b, err, a.open)
 				}
 				if !same(a.gaps(), page.waits) {
-					t.Errorf("waited %v, not %v", a.gaps(), page.waits)
+					t.Errorf("waited %v, want %v", a.gaps(), page.waits)
 				}
 			})
 		})
 	}
 }
 
-// If a request succeeds after a wait, the caller sees only that answer.
+// If a retry succeeds, the caller sees only its response.
 func TestRetryThenSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &api{answer: func(n int, req *http.Request) *http.Response {
@@ -168,21 +168,21 @@ func TestRetryThenSuccess(t *testing.T) {
 		c := &http.Client{Transport: &Transport{Base: a}}
 		resp, err := c.Post("https://api.example.com/activate", "application/json", strings.NewReader(`{"a":1}`))
 		if err != nil || resp.StatusCode != 201 || a.open != 1 {
-			t.Fatalf("%v, %v, %d bodies open", resp, err, a.open)
+			t.Fatalf("POST = %v, %v with %d bodies open; want 201, and only its body open", resp, err, a.open)
 		}
 		if fmt.Sprint(a.bodies) != `[{"a":1} {"a":1} {"a":1}]` {
-			t.Errorf("%q", a.bodies)
+			t.Errorf("sent bodies %q, want the same body three times", a.bodies)
 		}
 		for _, g := range a.gaps() {
 			if g < 2*time.Second || g > 2200*time.Millisecond { // never early, and not all at the same time
-				t.Errorf("waited %v", g)
+				t.Errorf("waited %v, want 2s to 2.2s", g)
 			}
 		}
 	})
 }
 
-// GitHub names no wait for its secondary limits, and bans programs that come back within a minute.
-// Its other 403 are no limits.
+// GitHub specifies no delay for its secondary limits, and bans programs that retry within a minute.
+// Its other 403 responses are not limits.
 func TestSecondaryLimits(t *testing.T) {
 	for _, c := range []struct {
 		status int
@@ -208,7 +208,7 @@ func TestSecondaryLimits(t *testing.T) {
 			}
 			text, _ := io.ReadAll(resp.Body)
 			if c.waits != (resp.StatusCode == 200) || (c.waits && a.gaps()[0] < time.Minute) || (!c.waits && string(text) != c.text) {
-				t.Errorf("%d %s: %d %s after %v", c.status, c.text, resp.StatusCode, text, a.gaps())
+				t.Errorf("%d %s: got %d %s after %v; want a retry after a minute only for a secondary limit", c.status, c.text, resp.StatusCode, text, a.gaps())
 			}
 		})
 	}
@@ -250,7 +250,7 @@ func TestReplayable(t *testing.T) {
 			}
 			had := req.Body
 			if _, err := (&Transport{Base: a}).RoundTrip(req); err != nil || (len(a.at) == 4) != x.again || (!x.again && len(a.at) != 1) {
-				t.Errorf("%s %d: sent %d times, %v", x.method, x.status, len(a.at), err)
+				t.Errorf("%s %d: sent %d times, %v; want retries: %v", x.method, x.status, len(a.at), err, x.again)
 			}
 			if req.Body != had {
 				t.Error("the caller's request was changed")
@@ -267,7 +267,7 @@ func TestWaitsAreBounded(t *testing.T) {
 		tr := &Transport{Base: a}
 		within(t, 0, 0, func() {
 			if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != 429 || resp.Header.Get("Retry-After") != "1800" {
-				t.Errorf("%v, %v", resp, err)
+				t.Errorf("GET = %v, %v; want the 429 with its Retry-After", resp, err)
 			}
 		})
 		after = "30"
@@ -275,19 +275,19 @@ func TestWaitsAreBounded(t *testing.T) {
 		defer cancel()
 		within(t, 30*time.Second, 31*time.Second, func() { // the second wait would be too long
 			if resp, err := get(t, tr, ctx); err != nil || resp.StatusCode != 429 {
-				t.Errorf("%v, %v", resp, err)
+				t.Errorf("GET = %v, %v; want the 429", resp, err)
 			}
 		})
 		ctx, cancel = context.WithCancel(context.Background())
 		time.AfterFunc(7*time.Second, cancel)
 		within(t, 7*time.Second, 7*time.Second, func() {
 			if resp, err := get(t, tr, ctx); !errors.Is(err, context.Canceled) {
-				t.Errorf("%v, %v", resp, err)
+				t.Errorf("GET = %v, %v; want context.Canceled", resp, err)
 			}
 		})
 		had := len(a.at)
 		if _, err := get(t, &Transport{Base: a, Attempts: 1}, context.Background()); err != nil || len(a.at) != had+1 {
-			t.Errorf("sent %d times, %v", len(a.at)-had, err)
+			t.Errorf("sent %d times, %v; want once", len(a.at)-had, err)
 		}
 		if a.open != 3 {
 			t.Errorf("%d bodies are open: of three answers that were handed on", a.open)
@@ -306,11 +306,11 @@ func TestBackoff(t *testing.T) {
 		tr := &Transport{random: func() float64 { return x }}
 		for i, d := range want {
 			if got := tr.backoff(i + 1); got.Round(time.Millisecond) != d {
-				t.Errorf("jitter %v, attempt %d: %v, not %v", x, i+1, got, d)
+				t.Errorf("jitter %v: backoff(%d) = %v, want %v", x, i+1, got, d)
 			}
 		}
 		if d := tr.backoff(1 << 20); d > 30*s {
-			t.Errorf("attempt 2^20: %v", d)
+			t.Errorf("backoff(1<<20) = %v, want at most 30s", d)
 		}
 	}
 }
@@ -348,11 +348,11 @@ func TestSlowDown(t *testing.T) {
 			tr := &Transport{Base: a, SlowDown: 0.2}
 			for i := range 101 {
 				if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != 200 {
-					t.Fatalf("%s: request %d: %v, %v", x.name, i, resp, err)
+					t.Fatalf("%s: request %d = %v, %v; want status 200", x.name, i, resp, err)
 				}
 			}
 			if over > 0 {
-				t.Errorf("%s: denied %d times", x.name, over)
+				t.Errorf("%s: denied %d times, want 0", x.name, over)
 			}
 			gaps := a.gaps()
 			for i, g := range gaps {
@@ -360,7 +360,7 @@ func TestSlowDown(t *testing.T) {
 				case i < 80 && g != 0:
 					t.Errorf("%s: gap %d is %v, with enough left", x.name, i, g)
 				case i > 81 && i < 98 && (g < 2*s || g > 5*s): // about 60 s ÷ 20
-					t.Errorf("%s: gap %d is %v", x.name, i, g)
+					t.Errorf("%s: gap %d is %v, want 2s to 5s", x.name, i, g)
 				}
 			}
 			// Requests to another API do not wait, nor does one whose context would end before its
@@ -395,7 +395,7 @@ func TestSlowDownTogether(t *testing.T) {
 		tr.Key = func(req *http.Request) string { return req.URL.Path }
 		tr.updatePace(req, respond(200, "X-RateLimit-Limit: 10", "X-RateLimit-Remaining: 0", "X-RateLimit-Reset: 42"), began)
 		if wait := tr.takeTurn(context.Background(), req, began); wait != 42*time.Second {
-			t.Errorf("waits %v", wait)
+			t.Errorf("takeTurn() = %v, want 42s", wait)
 		}
 	})
 }
@@ -416,7 +416,7 @@ func TestSlowDownWithoutAReset(t *testing.T) {
 		}
 		h := time.Second / 2
 		if !same(a.gaps(), []time.Duration{h, h, h, h}) {
-			t.Errorf("%v", a.gaps())
+			t.Errorf("gaps = %v, want 4 of %v", a.gaps(), h)
 		}
 		a.answer = func(int, *http.Request) *http.Response { return respond(429, "Retry-After: 20") }
 		tr.Attempts = 1
@@ -439,7 +439,7 @@ func TestSlowDownWithoutAReset(t *testing.T) {
 	})
 }
 
-// The number of keys is limited, and a key whose pace is over makes room.
+// The number of keys is bounded, and expired paces are evicted.
 func TestPacesAreBounded(t *testing.T) {
 	tr := &Transport{SlowDown: 1}
 	now := time.Now()
@@ -454,20 +454,20 @@ func TestPacesAreBounded(t *testing.T) {
 		tr.updatePace(req(i), respond(429, "Retry-After: 10"), now)
 	}
 	if len(tr.paces) != maxPaces {
-		t.Errorf("%d", len(tr.paces))
+		t.Errorf("%d paces, want maxPaces", len(tr.paces))
 	}
 	tr.updatePace(req(-1), respond(429, "Retry-After: 10"), now.Add(time.Minute))
 	if len(tr.paces) != 1 {
-		t.Errorf("%d after a minute", len(tr.paces))
+		t.Errorf("%d paces after a minute, want 1", len(tr.paces))
 	}
 }
 
-// within fails the test if f takes less or more fake time than this.
+// within fails the test unless f takes a simulated time in this range.
 func within(t testing.TB, least, most time.Duration, f func()) {
 	t.Helper()
 	began := time.Now()
 	f()
 	if took := time.Since(began); took < least || took > most {
-		t.Errorf("took %v, not %v to %v", took, least, most)
+		t.Errorf("took %v, want %v to %v", took, least, most)
 	}
 }

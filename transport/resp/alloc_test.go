@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// allows is a Checker that allocates nothing once it has room for the decisions.
+// allowAll is a Checker that does not allocate once its decisions have capacity.
 type allows struct{}
 
 func (allows) Check(r *transport.Request) {
@@ -26,6 +26,6 @@ func TestThrottleAllocatesNothing(t *testing.T) {
 		b.process(s, in)
 		b.clear()
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// What clients send when they connect, from their sources, and what they need to go on.
+// The commands that client libraries send when they connect, and the replies that they need.
 func TestClientsConnect(t *testing.T) {
 	hello2 := "*14\r\n$6\r\nserver\r\n$5\r\nstint\r\n$7\r\nversion\r\n$5\r\n7.0.0\r\n$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n"
 	hello3 := "%7" + strings.Replace(hello2, ":2", ":3", 1)[3:]
@@ -54,7 +54,7 @@ func TestClientsConnect(t *testing.T) {
 	}
 }
 
-// A mistake is answered in Redis's form and spends nothing, and the next command works.
+// An invalid command gets a Redis error reply and spends nothing, and the next command works.
 func TestMistakes(t *testing.T) {
 	c := newCounts()
 	s := newSession(c, nil)
@@ -93,16 +93,16 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	if len(c.batches) > 0 {
-		t.Errorf("%d requests were decided", len(c.batches))
+		t.Errorf("%d requests were decided, want 0", len(c.batches))
 	}
 	if got := ask(t, s, "CL.THROTTLE k 1 2 3"); got != "[0 2 1 -1 2]" {
-		t.Errorf("then: %s", got)
+		t.Errorf("a valid command afterwards = %s, want [0 2 1 -1 2]", got)
 	}
 }
 
 func long(n int) string { return strings.Repeat("k", n) }
 
-// Commands that come together are decided in one request, and answered in their order.
+// Pipelined commands are decided in one request, and their replies are in order.
 func TestPipeline(t *testing.T) {
 	c := newCounts()
 	s := newSession(c, nil)
@@ -116,10 +116,10 @@ func TestPipeline(t *testing.T) {
 		t.Errorf("%d of %d bytes, end %v: %q, want %q", used, len(in), end, out, want)
 	}
 	if !slices.Equal(c.batches, []int{4}) {
-		t.Errorf("requests with %v checks", c.batches)
+		t.Errorf("batch sizes = %v, want [4]", c.batches)
 	}
 	if st := s.door.gate.Count.Stats(); st.Allowed != 3 || st.Denied != 1 || st.Bad != 1 {
-		t.Errorf("%d allowed, %d denied, %d bad", st.Allowed, st.Denied, st.Bad)
+		t.Errorf("%d allowed, %d denied, %d bad; want 3, 1 and 1", st.Allowed, st.Denied, st.Bad)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestTransactions(t *testing.T) {
 			t.Errorf("%s: %s, want %s", x[0], got, x[1])
 		}
 	}
-	// So is what does not belong there, and then nothing is carried out.
+	// A command that is invalid in a transaction is rejected immediately, and EXEC executes nothing.
 	for command, want := range map[string]string{
 		"COMMAND DOCS":            "-ERR Command not allowed inside a transaction",
 		"GET k":                   `-ERR unknown command "GET": this is a rate limiter; use CL.THROTTLE key max_burst count period [quantity]`,
@@ -153,10 +153,10 @@ func TestTransactions(t *testing.T) {
 	} {
 		ask(t, s, "MULTI")
 		if got := ask(t, s, command); got != want {
-			t.Errorf("%s after MULTI: %s", command, got)
+			t.Errorf("%s after MULTI = %s, want %s", command, got, want)
 		}
 		if got := ask(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
-			t.Errorf("EXEC after that: %s", got)
+			t.Errorf("EXEC = %s, want EXECABORT", got)
 		}
 	}
 	// What does not fit is refused, too.
@@ -165,10 +165,10 @@ func TestTransactions(t *testing.T) {
 		ask(t, s, "ECHO "+long(12000))
 	}
 	if got := ask(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
-		t.Errorf("more than fits: %.80s", got)
+		t.Errorf("EXEC of an oversized transaction = %.80s, want EXECABORT", got)
 	}
 	if len(c.batches) != 1 {
-		t.Errorf("%d requests were decided", len(c.batches))
+		t.Errorf("%d requests were decided, want 1", len(c.batches))
 	}
 }
 
@@ -213,6 +213,6 @@ func TestTokens(t *testing.T) {
 		t.Errorf("with a token that was taken away: %s", got)
 	}
 	if len(c.batches) != 1 {
-		t.Errorf("%d requests were decided", len(c.batches))
+		t.Errorf("%d requests were decided, want 1", len(c.batches))
 	}
 }

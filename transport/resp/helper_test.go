@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// counts is a Checker that counts as a node does, by a clock that the test puts.
+// A countingChecker counts as a node does, with a clock that the test controls.
 type counts struct {
 	*local.Node
 	batches []int // how many checks each request had
@@ -31,7 +31,7 @@ func newSession(c transport.Checker, g Guard) *session {
 	return &session{door: &New(Config{Checker: c, Guard: g}).door, id: 1}
 }
 
-// say answers bytes of a client.
+// feed processes a client's bytes and returns the replies.
 func say(s *session, in string) (out string, used int, end bool) {
 	b := batches.Get().(*batch)
 	defer b.release()
@@ -54,8 +54,8 @@ func array(args ...string) string {
 	return b.String()
 }
 
-// ask sends one command, its words with a blank between them, and returns the answer on one line:
-// "[0 16 15 -1 2]" or "-ERR …".
+// ask sends one command, given as space-separated words, and returns the reply on one line: "[0 16
+// 15 -1 2]" or "-ERR …".
 func ask(t testing.TB, s *session, command string) string {
 	t.Helper()
 	in := array(strings.Split(command, " ")...)

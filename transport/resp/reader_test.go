@@ -54,8 +54,7 @@ func TestReadCommand(t *testing.T) {
 	}
 }
 
-// A command that has just enough room is read, and the next byte is refused as soon as its length
-// is known.
+// A command of the maximum size is accepted. One more byte is rejected as soon as the length is known.
 func TestLongestCommand(t *testing.T) {
 	s := newSession(newCounts(), nil)
 	const around = len("*2\r\n$4\r\nECHO\r\n$12345\r\n\r\n")
@@ -64,15 +63,14 @@ func TestLongestCommand(t *testing.T) {
 		t.Errorf("%d bytes were read, end %v, answer %.40q", used, end, out)
 	}
 	if out, _, end := say(s, array("ECHO", text+"x")[:30]); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
-		t.Errorf("end %v, answer %.80q", end, out)
+		t.Errorf("end %v, reply %.80q; want a protocol error and the end", end, out)
 	}
 	if out, _, end := say(s, strings.Repeat("x", MaxCommand)); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
 		t.Errorf("a line without end: end %v, answer %.80q", end, out)
 	}
 }
 
-// Whatever a client sends, and in whatever pieces it comes: the answers are the same, are whole
-// lines, and nothing is read twice.
+// However the input is fragmented, the replies are the same complete lines, and nothing is read twice.
 func FuzzCommands(f *testing.F) {
 	for _, in := range []string{
 		array("CL.THROTTLE", "k", "1", "2", "3") + "PING\r\n" + array("HELLO", "3", "AUTH", "default", "t", "SETNAME", "n"),

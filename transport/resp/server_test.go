@@ -51,7 +51,7 @@ func dial(t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// expect sends bytes and reads the answer.
+// expect sends bytes and checks the reply.
 func expect(t *testing.T, c net.Conn, r io.Reader, in, want string) {
 	t.Helper()
 	if _, err := io.WriteString(c, in); err != nil {
@@ -108,7 +108,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 	})
 }
 
-// A new client takes the place of the one that was idle for longest.
+// At the limit, a new connection evicts the one that has been idle longest.
 func TestConnectionsAreLimited(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 2, nil)})
@@ -124,12 +124,12 @@ func TestConnectionsAreLimited(t *testing.T) {
 		expectEnd(t, secondAnswers)
 		expect(t, first, firstAnswers, "PING\r\n", "+PONG\r\n")
 		if n := s.Stats().Refused; n != 0 {
-			t.Errorf("%d were refused", n)
+			t.Errorf("Refused = %d, want 0", n)
 		}
 	})
 }
 
-// Where the connections that must end for others still wait for an answer, new clients get an error.
+// If the evicted connections still wait for a reply, new clients get an error.
 func TestNoRoom(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		waits, finish := make(chan struct{}), make(chan struct{})
@@ -155,7 +155,7 @@ func (s slow) Check(r *transport.Request) {
 	allows{}.Check(r)
 }
 
-// A client that reads no answers makes the server keep a portion of them, and not all.
+// If a client does not read, the server buffers only about flushSize of its replies.
 func TestAnswersWaitAtTheClient(t *testing.T) {
 	s := newSession(newCounts(), nil)
 	in := strings.Repeat("COMMAND DOCS\r\n", 1000)
@@ -177,7 +177,7 @@ func TestAnswersWaitAtTheClient(t *testing.T) {
 	}
 }
 
-// A server that ends answers what has arrived, and ends idle connections.
+// Shutdown replies to the commands that have arrived, and closes idle connections.
 func TestShutdown(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := served(t, Config{})
@@ -211,28 +211,27 @@ func TestGoRedis(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := first.Int64Slice(); err != nil || n[0] != 0 {
-			t.Errorf("first: %v, %v", n, err)
+			t.Errorf("first = %v, %v; want allowed", n, err)
 		}
 		if n, err := second.Int64Slice(); err != nil || n[0] != 1 || n[3] != 60 {
-			t.Errorf("second: %v, %v", n, err)
+			t.Errorf("second = %v, %v; want denied with a retry in 60s", n, err)
 		}
 		if info, err := c.Command(ctx).Result(); err != nil || info["cl.throttle"].FirstKeyPos != 1 {
-			t.Errorf("COMMAND: %v, %v", info, err)
+			t.Errorf("COMMAND = %v, %v; want the key of cl.throttle at position 1", info, err)
 		}
 		if err := c.Do(ctx, "GET", "k").Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command") {
-			t.Errorf("GET: %v", err)
+			t.Errorf("GET: %v, want an unknown command error", err)
 		}
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	}
 	if bad := s.Stats().Bad; bad > 6 {
-		t.Errorf("%d commands were refused", bad)
+		t.Errorf("%d error replies, want at most 6", bad)
 	}
 }
 
-// A client that sends many commands without pause lets the other goroutines of the process work
-// after each portion of its answers.
+// A client that pipelines continuously yields to other goroutines after each write.
 func TestManyCommandsLetOthersWork(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var sink sink
@@ -253,7 +252,7 @@ func TestManyCommandsLetOthersWork(t *testing.T) {
 		}
 	})
 	if _, sent := c.processInput(); !sent {
-		t.Error("not sent")
+		t.Error("processInput() did not send its replies")
 	}
 	close(done)
 	others.Wait()
@@ -262,7 +261,7 @@ func TestManyCommandsLetOthersWork(t *testing.T) {
 	}
 }
 
-// A sink is a client that takes all answers.
+// A sink is a client that discards all replies.
 type sink struct {
 	net.Conn
 	writes int
@@ -284,7 +283,7 @@ func TestPanic(t *testing.T) {
 		c, r = dial(t, addr)
 		expect(t, c, r, "PING\r\n", "+PONG\r\n")
 		if err := s.Shutdown(t.Context()); err != nil || !strings.Contains(log.String(), `panic="a bug"`) {
-			t.Errorf("%v; the log has %q", err, log.String())
+			t.Errorf("Shutdown() = %v, log %q; want no error and the panic logged", err, log.String())
 		}
 	})
 }

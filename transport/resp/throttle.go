@@ -89,7 +89,9 @@ func (t *throttle) appendReply(b []byte, d *transport.Decision) []byte {
 	remaining := uint64(0)
 	reset := int64(0)
 	if d.By >= 0 {
-		limit, remaining, reset = uint64(d.Limit), uint64(d.Remaining), t.secondsUntilFull(d)
+		limit = uint64(d.Limit)
+		remaining = uint64(d.Remaining)
+		reset = t.secondsUntilFull(d)
 	}
 	b = append(b, "*5\r\n"...)
 	for _, n := range [...]int64{denied, int64(limit), int64(remaining), retry, reset} {

@@ -44,8 +44,8 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 	}
 }
 
-// gcra is the generic cell rate algorithm as its text book has it. It computes in µs divided by
-// count, so nothing is rounded.
+// gcra is the textbook generic cell rate algorithm. It computes in µs divided by count, so nothing
+// is rounded.
 type gcra struct{ arrival int64 } // the theoretical arrival time
 
 func (g *gcra) ask(now int64, t *throttle) (answer [5]int64, nearly bool) {
@@ -71,7 +71,7 @@ func (g *gcra) ask(now int64, t *throttle) (answer [5]int64, nearly bool) {
 	return answer, free%second > 0 && free%second <= 2*count // up to 2 µs beyond a full second
 }
 
-// Random commands of one key are answered as by the algorithm itself, whatever the limit.
+// Random commands on one key get the same replies as from gcra, for any limit.
 func TestThrottleIsGCRA(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 17))
 	c := newCounts()
@@ -106,11 +106,11 @@ func TestThrottleIsGCRA(t *testing.T) {
 		}
 	}
 	if denied < 1000 {
-		t.Errorf("only %d were denied", denied)
+		t.Errorf("%d commands were denied, want at least 1000", denied)
 	}
 }
 
-// The text in the documentation names the same count as the command.
+// The limit text in the documentation uses the same counter as the command.
 func TestThrottleSharesTheLineOfItsText(t *testing.T) {
 	c := newCounts()
 	s := newSession(c, nil)
