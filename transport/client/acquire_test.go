@@ -42,7 +42,7 @@ func TestAcquire(t *testing.T) {
 }
 
 // The permit is released if the work fails or panics, and if no node responds when it ends.
-func TestAReleaseIsNotForgotten(t *testing.T) {
+func TestPermitIsAlwaysReleased(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		check, broken := Check{Key: "k", Limits: []string{exports}}, errors.New("broken")
 		if err := c.Acquire(context.Background(), check, func(context.Context, *Job) error { return broken }); err != broken {
@@ -61,7 +61,7 @@ func TestAReleaseIsNotForgotten(t *testing.T) {
 		}
 		refuse := func(is bool) {
 			for _, f := range nw.nodes {
-				f.set(func(f *fake) { f.refuse = is })
+				f.set(func(f *fakeNode) { f.refuse = is })
 			}
 			if is {
 				nw.cut()
@@ -81,12 +81,12 @@ func TestAReleaseIsNotForgotten(t *testing.T) {
 }
 
 // If no node renews the permit, the work is canceled before another job can acquire it.
-func TestAPlaceThatIsLost(t *testing.T) {
+func TestExpiredPermitCancelsWork(t *testing.T) {
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		within(t, 5*time.Second, 7*time.Second, func() {
 			err := c.Acquire(context.Background(), Check{Key: "k", Limits: []string{exports}}, func(ctx context.Context, _ *Job) error {
 				for _, f := range nw.nodes {
-					f.set(func(f *fake) { f.refuse = true })
+					f.set(func(f *fakeNode) { f.refuse = true })
 				}
 				nw.cut()
 				<-ctx.Done()
@@ -179,7 +179,7 @@ func TestAcquireAgain(t *testing.T) {
 func TestAcquireInAnOutage(t *testing.T) {
 	inNetwork(t, Config{OnError: transport.Allow}, func(t *testing.T, nw *network, c *Client) {
 		for _, f := range nw.nodes {
-			f.set(func(f *fake) { f.refuse = true })
+			f.set(func(f *fakeNode) { f.refuse = true })
 		}
 		ran := 0
 		for range 3 * maxSettling {

@@ -15,7 +15,7 @@ import (
 // In steady state a check does not allocate. The test runs over loopback and counts the allocations
 // of the whole process, including the server.
 func TestNothingIsAllocatedForACheck(t *testing.T) {
-	s := serveYes(t)
+	s := serveAllowAll(t)
 	// so that a busy machine does not fail checks
 	c, err := New(Config{Addrs: []string{s.addr}, Timeout: time.Minute, Attempt: time.Minute})
 	if err != nil {

@@ -25,7 +25,7 @@ func TestBatches(t *testing.T) {
 				<-gate
 			}
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		var wg sync.WaitGroup
 		wg.Go(func() { allowed(t, c, "first", "10/1m") })
 		synctest.Wait()
@@ -54,7 +54,7 @@ func TestBatchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		n0 := nw.nodes["n0:1"]
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
 		var checks []Check
 		for i := range 2500 {
 			checks = append(checks, Check{Key: "many", Limits: []string{"2000/1m"}, Hits: int64(i%2) + 1})
@@ -82,7 +82,7 @@ func TestBatchesAreBounded(t *testing.T) {
 			limits = append(limits, fmt.Sprintf("4294967294/%dms token_bucket burst=4294967295", 1000000+i))
 		}
 		gate := make(chan struct{})
-		n0.set(func(f *fake) { f.before = func(int) { <-gate } })
+		n0.set(func(f *fakeNode) { f.before = func(int) { <-gate } })
 		var wg sync.WaitGroup
 		for range 900 {
 			wg.Go(func() { allowed(t, c, strings.Repeat("k", 512), limits...) })
@@ -99,7 +99,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		}
 		// 1,500 callers with one small check each.
 		gate2, had := make(chan struct{}), n0.requests()
-		n0.set(func(f *fake) { f.before = func(int) { <-gate2 } })
+		n0.set(func(f *fakeNode) { f.before = func(int) { <-gate2 } })
 		for i := range 1500 {
 			wg.Go(func() { allowed(t, c, fmt.Sprint(i), "10/1m") })
 		}
@@ -118,7 +118,7 @@ func TestBatchesAreBounded(t *testing.T) {
 func TestOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1", "n2:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}, Conns: 3})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}, Conns: 3})
 		var wg sync.WaitGroup
 		for g := range 20 {
 			wg.Go(func() {
@@ -147,7 +147,7 @@ func TestQueueFull(t *testing.T) {
 		nw := newNetwork("n0:1")
 		gate := make(chan struct{})
 		nw.nodes["n0:1"].before = func(int) { <-gate }
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, MaxQueue: 10})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, MaxQueue: 10})
 		var wg sync.WaitGroup
 		for i := range 10 {
 			wg.Go(func() { allowed(t, c, fmt.Sprint(i), "10/1m") })
@@ -180,7 +180,7 @@ func TestOneBadCheck(t *testing.T) {
 				<-gate
 			}
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		var wg sync.WaitGroup
 		wg.Go(func() { allowed(t, c, "first", "10/1m") })
 		synctest.Wait()
@@ -201,7 +201,7 @@ func TestOneBadCheck(t *testing.T) {
 				t.Errorf("%d hits spent, want 1", n)
 			}
 		}
-		n0.set(func(f *fake) {
+		n0.set(func(f *fakeNode) {
 			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { ctx.SetStatusCode(400); return true }
 		})
 		if _, err := c.Allow(context.Background(), "k", "10/1m"); !errors.Is(err, ErrInvalid) {

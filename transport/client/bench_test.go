@@ -22,9 +22,9 @@ import (
 )
 
 // allowAll allows every check at no cost, so the benchmarks measure only the round trip.
-type yes struct{ deny *atomic.Bool }
+type allowAll struct{ deny *atomic.Bool }
 
-func (y yes) Check(r *transport.Request) {
+func (y allowAll) Check(r *transport.Request) {
 	if cap(r.Decisions) < len(r.Checks) {
 		r.Decisions = make([]transport.Decision, len(r.Checks))
 	}
@@ -48,12 +48,12 @@ type server struct {
 }
 
 // serveAllowAll runs a real server with the native door until the test ends.
-func serveYes(t testing.TB) *server {
+func serveAllowAll(t testing.TB) *server {
 	t.Helper()
 	ln := listen(t)
 	s := &server{addr: ln.Addr().String()}
 	h := httpserver.New(httpserver.Config{Routes: map[string]fasthttp.RequestHandler{
-		native.Path: native.New(native.Config{Checker: yes{&s.deny}}).Handle,
+		native.Path: native.New(native.Config{Checker: allowAll{&s.deny}}).Handle,
 	}})
 	served := make(chan error, 1)
 	go func() { served <- h.Serve(ln) }()
@@ -84,7 +84,7 @@ var benchKey = func() (keys [benchKeys]string) {
 
 // runCallers runs b.N checks on 64 callers. It reports the throughput, and the CPU time of callers,
 // client and server together.
-func each(b *testing.B, caller func(i int) (check func(n int) error, end func())) {
+func runCallers(b *testing.B, caller func(i int) (check func(n int) error, end func())) {
 	b.Helper()
 	b.ReportAllocs()
 	var wg sync.WaitGroup
@@ -120,7 +120,7 @@ func cpu() time.Duration {
 func BenchmarkClient(b *testing.B) {
 	for _, conns := range []int{1, 2, 4} {
 		b.Run(fmt.Sprintf("conns=%d", conns), func(b *testing.B) {
-			s := serveYes(b)
+			s := serveAllowAll(b)
 			clientCallers(b, []string{s.addr}, conns)
 		})
 	}
@@ -134,7 +134,7 @@ func clientCallers(b *testing.B, addrs []string, conns int) {
 	}
 	defer c.Close()
 	ctx := context.Background()
-	each(b, func(int) (func(int) error, func()) {
+	runCallers(b, func(int) (func(int) error, func()) {
 		return func(n int) error {
 			_, err := c.Allow(ctx, benchKey[n%benchKeys], "1000000000/1h")
 			return err
@@ -150,7 +150,7 @@ func clientCallers(b *testing.B, addrs []string, conns int) {
 func BenchmarkOnePerRequest(b *testing.B) {
 	for _, with := range []string{"raw", "fasthttp", "nethttp"} {
 		b.Run(with, func(b *testing.B) {
-			s := serveYes(b)
+			s := serveAllowAll(b)
 			oneCallers(b, []string{s.addr}, with)
 		})
 	}
@@ -177,7 +177,7 @@ func oneCallers(b *testing.B, addrs []string, with string) {
 	slow := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers}}
 	defer slow.CloseIdleConnections()
 	defer fast.CloseIdleConnections()
-	each(b, func(i int) (func(int) error, func()) {
+	runCallers(b, func(i int) (func(int) error, func()) {
 		addr := addrs[i%len(addrs)]
 		var buf []byte
 		switch with {

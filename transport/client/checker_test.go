@@ -54,7 +54,7 @@ denied:
 `)
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
 		loaded := func() []*policy.Policy { return []*policy.Policy{p} }
 		over := native.New(native.Config{Checker: c, Policies: loaded})
 		direct := native.New(native.Config{Checker: doortest.New(), Policies: loaded})
@@ -93,7 +93,7 @@ func limit(policy, rule, text string) transport.Limit {
 func TestCheckOfSeveralRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		shadow := limit("p", "watch", "1/1m")
 		shadow.Shadow = true
 		check := transport.Check{Key: []byte("k"), Hits: 1, Each: true,
@@ -120,10 +120,10 @@ func TestCheckOfSeveralRules(t *testing.T) {
 }
 
 // Undoing a job also refunds its requests, although the API has no such operation.
-func TestUndoGivesRequestsBack(t *testing.T) {
+func TestUndoRefundsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		var limits []transport.Limit
 		for _, text := range []string{"1000/1m", "60/1m requests"} {
 			l, err := bucket.Parse(text)
@@ -150,7 +150,7 @@ func TestPartOfASettlement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		nw.nodes["n0:1"].door = nw.partly("\x01p\x1fdown\x1f")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, OnError: transport.Deny})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: transport.Deny})
 		var limits []transport.Limit
 		for _, l := range [][2]string{{"chat", "1000/1m"}, {"chat", "60/1m requests"}, {"down", "5/1m"}} {
 			limit, err := bucket.Parse(l[1])
@@ -180,7 +180,7 @@ func TestCheckerModes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		f := nw.nodes["n0:1"]
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, OnError: transport.Deny})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: transport.Deny})
 		ask := func(n int) []transport.Decision {
 			r := transport.Request{Deadline: time.Now().Add(time.Second)}
 			for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
@@ -204,7 +204,7 @@ func TestCheckerModes(t *testing.T) {
 					t.Errorf("check %d = %+v, want its own failure mode via unavailable", i, d)
 				}
 			}
-			f.set(func(f *fake) { f.refuse = true })
+			f.set(func(f *fakeNode) { f.refuse = true })
 			nw.cut()
 			synctest.Wait()
 		}
@@ -228,7 +228,7 @@ rules:
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		nw.withBuckets()
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		tried := 0
 		login := middleware.New(c, p)(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			tried++
@@ -257,7 +257,7 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		nw.withBuckets()
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		wide, narrow := limit("p", "wide", "5 concurrent max=5m"), limit("p", "narrow", "1 concurrent max=5m")
 		var r transport.Request
 		for i := range 3 {
@@ -276,11 +276,11 @@ func TestDeniedReservationOfNoHits(t *testing.T) {
 
 // A door refunds nothing for a job that was already counted, so the client must report Repeat and
 // Settled.
-func TestCheckerSaysRepeatAndSettled(t *testing.T) {
+func TestCheckerReportsRepeatAndSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		nw.withBuckets()
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{limit("p", "a", "9/1m")}, Hits: 2, Op: bucket.Reserve, Job: 7}
 		var r transport.Request
 		if first, second := decided(c, &r, job), decided(c, &r, job); first.Repeat || !second.Repeat {
@@ -297,7 +297,7 @@ func TestCheckerSaysRepeatAndSettled(t *testing.T) {
 
 // A reservation that the client retried is not a repeat for its caller: it did spend, and a door
 // must be able to undo it.
-func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
+func TestRetriedReservationIsNotARepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		nw.withBuckets()
@@ -305,7 +305,7 @@ func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 		for _, f := range nw.nodes {
 			f.after = func(int) bool { return !lost.Swap(true) }
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		job := transport.Check{Key: []byte("k"), Limits: []transport.Limit{limit("p", "a", "9/1m")}, Hits: 2, Op: bucket.Reserve, Job: 7}
 		if d := decided(c, new(transport.Request), job); !d.Allowed || d.Repeat || d.Remaining != 7 || c.Stats().Again != 1 {
 			t.Errorf("decision = %+v, Stats() = %+v; want allowed after 1 retry, 7 remaining, no Repeat", d, c.Stats())
@@ -316,10 +316,10 @@ func TestReservationThatWasSentAgainIsNoRepeat(t *testing.T) {
 }
 
 // A cached denial has the state of its own limit, not stale state from a reused request.
-func TestRememberedDenialHasItsOwnState(t *testing.T) {
+func TestCachedDenialHasItsOwnState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		ann := transport.Check{Key: []byte("ann"), Limits: []transport.Limit{limit("", transport.Inline, "1/1m")}, Hits: 1, Each: true}
 		bob := transport.Check{Key: []byte("bob"), Limits: []transport.Limit{limit("", transport.Inline, "50/1m")}, Hits: 1, Each: true}
 		var r transport.Request
@@ -336,7 +336,7 @@ func TestRememberedDenialHasItsOwnState(t *testing.T) {
 
 // Attribute values come from end users, and nodes accept any bytes. An error would let such a user
 // through a program that ignores errors.
-func TestAttributeThatIsNoText(t *testing.T) {
+func TestAttributeNotUTF8(t *testing.T) {
 	policies := doortest.Policies(t, "name: shop\nkey: [ip]\nrules: { all: { limits: 1/1m } }")
 	inNetwork(t, Config{}, func(t *testing.T, nw *network, c *Client) {
 		for _, f := range nw.nodes {

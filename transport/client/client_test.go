@@ -35,7 +35,7 @@ func TestConfig(t *testing.T) {
 func TestAllow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		d := allowed(t, c, "account:42", "2/1m", "100/1h")
 		if d.By != "2/1m" || d.Limit != 2 || d.Remaining != 1 || d.Retry != 0 || d.Reset != 59*time.Second || d.Via != transport.ViaHolder {
 			t.Errorf("Allow() = %+v, want 1 of 2/1m remaining and a reset in 59s, via the holder", d)
@@ -56,7 +56,7 @@ func TestAllow(t *testing.T) {
 func TestDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		do := func(k Check) Decision {
 			t.Helper()
 			d, err := c.Do(context.Background(), k)
@@ -96,7 +96,7 @@ func TestDo(t *testing.T) {
 func TestInvalid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		limits := []string{"1/1s"}
 		for _, k := range []Check{
 			{Limits: limits},
@@ -140,7 +140,7 @@ func TestClose(t *testing.T) {
 		gate := make(chan struct{})
 		nw.nodes["n0:1"].before = func(int) { <-gate }
 		nw.nodes["n1:1"].silent = true
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, OnError: transport.Deny, Conns: 2})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, OnError: transport.Deny, Conns: 2})
 		var wg sync.WaitGroup
 		for i := range 40 {
 			wg.Go(func() {
@@ -168,7 +168,7 @@ func TestUndecided(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nw := newNetwork("n0:1")
 				nw.nodes["n0:1"].counter.Answer = cannotDecide(node)
-				c := made(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode})
+				c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode})
 				want := (node && mode == transport.ByDefault) || mode == transport.Allow
 				d, err := c.Allow(context.Background(), "k", "10/1m")
 				if d.Allowed != want || d.Via != transport.ViaUnavailable || !errors.Is(err, ErrUndecided) || !strings.Contains(err.Error(), "n0:1") {

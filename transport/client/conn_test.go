@@ -11,7 +11,7 @@ import (
 )
 
 // A request that timed out is not delivered later, when the network recovers.
-func TestWhatIsGivenUpDoesNotArriveLater(t *testing.T) {
+func TestTimedOutRequestIsNotDelivered(t *testing.T) {
 	const size = 1 << 18
 	near, far := sockettest.Stuck(t, size)
 	ln := &nodeConn{conn: sockettest.PatientWrites(near), br: bufio.NewReader(near)}

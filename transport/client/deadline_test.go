@@ -21,7 +21,7 @@ func TestDeadline(t *testing.T) {
 			nw := newNetwork("n0:1")
 			gate := make(chan struct{})
 			nw.nodes["n0:1"].before = func(int) { <-gate }
-			c := made(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode, Retry: RetryNever})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode, Retry: RetryNever})
 			ctx, cancel := context.WithTimeout(context.Background(), 70*time.Millisecond)
 			defer cancel()
 			within(t, 70*time.Millisecond, 70*time.Millisecond, func() {
@@ -45,7 +45,7 @@ func TestDeadline(t *testing.T) {
 		for _, f := range nw.nodes {
 			f.before = func(int) { <-gate }
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 400 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 400 * time.Millisecond})
 		within(t, 400*time.Millisecond, 400*time.Millisecond, func() {
 			if _, err := c.Allow(context.Background(), "k", "10/1m"); !errors.Is(err, context.DeadlineExceeded) {
 				t.Error(err)
@@ -75,7 +75,7 @@ func TestDeadlinesInOneRequest(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, Retry: RetryNever, Attempt: time.Minute})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, Retry: RetryNever, Attempt: time.Minute})
 		var wg sync.WaitGroup
 		wg.Go(func() { allowed(t, c, "first", "10/1m") })
 		synctest.Wait()
@@ -120,7 +120,7 @@ func TestCancel(t *testing.T) {
 		n0 := nw.nodes["n0:1"]
 		gate := make(chan struct{})
 		n0.before = func(int) { <-gate }
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		if d, err := c.Allow(ctx, "k", "10/1m"); !errors.Is(err, context.Canceled) || !d.Allowed || n0.requests() != 0 {

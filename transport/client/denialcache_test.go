@@ -13,7 +13,7 @@ import (
 )
 
 // denying returns a network whose node denies with this wait once a limit is full.
-func denying(retry time.Duration) (*network, *fake) {
+func denying(retry time.Duration) (*network, *fakeNode) {
 	nw := newNetwork("n0:1")
 	f := nw.nodes["n0:1"]
 	f.counter.Answer = func(_ *transport.Check, d *transport.Decision) {
@@ -35,7 +35,7 @@ func TestDeniedUntilRetry(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			nw, f := denying(retry)
-			c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 			allowed(t, c, "k", "1/1m")
 			if d := denied(t, c, "k", "1/1m"); d.Via != transport.ViaHolder {
 				t.Errorf("first denial = %+v, want via the holder", d)
@@ -67,7 +67,7 @@ func TestDeniedUntilRetry(t *testing.T) {
 func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		ask := func(key string, hits int64, limits ...string) Decision {
 			t.Helper()
 			d, err := c.Do(context.Background(), Check{Key: key, Limits: limits, Hits: hits, Peek: hits == 0})
@@ -111,10 +111,10 @@ func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 }
 
 // A refund through this client drops the denial immediately, even within one batch.
-func TestGiveBackEndsADenial(t *testing.T) {
+func TestRefundDropsCachedDenial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		ctx := context.Background()
 		allowed(t, c, "k", "1/1m")
 		denied(t, c, "k", "1/1m")
@@ -152,10 +152,10 @@ func TestGiveBackEndsADenial(t *testing.T) {
 }
 
 // A denial that was decided before a refund, but arrives after it, is not cached.
-func TestLateDenialIsNotRemembered(t *testing.T) {
+func TestLateDenialIsNotCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		k := c.getCall()
 		limits, err := c.limitCache.Limits([][]byte{[]byte("1/1m")})
 		if err != nil {
@@ -182,7 +182,7 @@ func TestLateDenialIsNotRemembered(t *testing.T) {
 func TestDenialsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, f := denying(time.Minute)
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: 64})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: 64})
 		for i := range 1000 {
 			allowed(t, c, fmt.Sprint(i), "1/1m")
 			denied(t, c, fmt.Sprint(i), "1/1m")
@@ -200,7 +200,7 @@ func TestDenialsAreBounded(t *testing.T) {
 			t.Errorf("%d are remembered, the first from %v, the last from %v", n, first.Via, last.Via)
 		}
 		c.Close()
-		off := made(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
+		off := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, DeniedCache: -1})
 		had := f.requests()
 		for range 10 {
 			denied(t, off, "1", "1/1m")
@@ -214,7 +214,7 @@ func TestDenialsAreBounded(t *testing.T) {
 }
 
 // Only denials by a limit are cached, not those by a full table or a failure mode.
-func TestOnlyDenialsByALimitAreRemembered(t *testing.T) {
+func TestOnlyDenialsByALimitAreCached(t *testing.T) {
 	for _, answer := range []func(*transport.Check, *transport.Decision){
 		doortest.Nobody(false),
 		func(_ *transport.Check, d *transport.Decision) {
@@ -225,7 +225,7 @@ func TestOnlyDenialsByALimitAreRemembered(t *testing.T) {
 			nw := newNetwork("n0:1")
 			f := nw.nodes["n0:1"]
 			f.counter.Answer = answer
-			c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 			for range 3 {
 				if d, _ := c.Allow(context.Background(), "k", "1/1m"); d.Allowed || d.Via == transport.ViaDeniedCache {
 					t.Errorf("Allow() = %+v, want an uncached denial", d)

@@ -27,7 +27,7 @@ func TestFailover(t *testing.T) {
 	status := func(code int) func(int, *fasthttp.RequestCtx) bool {
 		return func(_ int, ctx *fasthttp.RequestCtx) bool { ctx.SetStatusCode(code); return true }
 	}
-	decidedThen := func(f *fake, code int) func(int, *fasthttp.RequestCtx) bool {
+	decidedThen := func(f *fakeNode, code int) func(int, *fasthttp.RequestCtx) bool {
 		return func(_ int, ctx *fasthttp.RequestCtx) bool {
 			f.door.Handle(ctx)
 			ctx.Response.Reset()
@@ -37,32 +37,32 @@ func TestFailover(t *testing.T) {
 	}
 	for _, x := range []struct {
 		name  string
-		fail  func(f *fake)
+		fail  func(f *fakeNode)
 		maybe bool          // the node may have decided the check
 		spent int64         // hits that count for a check of one hit that is sent again
 		takes time.Duration // until the other node has responded
 	}{
-		{"the connection is refused", func(f *fake) { f.refuse = true }, false, 1, 0},
-		{"the host is gone", func(f *fake) { f.silent = true }, false, 1, 750 * time.Millisecond},
-		{"503 with a problem", func(f *fake) { f.handle = status(503) }, false, 1, 0},
-		{"404", func(f *fake) { f.handle = status(404) }, false, 1, 0},
-		{"408", func(f *fake) { f.handle = status(408) }, false, 1, 0},
-		{"500", func(f *fake) { f.handle = decidedThen(f, 500) }, true, 2, 0},
-		{"502", func(f *fake) { f.handle = status(502) }, true, 1, 0},
-		{"it closes the connection before it has decided", func(f *fake) {
+		{"the connection is refused", func(f *fakeNode) { f.refuse = true }, false, 1, 0},
+		{"the host is gone", func(f *fakeNode) { f.silent = true }, false, 1, 750 * time.Millisecond},
+		{"503 with a problem", func(f *fakeNode) { f.handle = status(503) }, false, 1, 0},
+		{"404", func(f *fakeNode) { f.handle = status(404) }, false, 1, 0},
+		{"408", func(f *fakeNode) { f.handle = status(408) }, false, 1, 0},
+		{"500", func(f *fakeNode) { f.handle = decidedThen(f, 500) }, true, 2, 0},
+		{"502", func(f *fakeNode) { f.handle = status(502) }, true, 1, 0},
+		{"it closes the connection before it has decided", func(f *fakeNode) {
 			f.handle = status(200)
 			f.after = func(int) bool { return true }
 		}, true, 1, 0},
-		{"it closes the connection after it has decided", func(f *fake) { f.after = func(int) bool { return true } }, true, 2, 0},
-		{"it hangs", func(f *fake) { f.before = func(int) { select {} } }, true, 1, 750 * time.Millisecond},
-		{"an unreadable answer", func(f *fake) {
+		{"it closes the connection after it has decided", func(f *fakeNode) { f.after = func(int) bool { return true } }, true, 2, 0},
+		{"it hangs", func(f *fakeNode) { f.before = func(int) { select {} } }, true, 1, 750 * time.Millisecond},
+		{"an unreadable answer", func(f *fakeNode) {
 			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
 				f.door.Handle(ctx)
 				ctx.SetBodyString("\x81\xa1x")
 				return true
 			}
 		}, true, 2, 0},
-		{"the answer to another request", func(f *fake) {
+		{"the answer to another request", func(f *fakeNode) {
 			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
 				ctx.SetBodyString("\x81\xa9decisions\x92\x81\xa7allowed\xc3\x81\xa7allowed\xc3")
 				return true
@@ -77,7 +77,7 @@ func TestFailover(t *testing.T) {
 					gate := make(chan struct{})
 					f := nw.nodes["n0:1"]
 					fresh := func() *Client { // a client that does not know of the failure yet
-						return made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Retry: retry, OnError: transport.Deny})
+						return newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Retry: retry, OnError: transport.Deny})
 					}
 					c := fresh()
 					x.fail(f)
@@ -146,7 +146,7 @@ func TestRetryOnce(t *testing.T) {
 		for _, f := range nw.nodes {
 			f.after = func(int) bool { return true }
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1", "n3:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1", "n3:1"}})
 		d, err := c.Allow(context.Background(), "k", "10/1m")
 		if err == nil || !d.Allowed || !strings.Contains(err.Error(), "n0:1 failed") || !strings.Contains(err.Error(), "n1:1 was tried") {
 			t.Errorf("Allow() = %+v, %v; want it to fail open with an error that names both nodes", d, err)
@@ -165,11 +165,11 @@ func TestOutage(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		refuse := func(is bool) {
 			for _, f := range nw.nodes {
-				f.set(func(f *fake) { f.refuse = is })
+				f.set(func(f *fakeNode) { f.refuse = is })
 			}
 		}
 		refuse(true)
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, OnError: transport.Deny})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, OnError: transport.Deny})
 		for range 100 {
 			within(t, 0, 0, func() {
 				d, err := c.Allow(context.Background(), "k", "10/1m")
@@ -234,7 +234,7 @@ func TestProbesThatHang(t *testing.T) {
 		gate := make(chan struct{})
 		f := nw.nodes["n0:1"]
 		f.handle = func(int, *fasthttp.RequestCtx) bool { <-gate; return false }
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 100 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 100 * time.Millisecond})
 		for range 100 {
 			allowed(t, c, "k", "1000/1m")
 			time.Sleep(100 * time.Millisecond)
@@ -266,7 +266,7 @@ func TestFlapping(t *testing.T) {
 			ctx.SetStatusCode(500)
 			return true
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		for range 60 * 100 {
 			allowed(t, c, "k", "10000/1m")
 			time.Sleep(10 * time.Millisecond)
@@ -286,7 +286,7 @@ func TestLeaving(t *testing.T) {
 			nw := newNetwork(addrs...)
 			f := nw.nodes["n0:1"]
 			f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { f.door.Handle(ctx); ctx.SetConnectionClose(); return true }
-			c := made(t, nw, Config{Addrs: addrs})
+			c := newTestClient(t, nw, Config{Addrs: addrs})
 			for range 10 {
 				allowed(t, c, "k", "1000/1m")
 				time.Sleep(50 * time.Millisecond)
@@ -298,7 +298,7 @@ func TestLeaving(t *testing.T) {
 			if n := f.requests(); n != want {
 				t.Errorf("the leaving node got %d requests, want %d", n, want)
 			}
-			f.set(func(f *fake) { f.handle = nil })
+			f.set(func(f *fakeNode) { f.handle = nil })
 			time.Sleep(5 * time.Second)
 			for range 2 {
 				allowed(t, c, "k", "1000/1m")
@@ -316,7 +316,7 @@ func TestLeaving(t *testing.T) {
 func TestReusedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		allowed(t, c, "k", "10/1m")
 		nw.cut()
 		synctest.Wait()
@@ -326,11 +326,11 @@ func TestReusedConnection(t *testing.T) {
 		}
 		// The node may be down, so the check, which may be sent only once more, goes to another node.
 		n0 := nw.nodes["n0:1"]
-		n0.set(func(f *fake) {
+		n0.set(func(f *fakeNode) {
 			f.refuse, f.after = true, func(int) bool { return true }
 		})
 		allowed(t, c, "k2", "10/1m")
-		n0.set(func(f *fake) { f.refuse, f.after = false, nil })
+		n0.set(func(f *fakeNode) { f.refuse, f.after = false, nil })
 		allowed(t, c, "k2", "10/1m")
 		if s := c.Stats(); s.Again != 1 || s.Skipped != 0 || nw.nodes["n1:1"].requests() != 1 || nw.spent("k2", "10/1m") != 3 {
 			t.Errorf("Stats() = %+v, %d hits spent; want 1 retry on n1:1, no node skipped and 3 hits", s, nw.spent("k2", "10/1m"))
@@ -386,7 +386,7 @@ func TestChurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"n0:1", "n1:1", "n2:1"}
 		nw := newNetwork(addrs...)
-		for i, f := range []*fake{nw.nodes["n0:1"], nw.nodes["n1:1"], nw.nodes["n2:1"]} {
+		for i, f := range []*fakeNode{nw.nodes["n0:1"], nw.nodes["n1:1"], nw.nodes["n2:1"]} {
 			f.before = func(n int) { time.Sleep(time.Duration(n%7) * time.Millisecond) }
 			f.after = func(n int) bool { return n%(11+i) == 0 }
 			f.handle = func(n int, ctx *fasthttp.RequestCtx) bool {
@@ -396,7 +396,7 @@ func TestChurn(t *testing.T) {
 				return n%50 == 49
 			}
 		}
-		c := made(t, nw, Config{Addrs: addrs, Conns: 3, Timeout: 40 * time.Millisecond, Backoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: addrs, Conns: 3, Timeout: 40 * time.Millisecond, Backoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
 		var wg sync.WaitGroup
 		for g := range 50 {
 			wg.Go(func() {

@@ -44,12 +44,12 @@ type network struct {
 	counter *doortest.Counter // all nodes count in it, as in one cluster
 
 	mu    sync.Mutex // protects the following fields
-	nodes map[string]*fake
+	nodes map[string]*fakeNode
 	conns map[net.Conn]bool
 }
 
-// A fake is a node that counts in the simplest way.
-type fake struct {
+// A fakeNode is a node that counts in the simplest way.
+type fakeNode struct {
 	nw      *network
 	addr    string
 	counter *doortest.Counter
@@ -74,9 +74,9 @@ const probeKey = "stint-client-probe"
 
 func newNetwork(addrs ...string) *network {
 	counter := doortest.New()
-	nw := &network{counter: counter, nodes: map[string]*fake{}, conns: map[net.Conn]bool{}}
+	nw := &network{counter: counter, nodes: map[string]*fakeNode{}, conns: map[net.Conn]bool{}}
 	for _, addr := range addrs {
-		f := &fake{nw: nw, addr: addr, counter: counter}
+		f := &fakeNode{nw: nw, addr: addr, counter: counter}
 		f.door = native.New(native.Config{Checker: counter})
 		nw.nodes[addr] = f
 	}
@@ -124,7 +124,7 @@ func (nw *network) cut() {
 	}
 }
 
-func (f *fake) serve(conn net.Conn) {
+func (f *fakeNode) serve(conn net.Conn) {
 	defer conn.Close()
 	br, bw := bufio.NewReader(conn), bufio.NewWriter(conn)
 	for {
@@ -170,7 +170,7 @@ func contains(b []byte, s string) bool {
 }
 
 // set changes the behaviour of a node.
-func (f *fake) set(change func(f *fake)) {
+func (f *fakeNode) set(change func(f *fakeNode)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(f)
@@ -178,11 +178,11 @@ func (f *fake) set(change func(f *fake)) {
 
 // unable makes the node report every check as undecided, including probes. If late is set, it
 // responds only at its timeout.
-func (f *fake) unable(allow, late bool) {
+func (f *fakeNode) unable(allow, late bool) {
 	counter := doortest.New()
 	counter.Answer = cannotDecide(allow)
 	door := native.New(native.Config{Checker: counter})
-	f.set(func(f *fake) {
+	f.set(func(f *fakeNode) {
 		f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
 			if late {
 				body := ctx.Request.Body()
@@ -219,14 +219,14 @@ func (p partly) Check(r *transport.Request) {
 }
 
 // requests returns the number of requests that the node has received, without probes.
-func (f *fake) requests() int {
+func (f *fakeNode) requests() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.bodies)
 }
 
 // seen returns the number of connections and probes that the node has received.
-func (f *fake) seen() (dials, probes int) {
+func (f *fakeNode) seen() (dials, probes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.dials, f.probes
@@ -245,7 +245,7 @@ func (nw *network) spent(key, limit string) int64 {
 }
 
 // newTestClient returns a client of the network whose first stream uses the first node.
-func made(t testing.TB, nw *network, cfg Config) *Client {
+func newTestClient(t testing.TB, nw *network, cfg Config) *Client {
 	t.Helper()
 	cfg.Dial = nw.dial
 	c, err := New(cfg)

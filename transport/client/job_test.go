@@ -37,7 +37,7 @@ func inNetwork(t *testing.T, cfg Config, f func(t *testing.T, nw *network, c *Cl
 		nw := newNetwork("a:1", "b:1")
 		nw.withBuckets()
 		cfg.Addrs = []string{"a:1", "b:1"}
-		c := made(t, nw, cfg)
+		c := newTestClient(t, nw, cfg)
 		f(t, nw, c)
 		c.Close()
 		nw.close()
@@ -55,7 +55,7 @@ func TestRetriesCountOnce(t *testing.T) {
 		want  uint32
 	}{{RetryOnce, Spend, 2}, {RetryCounted, Spend, 1}, {RetryOnce, Charge, 1}} {
 		inNetwork(t, Config{Retry: x.retry}, func(t *testing.T, nw *network, c *Client) {
-			nw.nodes["a:1"].set(func(f *fake) { f.after = func(int) bool { return true } })
+			nw.nodes["a:1"].set(func(f *fakeNode) { f.after = func(int) bool { return true } })
 			d, err := c.Do(context.Background(), Check{Key: "k", Limits: []string{"100/1h"}, Op: x.op})
 			if x.want == 1 && (err != nil || !d.Allowed || !d.Repeat) {
 				t.Errorf("retry %v, op %v: Do() = %+v, %v; want an allowed repeat", x.retry, x.op, d, err)

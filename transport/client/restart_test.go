@@ -17,7 +17,7 @@ func TestRollingRestart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			addrs := []string{"n0:1", "n1:1"}
 			nw := newNetwork(addrs...)
-			c := made(t, nw, Config{Addrs: addrs})
+			c := newTestClient(t, nw, Config{Addrs: addrs})
 			calls := int64(0)
 			ask := func(d time.Duration) {
 				for began := time.Now(); time.Since(began) < d; time.Sleep(20 * time.Millisecond) {
@@ -29,16 +29,16 @@ func TestRollingRestart(t *testing.T) {
 				for _, addr := range addrs {
 					f := nw.nodes[addr]
 					if drains { // it keeps responding for a while, with Connection: close
-						f.set(func(f *fake) {
+						f.set(func(f *fakeNode) {
 							f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { f.door.Handle(ctx); ctx.SetConnectionClose(); return true }
 						})
 						ask(5 * time.Second)
 					}
-					f.set(func(f *fake) { f.refuse, f.handle = true, nil })
+					f.set(func(f *fakeNode) { f.refuse, f.handle = true, nil })
 					nw.cut()
 					synctest.Wait()
 					ask(20 * time.Second)
-					f.set(func(f *fake) { f.refuse = false })
+					f.set(func(f *fakeNode) { f.refuse = false })
 				}
 			}
 			if n := nw.spent("k", "100000/1h"); n != calls {
@@ -58,11 +58,11 @@ func TestConnectionCloseAfterAnOutage(t *testing.T) {
 		f := nw.nodes["n0:1"]
 		f.refuse = true
 		f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { f.door.Handle(ctx); ctx.SetConnectionClose(); return true }
-		c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		if _, err := c.Allow(context.Background(), "k", "10/1m"); err == nil {
 			t.Error("a node that refuses connections has answered")
 		}
-		f.set(func(f *fake) { f.refuse = false })
+		f.set(func(f *fakeNode) { f.refuse = false })
 		time.Sleep(5 * time.Second)
 		for range 3 {
 			allowed(t, c, "k", "10/1m")
@@ -80,7 +80,7 @@ func TestGoneHost(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					nw := newNetwork("n0:1", "n1:1", "n2:1")
 					nw.nodes["n0:1"].silent, nw.nodes["n1:1"].silent = true, true
-					c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}, Retry: retry, Timeout: timeout})
+					c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}, Retry: retry, Timeout: timeout})
 					if _, err := c.Do(context.Background(), Check{Key: "k", Limits: []string{"10/1m"}, Hits: hits}); err != nil {
 						t.Errorf("Do() with %d hits and a timeout of %v: %v", hits, timeout, err)
 					}
@@ -97,7 +97,7 @@ func TestGoneHost(t *testing.T) {
 func TestSlowToConnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 20 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 20 * time.Millisecond})
 		c.cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			select {
 			case <-time.After(60 * time.Millisecond):
@@ -135,7 +135,7 @@ func TestKeepAlive(t *testing.T) {
 				ctx.Response.Header.Set("Keep-Alive", header)
 				return true
 			}
-			c := made(t, nw, Config{Addrs: []string{"n0:1"}})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 			for _, pause := range []time.Duration{0, idle, idle + time.Millisecond} {
 				time.Sleep(pause)
 				allowed(t, c, "k", "10/1m")
@@ -157,7 +157,7 @@ func TestSlowNode(t *testing.T) {
 		f := nw.nodes["n0:1"]
 		slow := func(int, *fasthttp.RequestCtx) bool { time.Sleep(600 * time.Millisecond); return false }
 		f.handle = slow
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 500 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 500 * time.Millisecond})
 		for range 600 { // a minute
 			allowed(t, c, "k", "1000/1m")
 			time.Sleep(100 * time.Millisecond)
@@ -165,7 +165,7 @@ func TestSlowNode(t *testing.T) {
 		if n := f.requests(); n != 1 {
 			t.Errorf("%d requests to a node that is too slow", n)
 		}
-		f.set(func(f *fake) { f.handle = nil })
+		f.set(func(f *fakeNode) { f.handle = nil })
 		// A probe in flight fails, and the next may be this far off.
 		time.Sleep(c.cfg.Attempt + c.cfg.MaxBackoff)
 		allowed(t, c, "k", "1000/1m")

@@ -45,7 +45,7 @@ func TestUnableNode(t *testing.T) {
 				for _, addr := range addrs[:x.unable] {
 					nw.nodes[addr].unable(x.allow, x.late)
 				}
-				c := made(t, nw, Config{Addrs: addrs, Retry: x.retry})
+				c := newTestClient(t, nw, Config{Addrs: addrs, Retry: x.retry})
 				within(t, 0, x.takes, func() {
 					d, err := c.Allow(context.Background(), "k", "1000/1m")
 					if (err == nil) != x.first || (err != nil && (!errors.Is(err, ErrUndecided) || d.Allowed != x.allow)) {
@@ -65,7 +65,7 @@ func TestUnableNode(t *testing.T) {
 					t.Errorf("%d probes in 10 s, want 4 to 10", probes)
 				}
 				// The client uses the first node again. No hit was lost or counted twice.
-				n0.set(func(f *fake) { f.handle = nil })
+				n0.set(func(f *fakeNode) { f.handle = nil })
 				time.Sleep(6 * time.Second) // MaxBackoff, and one more slow probe
 				allowed(t, c, "k", "1000/1m")
 				want := int64(101)
@@ -91,7 +91,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 		for _, addr := range addrs {
 			nw.nodes[addr].unable(false, false)
 		}
-		c := made(t, nw, Config{Addrs: addrs})
+		c := newTestClient(t, nw, Config{Addrs: addrs})
 		const calls = 1000
 		for i := range calls {
 			within(t, 0, 0, func() {
@@ -108,7 +108,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 		if s := c.Stats(); s.Requests != calls+2 || s.Undecided != calls || s.Passed != 2 {
 			t.Errorf("Stats() = %+v, want one undecided request per call, and 2 passed on", s)
 		}
-		nw.nodes["n2:1"].set(func(f *fake) { f.handle = nil })
+		nw.nodes["n2:1"].set(func(f *fakeNode) { f.handle = nil })
 		time.Sleep(time.Second)
 		allowed(t, c, "k", "1000/1m")
 		c.Close()
@@ -118,11 +118,11 @@ func TestNoNodeCanDecide(t *testing.T) {
 
 // An undecided refund is not retried, because the node may have applied it. The next check goes to
 // a node that can decide.
-func TestUnableToGiveBack(t *testing.T) {
+func TestUndecidedRefundIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		nw.nodes["n0:1"].unable(true, false)
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		ds, err := c.DoBatch(context.Background(), []Check{
 			{Key: "a", Limits: []string{"10/1m"}, Hits: 3}, {Key: "b", Limits: []string{"10/1m"}, Hits: -1}, {Key: "a", Limits: []string{"10/1m"}, Peek: true},
 		}, nil)
@@ -154,7 +154,7 @@ func TestPartlyUnable(t *testing.T) {
 			door.Handle(ctx)
 			return true
 		}
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 		var wg sync.WaitGroup
 		wg.Go(func() { allowed(t, c, "first", "10/1m") })
 		synctest.Wait()
@@ -185,7 +185,7 @@ func TestUnableWithLittleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		nw.nodes["n0:1"].unable(true, true)
-		c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 100 * time.Millisecond})
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Timeout: 100 * time.Millisecond})
 		for range 10 {
 			allowed(t, c, "k", "1000/1m")
 		}
@@ -206,7 +206,7 @@ func TestUnableThenBroken(t *testing.T) {
 			for _, addr := range []string{"n1:1", "n2:1"} {
 				nw.nodes[addr].after = func(int) bool { return true }
 			}
-			c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1", "n2:1"}})
 			if d, err := c.Allow(context.Background(), "k", "10/1m"); d.Allowed != allow || !errors.Is(err, ErrUndecided) {
 				t.Errorf("Allow() = %+v, %v; want the first node's failure mode with ErrUndecided", d, err)
 			}
@@ -235,7 +235,7 @@ func TestMissingPolicy(t *testing.T) {
 			n0, n1 := nw.nodes["n0:1"], nw.nodes["n1:1"]
 			n0.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { lacks.Handle(ctx); return true }
 			n1.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { complete.Handle(ctx); return true }
-			c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}})
 			check := Check{Attributes: map[string]string{"method": "GET", "path": "/", "ip": "192.0.2.1"}, Render: true}
 			if limited {
 				check = Check{Key: "x", Limits: []string{"100000/1h"}}
@@ -253,7 +253,7 @@ func TestMissingPolicy(t *testing.T) {
 			if n := n0.requests(); n < 2 || n > 6 {
 				t.Errorf("%d requests to the node that could not answer them", n)
 			}
-			n0.set(func(f *fake) { f.handle = n1.handle })
+			n0.set(func(f *fakeNode) { f.handle = n1.handle })
 			time.Sleep(5 * time.Second)
 			had := n1.requests()
 			ask()
@@ -280,14 +280,14 @@ func TestOtherNodesAreProbedOften(t *testing.T) {
 			nw := newNetwork("n0:1", "n1:1")
 			n0, n1 := nw.nodes["n0:1"], nw.nodes["n1:1"]
 			n0.refuse = true
-			c := made(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, MaxBackoff: time.Hour})
+			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, MaxBackoff: time.Hour})
 			for range 600 { // a minute
 				allowed(t, c, "k", "1000/1m")
 				time.Sleep(100 * time.Millisecond)
 			}
 			n1.unable(false, false)
 			if back == 0 {
-				n0.set(func(f *fake) { f.refuse = false })
+				n0.set(func(f *fakeNode) { f.refuse = false })
 			}
 			if _, err := c.Allow(context.Background(), "k", "1000/1m"); !errors.Is(err, ErrUndecided) {
 				t.Error(err)
@@ -295,7 +295,7 @@ func TestOtherNodesAreProbedOften(t *testing.T) {
 			synctest.Wait()
 			if back > 0 {
 				time.Sleep(back)
-				n0.set(func(f *fake) { f.refuse = false })
+				n0.set(func(f *fakeNode) { f.refuse = false })
 				time.Sleep(time.Second)
 			}
 			allowed(t, c, "k", "1000/1m")

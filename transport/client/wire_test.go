@@ -82,7 +82,7 @@ func TestDecode(t *testing.T) {
 }
 
 // Wrong lengths cost no memory.
-func TestAnswersThatClaimTooMuch(t *testing.T) {
+func TestOversizedLengthsInResponse(t *testing.T) {
 	for _, body := range []string{
 		"\xdf\xff\xff\xff\xff", "\x81\xa9decisions\xdd\xff\xff\xff\xff", "\x81\xa9decisions\x91\xdf\x7f\xff\xff\xff",
 		"\x81\xdb\xff\xff\xff\xff", "\x81\xa9decisions\x91\x82\xa7allowed\xc3\xa6shadow\xdd\x00\xff\xff\xff",
@@ -158,7 +158,7 @@ func TestEncode(t *testing.T) {
 }
 
 // The decoder knows every field of package wire.
-func TestDecodeEachWord(t *testing.T) {
+func TestDecodeEveryField(t *testing.T) {
 	all := wire.Decision{Allowed: true, By: "100/1m", Limit: 100, Remaining: 7, ResetMS: 1, RetryMS: 2, Via: "lease", Never: true, Repeat: true, Settled: new(true),
 		Receipt: "beef", Rule: "r", Current: 93, Shadow: []string{"a"}, Status: 429, Headers: map[string]string{"A": "b"}, Body: "no"}
 	hasEachField(t, all)

@@ -117,7 +117,7 @@ func ask(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) s
 	return strings.TrimSpace(strings.Join(parts, " ") + " " + body)
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	d, client := start(t, doortest.New(), shop)
 	for i, want := range []string{
 		"200 X-RateLimit-Remaining=1",
@@ -268,7 +268,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 }
 
 // Nodes get Envoy's remaining timeout, less the time that a denial needs for its refunds.
-func TestTimeToDecide(t *testing.T) {
+func TestDecisionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for timeout, want := range map[time.Duration]time.Duration{
 			0:                      90 * time.Millisecond,

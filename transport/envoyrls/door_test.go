@@ -55,8 +55,8 @@ headers: { X-Left: "${remaining}" }
 denied: { headers: { Retry-After: "${retry_after}" }, body: "slow down" }
 `
 
-func TestAnswers(t *testing.T) {
-	w := newWorldOver(t, testnode.New(), messaging)
+func TestResponses(t *testing.T) {
+	w := newFixtureOver(t, testnode.New(), messaging)
 	for _, c := range []struct{ ask, want string }{
 		{"kind=marketing,to=7|to=7", "OK; OK Marketing_Day 2/1DAY left 1; OK 5/1HOUR left 4"},
 		{"kind=marketing,to=7|to=7", "OK; OK Marketing_Day 2/1DAY left 0; OK 5/1HOUR left 3"},
@@ -99,7 +99,7 @@ func TestAnswers(t *testing.T) {
 
 // Every response has the policy's headers. Only denials have the denial's headers and body.
 func TestHeadersAndBody(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	for i, want := range []string{
 		"X-Left: 1 ", "X-Left: 0 ", "X-Left: 0 Retry-After: 59 Content-Type: text/plain; charset=utf-8 slow down",
 	} {
@@ -126,7 +126,7 @@ func TestHeadersAndBody(t *testing.T) {
 
 // The hits of the call count for each descriptor that has none of its own.
 func TestHitsOfTheCall(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	r, err := w.send(&rls.RateLimitRequest{Domain: "messaging_prod", HitsAddend: 2, Descriptors: descriptors(t, "to=7|to=8+4")})
 	if got, want := short(r), "OK; OK 5/1HOUR left 3; OK 5/1HOUR left 1"; err != nil || got != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
@@ -135,7 +135,7 @@ func TestHitsOfTheCall(t *testing.T) {
 
 // A descriptor's limit override replaces the rule's limit.
 func TestLimitOfTheDescriptor(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	send := func(text string, unit typev3.RateLimitUnit, n, times uint32) string {
 		d := descriptors(t, text)
 		d[0].Limit = &ratelimit.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: n, Unit: unit}
@@ -167,7 +167,7 @@ func TestLimitOfTheDescriptor(t *testing.T) {
 
 // Bad input gets an error of gRPC and spends nothing, and the connection goes on.
 func TestBadInput(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	good := descriptors(t, "to=7")
 	entry := func(key, value string) []*ratelimit.RateLimitDescriptor {
 		return append(descriptors(t, "to=7"), &ratelimit.RateLimitDescriptor{Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: key, Value: value}}})
@@ -207,7 +207,7 @@ func TestBadInput(t *testing.T) {
 // Envoy fails open if its call fails, so a caller must not be able to make it fail. An invalid part
 // of one descriptor does not affect the others.
 func TestUnreadableParts(t *testing.T) {
-	w := newWorldOver(t, testnode.New(), messaging)
+	w := newFixtureOver(t, testnode.New(), messaging)
 	limited := descriptors(t, "to=7")[0]
 	send := func(first *ratelimit.RateLimitDescriptor) string {
 		r, err := w.send(&rls.RateLimitRequest{Domain: "messaging_prod", Descriptors: []*ratelimit.RateLimitDescriptor{first, limited}})
@@ -236,7 +236,7 @@ func TestUnreadableParts(t *testing.T) {
 
 // The bytes of a header need not be text.
 func TestNotUTF8(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	message := append([]byte{0x0a, 14}, "messaging_prod"...)
 	message = append(message, 0x12, 9, 0x0a, 7, 0x0a, 2, 't', 'o', 0x12, 1, 0xff)
 	for left := 4; left >= -1; left-- {
@@ -285,7 +285,7 @@ func TestDeadline(t *testing.T) {
 
 // If no node can decide, failure_mode applies, and the response shows it.
 func TestNobodyDecides(t *testing.T) {
-	w := newWorld(t, messaging)
+	w := newFixture(t, messaging)
 	for _, allow := range []bool{true, false} {
 		w.counter.Answer = doortest.Nobody(allow)
 		r, err := w.send(&rls.RateLimitRequest{Domain: "messaging_prod", Descriptors: descriptors(t, "to=7")})
@@ -310,9 +310,9 @@ func TestNobodyDecides(t *testing.T) {
 }
 
 // A response does not wait for slow refunds, which are still applied.
-func TestLateGiveBack(t *testing.T) {
-	w := newWorld(t, messaging)
-	slow := &slowGiveBack{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
+func TestSlowRefund(t *testing.T) {
+	w := newFixture(t, messaging)
+	slow := &slowRefund{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
 	w.door.gate.Checker = slow
 	w.ask("messaging_prod", "to=7+5")
 	for range 8 { // other calls must not get the memory that is still used
@@ -327,13 +327,13 @@ func TestLateGiveBack(t *testing.T) {
 	}
 }
 
-type slowGiveBack struct {
+type slowRefund struct {
 	transport.Checker
 	wait chan struct{}
 	done chan []transport.Check
 }
 
-func (s *slowGiveBack) Check(r *transport.Request) {
+func (s *slowRefund) Check(r *transport.Request) {
 	if !r.Undo {
 		s.Checker.Check(r)
 		return

@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // A fixture is a door on a real port, over a fake Checker, with Envoy's generated client.
-type world struct {
+type fixture struct {
 	t       testing.TB
 	door    *Door
 	counter *doortest.Counter
@@ -30,17 +30,17 @@ type world struct {
 	client  rls.RateLimitServiceClient
 }
 
-func newWorld(t testing.TB, policies ...string) *world {
+func newFixture(t testing.TB, policies ...string) *fixture {
 	t.Helper()
 	counter := doortest.New()
-	w := newWorldOver(t, counter, policies...)
+	w := newFixtureOver(t, counter, policies...)
 	w.counter = counter
 	return w
 }
 
-func newWorldOver(t testing.TB, checker transport.Checker, policies ...string) *world {
+func newFixtureOver(t testing.TB, checker transport.Checker, policies ...string) *fixture {
 	t.Helper()
-	w := &world{t: t, door: New(Config{Checker: checker, Policies: doortest.Policies(t, policies...)})}
+	w := &fixture{t: t, door: New(Config{Checker: checker, Policies: doortest.Policies(t, policies...)})}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func descriptors(t testing.TB, text string) (all []*ratelimit.RateLimitDescripto
 	return all
 }
 
-func (w *world) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+func (w *fixture) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	return w.client.ShouldRateLimit(ctx, r)
@@ -94,7 +94,7 @@ func (w *world) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 
 // ask sends one hit for each descriptor, and summarizes the response: the overall code, and each
 // descriptor's code, limit and remaining hits.
-func (w *world) ask(domain, text string) string {
+func (w *fixture) ask(domain, text string) string {
 	w.t.Helper()
 	out, err := w.send(&rls.RateLimitRequest{Domain: domain, Descriptors: descriptors(w.t, text)})
 	if err != nil {

@@ -286,7 +286,7 @@ func TestTooManyConnections(t *testing.T) {
 }
 
 // Calls beyond a budget are rejected. A partly sent message holds memory for its full length.
-func TestCallsHaveShares(t *testing.T) {
+func TestCallsHaveBudgets(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan bool), make(chan bool)
 		s, client := serve(t, Config{Requests: budget.NewShare("grpc", "requests", 2, nil), Messages: budget.NewShare("grpc", "messages", transport.MaxRequest, nil)},

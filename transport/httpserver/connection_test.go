@@ -115,7 +115,7 @@ func TestConnectionOptions(t *testing.T) {
 
 // If the framing of a body is ambiguous, the connection closes, and the following bytes are never
 // read as a request (RFC 9112, sections 6.1 and 6.3).
-func TestDoubtfulLengthsEndTheConnection(t *testing.T) {
+func TestAmbiguousFramingClosesTheConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
 		const chunked = "1\r\na\r\n0\r\n\r\n"
@@ -269,7 +269,7 @@ func TestRefusalsArrive(t *testing.T) {
 }
 
 // Pipelined requests after the last one do not cause a reset that loses its response.
-func TestLastAnswerArrives(t *testing.T) {
+func TestLastResponseArrives(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		_, addr := serving(t, Config{})
 		for range 5 {

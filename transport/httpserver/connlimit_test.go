@@ -208,7 +208,7 @@ func TestOpenedBeforeItIsNeeded(t *testing.T) {
 
 // Shutdown serves a request that has just arrived on an idle connection, while no goroutine was
 // reading.
-func TestShutdownLooksOnceMore(t *testing.T) {
+func TestShutdownReadsOnceMore(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(twin).Handle}})
 		here, there := tcpPair(t)
@@ -376,8 +376,8 @@ func TestTLS(t *testing.T) {
 		}
 		_ = r.Body.Close()
 	}
-	if !secure || w.short == 0 {
-		t.Errorf("TLS %v, %d requests on the fast path; want TLS and at least one", secure, w.short)
+	if !secure || w.fast == 0 {
+		t.Errorf("TLS %v, %d requests on the fast path; want TLS and at least one", secure, w.fast)
 	}
 	r, err := client.Post(url, "a/b", strings.NewReader(strings.Repeat(" ", 3<<20)))
 	if err != nil {

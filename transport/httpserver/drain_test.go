@@ -20,7 +20,7 @@ import (
 // Busy clients lose no request while the server drains, with or without keep-alive. A mostly idle
 // client on an older connection gets its response too.
 func TestDrainLosesNoCall(t *testing.T) {
-	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(still).Handle}})
+	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": new(noAllocDoor).Handle}})
 	seldom, served := overTCP(t, s)
 	addr := seldom.RemoteAddr().String()
 	seldomIn := bufio.NewReader(seldom)
@@ -97,7 +97,7 @@ func TestDrainLosesNoCall(t *testing.T) {
 }
 
 // While the server drains, every response has Connection: close.
-func TestEveryAnswerOfADrainSaysClose(t *testing.T) {
+func TestDrainSetsConnectionClose(t *testing.T) {
 	s, l := started(t, Config{})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
@@ -106,7 +106,7 @@ func TestEveryAnswerOfADrainSaysClose(t *testing.T) {
 		post(good), post(`{"checks":[{}]}`), "GET / HTTP/1.1\r\nHost: x\r\n\r\n", "hello\r\n\r\n",
 		strings.Replace(post(good), "\r\n", "\r\nConnection: keep-alive\r\n", 1),
 	} {
-		if r, body := say(t, l, raw); !r.Close {
+		if r, body := sendRaw(t, l, raw); !r.Close {
 			t.Errorf("%q: response = %d %s %s, want Connection: close", raw, r.StatusCode, r.Header, body)
 		}
 	}

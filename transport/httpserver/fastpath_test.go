@@ -22,9 +22,9 @@ import (
 // A twin is a door that serves requests both through fasthttp and on the fast path. The body
 // selects its behavior.
 type twin struct {
-	long, short int // requests served by each path
-	in, out     chan struct{}
-	conn        *conn
+	normal, fast int // requests served by each path
+	in, out      chan struct{}
+	conn         *conn
 }
 
 const media = "application/msgpack"
@@ -35,13 +35,13 @@ func (w *twin) Answer(out, body []byte, came time.Time) ([]byte, int) {
 	if strings.HasPrefix(string(body), "long") || came.IsZero() {
 		return out, 0
 	}
-	w.short++
+	w.fast++
 	out, status := w.answer(out, body)
 	return out, status
 }
 
 func (w *twin) Handle(ctx *fasthttp.RequestCtx) {
-	w.long++
+	w.normal++
 	if k, ok := ctx.Conn().(door.Keeper); ok {
 		w.conn = connOf(ctx.Conn())
 		k.Keep(&ctx.Request.Header, w)
@@ -78,7 +78,7 @@ func twinPost(body string) string {
 
 // fasthttp parses the first request of a connection, and each later one with a new head. The
 // responses are the same on both paths.
-func TestRepeats(t *testing.T) {
+func TestFastPath(t *testing.T) {
 	w := new(twin)
 	_, l := started(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
 	c, err := l.Dial()
@@ -112,8 +112,8 @@ func TestRepeats(t *testing.T) {
 		if body != x.answer || r.Header.Get("Content-Type") != media || r.Close || r.Header.Get("Date") == "" || r.ContentLength != int64(len(body)) {
 			t.Errorf("request %d: response = %d %s %.100q, want %s %.100q", i, r.StatusCode, r.Header, body, media, x.answer)
 		}
-		if w.long != x.long || w.short != x.short {
-			t.Errorf("%d: went the long way %d times and the short one %d, want %d and %d", i, w.long, w.short, x.long, x.short)
+		if w.normal != x.long || w.fast != x.short {
+			t.Errorf("%d: went the long way %d times and the short one %d, want %d and %d", i, w.normal, w.fast, x.long, x.short)
 		}
 	}
 	if n := w.conn.cached.misses; n != 0 {
@@ -125,7 +125,7 @@ func TestRepeats(t *testing.T) {
 func TestHeadsThatChange(t *testing.T) {
 	w := new(twin)
 	s := w.server()
-	c := new(said)
+	c := new(fixedInputConn)
 	var raw strings.Builder
 	for i := range 20 {
 		raw.WriteString(strings.Replace(twinPost("a"), "*/*", fmt.Sprint("a/", i), 1))
@@ -134,13 +134,13 @@ func TestHeadsThatChange(t *testing.T) {
 	if err := s.fast.ServeConn(s.conn(c)); err != nil {
 		t.Fatal(err)
 	}
-	if w.long != 20 || w.conn.cached.misses != maxHeadMisses || !bytes.Contains(w.conn.cached.after, []byte("a/7")) {
-		t.Errorf("%d requests on the normal path, %d misses, cached %q; want 20, maxHeadMisses and the eighth head", w.long, w.conn.cached.misses, w.conn.cached.after)
+	if w.normal != 20 || w.conn.cached.misses != maxHeadMisses || !bytes.Contains(w.conn.cached.after, []byte("a/7")) {
+		t.Errorf("%d requests on the normal path, %d misses, cached %q; want 20, maxHeadMisses and the eighth head", w.normal, w.conn.cached.misses, w.conn.cached.after)
 	}
 }
 
 // A panic on the fast path closes only that connection.
-func TestPanicInARepeat(t *testing.T) {
+func TestPanicOnFastPath(t *testing.T) {
 	w := new(twin)
 	s, l := started(t, Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
 	c, err := l.Dial()
@@ -160,14 +160,14 @@ func TestPanicInARepeat(t *testing.T) {
 			}
 		}
 	}
-	if _, err := in.ReadByte(); err != io.EOF || s.Stats().Panics != 1 || w.long != 1 {
-		t.Errorf("read: %v, Stats() = %+v, %d on the normal path; want EOF, 1 panic and 1 request", err, s.Stats(), w.long)
+	if _, err := in.ReadByte(); err != io.EOF || s.Stats().Panics != 1 || w.normal != 1 {
+		t.Errorf("read: %v, Stats() = %+v, %d on the normal path; want EOF, 1 panic and 1 request", err, s.Stats(), w.normal)
 	}
 }
 
 // If Drain or Shutdown starts during a request on the fast path, its response is still sent, with
 // Connection: close.
-func TestEndOfRepeats(t *testing.T) {
+func TestShutdownOnFastPath(t *testing.T) {
 	for _, x := range []struct {
 		drain  bool
 		before int // earlier requests; from readsBeforePolling on, readEach serves them
@@ -177,16 +177,16 @@ func TestEndOfRepeats(t *testing.T) {
 		s := w.server()
 		c, served := overTCP(t, s)
 		in := bufio.NewReader(c)
-		say := func(body string) {
+		sendRaw := func(body string) {
 			if _, err := io.WriteString(c, twinPost(body)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for range x.before {
-			say("a")
+			sendRaw("a")
 			read(t, in)
 		}
-		say("wait")
+		sendRaw("wait")
 		<-w.in
 		ended := make(chan error, 1)
 		if drain {
@@ -225,10 +225,10 @@ func TestEndOfRepeats(t *testing.T) {
 var dates = regexp.MustCompile("\r\nDate: [^\r]*")
 
 // serveChunks feeds the chunks to a server one by one, and returns its responses without their dates.
-func talk(t testing.TB, repeats bool, chunks ...string) (string, *twin) {
+func serveChunks(t testing.TB, repeats bool, chunks ...string) (string, *twin) {
 	w := new(twin)
 	s := w.server()
-	c := &spoken{chunks: chunks}
+	c := &chunkedConn{chunks: chunks}
 	var nc net.Conn = c
 	if repeats {
 		nc = s.conn(c)
@@ -237,13 +237,13 @@ func talk(t testing.TB, repeats bool, chunks ...string) (string, *twin) {
 	return dates.ReplaceAllString(c.out.String(), ""), w
 }
 
-// A spoken is a connection whose bytes arrive in chunks. Each Read returns at most one chunk.
-type spoken struct {
-	said
+// A chunkedConn is a connection whose bytes arrive in chunks. Each Read returns at most one chunk.
+type chunkedConn struct {
+	fixedInputConn
 	chunks []string
 }
 
-func (c *spoken) Read(b []byte) (int, error) {
+func (c *chunkedConn) Read(b []byte) (int, error) {
 	for len(c.chunks) > 0 && c.chunks[0] == "" {
 		c.chunks = c.chunks[1:]
 	}
@@ -291,12 +291,12 @@ func FuzzRepeats(f *testing.F) {
 			return // nothing would end it
 		}
 		cut = max(0, min(cut, len(then)))
-		long, w := talk(t, false, first, first, then[:cut], then[cut:], first)
-		short, v := talk(t, true, first, first, then[:cut], then[cut:], first)
+		long, w := serveChunks(t, false, first, first, then[:cut], then[cut:], first)
+		short, v := serveChunks(t, true, first, first, then[:cut], then[cut:], first)
 		if long != short {
 			t.Fatalf("%q, %q cut at %d:\nthe long way  %q\nthe short way %q", first, then, cut, long, short)
 		}
-		if w.long+w.short != v.long+v.short || w.short > 0 {
+		if w.normal+w.fast != v.normal+v.fast || w.fast > 0 {
 			t.Fatalf("%q, %q cut at %d: answered %+v and %+v", first, then, cut, w, v)
 		}
 	})
@@ -304,7 +304,7 @@ func FuzzRepeats(f *testing.F) {
 
 // If a door allocates nothing, the server allocates nothing either, whichever way a request takes.
 func TestServingAllocatesNothing(t *testing.T) {
-	w := new(still)
+	w := new(noAllocDoor)
 	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
 	c, served := overTCP(t, s)
 	answer := make([]byte, 4096)
@@ -342,12 +342,12 @@ func TestServingAllocatesNothing(t *testing.T) {
 // raceEnabled is set under -race, where sync.Pool drops items at random.
 var raceEnabled bool
 
-// still is a door that allocates nothing.
-type still struct{ long, short atomic.Int32 }
+// noAllocDoor is a door that allocates nothing.
+type noAllocDoor struct{ long, short atomic.Int32 }
 
-func (w *still) MediaType() string { return media }
+func (w *noAllocDoor) MediaType() string { return media }
 
-func (w *still) Answer(out, body []byte, _ time.Time) ([]byte, int) {
+func (w *noAllocDoor) Answer(out, body []byte, _ time.Time) ([]byte, int) {
 	if string(body) == "long" {
 		return out, 0
 	}
@@ -355,7 +355,7 @@ func (w *still) Answer(out, body []byte, _ time.Time) ([]byte, int) {
 	return append(out, body...), 200
 }
 
-func (w *still) Handle(ctx *fasthttp.RequestCtx) {
+func (w *noAllocDoor) Handle(ctx *fasthttp.RequestCtx) {
 	w.long.Add(1)
 	ctx.Conn().(door.Keeper).Keep(&ctx.Request.Header, w)
 	ctx.SetContentType(media)

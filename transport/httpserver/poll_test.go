@@ -51,7 +51,7 @@ func shut(t *testing.T, s *Server, served chan error) {
 
 // A pipelining client gets all responses in order. Some requests go through fasthttp, and sometimes
 // more arrive than one read can hold.
-func TestRequestsInARow(t *testing.T) {
+func TestPipelinedRequests(t *testing.T) {
 	for seed := range uint64(10) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		_, c := onTCP(t, 0)
@@ -122,7 +122,7 @@ func TestHalfClosed(t *testing.T) {
 
 // Shutdown closes an idle connection at once. Without Shutdown the server closes it after the idle
 // timeout.
-func TestIdleAfterRepeats(t *testing.T) {
+func TestIdleAfterFastPath(t *testing.T) {
 	repeatThenWait := func(t *testing.T, idle time.Duration, then func(*Server)) {
 		s, c := onTCP(t, idle)
 		in := bufio.NewReader(c)

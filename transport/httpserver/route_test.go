@@ -25,7 +25,7 @@ func TestBelowARoute(t *testing.T) {
 		"/v1/auth;policy=x/%2e%2e/check": "below", "/v1/auth/%2e%2e/check": "below", "/v1/authority": "", "/v1/check/": "", "/v1/check": "check",
 	} {
 		guarded = ""
-		r, body := say(t, l, "GET "+target+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+		r, body := sendRaw(t, l, "GET "+target+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
 		route := "/v1/auth"
 		if want == "check" {
 			route = "/v1/check"

@@ -35,10 +35,10 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 }
 
-// yes allows every check.
-type yes struct{}
+// allowAll allows every check.
+type allowAll struct{}
 
-func (yes) Check(r *transport.Request) {
+func (allowAll) Check(r *transport.Request) {
 	r.Decisions = make([]transport.Decision, len(r.Checks))
 	for i := range r.Decisions {
 		r.Decisions[i].Allowed = true
@@ -51,7 +51,7 @@ func (yes) Check(r *transport.Request) {
 func started(t *testing.T, c Config) (*Server, *fasthttputil.InmemoryListener) {
 	t.Helper()
 	if c.Routes == nil {
-		c.Routes = map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: yes{}}).Handle}
+		c.Routes = map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: allowAll{}}).Handle}
 	}
 	s := New(c)
 	l := fasthttputil.NewInmemoryListener()
@@ -71,7 +71,7 @@ func started(t *testing.T, c Config) (*Server, *fasthttputil.InmemoryListener) {
 }
 
 // sendRaw writes raw bytes on a new connection and reads one response.
-func say(t *testing.T, l *fasthttputil.InmemoryListener, raw string) (*http.Response, string) {
+func sendRaw(t *testing.T, l *fasthttputil.InmemoryListener, raw string) (*http.Response, string) {
 	t.Helper()
 	c, err := l.Dial()
 	if err != nil {
@@ -119,7 +119,7 @@ const answer = `{"decisions":[{"allowed":true,"limit":10,"remaining":9,"reset_ms
 
 func TestServed(t *testing.T) {
 	_, l := started(t, Config{})
-	r, body := say(t, l, post(good))
+	r, body := sendRaw(t, l, post(good))
 	if r.StatusCode != 200 || body != answer || r.Header.Get("Content-Type") != "application/json" {
 		t.Errorf("response = %d %s %s, want 200 with the JSON %s", r.StatusCode, r.Header, body, answer)
 	}
@@ -158,18 +158,18 @@ func TestServed(t *testing.T) {
 
 	// Clients that do not know the length of their body send it in chunks.
 	chunked := fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n", 10, good[:10], len(good)-10, good[10:])
-	if r, body := say(t, l, chunked); r.StatusCode != 200 || body != answer {
+	if r, body := sendRaw(t, l, chunked); r.StatusCode != 200 || body != answer {
 		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 	}
 }
 
 func TestRefused(t *testing.T) {
 	s, l := started(t, Config{})
-	r, body := say(t, l, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+	r, body := sendRaw(t, l, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 404, `no route for "/"; known: /v1/check`)
-	r, body = say(t, l, "GET /v1/check/x HTTP/1.1\r\nHost: x\r\n\r\n")
+	r, body = sendRaw(t, l, "GET /v1/check/x HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 404, `no route for "/v1/check/x"`)
-	r, body = say(t, l, "GET /v1/check HTTP/1.1\r\nHost: x\r\n\r\n")
+	r, body = sendRaw(t, l, "GET /v1/check HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 405, "send POST")
 	if r.Header.Get("Allow") != "POST" {
 		t.Errorf("Allow = %q, want POST", r.Header.Get("Allow"))
@@ -177,37 +177,37 @@ func TestRefused(t *testing.T) {
 
 	// Bodies that are too large, with and without a declared length, and the largest one that is
 	// accepted.
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 1048577\r\n\r\n{")
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 1048577\r\n\r\n{")
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n{")
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n{")
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
 	chunk := fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19))
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"+chunk+chunk+chunk)
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"+chunk+chunk+chunk)
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
 	// A client that waits for 100 Continue need not send the body.
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1048577\r\n\r\n")
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1048577\r\n\r\n")
 	problem(t, r, body, 413, "the body exceeds 1048576 bytes")
-	r, body = say(t, l, post(good+strings.Repeat(" ", 1<<20-len(good))))
+	r, body = sendRaw(t, l, post(good+strings.Repeat(" ", 1<<20-len(good))))
 	if r.StatusCode != 200 {
 		t.Errorf("1 MiB: response = %d %s, want 200", r.StatusCode, body)
 	}
 
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", MaxHeader)+"\r\n\r\n")
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", MaxHeader)+"\r\n\r\n")
 	problem(t, r, body, 431, "the headers exceed 16384 bytes")
-	if r, body := say(t, l, strings.Replace(post(good), "\r\n", "\r\nX: "+strings.Repeat("x", MaxHeader-200)+"\r\n", 1)); r.StatusCode != 200 {
+	if r, body := sendRaw(t, l, strings.Replace(post(good), "\r\n", "\r\nX: "+strings.Repeat("x", MaxHeader-200)+"\r\n", 1)); r.StatusCode != 200 {
 		t.Errorf("headers that just fit: %d %s", r.StatusCode, body)
 	}
-	r, body = say(t, l, "hello\r\n\r\n")
+	r, body = sendRaw(t, l, "hello\r\n\r\n")
 	problem(t, r, body, 400, "not an HTTP request")
 	if !r.Close {
 		t.Error("the connection stays open")
 	}
-	r, body = say(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n")
+	r, body = sendRaw(t, l, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n")
 	problem(t, r, body, 400, "not an HTTP request")
 	if st := s.Stats(); st.NotFound != 2 || st.Malformed != 7 || st.Panics != 0 {
 		t.Errorf("Stats() = %+v, want 2 not found, 7 malformed and no panic", st)
 	}
-	if r, _ := say(t, l, post(good)); r.StatusCode != 200 {
+	if r, _ := sendRaw(t, l, post(good)); r.StatusCode != 200 {
 		t.Errorf("a valid request afterwards: status %d, want 200", r.StatusCode)
 	}
 }
@@ -226,13 +226,13 @@ func TestGuard(t *testing.T) {
 		{"another way to write the path", "POST /v1/%63heck HTTP/1.1\r\nHost: x\r\nContent-Length: 500000\r\n\r\n"},
 		{"a client that asks before it sends", "POST /v1/check HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 500000\r\n\r\n"},
 	} {
-		r, body := say(t, l, c.request)
+		r, body := sendRaw(t, l, c.request)
 		problem(t, r, body, 401, "who are you?")
 		if r.Header.Get("WWW-Authenticate") != "Bearer" {
 			t.Errorf("%s: headers = %s, want WWW-Authenticate: Bearer", c.what, r.Header)
 		}
 	}
-	if r, body := say(t, l, strings.Replace(post(good), "Host", "X: good\r\nHost", 1)); r.StatusCode != 200 {
+	if r, body := sendRaw(t, l, strings.Replace(post(good), "Host", "X: good\r\nHost", 1)); r.StatusCode != 200 {
 		t.Errorf("a request that may come in: %d %s", r.StatusCode, body)
 	}
 }
@@ -248,7 +248,7 @@ func TestLogHasNoSecrets(t *testing.T) {
 		"POST /v1/check HTTP/1.1\r\nHost: x\r\ns3cret\x01: x",
 		"POST /v1/check?token=s3cret HTTP/s3cret",
 	} {
-		r, body := say(t, l, head+"\r\n\r\n")
+		r, body := sendRaw(t, l, head+"\r\n\r\n")
 		problem(t, r, body, 400, "not an HTTP request")
 	}
 	if err := s.Shutdown(t.Context()); err != nil { // no more lines come
@@ -269,7 +269,7 @@ func TestSlow(t *testing.T) {
 		"POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{",
 		"POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{",
 	} {
-		r, body := say(t, l, part)
+		r, body := sendRaw(t, l, part)
 		problem(t, r, body, 408, "timed out reading the request")
 		if !r.Close {
 			t.Errorf("%q: the connection stays open", part)
@@ -284,15 +284,15 @@ func TestBodyMemory(t *testing.T) {
 	big := post(good + strings.Repeat(" ", 1<<19))
 	chunked := "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
 	s.config.Bodies.Take(2 << 20)
-	r, body := say(t, l, big)
+	r, body := sendRaw(t, l, big)
 	problem(t, r, body, 503, "too many concurrent large requests")
 	if r.Header.Get("Retry-After") != "1" {
 		t.Errorf("headers = %s, want Retry-After: 1", r.Header)
 	}
-	r, body = say(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
+	r, body = sendRaw(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
 	problem(t, r, body, 503, "too many concurrent large requests")
 	for _, small := range []string{post(good), chunked + fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good)} {
-		if r, body := say(t, l, small); r.StatusCode != 200 || body != answer {
+		if r, body := sendRaw(t, l, small); r.StatusCode != 200 || body != answer {
 			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 		}
 	}
@@ -309,34 +309,34 @@ func TestBodyMemory(t *testing.T) {
 		}
 		idle = append(idle, c)
 	}
-	sockettest.Until(t, func() bool { return claimed(s) == 2<<20 })
+	sockettest.Until(t, func() bool { return reservedBytes(s) == 2<<20 })
 	for _, c := range idle {
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	}
-	sockettest.Until(t, func() bool { return claimed(s) == 0 })
+	sockettest.Until(t, func() bool { return reservedBytes(s) == 0 })
 	for range 5 {
-		if r, body := say(t, l, big); r.StatusCode != 200 || body != answer {
+		if r, body := sendRaw(t, l, big); r.StatusCode != 200 || body != answer {
 			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
 		}
-		sockettest.Until(t, func() bool { return claimed(s) == 0 })
+		sockettest.Until(t, func() bool { return reservedBytes(s) == 0 })
 	}
 }
 
-func claimed(s *Server) int64 { return s.config.Bodies.Stats().Used }
+func reservedBytes(s *Server) int64 { return s.config.Bodies.Stats().Used }
 
 // fasthttp calls no handler for a request that is cut off where a chunk should begin.
-func TestClaimEndsWithItsConnection(t *testing.T) {
+func TestReservationEndsWithItsConnection(t *testing.T) {
 	s, l := started(t, Config{})
 	c, err := l.Dial()
 	if err != nil {
 		t.Fatal(err)
 	}
 	io.WriteString(c, "POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n \r\n")
-	sockettest.Until(t, func() bool { return claimed(s) > 0 })
+	sockettest.Until(t, func() bool { return reservedBytes(s) > 0 })
 	c.Close()
-	sockettest.Until(t, func() bool { return claimed(s) == 0 })
+	sockettest.Until(t, func() bool { return reservedBytes(s) == 0 })
 }
 
 // A panic in a door fails only that request.
@@ -345,9 +345,9 @@ func TestPanic(t *testing.T) {
 		"/bug":  func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("half an ans"); panic("bug") },
 		"/fine": func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("fine") },
 	}})
-	r, body := say(t, l, "GET /bug HTTP/1.1\r\nHost: x\r\n\r\n")
+	r, body := sendRaw(t, l, "GET /bug HTTP/1.1\r\nHost: x\r\n\r\n")
 	problem(t, r, body, 500, "internal error")
-	if r, body := say(t, l, "GET /fine HTTP/1.1\r\nHost: x\r\n\r\n"); r.StatusCode != 200 || body != "fine" {
+	if r, body := sendRaw(t, l, "GET /fine HTTP/1.1\r\nHost: x\r\n\r\n"); r.StatusCode != 200 || body != "fine" {
 		t.Errorf("response = %d %s, want 200 fine", r.StatusCode, body)
 	}
 	if s.Stats().Panics != 1 {
@@ -413,9 +413,9 @@ func FuzzServer(f *testing.F) {
 	f.Add([]byte("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"che\r\n"))
 	f.Add([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
 	f.Add([]byte("GET //v1//check/../check?%zz HTTP/1.0\r\n\r\n"))
-	s := New(Config{Routes: map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: yes{}}).Handle}})
+	s := New(Config{Routes: map[string]fasthttp.RequestHandler{native.Path: native.New(native.Config{Checker: allowAll{}}).Handle}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		c := &said{in: bytes.NewReader(raw)}
+		c := &fixedInputConn{in: bytes.NewReader(raw)}
 		_ = s.fast.ServeConn(s.conn(c))
 		if s.Stats().Panics > 0 {
 			t.Fatal("the server recovered from a panic")
@@ -426,17 +426,17 @@ func FuzzServer(f *testing.F) {
 	})
 }
 
-// A said is a connection with a fixed input.
-type said struct {
+// A fixedInputConn is a connection with a fixed input.
+type fixedInputConn struct {
 	in  *bytes.Reader
 	out bytes.Buffer
 }
 
-func (c *said) Read(b []byte) (int, error)       { return c.in.Read(b) }
-func (c *said) Write(b []byte) (int, error)      { return c.out.Write(b) }
-func (c *said) Close() error                     { return nil }
-func (c *said) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (c *said) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (c *said) SetDeadline(time.Time) error      { return nil }
-func (c *said) SetReadDeadline(time.Time) error  { return nil }
-func (c *said) SetWriteDeadline(time.Time) error { return nil }
+func (c *fixedInputConn) Read(b []byte) (int, error)       { return c.in.Read(b) }
+func (c *fixedInputConn) Write(b []byte) (int, error)      { return c.out.Write(b) }
+func (c *fixedInputConn) Close() error                     { return nil }
+func (c *fixedInputConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (c *fixedInputConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (c *fixedInputConn) SetDeadline(time.Time) error      { return nil }
+func (c *fixedInputConn) SetReadDeadline(time.Time) error  { return nil }
+func (c *fixedInputConn) SetWriteDeadline(time.Time) error { return nil }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestCheckAllocatesNothing(t *testing.T) {
-	d := New(Config{Checker: still{}})
+	d := New(Config{Checker: allowAll{}})
 	one := `{"checks":[{"key":"account:\u0034\u0032","limits":["100/1m","1000/1h"],"hits":1,"receipt":true}]}`
 	hundred := `{"checks":[` + strings.Repeat(`{"key":"account:42","limits":["100/1m","1000/1h"],"hits":1},`, 99) + `{"key":"x","limits":["2/1m"]}],"timeout_ms":50}`
 	for _, body := range []string{one, hundred, toMsgpack(t, one), toMsgpack(t, hundred)} {
@@ -23,7 +23,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 }
 
 func TestAnswerAllocatesNothing(t *testing.T) {
-	d := New(Config{Checker: still{}})
+	d := New(Config{Checker: allowAll{}})
 	out := make([]byte, 0, 64<<10)
 	for _, checks := range []int{1, 100} {
 		_, body, _ := strings.Cut(string(benchRequest(checks)), "\r\n\r\n")

@@ -50,23 +50,23 @@ func set(policies ...*policy.Policy) func() []*policy.Policy {
 func TestAttributesGolden(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
-	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets?x=1","ip":"192.0.2.1","token":"t"}}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets?x=1","ip":"192.0.2.1","token":"t"}}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":1}]}`)
 
 	// The shadow rule would deny the second one. The number of hits is that of the check.
-	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.1","token":"t"},"hits":2}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.1","token":"t"},"hits":2}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":5,"remaining":2,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":3,"shadow":["watch"]}]}`)
 
 	// The policy's HTTP response, allowed and denied.
-	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"policy":"shop","render":true},{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"hits":5,"render":true}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"policy":"shop","render":true},{"attributes":{"method":"GET","path":"/assets","ip":"192.0.2.2"},"hits":5,"render":true}]}`, 200,
 		`{"decisions":[`+
 			`{"allowed":true,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":0,"by":"5/1m","via":"holder","rule":"all","current":1,"status":200,"headers":{"X-Limit":"5","X-Left":"4"}},`+
 			`{"allowed":false,"limit":5,"remaining":4,"reset_ms":59000,"retry_ms":59000,"by":"5/1m","via":"holder","rule":"all","current":1,"shadow":["watch"],"status":429,"headers":{"X-Limit":"5","X-Left":"4","Retry-After":"59","Content-Type":"application/json"},"body":"{\"error\":\"slow down\",\"rule\":\"all\"}"}]}`)
 
 	// No rule matches. Some programs put a byte-order mark in front.
-	answered(t, d, "\uFEFF"+`{"checks":[{"attributes":{"method":"GET","path":"/health","ip":"192.0.2.1"}}]}`, 200, `{"decisions":[{"allowed":true}]}`)
-	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/health","ip":"192.0.2.1"}}]}`, 200, `{"decisions":[{"allowed":true}]}`)
-	answered(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/health"},"render":true}]}`, 200, `{"decisions":[{"allowed":true,"status":200,"headers":{}}]}`)
+	expectResponse(t, d, "\uFEFF"+`{"checks":[{"attributes":{"method":"GET","path":"/health","ip":"192.0.2.1"}}]}`, 200, `{"decisions":[{"allowed":true}]}`)
+	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/health","ip":"192.0.2.1"}}]}`, 200, `{"decisions":[{"allowed":true}]}`)
+	expectResponse(t, d, `{"checks":[{"attributes":{"method":"GET","path":"/health"},"render":true}]}`, 200, `{"decisions":[{"allowed":true,"status":200,"headers":{}}]}`)
 
 	// The token is secret, so no key has it in clear.
 	for _, batch := range c.Batches {
@@ -83,7 +83,7 @@ func TestAttributesSecretAndLower(t *testing.T) {
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":" Bob@Example.com "}}]}`)
 	post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"bob@example.com"}}]}`)
-	a, b := asked(t, c, 0), asked(t, c, 1)
+	a, b := batchAt(t, c, 0), batchAt(t, c, 1)
 	if len(a) != 2 || len(b) != 2 || string(a[1].Key) != string(b[1].Key) || !strings.Contains(string(a[1].Key), "bob@example.com") {
 		t.Errorf("keys are %s and %s, want both with bob@example.com", a[len(a)-1].Key, b[len(b)-1].Key)
 	}
@@ -122,7 +122,7 @@ func TestMissingPolicy(t *testing.T) {
 	}{{nil, needs("")}, {nil, needs(`,"policy":"bar"`)}, {[]*policy.Policy{doortest.Policy(t, shop)}, needs(`,"policy":"bar"`)}} {
 		d := New(Config{Checker: doortest.New(), Policies: set(x.loaded...)})
 		d.Missing = missing
-		answered(t, d, request(x.check), 200, `{"decisions":[`+unavailable+`]}`)
+		expectResponse(t, d, request(x.check), 200, `{"decisions":[`+unavailable+`]}`)
 		r := post(t, d, request(x.check, `{"key":"k","limits":["1/1m"]}`, x.check))
 		if want := `{"decisions":[` + unavailable + `,{"allowed":true,"limit":1,`; !strings.HasPrefix(string(r.Body()), want) || !strings.HasSuffix(string(r.Body()), unavailable+`]}`) {
 			t.Errorf("response = %s, want only the middle check decided", r.Body())
@@ -133,8 +133,8 @@ func TestMissingPolicy(t *testing.T) {
 
 		d = New(Config{Checker: doortest.New(), Policies: set(x.loaded...), FailureMode: transport.Deny})
 		d.Missing = missing
-		answered(t, d, request(x.check), 503, `{"decisions":[{"allowed":false,"via":"unavailable"}]}`)
-		answered(t, d, request(strings.Replace(x.check, "}", `},"render":true`, 1)), 503,
+		expectResponse(t, d, request(x.check), 503, `{"decisions":[{"allowed":false,"via":"unavailable"}]}`)
+		expectResponse(t, d, request(strings.Replace(x.check, "}", `},"render":true`, 1)), 503,
 			`{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{"Retry-After":"1"}}]}`)
 	}
 
@@ -170,7 +170,7 @@ func request(items ...string) string { return `{"checks":[` + strings.Join(items
 
 // If one key denies, the other key's hits are refunded to their original slot. All refunds of a
 // request go in one batch.
-func TestGivenBack(t *testing.T) {
+func TestRefundAfterDenial(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(doortest.Policy(t, shop))})
 	post(t, d, request(login("t0", "e"), login("t1", "e"), login("t2", "f")))
@@ -217,8 +217,8 @@ func TestBatchIsOneByOne(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	rounds := 0
 	for range 300 {
-		whole, single := doortest.New(), doortest.New()
-		batch := New(Config{Checker: whole, Policies: set(p)})
+		parseResult, single := doortest.New(), doortest.New()
+		batch := New(Config{Checker: parseResult, Policies: set(p)})
 		each := New(Config{Checker: single, Policies: set(p)})
 		for range 3 {
 			var items []string
@@ -247,9 +247,9 @@ func TestBatchIsOneByOne(t *testing.T) {
 				}
 			}
 		}
-		rounds += len(whole.Batches)
-		if len(whole.Batches) > len(single.Batches) {
-			t.Errorf("%d batches for what takes %d one by one", len(whole.Batches), len(single.Batches))
+		rounds += len(parseResult.Batches)
+		if len(parseResult.Batches) > len(single.Batches) {
+			t.Errorf("%d batches for what takes %d one by one", len(parseResult.Batches), len(single.Batches))
 		}
 	}
 	if rounds == 0 {
@@ -290,7 +290,7 @@ func TestUnplanned(t *testing.T) {
 	body := `{"checks":[{"attributes":{"path":"/x","a0":"0","a1":"1","a2":"2","a3":"3","a4":"4","a5":"5","a6":"6","a7":"7","a8":"8"},"render":true}]}`
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: set(p), FailureMode: transport.Deny})
-	answered(t, d, body, 503, `{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{"Retry-After":"1"}}]}`)
+	expectResponse(t, d, body, 503, `{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{"Retry-After":"1"}}]}`)
 	if len(c.Batches) != 0 {
 		t.Error("the Checker was called, want no checks")
 	}
@@ -350,7 +350,7 @@ func TestAttributesThatAreNotText(t *testing.T) {
 }
 
 // A peek reports whether the whole request would be allowed, and spends nothing.
-func TestLookAtACost(t *testing.T) {
+func TestPeekWithACost(t *testing.T) {
 	p := doortest.Policy(t, "name: p\nkey: [ip]\nrules: { old: { match: /old, limits: blocked }, big: { match: /big, limits: 5/1m, cost: 3 } }\n")
 	d := New(Config{Checker: testnode.New(), Policies: set(p)})
 	for i, c := range []struct {

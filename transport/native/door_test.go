@@ -27,7 +27,7 @@ func TestOneBatch(t *testing.T) {
 	if len(c.Batches) != 1 {
 		t.Fatalf("%d batches, want 1", len(c.Batches))
 	}
-	for i, k := range asked(t, c, 0) {
+	for i, k := range batchAt(t, c, 0) {
 		if string(k.Key) != fmt.Sprintf("k%d", i%7) || k.Hits != int64(i%3) || k.Limits[0].Text != fmt.Sprintf("%d/1m", 1+i%5) {
 			t.Errorf("check %d = %+v, want the key, hits and limit that were sent", i, k)
 		}
@@ -97,9 +97,9 @@ func TestConcurrent(t *testing.T) {
 }
 
 // allowAll allows every check without inspecting it, and does not allocate.
-type still struct{}
+type allowAll struct{}
 
-func (still) Check(r *transport.Request) {
+func (allowAll) Check(r *transport.Request) {
 	if cap(r.Decisions) < len(r.Checks) {
 		r.Decisions = make([]transport.Decision, len(r.Checks))
 	}
@@ -171,7 +171,7 @@ func TestAnswer(t *testing.T) {
 }
 
 func BenchmarkCheck(b *testing.B) {
-	d := New(Config{Checker: still{}})
+	d := New(Config{Checker: allowAll{}})
 	one := `{"checks":[{"key":"account:42","limits":["100/1m"],"hits":1}]}`
 	hundred := `{"checks":[` + strings.Repeat(`{"key":"account:42","limits":["100/1m"],"hits":1},`, 99) + `{"key":"x","limits":["2/1m"]}]}`
 	for _, x := range []struct{ name, body string }{

@@ -23,7 +23,7 @@ import (
 //	memory     the connection is in memory, so only the server's own code counts
 //	loopback   one caller waits for each answer over TCP; the kernel and the caller count, too
 func BenchmarkDoor(b *testing.B) {
-	d := New(Config{Checker: still{}})
+	d := New(Config{Checker: allowAll{}})
 	s := httpserver.New(httpserver.Config{Routes: map[string]fasthttp.RequestHandler{Path: d.Handle}})
 	benchmarkServer(b, s.Serve, s.Shutdown)
 }

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 }
 
 // batchAt returns the checks of batch i.
-func asked(t testing.TB, c *doortest.Counter, i int) []transport.Check {
+func batchAt(t testing.TB, c *doortest.Counter, i int) []transport.Check {
 	t.Helper()
 	if i >= len(c.Batches) {
 		t.Fatalf("%d batches, want at least %d", len(c.Batches), i+1)
@@ -40,7 +40,7 @@ func post(t testing.TB, d *Door, body string) *fasthttp.Response {
 }
 
 // expectResponse sends a body, and checks the response's status, content type and body.
-func answered(t testing.TB, d *Door, body string, status int, want string) {
+func expectResponse(t testing.TB, d *Door, body string, status int, want string) {
 	t.Helper()
 	r := post(t, d, body)
 	if r.StatusCode() != status || string(r.Body()) != want {

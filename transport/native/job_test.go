@@ -41,8 +41,8 @@ func TestJobs(t *testing.T) {
 		}
 		d := New(Config{Checker: c})
 		body := `{"checks":[{"key":"k","limits":["2/1m"],` + x.fields + `}]}`
-		answered(t, d, body, 200, `{"decisions":[{"allowed":true,"limit":2,"remaining":0,"reset_ms":0,"retry_ms":0,"by":"2/1m","via":"holder"`+x.says+`}]}`)
-		got := asked(t, c, 0)[0]
+		expectResponse(t, d, body, 200, `{"decisions":[{"allowed":true,"limit":2,"remaining":0,"reset_ms":0,"retry_ms":0,"by":"2/1m","via":"holder"`+x.says+`}]}`)
+		got := batchAt(t, c, 0)[0]
 		if got.Op != x.want.Op || got.Job != x.want.Job || got.Hits != x.want.Hits {
 			t.Errorf("%s: %v of job %x with %d hits", x.fields, got.Op, got.Job, got.Hits)
 		}
@@ -62,7 +62,7 @@ func TestRenewingHasNoHits(t *testing.T) {
 	d := New(Config{Checker: c})
 	for i, hits := range []string{``, `,"hits":3`} {
 		post(t, d, `{"checks":[{"key":"k","limits":["2 concurrent max=1m"],"id":"j","renew":true`+hits+`}]}`)
-		if got := asked(t, c, i)[0]; got.Op != bucket.Renew || got.Hits != 0 {
+		if got := batchAt(t, c, i)[0]; got.Op != bucket.Renew || got.Hits != 0 {
 			t.Errorf("%q: op %v with %d hits, want Renew with 0", hits, got.Op, got.Hits)
 		}
 	}
@@ -102,6 +102,6 @@ func TestRefusedJobs(t *testing.T) {
 	if len(c.Batches) > 0 {
 		t.Errorf("%d requests reached the Checker", len(c.Batches))
 	}
-	answered(t, d, fmt.Sprintf(`{"checks":[{%s"key":"k","hits":0}]}`, places), 200,
+	expectResponse(t, d, fmt.Sprintf(`{"checks":[{%s"key":"k","hits":0}]}`, places), 200,
 		`{"decisions":[{"allowed":true,"limit":20,"remaining":20,"reset_ms":0,"retry_ms":0,"by":"20 concurrent max=5m","via":"holder"}]}`)
 }

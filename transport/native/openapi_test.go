@@ -44,7 +44,7 @@ func sorted(names []string) []string {
 
 // The schema of a decision has each field that the encoder can write, and no other. A view with all
 // fields set shows them.
-func TestOpenAPIHasEachFieldOfAnAnswer(t *testing.T) {
+func TestOpenAPIHasEveryResponseField(t *testing.T) {
 	v := view{
 		allowed: true, by: &transport.Limit{Text: "100/1m"}, limit: 100, remaining: 1, reset: 1, retry: 1, via: "holder", policy: true, rule: "all", current: 1,
 		never: true, repeat: true, settled: true, settle: true, shadow: []string{"watch"}, receipt: 7,

@@ -15,10 +15,10 @@ import (
 )
 
 // slowSource hides that a source is a msgpackSource, so that the parser does not use readCheckFast.
-type walked struct{ *msgpackSource }
+type slowSource struct{ *msgpackSource }
 
 // A parseResult is everything that parsing a request produces.
-type whole struct {
+type parseResult struct {
 	err     string
 	at      int
 	timeout time.Duration
@@ -26,17 +26,17 @@ type whole struct {
 	checks  []transport.Check
 }
 
-func readWhole(d *Door, body []byte, quick bool) whole {
+func readWhole(d *Door, body []byte, quick bool) parseResult {
 	c := d.acquire(time.Now())
 	defer c.release()
 	c.policies = d.gate.Policies()
 	c.mp.reset(bytes.Clone(body))
 	var s source = &c.mp
 	if !quick {
-		s = walked{&c.mp}
+		s = slowSource{&c.mp}
 	}
 	err := c.read(s)
-	w := whole{err: fmt.Sprint(err), at: c.checkIndex, timeout: c.timeout}
+	w := parseResult{err: fmt.Sprint(err), at: c.checkIndex, timeout: c.timeout}
 	if err == nil {
 		for _, it := range c.items {
 			it.plan = nil
@@ -120,7 +120,7 @@ var quickSeeds = []struct {
 
 // readCheckFast reads exactly the checks that it should. Otherwise the fuzz test above would
 // compare the general parser with itself.
-func TestQuickCheck(t *testing.T) {
+func TestReadCheckFast(t *testing.T) {
 	d := New(Config{Checker: doortest.New()})
 	for _, x := range quickSeeds {
 		for _, remembered := range []string{"", plainQuick} {
@@ -134,14 +134,14 @@ func TestQuickCheck(t *testing.T) {
 			if x.quick {
 				s.B = append(s.B, "rest"...)
 			}
-			whole := len(s.B)
+			parseResult := len(s.B)
 			if got := c.readCheckFast(&s); got != x.quick {
 				t.Errorf("%q: read quickly %v, want %v", x.body, got, x.quick)
 			}
 			switch read := len(c.round.Checks) - before; {
 			case x.quick && (string(s.B) != "rest" || read != 1 || len(c.items) != len(c.round.Checks)):
 				t.Errorf("%q: %q is left, %d checks read", x.body, s.B, read)
-			case !x.quick && (len(s.B) != whole || read != 0 || len(c.items) != len(c.round.Checks)):
+			case !x.quick && (len(s.B) != parseResult || read != 0 || len(c.items) != len(c.round.Checks)):
 				t.Errorf("%q: refused, and %q is left, %d checks read", x.body, s.B, read)
 			}
 			c.release()
@@ -150,7 +150,7 @@ func TestQuickCheck(t *testing.T) {
 }
 
 // Memoized limits depend only on their bytes, and do not alias an earlier request.
-func TestRememberedLimits(t *testing.T) {
+func TestMemoizedLimits(t *testing.T) {
 	c := New(Config{Checker: doortest.New()}).acquire(time.Now())
 	defer c.release()
 	var buffer [512]byte

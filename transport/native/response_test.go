@@ -20,12 +20,12 @@ import (
 func TestGoldenJSON(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c})
-	answered(t, d, `{"checks":[{"key":"account:42","limits":["100/1m","1000/1h"],"hits":1}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"key":"account:42","limits":["100/1m","1000/1h"],"hits":1}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":100,"remaining":99,"reset_ms":59000,"retry_ms":0,"by":"100/1m","via":"holder"}]}`)
 
 	// Hits default to 1. The response has the limit in its shortest form. 0 hits is a peek, and a
 	// negative number a refund.
-	answered(t, d, `{"checks":[{"key":"k","limits":["2/60s"]},{"key":"k","limits":["2/1m"],"hits":0},{"key":"k","limits":["2/1m"],"hits":1},{"key":"k","limits":["2/1m"]},{"key":"k","limits":["2/1m"],"hits":-2}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"key":"k","limits":["2/60s"]},{"key":"k","limits":["2/1m"],"hits":0},{"key":"k","limits":["2/1m"],"hits":1},{"key":"k","limits":["2/1m"]},{"key":"k","limits":["2/1m"],"hits":-2}]}`, 200,
 		`{"decisions":[`+
 			`{"allowed":true,"limit":2,"remaining":1,"reset_ms":59000,"retry_ms":0,"by":"2/1m","via":"holder"},`+
 			`{"allowed":true,"limit":2,"remaining":1,"reset_ms":59000,"retry_ms":0,"by":"2/1m","via":"holder"},`+
@@ -33,13 +33,13 @@ func TestGoldenJSON(t *testing.T) {
 			`{"allowed":false,"limit":2,"remaining":0,"reset_ms":59000,"retry_ms":59000,"by":"2/1m","via":"holder"},`+
 			`{"allowed":true,"limit":2,"remaining":2,"reset_ms":0,"retry_ms":0,"by":"2/1m","via":"holder"}]}`)
 
-	answered(t, d, `{"checks":[{"key":"n","limits":["2/1m"],"hits":3}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"key":"n","limits":["2/1m"],"hits":3}]}`, 200,
 		`{"decisions":[{"allowed":false,"limit":2,"remaining":2,"reset_ms":0,"retry_ms":0,"by":"2/1m","via":"holder","never":true}]}`)
 
 	// One check gets a receipt, and the next uses it for a refund.
-	answered(t, d, `{"checks":[{"key":"r","limits":["2/1m"],"receipt":true}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"key":"r","limits":["2/1m"],"receipt":true}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":2,"remaining":1,"reset_ms":59000,"retry_ms":0,"by":"2/1m","via":"holder","receipt":"beef"}]}`)
-	answered(t, d, `{"checks":[{"key":"r","limits":["2/1m"],"hits":-1,"receipt":"beef"}]}`, 200,
+	expectResponse(t, d, `{"checks":[{"key":"r","limits":["2/1m"],"hits":-1,"receipt":"beef"}]}`, 200,
 		`{"decisions":[{"allowed":true,"limit":2,"remaining":2,"reset_ms":0,"retry_ms":0,"by":"2/1m","via":"holder"}]}`)
 	if k := c.Batches[len(c.Batches)-1][0]; k.Receipt != 0xbeef {
 		t.Errorf("the refund has receipt %x, want beef", k.Receipt)
@@ -52,10 +52,10 @@ func TestUndecided(t *testing.T) {
 	two := `{"checks":[{"key":"a","limits":["2/1m"]},{"key":"b","limits":["2/1m"]}]}`
 
 	c.Answer = doortest.Nobody(true)
-	answered(t, d, two, 200, `{"decisions":[{"allowed":true,"via":"unavailable"},{"allowed":true,"via":"unavailable"}]}`)
+	expectResponse(t, d, two, 200, `{"decisions":[{"allowed":true,"via":"unavailable"},{"allowed":true,"via":"unavailable"}]}`)
 
 	c.Answer = doortest.Nobody(false)
-	answered(t, d, two, 503, `{"decisions":[{"allowed":false,"via":"unavailable"},{"allowed":false,"via":"unavailable"}]}`)
+	expectResponse(t, d, two, 503, `{"decisions":[{"allowed":false,"via":"unavailable"},{"allowed":false,"via":"unavailable"}]}`)
 	if got := post(t, d, two).Header.Peek("Retry-After"); string(got) != "1" {
 		t.Errorf("Retry-After = %q, want 1", got)
 	}
@@ -73,7 +73,7 @@ func TestUndecided(t *testing.T) {
 	c.Answer = func(_ *transport.Check, d *transport.Decision) {
 		*d = transport.Decision{Outcome: bucket.Outcome{Allowed: true, Full: true, By: -1}, Via: transport.ViaFull}
 	}
-	answered(t, d, two, 200, `{"decisions":[{"allowed":true,"via":"full"},{"allowed":true,"via":"full"}]}`)
+	expectResponse(t, d, two, 200, `{"decisions":[{"allowed":true,"via":"full"},{"allowed":true,"via":"full"}]}`)
 
 	if s := d.Stats(); s.OK != 3 || s.Unavailable != 2 || s.Checks != 10 || s.Via[transport.ViaUnavailable] != 7 || s.Via[transport.ViaFull] != 2 || s.Via[transport.ViaHolder] != 1 {
 		t.Errorf("Stats() = %+v, want 3 OK, 2 unavailable and 10 checks (7 via unavailable, 2 full, 1 holder)", s)

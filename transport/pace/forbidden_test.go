@@ -111,7 +111,7 @@ func TestAMinuteIsWaitedFor(t *testing.T) {
 }
 
 // A response body that never ends does not block the caller, and a nil body works.
-func TestAnswersThatHang(t *testing.T) {
+func TestResponsesThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := []*http.Response{respond(429, "Retry-After: 3"), respond(429, "Retry-After: 3"), respond(200)}
 		hangs, end := io.Pipe()

@@ -93,7 +93,7 @@ func today() { time.Sleep(26 * 366 * 24 * time.Hour) }
 func same(a, b []time.Duration) bool { return fmt.Sprint(a) == fmt.Sprint(b) }
 
 // Each of the four documented APIs denies a request. Jitter is at its minimum, so the waits are exact.
-func TestPagesDenials(t *testing.T) {
+func TestDocumentedAPIDenials(t *testing.T) {
 	unix := func(in time.Duration) string { return fmt.Sprint(time.Now().Add(in).Unix()) }
 	const s = time.Second
 	for _, page := range []struct {

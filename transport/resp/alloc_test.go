@@ -8,9 +8,9 @@ import (
 )
 
 // allowAll is a Checker that does not allocate once its decisions have capacity.
-type allows struct{}
+type allowAll struct{}
 
-func (allows) Check(r *transport.Request) {
+func (allowAll) Check(r *transport.Request) {
 	r.Decisions = r.Decisions[:0]
 	for range r.Checks {
 		r.Decisions = append(r.Decisions, transport.Decision{Outcome: bucket.Outcome{Allowed: true, State: bucket.State{Limit: 16, Remaining: 15, Current: 1}}})
@@ -19,7 +19,7 @@ func (allows) Check(r *transport.Request) {
 
 // In steady state a command allocates nothing.
 func TestThrottleAllocatesNothing(t *testing.T) {
-	s := newSession(allows{}, nil)
+	s := newSession(allowAll{}, nil)
 	in := []byte(array("CL.THROTTLE", "user:42", "15", "30", "60") + array("CL.THROTTLE", "user:43", "15", "30", "60"))
 	b := new(batch)
 	if n := testing.AllocsPerRun(100, func() {

@@ -38,15 +38,15 @@ func TestClientsConnect(t *testing.T) {
 			{"CLIENT ID\r\nCONFIG GET save\r\n", ":1\r\n*0\r\n"},
 		},
 	} {
-		s := newSession(newCounts(), nil)
+		s := newSession(newCountingChecker(), nil)
 		for _, x := range says {
-			if got, _, end := say(s, x[0]); got != x[1] || end {
+			if got, _, end := feed(s, x[0]); got != x[1] || end {
 				t.Errorf("%s: %q: %q, want %q", client, x[0], got, x[1])
 			}
 		}
 	}
 	// ioredis looks for these lines before it sends its first command.
-	info := ask(t, newSession(newCounts(), nil), "info")
+	info := ask(t, newSession(newCountingChecker(), nil), "info")
 	for _, line := range []string{"loading:0\r\n", "role:master\r\n"} {
 		if !strings.Contains(info, line) {
 			t.Errorf("INFO has no %q", line)
@@ -56,7 +56,7 @@ func TestClientsConnect(t *testing.T) {
 
 // An invalid command gets a Redis error reply and spends nothing, and the next command works.
 func TestMistakes(t *testing.T) {
-	c := newCounts()
+	c := newCountingChecker()
 	s := newSession(c, nil)
 	for command, want := range map[string]string{
 		"CL.THROTTLE":                         "-ERR wrong number of arguments for 'cl.throttle' command",
@@ -104,11 +104,11 @@ func long(n int) string { return strings.Repeat("k", n) }
 
 // Pipelined commands are decided in one request, and their replies are in order.
 func TestPipeline(t *testing.T) {
-	c := newCounts()
+	c := newCountingChecker()
 	s := newSession(c, nil)
 	throttle := array("CL.THROTTLE", "a", "1", "1", "60")
 	in := "ECHO 1\r\n" + throttle + "ECHO 2\r\nECHO 3\r\n" + array("CL.THROTTLE", "b", "0", "1", "60") + throttle + throttle + array("CL.THROTTLE", "a", "x", "1", "60") + "ECHO 4\r\n" + throttle[:9]
-	out, used, end := say(s, in)
+	out, used, end := feed(s, in)
 	want := "$1\r\n1\r\n*5\r\n:0\r\n:2\r\n:1\r\n:-1\r\n:60\r\n$1\r\n2\r\n$1\r\n3\r\n" +
 		"*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:60\r\n*5\r\n:0\r\n:2\r\n:0\r\n:-1\r\n:120\r\n*5\r\n:1\r\n:2\r\n:0\r\n:60\r\n:120\r\n" +
 		"-ERR max_burst is \"x\"; it must be from 0 to 4294967294\r\n$1\r\n4\r\n"
@@ -124,14 +124,14 @@ func TestPipeline(t *testing.T) {
 }
 
 func TestTransactions(t *testing.T) {
-	c := newCounts()
+	c := newCountingChecker()
 	s := newSession(c, nil)
 	throttle := array("CL.THROTTLE", "k", "0", "1", "60")
-	out, _, _ := say(s, "MULTI\r\n"+throttle+"PING\r\n")
+	out, _, _ := feed(s, "MULTI\r\n"+throttle+"PING\r\n")
 	if want := "+OK\r\n+QUEUED\r\n+QUEUED\r\n"; out != want || len(c.batches) > 0 {
 		t.Errorf("%q, want %q; %d requests", out, want, len(c.batches))
 	}
-	out, _, _ = say(s, throttle+array("exec")+"PING\r\n")
+	out, _, _ = feed(s, throttle+array("exec")+"PING\r\n")
 	want := "+QUEUED\r\n*3\r\n*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:60\r\n+PONG\r\n" +
 		"*5\r\n:1\r\n:1\r\n:0\r\n:60\r\n:60\r\n+PONG\r\n"
 	if out != want || !slices.Equal(c.batches, []int{2}) {
@@ -173,7 +173,7 @@ func TestTransactions(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	c := newCounts()
+	c := newCountingChecker()
 	known := map[string]int{"good": 0, "reader": http.StatusForbidden}
 	s := newSession(c, func(token string) *transport.Problem {
 		status, ok := known[token]

@@ -14,14 +14,14 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // A countingChecker counts as a node does, with a clock that the test controls.
-type counts struct {
+type countingChecker struct {
 	*local.Node
 	batches []int // how many checks each request had
 }
 
-func newCounts() *counts { return &counts{Node: local.New(1<<50, 1, 1<<12)} }
+func newCountingChecker() *countingChecker { return &countingChecker{Node: local.New(1<<50, 1, 1<<12)} }
 
-func (c *counts) Check(r *transport.Request) {
+func (c *countingChecker) Check(r *transport.Request) {
 	c.batches = append(c.batches, len(r.Checks))
 	c.Node.Check(r)
 }
@@ -32,7 +32,7 @@ func newSession(c transport.Checker, g Guard) *session {
 }
 
 // feed processes a client's bytes and returns the replies.
-func say(s *session, in string) (out string, used int, end bool) {
+func feed(s *session, in string) (out string, used int, end bool) {
 	b := batches.Get().(*batch)
 	defer b.release()
 	for more := true; more && !end; b.clear() {
@@ -59,7 +59,7 @@ func array(args ...string) string {
 func ask(t testing.TB, s *session, command string) string {
 	t.Helper()
 	in := array(strings.Split(command, " ")...)
-	out, used, _ := say(s, in)
+	out, used, _ := feed(s, in)
 	if used != len(in) {
 		t.Fatalf("%s: %d of %d bytes were read", command, used, len(in))
 	}

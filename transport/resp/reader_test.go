@@ -56,16 +56,16 @@ func TestReadCommand(t *testing.T) {
 
 // A command of the maximum size is accepted. One more byte is rejected as soon as the length is known.
 func TestLongestCommand(t *testing.T) {
-	s := newSession(newCounts(), nil)
+	s := newSession(newCountingChecker(), nil)
 	const around = len("*2\r\n$4\r\nECHO\r\n$12345\r\n\r\n")
 	text := strings.Repeat("x", MaxCommand-around)
-	if out, used, end := say(s, array("ECHO", text)); used != MaxCommand || end || !strings.HasSuffix(out, text+"\r\n") {
+	if out, used, end := feed(s, array("ECHO", text)); used != MaxCommand || end || !strings.HasSuffix(out, text+"\r\n") {
 		t.Errorf("%d bytes were read, end %v, answer %.40q", used, end, out)
 	}
-	if out, _, end := say(s, array("ECHO", text+"x")[:30]); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
+	if out, _, end := feed(s, array("ECHO", text+"x")[:30]); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
 		t.Errorf("end %v, reply %.80q; want a protocol error and the end", end, out)
 	}
-	if out, _, end := say(s, strings.Repeat("x", MaxCommand)); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
+	if out, _, end := feed(s, strings.Repeat("x", MaxCommand)); !end || out != "-ERR Protocol error: a command has at most 16384 bytes\r\n" {
 		t.Errorf("a line without end: end %v, answer %.80q", end, out)
 	}
 }
@@ -83,8 +83,8 @@ func FuzzCommands(f *testing.F) {
 		if len(in) > MaxCommand {
 			return
 		}
-		whole, _, ended := say(newSession(newCounts(), nil), string(in))
-		s, got := newSession(newCounts(), nil), ""
+		whole, _, ended := feed(newSession(newCountingChecker(), nil), string(in))
+		s, got := newSession(newCountingChecker(), nil), ""
 		var rest []byte
 		end := false
 		for at := 0; at < len(in) && !end; {
@@ -93,7 +93,7 @@ func FuzzCommands(f *testing.F) {
 			at = next
 			var used int
 			var out string
-			out, used, end = say(s, string(rest))
+			out, used, end = feed(s, string(rest))
 			got += out
 			rest = rest[used:]
 		}

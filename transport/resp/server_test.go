@@ -130,7 +130,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 }
 
 // If the evicted connections still wait for a reply, new clients get an error.
-func TestNoRoom(t *testing.T) {
+func TestRefusedAtConnectionLimit(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		waits, finish := make(chan struct{}), make(chan struct{})
 		_, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 1, nil), Checker: slow{waits, finish}})
@@ -152,12 +152,12 @@ type slow struct{ waits, finish chan struct{} }
 func (s slow) Check(r *transport.Request) {
 	s.waits <- struct{}{}
 	<-s.finish
-	allows{}.Check(r)
+	allowAll{}.Check(r)
 }
 
 // If a client does not read, the server buffers only about flushSize of its replies.
-func TestAnswersWaitAtTheClient(t *testing.T) {
-	s := newSession(newCounts(), nil)
+func TestBackpressure(t *testing.T) {
+	s := newSession(newCountingChecker(), nil)
 	in := strings.Repeat("COMMAND DOCS\r\n", 1000)
 	b := new(batch)
 	used, more, _ := b.process(s, []byte(in))
@@ -166,13 +166,13 @@ func TestAnswersWaitAtTheClient(t *testing.T) {
 	}
 	// The commands between MULTI and EXEC, too.
 	kept := strings.Repeat(array("INFO"), maxTransactionBytes/len(array("INFO")))
-	say(s, "MULTI\r\n"+kept)
+	feed(s, "MULTI\r\n"+kept)
 	b.clear()
 	_, more, _ = b.process(s, []byte("EXEC\r\nPING\r\n"))
 	if !more || len(b.out) > flushSize+4<<10 {
 		t.Errorf("%d bytes of answers of a transaction at once; more: %v", len(b.out), more)
 	}
-	if rest, _, _ := say(s, "PING\r\n"); !strings.HasSuffix(rest, "loading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n+PONG\r\n") {
+	if rest, _, _ := feed(s, "PING\r\n"); !strings.HasSuffix(rest, "loading:0\r\n\r\n# Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n+PONG\r\n") {
 		t.Errorf("the answers end with %q", rest[max(len(rest)-99, 0):])
 	}
 }
@@ -235,7 +235,7 @@ func TestGoRedis(t *testing.T) {
 func TestManyCommandsLetOthersWork(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var sink sink
-	c := New(Config{Checker: newCounts()}).conn(&sink)
+	c := New(Config{Checker: newCountingChecker()}).conn(&sink)
 	c.in = []byte(strings.Repeat("COMMAND DOCS\r\n", 1000))
 	turns := 0
 	done := make(chan struct{})

@@ -13,7 +13,7 @@ import (
 
 // The cases of redis-cell's own documentation and issues: five numbers each, by the second.
 func TestThrottleAnswersAsRedisCell(t *testing.T) {
-	c := newCounts()
+	c := newCountingChecker()
 	s := newSession(c, nil)
 	for _, x := range []struct {
 		after         time.Duration
@@ -74,7 +74,7 @@ func (g *gcra) ask(now int64, t *throttle) (answer [5]int64, nearly bool) {
 // Random commands on one key get the same replies as from gcra, for any limit.
 func TestThrottleIsGCRA(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 17))
-	c := newCounts()
+	c := newCountingChecker()
 	denied := 0
 	for key := range 2000 {
 		s := newSession(c, nil)
@@ -111,8 +111,8 @@ func TestThrottleIsGCRA(t *testing.T) {
 }
 
 // The limit text in the documentation uses the same counter as the command.
-func TestThrottleSharesTheLineOfItsText(t *testing.T) {
-	c := newCounts()
+func TestThrottleSharesCounterWithLimitText(t *testing.T) {
+	c := newCountingChecker()
 	s := newSession(c, nil)
 	ask(t, s, "CL.THROTTLE user:42 15 30 60 16")
 	limits, err := transport.NewLimitCache().Limits([][]byte{[]byte("30/1m token_bucket burst=16")})
