@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// A caller is a connection that does nothing by itself.
+// A caller is a fake connection.
 type caller struct {
 	waits atomic.Int64
 	ended atomic.Bool
@@ -45,7 +45,7 @@ func endedOf(all []*caller) (ended []int) {
 	return ended
 }
 
-// For each new connection the one ends that has waited for longest, and none whose request runs.
+// Each new connection evicts the one that has been idle longest, but never a busy one.
 func TestLongestWaitingEnds(t *testing.T) {
 	share := budget.NewShare("checks", "connections", 40, nil)
 	s := budget.NewConns[*caller](share)
@@ -53,13 +53,13 @@ func TestLongestWaitingEnds(t *testing.T) {
 	for i := range waits {
 		waits[i] = int64(100 - i)
 	}
-	waits[39], waits[20] = 0, 1 // a request runs on the last one, and number 20 has waited for longest
+	waits[39], waits[20] = 0, 1 // the last one is busy, and number 20 has been idle longest
 	all := callers(t, s, waits...)
 	callers(t, s, 1000)
 	if got := endedOf(all); !slices.Equal(got, []int{20}) {
 		t.Fatalf("for the first new connection, %v have ended; want number 20", got)
 	}
-	all[38].waits.Store(2000) // it has had a request since the last look
+	all[38].waits.Store(2000) // it has had a request since the last scan
 	callers(t, s, 1001)
 	if got := endedOf(all); !slices.Equal(got, []int{20, 37}) {
 		t.Errorf("for two new connections, %v have ended; want numbers 20 and 37", got)
@@ -67,20 +67,20 @@ func TestLongestWaitingEnds(t *testing.T) {
 	if got := share.Stats(); got.Used != 40 || got.Ended != 2 || got.Refused != 0 {
 		t.Errorf("the share: %+v; want 40 used, 2 ended", got)
 	}
-	// Those that were told to end are still open, so no more than these may be on their way out.
+	// Evicted connections are still open, so no more may be evicted now.
 	callers(t, s, 1002)
 	if s.Add(&caller{}) {
-		t.Error("there is no bound on connections that were told to end")
+		t.Error("Add() = true, want false while too many evicted connections are open")
 	}
 	for _, c := range s.All() {
 		s.Remove(c)
 	}
 	if got := share.Stats().Used; got != 0 {
-		t.Errorf("%d are used when no connection is left", got)
+		t.Errorf("Used = %d without connections, want 0", got)
 	}
 }
 
-// A connection has a moment for its request, however many come after it.
+// A new connection gets time for its request, however many follow it.
 func TestNewConnectionsHaveAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := budget.NewConns[*caller](budget.NewShare("admin", "connections", 20, nil))
@@ -104,7 +104,7 @@ func TestNoRoomWhereAllAreBusy(t *testing.T) {
 	s := budget.NewConns[*caller](share)
 	all := callers(t, s, 0, 0)
 	if s.Add(&caller{}) || share.Stats().Refused != 1 {
-		t.Errorf("a connection was taken beyond the share, or not counted: %+v", share.Stats())
+		t.Errorf("stats = %+v, want Add to fail and count one refusal", share.Stats())
 	}
 	s.Remove(all[0])
 	callers(t, s, 0)
@@ -124,11 +124,11 @@ func TestShutdown(t *testing.T) {
 		t.Error("Shutdown does not wait for a connection, or has not told it to end")
 	}
 	if _, err := l.Accept(); err == nil {
-		t.Error("the listener is open")
+		t.Error("Accept() succeeded after Shutdown, want an error")
 	}
 	late := callers(t, s, 5) // the listener had it in its queue
 	if !late[0].ended.Load() || s.Serves(l) {
-		t.Error("after Shutdown, a connection stays or a listener is taken")
+		t.Error("want connections to be ended and listeners rejected after Shutdown")
 	}
 	s.Served(l)
 	s.Remove(all[0])
@@ -138,8 +138,7 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-// Where the process may open no more files, the connection ends that has waited for longest, and
-// the next one is taken.
+// When the process is out of file descriptors, the longest idle connection is evicted for the next.
 func TestOutOfFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := budget.NewConns[*caller](nil)
@@ -147,7 +146,7 @@ func TestOutOfFiles(t *testing.T) {
 		_, there := net.Pipe()
 		c, err := s.Accept(&fewFiles{there}, func(net.Conn) *caller { return &caller{} }, nil)
 		if err != nil || c == nil {
-			t.Error(c, err)
+			t.Errorf("Accept() = %v, %v; want a connection", c, err)
 		}
 		if got := endedOf(all); !slices.Equal(got, []int{1}) {
 			t.Errorf("%v have ended; want number 1", got)
@@ -155,7 +154,7 @@ func TestOutOfFiles(t *testing.T) {
 	})
 }
 
-// fewFiles is a listener that has a file for a connection only at the second try.
+// fewFiles is a listener whose first Accept runs out of file descriptors.
 type fewFiles struct{ next net.Conn }
 
 func (l *fewFiles) Accept() (net.Conn, error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// serve starts a server of package http with these shares, and returns its address.
+// serve starts a net/http server with these budgets, and returns its address.
 func serve(t *testing.T, connections *budget.Share, h *budget.Handler) string {
 	t.Helper()
 	l := sockettest.Listen(t)
@@ -27,7 +27,7 @@ func serve(t *testing.T, connections *budget.Share, h *budget.Handler) string {
 	return l.Addr().String()
 }
 
-// get asks on a connection of its own.
+// get sends a request on a new connection.
 func get(t *testing.T, url, body string) (status int, text string) {
 	t.Helper()
 	client := http.Client{Timeout: sockettest.Patience, Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true}}
@@ -66,7 +66,7 @@ func upload(t *testing.T, addr string, length int) (status int, text string) {
 	return r.StatusCode, string(b)
 }
 
-// However many idle connections there are, the next request is answered, and one that runs goes on.
+// However many connections are idle, a new request is served, and one in flight completes.
 func TestIdleConnectionsLockNobodyOut(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan struct{}), make(chan struct{})
@@ -88,19 +88,19 @@ func TestIdleConnectionsLockNobodyOut(t *testing.T) {
 			sockettest.Dial(t, addr)
 		}
 		if _, text := get(t, "http://"+addr+"/", ""); text != "ok" {
-			t.Errorf("the next request: %q", text)
+			t.Errorf("new request: body = %q, want ok", text)
 		}
 		close(finish)
 		if text := <-slow; text != "ok" {
-			t.Errorf("the request that ran: %q", text)
+			t.Errorf("request in flight: body = %q, want ok", text)
 		}
 		if s := share.Stats(); s.Ended < 17 || s.Used > 4 {
-			t.Errorf("%+v", s)
+			t.Errorf("stats = %+v, want Ended >= 17 and Used <= 4", s)
 		}
 	})
 }
 
-// Clients that ask and never read an answer lock nobody out.
+// Clients that never read their responses cannot lock others out.
 func TestUnreadAnswersLockNobodyOut(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		var asked sync.WaitGroup
@@ -122,12 +122,12 @@ func TestUnreadAnswersLockNobodyOut(t *testing.T) {
 		}
 		asked.Wait()
 		if _, text := get(t, "http://"+addr+"/", ""); text != "ok" {
-			t.Errorf("the next request: %q", text)
+			t.Errorf("new request: body = %q, want ok", text)
 		}
 	})
 }
 
-// Requests beyond a share get a 503, but for those that need no room.
+// Requests over a budget get a 503, unless they are exempt.
 func TestHandler(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		running, finish := make(chan struct{}), make(chan struct{})
@@ -140,13 +140,13 @@ func TestHandler(t *testing.T) {
 				}
 			})}
 		addr := "http://" + serve(t, nil, h)
-		rest := func() { // a refused request has its place until the rest of its body is dropped
+		rest := func() { // a rejected request holds its unit until its body is discarded
 			sockettest.Until(t, func() bool { return h.Requests.Stats().Used == 0 })
 		}
 		for length, want := range map[int]int{100: 200, 9 << 10: 200, 11 << 10: 503, 1 << 20: 503} {
 			rest()
 			if status, text := upload(t, strings.TrimPrefix(addr, "http://"), length); status != want || (want == 503 && !strings.Contains(text, "too many concurrent large requests")) {
-				t.Errorf("a body of %d bytes: %d %s", length, status, text)
+				t.Errorf("body of %d bytes: got %d %s, want %d", length, status, text, want)
 			}
 		}
 		rest()
@@ -158,10 +158,10 @@ func TestHandler(t *testing.T) {
 		select {
 		case <-running:
 		case status := <-slow:
-			t.Fatalf("the first request: %d", status)
+			t.Fatalf("the first request ended with %d, want it to block", status)
 		}
 		if status, _ := get(t, addr, ""); status != 503 {
-			t.Errorf("a second request: %d", status)
+			t.Errorf("second request: status = %d, want 503", status)
 		}
 		c := sockettest.Dial(t, strings.TrimPrefix(addr, "http://"))
 		if _, err := io.WriteString(c, strings.Repeat("GET / HTTP/1.1\r\nHost: x\r\n\r\n", 9)); err != nil {
@@ -171,14 +171,14 @@ func TestHandler(t *testing.T) {
 			t.Errorf("9 requests on one connection: %v, %s\nwant one 503, and the end", err, b)
 		}
 		if status, _ := get(t, addr+"/livez", ""); status != 200 {
-			t.Errorf("a probe: %d", status)
+			t.Errorf("exempt request: status = %d, want 200", status)
 		}
 		close(finish)
 		if status := <-slow; status != 200 {
-			t.Errorf("the request that ran: %d", status)
+			t.Errorf("request in flight: status = %d, want 200", status)
 		}
 		if r, m := h.Requests.Stats(), h.Messages.Stats(); r.Used != 0 || m.Used != 0 || r.Refused != 2 || m.Refused != 2 {
-			t.Errorf("afterwards: %+v, %+v", r, m)
+			t.Errorf("stats = %+v, %+v; want Used 0 and Refused 2 in both", r, m)
 		}
 	})
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A request that has arrived is read, also by a node that has no time for it at once, while others
-// want the place of its connection.
+// A connection with an unread request is not evicted while the node is briefly busy.
 func TestUnreadRequestKeepsItsConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)
@@ -47,7 +46,7 @@ func TestUnreadRequestKeepsItsConnection(t *testing.T) {
 		}
 		defer (<-next).Close()
 
-		// A connection whose bytes are never read ends all the same.
+		// A connection whose input is never read is evicted eventually.
 		dial("GET")
 		dial("GET")
 		for range 2 {
@@ -60,8 +59,7 @@ func TestUnreadRequestKeepsItsConnection(t *testing.T) {
 	})
 }
 
-// A connection does not end while the server is at work on what it has read. The next one waits for
-// that.
+// A connection is not evicted while the server processes its input. The next one waits.
 func TestWorkKeepsItsConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)
@@ -81,7 +79,7 @@ func TestWorkKeepsItsConnection(t *testing.T) {
 			go func() {
 				time.Sleep(200 * time.Millisecond)
 				if _, err := io.WriteString(c, "ok"); err != nil {
-					t.Errorf("the answer: %v", err)
+					t.Errorf("write the response: %v", err)
 				}
 				c.Close()
 			}()
@@ -90,7 +88,7 @@ func TestWorkKeepsItsConnection(t *testing.T) {
 	})
 }
 
-// The time that a connection has waited for a place is not taken from the time for its request.
+// The time that a connection waits for capacity does not count as idle time.
 func TestTimeBeginsWithThePlace(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)
@@ -114,7 +112,7 @@ func TestTimeBeginsWithThePlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go func() { _, _ = l.Accept() }() // the third one wants the place
+		go func() { _, _ = l.Accept() }() // a third connection competes for the slot
 		time.Sleep(500 * time.Millisecond)
 		if _, err := io.ReadFull(second, b); err != nil {
 			t.Errorf("the second request: %v", err)

@@ -25,7 +25,7 @@ func TestShare(t *testing.T) {
 	}
 	s.Give(10)
 	if !s.Take(10) {
-		t.Error("what was given back cannot be taken again")
+		t.Error("Take(10) = false after Give(10), want true")
 	}
 	if got, want := s.Stats(), (budget.Stats{Port: "checks", Share: "bodies", Used: 10, Most: 10, Refused: 3}); got != want {
 		t.Errorf("Stats() = %+v, want %+v", got, want)
@@ -38,7 +38,7 @@ func TestShare(t *testing.T) {
 func TestNoShareIsWithoutBound(t *testing.T) {
 	var s *budget.Share
 	if !s.Take(math.MaxInt64) {
-		t.Error("a nil Share has a bound")
+		t.Error("Take() = false on a nil Share, want true")
 	}
 	s.Give(1)
 }
@@ -52,7 +52,7 @@ func TestShareUnderLoad(t *testing.T) {
 			for range 2000 {
 				if s.Take(3) {
 					if used := s.Stats().Used; used > 7 {
-						t.Errorf("%d are used, of 7", used)
+						t.Errorf("Used = %d, want at most 7", used)
 					}
 					s.Give(3)
 				}
@@ -61,6 +61,6 @@ func TestShareUnderLoad(t *testing.T) {
 	}
 	all.Wait()
 	if used := s.Stats().Used; used != 0 {
-		t.Errorf("%d are used after all was given back", used)
+		t.Errorf("Used = %d after everything was released, want 0", used)
 	}
 }

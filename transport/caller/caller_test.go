@@ -9,25 +9,25 @@ func TestAddress(t *testing.T) {
 		"ip=2001:db8::/64": "2001:db8::/64", "ip=192.0.2": "", "ip=192.0.2.256": "", "ip=192.0.2.010": "", "ip=192.0.2.1.": "", "ip=.0.2.1": "", "192.0.2.1,user=7": "", "user=192.0.2.1": "", "42": "", "": "", "ip=": "",
 	} {
 		if p, ok := Address([]byte(key)); ok != (want != "") || (ok && p.String() != want) {
-			t.Errorf("%s: %v, %v", key, p, ok)
+			t.Errorf("Address(%s) = %v, %v; want %q", key, p, ok, want)
 		}
 	}
 }
 
-// A program's rule in front of a key is found again.
+// CutRule reverses AppendOfRule.
 func TestOfRule(t *testing.T) {
 	key := AppendOfRule(nil, "api", "all", []byte("ip=192.0.2.1"))
 	if policy, rule, at := CutRule(key); string(policy) != "api" || string(rule) != "all" || string(key[at:]) != "ip=192.0.2.1" {
-		t.Errorf("%q: %s %s %d", key, policy, rule, at)
+		t.Errorf("CutRule(%q) = %s, %s, %d; want api, all and the offset of ip=", key, policy, rule, at)
 	}
 	for _, key := range []string{"", "\x01", "\x01a", "\x01a\x1fb", "\x01a\x1fb\x1f", "ip=192.0.2.1"} {
 		if _, _, at := CutRule([]byte(key)); at != 0 {
-			t.Errorf("%q has the names of a rule", key)
+			t.Errorf("CutRule(%q) found a prefix, want none", key)
 		}
 	}
 }
 
-// People write networks in many ways. None of them is taken for the name of a customer.
+// Malformed networks are recognized, so that they are not mistaken for a customer's name.
 func TestNearNetwork(t *testing.T) {
 	for text, want := range map[string]string{
 		"203.0.113.1-203.0.113.9": "203.0.113.0/28", "203.0.113.1-9": "203.0.113.0/28", "203.0.113.1 - 203.0.113.255": "203.0.113.0/24",
@@ -43,7 +43,7 @@ func TestNearNetwork(t *testing.T) {
 	}
 	for _, text := range []string{"", "foo", "1-2", "42", "1.5", "22.12.2026", "de:ad:be:ef:00:01", "corp-*", "corp:*", "ann@example.com", "login:203.0.113.9", "localhost:a", "x.x", "..."} {
 		if got, near := NearNetwork(text); near {
-			t.Errorf("%s is taken for %q", text, got)
+			t.Errorf("NearNetwork(%s) = %q, true; want false", text, got)
 		}
 	}
 }

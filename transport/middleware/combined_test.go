@@ -56,7 +56,7 @@ func (s *site) get(uri string, headers ...string) *httptest.ResponseRecorder {
 	return w
 }
 
-// start sends a request, and returns once it is answered or waits.
+// start sends a request, and returns once it is served or queued.
 func (s *site) start(uri string) {
 	go s.get(uri)
 	synctest.Wait()

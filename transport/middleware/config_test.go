@@ -19,7 +19,7 @@ func TestManyPolicies(t *testing.T) {
 		w := httptest.NewRecorder()
 		New(newNode(), all...)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
 		if left := w.Header().Get("X-RateLimit-Remaining"); left != "9" {
-			t.Errorf("%d policies: %q left", n, left)
+			t.Errorf("%d policies: X-RateLimit-Remaining = %q, want 9", n, left)
 		}
 	}
 }

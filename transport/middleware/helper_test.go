@@ -31,7 +31,7 @@ func serve(t testing.TB, n *testnode.Node, rules string, handler http.HandlerFun
 	return s
 }
 
-// send sends a request, and returns the status, the headers and the body of its answer.
+// send sends a request, and returns the response's status, headers and body.
 func send(t testing.TB, s *httptest.Server, line string, body io.Reader) (int, http.Header, string) {
 	t.Helper()
 	method, path, _ := strings.Cut(line, " ")
@@ -51,7 +51,7 @@ func send(t testing.TB, s *httptest.Server, line string, body io.Reader) (int, h
 	return answer.StatusCode, answer.Header, string(text)
 }
 
-// want sends a request and checks the status of its answer, and what is left in X-RateLimit-Remaining.
+// want sends a request, and checks the response's status and X-RateLimit-Remaining.
 func want(t testing.TB, s *httptest.Server, line string, status int, left string) {
 	t.Helper()
 	if got, h, _ := send(t, s, line, nil); got != status || h.Get("X-RateLimit-Remaining") != left {

@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A loginSite is a middleware that counts what it asks its node and reads of bodies.
+// A loginSite is a middleware that counts its calls to the node and the body bytes that it reads.
 type loginSite struct {
 	http.Handler
 	node   transport.Checker
@@ -156,7 +156,7 @@ func TestSmallBodiesAreRead(t *testing.T) {
 	}
 }
 
-// If the limit has room again between the peek and the check, the request is counted once.
+// If the limit regains capacity between the peek and the check, the request is counted once.
 func TestRoomAfterThePeek(t *testing.T) {
 	s := newLoginSite(t, "rules: { address: { limits: 2/1h }, account: { key: [email], limits: 9/1h } }", nil)
 	s.post(login(0, `"email":"a"`))

@@ -20,8 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Each answer has the policy's headers, errors of the handler included. A denied request never
-// reaches the handler.
+// Every response has the policy's headers, including the handler's errors. A denied request never reaches the handler.
 func TestLimits(t *testing.T) {
 	calls := 0
 	s := serve(t, newNode(), "{ all: { match: /api/, limits: 2/1m } }", func(w http.ResponseWriter, r *http.Request) {
@@ -34,11 +33,11 @@ func TestLimits(t *testing.T) {
 	want(t, s, "GET /api/broken", 500, "0")
 	status, h, body := send(t, s, "GET /api/a", nil)
 	if status != 429 || h.Get("Retry-After") == "" || h.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, `"all"`) {
-		t.Errorf("%d %v %s", status, h, body)
+		t.Errorf("got %d %v %s, want a 429 with Retry-After and a problem that names the rule", status, h, body)
 	}
 	want(t, s, "GET /free", 200, "")
 	if calls != 3 {
-		t.Errorf("the handler was called %d times", calls)
+		t.Errorf("the handler was called %d times, want 3", calls)
 	}
 }
 
@@ -54,8 +53,7 @@ func TestSeveralPolicies(t *testing.T) {
 	want(t, s, "GET /", 429, "0")
 }
 
-// A knowing node has heard before that one of a request's keys is denied. So it does not ask for
-// the others.
+// A knowing node has a cached denial for one of a request's keys, so it skips the other checks.
 type knowing struct {
 	transport.Checker
 	denied string // the key
@@ -77,7 +75,7 @@ func (k *knowing) Denied(r *transport.Request) bool {
 	return known
 }
 
-// The policy that denies has the answer, also where the others were not asked.
+// The policy that denies supplies the response, even if the other checks were skipped.
 func TestKnownDenialOfSeveralPolicies(t *testing.T) {
 	byUser, problems := policy.Parse("b.yaml", []byte("name: b\nattributes: { user: { header: X-User } }\nkey: [user]\nrules: { each: { limits: 5/1m } }\n"))
 	if byUser == nil {
@@ -96,7 +94,7 @@ func TestKnownDenialOfSeveralPolicies(t *testing.T) {
 		body, _ := io.ReadAll(a.Body)
 		a.Body.Close()
 		if a.StatusCode != status || (status == 429 && (a.Header.Get("Retry-After") != "60" || !strings.Contains(string(body), `"each"`))) {
-			t.Errorf("user %s: %d %v %s", user, a.StatusCode, a.Header, body)
+			t.Errorf("user %s: got %d %v %s, want %d (a denial by rule each with Retry-After 60)", user, a.StatusCode, a.Header, body, status)
 		}
 	}
 }
@@ -142,12 +140,12 @@ func TestCostOfAStream(t *testing.T) {
 	}
 	lines := bufio.NewReader(answer.Body)
 	if line, err := lines.ReadString('\n'); err != nil || !strings.Contains(line, `"a"`) {
-		t.Fatal(line, err)
+		t.Fatalf("first line = %q, %v; want the first event", line, err)
 	}
 	next <- true
 	rest, err := io.ReadAll(lines)
 	if err != nil || !strings.HasSuffix(string(rest), "data: [DONE]\n\n") {
-		t.Errorf("%q, %v", rest, err)
+		t.Errorf("rest = %q, %v; want it to end with [DONE]", rest, err)
 	}
 	go func() { next <- true }()
 	want(t, s, "GET /", 200, "550")
@@ -175,12 +173,12 @@ func TestCostInAHeader(t *testing.T) {
 	want(t, s, "GET /trailer", 200, "790")
 	want(t, s, "GET /none", 200, "490")
 	if _, _, body := send(t, s, "GET /file", nil); body != "all of it" {
-		t.Errorf("the file: %q", body)
+		t.Errorf("body = %q, want the whole file", body)
 	}
 	want(t, s, "GET /none", 200, "470")
 }
 
-// A place is free as soon as its request has ended, also if its client has gone.
+// A permit is released as soon as its request ends, even if the client has disconnected.
 func TestPlaces(t *testing.T) {
 	begun, end := make(chan bool), make(chan bool)
 	n := newNode()
@@ -203,7 +201,7 @@ func TestPlaces(t *testing.T) {
 	go func() { send(t, s, "GET /", nil); done <- true }()
 	<-begun
 	if status, h, _ := send(t, s, "GET /", nil); status != 429 || h.Get("Retry-After") != "1" {
-		t.Errorf("a third export: %d %v", status, h)
+		t.Errorf("third export: got %d %v, want 429 with Retry-After 1", status, h)
 	}
 	leave()
 	if err := <-left; !errors.Is(err, context.Canceled) {
@@ -216,7 +214,7 @@ func TestPlaces(t *testing.T) {
 		case <-begun:
 		case status := <-again:
 			if status != 429 {
-				t.Error(status)
+				t.Errorf("status = %d, want 429 until the permit is released", status)
 			}
 			continue
 		}
@@ -224,13 +222,13 @@ func TestPlaces(t *testing.T) {
 		end <- true
 		<-done
 		if status := <-again; status != 200 {
-			t.Error(status)
+			t.Errorf("status = %d, want 200", status)
 		}
 		return
 	}
 }
 
-// A long request renews its place. If its place has ended, so does its context.
+// A long request renews its permit. If the permit expires, its context is canceled.
 func TestRenewing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
@@ -251,15 +249,14 @@ func TestRenewing(t *testing.T) {
 			n.SetDown(false)
 			<-r.Context().Done()
 			if cause := context.Cause(r.Context()); cause != ErrPlaceLost {
-				t.Error(cause)
+				t.Errorf("cause = %v, want ErrPlaceLost", cause)
 			}
 		}))
 		h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
 	})
 }
 
-// What no node could settle is settled when one answers again. A reservation that no node has
-// decided keeps nobody waiting.
+// Settlements are retried after an outage. A reservation that no node decided delays nobody.
 func TestSettlingLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
@@ -271,14 +268,14 @@ func TestSettlingLater(t *testing.T) {
 			return w.Header().Get("X-RateLimit-Remaining")
 		}
 		get()
-		get() // unavailable: the policy lets it pass
+		get() // the policy fails open
 		time.Sleep(20 * time.Second)
 		n.SetDown(false)
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		down = false
 		if left := get(); left != "4" {
-			t.Errorf("%s left after all was settled", left)
+			t.Errorf("remaining = %s after settlement, want 4", left)
 		}
 	})
 }
@@ -296,14 +293,14 @@ func TestBodies(t *testing.T) {
 	})
 	long := `{"x":"` + strings.Repeat("x", policy.MaxBody*3) + `","email":"b"}`
 	if status, _, body := send(t, s, "POST /login", strings.NewReader(long)); status != 200 || body != fmt.Sprint(len(long), " <nil>") {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("got %d %s, want 200 and the full length", status, body)
 	}
 	if status, _, _ := send(t, s, "POST /login", strings.NewReader(`{"email":"b"}`)); status != 429 {
-		t.Errorf("the long body was counted for somebody else: %d", status)
+		t.Errorf("status = %d, want 429 because the long body counted for this email", status)
 	}
 	for i, status := range []int{200, 429} {
 		if got, _, body := send(t, s, "POST /login", strings.NewReader(`{"email":"a"}`)); got != status {
-			t.Errorf("login %d: %d %s", i, got, body)
+			t.Errorf("login %d: got %d %s, want %d", i, got, body, status)
 		}
 	}
 	never, _ := io.Pipe()
@@ -312,12 +309,11 @@ func TestBodies(t *testing.T) {
 	New(newNode(), parsed(t, "{ upload: { match: PUT /, limits: 5/1m } }"))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(413) })).
 		ServeHTTP(w, httptest.NewRequest("PUT", "/upload", never))
 	if w.Code != 413 {
-		t.Error(w.Code)
+		t.Errorf("status = %d, want 413", w.Code)
 	}
 }
 
-// Of a body that is too long for policies, the handler still gets all. Its sender counts together
-// with others of that kind.
+// The handler gets all of a body that is too long for policies. All such requests share one key.
 func TestBodiesOverTheLimit(t *testing.T) {
 	p := parsed(t, "{ login: { key: [email], limits: 99/1m } }")
 	s := httptest.NewServer(With(Config{Checker: newNode(), Policies: func() []*policy.Policy { return []*policy.Policy{p, p} }, MaxBody: 100_000})(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -351,12 +347,12 @@ func TestHijacking(t *testing.T) {
 	})
 	for range 4 {
 		if _, _, body := send(t, s, "GET /", nil); body != "hi" {
-			t.Errorf("%q", body)
+			t.Errorf("body = %q, want hi", body)
 		}
 	}
 }
 
-// If no node can decide, failure_mode answers.
+// If no node can decide, failure_mode applies.
 func TestNoNode(t *testing.T) {
 	for mode, status := range map[string]int{"allow": 200, "deny": 503} {
 		n := newNode()
@@ -366,23 +362,23 @@ func TestNoNode(t *testing.T) {
 	}
 }
 
-// Without a rule that needs the answer, the handler gets the server's own writer.
+// If no rule needs the response, the handler gets the server's own writer.
 func TestNothingToSettle(t *testing.T) {
 	own := httptest.NewRecorder()
 	New(newNode(), parsed(t, "{ all: { limits: 5/1m } }"))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if w != http.ResponseWriter(own) {
-			t.Errorf("the handler got a %T", w)
+			t.Errorf("the handler got a %T, want the original writer", w)
 		}
 	})).ServeHTTP(own, httptest.NewRequest("GET", "/", nil))
 }
 
-// Nobody starts a server without limits by mistake.
+// New panics rather than start a server without limits.
 func TestNoPolicy(t *testing.T) {
 	for _, policies := range [][]*policy.Policy{nil, {nil}} {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("%v: no panic", policies)
+					t.Errorf("New(%v) did not panic", policies)
 				}
 			}()
 			New(newNode(), policies...)

@@ -20,7 +20,7 @@ func queueing(t *testing.T, name, rules string, test func(q *queue)) {
 	})
 }
 
-// sendAll sends requests at once, and waits until all are answered.
+// sendAll sends concurrent requests, and waits for all responses.
 func (q *queue) sendAll(uris ...string) {
 	for _, uri := range uris {
 		q.send("GET " + uri)

@@ -13,8 +13,7 @@ import (
 	"testing"
 )
 
-// Other middlewares write the client's address without a port, or whatever a header says. A server
-// may listen on a Unix socket. No such request is without a limit.
+// Other middleware may set RemoteAddr without a port, or copy it from a header, and a server may listen on a Unix socket. All such requests are still limited.
 func TestPeers(t *testing.T) {
 	h := New(newNode(), parsed(t, "{ all: { limits: 1/1m } }"))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for i, peer := range []string{"192.0.2.7", "192.0.2.7:80", "2001:db8::1", "[2001:db8::2]:80", "unknown", "@"} {
@@ -29,11 +28,11 @@ func TestPeers(t *testing.T) {
 	r.RemoteAddr = "@"
 	r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.UnixAddr{Name: "/run/api.sock", Net: "unix"}))
 	if peer := requestOf(r).Peer; !peer.IsLoopback() {
-		t.Errorf("the peer at a Unix socket is %v", peer)
+		t.Errorf("Peer = %v for a Unix socket, want loopback", peer)
 	}
 }
 
-// The server removes the files of a form that was uploaded, also if the request has a place.
+// The server removes a form's temporary files even if the request holds a permit.
 func TestUploadedFiles(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
@@ -55,11 +54,11 @@ func TestUploadedFiles(t *testing.T) {
 	}
 	defer answer.Body.Close()
 	if during, _ := io.ReadAll(answer.Body); string(during) != "1" {
-		t.Errorf("%s files while the handler runs", during)
+		t.Errorf("%s files while the handler runs, want 1", during)
 	}
 	s.Close() // waits for the end of the request
 	if files, _ := filepath.Glob(filepath.Join(dir, "*")); len(files) > 0 {
-		t.Errorf("left behind: %s", files)
+		t.Errorf("temporary files = %s, want none", files)
 	}
 }
 

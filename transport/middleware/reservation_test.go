@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A handler that goes on without one of its places keeps the others.
+// A handler that loses one of its permits keeps the others.
 func TestOnePlaceLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()

@@ -25,8 +25,7 @@ func TestStatusAfterAFailedCopy(t *testing.T) {
 	want(t, s, "GET /", 500, "1")
 }
 
-// A reverse proxy to an API: its trailers count, and a client cannot hide the cost by asking for a
-// compressed answer.
+// Behind a reverse proxy, the API's trailers count, and a client cannot hide the cost by requesting compression.
 func TestReverseProxy(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/rows" {

@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 )
 
-// While no node answers, requests go on ending, also in the moment in which the settler asks for
-// those before.
+// The retry queue stays bounded during an outage, even if requests end while a batch is in flight.
 func TestSettlementsThatWaitAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nobody := doortest.New()
@@ -26,7 +25,7 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 		}
 		s.mu.Lock()
 		if len(s.pending) > maxPendingSettlements+transport.MaxChecks {
-			t.Errorf("%d settlements wait", len(s.pending))
+			t.Errorf("%d settlements are pending, want at most the bound plus one batch", len(s.pending))
 		}
 		s.pending = nil
 		s.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A queue sends requests one after the other, and notes when each gets its answer.
+// A queue sends requests in order, and records when each gets its response.
 type queue struct {
 	t       *testing.T
 	h       http.Handler
@@ -26,7 +26,7 @@ type queue struct {
 	answers []string
 }
 
-// send sends a request that may wait, and returns when it does. leave ends it from the client's side.
+// send sends a request, and returns once it is served or queued. leave disconnects the client.
 func (q *queue) send(line string) (leave func()) {
 	ctx, leave := context.WithCancel(q.t.Context())
 	method, path, _ := strings.Cut(line, " ")
@@ -61,8 +61,7 @@ func waiting(t *testing.T, rules string, test func(q *queue)) {
 	})
 }
 
-// Requests wait for their place in the order in which they came. Who could not get one in time is
-// denied at once.
+// Requests are queued in FIFO order. One that would wait too long is denied immediately.
 func TestRequestsWaitInOrder(t *testing.T) {
 	waiting(t, "{ all: { limits: 1/1s token_bucket, delay: 2s } }", func(q *queue) {
 		for i := range 5 {
@@ -76,7 +75,7 @@ func TestRequestsWaitInOrder(t *testing.T) {
 	})
 }
 
-// Most of a door's room is for requests that do not wait. One caller gets only a part of what may wait.
+// Queued requests may use only a part of the request budget, and one caller only a part of that.
 func TestFewRequestsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := []*policy.Policy{parsed(t, "{ all: { limits: 1/1s token_bucket, delay: 30s } }")}
@@ -90,7 +89,7 @@ func TestFewRequestsWait(t *testing.T) {
 	})
 }
 
-// A client that leaves gives its place to the next one, and spends nothing.
+// A client that disconnects leaves the queue, and spends nothing.
 func TestClientLeavesTheLine(t *testing.T) {
 	waiting(t, "{ all: { limits: 1/1s token_bucket, delay: 2s } }", func(q *queue) {
 		q.send("GET /0")
@@ -102,8 +101,7 @@ func TestClientLeavesTheLine(t *testing.T) {
 	})
 }
 
-// A request waits only if each limit that denies it lets it wait, and only until a running one has
-// ended.
+// A request is queued only if every denying limit allows a delay, and only until a request in flight ends.
 func TestWhatWaits(t *testing.T) {
 	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s }, quick: { match: /quick, limits: 1/1s token_bucket, delay: 2s }, strict: { match: /quick, limits: 1/1m } }", func(q *queue) {
 		q.send("GET /quick")
@@ -112,14 +110,13 @@ func TestWhatWaits(t *testing.T) {
 		q.send("GET /slow/1")
 		q.send("GET /slow/2")
 		time.Sleep(730 * time.Millisecond)
-		q.send("GET /slow/3") // the place is free, and it is that of the second, who looks in a moment
+		q.send("GET /slow/3") // the free permit belongs to the second request, which polls shortly
 		time.Sleep(3 * time.Second)
 		q.want("/quick 200 after 0s", "/quick 429 after 0s", "/slow/1 200 after 700ms", "/slow/2 200 after 1.5s", "/slow/3 200 after 2.2s")
 	})
 }
 
-// Who finds no room in the line is denied, also if a place is free just now: it is that of the
-// first in the line.
+// A request is denied if the queue is full, even if capacity is free: that belongs to the head of the queue.
 func TestNobodyOvertakesAFullLine(t *testing.T) {
 	waiting(t, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
 		q.send("GET /slow/1")
@@ -131,7 +128,7 @@ func TestNobodyOvertakesAFullLine(t *testing.T) {
 	})
 }
 
-// The page shows how the caller stands under all rules, and costs nothing.
+// The quota page shows the caller's usage under all rules, and costs nothing.
 func TestQuotaPage(t *testing.T) {
 	p := parsed(t, "{ all: { limits: [100/1m, 5000/1d] }, login: { match: POST /login, limits: 5/15m }, quiet: { limits: 1/1m, shadow: true }, mail: { match: POST /mail, key: [email], limits: 3/1h } }\nquota_page: /rate_limit")
 	s := httptest.NewServer(New(newNode(), p)(http.NotFoundHandler()))
@@ -149,26 +146,28 @@ func TestQuotaPage(t *testing.T) {
 			}
 		}
 		if err := json.Unmarshal([]byte(body), &page); err != nil || status != 200 || h.Get("Cache-Control") != "no-store" {
-			t.Fatal(status, h, body, err)
+			t.Fatalf("got %d %v %s, %v; want 200 with no-store and valid JSON", status, h, body, err)
 		}
 		got := ""
 		for _, l := range page.Limits {
 			got += fmt.Sprintf("%s %v %s: %d of %d, %d spent; ", l.Rule, l.Match, l.By, l.Remaining, l.Limit, l.Current)
 			if l.ResetMs <= 0 {
-				t.Error("nothing says when it resets")
+				t.Errorf("ResetMs = %v, want > 0", l.ResetMs)
 			}
 		}
-		if got != "all [] 100/1m: 98 of 100, 2 spent; all [] 5000/1d: 4998 of 5000, 2 spent; login [POST /login] 5/15m: 4 of 5, 1 spent; " {
-			t.Error(got)
+		const wantPage = "all [] 100/1m: 98 of 100, 2 spent; all [] 5000/1d: 4998 of 5000, 2 spent; " +
+			"login [POST /login] 5/15m: 4 of 5, 1 spent; "
+		if got != wantPage {
+			t.Errorf("page = %q, want %q", got, wantPage)
 		}
 	}
 	want(t, s, "POST /rate_limit", 404, "97")
 }
 
-// Who finds no room in the line takes no place among those that run, also if one is free just now.
+// A request that finds the queue full takes no permit, even if one is free.
 func TestAFullLineForWhatRunsAtOnce(t *testing.T) {
 	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s } }", func(q *queue) {
-		for i := range 22 { // one runs, and 21 fill the line
+		for i := range 22 { // one runs, and 21 fill the queue
 			q.send(fmt.Sprint("GET /slow/", i))
 		}
 		time.Sleep(730 * time.Millisecond)
@@ -178,18 +177,18 @@ func TestAFullLineForWhatRunsAtOnce(t *testing.T) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if !slices.Contains(q.answers, "/slow/1 200 after 1.5s") {
-			t.Errorf("the first in the line did not get its place: %q", q.answers)
+			t.Errorf("responses = %q, want /slow/1 to pass after 1.5s", q.answers)
 		}
 	})
 }
 
-// A request that asks several times, because it may wait, is one attempt.
+// A queued request counts as one attempt, although it is checked several times.
 func TestWaitingIsOneAttempt(t *testing.T) {
 	s := httptest.NewServer(New(newNode(), parsed(t, "{ all: { limits: 1/1m, delay: 1s } }\ncount_denied: true\nquota_page: /q"))(http.NotFoundHandler()))
 	defer s.Close()
 	want(t, s, "GET /", 404, "0")
 	want(t, s, "GET /", 429, "0")
 	if _, _, body := send(t, s, "GET /q", nil); !strings.Contains(body, `"current":2,`) {
-		t.Error(body)
+		t.Errorf("quota page = %s, want current 2", body)
 	}
 }

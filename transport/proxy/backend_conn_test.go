@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// talk is a backend that answers each request on a connection with the next text, and closes the
-// connection after the last one. It returns its address, and the requests.
+// talk starts a backend that responds to each request on a connection with the next text, and closes the connection after the last one. It returns its address and the requests.
 func talk(t *testing.T, texts ...string) (string, chan string) {
 	t.Helper()
 	l := sockettest.Listen(t)
@@ -48,7 +47,7 @@ func talk(t *testing.T, texts ...string) (string, chan string) {
 
 const ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-// idle returns how many links wait for another request.
+// idle returns the number of idle backend connections.
 func (s *site) idle() int {
 	l := &s.backends.backends[0].connPool
 	l.mu.Lock()
@@ -70,7 +69,7 @@ func TestConnectionsAreKept(t *testing.T) {
 			r, _ := http.NewRequestWithContext(t.Context(), method, "http://"+s.addr, strings.NewReader(body))
 			a, err := client.Do(r)
 			if err != nil || a.StatusCode != 200 {
-				t.Fatalf("%v %v", a, err)
+				t.Fatalf("got %v, %v; want 200", a, err)
 			}
 			io.Copy(io.Discard, a.Body)
 			a.Body.Close()
@@ -81,8 +80,7 @@ func TestConnectionsAreKept(t *testing.T) {
 	})
 }
 
-// A backend may send a body after the answer to HEAD. Not even the same client gets that for the
-// answer to its next request.
+// A backend may send a body in response to HEAD. Not even the same client gets it as its next response.
 func TestBodyAfterHEAD(t *testing.T) {
 	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 41\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad", ok)
 	s := put(t, plenty, address)
@@ -97,13 +95,13 @@ func TestBodyAfterHEAD(t *testing.T) {
 			text, _ := io.ReadAll(a.Body)
 			a.Body.Close()
 			if strings.HasPrefix(string(text), "bad") {
-				t.Errorf("%s: %v %s", method, a, text)
+				t.Errorf("%s: got %v %s, want no leftover data", method, a, text)
 			}
 		}
 	}
 }
 
-// What a backend may have left on a connection is for nobody but the client that was there.
+// Leftover data on a connection can reach only the client that used it.
 func TestConnectionsOfOneClient(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const empty = "HTTP/1.1 204 No Content\r\n\r\n"
@@ -126,8 +124,7 @@ func TestConnectionsOfOneClient(t *testing.T) {
 	})
 }
 
-// The machine of a backend may have vanished since its last answer. A new connection shows that it
-// is there, so a request gets one that must not be sent twice.
+// A backend's host may have died since its last response, so a non-idempotent request gets a new connection.
 func TestSilentBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := talk(t, ok, ok)
@@ -138,17 +135,16 @@ func TestSilentBackend(t *testing.T) {
 				t.Errorf("the backend got %q, want %q", got, want)
 			}
 			if i == 0 {
-				time.Sleep(quarantineTime) // from now on, other clients may get the first link
+				time.Sleep(quarantineTime) // other clients may now reuse the first connection
 			}
 		}
 	})
 }
 
-// A backend may close a connection while a request is on its way. The request is sent again, with
-// its body, if that may be.
+// A backend may close a connection while a request is in transit. The request is retried with its body, if that is safe.
 func TestConnectionThatCloses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		address, requests := talk(t, ok, "") // the second request on each connection gets no answer
+		address, requests := talk(t, ok, "") // the second request on each connection gets no response
 		s := put(t, plenty, address)
 		client := client(t)
 		for i, want := range []string{"0 PUT hi", "0 PUT hi", "0 POST hi"} {
@@ -161,7 +157,7 @@ func TestConnectionThatCloses(t *testing.T) {
 			io.Copy(io.Discard, a.Body)
 			a.Body.Close()
 			if status := []int{200, 200, 502}[i]; a.StatusCode != status {
-				t.Errorf("request %d: %v", i, a)
+				t.Errorf("request %d: got %v, want %d", i, a, status)
 			}
 		}
 		got := ""
@@ -174,8 +170,7 @@ func TestConnectionThatCloses(t *testing.T) {
 	})
 }
 
-// A body may take longer than the time in which an answer must begin. It may also end with the
-// connection, or be no answer at all.
+// A body may take longer than the response timeout, or end with the connection. A response may also be malformed.
 func TestOddAnswers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
@@ -187,7 +182,7 @@ func TestOddAnswers(t *testing.T) {
 		s := start(t, Config{Backends: []string{serveBackend(t, http.HandlerFunc(slow)).URL}, AnswerTimeout: 250 * time.Millisecond}, plenty)
 		for range 2 {
 			if a, text := s.send(t, "GET /", nil); a.StatusCode != 200 || text != "ok" {
-				t.Errorf("%v %s", a, text)
+				t.Errorf("got %v %s, want 200 ok", a, text)
 			}
 		}
 		for answer, want := range map[string]string{
@@ -203,14 +198,13 @@ func TestOddAnswers(t *testing.T) {
 		} {
 			address, _ := talk(t, answer)
 			if a, text := put(t, plenty, address).send(t, "POST /", nil); !strings.HasPrefix(fmt.Sprint(a.StatusCode, " ", text), want) {
-				t.Errorf("%.80q: %v %s", answer, a, text)
+				t.Errorf("%.80q: got %v %s, want %q", answer, a, text, want)
 			}
 		}
 	})
 }
 
-// An answer that breaks off breaks the client's connection, so the client does not take a part for
-// the whole.
+// A truncated response aborts the client's connection, so that the client does not mistake it for a complete one.
 func TestBrokenAnswer(t *testing.T) {
 	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok")
 	s := put(t, plenty, address)
@@ -220,11 +214,11 @@ func TestBrokenAnswer(t *testing.T) {
 	}
 	defer a.Body.Close()
 	if text, err := io.ReadAll(a.Body); err == nil {
-		t.Errorf("%q", text)
+		t.Errorf("ReadAll() = %q, nil; want an error", text)
 	}
 }
 
-// A link whose client has gone in the middle of an answer gets no other request.
+// A backend connection is not reused if its client disconnected during the response.
 func TestInterruptedLink(t *testing.T) {
 	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/endless" {
@@ -245,12 +239,12 @@ func TestInterruptedLink(t *testing.T) {
 		leave()
 		a.Body.Close()
 		if a, text := s.send(t, "GET /", nil); a.StatusCode != 200 || text != "ok" {
-			t.Errorf("%v %.10s", a, text)
+			t.Errorf("got %v %.10s, want 200 ok", a, text)
 		}
 	}
 }
 
-// What a backend sends after its answer reaches no other client.
+// Extra bytes after a response reach no other client.
 func TestTooMuchIsNoAnswer(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)
@@ -270,28 +264,27 @@ func TestTooMuchIsNoAnswer(t *testing.T) {
 		defer c.Close()
 		sockettest.Until(t, func() bool { return s.idle() > 0 })
 		io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret")
-		time.Sleep(quarantineTime) // now another client may get the link
+		time.Sleep(quarantineTime) // another client may now reuse the connection
 		if a, text := s.send(t, "GET /", nil); a.StatusCode != 200 || text != "ok" {
-			t.Errorf("%v %s", a, text)
+			t.Errorf("got %v %s, want 200 ok", a, text)
 		}
 	})
 }
 
-// An answer without Content-Type stays so.
+// The proxy adds no Content-Type to a response.
 func TestNoTypeIsGuessed(t *testing.T) {
 	address, _ := talk(t, ok)
 	if a, _ := put(t, plenty, address).send(t, "GET /", nil); a.Header["Content-Type"] != nil {
-		t.Errorf("%v", a.Header)
+		t.Errorf("headers = %v, want no Content-Type", a.Header)
 	}
 }
 
-// A connection over HTTP/2 that dies without a word is replaced, and what was sent over it is sent
-// again if it may be.
+// An HTTP/2 connection that dies silently is replaced, and its requests are retried if that is safe.
 func TestSilentConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) })
 		l := sockettest.Listen(t)
-		var dead atomic.Int32 // connections up to this number carry nothing more
+		var dead atomic.Int32 // connections up to this number drop all data
 		go func() {
 			for n := int32(1); ; n++ {
 				in, err := l.Accept()
@@ -319,7 +312,7 @@ func TestSilentConnection(t *testing.T) {
 		for range 2 {
 			begun := time.Now()
 			if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0" || time.Since(begun) > pingInterval+pingTimeout+2*time.Second {
-				t.Errorf("%v %s after %v", a, body, time.Since(begun))
+				t.Errorf("got %v %s after %v, want 200 over HTTP/2 soon after the ping timeout", a, body, time.Since(begun))
 			}
 			dead.Store(1)
 		}

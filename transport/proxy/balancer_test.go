@@ -54,36 +54,35 @@ func TestAnotherBackendAnswers(t *testing.T) {
 	s := put(t, plenty, deadAddress(t), echo)
 	for range 6 {
 		if a, body := s.send(t, "POST /", strings.NewReader("hi")); a.StatusCode != 200 || body != "hi" {
-			t.Errorf("%v %q", a, body)
+			t.Errorf("got %v %q, want 200 hi", a, body)
 		}
 	}
 	if b := s.Stats().Backends; b[0].Up || !b[1].Up || b[0].Answers["failed"] != 1 {
-		t.Errorf("%+v", b)
+		t.Errorf("backends = %+v, want the first down after one failure and the second up", b)
 	}
 	if n := strings.Count(s.log.String(), logDown); n != 1 {
-		t.Errorf("the log says %d times that a backend is down", n)
+		t.Errorf("the log says %d times that a backend is down, want once", n)
 	}
 }
 
-// A request that may change something is never sent twice, because the first backend may have acted
-// on it.
+// A non-idempotent request is never retried, because the first backend may have acted on it.
 func TestOnlyRepeatableRequestsAreRepeated(t *testing.T) {
 	s := put(t, plenty, broken(t), func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
 	failed := 0
 	for range 4 {
 		if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 {
-			t.Errorf("%v %s", a, body)
+			t.Errorf("got %v %s, want 200", a, body)
 		}
 		if a, _ := s.send(t, "POST /", strings.NewReader("hi")); a.StatusCode == 502 {
 			failed++
 		}
 	}
 	if failed == 0 {
-		t.Error("each POST was answered")
+		t.Error("every POST succeeded, want those sent to the broken backend to fail")
 	}
 }
 
-// Without a backend the client learns what to do, and the operator where to look. The limits count on.
+// If no backend responds, the error tells the client what to do and the operator where to look. The request still counts.
 func TestNoBackendAnswers(t *testing.T) {
 	slow := make(chan bool)
 	defer close(slow)
@@ -98,7 +97,7 @@ func TestNoBackendAnswers(t *testing.T) {
 			a, body := s.send(t, "GET /", nil)
 			if a.StatusCode != c.status || a.Header.Get("X-RateLimit-Remaining") != "2" || a.Header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, c.log) ||
 				(a.Header.Get("Retry-After") == "1") != (c.status == 503) {
-				t.Errorf("%s: %v %s", name, a, body)
+				t.Errorf("%s: got %v %s, want a %d problem that names %q", name, a, body, c.status, c.log)
 			}
 		}
 		if !strings.Contains(s.log.String(), c.log) {
@@ -126,22 +125,22 @@ func TestHealthChecks(t *testing.T) {
 			return first + second
 		}
 		if got := both(); got != "ab" && got != "ba" {
-			t.Errorf("healthy: %s", got)
+			t.Errorf("both healthy: served by %s, want a and b", got)
 		}
 		sick.Store(true)
 		sockettest.Until(t, func() bool { return !s.Stats().Backends[0].Up })
 		if got := both(); got != "bb" {
-			t.Errorf("a is down: %s", got)
+			t.Errorf("a is down: served by %s, want bb", got)
 		}
 		sick.Store(false)
 		sockettest.Until(t, func() bool { return s.Stats().Backends[0].Up })
 		if got := both(); got != "ab" && got != "ba" {
-			t.Errorf("a is back: %s", got)
+			t.Errorf("a has recovered: served by %s, want a and b", got)
 		}
 	})
 }
 
-// If the health path is wrong, the API still answers. The backend stays down, and the log says so once.
+// With a wrong health path, requests are still served. The backend stays down, and the log says so once.
 func TestWrongHealthPath(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -153,16 +152,16 @@ func TestWrongHealthPath(t *testing.T) {
 		sockettest.Until(t, func() bool { return !s.Stats().Backends[0].Up })
 		for range 5 {
 			if a, _ := s.send(t, "GET /", nil); a.StatusCode != 200 || s.Stats().Backends[0].Up {
-				t.Errorf("%v %+v", a, s.Stats().Backends)
+				t.Errorf("got %v, backends %+v; want 200 from a backend that is down", a, s.Stats().Backends)
 			}
 		}
 		if text := s.log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "GET /healthz: 404") {
-			t.Errorf("the log: %s", text)
+			t.Errorf("log = %s, want one line about the 404", text)
 		}
 	})
 }
 
-// Long paths of clients and long words of backends do not fill the log, nor the dashboard.
+// Long paths and backend errors are truncated in the log and on the dashboard.
 func TestLongTextsInTheLog(t *testing.T) {
 	long := strings.Repeat("é", 10000)
 	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
@@ -175,12 +174,12 @@ func TestLongTextsInTheLog(t *testing.T) {
 		fmt.Fprintf(c, "HTTP/1.1 %s\r\n\r\n", long)
 	})
 	if a, _ := s.send(t, "POST /"+long, nil); a.StatusCode != http.StatusBadGateway {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want 502", a)
 	}
 	s.backends.markDown(s.backends.backends[0], errors.New(long))
 	text, why := s.log.String(), s.Stats().Backends[0].Why
 	if !strings.Contains(text, logFailed) || !strings.Contains(text, logDown) || len(text) > 4*longestLogged || len(why) > longestLogged+len("…") {
-		t.Errorf("%d bytes in the log, %d on the dashboard: %.3000s", len(text), len(why), text)
+		t.Errorf("%d bytes in the log, %d on the dashboard, want both messages truncated: %.3000s", len(text), len(why), text)
 	}
 }
 
@@ -212,7 +211,7 @@ func TestFewestRunningRequests(t *testing.T) {
 	}
 }
 
-// What cannot be a backend is refused with a reason.
+// An invalid configuration is rejected with a reason.
 func TestWrongSettings(t *testing.T) {
 	for want, c := range map[string]Config{
 		"want the address of your API":       {},
@@ -242,11 +241,10 @@ func TestWrongSettings(t *testing.T) {
 	}
 }
 
-// The system gives a connection up when the other machine is gone. That is no slow backend, so
-// another one gets the request.
+// ETIMEDOUT means that the host is unreachable rather than slow, so the request may be retried.
 func TestAVanishedMachineIsNotSlow(t *testing.T) {
 	gone := &net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
 	if isResponseTimeout(gone) || !isResponseTimeout(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}) {
-		t.Error("a vanished machine and a slow one are taken for each other")
+		t.Error("isResponseTimeout() must be false for ETIMEDOUT and true for a deadline")
 	}
 }

@@ -23,7 +23,7 @@ rules:
   again:  { match: POST /v1/again, key: [enduser], limits: 100/1m }
 headers: { X-Small: "${remaining/small}", X-Tokens: "${remaining/tokens}" }`
 
-// echo answers with the hash of the body that it got.
+// echo responds with the hash of the request body.
 func echo(w http.ResponseWriter, r *http.Request) {
 	h := sha256.New()
 	n, err := io.Copy(h, r.Body)
@@ -34,8 +34,7 @@ func sumOf(body string) string {
 	return fmt.Sprintf("%d %x <nil>", len(body), sha256.Sum256([]byte(body)))
 }
 
-// A prompt of any length is counted by the fields beside it, wherever they stand, and the API gets
-// the body as it was sent.
+// A prompt of any length is counted by its sibling fields, in any position, and the API gets the body unchanged.
 func TestLongPrompts(t *testing.T) {
 	s := put(t, chats, echo)
 	prompt := `"messages":[{"role":"user","content":"` + strings.Repeat(`x \"y\" {\"user\":1} `, 3<<20/21) + `"}]`
@@ -72,19 +71,18 @@ func TestLongPrompts(t *testing.T) {
 			t.Errorf("%d: %d %s, want %s", i, a.StatusCode, got, sumOf(x.body))
 		}
 		if small, tokens := a.Header.Get("X-Small"), a.Header.Get("X-Tokens"); small != fmt.Sprint(99-i) || tokens != fmt.Sprint(100000-200*(i+1)) {
-			t.Errorf("%d: %s requests for the small model and %s tokens are left", i, small, tokens)
+			t.Errorf("%d: remaining = %s requests, %s tokens; want %d, %d", i, small, tokens, 99-i, 100000-200*(i+1))
 		}
 	}
 	for i := range 6 {
 		body := fmt.Sprintf(`{%s,"user":"u%d"}`, prompt, i)
 		if a, got := s.send(t, "POST /v1/each", strings.NewReader(body), "Content-Type", "application/json"); a.StatusCode != 200 || a.Header.Get("X-Ratelimit-Remaining") != "" || got != sumOf(body) {
-			t.Errorf("user %d: %d %s", i, a.StatusCode, got)
+			t.Errorf("user %d: got %d %s, want 200 and the body's hash, with no limit applied", i, a.StatusCode, got)
 		}
 	}
 }
 
-// A caller cannot send a name for the limiter at the beginning of a long body, and another one for
-// the API behind it.
+// A caller cannot show the limiter one value at the start of a long body, and the API another at its end.
 func TestAFieldThatComesAgain(t *testing.T) {
 	got := make(chan string, 9)
 	s := put(t, chats, func(w http.ResponseWriter, r *http.Request) {
@@ -95,13 +93,12 @@ func TestAFieldThatComesAgain(t *testing.T) {
 	for end, status := range map[string]int{`"user":"a"}`: 200, `"user":"real"}`: 400, `"USER":["real"]}`: 400, `"x":1}{"user":"real"}`: 400, `"x":1,}`: 400} {
 		a, text := s.send(t, "POST /v1/again", strings.NewReader(`{"user":"a","x":"`+long+`",`+end), "Content-Type", "application/json")
 		if whole := <-got; a.StatusCode != status || (status == 400 && (whole != "false true" || !strings.Contains(text, "body contradicts the field"))) {
-			t.Errorf("%s: %d %s; the API got the end, and an error: %s", end, a.StatusCode, text, whole)
+			t.Errorf("%s: got %d %s, want %d; the API got the end, and an error: %s", end, a.StatusCode, text, status, whole)
 		}
 	}
 }
 
-// A client that gives up in the middle of a body spends nothing, and its memory is free again. If
-// bodies have no memory left, the answer says so at once.
+// A client that aborts an upload spends nothing, and its memory is released. If the body budget is exhausted, the request is rejected immediately.
 func TestMemoryForBodies(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		share := budget.NewShare("api", "bodies", 1<<20, nil)
@@ -115,14 +112,14 @@ func TestMemoryForBodies(t *testing.T) {
 		body := `{"x":"` + strings.Repeat("x", 500<<10) + `","user":"a"}`
 		a, text := s.send(t, "POST /v1/each", strings.NewReader(body))
 		if a.StatusCode != 503 || a.Header.Get("Retry-After") != "1" || !strings.Contains(text, "too many concurrent large requests") {
-			t.Errorf("without memory: %d %v %s", a.StatusCode, a.Header, text)
+			t.Errorf("without memory: got %d %v %s, want 503 with Retry-After 1", a.StatusCode, a.Header, text)
 		}
 		slow.Close()
 		io.ReadAll(in)
 		sockettest.Until(t, func() bool { return share.Stats().Used == 0 })
 		for i, status := range []int{200, 200, 200, 429} {
 			if a, text := s.send(t, "POST /v1/each", strings.NewReader(body)); a.StatusCode != status {
-				t.Errorf("request %d: %d %s", i, a.StatusCode, text)
+				t.Errorf("request %d: got %d %s, want %d", i, a.StatusCode, text, status)
 			}
 		}
 		sockettest.Until(t, func() bool { return share.Stats().Used == 0 })

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// A header that only a gateway may set gives more only if a trusted proxy has sent it. The callers
-// of this test come from 127.0.0.1.
+// A gateway header raises limits only if a trusted proxy sent it. The callers of this test come from 127.0.0.1.
 func TestInventedHeadersGiveNobodyMore(t *testing.T) {
 	const attributes = "attributes: { plan: { header: X-Plan }, user: { header: X-User }, key: { header: X-Api-Key, secret: true } }\n"
 	const unnamed, nobody, another, trusted = "", "client_ip: { trusted_proxies: [] }\n", "client_ip: { trusted_proxies: [10.0.0.7] }\n", "client_ip: { trusted_proxies: [private] }\n"

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// names answers with the names of the headers that begin with X-, and with the request line.
+// names responds with the request line and the names of the X- headers.
 func names(w http.ResponseWriter, r *http.Request) {
 	var list []string
 	for name := range r.Header {
@@ -42,14 +42,14 @@ func TestThePolicySeesWhatTheAPIGets(t *testing.T) {
 				_, in := s.raw(t, "GET /a HTTP/1.1\r\nHost: a\r\n"+fmt.Sprintf(head, i)+"\r\n\r\n")
 				a, body := answerOf(t, in, "GET")
 				if (i < 3 && (a.StatusCode != 200 || body != "GET /a [] []")) || (i >= 3 && a.StatusCode != 429) {
-					t.Errorf("request %d: %d %s", i, a.StatusCode, body)
+					t.Errorf("request %d: got %d %s, want three requests without the header to pass, then 429", i, a.StatusCode, body)
 				}
 			}
 		})
 	}
 }
 
-// Some frameworks believe headers that others do not know. None of them reaches the API from a client.
+// Frameworks trust many different forwarding headers. None reaches the API from an untrusted client.
 func TestClaimsOfClients(t *testing.T) {
 	const claims = "X-Client-IP: 1\r\nTrue-Client-IP: 1\r\nX-Original-URL: /admin\r\nX-Rewrite-URL: /admin\r\nX-Forwarded: for=1\r\nX_Forwarded_For: 1\r\nX-Cluster-Client-IP: 1\r\nX-Own: 1\r\n"
 	for trusted, want := range map[string]string{"192.0.2.1": "GET / [X-Own] []",
@@ -74,7 +74,7 @@ func TestMethodInAHeader(t *testing.T) {
 	}
 }
 
-// What comes after the body can be added to the headers by a server.
+// Trailers are sanitized, because a server may merge them into the headers.
 func TestTrailersAreCleaned(t *testing.T) {
 	s := put(t, "attributes: { key: { header: X-Api-Key } }\nrules: { all: { key: [key, ip], limits: 100/1h } }", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -84,12 +84,12 @@ func TestTrailersAreCleaned(t *testing.T) {
 	for _, announced := range []string{"X-Sum", "X-Sum, X-Api-Key, X_Sum, X-Forwarded-For, X-Real-IP"} {
 		_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: "+announced+"\r\n\r\n1\r\na\r\n0\r\n"+trailer+"\r\n")
 		if _, body := answerOf(t, in, "POST"); body != "map[X-Sum:[1]]" {
-			t.Errorf("%s: the API got %s", announced, body)
+			t.Errorf("%s: the API got %s, want only X-Sum", announced, body)
 		}
 	}
 }
 
-// HTTP/2 can carry requests that HTTP/1.1 would write as other ones.
+// HTTP/2 can carry requests whose meaning would change in HTTP/1.1.
 func TestRequestsThatCannotBeWritten(t *testing.T) {
 	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) { t.Errorf("the API got %s %s", r.Method, r.RequestURI) })
 	for want, change := range map[string]func(*http.Request){
@@ -110,7 +110,7 @@ func TestRequestsThatCannotBeWritten(t *testing.T) {
 	}
 }
 
-// A request that comes back ends. Two proxies in a row are no loop.
+// A proxy loop is detected. Two chained proxies are not a loop.
 func TestLoop(t *testing.T) {
 	var inner *site
 	back := func(w http.ResponseWriter, r *http.Request) {
@@ -128,10 +128,10 @@ func TestLoop(t *testing.T) {
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 	inner = put(t, plenty, back)
 	if a, _ := put(t, plenty, "http://"+inner.addr).send(t, "GET /", nil); a.StatusCode != http.StatusLoopDetected {
-		t.Error(a)
+		t.Errorf("got %v, want 508", a)
 	}
 	via := put(t, plenty, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Via")) })
 	if _, body := put(t, plenty, "http://"+via.addr).send(t, "GET /", nil, "Via", "1.0 fred"); !strings.HasPrefix(body, "1.0 fred, 1.1 stint-") || strings.Count(body, "stint-") != 2 {
-		t.Error(body)
+		t.Errorf("Via = %s, want fred and then two proxies", body)
 	}
 }

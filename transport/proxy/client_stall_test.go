@@ -15,10 +15,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-const patience = 100 * time.Millisecond // the ClientTimeout of tests whose clients pause for ever
+const patience = 100 * time.Millisecond // the ClientTimeout of tests whose clients stall
 
-// stalls starts a proxy with clients that may pause for a moment only. gone gets a value when the
-// backend has lost a request.
+// stalls starts a proxy with a short client timeout. gone receives a value when a request is aborted at the backend.
 func stalls(t *testing.T, file string, h http.HandlerFunc) (s *site, gone chan bool) {
 	gone = make(chan bool, 9)
 	backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -30,8 +29,7 @@ func stalls(t *testing.T, file string, h http.HandlerFunc) (s *site, gone chan b
 	return start(t, Config{Backends: []string{backend.URL}, ClientTimeout: patience}, file), gone
 }
 
-// A client that stops in the middle of an upload hears why its request has ended, and the backend's
-// connection is free.
+// A client that stalls during an upload gets a 408, and the backend connection is released.
 func TestUploadThatStops(t *testing.T) {
 	json := "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 1000/1m } }"
 	for name, c := range map[string]struct{ file, head, limit string }{
@@ -46,10 +44,10 @@ func TestUploadThatStops(t *testing.T) {
 				s, gone := stalls(t, c.file, func(w http.ResponseWriter, r *http.Request) {})
 				_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\n"+c.head+"\r\n5\r\nhello\r\n")
 				if a, body := answerOf(t, in, "POST"); a.StatusCode != http.StatusRequestTimeout || !a.Close || !strings.Contains(body, "timed out reading the request body") || a.Header.Get("X-RateLimit-Limit") != c.limit {
-					t.Errorf("%v %s", a, body)
+					t.Errorf("got %v %s, want a 408 that closes the connection, with X-RateLimit-Limit %q", a, body, c.limit)
 				}
 				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
-					t.Errorf("the connection goes on: %q %v", rest, err)
+					t.Errorf("read %q, %v; want EOF", rest, err)
 				}
 				// the others have not begun at the backend
 				if strings.HasPrefix(name, "long") || strings.HasPrefix(name, "of no") {
@@ -60,7 +58,7 @@ func TestUploadThatStops(t *testing.T) {
 	}
 }
 
-// A client that has its answer before the end of its upload must end that in time, too.
+// The client timeout also applies to the rest of an upload after an early response.
 func TestRestOfAnUpload(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, _ := stalls(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {
@@ -73,16 +71,16 @@ func TestRestOfAnUpload(t *testing.T) {
 			_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\nhello")
 			a, err := http.ReadResponse(in, nil)
 			if err != nil || a.StatusCode != status {
-				t.Errorf("%v %v", a, err)
+				t.Errorf("got %v, %v; want %d", a, err, status)
 			}
 			if _, err := io.ReadAll(in); err != nil {
-				t.Errorf("the connection goes on: %v", err)
+				t.Errorf("read: %v, want EOF", err)
 			}
 		}
 	})
 }
 
-// The same over HTTP/2, where the client's other requests go on.
+// Over HTTP/2, a stalled upload does not affect the client's other requests.
 func TestStreamThatStops(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, _ := stalls(t, plenty, func(w http.ResponseWriter, r *http.Request) {})
@@ -100,12 +98,12 @@ func TestStreamThatStops(t *testing.T) {
 			}
 			a.Body.Close()
 			if a.StatusCode != http.StatusRequestTimeout || a.ProtoMajor != 2 {
-				t.Errorf("%v", a)
+				t.Errorf("got %v, want 408 over HTTP/2", a)
 			}
 			sockettest.Until(t, func() bool { return s.Stats().Backends[0].Running == 0 })
 		}
 		if n := s.Stats().Connections; n != 1 {
-			t.Errorf("%d connections", n)
+			t.Errorf("Connections = %d, want 1", n)
 		}
 	})
 }
@@ -119,13 +117,12 @@ func (s *slowBody) Read(b []byte) (int, error) {
 	if s.sent.Load() == slowSize {
 		return 0, io.EOF
 	}
-	time.Sleep(time.Millisecond) // an answer that does not wait for the body overtakes it
+	time.Sleep(time.Millisecond) // a response that does not wait for the body overtakes it
 	s.sent.Add(1)
 	return copy(b, "x"), nil
 }
 
-// Over HTTP/2 a short upload that a policy denies is read before the answer ends, because some
-// clients lose the answer otherwise.
+// Over HTTP/2, a short denied upload is read before the response ends, because some clients would otherwise lose the response.
 func TestDeniedUploadOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := put(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {})
@@ -143,7 +140,7 @@ func TestDeniedUploadOverHTTP2(t *testing.T) {
 			text, err := io.ReadAll(a.Body)
 			a.Body.Close()
 			if a.StatusCode != status || err != nil || body.sent.Load() < slowSize {
-				t.Errorf("%v %s %v; %d bytes were sent", a, text, err, body.sent.Load())
+				t.Errorf("got %v %s, %v after %d bytes; want %d after the whole body", a, text, err, body.sent.Load(), status)
 			}
 		}
 	})
@@ -156,7 +153,7 @@ func overBothProtocols(t *testing.T, test func(t *testing.T, http2 bool)) {
 	t.Run("HTTP2", func(t *testing.T) { sockettest.Simulate(t, func(t *testing.T) { test(t, true) }) })
 }
 
-// A slow client may take any time, as long as it takes something.
+// A slow client has no time limit as long as it makes progress.
 func TestSlowClient(t *testing.T) {
 	const size, part = 12 << 20, 256 << 10
 	overBothProtocols(t, func(t *testing.T, http2 bool) {
@@ -197,8 +194,7 @@ type deadlines struct{ http.ResponseWriter }
 
 func (deadlines) SetReadDeadline(time.Time) error { return nil }
 
-// Over HTTP/2 an upload that a backend does not read stops the client's other uploads. They are not
-// late.
+// Over HTTP/2, an upload that its backend does not read blocks the client's other uploads. They do not time out.
 func TestUploadBesideASlowBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		var c conn
@@ -211,12 +207,12 @@ func TestUploadBesideASlowBackend(t *testing.T) {
 		go stopped.Read(make([]byte, 1))
 		time.Sleep(patience)
 		if stopped.timedOut.Load() {
-			t.Error("an upload is late that could not go on")
+			t.Error("an upload timed out while another one blocked it")
 		}
 		_, _ = heldBack.Read(make([]byte, 5))
 		sockettest.Until(t, func() bool { return stopped.timedOut.Load() })
 		if heldBack.timedOut.Load() {
-			t.Error("an upload is late that has ended")
+			t.Error("an upload timed out after it had ended")
 		}
 	})
 }
@@ -225,7 +221,7 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// A client that takes nothing of a long answer loses it, over HTTP/1 and HTTP/2.
+// A client that stops reading a long response times out, over HTTP/1 and HTTP/2.
 func TestAnswerThatNobodyTakes(t *testing.T) {
 	overBothProtocols(t, func(t *testing.T, http2 bool) {
 		lost := make(chan bool)
@@ -246,14 +242,14 @@ func TestAnswerThatNobodyTakes(t *testing.T) {
 		case <-lost:
 			a.Body.Close()
 		case <-time.After(sockettest.Patience):
-			t.Errorf("HTTP/2 %v: the backend still sends its answer", http2)
+			t.Errorf("HTTP/2 %v: the backend is still sending, want the request aborted", http2)
 			a.Body.Close()
 			<-lost
 		}
 	})
 }
 
-// Where nothing is due from the client, or from anybody, each side may be silent for long.
+// In a stream, either side may be silent for longer than the timeouts.
 func TestPausesInConversations(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		events := make(chan string)
@@ -262,7 +258,7 @@ func TestPausesInConversations(t *testing.T) {
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(200)
 			http.NewResponseController(w).Flush()
-			if r.Method == "POST" { // it sends back what comes
+			if r.Method == "POST" { // echo
 				line := make([]byte, 2)
 				for _, err := io.ReadFull(r.Body, line); err == nil; _, err = io.ReadFull(r.Body, line) {
 					w.Write(line)
@@ -299,12 +295,12 @@ func TestPausesInConversations(t *testing.T) {
 					say("hi")
 					text := make([]byte, 2)
 					if _, err := io.ReadFull(a.Body, text); err != nil || string(text) != "hi" {
-						t.Fatalf("HTTP/2 %v, %s: %q %v", http2, method, text, err)
+						t.Fatalf("HTTP/2 %v, %s: read %q, %v; want hi", http2, method, text, err)
 					}
 				}
 				end()
 				if rest, err := io.ReadAll(a.Body); len(rest) > 0 || err != nil {
-					t.Errorf("HTTP/2 %v, %s: %q %v", http2, method, rest, err)
+					t.Errorf("HTTP/2 %v, %s: read %q, %v; want EOF", http2, method, rest, err)
 				}
 				a.Body.Close()
 			}
@@ -312,7 +308,7 @@ func TestPausesInConversations(t *testing.T) {
 	})
 }
 
-// The rest of an upload that was answered early is no request, whatever is in it.
+// After an early response, the rest of an upload is never parsed as a request.
 func TestRestOfAnUploadIsNoRequest(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := put(t, "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 1000/1m } }", func(w http.ResponseWriter, r *http.Request) {
@@ -326,17 +322,17 @@ func TestRestOfAnUploadIsNoRequest(t *testing.T) {
 		c, in := s.raw(t, head)
 		go io.WriteString(c, hidden)
 		if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusForbidden {
-			t.Errorf("%v", a)
+			t.Errorf("got %v, want 403", a)
 		}
 		if rest, _ := io.ReadAll(in); len(rest) > 0 {
-			t.Errorf("%d bytes more: %.100q", len(rest), rest)
+			t.Errorf("read %d more bytes, want EOF: %.100q", len(rest), rest)
 		}
 	})
 }
 
 func TestRestOfAnUploadWithoutALengthIsNoRequest(t *testing.T) {
 	backend := sockettest.Listen(t)
-	go func() { // it answers the head of a request, and reads no body
+	go func() { // responds after the headers, and reads no body
 		for c, err := backend.Accept(); err == nil; c, err = backend.Accept() {
 			_, _ = c.Read(make([]byte, 4<<10))
 			_, _ = io.WriteString(c, "HTTP/1.1 403 Forbidden\r\nContent-Length: 2\r\n\r\nno")
@@ -346,13 +342,13 @@ func TestRestOfAnUploadWithoutALengthIsNoRequest(t *testing.T) {
 	s := put(t, "rules: { all: { limits: 1000/1m } }", "http://"+backend.Addr().String())
 	c, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1000\r\nabc")
 	if a, text := answerOf(t, in, "POST"); a.StatusCode != http.StatusForbidden || text != "no" || !a.Close {
-		t.Errorf("%v %q", a, text)
+		t.Errorf("got %v %q, want a 403 that closes the connection", a, text)
 	}
 	if _, err := io.WriteString(c, "GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
 	if rest, _ := io.ReadAll(in); len(rest) > 0 {
-		t.Errorf("a part of an upload was taken for a request, and answered: %q", rest)
+		t.Errorf("a part of an upload was served as a request: %q", rest)
 	}
 }
 
@@ -366,13 +362,12 @@ func TestWhatFollowsABrokenUploadIsNoRequest(t *testing.T) {
 	for _, body := range []string{"5\r\nabcde\r\nzz\r\n", "5\r\nabcdeXX", "0\r\n bad\r\n\r\n", "fffffffffffffffff\r\n"} {
 		_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"+body+"GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n")
 		if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusBadRequest || !a.Close {
-			t.Errorf("%q: %v", body, a)
+			t.Errorf("%q: got %v, want a 400 that closes the connection", body, a)
 		}
 	}
 }
 
-// The server may still read from a connection that it closes: after its answer it looks for the end
-// of an upload that it has asked for.
+// The server may still be reading from a connection that it closes, to find the end of an upload that it has requested.
 func TestCloseWhileTheServerReads(t *testing.T) {
 	l := sockettest.Listen(t)
 	all := conns{Conns: budget.NewConns[*conn](budget.NewShare("proxy", "connections", 1, slog.New(slog.DiscardHandler))), refusals: budget.NewRefusals()}
@@ -397,12 +392,12 @@ func TestCloseWhileTheServerReads(t *testing.T) {
 		}()
 		c.Close()
 		if err := <-read; err == nil {
-			t.Error("nothing was sent, but the server has read something")
+			t.Error("Read() succeeded although nothing was sent, want an error")
 		}
 	}
 }
 
-// A client that goes on sending after its last answer does not keep its place from others.
+// A client that keeps sending after its last response can be evicted.
 func TestRestOfAnUploadEndsForOthers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)

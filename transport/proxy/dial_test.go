@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// If there is no TLS with a backend, the log and the metrics say why, and what to do. The client
-// learns nothing of it, and another backend may answer.
+// If TLS with a backend fails, the log and the metrics say why and what to do. The client sees no details, and another backend may serve the request.
 func TestTLSThatFails(t *testing.T) {
 	backend := func(t *testing.T) *httptest.Server {
 		s := unstartedBackend(t, nil)
@@ -65,7 +64,7 @@ func TestTLSThatFails(t *testing.T) {
 				for range 3 {
 					a, body := s.send(t, "POST /", strings.NewReader("hi"))
 					if a.StatusCode != http.StatusServiceUnavailable || strings.Contains(strings.ToLower(body), "tls") || strings.Contains(body, "certificate") {
-						t.Errorf("%v %s", a, body)
+						t.Errorf("got %v %s, want a 503 without TLS details", a, body)
 					}
 				}
 				time.Sleep(3 * defaultCheckInterval) // the health checks fail too, and log nothing more
@@ -76,7 +75,7 @@ func TestTLSThatFails(t *testing.T) {
 					}
 				}
 				if n := strings.Count(s.log.String(), "level=WARN"); b.Up || n != 1 {
-					t.Errorf("up: %v; %d lines in the log", b.Up, n)
+					t.Errorf("Up = %v with %d warnings, want false with 1", b.Up, n)
 				}
 			})
 		})
@@ -84,12 +83,12 @@ func TestTLSThatFails(t *testing.T) {
 	s := put(t, plenty, untrusted(t).URL, func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) })
 	for range 4 {
 		if a, body := s.send(t, "POST /", strings.NewReader("hi")); a.StatusCode != 200 || body != "hi" {
-			t.Errorf("%v %s", a, body)
+			t.Errorf("got %v %s, want 200 hi", a, body)
 		}
 	}
 }
 
-// The file with authorities is read again when it changes, unless it cannot be used.
+// The CA file is reloaded when it changes, unless it is invalid.
 func TestAuthoritiesAreReadAgain(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
 	right, err := os.ReadFile(authorityOf(t, backend))
@@ -103,24 +102,23 @@ func TestAuthoritiesAreReadAgain(t *testing.T) {
 	for _, step := range []struct {
 		text    string
 		changed bool
-		says    int // lines that the file cannot be used
+		says    int // the expected number of reload failures in the log
 	}{{string(right), false, 0}, {"half", false, 0}, {"half", false, 1}, {"half", false, 1}, {string(right) + "\n", true, 1}, {"other", false, 1}, {string(right) + "\n", false, 1}, {"other", false, 1}} {
 		writeFile(t, file, []byte(step.text))
 		if changed := authorities.poll(s.log.logger(), false); changed != step.changed || strings.Count(logged(), "reload failed") != step.says {
-			t.Errorf("%.10q: changed: %v; %s", step.text, changed, logged())
+			t.Errorf("%.10q: poll() = %v, want %v with %d failures in the log: %s", step.text, changed, step.changed, step.says, logged())
 		}
 		if a, _ := s.send(t, "GET /", nil); a.StatusCode != 200 {
-			t.Errorf("%.10q: %v", step.text, a)
+			t.Errorf("%.10q: got %v, want 200", step.text, a)
 		}
 	}
 }
 
-// A backend's name may have letters beyond ASCII. Short requests did not reach it: resolvers know
-// such a name by its other form only.
+// An internationalized backend name is converted to Punycode, the only form that resolvers know.
 func TestForeignLetters(t *testing.T) {
 	s := start(t, Config{Backends: []string{"http://bücher.example:3000"}}, plenty)
 	if got := s.Stats().Backends[0].Backend; got != "xn--bcher-kva.example:3000" {
-		t.Errorf("the proxy asks for the address of %s", got)
+		t.Errorf("Backend = %s, want the Punycode form", got)
 	}
 }
 
@@ -134,7 +132,7 @@ func TestUnixSocket(t *testing.T) {
 	path := filepath.Join(dir, "api.sock")
 	s := start(t, Config{Backends: []string{"unix:" + path}, HealthPath: "/healthz", checkEvery: time.Millisecond}, plenty)
 	if a, _ := s.send(t, "GET /", nil); a.StatusCode != 503 || !strings.Contains(s.Stats().Backends[0].Why, path) {
-		t.Errorf("%v %+v", a, s.Stats().Backends)
+		t.Errorf("got %v, backends %+v; want 503 and an error that names the socket", a, s.Stats().Backends)
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -155,15 +153,15 @@ func TestUnixSocket(t *testing.T) {
 	go backend.Serve(l)
 	defer backend.Close()
 	if host := <-checked; host != "localhost" {
-		t.Errorf("a check asks for the host %q", host)
+		t.Errorf("health check Host = %q, want localhost", host)
 	}
 	sockettest.Until(t, func() bool { return s.Stats().Backends[0].Up })
 	for _, size := range []int{0, 10, 1 << 20} {
 		if a, body := s.send(t, "POST /", strings.NewReader(strings.Repeat("x", size))); a.StatusCode != 200 || body != fmt.Sprint(s.addr, " ", size) {
-			t.Errorf("%v %s", a, body)
+			t.Errorf("got %v %s, want 200 with the proxy's address and %d bytes", a, body, size)
 		}
 	}
 	if b := s.Stats().Backends[0]; b.Backend != "unix:"+path || b.Why != "" || b.Answers["2xx"] != 3 {
-		t.Errorf("%+v", b)
+		t.Errorf("backend = %+v, want a healthy socket with three 2xx responses", b)
 	}
 }

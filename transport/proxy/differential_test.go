@@ -18,9 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A short request goes over a link, and others through http.Transport. Client and API must not
-// notice which way it was, whatever the backend answers. And a backend that misbehaves harms nobody
-// but the client that has asked it for that.
+// Short requests use a backendConn, and others use http.Transport. Neither client nor API may notice a difference, whatever the backend responds. A misbehaving backend affects only the client whose request caused it.
 func FuzzBothWays(f *testing.F) {
 	for seed := range uint64(200) {
 		f.Add(seed)
@@ -43,7 +41,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 		b.forget()
 		got[i] = ask(t, c, s.addr, seed)
 		saw[i] = b.saw(fmt.Sprint("/odd/", seed))
-		// Other clients follow at once, and when the first client's link may be reused.
+		// Other clients follow immediately, and again when the first client's connection may be reused.
 		for n, pause := range []time.Duration{0, quarantineTime, 0} {
 			time.Sleep(pause)
 			path := fmt.Sprintf("/other/%d/%d", seed, n)
@@ -54,12 +52,13 @@ func compareBothWays(t *testing.T, seed uint64) {
 			text, err := io.ReadAll(a.Body)
 			a.Body.Close()
 			if a.StatusCode != 200 || string(text) != path || err != nil {
-				t.Errorf("way %d: another client asked for %s, and got %d %q %v", i, path, a.StatusCode, text, err)
+				t.Errorf("variant %d: another client requested %s and got %d %q, %v; want 200 with that path", i, path, a.StatusCode, text, err)
 			}
 		}
 	}
 	if got[0] != got[1] || saw[0] != saw[1] {
-		t.Errorf("over a link the client got\n%s\nand the API\n%s\nwithout:\n%s\nand\n%s\nThe answer was %q", got[0], saw[0], got[1], saw[1], answerTo(seed).text)
+		t.Errorf("with a backendConn the client got\n%s\nand the API\n%s\nwithout:\n%s\nand\n%s\nThe response was %q",
+			got[0], saw[0], got[1], saw[1], answerTo(seed).text)
 	}
 }
 
@@ -121,7 +120,7 @@ func ask(t *testing.T, c *http.Client, addr string, seed uint64) string {
 	return fmt.Sprintln(interim, a.Status, a.Header, a.Trailer) + string(text)
 }
 
-// An oddity is how a backend answers a request.
+// An oddity is a backend's possibly malformed response.
 type oddity struct {
 	text   string
 	then   string // what it sends a moment later
@@ -151,10 +150,10 @@ func answerTo(seed uint64) (o oddity) {
 		o.text += fmt.Sprintf("Content-Length: %d\r\nContent-Length: %d\r\n\r\n%s", len(body), len(body)+r.IntN(2), body)
 	case 5: // too short
 		o.text += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body)/2, body)
-	case 6: // half an answer
+	case 6: // truncated
 		o.text += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body)+9, body)
 		o.closes = true
-	case 7: // its end is that of the connection
+	case 7: // delimited by closing the connection
 		o.text += "\r\n" + body
 		o.closes = true
 	}
@@ -162,7 +161,7 @@ func answerTo(seed uint64) (o oddity) {
 		o.then = secret
 	}
 	o.closes = o.closes || strings.Contains(o.text, "HTTP/1.0")
-	o.reads = o.reads || o.closes // else the system may drop the answer
+	o.reads = o.reads || o.closes // otherwise a TCP reset may discard the response
 	return o
 }
 
@@ -173,7 +172,7 @@ func chunk(body string) string {
 	return fmt.Sprintf("%x\r\n%s\r\n", len(body), body)
 }
 
-// fickle is a backend that answers /odd/SEED in any way, and other paths with the path.
+// fickle is a backend that responds to /odd/SEED with an oddity, and to other paths with the path.
 type fickle struct {
 	mu   sync.Mutex
 	seen map[string]string

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// A situation is what operators ask for: a policy of a few lines, and how many requests of a kind
-// pass under it.
+// A situation is a use case: a short policy, and how many requests of each kind pass under it.
 type situation struct {
 	name, rules string
 	sent        []sent

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// tell answers with the headers that say where a request comes from.
+// tell responds with the forwarding headers.
 func tell(w http.ResponseWriter, r *http.Request) {
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "Forwarded", "X-Real-Ip", "X-Forwarded-Prefix", "X-Client"} {
 		if v := r.Header.Values(name); len(v) > 0 {
@@ -18,8 +18,7 @@ func tell(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// A client cannot invent its address. A trusted proxy can say it, and this proxy appends to the
-// list that the other one has begun.
+// A client cannot spoof its address. A trusted proxy can supply it, and this proxy then appends to that list.
 func TestWhereARequestComesFrom(t *testing.T) {
 	claims := []string{"X-Forwarded-For", "203.0.113.9", "X-Forwarded-Host", "shop", "X-Forwarded-Proto", "https", "X-Real-IP", "203.0.113.9", "X-Forwarded-Prefix", "/a", "X-Client", "203.0.113.9"}
 	client := put(t, "client_ip: { trusted_proxies: [192.0.2.1], headers: [X-Client] }\n"+all, tell)
@@ -51,12 +50,12 @@ func TestPathsReachTheBackendAsTheyCame(t *testing.T) {
 	}
 	for _, uri := range []string{"/a%2Fb", "//a//b", "/a/./b/", "/a;x=1/b", "/a%20b?q=%zz;b=1&c", "/a?", "/%61", "/a+b", "/a?x=/../", "/a/b%2f..%2fc", "/a|b{c}^?d|e", "/\xc3\xa9"} {
 		if status, got := ask(uri); status != 200 || got != uri {
-			t.Errorf("%s: %d, the backend saw %q", uri, status, got)
+			t.Errorf("%s: got %d, the backend saw %q; want 200 and the same URI", uri, status, got)
 		}
 	}
 	for _, uri := range []string{"/admin/x", "//admin/x", "/./admin/x", "/a/../admin/x", "/%61dmin/x", "/admin%2Fx", "/admin;x=1/x", "/a/%2e%2e/admin/x", "http://a/admin/x", "/admin/x#b", `/admin\x`} {
 		if status, got := ask(uri); status != 429 {
-			t.Errorf("%s: %d, the backend saw %q", uri, status, got)
+			t.Errorf("%s: got %d, the backend saw %q; want 429", uri, status, got)
 		}
 	}
 }
@@ -67,16 +66,16 @@ func TestRequestsThatAreNotForTheAPI(t *testing.T) {
 	for line, want := range map[string]int{"CONNECT example.com:443": 405, "GET *": 400, "OPTIONS *": 200, "GET a": 400} {
 		_, in := s.raw(t, line+" HTTP/1.1\r\nHost: a\r\n\r\n")
 		if a, body := answerOf(t, in, "GET"); a.StatusCode != want || strings.HasPrefix(body, "a") {
-			t.Errorf("%s: %v %s", line, a, body)
+			t.Errorf("%s: got %v %s, want %d from the proxy", line, a, body, want)
 		}
 	}
 	_, in := s.raw(t, "GET http://shop/items?a=1 HTTP/1.1\r\nHost: a\r\n\r\n")
 	if a, body := answerOf(t, in, "GET"); a.StatusCode != 200 || body != "shop/items?a=1" {
-		t.Errorf("a request with a whole URL: %v %s", a, body)
+		t.Errorf("absolute URI: got %v %s, want 200 shop/items?a=1", a, body)
 	}
 }
 
-// Headers about one connection stay on that connection.
+// Hop-by-hop headers are not forwarded.
 func TestHopByHopHeaders(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "X-Hop")
@@ -91,11 +90,11 @@ func TestHopByHopHeaders(t *testing.T) {
 	})
 	a, body := s.send(t, "GET /", nil, "Connection", "X-Mine, close", "X-Mine", "1", "Keep-Alive", "1", "Proxy-Authorization", "a", "TE", "gzip", "User-Agent", "")
 	if body != "[Forwarded Via X-Forwarded-For X-Forwarded-Host X-Forwarded-Proto]" || a.Header.Get("X-Hop") != "" || a.Header.Get("Keep-Alive") != "" {
-		t.Errorf("%s %v", body, a.Header)
+		t.Errorf("request headers %s, response headers %v; want no hop-by-hop headers", body, a.Header)
 	}
 }
 
-// What two servers could read in two ways is refused, so no second request hides in a first one.
+// Ambiguous framing is rejected, which prevents request smuggling.
 func TestSmuggling(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -111,12 +110,12 @@ func TestSmuggling(t *testing.T) {
 	} {
 		_, in := s.raw(t, text)
 		if a, body := answerOf(t, in, "POST"); a.StatusCode != 400 && a.StatusCode != 501 {
-			t.Errorf("%s: %v %s", name, a, body)
+			t.Errorf("%s: got %v %s, want 400 or 501", name, a, body)
 		}
 	}
-	// Of a length and a coding the coding counts, and the length does not reach the backend.
+	// Transfer-Encoding overrides Content-Length, which does not reach the backend.
 	_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nabcd\r\n0\r\n\r\n")
 	if a, body := answerOf(t, in, "POST"); a.StatusCode != 400 && body != "POST 4 []" {
-		t.Errorf("a length and a coding: %v %s", a, body)
+		t.Errorf("both headers: got %v %s, want 400 or the chunked body", a, body)
 	}
 }

@@ -55,7 +55,7 @@ func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, n
 // discard is for servers whose clients fail on purpose.
 var discard = log.New(io.Discard, "", 0)
 
-// put puts limits in front of backends. A backend is an http.Handler, or an address.
+// put starts a proxy with a policy in front of backends. A backend is an http.Handler or an address.
 func put(t testing.TB, file string, backends ...any) *site {
 	t.Helper()
 	var c Config
@@ -135,7 +135,7 @@ func client(t testing.TB) *http.Client {
 	return &http.Client{Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-// send sends a request, such as "GET /items", with names and values of headers by turns.
+// send sends a request, such as "GET /items". headers alternates names and values.
 func (s *site) send(t testing.TB, line string, body io.Reader, headers ...string) (*http.Response, string) {
 	t.Helper()
 	method, path, _ := strings.Cut(line, " ")
@@ -168,7 +168,7 @@ func (s *site) raw(t testing.TB, text string) (sockettest.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// answerOf reads an answer from a connection.
+// answerOf reads a response from a connection.
 func answerOf(t testing.TB, r *bufio.Reader, method string) (*http.Response, string) {
 	t.Helper()
 	a, err := http.ReadResponse(r, &http.Request{Method: method})

@@ -24,8 +24,7 @@ func overHTTP2(t *testing.T) *http.Client {
 	return c
 }
 
-// HTTP/2 has no status 101, but package http passes one on. A client over HTTP/1.1 would take what
-// follows for another protocol.
+// HTTP/2 has no status 101, but net/http passes one on. An HTTP/1.1 client would treat it as an upgrade.
 func TestSwitchOverHTTP2(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusSwitchingProtocols)
@@ -33,12 +32,11 @@ func TestSwitchOverHTTP2(t *testing.T) {
 	})
 	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, all)
 	if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "ok" {
-		t.Errorf("%v %s", a, body)
+		t.Errorf("got %v %s, want 200 ok", a, body)
 	}
 }
 
-// Package http reads any number as a status over HTTP/2, and panics when it writes one that has not
-// three digits.
+// net/http accepts any number as an HTTP/2 status, and panics when it writes one without three digits.
 func TestStatusOutOfRange(t *testing.T) {
 	l := sockettest.Listen(t)
 	go func() {
@@ -55,12 +53,11 @@ func TestStatusOutOfRange(t *testing.T) {
 	}
 	defer a.Body.Close()
 	if a.StatusCode != http.StatusBadGateway {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want 502", a)
 	}
 }
 
-// Servers of gRPC end a connection that brings several pings while its streams are silent, and a
-// stream may be silent for ever.
+// gRPC servers close a connection after several pings on silent streams, and a stream may be silent indefinitely.
 func TestNoPingsOverGRPC(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)
@@ -85,8 +82,7 @@ func TestNoPingsOverGRPC(t *testing.T) {
 	})
 }
 
-// answerStatus answers each request on a connection with a status. If pinged is not nil, the
-// answers do not end, and pinged is closed at the first ping.
+// answerStatus responds to each request on a connection with a status. If pinged is not nil, the responses stay open, and pinged is closed at the first ping.
 func answerStatus(c net.Conn, status string, pinged chan struct{}) {
 	defer c.Close()
 	if _, err := io.ReadFull(c, make([]byte, len(http2.ClientPreface))); err != nil {
@@ -107,8 +103,7 @@ func answerStatus(c net.Conn, status string, pinged chan struct{}) {
 	}
 }
 
-// A 304 may say how long the body would be. Over HTTP/2 the client of package http then waits for
-// the body.
+// A 304 may have a Content-Length. net/http's HTTP/2 client would then wait for the body.
 func TestNotModifiedOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, _ := talk(t, "HTTP/1.1 304 Not Modified\r\nContent-Length: 1234\r\nEtag: 7\r\n\r\n")
@@ -118,7 +113,7 @@ func TestNotModifiedOverHTTP2(t *testing.T) {
 		}
 		defer a.Body.Close()
 		if body, err := io.ReadAll(a.Body); a.StatusCode != http.StatusNotModified || a.Header.Get("Etag") != "7" || len(body) != 0 || err != nil {
-			t.Errorf("%v %q %v", a, body, err)
+			t.Errorf("got %v %q, %v; want 304 with its Etag and no body", a, body, err)
 		}
 	})
 }

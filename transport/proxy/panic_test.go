@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A bug is in the log, with its place. A request that is only given up is not.
+// A panic is logged with its stack. http.ErrAbortHandler is not.
 func TestBugsAreLogged(t *testing.T) {
 	log := new(lines)
 	s := serveBackend(t, logPanics(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -27,6 +27,6 @@ func TestBugsAreLogged(t *testing.T) {
 		}
 	}
 	if got := log.String(); strings.Count(got, "panic while serving") != 1 || !strings.Contains(got, "path=/bug") || !strings.Contains(got, "panic_test.go") {
-		t.Errorf("the log has\n%s", got)
+		t.Errorf("want one panic with its path and stack, but the log has\n%s", got)
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// atOnce sends requests that run at the same time, and returns when all of them are at the backend.
-// end lets the backend answer them, and returns their statuses.
+// atOnce sends concurrent requests, and returns when all have reached the backend. end lets the backend respond, and returns the statuses.
 func (s *site) atOnce(t *testing.T, n int, line, body string, arrived chan chan bool) (end func() []int) {
 	t.Helper()
 	statuses, waiting := make(chan int, n), make([]chan bool, n)
@@ -46,8 +45,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// A rule that counts statuses knows how an answer counts when it begins. So streams and websockets
-// that go on keep nobody out.
+// A rule with `outcomes` is settled when the response starts, so open streams and WebSockets hold no reservation.
 func TestStreamsReserveNothing(t *testing.T) {
 	ended := make(chan bool)
 	defer close(ended)
@@ -74,25 +72,24 @@ func TestStreamsReserveNothing(t *testing.T) {
 	for range 3 {
 		_, events := s.raw(t, "GET /events HTTP/1.1\r\nHost: a\r\n\r\n")
 		if line, err := events.ReadString('\n'); err != nil || !strings.Contains(line, "200") {
-			t.Fatal(line, err)
+			t.Fatalf("event stream: status line = %q, %v; want 200", line, err)
 		}
 		_, socket := s.raw(t, "GET /socket HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
 		if line, err := socket.ReadString('\n'); err != nil || !strings.Contains(line, "101") {
-			t.Fatal(line, err)
+			t.Fatalf("WebSocket: status line = %q, %v; want 101", line, err)
 		}
 	}
 	if a, _ := s.send(t, "GET /page", nil); a.StatusCode != 200 || a.Header.Get("X-RateLimit-Remaining") != "2" {
-		t.Errorf("beside open streams: %d %v", a.StatusCode, a.Header)
+		t.Errorf("with open streams: got %d %v, want 200 with 2 remaining", a.StatusCode, a.Header)
 	}
 	for i, status := range []int{404, 404, 404, 429} {
 		if a, _ := s.send(t, "GET /none", nil); a.StatusCode != status {
-			t.Errorf("scan %d: %d", i, a.StatusCode)
+			t.Errorf("scan %d: status = %d, want %d", i, a.StatusCode, status)
 		}
 	}
 }
 
-// Whom only running requests keep out is told to come back in a second, not at the end of the
-// window. Guesses sent at once are counted before the API sees them.
+// A request denied only by reservations is told to retry in a second, not at the end of the window. Concurrent guesses are counted before the API sees them.
 func TestWaitForRunningRequests(t *testing.T) {
 	for _, x := range []struct{ rule, line, body, answer string }{
 		{"{ limits: 5/1d, outcomes: 401 }", "POST /login", "", ""},
@@ -111,7 +108,7 @@ func TestWaitForRunningRequests(t *testing.T) {
 		})
 		end := s.atOnce(t, 5, x.line, x.body, arrived)
 		if a, _ := s.send(t, x.line, strings.NewReader(x.body)); a.StatusCode != 429 || a.Header.Get("Retry-After") != "1" {
-			t.Errorf("%s: beside five requests that run: %d, Retry-After %s", x.line, a.StatusCode, a.Header.Get("Retry-After"))
+			t.Errorf("%s: with five in flight: got %d, Retry-After %s; want 429, 1", x.line, a.StatusCode, a.Header.Get("Retry-After"))
 		}
 		end()
 		if x.answer != "" {
@@ -120,7 +117,7 @@ func TestWaitForRunningRequests(t *testing.T) {
 		wrong = true
 		s.atOnce(t, 5, x.line, x.body, arrived)()
 		if a, _ := s.send(t, x.line, nil); a.StatusCode != 429 || a.Header.Get("Retry-After") != "86400" {
-			t.Errorf("%s: after five wrong ones: %d, Retry-After %s", x.line, a.StatusCode, a.Header.Get("Retry-After"))
+			t.Errorf("%s: after five failures: got %d, Retry-After %s; want 429, 86400", x.line, a.StatusCode, a.Header.Get("Retry-After"))
 		}
 	}
 }

@@ -14,8 +14,7 @@ import (
 
 const all = "rules: { all: { limits: 3/1m } }"
 
-// Each answer has the policy's headers, as the policy writes them, once, also an error of the
-// backend that has its own. A denied request never reaches the backend.
+// Every response has the policy's headers exactly once and in the policy's spelling, even if the backend sets its own. A denied request never reaches the backend.
 func TestHeadersOnEveryAnswer(t *testing.T) {
 	calls := 0
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -35,18 +34,18 @@ func TestHeadersOnEveryAnswer(t *testing.T) {
 		status := []string{"200", "500", "200", "429"}[i]
 		if head := string(text); !strings.HasPrefix(head, "HTTP/1.1 "+status) || strings.Count(head, "\r\nX-RateLimit-Limit: 3\r\n") != 1 ||
 			strings.Count(strings.ToLower(head), "ratelimit-limit") != 1 || strings.Contains(head, "X-Own: kept") != (i < 3) {
-			t.Errorf("%s: %s", line, head)
+			t.Errorf("%s: want status %s and one X-RateLimit-Limit, got %s", line, status, head)
 		}
 	}
 	if calls != 3 {
-		t.Errorf("the backend got %d requests", calls)
+		t.Errorf("the backend got %d requests, want 3", calls)
 	}
 	if got := s.Stats(); got.Passed != 3 || got.Denied != 1 || got.Refused != 0 || got.Backends[0].Answers["2xx"] != 2 || got.Backends[0].Answers["5xx"] != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("stats = %+v, want 3 passed (two 2xx, one 5xx) and 1 denied", got)
 	}
 }
 
-// 103 Early Hints arrive before the answer, which still has the policy's headers.
+// 103 Early Hints are forwarded, and the final response still has the policy's headers.
 func TestEarlyHints(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Link", "</a.css>; rel=preload")
@@ -66,14 +65,14 @@ func TestEarlyHints(t *testing.T) {
 	defer a.Body.Close()
 	_, in := s.raw(t, "GET / HTTP/1.0\r\n\r\n")
 	if old, _ := answerOf(t, in, "GET"); old.StatusCode != 200 {
-		t.Errorf("a client that speaks HTTP/1.0 got %v", old)
+		t.Errorf("an HTTP/1.0 client got %v, want 200 without hints", old)
 	}
 	if hints != "103 map[Link:[</a.css>; rel=preload]]" || a.StatusCode != 200 || a.Header.Get("X-RateLimit-Remaining") != "2" || len(a.Header.Values("Link")) != 1 {
-		t.Errorf("%s, then %v", hints, a)
+		t.Errorf("got %s, then %v; want 103 with the Link, then 200 with the policy's headers", hints, a)
 	}
 }
 
-// Only one goroutine may write to a client, and the server's own writes the 100.
+// Only one goroutine may write to a client, and the server's writes the 100 Continue.
 func TestNoHintsForAnUploadThatWaits(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusEarlyHints)
@@ -82,13 +81,13 @@ func TestNoHintsForAnUploadThatWaits(t *testing.T) {
 	})
 	c, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9000\r\n\r\n")
 	if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusContinue {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want 100", a)
 	}
 	if _, err := io.WriteString(c, strings.Repeat("x", 9000)); err != nil {
 		t.Fatal(err)
 	}
 	if a, text := answerOf(t, in, "POST"); a.StatusCode != http.StatusOK || text != "9000" {
-		t.Errorf("%v %q", a, text)
+		t.Errorf("got %v %q, want 200 9000", a, text)
 	}
 }
 
@@ -104,10 +103,10 @@ func TestAnswersWithoutBody(t *testing.T) {
 	})
 	a, body := s.send(t, "GET /", nil, "If-None-Match", `"7"`)
 	if a.StatusCode != 304 || a.Header.Get("Etag") != `"7"` || a.Header.Get("X-RateLimit-Remaining") != "2" || body != "" {
-		t.Errorf("%v %q", a, body)
+		t.Errorf("got %v %q, want 304 with all headers and no body", a, body)
 	}
 	if a, _ := s.send(t, "HEAD /", nil); a.ContentLength != 1234 || a.Header.Get("X-RateLimit-Remaining") != "1" {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want Content-Length 1234 and 1 remaining", a)
 	}
 }
 
@@ -138,7 +137,7 @@ func TestStreamsAndTrailers(t *testing.T) {
 	defer a.Body.Close()
 	events := bufio.NewReader(a.Body)
 	if first, err := events.ReadString('\n'); first != "data: 1\n" {
-		t.Fatal(first, err)
+		t.Fatalf("read %q, %v; want the first event", first, err)
 	}
 	next <- true
 	if _, err := io.ReadAll(events); err != nil {
@@ -154,12 +153,11 @@ func TestStreamsAndTrailers(t *testing.T) {
 	defer b.Body.Close()
 	body, err := io.ReadAll(b.Body)
 	if string(body) != "hi 6" || b.Trailer.Get("X-Sum") != "7" || b.Trailer.Get("X-Late") != "8" || b.Header.Get("X-RateLimit-Remaining") != "550" {
-		t.Errorf("%q %v %v %v", body, b.Trailer, b.Header, err)
+		t.Errorf("got %q, trailers %v, headers %v, %v; want hi 6, both trailers and 550 remaining", body, b.Trailer, b.Header, err)
 	}
 }
 
-// A websocket passes bytes in both directions. Other protocols are not agreed on, because requests
-// in them would have no limits.
+// A WebSocket passes bytes in both directions. Other upgrades are ignored, because they could tunnel unlimited requests.
 func TestUpgrades(t *testing.T) {
 	s := put(t, "rules: { sockets: { limits: 1 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {
 		to := r.Header.Get("Upgrade")
@@ -182,63 +180,62 @@ func TestUpgrades(t *testing.T) {
 	a, _ := answerOf(t, in, "GET")
 	if a.StatusCode != 101 || a.Header.Get("Upgrade") != "WebSocket" || strings.Join(a.Header.Values("X-RateLimit-Limit"), " ") != "1" ||
 		a.Header.Get("Connection") != "Upgrade" || a.Header.Get("Keep-Alive") != "" || a.Header.Get("X-Hop") != "" {
-		t.Fatalf("%v", a)
+		t.Fatalf("got %v, want 101 with the policy's headers and no other hop-by-hop headers", a)
 	}
 	if other, _ := s.send(t, "GET /", nil); other.StatusCode != 429 {
-		t.Errorf("the websocket has no place: %v", other)
+		t.Errorf("got %v, want 429 while the WebSocket holds the permit", other)
 	}
 	fmt.Fprintln(c, "hello")
 	if text, err := in.ReadString('\n'); text != "you said hello\n" {
-		t.Errorf("%q %v", text, err)
+		t.Errorf("read %q, %v; want the echo", text, err)
 	}
 	if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
-		t.Errorf("after the end: %q %v", rest, err)
+		t.Errorf("read %q, %v; want EOF", rest, err)
 	}
 	_ = c.Close()
-	for { // its place is free in a moment
+	for { // until its permit is released
 		_, in = s.raw(t, fmt.Sprintf(handshake, "h2c"))
 		if a, body := answerOf(t, in, "GET"); a.StatusCode == 200 {
 			if body != "plain[] []" {
-				t.Errorf("%v %s", a, body)
+				t.Errorf("got %v %s, want a plain request without upgrade headers", a, body)
 			}
 			return
 		}
 	}
 }
 
-// A request with a body gets no other protocol. A backend may agree before it has read the body,
-// and then two goroutines would read from the client.
+// A request with a body is not upgraded. A backend may accept before it has read the body, and two goroutines would then read from the client.
 func TestNoUpgradeWithABody(t *testing.T) {
 	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Header["Upgrade"], r.Header["Connection"])
 	})
 	for _, body := range []io.Reader{strings.NewReader("short"), io.MultiReader(strings.NewReader("of unknown length"))} {
 		if a, text := s.send(t, "POST /", body, "Connection", "Upgrade", "Upgrade", "websocket"); text != "[] []" {
-			t.Errorf("%v %s", a, text)
+			t.Errorf("got %v %s, want no upgrade headers at the backend", a, text)
 		}
 	}
 }
 
-// A backend that switches to a protocol which nobody has asked for has failed, and its connection ends.
+// An unrequested upgrade is a backend failure, and its connection is closed.
 func TestSwitchThatNobodyAskedFor(t *testing.T) {
 	for _, headers := range []string{"", "Connection: Upgrade\r\nUpgrade: websocket\r\n", "Connection: Upgrade\r\nUpgrade: h2c\r\n"} {
 		address, _ := talk(t, "HTTP/1.1 101 Switching Protocols\r\n"+headers+"\r\n")
 		s := put(t, plenty, address)
 		a, text := s.send(t, "POST /", io.MultiReader(strings.NewReader("of unknown length")))
 		if running := s.Stats().Backends[0].Running; a.StatusCode != http.StatusBadGateway || running != 0 {
-			t.Errorf("%q: %v %s; %d requests run", headers, a, text, running)
+			t.Errorf("%q: got %v %s with %d in flight, want 502 with 0", headers, a, text, running)
 		}
 		if strings.Contains(headers, "websocket") {
 			continue
 		}
 		a, text = s.send(t, "GET /", nil, "Connection", "Upgrade", "Upgrade", "websocket")
 		if running := s.Stats().Backends[0].Running; a.StatusCode != http.StatusBadGateway || running != 0 {
-			t.Errorf("%q to a websocket: %v %s; %d requests run", headers, a, text, running)
+			t.Errorf("%q to a WebSocket: got %v %s with %d in flight, want 502 with 0", headers, a, text, running)
 		}
 	}
 }
 
-// Each side of an upgraded connection may end its half, and still gets what the other side sends.
+// Either side of an upgraded connection may half-close it, and still receives what the other sends.
 func TestHalvesOfAnUpgrade(t *testing.T) {
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
 	got := make(chan string, 1)
@@ -264,16 +261,16 @@ func TestHalvesOfAnUpgrade(t *testing.T) {
 			answerOf(t, in, "GET")
 			if path == "/api-first" {
 				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
-					t.Errorf("%q %v", rest, err)
+					t.Errorf("read %q, %v; want EOF", rest, err)
 				}
 			}
 			fmt.Fprint(c, "hello")
 			c.CloseWrite()
 			if text, err := io.ReadAll(in); string(text) != want || err != nil {
-				t.Errorf("%s: the client got %q %v", path, text, err)
+				t.Errorf("%s: the client got %q, %v; want %q", path, text, err, want)
 			}
 			if text := <-got; text != "hello" {
-				t.Errorf("%s: the API got %q", path, text)
+				t.Errorf("%s: the API got %q, want hello", path, text)
 			}
 		}
 	}
@@ -296,18 +293,18 @@ func TestWebsocketOverTLS(t *testing.T) {
 	})
 	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, plenty)
 	if a, body := s.send(t, "GET /", nil); body != "HTTP/2.0" {
-		t.Errorf("%v %s", a, body)
+		t.Errorf("got %v %s, want HTTP/2.0", a, body)
 	}
 	_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 	if a, _ := answerOf(t, in, "GET"); a.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("%v", a)
+		t.Fatalf("got %v, want 101", a)
 	}
 	if text, err := io.ReadAll(in); string(text) != "hello" || err != nil {
-		t.Errorf("%q %v", text, err)
+		t.Errorf("read %q, %v; want hello", text, err)
 	}
 }
 
-// A client that goes away ends its request at the backend, and has not got it for nothing.
+// A client disconnect cancels the backend request, which still counts.
 func TestClientGone(t *testing.T) {
 	begun, ended := make(chan bool), make(chan bool)
 	s := put(t, "rules: { all: { limits: 5/1m, outcomes: { not: 5xx } } }", func(w http.ResponseWriter, r *http.Request) {
@@ -321,16 +318,15 @@ func TestClientGone(t *testing.T) {
 	go func() { <-begun; leave() }()
 	r, _ := http.NewRequestWithContext(ctx, "GET", "http://"+s.addr+"/slow", nil)
 	if _, err := client(t).Do(r); err == nil {
-		t.Error("an answer")
+		t.Error("Do() succeeded, want an error")
 	}
 	<-ended
 	if a, _ := s.send(t, "GET /", nil); a.Header.Get("X-RateLimit-Remaining") != "3" {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want 3 remaining", a)
 	}
 }
 
-// The client gets each part of an answer when the backend sends it, also if the length of the
-// answer is known.
+// Each part of a response is flushed as it arrives, even if the length is known.
 func TestPartsAreNotHeldBack(t *testing.T) {
 	next := make(chan bool)
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -347,11 +343,11 @@ func TestPartsAreNotHeldBack(t *testing.T) {
 	}
 	part := make([]byte, 2)
 	if _, err := io.ReadFull(a.Body, part); err != nil || string(part) != "ab" {
-		t.Fatalf("%s %v", part, err)
+		t.Fatalf("read %s, %v; want ab", part, err)
 	}
 	next <- true
 	if rest, err := io.ReadAll(a.Body); err != nil || string(rest) != "cd" {
-		t.Errorf("%s %v", rest, err)
+		t.Errorf("read %s, %v; want cd", rest, err)
 	}
 }
 
@@ -372,7 +368,7 @@ func TestUnplanned(t *testing.T) {
 	s.send(t, "GET /x", nil, headers[2:]...)
 	s.send(t, "GET /x", nil, headers...)
 	if n := s.Stats(); n.Unplanned != 1 || n.Passed != 2 {
-		t.Errorf("%+v", n)
+		t.Errorf("stats = %+v, want Unplanned 1 and Passed 2", n)
 	}
 }
 
@@ -388,6 +384,6 @@ func TestTrailersOfTheAnswer(t *testing.T) {
 	})
 	a, _ := s.send(t, "GET /", nil)
 	if got := fmt.Sprint(a.Header.Get("X-Ratelimit-Limit"), a.Trailer); got != "9map[X-More:[2] X-Ratelimit-Limit:[] X-Sum:[1]]" {
-		t.Error(got)
+		t.Errorf("header and trailers = %s, want the policy's limit 9 and no trailer value for it", got)
 	}
 }

@@ -33,7 +33,7 @@ func newTLSBackend(t *testing.T, h http.HandlerFunc) *httptest.Server {
 	return s
 }
 
-// authorityOf returns a file with the certificate of a backend, which has signed itself.
+// authorityOf returns a file with a backend's self-signed certificate.
 func authorityOf(t *testing.T, s *httptest.Server) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "ca.pem")
@@ -60,13 +60,12 @@ func TestClientsWithTLS(t *testing.T) {
 	}
 	defer a.Body.Close()
 	if body, _ := io.ReadAll(a.Body); string(body) != "https" || a.Proto != "HTTP/2.0" || a.Header.Get("X-RateLimit-Remaining") != "2" {
-		t.Errorf("%v %s", a, body)
+		t.Errorf("got %v %s, want https over HTTP/2 with 2 remaining", a, body)
 	}
 	certificate.Client().CloseIdleConnections()
 }
 
-// While it drains, the proxy answers new connections and kept ones, and each answer ends its
-// connection. Shutdown lets streams finish, and then ends websockets.
+// While draining, the proxy serves new and existing connections, and closes each after its response. Shutdown lets streams finish, and then closes WebSockets.
 func TestStopping(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun, finish := make(chan bool), make(chan bool)
@@ -87,11 +86,11 @@ func TestStopping(t *testing.T) {
 		})
 		kept, keptIn := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		if a, _ := answerOf(t, keptIn, "GET"); a.Close {
-			t.Error("an answer ends its connection too early")
+			t.Error("a response closed its connection before draining")
 		}
 		_, socketIn := s.raw(t, "GET /socket HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 		if a, _ := answerOf(t, socketIn, "GET"); a.StatusCode != 101 {
-			t.Fatalf("%v", a)
+			t.Fatalf("got %v, want 101", a)
 		}
 		stream := make(chan string)
 		go func() { _, body := s.send(t, "GET /stream", nil); stream <- body }()
@@ -102,10 +101,10 @@ func TestStopping(t *testing.T) {
 		sockettest.Until(t, func() bool { return s.draining.Load() })
 		fmt.Fprint(kept, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		if a, _ := answerOf(t, keptIn, "GET"); !a.Close {
-			t.Error("the answer on a kept connection does not end it")
+			t.Error("a response kept its connection open while draining")
 		}
 		if a, _ := s.send(t, "GET /", nil); a.StatusCode != 200 || !a.Close {
-			t.Errorf("%v", a)
+			t.Errorf("got %v, want a 200 that closes the connection", a)
 		}
 		end()
 		down := make(chan error)
@@ -117,18 +116,18 @@ func TestStopping(t *testing.T) {
 		sockettest.Until(t, func() bool { return !accepts() && s.conns.count((*conn).busy) == 1 })
 		finish <- true
 		if body := <-stream; body != "ab" {
-			t.Errorf("the stream: %q", body)
+			t.Errorf("stream = %q, want ab", body)
 		}
 		if err := <-down; err != nil {
 			t.Error(err)
 		}
 		if rest, err := io.ReadAll(socketIn); len(rest) > 0 || err != nil {
-			t.Errorf("the websocket: %q %v", rest, err)
+			t.Errorf("WebSocket: read %q, %v; want EOF", rest, err)
 		}
 	})
 }
 
-// What does not finish in time is cut off.
+// Requests that outlast the shutdown deadline are aborted.
 func TestStoppingInTime(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun := make(chan bool)
@@ -142,12 +141,12 @@ func TestStoppingInTime(t *testing.T) {
 			t.Error(err)
 		}
 		if status := <-answer; status != 503 {
-			t.Errorf("the client got %d", status)
+			t.Errorf("status = %d, want 503", status)
 		}
 	})
 }
 
-// If too many clients are connected, the connection that was idle for longest ends for a new one.
+// At the connection limit, a new connection evicts the one that has been idle longest.
 func TestRoomForConnections(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := start(t, Config{Backends: []string{serveBackend(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).URL}, MaxConnections: 2}, plenty)
@@ -155,7 +154,7 @@ func TestRoomForConnections(t *testing.T) {
 		for i := range 4 {
 			_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 			if a, _ := answerOf(t, in, "GET"); a.StatusCode != 200 {
-				t.Fatalf("%v", a)
+				t.Fatalf("got %v, want 200", a)
 			}
 			if i == 0 {
 				first = in
@@ -164,10 +163,10 @@ func TestRoomForConnections(t *testing.T) {
 			time.Sleep(time.Second) // so that the connections have been idle for different times
 		}
 		if rest, err := io.ReadAll(first); len(rest) > 0 || err != nil {
-			t.Errorf("%q %v", rest, err)
+			t.Errorf("read %q, %v; want EOF", rest, err)
 		}
 		if n := s.Stats().Connections; n != 2 {
-			t.Errorf("%d connections are open", n)
+			t.Errorf("Connections = %d, want 2", n)
 		}
 	})
 }

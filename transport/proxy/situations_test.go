@@ -17,8 +17,7 @@ const behind = "client_ip: { trusted_proxies: [private] }\n"
 
 func nothing(http.ResponseWriter, *http.Request) {}
 
-// statuses sends requests, each with the headers that of returns for it, and returns the statuses
-// of the answers.
+// statuses sends n requests, each with the headers that of returns, and returns their statuses.
 func (s *site) statuses(t *testing.T, n int, line string, of func(i int) []string) string {
 	t.Helper()
 	var all []string
@@ -34,11 +33,11 @@ func from(i int) []string { return []string{"X-Forwarded-For", fmt.Sprint("203.0
 func TestOneCountForAllCallers(t *testing.T) {
 	s := put(t, behind+"rules: { total: { key: everyone, limits: 5/1m } }", nothing)
 	if got := s.statuses(t, 7, "GET /", from); got != "200 200 200 200 200 429 429" {
-		t.Error(got)
+		t.Errorf("statuses = %s, want five 200s and two 429s", got)
 	}
 	s = put(t, behind+"attributes: { everyone: { header: X-Everyone } }\nrules: { own: { key: everyone, limits: 1/1m } }", nothing)
 	if got := s.statuses(t, 3, "GET /", func(i int) []string { return []string{"X-Everyone", fmt.Sprint(i % 2)} }); got != "200 200 429" {
-		t.Error("an attribute of this name:", got)
+		t.Errorf("with an attribute named everyone: statuses = %s, want 200 200 429", got)
 	}
 }
 
@@ -54,7 +53,7 @@ func TestWildcardWithinASegment(t *testing.T) {
 	}
 }
 
-// HTTP has no shorter wait than a second.
+// Retry-After cannot express less than a second.
 func TestMillisecondsToWait(t *testing.T) {
 	s := put(t, "rules: { all: { limits: 1/900ms } }\ndenied: { headers: { retry-after-ms: \"${retry_after_ms}\" } }", nothing)
 	for {
@@ -63,7 +62,7 @@ func TestMillisecondsToWait(t *testing.T) {
 			continue // also for a second one that came too late
 		}
 		if ms, err := strconv.Atoi(a.Header.Get("Retry-After-Ms")); err != nil || ms < 1 || ms > 900 || a.Header.Get("Retry-After") != "1" {
-			t.Error(a.Header)
+			t.Errorf("headers = %v, want Retry-After 1 and Retry-After-Ms from 1 to 900", a.Header)
 		}
 		return
 	}
@@ -84,12 +83,12 @@ rules:
 	for limit := 1000; limit < 1005; limit++ {
 		s := put(t, behind+strings.Replace(file, fmt.Sprint(limit), "2", 1), nothing)
 		if got := s.statuses(t, 3, "POST /v1/chat", func(int) []string { return caller }); got != "200 200 429" || s.Stats().Unplanned != 0 {
-			t.Errorf("the limit of %d: %s", limit, got)
+			t.Errorf("limit %d: statuses = %s, want 200 200 429 and no unplanned request", limit, got)
 		}
 	}
 }
 
-// Networks of several sizes have a count each: all requests come from other addresses.
+// Each prefix length has its own counter. Every request comes from a different address.
 func TestNetworksOfSeveralSizes(t *testing.T) {
 	s := put(t, behind+`attributes: { net: { ip: 24/48 }, site: { ip: 16/32 } }
 rules:
@@ -106,8 +105,7 @@ rules:
 	}
 }
 
-// The gateway knows a customer's limit, and sends it. What is spent goes on counting when the limit
-// changes, also beside another rule.
+// The gateway sends a customer's limit. Spent hits still count when the limit changes, also alongside another rule.
 func TestLimitComesWithTheRequest(t *testing.T) {
 	const rules = `attributes: { customer: { header: X-Customer }, quota: { header: X-Quota } }
 rules:
@@ -127,7 +125,7 @@ rules:
 	}
 }
 
-// The API hears of shadow rules what they would have said, and no client can say it in their place.
+// The API is told which shadow rules would have denied a request, and a client cannot spoof that header.
 func TestAPIHearsOfShadowRules(t *testing.T) {
 	heard := make(chan string, 1)
 	s := put(t, "rules: { new: { limits: 1/1m, shadow: true }, newer: { match: /a, limits: 2/1m, shadow: true } }", func(w http.ResponseWriter, r *http.Request) {
@@ -142,14 +140,13 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 	}
 	s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: Stint-Would-Deny\r\n\r\n0\r\nStint-Would-Deny: invented\r\n\r\n")
 	if got := <-heard; got != "[new] []" {
-		t.Error("in the trailer:", got)
+		t.Errorf("header and trailer = %s, want [new] []", got)
 	}
 }
 
-// Bytes count that were sent: those of a stream, but none for a HEAD, and not those that a client
-// has left behind.
+// Only delivered bytes count: those of a stream, but none for HEAD, and none after a client disconnects.
 func TestBytesThatWereSent(t *testing.T) {
-	const most = 64_000 // KB that the system may hold for a client
+	const most = 64_000 // KB that the kernel may buffer for a client
 	s := put(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/file":
@@ -184,13 +181,13 @@ func TestBytesThatWereSent(t *testing.T) {
 	}{{"GET /file", 300}, {"HEAD /file", 300}, {"GET /events", 304}, {"GET /same", 304}, {"GET /none", 304}} {
 		s.send(t, c.line, nil)
 		got := spent()
-		// an answer arrives before its estimate is given back
+		// A response arrives before its estimate is refunded.
 		for tries := 0; got != c.sum && tries < 1000; tries++ {
 			time.Sleep(time.Millisecond)
 			got = spent()
 		}
 		if got != c.sum {
-			t.Errorf("%d, %s: %d KB are spent, not %d", i, c.line, got, c.sum)
+			t.Errorf("%d, %s: %d KB are spent, want %d", i, c.line, got, c.sum)
 		}
 	}
 	leaves, answer := s.raw(t, "GET /long HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -198,8 +195,8 @@ func TestBytesThatWereSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	leaves.Close()
-	sockettest.Until(t, func() bool { return spent() > 304+5 }) // until the answer has ended
+	sockettest.Until(t, func() bool { return spent() > 304+5 }) // until the response has ended
 	if got := spent(); got < 304+98 || got > 304+most {
-		t.Errorf("a client that left after 100 KB: %d KB", got-304)
+		t.Errorf("a client that left after 100 KB was charged %d KB, want 98 to %d", got-304, most)
 	}
 }

@@ -45,17 +45,16 @@ func TestUploadsAreNotHeldBack(t *testing.T) {
 	}()
 	fmt.Fprint(in, `{"email":"a"}`+strings.Repeat(" ", policy.MaxBody))
 	if first := <-got; first != `{"email":"a"}` {
-		t.Errorf("%q", first)
+		t.Errorf("the backend first got %q, want the start of the body", first)
 	}
 	fmt.Fprint(in, "\r\n ")
 	in.Close()
 	if text := <-done; text != fmt.Sprint(policy.MaxBody+3, " <nil> 2") {
-		t.Error(text)
+		t.Errorf("response = %s, want %d <nil> 2", text, policy.MaxBody+3)
 	}
 }
 
-// A client hears at once that its upload is refused, whether the backend or the policy refuses it,
-// and need not send the rest. A client that sends all before it reads gets the answer, too.
+// An upload that the backend or the policy rejects gets its response immediately. A client that sends everything before it reads gets the response too.
 func TestEarlyAnswers(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -66,7 +65,7 @@ func TestEarlyAnswers(t *testing.T) {
 			c, in := s.raw(t, fmt.Sprintf("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", size))
 			if i%2 == 0 { // reads first
 				if a, _ := answerOf(t, in, "PUT"); a.StatusCode != status {
-					t.Errorf("%v", a)
+					t.Errorf("got %v, want %d", a, status)
 				}
 				continue
 			}
@@ -74,14 +73,13 @@ func TestEarlyAnswers(t *testing.T) {
 				t.Errorf("upload %d: %v", i, err)
 			}
 			if a, _ := answerOf(t, in, "PUT"); a.StatusCode != status {
-				t.Errorf("%v", a)
+				t.Errorf("got %v, want %d", a, status)
 			}
 		}
 	})
 }
 
-// A backend that stops reading does not hold an upload for ever. The client hears that the API is
-// late, and the log says why.
+// An upload times out if its backend stops reading. The client gets a 504, and the log says why.
 func TestUploadThatABackendDoesNotRead(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		stays := make(chan bool)
@@ -95,16 +93,16 @@ func TestUploadThatABackendDoesNotRead(t *testing.T) {
 			c.AnswerTimeout = patience
 			s := start(t, c, plenty)
 			if a, body := s.send(t, "PUT /", new(zeros)); a.StatusCode != http.StatusGatewayTimeout || !strings.Contains(body, "did not respond in time") {
-				t.Errorf("%v %s", a, body)
+				t.Errorf("got %v %s, want 504", a, body)
 			}
 			if b := s.Stats().Backends[0]; b.Answers["late"] != 1 || b.Running != 0 || !strings.Contains(s.log.String(), "stopped reading the request body") {
-				t.Errorf("%+v", b)
+				t.Errorf("backend = %+v, want one logged timeout and nothing in flight", b)
 			}
 		}
 	})
 }
 
-// An upload may take any time while its backend reads on.
+// An upload has no time limit while its backend keeps reading.
 func TestUploadThatABackendReadsSlowly(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const size = 32 << 20
@@ -116,12 +114,12 @@ func TestUploadThatABackendReadsSlowly(t *testing.T) {
 		}))
 		s := start(t, Config{Backends: []string{backend.URL}, AnswerTimeout: 5 * patience}, plenty)
 		if a, body := s.send(t, "PUT /", io.LimitReader(new(zeros), size)); a.StatusCode != 200 {
-			t.Errorf("%v %s", a, body)
+			t.Errorf("got %v %s, want 200", a, body)
 		}
 	})
 }
 
-// A client that asks before it uploads is only told to go on if the backend wants the body.
+// A client gets 100 Continue only if the backend wants the body.
 func TestExpectContinue(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/no" {
@@ -133,20 +131,20 @@ func TestExpectContinue(t *testing.T) {
 	const head = " HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"
 	_, in := s.raw(t, "POST /no"+head)
 	if a, _ := answerOf(t, in, "POST"); a.StatusCode != 417 {
-		t.Errorf("%v", a)
+		t.Errorf("got %v, want 417", a)
 	}
 	c, in := s.raw(t, "POST /yes"+head)
 	if line, err := in.ReadString('\n'); line != "HTTP/1.1 100 Continue\r\n" {
-		t.Fatal(line, err)
+		t.Fatalf("status line = %q, %v; want 100 Continue", line, err)
 	}
 	in.ReadString('\n')
 	fmt.Fprint(c, "hi")
 	if a, body := answerOf(t, in, "POST"); a.StatusCode != 200 || body != "hi" {
-		t.Errorf("%v %s", a, body)
+		t.Errorf("got %v %s, want 200 hi", a, body)
 	}
 }
 
-// Both ends may speak at the same time, over HTTP/1.1 and HTTP/2.
+// Full duplex works over HTTP/1.1 and HTTP/2.
 func TestBothDirectionsAtOnce(t *testing.T) {
 	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
 		http.NewResponseController(w).EnableFullDuplex()
@@ -173,13 +171,13 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 		for i := range 3 {
 			fmt.Fprintln(in, i)
 			if line, err := answers.ReadString('\n'); line != fmt.Sprintf("HTTP/1.1 %d\n", i) {
-				t.Fatalf("HTTP/2 %v: %q %v", http2, line, err)
+				t.Fatalf("HTTP/2 %v: read %q, %v; want line %d", http2, line, err, i)
 			}
 		}
 		in.Close()
 		a.Body.Close()
 		if http2 != (a.ProtoMajor == 2) {
-			t.Error(a.Proto)
+			t.Errorf("Proto = %s, want HTTP/2: %v", a.Proto, http2)
 		}
 	}
 }
@@ -208,15 +206,15 @@ func TestGRPC(t *testing.T) {
 	defer a.Body.Close()
 	body, err := io.ReadAll(a.Body)
 	if len(body) != 6 || a.Trailer.Get("Grpc-Status") != "0" || a.Trailer.Get("Grpc-Message") != "HTTP/2.0 trailers" || a.Header.Get("X-RateLimit-Remaining") != "2" {
-		t.Errorf("%q %v %v %v", body, a.Header, a.Trailer, err)
+		t.Errorf("got %q, headers %v, trailers %v, %v; want 6 bytes, status 0 and 2 remaining", body, a.Header, a.Trailer, err)
 	}
 }
 
-// A backend with TLS is asked for by its name, and over HTTP/2 if it speaks that.
+// A TLS backend is reached over HTTP/2 if it supports that.
 func TestBackendWithTLS(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, " ", r.Host) })
 	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, all)
 	if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0 "+s.addr {
-		t.Errorf("%v %s", a, body)
+		t.Errorf("got %v %s, want 200 over HTTP/2 with the client's Host", a, body)
 	}
 }

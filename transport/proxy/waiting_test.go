@@ -12,8 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// The server notices that a client leaves while its request waits, also if the request has a body.
-// It spends nothing, and the API does not get it.
+// A client disconnect is detected while a request is queued, even if it has a body. The request spends nothing, and the API does not get it.
 func TestWaitingClientLeaves(t *testing.T) {
 	for _, body := range []string{"", "a=1"} {
 		t.Run("body="+body, func(t *testing.T) {
@@ -29,14 +28,14 @@ func TestWaitingClientLeaves(t *testing.T) {
 				}
 				if a, err := client(t).Do(r); err == nil {
 					a.Body.Close()
-					t.Error("there was an answer:", a.Status)
+					t.Errorf("got %s, want an error", a.Status)
 				}
 				synctest.Wait()
 				if waited := s.Stats().Waited; waited["left"] != 1 {
 					t.Errorf("Stats().Waited = %v, want one client that left", waited)
 				}
 				if got.Load() != 1 {
-					t.Errorf("the API got %d requests", got.Load())
+					t.Errorf("the API got %d requests, want 1", got.Load())
 				}
 			})
 		})

@@ -83,6 +83,6 @@ func TestCostsInRandomAnswers(t *testing.T) {
 		}
 	}
 	if found < 100 {
-		t.Errorf("only %d answers had a cost", found)
+		t.Errorf("%d random responses had a cost, want at least 100", found)
 	}
 }

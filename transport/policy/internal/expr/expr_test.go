@@ -68,7 +68,7 @@ func TestValues(t *testing.T) {
 		var l Language
 		e, fault := l.Compile(c.text, c.kind, []string{"plan", "none", "api-key", "type"})
 		if fault != nil {
-			t.Errorf("%s: %+v", c.text, fault)
+			t.Errorf("Compile(%s) = %+v, want no fault", c.text, fault)
 			continue
 		}
 		result, err := e.Run(bound{e, v})
@@ -92,7 +92,7 @@ func BenchmarkRun(b *testing.B) {
 	}
 }
 
-// A mistake has its place and its repair.
+// A fault has a position and a hint.
 func TestMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		`plam == "pro"`:                         `0+4 unknown name "plam" | did you mean "plan"?`,

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Patterns as other routers write them. Each is refused, and the repair is a pattern that can be
-// pasted and matches what was meant.
+// Patterns in other routers' syntax are rejected, and the hint is an equivalent pattern that can be pasted.
 func TestForeignNotations(t *testing.T) {
 	for _, c := range []struct{ of, pattern, repair string }{
 		{"Express", "/users/:id", `"/users/{id}"`},
@@ -77,7 +76,7 @@ func TestForeignNotations(t *testing.T) {
 	} {
 		_, faults := Parse(c.pattern)
 		if len(faults) == 0 {
-			t.Errorf("%s: %s is accepted", c.of, c.pattern)
+			t.Errorf("%s: Parse(%s) succeeded, want a fault", c.of, c.pattern)
 			continue
 		}
 		if got := faults[0].Hint; got != c.repair {
@@ -86,7 +85,7 @@ func TestForeignNotations(t *testing.T) {
 	}
 }
 
-// What looks a little like another notation, but is a path that requests have.
+// Real paths that resemble another syntax are accepted.
 func TestLiteralPaths(t *testing.T) {
 	for pattern, request := range map[string]string{
 		"/v1/items:batchGet": "/v1/items:batchGet", "/Products(1)": "/Products(1)", "/$metadata": "/$metadata", "/~ann/": "/~ann/x",
@@ -121,7 +120,7 @@ func TestSeveralMethodsAndHosts(t *testing.T) {
 	} {
 		p, q := mustPattern(t, c.p), mustPattern(t, c.q)
 		if got := p.Covers(&q); got != c.want {
-			t.Errorf("%s covers %s: %v", c.p, c.q, got)
+			t.Errorf("(%s).Covers(%s) = %v, want %v", c.p, c.q, got, c.want)
 		}
 	}
 }

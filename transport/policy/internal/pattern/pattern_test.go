@@ -14,7 +14,7 @@ func mustPattern(t testing.TB, text string) Pattern {
 	t.Helper()
 	p, faults := Parse(text)
 	if len(faults) > 0 {
-		t.Fatalf("parsePattern(%q): %v", text, faults)
+		t.Fatalf("Parse(%q): %v", text, faults)
 	}
 	return p
 }
@@ -38,7 +38,7 @@ func matches(t testing.TB, text, request string, ignoreCase bool) bool {
 	return p.Match(asks(method, &tgt), ignoreCase)
 }
 
-// wantMatches checks which requests a pattern matches. They are separated by bars.
+// wantMatches checks which requests a pattern matches. yes and no are lists separated by |.
 func wantMatches(t testing.TB, pattern, yes, no string) {
 	t.Helper()
 	for _, request := range strings.Split(yes, "|") {
@@ -48,7 +48,7 @@ func wantMatches(t testing.TB, pattern, yes, no string) {
 	}
 	for _, request := range strings.Split(no, "|") {
 		if matches(t, pattern, request, false) {
-			t.Errorf("%s matches %s", pattern, request)
+			t.Errorf("%s matches %s, want no match", pattern, request)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestPatternMatches(t *testing.T) {
 
 func TestPatternIgnoreCase(t *testing.T) {
 	if !matches(t, "/{name}.php", "GET /login.P%48P", true) {
-		t.Error("the text beside a wildcard has another case")
+		t.Error("ignore_case does not apply to the suffix of a wildcard")
 	}
 	for _, request := range []string{"GET /Verify/7", "GET /VERIFY/7", "GET /%56erify/7"} {
 		if !matches(t, "GET /verify/{id}", request, true) {
@@ -93,7 +93,7 @@ func TestPatternIgnoreCase(t *testing.T) {
 	}
 }
 
-// Each mistake is written as `from-to message | hint`. Columns begin at 0.
+// Each fault is written as `from-to message | hint`. Columns start at 0.
 func TestPatternFaults(t *testing.T) {
 	for _, c := range []struct{ pattern, want string }{
 		{"get /items", `0+3 method "get" must be uppercase | GET /items`},
@@ -145,7 +145,7 @@ func TestPatternFaults(t *testing.T) {
 
 func TestPatternMethodKnown(t *testing.T) {
 	if p := mustPattern(t, "FOO /x"); knownMethod(p.Methods[0]) || !knownMethod("PATCH") {
-		t.Error("FOO is known, or PATCH is not")
+		t.Error("want PATCH to be a known method, and FOO not")
 	}
 }
 
@@ -170,7 +170,7 @@ func TestPatternWildcards(t *testing.T) {
 	var tgt Target
 	tgt.Parse(strings.Repeat("/a", keptSegments+1), "", Standard)
 	if _, ok := p.AppendWildcard(nil, "rest", &tgt); ok {
-		t.Error("a rest of which a part was dropped has a value")
+		t.Error("AppendWildcard() succeeded for a truncated path, want no value")
 	}
 	if !p.Match(asks("GET", &tgt), false) {
 		t.Error("a deep path does not match {rest...}")
@@ -230,7 +230,7 @@ func TestPatternAgainstServeMux(t *testing.T) {
 		}
 	}
 	if matched < 150 {
-		t.Errorf("only %d matched: the test proves little", matched)
+		t.Errorf("%d random requests matched, want at least 150", matched)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestPatternCovers(t *testing.T) {
 	} {
 		p, q := mustPattern(t, c.p), mustPattern(t, c.q)
 		if got := p.Covers(&q); got != c.want {
-			t.Errorf("%s covers %s: %v", c.p, c.q, got)
+			t.Errorf("(%s).Covers(%s) = %v, want %v", c.p, c.q, got, c.want)
 		}
 	}
 	// If p covers q, p matches every request that q matches.
@@ -271,7 +271,7 @@ func TestPatternCovers(t *testing.T) {
 		}
 	}
 	if yes < 100 {
-		t.Errorf("only %d cases", yes)
+		t.Errorf("%d random cases were checked, want at least 100", yes)
 	}
 }
 
@@ -282,10 +282,10 @@ func TestMatchAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		tgt.Parse("/a/../items/7/x?q=1", "h", Standard)
 		if !p.Match(asks("GET", &tgt), false) {
-			t.Fatal("no match")
+			t.Fatal("Match() = false, want true")
 		}
 	}); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -297,7 +297,7 @@ func FuzzPattern(f *testing.F) {
 		p, faults := Parse(text)
 		for _, x := range faults {
 			if x.At < 0 || x.N < 1 || x.At > len(text) || x.Msg == "" {
-				t.Fatalf("%q: fault %+v", text, x)
+				t.Fatalf("Parse(%q): fault %+v, want a message and a position within the text", text, x)
 			}
 		}
 		var tgt Target

@@ -38,13 +38,12 @@ func TestTarget(t *testing.T) {
 			got = "none"
 		}
 		if got != c.segs || tgt.Host != c.host || tgt.Query != c.query {
-			t.Errorf("%q: %q on %q with query %q", c.uri, got, tgt.Host, tgt.Query)
+			t.Errorf("Parse(%q) = %q, host %q, query %q; want %q, %q, %q", c.uri, got, tgt.Host, tgt.Query, c.segs, c.host, c.query)
 		}
 	}
 }
 
-// A URI is read once, however many escapes it has. If each of them had the rest read again, a
-// server's longest URI would take hours.
+// A URI is scanned in linear time. If each escape caused a rescan, the longest URI would take hours.
 func TestSecondReadingOfALongURI(t *testing.T) {
 	long := "/" + strings.Repeat("%41", 1<<18)
 	for end, want := range map[string]bool{"": false, "%2F": true, "%5c": true, "%?%2F": false, `%\`: true, "%": false} {
@@ -54,7 +53,7 @@ func TestSecondReadingOfALongURI(t *testing.T) {
 	}
 }
 
-// For each URI that url.ParseRequestURI can read, target has the same path, once that is cleaned.
+// For each URI that url.ParseRequestURI accepts, Target has the same path after cleaning.
 func FuzzTarget(f *testing.F) {
 	for _, s := range []string{"/a/b", "//verify/", "/a/../b?x", "http://h/p%2Fq", "/%2e%2e/x", "/%zz", "*", "/a;b/..;/c%2f%5Cd#e", "/" + strings.Repeat("a/", 80) + "../b"} {
 		f.Add(s)
@@ -64,19 +63,19 @@ func FuzzTarget(f *testing.F) {
 		loose.Parse(uri, "h", Lenient)
 		for _, s := range loose.segs {
 			if s == "" || s == "." || s == ".." || strings.ContainsAny(s, "/\\") {
-				t.Fatalf("%q: segment %q of the second reading", uri, s)
+				t.Fatalf("%q: Lenient left the unresolved segment %q", uri, s)
 			}
 		}
 		tgt.Parse(uri, "h", Standard)
 		if !IsAmbiguous(uri) && !slices.Equal(loose.segs, tgt.segs) {
-			t.Fatalf("%q: one reading has %q, the other %q", uri, tgt.segs, loose.segs)
+			t.Fatalf("%q is not ambiguous, but Standard = %q and Lenient = %q", uri, tgt.segs, loose.segs)
 		}
 		if len(tgt.segs) > keptSegments || tgt.depth < len(tgt.segs) {
 			t.Fatalf("%q: %d segments of %d kept", uri, len(tgt.segs), tgt.depth)
 		}
 		for _, s := range tgt.segs {
 			if s == "" || s == "." || s == ".." {
-				t.Fatalf("%q: segment %q", uri, s)
+				t.Fatalf("%q: Standard left the unresolved segment %q", uri, s)
 			}
 		}
 		u, err := url.ParseRequestURI(uri)
@@ -84,7 +83,7 @@ func FuzzTarget(f *testing.F) {
 			return
 		}
 		if !tgt.hasPath {
-			t.Fatalf("%q is a path to net/url, and none to us", uri)
+			t.Fatalf("%q: hasPath = false, but net/url finds a path", uri)
 		}
 		raw, _, _ := strings.Cut(uri, "?")
 		if u.IsAbs() || tgt.depth > len(tgt.segs) || strings.Contains(strings.ToLower(raw), "%2e") {

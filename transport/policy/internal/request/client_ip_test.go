@@ -45,7 +45,7 @@ func TestClientIP(t *testing.T) {
 		}
 	}
 	if c.Address(&Request{Header: asked(t, "X-Forwarded-For: 198.51.100.1").Header}).IsValid() {
-		t.Error("a header from nobody was believed")
+		t.Error("Address() trusted a header without a peer, want an invalid address")
 	}
 }
 
@@ -69,15 +69,14 @@ func TestClientIPAllocatesNothing(t *testing.T) {
 	r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), Header: func(string) []string { return lines }}
 	buf := make([]byte, 0, 64)
 	if n := testing.AllocsPerRun(100, func() { buf = AppendNetwork(buf[:0], PrefixLengths{32, 64}.Network(c.Address(r))) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 	if string(buf) != "198.51.100.1" {
-		t.Errorf("%s", buf)
+		t.Errorf("address = %s, want 198.51.100.1", buf)
 	}
 }
 
-// A proxy's log has the client that the proxy saw, and the header as it came. The client is the
-// same that the proxy's door finds.
+// A proxy's access log has the proxy's peer and the header as received. They yield the same client as the proxy's door.
 func TestClientOfALog(t *testing.T) {
 	lines := []string{"192.0.2.9, 198.51.100.1"}
 	r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), PeerHop: 1, Header: func(string) []string { return lines }}
@@ -104,7 +103,7 @@ func FuzzClientIP(f *testing.F) {
 		r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), Header: func(string) []string { return []string{one, two} }}
 		ip := c.Address(r)
 		if !ip.IsValid() || ip.Zone() != "" || ip.Is4In6() {
-			t.Fatalf("%q, %q: %v", one, two, ip)
+			t.Fatalf("%q, %q: Address() = %v, want a valid canonical address", one, two, ip)
 		}
 		if ip == r.Peer {
 			return
@@ -112,13 +111,13 @@ func FuzzClientIP(f *testing.F) {
 		entries := strings.Split(one+","+two, ",")
 		for i := len(entries) - 1; ; i-- {
 			if i < 0 {
-				t.Fatalf("%q, %q: %v is nowhere", one, two, ip)
+				t.Fatalf("%q, %q: Address() = %v, want an address from the header", one, two, ip)
 			}
 			e := strings.Trim(entries[i], " \t")
 			if a := caller.ParseAddr(e); a == ip {
 				return
 			} else if e != "" && !c.Trusts(a, 2) {
-				t.Fatalf("%q, %q: %v stands left of %q", one, two, ip, e)
+				t.Fatalf("%q, %q: Address() = %v, which is left of the untrusted entry %q", one, two, ip, e)
 			}
 		}
 	})

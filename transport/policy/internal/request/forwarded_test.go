@@ -50,7 +50,7 @@ func FuzzForwarded(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent string) {
 		for _, own := range []string{"for=203.0.113.1", `for="203.0.113.1:80";host="a\",b"`} {
 			if got := c.Address(asked(t, "from 10.0.0.1", "Forwarded: "+sent+", "+own)).String(); got != "203.0.113.1" {
-				t.Fatalf("%q, %s: %s", sent, own, got)
+				t.Fatalf("%q, %s: Address() = %s, want 203.0.113.1", sent, own, got)
 			}
 		}
 	})

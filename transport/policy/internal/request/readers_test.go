@@ -33,8 +33,7 @@ func read1(text []byte, n int, paths ...string) (b *body, values []string) {
 	return b, values
 }
 
-// A body is JSON if it is for encoding/json. A field has the value that encoding/json finds, also
-// in an object of the body, and whatever the pieces are in which the body comes.
+// The parser accepts the same input and finds the same values as encoding/json, also in nested objects, however the body is chunked.
 func FuzzJSONField(f *testing.F) {
 	for _, s := range []string{`{"email":"a"}`, `{"a":{"email":1},"email":[1,{"x":"}"}]}`, `{"\u0065mail":"\ud800"}`, `{"email":1e5 }`, `{}`, `[`, `{"email":true,"Email":true}`, strings.Repeat(`{"a":`, 100), "\n {\"email\":null}",
 		`{"user":{"email":"a"}}`, ` { "user" : { "email" : "a" } , "user.email":"a"}`, `{"user":{"email":"a"},"USER":{}}`, `{"user":[{"email":"a"}]}`,
@@ -45,7 +44,7 @@ func FuzzJSONField(f *testing.F) {
 		paths := []string{"email", "user.email"}
 		whole, values := read1(text, len(text)+1, paths...)
 		if whole.json.isComplete() != json.Valid(text) {
-			t.Fatalf("%q: JSON: %v", text, !json.Valid(text))
+			t.Fatalf("%q: isComplete() = %v, want %v", text, !json.Valid(text), json.Valid(text))
 		}
 		if _, again := read1(text, 1, paths...); again[0] != values[0] || again[1] != values[1] {
 			t.Fatalf("%q: %q, and byte by byte %q", text, values, again)
@@ -57,7 +56,7 @@ func FuzzJSONField(f *testing.F) {
 		for i, path := range paths {
 			f := &whole.fields[i]
 			if f.state == Present && len(bytes.Trim(whole.values[f.from:f.to], "\" \t")) > 0 && !f.sent {
-				t.Fatalf("%q: %q in a field that is not there", text, values[i])
+				t.Fatalf("%q: the field has the value %q, but is not marked as sent", text, values[i])
 			}
 			all := valuesAt(m, path)
 			for _, v := range all {
@@ -86,7 +85,7 @@ func valuesAt(m map[string]any, path string) (all []any) {
 	return all
 }
 
-// What is read in a form is what Go's own parser reads, if that reads all of it.
+// The fields found in a multipart body are those that mime/multipart finds.
 func FuzzParts(f *testing.F) {
 	f.Add("--b0undary\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\n1\r\n--b0undary--\r\n")
 	f.Add("--b0undary\r\nContent-Disposition: form-data; name=\"a\\\"b\"; filename=\"x\"\r\n\r\n1\r\n--b0undary--\r\n")
@@ -123,7 +122,7 @@ func FuzzParts(f *testing.F) {
 	})
 }
 
-// What is behind a pair or a part of any length is found, in whatever pieces it arrives.
+// A field after a pair of any length is found, however the body is chunked.
 func TestPairsInPieces(t *testing.T) {
 	text := "a=1&x=" + strings.Repeat("y", 2*maxFieldText) + ";email=2&email=3&email=3;b"
 	for _, n := range []int{1, 7, 4096, len(text)} {
@@ -133,7 +132,7 @@ func TestPairsInPieces(t *testing.T) {
 		}
 		r.end('&')
 		if !bytes.Equal(r.kept, []byte(";email=2&email=3&email=3;&")) || r.invalid {
-			t.Errorf("in pieces of %d bytes: %q %v", n, r.kept, r.invalid)
+			t.Errorf("chunks of %d bytes: kept %q, invalid = %v; want all three email pairs", n, r.kept, r.invalid)
 		}
 	}
 }
@@ -147,7 +146,7 @@ func FuzzPairs(f *testing.F) {
 		got, ok := appendPair(nil, s, "seller")
 		if !ok {
 			if len(got) > 0 {
-				t.Fatalf("%q: absent, and %q", s, got)
+				t.Fatalf("appendPair(%q) = %q, false; want nothing appended", s, got)
 			}
 			return
 		}

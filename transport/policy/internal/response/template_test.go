@@ -77,7 +77,7 @@ func TestTemplateInPlace(t *testing.T) {
 func TestTemplateUses(t *testing.T) {
 	tpl := testTemplate(t, "$${current} ${limit}")
 	if tpl.Uses(ValueCurrent) || !tpl.Uses(ValueLimit) {
-		t.Error("uses is wrong")
+		t.Error("Uses() must find ${limit} and ignore the escaped $${current}")
 	}
 }
 
@@ -89,10 +89,10 @@ func FuzzTemplate(f *testing.F) {
 		tpl, faults := parseTemplate(text)
 		for _, x := range faults {
 			if x.At < 0 || x.N < 1 || x.At+x.N > len(text) || !strings.HasPrefix(text[x.At:], "${") {
-				t.Fatalf("%q: fault %+v", text, x)
+				t.Fatalf("parseTemplate(%q): fault %+v, want one that spans a placeholder", text, x)
 			}
 		}
-		// The parts and the mistakes together cover the text, each byte once.
+		// The parts and the faults together cover each byte of the text exactly once.
 		n := 0
 		for _, p := range tpl.Parts {
 			n += p.N
@@ -101,10 +101,10 @@ func FuzzTemplate(f *testing.F) {
 			n += x.N
 		}
 		if n != len(text) {
-			t.Fatalf("%q: %d bytes accounted for: %+v %+v", text, n, tpl.Parts, faults)
+			t.Fatalf("%q: parts %+v and faults %+v cover %d bytes, want %d", text, tpl.Parts, faults, n, len(text))
 		}
 		if got := tpl.withPlaceholders(); len(faults) == 0 && len(got) != len(text) {
-			t.Fatalf("%q: %q has another length", text, got)
+			t.Fatalf("withPlaceholders(%q) = %q, want the same length", text, got)
 		}
 	})
 }
