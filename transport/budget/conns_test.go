@@ -46,7 +46,7 @@ func endedOf(all []*caller) (ended []int) {
 }
 
 // Each new connection evicts the one that has been idle longest, but never a busy one.
-func TestLongestWaitingEnds(t *testing.T) {
+func TestLongestIdleIsEvicted(t *testing.T) {
 	share := budget.NewShare("checks", "connections", 40, nil)
 	s := budget.NewConns[*caller](share)
 	waits := make([]int64, 40)
@@ -99,7 +99,7 @@ func TestNewConnectionsHaveAMoment(t *testing.T) {
 	})
 }
 
-func TestNoRoomWhereAllAreBusy(t *testing.T) {
+func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 	share := budget.NewShare("checks", "connections", 2, nil)
 	s := budget.NewConns[*caller](share)
 	all := callers(t, s, 0, 0)

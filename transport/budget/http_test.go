@@ -101,7 +101,7 @@ func TestIdleConnectionsLockNobodyOut(t *testing.T) {
 }
 
 // Clients that never read their responses cannot lock others out.
-func TestUnreadAnswersLockNobodyOut(t *testing.T) {
+func TestUnreadResponsesLockNobodyOut(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		var asked sync.WaitGroup
 		long := make([]byte, 1<<20)

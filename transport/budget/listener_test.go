@@ -89,7 +89,7 @@ func TestWorkKeepsItsConnection(t *testing.T) {
 }
 
 // The time that a connection waits for capacity does not count as idle time.
-func TestTimeBeginsWithThePlace(t *testing.T) {
+func TestIdleTimeStartsAtAdmission(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		tcp := sockettest.Listen(t)
 		l := budget.Listen(tcp, budget.NewShare("admin", "connections", 1, nil))

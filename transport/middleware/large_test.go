@@ -157,7 +157,7 @@ func TestSmallBodiesAreRead(t *testing.T) {
 }
 
 // If the limit regains capacity between the peek and the check, the request is counted once.
-func TestRoomAfterThePeek(t *testing.T) {
+func TestCapacityAfterThePeek(t *testing.T) {
 	s := newLoginSite(t, "rules: { address: { limits: 2/1h }, account: { key: [email], limits: 9/1h } }", nil)
 	s.post(login(0, `"email":"a"`))
 	s.post(login(0, `"email":"a"`))

@@ -53,13 +53,13 @@ func TestSeveralPolicies(t *testing.T) {
 	want(t, s, "GET /", 429, "0")
 }
 
-// A knowing node has a cached denial for one of a request's keys, so it skips the other checks.
-type knowing struct {
+// A cachedDenialNode node has a cached denial for one of a request's keys, so it skips the other checks.
+type cachedDenialNode struct {
 	transport.Checker
 	denied string // the key
 }
 
-func (k *knowing) Denied(r *transport.Request) bool {
+func (k *cachedDenialNode) Denied(r *transport.Request) bool {
 	known := false
 	r.Decisions = make([]transport.Decision, len(r.Checks))
 	for i := range r.Checks {
@@ -81,7 +81,7 @@ func TestKnownDenialOfSeveralPolicies(t *testing.T) {
 	if byUser == nil {
 		t.Fatal(problems)
 	}
-	n := &knowing{newNode(), "user=42"}
+	n := &cachedDenialNode{newNode(), "user=42"}
 	s := httptest.NewServer(New(n, parsed(t, "{ all: { limits: 9/1m } }"), byUser)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
 	defer s.Close()
 	for user, status := range map[string]int{"42": 429, "7": 200} {
@@ -179,7 +179,7 @@ func TestCostInAHeader(t *testing.T) {
 }
 
 // A permit is released as soon as its request ends, even if the client has disconnected.
-func TestPlaces(t *testing.T) {
+func TestPermits(t *testing.T) {
 	begun, end := make(chan bool), make(chan bool)
 	n := newNode()
 	s := serve(t, n, "{ exports: { limits: 2 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A handler that loses one of its permits keeps the others.
-func TestOnePlaceLost(t *testing.T) {
+func TestOnePermitLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
 		h := New(n, parsed(t, "{ short: { match: GET /, limits: 1 concurrent max=6s } }"), parsed(t, "{ long: { limits: 1 concurrent max=1m } }"))(

@@ -19,11 +19,11 @@ import (
 
 // A queue sends requests in order, and records when each gets its response.
 type queue struct {
-	t       *testing.T
-	h       http.Handler
-	begun   time.Time
-	mu      sync.Mutex // protects answers
-	answers []string
+	t         *testing.T
+	h         http.Handler
+	begun     time.Time
+	mu        sync.Mutex // protects answers
+	responses []string
 }
 
 // send sends a request, and returns once it is served or queued. leave disconnects the client.
@@ -36,7 +36,7 @@ func (q *queue) send(line string) (leave func()) {
 		q.h.ServeHTTP(w, r)
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.answers = append(q.answers, fmt.Sprintf("%s %d after %v", path, w.Code, time.Since(q.begun).Round(100*time.Millisecond)))
+		q.responses = append(q.responses, fmt.Sprintf("%s %d after %v", path, w.Code, time.Since(q.begun).Round(100*time.Millisecond)))
 	}()
 	synctest.Wait()
 	return leave
@@ -46,8 +46,8 @@ func (q *queue) want(answers ...string) {
 	q.t.Helper()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !slices.Equal(q.answers, answers) {
-		q.t.Errorf("got  %q\nwant %q", q.answers, answers)
+	if !slices.Equal(q.responses, answers) {
+		q.t.Errorf("got  %q\nwant %q", q.responses, answers)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestFewRequestsWait(t *testing.T) {
 }
 
 // A client that disconnects leaves the queue, and spends nothing.
-func TestClientLeavesTheLine(t *testing.T) {
+func TestClientLeavesTheQueue(t *testing.T) {
 	waiting(t, "{ all: { limits: 1/1s token_bucket, delay: 2s } }", func(q *queue) {
 		q.send("GET /0")
 		leave := q.send("GET /1")
@@ -117,7 +117,7 @@ func TestWhatWaits(t *testing.T) {
 }
 
 // A request is denied if the queue is full, even if capacity is free: that belongs to the head of the queue.
-func TestNobodyOvertakesAFullLine(t *testing.T) {
+func TestNobodyOvertakesAFullQueue(t *testing.T) {
 	waiting(t, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
 		q.send("GET /slow/1")
 		q.send("GET /slow/2")
@@ -165,7 +165,7 @@ func TestQuotaPage(t *testing.T) {
 }
 
 // A request that finds the queue full takes no permit, even if one is free.
-func TestAFullLineForWhatRunsAtOnce(t *testing.T) {
+func TestFullQueueWithConcurrencyLimit(t *testing.T) {
 	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s } }", func(q *queue) {
 		for i := range 22 { // one runs, and 21 fill the queue
 			q.send(fmt.Sprint("GET /slow/", i))
@@ -176,8 +176,8 @@ func TestAFullLineForWhatRunsAtOnce(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if !slices.Contains(q.answers, "/slow/1 200 after 1.5s") {
-			t.Errorf("responses = %q, want /slow/1 to pass after 1.5s", q.answers)
+		if !slices.Contains(q.responses, "/slow/1 200 after 1.5s") {
+			t.Errorf("responses = %q, want /slow/1 to pass after 1.5s", q.responses)
 		}
 	})
 }

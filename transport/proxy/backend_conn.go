@@ -180,7 +180,7 @@ func (b *pooledBody) Close() error {
 	}
 	b.done = true
 	if b.stop() && b.ended && !b.last && b.backendConn.in.Buffered() == 0 {
-		b.backendConn.from.put(b.backendConn)
+		b.backendConn.from.newSite(b.backendConn)
 		return nil
 	}
 	return b.backendConn.Close()
@@ -234,8 +234,8 @@ func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	return nil
 }
 
-// put returns a connection to the pool.
-func (s *connPool) put(l *backendConn) {
+// newSite returns a connection to the pool.
+func (s *connPool) newSite(l *backendConn) {
 	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
 		giveUpAfter(tcp, deadConnTimeout)
 	}

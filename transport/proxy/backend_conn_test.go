@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// talk starts a backend that responds to each request on a connection with the next text, and closes the connection after the last one. It returns its address and the requests.
-func talk(t *testing.T, texts ...string) (string, chan string) {
+// scriptedBackend starts a backend that responds to each request on a connection with the next text, and closes the connection after the last one. It returns its address and the requests.
+func scriptedBackend(t *testing.T, texts ...string) (string, chan string) {
 	t.Helper()
 	l := sockettest.Listen(t)
 	requests := make(chan string, 10)
@@ -59,8 +59,8 @@ func (s *site) idle() int {
 // and arrives once.
 func TestConnectionsAreKept(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		address, requests := talk(t, ok, ok)
-		s := put(t, plenty, address)
+		address, requests := scriptedBackend(t, ok, ok)
+		s := newSite(t, plenty, address)
 		client := client(t)
 		for _, want := range []string{"0 POST hi", "0 PUT hi", "1 POST hi", "1 GET ", "2 GET "} {
 			_, method, _ := strings.Cut(want, " ")
@@ -82,8 +82,8 @@ func TestConnectionsAreKept(t *testing.T) {
 
 // A backend may send a body in response to HEAD. Not even the same client gets it as its next response.
 func TestBodyAfterHEAD(t *testing.T) {
-	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 41\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad", ok)
-	s := put(t, plenty, address)
+	address, _ := scriptedBackend(t, "HTTP/1.1 200 OK\r\nContent-Length: 41\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad", ok)
+	s := newSite(t, plenty, address)
 	client := client(t)
 	for range 5 {
 		for _, method := range []string{"HEAD", "GET"} {
@@ -111,8 +111,8 @@ func TestConnectionsOfOneClient(t *testing.T) {
 			"HEAD":   {"HEAD", "", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", "1 HEAD "},
 			"204":    {"GET", "", empty, "1 GET "},
 		} {
-			address, requests := talk(t, c.answer, ok)
-			s := put(t, plenty, address)
+			address, requests := scriptedBackend(t, c.answer, ok)
+			s := newSite(t, plenty, address)
 			s.send(t, c.method+" /", strings.NewReader(c.body))
 			<-requests
 			time.Sleep(quarantineTime)
@@ -127,8 +127,8 @@ func TestConnectionsOfOneClient(t *testing.T) {
 // A backend's host may have died since its last response, so a non-idempotent request gets a new connection.
 func TestSilentBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		address, requests := talk(t, ok, ok)
-		s := put(t, plenty, address)
+		address, requests := scriptedBackend(t, ok, ok)
+		s := newSite(t, plenty, address)
 		for i, want := range []string{"0 GET ", "1 POST ", "0 GET "} {
 			s.send(t, strings.Fields(want)[1]+" /", nil)
 			if got := <-requests; got != want {
@@ -144,8 +144,8 @@ func TestSilentBackend(t *testing.T) {
 // A backend may close a connection while a request is in transit. The request is retried with its body, if that is safe.
 func TestConnectionThatCloses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		address, requests := talk(t, ok, "") // the second request on each connection gets no response
-		s := put(t, plenty, address)
+		address, requests := scriptedBackend(t, ok, "") // the second request on each connection gets no response
+		s := newSite(t, plenty, address)
 		client := client(t)
 		for i, want := range []string{"0 PUT hi", "0 PUT hi", "0 POST hi"} {
 			_, method, _ := strings.Cut(want, " ")
@@ -171,7 +171,7 @@ func TestConnectionThatCloses(t *testing.T) {
 }
 
 // A body may take longer than the response timeout, or end with the connection. A response may also be malformed.
-func TestOddAnswers(t *testing.T) {
+func TestUnusualResponses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", "2")
@@ -196,8 +196,8 @@ func TestOddAnswers(t *testing.T) {
 			"HTTP/1.1 204 No Content\r\n\r\n":                                                        "204 ",
 			"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n1\r\na\r\n0\r\n\r\n": "200 a",
 		} {
-			address, _ := talk(t, answer)
-			if a, text := put(t, plenty, address).send(t, "POST /", nil); !strings.HasPrefix(fmt.Sprint(a.StatusCode, " ", text), want) {
+			address, _ := scriptedBackend(t, answer)
+			if a, text := newSite(t, plenty, address).send(t, "POST /", nil); !strings.HasPrefix(fmt.Sprint(a.StatusCode, " ", text), want) {
 				t.Errorf("%.80q: got %v %s, want %q", answer, a, text, want)
 			}
 		}
@@ -205,9 +205,9 @@ func TestOddAnswers(t *testing.T) {
 }
 
 // A truncated response aborts the client's connection, so that the client does not mistake it for a complete one.
-func TestBrokenAnswer(t *testing.T) {
-	address, _ := talk(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok")
-	s := put(t, plenty, address)
+func TestTruncatedResponse(t *testing.T) {
+	address, _ := scriptedBackend(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok")
+	s := newSite(t, plenty, address)
 	a, err := client(t).Get("http://" + s.addr)
 	if err != nil {
 		return // not even the headers had left
@@ -219,8 +219,8 @@ func TestBrokenAnswer(t *testing.T) {
 }
 
 // A backend connection is not reused if its client disconnected during the response.
-func TestInterruptedLink(t *testing.T) {
-	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
+func TestInterruptedConnIsNotReused(t *testing.T) {
+	s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/endless" {
 			for r.Context().Err() == nil {
 				fmt.Fprint(w, strings.Repeat("x", 1<<10))
@@ -245,7 +245,7 @@ func TestInterruptedLink(t *testing.T) {
 }
 
 // Extra bytes after a response reach no other client.
-func TestTooMuchIsNoAnswer(t *testing.T) {
+func TestExtraBytesReachNoOtherClient(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)
 		more := make(chan net.Conn, 9)
@@ -273,8 +273,8 @@ func TestTooMuchIsNoAnswer(t *testing.T) {
 
 // The proxy adds no Content-Type to a response.
 func TestNoTypeIsGuessed(t *testing.T) {
-	address, _ := talk(t, ok)
-	if a, _ := put(t, plenty, address).send(t, "GET /", nil); a.Header["Content-Type"] != nil {
+	address, _ := scriptedBackend(t, ok)
+	if a, _ := newSite(t, plenty, address).send(t, "GET /", nil); a.Header["Content-Type"] != nil {
 		t.Errorf("headers = %v, want no Content-Type", a.Header)
 	}
 }
@@ -308,7 +308,7 @@ func TestSilentConnection(t *testing.T) {
 				go carry(out, in)
 			}
 		}()
-		s := start(t, Config{Backends: []string{"https://" + l.Addr().String()}, BackendCA: authorityOf(t, backend)}, plenty)
+		s := start(t, Config{Backends: []string{"https://" + l.Addr().String()}, BackendCA: caFileOf(t, backend)}, plenty)
 		for range 2 {
 			begun := time.Now()
 			if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0" || time.Since(begun) > pingInterval+pingTimeout+2*time.Second {

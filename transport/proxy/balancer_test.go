@@ -49,9 +49,9 @@ func broken(t *testing.T) string {
 const plenty = "rules: { all: { limits: 1000/1m } }"
 
 // No request fails while one of two backends cannot be reached, also not one with a body.
-func TestAnotherBackendAnswers(t *testing.T) {
+func TestBackendFailover(t *testing.T) {
 	echo := func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }
-	s := put(t, plenty, deadAddress(t), echo)
+	s := newSite(t, plenty, deadAddress(t), echo)
 	for range 6 {
 		if a, body := s.send(t, "POST /", strings.NewReader("hi")); a.StatusCode != 200 || body != "hi" {
 			t.Errorf("got %v %q, want 200 hi", a, body)
@@ -66,8 +66,8 @@ func TestAnotherBackendAnswers(t *testing.T) {
 }
 
 // A non-idempotent request is never retried, because the first backend may have acted on it.
-func TestOnlyRepeatableRequestsAreRepeated(t *testing.T) {
-	s := put(t, plenty, broken(t), func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
+func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
+	s := newSite(t, plenty, broken(t), func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
 	failed := 0
 	for range 4 {
 		if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 {
@@ -83,7 +83,7 @@ func TestOnlyRepeatableRequestsAreRepeated(t *testing.T) {
 }
 
 // If no backend responds, the error tells the client what to do and the operator where to look. The request still counts.
-func TestNoBackendAnswers(t *testing.T) {
+func TestNoBackendResponds(t *testing.T) {
 	slow := make(chan bool)
 	defer close(slow)
 	late := Config{Backends: []string{serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { <-slow })).URL}, AnswerTimeout: 20 * time.Millisecond}
@@ -92,7 +92,7 @@ func TestNoBackendAnswers(t *testing.T) {
 		status  int
 		log     string
 	}{"dead": {deadAddress(t), 503, logDown}, "broken": {broken(t), 502, logFailed}, "late": {late, 504, logFailed}} {
-		s := put(t, "rules: { all: { limits: 3/1m, outcomes: { not: 5xx } } }", c.backend)
+		s := newSite(t, "rules: { all: { limits: 3/1m, outcomes: { not: 5xx } } }", c.backend)
 		for range 4 {
 			a, body := s.send(t, "GET /", nil)
 			if a.StatusCode != c.status || a.Header.Get("X-RateLimit-Remaining") != "2" || a.Header.Get("Content-Type") != "application/problem+json" || !strings.Contains(body, c.log) ||
@@ -164,7 +164,7 @@ func TestWrongHealthPath(t *testing.T) {
 // Long paths and backend errors are truncated in the log and on the dashboard.
 func TestLongTextsInTheLog(t *testing.T) {
 	long := strings.Repeat("é", 10000)
-	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		c, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
@@ -196,7 +196,7 @@ func TestFewestRunningRequests(t *testing.T) {
 			}
 		}
 	}
-	s := put(t, plenty, backend("a"), backend("b"))
+	s := newSite(t, plenty, backend("a"), backend("b"))
 	slow := make(chan string)
 	go func() { _, body := s.send(t, "GET /slow", nil); slow <- body }()
 	<-begun

@@ -36,7 +36,7 @@ func sumOf(body string) string {
 
 // A prompt of any length is counted by its sibling fields, in any position, and the API gets the body unchanged.
 func TestLongPrompts(t *testing.T) {
-	s := put(t, chats, echo)
+	s := newSite(t, chats, echo)
 	prompt := `"messages":[{"role":"user","content":"` + strings.Repeat(`x \"y\" {\"user\":1} `, 3<<20/21) + `"}]`
 	var varied strings.Builder // compresses like real text
 	for i := range 100_000 {
@@ -85,7 +85,7 @@ func TestLongPrompts(t *testing.T) {
 // A caller cannot show the limiter one value at the start of a long body, and the API another at its end.
 func TestAFieldThatComesAgain(t *testing.T) {
 	got := make(chan string, 9)
-	s := put(t, chats, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, chats, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		got <- fmt.Sprint(strings.HasSuffix(string(body), "}"), err != nil)
 	})

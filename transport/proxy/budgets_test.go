@@ -42,7 +42,7 @@ func TestUnfinishedUploadLosesItsMemory(t *testing.T) {
 						t.Fatalf("a body of %d bytes: got %d %s, want 200", len(body), a.StatusCode, text)
 					}
 				}
-				if a, text := answerOf(t, stalled, "POST"); a.StatusCode != 408 || !a.Close {
+				if a, text := readResponse(t, stalled, "POST"); a.StatusCode != 408 || !a.Close {
 					t.Errorf("the unfinished upload: got %d %v %s, want 408 and the end of the connection", a.StatusCode, a.Header, text)
 				}
 			})
@@ -55,7 +55,7 @@ func TestUnfinishedUploadsLoseTheirRequestSlots(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			sockettest.Simulate(t, func(t *testing.T) {
 				requests := budget.NewShare("api", "requests", 4, nil)
-				s := put(t, behindBalancer, Config{Shares: Shares{Requests: requests}}, echo)
+				s := newSite(t, behindBalancer, Config{Shares: Shares{Requests: requests}}, echo)
 				for range 4 {
 					c, _ := s.raw(t, unfinished(path, "192.0.2.1", 100, 10))
 					defer c.Close()
@@ -72,7 +72,7 @@ func TestUnfinishedUploadsLoseTheirRequestSlots(t *testing.T) {
 
 func TestRefusedUploadsLoseTheirConnections(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		s := put(t, "rules: { none: { match: POST /, limits: blocked } }", Config{MaxConnections: 2}, echo)
+		s := newSite(t, "rules: { none: { match: POST /, limits: blocked } }", Config{MaxConnections: 2}, echo)
 		for range 2 {
 			c, _ := s.raw(t, unfinished("/", "192.0.2.1", 1000, 10))
 			defer c.Close()
@@ -84,14 +84,14 @@ func TestRefusedUploadsLoseTheirConnections(t *testing.T) {
 	})
 }
 
-func TestIdleLinksAreInTheBudget(t *testing.T) {
+func TestIdleBackendConnsAreInTheBudget(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		s := put(t, plenty, Config{Shares: Shares{Requests: budget.NewShare("api", "requests", 5, nil)}}, echo)
+		s := newSite(t, plenty, Config{Shares: Shares{Requests: budget.NewShare("api", "requests", 5, nil)}}, echo)
 		var clients []sockettest.Conn
 		for range 20 {
 			c, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi")
 			clients = append(clients, c)
-			answerOf(t, in, "POST")
+			readResponse(t, in, "POST")
 			synctest.Wait()
 		}
 		if got := s.idle(); got != 5 {

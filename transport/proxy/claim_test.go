@@ -8,7 +8,7 @@ import (
 )
 
 // A gateway header raises limits only if a trusted proxy sent it. The callers of this test come from 127.0.0.1.
-func TestInventedHeadersGiveNobodyMore(t *testing.T) {
+func TestSpoofedHeadersRaiseNoLimit(t *testing.T) {
 	const attributes = "attributes: { plan: { header: X-Plan }, user: { header: X-User }, key: { header: X-Api-Key, secret: true } }\n"
 	const unnamed, nobody, another, trusted = "", "client_ip: { trusted_proxies: [] }\n", "client_ip: { trusted_proxies: [10.0.0.7] }\n", "client_ip: { trusted_proxies: [private] }\n"
 	const all = 12
@@ -27,7 +27,7 @@ func TestInventedHeadersGiveNobodyMore(t *testing.T) {
 			case client == unnamed && (c.name == "a fresh budget" || c.name == "another's limit"), c.name == "a key that the API verifies":
 				want = all
 			}
-			s := put(t, client+attributes+"rules: "+c.rules, func(http.ResponseWriter, *http.Request) {})
+			s := newSite(t, client+attributes+"rules: "+c.rules, func(http.ResponseWriter, *http.Request) {})
 			passed := 0
 			for i := range all {
 				name, value, _ := strings.Cut(c.header, ": ")

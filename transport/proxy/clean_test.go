@@ -37,10 +37,10 @@ func TestThePolicySeesWhatTheAPIGets(t *testing.T) {
 		"another character": "X!Api~Key: %d",
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := put(t, policy, names)
+			s := newSite(t, policy, names)
 			for i := range 5 {
 				_, in := s.raw(t, "GET /a HTTP/1.1\r\nHost: a\r\n"+fmt.Sprintf(head, i)+"\r\n\r\n")
-				a, body := answerOf(t, in, "GET")
+				a, body := readResponse(t, in, "GET")
 				if (i < 3 && (a.StatusCode != 200 || body != "GET /a [] []")) || (i >= 3 && a.StatusCode != 429) {
 					t.Errorf("request %d: got %d %s, want three requests without the header to pass, then 429", i, a.StatusCode, body)
 				}
@@ -50,13 +50,13 @@ func TestThePolicySeesWhatTheAPIGets(t *testing.T) {
 }
 
 // Frameworks trust many different forwarding headers. None reaches the API from an untrusted client.
-func TestClaimsOfClients(t *testing.T) {
+func TestUntrustedForwardingHeaders(t *testing.T) {
 	const claims = "X-Client-IP: 1\r\nTrue-Client-IP: 1\r\nX-Original-URL: /admin\r\nX-Rewrite-URL: /admin\r\nX-Forwarded: for=1\r\nX_Forwarded_For: 1\r\nX-Cluster-Client-IP: 1\r\nX-Own: 1\r\n"
 	for trusted, want := range map[string]string{"192.0.2.1": "GET / [X-Own] []",
 		"private": "GET / [X-Client-Ip X-Cluster-Client-Ip X-Forwarded X-Original-Url X-Own X-Rewrite-Url] []"} {
-		s := put(t, "client_ip: { trusted_proxies: ["+trusted+"] }\n"+plenty, names)
+		s := newSite(t, "client_ip: { trusted_proxies: ["+trusted+"] }\n"+plenty, names)
 		_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n"+claims+"\r\n")
-		if _, body := answerOf(t, in, "GET"); body != want {
+		if _, body := readResponse(t, in, "GET"); body != want {
 			t.Errorf("%s is trusted: %s; want %s", trusted, body, want)
 		}
 	}
@@ -65,7 +65,7 @@ func TestClaimsOfClients(t *testing.T) {
 // A framework may take the method from a header. The API gets the request as it came, and the
 // policy counts it under both methods.
 func TestMethodInAHeader(t *testing.T) {
-	s := put(t, "method_override: true\nrules: { deletions: { match: DELETE /, limits: 1/1h } }", names)
+	s := newSite(t, "method_override: true\nrules: { deletions: { match: DELETE /, limits: 1/1h } }", names)
 	for i, want := range []string{"200 POST / [X-Http-Method-Override] []", "429"} {
 		a, body := s.send(t, "POST /", nil, "X-HTTP-Method-Override", "delete")
 		if got := fmt.Sprint(a.StatusCode, " ", body); !strings.HasPrefix(got, want) {
@@ -76,14 +76,14 @@ func TestMethodInAHeader(t *testing.T) {
 
 // Trailers are sanitized, because a server may merge them into the headers.
 func TestTrailersAreCleaned(t *testing.T) {
-	s := put(t, "attributes: { key: { header: X-Api-Key } }\nrules: { all: { key: [key, ip], limits: 100/1h } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "attributes: { key: { header: X-Api-Key } }\nrules: { all: { key: [key, ip], limits: 100/1h } }", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, r.Trailer)
 	})
 	const trailer = "X-Sum: 1\r\nX-Api-Key: a\r\nX_Sum: a\r\nX-Forwarded-For: a\r\nX-Real-IP: a\r\n"
 	for _, announced := range []string{"X-Sum", "X-Sum, X-Api-Key, X_Sum, X-Forwarded-For, X-Real-IP"} {
 		_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: "+announced+"\r\n\r\n1\r\na\r\n0\r\n"+trailer+"\r\n")
-		if _, body := answerOf(t, in, "POST"); body != "map[X-Sum:[1]]" {
+		if _, body := readResponse(t, in, "POST"); body != "map[X-Sum:[1]]" {
 			t.Errorf("%s: the API got %s, want only X-Sum", announced, body)
 		}
 	}
@@ -91,7 +91,7 @@ func TestTrailersAreCleaned(t *testing.T) {
 
 // HTTP/2 can carry requests whose meaning would change in HTTP/1.1.
 func TestRequestsThatCannotBeWritten(t *testing.T) {
-	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) { t.Errorf("the API got %s %s", r.Method, r.RequestURI) })
+	s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) { t.Errorf("the API got %s %s", r.Method, r.RequestURI) })
 	for want, change := range map[string]func(*http.Request){
 		"is not a valid HTTP token":              func(r *http.Request) { r.Method = "GET\t/other" },
 		"the method is not a valid HTTP token":   func(r *http.Request) { r.Method = "GET /other" },
@@ -126,12 +126,12 @@ func TestLoop(t *testing.T) {
 		w.WriteHeader(a.StatusCode)
 	}
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	inner = put(t, plenty, back)
-	if a, _ := put(t, plenty, "http://"+inner.addr).send(t, "GET /", nil); a.StatusCode != http.StatusLoopDetected {
+	inner = newSite(t, plenty, back)
+	if a, _ := newSite(t, plenty, "http://"+inner.addr).send(t, "GET /", nil); a.StatusCode != http.StatusLoopDetected {
 		t.Errorf("got %v, want 508", a)
 	}
-	via := put(t, plenty, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Via")) })
-	if _, body := put(t, plenty, "http://"+via.addr).send(t, "GET /", nil, "Via", "1.0 fred"); !strings.HasPrefix(body, "1.0 fred, 1.1 stint-") || strings.Count(body, "stint-") != 2 {
+	via := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Via")) })
+	if _, body := newSite(t, plenty, "http://"+via.addr).send(t, "GET /", nil, "Via", "1.0 fred"); !strings.HasPrefix(body, "1.0 fred, 1.1 stint-") || strings.Count(body, "stint-") != 2 {
 		t.Errorf("Via = %s, want fred and then two proxies", body)
 	}
 }

@@ -43,7 +43,7 @@ func TestUploadThatStops(t *testing.T) {
 			sockettest.Simulate(t, func(t *testing.T) {
 				s, gone := stalls(t, c.file, func(w http.ResponseWriter, r *http.Request) {})
 				_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\n"+c.head+"\r\n5\r\nhello\r\n")
-				if a, body := answerOf(t, in, "POST"); a.StatusCode != http.StatusRequestTimeout || !a.Close || !strings.Contains(body, "timed out reading the request body") || a.Header.Get("X-RateLimit-Limit") != c.limit {
+				if a, body := readResponse(t, in, "POST"); a.StatusCode != http.StatusRequestTimeout || !a.Close || !strings.Contains(body, "timed out reading the request body") || a.Header.Get("X-RateLimit-Limit") != c.limit {
 					t.Errorf("got %v %s, want a 408 that closes the connection, with X-RateLimit-Limit %q", a, body, c.limit)
 				}
 				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
@@ -125,7 +125,7 @@ func (s *slowBody) Read(b []byte) (int, error) {
 // Over HTTP/2, a short denied upload is read before the response ends, because some clients would otherwise lose the response.
 func TestDeniedUploadOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		s := put(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {})
+		s := newSite(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {})
 		tr := &http.Transport{DialContext: sockettest.Dialer(t), Protocols: new(http.Protocols)}
 		defer tr.CloseIdleConnections()
 		tr.Protocols.SetUnencryptedHTTP2(true)
@@ -222,7 +222,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
 // A client that stops reading a long response times out, over HTTP/1 and HTTP/2.
-func TestAnswerThatNobodyTakes(t *testing.T) {
+func TestClientStopsReading(t *testing.T) {
 	overBothProtocols(t, func(t *testing.T, http2 bool) {
 		lost := make(chan bool)
 		s, _ := stalls(t, plenty, func(w http.ResponseWriter, r *http.Request) {
@@ -250,7 +250,7 @@ func TestAnswerThatNobodyTakes(t *testing.T) {
 }
 
 // In a stream, either side may be silent for longer than the timeouts.
-func TestPausesInConversations(t *testing.T) {
+func TestSilentStreams(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		events := make(chan string)
 		s, _ := stalls(t, plenty, func(w http.ResponseWriter, r *http.Request) {
@@ -311,7 +311,7 @@ func TestPausesInConversations(t *testing.T) {
 // After an early response, the rest of an upload is never parsed as a request.
 func TestRestOfAnUploadIsNoRequest(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		s := put(t, "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 1000/1m } }", func(w http.ResponseWriter, r *http.Request) {
+		s := newSite(t, "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 1000/1m } }", func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/hidden" {
 				t.Error("a part of an upload was taken for a request")
 			}
@@ -321,7 +321,7 @@ func TestRestOfAnUploadIsNoRequest(t *testing.T) {
 		head := fmt.Sprintf("POST / HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", len(hidden))
 		c, in := s.raw(t, head)
 		go io.WriteString(c, hidden)
-		if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusForbidden {
+		if a, _ := readResponse(t, in, "POST"); a.StatusCode != http.StatusForbidden {
 			t.Errorf("got %v, want 403", a)
 		}
 		if rest, _ := io.ReadAll(in); len(rest) > 0 {
@@ -339,9 +339,9 @@ func TestRestOfAnUploadWithoutALengthIsNoRequest(t *testing.T) {
 			defer c.Close()
 		}
 	}()
-	s := put(t, "rules: { all: { limits: 1000/1m } }", "http://"+backend.Addr().String())
+	s := newSite(t, "rules: { all: { limits: 1000/1m } }", "http://"+backend.Addr().String())
 	c, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1000\r\nabc")
-	if a, text := answerOf(t, in, "POST"); a.StatusCode != http.StatusForbidden || text != "no" || !a.Close {
+	if a, text := readResponse(t, in, "POST"); a.StatusCode != http.StatusForbidden || text != "no" || !a.Close {
 		t.Errorf("got %v %q, want a 403 that closes the connection", a, text)
 	}
 	if _, err := io.WriteString(c, "GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n"); err != nil {
@@ -353,7 +353,7 @@ func TestRestOfAnUploadWithoutALengthIsNoRequest(t *testing.T) {
 }
 
 func TestWhatFollowsABrokenUploadIsNoRequest(t *testing.T) {
-	s := put(t, "rules: { all: { limits: 1000/1m } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { all: { limits: 1000/1m } }", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/hidden" {
 			t.Error("what followed a broken upload was taken for a request")
 		}
@@ -361,7 +361,7 @@ func TestWhatFollowsABrokenUploadIsNoRequest(t *testing.T) {
 	})
 	for _, body := range []string{"5\r\nabcde\r\nzz\r\n", "5\r\nabcdeXX", "0\r\n bad\r\n\r\n", "fffffffffffffffff\r\n"} {
 		_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"+body+"GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n")
-		if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusBadRequest || !a.Close {
+		if a, _ := readResponse(t, in, "POST"); a.StatusCode != http.StatusBadRequest || !a.Close {
 			t.Errorf("%q: got %v, want a 400 that closes the connection", body, a)
 		}
 	}

@@ -47,14 +47,14 @@ func TestTLSThatFails(t *testing.T) {
 		"another name": func(t *testing.T) (Config, []string) {
 			b := untrusted(t)
 			_, port, _ := net.SplitHostPort(b.Listener.Addr().String())
-			return Config{Backends: []string{"https://localhost:" + port}, BackendCA: authorityOf(t, b)},
+			return Config{Backends: []string{"https://localhost:" + port}, BackendCA: caFileOf(t, b)},
 				[]string{"certificate is valid for", "not localhost", "certificate for localhost"}
 		},
 		"wants a certificate": func(t *testing.T) (Config, []string) {
 			b := backend(t)
 			b.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
 			b.StartTLS()
-			return Config{Backends: []string{b.URL}, BackendCA: authorityOf(t, b)}, []string{"remote error: tls"}
+			return Config{Backends: []string{b.URL}, BackendCA: caFileOf(t, b)}, []string{"remote error: tls"}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestTLSThatFails(t *testing.T) {
 			})
 		})
 	}
-	s := put(t, plenty, untrusted(t).URL, func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) })
+	s := newSite(t, plenty, untrusted(t).URL, func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) })
 	for range 4 {
 		if a, body := s.send(t, "POST /", strings.NewReader("hi")); a.StatusCode != 200 || body != "hi" {
 			t.Errorf("got %v %s, want 200 hi", a, body)
@@ -89,9 +89,9 @@ func TestTLSThatFails(t *testing.T) {
 }
 
 // The CA file is reloaded when it changes, unless it is invalid.
-func TestAuthoritiesAreReadAgain(t *testing.T) {
+func TestCABundleIsReloaded(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })
-	right, err := os.ReadFile(authorityOf(t, backend))
+	right, err := os.ReadFile(caFileOf(t, backend))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestAuthoritiesAreReadAgain(t *testing.T) {
 }
 
 // An internationalized backend name is converted to Punycode, the only form that resolvers know.
-func TestForeignLetters(t *testing.T) {
+func TestInternationalizedBackendName(t *testing.T) {
 	s := start(t, Config{Backends: []string{"http://bücher.example:3000"}}, plenty)
 	if got := s.Stats().Backends[0].Backend; got != "xn--bcher-kva.example:3000" {
 		t.Errorf("Backend = %s, want the Punycode form", got)

@@ -29,11 +29,11 @@ func FuzzBothWays(f *testing.F) {
 }
 
 func compareBothWays(t *testing.T, seed uint64) {
-	b := &fickle{seen: map[string]string{}}
+	b := &misbehavingBackend{seen: map[string]string{}}
 	address := b.serve(t)
 	const file = "rules: { all: { limits: 1000000/1m } }"
-	sites := []*site{put(t, file, address), put(t, file, address)}
-	sites[1].reverse.Transport = withoutLinks{sites[1].backends}
+	sites := []*site{newSite(t, file, address), newSite(t, file, address)}
+	sites[1].reverse.Transport = withoutBackendConns{sites[1].backends}
 	// each request is from another client
 	c := &http.Client{Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true, DisableCompression: true}, Timeout: 10 * time.Second}
 	var got, saw [2]string
@@ -58,13 +58,13 @@ func compareBothWays(t *testing.T, seed uint64) {
 	}
 	if got[0] != got[1] || saw[0] != saw[1] {
 		t.Errorf("with a backendConn the client got\n%s\nand the API\n%s\nwithout:\n%s\nand\n%s\nThe response was %q",
-			got[0], saw[0], got[1], saw[1], answerTo(seed).text)
+			got[0], saw[0], got[1], saw[1], oddityFor(seed).text)
 	}
 }
 
-type withoutLinks struct{ *balancer }
+type withoutBackendConns struct{ *balancer }
 
-func (b withoutLinks) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b withoutBackendConns) RoundTrip(r *http.Request) (*http.Response, error) {
 	if _, err := trackBody(r); err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ type oddity struct {
 	closes bool
 }
 
-func answerTo(seed uint64) (o oddity) {
+func oddityFor(seed uint64) (o oddity) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	for range r.IntN(3) * r.IntN(2) {
 		o.text += pick(r, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n", "HTTP/1.1 100 Continue\r\n\r\n", "HTTP/1.1 102 Processing\r\n\r\n")
@@ -172,13 +172,13 @@ func chunk(body string) string {
 	return fmt.Sprintf("%x\r\n%s\r\n", len(body), body)
 }
 
-// fickle is a backend that responds to /odd/SEED with an oddity, and to other paths with the path.
-type fickle struct {
+// misbehavingBackend is a backend that responds to /odd/SEED with an oddity, and to other paths with the path.
+type misbehavingBackend struct {
 	mu   sync.Mutex
 	seen map[string]string
 }
 
-func (b *fickle) serve(t *testing.T) string {
+func (b *misbehavingBackend) serve(t *testing.T) string {
 	l := sockettest.Listen(t)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
@@ -195,7 +195,7 @@ func (b *fickle) serve(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-func (b *fickle) answer(c net.Conn) {
+func (b *misbehavingBackend) answer(c net.Conn) {
 	defer c.Close()
 	in := bufio.NewReader(c)
 	for {
@@ -208,7 +208,7 @@ func (b *fickle) answer(c net.Conn) {
 			fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(r.URL.Path), r.URL.Path)
 			continue
 		}
-		o := answerTo(seed)
+		o := oddityFor(seed)
 		body := ""
 		if o.reads {
 			text, _ := io.ReadAll(r.Body)
@@ -233,13 +233,13 @@ func (b *fickle) answer(c net.Conn) {
 	}
 }
 
-func (b *fickle) saw(path string) string {
+func (b *misbehavingBackend) saw(path string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.seen[path]
 }
 
-func (b *fickle) forget() {
+func (b *misbehavingBackend) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	clear(b.seen)

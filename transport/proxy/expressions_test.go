@@ -23,7 +23,7 @@ type sent struct {
 
 func (s *situation) run(t *testing.T) {
 	for _, of := range s.sent {
-		api := put(t, s.rules, func(w http.ResponseWriter, r *http.Request) {
+		api := newSite(t, s.rules, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			fmt.Fprint(w, r.Header.Get("Answer"))
 		})

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// tell responds with the forwarding headers.
-func tell(w http.ResponseWriter, r *http.Request) {
+// echoForwardingHeaders responds with the forwarding headers.
+func echoForwardingHeaders(w http.ResponseWriter, r *http.Request) {
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "Forwarded", "X-Real-Ip", "X-Forwarded-Prefix", "X-Client"} {
 		if v := r.Header.Values(name); len(v) > 0 {
 			fmt.Fprintf(w, "%s: %s\n", name, strings.Join(v, " | "))
@@ -21,12 +21,12 @@ func tell(w http.ResponseWriter, r *http.Request) {
 // A client cannot spoof its address. A trusted proxy can supply it, and this proxy then appends to that list.
 func TestWhereARequestComesFrom(t *testing.T) {
 	claims := []string{"X-Forwarded-For", "203.0.113.9", "X-Forwarded-Host", "shop", "X-Forwarded-Proto", "https", "X-Real-IP", "203.0.113.9", "X-Forwarded-Prefix", "/a", "X-Client", "203.0.113.9"}
-	client := put(t, "client_ip: { trusted_proxies: [192.0.2.1], headers: [X-Client] }\n"+all, tell)
+	client := newSite(t, "client_ip: { trusted_proxies: [192.0.2.1], headers: [X-Client] }\n"+all, echoForwardingHeaders)
 	_, got := client.send(t, "GET /", nil, append(claims, "Forwarded", "for=203.0.113.9")...)
 	if want := "X-Forwarded-For: 127.0.0.1\nX-Forwarded-Host: " + client.addr + "\nX-Forwarded-Proto: http\nForwarded: for=127.0.0.1;proto=http;host=\"" + client.addr + "\"\n"; got != want {
 		t.Errorf("a client:\n%s\nwant:\n%s", got, want)
 	}
-	proxy := put(t, "client_ip: { trusted_proxies: [private] }\n"+all, tell)
+	proxy := newSite(t, "client_ip: { trusted_proxies: [private] }\n"+all, echoForwardingHeaders)
 	_, got = proxy.send(t, "GET /", nil, claims...)
 	if want := "X-Forwarded-For: 203.0.113.9, 127.0.0.1\nX-Forwarded-Host: shop\nX-Forwarded-Proto: https\nX-Real-Ip: 203.0.113.9\nX-Forwarded-Prefix: /a\nX-Client: 203.0.113.9\n"; got != want {
 		t.Errorf("a proxy:\n%s\nwant:\n%s", got, want)
@@ -40,12 +40,12 @@ func TestWhereARequestComesFrom(t *testing.T) {
 // The backend sees path and query as the client has sent them, so what the policy has matched is
 // what the backend serves. Every form of /admin is denied.
 func TestPathsReachTheBackendAsTheyCame(t *testing.T) {
-	s := put(t, "rules: { admin: { match: /admin/, limits: 1/1h } }", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
+	s := newSite(t, "rules: { admin: { match: /admin/, limits: 1/1h } }", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
 	s.send(t, "GET /admin/", nil)
 	ask := func(uri string) (int, string) {
 		t.Helper()
 		_, in := s.raw(t, "GET "+uri+" HTTP/1.1\r\nHost: a\r\n\r\n")
-		a, body := answerOf(t, in, "GET")
+		a, body := readResponse(t, in, "GET")
 		return a.StatusCode, body
 	}
 	for _, uri := range []string{"/a%2Fb", "//a//b", "/a/./b/", "/a;x=1/b", "/a%20b?q=%zz;b=1&c", "/a?", "/%61", "/a+b", "/a?x=/../", "/a/b%2f..%2fc", "/a|b{c}^?d|e", "/\xc3\xa9"} {
@@ -62,22 +62,22 @@ func TestPathsReachTheBackendAsTheyCame(t *testing.T) {
 
 // Requests that are about the proxy itself never reach the backend.
 func TestRequestsThatAreNotForTheAPI(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Host, r.RequestURI) })
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Host, r.RequestURI) })
 	for line, want := range map[string]int{"CONNECT example.com:443": 405, "GET *": 400, "OPTIONS *": 200, "GET a": 400} {
 		_, in := s.raw(t, line+" HTTP/1.1\r\nHost: a\r\n\r\n")
-		if a, body := answerOf(t, in, "GET"); a.StatusCode != want || strings.HasPrefix(body, "a") {
+		if a, body := readResponse(t, in, "GET"); a.StatusCode != want || strings.HasPrefix(body, "a") {
 			t.Errorf("%s: got %v %s, want %d from the proxy", line, a, body, want)
 		}
 	}
 	_, in := s.raw(t, "GET http://shop/items?a=1 HTTP/1.1\r\nHost: a\r\n\r\n")
-	if a, body := answerOf(t, in, "GET"); a.StatusCode != 200 || body != "shop/items?a=1" {
+	if a, body := readResponse(t, in, "GET"); a.StatusCode != 200 || body != "shop/items?a=1" {
 		t.Errorf("absolute URI: got %v %s, want 200 shop/items?a=1", a, body)
 	}
 }
 
 // Hop-by-hop headers are not forwarded.
 func TestHopByHopHeaders(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "X-Hop")
 		w.Header().Set("X-Hop", "1")
 		w.Header().Set("Keep-Alive", "timeout=5")
@@ -96,7 +96,7 @@ func TestHopByHopHeaders(t *testing.T) {
 
 // Ambiguous framing is rejected, which prevents request smuggling.
 func TestSmuggling(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintf(w, "%s %d %s", r.Method, len(body), r.Header["Content-Length"])
 	})
@@ -109,13 +109,13 @@ func TestSmuggling(t *testing.T) {
 		"a length with a sign": "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: +3\r\n\r\nabc",
 	} {
 		_, in := s.raw(t, text)
-		if a, body := answerOf(t, in, "POST"); a.StatusCode != 400 && a.StatusCode != 501 {
+		if a, body := readResponse(t, in, "POST"); a.StatusCode != 400 && a.StatusCode != 501 {
 			t.Errorf("%s: got %v %s, want 400 or 501", name, a, body)
 		}
 	}
 	// Transfer-Encoding overrides Content-Length, which does not reach the backend.
 	_, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nabcd\r\n0\r\n\r\n")
-	if a, body := answerOf(t, in, "POST"); a.StatusCode != 400 && body != "POST 4 []" {
+	if a, body := readResponse(t, in, "POST"); a.StatusCode != 400 && body != "POST 4 []" {
 		t.Errorf("both headers: got %v %s, want 400 or the chunked body", a, body)
 	}
 }

@@ -55,8 +55,8 @@ func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, n
 // discard is for servers whose clients fail on purpose.
 var discard = log.New(io.Discard, "", 0)
 
-// put starts a proxy with a policy in front of backends. A backend is an http.Handler or an address.
-func put(t testing.TB, file string, backends ...any) *site {
+// newSite starts a proxy with a policy in front of backends. A backend is an http.Handler or an address.
+func newSite(t testing.TB, file string, backends ...any) *site {
 	t.Helper()
 	var c Config
 	for _, b := range backends {
@@ -168,8 +168,8 @@ func (s *site) raw(t testing.TB, text string) (sockettest.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// answerOf reads a response from a connection.
-func answerOf(t testing.TB, r *bufio.Reader, method string) (*http.Response, string) {
+// readResponse reads a response from a connection.
+func readResponse(t testing.TB, r *bufio.Reader, method string) (*http.Response, string) {
 	t.Helper()
 	a, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {

@@ -30,7 +30,7 @@ func TestSwitchOverHTTP2(t *testing.T) {
 		w.WriteHeader(http.StatusSwitchingProtocols)
 		fmt.Fprint(w, "ok")
 	})
-	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, all)
+	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: caFileOf(t, backend)}, all)
 	if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "ok" {
 		t.Errorf("got %v %s, want 200 ok", a, body)
 	}
@@ -41,10 +41,10 @@ func TestStatusOutOfRange(t *testing.T) {
 	l := sockettest.Listen(t)
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go answerStatus(c, "1000", nil)
+			go serveStatus(c, "1000", nil)
 		}
 	}()
-	s := put(t, all, "http://"+l.Addr().String())
+	s := newSite(t, all, "http://"+l.Addr().String())
 	r, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+s.addr, nil)
 	r.Header.Set("Content-Type", "application/grpc")
 	a, err := overHTTP2(t).Do(r)
@@ -64,10 +64,10 @@ func TestNoPingsOverGRPC(t *testing.T) {
 		pinged := make(chan struct{})
 		go func() {
 			for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-				go answerStatus(c, "200", pinged)
+				go serveStatus(c, "200", pinged)
 			}
 		}()
-		r, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+put(t, all, "http://"+l.Addr().String()).addr, nil)
+		r, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+newSite(t, all, "http://"+l.Addr().String()).addr, nil)
 		r.Header.Set("Content-Type", "application/grpc")
 		a, err := overHTTP2(t).Do(r)
 		if err != nil {
@@ -82,8 +82,8 @@ func TestNoPingsOverGRPC(t *testing.T) {
 	})
 }
 
-// answerStatus responds to each request on a connection with a status. If pinged is not nil, the responses stay open, and pinged is closed at the first ping.
-func answerStatus(c net.Conn, status string, pinged chan struct{}) {
+// serveStatus responds to each request on a connection with a status. If pinged is not nil, the responses stay open, and pinged is closed at the first ping.
+func serveStatus(c net.Conn, status string, pinged chan struct{}) {
 	defer c.Close()
 	if _, err := io.ReadFull(c, make([]byte, len(http2.ClientPreface))); err != nil {
 		return
@@ -106,8 +106,8 @@ func answerStatus(c net.Conn, status string, pinged chan struct{}) {
 // A 304 may have a Content-Length. net/http's HTTP/2 client would then wait for the body.
 func TestNotModifiedOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		address, _ := talk(t, "HTTP/1.1 304 Not Modified\r\nContent-Length: 1234\r\nEtag: 7\r\n\r\n")
-		a, err := overHTTP2(t).Get("http://" + put(t, all, address).addr)
+		address, _ := scriptedBackend(t, "HTTP/1.1 304 Not Modified\r\nContent-Length: 1234\r\nEtag: 7\r\n\r\n")
+		a, err := overHTTP2(t).Get("http://" + newSite(t, all, address).addr)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // A panic is logged with its stack. http.ErrAbortHandler is not.
-func TestBugsAreLogged(t *testing.T) {
+func TestPanicsAreLogged(t *testing.T) {
 	log := new(lines)
 	s := serveBackend(t, logPanics(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/bug" {

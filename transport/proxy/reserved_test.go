@@ -49,7 +49,7 @@ func must[T any](v T, err error) T {
 func TestStreamsReserveNothing(t *testing.T) {
 	ended := make(chan bool)
 	defer close(ended)
-	s := put(t, "rules: { scanners: { limits: 3/1h, outcomes: 404 } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { scanners: { limits: 3/1h, outcomes: 404 } }", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/events":
 			w.Header().Set("Content-Type", "text/event-stream")
@@ -96,7 +96,7 @@ func TestWaitForRunningRequests(t *testing.T) {
 		{"{ limits: 30000/1h, cost: { json: max_tokens, default: 1000, max: 8000, answer: { json: usage.total_tokens } } }", "POST /chat", `{"max_tokens":6000}`, `{"usage":{"total_tokens":300}}`},
 	} {
 		arrived, wrong := make(chan chan bool), false
-		s := put(t, "rules: { one: "+x.rule+" }", func(w http.ResponseWriter, r *http.Request) {
+		s := newSite(t, "rules: { one: "+x.rule+" }", func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			wait := make(chan bool)
 			arrived <- wait

@@ -15,9 +15,9 @@ import (
 const all = "rules: { all: { limits: 3/1m } }"
 
 // Every response has the policy's headers exactly once and in the policy's spelling, even if the backend sets its own. A denied request never reaches the backend.
-func TestHeadersOnEveryAnswer(t *testing.T) {
+func TestHeadersOnEveryResponse(t *testing.T) {
 	calls := 0
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		calls++
 		w.Header().Set("X-RateLimit-Limit", "of the backend")
 		w.Header().Set("X-Own", "kept")
@@ -47,7 +47,7 @@ func TestHeadersOnEveryAnswer(t *testing.T) {
 
 // 103 Early Hints are forwarded, and the final response still has the policy's headers.
 func TestEarlyHints(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Link", "</a.css>; rel=preload")
 		w.WriteHeader(http.StatusEarlyHints)
 		fmt.Fprint(w, "page")
@@ -64,7 +64,7 @@ func TestEarlyHints(t *testing.T) {
 	}
 	defer a.Body.Close()
 	_, in := s.raw(t, "GET / HTTP/1.0\r\n\r\n")
-	if old, _ := answerOf(t, in, "GET"); old.StatusCode != 200 {
+	if old, _ := readResponse(t, in, "GET"); old.StatusCode != 200 {
 		t.Errorf("an HTTP/1.0 client got %v, want 200 without hints", old)
 	}
 	if hints != "103 map[Link:[</a.css>; rel=preload]]" || a.StatusCode != 200 || a.Header.Get("X-RateLimit-Remaining") != "2" || len(a.Header.Values("Link")) != 1 {
@@ -74,26 +74,26 @@ func TestEarlyHints(t *testing.T) {
 
 // Only one goroutine may write to a client, and the server's writes the 100 Continue.
 func TestNoHintsForAnUploadThatWaits(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusEarlyHints)
 		text, _ := io.ReadAll(r.Body)
 		fmt.Fprint(w, len(text))
 	})
 	c, in := s.raw(t, "POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9000\r\n\r\n")
-	if a, _ := answerOf(t, in, "POST"); a.StatusCode != http.StatusContinue {
+	if a, _ := readResponse(t, in, "POST"); a.StatusCode != http.StatusContinue {
 		t.Errorf("got %v, want 100", a)
 	}
 	if _, err := io.WriteString(c, strings.Repeat("x", 9000)); err != nil {
 		t.Fatal(err)
 	}
-	if a, text := answerOf(t, in, "POST"); a.StatusCode != http.StatusOK || text != "9000" {
+	if a, text := readResponse(t, in, "POST"); a.StatusCode != http.StatusOK || text != "9000" {
 		t.Errorf("got %v %q, want 200 9000", a, text)
 	}
 }
 
 // 304 and HEAD have no body, but all headers.
-func TestAnswersWithoutBody(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+func TestResponsesWithoutBody(t *testing.T) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Etag", `"7"`)
 		if r.Header.Get("If-None-Match") != "" {
 			w.WriteHeader(http.StatusNotModified)
@@ -114,7 +114,7 @@ func TestAnswersWithoutBody(t *testing.T) {
 // come through in both directions.
 func TestStreamsAndTrailers(t *testing.T) {
 	next := make(chan bool)
-	s := put(t, "rules: { tokens: { limits: 1000/1m, cost: { default: 100, answer: { json: usage.total_tokens } } } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { tokens: { limits: 1000/1m, cost: { default: 100, answer: { json: usage.total_tokens } } } }", func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == "POST" {
 			body, _ := io.ReadAll(r.Body)
 			w.Header().Set("Trailer", "X-Sum")
@@ -159,7 +159,7 @@ func TestStreamsAndTrailers(t *testing.T) {
 
 // A WebSocket passes bytes in both directions. Other upgrades are ignored, because they could tunnel unlimited requests.
 func TestUpgrades(t *testing.T) {
-	s := put(t, "rules: { sockets: { limits: 1 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { sockets: { limits: 1 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {
 		to := r.Header.Get("Upgrade")
 		if to == "" {
 			fmt.Fprint(w, "plain", r.Header["Http2-Settings"], r.Header["Connection"])
@@ -177,7 +177,7 @@ func TestUpgrades(t *testing.T) {
 	})
 	const handshake = "GET /chat HTTP/1.1\r\nHost: a\r\nConnection: keep-alive, Upgrade\r\nUpgrade: %s\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n"
 	c, in := s.raw(t, fmt.Sprintf(handshake, "WebSocket"))
-	a, _ := answerOf(t, in, "GET")
+	a, _ := readResponse(t, in, "GET")
 	if a.StatusCode != 101 || a.Header.Get("Upgrade") != "WebSocket" || strings.Join(a.Header.Values("X-RateLimit-Limit"), " ") != "1" ||
 		a.Header.Get("Connection") != "Upgrade" || a.Header.Get("Keep-Alive") != "" || a.Header.Get("X-Hop") != "" {
 		t.Fatalf("got %v, want 101 with the policy's headers and no other hop-by-hop headers", a)
@@ -195,7 +195,7 @@ func TestUpgrades(t *testing.T) {
 	_ = c.Close()
 	for { // until its permit is released
 		_, in = s.raw(t, fmt.Sprintf(handshake, "h2c"))
-		if a, body := answerOf(t, in, "GET"); a.StatusCode == 200 {
+		if a, body := readResponse(t, in, "GET"); a.StatusCode == 200 {
 			if body != "plain[] []" {
 				t.Errorf("got %v %s, want a plain request without upgrade headers", a, body)
 			}
@@ -206,7 +206,7 @@ func TestUpgrades(t *testing.T) {
 
 // A request with a body is not upgraded. A backend may accept before it has read the body, and two goroutines would then read from the client.
 func TestNoUpgradeWithABody(t *testing.T) {
-	s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Header["Upgrade"], r.Header["Connection"])
 	})
 	for _, body := range []io.Reader{strings.NewReader("short"), io.MultiReader(strings.NewReader("of unknown length"))} {
@@ -217,10 +217,10 @@ func TestNoUpgradeWithABody(t *testing.T) {
 }
 
 // An unrequested upgrade is a backend failure, and its connection is closed.
-func TestSwitchThatNobodyAskedFor(t *testing.T) {
+func TestUnrequestedUpgrade(t *testing.T) {
 	for _, headers := range []string{"", "Connection: Upgrade\r\nUpgrade: websocket\r\n", "Connection: Upgrade\r\nUpgrade: h2c\r\n"} {
-		address, _ := talk(t, "HTTP/1.1 101 Switching Protocols\r\n"+headers+"\r\n")
-		s := put(t, plenty, address)
+		address, _ := scriptedBackend(t, "HTTP/1.1 101 Switching Protocols\r\n"+headers+"\r\n")
+		s := newSite(t, plenty, address)
 		a, text := s.send(t, "POST /", io.MultiReader(strings.NewReader("of unknown length")))
 		if running := s.Stats().Backends[0].Running; a.StatusCode != http.StatusBadGateway || running != 0 {
 			t.Errorf("%q: got %v %s with %d in flight, want 502 with 0", headers, a, text, running)
@@ -236,7 +236,7 @@ func TestSwitchThatNobodyAskedFor(t *testing.T) {
 }
 
 // Either side of an upgraded connection may half-close it, and still receives what the other sends.
-func TestHalvesOfAnUpgrade(t *testing.T) {
+func TestHalfCloseAfterUpgrade(t *testing.T) {
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
 	got := make(chan string, 1)
 	h := func(w http.ResponseWriter, r *http.Request) {
@@ -255,10 +255,10 @@ func TestHalvesOfAnUpgrade(t *testing.T) {
 		fmt.Fprint(c, "you said ", string(text))
 	}
 	secure := newTLSBackend(t, h)
-	for _, s := range []*site{put(t, plenty, h), start(t, Config{Backends: []string{secure.URL}, BackendCA: authorityOf(t, secure)}, plenty)} {
+	for _, s := range []*site{newSite(t, plenty, h), start(t, Config{Backends: []string{secure.URL}, BackendCA: caFileOf(t, secure)}, plenty)} {
 		for path, want := range map[string]string{"/client-first": "you said hello", "/api-first": ""} {
 			c, in := s.raw(t, "GET "+path+" HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-			answerOf(t, in, "GET")
+			readResponse(t, in, "GET")
 			if path == "/api-first" {
 				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
 					t.Errorf("read %q, %v; want EOF", rest, err)
@@ -291,12 +291,12 @@ func TestWebsocketOverTLS(t *testing.T) {
 		defer c.Close()
 		fmt.Fprint(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nhello")
 	})
-	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, plenty)
+	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: caFileOf(t, backend)}, plenty)
 	if a, body := s.send(t, "GET /", nil); body != "HTTP/2.0" {
 		t.Errorf("got %v %s, want HTTP/2.0", a, body)
 	}
 	_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-	if a, _ := answerOf(t, in, "GET"); a.StatusCode != http.StatusSwitchingProtocols {
+	if a, _ := readResponse(t, in, "GET"); a.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("got %v, want 101", a)
 	}
 	if text, err := io.ReadAll(in); string(text) != "hello" || err != nil {
@@ -307,7 +307,7 @@ func TestWebsocketOverTLS(t *testing.T) {
 // A client disconnect cancels the backend request, which still counts.
 func TestClientGone(t *testing.T) {
 	begun, ended := make(chan bool), make(chan bool)
-	s := put(t, "rules: { all: { limits: 5/1m, outcomes: { not: 5xx } } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { all: { limits: 5/1m, outcomes: { not: 5xx } } }", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slow" {
 			begun <- true
 			<-r.Context().Done()
@@ -329,7 +329,7 @@ func TestClientGone(t *testing.T) {
 // Each part of a response is flushed as it arrives, even if the length is known.
 func TestPartsAreNotHeldBack(t *testing.T) {
 	next := make(chan bool)
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", "4")
 		fmt.Fprint(w, "ab")
 		w.(http.Flusher).Flush()
@@ -364,7 +364,7 @@ func TestUnplanned(t *testing.T) {
 		fmt.Fprintf(&file, "  r%d: { match: /x, key: [a%d], limits: 9/1m }\n", i, i)
 		headers = append(headers, fmt.Sprintf("X-A%d", i), "1")
 	}
-	s := put(t, file.String(), func(http.ResponseWriter, *http.Request) {})
+	s := newSite(t, file.String(), func(http.ResponseWriter, *http.Request) {})
 	s.send(t, "GET /x", nil, headers[2:]...)
 	s.send(t, "GET /x", nil, headers...)
 	if n := s.Stats(); n.Unplanned != 1 || n.Passed != 2 {
@@ -373,8 +373,8 @@ func TestUnplanned(t *testing.T) {
 }
 
 // A backend's trailer does not contradict the policy's headers, whether it is announced or not.
-func TestTrailersOfTheAnswer(t *testing.T) {
-	s := put(t, "rules: { all: { limits: 9/1h } }", func(w http.ResponseWriter, _ *http.Request) {
+func TestResponseTrailers(t *testing.T) {
+	s := newSite(t, "rules: { all: { limits: 9/1h } }", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Trailer", "X-Sum, X-Ratelimit-Limit")
 		io.WriteString(w, "body")
 		w.Header().Set("X-Sum", "1")

@@ -33,8 +33,8 @@ func newTLSBackend(t *testing.T, h http.HandlerFunc) *httptest.Server {
 	return s
 }
 
-// authorityOf returns a file with a backend's self-signed certificate.
-func authorityOf(t *testing.T, s *httptest.Server) string {
+// caFileOf returns a file with a backend's self-signed certificate.
+func caFileOf(t *testing.T, s *httptest.Server) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	writeFile(t, file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
@@ -50,7 +50,7 @@ func writeFile(t *testing.T, file string, text []byte) {
 
 // Clients may speak HTTP/2 over TLS.
 func TestClientsWithTLS(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("X-Forwarded-Proto")) })
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("X-Forwarded-Proto")) })
 	certificate := newTLSBackend(t, nil)
 	l := sockettest.Listen(t)
 	go s.Serve(l, certificate.TLS)
@@ -69,7 +69,7 @@ func TestClientsWithTLS(t *testing.T) {
 func TestStopping(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun, finish := make(chan bool), make(chan bool)
-		s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) {
+		s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 			switch r.URL.Path {
 			case "/stream":
 				fmt.Fprint(w, "a")
@@ -85,11 +85,11 @@ func TestStopping(t *testing.T) {
 			}
 		})
 		kept, keptIn := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-		if a, _ := answerOf(t, keptIn, "GET"); a.Close {
+		if a, _ := readResponse(t, keptIn, "GET"); a.Close {
 			t.Error("a response closed its connection before draining")
 		}
 		_, socketIn := s.raw(t, "GET /socket HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-		if a, _ := answerOf(t, socketIn, "GET"); a.StatusCode != 101 {
+		if a, _ := readResponse(t, socketIn, "GET"); a.StatusCode != 101 {
 			t.Fatalf("got %v, want 101", a)
 		}
 		stream := make(chan string)
@@ -100,7 +100,7 @@ func TestStopping(t *testing.T) {
 		go s.Drain(drained)
 		sockettest.Until(t, func() bool { return s.draining.Load() })
 		fmt.Fprint(kept, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-		if a, _ := answerOf(t, keptIn, "GET"); !a.Close {
+		if a, _ := readResponse(t, keptIn, "GET"); !a.Close {
 			t.Error("a response kept its connection open while draining")
 		}
 		if a, _ := s.send(t, "GET /", nil); a.StatusCode != 200 || !a.Close {
@@ -131,7 +131,7 @@ func TestStopping(t *testing.T) {
 func TestStoppingInTime(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun := make(chan bool)
-		s := put(t, plenty, func(w http.ResponseWriter, r *http.Request) { begun <- true; <-r.Context().Done() })
+		s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) { begun <- true; <-r.Context().Done() })
 		answer := make(chan int)
 		go func() { a, _ := s.send(t, "GET /", nil); answer <- a.StatusCode }()
 		<-begun
@@ -147,13 +147,13 @@ func TestStoppingInTime(t *testing.T) {
 }
 
 // At the connection limit, a new connection evicts the one that has been idle longest.
-func TestRoomForConnections(t *testing.T) {
+func TestIdleConnectionIsEvicted(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := start(t, Config{Backends: []string{serveBackend(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).URL}, MaxConnections: 2}, plenty)
 		var first io.Reader
 		for i := range 4 {
 			_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			if a, _ := answerOf(t, in, "GET"); a.StatusCode != 200 {
+			if a, _ := readResponse(t, in, "GET"); a.StatusCode != 200 {
 				t.Fatalf("got %v, want 200", a)
 			}
 			if i == 0 {

@@ -31,18 +31,18 @@ func (s *site) statuses(t *testing.T, n int, line string, of func(i int) []strin
 func from(i int) []string { return []string{"X-Forwarded-For", fmt.Sprint("203.0.113.", i+1)} }
 
 func TestOneCountForAllCallers(t *testing.T) {
-	s := put(t, behind+"rules: { total: { key: everyone, limits: 5/1m } }", nothing)
+	s := newSite(t, behind+"rules: { total: { key: everyone, limits: 5/1m } }", nothing)
 	if got := s.statuses(t, 7, "GET /", from); got != "200 200 200 200 200 429 429" {
 		t.Errorf("statuses = %s, want five 200s and two 429s", got)
 	}
-	s = put(t, behind+"attributes: { everyone: { header: X-Everyone } }\nrules: { own: { key: everyone, limits: 1/1m } }", nothing)
+	s = newSite(t, behind+"attributes: { everyone: { header: X-Everyone } }\nrules: { own: { key: everyone, limits: 1/1m } }", nothing)
 	if got := s.statuses(t, 3, "GET /", func(i int) []string { return []string{"X-Everyone", fmt.Sprint(i % 2)} }); got != "200 200 429" {
 		t.Errorf("with an attribute named everyone: statuses = %s, want 200 200 429", got)
 	}
 }
 
 func TestWildcardWithinASegment(t *testing.T) {
-	s := put(t, "attributes: { model: { path: model } }\nrules: { generate: { match: \"POST /v1beta/models/{model}:generateContent\", key: [model], limits: 2/1m }, scripts: { match: \"/{name}.php\", limits: 1/1m } }", nothing)
+	s := newSite(t, "attributes: { model: { path: model } }\nrules: { generate: { match: \"POST /v1beta/models/{model}:generateContent\", key: [model], limits: 2/1m }, scripts: { match: \"/{name}.php\", limits: 1/1m } }", nothing)
 	for line, want := range map[string]string{
 		"POST /v1beta/models/gemini-pro:generateContent": "200 200 429", "POST /v1beta/models/gemini-lite%3AgenerateContent": "200 200 429",
 		"POST /v1beta/models/gemini-pro:countTokens": "200 200 200", "GET /login.php": "200 429 429", "GET /login.html": "200 200 200",
@@ -55,7 +55,7 @@ func TestWildcardWithinASegment(t *testing.T) {
 
 // Retry-After cannot express less than a second.
 func TestMillisecondsToWait(t *testing.T) {
-	s := put(t, "rules: { all: { limits: 1/900ms } }\ndenied: { headers: { retry-after-ms: \"${retry_after_ms}\" } }", nothing)
+	s := newSite(t, "rules: { all: { limits: 1/900ms } }\ndenied: { headers: { retry-after-ms: \"${retry_after_ms}\" } }", nothing)
 	for {
 		a, _ := s.send(t, "GET /", nil)
 		if a.StatusCode == http.StatusOK {
@@ -81,7 +81,7 @@ rules:
 `
 	caller := []string{"X-Api-Key", "abc", "X-User", "7", "X-Team", "blue", "X-Org", "acme"}
 	for limit := 1000; limit < 1005; limit++ {
-		s := put(t, behind+strings.Replace(file, fmt.Sprint(limit), "2", 1), nothing)
+		s := newSite(t, behind+strings.Replace(file, fmt.Sprint(limit), "2", 1), nothing)
 		if got := s.statuses(t, 3, "POST /v1/chat", func(int) []string { return caller }); got != "200 200 429" || s.Stats().Unplanned != 0 {
 			t.Errorf("limit %d: statuses = %s, want 200 200 429 and no unplanned request", limit, got)
 		}
@@ -90,7 +90,7 @@ rules:
 
 // Each prefix length has its own counter. Every request comes from a different address.
 func TestNetworksOfSeveralSizes(t *testing.T) {
-	s := put(t, behind+`attributes: { net: { ip: 24/48 }, site: { ip: 16/32 } }
+	s := newSite(t, behind+`attributes: { net: { ip: 24/48 }, site: { ip: 16/32 } }
 rules:
   net: { key: [net], limits: 2/1m, overrides: [{ key: { net: 203.0.114.0/24 }, limits: 3/1m }] }
   site: { key: [site], limits: 6/1m, when: { net: { not: 2001:db8:9::/48 } } }`, nothing)
@@ -118,7 +118,7 @@ rules:
 		{"client_ip: { trusted_proxies: [] }\n", "4 4 4 1", "200 200 429 429"}, // anybody may have sent it
 		{"client_ip: { trusted_proxies: [] }\n", "1 1 - -", "200 429 200 429"},
 	} {
-		s, quotas := put(t, c.client+rules, nothing), strings.Fields(c.quotas)
+		s, quotas := newSite(t, c.client+rules, nothing), strings.Fields(c.quotas)
 		if got := s.statuses(t, len(quotas), "GET /", func(i int) []string { return []string{"X-Customer", "7", "X-Quota", quotas[i]} }); got != c.want {
 			t.Errorf("%s: %s, not %s", c.quotas, got, c.want)
 		}
@@ -128,7 +128,7 @@ rules:
 // The API is told which shadow rules would have denied a request, and a client cannot spoof that header.
 func TestAPIHearsOfShadowRules(t *testing.T) {
 	heard := make(chan string, 1)
-	s := put(t, "rules: { new: { limits: 1/1m, shadow: true }, newer: { match: /a, limits: 2/1m, shadow: true } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { new: { limits: 1/1m, shadow: true }, newer: { match: /a, limits: 2/1m, shadow: true } }", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		heard <- fmt.Sprint(r.Header["Stint-Would-Deny"], r.Trailer["Stint-Would-Deny"])
 	})
@@ -147,7 +147,7 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 // Only delivered bytes count: those of a stream, but none for HEAD, and none after a client disconnects.
 func TestBytesThatWereSent(t *testing.T) {
 	const most = 64_000 // KB that the kernel may buffer for a client
-	s := put(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/file":
 			w.Header().Set("Content-Length", "300000")

@@ -21,7 +21,7 @@ func (z *zeros) Read(b []byte) (int, error) { z.n += len(b); clear(b); return le
 // An upload flows to the backend while the client still sends it, also if a rule reads its beginning.
 func TestUploadsAreNotHeldBack(t *testing.T) {
 	got := make(chan string)
-	s := put(t, "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 3/1m } }", func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, "attributes: { email: { json: email } }\nrules: { all: { key: [email], limits: 3/1m } }", func(w http.ResponseWriter, r *http.Request) {
 		first := make([]byte, 13)
 		io.ReadFull(r.Body, first)
 		got <- string(first)
@@ -55,16 +55,16 @@ func TestUploadsAreNotHeldBack(t *testing.T) {
 }
 
 // An upload that the backend or the policy rejects gets its response immediately. A client that sends everything before it reads gets the response too.
-func TestEarlyAnswers(t *testing.T) {
+func TestEarlyResponses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+		s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
 		})
 		const size = 8 << 20
 		for i, status := range []int{413, 413, 413, 429} {
 			c, in := s.raw(t, fmt.Sprintf("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", size))
 			if i%2 == 0 { // reads first
-				if a, _ := answerOf(t, in, "PUT"); a.StatusCode != status {
+				if a, _ := readResponse(t, in, "PUT"); a.StatusCode != status {
 					t.Errorf("got %v, want %d", a, status)
 				}
 				continue
@@ -72,7 +72,7 @@ func TestEarlyAnswers(t *testing.T) {
 			if _, err := io.CopyN(c, new(zeros), size); err != nil {
 				t.Errorf("upload %d: %v", i, err)
 			}
-			if a, _ := answerOf(t, in, "PUT"); a.StatusCode != status {
+			if a, _ := readResponse(t, in, "PUT"); a.StatusCode != status {
 				t.Errorf("got %v, want %d", a, status)
 			}
 		}
@@ -89,7 +89,7 @@ func TestUploadThatABackendDoesNotRead(t *testing.T) {
 		})
 		plain, secure := serveBackend(t, h), newTLSBackend(t, h)
 		t.Cleanup(func() { close(stays) })
-		for _, c := range []Config{{Backends: []string{plain.URL}}, {Backends: []string{secure.URL}, BackendCA: authorityOf(t, secure)}} {
+		for _, c := range []Config{{Backends: []string{plain.URL}}, {Backends: []string{secure.URL}, BackendCA: caFileOf(t, secure)}} {
 			c.AnswerTimeout = patience
 			s := start(t, c, plenty)
 			if a, body := s.send(t, "PUT /", new(zeros)); a.StatusCode != http.StatusGatewayTimeout || !strings.Contains(body, "did not respond in time") {
@@ -121,7 +121,7 @@ func TestUploadThatABackendReadsSlowly(t *testing.T) {
 
 // A client gets 100 Continue only if the backend wants the body.
 func TestExpectContinue(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/no" {
 			w.WriteHeader(417)
 			return
@@ -130,7 +130,7 @@ func TestExpectContinue(t *testing.T) {
 	})
 	const head = " HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"
 	_, in := s.raw(t, "POST /no"+head)
-	if a, _ := answerOf(t, in, "POST"); a.StatusCode != 417 {
+	if a, _ := readResponse(t, in, "POST"); a.StatusCode != 417 {
 		t.Errorf("got %v, want 417", a)
 	}
 	c, in := s.raw(t, "POST /yes"+head)
@@ -139,14 +139,14 @@ func TestExpectContinue(t *testing.T) {
 	}
 	in.ReadString('\n')
 	fmt.Fprint(c, "hi")
-	if a, body := answerOf(t, in, "POST"); a.StatusCode != 200 || body != "hi" {
+	if a, body := readResponse(t, in, "POST"); a.StatusCode != 200 || body != "hi" {
 		t.Errorf("got %v %s, want 200 hi", a, body)
 	}
 }
 
 // Full duplex works over HTTP/1.1 and HTTP/2.
 func TestBothDirectionsAtOnce(t *testing.T) {
-	s := put(t, all, func(w http.ResponseWriter, r *http.Request) {
+	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
 		http.NewResponseController(w).EnableFullDuplex()
 		lines := bufio.NewScanner(r.Body)
 		w.WriteHeader(200)
@@ -192,7 +192,7 @@ func TestGRPC(t *testing.T) {
 	})}
 	backend.Protocols.SetUnencryptedHTTP2(true)
 	address := serveOn(t, backend)
-	s := put(t, all, "http://"+address)
+	s := newSite(t, all, "http://"+address)
 	tr := &http.Transport{DialContext: sockettest.Dialer(t), Protocols: new(http.Protocols)}
 	defer tr.CloseIdleConnections()
 	tr.Protocols.SetUnencryptedHTTP2(true)
@@ -213,7 +213,7 @@ func TestGRPC(t *testing.T) {
 // A TLS backend is reached over HTTP/2 if it supports that.
 func TestBackendWithTLS(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, " ", r.Host) })
-	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: authorityOf(t, backend)}, all)
+	s := start(t, Config{Backends: []string{backend.URL}, BackendCA: caFileOf(t, backend)}, all)
 	if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0 "+s.addr {
 		t.Errorf("got %v %s, want 200 over HTTP/2 with the client's Host", a, body)
 	}

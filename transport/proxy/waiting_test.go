@@ -18,7 +18,7 @@ func TestWaitingClientLeaves(t *testing.T) {
 		t.Run("body="+body, func(t *testing.T) {
 			sockettest.Simulate(t, func(t *testing.T) {
 				var got atomic.Int32
-				s := put(t, "rules: { all: { limits: 1/20s token_bucket, delay: 30s } }", func(http.ResponseWriter, *http.Request) { got.Add(1) })
+				s := newSite(t, "rules: { all: { limits: 1/20s token_bucket, delay: 30s } }", func(http.ResponseWriter, *http.Request) { got.Add(1) })
 				s.send(t, "GET /", nil)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()

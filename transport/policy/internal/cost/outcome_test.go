@@ -17,7 +17,7 @@ func readField(path, answer string) string {
 	return strconv.Itoa(int(hits))
 }
 
-func TestCostsInAnswers(t *testing.T) {
+func TestCostsInResponses(t *testing.T) {
 	const path = "usage.total_tokens"
 	for answer, want := range map[string]string{
 		`{"usage":{"total_tokens":812}}`:                                                                                        "812",
@@ -43,7 +43,7 @@ func TestCostsInAnswers(t *testing.T) {
 }
 
 // Random JSON is read as encoding/json reads it.
-func TestCostsInRandomAnswers(t *testing.T) {
+func TestCostsInRandomResponses(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := []string{"a", "b", "a.b", `q"`, "ä"}
 	var value func(depth int) any

@@ -19,7 +19,7 @@ func mustPattern(t testing.TB, text string) Pattern {
 	return p
 }
 
-func asks(method string, t *Target) *Target {
+func withMethod(method string, t *Target) *Target {
 	t.Method = method
 	return t
 }
@@ -35,7 +35,7 @@ func matches(t testing.TB, text, request string, ignoreCase bool) bool {
 	}
 	var tgt Target
 	tgt.Parse(uri, host, Standard)
-	return p.Match(asks(method, &tgt), ignoreCase)
+	return p.Match(withMethod(method, &tgt), ignoreCase)
 }
 
 // wantMatches checks which requests a pattern matches. yes and no are lists separated by |.
@@ -172,7 +172,7 @@ func TestPatternWildcards(t *testing.T) {
 	if _, ok := p.AppendWildcard(nil, "rest", &tgt); ok {
 		t.Error("AppendWildcard() succeeded for a truncated path, want no value")
 	}
-	if !p.Match(asks("GET", &tgt), false) {
+	if !p.Match(withMethod("GET", &tgt), false) {
 		t.Error("a deep path does not match {rest...}")
 	}
 }
@@ -222,7 +222,7 @@ func TestPatternAgainstServeMux(t *testing.T) {
 
 		var tgt Target
 		tgt.Parse(path, host, Standard)
-		if got := p.Match(asks(method, &tgt), false); got != served {
+		if got := p.Match(withMethod(method, &tgt), false); got != served {
 			t.Fatalf("%q on %s %s%s: %v, ServeMux %v", text, method, host, path, got, served)
 		}
 		if served {
@@ -263,9 +263,9 @@ func TestPatternCovers(t *testing.T) {
 		p, q := pick(), pick()
 		var tgt Target
 		tgt.Parse(randomPath(r, []string{"a", "b"}), "", Standard)
-		if p.Covers(&q) && q.Match(asks("GET", &tgt), false) {
+		if p.Covers(&q) && q.Match(withMethod("GET", &tgt), false) {
 			yes++
-			if !p.Match(asks("GET", &tgt), false) {
+			if !p.Match(withMethod("GET", &tgt), false) {
 				t.Fatalf("%s covers %s, but not on %q", p.Text, q.Text, tgt.segs)
 			}
 		}
@@ -281,7 +281,7 @@ func TestMatchAllocatesNothing(t *testing.T) {
 	tgt.Parse("/a/../items/7/x?q=1", "h", Standard)
 	if n := testing.AllocsPerRun(100, func() {
 		tgt.Parse("/a/../items/7/x?q=1", "h", Standard)
-		if !p.Match(asks("GET", &tgt), false) {
+		if !p.Match(withMethod("GET", &tgt), false) {
 			t.Fatal("Match() = false, want true")
 		}
 	}); n > 0 {
@@ -305,7 +305,7 @@ func FuzzPattern(f *testing.F) {
 		if len(faults) > 0 {
 			return
 		}
-		if p.Match(asks("GET", &tgt), false) && !p.Match(&tgt, true) {
+		if p.Match(withMethod("GET", &tgt), false) && !p.Match(&tgt, true) {
 			t.Fatalf("%q matches %q, but not with ignore_case", text, uri)
 		}
 		if !p.Covers(&p) {

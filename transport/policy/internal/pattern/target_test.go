@@ -44,7 +44,7 @@ func TestTarget(t *testing.T) {
 }
 
 // A URI is scanned in linear time. If each escape caused a rescan, the longest URI would take hours.
-func TestSecondReadingOfALongURI(t *testing.T) {
+func TestIsAmbiguousOnALongURI(t *testing.T) {
 	long := "/" + strings.Repeat("%41", 1<<18)
 	for end, want := range map[string]bool{"": false, "%2F": true, "%5c": true, "%?%2F": false, `%\`: true, "%": false} {
 		if IsAmbiguous(long+end) != want {

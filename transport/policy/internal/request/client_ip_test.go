@@ -36,15 +36,15 @@ func TestClientIP(t *testing.T) {
 		{"a bad port", "10.0.0.1", "X-Forwarded-For: 198.51.100.1:http", "10.0.0.1"},
 		{"leading zeros", "10.0.0.1", "X-Forwarded-For: 198.51.100.001", "10.0.0.1"},
 	} {
-		r := asked(t, "from "+x.peer)
+		r := requestWith(t, "from "+x.peer)
 		if x.headers != "" {
-			r = asked(t, append(strings.Split(x.headers, "|"), "from "+x.peer)...)
+			r = requestWith(t, append(strings.Split(x.headers, "|"), "from "+x.peer)...)
 		}
 		if got := c.Address(r).String(); got != x.want {
 			t.Errorf("%s: %s, want %s", x.name, got, x.want)
 		}
 	}
-	if c.Address(&Request{Header: asked(t, "X-Forwarded-For: 198.51.100.1").Header}).IsValid() {
+	if c.Address(&Request{Header: requestWith(t, "X-Forwarded-For: 198.51.100.1").Header}).IsValid() {
 		t.Error("Address() trusted a header without a peer, want an invalid address")
 	}
 }
@@ -85,8 +85,8 @@ func TestClientOfALog(t *testing.T) {
 		if got := c.Address(r).String(); got != want {
 			t.Errorf("with %d hops the client is %s, want %s", hops, got, want)
 		}
-		asked := &Request{Peer: netip.MustParseAddr("10.0.0.2"), Header: func(string) []string { return append(lines, r.Peer.String()) }}
-		if got := c.Address(asked).String(); got != want {
+		requestWith := &Request{Peer: netip.MustParseAddr("10.0.0.2"), Header: func(string) []string { return append(lines, r.Peer.String()) }}
+		if got := c.Address(requestWith).String(); got != want {
 			t.Errorf("with %d hops the door finds %s, want %s", hops, got, want)
 		}
 	}
@@ -123,8 +123,8 @@ func FuzzClientIP(f *testing.F) {
 	})
 }
 
-// asked returns a request with headers, such as `X-Real-Ip: 192.0.2.7`. `from ADDRESS` is the peer.
-func asked(t testing.TB, headers ...string) *Request {
+// requestWith returns a request with headers, such as `X-Real-Ip: 192.0.2.7`. `from ADDRESS` is the peer.
+func requestWith(t testing.TB, headers ...string) *Request {
 	t.Helper()
 	h := http.Header{}
 	r := &Request{Header: h.Values, Peer: netip.MustParseAddr("192.0.2.1")}

@@ -35,7 +35,7 @@ func TestForwarded(t *testing.T) {
 			}
 			headers = append(headers, h)
 		}
-		if got := c.Address(asked(t, headers...)).String(); got != x.want {
+		if got := c.Address(requestWith(t, headers...)).String(); got != x.want {
 			t.Errorf("%s: %s is %s, want %s", x.name, x.headers, got, x.want)
 		}
 	}
@@ -49,7 +49,7 @@ func FuzzForwarded(f *testing.F) {
 	c := ClientIP{Trusted: PrivateRanges, Headers: []string{"Forwarded"}}
 	f.Fuzz(func(t *testing.T, sent string) {
 		for _, own := range []string{"for=203.0.113.1", `for="203.0.113.1:80";host="a\",b"`} {
-			if got := c.Address(asked(t, "from 10.0.0.1", "Forwarded: "+sent+", "+own)).String(); got != "203.0.113.1" {
+			if got := c.Address(requestWith(t, "from 10.0.0.1", "Forwarded: "+sent+", "+own)).String(); got != "203.0.113.1" {
 				t.Fatalf("%q, %s: Address() = %s, want 203.0.113.1", sent, own, got)
 			}
 		}

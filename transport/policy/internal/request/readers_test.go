@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// read1 reads a body in pieces of n bytes, and returns what it has for each path.
-func read1(text []byte, n int, paths ...string) (b *body, values []string) {
+// readInChunks reads a body in pieces of n bytes, and returns what it has for each path.
+func readInChunks(text []byte, n int, paths ...string) (b *body, values []string) {
 	b = &body{fields: make([]fieldValue, len(paths))}
 	for _, path := range paths {
 		b.json.Fields = append(b.json.Fields, WantedField{Path: path})
@@ -42,11 +42,11 @@ func FuzzJSONField(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		paths := []string{"email", "user.email"}
-		whole, values := read1(text, len(text)+1, paths...)
+		whole, values := readInChunks(text, len(text)+1, paths...)
 		if whole.json.isComplete() != json.Valid(text) {
 			t.Fatalf("%q: isComplete() = %v, want %v", text, !json.Valid(text), json.Valid(text))
 		}
-		if _, again := read1(text, 1, paths...); again[0] != values[0] || again[1] != values[1] {
+		if _, again := readInChunks(text, 1, paths...); again[0] != values[0] || again[1] != values[1] {
 			t.Fatalf("%q: %q, and byte by byte %q", text, values, again)
 		}
 		var m map[string]any

@@ -67,7 +67,7 @@ func TestTemplateFaults(t *testing.T) {
 	}
 }
 
-func TestTemplateInPlace(t *testing.T) {
+func TestTemplateWithPlaceholders(t *testing.T) {
 	tpl := testTemplate(t, `{"a":${limit},"b":"$${x}","t":"${reset_time}","f":${ratelimit}`)
 	if got, want := tpl.withPlaceholders(), `{"a":11111111,"b":"$${x}","t":"xxxxxxxxxxxxx","f":""""""""""""`; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
