@@ -61,9 +61,12 @@ const (
 	closingDivisor = 16
 	// scanInterval is the minimum time between scans if the last one found few idle connections.
 	scanInterval = 100 * time.Millisecond
-	// minIdleTime is how long a connection must be idle before it can be evicted, because its request may be in transit. A connection flood therefore cannot evict a client that has just connected.
+	// minIdleTime is how long a connection must be idle before it can be evicted, because its
+	// request may be in transit. A connection flood therefore cannot evict a client that has just
+	// connected.
 	minIdleTime = 250 * time.Millisecond
-	// unreadGrace replaces minIdleTime for a connection whose request has arrived but has not been read yet.
+	// unreadGrace replaces minIdleTime for a connection whose request has arrived but has not been
+	// read yet.
 	unreadGrace = time.Second
 	// busyWait is how long a new connection waits for capacity if all others are busy.
 	busyWait = time.Second
@@ -128,7 +131,8 @@ func (s *Conns[C]) addWithin(patience time.Duration, c C) bool {
 	}
 }
 
-// add adds a connection if there is capacity. soon reports that an idle connection will shortly become evictable.
+// add adds a connection if there is capacity. soon reports that an idle connection will shortly
+// become evictable.
 func (s *Conns[C]) add(c C) (taken, soon bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,13 +148,15 @@ func (s *Conns[C]) add(c C) (taken, soon bool) {
 	return false, s.canEvict() && len(s.idle) > 0
 }
 
-// canEvict reports whether another connection may be evicted. Each one stays open briefly, so their number is bounded. The caller holds s.mu.
+// canEvict reports whether another connection may be evicted. Each one stays open briefly, so their
+// number is bounded. The caller holds s.mu.
 func (s *Conns[C]) canEvict() bool {
 	most := s.share.limit.Load()
 	return int64(len(s.open)) <= most+most/closingDivisor
 }
 
-// evictLongestIdle evicts the connection that has been idle longest. The caller holds s.mu, and inherits the connection's unit of the budget.
+// evictLongestIdle evicts the connection that has been idle longest. The caller holds s.mu, and
+// inherits the connection's unit of the budget.
 func (s *Conns[C]) evictLongestIdle() bool {
 	for {
 		for len(s.idle) > 0 {
@@ -195,7 +201,8 @@ func (s *Conns[C]) evictIfIdleFor(least time.Duration) {
 	}
 }
 
-// scanIdle rebuilds the list of idle connections. Any connection that becomes idle later has been idle for less time, so the order stays valid. The caller holds s.mu.
+// scanIdle rebuilds the list of idle connections. Any connection that becomes idle later has been
+// idle for less time, so the order stays valid. The caller holds s.mu.
 func (s *Conns[C]) scanIdle() {
 	all := make([]idleConn[C], 0, len(s.open))
 	for c, stays := range s.open {

@@ -57,7 +57,8 @@ func (h *Handler) body(r *http.Request) int64 {
 	}
 }
 
-// Refuse responds with 503. It closes an HTTP/1 connection, so that a client that retries in a tight loop cannot keep the server busy or hold on to its connection slot.
+// Refuse responds with 503. It closes an HTTP/1 connection, so that a client that retries in a
+// tight loop cannot keep the server busy or hold on to its connection slot.
 func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
@@ -68,7 +69,8 @@ func Refuse(w http.ResponseWriter, r *http.Request, why string) {
 	}
 }
 
-// discardBody reads the rest of a rejected request. If the server closed the connection while the client is still sending, the client would not see the response.
+// discardBody reads the rest of a rejected request. If the server closed the connection while the
+// client is still sending, the client would not see the response.
 func discardBody(w http.ResponseWriter, r *http.Request) {
 	c := http.NewResponseController(w)
 	if c.Flush() == nil && c.SetReadDeadline(time.Now().Add(socket.LingerLast)) == nil {

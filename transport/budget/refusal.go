@@ -16,9 +16,11 @@ import (
 type Refusals chan struct{}
 
 const (
-	// maxRefusals limits the 503 responses in flight. Further connections are closed without a response.
+	// maxRefusals limits the 503 responses in flight. Further connections are closed without a
+	// response.
 	maxRefusals = 256
-	// refusalTime is how long the port waits for a rejected client's request, and then for each further byte.
+	// refusalTime is how long the port waits for a rejected client's request, and then for each
+	// further byte.
 	refusalTime = 250 * time.Millisecond
 )
 
@@ -43,7 +45,11 @@ func (r Refusals) Refuse(nc net.Conn) {
 		if _, err := nc.Read(make([]byte, 512)); err != nil && !os.IsTimeout(err) {
 			return
 		}
-		p := transport.Problem{Status: http.StatusServiceUnavailable, Check: -1, Detail: "connection limit reached; retry shortly, or use another node"}
+		p := transport.Problem{
+			Status: http.StatusServiceUnavailable,
+			Check:  -1,
+			Detail: "connection limit reached; retry shortly, or use another node",
+		}
 		body := p.AppendJSON(nil)
 		response := fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nDate: %s\r\nContent-Type: %s\r\n"+
 			"Content-Length: %d\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s",

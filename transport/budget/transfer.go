@@ -20,12 +20,21 @@ const (
 	callerDivisor = 4
 )
 
-// Evicted is the response to a request whose transfer was evicted. The status is not 5xx, because rules may refund those.
-var Evicted = transport.Problem{Status: http.StatusRequestTimeout, Detail: "the server is busy and stopped waiting for the request body; retry shortly", Check: -1}
+// Evicted is the response to a request whose transfer was evicted. The status is not 5xx, because
+// rules may refund those.
+var Evicted = transport.Problem{
+	Status: http.StatusRequestTimeout,
+	Detail: "the server is busy and stopped waiting for the request body; retry shortly",
+	Check:  -1,
+}
 
-// A Transfer holds units of a [Share] for a request whose body is still arriving. While the budget has capacity, any caller may use all of it. When it is full, a new request evicts transfers, the slowest first. A transfer can be evicted while it waits for its client, if it has fallen behind or its caller holds more than a fair share of the budget.
+// A Transfer holds units of a [Share] for a request whose body is still arriving. While the budget
+// has capacity, any caller may use all of it. When it is full, a new request evicts transfers, the
+// slowest first. A transfer can be evicted while it waits for its client, if it has fallen behind
+// or its caller holds more than a fair share of the budget.
 //
-// Call [Transfer.Begin] first and [Transfer.End] last; the Transfer may then be reused. The other methods are safe for concurrent use.
+// Call [Transfer.Begin] first and [Transfer.End] last; the Transfer may then be reused. The other
+// methods are safe for concurrent use.
 type Transfer struct {
 	share     *Share
 	caller    netip.Addr
@@ -70,7 +79,8 @@ func callerOf(a netip.Addr) netip.Addr {
 	return network.Addr()
 }
 
-// Take acquires n more units, and evicts other transfers if necessary. It returns false if there is no capacity, or if the transfer has been evicted.
+// Take acquires n more units, and evicts other transfers if necessary. It returns false if there is
+// no capacity, or if the transfer has been evicted.
 func (t *Transfer) Take(n int64) bool { return t.TakeSoon(n, 0) }
 
 // TakeSoon is like [Transfer.Take], but waits up to most for capacity.
@@ -208,7 +218,8 @@ func (s *Share) takeOrEvict(n int64, c claimant) bool {
 	return false
 }
 
-// victims returns the transfers that c may evict, the slowest first, or none if evicting them all would not free n units.
+// victims returns the transfers that c may evict, the slowest first, or none if evicting them all
+// would not free n units.
 func (s *Share) victims(n int64, c claimant) []*Transfer {
 	most, now := s.limit.Load(), time.Now()
 	part := most / callerDivisor

@@ -57,7 +57,9 @@ func isBare(value []byte) bool {
 	return len(value) > 0
 }
 
-// isInvisible reports whether a character could distort a log: C1 controls, bidirectional marks, separators and the byte order mark. The list is hard-coded, because Unicode's printable set grows with each release, and a key must be the same on every node.
+// isInvisible reports whether a character could distort a log: C1 controls, bidirectional marks,
+// separators and the byte order mark. The list is hard-coded, because Unicode's printable set grows
+// with each release, and a key must be the same on every node.
 func isInvisible(r rune) bool {
 	return r < 0xa0 || (r >= 0x200b && r <= 0x200f) || (r >= 0x2028 && r <= 0x202e) || (r >= 0x2060 && r <= 0x206f) || r == 0xfeff || r == 0x061c
 }

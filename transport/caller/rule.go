@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A program that applies a policy itself, such as the Go middleware over a client, sends one check per rule and key. To give each rule its own counters, it prefixes the key:
+// A program that applies a policy itself, such as the Go middleware over a client, sends one check
+// per rule and key. To give each rule its own counters, it prefixes the key:
 //
 //	\x01 policy \x1f rule \x1f key
 //

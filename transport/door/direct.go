@@ -6,7 +6,10 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// On a keep-alive connection, the request line and headers often repeat. While handling a request, a door that can respond from the body alone (Direct) registers with the connection (Keeper). Later requests with the same header bytes then reach it without HTTP parsing. Other connections are unaffected.
+// On a keep-alive connection, the request line and headers often repeat. While handling a request,
+// a door that can respond from the body alone (Direct) registers with the connection (Keeper).
+// Later requests with the same header bytes then reach it without HTTP parsing. Other connections
+// are unaffected.
 
 // A Direct is a handler that can respond from the request body alone. It lets a keep-alive
 // connection skip HTTP parsing for requests whose headers repeat.

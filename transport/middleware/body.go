@@ -12,7 +12,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Policies may need fields of a request body before the handler runs. What they read is buffered for the handler, charged to door.Config.Bodies, and released as the handler reads it. If a policy needs only the start of a long body, the remainder is streamed, and the policy watches it for contradictions.
+// Policies may need fields of a request body before the handler runs. What they read is buffered
+// for the handler, charged to door.Config.Bodies, and released as the handler reads it. If a policy
+// needs only the start of a long body, the remainder is streamed, and the policy watches it for
+// contradictions.
 
 // A body is the body of a request. It implements policy.WatchedStream for the policies, and then
 // io.ReadCloser for the handler.
@@ -112,7 +115,8 @@ var (
 	errLong = errors.New("the body exceeds the size that policies inspect") // the handler gets all of it
 )
 
-// Unread is called when the policies have finished reading. It returns the error response if reading failed, or nil.
+// Unread is called when the policies have finished reading. It returns the error response if
+// reading failed, or nil.
 func (b *body) Unread() *transport.Problem {
 	b.transfer.Pause()
 	switch {
@@ -122,7 +126,11 @@ func (b *body) Unread() *transport.Problem {
 	case b.err == nil || b.err == io.EOF:
 		return nil
 	case b.full:
-		return &transport.Problem{Status: http.StatusServiceUnavailable, Detail: "too many concurrent large requests; retry shortly", Check: -1}
+		return &transport.Problem{
+			Status: http.StatusServiceUnavailable,
+			Detail: "too many concurrent large requests; retry shortly",
+			Check:  -1,
+		}
 	case errors.Is(b.err, os.ErrDeadlineExceeded):
 		return &transport.Problem{Status: http.StatusRequestTimeout, Detail: "timed out reading the request body", Check: -1}
 	}
@@ -216,5 +224,6 @@ func (b *body) catchUp() {
 // Close closes the original body.
 func (b *body) Close() error { return b.from.Close() }
 
-// release returns the body's memory to the budget. The handler may have passed the body to a goroutine that is still reading.
+// release returns the body's memory to the budget. The handler may have passed the body to a
+// goroutine that is still reading.
 func (b *body) release() { b.transfer.End() }

@@ -95,7 +95,9 @@ type limiter struct {
 	settler settler
 }
 
-// decide applies the policies to a request. If it is allowed, decide sets the policies' response headers, and c.Work is what must be settled at its end. Otherwise decide writes the whole response.
+// decide applies the policies to a request. If it is allowed, decide sets the policies' response
+// headers, and c.Work is what must be settled at its end. Otherwise decide writes the whole
+// response.
 func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
 	if body != nil {
@@ -136,11 +138,15 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	}
 }
 
-// policyHeaders is implemented by a writer that sets the policy's headers itself. The proxy must keep them separate from the backend's.
+// policyHeaders is implemented by a writer that sets the policy's headers itself. The proxy must
+// keep them separate from the backend's.
 type policyHeaders interface {
-	// SetPolicyHeaders is called once per request. A header replaces an earlier one of the same name, and is valid only during the call. unplanned reports that a policy could not be applied in full.
+	// SetPolicyHeaders is called once per request. A header replaces an earlier one of the same
+	// name, and is valid only during the call. unplanned reports that a policy could not be applied
+	// in full.
 	SetPolicyHeaders(headers []policy.Header, unplanned bool)
-	// SetWaited reports the outcome of a queued request as an index of WaitedWords. It is 0 if the request was not queued.
+	// SetWaited reports the outcome of a queued request as an index of WaitedWords. It is 0 if the
+	// request was not queued.
 	SetWaited(how int)
 	// SetQuotaPage reports that the response is the policy's quota_page.
 	SetQuotaPage()

@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Every response has the policy's headers, including the handler's errors. A denied request never reaches the handler.
+// Every response has the policy's headers, including the handler's errors. A denied request never
+// reaches the handler.
 func TestLimits(t *testing.T) {
 	calls := 0
 	s := serve(t, newNode(), "{ all: { match: /api/, limits: 2/1m } }", func(w http.ResponseWriter, r *http.Request) {
@@ -53,7 +54,8 @@ func TestSeveralPolicies(t *testing.T) {
 	want(t, s, "GET /", 429, "0")
 }
 
-// A cachedDenialNode node has a cached denial for one of a request's keys, so it skips the other checks.
+// A cachedDenialNode node has a cached denial for one of a request's keys, so it skips the other
+// checks.
 type cachedDenialNode struct {
 	transport.Checker
 	denied string // the key

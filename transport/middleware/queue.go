@@ -16,11 +16,15 @@ var WaitedWords = [...]string{"", "passed", "denied", "left"}
 const (
 	// maxPrefetchedBody is the largest body that is read in advance for a queued request.
 	maxPrefetchedBody = 8 << 10
-	// maxQueuedBuffer is the most buffered body that a queued request may hold, so that queued requests cannot exhaust the memory budget.
+	// maxQueuedBuffer is the most buffered body that a queued request may hold, so that queued
+	// requests cannot exhaust the memory budget.
 	maxQueuedBuffer = 64 << 10
 )
 
-// prepareToQueue returns a channel that is closed when the client disconnects, or nil if the request has buffered too much to be queued. net/http detects a disconnect only after the body is read, so a short body is read now. A request with a longer body stays queued even if its client has left.
+// prepareToQueue returns a channel that is closed when the client disconnects, or nil if the
+// request has buffered too much to be queued. net/http detects a disconnect only after the body is
+// read, so a short body is read now. A request with a longer body stays queued even if its client
+// has left.
 func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
 	if body != nil && body.buffered > maxQueuedBuffer {
 		return nil
@@ -39,7 +43,8 @@ func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
 	return make(chan struct{}) // the context cannot be canceled
 }
 
-// serveQuotaPage serves the request if it is for a policy's quota_page, and reports whether it was. It spends nothing.
+// serveQuotaPage serves the request if it is for a policy's quota_page, and reports whether it was.
+// It spends nothing.
 func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 	for _, p := range l.Policies() {
 		request := requestOf(r)
@@ -52,7 +57,11 @@ func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 		}
 		page := p.ReadQuota(l.Checker, &request, l.Clock.Now(), time.Now().Add(transport.DefaultTimeout))
 		if page == nil {
-			(&transport.Problem{Status: http.StatusServiceUnavailable, Detail: "quota information is temporarily unavailable", Check: -1}).Respond(w)
+			(&transport.Problem{
+				Status: http.StatusServiceUnavailable,
+				Detail: "quota information is temporarily unavailable",
+				Check:  -1,
+			}).Respond(w)
 			return true
 		}
 		w.Header().Set("Content-Type", "application/json")

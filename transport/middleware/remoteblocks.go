@@ -11,7 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Over a client, nodes see only the keys by which rules count. To enforce a block on any other attribute, the middleware polls which attributes have blocks, and peeks at the request's values for those.
+// Over a client, nodes see only the keys by which rules count. To enforce a block on any other
+// attribute, the middleware polls which attributes have blocks, and peeks at the request's values
+// for those.
 
 const (
 	// refreshAfter is the age at which a request refreshes the blocked attributes in the background.

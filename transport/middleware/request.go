@@ -30,7 +30,8 @@ func (l *limiter) bodyOf(w http.ResponseWriter, r *http.Request) *body {
 	return b
 }
 
-// peerOf returns the remote address of a request. It is always valid, because rules that count by address would otherwise be skipped.
+// peerOf returns the remote address of a request. It is always valid, because rules that count by
+// address would otherwise be skipped.
 func peerOf(r *http.Request) netip.Addr {
 	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		return peer.Addr()
@@ -44,7 +45,8 @@ func peerOf(r *http.Request) netip.Addr {
 	return netip.IPv4Unspecified() // all such requests share one counter
 }
 
-// withoutCompression removes Accept-Encoding for a handler whose response must be readable. A reverse proxy would forward the header, and a client could use compression to hide its cost.
+// withoutCompression removes Accept-Encoding for a handler whose response must be readable. A
+// reverse proxy would forward the header, and a client could use compression to hide its cost.
 func withoutCompression(r *http.Request) *http.Request {
 	own := r.WithContext(r.Context()) // a copy, because an outer middleware may compress
 	own.Header = r.Header.Clone()

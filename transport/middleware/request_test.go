@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// Other middleware may set RemoteAddr without a port, or copy it from a header, and a server may listen on a Unix socket. All such requests are still limited.
+// Other middleware may set RemoteAddr without a port, or copy it from a header, and a server may
+// listen on a Unix socket. All such requests are still limited.
 func TestPeers(t *testing.T) {
 	h := New(newNode(), parsed(t, "{ all: { limits: 1/1m } }"))(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for i, peer := range []string{"192.0.2.7", "192.0.2.7:80", "2001:db8::1", "[2001:db8::2]:80", "unknown", "@"} {

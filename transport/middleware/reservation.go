@@ -59,7 +59,8 @@ func (l *limiter) run(next http.Handler, w http.ResponseWriter, r *http.Request,
 	returned = true
 }
 
-// keepPermits renews a request's concurrency permits until end is called. The handler gets the request own, whose context is canceled if a permit is lost.
+// keepPermits renews a request's concurrency permits until end is called. The handler gets the
+// request own, whose context is canceled if a permit is lost.
 func (l *limiter) keepPermits(r *http.Request, work *policy.Work) (own *http.Request, end func()) {
 	every := work.RenewEvery()
 	if every == 0 {
@@ -72,7 +73,8 @@ func (l *limiter) keepPermits(r *http.Request, work *policy.Work) (own *http.Req
 	return r.WithContext(ctx), func() { ended(); lose(nil) }
 }
 
-// renew renews a request's permits until running is done. If one is lost, it cancels the request's context but keeps renewing the others, because the handler may keep running.
+// renew renews a request's permits until running is done. If one is lost, it cancels the request's
+// context but keeps renewing the others, because the handler may keep running.
 func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, work *policy.Work, every time.Duration) {
 	for pause := every; sleep.For(running, pause) == nil; {
 		r := transport.Request{Checks: work.Renewals(), Deadline: time.Now().Add(transport.DefaultTimeout)}
@@ -89,7 +91,8 @@ func (l *limiter) renew(running context.Context, lose context.CancelCauseFunc, w
 	}
 }
 
-// settle sends settlements synchronously, before the response starts or ends. A client that sends requests sequentially therefore never runs into its own previous reservation.
+// settle sends settlements synchronously, before the response starts or ends. A client that sends
+// requests sequentially therefore never runs into its own previous reservation.
 func (l *limiter) settle(work *policy.Work, checks []transport.Check) {
 	if len(checks) == 0 {
 		return

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A responseWriter observes a handler's response without buffering it, and settles whatever depends on the status. Unwrap gives http.ResponseController access to the underlying writer.
+// A responseWriter observes a handler's response without buffering it, and settles whatever depends
+// on the status. Unwrap gives http.ResponseController access to the underlying writer.
 type responseWriter struct {
 	http.ResponseWriter
 	limiter   *limiter
@@ -35,7 +36,8 @@ func (a *responseWriter) WriteHeader(status int) {
 	}
 }
 
-// begin records the first final status and settles what depends on it. That happens before the client sees the response, so its next request does not run into this one's reservation.
+// begin records the first final status and settles what depends on it. That happens before the
+// client sees the response, so its next request does not run into this one's reservation.
 func (a *responseWriter) begin(status int) {
 	if a.status == 0 {
 		a.status = status
@@ -51,7 +53,8 @@ func (a *responseWriter) begin(status int) {
 	}
 }
 
-// finalStatus returns the status by which the request counts, once its handler has ended. returned is false if the handler panicked.
+// finalStatus returns the status by which the request counts, once its handler has ended. returned
+// is false if the handler panicked.
 func (a *responseWriter) finalStatus(r *http.Request, returned bool) int {
 	codes := a.values(grpcstatus.Header)
 	switch {
@@ -137,7 +140,8 @@ func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// values returns all values of a header. A trailer of that name takes precedence, whether or not the handler announced it.
+// values returns all values of a header. A trailer of that name takes precedence, whether or not
+// the handler announced it.
 func (a *responseWriter) values(name string) []string {
 	if late := a.Header()[http.TrailerPrefix+name]; len(late) > 0 {
 		return late
@@ -145,13 +149,15 @@ func (a *responseWriter) values(name string) []string {
 	return a.Header().Values(name)
 }
 
-// An unsentReporter is a writer that knows how many written bytes the client has not acknowledged. The kernel may buffer megabytes.
+// An unsentReporter is a writer that knows how many written bytes the client has not acknowledged.
+// The kernel may buffer megabytes.
 type unsentReporter interface {
 	LimitUnsent()
 	Unsent() int64
 }
 
-// deliveredBytes returns how many body bytes the client received. If it has disconnected, unacknowledged bytes do not count.
+// deliveredBytes returns how many body bytes the client received. If it has disconnected,
+// unacknowledged bytes do not count.
 func (a *responseWriter) deliveredBytes(r *http.Request) int64 {
 	if r.Method == http.MethodHead {
 		return 0

@@ -25,7 +25,8 @@ func TestStatusAfterAFailedCopy(t *testing.T) {
 	want(t, s, "GET /", 500, "1")
 }
 
-// Behind a reverse proxy, the API's trailers count, and a client cannot hide the cost by requesting compression.
+// Behind a reverse proxy, the API's trailers count, and a client cannot hide the cost by requesting
+// compression.
 func TestReverseProxy(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/rows" {

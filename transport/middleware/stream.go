@@ -16,7 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 )
 
-// A block also terminates its caller's open streams. Only streams are watched, so other requests pay nothing for it. Most streams are recognized by their request headers. The proxy also reports those that only the response reveals.
+// A block also terminates its caller's open streams. Only streams are watched, so other requests
+// pay nothing for it. Most streams are recognized by their request headers. The proxy also reports
+// those that only the response reveals.
 
 // ErrBlocked is the cause (see [context.Cause]) with which the context of a WebSocket, an event
 // stream or a gRPC call is canceled when an operator blocks its caller.
@@ -162,7 +164,8 @@ func (u upgrader) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
-// WatchBlocks implements transport.BlockWatcher. Nodes do not notify clients of blocks, so it polls while any exist.
+// WatchBlocks implements transport.BlockWatcher. Nodes do not notify clients of blocks, so it polls
+// while any exist.
 func (b *remoteBlocks) WatchBlocks(changed func()) (stop func()) {
 	done := make(chan struct{})
 	start := time.AfterFunc(staleAfter, func() {

@@ -22,7 +22,7 @@ type queue struct {
 	t         *testing.T
 	h         http.Handler
 	begun     time.Time
-	mu        sync.Mutex // protects answers
+	mu        sync.Mutex // protects responses
 	responses []string
 }
 
@@ -101,7 +101,8 @@ func TestClientLeavesTheQueue(t *testing.T) {
 	})
 }
 
-// A request is queued only if every denying limit allows a delay, and only until a request in flight ends.
+// A request is queued only if every denying limit allows a delay, and only until a request in
+// flight ends.
 func TestWhatWaits(t *testing.T) {
 	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s }, quick: { match: /quick, limits: 1/1s token_bucket, delay: 2s }, strict: { match: /quick, limits: 1/1m } }", func(q *queue) {
 		q.send("GET /quick")
@@ -116,7 +117,8 @@ func TestWhatWaits(t *testing.T) {
 	})
 }
 
-// A request is denied if the queue is full, even if capacity is free: that belongs to the head of the queue.
+// A request is denied if the queue is full, even if capacity is free: that belongs to the head of
+// the queue.
 func TestNobodyOvertakesAFullQueue(t *testing.T) {
 	waiting(t, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
 		q.send("GET /slow/1")

@@ -17,9 +17,16 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backendConn is an HTTP/1.1 connection to a backend. It carries one short request at a time, on that request's goroutine. http.Transport needs two more goroutines per connection and more CPU: compare `reverseproxy` with `stint-proxy`, which also applies limits, in `go run ./bench doors`.
+// A backendConn is an HTTP/1.1 connection to a backend. It carries one short request at a time, on
+// that request's goroutine. http.Transport needs two more goroutines per connection and more CPU:
+// compare `reverseproxy` with `stint-proxy`, which also applies limits, in `go run ./bench doors`.
 //
-// These are the only HTTP/1.1 connections that the proxy reuses, because it can check them for leftover data. A backend may send a body where HTTP allows none, send extra bytes, or leave a request body unread. The next request would then get a wrong response, possibly another client's. So after an exchange in which this can happen, the connection is pinned to its client connection. It is also quarantined before another client gets it, and after a response without a body, so that any stray bytes arrive first.
+// These are the only HTTP/1.1 connections that the proxy reuses, because it can check them for
+// leftover data. A backend may send a body where HTTP allows none, send extra bytes, or leave a
+// request body unread. The next request would then get a wrong response, possibly another client's.
+// So after an exchange in which this can happen, the connection is pinned to its client connection.
+// It is also quarantined before another client gets it, and after a response without a body, so
+// that any stray bytes arrive first.
 type backendConn struct {
 	net.Conn
 	raw  net.Conn // below TLS
@@ -50,13 +57,15 @@ const (
 	shortBody = 8 << 10
 	// quarantineTime is how long a connection stays idle before another client may use it.
 	quarantineTime = 250 * time.Millisecond
-	// maxIdleForUnsafe is the longest idle time of a connection that is reused for a non-idempotent request.
+	// maxIdleForUnsafe is the longest idle time of a connection that is reused for a non-idempotent
+	// request.
 	maxIdleForUnsafe = time.Second
 )
 
 var errHeaderTooLarge = errors.New("the response headers are too large")
 
-// isShort reports whether a request can use a backendConn, which writes the whole request before it reads the response.
+// isShort reports whether a request can use a backendConn, which writes the whole request before it
+// reads the response.
 func isShort(r *http.Request) bool {
 	smallBody := r.ContentLength >= 0 && r.ContentLength <= shortBody && (r.ContentLength > 0) == (r.Body != nil)
 	return smallBody && len(r.Trailer) == 0 && r.Header["Upgrade"] == nil && r.Header["Expect"] == nil
@@ -158,7 +167,8 @@ func (l *backendConn) isQuiet() bool {
 	return socket.IsTimeout(err)
 }
 
-// A pooledBody is a response body that returns its connection to the pool when it is closed, if that is safe.
+// A pooledBody is a response body that returns its connection to the pool when it is closed, if
+// that is safe.
 type pooledBody struct {
 	io.ReadCloser
 	backendConn *backendConn
@@ -214,7 +224,8 @@ func (s *connPool) get(r *http.Request) (*backendConn, error) {
 	return l, nil
 }
 
-// take removes the most recently used connection that the client may use. LIFO order lets surplus connections expire.
+// take removes the most recently used connection that the client may use. LIFO order lets surplus
+// connections expire.
 func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	now := time.Now()
 	s.mu.Lock()

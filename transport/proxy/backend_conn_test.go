@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// scriptedBackend starts a backend that responds to each request on a connection with the next text, and closes the connection after the last one. It returns its address and the requests.
+// scriptedBackend starts a backend that responds to each request on a connection with the next
+// text, and closes the connection after the last one. It returns its address and the requests.
 func scriptedBackend(t *testing.T, texts ...string) (string, chan string) {
 	t.Helper()
 	l := sockettest.Listen(t)
@@ -124,7 +125,8 @@ func TestConnectionsOfOneClient(t *testing.T) {
 	})
 }
 
-// A backend's host may have died since its last response, so a non-idempotent request gets a new connection.
+// A backend's host may have died since its last response, so a non-idempotent request gets a new
+// connection.
 func TestSilentBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := scriptedBackend(t, ok, ok)
@@ -141,7 +143,8 @@ func TestSilentBackend(t *testing.T) {
 	})
 }
 
-// A backend may close a connection while a request is in transit. The request is retried with its body, if that is safe.
+// A backend may close a connection while a request is in transit. The request is retried with its
+// body, if that is safe.
 func TestConnectionThatCloses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		address, requests := scriptedBackend(t, ok, "") // the second request on each connection gets no response
@@ -170,7 +173,8 @@ func TestConnectionThatCloses(t *testing.T) {
 	})
 }
 
-// A body may take longer than the response timeout, or end with the connection. A response may also be malformed.
+// A body may take longer than the response timeout, or end with the connection. A response may also
+// be malformed.
 func TestUnusualResponses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		slow := func(w http.ResponseWriter, r *http.Request) {
@@ -204,7 +208,8 @@ func TestUnusualResponses(t *testing.T) {
 	})
 }
 
-// A truncated response aborts the client's connection, so that the client does not mistake it for a complete one.
+// A truncated response aborts the client's connection, so that the client does not mistake it for a
+// complete one.
 func TestTruncatedResponse(t *testing.T) {
 	address, _ := scriptedBackend(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nok")
 	s := newSite(t, plenty, address)

@@ -11,9 +11,13 @@ import (
 	"sync/atomic"
 )
 
-// A backend may stop reading in the middle of an upload. That is not the client's fault, so Config.ClientTimeout does not apply. The upload fails instead if the backend neither reads nor responds for Config.AnswerTimeout.
+// A backend may stop reading in the middle of an upload. That is not the client's fault, so
+// Config.ClientTimeout does not apply. The upload fails instead if the backend neither reads nor
+// responds for Config.AnswerTimeout.
 //
-// http.Transport's ResponseHeaderTimeout cannot do this. It starts only after the whole request is written, so it never fires for such an upload. And at that point, a slow backend may still have megabytes of buffered data to read.
+// http.Transport's ResponseHeaderTimeout cannot do this. It starts only after the whole request is
+// written, so it never fires for such an upload. And at that point, a slow backend may still have
+// megabytes of buffered data to read.
 
 // errUploadStalled counts as a response timeout.
 var errUploadStalled = fmt.Errorf("the backend stopped reading the request body and did not respond: %w", os.ErrDeadlineExceeded)
@@ -41,7 +45,8 @@ func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody)
 	return nil, errUploadStalled
 }
 
-// ownTCP returns the TCP connection if no other request shares it. Over HTTP/2, flow control is per stream, so the connection's progress says nothing about one upload.
+// ownTCP returns the TCP connection if no other request shares it. Over HTTP/2, flow control is per
+// stream, so the connection's progress says nothing about one upload.
 func ownTCP(c net.Conn) *net.TCPConn {
 	if t, ok := c.(*tls.Conn); ok && t.ConnectionState().NegotiatedProtocol != "h2" {
 		c = t.NetConn()

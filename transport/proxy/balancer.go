@@ -53,16 +53,20 @@ type balancer struct {
 }
 
 const (
-	// maxIdleTime is how long an idle backend connection is kept. Node.js and other servers close theirs after 5 s.
+	// maxIdleTime is how long an idle backend connection is kept. Node.js and other servers close
+	// theirs after 5 s.
 	maxIdleTime = 4 * time.Second
 	// maxIdleConns is how many idle connections are kept for each backend.
 	maxIdleConns = 1024
-	// deadConnTimeout is how long sent data may stay unacknowledged before an HTTP/1.1 connection fails.
+	// deadConnTimeout is how long sent data may stay unacknowledged before an HTTP/1.1 connection
+	// fails.
 	deadConnTimeout = 2 * time.Second
-	// pingInterval is how long an HTTP/2 connection may be silent before a ping is sent. pingTimeout is how long the reply may take, which allows for a busy backend.
+	// pingInterval is how long an HTTP/2 connection may be silent before a ping is sent.
+	// pingTimeout is how long the reply may take, which allows for a busy backend.
 	pingInterval = time.Second
 	pingTimeout  = 3 * time.Second
-	// livenessWindow is how long a backend counts as alive after a response or a new connection. After that, the proxy opens a new connection before it sends a non-idempotent request.
+	// livenessWindow is how long a backend counts as alive after a response or a new connection.
+	// After that, the proxy opens a new connection before it sends a non-idempotent request.
 	livenessWindow = 50 * time.Millisecond
 	// maxResponseHeader is the maximum size of a response's headers.
 	maxResponseHeader = 1 << 20
@@ -79,7 +83,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b.http1 = &http.Transport{
 		DialContext:    b.dialer.connect,
 		DialTLSContext: b.dialer.connectHTTP1,
-		// Connections are not reused; see backendConn. DisableKeepAlives would send Connection: close, and the backend might then abort an upload together with its response.
+		// Connections are not reused; see backendConn. DisableKeepAlives would send Connection:
+		// close, and the backend might then abort an upload together with its response.
 		MaxIdleConnsPerHost:    -1,
 		ExpectContinueTimeout:  time.Second,
 		MaxResponseHeaderBytes: maxResponseHeader,
@@ -93,7 +98,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	b.http2.Protocols.SetHTTP2(true)
 	b.http2.Protocols.SetUnencryptedHTTP2(true) // for gRPC
 	b.http2.DialContext = b.dialer.connectCleartextHTTP2
-	// gRPC servers close a connection after three pings on a silent stream, so only TCP keep-alive detects a dead peer there.
+	// gRPC servers close a connection after three pings on a silent stream, so only TCP keep-alive
+	// detects a dead peer there.
 	b.grpc = b.http2.Clone()
 	b.grpc.HTTP2 = nil
 	for i, address := range c.Backends {
@@ -119,7 +125,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	return b
 }
 
-// pick returns the healthy backend with the fewest requests in flight, or an unhealthy one if no other is left. It skips those in tried.
+// pick returns the healthy backend with the fewest requests in flight, or an unhealthy one if no
+// other is left. It skips those in tried.
 func (b *balancer) pick(tried []*backend) *backend {
 	var best *backend
 	from := int(b.next.Add(1) % uint64(len(b.backends)))
@@ -135,7 +142,8 @@ func (b *balancer) pick(tried []*backend) *backend {
 	return best
 }
 
-// RoundTrip sends a request to a backend, and retries on another healthy one if that is safe. If there is none and the connection was dead, it retries the same backend once.
+// RoundTrip sends a request to a backend, and retries on another healthy one if that is safe. If
+// there is none and the connection was dead, it retries the same backend once.
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := trackBody(r)
 	if err != nil {
@@ -291,7 +299,9 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	return err
 }
 
-// mayRetry reports whether a failed request may be sent again. Once connected, the backend may have acted on it, so only idempotent requests are then retried. Timeouts are not retried, because a slow request would be slow elsewhere too.
+// mayRetry reports whether a failed request may be sent again. Once connected, the backend may have
+// acted on it, so only idempotent requests are then retried. Timeouts are not retried, because a
+// slow request would be slow elsewhere too.
 func mayRetry(r *http.Request, body *trackedBody, err error) bool {
 	if body != nil && !body.canRepeat() {
 		return false

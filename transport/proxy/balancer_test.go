@@ -82,7 +82,8 @@ func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 	}
 }
 
-// If no backend responds, the error tells the client what to do and the operator where to look. The request still counts.
+// If no backend responds, the error tells the client what to do and the operator where to look. The
+// request still counts.
 func TestNoBackendResponds(t *testing.T) {
 	slow := make(chan bool)
 	defer close(slow)
@@ -140,7 +141,8 @@ func TestHealthChecks(t *testing.T) {
 	})
 }
 
-// With a wrong health path, requests are still served. The backend stays down, and the log says so once.
+// With a wrong health path, requests are still served. The backend stays down, and the log says so
+// once.
 func TestWrongHealthPath(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// A trackedBody is a request body that stays open for retries; httputil.ReverseProxy closes the original. A short body is buffered. A longer one can be retried only if nothing has been read from it.
+// A trackedBody is a request body that stays open for retries; httputil.ReverseProxy closes the
+// original. A short body is buffered. A longer one can be retried only if nothing has been read
+// from it.
 type trackedBody struct {
 	io.ReadCloser
 	short []byte
@@ -63,7 +65,8 @@ type readError struct{ error }
 
 func (e *readError) Unwrap() error { return e.error }
 
-// trackResponseBody wraps a response body, so that the request counts as in flight until the body is closed.
+// trackResponseBody wraps a response body, so that the request counts as in flight until the body
+// is closed.
 func trackResponseBody(body io.ReadCloser, at *backend) io.ReadCloser {
 	b := &responseBody{ReadCloser: body, at: at}
 	if w, ok := body.(halfWriter); ok { // an upgraded connection

@@ -34,7 +34,8 @@ func sumOf(body string) string {
 	return fmt.Sprintf("%d %x <nil>", len(body), sha256.Sum256([]byte(body)))
 }
 
-// A prompt of any length is counted by its sibling fields, in any position, and the API gets the body unchanged.
+// A prompt of any length is counted by its sibling fields, in any position, and the API gets the
+// body unchanged.
 func TestLongPrompts(t *testing.T) {
 	s := newSite(t, chats, echo)
 	prompt := `"messages":[{"role":"user","content":"` + strings.Repeat(`x \"y\" {\"user\":1} `, 3<<20/21) + `"}]`
@@ -82,7 +83,8 @@ func TestLongPrompts(t *testing.T) {
 	}
 }
 
-// A caller cannot show the limiter one value at the start of a long body, and the API another at its end.
+// A caller cannot show the limiter one value at the start of a long body, and the API another at
+// its end.
 func TestAFieldThatComesAgain(t *testing.T) {
 	got := make(chan string, 9)
 	s := newSite(t, chats, func(w http.ResponseWriter, r *http.Request) {
@@ -98,7 +100,8 @@ func TestAFieldThatComesAgain(t *testing.T) {
 	}
 }
 
-// A client that aborts an upload spends nothing, and its memory is released. If the body budget is exhausted, the request is rejected immediately.
+// A client that aborts an upload spends nothing, and its memory is released. If the body budget is
+// exhausted, the request is rejected immediately.
 func TestMemoryForBodies(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		share := budget.NewShare("api", "bodies", 1<<20, nil)

@@ -21,7 +21,8 @@ type Shares struct {
 	Messages *budget.Share
 }
 
-// http2Window is the HTTP/2 flow control window: how much a client may send before the backend reads it. Over HTTP/1, such data waits in the kernel's buffers.
+// http2Window is the HTTP/2 flow control window: how much a client may send before the backend
+// reads it. Over HTTP/1, such data waits in the kernel's buffers.
 const http2Window = 256 << 10
 
 // uploadShares is what a request with a body holds of the budgets. nil: the request has no body.

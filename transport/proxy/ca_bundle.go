@@ -15,7 +15,8 @@ import (
 // caPollInterval is how often Config.BackendCA is checked for changes.
 const caPollInterval = 5 * time.Second
 
-// A caBundle holds the CAs that are trusted for backends: the system roots plus those in a file. The file is reloaded when it changes. If it is invalid, the previous CAs stay active.
+// A caBundle holds the CAs that are trusted for backends: the system roots plus those in a file.
+// The file is reloaded when it changes. If it is invalid, the previous CAs stay active.
 type caBundle struct {
 	path     string // "": there is no file
 	settings atomic.Pointer[tls.Config]
@@ -35,7 +36,8 @@ func readCABundle(path string) (*caBundle, error) {
 	return a, err
 }
 
-// read loads the file, and returns the TLS settings for new connections. found identifies the file's state for change detection: its content, or the read error.
+// read loads the file, and returns the TLS settings for new connections. found identifies the
+// file's state for change detection: its content, or the read error.
 func (a *caBundle) read() (settings *tls.Config, found []byte, err error) {
 	settings = &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.path == "" {
@@ -56,7 +58,9 @@ func (a *caBundle) read() (settings *tls.Config, found []byte, err error) {
 	return settings, text, nil
 }
 
-// poll reloads the file if it has changed. It may see a partially written file, so it reports invalid content only if the next poll sees the same. A reload that an operator has forced reports it immediately.
+// poll reloads the file if it has changed. It may see a partially written file, so it reports
+// invalid content only if the next poll sees the same. A reload that an operator has forced reports
+// it immediately.
 func (a *caBundle) poll(log *slog.Logger, forced bool) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,7 +84,8 @@ func (a *caBundle) poll(log *slog.Logger, forced bool) (changed bool) {
 	return false
 }
 
-// pollCABundle polls Config.BackendCA, if set. After a change it closes idle connections, because they were verified against the old CAs.
+// pollCABundle polls Config.BackendCA, if set. After a change it closes idle connections, because
+// they were verified against the old CAs.
 func (b *balancer) pollCABundle(forced bool) {
 	if a := b.dialer.cas; a.path != "" && a.poll(b.log, forced) {
 		b.http2.CloseIdleConnections()

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A gateway header raises limits only if a trusted proxy sent it. The callers of this test come from 127.0.0.1.
+// A gateway header raises limits only if a trusted proxy sent it. The callers of this test come
+// from 127.0.0.1.
 func TestSpoofedHeadersRaiseNoLimit(t *testing.T) {
 	const attributes = "attributes: { plan: { header: X-Plan }, user: { header: X-User }, key: { header: X-Api-Key, secret: true } }\n"
 	const unnamed, nobody, another, trusted = "", "client_ip: { trusted_proxies: [] }\n", "client_ip: { trusted_proxies: [10.0.0.7] }\n", "client_ip: { trusted_proxies: [private] }\n"

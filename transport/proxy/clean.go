@@ -37,7 +37,9 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	keepEndToEnd(h)
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	if to := h["Upgrade"]; to != nil && (!r.ProtoAtLeast(1, 1) || hasBody || !strings.EqualFold(to[0], "websocket")) {
-		// HTTP/1.0 has no upgrades. An upgrade with a body would have two goroutines reading the connection. And protocols other than WebSocket, such as h2c, could tunnel requests that no policy sees.
+		// HTTP/1.0 has no upgrades. An upgrade with a body would have two goroutines reading the
+		// connection. And protocols other than WebSocket, such as h2c, could tunnel requests that
+		// no policy sees.
 		delete(h, "Upgrade")
 		delete(h, "Connection")
 	}
@@ -55,7 +57,8 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	return nil
 }
 
-// withoutHost returns the path and query of an absolute URI, such as http://shop/items. Its host has already replaced the Host header (RFC 9112, 3.2.2).
+// withoutHost returns the path and query of an absolute URI, such as http://shop/items. Its host
+// has already replaced the Host header (RFC 9112, 3.2.2).
 func withoutHost(url string) string {
 	_, rest, _ := strings.Cut(url, "://")
 	if at := strings.IndexAny(rest, "/?"); at >= 0 {
@@ -64,7 +67,8 @@ func withoutHost(url string) string {
 	return "/"
 }
 
-// refusal returns an error response for a request that a policy and the API might parse differently, and nil for any other.
+// refusal returns an error response for a request that a policy and the API might parse
+// differently, and nil for any other.
 func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 	problem := func(status int, why string) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: why, Check: -1}
@@ -96,7 +100,8 @@ var hopByHopHeaders = []string{
 	"Transfer-Encoding", "Upgrade", "Http2-Settings",
 }
 
-// keepEndToEnd removes the hop-by-hop headers of a request or response. It keeps an upgrade and `TE: trailers`, because the proxy supports both.
+// keepEndToEnd removes the hop-by-hop headers of a request or response. It keeps an upgrade and
+// `TE: trailers`, because the proxy supports both.
 func keepEndToEnd(h http.Header) {
 	named, upgrade := h["Connection"], h["Upgrade"]
 	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(named, "Upgrade")
@@ -153,7 +158,8 @@ func isForwardingHeader(name string) bool {
 	return strings.HasPrefix(name, "X-Forwarded") || strings.HasPrefix(name, "X-Original-")
 }
 
-// cleanTrailer sanitizes trailers like headers. Some servers merge them into the headers, so it also removes any that a policy reads.
+// cleanTrailer sanitizes trailers like headers. Some servers merge them into the headers, so it
+// also removes any that a policy reads.
 func cleanTrailer(h http.Header, policies []*policy.Policy, trusted bool) {
 	cleanNames(h, policies, trusted)
 	delete(h, middleware.WouldDeny)

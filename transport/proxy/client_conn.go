@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// conns tracks the client connections. When their budget is full, a new one evicts the one that has been idle longest.
+// conns tracks the client connections. When their budget is full, a new one evicts the one that has
+// been idle longest.
 type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
@@ -78,7 +79,8 @@ func (c *conn) discarding() {
 	c.phase.CompareAndSwap(active, discards)
 }
 
-// Unread implements budget.Conn. Input after the last response does not count, because it will not be served.
+// Unread implements budget.Conn. Input after the last response does not count, because it will not
+// be served.
 func (c *conn) Unread() bool {
 	p := c.phase.Load()
 	return p != lingering && p != discards && budget.Unread(c.Conn)
@@ -87,7 +89,8 @@ func (c *conn) Unread() bool {
 // End implements budget.Conn.
 func (c *conn) End() bool { return c.Conn.Close() == nil }
 
-// Read fails after an upload has timed out. Otherwise the server could parse the rest of the upload as a request.
+// Read fails after an upload has timed out. Otherwise the server could parse the rest of the upload
+// as a request.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.uploadTimedOut.Load() {
 		return 0, os.ErrDeadlineExceeded
@@ -102,7 +105,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection. After an early response it lingers, because a client that is still sending would lose the response to a TCP reset.
+// Close closes the connection. After an early response it lingers, because a client that is still
+// sending would lose the response to a TCP reset.
 func (c *conn) Close() error {
 	if c.from.onClose != nil {
 		c.from.onClose(c)

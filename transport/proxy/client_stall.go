@@ -8,14 +8,19 @@ import (
 	"time"
 )
 
-// A request that waits for its client, to upload or to read the response, also holds a backend connection. So it is aborted if the client stalls for longer than Config.ClientTimeout.
+// A request that waits for its client, to upload or to read the response, also holds a backend
+// connection. So it is aborted if the client stalls for longer than Config.ClientTimeout.
 //
-// The blocked call is interrupted with a deadline. That is set only once the stall has timed out, and not before each read or write, because over HTTP/2 a deadline would also abort a request that waits for its backend. The kernel closes a connection whose client acknowledges nothing (giveUpAfter).
+// The blocked call is interrupted with a deadline. That is set only once the stall has timed out,
+// and not before each read or write, because over HTTP/2 a deadline would also abort a request that
+// waits for its backend. The kernel closes a connection whose client acknowledges nothing
+// (giveUpAfter).
 
 // longAgo is a past deadline, which interrupts blocked I/O.
 var longAgo = time.Unix(1, 0)
 
-// A stallTimer times one blocking read or write on behalf of a client or a backend. A nil *stallTimer never fires.
+// A stallTimer times one blocking read or write on behalf of a client or a backend. A nil
+// *stallTimer never fires.
 type stallTimer struct {
 	timeout time.Duration
 	timer   *time.Timer
@@ -25,7 +30,8 @@ type stallTimer struct {
 	stop func()
 }
 
-// newStallTimer returns a stopped timer. When it expires, it calls stop to interrupt the I/O, unless excused returns true, which restarts it.
+// newStallTimer returns a stopped timer. When it expires, it calls stop to interrupt the I/O,
+// unless excused returns true, which restarts it.
 func newStallTimer(timeout time.Duration, stop func(), excused func() bool) *stallTimer {
 	p := &stallTimer{timeout: timeout, stop: stop}
 	p.timer = time.AfterFunc(timeout, func() {
@@ -57,7 +63,8 @@ func (p *stallTimer) end() {
 	}
 }
 
-// disarm stops the timer permanently. net/http forbids setting a deadline after the handler has returned.
+// disarm stops the timer permanently. net/http forbids setting a deadline after the handler has
+// returned.
 func (p *stallTimer) disarm() {
 	if p != nil {
 		p.end()
@@ -98,7 +105,8 @@ func newUpload(r *http.Request, from *conn, timeout time.Duration, client *http.
 		_ = from.SetReadDeadline(longAgo) // also after the handler has returned
 	}
 	u.stallTimer = newStallTimer(timeout, u.abort, func() bool {
-		// HTTP/2 flow control is shared by all streams of a connection, so an upload that is blocked by its backend stalls the others too.
+		// HTTP/2 flow control is shared by all streams of a connection, so an upload that is
+		// blocked by its backend stalls the others too.
 		return from.blockedUploads.Load() > 0
 	})
 	return u
@@ -131,7 +139,8 @@ func (u *upload) finish() (first bool) {
 	return true
 }
 
-// responseStarted records that the backend has started to respond. A body without a length may then be half of a bidirectional stream, so its timeout is lifted.
+// responseStarted records that the backend has started to respond. A body without a length may then
+// be half of a bidirectional stream, so its timeout is lifted.
 func (u *upload) responseStarted() {
 	if !u.hasLength {
 		u.mayStall.Store(true)
@@ -140,20 +149,23 @@ func (u *upload) responseStarted() {
 	}
 }
 
-// awaitRemainder starts the timer for the rest of an upload that already has its response. The server reads and discards it.
+// awaitRemainder starts the timer for the rest of an upload that already has its response. The
+// server reads and discards it.
 func (u *upload) awaitRemainder() {
 	if u.finish() {
 		u.begin()
 	}
 }
 
-// maxDiscardedUpload is how much of a denied upload the proxy still reads. It matches net/http's HTTP/1 server.
+// maxDiscardedUpload is how much of a denied upload the proxy still reads. It matches net/http's
+// HTTP/1 server.
 const maxDiscardedUpload = 256 << 10
 
 // connKey is the key of a request's *conn in its context.
 type connKey struct{}
 
-// watchStalls aborts the request if its client stalls, until stopWatchingStalls. It returns the request to pass to the handlers.
+// watchStalls aborts the request if its client stalls, until stopWatchingStalls. It returns the
+// request to pass to the handlers.
 func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.Request {
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	from, _ := r.Context().Value(connKey{}).(*conn)
@@ -172,7 +184,8 @@ func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.
 			a.upload.shares, held.upload = held, a.upload
 		}
 		from.upload.Store(a.upload)
-		// Copy the request, because the server inspects the original body to decide whether to reuse the connection.
+		// Copy the request, because the server inspects the original body to decide whether to
+		// reuse the connection.
 		own := *r
 		own.Body = a.upload
 		r = &own
@@ -180,14 +193,16 @@ func (a *responseWriter) watchStalls(r *http.Request, held *uploadShares) *http.
 	return r
 }
 
-// endUploadTimer is called when a connection is idle or closed, so the server has finished reading the upload.
+// endUploadTimer is called when a connection is idle or closed, so the server has finished reading
+// the upload.
 func (c *conn) endUploadTimer() {
 	if u := c.upload.Swap(nil); u != nil {
 		u.end()
 	}
 }
 
-// stopWatchingStalls is called when the handlers have returned. The server may still have to flush the response. That holds only the client's connection, so clientIdleTimeout applies.
+// stopWatchingStalls is called when the handlers have returned. The server may still have to flush
+// the response. That holds only the client's connection, so clientIdleTimeout applies.
 func (a *responseWriter) stopWatchingStalls(r *http.Request) {
 	if u := a.upload; u != nil && a.writeStall == nil {
 		u.awaitRemainder()
@@ -195,7 +210,8 @@ func (a *responseWriter) stopWatchingStalls(r *http.Request) {
 			u.from.discarding()
 		}
 	} else if u != nil {
-		// Over HTTP/2 the server would reset the stream after the response, and clients such as curl 7 may then lose the response. A client that sent Expect has not started its upload.
+		// Over HTTP/2 the server would reset the stream after the response, and clients such as
+		// curl 7 may then lose the response. A client that sent Expect has not started its upload.
 		if !a.forwarded && u.hasLength && u.left <= maxDiscardedUpload && r.Header["Expect"] == nil {
 			_, _ = io.Copy(io.Discard, u)
 		}

@@ -17,7 +17,8 @@ import (
 
 const patience = 100 * time.Millisecond // the ClientTimeout of tests whose clients stall
 
-// stalls starts a proxy with a short client timeout. gone receives a value when a request is aborted at the backend.
+// stalls starts a proxy with a short client timeout. gone receives a value when a request is
+// aborted at the backend.
 func stalls(t *testing.T, file string, h http.HandlerFunc) (s *site, gone chan bool) {
 	gone = make(chan bool, 9)
 	backend := serveBackend(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -122,7 +123,8 @@ func (s *slowBody) Read(b []byte) (int, error) {
 	return copy(b, "x"), nil
 }
 
-// Over HTTP/2, a short denied upload is read before the response ends, because some clients would otherwise lose the response.
+// Over HTTP/2, a short denied upload is read before the response ends, because some clients would
+// otherwise lose the response.
 func TestDeniedUploadOverHTTP2(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := newSite(t, "rules: { all: { limits: 1/1m } }", func(w http.ResponseWriter, r *http.Request) {})
@@ -194,7 +196,8 @@ type deadlines struct{ http.ResponseWriter }
 
 func (deadlines) SetReadDeadline(time.Time) error { return nil }
 
-// Over HTTP/2, an upload that its backend does not read blocks the client's other uploads. They do not time out.
+// Over HTTP/2, an upload that its backend does not read blocks the client's other uploads. They do
+// not time out.
 func TestUploadBesideASlowBackend(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		var c conn
@@ -367,7 +370,8 @@ func TestWhatFollowsABrokenUploadIsNoRequest(t *testing.T) {
 	}
 }
 
-// The server may still be reading from a connection that it closes, to find the end of an upload that it has requested.
+// The server may still be reading from a connection that it closes, to find the end of an upload
+// that it has requested.
 func TestCloseWhileTheServerReads(t *testing.T) {
 	l := sockettest.Listen(t)
 	all := conns{Conns: budget.NewConns[*conn](budget.NewShare("proxy", "connections", 1, slog.New(slog.DiscardHandler))), refusals: budget.NewRefusals()}

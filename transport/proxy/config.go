@@ -131,7 +131,8 @@ func nameOf(backend *url.URL) string {
 	return backend.Host
 }
 
-// isOwn reports whether a backend is the proxy's own listener. Each request would loop until no connection is left.
+// isOwn reports whether a backend is the proxy's own listener. Each request would loop until no
+// connection is left.
 func (c *Config) isOwn(backend *url.URL) bool {
 	host, port, _ := net.SplitHostPort(c.Listen)
 	if isSocket(backend) || port != backend.Port() || port == "0" {

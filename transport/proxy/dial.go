@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address, because http.Transport passes only a host and a port.
+// A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address,
+// because http.Transport passes only a host and a port.
 type dialer struct {
 	timeout  time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
 	backends map[string]*backend // by backend.address
@@ -101,7 +102,8 @@ func (d *dialer) secure(ctx context.Context, raw net.Conn, address string, proto
 	return conn, nil
 }
 
-// A handshakeError explains a failed TLS handshake and how to fix it. The backend has not seen the request.
+// A handshakeError explains a failed TLS handshake and how to fix it. The backend has not seen the
+// request.
 type handshakeError struct {
 	address, host string
 	timeout       time.Duration

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// If TLS with a backend fails, the log and the metrics say why and what to do. The client sees no details, and another backend may serve the request.
+// If TLS with a backend fails, the log and the metrics say why and what to do. The client sees no
+// details, and another backend may serve the request.
 func TestTLSThatFails(t *testing.T) {
 	backend := func(t *testing.T) *httptest.Server {
 		s := unstartedBackend(t, nil)

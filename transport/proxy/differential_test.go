@@ -18,7 +18,9 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// Short requests use a backendConn, and others use http.Transport. Neither client nor API may notice a difference, whatever the backend responds. A misbehaving backend affects only the client whose request caused it.
+// Short requests use a backendConn, and others use http.Transport. Neither client nor API may
+// notice a difference, whatever the backend responds. A misbehaving backend affects only the client
+// whose request caused it.
 func FuzzBothWays(f *testing.F) {
 	for seed := range uint64(200) {
 		f.Add(seed)
@@ -172,7 +174,8 @@ func chunk(body string) string {
 	return fmt.Sprintf("%x\r\n%s\r\n", len(body), body)
 }
 
-// misbehavingBackend is a backend that responds to /odd/SEED with an oddity, and to other paths with the path.
+// misbehavingBackend is a backend that responds to /odd/SEED with an oddity, and to other paths
+// with the path.
 type misbehavingBackend struct {
 	mu   sync.Mutex
 	seen map[string]string

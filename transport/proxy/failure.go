@@ -16,7 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// statusClientGone is the status of a request whose client disconnected before the response. Only the `outcomes` of rules see it. It is not 5xx, because rules may refund those, and a client must not get a refund by disconnecting.
+// statusClientGone is the status of a request whose client disconnected before the response. Only
+// the `outcomes` of rules see it. It is not 5xx, because rules may refund those, and a client must
+// not get a refund by disconnecting.
 const statusClientGone = 499
 
 // errResponseTimeout wraps the error of a backend that did not start to respond in time.
@@ -28,7 +30,11 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 		if a.writeStall == nil {
 			w.Header().Set("Connection", "close") // the rest of the upload may still come
 		}
-		late := transport.Problem{Status: http.StatusRequestTimeout, Detail: fmt.Sprintf("timed out reading the request body: no data for %v", p.clientTimeout), Check: -1}
+		late := transport.Problem{
+			Status: http.StatusRequestTimeout,
+			Detail: fmt.Sprintf("timed out reading the request body: no data for %v", p.clientTimeout),
+			Check:  -1,
+		}
 		if a.upload.evicted.Load() {
 			late = budget.Evicted
 		}
@@ -68,7 +74,8 @@ func endBlockedCall(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// problemOf returns the client's response for an error. It reveals no backend addresses, but names the log message under which an operator finds them.
+// problemOf returns the client's response for an error. It reveals no backend addresses, but names
+// the log message under which an operator finds them.
 func problemOf(r *http.Request, err error) *transport.Problem {
 	problem := func(status int, format string, args ...any) *transport.Problem {
 		return &transport.Problem{Status: status, Detail: fmt.Sprintf(format, args...), Check: -1}
@@ -92,17 +99,21 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 	case notConnected(err):
 		return problem(http.StatusServiceUnavailable, "the API is unreachable. Operators: search the proxy's log for %q", logDown)
 	}
-	return problem(http.StatusBadGateway, "the API closed the connection without a complete response. Operators: search the proxy's log for %q", logFailed)
+	return problem(http.StatusBadGateway,
+		"the API closed the connection without a complete response. Operators: search the proxy's log for %q",
+		logFailed)
 }
 
-// notConnected reports whether an error occurred while connecting, so that the backend has not seen the request.
+// notConnected reports whether an error occurred while connecting, so that the backend has not seen
+// the request.
 func notConnected(err error) bool {
 	var op *net.OpError
 	var handshake *handshakeError
 	return errors.As(err, &handshake) || (errors.As(err, &op) && op.Op == "dial")
 }
 
-// isResponseTimeout reports whether a backend did not respond in time. ETIMEDOUT is excluded: it means that the remote host is unreachable.
+// isResponseTimeout reports whether a backend did not respond in time. ETIMEDOUT is excluded: it
+// means that the remote host is unreachable.
 func isResponseTimeout(err error) bool {
 	return socket.IsTimeout(err) && !errors.Is(err, syscall.ETIMEDOUT)
 }

@@ -20,7 +20,8 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	if in.TLS != nil {
 		scheme = "https"
 	}
-	// An upstream proxy may use either X-Forwarded-For or Forwarded. Applications prefer one or the other, so starting the second list here would hide the client.
+	// An upstream proxy may use either X-Forwarded-For or Forwarded. Applications prefer one or the
+	// other, so starting the second list here would hide the client.
 	list, elements := in.Header["X-Forwarded-For"], in.Header["Forwarded"]
 	if len(elements) > 0 || len(list) == 0 {
 		out.Header["Forwarded"] = appended(elements, forwarded(peer, scheme, in.Host))
@@ -40,7 +41,8 @@ func keepOrSet(out, in http.Header, name, value string) {
 	}
 }
 
-// sendAsIs makes net/http send the URI exactly as the client did. It would otherwise re-escape the path, and some APIs distinguish `|` from `%7C`.
+// sendAsIs makes net/http send the URI exactly as the client did. It would otherwise re-escape the
+// path, and some APIs distinguish `|` from `%7C`.
 func sendAsIs(uri string, u *url.URL) {
 	// In Opaque, net/http would parse a leading // as a host.
 	if _, query, has := strings.Cut(uri, "?"); strings.HasPrefix(uri, "//") {

@@ -18,7 +18,8 @@ func echoForwardingHeaders(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// A client cannot spoof its address. A trusted proxy can supply it, and this proxy then appends to that list.
+// A client cannot spoof its address. A trusted proxy can supply it, and this proxy then appends to
+// that list.
 func TestWhereARequestComesFrom(t *testing.T) {
 	claims := []string{"X-Forwarded-For", "203.0.113.9", "X-Forwarded-Host", "shop", "X-Forwarded-Proto", "https", "X-Real-IP", "203.0.113.9", "X-Forwarded-Prefix", "/a", "X-Client", "203.0.113.9"}
 	client := newSite(t, "client_ip: { trusted_proxies: [192.0.2.1], headers: [X-Client] }\n"+all, echoForwardingHeaders)

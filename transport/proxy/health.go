@@ -13,7 +13,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backend is marked down if a connection or TLS handshake fails, or after two consecutive failed health checks. The other backends then get its requests, and it is checked every second. If all are down, each request still tries one, because a misconfigured health check must not take the API offline.
+// A backend is marked down if a connection or TLS handshake fails, or after two consecutive failed
+// health checks. The other backends then get its requests, and it is checked every second. If all
+// are down, each request still tries one, because a misconfigured health check must not take the
+// API offline.
 
 const (
 	defaultCheckInterval = time.Second
@@ -67,7 +70,8 @@ func (h *health) markUp(log *slog.Logger, host string) {
 	}
 }
 
-// markDown records that a backend is unreachable. The warning is repeated periodically, because the cause may have changed.
+// markDown records that a backend is unreachable. The warning is repeated periodically, because the
+// cause may have changed.
 func (b *balancer) markDown(x *backend, err error) {
 	why := forLog(err.Error())
 	x.why.Store(&why)
@@ -171,7 +175,8 @@ func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 	return nil
 }
 
-// probe connects to a backend to verify that its host is alive. It completes a TLS handshake in the background, because servers log connections that close without one.
+// probe connects to a backend to verify that its host is alive. It completes a TLS handshake in the
+// background, because servers log connections that close without one.
 func (b *balancer) probe(ctx context.Context, x *backend) error {
 	c, err := b.dialer.connect(ctx, "tcp", x.address)
 	if err != nil {

@@ -55,7 +55,8 @@ func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, n
 // discard is for servers whose clients fail on purpose.
 var discard = log.New(io.Discard, "", 0)
 
-// newSite starts a proxy with a policy in front of backends. A backend is an http.Handler or an address.
+// newSite starts a proxy with a policy in front of backends. A backend is an http.Handler or an
+// address.
 func newSite(t testing.TB, file string, backends ...any) *site {
 	t.Helper()
 	var c Config

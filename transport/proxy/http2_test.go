@@ -24,7 +24,8 @@ func overHTTP2(t *testing.T) *http.Client {
 	return c
 }
 
-// HTTP/2 has no status 101, but net/http passes one on. An HTTP/1.1 client would treat it as an upgrade.
+// HTTP/2 has no status 101, but net/http passes one on. An HTTP/1.1 client would treat it as an
+// upgrade.
 func TestSwitchOverHTTP2(t *testing.T) {
 	backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusSwitchingProtocols)
@@ -57,7 +58,8 @@ func TestStatusOutOfRange(t *testing.T) {
 	}
 }
 
-// gRPC servers close a connection after several pings on silent streams, and a stream may be silent indefinitely.
+// gRPC servers close a connection after several pings on silent streams, and a stream may be silent
+// indefinitely.
 func TestNoPingsOverGRPC(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		l := sockettest.Listen(t)
@@ -82,7 +84,8 @@ func TestNoPingsOverGRPC(t *testing.T) {
 	})
 }
 
-// serveStatus responds to each request on a connection with a status. If pinged is not nil, the responses stay open, and pinged is closed at the first ping.
+// serveStatus responds to each request on a connection with a status. If pinged is not nil, the
+// responses stay open, and pinged is closed at the first ping.
 func serveStatus(c net.Conn, status string, pinged chan struct{}) {
 	defer c.Close()
 	if _, err := io.ReadFull(c, make([]byte, len(http2.ClientPreface))); err != nil {

@@ -5,9 +5,11 @@ import (
 	"time"
 )
 
-// Shares.Requests reserves one backend file descriptor for each request. Idle backend connections use those that no request needs.
+// Shares.Requests reserves one backend file descriptor for each request. Idle backend connections
+// use those that no request needs.
 
-// makeRoom closes idle connections, the oldest first, until they and the requests in flight fit in the budget. It is called before each dial.
+// makeRoom closes idle connections, the oldest first, until they and the requests in flight fit in
+// the budget. It is called before each dial.
 func (b *balancer) makeRoom() {
 	if b.requests == nil {
 		return

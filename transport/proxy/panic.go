@@ -8,7 +8,9 @@ import (
 	"runtime/debug"
 )
 
-// logPanics returns a handler that logs a panic in h as an error, and aborts the client's connection. http.Server would write the panic to its ErrorLog, which mostly holds client errors and is visible only with --log-level debug.
+// logPanics returns a handler that logs a panic in h as an error, and aborts the client's
+// connection. http.Server would write the panic to its ErrorLog, which mostly holds client errors
+// and is visible only with --log-level debug.
 func logPanics(h http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {

@@ -116,7 +116,8 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	a := unwrapWriter(w)
 	a.forwarded = true
 	if r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody {
-		// The backend may respond before the upload has ended. Without full duplex, the server would first consume the rest of the upload.
+		// The backend may respond before the upload has ended. Without full duplex, the server
+		// would first consume the rest of the upload.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
 	if r.Header["Upgrade"] != nil {

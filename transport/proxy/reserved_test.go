@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// atOnce sends concurrent requests, and returns when all have reached the backend. end lets the backend respond, and returns the statuses.
+// atOnce sends concurrent requests, and returns when all have reached the backend. end lets the
+// backend respond, and returns the statuses.
 func (s *site) atOnce(t *testing.T, n int, line, body string, arrived chan chan bool) (end func() []int) {
 	t.Helper()
 	statuses, waiting := make(chan int, n), make([]chan bool, n)
@@ -45,7 +46,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// A rule with `outcomes` is settled when the response starts, so open streams and WebSockets hold no reservation.
+// A rule with `outcomes` is settled when the response starts, so open streams and WebSockets hold
+// no reservation.
 func TestStreamsReserveNothing(t *testing.T) {
 	ended := make(chan bool)
 	defer close(ended)
@@ -89,7 +91,8 @@ func TestStreamsReserveNothing(t *testing.T) {
 	}
 }
 
-// A request denied only by reservations is told to retry in a second, not at the end of the window. Concurrent guesses are counted before the API sees them.
+// A request denied only by reservations is told to retry in a second, not at the end of the window.
+// Concurrent guesses are counted before the API sees them.
 func TestWaitForRunningRequests(t *testing.T) {
 	for _, x := range []struct{ rule, line, body, answer string }{
 		{"{ limits: 5/1d, outcomes: 401 }", "POST /login", "", ""},

@@ -11,7 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A responseWriter adds the policy's headers to the response. They replace backend headers of the same name, because the client needs the limits in front of the API, not those behind it. They are added only with the final status, because httputil.ReverseProxy clears all headers after a 1xx response.
+// A responseWriter adds the policy's headers to the response. They replace backend headers of the
+// same name, because the client needs the limits in front of the API, not those behind it. They are
+// added only with the final status, because httputil.ReverseProxy clears all headers after a 1xx
+// response.
 type responseWriter struct {
 	http.ResponseWriter
 	proxy         *Proxy
@@ -28,7 +31,9 @@ type responseWriter struct {
 	writeStall *stallTimer // times blocked writes over HTTP/2; nil over HTTP/1, where giveUpAfter suffices
 }
 
-// acceptsInterim reports whether a client may receive a backend's 1xx responses. HTTP/1.0 does not support them (RFC 9110, 15.2). A client that sent Expect gets its 100 from http.Server when the body is read. That happens on another goroutine, and writes must not be concurrent.
+// acceptsInterim reports whether a client may receive a backend's 1xx responses. HTTP/1.0 does not
+// support them (RFC 9110, 15.2). A client that sent Expect gets its 100 from http.Server when the
+// body is read. That happens on another goroutine, and writes must not be concurrent.
 func acceptsInterim(r *http.Request) bool {
 	return r.ProtoMajor > 1 || (r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil)
 }
@@ -57,7 +62,8 @@ func (a *responseWriter) OnStream(stream interface{ Watch() }) { a.stream = stre
 // SetQuotaPage is called by the middleware.
 func (a *responseWriter) SetQuotaPage() { a.quota = true }
 
-// finish copies the policy's headers into the response. They keep the policy's spelling, because users search for X-RateLimit-Limit as the API's documentation writes it.
+// finish copies the policy's headers into the response. They keep the policy's spelling, because
+// users search for X-RateLimit-Limit as the API's documentation writes it.
 func (a *responseWriter) finish() {
 	for canonical, own := range a.policyHeaders {
 		delete(a.Header(), canonical)
@@ -77,7 +83,8 @@ func (a *responseWriter) finishTrailer() {
 }
 
 func (a *responseWriter) WriteHeader(status int) {
-	if status < 200 && (!a.interim || status == http.StatusSwitchingProtocols) { // a real switch goes through Hijack
+	// a real switch goes through Hijack
+	if status < 200 && (!a.interim || status == http.StatusSwitchingProtocols) {
 		return
 	}
 	if status >= 200 {
@@ -119,7 +126,8 @@ func isStream(h http.Header) bool {
 	return len(kind) > 0 && slices.ContainsFunc(streamTypes, func(stream string) bool { return strings.HasPrefix(kind[0], stream) })
 }
 
-// Write flushes after a partial buffer, because the backend may be slow to send the next part. httputil.ReverseProxy does so only if the body's length is unknown.
+// Write flushes after a partial buffer, because the backend may be slow to send the next part.
+// httputil.ReverseProxy does so only if the body's length is unknown.
 func (a *responseWriter) Write(b []byte) (int, error) {
 	a.writeStall.begin()
 	defer a.writeStall.end()
@@ -138,7 +146,8 @@ func (a *responseWriter) FlushError() error {
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 
-// Hijack is called when a backend has accepted a protocol upgrade, such as WebSocket. httputil.ReverseProxy then adds the backend's headers to the existing ones.
+// Hijack is called when a backend has accepted a protocol upgrade, such as WebSocket.
+// httputil.ReverseProxy then adds the backend's headers to the existing ones.
 func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	nc, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
@@ -150,19 +159,22 @@ func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nc, rw, err
 }
 
-// A halfCloseConn adds CloseWrite to an upgraded client connection. conn does not have it, because http.Server would also use it for HTTP, where conn.Close does more.
+// A halfCloseConn adds CloseWrite to an upgraded client connection. conn does not have it, because
+// http.Server would also use it for HTTP, where conn.Close does more.
 type halfCloseConn struct{ *conn }
 
 func (h halfCloseConn) CloseWrite() error { return h.Conn.(halfWriter).CloseWrite() }
 
-// LimitUnsent shrinks the kernel's send queue, so that an early disconnect is noticed while the response is still being written. It costs CPU for large responses.
+// LimitUnsent shrinks the kernel's send queue, so that an early disconnect is noticed while the
+// response is still being written. It costs CPU for large responses.
 func (a *responseWriter) LimitUnsent() {
 	if a.client != nil && a.client.tcp != nil {
 		limitUnsent(a.client.tcp)
 	}
 }
 
-// Unsent returns how many written bytes the client has not acknowledged. It returns 0 over HTTP/2, where other responses share the connection.
+// Unsent returns how many written bytes the client has not acknowledged. It returns 0 over HTTP/2,
+// where other responses share the connection.
 func (a *responseWriter) Unsent() int64 {
 	if a.client == nil || a.writeStall != nil {
 		return 0
@@ -186,7 +198,8 @@ func unwrapWriter(w http.ResponseWriter) *responseWriter {
 // switchKey is the context key of an upgrade request's responseWriter.
 type switchKey struct{}
 
-// cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101 response. httputil.ReverseProxy would keep them.
+// cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101
+// response. httputil.ReverseProxy would keep them.
 func cleanUpgradeResponse(r *http.Response) error {
 	if r.StatusCode != http.StatusSwitchingProtocols {
 		return nil

@@ -14,7 +14,8 @@ import (
 
 const all = "rules: { all: { limits: 3/1m } }"
 
-// Every response has the policy's headers exactly once and in the policy's spelling, even if the backend sets its own. A denied request never reaches the backend.
+// Every response has the policy's headers exactly once and in the policy's spelling, even if the
+// backend sets its own. A denied request never reaches the backend.
 func TestHeadersOnEveryResponse(t *testing.T) {
 	calls := 0
 	s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {
@@ -157,7 +158,8 @@ func TestStreamsAndTrailers(t *testing.T) {
 	}
 }
 
-// A WebSocket passes bytes in both directions. Other upgrades are ignored, because they could tunnel unlimited requests.
+// A WebSocket passes bytes in both directions. Other upgrades are ignored, because they could
+// tunnel unlimited requests.
 func TestUpgrades(t *testing.T) {
 	s := newSite(t, "rules: { sockets: { limits: 1 concurrent max=5m } }", func(w http.ResponseWriter, r *http.Request) {
 		to := r.Header.Get("Upgrade")
@@ -204,7 +206,8 @@ func TestUpgrades(t *testing.T) {
 	}
 }
 
-// A request with a body is not upgraded. A backend may accept before it has read the body, and two goroutines would then read from the client.
+// A request with a body is not upgraded. A backend may accept before it has read the body, and two
+// goroutines would then read from the client.
 func TestNoUpgradeWithABody(t *testing.T) {
 	s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Header["Upgrade"], r.Header["Connection"])

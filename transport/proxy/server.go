@@ -14,7 +14,8 @@ import (
 const (
 	// readHeaderTimeout is how long a client may take to send its request headers.
 	readHeaderTimeout = 10 * time.Second
-	// clientIdleTimeout is how long an idle client connection is kept. Proxies and load balancers keep theirs for up to an hour and must close first, because a POST could be in transit.
+	// clientIdleTimeout is how long an idle client connection is kept. Proxies and load balancers
+	// keep theirs for up to an hour and must close first, because a POST could be in transit.
 	clientIdleTimeout = 75 * time.Minute
 	// maxHeaderBytes is the maximum size of the request headers. Larger ones get a 431.
 	maxHeaderBytes = 64 << 10
@@ -78,7 +79,7 @@ func (p *Proxy) Drain(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// Shutdown stops accepting connections, answers queued requests with 503, and waits for the
+// Shutdown stops accepting connections, rejects queued requests with 503, and waits for the
 // requests and streams in flight. It then closes WebSocket connections, which do not end on their
 // own. If ctx is done first, it aborts whatever is still running and returns an error.
 func (p *Proxy) Shutdown(ctx context.Context) error {

@@ -65,7 +65,8 @@ func TestClientsWithTLS(t *testing.T) {
 	certificate.Client().CloseIdleConnections()
 }
 
-// While draining, the proxy serves new and existing connections, and closes each after its response. Shutdown lets streams finish, and then closes WebSockets.
+// While draining, the proxy serves new and existing connections, and closes each after its
+// response. Shutdown lets streams finish, and then closes WebSockets.
 func TestStopping(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun, finish := make(chan bool), make(chan bool)

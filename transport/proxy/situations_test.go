@@ -105,7 +105,8 @@ rules:
 	}
 }
 
-// The gateway sends a customer's limit. Spent hits still count when the limit changes, also alongside another rule.
+// The gateway sends a customer's limit. Spent hits still count when the limit changes, also
+// alongside another rule.
 func TestLimitComesWithTheRequest(t *testing.T) {
 	const rules = `attributes: { customer: { header: X-Customer }, quota: { header: X-Quota } }
 rules:
@@ -125,7 +126,8 @@ rules:
 	}
 }
 
-// The API is told which shadow rules would have denied a request, and a client cannot spoof that header.
+// The API is told which shadow rules would have denied a request, and a client cannot spoof that
+// header.
 func TestAPIHearsOfShadowRules(t *testing.T) {
 	heard := make(chan string, 1)
 	s := newSite(t, "rules: { new: { limits: 1/1m, shadow: true }, newer: { match: /a, limits: 2/1m, shadow: true } }", func(w http.ResponseWriter, r *http.Request) {
@@ -144,7 +146,8 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 	}
 }
 
-// Only delivered bytes count: those of a stream, but none for HEAD, and none after a client disconnects.
+// Only delivered bytes count: those of a stream, but none for HEAD, and none after a client
+// disconnects.
 func TestBytesThatWereSent(t *testing.T) {
 	const most = 64_000 // KB that the kernel may buffer for a client
 	s := newSite(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {

@@ -28,7 +28,8 @@ func limitUnsent(c *net.TCPConn) {
 	}
 }
 
-// giveUpAfter makes a connection fail if sent data stays unacknowledged for this long. By default, the kernel retransmits for about 15 minutes.
+// giveUpAfter makes a connection fail if sent data stays unacknowledged for this long. By default,
+// the kernel retransmits for about 15 minutes.
 func giveUpAfter(c *net.TCPConn, long time.Duration) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

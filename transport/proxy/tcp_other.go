@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// unsentBytes returns 0, because only Linux reports unacknowledged bytes. A single write must then finish within Config.ClientTimeout.
+// unsentBytes returns 0, because only Linux reports unacknowledged bytes. A single write must then
+// finish within Config.ClientTimeout.
 func unsentBytes(*net.TCPConn) int { return 0 }
 
-// limitUnsent does nothing. Bytes that the kernel has accepted then count as sent, even if the client disconnects.
+// limitUnsent does nothing. Bytes that the kernel has accepted then count as sent, even if the
+// client disconnects.
 func limitUnsent(*net.TCPConn) {}
 
 // giveUpAfter does nothing, so the system's default retransmission timeout applies.

@@ -54,7 +54,8 @@ func TestUploadsAreNotHeldBack(t *testing.T) {
 	}
 }
 
-// An upload that the backend or the policy rejects gets its response immediately. A client that sends everything before it reads gets the response too.
+// An upload that the backend or the policy rejects gets its response immediately. A client that
+// sends everything before it reads gets the response too.
 func TestEarlyResponses(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := newSite(t, all, func(w http.ResponseWriter, r *http.Request) {

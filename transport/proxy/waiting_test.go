@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// A client disconnect is detected while a request is queued, even if it has a body. The request spends nothing, and the API does not get it.
+// A client disconnect is detected while a request is queued, even if it has a body. The request
+// spends nothing, and the API does not get it.
 func TestWaitingClientLeaves(t *testing.T) {
 	for _, body := range []string{"", "a=1"} {
 		t.Run("body="+body, func(t *testing.T) {

@@ -1,6 +1,9 @@
-// Package callers identifies who sends a request. It parses and evaluates a policy's attributes, the keys by which rules count, and the conditions on attributes. It also parses caller names that operators type (caller_name.go).
+// Package callers identifies who sends a request. It parses and evaluates a policy's attributes,
+// the keys by which rules count, and the conditions on attributes. It also parses caller names that
+// operators type (caller_name.go).
 //
-// A source is a part of a request, such as a header. An attribute is present, absent, or unclear: something was sent for it, but its value cannot be determined.
+// A source is a part of a request, such as a header. An attribute is present, absent, or unclear:
+// something was sent for it, but its value cannot be determined.
 package callers
 
 import (
@@ -17,9 +20,13 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// This file evaluates attributes. An attribute takes the value of its first source that is present. It is evaluated at most once per request, and only if a matching rule needs it.
+// This file evaluates attributes. An attribute takes the value of its first source that is present.
+// It is evaluated at most once per request, and only if a matching rule needs it.
 //
-// An empty value counts as absent. So do conflicting values (package request), and a value in a body that the door did not see or cannot parse (body.go). If an attribute is absent, the rule falls back to its next key. Authors order keys so that a later one is never more permissive. conditions.go covers the case in which no key is left.
+// An empty value counts as absent. So do conflicting values (package request), and a value in a
+// body that the door did not see or cannot parse (body.go). If an attribute is absent, the rule
+// falls back to its next key. Authors order keys so that a later one is never more permissive.
+// conditions.go covers the case in which no key is left.
 
 // Config is the part of a policy that identifies callers.
 type Config struct {
@@ -156,7 +163,8 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 	}
 }
 
-// finish turns l.Text[v.From:] into the attribute's value, by normalizing and hashing it as requested. An empty value stays absent.
+// finish turns l.Text[v.From:] into the attribute's value, by normalizing and hashing it as
+// requested. An empty value stays absent.
 func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 	if lower {
 		l.Text = append(l.Text[:v.From], normalizeLower(l.Text[v.From:])...)
@@ -172,7 +180,8 @@ func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 	}
 }
 
-// normalizeLower trims and lowercases a value. It also applies Unicode NFC, because é can be one code point or two.
+// normalizeLower trims and lowercases a value. It also applies Unicode NFC, because é can be one
+// code point or two.
 func normalizeLower(b []byte) []byte {
 	b = bytes.TrimSpace(b)
 	for i, c := range b {
@@ -196,25 +205,32 @@ type Attribute struct {
 	UsedAsInput   bool // an expression or a table reads it
 	Compared      bool // it selects limits: a condition compares it, or it supplies a limit's count
 	DependsOnPath bool // a source depends on the pattern that matched
-	// Spoofable means that callers can choose the value, because it comes from a part of the request that no gateway sets or verifies. Plain headers and Envoy's descriptors count as set by a gateway; secret ones count as sent by the caller.
+	// Spoofable means that callers can choose the value, because it comes from a part of the
+	// request that no gateway sets or verifies. Plain headers and Envoy's descriptors count as set
+	// by a gateway; secret ones count as sent by the caller.
 	Spoofable bool
-	// SetByGateway means that the value comes only from a header that a gateway sets (see IsClaim). API keys are excluded, because the API verifies them itself.
+	// SetByGateway means that the value comes only from a header that a gateway sets (see IsClaim).
+	// API keys are excluded, because the API verifies them itself.
 	SetByGateway bool
-	// Secret means that at least one source is secret. Values supplied by name and values in conditions are then hashed too.
+	// Secret means that at least one source is secret. Values supplied by name and values in
+	// conditions are then hashed too.
 	Secret bool
 	Lower  bool
 	Sizes  request.PrefixLengths // of `ip`, and of attributes that are the client's network
 }
 
-// IsNetwork reports whether the value is the client's address or network, which is always present and cannot be spoofed.
+// IsNetwork reports whether the value is the client's address or network, which is always present
+// and cannot be spoofed.
 func (a *Attribute) IsNetwork() bool { return a.Sizes != request.PrefixLengths{} }
 
-// SetIPv6Prefix resets the attributes to the built-in `ip`, which groups IPv6 addresses by a prefix of this length. Call it before the file's attributes are added.
+// SetIPv6Prefix resets the attributes to the built-in `ip`, which groups IPv6 addresses by a prefix
+// of this length. Call it before the file's attributes are added.
 func (p *Config) SetIPv6Prefix(bits int) {
 	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, PrefixLengths: request.PrefixLengths{IPv4: 32, IPv6: bits}}})}
 }
 
-// NewAttribute returns an attribute with the properties that follow from its sources. It also links JSON and form sources as each other's AlternateFormats.
+// NewAttribute returns an attribute with the properties that follow from its sources. It also links
+// JSON and form sources as each other's AlternateFormats.
 func (p *Config) NewAttribute(name string, sources []request.Source) Attribute {
 	a := Attribute{Name: name, Sources: sources, LeafSources: p.leafSources(sources)}
 	if len(sources) == 1 && !sources[0].Secret {
@@ -265,7 +281,8 @@ func isSetByGateway(s *request.Source) bool {
 	return s.Kind == request.FromHeader && !isSpoofable(s) && !slices.Contains(SecretHeaders, s.Name)
 }
 
-// GatewayHeader returns the first header of the attribute that a gateway must set. Without a gateway, callers could spoof it.
+// GatewayHeader returns the first header of the attribute that a gateway must set. Without a
+// gateway, callers could spoof it.
 func (a *Attribute) GatewayHeader() string {
 	return a.LeafSources[slices.IndexFunc(a.LeafSources, func(s request.Source) bool { return isSetByGateway(&s) })].Name
 }
@@ -284,7 +301,8 @@ var SecretHeaders = []string{
 	"X-Auth-Token", "X-Session-Token",
 }
 
-// Origin returns the source that supplied an attribute's value, such as `form email`. It returns "" if the attribute has only one source.
+// Origin returns the source that supplied an attribute's value, such as `form email`. It returns ""
+// if the attribute has only one source.
 func (l *Lookup) Origin(attribute int) string {
 	if l.Attributes[attribute].IsNetwork() {
 		_, header := l.ClientIP.Find(l.Request)

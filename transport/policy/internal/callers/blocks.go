@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// This file builds the keys by which an operator may have blocked a request, whether or not a rule counts by them.
+// This file builds the keys by which an operator may have blocked a request, whether or not a rule
+// counts by them.
 
 // AppendParts appends the attributes with these names. It returns false if one does not exist.
 func (p *Config) AppendParts(parts Key, names []string) (Key, bool) {

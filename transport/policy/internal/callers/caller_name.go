@@ -10,7 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// This file parses a caller's name as an operator types it. That is either the key that `stint policy key` prints, or raw request values: a full IPv6 address, a secret, an unquoted value. scope.go evaluates a policy for such a name.
+// This file parses a caller's name as an operator types it. That is either the key that `stint
+// policy key` prints, or raw request values: a full IPv6 address, a secret, an unquoted value.
+// scope.go evaluates a policy for such a name.
 //
 //	ip=2001:db8:9::1        counted by ip=2001:db8:9::/64
 //	user=42,seller=7        by whichever of its parts a rule counts
@@ -52,7 +54,8 @@ func (p *Config) cutName(s string) (attribute int, rest string, ok bool) {
 	return 0, "", false
 }
 
-// cutValue removes a leading value. The value is either quoted as in a key, or ends at a comma that is followed by another attribute.
+// cutValue removes a leading value. The value is either quoted as in a key, or ends at a comma that
+// is followed by another attribute.
 func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
 	if value, rest, ok := caller.Unquote(s); ok {
 		return value, rest, true
@@ -65,7 +68,8 @@ func (p *Config) cutValue(s string) (value, rest string, quoted bool) {
 	return s, "", false
 }
 
-// withoutHeader strips a header name and scheme that were pasted with a credential, as in `Authorization: Bearer sk_live_1`.
+// withoutHeader strips a header name and scheme that were pasted with a credential, as in
+// `Authorization: Bearer sk_live_1`.
 func (a *Attribute) withoutHeader(value string) string {
 	for i := range a.Sources {
 		s := &a.Sources[i]
@@ -85,7 +89,8 @@ func isHashed(value string) bool { return value != "" && shortHash(value) == val
 
 var hashes = regexp.MustCompile(`^` + HashPrefix + `[0-9a-f]{16}(?:[0-9a-f]{48})?$`)
 
-// shortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts uppercase, and all 64 digits as sha256sum prints them.
+// shortHash returns a hash in the form that keys use, or "" if value is not a hash. It also accepts
+// uppercase, and all 64 digits as sha256sum prints them.
 func shortHash(value string) string {
 	value = strings.ToLower(strings.TrimSpace(value))
 	if hashes.MatchString(value) {
@@ -94,7 +99,8 @@ func shortHash(value string) string {
 	return ""
 }
 
-// parseWildcardNetwork parses an IPv6 prefix with a wildcard, such as 2001:db8:5:*. Without `ip=`, the same text could also be a prefix of a device ID.
+// parseWildcardNetwork parses an IPv6 prefix with a wildcard, such as 2001:db8:5:*. Without `ip=`,
+// the same text could also be a prefix of a device ID.
 func parseWildcardNetwork(s string) (netip.Prefix, bool) {
 	if !strings.HasSuffix(s, ":*") {
 		return netip.Prefix{}, false
@@ -103,7 +109,8 @@ func parseWildcardNetwork(s string) (netip.Prefix, bool) {
 	return caller.ParseNetwork(network)
 }
 
-// parseLooseNetwork parses an address or network in the forms that people type: 203.0.113.7, [2001:db8::1]:443, 203.0.113.0/24 or 203.0.113.*.
+// parseLooseNetwork parses an address or network in the forms that people type: 203.0.113.7,
+// [2001:db8::1]:443, 203.0.113.0/24 or 203.0.113.*.
 func parseLooseNetwork(s string) (netip.Prefix, bool) {
 	s = strings.TrimSpace(s)
 	if ip := caller.ParseAddr(s); ip.IsValid() {

@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// An expression can yield anything when a header is absent. To learn what a request would get without its claims (see IsClaim), the expression must be evaluated again without them.
+// An expression can yield anything when a header is absent. To learn what a request would get
+// without its claims (see IsClaim), the expression must be evaluated again without them.
 
 // WithoutClaims calls f while the gateway headers that a depends on are hidden from the request.
 func (l *Lookup) WithoutClaims(a *Attribute, f func()) {

@@ -26,7 +26,8 @@ type conditionNodes struct {
 	name *yaml.Node // the node with the attribute's name
 }
 
-// SuggestCondition rewrites `plan == pro`, `[{ plan: pro }]` or a bare address as a valid condition, for a hint. It returns sample for anything else.
+// SuggestCondition rewrites `plan == pro`, `[{ plan: pro }]` or a bare address as a valid
+// condition, for a hint. It returns sample for anything else.
 func SuggestCondition(n *yaml.Node, sample string) string {
 	if p, ok := caller.ParseNetwork(n.Value); ok && p.Addr().Is4() {
 		return "{ ip: " + n.Value + " }"
@@ -75,7 +76,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 		case len(values.Content) == 2 && values.Content[0].Value == "not" && isAbsent(values.Content[1]):
 			c.Not, c.Absent = true, true
 		case len(values.Content) == 2 && slices.Contains(equalityOperators, strings.ToLower(values.Content[0].Value)):
-			d.Errorf(values.Content[0], name.Value+": "+d.suggestPlainValues(a, values.Content[1]), "unknown field %s", yamlfile.Quote(values.Content[0].Value))
+			d.Errorf(values.Content[0], name.Value+": "+d.suggestPlainValues(a, values.Content[1]), "unknown field %s",
+				yamlfile.Quote(values.Content[0].Value))
 		default:
 			yamlfile.Fields(d, values, "a condition", NotFields, c)
 		}
@@ -91,7 +93,8 @@ func (d *Reader) Conditions(n *yaml.Node, what string) (list []Condition) {
 // equalityOperators are the words that other configuration languages put before a list of values.
 var equalityOperators = []string{"is", "eq", "equals", "equal", "==", "=", "in", "one_of", "any_of", "any", "exact", "value", "values"}
 
-// suggestPlainValues formats the values of a condition without their operator, for a hint. It hides secrets.
+// suggestPlainValues formats the values of a condition without their operator, for a hint. It hides
+// secrets.
 func (d *Reader) suggestPlainValues(attribute int, n *yaml.Node) string {
 	if a := &d.Callers.Attributes[attribute]; a.Secret || len(a.Sources) == 0 {
 		d.Hide(n)
@@ -124,7 +127,8 @@ func (d *Reader) conditionValues(c *conditionNodes, n *yaml.Node) {
 // isAbsent reports whether a value is an explicit ~ or null. An omitted value is an error instead.
 func isAbsent(n *yaml.Node) bool { return yamlfile.IsNull(n) && n.Value != "" }
 
-// attributeValue parses a value that is compared with an attribute, and normalizes it like the attribute.
+// attributeValue parses a value that is compared with an attribute, and normalizes it like the
+// attribute.
 func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 	of := &d.Callers.Attributes[a]
 	name, isText := of.Name, n.Kind == yaml.ScalarNode
@@ -135,7 +139,8 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 		case d.PlaintextHasher != nil && isText:
 			return d.hashed(a, n.Value), true
 		case isText && strings.Contains(n.Value, "*"):
-			return "", d.Errorf(n, "match on a header that your gateway sets", "%s is secret: only its hash is compared, so wildcards cannot match part of it", name)
+			return "", d.Errorf(n, "match on a header that your gateway sets",
+				"%s is secret: only its hash is compared, so wildcards cannot match part of it", name)
 		}
 		return "", d.Errorf(n, "", "%s is secret: use its hash (stint policy key FILE -H …)", name)
 	}
@@ -182,7 +187,8 @@ func suggestValues(m *caller.Misread) string {
 	return yamlfile.PlainList(m.Values)
 }
 
-// networkValue parses a value for a network attribute: an address, a CIDR, or an address prefix with a wildcard.
+// networkValue parses a value for a network attribute: an address, a CIDR, or an address prefix
+// with a wildcard.
 func (d *Reader) networkValue(n *yaml.Node, name string) (string, bool) {
 	p, ok := parseWildcardNetwork(n.Value)
 	if !ok && strings.Contains(n.Value, "*") {

@@ -18,7 +18,8 @@ type Matcher struct {
 	net     netip.Prefix   // for a network: also matches every address in it
 }
 
-// matcher returns the matcher for a value, which must already be lowercased or hashed like its attribute.
+// matcher returns the matcher for a value, which must already be lowercased or hashed like its
+// attribute.
 func (p *Config) matcher(attribute int, v string) Matcher {
 	if pattern := caller.ReadPattern(v); pattern != nil {
 		return Matcher{text: v, Pattern: pattern}
@@ -31,7 +32,8 @@ func (p *Config) matcher(attribute int, v string) Matcher {
 	return m
 }
 
-// A certainty selects how a condition treats an attribute with several values or an unreadable one. The application may use any of the values, so the limiter assumes the stricter outcome.
+// A certainty selects how a condition treats an attribute with several values or an unreadable one.
+// The application may use any of the values, so the limiter assumes the stricter outcome.
 type certainty bool
 
 const (
@@ -78,7 +80,8 @@ func (l *Lookup) AllHold(when []Condition, m *pattern.Pattern, sure certainty) b
 	return yamlfile.Every(when, func(c *Condition) bool { return l.Holds(c, m, sure) })
 }
 
-// Applies returns the first pattern that matches the current interpretation of the path and for which the conditions hold. If there are no patterns, the conditions alone decide.
+// Applies returns the first pattern that matches the current interpretation of the path and for
+// which the conditions hold. If there are no patterns, the conditions alone decide.
 func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure certainty) (*pattern.Pattern, bool) {
 	if len(patterns) == 0 {
 		return nil, l.AllHold(when, nil, sure)
@@ -91,10 +94,13 @@ func (l *Lookup) Applies(patterns []pattern.Pattern, when []Condition, sure cert
 	return nil, false
 }
 
-// MaxSent is the maximum number of values compared for one attribute. With more, the attribute counts as unreadable. Otherwise one body full of values could cost as much CPU as thousands of requests.
+// MaxSent is the maximum number of values compared for one attribute. With more, the attribute
+// counts as unreadable. Otherwise one body full of values could cost as much CPU as thousands of
+// requests.
 const MaxSent = 16
 
-// eachSentValue calls f with each normalized value that was sent for an unclear attribute, typically a repeated parameter or header. It returns false if a value cannot be read.
+// eachSentValue calls f with each normalized value that was sent for an unclear attribute,
+// typically a repeated parameter or header. It returns false if a value cannot be read.
 func (l *Lookup) eachSentValue(a *Attribute, f func(text []byte)) bool {
 	readable := true
 	some := false
@@ -135,7 +141,8 @@ type Condition struct {
 	Not       bool
 }
 
-// hasAsSent reports whether a condition matches the Authorization header before its scheme is canonicalized. A policy may contain the hash of `token abc`, because that is what a client sends.
+// hasAsSent reports whether a condition matches the Authorization header before its scheme is
+// canonicalized. A policy may contain the hash of `token abc`, because that is what a client sends.
 func (l *Lookup) hasAsSent(c *Condition) bool {
 	if l.Request.Header == nil {
 		return false
@@ -220,14 +227,19 @@ func (l *Lookup) KeyHasClaim(parts ...int) bool {
 	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
 }
 
-// A caller can send a value that the application can read but the limiter cannot, such as an email address that appears twice in a body, or in a body over MaxBody. The attribute then counts as absent. A rule without another key would be skipped, which would allow unlimited login attempts. So all such requests share one key with a question mark, such as email=?.
+// A caller can send a value that the application can read but the limiter cannot, such as an email
+// address that appears twice in a body, or in a body over MaxBody. The attribute then counts as
+// absent. A rule without another key would be skipped, which would allow unlimited login attempts.
+// So all such requests share one key with a question mark, such as email=?.
 //
 // A value that was not sent at all is absent rather than unclear, and the rule is skipped.
 
-// unclearValue stands for an unreadable attribute in a key. It cannot collide with a question mark sent by a caller, which is quoted.
+// unclearValue stands for an unreadable attribute in a key. It cannot collide with a question mark
+// sent by a caller, which is quoted.
 var unclearValue = []byte("?")
 
-// IsUnclear reports whether the request sent something for an attribute that has no value. The result is cached, because many rules may need it.
+// IsUnclear reports whether the request sent something for an attribute that has no value. The
+// result is cached, because many rules may need it.
 func (l *Lookup) IsUnclear(attribute int) bool {
 	v, a := &l.Values[attribute], &l.Attributes[attribute]
 	if v.sent == request.Unread {

@@ -14,7 +14,11 @@ import (
 //
 //	[(message_type, marketing), (to_number, 2061234567)]    has the key  message_type=marketing,to_number=2061234567
 //
-// At most one rule with `descriptor` applies. It must have the same entry names as the descriptor, in the same order. The rules form a tree, and the search descends one entry at a time along the most specific branch: an exact value, else the first matching wildcard pattern, else a name without a value. It never backtracks. envoyproxy/ratelimit searches the same way, so its files keep their meaning.
+// At most one rule with `descriptor` applies. It must have the same entry names as the descriptor,
+// in the same order. The rules form a tree, and the search descends one entry at a time along the
+// most specific branch: an exact value, else the first matching wildcard pattern, else a name
+// without a value. It never backtracks. envoyproxy/ratelimit searches the same way, so its files
+// keep their meaning.
 
 const MaxDescriptor = 16
 
@@ -104,7 +108,8 @@ func (l *Lookup) ByDescriptor() int {
 	return node.rule
 }
 
-// ReadEntry reads a descriptor entry, and normalizes or hashes its value like the attribute that it feeds.
+// ReadEntry reads a descriptor entry, and normalizes or hashes its value like the attribute that it
+// feeds.
 func (l *Lookup) ReadEntry(name, value string) readEntry {
 	for i := len(l.Attributes) - 1; i >= 0; i-- {
 		if a := &l.Attributes[i]; (i != IPAttribute && !a.Secret && !a.Lower) || !a.describedBy(name) || (l.Hashed && isHashed(value)) {
@@ -118,7 +123,8 @@ func (l *Lookup) ReadEntry(name, value string) readEntry {
 	return readEntry{name, from, len(l.Text), l.Hashed && isHashed(value)}
 }
 
-// byAttributes is ByDescriptor for a check with attributes, which are unordered. The matching descriptor must include every supplied attribute that any descriptor of the policy names.
+// byAttributes is ByDescriptor for a check with attributes, which are unordered. The matching
+// descriptor must include every supplied attribute that any descriptor of the policy names.
 func (l *Lookup) byAttributes() int {
 	var given []readEntry
 	for _, name := range l.descriptorNames {
@@ -191,7 +197,8 @@ func (l *Lookup) appendDescriptor(dst []byte, parts []DescriptorPart) []byte {
 	return l.Hash.shorten(dst, from)
 }
 
-// EntryName returns the `name=` prefix of an entry in a key. Envoy allows any text as a name, so it is quoted if necessary.
+// EntryName returns the `name=` prefix of an entry in a key. Envoy allows any text as a name, so it
+// is quoted if necessary.
 func EntryName(name string) string {
 	return string(append(caller.AppendValue(nil, []byte(name), false), '='))
 }
@@ -201,7 +208,8 @@ func (a *Attribute) describedBy(entry string) bool {
 	return a.Name == entry || slices.ContainsFunc(a.Sources, isEntry)
 }
 
-// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of an earlier rule with the same descriptor, or 0.
+// AddDescriptor adds the descriptor of a rule. It returns 1 + the index of an earlier rule with the
+// same descriptor, or 0.
 func (p *Config) AddDescriptor(parts []DescriptorPart, rule int) (before int) {
 	node := &p.descriptors
 	for _, part := range parts {

@@ -11,7 +11,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file finds the requests that `exempt` or `limits: unlimited` exempts. An exemption must never be a way to bypass a limit, so every interpretation of the path must be exempt (package pattern), and conditions must hold Certainly.
+// This file finds the requests that `exempt` or `limits: unlimited` exempts. An exemption must
+// never be a way to bypass a limit, so every interpretation of the path must be exempt (package
+// pattern), and conditions must hold Certainly.
 
 // Text says why a request is exempt: `exempt by GET /healthz`, `exempt when plan is internal` or
 // `exempt by rule status`.
@@ -59,7 +61,8 @@ func (d *Reader) Exemptions(n *yaml.Node) (list []Exemption) {
 			if _, faults := pattern.Parse(item.Value); len(faults) == 0 {
 				level = yamlfile.Warning // 10.0.0.0/8 can be read as the path /8 of a host
 			}
-			d.At(level, item, "{ ip: "+yamlfile.PlainOrQuoted(value)+" }", "exempt: %s is parsed as a path; write an address as a condition", yamlfile.Quote(item.Value))
+			d.At(level, item, "{ ip: "+yamlfile.PlainOrQuoted(value)+" }",
+				"exempt: %s is parsed as a path; write an address as a condition", yamlfile.Quote(item.Value))
 			if level == yamlfile.Error {
 				continue
 			}

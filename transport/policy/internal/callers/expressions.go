@@ -11,7 +11,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file parses expressions; inputs.go supplies their values. A condition that is an expression becomes an anonymous boolean attribute, so the rules for unclear values and spoofable headers also apply to expressions.
+// This file parses expressions; inputs.go supplies their values. A condition that is an expression
+// becomes an anonymous boolean attribute, so the rules for unclear values and spoofable headers
+// also apply to expressions.
 
 // sourceOf maps each map variable of package expr to the kind of source that reads it.
 var sourceOf = map[string]request.SourceKind{
@@ -85,7 +87,8 @@ func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	return list
 }
 
-// compute returns the value of an expression or table source. unclear means that it depends on something that cannot be read.
+// compute returns the value of an expression or table source. unclear means that it depends on
+// something that cannot be read.
 func (l *Lookup) compute(a *Attribute, s *request.Source, m *pattern.Pattern) (out []byte, unclear bool) {
 	if s.Kind == request.FromTable {
 		return l.tableValue(s, m)

@@ -19,9 +19,12 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file parses key lists and builds keys in the syntax of package caller. Secrets and values over MaxPart bytes become hashes, which are not quoted. The client's address appears only as `ip`, a name that a policy cannot redefine.
+// This file parses key lists and builds keys in the syntax of package caller. Secrets and values
+// over MaxPart bytes become hashes, which are not quoted. The client's address appears only as
+// `ip`, a name that a policy cannot redefine.
 
-// MaxPart is the longest value, in bytes, that a key contains unhashed. A longer one is probably a token that is not marked secret, or an attack.
+// MaxPart is the longest value, in bytes, that a key contains unhashed. A longer one is probably a
+// token that is not marked secret, or an attack.
 const MaxPart = 128
 
 // appendPart appends one name=value pair. value must not overlap dst. asIs disables quoting.
@@ -29,7 +32,8 @@ func appendPart(dst []byte, name string, value []byte, asIs bool) []byte {
 	return caller.AppendValue(append(append(dst, name...), '='), value, asIs)
 }
 
-// shorten replaces the key dst[from:] with its hash if it is too long, as with eight attributes full of control characters. A hash without a name cannot collide with an ordinary key.
+// shorten replaces the key dst[from:] with its hash if it is too long, as with eight attributes
+// full of control characters. A hash without a name cannot collide with an ordinary key.
 func (h *secretHash) shorten(dst []byte, from int) []byte {
 	if len(dst)-from <= transport.MaxKey {
 		return dst
@@ -40,7 +44,8 @@ func (h *secretHash) shorten(dst []byte, from int) []byte {
 	return dst[:from+hashedLen]
 }
 
-// Keys parses a list such as `[user+seller, user, ip]`. A request counts under the first key whose parts are all present.
+// Keys parses a list such as `[user+seller, user, ip]`. A request counts under the first key whose
+// parts are all present.
 func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 	at = []*yaml.Node{}
 	for item, s := range d.Texts(n, "key", "key: [ip], or key: everyone for one counter shared by all callers") {
@@ -57,9 +62,18 @@ func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 			case !found && s == Everyone:
 				d.Callers.hasEveryoneKey = true
 			case !found:
-				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: len(word), Msg: "unknown attribute " + yamlfile.Quote(word), Hint: d.unknownAttributeHint("key", word)})
+				ok = d.Fault(item, "key: ", yamlfile.Fault{
+					At:   begin,
+					N:    len(word),
+					Msg:  "unknown attribute " + yamlfile.Quote(word),
+					Hint: d.unknownAttributeHint("key", word),
+				})
 			case slices.Contains(k, a):
-				ok = d.Fault(item, "key: ", yamlfile.Fault{At: begin, N: len(word), Msg: yamlfile.Quote(word) + " appears twice in this key"})
+				ok = d.Fault(item, "key: ", yamlfile.Fault{
+					At:  begin,
+					N:   len(word),
+					Msg: yamlfile.Quote(word) + " appears twice in this key",
+				})
 			default:
 				k = append(k, a)
 			}
@@ -69,7 +83,9 @@ func (d *Reader) Keys(n *yaml.Node) (keys []Key, at []*yaml.Node) {
 		}
 		for i, before := range keys {
 			if Subset(before, k) {
-				d.At(yamlfile.Warning, item, "put the longer key first", "key %s is never used: %s comes first and is always present when it is", yamlfile.Quote(s), yamlfile.Quote(d.Callers.KeyText(keys[i])))
+				d.At(yamlfile.Warning, item, "put the longer key first",
+					"key %s is never used: %s comes first and is always present when it is", yamlfile.Quote(s),
+					yamlfile.Quote(d.Callers.KeyText(keys[i])))
 				break
 			}
 		}
@@ -153,7 +169,8 @@ func Subset(a, b Key) bool {
 	return yamlfile.Every(a, func(part *int) bool { return slices.Contains(b, *part) })
 }
 
-// A Key lists the indexes of its attributes. The empty Key is shared by all callers, and its text is Everyone.
+// A Key lists the indexes of its attributes. The empty Key is shared by all callers, and its text
+// is Everyone.
 type Key []int
 
 const Everyone = "everyone"
@@ -168,9 +185,12 @@ type Alternative struct {
 	Spoofable bool // callers can spoof one of its parts
 }
 
-// Secrets, and values too long for a key, are hashed at the door, before logs, other members or reports see them. A hash is `sha256:` and 16 hex digits.
+// Secrets, and values too long for a key, are hashed at the door, before logs, other members or
+// reports see them. A hash is `sha256:` and 16 hex digits.
 //
-// Values such as email addresses can be guessed, so the hash is HMAC-SHA256 (RFC 2104) if the cluster has a hash key. Otherwise it is plain SHA-256, as from `sha256sum`. 64 bits are enough to tell callers apart, but too few to check guesses against many of them.
+// Values such as email addresses can be guessed, so the hash is HMAC-SHA256 (RFC 2104) if the
+// cluster has a hash key. Otherwise it is plain SHA-256, as from `sha256sum`. 64 bits are enough to
+// tell callers apart, but too few to check guesses against many of them.
 
 const (
 	HashPrefix = "sha256:"

@@ -38,7 +38,8 @@ var ClientIPFields = []yamlfile.Field[*Reader, *request.ClientIP]{
 func (d *Reader) ReadClientIP(val *yaml.Node) {
 	seen := yamlfile.Fields(d, val, "client_ip", ClientIPFields, &d.Callers.ClientIP)
 	if h := seen["headers"]; h != nil && seen["trusted_proxies"] == nil {
-		d.At(yamlfile.Warning, h, "trusted_proxies: [10.0.0.7], the address of your proxy", "headers has no effect: these headers are read only from trusted_proxies, which is not set")
+		d.At(yamlfile.Warning, h, "trusted_proxies: [10.0.0.7], the address of your proxy",
+			"headers has no effect: these headers are read only from trusted_proxies, which is not set")
 	}
 }
 
@@ -61,7 +62,8 @@ func readTrusted(d *Reader, c *request.ClientIP, key, val *yaml.Node) {
 			c.Trusted = append(c.Trusted, request.PrivateRanges...)
 		case !ok:
 			hint, _ := caller.NearNetwork(s)
-			d.Errorf(n, cmp.Or(hint, yamlfile.DidYouMean(s, []string{"private"})), "trusted_proxies: %s is not an address, a CIDR or private", yamlfile.Quote(s))
+			d.Errorf(n, cmp.Or(hint, yamlfile.DidYouMean(s, []string{"private"})),
+				"trusted_proxies: %s is not an address, a CIDR or private", yamlfile.Quote(s))
 		default:
 			c.Trusted = append(c.Trusted, prefix)
 			if prefix.Bits() == 0 {
@@ -106,11 +108,15 @@ func (d *Reader) attributeName(n *yaml.Node) bool {
 	case "ip":
 		return d.Errorf(n, "", `"ip" is the client's address and cannot be redefined; see client_ip`)
 	case "method", "path", "host":
-		return d.Errorf(n, "choose another name", "%s is reserved for the request's %s in the native API and cannot be an attribute name", yamlfile.Quote(s), s)
+		return d.Errorf(n, "choose another name",
+			"%s is reserved for the request's %s in the native API and cannot be an attribute name", yamlfile.Quote(s),
+			s)
 	}
 	ok := len(s) <= most && s == strings.ToLower(s) && yamlfile.IsAlnumOr(s, "-_") && s[0] >= 'a'
 	if !ok {
-		d.Errorf(n, yamlfile.LikelyName(s, "_", most), "attribute %s: must start with a letter and contain only lowercase letters, digits, _ and -, at most %d characters", yamlfile.Quote(s), most)
+		d.Errorf(n, yamlfile.LikelyName(s, "_", most),
+			"attribute %s: must start with a letter and contain only lowercase letters, digits, _ and -, at most %d characters",
+			yamlfile.Quote(s), most)
 	}
 	return ok
 }
@@ -120,7 +126,8 @@ var SourceFlags = []string{"secret", "lower", "scheme", "by", "column"}
 func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 	what := "attribute " + yamlfile.Quote(of) + ": "
 	if n.Kind != yaml.MappingNode {
-		return s, d.Errorf(n, likelySource(n.Value), "%sa source must be a map with the fields: %s", what, strings.Join(append(request.SourceKinds, SourceFlags...), ", "))
+		return s, d.Errorf(n, likelySource(n.Value), "%sa source must be a map with the fields: %s", what,
+			strings.Join(append(request.SourceKinds, SourceFlags...), ", "))
 	}
 	var from *yaml.Node
 	flags := map[string]*yaml.Node{}
@@ -132,9 +139,11 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 			return
 		case kind < 0:
 			known := append(request.SourceKinds, SourceFlags...)
-			d.Errorf(key, cmp.Or(yamlfile.DidYouMean(word, known), "known: "+strings.Join(known, ", ")), "%sunknown source %s", what, yamlfile.Quote(word))
+			d.Errorf(key, cmp.Or(yamlfile.DidYouMean(word, known), "known: "+strings.Join(known, ", ")),
+				"%sunknown source %s", what, yamlfile.Quote(word))
 		case from != nil:
-			d.Errorf(key, "[{ "+from.Value+": ... }, { "+word+": ... }]", "%s and %s cannot be in one source: use a list; the first source present is used", from.Value, word)
+			d.Errorf(key, "[{ "+from.Value+": ... }, { "+word+": ... }]",
+				"%s and %s cannot be in one source: use a list; the first source present is used", from.Value, word)
 			return
 		case val.Kind == yaml.SequenceNode:
 			list := yamlfile.Join(val.Content[:min(len(val.Content), 3)], ", ", func(n **yaml.Node) string { return "{ " + word + ": " + (*n).Value + " }" })
@@ -176,7 +185,8 @@ func (d *Reader) scheme(s *request.Source, n *yaml.Node, what string) bool {
 	switch {
 	case !ok:
 	case s.Kind != request.FromHeader:
-		d.Errorf(n, "{ header: Authorization, scheme: "+text+" }", "%sscheme can only be used with header, not with %s", what, request.SourceKinds[s.Kind])
+		d.Errorf(n, "{ header: Authorization, scheme: "+text+" }", "%sscheme can only be used with header, not with %s",
+			what, request.SourceKinds[s.Kind])
 	case strings.EqualFold(text, "Basic"):
 		d.Errorf(n, "{ basic: "+s.Name+" }", "%sthe Basic scheme carries a user name and a password: use the basic source", what)
 	case text == "" || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ',' || r == '=' }):
@@ -200,17 +210,20 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 		v6, _ := strconv.ParseUint(six, 10, 8)
 		s.PrefixLengths = (request.PrefixLengths{IPv4: int(v4), IPv6: int(v6)})
 		if v4 < 1 || v4 > 32 || v6 < 1 || v6 > 128 {
-			return d.Errorf(n, "ip: 24/48 groups IPv4 addresses by /24 and IPv6 addresses by /48", "ip: %s is not a pair of IPv4 and IPv6 prefix lengths", yamlfile.Quote(s.Name))
+			return d.Errorf(n, "ip: 24/48 groups IPv4 addresses by /24 and IPv6 addresses by /48",
+				"ip: %s is not a pair of IPv4 and IPv6 prefix lengths", yamlfile.Quote(s.Name))
 		}
 	case s.Kind == request.FromPath && strings.ContainsAny(s.Name, "{}/."):
-		return d.Errorf(n, "path: "+pattern.WildcardName(strings.Trim(s.Name, "{}/.")), "path: %s is not a valid wildcard name", yamlfile.Quote(s.Name))
+		return d.Errorf(n, "path: "+pattern.WildcardName(strings.Trim(s.Name, "{}/.")),
+			"path: %s is not a valid wildcard name", yamlfile.Quote(s.Name))
 	case s.Kind == request.FromJSON:
 		PlainPath(d.Decoder, yamlfile.Warning, n, s.Name)
 	}
 	return true
 }
 
-// PlainPath checks that a JSON path consists only of field names. A request's fields can have any name, so callers pass a warning as the severity for those.
+// PlainPath checks that a JSON path consists only of field names. A request's fields can have any
+// name, so callers pass a warning as the severity for those.
 func PlainPath(d *yamlfile.Decoder, s yamlfile.Severity, n *yaml.Node, path string) bool {
 	if names := strings.Count(path, ".") + 1; names > maxFieldDepth {
 		return d.Errorf(n, "", "json %s is %d levels deep; the maximum is %d", yamlfile.Quote(path), names, maxFieldDepth)

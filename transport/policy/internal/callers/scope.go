@@ -10,7 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// Views such as the quota page evaluate a policy for a request that has not been sent yet, so a part of it is unknown. Attributes are evaluated as usual, and unknown values are treated as unclear: a condition on one holds Possibly but not Certainly. In a key, it is absent.
+// Views such as the quota page evaluate a policy for a request that has not been sent yet, so a
+// part of it is unknown. Attributes are evaluated as usual, and unknown values are treated as
+// unclear: a condition on one holds Possibly but not Certainly. In a key, it is absent.
 
 // A scope says which parts of a request are known.
 type scope uint8
@@ -56,7 +58,8 @@ func (l *Lookup) IsUnknown(attribute int) bool {
 	return slices.ContainsFunc(l.Attributes[attribute].LeafSources, func(s request.Source) bool { return l.isOutOfScope(&s) })
 }
 
-// KeepCallerOnly makes the request stand for any request of its caller. If the policy does not trust the peer, gateway headers are removed, because they could impersonate anybody.
+// KeepCallerOnly makes the request stand for any request of its caller. If the policy does not
+// trust the peer, gateway headers are removed, because they could impersonate anybody.
 func (l *Lookup) KeepCallerOnly() {
 	l.scope = sameCaller
 	var claimed []request.Source
@@ -72,7 +75,8 @@ func (l *Lookup) KeepCallerOnly() {
 
 // An Assumed describes the caller that [Lookup.Assume] has set.
 type Assumed struct {
-	// Attributes are those that have a value, in the usual key order, with ip last. Written lists them in the order of the name.
+	// Attributes are those that have a value, in the usual key order, with ip last. Written lists
+	// them in the order of the name.
 	Attributes, Written Key
 	// HasOtherSpelling reports that only some sources of an attribute are secret or lowercase.
 	HasOtherSpelling bool

@@ -49,7 +49,8 @@ func (c *tableColumn) readRows(s *request.Source) {
 		value := unique.Make(row.Cell(c.value)).Value() // many rows share a value
 		if before, twice := first[key]; twice {
 			if s.Rows[key] != value {
-				c.report(yamlfile.Error, row, c.key, "remove one of the rows", "row %d has the same %s and a different %s", before, by.Name, c.Header.Cell(c.value))
+				c.report(yamlfile.Error, row, c.key, "remove one of the rows",
+					"row %d has the same %s and a different %s", before, by.Name, c.Header.Cell(c.value))
 			}
 			continue
 		}

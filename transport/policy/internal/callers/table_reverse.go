@@ -7,9 +7,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A request supplies the key of its row. An operator may have only the hash of that key, or a value in the row, such as the customer's name. This file implements these reverse lookups.
+// A request supplies the key of its row. An operator may have only the hash of that key, or a value
+// in the row, such as the customer's name. This file implements these reverse lookups.
 
-// ConsultTables fills in the attributes that the tables imply for a named caller. Call it before any attribute is evaluated.
+// ConsultTables fills in the attributes that the tables imply for a named caller. Call it before
+// any attribute is evaluated.
 func (l *Lookup) ConsultTables(named *Assumed) {
 	if named.IsGroup() {
 		return

@@ -45,7 +45,8 @@ func (u ColumnUse) agreesWith(other ColumnUse) bool {
 	return u.column != other.column || (other.hashable && other.lower == u.lower)
 }
 
-// HashTable returns the table with its secrets replaced by hashes, or nil if there is nothing to replace. inClear lists the headings of the columns whose secrets cannot be replaced.
+// HashTable returns the table with its secrets replaced by hashes, or nil if there is nothing to
+// replace. inClear lists the headings of the columns whose secrets cannot be replaced.
 func HashTable(uses []ColumnUse, hashKey []byte) (src []byte, inClear []string) {
 	columns := map[int]ColumnUse{}
 	for _, u := range uses {
@@ -77,7 +78,8 @@ type tableHasher struct {
 const hashPair = "+"
 
 func (h *tableHasher) rewrite() []byte {
-	// Older releases cannot parse a pair of hashes, so a second row is preferred while the row limit allows.
+	// Older releases cannot parse a pair of hashes, so a second row is preferred while the row
+	// limit allows.
 	spareRows := table.MaxRows - len(h.Rows)
 	w := h.NewWriter()
 	for _, row := range h.Rows {

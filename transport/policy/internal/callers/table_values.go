@@ -64,7 +64,8 @@ func (c *tableColumn) readNumbers(uses AttributeUses) {
 			c.report(yamlfile.Error, e.row, c.value, "write the number without separators, such as 5000",
 				"%s is ambiguous: the mark can separate thousands or decimals", shown)
 		case err == nil && uses.AtMost != "" && number[0] == '-':
-			c.report(yamlfile.Warning, e.row, c.value, "write 0 to deny all requests, or leave the cell empty", "%s is negative, so the `else` limit applies", shown)
+			c.report(yamlfile.Warning, e.row, c.value, "write 0 to deny all requests, or leave the cell empty",
+				"%s is negative, so the `else` limit applies", shown)
 		case err == nil:
 			c.source.Rows[e.key] = strings.Clone(number)
 		case slices.Contains(names, c.d.normalizeCase(c.attribute, cell)):
@@ -73,9 +74,11 @@ func (c *tableColumn) readNumbers(uses AttributeUses) {
 			c.report(yamlfile.Warning, e.row, c.value, "write a number, or add a rule with `limits: unlimited` and a `when` for this value",
 				"%s is read as the highest limit, %s", shown, uses.AtMost)
 		case uses.AtMost != "":
-			c.report(yamlfile.Warning, e.row, c.value, "write a number, or leave the cell empty", "%s is not a number, so the `else` limit applies", shown)
+			c.report(yamlfile.Warning, e.row, c.value, "write a number, or leave the cell empty",
+				"%s is not a number, so the `else` limit applies", shown)
 		default:
-			c.report(yamlfile.Warning, e.row, c.value, "write a number, or leave the cell empty", "%s is not a number, but an expression converts it to one", shown)
+			c.report(yamlfile.Warning, e.row, c.value, "write a number, or leave the cell empty",
+				"%s is not a number, but an expression converts it to one", shown)
 		}
 	}
 }

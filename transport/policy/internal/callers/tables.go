@@ -116,7 +116,8 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	var ok bool
 	s.Attribute, ok = d.attribute(by.Value)
 	if !ok {
-		return d.Errorf(by, d.unknownAttributeHint("by", by.Value), "by: attribute %s is not defined before this one", yamlfile.Quote(by.Value))
+		return d.Errorf(by, d.unknownAttributeHint("by", by.Value), "by: attribute %s is not defined before this one",
+			yamlfile.Quote(by.Value))
 	}
 	d.Callers.Attributes[s.Attribute].UsedAsInput = true
 	if file == nil || file.content == nil {
@@ -179,7 +180,8 @@ func (c *tableColumn) find(name *yaml.Node) (int, bool) {
 }
 
 const (
-	// maxRowProblems limits the rows reported for one kind of problem, because a wrong format affects every row.
+	// maxRowProblems limits the rows reported for one kind of problem, because a wrong format
+	// affects every row.
 	maxRowProblems = 5
 	wholeRow       = -1
 )
@@ -211,7 +213,8 @@ func (d *Reader) FinishTables(uses func(attribute int) AttributeUses) []TableInf
 	for _, name := range slices.Sorted(maps.Keys(d.tables)) {
 		t := d.tables[name]
 		if !t.used {
-			d.At(yamlfile.Warning, t.at, "plan: { table: "+name+", by: api_key, column: plan }", "table %s is not used by any attribute", yamlfile.Quote(name))
+			d.At(yamlfile.Warning, t.at, "plan: { table: "+name+", by: api_key, column: plan }",
+				"table %s is not used by any attribute", yamlfile.Quote(name))
 			continue
 		}
 		for _, c := range t.columns {

@@ -1,4 +1,5 @@
-// Package cost determines what a request costs, which response statuses count, and the final cost that a response reports.
+// Package cost determines what a request costs, which response statuses count, and the final cost
+// that a response reports.
 package cost
 
 import (
@@ -17,13 +18,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file computes a request's cost under a rule. A caller must not be able to lower its cost with a value that only the application can parse, so an unclear value costs the maximum.
+// This file computes a request's cost under a rule. A caller must not be able to lower its cost
+// with a value that only the application can parse, so an unclear value costs the maximum.
 
 // A Cost is the `cost` field of a rule. The zero Cost is one hit.
 type Cost struct {
 	Hits uint32         // the fixed or default cost; 0 means 1
 	From request.Source // From.Name is "" if the cost is not read from the request
-	// Value is the attribute that reads From. It is named after its source, which is how the native API supplies it.
+	// Value is the attribute that reads From. It is named after its source, which is how the native
+	// API supplies it.
 	Value     callers.Attribute
 	Max       uint32        // 0: no bound
 	ByPattern []patternCost // the highest matching cost applies
@@ -110,7 +113,8 @@ func (c *Cost) ofPath(l *callers.Lookup) (highest uint32) {
 	return highest
 }
 
-// worstCase returns the cost of a request whose cost cannot be read: `max`, or else the whole capacity of the smallest limit.
+// worstCase returns the cost of a request whose cost cannot be read: `max`, or else the whole
+// capacity of the smallest limit.
 func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 	if c.Max > 0 {
 		return c.Max
@@ -189,9 +193,12 @@ func (c *costNodes) readPatterns(d *callers.Reader, n *yaml.Node) {
 		case key.Value == "default":
 			c.Cost.Hits, c.hits = readHits(d, val, "default"), val
 		case key.Value == "answer":
-			d.Errorf(key, "write a separate rule for each pattern", "cost: answer cannot be combined with patterns: a rule has one response cost and one estimate")
+			d.Errorf(key, "write a separate rule for each pattern",
+				"cost: answer cannot be combined with patterns: a rule has one response cost and one estimate")
 		case !strings.Contains(key.Value, "/"):
-			d.Errorf(key, "", "cost: %s cannot be combined with patterns: a cost depends on either the path or another part of the request", yamlfile.Quote(key.Value))
+			d.Errorf(key, "",
+				"cost: %s cannot be combined with patterns: a cost depends on either the path or another part of the request",
+				yamlfile.Quote(key.Value))
 		default:
 			if p, ok := pattern.Read(d.Decoder, key, "cost"); ok {
 				c.ByPattern = append(c.ByPattern, patternCost{p, readHits(d, val, "cost")})
@@ -237,7 +244,8 @@ func readHits(d *callers.Reader, n *yaml.Node, what string) uint32 {
 	return uint32(v)
 }
 
-// Public describes the cost for published documentation, as a suffix to the limit. It returns "" for one hit.
+// Public describes the cost for published documentation, as a suffix to the limit. It returns ""
+// for one hit.
 func (c *Cost) Public() string {
 	if a := &c.Response; a.Known() {
 		what := "the amount reported in its response"

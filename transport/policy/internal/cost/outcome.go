@@ -38,7 +38,8 @@ func matchesStatus(statuses []string, status int) bool {
 	return slices.Contains(statuses, strconv.Itoa(status)) || slices.Contains(statuses, strconv.Itoa(status/100)+"xx")
 }
 
-// A responseCost describes where a response reports the final cost. With the zero value, the estimate is final.
+// A responseCost describes where a response reports the final cost. With the zero value, the
+// estimate is final.
 type responseCost struct {
 	Header string
 	Fields []string // JSON paths, such as usage.total_tokens, whose values are summed
@@ -54,7 +55,8 @@ func (c *responseCost) Known() bool {
 	return c.Header != "" || len(c.Fields) > 0 || c.Size != "" || c.Expr.Expr != nil
 }
 
-// sizes maps units to bytes. A hit is one unit, so an ordinary 32-bit counter can count petabytes in MB.
+// sizes maps units to bytes. A hit is one unit, so an ordinary 32-bit counter can count petabytes
+// in MB.
 var sizes = map[string]int64{"B": 1, "KB": 1e3, "KiB": 1 << 10, "MB": 1e6, "MiB": 1 << 20}
 
 // HitsOf returns the cost of a body of this size, rounded up to whole units.
@@ -74,7 +76,8 @@ func (c *responseCost) text() string {
 	return "json " + yamlfile.Printable(strings.Join(c.Fields, " + "))
 }
 
-// A SettlementRule describes how a request is settled once its response is known. Rules with equal settlement share one value, so that their limits can go in one check.
+// A SettlementRule describes how a request is settled once its response is known. Rules with equal
+// settlement share one value, so that their limits can go in one check.
 type SettlementRule struct {
 	Outcomes Outcomes
 	Cost     responseCost
@@ -102,7 +105,8 @@ func HasConcurrencyLimit(limits []transport.Limit) bool {
 	return slices.ContainsFunc(limits, IsConcurrencyLimit)
 }
 
-// WithoutConcurrencyLimits returns the limits that a door can enforce without seeing the end of a request. fewer reports whether any were removed.
+// WithoutConcurrencyLimits returns the limits that a door can enforce without seeing the end of a
+// request. fewer reports whether any were removed.
 func WithoutConcurrencyLimits(limits []transport.Limit) (left []transport.Limit, fewer bool) {
 	if !HasConcurrencyLimit(limits) {
 		return limits, false
@@ -181,7 +185,9 @@ var ResponseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
 			switch {
 			case !callers.PlainPath(d.Decoder, yamlfile.Error, n, s):
 			case !yamlfile.Every(strings.Split(s, "."), isName):
-				d.Errorf(n, "json: usage.total_tokens", "json %s: must be field names of 1 to %d bytes, separated by dots", yamlfile.Quote(s), callers.MaxFieldName)
+				d.Errorf(n, "json: usage.total_tokens",
+					"json %s: must be field names of 1 to %d bytes, separated by dots", yamlfile.Quote(s),
+					callers.MaxFieldName)
 			case slices.Contains(c.Fields, s):
 				d.Errorf(n, "", "json: %s is listed twice and would be added twice", yamlfile.Quote(s))
 			default:
@@ -204,16 +210,19 @@ var ResponseCostFields = []yamlfile.Field[*callers.Reader, *responseCost]{
 func readResponseCost(d *callers.Reader, c *costNodes, key, val *yaml.Node) {
 	seen := yamlfile.Fields(d, val, "answer", ResponseCostFields, &c.Cost.Response)
 	if len(seen) > 1 {
-		d.Errorf(cmp.Or(seen["json"], seen["size"], seen["expr"]), "", "%s are mutually exclusive: a cost has one source", strings.Join(slices.Sorted(maps.Keys(seen)), " and "))
+		d.Errorf(cmp.Or(seen["json"], seen["size"], seen["expr"]), "",
+			"%s are mutually exclusive: a cost has one source", strings.Join(slices.Sorted(maps.Keys(seen)), " and "))
 	}
 	if len(seen) == 0 && !d.Problems.Err() {
 		d.Errorf(key, "answer: { json: usage.total_tokens }", "answer is missing a source")
 	}
 }
 
-// Public describes the counted statuses for published documentation, as a suffix to the limit. It returns "" if all count.
+// Public describes the counted statuses for published documentation, as a suffix to the limit. It
+// returns "" if all count.
 func (o *Outcomes) Public() string {
-	return o.text(" or ", "only responses with status %s count", "responses with status %s do not count", "a response with status %s resets the count")
+	return o.text(" or ", "only responses with status %s count", "responses with status %s do not count",
+		"a response with status %s resets the count")
 }
 
 func (o *Outcomes) Explained() string {

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A Reader extracts the cost from a response while its body is streamed. A body may hold many JSON objects, as server-sent events or as a list. The last value of a field then applies.
+// A Reader extracts the cost from a response while its body is streamed. A body may hold many JSON
+// objects, as server-sent events or as a list. The last value of a field then applies.
 type Reader struct {
 	Sent         int64 // bytes of the response body; -1: not known
 	RequestBytes int64 // of the request body

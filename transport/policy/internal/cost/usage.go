@@ -24,7 +24,8 @@ const (
 	numTokenKinds
 )
 
-// usageFields lists the JSON paths of all token counts. final marks a field that a stream sends only once the output is known, or that grows with it.
+// usageFields lists the JSON paths of all token counts. final marks a field that a stream sends
+// only once the output is known, or that grows with it.
 var usageFields = []struct {
 	path      string
 	tokenKind tokenKind

@@ -62,7 +62,8 @@ func (w *walker) adviseOn(e ast.Expr) {
 	}
 	roundsUp := name == "math.ceil" || name == "math.round"
 	if roundsUp && functionOf(args[0]) == operators.Divide && w.typeOf(operandsOf(args[0])[1]).IsExactType(types.IntType) {
-		w.advise(yamlfile.Warning, args[0], "dividing two integers discards the fraction before "+name+" sees it", "divide by a double, such as 100.0")
+		w.advise(yamlfile.Warning, args[0], "dividing two integers discards the fraction before "+name+" sees it",
+			"divide by a double, such as 100.0")
 	}
 }
 

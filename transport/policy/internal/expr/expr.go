@@ -62,13 +62,16 @@ const (
 )
 
 const (
-	// The static cost estimate assumes strings of longText bytes and lists of longList elements, which is far above typical sizes. An expression whose estimate exceeds maxEstimatedCost is rejected. With larger values, evaluation aborts at maxRuntimeCost, after about a millisecond.
+	// The static cost estimate assumes strings of longText bytes and lists of longList elements,
+	// which is far above typical sizes. An expression whose estimate exceeds maxEstimatedCost is
+	// rejected. With larger values, evaluation aborts at maxRuntimeCost, after about a millisecond.
 	longText, longList               = 1 << 10, 1 << 7
 	maxEstimatedCost, maxRuntimeCost = 10_000, 50_000
 	maxLength                        = 4 << 10
 )
 
-// A Language holds the CEL environment of one policy. The zero value is ready to use, and builds the environment on the first Compile.
+// A Language holds the CEL environment of one policy. The zero value is ready to use, and builds
+// the environment on the first Compile.
 type Language struct {
 	// IsSecret reports whether an attribute's value is a hash. It may be nil.
 	IsSecret func(attribute string) bool
@@ -114,7 +117,8 @@ type Expression struct {
 
 func (k Kind) isCost() bool { return k == Hits || k == ResponseHits }
 
-// Compile compiles an expression. names are the attributes that it may use. A fault's position is an offset in text.
+// Compile compiles an expression. names are the attributes that it may use. A fault's position is
+// an offset in text.
 func (l *Language) Compile(text string, kind Kind, names []string) (*Expression, *yamlfile.Fault) {
 	if len(text) > maxLength {
 		return nil, &yamlfile.Fault{N: len(text), Msg: "the expression is longer than 4 KiB"}
@@ -138,7 +142,11 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 		return nil, w.fault
 	}
 	if estimate, err := env.EstimateCost(tree, costEstimator{}); err != nil || estimate.Max > maxEstimatedCost {
-		return nil, &yamlfile.Fault{N: len(text), Msg: "the expression is too expensive to evaluate on every request", Hint: "use fewer nested loops over lists"}
+		return nil, &yamlfile.Fault{
+			N:    len(text),
+			Msg:  "the expression is too expensive to evaluate on every request",
+			Hint: "use fewer nested loops over lists",
+		}
 	}
 	r := rewriter{editor: w.editor, omits: kind == Condition || kind.isCost()}
 	rewrite := r.rewrite

@@ -9,14 +9,16 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file detects the route syntax of other routers, and suggests the equivalent pattern. Such a pattern is rejected: taken literally, it would match nothing and so limit nothing.
+// This file detects the route syntax of other routers, and suggests the equivalent pattern. Such a
+// pattern is rejected: taken literally, it would match nothing and so limit nothing.
 //
 //	/users/:id?            Express, Rails        /users/<int:pk>/     Django, Flask
 //	/users/{id:[0-9]+}     Spring, chi, gorilla  /users/[id]          Next.js
 //	~ ^/users/\d+$         nginx                 PathPrefix(`/users`) Traefik
 //	/users/$id             Remix, TanStack       /users/${id}         template strings
 
-// foreignSyntax finds the first part of a path that belongs to another router's syntax and is not plausible as a literal.
+// foreignSyntax finds the first part of a path that belongs to another router's syntax and is not
+// plausible as a literal.
 var foreignSyntax = regexp.MustCompile(`\{\{?[^{}/]*[:?*+<{].*?\}+|\*+|\(\?[^/]*|\([./]?:\w+\)|<[^/]*>|\[[^\]]*\][*+]?|\\.[*+]?|` +
 	`(?:^|/)(:[A-Za-z_][^/]*)|\.\+|[\]\[<>^|\\"` + "`" + `]|\$$`)
 
@@ -39,7 +41,12 @@ func foreignNotation(text string) *yamlfile.Fault {
 	m := foreignSyntax.FindStringSubmatchIndex(rest)
 	if at := dollarParameter(rest); m == nil && at != nil {
 		mark := rest[at[0]:at[1]]
-		return &yamlfile.Fault{At: from + at[0], N: len(mark), Msg: yamlfile.Quote(mark) + " is not a supported wildcard (a literal $ is %24)", Hint: repairForeign(text)}
+		return &yamlfile.Fault{
+			At:   from + at[0],
+			N:    len(mark),
+			Msg:  yamlfile.Quote(mark) + " is not a supported wildcard (a literal $ is %24)",
+			Hint: repairForeign(text),
+		}
 	}
 	if m == nil || (rest[m[0]:m[1]] == "$" && strings.HasSuffix(rest, "{$")) {
 		return nil
@@ -67,8 +74,8 @@ func foreignNotation(text string) *yamlfile.Fault {
 
 var dollarMark = regexp.MustCompile(`/(\$\{\w+\}|\(\$\w+\)|\$[A-Za-z_][\w-]*)`)
 
-// literalDollarSegments are literal segments: the resources of OData, and the operations of FHIR, which may
-// also have a hyphen.
+// literalDollarSegments are literal segments: the resources of OData, and the operations of FHIR,
+// which may also have a hyphen.
 var literalDollarSegments = strings.Fields(`
 	$metadata $batch $count $value $ref $links $entity $root $all $crossjoin $each $filter $query $discovery $search
 	$everything $export $import $validate $expand $lookup $translate $match $meta $graphql $document $apply $convert

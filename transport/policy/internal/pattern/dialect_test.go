@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Patterns in other routers' syntax are rejected, and the hint is an equivalent pattern that can be pasted.
+// Patterns in other routers' syntax are rejected, and the hint is an equivalent pattern that can be
+// pasted.
 func TestForeignNotations(t *testing.T) {
 	for _, c := range []struct{ of, pattern, repair string }{
 		{"Express", "/users/:id", `"/users/{id}"`},

@@ -52,7 +52,8 @@ func (p *Pattern) AppendWildcard(dst []byte, name string, t *Target) ([]byte, bo
 	return append(dst, strings.Join(t.segs[len(p.Segments):], "/")...), true
 }
 
-// surrounds reports whether text has the wildcard's prefix and suffix, with at least one byte between them.
+// surrounds reports whether text has the wildcard's prefix and suffix, with at least one byte
+// between them.
 func (s *segment) surrounds(text string, ignoreCase bool) bool {
 	if len(text) <= len(s.Before)+len(s.After) {
 		return false
@@ -69,7 +70,8 @@ func (s *segment) covers(o *segment) bool {
 	return strings.HasPrefix(o.Before, s.Before) && strings.HasSuffix(o.After, s.After)
 }
 
-// sameHost compares a Host header with the host of a pattern. It ignores the port, a trailing dot and case. `*.example.com` matches subdomains at any depth, but not example.com.
+// sameHost compares a Host header with the host of a pattern. It ignores the port, a trailing dot
+// and case. `*.example.com` matches subdomains at any depth, but not example.com.
 func sameHost(host, want string) bool {
 	host = PlainHost(host)
 	if want[0] == '*' && len(host) >= len(want) {
@@ -94,7 +96,8 @@ var knownMethods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OP
 
 func knownMethod(method string) bool { return slices.Contains(knownMethods, method) }
 
-// cutMethods parses the leading methods of a pattern, separated by commas or pipes, and returns the offset of the rest.
+// cutMethods parses the leading methods of a pattern, separated by commas or pipes, and returns the
+// offset of the rest.
 func cutMethods(text string) (methods []string, rest int) {
 	m := beforePath.FindStringSubmatchIndex(text)
 	if m == nil {
@@ -149,7 +152,13 @@ func Read(d *yamlfile.Decoder, n *yaml.Node, what string) (Pattern, bool) {
 		return p, false
 	}
 	warn := func(of, msg, hint string) {
-		d.Fault(n, "", yamlfile.Fault{Severity: yamlfile.Warning, At: strings.Index(s, of), N: len(of), Msg: yamlfile.Quote(of) + msg, Hint: hint})
+		d.Fault(n, "", yamlfile.Fault{
+			Severity: yamlfile.Warning,
+			At:       strings.Index(s, of),
+			N:        len(of),
+			Msg:      yamlfile.Quote(of) + msg,
+			Hint:     hint,
+		})
 	}
 	if i := slices.IndexFunc(p.Methods, func(m string) bool { return !knownMethod(m) }); i >= 0 {
 		warn(p.Methods[i], " is not a known HTTP method", yamlfile.DidYouMean(p.Methods[i], knownMethods))

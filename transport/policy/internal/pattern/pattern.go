@@ -1,4 +1,6 @@
-// Package pattern matches requests against patterns such as `GET /items/{id}`. It interprets a path in every way that the backend's router might (target.go), and translates the syntax of other routers for hints (dialect.go).
+// Package pattern matches requests against patterns such as `GET /items/{id}`. It interprets a path
+// in every way that the backend's router might (target.go), and translates the syntax of other
+// routers for hints (dialect.go).
 package pattern
 
 import (
@@ -12,7 +14,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux. All matching rules apply, so no pattern has precedence. A request's trailing slash matters only for patterns that end in `/` or `{$}`. Unlike ServeMux, it also supports several methods (`GET,POST /x`), `ANY`, and subdomain wildcards (`*.example.com/`).
+// A Pattern is one entry of a rule's `match`: `[METHOD ][HOST]/[PATH]`, as in Go's http.ServeMux.
+// All matching rules apply, so no pattern has precedence. A request's trailing slash matters only
+// for patterns that end in `/` or `{$}`. Unlike ServeMux, it also supports several methods
+// (`GET,POST /x`), `ANY`, and subdomain wildcards (`*.example.com/`).
 type Pattern struct {
 	Text     string
 	Methods  []string // none: any; GET includes HEAD
@@ -42,7 +47,8 @@ const (
 	maxSegments = 64   // segments of a pattern; a target keeps a few more
 )
 
-// Parse parses `[METHOD ][HOST]/[PATH]` and returns all faults. A pattern with faults must not be used for matching.
+// Parse parses `[METHOD ][HOST]/[PATH]` and returns all faults. A pattern with faults must not be
+// used for matching.
 func Parse(text string) (Pattern, []yamlfile.Fault) {
 	if len(text) <= maxPattern {
 		if f := foreignNotation(text); f != nil {
@@ -92,7 +98,8 @@ func (p *Pattern) readHost(at, slash int, bad func(at, n int, hint, format strin
 		bad(at-1, 1, hint, "missing path; a path starts with /")
 	case host == "":
 	case at == 0 && slash < 0 && knownMethod(strings.ToUpper(host)):
-		bad(0, len(host), strings.ToUpper(host)+" /; list several methods as GET,POST /items", "%q has no path; a path starts with /", p.Text)
+		bad(0, len(host), strings.ToUpper(host)+" /; list several methods as GET,POST /items",
+			"%q has no path; a path starts with /", p.Text)
 	case name[:min(1, len(name))] == "." && IsHostPattern(name[1:]):
 		bad(at, len(host), "*"+p.Text[at:]+" for its subdomains, "+p.Text[at+1:]+" for the host itself", "a host cannot start with a dot")
 	case !IsHostPattern(name):
@@ -107,7 +114,9 @@ func (p *Pattern) readHost(at, slash int, bad func(at, n int, hint, format strin
 
 func (p *Pattern) readPath(at int, bad func(at, n int, hint, format string, args ...any)) {
 	if i := strings.IndexAny(p.Text[at:], "?#"); i >= 0 {
-		bad(at+i, len(p.Text)-at-i, "to match a query parameter, use attributes: { x: { query: x } } and when: { x: … }", "a pattern cannot include a query string")
+		bad(at+i, len(p.Text)-at-i,
+			"to match a query parameter, use attributes: { x: { query: x } } and when: { x: … }",
+			"a pattern cannot include a query string")
 		return
 	}
 	if i := strings.IndexAny(p.Text[at:], " \t"); i >= 0 {
@@ -178,7 +187,8 @@ func (p *Pattern) readWildcard(at int, seg string, last bool, bad func(at, n int
 	case name == "":
 		bad(at, len(seg), "{id}", "a wildcard needs a name")
 	case !yamlfile.IsIdentifier(name):
-		bad(at, len(seg), "{"+WildcardName(name)+"}", "wildcard %q: must contain only letters, digits and _, and not start with a digit", name)
+		bad(at, len(seg), "{"+WildcardName(name)+"}",
+			"wildcard %q: must contain only letters, digits and _, and not start with a digit", name)
 	case p.HasWildcard(name):
 		bad(at, len(seg), "", "duplicate wildcard {%s}", name)
 	}
@@ -206,7 +216,8 @@ func methodFirst(text string) string {
 	return strings.ToUpper(m[1]+m[4]) + " " + m[2] + m[3]
 }
 
-// repairPattern returns the closest valid pattern, with an uppercase method, a leading slash and closed wildcards.
+// repairPattern returns the closest valid pattern, with an uppercase method, a leading slash and
+// closed wildcards.
 func repairPattern(text string) string {
 	if s := methodFirst(text); s != "" {
 		return s
@@ -239,7 +250,8 @@ func IsHost(s string) bool {
 	return yamlfile.IsAlnumOr(s, ".-_")
 }
 
-// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is more likely a path that lacks its slash.
+// IsHostPattern reports whether s can be the host of a pattern. A word without a dot is more likely
+// a path that lacks its slash.
 func IsHostPattern(s string) bool {
 	s = strings.TrimPrefix(s, "*.")
 	return IsHost(s) && s[0] != '.' && (strings.Contains(s, ".") || s == "localhost")

@@ -53,7 +53,8 @@ const (
 	//     (servlets: Tomcat, Jetty, Spring).
 	//   - /a#x is /a if the router drops a fragment (Node: Express).
 	Lenient
-	// Unresolved is how routers that do not resolve `..` parse a URI (Express, Fastify, Flask, FastAPI): for them, /hooks/../status is below /hooks/. Otherwise it is like Lenient.
+	// Unresolved is how routers that do not resolve `..` parse a URI (Express, Fastify, Flask,
+	// FastAPI): for them, /hooks/../status is below /hooks/. Otherwise it is like Lenient.
 	Unresolved
 )
 
@@ -161,7 +162,8 @@ func (t *Target) Reset() {
 	t.Host, t.Query = "", ""
 }
 
-// AppendUnescaped appends s, percent-decoded. With plus, + decodes to a space. An invalid escape is kept, and ok is false.
+// AppendUnescaped appends s, percent-decoded. With plus, + decodes to a space. An invalid escape is
+// kept, and ok is false.
 func AppendUnescaped(dst []byte, s string, plus bool) (out []byte, ok bool) {
 	ok = true
 	for ; s != ""; s = s[1:] {

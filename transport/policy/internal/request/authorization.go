@@ -11,7 +11,8 @@ import (
 )
 
 // This file parses the Authorization header: a scheme, whitespace and credentials (RFC 9110, 11.4).
-// Applications ignore the case of the scheme and any amount of whitespace, so varying either must not yield a new key.
+// Applications ignore the case of the scheme and any amount of whitespace, so varying either must
+// not yield a new key.
 
 // whitespace lists the bytes that some application accepts between a scheme and its credentials.
 const whitespace = " \t\n\v\f\r\x1c\x1d\x1e\x1f"
@@ -28,7 +29,8 @@ func trimWhitespace(s string) string {
 	return s
 }
 
-// CutScheme splits a value such as `Token abc`. A value without whitespace is a bare key with no scheme.
+// CutScheme splits a value such as `Token abc`. A value without whitespace is a bare key with no
+// scheme.
 func CutScheme(line string) (scheme, credentials string) {
 	line = trimWhitespace(line)
 	if i := strings.IndexAny(line, whitespace); i >= 0 {
@@ -48,7 +50,8 @@ func (s *Source) WantedScheme() string {
 	return s.Scheme
 }
 
-// credentials splits the values of a header into a scheme and a token. With plain, the whole value is the token. ok is false if there are no values, or if they differ.
+// credentials splits the values of a header into a scheme and a token. With plain, the whole value
+// is the token. ok is false if there are no values, or if they differ.
 func credentials(lines []string, plain bool) (scheme, token string, ok bool) {
 	for i, line := range lines {
 		s, t := "", strings.Trim(line, " \t")
@@ -92,7 +95,8 @@ var irregularSchemes = []string{
 	"SharedKey", "SharedKeyLite", "SSWS", "sso-key", "vapid", "WSSE", "Zoho-oauthtoken",
 }
 
-// canonicalScheme returns a scheme as most clients spell it, so that the hash in a key is usually the hash of the header as sent.
+// canonicalScheme returns a scheme as most clients spell it, so that the hash in a key is usually
+// the hash of the header as sent.
 func canonicalScheme(scheme string) string {
 	if i := slices.IndexFunc(irregularSchemes, func(usual string) bool { return strings.EqualFold(scheme, usual) }); i >= 0 {
 		return irregularSchemes[i]

@@ -14,9 +14,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file reads a request body the way an application would: it decompresses it, skips a byte order mark, and parses it as JSON, a urlencoded form or multipart/form-data. The body is streamed, and only the fields that the policy names are kept.
+// This file reads a request body the way an application would: it decompresses it, skips a byte
+// order mark, and parses it as JSON, a urlencoded form or multipart/form-data. The body is
+// streamed, and only the fields that the policy names are kept.
 //
-// Some applications trust Content-Type and others sniff the body, so a caller could send a body that the limiter and the application parse differently. If two formats both yield a value, or no format applies, the attribute is unclear (package callers).
+// Some applications trust Content-Type and others sniff the body, so a caller could send a body
+// that the limiter and the application parse differently. If two formats both yield a value, or no
+// format applies, the attribute is unclear (package callers).
 
 // A body is the parsing state of one request body. It is pooled.
 type body struct {
@@ -92,7 +96,8 @@ func openBody(r *Request, names *BodyFields, smallOnly bool) *body {
 	return b
 }
 
-// release returns the body to the pool. If the plan relied on only the start of the body, the door takes it over instead, to verify the remainder.
+// release returns the body to the pool. If the plan relied on only the start of the body, the door
+// takes it over instead, to verify the remainder.
 func (b *body) release() {
 	if slices.ContainsFunc(b.fields, func(f fieldValue) bool { return f.relied }) && b.state == Present && !b.ended {
 		b.in = nil
@@ -108,7 +113,8 @@ func (b *body) release() {
 
 type remainderWatcher struct{ *body }
 
-// ErrContradiction means that the remainder of a body has a different value for a field than its start, or is not valid JSON.
+// ErrContradiction means that the remainder of a body has a different value for a field than its
+// start, or is not valid JSON.
 var ErrContradiction = errors.New("the rest of the request body contradicts the field that selected its rate limit")
 
 func (b remainderWatcher) Write(piece []byte) (int, error) {
@@ -119,7 +125,8 @@ func (b remainderWatcher) Write(piece []byte) (int, error) {
 	return len(piece), nil
 }
 
-// open detects the body's format and encoding. It returns false if an application might parse the body differently from the limiter.
+// open detects the body's format and encoding. It returns false if an application might parse the
+// body differently from the limiter.
 func (b *body) open(r *Request) bool {
 	kind := ""
 	encoding := ""
@@ -164,7 +171,8 @@ func (b *body) open(r *Request) bool {
 	return true
 }
 
-// minBodyRead is how much of a body is always read. Beyond it, reading stops as soon as the needed field is known.
+// minBodyRead is how much of a body is always read. Beyond it, reading stops as soon as the needed
+// field is known.
 const minBodyRead = 64 << 10
 
 func (b *body) read(s *Source) bool {
@@ -197,7 +205,8 @@ func (b *body) read(s *Source) bool {
 	return b.state == Present
 }
 
-// knows reports whether reading can stop for a source: the remainder cannot change its value, or the door will verify the remainder.
+// knows reports whether reading can stop for a source: the remainder cannot change its value, or
+// the door will verify the remainder.
 func (b *body) knows(s *Source) bool {
 	switch {
 	case s.Kind != FromJSON:
@@ -251,7 +260,8 @@ func (b *body) append(dst []byte, s *Source) (out []byte, ok bool) {
 	return dst, ok
 }
 
-// finds reports whether the body has a non-empty value for a source, when parsed in that source's format.
+// finds reports whether the body has a non-empty value for a source, when parsed in that source's
+// format.
 func (b *body) finds(s *Source) bool {
 	switch {
 	case s.Kind == FromJSON && b.isObject():
@@ -264,7 +274,8 @@ func (b *body) finds(s *Source) bool {
 	return b.pairs.invalid || hasPair(string(b.form()), s.Name, sameEscapedName) || hasPair(string(b.outer.pairs.kept), s.Name, sameEscapedName)
 }
 
-// has reports whether an application might find a value for a JSON or form source for which the limiter found none.
+// has reports whether an application might find a value for a JSON or form source for which the
+// limiter found none.
 func (b *body) has(s *Source) bool {
 	switch {
 	case b.unreadable:
@@ -274,6 +285,7 @@ func (b *body) has(s *Source) bool {
 	case b.finds(s):
 		return true
 	}
-	// Without a form source, the application expects JSON, and the limiter cannot parse this body as JSON.
+	// Without a form source, the application expects JSON, and the limiter cannot parse this body
+	// as JSON.
 	return s.Kind == FromJSON && !b.isObject() && (b.isMultipart || b.json.first != 0) && (len(s.AlternateFormats) == 0 || (b.declaresJSON && !b.json.isComplete()))
 }

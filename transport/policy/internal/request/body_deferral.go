@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// SmallBody is the size, compressed and decompressed, up to which a body is cheap enough to read before anything is decided.
+// SmallBody is the size, compressed and decompressed, up to which a body is cheap enough to read
+// before anything is decided.
 const SmallBody = 16 << 10
 
 // A sizedStream is a Stream that reports its length on the wire, or -1 if that is unknown.

@@ -106,7 +106,8 @@ func (c *ClientIP) Trusts(ip netip.Addr, hop int) bool {
 
 func (c *ClientIP) TrustsAny() bool { return len(c.Trusted) > 0 || c.Hops > 0 }
 
-// PrefixLengths holds the prefix lengths by which addresses are grouped into callers. It is zero for attributes that are not networks.
+// PrefixLengths holds the prefix lengths by which addresses are grouped into callers. It is zero
+// for attributes that are not networks.
 type PrefixLengths struct{ IPv4, IPv6 int }
 
 func (s PrefixLengths) Of(ip netip.Addr) int {
@@ -130,7 +131,8 @@ func AppendNetwork(dst []byte, p netip.Prefix) []byte {
 	return p.AppendTo(dst)
 }
 
-// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Some proxies log such a list as the client.
+// IsAddressList reports whether s is a list of addresses, as in X-Forwarded-For. Some proxies log
+// such a list as the client.
 func IsAddressList(s string) bool {
 	if strings.IndexByte(s, ',') < 0 {
 		return false

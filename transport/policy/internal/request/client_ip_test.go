@@ -76,7 +76,8 @@ func TestClientIPAllocatesNothing(t *testing.T) {
 	}
 }
 
-// A proxy's access log has the proxy's peer and the header as received. They yield the same client as the proxy's door.
+// A proxy's access log has the proxy's peer and the header as received. They yield the same client
+// as the proxy's door.
 func TestClientOfALog(t *testing.T) {
 	lines := []string{"192.0.2.9, 198.51.100.1"}
 	r := &Request{Peer: netip.MustParseAddr("10.0.0.1"), PeerHop: 1, Header: func(string) []string { return lines }}
@@ -123,7 +124,8 @@ func FuzzClientIP(f *testing.F) {
 	})
 }
 
-// requestWith returns a request with headers, such as `X-Real-Ip: 192.0.2.7`. `from ADDRESS` is the peer.
+// requestWith returns a request with headers, such as `X-Real-Ip: 192.0.2.7`. `from ADDRESS` is the
+// peer.
 func requestWith(t testing.TB, headers ...string) *Request {
 	t.Helper()
 	h := http.Header{}

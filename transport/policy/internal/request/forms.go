@@ -31,13 +31,15 @@ func (f *forms) form() []byte {
 	return f.pairs.kept
 }
 
-// pairs iterates over the name=value pairs of a query or form. Only some applications treat a semicolon as a separator, so bySemicolon marks a pair next to one as ambiguous.
+// pairs iterates over the name=value pairs of a query or form. Only some applications treat a
+// semicolon as a separator, so bySemicolon marks a pair next to one as ambiguous.
 type pairs struct {
 	rest, name, value  string
 	bySemicolon, after bool // after: a semicolon follows the pair
 }
 
-// next returns the iterator at the next pair. It has a value receiver, so that a short text does not escape to the heap.
+// next returns the iterator at the next pair. It has a value receiver, so that a short text does
+// not escape to the heap.
 func (p pairs) next() (next pairs, ok bool) {
 	if p.rest == "" {
 		return p, false
@@ -54,7 +56,8 @@ func (p pairs) next() (next pairs, ok bool) {
 	return p, true
 }
 
-// appendPair appends the value for a name. A value that is ambiguous or has an invalid escape counts as absent.
+// appendPair appends the value for a name. A value that is ambiguous or has an invalid escape
+// counts as absent.
 func appendPair(dst []byte, s, name string) (out []byte, found bool) {
 	from := len(dst)
 	for p, ok := (pairs{rest: s}).next(); ok; p, ok = p.next() {
@@ -88,7 +91,10 @@ func sameEscapedName(escaped, name string) bool {
 	return sameFieldName(pattern.Unescaped(escaped, true), name)
 }
 
-// sameFieldName compares query and form field names as leniently as any application does. ASP.NET ignores case. PHP skips leading spaces, ends a name at a NUL, and turns dots, spaces and unclosed brackets into underscores. PHP and Express parse `a[]` and `a[0]` as a list, which an application may use like its only element.
+// sameFieldName compares query and form field names as leniently as any application does. ASP.NET
+// ignores case. PHP skips leading spaces, ends a name at a NUL, and turns dots, spaces and unclosed
+// brackets into underscores. PHP and Express parse `a[]` and `a[0]` as a list, which an application
+// may use like its only element.
 func sameFieldName(sent, name string) bool {
 	sent, _, _ = strings.Cut(strings.TrimLeft(sent, " "), "\x00")
 	if list, index, ok := strings.Cut(sent, "["); ok && strings.TrimLeft(index, "0123456789") == "]" && !strings.HasSuffix(name, "]") {
@@ -107,7 +113,8 @@ func phpName(name string) string {
 
 var underscores = strings.NewReplacer(".", "_", " ", "_")
 
-// sameCookieName reports whether an application may treat the sent cookie as the named one. sameCase reports whether that holds even if it is case-sensitive.
+// sameCookieName reports whether an application may treat the sent cookie as the named one.
+// sameCase reports whether that holds even if it is case-sensitive.
 func sameCookieName(sent, name string) (same, sameCase bool) {
 	if len(sent) != len(name) {
 		return false, false
@@ -116,7 +123,8 @@ func sameCookieName(sent, name string) (same, sameCase bool) {
 	return strings.EqualFold(sent, name), sent == name
 }
 
-// A pairReader streams a urlencoded body, in chunks of any size, and keeps the pairs with the given names.
+// A pairReader streams a urlencoded body, in chunks of any size, and keeps the pairs with the given
+// names.
 type pairReader struct {
 	names   []string
 	kept    []byte // pairs, each with its separator
@@ -147,7 +155,8 @@ func (r *pairReader) add(text []byte) {
 	r.pair = append(r.pair, text...)
 }
 
-// end completes a pair. Adjacent semicolons are kept, so that the pair is still recognized as ambiguous.
+// end completes a pair. Adjacent semicolons are kept, so that the pair is still recognized as
+// ambiguous.
 func (r *pairReader) end(separator byte) {
 	name, _, hasValue := bytes.Cut(r.pair, []byte("="))
 	matters := func(s string) bool { return sameEscapedName(string(bytes.TrimLeft(name, " \t")), s) }

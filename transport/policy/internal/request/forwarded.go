@@ -8,9 +8,12 @@ import (
 //
 //	Forwarded: for=192.0.2.43;proto=https, For="[2001:db8:cafe::17]:4711";by=203.0.113.43
 //
-// It is parsed from the right, because only the elements of trusted proxies are certain to be well formed. From the left, a client's unterminated quote would swallow the element in which a proxy identifies that client.
+// It is parsed from the right, because only the elements of trusted proxies are certain to be well
+// formed. From the left, a client's unterminated quote would swallow the element in which a proxy
+// identifies that client.
 
-// cutLast splits the last element off a list. It ignores separators and escaped quotes within a quoted string.
+// cutLast splits the last element off a list. It ignores separators and escaped quotes within a
+// quoted string.
 func cutLast(list string, separator byte) (rest, part string) {
 	quoted := false
 	for i := len(list) - 1; i >= 0; i-- {

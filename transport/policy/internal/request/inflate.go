@@ -12,7 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// This file decompresses bodies while they are read. The output is bounded by body.limit and by the compressed size, so a caller pays for the work with its own bandwidth.
+// This file decompresses bodies while they are read. The output is bounded by body.limit and by the
+// compressed size, so a caller pays for the work with its own bandwidth.
 
 const (
 	// A body may inflate to freeInflation bytes plus maxInflation times its compressed size. JSON
@@ -23,7 +24,9 @@ const (
 
 var errInflation = errors.New("policy: the request body is compressed too highly")
 
-// A boundedText fails when the decompressed text is too large for the size of the whole compressed body. It reads ahead in that body to find out, so the result does not depend on how the body arrives.
+// A boundedText fails when the decompressed text is too large for the size of the whole compressed
+// body. It reads ahead in that body to find out, so the result does not depend on how the body
+// arrives.
 type boundedText struct {
 	text       io.Reader
 	raw        io.Reader // an independent reader of the compressed body
@@ -44,10 +47,13 @@ func (t *boundedText) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// unsupportedEncodings are the content codings that some applications can decompress, but the limiter cannot.
+// unsupportedEncodings are the content codings that some applications can decompress, but the
+// limiter cannot.
 var unsupportedEncodings = []string{"br", "zstd", "compress", "x-compress", "lzma", "xz", "bzip2", "x-bzip2", "snappy", "x-snappy-framed", "lz4"}
 
-// inflate points b.in at the decompressed body. It returns false if an application might decompress a body that the limiter cannot. Content-Encoding is often wrong; applications then reject the body or use it as it is.
+// inflate points b.in at the decompressed body. It returns false if an application might decompress
+// a body that the limiter cannot. Content-Encoding is often wrong; applications then reject the
+// body or use it as it is.
 func (b *body) inflate(r *Request, encoding string) bool {
 	deflated := false
 	for word := range strings.SplitSeq(encoding, ",") {
@@ -89,7 +95,8 @@ func (i *inflated) Read(p []byte) (int, error) {
 
 func isGzip(b []byte) bool { return len(b) > 2 && b[0] == 0x1f && b[1] == 0x8b }
 
-// undeflate returns a decompressor for HTTP's deflate coding. That is the zlib format, but some clients omit its header. It returns nil if neither variant can read the body.
+// undeflate returns a decompressor for HTTP's deflate coding. That is the zlib format, but some
+// clients omit its header. It returns nil if neither variant can read the body.
 func (b *body) undeflate(r *Request) func(io.Reader) (io.Reader, error) {
 	for _, text := range []func(io.Reader) (io.Reader, error){
 		func(compressed io.Reader) (io.Reader, error) { return zlib.NewReader(compressed) },
@@ -117,7 +124,8 @@ func readCharset(name string) (latin, ok bool) {
 	return false, false
 }
 
-// isUTF16Or32 reports whether b starts like JSON in UTF-16 or UTF-32. Some applications detect these encodings by their zero bytes.
+// isUTF16Or32 reports whether b starts like JSON in UTF-16 or UTF-32. Some applications detect
+// these encodings by their zero bytes.
 func isUTF16Or32(b []byte) bool {
 	if len(b) < 2 {
 		return false
@@ -132,7 +140,8 @@ func isUTF16Or32(b []byte) bool {
 	return (b[0] == 0 && begins(b[1])) || (b[1] == 0 && begins(b[0]))
 }
 
-// A plainReader checks, in chunks of any size, whether a body can be JSON or a urlencoded form: it must not be binary or start with a multipart boundary.
+// A plainReader checks, in chunks of any size, whether a body can be JSON or a urlencoded form: it
+// must not be binary or start with a multipart boundary.
 type plainReader struct {
 	begin   []byte // the first two bytes after leading whitespace
 	cut     []byte // an incomplete UTF-8 sequence from the previous chunk

@@ -8,9 +8,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/expr"
 )
 
-// This file is a streaming JSON parser that extracts fields from chunks of any size. It buffers only field names and the wanted values, so the input may have any length. It accepts the same input as encoding/json.
+// This file is a streaming JSON parser that extracts fields from chunks of any size. It buffers
+// only field names and the wanted values, so the input may have any length. It accepts the same
+// input as encoding/json.
 //
-// A path such as meta.key selects a nested field, and also a field literally named "meta.key". Names are case-insensitive, as in Go's decoder, because an application may use either value of {"email":"new","EMAIL":"real"}.
+// A path such as meta.key selects a nested field, and also a field literally named "meta.key".
+// Names are case-insensitive, as in Go's decoder, because an application may use either value of
+// {"email":"new","EMAIL":"real"}.
 
 const (
 	maxFieldText = 64 << 10 // the maximum bytes of a name, a number or a wanted value
@@ -19,7 +23,10 @@ const (
 
 // A fieldSink receives the fields that a JSONReader finds.
 type fieldSink interface {
-	// Field is called for each value of a path, in input order. value is the JSON of a scalar. It is `[` for an object, for an array (also one in the middle of the path), and for a value that is too long. It is null if a nested field of the path is missing. exact reports whether the names match the path's case.
+	// Field is called for each value of a path, in input order. value is the JSON of a scalar. It
+	// is `[` for an object, for an array (also one in the middle of the path), and for a value that
+	// is too long. It is null if a nested field of the path is missing. exact reports whether the
+	// names match the path's case.
 	Field(path int, value []byte, exact bool)
 }
 
@@ -72,7 +79,8 @@ func (r *JSONReader) isComplete() bool {
 	return len(r.open) == 0 && (r.state == afterValue || (r.state == inLiteral && json.Valid(r.text)))
 }
 
-// Unclosed returns the innermost unterminated construct of a JSON text: "object", "list" or "string". It returns "" if there is none, or if the text has an earlier syntax error.
+// Unclosed returns the innermost unterminated construct of a JSON text: "object", "list" or
+// "string". It returns "" if there is none, or if the text has an earlier syntax error.
 func Unclosed(text string) string {
 	var r JSONReader
 	r.Write([]byte(text))

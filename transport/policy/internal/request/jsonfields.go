@@ -63,7 +63,8 @@ func (r *JSONReader) follow(w pathCursor, name []byte) {
 	}
 }
 
-// isDigits reports whether text is an unsigned integer. It is a fast path for the most common numbers; json.Valid takes twice as long.
+// isDigits reports whether text is an unsigned integer. It is a fast path for the most common
+// numbers; json.Valid takes twice as long.
 func isDigits(text []byte) bool {
 	for _, c := range text {
 		if c-'0' > 9 {
@@ -73,7 +74,8 @@ func isDigits(text []byte) bool {
 	return text[0] != '0'
 }
 
-// appendScalar appends a string, number or boolean as plain text. ok is false for null, objects and arrays.
+// appendScalar appends a string, number or boolean as plain text. ok is false for null, objects and
+// arrays.
 func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	switch value[0] {
 	case '"':
@@ -90,7 +92,8 @@ func appendScalar(dst, value []byte) (out []byte, ok bool) {
 	case 'n', '{', '[':
 		return dst, false
 	}
-	// Numbers are canonicalized: 42, 42.0 and 4.2e1 are equal for an application, so they must yield the same key.
+	// Numbers are canonicalized: 42, 42.0 and 4.2e1 are equal for an application, so they must
+	// yield the same key.
 	if string(value) == "-0" {
 		return append(dst, '0'), true
 	} else if !bytes.ContainsAny(value, ".eE") {
@@ -118,7 +121,8 @@ type captured struct {
 	names map[string]bool
 }
 
-// value consumes a scalar, or the start of an object or array. An array element that is not needed is kept as null, so that it is still counted.
+// value consumes a scalar, or the start of an object or array. An array element that is not needed
+// is kept as null, so that it is still counted.
 func (k *capture) value(json []byte) {
 	at := len(k.open) - 1
 	counts := at >= 0 && k.open[at].list && k.open[at].Shape != nil

@@ -11,9 +11,13 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file parses multipart/form-data (RFC 7578). Parsers disagree on irregular input, such as bare line feeds, a preamble or duplicate names. A caller could use that to show the limiter a different value from the application. So a body is accepted only in the form that browsers and HTTP libraries produce.
+// This file parses multipart/form-data (RFC 7578). Parsers disagree on irregular input, such as
+// bare line feeds, a preamble or duplicate names. A caller could use that to show the limiter a
+// different value from the application. So a body is accepted only in the form that browsers and
+// HTTP libraries produce.
 
-// A partReader streams a multipart body, in chunks of any size, and keeps the non-file fields with the given names.
+// A partReader streams a multipart body, in chunks of any size, and keeps the non-file fields with
+// the given names.
 type partReader struct {
 	names   []string
 	kept    []byte // the fields, urlencoded

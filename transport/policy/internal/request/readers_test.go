@@ -33,7 +33,8 @@ func readInChunks(text []byte, n int, paths ...string) (b *body, values []string
 	return b, values
 }
 
-// The parser accepts the same input and finds the same values as encoding/json, also in nested objects, however the body is chunked.
+// The parser accepts the same input and finds the same values as encoding/json, also in nested
+// objects, however the body is chunked.
 func FuzzJSONField(f *testing.F) {
 	for _, s := range []string{`{"email":"a"}`, `{"a":{"email":1},"email":[1,{"x":"}"}]}`, `{"\u0065mail":"\ud800"}`, `{"email":1e5 }`, `{}`, `[`, `{"email":true,"Email":true}`, strings.Repeat(`{"a":`, 100), "\n {\"email\":null}",
 		`{"user":{"email":"a"}}`, ` { "user" : { "email" : "a" } , "user.email":"a"}`, `{"user":{"email":"a"},"USER":{}}`, `{"user":[{"email":"a"}]}`,

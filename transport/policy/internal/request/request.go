@@ -1,4 +1,6 @@
-// Package request extracts values from a request: headers, cookies, query parameters, path wildcards, body fields and the client's address. If an application might parse a value differently, the request has no value for it.
+// Package request extracts values from a request: headers, cookies, query parameters, path
+// wildcards, body fields and the client's address. If an application might parse a value
+// differently, the request has no value for it.
 package request
 
 import (
@@ -116,7 +118,8 @@ type WholeBody []byte
 
 func (b WholeBody) Open() io.Reader { return bytes.NewReader(b) }
 
-// CutBody is the Stream of a body of which the door has only the start. Policies read nothing from it, because the remainder might contradict the start.
+// CutBody is the Stream of a body of which the door has only the start. Policies read nothing from
+// it, because the remainder might contradict the start.
 var CutBody Stream = cutBody{}
 
 type cutBody struct{}
@@ -159,7 +162,8 @@ func (r *Request) openBody() io.Reader {
 
 type Entry struct{ Name, Value string }
 
-// methodOverrideHeaders let a POST request stand for another method, as in X-HTTP-Method-Override: DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honor them.
+// methodOverrideHeaders let a POST request stand for another method, as in X-HTTP-Method-Override:
+// DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honor them.
 var methodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
 // readPaths adds a target with this method for each interpretation of the path.
@@ -181,7 +185,8 @@ func (l *Reader) readPaths(r *Request, method string) {
 func (l *Reader) ReadTargets(r *Request, methodOverride bool) {
 	l.Targets = l.Targets[:0]
 	l.readPaths(r, r.Method)
-	// Only the application knows which of these headers it honors, so the request also counts as a POST. Otherwise an ignored header could bypass a limit on logins.
+	// Only the application knows which of these headers it honors, so the request also counts as a
+	// POST. Otherwise an ignored header could bypass a limit on logins.
 	if methodOverride && r.Method == http.MethodPost && r.Header != nil {
 		known := []string{r.Method}
 		for _, name := range methodOverrideHeaders {

@@ -59,15 +59,18 @@ type Source struct {
 	PrefixLengths PrefixLengths    // for FromIP
 	Expr          *expr.Expression // for FromExpr
 	Of            []Source         // what the expression reads, in the order of its inputs
-	// Attribute is the index of the attribute that FromAttribute reads, or by which FromTable finds the caller's row.
+	// Attribute is the index of the attribute that FromAttribute reads, or by which FromTable finds
+	// the caller's row.
 	Attribute int
 	Rows      map[string]string // of the table: the value for each caller
 	Index     *RowIndex         // of the table
-	// AlternateFormats are the attribute's sources that parse the body in the other format: forms for FromJSON, and JSON for FromForm.
+	// AlternateFormats are the attribute's sources that parse the body in the other format: forms
+	// for FromJSON, and JSON for FromForm.
 	AlternateFormats []Source
 }
 
-// FindHeader sets s.Header to the header that carries the source. It reports whether s.Name is a header name.
+// FindHeader sets s.Header to the header that carries the source. It reports whether s.Name is a
+// header name.
 func (s *Source) FindHeader() bool {
 	switch s.Kind {
 	case FromHeader, FromBearer, FromBasic:
@@ -80,7 +83,9 @@ func (s *Source) FindHeader() bool {
 	return false
 }
 
-// A Reader reads the sources of one request, and reuses its buffers for the next. A source with conflicting values has no value. Otherwise a caller could get a new key for each request by varying the value that the application ignores.
+// A Reader reads the sources of one request, and reuses its buffers for the next. A source with
+// conflicting values has no value. Otherwise a caller could get a new key for each request by
+// varying the value that the application ignores.
 type Reader struct {
 	Request    *Request
 	BodyFields *BodyFields
@@ -134,7 +139,8 @@ func (q *Reader) readBody(s *Source) bool {
 	return q.body.read(s)
 }
 
-// header returns the values of a header. Servers store Host separately; it is normalized, so that varying its spelling does not yield a new key.
+// header returns the values of a header. Servers store Host separately; it is normalized, so that
+// varying its spelling does not yield a new key.
 func (q *Reader) header(name string) []string {
 	switch {
 	case name == "Host" && q.Targets[0].Host != "":
@@ -158,7 +164,8 @@ func (q *Reader) IsSent(s *Source) bool {
 	return slices.ContainsFunc(q.header(s.Header), s.isIn)
 }
 
-// IsNamedExactly reports whether a value was found under the source's exact name, rather than a variant that only some applications accept, such as Max_Tokens for max_tokens.
+// IsNamedExactly reports whether a value was found under the source's exact name, rather than a
+// variant that only some applications accept, such as Max_Tokens for max_tokens.
 func (q *Reader) IsNamedExactly(s *Source) bool {
 	switch s.Kind {
 	case FromQuery:
@@ -171,7 +178,8 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 	return true
 }
 
-// Each calls f for each value that was sent for a source, until f returns false. It returns false if the values cannot be enumerated.
+// Each calls f for each value that was sent for a source, until f returns false. It returns false
+// if the values cannot be enumerated.
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
@@ -231,7 +239,10 @@ func (s *Source) isIn(line string) bool {
 	return token != "" && strings.EqualFold(scheme, s.WantedScheme())
 }
 
-// appendCookie appends the unescaped value of a cookie (RFC 6265, 4.2.1). Express and PHP unescape cookies, so one session has many spellings (sid=abc, sid=%61bc). Python also decodes octal escapes within quotes, so such a value counts as absent. So does a cookie that is repeated in another case with another value, because ASP.NET treats both as the same cookie.
+// appendCookie appends the unescaped value of a cookie (RFC 6265, 4.2.1). Express and PHP unescape
+// cookies, so one session has many spellings (sid=abc, sid=%61bc). Python also decodes octal
+// escapes within quotes, so such a value counts as absent. So does a cookie that is repeated in
+// another case with another value, because ASP.NET treats both as the same cookie.
 func appendCookie(dst []byte, lines []string, name string) ([]byte, bool) {
 	value := ""
 	found := false
@@ -289,5 +300,6 @@ func CheckHeaderName(d *yamlfile.Decoder, n *yaml.Node) bool {
 	return d.Fault(n, what, yamlfile.Fault{At: i, N: size, Msg: mark + " is not allowed in a header name"})
 }
 
-// MaxKeptText is the largest buffer that a lookup keeps for the next request. A large body field may have grown it beyond that.
+// MaxKeptText is the largest buffer that a lookup keeps for the next request. A large body field
+// may have grown it beyond that.
 const MaxKeptText = 64 << 10

@@ -9,9 +9,12 @@ import (
 
 // This file renders the values that need the state of every limit, not only of the deciding one.
 
-// appendField appends RateLimit or RateLimit-Policy as defined by draft-ietf-httpapi-ratelimit-headers: a list of all limits except shadow limits. After a lease or a cached denial, only the deciding limit's state is known, so RateLimit lists only that limit.
+// appendField appends RateLimit or RateLimit-Policy as defined by
+// draft-ietf-httpapi-ratelimit-headers: a list of all limits except shadow limits. After a lease or
+// a cached denial, only the deciding limit's state is known, so RateLimit lists only that limit.
 //
-// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both forms are sent, because clients ignore unknown parameters.
+// Draft 12 renamed the parameter `r` to `a`, and `t` to `w`. Both forms are sent, because clients
+// ignore unknown parameters.
 func (d *Decided) appendField(b []byte, v Value) []byte {
 	from := len(b)
 	with := func(name string, n int64) { b = strconv.AppendInt(append(b, name...), n, 10) }
@@ -58,7 +61,9 @@ func (d *Decided) eachLimit(f func(l *transport.Limit, state bucket.State, known
 	}
 }
 
-// valuesOf returns the values of the selected limit, if it counted the request and its state is known. If several limits match, it uses the one with the fewest remaining hits, which will deny first.
+// valuesOf returns the values of the selected limit, if it counted the request and its state is
+// known. If several limits match, it uses the one with the fewest remaining hits, which will deny
+// first.
 func (d *Decided) valuesOf(picked LimitSelector) (n templateValues, ok bool) {
 	var tightest transport.Decision
 	var of *transport.Limit
@@ -74,7 +79,9 @@ func (d *Decided) valuesOf(picked LimitSelector) (n templateValues, ok bool) {
 	return n, of != nil
 }
 
-// StateOf returns the state of limit j of a check, if it is known. Unless the decision has the states of all limits, only the deciding limit's is known. refunded means that another check of the request was denied, so this check's hits were refunded (transport.Together).
+// StateOf returns the state of limit j of a check, if it is known. Unless the decision has the
+// states of all limits, only the deciding limit's is known. refunded means that another check of
+// the request was denied, so this check's hits were refunded (transport.Together).
 func StateOf(c *transport.Check, d *transport.Decision, j int, refunded bool) (state bucket.State, known bool) {
 	switch {
 	case d.Via == transport.ViaUnavailable || d.By < 0:

@@ -17,7 +17,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file parses and validates the body and headers of a denial. A JSON body is validated with its values substituted.
+// This file parses and validates the body and headers of a denial. A JSON body is validated with
+// its values substituted.
 
 func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if val.Kind != yaml.ScalarNode {
@@ -36,7 +37,11 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	r.Body, r.Problem = d.template(val, text), false
 	for _, p := range r.Body.Parts {
 		if p.Of != Deciding {
-			d.Fault(val, "", yamlfile.Fault{At: p.At, N: p.N, Msg: text[p.At:p.At+p.N] + " can only be used in a header, which is omitted when that limit did not count the request"})
+			d.Fault(val, "", yamlfile.Fault{
+				At:  p.At,
+				N:   p.N,
+				Msg: text[p.At:p.At+p.N] + " can only be used in a header, which is omitted when that limit did not count the request",
+			})
 		}
 	}
 	sound := len(d.Problems) == known
@@ -48,12 +53,14 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 	if i := slices.IndexFunc(r.Headers, func(h HeaderTemplate) bool { return !h.Removed && strings.EqualFold(h.Name, "Content-Type") }); i >= 0 {
 		given = r.Headers[i].Value.Text
 	}
-	// A body that starts like an object or an array is assumed to be JSON. It is validated here because clients may ignore malformed JSON silently.
+	// A body that starts like an object or an array is assumed to be JSON. It is validated here
+	// because clients may ignore malformed JSON silently.
 	trimmed, kind := strings.TrimSpace(text), strings.ToLower(given)
 	meant := strings.Contains(kind, "json") || (given == "" && trimmed != "" && (trimmed[0] == '{' || trimmed[0] == '['))
 	err := json.Unmarshal([]byte(r.Body.withPlaceholders()), new(any))
 	if strings.HasPrefix(kind, "text/") && !strings.Contains(kind, "charset") && !yamlfile.IsASCII(text) {
-		d.At(yamlfile.Warning, key, "Content-Type: "+given+"; charset=utf-8", "many clients decode %s as Latin-1, which garbles the body's non-ASCII characters", given)
+		d.At(yamlfile.Warning, key, "Content-Type: "+given+"; charset=utf-8",
+			"many clients decode %s as Latin-1, which garbles the body's non-ASCII characters", given)
 	}
 	switch {
 	case given != "":
@@ -73,7 +80,11 @@ func readBody(d *Reader, r *Denied, key, val *yaml.Node) {
 func jsonFault(err error, t *Template) yamlfile.Fault {
 	text := t.Text
 	if open := request.Unclosed(t.withPlaceholders()); open != "" {
-		return yamlfile.Fault{At: len(strings.TrimRight(text, " \t\r\n")), N: 1, Msg: fmt.Sprintf("the %s that starts here is never closed", open)}
+		return yamlfile.Fault{
+			At:  len(strings.TrimRight(text, " \t\r\n")),
+			N:   1,
+			Msg: fmt.Sprintf("the %s that starts here is never closed", open),
+		}
 	}
 	f := yamlfile.Fault{At: 0, N: 1, Msg: strings.TrimPrefix(err.Error(), "json: ")}
 	if e := new(json.SyntaxError); errors.As(err, &e) {
@@ -108,7 +119,8 @@ func jsonFault(err error, t *Template) yamlfile.Fault {
 // statusGRPC is the HTTP status of a gRPC denial. gRPC clients read grpc-status only with this status.
 const statusGRPC = http.StatusOK
 
-// checkKnownHeader validates the value of a header with standard semantics. It returns false after an error.
+// checkKnownHeader validates the value of a header with standard semantics. It returns false after
+// an error.
 func (d *Reader) checkKnownHeader(n *yaml.Node, h *HeaderTemplate) bool {
 	switch pattern.CanonicalHeader(h.Name) {
 	case "Retry-After":
@@ -123,11 +135,13 @@ func (d *Reader) checkKnownHeader(n *yaml.Node, h *HeaderTemplate) bool {
 		}
 	case "Access-Control-Allow-Origin":
 		if strings.ContainsAny(h.Value.Text, ", ") {
-			d.At(yamlfile.Warning, n, "denied: { cors: [https://app.example.com, https://www.example.com] }", "%s: browsers accept a single origin or *, not a list", h.Name)
+			d.At(yamlfile.Warning, n, "denied: { cors: [https://app.example.com, https://www.example.com] }",
+				"%s: browsers accept a single origin or *, not a list", h.Name)
 		}
 	case "Grpc-Status":
 		if code, err := strconv.Atoi(h.Value.Text); err != nil || code < 1 || code > 16 {
-			return d.Errorf(n, `grpc-status: 8`, "grpc-status %s: must be a number from 1 to 16; 8 is RESOURCE_EXHAUSTED", yamlfile.Quote(h.Value.Text))
+			return d.Errorf(n, `grpc-status: 8`,
+				"grpc-status %s: must be a number from 1 to 16; 8 is RESOURCE_EXHAUSTED", yamlfile.Quote(h.Value.Text))
 		}
 	}
 	return true
@@ -148,7 +162,9 @@ func (d *Reader) checkRetryAfter(n *yaml.Node, t *Template) bool {
 	text := t.example()
 	_, noDate := http.ParseTime(text)
 	if _, err := strconv.ParseUint(text, 10, 32); err != nil && noDate != nil {
-		d.At(yamlfile.Warning, n, hint, "Retry-After: clients cannot parse %s: it must be a number of seconds or an HTTP date", yamlfile.Quote(text))
+		d.At(yamlfile.Warning, n, hint,
+			"Retry-After: clients cannot parse %s: it must be a number of seconds or an HTTP date",
+			yamlfile.Quote(text))
 	}
 	return true
 }

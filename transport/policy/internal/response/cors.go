@@ -11,11 +11,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// This file implements `denied.cors`: the origins whose scripts may read a denial. The backend normally sets the CORS headers, but it never sees a denied request. Without them a script sees only a network error.
+// This file implements `denied.cors`: the origins whose scripts may read a denial. The backend
+// normally sets the CORS headers, but it never sees a denied request. Without them a script sees
+// only a network error.
 //
-// A response echoes the request's origin if it is listed, and allows credentials. `*` allows every origin, but browsers then reject requests with credentials.
+// A response echoes the request's origin if it is listed, and allows credentials. `*` allows every
+// origin, but browsers then reject requests with credentials.
 
-// An origin is a scheme and a host, as browsers send it: https://app.example.com. `https://*.example.com` matches all subdomains.
+// An origin is a scheme and a host, as browsers send it: https://app.example.com.
+// `https://*.example.com` matches all subdomains.
 type origin string
 
 const anyOrigin origin = "*"
@@ -45,7 +49,8 @@ func readCORS(d *Reader, r *Denied, key, val *yaml.Node) {
 	}
 }
 
-// checkOrigin returns why browsers never send this origin, with a suggested correction. why is "" if the origin is valid.
+// checkOrigin returns why browsers never send this origin, with a suggested correction. why is ""
+// if the origin is valid.
 func checkOrigin(s string) (repaired, why string) {
 	const example = "https://app.example.com"
 	switch {
@@ -82,7 +87,8 @@ func (d *Denied) CorsText() string {
 	return yamlfile.Printable(yamlfile.Join(d.Cors, ", ", func(o *origin) string { return string(*o) }))
 }
 
-// WithCORS returns the headers of a denial, sent, plus the CORS headers that do not depend on the request's origin.
+// WithCORS returns the headers of a denial, sent, plus the CORS headers that do not depend on the
+// request's origin.
 func (d *Denied) WithCORS(sent []HeaderTemplate) []HeaderTemplate {
 	if len(d.Cors) == 0 {
 		return sent

@@ -13,15 +13,18 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
-// A policy defines its denial for either HTTP or gRPC. This file derives the variant for the other protocol.
+// A policy defines its denial for either HTTP or gRPC. This file derives the variant for the other
+// protocol.
 
-// A Protocol is the caller's protocol. The zero Protocol means unknown: the caller gets the denial exactly as the policy defines it.
+// A Protocol is the caller's protocol. The zero Protocol means unknown: the caller gets the denial
+// exactly as the policy defines it.
 type Protocol struct {
 	known    bool
 	grpcType string // the content type of a gRPC response; "" for plain HTTP
 }
 
-// ProtocolOf detects a request's protocol from its content type. A request without headers supplies that in the attribute content-type.
+// ProtocolOf detects a request's protocol from its content type. A request without headers supplies
+// that in the attribute content-type.
 func ProtocolOf(r *request.Request) Protocol {
 	if len(r.Descriptor) > 0 {
 		return Protocol{} // Envoy's rate limit filter adapts the denial itself

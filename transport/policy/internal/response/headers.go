@@ -12,14 +12,17 @@ import (
 )
 
 const (
-	// MaxTemplate is the maximum size in bytes of a denial's body template. A denial must be cheap to send.
+	// MaxTemplate is the maximum size in bytes of a denial's body template. A denial must be cheap
+	// to send.
 	MaxTemplate = 8 << 10
-	// maxHeaderValue is the maximum size in bytes of a header value. Proxies reject responses with more than 4 or 8 KiB of headers.
+	// maxHeaderValue is the maximum size in bytes of a header value. Proxies reject responses with
+	// more than 4 or 8 KiB of headers.
 	maxHeaderValue = 1 << 10
 	MaxHeaders     = 32
 )
 
-// plainText is the type of a body that is not JSON. It is sent with a charset, because many clients default to Latin-1.
+// plainText is the type of a body that is not JSON. It is sent with a charset, because many clients
+// default to Latin-1.
 const plainText = "text/plain"
 
 // serverManagedHeaders are the framing and hop-by-hop headers, which only the HTTP server may set.
@@ -107,7 +110,8 @@ func (d *Reader) template(n *yaml.Node, text string) Template {
 	return t
 }
 
-// foreignValue matches a placeholder of another template language: $limit, {{ limit }}, {limit}, %limit% or <limit>.
+// foreignValue matches a placeholder of another template language: $limit, {{ limit }}, {limit},
+// %limit% or <limit>.
 var foreignValue = regexp.MustCompile(`\$[a-z_]+|\{\{ *[.$]?[a-z_]+ *\}\}|\{[a-z_]+\}|%[a-z_]+%|<[a-z_]+>`)
 
 // warnOfForeignSyntax warns of such placeholders, because callers would receive them literally.
@@ -119,7 +123,13 @@ func (d *Reader) warnOfForeignSyntax(n *yaml.Node, t *Template) {
 		for _, m := range foreignValue.FindAllStringIndex(p.Literal, -1) {
 			written := p.Literal[m[0]:m[1]]
 			if name := strings.Trim(written, "${}%<>. "); slices.Contains(ValueNames(), name) {
-				d.Fault(n, "", yamlfile.Fault{Severity: yamlfile.Warning, At: p.At + m[0], N: len(written), Msg: yamlfile.Quote(written) + " is not substituted and will be sent literally", Hint: "${" + name + "}"})
+				d.Fault(n, "", yamlfile.Fault{
+					Severity: yamlfile.Warning,
+					At:       p.At + m[0],
+					N:        len(written),
+					Msg:      yamlfile.Quote(written) + " is not substituted and will be sent literally",
+					Hint:     "${" + name + "}",
+				})
 			}
 		}
 	}

@@ -167,7 +167,8 @@ func (a *Answer) Outranks(b *Answer) bool {
 	return outranksDenial(a.Decision, b.Decision)
 }
 
-// outranksAdmission reports whether admission d under limit l is more useful to the caller than other. Concurrency limits rank last, because their state may already be stale.
+// outranksAdmission reports whether admission d under limit l is more useful to the caller than
+// other. Concurrency limits rank last, because their state may already be stale.
 func outranksAdmission(l *transport.Limit, d *transport.Decision, otherLimit *transport.Limit, other *transport.Decision) bool {
 	if (l.Unit == bucket.Places) != (otherLimit.Unit == bucket.Places) {
 		return otherLimit.Unit == bucket.Places
@@ -175,7 +176,8 @@ func outranksAdmission(l *transport.Limit, d *transport.Decision, otherLimit *tr
 	return tighter(&d.State, &other.State)
 }
 
-// outranksDenial reports whether denial d is reported in preference to another. A block ranks first, because the other limits of a blocked request are not always checked.
+// outranksDenial reports whether denial d is reported in preference to another. A block ranks
+// first, because the other limits of a blocked request are not always checked.
 func outranksDenial(d, than *transport.Decision) bool {
 	switch {
 	case d.Blocked != than.Blocked:
@@ -217,7 +219,9 @@ func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.
 
 // resetSecond returns the Unix second at which a limit resets: now plus reset, rounded up.
 //
-// A fixed window ends on a whole second. But reset was computed slightly before now, possibly with another node's clock, so the sum can be off by a little in either direction. It is then rounded to the nearest second.
+// A fixed window ends on a whole second. But reset was computed slightly before now, possibly with
+// another node's clock, so the sum can be off by a little in either direction. It is then rounded
+// to the nearest second.
 func resetSecond(now bucket.Instant, reset time.Duration, by *transport.Limit, d *transport.Decision) int64 {
 	at := int64(now.Add(reset))
 	endsWithWindow := by.Algorithm == bucket.FixedWindow && !d.LockedOut && !d.Blocked
@@ -241,7 +245,8 @@ func costTooHighDetail(c *transport.Check, a *Answer) string {
 // retryValues are the values that tell the caller when to retry.
 var retryValues = []Value{ValueRetryAfter, ValueRetryAfterMs, ValueRetryAfterDate}
 
-// addTemplateHeader renders a header. It omits one that has an unavailable value, or a retry delay for a request that can never pass.
+// addTemplateHeader renders a header. It omits one that has an unavailable value, or a retry delay
+// for a request that can never pass.
 func (a *Answer) addTemplateHeader(h *HeaderTemplate, n *templateValues) {
 	if (n.never && (h.Value.Uses(retryValues...) || pattern.CanonicalHeader(h.Name) == "Retry-After")) || !h.Value.canRender(n) {
 		return
@@ -282,7 +287,11 @@ func (a *Answer) renderUnavailable(denied *Denied, n *templateValues, p Protocol
 		a.addHeader("Retry-After", "1")
 	}
 	if denied.Problem {
-		p := transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter cannot decide on this request right now; try again shortly", Check: -1}
+		p := transport.Problem{
+			Status: http.StatusServiceUnavailable,
+			Detail: "the rate limiter cannot decide on this request right now; try again shortly",
+			Check:  -1,
+		}
 		a.body = p.AppendJSON(a.body)
 	} else {
 		a.body = denied.Body.append(a.body, n)
@@ -296,7 +305,8 @@ func (a *Answer) renderUnavailable(denied *Denied, n *templateValues, p Protocol
 // grpcUnavailable is the gRPC equivalent of status 503.
 var grpcUnavailable = HeaderTemplate{Name: "grpc-status", Value: builtinTemplate(grpcstatus.Unavailable)}
 
-// appendQuotaName appends a limit's name for the IETF headers and the default body: the rule's name, plus the window if the rule has several limits.
+// appendQuotaName appends a limit's name for the IETF headers and the default body: the rule's
+// name, plus the window if the rule has several limits.
 func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	b = append(append(b, '"'), l.Rule...)
 	if p.Rules[l.Rule].HasSeveralLimits {
@@ -313,7 +323,8 @@ func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 	return append(b, '"')
 }
 
-// appendProblem appends the default body of a denial, as defined by draft-ietf-httpapi-ratelimit-headers. It lists the denying limit of each key.
+// appendProblem appends the default body of a denial, as defined by
+// draft-ietf-httpapi-ratelimit-headers. It lists the denying limit of each key.
 func (p *Renderer) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
 	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
 	b = strconv.AppendInt(b, int64(status), 10)

@@ -1,4 +1,5 @@
-// Package response parses the headers and body templates of a policy, and renders them for a decided request.
+// Package response parses the headers and body templates of a policy, and renders them for a
+// decided request.
 package response
 
 import (
@@ -40,7 +41,8 @@ func DefaultHeaders() []HeaderTemplate {
 	}
 }
 
-// DefaultDenied returns the response to a denied request if the policy has no `denied` section. appendProblem writes its body.
+// DefaultDenied returns the response to a denied request if the policy has no `denied` section.
+// appendProblem writes its body.
 func DefaultDenied() Denied {
 	return Denied{
 		Status:      http.StatusTooManyRequests,
@@ -81,7 +83,8 @@ type Reader struct {
 	Uses        []ValueUse // every ${value} in the templates, for the linter
 }
 
-// A HeaderTemplate is one header of a response. If Removed is set (`~`), it removes the header inherited from an outer level.
+// A HeaderTemplate is one header of a response. If Removed is set (`~`), it removes the header
+// inherited from an outer level.
 type HeaderTemplate struct {
 	Name    string
 	Value   Template
@@ -109,7 +112,8 @@ type Denied struct {
 	Problem     bool   // the body is the default one: application/problem+json
 	Cors        []origin
 
-	// Sent lists all headers of a denial, in order: the rule's, the policy's, and those of every response.
+	// Sent lists all headers of a denial, in order: the rule's, the policy's, and those of every
+	// response.
 	Sent     []HeaderTemplate
 	SentType string // the Content-Type; "" if Sent has one, or if there is no body
 
@@ -133,7 +137,8 @@ func (d *Denied) BodyText() string {
 	return size
 }
 
-// A Template is a text with `${value}` placeholders; `$${` escapes a literal `${`. No value contains request data, so a template cannot leak a key and a caller cannot inject text.
+// A Template is a text with `${value}` placeholders; `$${` escapes a literal `${`. No value
+// contains request data, so a template cannot leak a key and a caller cannot inject text.
 type Template struct {
 	Text           string
 	Parts          []Part
@@ -148,7 +153,8 @@ type Part struct {
 	At, N   int           // offset and length in Template.Text
 }
 
-// parseTemplate parses a text with ${value} placeholders. If there are faults, the template contains only the valid parts.
+// parseTemplate parses a text with ${value} placeholders. If there are faults, the template
+// contains only the valid parts.
 func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	t := Template{Text: text}
 	var faults []yamlfile.Fault
@@ -161,7 +167,11 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	}
 	for _, m := range templateToken.FindAllStringSubmatchIndex(text, -1) {
 		literal(m[0], text[from:m[0]])
-		f := yamlfile.Fault{At: m[0], Msg: `"${" without "}"`, Hint: `a value is ${limit}, ${remaining}, …; a literal "${" is written "$${"`}
+		f := yamlfile.Fault{
+			At:   m[0],
+			Msg:  `"${" without "}"`,
+			Hint: `a value is ${limit}, ${remaining}, …; a literal "${" is written "$${"`,
+		}
 		switch from = m[1]; {
 		case m[2] < 0:
 			from = m[0]
@@ -188,7 +198,8 @@ func parseTemplate(text string) (Template, []yamlfile.Fault) {
 	return t, faults
 }
 
-// templateToken matches `$${` and `${name}`. The name ends at the first character that is invalid in a name, so a brace of the surrounding JSON is not mistaken for a missing closing brace.
+// templateToken matches `$${` and `${name}`. The name ends at the first character that is invalid
+// in a name, so a brace of the surrounding JSON is not mistaken for a missing closing brace.
 var templateToken = regexp.MustCompile(`\$\$\{|\$\{(\w*)([^{}"'$<>\n\r,;]*)(\}?)`)
 
 // Uses reports whether the template has one of these values.
@@ -201,7 +212,8 @@ func (t *Template) example() string {
 	return yamlfile.Join(t.Parts, "", func(p *Part) string { return cmp.Or(p.Literal, values[p.Value].example) })
 }
 
-// withPlaceholders replaces each `${…}` with filler of the same length, so that the offset of a JSON syntax error is also valid in the template.
+// withPlaceholders replaces each `${…}` with filler of the same length, so that the offset of a
+// JSON syntax error is also valid in the template.
 func (t *Template) withPlaceholders() string {
 	like := [...]string{kindInteger: "1", kindText: "x", kindField: `"`}
 	return yamlfile.Join(t.Parts, "", func(p *Part) string {
@@ -212,7 +224,8 @@ func (t *Template) withPlaceholders() string {
 	})
 }
 
-// canRender reports whether all values of the template are available. Only values that select a specific limit can be missing.
+// canRender reports whether all values of the template are available. Only values that select a
+// specific limit can be missing.
 func (t *Template) canRender(n *templateValues) bool {
 	return !t.NeedsAllLimits || (n.others != nil && yamlfile.Every(t.Parts, func(p *Part) bool {
 		if p.Of == Deciding {

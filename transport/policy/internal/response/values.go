@@ -87,7 +87,10 @@ func valueNamed(text string) (v Value, of LimitSelector, wrong *yamlfile.Fault) 
 	case !picked:
 		return Value(i), of, nil
 	case !values[i].ofLimit:
-		return 0, of, &yamlfile.Fault{Msg: "${" + text + "}: " + name + " is not a per-limit value", Hint: "${remaining" + text[len(name):] + "}"}
+		return 0, of, &yamlfile.Fault{
+			Msg:  "${" + text + "}: " + name + " is not a per-limit value",
+			Hint: "${remaining" + text[len(name):] + "}",
+		}
 	}
 	of, wrong = parseSelector(name, which)
 	return Value(i), of, wrong
@@ -144,7 +147,8 @@ func (n *templateValues) append(dst []byte, v Value) []byte {
 	return dst
 }
 
-// A LimitSelector selects the limit that a value refers to. `${remaining/1h}` selects by window, `${remaining/tokens}` by rule name, and `${remaining/tokens-*}` by a prefix of rule names.
+// A LimitSelector selects the limit that a value refers to. `${remaining/1h}` selects by window,
+// `${remaining/tokens}` by rule name, and `${remaining/tokens-*}` by a prefix of rule names.
 type LimitSelector struct {
 	Window bucket.Window
 	Rule   string // if empty, Window selects
@@ -165,7 +169,8 @@ func (p LimitSelector) MatchesRule(rule string) bool {
 	return rule == p.Rule || (isWildcard && strings.HasPrefix(rule, beginning))
 }
 
-// parseSelector parses which, the text after the slash in `${remaining/1h}`; value is the text before it. Anything that parses as a window is a window rather than a rule name.
+// parseSelector parses which, the text after the slash in `${remaining/1h}`; value is the text
+// before it. Anything that parses as a window is a window rather than a rule name.
 func parseSelector(value, which string) (LimitSelector, *yamlfile.Fault) {
 	if limit, err := bucket.Parse("1/" + which + " fixed_window"); err == nil {
 		return LimitSelector{Window: limit.Window}, nil
