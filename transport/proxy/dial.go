@@ -69,7 +69,12 @@ func (d *dialer) connectCleartextHTTP2(ctx context.Context, network, address str
 // detectDeadPeer makes a connection fail soon after the remote host disappears, even while it is idle.
 func detectDeadPeer(c net.Conn) {
 	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: pingInterval, Interval: pingInterval, Count: int(pingTimeout / pingInterval)})
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+			Enable:   true,
+			Idle:     pingInterval,
+			Interval: pingInterval,
+			Count:    int(pingTimeout / pingInterval),
+		})
 		giveUpAfter(tcp, pingTimeout)
 	}
 }

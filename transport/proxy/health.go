@@ -79,7 +79,9 @@ func (b *balancer) markDown(x *backend, err error) {
 		x.http1.Store(false) // the server may come back with HTTP/2 support
 	}
 	now, downLoggedAt := time.Now().UnixMilli(), x.downLoggedAt.Load()
-	if first := !x.down.Swap(true); (first || now-downLoggedAt >= downLogInterval.Milliseconds()) && x.downLoggedAt.CompareAndSwap(downLoggedAt, now) {
+	first := !x.down.Swap(true)
+	due := first || now-downLoggedAt >= downLogInterval.Milliseconds()
+	if due && x.downLoggedAt.CompareAndSwap(downLoggedAt, now) {
 		b.log.Warn(logDown, "backend", x.name, "error", why, "healthy", b.healthy(), "backends", len(b.backends))
 	}
 }

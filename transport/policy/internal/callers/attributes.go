@@ -226,7 +226,8 @@ func (a *Attribute) IsNetwork() bool { return a.Sizes != request.PrefixLengths{}
 // SetIPv6Prefix resets the attributes to the built-in `ip`, which groups IPv6 addresses by a prefix
 // of this length. Call it before the file's attributes are added.
 func (p *Config) SetIPv6Prefix(bits int) {
-	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{{Kind: request.FromIP, PrefixLengths: request.PrefixLengths{IPv4: 32, IPv6: bits}}})}
+	ip := request.Source{Kind: request.FromIP, PrefixLengths: request.PrefixLengths{IPv4: 32, IPv6: bits}}
+	p.Attributes = []Attribute{p.NewAttribute("ip", []request.Source{ip})}
 }
 
 // NewAttribute returns an attribute with the properties that follow from its sources. It also links

@@ -146,7 +146,8 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 				"%s and %s cannot be in one source: use a list; the first source present is used", from.Value, word)
 			return
 		case val.Kind == yaml.SequenceNode:
-			list := yamlfile.Join(val.Content[:min(len(val.Content), 3)], ", ", func(n **yaml.Node) string { return "{ " + word + ": " + (*n).Value + " }" })
+			asSource := func(n **yaml.Node) string { return "{ " + word + ": " + (*n).Value + " }" }
+			list := yamlfile.Join(val.Content[:min(len(val.Content), 3)], ", ", asSource)
 			d.Errorf(val, "["+list+"]", "%s%s takes a single name: use a list of sources; the first source present is used", what, word)
 		case request.SourceKind(kind) == request.FromExpr:
 			s, ok = d.Expression(val, "expr", expr.Text)

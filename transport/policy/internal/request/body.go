@@ -284,8 +284,12 @@ func (b *body) has(s *Source) bool {
 		return false
 	case b.finds(s):
 		return true
+	case s.Kind != FromJSON:
+		return false
 	}
 	// Without a form source, the application expects JSON, and the limiter cannot parse this body
 	// as JSON.
-	return s.Kind == FromJSON && !b.isObject() && (b.isMultipart || b.json.first != 0) && (len(s.AlternateFormats) == 0 || (b.declaresJSON && !b.json.isComplete()))
+	unparsed := !b.isObject() && (b.isMultipart || b.json.first != 0)
+	expectsJSON := len(s.AlternateFormats) == 0 || (b.declaresJSON && !b.json.isComplete())
+	return unparsed && expectsJSON
 }

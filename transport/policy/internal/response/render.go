@@ -326,7 +326,8 @@ func (p *Renderer) appendQuotaName(b []byte, l *transport.Limit) []byte {
 // appendProblem appends the default body of a denial, as defined by
 // draft-ietf-httpapi-ratelimit-headers. It lists the denying limit of each key.
 func (p *Renderer) appendProblem(b []byte, of *Decided, status int, detail string) []byte {
-	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded","title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
+	b = append(b, `{"type":"https://iana.org/assignments/http-problem-types#quota-exceeded",`+
+		`"title":"Request cannot be satisfied as assigned quota has been exceeded","status":`...)
 	b = strconv.AppendInt(b, int64(status), 10)
 	if detail != "" {
 		b = transport.AppendJSONString(append(b, `,"detail":`...), detail)

@@ -100,7 +100,10 @@ func valueNamed(text string) (v Value, of LimitSelector, wrong *yamlfile.Fault) 
 var calendarUnits = map[string]string{"second": "1s", "minute": "1m", "hour": "1h", "day": "1d", "week": "1w", "month": "month", "year": "365d"}
 
 // requestDataNames are placeholders that other products fill with request data.
-var requestDataNames = []string{"path", "uri", "url", "method", "host", "query", "ip", "client_ip", "remote_addr", "user", "key", "token", "request_id", "id", "trace_id", "header", "email"}
+var requestDataNames = []string{
+	"path", "uri", "url", "method", "host", "query", "ip", "client_ip", "remote_addr", "user", "key", "token",
+	"request_id", "id", "trace_id", "header", "email",
+}
 
 const requestDataHint = "templates cannot include request data"
 
