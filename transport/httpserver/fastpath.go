@@ -22,10 +22,10 @@ import (
 // the next request, so fasthttp sees an idle connection.
 //
 // Only MessagePack requests to /v1/check use this path. With one check per request on a single
-// node, it saves about 15% of the node's CPU time: 16 instead of 19 to 20 µs per check on 2 cores.
-// No gain was measurable on three nodes, where forwarding dominates. To measure it, build a second
-// binary in which Keep returns immediately, run this command for both in turn, and compare the CPU
-// column:
+// node, it saves 10 to 25% of the node's CPU time: 16 instead of 18 to 21 µs per check on 2 shared
+// cores. On three nodes, which also forward checks, the gain was within the noise. To measure it,
+// build a second binary in which Keep returns immediately, run this command for both in turn, and
+// compare the CPU column:
 //
 //	go run ./bench run -stint BINARY -servers stint -nodes 1 -workloads uniform
 //

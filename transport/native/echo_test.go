@@ -17,11 +17,11 @@ import (
 )
 
 // BenchmarkDoor measures what a request costs from the socket through the door to a Checker that
-// answers at once, and back. BenchmarkEcho measures the same for a server that only echoes
-// (bench/echo.go: fasthttp, reflected msgpack, a fixed answer). Compare the two within one run:
+// responds immediately, and back. BenchmarkEcho measures the same for a server that only echoes
+// (bench/echo.go: fasthttp, reflected msgpack, a fixed response). Compare the two within one run:
 //
 //	memory     the connection is in memory, so only the server's own code counts
-//	loopback   one caller waits for each answer over TCP; the kernel and the caller count, too
+//	loopback   one caller waits for each response over TCP; the kernel and the caller count, too
 func BenchmarkDoor(b *testing.B) {
 	d := New(Config{Checker: allowAll{}})
 	s := httpserver.New(httpserver.Config{Routes: map[string]fasthttp.RequestHandler{Path: d.Handle}})
