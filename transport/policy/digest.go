@@ -108,7 +108,7 @@ func (m *canonicalWriter) rule(p *Policy, r *rule) {
 		maxHits := strconv.FormatUint(uint64(c.Max), 10)
 		m.line(" cost", hits, request.SourceKinds[c.From.Kind], c.From.Name, maxHits)
 		for i := range c.ByPattern {
-			m.line(" of", strconv.FormatUint(uint64(c.ByPattern[i].Hits), 10))
+			m.line("  of", strconv.FormatUint(uint64(c.ByPattern[i].Hits), 10))
 			m.pattern(&c.ByPattern[i].Pattern)
 		}
 	}

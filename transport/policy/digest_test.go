@@ -149,3 +149,14 @@ func replaced(t *testing.T, old, with string) string {
 	}
 	return strings.Replace(everything, old, with, 1)
 }
+
+// The policy `everything` has no costs, so their part of the hashed text is pinned here.
+func TestDigestOfCostsIsTheSameInEveryRelease(t *testing.T) {
+	const want = ` cost "1" "" "" "0"
+  of "5"
+`
+	p := mustParse(t, "name: p\nrules: { r: { key: [ip], limits: 100/1m, cost: { GET /search: 5 } } }\n")
+	if got := string(p.canonicalText()); !strings.Contains(got, want) {
+		t.Errorf("canonicalText() =\n%s\nwant it to contain\n%s", got, want)
+	}
+}
