@@ -118,7 +118,8 @@ func (p *Policy) compileDenial(d *response.Denied) {
 	d.Sent = d.WithCORS(response.MergeHeaders(p.answers.Headers, d.Headers))
 	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
 	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.NeedsAllLimits }
-	p.answers.NeedsAllLimits = p.answers.NeedsAllLimits || d.Body.NeedsAllLimits || slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
+	inHeaders := slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
+	p.answers.NeedsAllLimits = p.answers.NeedsAllLimits || d.Body.NeedsAllLimits || inHeaders
 	// If the author sets or removes Content-Type, no default is added.
 	named := func(h response.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {

@@ -190,7 +190,9 @@ func (d *parser) lintKeyCount() {
 				continue
 			}
 			if key := d.Callers.KeyText(other.keys[0]); !slices.Contains(met, key) {
-				met, keys = append(met, key), append(keys, plannedKey{rules: 1, enforced: true, spoofable: slices.ContainsFunc(other.keys[0], d.p.spoofable)})
+				spoofable := slices.ContainsFunc(other.keys[0], d.p.spoofable)
+				met = append(met, key)
+				keys = append(keys, plannedKey{rules: 1, enforced: true, spoofable: spoofable})
 			}
 		}
 		if dropExcessKeys(keys) != nil {

@@ -49,15 +49,26 @@ func ParseFilesInClear(file File, hashKey []byte, tables ...File) (*Policy, Prob
 func newParser(now time.Time, file string, tables ...File) *parser {
 	p := newPolicy(file)
 	of := &yamlfile.Decoder{File: file}
-	who := &callers.Reader{Decoder: of, Callers: &p.identity, NameAt: []*yaml.Node{nil}, Used: []bool{true}, Exempt: map[*yaml.Node][]callers.Condition{}}
+	identity := &callers.Reader{
+		Decoder: of,
+		Callers: &p.identity,
+		NameAt:  []*yaml.Node{nil},
+		Used:    []bool{true},
+		Exempt:  map[*yaml.Node][]callers.Condition{},
+	}
 	isAttribute := func(name string) bool { return slices.Contains(p.identity.AttributeNames(), name) }
-	return &parser{Reader: who, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
+	return &parser{Reader: identity, now: now, p: p, tables: tables, responses: &response.Reader{Decoder: of, IsAttribute: isAttribute}}
 }
 
 func newPolicy(file string) *Policy {
-	who := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
-	who.SetIPv6Prefix(64)
-	return &Policy{File: file, identity: who, denied: response.DefaultDenied(), compiled: compiled{answers: response.Renderer{Headers: response.DefaultHeaders()}}}
+	identity := callers.Config{ClientIP: request.ClientIP{Headers: []string{"X-Forwarded-For"}}}
+	identity.SetIPv6Prefix(64)
+	return &Policy{
+		File:     file,
+		identity: identity,
+		denied:   response.DefaultDenied(),
+		compiled: compiled{answers: response.Renderer{Headers: response.DefaultHeaders()}},
+	}
 }
 
 func (d *parser) read(src []byte) Problems {

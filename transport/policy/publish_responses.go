@@ -40,7 +40,12 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 		if i == 0 && !allowed {
 			spent = capacity
 		}
-		d.Each[i] = bucket.State{Limit: capacity, Remaining: capacity - spent, Current: uint64(spent), Reset: (l.Window.Longest() / 2).Round(time.Second)}
+		d.Each[i] = bucket.State{
+			Limit:     capacity,
+			Remaining: capacity - spent,
+			Current:   uint64(spent),
+			Reset:     (l.Window.Longest() / 2).Round(time.Second),
+		}
 		if !allowed && l.CountDenied {
 			d.Each[i].Current++
 		}

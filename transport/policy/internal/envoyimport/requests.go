@@ -167,10 +167,12 @@ func (im *envoyImport) precedingValues(path []callers.DescriptorPart) (values []
 		if len(other) != len(path) || !slices.Equal(other[:last], path[:last]) || other[last].Name != path[last].Name {
 			continue
 		}
-		switch v := other[last].Value; {
-		case v == path[last].Value && strings.Contains(v, "*"):
+		v, own := other[last].Value, path[last].Value
+		coveredByOwn := own == "" || (strings.Contains(own, "*") && valueMatches(own, v))
+		switch {
+		case v == own && strings.Contains(v, "*"):
 			return values // later patterns have lower precedence
-		case v != "" && v != path[last].Value && (path[last].Value == "" || (strings.Contains(path[last].Value, "*") && valueMatches(path[last].Value, v))):
+		case v != "" && v != own && coveredByOwn:
 			values = append(values, v)
 		}
 	}
