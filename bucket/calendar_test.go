@@ -15,7 +15,7 @@ func limitOf(t testing.TB, text string) Limit {
 	return l
 }
 
-// Where windows begin and end, as the clocks on the wall show it.
+// Windows start and end by the zone's wall clock.
 func TestCalendar(t *testing.T) {
 	for _, c := range []struct{ limit, now, begins, ends string }{
 		{"9/day fixed_window time_zone=Asia/Shanghai", "2026-12-22T15:59:59Z", "2026-12-21T16:00:00Z", "2026-12-22T16:00:00Z"},
@@ -47,10 +47,10 @@ func TestCalendar(t *testing.T) {
 		start, end := cal.Bounds(Instant(now.UnixMicro()))
 		text := func(i Instant) string { return time.UnixMicro(int64(i)).UTC().Format(time.RFC3339) }
 		if text(start) != c.begins || text(end) != c.ends || !cal.Fits(&l) {
-			t.Errorf("%s at %s: from %s to %s, and should be from %s to %s", c.limit, c.now, text(start), text(end), c.begins, c.ends)
+			t.Errorf("%s at %s: Bounds() = %s to %s, want %s to %s and a calendar that fits", c.limit, c.now, text(start), text(end), c.begins, c.ends)
 		}
 		if _, aligned := l.Aligned(now); aligned.UTC().Format(time.RFC3339) != c.ends {
-			t.Errorf("%s at %s: Aligned says %v", c.limit, c.now, aligned)
+			t.Errorf("%s at %s: Aligned() ends at %v, want the end of the calendar's window", c.limit, c.now, aligned)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestUnknownTimeZones(t *testing.T) {
 		"Europe/Berln": "Europe/Berlin", "GMT+8": "", "CST": "", "+08:00": "", "Local": "", "": "", "../etc/passwd": "", "Beijing": ""} {
 		_, err := ParseTimeZone(text)
 		if err == nil || (near != "" && !strings.Contains(err.Error(), "did you mean "+near+"?")) || (near == "" && !strings.Contains(err.Error(), "use an IANA time zone name")) {
-			t.Errorf("%q: %v; meant is %q", text, err, near)
+			t.Errorf("ParseTimeZone(%q) = %v, want an error that suggests %q, or the general hint", text, err, near)
 		}
 	}
 }

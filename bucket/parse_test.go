@@ -175,7 +175,7 @@ func TestParseErrors(t *testing.T) {
 		_, err := Parse(c.text)
 		var e *ParseError
 		if !errors.As(err, &e) {
-			t.Errorf("Parse(%q): %v", c.text, err)
+			t.Errorf("Parse(%q) = %v, want a *ParseError", c.text, err)
 			continue
 		}
 		if carets := strings.Repeat(" ", e.At) + strings.Repeat("^", e.Len); carets != c.carets || e.Msg != c.msg || e.Hint != c.hint {
@@ -183,7 +183,7 @@ func TestParseErrors(t *testing.T) {
 		}
 	}
 	if _, err := Parse(strings.Repeat(" ", 128) + "1/1m"); err == nil {
-		t.Error("a limit of 132 bytes was read")
+		t.Error("Parse() accepted 132 bytes, want an error")
 	}
 }
 
@@ -196,7 +196,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			var e *ParseError
 			if !errors.As(err, &e) || e.At < 0 || e.Len < 1 || e.At > len(s) || (e.At > 0 && e.Len > 1 && e.At+e.Len > len(s)) || e.Msg == "" {
-				t.Fatalf("Parse(%q): %#v", s, err)
+				t.Fatalf("Parse(%q) = %#v, want a *ParseError with a message and a position within the text", s, err)
 			}
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/internal/phrase"
 )
 
-// Limits as pages for humans have them. The hint has the same limit in the form that Parse reads.
+// For limits as API documentation words them, the hint has the same limit in the syntax of Parse.
 func TestHintsForPublishedLimits(t *testing.T) {
 	for text, want := range map[string]string{
 		"5,000/1h": "5000/1h", "5 000/1h": "5000/1h", "5_000/1h": "5000/1h", "1.000/1h": "1000/1h", "1,000,000/1d": "1000000/1d",
@@ -26,7 +26,7 @@ func TestHintsForPublishedLimits(t *testing.T) {
 		_, err := Parse(text)
 		var e *ParseError
 		if !errors.As(err, &e) {
-			t.Errorf("Parse(%q): %v, not an error of the text", text, err)
+			t.Errorf("Parse(%q) = %v, want a *ParseError", text, err)
 			continue
 		}
 		if e.Hint != want {
@@ -35,11 +35,11 @@ func TestHintsForPublishedLimits(t *testing.T) {
 	}
 }
 
-// What has no clear meaning has no proposal: a wrong one would be believed.
+// An ambiguous text gets no suggestion, because users would trust a wrong one.
 func TestNoHintForUnclearLimits(t *testing.T) {
 	for _, text := range []string{"100", "100/60", "100/1M", "fast", "5,00/1h", "3 dozen per day", "5-10/1m", "12,34,567/1d", "100 concurrent requests", "0 per hour", "9999999k per hour", "5/400 days", "100 per fortnight", "60/PT1M"} {
 		if got := phrase.Meaning(text, isLimit); got != "" {
-			t.Errorf("Meaning(%q) = %q", text, got)
+			t.Errorf("Meaning(%q) = %q, want no suggestion", text, got)
 		}
 	}
 }

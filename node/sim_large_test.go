@@ -14,7 +14,7 @@ import (
 
 // Work takes no time in simulated time. So these costs are charged to the loop of each node: it stands
 // still for so long. They are the stats of benchmarks, rounded up: BenchmarkCluster in
-// node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket.
+// node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket/table.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes

@@ -71,7 +71,7 @@ func TestConstants(t *testing.T) {
 		t.Errorf("constants take %d bytes of gossip, want at most 100", len(Constants()))
 	}
 	if got := ID(0x0123456789abcdef).String(); got != "01234567" {
-		t.Errorf("short ID is %q", got)
+		t.Errorf("ID.String() = %q, want 01234567", got)
 	}
 }
 
@@ -159,7 +159,7 @@ func checkRing(t *testing.T, names []string) {
 		t.Errorf("%d members: homes for %d partitions, want %d", len(names), total, Partitions)
 	}
 	if r.PartitionsOf("stranger") != nil || r.PartitionCount("stranger") != 0 || r.Index("stranger") != -1 {
-		t.Error("a stranger has partitions")
+		t.Error("an unknown member has partitions or an index, want none")
 	}
 }
 
@@ -205,7 +205,7 @@ func BenchmarkHome(b *testing.B) {
 	p := 0
 	for b.Loop() {
 		if r.Home(p) == "" {
-			b.Fatal("no home")
+			b.Fatal("Home() is empty, want a member")
 		}
 		p++
 		if p == Partitions {
@@ -214,8 +214,7 @@ func BenchmarkHome(b *testing.B) {
 	}
 }
 
-// A ring that was made from another one is the same as a new one, whatever members came and left
-// before.
+// A ring derived by Next equals a new one, regardless of which members joined and left before.
 func TestNextIsNew(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := func() (all []string) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// After a crash nearly all partitions should have their new home where their copy is. Else they
-// move once more.
+// After a crash, the new home of nearly every partition should be its replica. Otherwise it moves
+// twice.
 func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 	for n, least := range map[int]float64{2: 1, 3: .93, 5: .85, 12: .75} {
 		names := numbered(n, "n%d")
@@ -20,12 +20,12 @@ func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 			}
 		}
 		if share := float64(same) / float64(r.PartitionCount(gone)); share < least {
-			t.Errorf("%d members: after the crash %.0f %% of the partitions live where their copy was", n, 100*share)
+			t.Errorf("%d members: %.0f %% of the partitions move to their successor after a crash, want at least %.0f %%", n, 100*share, 100*least)
 		}
 	}
 }
 
-// Members have equal shares of the copies, and none of its own partitions.
+// Members have equal shares of the replicas, and none of their own partitions.
 func TestSuccessorsShareEvenly(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 12, 100} {
 		r := build(t, numbered(n, "n%d")...)
@@ -33,18 +33,18 @@ func TestSuccessorsShareEvenly(t *testing.T) {
 		for p := range Partitions {
 			next := r.Successors(p)
 			if next[0] == r.Home(p) || next[1] == r.Home(p) || (next[0] == next[1] && n > 1) {
-				t.Fatalf("%d members: partition %d is at %s, then %v", n, p, r.Home(p), next)
+				t.Fatalf("%d members: partition %d has the home %s and the successors %v, want them distinct", n, p, r.Home(p), next)
 			}
 			copies[0][next[0]]++
 			copies[1][next[1]]++
 		}
 		for k, of := range copies {
 			if missing := of[""] > 0; missing != (n < k+2) {
-				t.Errorf("%d members: %d partitions have no successor %d", n, of[""], k)
+				t.Errorf("%d members: %d partitions have no successor %d, want that only with too few members", n, of[""], k)
 			}
 			for name, count := range of {
 				if even := Partitions / n; name != "" && count > 2*even {
-					t.Errorf("%d members: %s is successor %d of %d partitions, its share is %d", n, name, k, count, even)
+					t.Errorf("%d members: %s is successor %d of %d partitions, want at most twice %d", n, name, k, count, even)
 				}
 			}
 		}
@@ -68,10 +68,10 @@ func TestSuccessorsAreInOtherZones(t *testing.T) {
 		for p := range Partitions {
 			home, next := zones[r.Home(p)], r.Successors(p)
 			if zones[next[0]] == home || next[0] == "" {
-				t.Fatalf("%+v: partition %d is in %s, and its copy at %s in %s", c, p, home, next[0], zones[next[0]])
+				t.Fatalf("%+v: partition %d is in %s and its replica on %s in %s, want another zone", c, p, home, next[0], zones[next[0]])
 			}
 			if z := zones[next[1]]; c.zones > 2 && (z == home || z == zones[next[0]] || z == "") {
-				t.Fatalf("%+v: partition %d is in %s, and its copies in %s and %s", c, p, home, zones[next[0]], z)
+				t.Fatalf("%+v: partition %d is in %s and its replicas in %s and %s, want three zones", c, p, home, zones[next[0]], z)
 			}
 		}
 	}

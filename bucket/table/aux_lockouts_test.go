@@ -23,7 +23,7 @@ type lockoutSimulation struct {
 	log         []string
 }
 
-// A lockoutSide is the holder on one side of a network partition, with the violations that it knows of.
+// A lockoutSide is the holder on one side of a network partition, with the violations that it knows.
 type lockoutSide struct {
 	p        *Partition
 	shift    bucket.Instant // how much its clock is ahead
@@ -105,7 +105,7 @@ func (w *lockoutSimulation) step() {
 	}
 }
 
-// take compares the answer to one check, and what is remembered after it.
+// take compares the outcome of one check, and the resulting violations, with the model.
 func (w *lockoutSimulation) take(s *lockoutSide, hits uint32) {
 	now := w.now + s.shift
 	n, latest := s.known(w.now)
@@ -141,7 +141,7 @@ func (w *lockoutSimulation) take(s *lockoutSide, hits uint32) {
 	}
 	wait := times[min(n+1, len(times)-1)]
 	if out.Retry != max(time.Duration(wait)*time.Microsecond, plain.Retry) || out.Remaining != 0 {
-		w.fail("offence %d: want a lockout of %v", n+1, time.Duration(wait)*time.Microsecond)
+		w.fail("violation %d: want a lockout of %v", n+1, time.Duration(wait)*time.Microsecond)
 	}
 	until = w.now + wait
 	if len(times) > 2 {
@@ -158,11 +158,11 @@ func (w *lockoutSimulation) times() (list []bucket.Instant) {
 	return list
 }
 
-// move hands the partition over, splits the cluster, or heals the network partition.
+// move hands the partition off, or starts or heals a network partition.
 func (w *lockoutSimulation) move(s *lockoutSide) {
 	w.moves++
 	if w.moves > 3 {
-		return // with more, generations are compacted, and forget a little later
+		return // with more, generations are compacted, and violations expire slightly later
 	}
 	name := GenerationName{Epoch: uint64(w.moves)}
 	copyTo := func(p *Partition, shift bucket.Instant) *Prepared {
@@ -209,7 +209,7 @@ func TestLockoutsAgainstModel(t *testing.T) {
 		}
 		for _, s := range w.sides {
 			if n := s.p.table.Stats().Entries; n != int64(s.p.Len()) {
-				w.fail("%d lines are counted, %d there", n, s.p.Len())
+				w.fail("%d entries are counted, %d exist", n, s.p.Len())
 			}
 		}
 	}
@@ -217,7 +217,7 @@ func TestLockoutsAgainstModel(t *testing.T) {
 
 // Two sides of a network partition have locked a caller out. Their generations become one, and the
 // longer lockout stays.
-func TestFoldOffences(t *testing.T) {
+func TestCompactViolations(t *testing.T) {
 	p, q := openPartition(50), openPartition(50)
 	w := request(mustParse(t, "1/1s lockout=1m/1h"), "k")
 	for i, side := range []*Partition{p, q} {
@@ -235,16 +235,15 @@ func TestFoldOffences(t *testing.T) {
 		allowed(t, p, now, 1, request(sliding(5, time.Hour), fmt.Sprint(i)))
 	}
 	if folded := p.table.Stats().Compacted; folded == 0 {
-		t.Fatal("nothing was folded")
+		t.Fatal("Stats().Compacted = 0, want a compaction")
 	}
 	if out := denied(t, p, now, 1, w); out.Retry != 59*time.Minute {
-		t.Errorf("the caller is told to wait %v", out.Retry)
+		t.Errorf("Retry = %v, want 59m", out.Retry)
 	}
 }
 
-// The notes of lockouts that are over only remember. They free capacity for new callers, and not
-// before.
-func TestPastLockoutsMakeRoom(t *testing.T) {
+// The entry of a lockout can be evicted once the lockout has ended, but not before.
+func TestPastLockoutsFreeCapacity(t *testing.T) {
 	const callers = 20
 	for at, full := range map[bucket.Instant]bool{minute: true, hour: false} {
 		p := openPartition(callers)
@@ -262,23 +261,23 @@ func TestPastLockoutsMakeRoom(t *testing.T) {
 			refused = refused || out.Full
 		}
 		if refused != full {
-			t.Errorf("%v after the first offence: there is no room: %v, want %v", time.Duration(at)*time.Microsecond, refused, full)
+			t.Errorf("%v after the first violation: table full = %v, want %v", time.Duration(at)*time.Microsecond, refused, full)
 		}
 	}
 }
 
-// A higher COUNT ends in the middle of a window, and the caller is over the limit without having
-// been told. It is denied once before it is locked out.
-func TestLoweredCountIsNoOffenceAtOnce(t *testing.T) {
+// COUNT is lowered within a window, which puts the caller over the limit without warning. It is
+// denied once before it is locked out.
+func TestLoweredCountIsNoViolationAtOnce(t *testing.T) {
 	for _, rest := range []string{"/1m", "/1m fixed_window", "/1m token_bucket"} {
 		p := openPartition(10)
 		high, low := request(mustParse(t, "100"+rest+" lockout=1h"), "k"), request(mustParse(t, "10"+rest+" lockout=1h"), "k")
 		allowed(t, p, noon, 15, high)
 		if out := denied(t, p, noon+second, 1, low); out.LockedOut || out.Retry > time.Minute {
-			t.Errorf("%v: the first denial: %+v", low.Limit, out)
+			t.Errorf("%v: first denial = %+v, want no lockout", low.Limit, out)
 		}
 		if out := denied(t, p, noon+2*second, 1, low); !out.LockedOut {
-			t.Errorf("%v: the second denial: %+v", low.Limit, out)
+			t.Errorf("%v: second denial = %+v, want a lockout", low.Limit, out)
 		}
 	}
 }

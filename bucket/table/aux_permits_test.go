@@ -8,9 +8,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Never more than 20 at once, and never fewer while callers ask, with random ends, renewals, and
-// callers that die.
-func TestPlaces(t *testing.T) {
+// Exactly 20 jobs run at once while there is demand, with random settlements, renewals and crashed
+// callers.
+func TestPermits(t *testing.T) {
 	const most, lasts = 20, 30 * time.Second
 	p, w := openPartition(100_000), scoped(concurrencyLimit(most, lasts), "k")
 	r := rand.New(rand.NewPCG(1, 2))
@@ -23,7 +23,7 @@ func TestPlaces(t *testing.T) {
 			case now >= end:
 				delete(ends, job)
 				if out := do(t, p, now, Job{bucket.Renew, job}, 0, w); out.Allowed {
-					t.Fatalf("a place was renewed after its end: %+v", out)
+					t.Fatalf("Renew of an expired permit = %+v, want a denial", out)
 				}
 			case r.IntN(1000) == 0:
 				do(t, p, now, Job{bucket.Renew, job}, 0, w)
@@ -35,43 +35,43 @@ func TestPlaces(t *testing.T) {
 		}
 		out := do(t, p, now, Job{bucket.Reserve, jobNumber(i)}, 1, w)
 		if out.Allowed != (len(ends) < most) {
-			t.Fatalf("allowed %v with %d that run: %+v", out.Allowed, len(ends), out)
+			t.Fatalf("Allowed = %v with %d running jobs, want it exactly below the limit: %+v", out.Allowed, len(ends), out)
 		}
 		if out.Allowed {
 			ends[jobNumber(i)] = now.Add(lasts)
 		} else if full++; out.Retry <= 0 || out.Retry > time.Second {
-			t.Fatalf("a caller without a place is told to wait for %v", out.Retry)
+			t.Fatalf("Retry without a permit = %v, want above 0 and at most 1s", out.Retry)
 		}
 		if i%20 == 0 {
-			p.ExportChanges(now, false) // a copy hears of the changes
+			p.ExportChanges(now, false) // as for a replica
 		}
 	}
 	if full < 1000 {
-		t.Errorf("only %d were denied", full)
+		t.Errorf("%d checks were denied, want at least 1000", full)
 	}
 	if n := len(p.own.ofKey(permitKey(w.ID))); n > 1000 {
-		t.Errorf("%d lines for %d places", n, most)
+		t.Errorf("%d entries for %d permits, want at most 1000", n, most)
 	}
 }
 
-// An operator who resets a key frees its places too, also those of a generation before a crash.
-func TestResetFreesPlaces(t *testing.T) {
+// Resetting a key releases its permits too, including those of a generation from before a crash.
+func TestResetFreesPermits(t *testing.T) {
 	p, w := openPartition(100), scoped(concurrencyLimit(3, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
 	p.SetGeneration(GenerationName{Epoch: 1})
 	do(t, p, noon, Job{bucket.Renew, 1}, 0, w)
 	do(t, p, noon, Job{bucket.Reserve, 2}, 1, w)
 	if out := refund(t, p, noon, 1, 0, w); out.Current != 1 {
-		t.Errorf("%d places are taken after one was freed", out.Current)
+		t.Errorf("Current = %d after one permit was released, want 1", out.Current)
 	}
 	if out := refund(t, p, noon, bucket.MaxHits, 0, w); out.Current != 0 || out.Remaining != 3 {
-		t.Errorf("after a reset: %+v", out)
+		t.Errorf("reset = %+v, want Current 0 and Remaining 3", out)
 	}
 }
 
-// A reservation that comes after its settlement gets no place, also if the settlement found nothing
-// to settle, and after marks were compacted.
-func TestALateReservationGetsNoPlace(t *testing.T) {
+// A reservation that arrives after its settlement gets no permit, even if the settlement found
+// nothing to settle, or job records were compacted.
+func TestALateReservationGetsNoPermit(t *testing.T) {
 	w := scoped(concurrencyLimit(1, time.Hour), "k")
 	for _, reserved := range []bool{false, true} {
 		p := openPartition(100)
@@ -84,10 +84,10 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 			do(t, p, noon, Job{bucket.Settle, 1}, 0, w)
 		}
 		if out := do(t, p, noon, Job{bucket.Reserve, 1}, 1, w); out.Allowed || out.Settled != reserved {
-			t.Errorf("reserved before %v: %+v", reserved, out)
+			t.Errorf("reserved before %v: late Reserve = %+v, want a denial, Settled only if it was reserved", reserved, out)
 		}
 		if out := do(t, p, noon, Job{bucket.Reserve, 2}, 1, w); !out.Allowed {
-			t.Errorf("reserved before %v: another job: %+v", reserved, out)
+			t.Errorf("reserved before %v: Reserve of another job = %+v, want it allowed", reserved, out)
 		}
 	}
 	a, b := entry{id: jobRecordID(1)}, entry{id: jobRecordID(1)}
@@ -97,22 +97,22 @@ func TestALateReservationGetsNoPlace(t *testing.T) {
 	}
 	a.compactFixed(&b)
 	if a.data[fixedHits] < jobSettled {
-		t.Errorf("two settled marks in one say %x", a.data[fixedHits])
+		t.Errorf("state of two compacted settled records = %x, want at least jobSettled", a.data[fixedHits])
 	}
 }
 
-// A job that has a place can keep it while the table has no capacity for a new entry.
+// A job can renew its permit while the table has no capacity for a new entry.
 func TestRenewInAFullTable(t *testing.T) {
 	p, w := openPartition(2), scoped(concurrencyLimit(1, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 1, w)
-	allowed(t, p, noon, 1, request(sliding(1, time.Hour), "full")) // in place of the mark
+	allowed(t, p, noon, 1, request(sliding(1, time.Hour), "full")) // evicts the job record
 	if out := do(t, p, noon+second, Job{bucket.Renew, 1}, 0, w); !out.Allowed || out.Full || out.Reset != time.Hour {
-		t.Errorf("%+v", out)
+		t.Errorf("Renew = %+v, want it allowed with Reset 1h", out)
 	}
 }
 
-// A shadow of a limit on what runs at once neither denies nor hides what the other limits count.
-func TestShadowPlaces(t *testing.T) {
+// A shadow concurrency limit neither denies nor hides what the other limits count.
+func TestShadowPermits(t *testing.T) {
 	p := openPartition(100)
 	shadow := scoped(concurrencyLimit(1, time.Hour), "k")
 	hits := scoped(sliding(100, time.Minute), "k")
@@ -120,10 +120,10 @@ func TestShadowPlaces(t *testing.T) {
 	for i := range 3 {
 		out := do(t, p, noon, Job{bucket.Reserve, jobNumber(i)}, 5, shadow, hits)
 		if !out.Allowed || out.Repeat || out.Current != uint64(5*i+5) || out.Shadowed != uint64(min(i, 1)) {
-			t.Errorf("job %d: %+v", i, out)
+			t.Errorf("job %d: Reserve = %+v, want it allowed, 5 more hits, and Shadowed from the second job on", i, out)
 		}
 	}
 	if out := do(t, p, noon, Job{bucket.Reserve, jobNumber(0)}, 5, shadow, hits); !out.Repeat || out.Current != 15 {
-		t.Errorf("a repeated check: %+v", out)
+		t.Errorf("repeated Reserve = %+v, want Repeat and Current 15", out)
 	}
 }

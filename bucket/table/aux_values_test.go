@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A valueSimulation runs random checks on a limit on different values, in a partition that moves, is
-// split and merged. The model is a list of what each generation knows of each value.
+// A valueSimulation runs random checks on a limit on distinct values, through handoffs, network
+// partitions and merges. The model lists what each generation knows of each value.
 type valueSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -28,16 +28,16 @@ type valueSide struct {
 	p     *Partition
 	shift bucket.Instant
 	known []modelValue
-	last  []broughtValue // what the last checks brought, and may take back
+	last  []broughtValue // the values of the last checks, which may be refunded
 }
 
 type modelValue struct {
 	value  uint32
 	until  bucket.Instant
-	by     any  // the receipt or the job of the only check that brought it; nil: several did
+	by     any  // the receipt or job of the only check that sent it; nil if several did
 	copied bool // the other side of a network partition has it, too
 
-	renewedBy any         // the check whose renewal can be taken back
+	renewedBy any         // the check whose renewal can be undone
 	before    *modelValue // the value without that renewal
 }
 
@@ -121,7 +121,7 @@ func (w *valueSimulation) take(s *valueSide, x LimitRequest, job Job, hits int64
 		w.fail("%d other values count", n)
 	}
 	if !fits && out.Retry != max(first-w.now, 1).Sub(0) {
-		w.fail("there is room in %v", first.Sub(w.now))
+		w.fail("there is capacity in %v", first.Sub(w.now))
 	}
 	if fits && hits > 0 {
 		n++
@@ -156,8 +156,8 @@ func (s *valueSide) merged(now bucket.Instant, value uint32) (all *modelValue) {
 	return all
 }
 
-// refund undoes one of the last checks. A value that no other check has brought is forgotten, and
-// its latest renewal is undone.
+// refund undoes one of the last checks. It removes a value that no other check has sent, or undoes
+// the latest renewal.
 func (w *valueSimulation) refund(s *valueSide) {
 	if len(s.last) == 0 {
 		return
@@ -205,9 +205,9 @@ func (w *valueSimulation) move(s *valueSide) {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
 	for _, s := range w.sides {
-		// they name nothing at another node
+		// Receipts are not valid on another node.
 		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { _, ok := b.by.(bucket.Receipt); return ok })
-		// what was before does not travel
+		// The state before a renewal is not exported.
 		s.last = slices.DeleteFunc(s.last, func(b broughtValue) bool { return b.renewed })
 		for i := range s.known {
 			if _, ok := s.known[i].by.(bucket.Receipt); ok {
@@ -253,7 +253,7 @@ func TestValuesAgainstModel(t *testing.T) {
 		}
 		for _, s := range w.sides {
 			if n := s.p.table.Stats().Entries; n != int64(s.p.Len()) {
-				w.fail("%d lines are counted, %d there", n, s.p.Len())
+				w.fail("%d entries are counted, %d exist", n, s.p.Len())
 			}
 		}
 	}
@@ -281,34 +281,34 @@ func TestDistinctValues(t *testing.T) {
 	}
 	for i := range bucket.Instant(50) {
 		if out := try(noon+i*second, 1+uint32(i/10)); !out.Allowed {
-			t.Fatalf("try %d: %+v", i, out)
+			t.Fatalf("attempt %d = %+v, want it allowed", i, out)
 		}
 	}
 	if out := try(noon+minute, 6); out.Allowed || out.Retry != time.Hour-51*time.Second || out.Current != 5 {
-		t.Errorf("a sixth account: %+v", out)
+		t.Errorf("sixth account = %+v, want a denial with Retry 59m9s and Current 5", out)
 	}
 	if out := try(noon+minute, 5); !out.Allowed || out.Remaining != 0 {
-		t.Errorf("the fifth account again: %+v", out)
+		t.Errorf("fifth account again = %+v, want it allowed with Remaining 0", out)
 	}
 	if out := try(noon+hour+9*second, 6); !out.Allowed {
-		t.Errorf("a sixth account after an hour: %+v", out)
+		t.Errorf("sixth account after an hour = %+v, want it allowed", out)
 	}
 }
 
-// A charge brings a value whatever the limit says. The notes of one limit stay few enough for
-// another node to take the partition.
+// A charge adds a value even beyond the limit. The entries of one limit must stay few enough for
+// another node to import the partition.
 func TestChargedValuesAreBounded(t *testing.T) {
 	p, w := openPartition(2*maxKeyEntries), scoped(mustParse(t, "5/1h distinct"), "k")
 	for i := range uint32(maxKeyEntries + 10) {
 		do(t, p, noon, Job{Op: bucket.Charge}, 1, withValue(w, i+1))
 	}
 	if n := p.table.Stats().Entries; n != maxKeyEntries || p.Len() != maxKeyEntries {
-		t.Errorf("%d lines are counted, %d there, want %d", n, p.Len(), maxKeyEntries)
+		t.Errorf("Stats().Entries = %d and Len() = %d, want %d", n, p.Len(), maxKeyEntries)
 	}
 	q := openPartition(2 * maxKeyEntries)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
 	denied(t, q, noon, 1, withValue(w, 1<<20))
 	if out := take(t, p, noon+hour, 1, withValue(w, 1<<20)); out.Retry > time.Minute {
-		t.Errorf("all values have ended: %+v", out)
+		t.Errorf("Take() after all values expired = %+v, want Retry at most 1m", out)
 	}
 }

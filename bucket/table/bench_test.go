@@ -62,7 +62,7 @@ func BenchmarkTakePaced(b *testing.B) {
 	}
 }
 
-// These times say how fast the machine is at the moment.
+// These are baselines for the current speed of the machine.
 func BenchmarkYardstick(b *testing.B) {
 	b.Run("mutex", func(b *testing.B) {
 		var mu sync.Mutex
@@ -116,8 +116,8 @@ func uniformTable(keys int) *Table {
 	return uniform[keys]
 }
 
-// Keys all over the table: once as many as fit into the processor's caches, once more. With -cpu
-// 1,2 it shows how much two threads slow each other down.
+// Keys are spread over tables that do and do not fit into the CPU caches. With -cpu 1,2 it shows
+// the contention between two threads.
 func BenchmarkTakeUniform(b *testing.B) {
 	for _, keys := range []int{1 << 10, 1 << 20, 5_000_000} {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {
@@ -195,8 +195,8 @@ func BenchmarkCopy(b *testing.B) {
 	}
 }
 
-// The garbage collector stops the process twice a run. The stops must not be longer for more entries,
-// because entries have no pointers.
+// The garbage collector pauses the process twice per cycle. The pauses must not grow with the
+// number of entries, which have no pointers.
 func BenchmarkCollect(b *testing.B) {
 	for _, keys := range []int{1 << 10, 10_000_000} {
 		b.Run(strconv.Itoa(keys), func(b *testing.B) {

@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Around midnight two nodes whose clocks differ bring different calendars. The holder counts in one
-// window all the same.
+// Around midnight, two nodes with clock skew send different calendars. The holder still counts in
+// one window.
 func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range randomRuns(3000) {
@@ -21,13 +21,13 @@ func TestCalendarsOfClocksThatDiffer(t *testing.T) {
 		_, a := ahead.Bounds(now)
 		_, b := behind.Bounds(now)
 		if a != b || a <= now {
-			t.Fatalf("%s at %v: the window ends at %v or at %v", w.Limit, time.UnixMicro(int64(now)).UTC(), time.UnixMicro(int64(a)).UTC(), time.UnixMicro(int64(b)).UTC())
+			t.Fatalf("%s at %v: the window ends at %v and at %v, want the same end in the future", w.Limit, time.UnixMicro(int64(now)).UTC(), time.UnixMicro(int64(a)).UTC(), time.UnixMicro(int64(b)).UTC())
 		}
 	}
 }
 
-// A day of 25 hours is told to callers in full. Its count moves with the partition, and the entry is
-// not kept for another day after it.
+// Retry covers all of a 25-hour day. The count survives a handoff, and the entry is not kept for
+// another day.
 func TestLongDay(t *testing.T) {
 	w := request(mustParse(t, "2/day fixed_window time_zone=Europe/Berlin"), "k")
 	begins := bucket.Instant(time.Date(2026, 10, 24, 22, 0, 0, 0, time.UTC).UnixMicro())
@@ -37,30 +37,30 @@ func TestLongDay(t *testing.T) {
 	q := openPartition(100)
 	q.Replace(prepare(t, q, begins+second, p.ExportAll(begins+second, true)))
 	if out := take(t, q, begins+second, 1, w); out.Allowed || out.Retry != 25*time.Hour-time.Second || out.Reset != out.Retry {
-		t.Errorf("denied for %v, and should be for 25 hours but a second", out.Retry)
+		t.Errorf("Retry = %v, want a denial for 24h59m59s", out.Retry)
 	}
 	if out := take(t, q, begins+25*hour-1, 1, w); out.Allowed {
-		t.Error("the day has ended too early")
+		t.Error("Take() just before the end of the 25-hour day was allowed, want a denial")
 	}
 	q.expire(begins + 26*hour)
 	if q.Len() != 0 {
-		t.Error("the line is kept after the day")
+		t.Error("the entry is kept after the day, want it expired")
 	}
 	allowed(t, q, begins+25*hour, 2, w)
 }
 
-// With another zone, the window that runs ends as it began. What was spent counts until then.
+// After a change of zone, the current window keeps its end and its count.
 func TestChangedTimeZone(t *testing.T) {
 	old, changed := request(mustParse(t, "2/day fixed_window"), "k"), request(mustParse(t, "2/day fixed_window time_zone=Asia/Shanghai"), "k")
 	changed.Calendar = changed.Limit.CalendarAt(noon)
 	p := openPartition(100)
 	allowed(t, p, noon, 2, old)
 	if out := take(t, p, noon+5*hour, 1, changed); out.Allowed || out.Retry != 7*time.Hour {
-		t.Errorf("after the change: %+v", out)
+		t.Errorf("Take() after the zone change = %+v, want a denial with Retry 7h", out)
 	}
 	allowed(t, p, noon+12*hour, 2, changed)
 	if out := take(t, p, noon+12*hour, 1, changed); out.Allowed || out.Retry != 16*time.Hour {
-		t.Errorf("the next window does not end at midnight in Shanghai: %+v", out)
+		t.Errorf("Take() in the next window = %+v, want a denial until midnight in Shanghai (16h)", out)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestAlignedNumbers(t *testing.T) {
 			for range 400 {
 				number, next := l.Aligned(end)
 				if number != before+1 || !next.After(end) {
-					t.Fatalf("%s: window %d ends at %v, and %d at %v", l, before, end, number, next)
+					t.Fatalf("%s: window %d ends at %v, and %d at %v; want consecutive numbers and ends", l, before, end, number, next)
 				}
 				before, end = number, next
 			}

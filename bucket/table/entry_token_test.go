@@ -8,17 +8,17 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Spend 10, refund 9 of them, spend 5: without the 9 the bucket would have been full when the 5
-// were spent. So only one comes back.
+// Spend 10 tokens, wait until 9 are refilled, and spend 5. Without the 10, the bucket would have
+// been full when the 5 were spent, so only one is refunded.
 func TestRefundWithoutRefilledTokens(t *testing.T) {
 	p, w := openPartition(10), request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60), "k")
 	r := allowed(t, p, noon, 10, w).Receipt
 	allowed(t, p, noon+9*second, 5, w)
 	if out := refund(t, p, noon+9*second, 10, r, w); out.Current != 5 {
-		t.Errorf("%+v", out)
+		t.Errorf("Refund() = %+v, want Current 5", out)
 	}
 	if out := take(t, p, noon+14*second-1, 0, w); out.Current != 1 {
-		t.Errorf("a moment before it is full: %+v", out)
+		t.Errorf("peek just before the bucket is full = %+v, want Current 1", out)
 	}
 }
 
@@ -29,7 +29,7 @@ func TestRefundOfAllTokens(t *testing.T) {
 	allowed(t, p, noon, 10, w)
 	r := allowed(t, p, noon, 10, w).Receipt
 	if out := refund(t, p, noon+9*second, 10, r, w); out.Current != 1 {
-		t.Errorf("with nothing spent meanwhile: %+v", out)
+		t.Errorf("Refund() with nothing spent meanwhile = %+v, want Current 1", out)
 	}
 	p = openPartition(10)
 	allowed(t, p, noon, 300, w)
@@ -38,7 +38,7 @@ func TestRefundOfAllTokens(t *testing.T) {
 		before := take(t, p, now, 0, w).Current
 		r := allowed(t, p, now, 100, w).Receipt
 		if out := refund(t, p, now, 100, r, w); out.Current != before {
-			t.Fatalf("at once: %+v, not %d", out, before)
+			t.Fatalf("immediate Refund() = %+v, want Current %d", out, before)
 		}
 	}
 	// Also if many tokens are missing anyway, whatever was spent meanwhile.
@@ -49,7 +49,7 @@ func TestRefundOfAllTokens(t *testing.T) {
 		allowed(t, p, noon+second+(i+1)*second/10, 1, w)
 	}
 	if out := refund(t, p, noon+11*second, 20, r, w); out.Current != 400+100-11 {
-		t.Errorf("from an empty bucket: %+v", out)
+		t.Errorf("Refund() to an empty bucket = %+v, want Current 489", out)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestTokenRefundsAgainstModel(t *testing.T) {
 			out := take(t, p, now, 0, w)
 			least, most := d.used(now, l)
 			if out.Current < least || out.Current > most {
-				t.Fatalf("seed %d: %d are missing, not %d to %d", seed, out.Current, least, most)
+				t.Fatalf("seed %d: Current = %d, want %d to %d", seed, out.Current, least, most)
 			}
 			if d.apart && out.Current == least && least < most {
 				whole++
@@ -91,6 +91,6 @@ func TestTokenRefundsAgainstModel(t *testing.T) {
 		}
 	}
 	if whole < 1000 {
-		t.Errorf("only %d times was as much back as could be", whole)
+		t.Errorf("%d refunds were complete, want at least 1000", whole)
 	}
 }

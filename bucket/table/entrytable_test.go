@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestLineTableAgainstMap(t *testing.T) {
+func TestEntryTableAgainstMap(t *testing.T) {
 	for seed := range uint64(randomRuns(200)) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		var ls entryTable
@@ -20,7 +20,7 @@ func TestLineTableAgainstMap(t *testing.T) {
 			id := ID{Key: r.Uint64N(spread) * (1<<63/spread | 1), Entry: r.Uint64N(several)}
 			switch {
 			case ls.find(id, slidingFamily) != nil != model[id]:
-				t.Fatalf("seed %d: %v: is there: %v", seed, id, !model[id])
+				t.Fatalf("seed %d: find(%v) found = %v, want the opposite", seed, id, !model[id])
 			case !model[id] && r.IntN(3) > 0:
 				ls.grow(1)
 				ls.insert(id, exact)
@@ -50,7 +50,7 @@ func TestLineTableAgainstMap(t *testing.T) {
 // between.
 func (t *entryTable) check(n int) error {
 	if t.count != n {
-		return fmt.Errorf("%d lines, not %d", t.count, n)
+		return fmt.Errorf("%d entries, want %d", t.count, n)
 	}
 	var last ID
 	gap := -1
@@ -62,20 +62,20 @@ func (t *entryTable) check(n int) error {
 		}
 		n--
 		if home := t.home(l.id.Key); home > i || home <= gap {
-			return fmt.Errorf("line %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
+			return fmt.Errorf("entry %v lies at %d; its home is %d, the last gap %d", l.id, i, home, gap)
 		}
 		if l.id.Key < last.Key || (l.id.Key == last.Key && l.id.Entry < last.Entry) {
-			return fmt.Errorf("line %v lies behind %v", l.id, last)
+			return fmt.Errorf("entry %v lies behind %v", l.id, last)
 		}
 		last = l.id
 	}
 	if n != 0 || (t.size() > 0 && gap != t.size()-1) {
-		return fmt.Errorf("%d lines are missing; the last gap is at %d of %d", n, gap, t.size())
+		return fmt.Errorf("%d entries are missing; the last gap is at %d of %d", n, gap, t.size())
 	}
 	return nil
 }
 
-func TestMemoryPerLine(t *testing.T) {
+func TestMemoryPerEntry(t *testing.T) {
 	p := openPartition(1 << 20)
 	var sum float64
 	n := 0
@@ -88,21 +88,21 @@ func TestMemoryPerLine(t *testing.T) {
 		}
 	}
 	if b := sum / float64(n); b > 83 {
-		t.Fatalf("%.1f bytes a line", b)
+		t.Fatalf("%.1f bytes per entry, want at most 83", b)
 	}
 }
 
 // A caller can name any number of windows for one key. That must not slow down other keys.
-func TestLinesOfOneKeyAreBounded(t *testing.T) {
+func TestEntriesOfOneKeyAreBounded(t *testing.T) {
 	p := openPartition(1 << 20)
 	for i := range maxKeyEntries {
 		allowed(t, p, noon, 1, request(sliding(5, time.Hour+time.Duration(i)*time.Millisecond), "k"))
 	}
 	if out := take(t, p, noon, 1, request(sliding(5, time.Minute), "k")); !out.Full {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() beyond maxKeyEntries = %+v, want Full", out)
 	}
 	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "other"))
 	if n := p.table.Stats().Entries; n != maxKeyEntries+1 {
-		t.Fatalf("%d lines counted", n)
+		t.Fatalf("Stats().Entries = %d, want maxKeyEntries+1", n)
 	}
 }

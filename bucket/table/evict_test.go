@@ -25,20 +25,20 @@ func takeOn(t testing.TB, tab *Table, now bucket.Instant, hits uint32, w LimitRe
 	return take(t, tab.Partition(w.ID.Partition(len(tab.partitions))), now, hits, w)
 }
 
-// A small table with many partitions finds an entry to drop in whichever partition it is.
-func TestEvictionFindsAnEvictableLineAnywhere(t *testing.T) {
+// A small table finds an entry to evict in any of its many partitions.
+func TestEvictionFindsAnEvictableEntryAnywhere(t *testing.T) {
 	tab := openTable(4093, 10)
 	for i := range 500 {
 		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, request(sliding(5, time.Minute), strconv.Itoa(i))); !out.Allowed {
-			t.Fatalf("key %d: %+v", i, out)
+			t.Fatalf("key %d: Take() = %+v, want it allowed", i, out)
 		}
 	}
 	if s := tab.Stats(); s.Entries != 10 || s.Evicted != 490 || s.Full != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("Stats() = %+v, want 10 entries, 490 evicted and 0 full", s)
 	}
 }
 
-func TestEvictionNeverDropsADenyingLine(t *testing.T) {
+func TestEvictionNeverDropsADenyingEntry(t *testing.T) {
 	tab := openTable(17, 100)
 	var blocked []LimitRequest
 	for i := range 60 {
@@ -48,44 +48,44 @@ func TestEvictionNeverDropsADenyingLine(t *testing.T) {
 	}
 	for i := range 3000 {
 		if out := takeOn(t, tab, noon+bucket.Instant(i), 1, request(sliding(2, time.Hour), "flood "+strconv.Itoa(i))); !out.Allowed {
-			t.Fatalf("flood key %d: %+v", i, out)
+			t.Fatalf("flood key %d: Take() = %+v, want it allowed", i, out)
 		}
 	}
 	for i, w := range blocked {
 		if out := takeOn(t, tab, noon+minute, 1, w); out.Allowed || out.Full {
-			t.Fatalf("blocked key %d was let through", i)
+			t.Fatalf("blocked key %d was evicted, want a denial", i)
 		}
 	}
 	if s := tab.Stats(); s.Entries > 100 || s.Evicted != 2960 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("Stats() = %+v, want at most 100 entries and 2960 evicted", s)
 	}
 }
 
-// If every entry denies, a new key finds no capacity, and finds that out without looking at each entry
-// again. When an entry stops denying or expires, there is capacity.
-func TestFullOfDenyingLines(t *testing.T) {
+// If every entry is denying, a new key is rejected without a second scan. It fits once an entry
+// stops denying or expires.
+func TestFullOfDenyingEntries(t *testing.T) {
 	const parts, entries = 7, 700
 	tab := openTable(parts, entries)
 	key := func(i int) LimitRequest { return request(sliding(1, time.Hour), strconv.Itoa(i)) }
 	for i := range entries {
 		if out := takeOn(t, tab, noon+bucket.Instant(i)*second, 1, key(i)); !out.Allowed {
-			t.Fatalf("%d: %+v", i, out)
+			t.Fatalf("key %d: Take() = %+v, want it allowed", i, out)
 		}
 	}
 	full := func(now bucket.Instant, i int) {
 		t.Helper()
 		if out := takeOn(t, tab, now, 1, key(i)); !out.Full || out.Allowed || out.By != -1 {
-			t.Fatalf("%+v", out)
+			t.Fatalf("Take() = %+v, want Full", out)
 		}
 	}
 	now := noon + entries*second
 	full(now, 1000)
 	if !tab.nothingToEvict(noon+hour-1) || tab.nothingToEvict(noon+hour) {
-		t.Fatalf("until %v there is nothing to drop, not until %v", tab.evict.hint.Load().until-noon, hour)
+		t.Fatalf("the eviction hint lasts %v, want %v", tab.evict.hint.Load().until-noon, hour)
 	}
 	for i := range parts {
 		if tab.partitions[i].nothingToEvictUntil == 0 {
-			t.Fatalf("partition %d will be looked through again", i)
+			t.Fatalf("partition %d has no eviction hint, want one", i)
 		}
 	}
 	full(now, 1001)
@@ -94,30 +94,29 @@ func TestFullOfDenyingLines(t *testing.T) {
 	w := request(sliding(5, time.Hour), "17")
 	refund(t, tab.Partition(w.ID.Partition(parts)), now, 1, 0, w)
 	if out := takeOn(t, tab, now, 1, key(1002)); !out.Allowed {
-		t.Fatalf("no room after a refund: %+v", out)
+		t.Fatalf("Take() after a refund = %+v, want it allowed", out)
 	}
 	full(now, 1003)
 
 	// A raised limit: the entry allows hits again, so it may be dropped.
 	if out := takeOn(t, tab, now, 1, request(sliding(5, time.Hour), "18")); !out.Allowed {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() under the raised limit = %+v, want it allowed", out)
 	}
 	if out := takeOn(t, tab, now, 1, key(1004)); !out.Allowed {
-		t.Fatalf("no room after a limit was raised: %+v", out)
+		t.Fatalf("Take() after a limit was raised = %+v, want it allowed", out)
 	}
 	full(now, 1005)
 
 	// The first hit no longer counts.
 	full(noon+hour-1, 1006)
 	if out := takeOn(t, tab, noon+hour, 1, key(1007)); !out.Allowed {
-		t.Fatalf("no room for a fresh line's place: %+v", out)
+		t.Fatalf("Take() after an entry expired = %+v, want it allowed", out)
 	}
 }
 
-// No check looks through a whole large table. If it finds nothing among some thousands of entries,
-// the table counts as full. Later checks search further on, until one finds the entry that can be
-// dropped.
-func TestSearchForRoomIsBounded(t *testing.T) {
+// No check scans a whole large table. If a few thousand entries have no candidate, the table counts
+// as full. Later checks continue the search until one finds the evictable entry.
+func TestSearchForCapacityIsBounded(t *testing.T) {
 	const parts, entries = 8, 4 * evictElsewhereEntries
 	tab := openTable(parts, entries)
 	key := uint64(0)
@@ -139,15 +138,15 @@ func TestSearchForRoomIsBounded(t *testing.T) {
 		}
 		switch {
 		case i == 0 && (!out.Full || barren == 0 || barren > parts/2):
-			t.Fatalf("%d of %d partitions were looked through at once: %+v", barren, parts, out)
+			t.Fatalf("one check scanned %d of %d partitions and returned %+v; want Full after at most half", barren, parts, out)
 		case out.Allowed && i > 1:
 			return
 		}
 	}
-	t.Fatal("the place that there is was not found")
+	t.Fatal("20 checks did not find the evictable entry")
 }
 
-func TestLineThatExpiresFirstIsDropped(t *testing.T) {
+func TestEntryThatExpiresFirstIsDropped(t *testing.T) {
 	tab := openTable(1, 3)
 	p := tab.Partition(0)
 	short := request(sliding(5, time.Minute), "short")
@@ -162,7 +161,7 @@ func TestLineThatExpiresFirstIsDropped(t *testing.T) {
 		left uint64
 	}{{short, 0}, {long, 1}, {denying, 1}} {
 		if out := take(t, p, noon, 0, c.w); out.Current != c.left {
-			t.Errorf("%v: %d hits left, not %d", c.w.Limit, out.Current, c.left)
+			t.Errorf("%v: Current = %d, want %d", c.w.Limit, out.Current, c.left)
 		}
 	}
 }
@@ -174,34 +173,34 @@ func TestAttemptsAreDroppedFirst(t *testing.T) {
 	allowed(t, p, noon, 1, w)
 	denied(t, p, noon, 1, w)
 	if p.Len() != 2 {
-		t.Fatal("no line for attempts")
+		t.Fatal("Len() != 2, want an entry for the attempts")
 	}
 	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "other"))
 	if out := denied(t, p, noon, 1, w); out.Current != 1 || p.Len() != 2 {
-		t.Fatalf("%+v, %d lines", out, p.Len())
+		t.Fatalf("Take() = %+v with %d entries, want Current 1 and 2 entries", out, p.Len())
 	}
 }
 
 // A check that needs several new entries gets all of them or none.
-func TestSeveralLinesOrNone(t *testing.T) {
+func TestSeveralEntriesOrNone(t *testing.T) {
 	p := openTable(1, 4).Partition(0)
 	for _, k := range []string{"a", "b"} {
 		allowed(t, p, noon, 1, request(sliding(1, time.Hour), k))
 	}
 	ws := []LimitRequest{request(sliding(5, time.Second), "k"), request(sliding(5, time.Minute), "k"), request(sliding(5, time.Hour), "k")}
 	if out := take(t, p, noon, 1, ws...); !out.Full || p.Len() != 2 {
-		t.Fatalf("%+v, %d lines", out, p.Len())
+		t.Fatalf("Take() = %+v with %d entries, want Full and 2 entries", out, p.Len())
 	}
 	ws[2].Shadow = true // a shadow limit request never denies, so it does not fail if there is no capacity
 	if out := allowed(t, p, noon, 1, ws...); out.Full || p.Len() != 4 {
-		t.Fatalf("%+v, %d lines", out, p.Len())
+		t.Fatalf("Take() = %+v with %d entries, want it allowed and 4 entries", out, p.Len())
 	}
 	if n := p.table.Stats().Entries; n != 4 {
-		t.Fatalf("%d lines counted", n)
+		t.Fatalf("Stats().Entries = %d, want 4", n)
 	}
 }
 
-func TestFrozenLinesStay(t *testing.T) {
+func TestFrozenEntriesStay(t *testing.T) {
 	tab := openTable(2, 2)
 	var w [2]LimitRequest
 	for i := 0; w[0].ID == (ID{}) || w[1].ID == (ID{}); i++ {
@@ -215,7 +214,7 @@ func TestFrozenLinesStay(t *testing.T) {
 	takeOn(t, tab, noon, 1, w[1])
 	takeOn(t, tab, noon, 1, w[1])
 	if tab.Partition(0).Len() == 0 {
-		t.Fatal("a frozen line was dropped")
+		t.Fatal("an entry of a frozen partition was evicted, want it kept")
 	}
 }
 
@@ -224,14 +223,14 @@ func TestClear(t *testing.T) {
 	w := request(sliding(1, time.Minute), "k")
 	allowed(t, p, noon, 1, w)
 	if n := p.Clear(); n != 1 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
-		t.Fatalf("%d dropped; %+v", n, p.table.Stats())
+		t.Fatalf("Clear() = %d, Stats() = %+v; want 1 and an empty table", n, p.table.Stats())
 	}
 	allowed(t, p, noon, 1, w)
 }
 
-// If a refund finds nothing to give back, or COUNT was lowered below what is left, the entry still
-// denies and must not be dropped.
-func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
+// If a refund finds nothing to return, or COUNT was lowered below what is left, the entry still
+// denies and must not be evicted.
+func TestRefundOfNothingKeepsTheEntryDenying(t *testing.T) {
 	p := openPartition(3)
 	w := request(sliding(2, time.Hour), "k")
 	old := take(t, p, noon, 1, w).Receipt
@@ -239,18 +238,18 @@ func TestRefundOfNothingKeepsTheLineDenying(t *testing.T) {
 	take(t, p, noon+hour, 1, w) // full
 	var out bucket.Outcome
 	if err := p.Refund(noon+hour+1, []LimitRequest{w}, 1, old, &out); err != nil || out.Remaining != 0 {
-		t.Fatalf("%+v %v", out, err)
+		t.Fatalf("Refund() = %+v, %v; want Remaining 0", out, err)
 	}
 	for i := range 20 {
 		take(t, p, noon+hour+2, 1, request(sliding(5, 24*time.Hour), strconv.Itoa(i)))
 	}
 	if out := take(t, p, noon+hour+3, 1, w); out.Allowed {
-		t.Fatal("memory pressure reset a line that denied")
+		t.Fatal("memory pressure reset an entry that denied")
 	}
 }
 
 // Checks that search all partitions read their hints while others change them.
-func TestConcurrentSearchForRoom(t *testing.T) {
+func TestConcurrentSearchForCapacity(t *testing.T) {
 	const parts = 3
 	tab := openTable(parts, 30)
 	for i := range 30 {
@@ -277,7 +276,7 @@ func TestConcurrentSearchForRoom(t *testing.T) {
 }
 
 // EvictFor drops no entry that denies, and begins with the partitions that the caller prefers.
-func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
+func TestEvictForKeepsDenyingEntries(t *testing.T) {
 	const parts, max = 8, 800
 	table := NewTable(Config{Partitions: parts, MaxEntries: max})
 	now := bucket.Instant(time.Date(2026, 12, 17, 0, 0, 0, 0, time.UTC).UnixMicro())
@@ -299,27 +298,27 @@ func TestMakeRoomForKeepsDenyingLines(t *testing.T) {
 			hits = 2 // it denies from now on
 		}
 		if err := table.Partition(i%parts).Take(now, want(fmt.Sprint("key", i)), hits, &o); err != nil || !o.Allowed {
-			t.Fatalf("line %d: %+v, %v", i, o, err)
+			t.Fatalf("key %d: Take() = %+v, %v; want it allowed", i, o, err)
 		}
 	}
 	const wanted = 100
 	dropped := table.Partition(0).EvictFor(now.Add(time.Second), wanted, func(p int) bool { return p == 7 })
 	if free := max - int(table.Stats().Entries); free < wanted || dropped < wanted || dropped > wanted+10 {
-		t.Errorf("%d lines were dropped, and %d are free; want %d", dropped, free, wanted)
+		t.Errorf("%d entries were dropped, and %d are free; want %d", dropped, free, wanted)
 	}
 	for i := 0; i < max; i += 4 {
 		if err := table.Partition(i%parts).Take(now.Add(time.Second), want(fmt.Sprint("key", i)), 1, &o); err != nil || o.Allowed {
-			t.Fatalf("key %d denied, and is allowed again: %v", i, err)
+			t.Fatalf("key %d: Take() was allowed or returned %v, want a denial", i, err)
 		}
 	}
 	if dropped := table.Partition(0).EvictFor(now.Add(time.Second), max, func(int) bool { return false }); int(table.Stats().Entries) < max/4 {
-		t.Errorf("%d lines were dropped, and %d are left", dropped, table.Stats().Entries)
+		t.Errorf("EvictFor() = %d and left %d entries, want the denying quarter kept", dropped, table.Stats().Entries)
 	}
 }
 
-// A fixed window that came from another node ends a little after our boundary, because it was on
-// its way. It is not kept for a further window.
-func TestEndedWindowsMakeRoom(t *testing.T) {
+// An imported fixed window ends slightly after the local boundary, because of the transfer time. It
+// is not kept for a further window.
+func TestEndedWindowsFreeCapacity(t *testing.T) {
 	const keys = 10
 	from, p := openPartition(keys), openPartition(keys)
 	for i := range keys {
@@ -328,7 +327,7 @@ func TestEndedWindowsMakeRoom(t *testing.T) {
 	p.Replace(prepare(t, p, noon+second, from.ExportAll(noon, false)))
 	w := request(sliding(1, time.Hour), "new")
 	if out := take(t, p, noon+hour, 1, w); !out.Full {
-		t.Errorf("a second before the windows end: %+v", out)
+		t.Errorf("Take() a second before the windows end = %+v, want Full", out)
 	}
 	allowed(t, p, noon+hour+second, 1, w)
 }

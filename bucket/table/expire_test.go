@@ -15,28 +15,28 @@ func TestExpire(t *testing.T) {
 	}
 	full := tab.Stats().Bytes
 	if n := tab.Expire(noon+minute-1, 3); n != 0 {
-		t.Fatalf("%d lines expired early", n)
+		t.Fatalf("Expire() before the first expiry = %d, want 0", n)
 	}
 	n := 0
 	for range 3 {
 		n += tab.Expire(noon+5*minute, 1)
 	}
 	if s := tab.Stats(); n != 1500 || s.Entries != 1500 || s.Expired != 1500 {
-		t.Fatalf("%d expired; %+v", n, s)
+		t.Fatalf("Expire() = %d, Stats() = %+v; want 1500 expired and 1500 left", n, s)
 	}
 	tab.Expire(noon+9*minute, 3)
 	if s := tab.Stats(); s.Entries != 300 || s.Bytes > full/4 {
-		t.Fatalf("a sparse table keeps its memory: %+v, was %d bytes", s, full)
+		t.Fatalf("Stats() = %+v, want 300 entries in at most a quarter of %d bytes", s, full)
 	}
 	tab.Expire(noon+hour, 3)
 	if s := tab.Stats(); s.Entries != 0 || s.Bytes != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("Stats() = %+v, want an empty table", s)
 	}
 }
 
 // A token bucket's entry that would be expired by itself stays while the bucket still refills
 // another generation, even if Expire moves the entry.
-func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
+func TestExpireKeepsTokenEntriesThatWait(t *testing.T) {
 	const keys = 200
 	p := openPartition(10 * keys)
 	tokens := withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 60)
@@ -51,20 +51,20 @@ func TestExpireKeepsTokenLinesThatWait(t *testing.T) {
 	}
 	p.table.Expire(noon+45*second, 1)
 	if n := p.Len(); n != 2*keys {
-		t.Fatalf("%d lines, want the %d that wait", n, 2*keys)
+		t.Fatalf("Len() = %d, want the %d token entries that still refill", n, 2*keys)
 	}
 	for i := range keys {
 		denied(t, p, noon+45*second, 46, request(tokens, strconv.Itoa(i)))
 	}
 	p.table.Expire(noon+60*second, 1)
 	if p.Len() != 0 {
-		t.Fatalf("%d lines are left", p.Len())
+		t.Fatalf("Len() = %d, want 0", p.Len())
 	}
 }
 
 // If the table may have fewer entries than before, Trim drops some of every partition, but none that
 // denies, and frees their memory.
-func TestTrimKeepsDenyingLines(t *testing.T) {
+func TestTrimKeepsDenyingEntries(t *testing.T) {
 	const parts, entries, most = 8, 8000, 3000
 	tab := openTable(parts, entries)
 	var denied []LimitRequest
@@ -80,7 +80,7 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 		}
 	}
 	if n := tab.Trim(noon, parts); n != 0 {
-		t.Fatalf("%d lines were dropped, and there is room", n)
+		t.Fatalf("Trim() below the maximum = %d, want 0", n)
 	}
 	before := tab.Stats()
 	tab.SetMaxEntries(most)
@@ -89,10 +89,10 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 	}
 	after := tab.Stats()
 	if after.Entries > most || after.Entries < most-parts*2 {
-		t.Errorf("%d lines are left, and %d may be", after.Entries, most)
+		t.Errorf("%d entries are left, want just under %d", after.Entries, most)
 	}
 	if after.Bytes*2 > before.Bytes {
-		t.Errorf("%d bytes were in use, and %d are", before.Bytes, after.Bytes)
+		t.Errorf("memory went from %d to %d bytes, want at most half", before.Bytes, after.Bytes)
 	}
 	for _, w := range denied {
 		if takeOn(t, tab, noon, 1, w).Allowed {
@@ -104,7 +104,7 @@ func TestTrimKeepsDenyingLines(t *testing.T) {
 		tab.Trim(noon, parts)
 	}
 	if n := tab.Stats().Entries; n != int64(len(denied)) {
-		t.Errorf("%d lines are left, of %d that deny", n, len(denied))
+		t.Errorf("%d entries are left, want the %d denying ones", n, len(denied))
 	}
 }
 
@@ -117,6 +117,6 @@ func TestNewKeysAreCountedWhileTheTableShrinks(t *testing.T) {
 	tab.SetMaxEntries(entries / 2)
 	out := takeOn(t, tab, noon, 1, request(sliding(2, time.Hour), "new"))
 	if got := tab.Stats().Entries; !out.Allowed || got >= entries {
-		t.Errorf("Take of a new key = %+v with %d lines, want it allowed with fewer than %d", out, got, entries)
+		t.Errorf("Take of a new key = %+v with %d entries, want it allowed with fewer than %d", out, got, entries)
 	}
 }

@@ -19,7 +19,7 @@ func TestSeq(t *testing.T) {
 		t.Helper()
 		s := p.Seq()
 		if (s > seq) != want || s < seq {
-			t.Errorf("%s: from %d to %d", what, seq, s)
+			t.Errorf("%s: Seq() went from %d to %d; want an increase: %t", what, seq, s, want)
 		}
 		seq = s
 	}
@@ -30,7 +30,7 @@ func TestSeq(t *testing.T) {
 	allowed(t, p, noon, 0, w)
 	rose("a peek", false)
 	denied(t, p, noon, 2, w)
-	rose("a line begins to deny", true)
+	rose("an entry begins to deny", true)
 	denied(t, p, noon, 2, w)
 	rose("it denies again", false)
 	refund(t, p, noon, 1, out.Receipt, w)
@@ -51,25 +51,25 @@ func TestSeq(t *testing.T) {
 	}
 	p.ExportAll(noon, false)
 	p.SetGeneration(GenerationName{Epoch: 2})
-	rose("a new history", false)
+	rose("a new generation", false)
 	if !p.ExportChanges(noon, false).Full {
-		t.Error("who has the copy is not told of the new history")
+		t.Error("ExportChanges() after SetGeneration is partial, want a full export")
 	}
 	s := openPartition(10)
 	s.SetGeneration(GenerationName{Epoch: 5})
 	allowed(t, s, noon, 1, w)
 	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
-	rose("a history that is absorbed", true)
+	rose("a generation that is absorbed", true)
 	p.Merge(prepare(t, p, noon, s.Snapshot(noon, true)))
 	rose("and once more", false)
 	p.SetGeneration(GenerationName{Epoch: 5})
-	rose("going on with an old history", false)
+	rose("going on with an old generation", false)
 	allowed(t, p, noon, 1, w)
 	rose("a hit under it", true)
 }
 
 // Entries of short windows are only exported at the end of a handoff, entries of attempts never.
-func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
+func TestShortWindowsAreOnlyExportedInAHandoff(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	short, long := request(sliding(5, time.Second), "k"), request(sliding(5, time.Minute), "k")
 	short.CountDenied, long.CountDenied = true, true
@@ -77,7 +77,7 @@ func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 	allowed(t, p, noon, 5, long)
 	denied(t, p, noon, 1, short, long)
 	if p.Len() != 4 {
-		t.Fatalf("%d lines, not two and their attempts", p.Len())
+		t.Fatalf("Len() = %d, want two entries and their attempts", p.Len())
 	}
 	for i, c := range []struct {
 		ls   *Export
@@ -87,7 +87,7 @@ func TestShortWindowsOnlyTravelInAHandoff(t *testing.T) {
 		{p.ExportAll(noon, true), 2}, {p.Snapshot(noon, true), 2}, {p.Snapshot(noon, false), 1},
 	} {
 		if n := c.ls.Len(); n != c.want {
-			t.Errorf("%d: %d lines, want %d", i, n, c.want)
+			t.Errorf("%d: %d entries, want %d", i, n, c.want)
 		}
 	}
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, false)))
@@ -105,18 +105,18 @@ func TestSnapshotKeepsTheChanges(t *testing.T) {
 	allowed(t, p, noon, 1, request(sliding(5, time.Minute), "k"))
 	p.Snapshot(noon, true)
 	if n := p.ExportChanges(noon, false).Len(); n != 1 {
-		t.Fatalf("%d lines changed", n)
+		t.Fatalf("ExportChanges().Len() = %d, want 1", n)
 	}
 	if p.changedRanges != (keyRanges{}) {
-		t.Error("the same keys are looked through again")
+		t.Error("changedRanges is set after an export, want it empty")
 	}
 	if n := p.ExportChanges(noon, false).Len(); n != 0 {
-		t.Fatalf("%d lines changed since", n)
+		t.Fatalf("second ExportChanges().Len() = %d, want 0", n)
 	}
 }
 
-// If a refund empties an entry, the copy hears of it, even if Expire runs before that is acknowledged.
-func TestCopyHearsOfRefundedLines(t *testing.T) {
+// If a refund empties an entry, that is replicated, even if Expire runs before the acknowledgment.
+func TestReplicaDropsRefundedEntries(t *testing.T) {
 	w := request(sliding(5, time.Minute), "k")
 	for _, swept := range []bool{false, true} {
 		p, q := openPartition(10), openPartition(10)
@@ -128,24 +128,24 @@ func TestCopyHearsOfRefundedLines(t *testing.T) {
 		if swept {
 			p.table.Expire(noon+second, 1)
 			if p.Len() != 0 {
-				t.Fatalf("%d lines once it was said", p.Len())
+				t.Fatalf("Len() = %d after the removal was exported, want 0", p.Len())
 			}
 		}
 		p.MarkChangedAgain(lost)
 		q.Apply(prepare(t, q, noon+2*second, p.ExportChanges(noon+2*second, false)))
 		allowed(t, q, noon+2*second, 0, w)
 		if q.Len() != 0 {
-			t.Errorf("swept %v: the copy has %d lines still", swept, q.Len())
+			t.Errorf("swept %v: the replica has %d entries, want 0", swept, q.Len())
 		}
 		p.table.Expire(noon+10*second, 1)
 		if p.Len() != 0 || p.table.Stats().Entries != 0 {
-			t.Errorf("swept %v: %d lines stay, %d counted", swept, p.Len(), p.table.Stats().Entries)
+			t.Errorf("swept %v: Len() = %d and Stats().Entries = %d, want 0", swept, p.Len(), p.table.Stats().Entries)
 		}
 	}
 }
 
 // Once another node is the holder, MarkChangedAgain does nothing: the changes are that holder's.
-func TestMarkChangedAgainWhenShut(t *testing.T) {
+func TestMarkChangedAgainWhenClosed(t *testing.T) {
 	p := openPartition(10)
 	allowed(t, p, noon, 5, request(sliding(5, time.Minute), "k"))
 	ls := p.ExportAll(noon, false)
@@ -153,13 +153,13 @@ func TestMarkChangedAgainWhenShut(t *testing.T) {
 	seq := p.Seq()
 	p.MarkChangedAgain(ls)
 	if p.Seq() != seq {
-		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
+		t.Errorf("Seq() went from %d to %d, want it unchanged", seq, p.Seq())
 	}
 }
 
 // A token bucket refills its generations in turn, and the order changes when one is written. So the
 // entries of all generations are exported together.
-func TestTokenLinesTravelTogether(t *testing.T) {
+func TestTokenEntriesAreExportedTogether(t *testing.T) {
 	p, q := openPartition(10), openPartition(10)
 	w := request(withAlgorithm(sliding(30, time.Minute), bucket.TokenBucket, 60), "k")
 	p.SetGeneration(GenerationName{Epoch: 2})
@@ -172,27 +172,27 @@ func TestTokenLinesTravelTogether(t *testing.T) {
 	allowed(t, p, noon+12*second, 1, w)                                          // now the other one is
 	q.Apply(prepare(t, q, noon+12*second, p.ExportChanges(noon+12*second, false)))
 	if a, b := take(t, q, noon+13*second, 0, w).Current, take(t, p, noon+13*second, 0, w).Current; a != b {
-		t.Errorf("the copy has %d spent, the holder %d", a, b)
+		t.Errorf("the replica counts %d, want the holder's %d", a, b)
 	}
 }
 
-// An entry whose change is never exported does not stay long after it has expired, because nobody may
-// ever ask for the change.
+// An expired entry whose change is never exported is dropped soon, because there may never be
+// another export.
 func TestUnsentChangesExpire(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(5, time.Minute), "k")
 	p.ExportAll(noon, false)
 	allowed(t, p, noon, 1, w)
 	if n := p.table.Expire(noon+minute+second, 1); n != 0 {
-		t.Fatal("it went at once")
+		t.Fatal("Expire() dropped an entry with an unsent change, want it kept")
 	}
 	if n := p.table.Expire(noon+minute+keepChangedFor, 1); n != 1 {
-		t.Fatal("it stays")
+		t.Fatal("Expire() kept the entry after keepChangedFor, want it dropped")
 	}
 }
 
-// Every change reaches the copy, while others spend, refund and expire entries.
-func TestConcurrentChangesReachTheCopy(t *testing.T) {
+// Every change reaches the replica, while others spend, refund and expire entries.
+func TestConcurrentChangesReachTheReplica(t *testing.T) {
 	p, q := openPartition(10000), openPartition(10000)
 	p.SetGeneration(GenerationName{Epoch: 1})
 	limits := []bucket.Limit{sliding(1<<30, time.Minute), withAlgorithm(sliding(1<<30, time.Hour), bucket.FixedWindow, 0), sliding(8, time.Minute)}
@@ -235,12 +235,12 @@ func TestConcurrentChangesReachTheCopy(t *testing.T) {
 		for k := range 300 {
 			w := request(l, strconv.Itoa(k))
 			if a, b := take(t, q, noon, 0, w).Current, take(t, p, noon, 0, w).Current; a != b {
-				t.Fatalf("%v of %d: the copy has %d, the holder %d", l, k, a, b)
+				t.Fatalf("%v of key %d: the replica counts %d, want the holder's %d", l, k, a, b)
 			}
 		}
 	}
 	if q.Seq() != p.Seq() {
-		t.Errorf("the copy is at %d, the holder at %d", q.Seq(), p.Seq())
+		t.Errorf("the replica's Seq() = %d, want the holder's %d", q.Seq(), p.Seq())
 	}
 }
 
@@ -260,18 +260,18 @@ func TestKeyRanges(t *testing.T) {
 		n, before := 0, uint64(0)
 		m.each(func(first, last uint64) {
 			if (n > 0 && first <= before) || last < first {
-				t.Fatalf("%x to %x after %x", first, last, before)
+				t.Fatalf("range %x to %x follows %x, want ascending ranges", first, last, before)
 			}
 			before = last
 			k := len(keys)
 			keys = slices.DeleteFunc(keys, func(k uint64) bool { return first <= k && k <= last })
 			if len(keys) == k {
-				t.Fatalf("%x to %x has no key", first, last)
+				t.Fatalf("range %x to %x has no key, want at least one", first, last)
 			}
 			n++
 		})
 		if len(keys) > 0 {
-			t.Fatalf("keys %x in no range", keys)
+			t.Fatalf("keys %x are in no range, want each in one", keys)
 		}
 	}
 }

@@ -21,14 +21,14 @@ func someExport(t testing.TB) *Export {
 func TestWireFormat(t *testing.T) {
 	ls := someExport(t)
 	if len(ls.Generations) < 2 || len(ls.Retired) == 0 {
-		t.Fatal("too little to see")
+		t.Fatal("the fixture needs several generations and a retired one")
 	}
 	ls.at = 0 // it is not sent
 	for range 2 {
 		b := AppendExport([]byte("before"), ls)
 		got, rest, err := ReadExport(append(b[6:], "behind"...))
 		if err != nil || string(rest) != "behind" || !reflect.DeepEqual(got, ls) {
-			t.Fatalf("%v, %q left:\n%+v\nnot\n%+v", err, rest, got, ls)
+			t.Fatalf("ReadExport() returned %v and the rest %q:\n%+v\nwant\n%+v", err, rest, got, ls)
 		}
 		ls = &Export{Seq: 1 << 63, Generations: []GenerationExport{{Records: []Record{}}}}
 	}
@@ -36,11 +36,11 @@ func TestWireFormat(t *testing.T) {
 
 // A count on the wire makes ReadExport allocate no more than the bytes that follow, and never more
 // than a partition may have.
-func TestReadLinesRefuses(t *testing.T) {
+func TestReadExportRejects(t *testing.T) {
 	good := AppendExport(nil, someExport(t))
 	for n := range len(good) {
 		if _, _, err := ReadExport(good[:n:n]); !errors.Is(err, ErrBadExport) {
-			t.Fatalf("the first %d bytes of %d: %v", n, len(good), err)
+			t.Fatalf("ReadExport() of the first %d of %d bytes = %v, want ErrBadExport", n, len(good), err)
 		}
 	}
 	one := AppendExport(nil, &Export{Generations: []GenerationExport{{}}})
@@ -64,21 +64,21 @@ func TestReadLinesRefuses(t *testing.T) {
 		binary.LittleEndian.PutUint64(b[c.at:], c.put)
 		if allocs := testing.AllocsPerRun(1, func() {
 			if _, _, err := ReadExport(b); !errors.Is(err, ErrBadExport) {
-				t.Errorf("%s: %v", c.what, err)
+				t.Errorf("%s: ReadExport() = %v, want ErrBadExport", c.what, err)
 			}
 		}); allocs > 20 {
-			t.Errorf("%s: %v allocations", c.what, allocs)
+			t.Errorf("%s: %v allocations, want at most 20", c.what, allocs)
 		}
 	}
 	binary.LittleEndian.PutUint64(big[count:], MaxPartitionEntries)
 	if ls, rest, err := ReadExport(big); err != nil || len(rest) != recordSize || ls.Len() != MaxPartitionEntries {
-		t.Errorf("as many as a partition may have: %v, %d bytes left", err, len(rest))
+		t.Errorf("ReadExport() of a full partition = %v with %d bytes left, want no error and one record left", err, len(rest))
 	}
 }
 
 // What is read is written again as the same bytes. Whatever a partition does with it, its count of
 // entries stays right.
-func FuzzReadLines(f *testing.F) {
+func FuzzReadExport(f *testing.F) {
 	f.Add(AppendExport(nil, someExport(f)))
 	f.Add(AppendExport(nil, &Export{Seq: 9, Full: true}))
 	f.Add([]byte{})
@@ -88,7 +88,7 @@ func FuzzReadLines(f *testing.F) {
 			return
 		}
 		if again := AppendExport(nil, ls); !bytes.Equal(again, b[:len(b)-len(rest)]) {
-			t.Fatalf("%x becomes %x", b, again)
+			t.Fatalf("%x is encoded again as %x, want the same bytes", b, again)
 		}
 		p := openPartition(50)
 		for i := range 3 {
@@ -98,7 +98,7 @@ func FuzzReadLines(f *testing.F) {
 			}
 			[]func(*Prepared){p.Merge, p.Apply, p.Replace}[i](pr)
 			if n := p.table.Stats().Entries; n != int64(p.Len()) {
-				t.Fatalf("%d lines are counted, %d there", n, p.Len())
+				t.Fatalf("%d entries are counted, %d exist", n, p.Len())
 			}
 			for h := range p.generations {
 				if err := h.check(h.count); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Whatever the bytes are: Packed.Apply stores no entry that Prepare would refuse, and where it
-// refuses, nothing has changed.
-func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
+// For any input, Packed.Apply stores no entry that Prepare would reject, and changes nothing if it
+// rejects the input.
+func TestBadChangesAreRejectedAsAWhole(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 9))
 	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	q := openPartition(1000)
@@ -23,7 +23,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 	good.Reset(s.now)
 	seq := good.AddChanges(s.p)
 	if good.Len() < 4 {
-		t.Fatalf("only %d lines", good.Len())
+		t.Fatalf("the fixture has %d entries, want at least 4", good.Len())
 	}
 	stored, refused := 0, 0
 	for range randomRuns(20_000) {
@@ -50,7 +50,7 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 			pr.Discard()
 			err = badRecord
 		} else if !errors.Is(err, ErrBadExport) || ls.Len() > 0 {
-			t.Fatalf("%v, and %d lines", err, ls.Len())
+			t.Fatalf("ReadInto() = %v with %d entries, want ErrBadExport and none", err, ls.Len())
 		}
 		to := openPartition(1000)
 		to.SetState(Closed, 0)
@@ -59,20 +59,20 @@ func TestBadChangesAreRefusedAsAWhole(t *testing.T) {
 		if bad.Apply(0, to, seq, s.now) {
 			stored++
 			if err != nil {
-				t.Fatalf("changes were stored that the general way refuses: %v", err)
+				t.Fatalf("Apply() stored changes that the general path rejects: %v", err)
 			}
 		} else if refused++; dump(to) != before {
-			t.Fatal("changes were refused, and have changed the copy")
+			t.Fatal("Apply() rejected the changes but modified the replica")
 		}
 	}
 	if stored == 0 || refused == 0 {
-		t.Errorf("%d were stored, %d refused", stored, refused)
+		t.Errorf("%d were stored and %d rejected, want some of each", stored, refused)
 	}
 }
 
-// A holder sends slots as they lie in its table. A replica that takes the general way counts them
-// as the holder does, and leaves a part of a slot later at most.
-func TestStoredSlotsTravel(t *testing.T) {
+// A holder sends raw slots. A replica that takes the general path counts them as the holder does,
+// and expires them at most a fraction of a slot later.
+func TestStoredSlotsSurviveExport(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	put := binary.LittleEndian.AppendUint64
 	for range randomRuns(20_000) {
@@ -89,18 +89,18 @@ func TestStoredSlotsTravel(t *testing.T) {
 		x.AddBytes(b)
 		var ls Export
 		if err := x.ReadInto(&ls, 0); err != nil || ls.Len() != 1 {
-			t.Fatalf("%v, %d lines", err, ls.Len())
+			t.Fatalf("ReadInto() = %v with %d entries, want 1 entry", err, ls.Len())
 		}
 		here, ok := ls.Generations[0].Records[0].entry(sent + ahead)
 		if !ok {
-			t.Fatal("the line is refused")
+			t.Fatal("Record.entry() rejected the record, want it accepted")
 		}
 		checkTransferred(t, &l, &here, sent, ahead)
 	}
 }
 
 // Where changes of a partition do not fit, none of them is stored.
-func TestChangesWithoutRoom(t *testing.T) {
+func TestChangesWithoutCapacity(t *testing.T) {
 	p, to := openPartition(10), openPartition(3)
 	p.SetGeneration(GenerationName{Epoch: 1})
 	allowed(t, p, noon, 1, request(sliding(20, time.Minute), "a"))
@@ -113,18 +113,18 @@ func TestChangesWithoutRoom(t *testing.T) {
 	x.Reset(noon)
 	seq, before := x.AddChanges(p), dump(to)
 	if x.Apply(0, to, seq, noon) || dump(to) != before || to.table.Stats().Entries != 1 {
-		t.Errorf("%d lines are counted in\n%s\nnot as in\n%s", to.table.Stats().Entries, dump(to), before)
+		t.Errorf("Apply() without capacity left %d entries:\n%s\nwant it rejected and\n%s", to.table.Stats().Entries, dump(to), before)
 	}
 	to.table.SetMaxEntries(4)
 	if !x.Apply(0, to, seq, noon) || to.Len() != 4 || to.table.Stats().Entries != 4 {
-		t.Errorf("with room: %d lines, %d counted", to.Len(), to.table.Stats().Entries)
+		t.Errorf("Apply() with capacity: Len() = %d and Stats().Entries = %d, want 4", to.Len(), to.table.Stats().Entries)
 	}
 	if x.Apply(0, to, seq, noon) {
-		t.Error("the same changes count as new")
+		t.Error("Apply() accepted the same changes twice, want false")
 	}
 }
 
-// No bytes may break anything. The entries that they make can be spent on and sent on.
+// No input may cause a panic. The resulting entries can be spent on and exported.
 func FuzzChanges(f *testing.F) {
 	s := newSource(5, GenerationName{Epoch: 7, StartID: 1 << 60})
 	s.spend(20)

@@ -18,23 +18,23 @@ func TestPacked(t *testing.T) {
 			packed.Add(ls)
 		}
 		if got, want := packed.Len(), whole.Len()+2; got != want {
-			t.Errorf("%d lines, want %d", got, want)
+			t.Errorf("%d entries, want %d", got, want)
 		}
 		var got Export
 		for k, want := range []*Export{small, whole, small} {
 			if err := packed.ReadInto(&got, k); err != nil || got.Seq != want.Seq || got.at != whole.at || !reflect.DeepEqual(got.Generations, want.Generations) {
-				t.Fatalf("lines %d: %v\n%+v\nnot\n%+v", k, err, got, want)
+				t.Fatalf("partition %d: ReadInto() = %v\n%+v\nwant\n%+v", k, err, got, want)
 			}
 			arrived.AddBytes(packed.Bytes(k))
 		}
 		if err := arrived.ReadInto(&got, 1); err != nil || got.at != 0 || !reflect.DeepEqual(got.Generations, whole.Generations) {
-			t.Fatalf("after the way: %v, %+v", err, got)
+			t.Fatalf("ReadInto() of received bytes = %v, %+v; want the exported generations", err, got)
 		}
 		for _, bad := range [][]byte{nil, packed.Bytes(0)[:len(packed.Bytes(0))-1], append(slices.Clone(packed.Bytes(0)), 0)} {
 			arrived.Reset(0)
 			arrived.AddBytes(bad)
 			if err := arrived.ReadInto(&got, 0); !errors.Is(err, ErrBadExport) {
-				t.Errorf("%d bytes: %v", len(bad), err)
+				t.Errorf("ReadInto() of %d bytes = %v, want ErrBadExport", len(bad), err)
 			}
 		}
 	}

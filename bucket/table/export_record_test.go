@@ -8,22 +8,22 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// However the clocks of two nodes differ, slots that travel count as at their holder, and leave a
-// part of a slot later at most.
-func TestSlotsTravel(t *testing.T) {
+// With any clock skew, imported slots count as on the holder, and expire at most a fraction of a
+// slot later.
+func TestSlotsSurviveExport(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 7))
 	for range randomRuns(40_000) {
 		l, sent, ahead := randomSlots(r)
 		record := l.record(sent)
 		here, ok := record.entry(sent + ahead)
 		if !ok {
-			t.Fatalf("the record is refused: %+v", record)
+			t.Fatalf("Record.entry() rejected %+v, want it accepted", record)
 		}
 		checkTransferred(t, &l, &here, sent, ahead)
 	}
 }
 
-// randomSlots returns a sliding window in slots, when it is sent, and by how much the other node's
+// randomSlots returns an entry with slots, the time of its export, and how far the other node's
 // clock is ahead.
 func randomSlots(r *rand.Rand) (l entry, sent, ahead bucket.Instant) {
 	l = entry{id: ID{Key: 1, Entry: uint64(r.Int64N(int64(time.Hour/time.Millisecond))+int64(bucket.MinWindow)) << hashBits}, header: uint64(slots1) + r.Uint64N(3)}
@@ -49,7 +49,7 @@ func checkTransferred(t *testing.T, l, here *entry, sent, ahead bucket.Instant) 
 		want := l.used(at, 0)
 		before := l.used(max(at-late, last), 0)
 		if got < want || got > before {
-			t.Fatalf("kind %d, span %d, %d after the last hit, %d ahead: %d hits count, %d at the holder, and %d a little before", l.kind(), l.span(), at-last, ahead, got, want, before)
+			t.Fatalf("kind %d, span %d, %d after the last hit, %d ahead: %d hits count, want %d to %d", l.kind(), l.span(), at-last, ahead, got, want, before)
 		}
 	}
 }
@@ -63,13 +63,13 @@ func TestStoredWindowThatBeganLongAgo(t *testing.T) {
 	ls.Generations[0].Records[0].Data[2] = uint64(2*hour + minute)
 	p.Replace(prepare(t, p, noon, ls))
 	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
-		t.Errorf("%+v", out)
+		t.Errorf("Take() = %+v, want Retry 1h", out)
 	}
 }
 
 // An export reads the clock before it locks. A settlement may come between, and drop a ticket at a
 // later instant.
-func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
+func TestRecordOfADroppedTicketFitsTheReleaseBefore(t *testing.T) {
 	p, w := openPartition(10), scoped(sliding(5, time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, jobNumber(1)}, 1, w)
 	p.ExportAll(noon, false)
@@ -77,7 +77,7 @@ func TestRecordOfADroppedNoteFitsTheReleaseBefore(t *testing.T) {
 	for _, r := range p.ExportChanges(noon+second, false).Generations[0].Records {
 		for _, d := range r.Data[1:3] {
 			if most := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -most || bucket.Instant(d) > most) {
-				t.Errorf("a time is more than two windows away: %+v", r)
+				t.Errorf("record %+v has a duration above two windows, which the previous release rejects", r)
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A pair is a holder and the member that keeps its copy. Their clocks differ.
+// A pair is a holder and the member that keeps its replica. Their clocks differ.
 type pair struct {
 	t               testing.TB
 	r               *rand.Rand
@@ -33,7 +33,7 @@ type spentOn struct {
 func newPair(t testing.TB, seed uint64) *pair {
 	r := rand.New(rand.NewPCG(seed, 11))
 	p := &pair{t: t, r: r, holder: openPartition(1000), replica: openPartition(1000), now: noon, shift: bucket.Instant(r.Int64N(int64(5 * minute)))}
-	// fixed windows end at the same time on both clocks, so that only the copy makes a difference
+	// fixed windows end at the same time on both clocks, so that only the replica makes a difference
 	p.shift -= p.shift % minute
 	p.holder.SetGeneration(GenerationName{Epoch: 1, StartID: seed})
 	return p
@@ -137,7 +137,7 @@ func (p *pair) sendChanges() {
 	p.exportedAt = p.now
 	p.sent = append(p.sent, c)
 	lose := p.r.IntN(3) == 0
-	p.logf("changes to %d: %d lines, lost %v", p.holder.Seq(), c.Len(), lose)
+	p.logf("changes to %d: %d entries, lost %v", p.holder.Seq(), c.Len(), lose)
 	if lose {
 		p.lost = append(p.lost, c)
 		return
@@ -145,8 +145,7 @@ func (p *pair) sendChanges() {
 	p.deliver(c)
 }
 
-// compare checks that the copy gives the same answers as the holder, now and until everything has
-// expired.
+// compare verifies that the replica decides as the holder does, from now until everything has expired.
 func (p *pair) compare() {
 	p.t.Helper()
 	for _, k := range []string{"0", "1", "2", "3"} {
@@ -163,7 +162,7 @@ func (p *pair) compare() {
 					before++ // each entry rounds a part of a token up
 				}
 				if got < want || got > before {
-					p.fail("%v of %s: %v later the copy has %d, the holder %d, and a little before %d", w.Limit, k, at-p.now, got, want, before)
+					p.fail("%v of %s: %v later the replica has %d, the holder %d, and a little before %d", w.Limit, k, at-p.now, got, want, before)
 				}
 			}
 		}
@@ -171,11 +170,11 @@ func (p *pair) compare() {
 	p.holder.table.Expire(p.now+10*second, 1)
 	p.replica.table.Expire(p.now+p.shift+10*second, 1)
 	if a, b := ids(p.replica), ids(p.holder); !maps.Equal(a, b) {
-		p.fail("the copy has lines %v, the holder %v", a, b)
+		p.fail("the replica has entries %v, the holder %v", a, b)
 	}
 }
 
-func TestCopyAnswersAsTheHolder(t *testing.T) {
+func TestReplicaDecidesAsTheHolder(t *testing.T) {
 	for seed := range uint64(randomRuns(300)) {
 		p := newPair(t, seed)
 		for range 30 {
@@ -190,12 +189,12 @@ func TestCopyAnswersAsTheHolder(t *testing.T) {
 	}
 }
 
-// The copy and all changes since are what the holder has, even if some changes were lost at first.
-func TestChangesKeepTheCopyEqual(t *testing.T) {
+// The replica and all changes since are what the holder has, even if some changes were lost at first.
+func TestChangesKeepTheReplicaEqual(t *testing.T) {
 	direct := 0
 	defer func() {
 		if direct == 0 {
-			t.Error("all changes took the general way")
+			t.Error("all changes took the general path, want some on the fast path")
 		}
 	}()
 	for seed := range uint64(randomRuns(300)) {

@@ -38,14 +38,14 @@ func compactedAndNot(t testing.TB, seed uint64, others int) (apart, together *Pa
 }
 
 // A compacted generation never counts less than the two did, and no hit for longer than one slot more.
-func TestFoldedHistoriesCountTheSame(t *testing.T) {
+func TestCompactedGenerationsCountTheSame(t *testing.T) {
 	for seed := range uint64(randomRuns(120)) {
 		apart, together, now := compactedAndNot(t, seed, 2+int(seed%2))
 		if a, b := len(apart.others)-1, len(together.others); a != b {
-			t.Fatalf("%d other histories, want %d", b, a)
+			t.Fatalf("%d other generations, want %d", b, a)
 		}
 		if n := together.table.Stats().Entries; n != int64(together.Len()) {
-			t.Fatalf("%d lines are counted, %d there", n, together.Len())
+			t.Fatalf("%d entries are counted, %d exist", n, together.Len())
 		}
 		for _, w := range lawRequests {
 			span := w.ID.Window().Micros()
@@ -64,7 +64,7 @@ func TestFoldedHistoriesCountTheSame(t *testing.T) {
 					before = take(t, apart, at, 0, w).Current
 				}
 				if got < later || got > before {
-					t.Fatalf("seed %d: %v: %v later %d are used, apart %d, and a slot before %d", seed, w.Limit, at-now, got, later, before)
+					t.Fatalf("seed %d: %v: Current after %v = %d, want %d to %d", seed, w.Limit, at-now, got, later, before)
 				}
 			}
 		}
@@ -85,7 +85,7 @@ func coarsest(p *Partition, w LimitRequest) bucket.Instant {
 
 // Compared with a model that knows the time of every hit, compaction never lets too many pass,
 // whatever the kinds, layouts and clocks of the entries.
-func TestFoldingIsNeverOver(t *testing.T) {
+func TestCompactionNeverOverAdmits(t *testing.T) {
 	for seed := range uint64(randomRuns(1000)) {
 		r := rand.New(rand.NewPCG(seed, 6))
 		counts := []uint32{8, 200, 5000, 1e6}
@@ -108,34 +108,34 @@ func TestFoldingIsNeverOver(t *testing.T) {
 		for at := end; at < end+2*minute; at += minute / 61 {
 			// Not the model's own `used`: that would take later hits for a clock that jumped back.
 			if used, least := take(t, p, at, 0, request(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
-				t.Fatalf("seed %d: %v after the last hit %d are used, and %d were spent", seed, at-end, used, least)
+				t.Fatalf("seed %d: Current %v after the last hit = %d, want at least %d", seed, at-end, used, least)
 			}
 		}
 	}
 }
 
 // A fifth claim is never refused. It compacts two generations, and everything still counts.
-func TestFifthHistoryFoldsTheOldest(t *testing.T) {
+func TestFifthGenerationCompactsTheOldest(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(100, time.Minute), "k")
 	var copies []*Export
 	for i := range uint64(12) {
 		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: i})
 		if out := allowed(t, p, noon+bucket.Instant(i), 1, w); out.Current != i+1 {
-			t.Fatalf("%d are used after %d claims", out.Current, i+1)
+			t.Fatalf("Current = %d after %d claims, want one hit per claim", out.Current, i+1)
 		}
 		if hs := p.Generations(); len(hs) > maxGenerations || hs[0].Name.Epoch != i+1 {
-			t.Fatalf("%v", hs)
+			t.Fatalf("Generations() = %v, want at most four, the latest first", hs)
 		}
 		copies = append(copies, p.Snapshot(noon+bucket.Instant(i), true))
 	}
 	if n := p.table.Stats().Compacted; n != 8 {
-		t.Errorf("%d were folded", n)
+		t.Errorf("Stats().Compacted = %d, want 8", n)
 	}
 	if n := len(p.Snapshot(noon, true).Retired); n != maxRetired {
-		t.Errorf("%d past histories are known, want the last %d", n, maxRetired)
+		t.Errorf("%d retired generations, want the last %d", n, maxRetired)
 	}
-	// Copies of compacted generations are ignored, even with a higher Seq.
+	// Exports of compacted generations are ignored, even with a higher Seq.
 	for _, ls := range copies[8:] {
 		for i := range ls.Generations {
 			ls.Generations[i].Seq += 100
@@ -144,20 +144,20 @@ func TestFifthHistoryFoldsTheOldest(t *testing.T) {
 		before := p.Seq()
 		p.Merge(prepare(t, p, noon+second, ls))
 		if out := take(t, p, noon+second, 0, w); out.Current != 12 || p.Seq() != before {
-			t.Fatalf("%d are used after a late copy", out.Current)
+			t.Fatalf("Current = %d after a late export, want 12 and an unchanged Seq", out.Current)
 		}
 	}
-	// The compacted generation and the past names travel with the partition.
+	// A handoff transfers the compacted generation and the retired names.
 	q := openPartition(10)
 	q.Replace(prepare(t, q, noon, p.ExportAll(noon, true)))
 	if a, b := take(t, q, noon, 0, w).Current, len(q.retired); a != 12 || b != maxRetired {
-		t.Errorf("%d are used after a handoff, %d past histories known", a, b)
+		t.Errorf("after a handoff: Current = %d with %d retired generations, want 12 and maxRetired", a, b)
 	}
 }
 
-// If two members compact the same generations, both know the result as one generation, and the copy
-// with more in it is the newer.
-func TestEqualFoldsAreOneHistory(t *testing.T) {
+// If two members compact the same generations, the results have the same name, and the one with
+// more hits is newer.
+func TestEqualCompactionsAreOneGeneration(t *testing.T) {
 	w := request(sliding(100, time.Minute), "k")
 	member := func(hits ...uint32) *Partition {
 		p := openPartition(10)
@@ -181,14 +181,15 @@ func TestEqualFoldsAreOneHistory(t *testing.T) {
 		}
 		a, b := take(t, p, noon, 0, w).Current, take(t, q, noon, 0, w).Current
 		if a != 7 || b != 7 {
-			t.Errorf("%v: %d and %d are used, in %v and %v", more, a, b, p.Generations(), q.Generations())
+			t.Errorf("%v: Current = %d and %d, want 7; generations %v and %v", more, a, b, p.Generations(), q.Generations())
 		}
 	}
 }
 
-// A member has two generations, and merges a copy in which another member has compacted them. When it
-// compacts them itself, it has one generation of that name, and others can read what it exports.
-func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
+// A member has two generations, and merges a replica in which another member has compacted them.
+// When it compacts them itself, it has one generation of that name, and others can read what it
+// exports.
+func TestCompactionOfWhatIsCompactedElsewhere(t *testing.T) {
 	w := request(sliding(100, time.Minute), "k")
 	p := openPartition(100)
 	for i := range uint64(3) {
@@ -204,12 +205,12 @@ func TestFoldOfWhatIsFoldedElsewhere(t *testing.T) {
 	copied := openPartition(100)
 	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
 	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Entries != int64(p.Len()) {
-		t.Errorf("%d are used, in %v; %d lines are counted", out.Current, p.Generations(), p.table.Stats().Entries)
+		t.Errorf("Current = %d in %v, Stats().Entries = %d; want at least 4, and Len() entries", out.Current, p.Generations(), p.table.Stats().Entries)
 	}
 }
 
 // Merging eight generations at once leaves four, with the same sum.
-func TestMergingManyHistoriesFolds(t *testing.T) {
+func TestMergingManyGenerationsCompacts(t *testing.T) {
 	w := request(sliding(1000, time.Minute), "k")
 	side := func(first uint64) *Partition {
 		p := openPartition(10)
@@ -222,18 +223,18 @@ func TestMergingManyHistoriesFolds(t *testing.T) {
 	p, q := side(1), side(11)
 	q.Merge(prepare(t, q, noon, p.Snapshot(noon, true)))
 	if out := take(t, q, noon, 0, w); out.Current != 80 || len(q.Generations()) != maxGenerations || q.table.Stats().Entries != int64(q.Len()) {
-		t.Fatalf("%d are used, in %v", out.Current, q.Generations())
+		t.Fatalf("Current = %d in %v, want 80 in four generations", out.Current, q.Generations())
 	}
 	if ls := q.ExportChanges(noon, false); !ls.Full || ls.Len() != q.Len() {
-		t.Errorf("the changes are %d lines of %d", ls.Len(), q.Len())
+		t.Errorf("ExportChanges() has %d entries, want a full export of %d", ls.Len(), q.Len())
 	}
 	if ls := q.ExportChanges(noon, false); ls.Full || ls.Len() != 0 {
-		t.Errorf("and then %d", ls.Len())
+		t.Errorf("second ExportChanges() has %d entries, want an empty partial export", ls.Len())
 	}
 }
 
-// The hits of the newer entry leave when they would have left anyway, because its layout stays.
-func TestFoldingKeepsTheNewerGrid(t *testing.T) {
+// The hits of the newer entry expire at the same times as before, because its phase is kept.
+func TestCompactionKeepsTheNewerPhase(t *testing.T) {
 	w := request(sliding(200, time.Minute), "k")
 	p := openPartition(10)
 	for n, at := range []bucket.Instant{noon + 20*second, noon} {
@@ -244,16 +245,16 @@ func TestFoldingKeepsTheNewerGrid(t *testing.T) {
 	}
 	newer := p.others[0].find(w.ID, slidingFamily).param()
 	if newer == p.others[1].find(w.ID, slidingFamily).param() {
-		t.Fatal("the grids are the same from the start")
+		t.Fatal("the fixture needs two different phases")
 	}
 	p.compactOldest()
 	if aux := p.others[0].find(w.ID, slidingFamily).param(); aux != newer {
-		t.Errorf("the grid is at %d, not at %d", aux, newer)
+		t.Errorf("phase = %d, want %d", aux, newer)
 	}
 }
 
 // If one of the two entries denies, the compacted one does.
-func TestFoldedLinesDeny(t *testing.T) {
+func TestCompactedEntriesDeny(t *testing.T) {
 	for _, count := range []uint32{5, 20} {
 		for denying := range 2 {
 			q := openPartition(3)
@@ -277,9 +278,9 @@ func TestFoldedLinesDeny(t *testing.T) {
 	}
 }
 
-// When all entries of another generation have expired, Expire removes it. Only a newer copy brings
-// it back.
-func TestEmptyHistoryIsForgotten(t *testing.T) {
+// When all entries of another generation have expired, Expire retires it. Only a newer export
+// restores it.
+func TestEmptyGenerationIsRetired(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(10, time.Minute), "k")
 	p.SetGeneration(GenerationName{Epoch: 1})
@@ -289,16 +290,16 @@ func TestEmptyHistoryIsForgotten(t *testing.T) {
 	p.SetGeneration(GenerationName{Epoch: 2})
 	p.table.Expire(noon+minute, 1)
 	if hs := p.Generations(); len(hs) != 1 {
-		t.Fatalf("%v", hs)
+		t.Fatalf("Generations() = %v, want one", hs)
 	}
 	p.Merge(prepare(t, p, noon+minute, old))
 	if hs := p.Generations(); len(hs) != 1 {
-		t.Fatalf("an old copy is back: %v", hs)
+		t.Fatalf("Generations() after a late export = %v, want one", hs)
 	}
 	old.Generations[0].Seq = 100
 	p.Merge(prepare(t, p, noon+minute, old))
 	if out := take(t, p, noon+minute, 0, w); out.Current != 1 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("peek = %+v, want Current 1", out)
 	}
 }
 
@@ -313,20 +314,20 @@ func TestRefundAfterAClaim(t *testing.T) {
 		p.SetState(Open, 2)
 		p.SetGeneration(GenerationName{Epoch: 2})
 		if o := refund(t, p, noon+second, 1, out.Receipt, w); o.Current != 3 {
-			t.Fatalf("%v: nothing spent here yet: %d are used, not 3", l, o.Current)
+			t.Fatalf("%v: Current = %d before the own generation has spent, want 3", l, o.Current)
 		}
 		mine := allowed(t, p, noon+second, 5, w)
 		if o := refund(t, p, noon+second, 1, mine.Receipt, w); o.Current != 7 {
-			t.Fatalf("%v: %d are used, not 7", l, o.Current)
+			t.Fatalf("%v: Current = %d, want 7", l, o.Current)
 		}
 		if hs := p.Generations(); hs[1].Entries != 1 {
-			t.Fatalf("%v: a receipt's hits left another history: %v", l, hs)
+			t.Fatalf("%v: Generations() = %v, want the older one to keep its entry", l, hs)
 		}
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 2 {
-			t.Fatalf("%v: %d are used, not 2", l, o.Current)
+			t.Fatalf("%v: Current = %d, want 2", l, o.Current)
 		}
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 0 {
-			t.Fatalf("%v: %d are used, not 0", l, o.Current)
+			t.Fatalf("%v: Current = %d, want 0", l, o.Current)
 		}
 		allowed(t, p, noon+second, uint32(l.Count), w)
 	}

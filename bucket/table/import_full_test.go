@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// Entries that arrive at a full table: those that deny push out others, and of the rest as many stay
-// as there is capacity for.
-func TestWhatDeniesFindsRoom(t *testing.T) {
+// In an import into a full table, denying entries evict others. The rest are kept as far as they fit.
+func TestWhatDeniesFindsCapacity(t *testing.T) {
 	const most, spent, begun = 20, 6, 8
 	for _, way := range []struct {
 		name string
-		free int // places left in the table
+		free int // free capacity of the table
 		use  func(t *testing.T, from, to *Partition) error
 	}{
 		{"a whole copy", 0, func(t *testing.T, from, to *Partition) error {
@@ -63,7 +62,7 @@ func TestWhatDeniesFindsRoom(t *testing.T) {
 			}
 			s := tab.Stats()
 			if s.Entries != most || to.Len() < spent || s.Skipped != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
-				t.Errorf("%d lines have arrived: %+v", to.Len(), s)
+				t.Errorf("imported %d entries, Stats() = %+v; want a full table with all denying entries, and the rest skipped or evicted", to.Len(), s)
 			}
 		})
 	}
@@ -79,9 +78,9 @@ func TestNothingFitsBesideWhatDenies(t *testing.T) {
 	allowed(t, from, noon, 1, request(sliding(1, time.Hour), "spent"))
 	var pr Prepared
 	if err := tab.Partition(0).PrepareWhatFits(&pr, noon, from.ExportAll(noon, false)); !errors.Is(err, ErrFull) {
-		t.Errorf("error %v", err)
+		t.Errorf("PrepareWhatFits() = %v, want ErrFull", err)
 	}
 	if s := tab.Stats(); s.Entries != 5 || s.Evicted != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v, want 5 entries and none evicted", s)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A source spends random hits, and exports copies of its generation.
+// A source spends random hits, and exports its generation.
 type source struct {
 	p    *Partition
 	name GenerationName
@@ -54,7 +54,7 @@ func exportGeneration(t testing.TB, p *Partition, now bucket.Instant, name Gener
 			return c
 		}
 	}
-	t.Fatalf("no history %v of %v", name, p.Generations())
+	t.Fatalf("no generation %v of %v", name, p.Generations())
 	return nil
 }
 
@@ -71,7 +71,7 @@ func fullExportOf(c *GenerationExport) *Export {
 	return &Export{Seq: c.Seq, Full: true, Generations: []GenerationExport{*c}}
 }
 
-// usedOf describes what a partition says is used, want by want.
+// usedOf describes what is used in a partition, limit by limit.
 func usedOf(t testing.TB, p *Partition, now bucket.Instant) string {
 	s := ""
 	for _, w := range lawRequests {
@@ -88,8 +88,8 @@ func merge(t testing.TB, p *Partition, now bucket.Instant, cs ...*GenerationExpo
 	}
 }
 
-// Merging twice is as merging once. The newest copy of a generation wins in whatever order they come.
-// Generations of different names add up in any order.
+// Merging is idempotent. The newest export of a generation wins, and different generations add up,
+// in any order.
 func TestMergeLaws(t *testing.T) {
 	for seed := range uint64(randomRuns(600)) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -115,16 +115,16 @@ func TestMergeLaws(t *testing.T) {
 				}
 			}
 			if a, b := usedOf(t, got, end), usedOf(t, want, end); a != b {
-				t.Fatalf("seed %d: in another order\n%s\nnot\n%s", seed, a, b)
+				t.Fatalf("seed %d: merging in another order gives\n%s\nwant\n%s", seed, a, b)
 			}
 			if got.Len() != want.Len() || got.table.Stats().Entries != int64(want.Len()) {
-				t.Fatalf("seed %d: %d lines, %d counted, want %d", seed, got.Len(), got.table.Stats().Entries, want.Len())
+				t.Fatalf("seed %d: %d entries, %d counted, want %d", seed, got.Len(), got.table.Stats().Entries, want.Len())
 			}
 		}
 	}
 }
 
-func TestMergedHistoriesAddUp(t *testing.T) {
+func TestMergedGenerationsAddUp(t *testing.T) {
 	for seed := range uint64(randomRuns(600)) {
 		end := noon + 60*second
 		p := openPartition(1000)
@@ -141,7 +141,7 @@ func TestMergedHistoriesAddUp(t *testing.T) {
 			got := take(t, p, end, 0, w).Current
 			// Each generation rounds a part of a token up, and the sum does so once.
 			if parts := uint64(0); got > least[i] || (got < least[i] && (w.Limit.Algorithm != bucket.TokenBucket || got+2 < least[i]+parts)) {
-				t.Fatalf("seed %d: %v: %d used, the histories have %d", seed, w.Limit, got, least[i])
+				t.Fatalf("seed %d: %v: Current = %d, want the sum %d", seed, w.Limit, got, least[i])
 			}
 		}
 	}
@@ -200,16 +200,16 @@ func TestCommonPastCountsOnce(t *testing.T) {
 	for range 2 {
 		backup.Merge(prepare(t, backup, noon+second, c))
 		if out := take(t, backup, noon+second, 0, w); out.Current != 70 {
-			t.Fatalf("%d counted, not 70", out.Current)
+			t.Fatalf("Current = %d, want 70", out.Current)
 		}
 	}
 	if hs := backup.Generations(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
-		t.Fatalf("%+v", hs)
+		t.Fatalf("Generations() = %+v, want the own one, and the old one with one entry", hs)
 	}
 	// After it is handed back with both generations, the old one goes on.
 	holder.Replace(prepare(t, holder, noon+second, backup.ExportAll(noon+second, true)))
 	if out := take(t, holder, noon+second, 0, w); out.Current != 70 {
-		t.Fatalf("%d counted, not 70", out.Current)
+		t.Fatalf("Current = %d, want 70", out.Current)
 	}
 	denied(t, holder, noon+second, 131, w)
 	allowed(t, holder, noon+second, 130, w)
@@ -224,14 +224,14 @@ func TestMergeThatDoesNotFit(t *testing.T) {
 	allowed(t, p, s.now, 1, a)
 	allowed(t, p, s.now, 1, b)
 	if _, err := p.Prepare(s.now, fullExportOf(c)); !errors.Is(err, ErrFull) {
-		t.Fatalf("%v", err)
+		t.Fatalf("Prepare() = %v, want ErrFull", err)
 	}
 	if p.Len() != 2 || len(p.Generations()) != 1 || p.table.Stats().Entries != 2 {
-		t.Fatalf("%+v", p.table.Stats())
+		t.Fatalf("Stats() = %+v, want 2 entries in one generation", p.table.Stats())
 	}
 }
 
-func TestBadRecordsAreRefused(t *testing.T) {
+func TestBadRecordsAreRejected(t *testing.T) {
 	s := newSource(1, GenerationName{Epoch: 1})
 	s.spend(60)
 	good := s.export(t, s.now)
@@ -255,7 +255,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 		spoil(&c.Records[0])
 		p := openPartition(100)
 		if _, err := p.Prepare(s.now, fullExportOf(&c)); !errors.Is(err, ErrBadRecord) || p.Len() != 0 || p.table.Stats().Entries != 0 {
-			t.Errorf("spoilt %d: %v, %+v", i, err, p.table.Stats())
+			t.Errorf("corruption %d: Prepare() = %v, Stats() = %+v; want ErrBadRecord and an empty table", i, err, p.table.Stats())
 		}
 	}
 }
@@ -277,7 +277,7 @@ func FuzzMerge(f *testing.F) {
 		pr, err := p.Prepare(bucket.Instant(now), fullExportOf(cp))
 		if err != nil {
 			if p.Len() != 0 || p.table.entries.Load() != 0 {
-				t.Fatal("a refused copy left lines")
+				t.Fatal("a rejected export left entries, want none")
 			}
 			return
 		}
@@ -290,7 +290,7 @@ func FuzzMerge(f *testing.F) {
 		for _, at := range []bucket.Instant{bucket.Instant(now), bucket.Instant(now) + 1, bucket.Instant(now) + 50000, bucket.Instant(now) - 50000, maxExpiry} {
 			out := take(t, p, at, 1, w)
 			if d := w.ID.Window().Longest(); (w.Limit.Algorithm != bucket.TokenBucket && (out.Retry > d || out.Reset > d)) || out.Retry < 0 || out.Reset < 0 {
-				t.Fatalf("%+v", out)
+				t.Fatalf("outcome = %+v, want waits from 0 to the window", out)
 			}
 			refund(t, p, at, 1, out.Receipt, w)
 			for _, again := range []*Export{p.Snapshot(at, true), p.ExportChanges(at, true), p.ExportAll(at, true), p.ExportChanges(at, false)} {
@@ -302,8 +302,8 @@ func FuzzMerge(f *testing.F) {
 	})
 }
 
-// The input is read as a list of operations on a table that is too small for them. The models check the
-// answers.
+// The input is a list of operations on a table that is too small for them. The models verify the
+// outcomes.
 func FuzzTable(f *testing.F) {
 	f.Add([]byte("hits and windows and keys, over and over again: 0123456789"))
 	f.Add([]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 255, 254, 253, 128, 127, 64, 63, 32})
@@ -320,7 +320,7 @@ func FuzzTable(f *testing.F) {
 		const parts, entries = 3, 24
 		tab := openTable(parts, entries)
 		models := map[ID]model{}
-		deny := map[ID]bucket.Instant{} // which callers were denied, and when they may come back
+		deny := map[ID]bucket.Instant{} // the denied callers and their retry times
 		now := noon
 		for len(b) >= 4 {
 			op := b[0]
@@ -347,10 +347,10 @@ func FuzzTable(f *testing.F) {
 				out := take(t, p, now, n+1, w)
 				least, _ := m.used(now, w.Limit)
 				if out.Allowed && tab.Stats().Evicted == 0 && least+uint64(n)+1 > uint64(w.Limit.Most()) {
-					t.Fatalf("over: %v has %d used, %d more were admitted", w.Limit, least, n+1)
+					t.Fatalf("over-admission: %v has %d used, and %d more were allowed", w.Limit, least, n+1)
 				}
 				if until, ok := deny[w.ID]; ok && now < until && out.Allowed {
-					t.Fatalf("a line that denied was let through %v early", until-now)
+					t.Fatalf("a denying entry allowed a check %v before its retry time", until-now)
 				}
 				delete(deny, w.ID)
 				if out.Allowed {
@@ -369,7 +369,7 @@ func FuzzTable(f *testing.F) {
 				count += q.Len()
 			}
 			if s := tab.Stats(); s.Entries != int64(count) || count > entries {
-				t.Fatalf("%d lines counted, %d there, %d allowed", s.Entries, count, entries)
+				t.Fatalf("Stats().Entries = %d, want the actual %d, and at most %d", s.Entries, count, entries)
 			}
 		}
 	})

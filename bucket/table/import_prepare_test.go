@@ -27,40 +27,40 @@ func entriesOf(t testing.TB, n int, name GenerationName) *Export {
 	return p.ExportAll(noon, false)
 }
 
-func TestReplaceNeedsRoomForTheDifference(t *testing.T) {
+func TestReplaceNeedsCapacityForTheDifference(t *testing.T) {
 	tab := openTable(2, 10)
 	p := partOf(tab, 0)
 	old, next := entriesOf(t, 8, GenerationName{Epoch: 1}), entriesOf(t, 10, GenerationName{Epoch: 2})
 	p.Replace(prepare(t, p, noon, old))
 	pr := prepare(t, p, noon, next)
 	if n := tab.Stats().Entries; n != 10 {
-		t.Fatalf("%d lines are counted, want the two that more are to come", n)
+		t.Fatalf("Stats().Entries = %d, want 10, including 2 reserved", n)
 	}
 	if _, err := p.Prepare(noon, old); !errors.Is(err, ErrFull) {
-		t.Fatalf("another one in the same room: %v", err)
+		t.Fatalf("second Prepare() = %v, want ErrFull", err)
 	}
 	if out := take(t, tab.Partition(1), noon+second, 1, request(sliding(1, time.Hour), "x")); !out.Full || p.Len() != 8 {
-		t.Fatalf("lines are dropped, and it makes no room: %+v, %d lines", out, p.Len())
+		t.Fatalf("Take() = %+v with %d entries, want Full and no eviction from the 8", out, p.Len())
 	}
 	// Entries that leave meanwhile make no capacity for others.
 	tab.Expire(noon+2*hour, 2)
 	if p.Len() != 0 {
-		t.Fatalf("%d lines", p.Len())
+		t.Fatalf("Len() = %d, want 0", p.Len())
 	}
 	out := take(t, tab.Partition(1), noon+2*hour, 1, request(sliding(1, time.Hour), "x"))
 	if !out.Full {
-		t.Fatalf("the room that was promised is taken: %+v", out)
+		t.Fatalf("Take() = %+v, want Full because the capacity is reserved", out)
 	}
 	p.Replace(pr)
 	if n := tab.Stats().Entries; n != 10 || p.Len() != 10 {
-		t.Fatalf("%d lines are counted, %d there", n, p.Len())
+		t.Fatalf("Stats().Entries = %d and Len() = %d, want 10", n, p.Len())
 	}
 	if h := p.Generations(); len(h) != 1 || h[0].Name != (GenerationName{Epoch: 2}) || p.Seq() != next.Seq {
-		t.Fatalf("%v at %d", h, p.Seq())
+		t.Fatalf("Generations() = %v at Seq %d, want those of the export", h, p.Seq())
 	}
 }
 
-func TestDiscardReleasesTheRoom(t *testing.T) {
+func TestDiscardReleasesTheCapacity(t *testing.T) {
 	tab := openTable(1, 10)
 	p := partOf(tab, 0)
 	ls := entriesOf(t, 6, GenerationName{Epoch: 1})
@@ -68,7 +68,7 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 	for range 2 {
 		pr.Discard()
 		if n := tab.Stats().Entries; n != 0 {
-			t.Fatalf("%d lines are counted", n)
+			t.Fatalf("Stats().Entries = %d, want 0", n)
 		}
 	}
 	pr = prepare(t, p, noon, ls)
@@ -79,14 +79,14 @@ func TestDiscardReleasesTheRoom(t *testing.T) {
 		p.Apply(pr)
 		p.Merge(pr)
 		if n := tab.Stats().Entries; n != 6 || p.Len() != 6 || len(p.Generations()) != 1 {
-			t.Fatalf("%d lines are counted, %d there", n, p.Len())
+			t.Fatalf("Stats().Entries = %d and Len() = %d, want 6 in one generation", n, p.Len())
 		}
 	}
 	var none *Prepared
 	none.Discard()
 }
 
-func TestBadLinesAreRefused(t *testing.T) {
+func TestBadExportsAreRejected(t *testing.T) {
 	p := openPartition(10)
 	rec := func(key, entry uint64) Record {
 		return Record{ID: ID{key, uint64(60000)<<hashBits | entry}, Header: uint64(exact)}
@@ -111,7 +111,7 @@ func TestBadLinesAreRefused(t *testing.T) {
 		for _, whole := range []bool{false, true} {
 			c.ls.Full = whole
 			if _, err := p.Prepare(noon, &c.ls); !errors.Is(err, c.want) || p.table.Stats().Entries != 0 {
-				t.Errorf("%s: %v, %d lines counted", c.what, err, p.table.Stats().Entries)
+				t.Errorf("%s: Prepare() = %v with %d entries reserved, want %v and none", c.what, err, p.table.Stats().Entries, c.want)
 			}
 		}
 	}
@@ -119,12 +119,12 @@ func TestBadLinesAreRefused(t *testing.T) {
 	other := rec(7, 0)
 	other.Header = uint64(fixed)
 	if _, err := openPartition(1e4).Prepare(noon, &Export{Generations: []GenerationExport{long, {Name: GenerationName{1, 1}, Records: []Record{rec(7, 0), other}}}}); err != nil {
-		t.Errorf("as many as a key may have, and two of one ID: %v", err)
+		t.Errorf("Prepare() of maxKeyEntries entries and two with one ID = %v, want no error", err)
 	}
 }
 
 // A partition never has more entries than fit into a message, neither by new keys nor by merging.
-func TestLinesOfAPartitionAreBounded(t *testing.T) {
+func TestEntriesOfAPartitionAreBounded(t *testing.T) {
 	p := openPartition(2 * MaxPartitionEntries)
 	lim := sliding(1, time.Hour)
 	for i := range MaxPartitionEntries {
@@ -133,20 +133,20 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 	more := request(lim, "more")
 	more.CountDenied = true
 	if out := take(t, p, noon, 1, more); !out.Full || p.table.Stats().Full != 1 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want Full, counted once", out)
 	}
 	again := request(lim, "1")
 	again.CountDenied = true
 	denied(t, p, noon, 1, again)
 	if p.Len() != MaxPartitionEntries {
-		t.Fatalf("%d lines, an attempt among them", p.Len())
+		t.Fatalf("Len() = %d, want MaxPartitionEntries, with no entry for the attempt", p.Len())
 	}
 	ls := entriesOf(t, 1, GenerationName{Epoch: 5})
 	if _, err := p.Prepare(noon, ls); !errors.Is(err, ErrFull) {
-		t.Fatalf("merge one line more: %v", err)
+		t.Fatalf("Prepare() of one more entry = %v, want ErrFull", err)
 	}
 	if n := p.ExportAll(noon, true).Len(); n != MaxPartitionEntries {
-		t.Fatalf("%d lines travel", n)
+		t.Fatalf("ExportAll().Len() = %d, want MaxPartitionEntries", n)
 	}
 	// Expired entries free capacity.
 	p.Merge(prepare(t, p, noon+2*hour, ls))
@@ -154,7 +154,7 @@ func TestLinesOfAPartitionAreBounded(t *testing.T) {
 }
 
 // Whatever happens, the table counts the entries that there are, and never has more than it may.
-func TestRoomIsCounted(t *testing.T) {
+func TestCapacityIsCounted(t *testing.T) {
 	const parts, most = 4, 60
 	for seed := range uint64(randomRuns(60)) {
 		tab := openTable(parts, most)
@@ -218,7 +218,7 @@ func TestRoomIsCounted(t *testing.T) {
 					}
 					// reserve counts entries for a moment before it refuses them
 					if n := p.table.Stats().Entries; n > most+2*parts {
-						t.Errorf("%d lines are counted", n)
+						t.Errorf("Stats().Entries = %d, want at most the maximum plus brief reservations", n)
 					}
 				}
 				for _, w := range waiting {
@@ -238,16 +238,16 @@ func TestRoomIsCounted(t *testing.T) {
 				}
 			}
 			if p.preparedCount != 0 || p.freedWhilePrepared != 0 {
-				t.Fatalf("%d wait, %d are withheld", p.preparedCount, p.freedWhilePrepared)
+				t.Fatalf("preparedCount = %d and freedWhilePrepared = %d, want 0", p.preparedCount, p.freedWhilePrepared)
 			}
 		}
 		if s := tab.Stats(); s.Entries != int64(n) || s.Bytes != bytes || n > most {
-			t.Fatalf("seed %d: %d lines and %d bytes are counted, %d and %d there, %d allowed", seed, s.Entries, s.Bytes, n, bytes, most)
+			t.Fatalf("seed %d: Stats() has %d entries and %d bytes, want the actual %d and %d, and at most %d entries", seed, s.Entries, s.Bytes, n, bytes, most)
 		}
 	}
 }
 
-func TestClearForgetsEverything(t *testing.T) {
+func TestClearRemovesEverything(t *testing.T) {
 	p := openPartition(20)
 	for i := range uint64(6) {
 		p.SetGeneration(GenerationName{Epoch: i + 1})
@@ -255,15 +255,15 @@ func TestClearForgetsEverything(t *testing.T) {
 	}
 	seq := p.Seq()
 	if n := p.Clear(); n != 6 || p.Len() != 0 || p.table.Stats().Entries != 0 || p.table.Stats().Bytes != 0 {
-		t.Fatalf("%d lines dropped, %+v", n, p.table.Stats())
+		t.Fatalf("Clear() = %d, Stats() = %+v; want 6 and an empty table", n, p.table.Stats())
 	}
 	if h := p.Generations(); len(h) != 1 || h[0].Name != (GenerationName{}) || len(p.Snapshot(noon, true).Retired) != 0 {
-		t.Fatalf("%v", h)
+		t.Fatalf("Generations() = %v, want one unnamed generation and none retired", h)
 	}
 	if p.Seq() <= seq {
-		t.Errorf("the count of changes went from %d to %d", seq, p.Seq())
+		t.Errorf("Seq() went from %d to %d, want an increase", seq, p.Seq())
 	}
 	if epoch, access := p.State(); epoch != 1 || access != Open {
-		t.Errorf("epoch %d, gate %d", epoch, access)
+		t.Errorf("State() = %d, %d; want 1, Open", epoch, access)
 	}
 }

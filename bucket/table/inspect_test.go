@@ -2,9 +2,9 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// What only tests ask of a partition.
+// Methods of a partition that only tests need.
 
-// A GenerationInfo says how far a partition's copy of a generation reaches.
+// A GenerationInfo summarizes one generation of a partition.
 type GenerationInfo struct {
 	Name    GenerationName
 	Seq     uint64 // rises with every change of the generation

@@ -2,9 +2,9 @@ package table
 
 import "github.com/stint-limiter/stint/bucket"
 
-// The dumb model of jobs: it keeps every hit and every place, and looks at all of them for each
-// answer. A cluster may be split. Then each side knows what was there before, and what came to it
-// since.
+// The reference model of jobs keeps every hit and every permit, and scans all of them for each
+// decision. During a network partition, each side knows the state from before it, and its own
+// changes since.
 
 // A jobHit is what one check spent under one limit.
 type jobHit struct {
@@ -12,10 +12,10 @@ type jobHit struct {
 	hits  uint64
 	job   bucket.JobID
 	sides uint8 // a bit for each side that knows of it
-	born  uint8 // the same when it came
+	born  uint8 // sides at the time of the hit
 }
 
-// A jobNote says something of a job until it ends.
+// A jobNote is a fact about a job, with an expiry.
 type jobNote struct {
 	jobHit
 	ends bucket.Instant
@@ -45,9 +45,8 @@ func (ns jobNotes) drop(job bucket.JobID, side uint8) {
 	}
 }
 
-// share makes known to both sides of a network partition what was there before. heal makes one side
-// of two: of what was there before, the first side's own state counts, and to that comes what the
-// second side has alone.
+// share gives both sides of a network partition the state from before it. heal merges the sides: it
+// keeps the first side's state, and adds what only the second side has.
 func (h *jobHit) share() { h.sides, h.born = 3*min(h.sides, 1), 3 }
 
 func (h *jobHit) heal() {
@@ -62,8 +61,8 @@ type jobLimit struct {
 	want   LimitRequest
 	hits   []jobHit
 	places jobNotes
-	// unclear is until when the real count may be higher than the model's: hits were given back
-	// after a move.
+	// unclear is the instant until which the real count may exceed the model's, because hits were
+	// refunded after a handoff.
 	unclear bucket.Instant
 	slack   bucket.Instant // how much longer a hit may count
 	healed  bool           // a network partition has ended; while it lasted, two token buckets refilled

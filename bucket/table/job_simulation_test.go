@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// This file runs random checks of jobs on a partition that moves, is split and merged, and compares
-// every answer with the model.
+// This file runs random checks of jobs through handoffs, network partitions and merges, and
+// compares every outcome with the model.
 
 // A jobSide is the holder on one side of a network partition.
 type jobSide struct {
@@ -61,7 +61,7 @@ func newJobSimulation(t testing.TB, r *rand.Rand) *jobSimulation {
 	return w
 }
 
-// A logged is an entry of the log, which is only written if the test fails.
+// A logged is one log message, which is formatted only if the test fails.
 type logged struct {
 	format string
 	args   []any
@@ -123,7 +123,7 @@ func (w *jobSimulation) step() {
 	}
 }
 
-// ask compares the answer to a check that spends.
+// ask compares the outcome of a check that spends with the model.
 func (w *jobSimulation) ask(s *jobSide, job Job, hits uint64) {
 	ws := w.reqs()
 	repeat, hasPermits := false, firstConcurrencyLimit(ws) >= 0
@@ -222,8 +222,7 @@ func (w *jobSimulation) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	w.compare(s, out.Each)
 }
 
-// refundReserved takes out what a job has reserved beyond its cost, and returns what it has cost
-// beyond that.
+// refund removes what a job has reserved beyond its cost, and returns its cost beyond the reservation.
 func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
 	for _, x := range tickets {
 		for i := range l.hits {
@@ -232,7 +231,7 @@ func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNo
 				continue
 			}
 			if h.hits > left && (len(tickets) > 1 || x.at <= w.movedAt || h.at+l.want.Limit.Window.Micros() <= w.now || l.want.Limit.Algorithm == bucket.TokenBucket) {
-				l.cloud(w.now) // other hits may have left in place of these
+				l.cloud(w.now) // other hits may have been refunded instead of these
 			}
 			if other := h.sides &^ s.bit; other != 0 && h.hits > left { // the other side keeps all of them
 				copied := *h
@@ -249,7 +248,7 @@ func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNo
 	return left
 }
 
-// cloud notes that the real count may be higher than the model's.
+// cloud records that the real count may exceed the model's.
 func (l *jobLimit) cloud(now bucket.Instant) {
 	l.unclear = max(l.unclear, now+l.want.Limit.Window.Micros()+l.slack)
 	if l.want.Limit.Algorithm == bucket.TokenBucket {
@@ -287,7 +286,7 @@ func (w *jobSimulation) renew(s *jobSide, job bucket.JobID) {
 	w.compare(s, out.Each)
 }
 
-// undo takes back a check that was just made.
+// undo rolls back a check that was just made.
 func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 	if len(w.sides) > 1 || slices.ContainsFunc(w.counted, func(n jobNote) bool { return n.job == job }) {
 		return
@@ -316,7 +315,7 @@ func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 	}
 }
 
-// compare compares how the limits stand.
+// compare compares the state of the limits with the model.
 func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 	w.t.Helper()
 	for i, l := range w.limits {
@@ -333,7 +332,7 @@ func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 	}
 }
 
-// move hands the partition over, splits the cluster, or heals the network partition.
+// move hands the partition off, or starts or heals a network partition.
 func (w *jobSimulation) move(s *jobSide) {
 	w.moves++
 	name := GenerationName{Epoch: uint64(w.moves)}
@@ -341,7 +340,7 @@ func (w *jobSimulation) move(s *jobSide) {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
 	for _, l := range w.limits {
-		l.slack += l.want.Limit.Window.Micros()/500 + 2 // each journey may make a hit count longer
+		l.slack += l.want.Limit.Window.Micros()/500 + 2 // each transfer may make a hit count longer
 	}
 	switch {
 	case len(w.sides) == 2:
@@ -350,8 +349,7 @@ func (w *jobSimulation) move(s *jobSide) {
 		w.eachHit((*jobHit).heal)
 		for _, l := range w.limits {
 			l.healed = true
-			// the second side counts hits of before the network partition that only it has given
-			// back
+			// The second side counts hits from before the network partition that only it has refunded.
 			l.cloud(w.now)
 		}
 		w.sides = w.sides[:1]
@@ -410,7 +408,7 @@ func TestJobsAgainstModel(t *testing.T) {
 		}
 		for _, s := range w.sides {
 			if n := s.p.table.Stats().Entries; n != int64(s.p.Len()) {
-				w.fail("%d lines are counted, %d there", n, s.p.Len())
+				w.fail("%d entries are counted, %d exist", n, s.p.Len())
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func TestChargeBeyondTheLimit(t *testing.T) {
 		}
 		out = do(t, p, noon+second, Job{bucket.Charge, 1}, 10, w)
 		if !out.Repeat {
-			t.Errorf("%v: a charge counts twice: %+v", c.limit, out)
+			t.Errorf("%v: repeated Charge = %+v, want Repeat", c.limit, out)
 		}
 		denied(t, p, noon.Add(c.free)-1, 1, w)
 		allowed(t, p, noon.Add(c.free), 1, w)
@@ -57,7 +57,7 @@ func TestChargeBeyondTheLimit(t *testing.T) {
 
 // Charges of the largest size must not make a record that other nodes refuse: they would refuse the
 // whole partition.
-func TestHugeDebtsTravel(t *testing.T) {
+func TestHugeDebtsSurviveExport(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1, time.Hour), withAlgorithm(sliding(1, time.Hour), bucket.FixedWindow, 0), withAlgorithm(sliding(1, time.Hour), bucket.TokenBucket, 1)} {
 		p, w := openPartition(100), scoped(l, "k")
 		for i := range 600 {
@@ -91,14 +91,14 @@ func TestSettlingFreesTheRightHits(t *testing.T) {
 		}
 	}
 	if n := p.Reserved(noon+300*second, &w); n != 0 {
-		t.Errorf("%d hits are reserved after all was settled", n)
+		t.Errorf("Reserved() = %d after all jobs were settled, want 0", n)
 	}
 	do(t, p, noon+300*second, Job{bucket.Reserve, jobNumber(1)}, 77, w)
 	if n := p.Reserved(noon+300*second, &w); n != 77 {
 		t.Errorf("%d hits are reserved, want 77", n)
 	}
 	if passed < 100 {
-		t.Errorf("%d calls of 800 passed in a minute under 100000/1m", passed)
+		t.Errorf("%d calls of 800 were allowed in a minute under 100000/1m, want at least 100", passed)
 	}
 }
 
@@ -113,29 +113,29 @@ func TestRequestsBesideHits(t *testing.T) {
 	do(t, p, noon, Job{bucket.Reserve, 1}, 300, a, b)
 	do(t, p, noon, Job{bucket.Settle, 1}, 0, a, b)
 	if out := allowed(t, p, noon, 300, a, b); out.By != 0 || out.Remaining != 0 {
-		t.Errorf("%+v", out)
+		t.Errorf("third request = %+v, want By 0 and Remaining 0", out)
 	}
 	if out := denied(t, p, noon, 300, a, b); out.By != 0 || out.Never {
-		t.Errorf("%+v", out)
+		t.Errorf("fourth request = %+v, want By 0 without Never", out)
 	}
 	if out := refund(t, p, noon, 300, 0, a, b); out.Remaining != 1 {
-		t.Errorf("after a give-back: %+v", out)
+		t.Errorf("Refund() = %+v, want Remaining 1", out)
 	}
 	if out := take(t, p, noon, 0, b); out.Current != 300 {
-		t.Errorf("%d hits are used", out.Current)
+		t.Errorf("Current = %d, want 300", out.Current)
 	}
 	do(t, p, noon, Job{bucket.Reserve, 2}, 0, a, b)
 	if out := do(t, p, noon, Job{bucket.Undo, 2}, 0, a, b); out.Remaining != 1 {
-		t.Errorf("after undoing a request without hits: %+v", out)
+		t.Errorf("Undo of a request without hits = %+v, want Remaining 1", out)
 	}
 	if n, _, _ := lease(t, p, noon, 1, time.Second, scoped(bucket.Limit{Count: 5000, Window: 60_000, Unit: bucket.Requests}, "x")); n != 0 {
-		t.Errorf("%d requests were lent", n)
+		t.Errorf("leased %d requests, want 0", n)
 	}
 }
 
-// From half of a partition on, new ids drop old ones, so that those of one key do not push out what
-// others have spent.
-func TestIDsLeaveRoom(t *testing.T) {
+// Once a partition is half full, new job IDs evict old ones, so that the jobs of one key do not
+// evict other keys.
+func TestIDsLeaveCapacity(t *testing.T) {
 	for op, step := range map[bucket.Op]bucket.Instant{bucket.Once: 10, bucket.Reserve: second / 100} {
 		p, w := openPartition(1_000_000), scoped(sliding(4_000_000_000, time.Hour), "k")
 		other := request(sliding(1000, 20*time.Minute), "other")
@@ -146,25 +146,25 @@ func TestIDsLeaveRoom(t *testing.T) {
 			do(t, p, now, Job{op, jobNumber(i)}, 1, w)
 		}
 		if n := p.Len(); n > maxJobEntries+100 || p.table.Stats().JobsEvicted == 0 || p.table.Stats().Evicted > 0 {
-			t.Errorf("%v: %d lines; %+v", op, n, p.table.Stats())
+			t.Errorf("%v: Len() = %d, Stats() = %+v; want about maxJobEntries, and only jobs evicted", op, n, p.table.Stats())
 		}
 		if out := do(t, p, now, Job{op, jobNumber(79_000)}, 1, w); !out.Repeat {
-			t.Errorf("%v: a young id was forgotten", op)
+			t.Errorf("%v: a recent job ID was evicted, want Repeat", op)
 		}
 		if out := take(t, p, now, 0, other); out.Current != 1 {
-			t.Errorf("%v: another key was forgotten", op)
+			t.Errorf("%v: another key was evicted, want it kept", op)
 		}
 	}
 }
 
-// A job that was settled is not undone: its hits were given back already.
+// A settled job is not undone, because its hits were already refunded.
 func TestUndoAfterSettling(t *testing.T) {
 	p, w := openPartition(100), scoped(sliding(100, time.Minute), "k")
 	allowed(t, p, noon, 10, w)
 	do(t, p, noon, Job{bucket.Reserve, 1}, 50, w)
 	do(t, p, noon, Job{bucket.Settle, 1}, 20, w)
 	if out := do(t, p, noon, Job{bucket.Undo, 1}, 50, w); out.Current != 30 || !out.Settled {
-		t.Errorf("%+v", out)
+		t.Errorf("Undo = %+v, want Current 30 and Settled", out)
 	}
 }
 
@@ -176,17 +176,17 @@ func TestBadJobs(t *testing.T) {
 		hits int64
 	}{{Job{bucket.Once, 0}, 1}, {Job{bucket.Reserve, 0}, 1}, {Job{bucket.Op(bucket.Ops), 1}, 1}, {Job{bucket.Reserve, 1}, -1}, {Job{bucket.Settle, 1}, -2}, {Job{bucket.Charge, 1}, bucket.MaxHits + 1}, {Job{bucket.Once, 1}, -bucket.MaxHits - 1}} {
 		if err := p.Do(noon, []LimitRequest{w}, c.job, c.hits, &bucket.Outcome{}); err != ErrBadJob {
-			t.Errorf("%+v with %d hits: %v", c.job, c.hits, err)
+			t.Errorf("Do(%+v, %d hits) = %v, want ErrBadJob", c.job, c.hits, err)
 		}
 	}
 	if p.Len() != 0 {
-		t.Errorf("%d lines", p.Len())
+		t.Errorf("Len() = %d, want 0", p.Len())
 	}
 }
 
-// The window of a place or a value has some bits of a hash. Under a limit of one hour it may be
-// that of a ticket.
-func TestManyIDsPushOutNoPlaceAndNoValue(t *testing.T) {
+// The window of a permit or a value includes bits of a hash. Under a limit of one hour it may equal
+// the window of a ticket.
+func TestManyIDsEvictNoPermitAndNoValue(t *testing.T) {
 	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
 	places, values := scoped(concurrencyLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
 	do(t, p, noon, Job{bucket.Reserve, 1 << hashBits}, 1, places)
@@ -221,7 +221,7 @@ func TestSettleAFirstReservationAfterAMove(t *testing.T) {
 	}
 }
 
-// A reservation of the window before gives nothing back, also if the next window began less than
+// A reservation from the previous window refunds nothing, even if the next window started less than
 // maxTransferSkew after it.
 func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 	for _, text := range []string{"3600/1h fixed_window", "3600/1h first_hit_window"} {
@@ -238,9 +238,9 @@ func TestSettleInTheNextWindowAfterAMove(t *testing.T) {
 	}
 }
 
-// The ids of before a claim fill the partition. They are the oldest, so they go, and not those that
-// come now.
-func TestYoungIDsStayAfterAClaim(t *testing.T) {
+// Job IDs from before a claim fill the partition. They are the oldest, so they are evicted instead
+// of new ones.
+func TestRecentIDsStayAfterAClaim(t *testing.T) {
 	p, w := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
 	for i := range maxJobEntries {
 		do(t, p, noon+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, w)
@@ -249,7 +249,7 @@ func TestYoungIDsStayAfterAClaim(t *testing.T) {
 	for _, repeat := range []bool{false, true} {
 		for i := range 100 {
 			if out := do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(maxJobEntries + i)}, 1, w); out.Repeat != repeat {
-				t.Fatalf("id %d: %+v", i, out)
+				t.Fatalf("job %d: Once = %+v, want Repeat exactly on the second call", i, out)
 			}
 		}
 	}

@@ -19,14 +19,13 @@ func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most tim
 		t.Fatal(err)
 	}
 	if (n == 0) != (term == 0) || (n == 0) != (out.Receipt == 0) || n > hits || term > most || !out.Allowed {
-		t.Fatalf("%d hits for %v: %+v", n, term, out)
+		t.Fatalf("Lease() = %d hits for %v, %+v; want hits, term and receipt all set or all zero, and within the request", n, term, out)
 	}
 	return n, now.Add(term), out
 }
 
-// A leaseSimulation runs random events: hits are spent and leased, and leased hits are handed out
-// at any moment of the lease. Its model knows when each hit was spent or handed out, and not when
-// it was leased.
+// A leaseSimulation spends and leases hits at random, and uses leased hits at any time during their
+// lease. Its model knows when each hit was spent or used, but not when it was leased.
 type leaseSimulation struct {
 	t     testing.TB
 	r     *rand.Rand
@@ -35,7 +34,7 @@ type leaseSimulation struct {
 	real  bucket.Instant // real time
 	back  bool
 	specs []spec
-	truth [][]tokens // per spec: hits that were spent or handed out
+	truth [][]tokens // per spec: hits that were spent or used
 	most  []uint64   // the largest COUNT or burst so far
 	loans []grant
 	taken []takenHits
@@ -169,7 +168,7 @@ func (h *leaseSimulation) idealSpent(i int, l bucket.Limit) uint64 {
 	return uint64(n)
 }
 
-// forget takes out hits that were admitted at a time.
+// forget removes hits that were admitted at a given time.
 func (h *leaseSimulation) forget(at bucket.Instant, n uint32) {
 	for i := range h.truth {
 		for j := range h.truth[i] {
@@ -198,14 +197,14 @@ func (h *leaseSimulation) step() {
 		}
 	case 2, 3:
 		got, end, out := lease(h.t, h.p, h.now, n, time.Duration(h.r.Int64N(int64(600*time.Millisecond))), ws...)
-		h.logf("lend %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
+		h.logf("lease %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
 		if got > 0 {
 			h.loans = append(h.loans, grant{got, h.real + end - h.now, out.Receipt})
 			for i := range h.truth {
 				h.truth[i] = append(h.truth[i], tokens{h.real, 0}) // a lease begins a window
 			}
 		}
-	case 4, 5, 6: // the leaseholder hands hits out
+	case 4, 5, 6: // the leaseholder uses hits
 		if len(h.loans) == 0 {
 			return
 		}
@@ -213,7 +212,7 @@ func (h *leaseSimulation) step() {
 		l := &h.loans[i]
 		if k := min(l.hits, 1+h.r.Uint32N(l.hits+1)); h.real <= l.end && k > 0 && h.r.IntN(4) > 0 {
 			l.hits -= k
-			h.logf("hand out %d of a loan until %d", k, l.end)
+			h.logf("hand out %d of a lease until %d", k, l.end)
 			h.admitted(k)
 			return
 		}
@@ -222,7 +221,7 @@ func (h *leaseSimulation) step() {
 		}
 		if l.r != 0 && l.hits > 0 {
 			h.p.Refund(h.now, ws, l.hits, l.r, &out)
-			h.logf("give %d of the loan until %d back: %+v", l.hits, l.end, out)
+			h.logf("give %d of the lease until %d back: %+v", l.hits, l.end, out)
 		}
 		h.loans = append(h.loans[:i], h.loans[i+1:]...)
 	case 7:
@@ -243,7 +242,7 @@ func (h *leaseSimulation) step() {
 		if w.Limit.Most() > 0 {
 			out := take(h.t, h.p, h.now, 0, w)
 			if got := h.idealSpent(i, w.Limit); out.Current < got {
-				h.fail("want %d: %d spent, the line knows of %d", i, got, out.Current)
+				h.fail("want %d: %d spent, the entry knows of %d", i, got, out.Current)
 			}
 			if w.Limit.Algorithm == bucket.FirstHitWindow && out.Current == 0 {
 				h.truth[i] = nil // a window without hits has ended
@@ -252,9 +251,9 @@ func (h *leaseSimulation) step() {
 	}
 }
 
-// Leased hits may be handed out at any moment of the lease, and still no window or bucket ever exceeds
+// Leased hits may be used at any moment of the lease, and still no window or bucket ever exceeds
 // its limit.
-func TestLentHitsAreNeverOver(t *testing.T) {
+func TestLeasedHitsNeverOverAdmit(t *testing.T) {
 	lent := 0
 	for seed := range randomRuns(6000) {
 		h := newLeaseSimulation(t, rand.New(rand.NewPCG(uint64(seed), 9)))
@@ -265,12 +264,12 @@ func TestLentHitsAreNeverOver(t *testing.T) {
 		lent += strings.Count(strings.Join(h.log, ""), "hand out")
 	}
 	if lent < 1000 {
-		t.Fatalf("only %d times was something handed out", lent)
+		t.Fatalf("leased hits were used %d times, want at least 1000", lent)
 	}
 }
 
-// After the unused hits of a lease came back, exactly what was handed out is spent.
-func TestUnusedHitsComeBack(t *testing.T) {
+// After the unused hits of a lease are returned, exactly the used ones are spent.
+func TestUnusedHitsAreReturned(t *testing.T) {
 	for _, l := range []bucket.Limit{
 		sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second), withAlgorithm(sliding(5000, 10*time.Second), bucket.FixedWindow, 0),
 		withAlgorithm(sliding(5000, 10*time.Second), bucket.TokenBucket, 6000),
@@ -284,7 +283,7 @@ func TestUnusedHitsComeBack(t *testing.T) {
 				}
 				got, end, out := lease(t, p, now, 300, 150*time.Millisecond, w)
 				if got != 300 || end <= now+140_000 || out.Current < uint64(before)+300 {
-					t.Fatalf("%v: %d until %d: %+v", l, got, end-now, out)
+					t.Fatalf("%v: Lease() = %d hits for %d µs, %+v; want 300 spent hits for over 140 ms", l, got, end-now, out)
 				}
 				other := allowed(t, p, now+50_000, 7, w).Receipt
 				least := uint64(before) + 107
@@ -294,18 +293,18 @@ func TestUnusedHitsComeBack(t *testing.T) {
 				}
 				out = refund(t, p, end-early, 200, out.Receipt, w)
 				if out.Current < least || out.Current > most {
-					t.Errorf("%v: of %d and 300 lent, 200 of which came back, and 7, %d count, not %d to %d", l, before, out.Current, least, most)
+					t.Errorf("%v: after %d hits, a lease of 300 with 200 returned, and 7 hits: Current = %d, want %d to %d", l, before, out.Current, least, most)
 				}
 				out = refund(t, p, end, 7, other, w)
 				if (l.Algorithm != bucket.TokenBucket && out.Current != least-7) || out.Current < least-7 {
-					t.Errorf("%v: after giving back 7, %d count, not %d", l, out.Current, least-7)
+					t.Errorf("%v: Current after a refund of 7 = %d, want %d", l, out.Current, least-7)
 				}
 			}
 		}
 	}
 }
 
-func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
+func TestLeaseEndsWithItsSlotOrWindow(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second), withAlgorithm(sliding(1000, time.Second), bucket.FixedWindow, 0)} {
 		for _, used := range []bool{false, true} {
 			p, w := openPartition(10), request(l, "k")
@@ -319,14 +318,14 @@ func TestLoanEndsWithItsSlotOrWindow(t *testing.T) {
 				}
 				_, end, _ := lease(t, p, now, 1, 100*time.Millisecond, w)
 				if end-now != c.term {
-					t.Errorf("%v, %d µs before the end: lent for %d µs, not %d", l, c.before, end-now, c.term)
+					t.Errorf("%v, %d µs before the end: term = %d µs, want %d", l, c.before, end-now, c.term)
 				}
 			}
 		}
 	}
 }
 
-func TestWhenNothingIsLent(t *testing.T) {
+func TestWhenNothingIsLeased(t *testing.T) {
 	ok := sliding(1000, 20*time.Second)
 	fresh := func(change func(*LimitRequest)) func(p *Partition) []LimitRequest {
 		return func(*Partition) []LimitRequest {
@@ -372,42 +371,42 @@ func TestWhenNothingIsLent(t *testing.T) {
 		ws := c(p)
 		before := clone(p)
 		if n, _, out := lease(t, p, noon+second/2, 1, time.Second, ws...); n > 0 || p.Len() != before.Len() {
-			t.Errorf("%s: %d were lent: %+v", name, n, out)
+			t.Errorf("%s: Lease() = %d, %+v; want 0 and no new entry", name, n, out)
 		}
 		if out := take(t, p, noon+second/2, 0, ws...); out.Current != take(t, before, noon+second/2, 0, ws...).Current {
-			t.Errorf("%s: something was spent: %+v", name, out)
+			t.Errorf("%s: peek = %+v, want nothing spent by the lease", name, out)
 		}
 	}
 	p := openPartition(10)
 	if n, _, out := lease(t, p, noon, 0, time.Second, request(ok, "k")); n > 0 || p.Len() > 0 {
-		t.Errorf("%d of 0: %+v", n, out)
+		t.Errorf("Lease() of 0 hits = %d, %+v; want 0 and no entry", n, out)
 	}
 	if n, _, out := lease(t, p, noon, 5000, time.Second, request(ok, "k"), request(sliding(2000, time.Hour), "k")); n != 1000 || out.Remaining != 0 || out.By != 0 {
-		t.Errorf("%d: %+v", n, out)
+		t.Errorf("Lease() = %d, %+v; want all 1000 hits of the first limit", n, out)
 	}
 	denied(t, p, noon, 1, request(ok, "k"))
 	p.SetState(Frozen, 1)
 	if _, _, err := p.Lease(noon, []LimitRequest{request(ok, "k")}, 1, time.Second, &bucket.Outcome{}); err != ErrFrozen {
-		t.Errorf("frozen: %v", err)
+		t.Errorf("Lease() on a frozen partition = %v, want ErrFrozen", err)
 	}
 	if _, _, err := p.Lease(noon, nil, 1, time.Second, &bucket.Outcome{}); err != ErrBadLimits {
-		t.Errorf("no wants: %v", err)
+		t.Errorf("Lease() without limits = %v, want ErrBadLimits", err)
 	}
 }
 
-// A bucket that is full when hits are leased does not refill those that are handed out at the end of
+// A bucket that is full when hits are leased does not refill those that are used at the end of
 // the lease. Together with what is spent meanwhile they stay within burst.
-func TestLoanFromAFullBucket(t *testing.T) {
+func TestLeaseFromAFullBucket(t *testing.T) {
 	l := withAlgorithm(sliding(1000, time.Second), bucket.TokenBucket, 1000)
 	p, w := openPartition(10), request(l, "k")
 	now := noon >> leaseStep << leaseStep
 	got, end, out := lease(t, p, now, 1000, time.Second, w)
 	if end-now > 50_000 || end-now < 40_000 || got != 1000-uint32((end-now+999)/1000) || out.Remaining != 0 {
-		t.Fatalf("%d for %d µs: %+v", got, end-now, out)
+		t.Fatalf("Lease() = %d hits for %d µs, %+v; want the burst less the refill, for 40 to 50 ms", got, end-now, out)
 	}
 	denied(t, p, now, 1, w)
 	if out := take(t, p, end, 0, w); out.Current != uint64(got) {
-		t.Fatalf("%+v", out)
+		t.Fatalf("peek at the end of the lease = %+v, want the leased hits to count", out)
 	}
 	// Under a raised COUNT nothing refills before the lease ends, because all of it may be handed
 	// out at the end.
@@ -416,13 +415,13 @@ func TestLoanFromAFullBucket(t *testing.T) {
 		got, end, _ := lease(t, p, now, 900, time.Second, w)
 		allowed(t, p, when, 1, request(withAlgorithm(sliding(1e6, time.Second), bucket.TokenBucket, 1e6), "k"))
 		if out := take(t, p, end, 0, w); (when <= end && out.Current < uint64(got)+1) || out.Current < uint64(got)-9 {
-			t.Errorf("%d µs after the end: of %d lent and one taken, %d count", when-end, got, out.Current)
+			t.Errorf("%d µs after the end of a lease of %d and one hit: Current = %d, want no refill during the lease", when-end, got, out.Current)
 		}
 	}
 }
 
-// A copy of an entry counts leased hits as long as the entry does: a window from the end of the lease.
-func TestCopiesOfLentHits(t *testing.T) {
+// A replica counts leased hits as long as the holder does: for a window from the end of the lease.
+func TestReplicasOfLeasedHits(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, 19*time.Second), sliding(100_000, 9*time.Second)} {
 		for _, shift := range []bucket.Instant{0, 12345, 10 * minute} {
 			p, w := openPartition(10), request(l, "k")
@@ -432,16 +431,16 @@ func TestCopiesOfLentHits(t *testing.T) {
 			q.Replace(prepare(t, q, half+shift, p.ExportAll(half, true)))
 			last := end + l.Window.Micros() - 1
 			if out := take(t, q, last+shift, 0, w); out.Current != uint64(got) {
-				t.Errorf("%v: of %d lent, %d count at the end of their window", l, got, out.Current)
+				t.Errorf("%v: of %d leased hits, %d count at the end of their window, want all", l, got, out.Current)
 			}
 			if out := take(t, q, last+1+shift, 0, w); out.Current != 0 {
-				t.Errorf("%v: of %d lent, %d count after their window", l, got, out.Current)
+				t.Errorf("%v: of %d leased hits, %d count after their window, want 0", l, got, out.Current)
 			}
 		}
 	}
 }
 
-func TestLendAllocatesNothing(t *testing.T) {
+func TestLeaseAllocatesNothing(t *testing.T) {
 	p := openPartition(100)
 	ws := []LimitRequest{
 		request(sliding(1e6, time.Minute), "k"), request(withAlgorithm(sliding(1e6, time.Hour), bucket.FixedWindow, 0), "k"), request(withAlgorithm(sliding(1e6, time.Minute), bucket.TokenBucket, 1e6), "k"),
@@ -454,7 +453,7 @@ func TestLendAllocatesNothing(t *testing.T) {
 		n, _, _ := p.Lease(now, ws, 10, 200*time.Millisecond, &out)
 		p.Refund(now, ws, n, out.Receipt, &out)
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -469,7 +468,7 @@ func TestUnusedHitsAndTheNextFixedWindow(t *testing.T) {
 	q.SetState(Open, 2)
 	n, _, out := lease(t, q, noon+1_100_000, 200, 200*time.Millisecond, w)
 	if n == 0 {
-		t.Fatal("nothing was lent")
+		t.Fatal("Lease() = 0, want a grant")
 	}
 	allowed(t, q, noon+1_301_000, 1, w)
 	allowed(t, q, noon+1_298_500, 1, w)

@@ -13,10 +13,11 @@ var mixedLimits = []string{
 	"3/10s distinct", "2/10s distinct lockout=5s/20s", "2/10s fixed_window lockout=7s", "3 concurrent max=10s", "9/day fixed_window time_zone=Asia/Shanghai",
 }
 
-// All kinds of limits and checks meet in one partition, which is claimed and moved between clocks.
-// Another node must take whatever it exports: one record that it refuses costs the whole partition.
-// Checks and exports read the clock before they lock, so their instants are not in order.
-func TestEveryExportIsTaken(t *testing.T) {
+// All kinds of limits and checks share one partition, which is claimed and handed off between
+// skewed clocks. Another node must accept every export, because one rejected record loses the whole
+// partition. Checks and exports read the clock before they lock, so their instants are out of
+// order.
+func TestEveryExportIsAccepted(t *testing.T) {
 	for seed := range seeds(1500) {
 		r := rand.New(rand.NewPCG(uint64(seed), 5))
 		p, now := openPartition(10+r.IntN(100)), noon
@@ -52,25 +53,24 @@ func TestEveryExportIsTaken(t *testing.T) {
 				}
 			}
 			if n := p.table.Stats().Entries; n != int64(p.Len()) {
-				t.Fatalf("seed %d, %v, step %d: %d lines are counted, %d there", seed, some, step, n, p.Len())
+				t.Fatalf("seed %d, %v, step %d: %d entries are counted, %d exist", seed, some, step, n, p.Len())
 			}
 		}
 		p.table.Expire(now+3*day.Micros(), 1)
 		if p.Len() != 0 {
-			t.Fatalf("seed %d, %v: lines do not expire:\n%s", seed, some, dump(p))
+			t.Fatalf("seed %d, %v: entries do not expire:\n%s", seed, some, dump(p))
 		}
 	}
 }
 
-// Whatever the checks were, a copy and the changes since count as the holder does, and lock out
-// whom it does.
-func TestCopyOfMixedChecks(t *testing.T) {
+// After any checks, a replica has the same counts and lockouts as the holder.
+func TestReplicaOfMixedChecks(t *testing.T) {
 	for seed := range seeds(1500) {
 		x := newPair(t, uint64(seed))
 		x.shift = 0 // the days of both clocks are the same
 		some := twoLimits(t, x.r)
 		if scoped(some[0], "k").ID == scoped(some[1], "k").ID {
-			// a copy refills tokens at the COUNT that they were spent under, whatever another limit
+			// a replica refills tokens at the COUNT that they were spent under, whatever another limit
 			// on the entry says
 			some = some[:1]
 		}
@@ -90,12 +90,12 @@ func TestCopyOfMixedChecks(t *testing.T) {
 			for _, l := range some {
 				w := scoped(l, "k")
 				w.Calendar = l.CalendarAt(x.now)
-				// A copy may count a hit a little longer, so it lies between the holder's count and
+				// A replica may count a hit a little longer, so it lies between the holder's count and
 				// the one of a moment before.
 				holder, copied := take(t, x.holder, x.now, 0, w), take(t, x.replica, x.now, 0, w)
 				before := take(t, x.holder, x.now-second/50, 0, w)
 				if copied.Current < holder.Current || copied.Current > max(before.Current, holder.Current)+1 || copied.LockedOut != holder.LockedOut {
-					t.Fatalf("seed %d, %v, step %d: the holder says %+v, and the copy %+v", seed, l, step, holder, copied)
+					t.Fatalf("seed %d, %v, step %d: the holder says %+v, and the replica %+v", seed, l, step, holder, copied)
 				}
 			}
 		}

@@ -8,10 +8,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// The dumb model: it keeps every hit's time and counts. There is one per entry. Where the real thing
-// is allowed to be stricter (slots), the model says between what and what the count may be: `least`
-// is the truth, which never may be exceeded, and `most` is what a hit that stays one slot too long
-// would make of it.
+// The reference models of the algorithms.
 
 // A model is a simple limiter that stores the time of every hit. There is one for each entry. Where
 // a real entry may be stricter (slots), the model returns a range for its count: `least` is the
@@ -216,10 +213,10 @@ func modelBoundary(w bucket.Window, now bucket.Instant, in *time.Location) bucke
 	return bucket.Instant(t.UnixMicro())
 }
 
-// modelToken computes with any precision, in parts of a token: as many as the window has µs. spent
-// is the most that may be missing; it ignores refunds by receipt if something else was spent
-// meanwhile. ideal has every spending, to compute what would be missing if the refunded hits had
-// never been spent.
+// modelToken uses arbitrary precision, in parts of a token: as many as the window has µs. spent is
+// the most that may be missing; it ignores refunds by receipt if something else was spent
+// meanwhile. ideal has every spend, to compute what would be missing if the refunded hits had never
+// been spent.
 type modelToken struct {
 	span  int64
 	spent *big.Int
@@ -326,7 +323,7 @@ func (d *modelToken) refund(now, when, at bucket.Instant, l bucket.Limit, n uint
 	if at < 0 {
 		d.ideal = append(d.ideal, tokens{max(now, d.at), -int64(n)})
 	} else {
-		// of two at the same instant, the older one may be given back already
+		// of two at the same instant, the older one may be refunded already
 		for i := range slices.Backward(d.ideal) {
 			if x := &d.ideal[i]; x.at == at && x.n == int64(n) {
 				x.n = 0

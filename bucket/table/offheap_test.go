@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// The collector is told that entries lie outside its heap. So must those that arrive from another
-// node or from a snapshot, or the collector would run all the time.
-func TestLinesArriveOutsideTheHeap(t *testing.T) {
+// The garbage collector's settings assume that entries are off the heap. That must include those
+// from another node or a snapshot, or the collector would run constantly.
+func TestEntriesArriveOutsideTheHeap(t *testing.T) {
 	from := openPartition(1000)
 	from.SetGeneration(GenerationName{1, 1})
 	for i := range 500 {
 		take(t, from, noon, 1, request(sliding(10, time.Hour), fmt.Sprint(i)))
 	}
 	if onHeap(&from.own) {
-		t.Fatal("the lines of Take are on the heap, want them in reserved addresses")
+		t.Fatal("the entries of Take are on the heap, want them in reserved addresses")
 	}
 	for _, x := range []struct {
 		name    string
@@ -35,15 +35,15 @@ func TestLinesArriveOutsideTheHeap(t *testing.T) {
 		pr := prepare(t, p, noon, from.ExportAll(noon, true))
 		x.use(p, pr)
 		if p.Len() != x.entries {
-			t.Errorf("%s: %d lines, want %d", x.name, p.Len(), x.entries)
+			t.Errorf("%s: %d entries, want %d", x.name, p.Len(), x.entries)
 		}
 		for h := range p.generations {
 			if h.count > 0 && onHeap(h) {
-				t.Errorf("%s: %d lines are on the heap", x.name, h.count)
+				t.Errorf("%s: %d entries are on the heap", x.name, h.count)
 			}
 		}
 	}
 }
 
-// onHeap reports whether the entries lie on the heap. Elsewhere there is capacity behind them.
+// onHeap reports whether the entries are on the heap. Off the heap, their slice has spare capacity.
 func onHeap(h *generation) bool { return len(h.Items) == cap(h.Items) }

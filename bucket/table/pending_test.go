@@ -19,10 +19,9 @@ func returnLease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, r 
 	}
 }
 
-// A check that is denied because of leased hits is told to come back when they are back, and passes
-// then. That holds for every algorithm, for one hit and for many, and for every way to decide a
-// check.
-func TestDeniedCallersWaitForLoans(t *testing.T) {
+// A check that leased hits deny gets the time of their return as Retry, and is allowed then. That
+// holds for every algorithm, cost and code path.
+func TestDeniedCallersWaitForLeases(t *testing.T) {
 	hourly := sliding(1000, time.Hour)
 	for name, l := range map[string]bucket.Limit{
 		"sliding": hourly, "large slots": sliding(100_000, time.Hour), "fixed": withAlgorithm(hourly, bucket.FixedWindow, 0),
@@ -46,16 +45,16 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 				}(),
 			} {
 				if most := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(most)*time.Microsecond || out.Reset > out.Retry {
-					t.Errorf("%s, %d hits: come back in %v, and more is left in %v; the loan is back in %d µs", name, cost, out.Retry, out.Reset, most)
+					t.Errorf("%s, %d hits: Retry = %v and Reset = %v, want both within the lease's return in %d µs", name, cost, out.Retry, out.Reset, most)
 				}
 				comeback := now.Add(out.Retry)
 				q := clone(p)
 				returnLease(t, q, end, got, loan.Receipt, w)
 				allowed(t, q, comeback, cost, w)
 			}
-			// If all hits were handed out, nothing comes back, and the wait is that of the window.
+			// If all hits were used, nothing is returned, and the wait is that of the window.
 			if out := denied(t, p, end+leaseGracePeriod, cost, w); out.Retry < time.Second {
-				t.Errorf("%s, %d hits: the loan is over, and still: come back in %v", name, cost, out.Retry)
+				t.Errorf("%s, %d hits: Retry after the grace period = %v, want at least 1s", name, cost, out.Retry)
 			}
 		}
 	}
@@ -63,7 +62,7 @@ func TestDeniedCallersWaitForLoans(t *testing.T) {
 
 // Of several limits that deny, the one with the longest wait decides. A lease only shortens the wait
 // of its own limit.
-func TestLoansAndSeveralLimits(t *testing.T) {
+func TestLeasesAndSeveralLimits(t *testing.T) {
 	p := openPartition(10)
 	hourly, daily := request(sliding(1000, time.Hour), "k"), request(sliding(2000, 24*time.Hour), "k")
 	allowed(t, p, noon, 900, hourly, daily)
@@ -75,19 +74,19 @@ func TestLoansAndSeveralLimits(t *testing.T) {
 	}
 	allowed(t, p, noon, 1000, daily)
 	if out := denied(t, p, noon, 1, hourly, daily); out.Retry != back {
-		t.Errorf("both may come back: %+v, want a wait of %v", out, back)
+		t.Errorf("with both limits leased: Take() = %+v, want Retry %v", out, back)
 	}
 	p = openPartition(10)
 	allowed(t, p, noon, 900, hourly)
 	lease(t, p, noon, 100, term, hourly)
 	allowed(t, p, noon, 2000, daily)
 	if out := denied(t, p, noon, 1, hourly, daily); out.By != 1 || out.Retry < 20*time.Hour {
-		t.Errorf("one lent nothing: %+v", out)
+		t.Errorf("with one limit not leased: Take() = %+v, want By 1 and Retry at least 20h", out)
 	}
 }
 
-// Hits that leave the window and hits that come back count together.
-func TestLoansAndHitsThatLeave(t *testing.T) {
+// Expiring hits and returned hits add up.
+func TestLeasesAndHitsThatLeave(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 300, w)
 	allowed(t, p, noon+30*minute, 600, w)
@@ -95,48 +94,48 @@ func TestLoansAndHitsThatLeave(t *testing.T) {
 	without := clone(p)
 	without.pending = nil
 	if a, b := denied(t, p, noon+50*minute, 400, w).Retry, denied(t, without, noon+50*minute, 300, w).Retry; a != b || a > 20*time.Minute {
-		t.Errorf("400 hits fit in %v, and 300 without the loan in %v", a, b)
+		t.Errorf("Retry for 400 hits = %v, want %v as for 300 without the lease, and at most 20m", a, b)
 	}
 }
 
-// Whoever takes the last hit while others are leased is told when there will be more.
-func TestLastHitBesideALoan(t *testing.T) {
+// A check that takes the last hit during a lease gets the lease's return as Reset.
+func TestLastHitBesideALease(t *testing.T) {
 	for _, l := range []bucket.Limit{sliding(1000, time.Hour), withAlgorithm(sliding(1000, time.Hour), bucket.FixedWindow, 0)} {
 		p, w := openPartition(10), request(l, "k")
 		allowed(t, p, noon, 850, w)
 		if out := allowed(t, p, noon, 1, w); out.Reset < 20*time.Minute {
-			t.Errorf("nothing is lent: %+v", out)
+			t.Errorf("Take() without a lease = %+v, want Reset at least 20m", out)
 		}
 		lease(t, p, noon, 100, term, w)
 		if out := allowed(t, p, noon, 1, w); out.Remaining != 48 || out.Reset < 20*time.Minute {
-			t.Errorf("some are left: %+v", out)
+			t.Errorf("Take() with hits remaining = %+v, want Remaining 48 and Reset at least 20m", out)
 		}
 		if out := allowed(t, p, noon, 48, w); out.Remaining != 0 || out.Reset > 200*time.Millisecond {
-			t.Errorf("none are left: %+v", out)
+			t.Errorf("Take() of the last hits = %+v, want Remaining 0 and Reset at most 200ms", out)
 		}
 	}
 }
 
-// The refund of a hit that was handed out carries the lease's receipt. The lease goes on.
-func TestRefundEndsNoLoan(t *testing.T) {
+// The refund of a hit that was used carries the lease's receipt. The lease goes on.
+func TestRefundEndsNoLease(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
 	_, _, loan := lease(t, p, noon, 100, term, w)
 	refund(t, p, noon+1000, 1, loan.Receipt, w)
 	allowed(t, p, noon+1000, 1, w)
 	if out := denied(t, p, noon+1000, 1, w); out.Retry > time.Second {
-		t.Errorf("after a refund: %+v", out)
+		t.Errorf("Take() after a refund = %+v, want Retry at most 1s", out)
 	}
 	returnLease(t, p, noon+2000, 10, loan.Receipt, w)
 	allowed(t, p, noon+2000, 10, w)
 	if out := denied(t, p, noon+2000, 1, w); out.Retry < 20*time.Minute {
-		t.Errorf("the loan is back: %+v", out)
+		t.Errorf("Take() after the lease was returned = %+v, want Retry at least 20m", out)
 	}
 }
 
-// A caller waits a few more times for a lease that is late, not for a whole window, and not every
-// moment.
-func TestLateLoan(t *testing.T) {
+// A caller retries a few times for an overdue lease. It neither waits a whole window nor polls
+// constantly.
+func TestLateLease(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
 	_, end, _ := lease(t, p, noon, 100, term, w)
@@ -144,21 +143,21 @@ func TestLateLoan(t *testing.T) {
 	for ; now < end+leaseGracePeriod; asked++ {
 		out := denied(t, p, now, 1, w)
 		if out.Retry > 400*time.Millisecond {
-			t.Fatalf("%d µs after its end: %+v", now-end, out)
+			t.Fatalf("Take() %d µs after the end of the lease = %+v, want Retry at most 400ms", now-end, out)
 		}
 		now = now.Add(out.Retry)
 	}
 	if asked > 7 {
-		t.Errorf("asked %d times", asked)
+		t.Errorf("the caller retried %d times, want at most 7", asked)
 	}
 	if out := denied(t, p, now, 1, w); out.Retry < 20*time.Minute {
-		t.Errorf("it does not come back: %+v", out)
+		t.Errorf("Take() after the grace period = %+v, want Retry at least 20m", out)
 	}
 }
 
-// While a denied check waits for leased hits, nothing more is leased. Otherwise a member that borrows
-// again and again could make it wait for ever.
-func TestNothingIsLentWhileACheckWaits(t *testing.T) {
+// While a denied check waits for leased hits, nothing more is leased. Otherwise a member that keeps
+// leasing could starve it.
+func TestNothingIsLeasedWhileACheckWaits(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(1000, time.Hour), "k")
 	other := request(sliding(1000, time.Hour), "other")
@@ -166,37 +165,37 @@ func TestNothingIsLentWhileACheckWaits(t *testing.T) {
 	got, end, loan := lease(t, p, noon, 50, term, w)
 	out := denied(t, p, noon, 700, w)
 	if n, _, _ := lease(t, p, noon+1000, 50, term, w); n > 0 {
-		t.Errorf("%d were lent", n)
+		t.Errorf("Lease() while a check waits = %d, want 0", n)
 	}
 	if n, _, _ := lease(t, p, noon+1000, 50, term, other); n == 0 {
-		t.Error("nothing was lent of another key")
+		t.Error("Lease() on another key = 0, want a grant")
 	}
 	returnLease(t, p, end, got, loan.Receipt, w)
 	allowed(t, p, noon.Add(out.Retry), 690, w)
 	if n, _, _ := lease(t, p, noon.Add(out.Retry), 8, term, w); n == 0 {
-		t.Error("nothing is lent any more")
+		t.Error("Lease() after the retry time = 0, want a grant")
 	}
 }
 
 // Under another epoch the partition has no leases, because their unused hits do not come to it.
-func TestLoansOfAnotherEpoch(t *testing.T) {
+func TestLeasesOfAnotherEpoch(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
 	lease(t, p, noon, 100, term, w)
 	p.SetState(Frozen, 1)
 	p.SetState(Open, 1)
 	if out := denied(t, p, noon, 1, w); out.Retry > time.Second {
-		t.Errorf("a handoff that was refused: %+v", out)
+		t.Errorf("Take() after a rejected handoff = %+v, want Retry at most 1s", out)
 	}
 	p.SetState(Open, 2)
 	if out := denied(t, p, noon, 1, w); out.Retry < 20*time.Minute {
-		t.Errorf("another epoch: %+v", out)
+		t.Errorf("Take() under another epoch = %+v, want Retry at least 20m", out)
 	}
 }
 
-// If everything that is leased comes back in time and nothing else is spent, a check passes at the
-// time it was told. That is never later than without leases.
-func TestWaitsAreTrueBesideLoans(t *testing.T) {
+// If all leased hits are returned on time and nothing else is spent, a retry after Retry is
+// allowed. Retry is never longer than without leases.
+func TestWaitsAreTrueBesideLeases(t *testing.T) {
 	waited := 0
 	for seed := range randomRuns(20_000) {
 		r := rand.New(rand.NewPCG(uint64(seed), 21))
@@ -235,7 +234,7 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 			continue
 		}
 		if told.Retry > least.Retry || told.Retry <= 0 || told.Reset > told.Retry {
-			t.Fatalf("seed %d: %+v, without loans %+v", seed, told, least)
+			t.Fatalf("seed %d: Take() = %+v, want Reset <= Retry, and no longer than without leases: %+v", seed, told, least)
 		}
 		if told.Retry < least.Retry {
 			waited++
@@ -251,16 +250,16 @@ func TestWaitsAreTrueBesideLoans(t *testing.T) {
 			short = time.Duration(len(lent)) * term
 		}
 		if got := take(t, p, back, n, ws...); !got.Allowed && got.Retry > short {
-			t.Fatalf("seed %d: %d hits of %s at %d, told to come back in %v: %+v\nlent %+v", seed, n, show(ws), now, told.Retry, got, lent)
+			t.Fatalf("seed %d: %d hits of %s at %d had Retry %v, but the retry was denied: %+v\nleases %+v", seed, n, show(ws), now, told.Retry, got, lent)
 		}
 	}
 	if waited < 100 {
-		t.Errorf("only %d checks waited for loans", waited)
+		t.Errorf("%d checks waited for leases, want at least 100", waited)
 	}
 }
 
-// A check that only running jobs deny is told to come back in a second, whatever its limit. Once a
-// job is settled, its hits do not shorten the wait any more.
+// A check that only running jobs deny gets a Retry of one second, under any limit. Once a job is
+// settled, its hits do not shorten the wait.
 func TestDeniedCallersWaitForJobs(t *testing.T) {
 	hourly := sliding(1000, time.Hour)
 	for name, l := range map[string]bucket.Limit{
@@ -277,15 +276,15 @@ func TestDeniedCallersWaitForJobs(t *testing.T) {
 			func() bucket.Outcome { return do(t, p, now, Job{bucket.Reserve, jobNumber(9)}, each, w) },
 		} {
 			if out := ask(); out.Allowed || out.Retry != time.Second {
-				t.Errorf("%s: only jobs that run: %+v", name, out)
+				t.Errorf("%s: denied only by running jobs: %+v, want Retry 1s", name, out)
 			}
 		}
 		do(t, p, now+1, Job{bucket.Settle, jobNumber(0)}, bucket.AsReserved, w)
 		if out := denied(t, p, now+1, l.Count, w); out.Retry < time.Minute {
-			t.Errorf("%s: a fifth of it is really spent, and all is asked for: %+v", name, out)
+			t.Errorf("%s: Take() of the whole limit with a fifth settled = %+v, want Retry at least 1m", name, out)
 		}
 		if out := denied(t, p, now+1, uint32(4*each), w); out.Retry != time.Second {
-			t.Errorf("%s: four fifths may come back: %+v", name, out)
+			t.Errorf("%s: Take() of the reserved four fifths = %+v, want Retry 1s", name, out)
 		}
 		do(t, p, now+2, Job{bucket.Undo, jobNumber(1)}, each, w)
 		for i := 1; i < 5; i++ {
@@ -293,25 +292,25 @@ func TestDeniedCallersWaitForJobs(t *testing.T) {
 		}
 		allowed(t, p, now+4, uint32(each), w)
 		if out := denied(t, p, now+4, 1, w); out.Retry < 3*time.Second { // a token bucket refills
-			t.Errorf("%s: nothing runs any more: %+v", name, out)
+			t.Errorf("%s: Take() after all jobs ended = %+v, want Retry at least 3s", name, out)
 		}
 	}
 }
 
-// Nobody waits a second at a time for a job that was forgotten: its ticket ends after an hour.
+// An abandoned job does not shorten Retry forever: its ticket expires after an hour.
 func TestJobsThatNobodySettles(t *testing.T) {
 	p, w := openPartition(100), request(sliding(10, 24*time.Hour), "k")
 	do(t, p, noon, Job{bucket.Reserve, 1}, 10, w)
 	if out := denied(t, p, noon+59*minute, 1, w); out.Retry != time.Second {
-		t.Errorf("it may run for long: %+v", out)
+		t.Errorf("Take() while the ticket is open = %+v, want Retry 1s", out)
 	}
 	if out := denied(t, p, noon+61*minute, 1, w); out.Retry < time.Hour {
-		t.Errorf("it is lost: %+v", out)
+		t.Errorf("Take() after the ticket expired = %+v, want Retry at least 1h", out)
 	}
 	for i := range 3 * maxPending {
 		do(t, p, noon, Job{bucket.Reserve, jobNumber(i)}, 1, request(sliding(9, time.Hour), "other"))
 	}
 	if n := len(p.pending.reserved); n > maxPending {
-		t.Errorf("%d reservations are remembered", n)
+		t.Errorf("%d reservations are tracked, want at most maxPending", n)
 	}
 }

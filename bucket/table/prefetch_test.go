@@ -31,7 +31,7 @@ func TestPrefetchChangesNothing(t *testing.T) {
 	tab.Prefetch(places) // it does not wait for a lock
 	p.mu.Unlock()
 	if used := take(noon); used != 2*keys {
-		t.Errorf("%d hits count, not %d", used, 2*keys)
+		t.Errorf("%d hits count, want %d", used, 2*keys)
 	}
 }
 

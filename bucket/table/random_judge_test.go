@@ -56,7 +56,7 @@ func (h *timeline) compare(ws []LimitRequest, each []bucket.State) {
 	}
 }
 
-// retry checks that the same check would pass at the time that the caller was told, and not before.
+// retry verifies that the same check would be allowed after Retry, and not before.
 func (h *timeline) retry(before *Partition, ws []LimitRequest, n uint32, out bucket.Outcome) {
 	if h.back || out.Never {
 		return
@@ -94,7 +94,7 @@ func (h *timeline) peek(ws []LimitRequest) {
 	h.p.Take(h.clock(), ws, 0, &out)
 	h.log = append(h.log, fmt.Sprintf("%d peek %s: %+v", h.now, show(ws), out))
 	if !slices.Equal(before.own.Items, h.p.own.Items) {
-		h.fail("a peek changed a line")
+		h.fail("a peek changed an entry")
 	}
 	h.judge(ws, 1, out)
 	h.compare(ws, out.Each)
@@ -131,8 +131,8 @@ func sameOutcome(a, b bucket.Outcome) bool {
 	return each && fmt.Sprint(a) == fmt.Sprint(b)
 }
 
-// checkWithoutEach makes the check again without Outcome.Each, which takes the quick way, and
-// compares the answers and entries.
+// checkWithoutEach repeats the check without Outcome.Each, which selects the fast path, and
+// compares the outcomes and entries.
 func (h *timeline) checkWithoutEach(before *Partition, ws []LimitRequest, n uint32, out bucket.Outcome) {
 	other := clone(before)
 	var o bucket.Outcome
@@ -148,7 +148,7 @@ func (h *timeline) checkWithoutEach(before *Partition, ws []LimitRequest, n uint
 	}
 	for i := range h.p.own.size() {
 		if a, b := *other.own.at(i), *h.p.own.at(i); a != b {
-			h.fail("without Each: line %d is %+v\nwant %+v", i, a, b)
+			h.fail("without Each: entry %d is %+v\nwant %+v", i, a, b)
 		}
 	}
 }

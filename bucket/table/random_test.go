@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/offheap"
 )
 
-// A timeline runs random operations on one key with some limits. It runs them on a partition and on
-// the model, and compares every answer.
+// A timeline runs random operations on one key with several limits, on a partition and on the
+// model, and compares every outcome.
 type timeline struct {
 	t       testing.TB
 	r       *rand.Rand
@@ -20,7 +20,7 @@ type timeline struct {
 	now     bucket.Instant
 	back    bool           // the clock may jump back
 	shift   bucket.Instant // how much the node's clock is ahead
-	moving  bool           // the partition is handed over
+	moving  bool           // the partition is handed off
 	claims  bool           // new generations are begun
 	moves   int
 	loose   bool // and hits were refunded since, so only "never too many" is checked
@@ -79,7 +79,7 @@ func randomSpec(r *rand.Rand) spec {
 
 func newTimeline(t testing.TB, r *rand.Rand) *timeline {
 	h := &timeline{t: t, r: r, p: openPartition(100), back: r.IntN(4) == 0, moving: r.IntN(2) == 0}
-	h.moving = h.moving && !h.back // a copy does not know that the clock jumped back
+	h.moving = h.moving && !h.back // a replica does not know that the clock jumped back
 	h.claims = h.moving && r.IntN(2) == 0
 	h.now = noon + bucket.Instant(r.Int64N(int64(400*24*hour)))
 	for range 1 + r.IntN(6)/3*r.IntN(3) {
@@ -90,7 +90,7 @@ func newTimeline(t testing.TB, r *rand.Rand) *timeline {
 			}
 		}
 		if s.limits[0].Algorithm == bucket.TokenBucket && h.moving {
-			s.limits = s.limits[:1] // a copy was refilled at the COUNT that it was written under
+			s.limits = s.limits[:1] // a replica was refilled at the COUNT that it was written under
 		}
 		if slices.ContainsFunc(h.specs, func(o spec) bool {
 			return o.limits[0].Window == s.limits[0].Window && o.limits[0].Algorithm == s.limits[0].Algorithm
@@ -315,7 +315,7 @@ func TestAgainstModel(t *testing.T) {
 			h.step()
 		}
 		if n := h.p.table.Stats().Entries; n != int64(h.p.Len()) {
-			h.fail("%d lines are counted, %d there", n, h.p.Len())
+			h.fail("%d entries are counted, %d exist", n, h.p.Len())
 		}
 	}
 }
@@ -356,7 +356,7 @@ func (h *timeline) takeUpTo(ws []LimitRequest) {
 	for i := range h.p.own.size() {
 		a, b := *h.p.own.at(i), *other.own.at(i)
 		if a != b {
-			h.fail("line %d is %+v\nwant %+v", i, a, b)
+			h.fail("entry %d is %+v\nwant %+v", i, a, b)
 		}
 	}
 	h.taken = nil

@@ -8,9 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A reset forgets all that was spent: whatever the limit counts, whichever generation has it, and also
-// in the copy.
-func TestResetForgetsAll(t *testing.T) {
+// A reset removes everything that was spent, for every unit, in every generation and on the replica.
+func TestResetRemovesAll(t *testing.T) {
 	for _, text := range []string{"6/1h", "60/1h", "6/1h fixed_window", "6/1h first_hit_window", "6/1h token_bucket", "6/1h requests", "6/1h token_bucket requests", "6/1h distinct"} {
 		for claims := range uint64(3) {
 			p := openPartition(100)
@@ -25,25 +24,25 @@ func TestResetForgetsAll(t *testing.T) {
 			}
 			replica.Replace(prepare(t, replica, noon, p.ExportAll(noon, false)))
 			if out := refund(t, p, noon+second, bucket.MaxHits, 0, w); out.Current != 0 {
-				t.Errorf("%s, %d claims: %d count after a reset", text, claims, out.Current)
+				t.Errorf("%s, %d claims: Current after a reset = %d, want 0", text, claims, out.Current)
 			}
 			allowed(t, p, noon+second, 1, withValue(w, 7))
 			replica.Apply(prepare(t, replica, noon+second, p.ExportChanges(noon+second, false)))
 			replica.SetState(Open, 2)
 			if out := take(t, replica, noon+second, 0, w); out.Current != 1 {
-				t.Errorf("%s, %d claims: the copy counts %d, want the one hit since the reset", text, claims, out.Current)
+				t.Errorf("%s, %d claims: the replica counts %d, want the one hit since the reset", text, claims, out.Current)
 			}
 			p.table.Expire(noon+3*hour, 1)
 			if p.Len() != 0 {
-				t.Errorf("%s, %d claims: %d lines do not expire", text, claims, p.Len())
+				t.Errorf("%s, %d claims: Len() after the expiry = %d, want 0", text, claims, p.Len())
 			}
 		}
 	}
 }
 
-// A request may cost the largest number of hits. If another rule denies it, they come back with a
-// receipt, and that is no reset.
-func TestLargestGiveBackWithAReceiptIsNoReset(t *testing.T) {
+// A request may cost MaxHits. If another rule denies it, the hits are refunded with a receipt,
+// which is not a reset.
+func TestLargestRefundWithAReceiptIsNoReset(t *testing.T) {
 	p, w := openPartition(100), scoped(mustParse(t, "5/1h distinct"), "k")
 	for i := range uint32(4) {
 		allowed(t, p, noon, 1, withValue(w, i+1))
@@ -54,13 +53,13 @@ func TestLargestGiveBackWithAReceiptIsNoReset(t *testing.T) {
 	}
 }
 
-// A give-back with an id does what one without does, and does it once.
-func TestGiveBackWithAnID(t *testing.T) {
+// A refund with a job ID acts like one without, and is idempotent.
+func TestRefundWithAnID(t *testing.T) {
 	p, values := openPartition(100), scoped(mustParse(t, "5/1h distinct"), "k")
 	allowed(t, p, noon, 1, withValue(values, 1))
 	do(t, p, noon, Job{bucket.Once, jobNumber(1)}, -1, withValue(values, 1))
 	if out := take(t, p, noon, 0, values); out.Current != 0 {
-		t.Errorf("%d values count after the only one was given back", out.Current)
+		t.Errorf("Current = %d after the only value was refunded, want 0", out.Current)
 	}
 	w := scoped(mustParse(t, "1/1m lockout=1h"), "k")
 	allowed(t, p, noon, 1, w)
@@ -69,12 +68,12 @@ func TestGiveBackWithAnID(t *testing.T) {
 	allowed(t, p, noon, 1, w)
 	do(t, p, noon, Job{bucket.Once, jobNumber(2)}, -bucket.MaxHits, w)
 	if out := denied(t, p, noon, 1, w); out.Retry != time.Hour {
-		t.Errorf("after the same reset came again: %+v", out)
+		t.Errorf("Take() after a repeated reset = %+v, want Retry 1h", out)
 	}
 }
 
-// A key that is still over its limit after a give-back is not evicted, however the hits came back.
-func TestGiveBackKeepsADenyingLine(t *testing.T) {
+// A key that is still over its limit after any kind of refund is not evicted.
+func TestRefundKeepsADenyingEntry(t *testing.T) {
 	w := scoped(sliding(100, time.Hour), "debtor")
 	for name, refundReserved := range map[string]func(p *Partition){
 		"refund":       func(p *Partition) { refund(t, p, noon, 5, 0, w) },
@@ -95,14 +94,14 @@ func TestGiveBackKeepsADenyingLine(t *testing.T) {
 				take(t, p, noon+second, 1, request(sliding(5, 2*time.Hour), strconv.Itoa(i)))
 			}
 			if out := take(t, p, noon+second, 1, w); out.Allowed {
-				t.Errorf("%s, claimed %v: a flood of keys has reset the key: %+v", name, claimed, out)
+				t.Errorf("%s, claimed %v: Take() after a flood of keys = %+v, want a denial", name, claimed, out)
 			}
 		}
 	}
 }
 
-// After a claim a token bucket has an entry in two generations. A refund is no spending, so the next
-// refund gives back as much.
+// After a claim, a token bucket has an entry in two generations. A refund does not count as a
+// spend, so the next refund returns as much.
 func TestSecondRefundOfTokensAfterAClaim(t *testing.T) {
 	p, w := openPartition(10), request(withAlgorithm(sliding(60, time.Minute), bucket.TokenBucket, 1000), "k")
 	allowed(t, p, noon, 100, w)

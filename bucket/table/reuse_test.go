@@ -8,9 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A partition's changes go to two copies. Copy a gets new memory in each round. Copy b always gets
-// the same memory again, for the exported changes, the entries that are read, and what is prepared
-// from them. Both copies must stay the same.
+// A partition's changes go to two replicas. Replica a uses new memory in each round. Replica b
+// reuses its memory for exporting, decoding and preparing. Both must stay equal.
 func TestReusedMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	from := NewTable(Config{Partitions: 1}).Partition(0)
@@ -49,7 +48,7 @@ func TestReusedMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(AppendExport(nil, &read), packet) || !bytes.Equal(AppendExport(nil, fresh), packet) {
-			t.Fatalf("round %d: read other lines than were written", round)
+			t.Fatalf("round %d: the decoded export differs from the encoded one", round)
 		}
 		ready, err = a.Prepare(now, fresh)
 		if err != nil {
@@ -62,16 +61,16 @@ func TestReusedMemory(t *testing.T) {
 		b.Apply(&again)
 		linesOfA, linesOfB := AppendExport(nil, a.Snapshot(now, false)), AppendExport(nil, b.Snapshot(now, false))
 		if !bytes.Equal(linesOfA, linesOfB) || len(linesOfB) != len(AppendExport(nil, from.Snapshot(now, false))) {
-			t.Fatalf("round %d: two copies of one partition differ", round)
+			t.Fatalf("round %d: two replicas of one partition differ", round)
 		}
 	}
 	if _, err := read.read([]byte("bad")); err == nil || read.Len() != 0 {
-		t.Errorf("after bad bytes: %v, %d lines", err, read.Len())
+		t.Errorf("read() of bad bytes = %v with %d entries, want an error and none", err, read.Len())
 	}
 }
 
-// A Prepared that was not applied yet still reserves capacity in its partition. To use its memory again
-// is a mistake of the caller.
+// An unconsumed Prepared still reserves capacity in its partition, so reusing it is a bug in the
+// caller.
 func TestWaitingPreparedCannotBeReused(t *testing.T) {
 	p := NewTable(Config{Partitions: 1}).Partition(0)
 	ready, err := p.Prepare(0, &Export{})
@@ -80,7 +79,7 @@ func TestWaitingPreparedCannotBeReused(t *testing.T) {
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("no panic: its room would never be released")
+			t.Error("PrepareInto() with an unconsumed Prepared did not panic, want a panic")
 		}
 	}()
 	_ = p.PrepareInto(ready, 0, &Export{})

@@ -116,14 +116,14 @@ func TestRSS(t *testing.T) {
 		p := tab.Partition(w[0].ID.Partition(*rssParts))
 		at := cpu()
 		if err := p.Take(now, w[:], 1, &out); err != nil || !out.Allowed {
-			t.Fatalf("%v %+v", err, out)
+			t.Fatalf("Take() = %v, %+v; want it allowed", err, out)
 		}
 		h.add(cpu() - at)
 	}
 	say := func(what string, h *longest, began time.Time) {
 		s := tab.Stats()
 		if s.Entries > int64(n) {
-			t.Errorf("%s: the table has %d lines, want at most %d", what, s.Entries, n)
+			t.Errorf("%s: the table has %d entries, want at most %d", what, s.Entries, n)
 		}
 		r, most := rss(t)
 		entries := float64(max(s.Entries, 1))
@@ -161,7 +161,7 @@ func TestRSS(t *testing.T) {
 	// An entry takes 64 bytes. The rest is free slots, and a few pages for each partition.
 	bound := int64(n)*100 + int64(*rssParts)*2*int64(os.Getpagesize())
 	if resident, _ := rss(t); resident-base > bound {
-		t.Errorf("a table of %d lines takes %d bytes of memory, want at most %d", n, resident-base, bound)
+		t.Errorf("a table of %d entries takes %d bytes of memory, want at most %d", n, resident-base, bound)
 	}
 	phase("flood: each evicts another", fill(n/5))
 	now = noon + hour + 25*second

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// However the clocks differ, turned slots count what the holder's count, and let go of it a part of
-// a slot later at most.
-func TestTurnedSlotsCountAsTheHolders(t *testing.T) {
+// With any clock skew, rotated slots count the same as the holder's, and expire at most a fraction
+// of a slot later.
+func TestRotatedSlotsCountAsTheHolders(t *testing.T) {
 	r := rand.New(rand.NewPCG(8, 1))
 	turned := 0
 	const tries = 20_000
@@ -21,6 +21,6 @@ func TestTurnedSlotsCountAsTheHolders(t *testing.T) {
 		}
 	}
 	if turned < tries/3 {
-		t.Errorf("only %d of %d were turned", turned, tries)
+		t.Errorf("%d of %d entries were rotated, want at least a third", turned, tries)
 	}
 }

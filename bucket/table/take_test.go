@@ -21,15 +21,15 @@ const (
 	noon = bucket.Instant(1795435200 * 1e6)
 )
 
-func TestLineIsACacheLine(t *testing.T) {
+func TestEntryIsACacheLine(t *testing.T) {
 	if n := unsafe.Sizeof(entry{}); n != 64 {
-		t.Fatalf("a line is %d bytes, not 64", n)
+		t.Fatalf("an entry has %d bytes, want 64", n)
 	}
 	if n := unsafe.Sizeof(Partition{}); n%64 != 0 {
-		t.Errorf("partitions of %d bytes share cache lines", n)
+		t.Errorf("a Partition has %d bytes, want a multiple of 64", n)
 	}
 	if n := unsafe.Offsetof(Partition{}.changedRanges); n > 128 {
-		t.Errorf("what a check touches of its partition is %d bytes, not two cache lines", n)
+		t.Errorf("a check touches %d bytes of its partition, want at most 128", n)
 	}
 }
 
@@ -69,7 +69,7 @@ func allowed(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs .
 	t.Helper()
 	out := take(t, p, now, hits, reqs...)
 	if !out.Allowed {
-		t.Fatalf("%d hits at %v: denied: %+v", hits, time.Duration(now-noon)*time.Microsecond, out)
+		t.Fatalf("Take(%d hits) at %v = %+v, want it allowed", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
@@ -78,7 +78,7 @@ func denied(t testing.TB, p *Partition, now bucket.Instant, hits uint32, reqs ..
 	t.Helper()
 	out := take(t, p, now, hits, reqs...)
 	if out.Allowed {
-		t.Fatalf("%d hits at %v: allowed: %+v", hits, time.Duration(now-noon)*time.Microsecond, out)
+		t.Fatalf("Take(%d hits) at %v = %+v, want a denial", hits, time.Duration(now-noon)*time.Microsecond, out)
 	}
 	return out
 }
@@ -116,7 +116,7 @@ func TestCountMayChange(t *testing.T) {
 	}
 	out := denied(t, p, noon+16*second, 1, twenty)
 	if out.Current != 20 || out.Limit != 20 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want Current 20 and Limit 20", out)
 	}
 }
 
@@ -137,14 +137,14 @@ func TestAllOrNothing(t *testing.T) {
 	allowed(t, p, noon, 1, a, b)
 	out := allowed(t, p, noon, 1, a, b)
 	if out.By != 1 || out.Remaining != 0 {
-		t.Fatalf("decided by %d: %+v", out.By, out)
+		t.Fatalf("By = %d in %+v, want By 1 and Remaining 0", out.By, out)
 	}
 	out = denied(t, p, noon, 1, a, b)
 	if out.By != 1 || out.Retry != time.Hour {
-		t.Fatalf("decided by %d: %+v", out.By, out)
+		t.Fatalf("By = %d in %+v, want By 1 and Retry 1h", out.By, out)
 	}
 	if out := take(t, p, noon, 0, a); out.Remaining != 98 {
-		t.Fatalf("the denied check spent: %+v", out)
+		t.Fatalf("peek after a denial = %+v, want Remaining 98", out)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestNeverIsLongerThanAnyWait(t *testing.T) {
 	allowed(t, p, noon, 2, a)
 	out := denied(t, p, noon, 4, a, b)
 	if out.By != 1 || !out.Never || out.Retry != 0 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want By 1, Never and Retry 0", out)
 	}
 }
 
@@ -165,17 +165,17 @@ func TestShadowNeverDecides(t *testing.T) {
 	allowed(t, p, noon, 1, a, b)
 	out := allowed(t, p, noon, 1, a, b)
 	if out.By != 0 || out.Shadowed != 2 || out.Remaining != 98 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want By 0, Shadowed 2 and Remaining 98", out)
 	}
 	if out := allowed(t, p, noon, 1, b); out.By != -1 || out.Shadowed != 1 {
-		t.Fatalf("only shadows: %+v", out)
+		t.Fatalf("Take() with only a shadow limit = %+v, want By -1 and Shadowed 1", out)
 	}
 }
 
-func TestPeekMakesNoLine(t *testing.T) {
+func TestPeekMakesNoEntry(t *testing.T) {
 	p := openPartition(10)
 	if out := take(t, p, noon, 0, request(sliding(5, time.Minute), "k")); !out.Allowed || out.Remaining != 5 || out.Reset != 0 || p.Len() != 0 {
-		t.Fatalf("%+v, %d lines", out, p.Len())
+		t.Fatalf("peek = %+v with %d entries, want it allowed with Remaining 5 and no entry", out, p.Len())
 	}
 }
 
@@ -184,16 +184,16 @@ func TestDeniedAttemptsAreCountedAndNeverSpent(t *testing.T) {
 	w.CountDenied = true
 	allowed(t, p, noon, 900, w)
 	if p.Len() != 1 {
-		t.Fatal("attempts have a line before the first denial")
+		t.Fatal("attempts have an entry before the first denial, want none")
 	}
 	for range 4 {
 		denied(t, p, noon+second, 1, w)
 	}
 	if out := denied(t, p, noon+second, 1, w); out.Current != 905 || out.Remaining != 0 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want Current 905 and Remaining 0", out)
 	}
 	if out := allowed(t, p, noon+30*minute, 1, w); out.Current != 6 || out.Remaining != 899 {
-		t.Fatalf("attempts of the last 30 minutes and one hit: %+v", out)
+		t.Fatalf("Take() after 30 minutes = %+v, want Current 6 and Remaining 899", out)
 	}
 }
 
@@ -205,10 +205,10 @@ func TestRefund(t *testing.T) {
 	refund(t, p, noon+31*second, 1, r, w) // the hit of 12:00:30, so that of 12:00:00 stays
 	allowed(t, p, noon+40*second, 1, w)
 	if out := denied(t, p, noon+40*second, 1, w); out.Retry != 20*time.Second {
-		t.Fatalf("%+v", out)
+		t.Fatalf("Take() = %+v, want Retry 20s", out)
 	}
 	if out := refund(t, p, noon+40*second, 100, 0, w); out.Remaining != 2 || out.Current != 0 || p.Len() != 0 {
-		t.Fatalf("refunded more than was there: %+v", out)
+		t.Fatalf("Refund() of more than was spent = %+v, want Remaining 2, Current 0 and no entry", out)
 	}
 }
 
@@ -219,12 +219,12 @@ func TestOldReceipts(t *testing.T) {
 		r := allowed(t, p, noon, 1, w).Receipt
 		allowed(t, p, noon+70*second, 1, w)
 		if out := refund(t, p, noon+70*second, 1, r, w); out.Current != 1 {
-			t.Errorf("%v: a hit that no longer counted was refunded: %+v", l, out)
+			t.Errorf("%v: Refund() of an expired hit = %+v, want Current 1", l, out)
 		}
 	}
 }
 
-func TestGates(t *testing.T) {
+func TestAccessStates(t *testing.T) {
 	p, reqs := openPartition(10), []LimitRequest{request(sliding(2, time.Minute), "k")}
 	var out, denied bucket.Outcome
 	for _, c := range []struct {
@@ -233,24 +233,24 @@ func TestGates(t *testing.T) {
 	}{{Closed, ErrNotHeld}, {Frozen, ErrFrozen}, {Open, nil}} {
 		p.SetState(c.access, 7)
 		if err := p.Take(noon, reqs, 0, &out); err != c.want {
-			t.Errorf("gate %v: Take: %v", c.access, err)
+			t.Errorf("access state %v: Take() = %v, want %v", c.access, err, c.want)
 		}
 		if err := p.Refund(noon, reqs, 1, 0, &out); err != c.want {
-			t.Errorf("gate %v: Give: %v", c.access, err)
+			t.Errorf("access state %v: Refund() = %v, want %v", c.access, err, c.want)
 		}
 		if _, err := p.TakeUpTo(noon, reqs, 0, 1, &out, &denied); err != c.want {
-			t.Errorf("gate %v: TakeUpTo: %v", c.access, err)
+			t.Errorf("access state %v: TakeUpTo() = %v, want %v", c.access, err, c.want)
 		}
 		if e, g := p.State(); e != 7 || g != c.access {
-			t.Errorf("gate %v: %v, %v", c.access, e, g)
+			t.Errorf("access state %v: State() = %v, %v; want epoch 7 and that state", c.access, e, g)
 		}
 	}
 	if err := NewTable(Config{}).Partition(0).Take(noon, reqs, 1, &out); err != ErrNotHeld {
-		t.Errorf("a new partition: %v", err)
+		t.Errorf("Take() on a new partition = %v, want ErrNotHeld", err)
 	}
 }
 
-func TestBadWants(t *testing.T) {
+func TestBadLimits(t *testing.T) {
 	p := openPartition(10)
 	good := request(sliding(2, time.Minute), "k")
 	other := good
@@ -262,27 +262,27 @@ func TestBadWants(t *testing.T) {
 	for i, ws := range [][]LimitRequest{nil, make([]LimitRequest, bucket.MaxWants+1), {other}, {zero}, {noBurst}, {month}, {good, request(sliding(2, time.Minute), "other")}} {
 		var out bucket.Outcome
 		if err := p.Take(noon, ws, 1, &out); err != ErrBadLimits {
-			t.Errorf("wants %d: %v", i, err)
+			t.Errorf("case %d: Take() = %v, want ErrBadLimits", i, err)
 		}
 	}
 	if p.Len() != 0 {
-		t.Error("bad wants made lines")
+		t.Error("invalid checks inserted entries, want none")
 	}
 }
 
-// Callers should merge wants of one entry. If they do not, the strictest limit holds, and the hits
-// are counted once.
-func TestTwoWantsOfOneLine(t *testing.T) {
+// Callers should merge limits that share an entry. If they do not, the strictest limit applies, and
+// the hits count once.
+func TestTwoLimitsOfOneEntry(t *testing.T) {
 	p := openPartition(10)
 	ten, twenty := request(sliding(10, time.Minute), "k"), request(sliding(20, time.Minute), "k")
 	for i := range 10 {
 		if out := allowed(t, p, noon, 1, twenty, ten); out.Remaining != uint32(9-i) || out.By != 1 {
-			t.Fatalf("%+v", out)
+			t.Fatalf("Take() = %+v, want the stricter limit to decide and each hit counted once", out)
 		}
 	}
 	denied(t, p, noon, 1, twenty, ten)
 	if n := p.table.Stats().Entries; n != 1 {
-		t.Fatalf("%d lines", n)
+		t.Fatalf("Stats().Entries = %d, want 1", n)
 	}
 }
 
@@ -341,7 +341,7 @@ func TestTakeAllocatesNothing(t *testing.T) {
 	now := noon
 	for i, reqs := range [][]LimitRequest{one, four, one, four} {
 		if i == 2 {
-			p.ExportAll(now, false) // also if a copy is kept
+			p.ExportAll(now, false) // also if a replica is kept
 		}
 		if n := testing.AllocsPerRun(1000, func() {
 			now += 1000
@@ -349,7 +349,7 @@ func TestTakeAllocatesNothing(t *testing.T) {
 			p.Take(now, reqs, 0, &out)
 			p.Refund(now, reqs, 1, out.Receipt, &out)
 		}); n != 0 {
-			t.Errorf("%d wants: %v allocations", len(reqs), n)
+			t.Errorf("%d limits: %v allocations, want 0", len(reqs), n)
 		}
 	}
 }
@@ -395,13 +395,13 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 	wg.Wait()
 	for k := range admitted {
 		if n := admitted[k].Load(); n != count {
-			t.Errorf("key %d: %d admitted, not %d", k, n, count)
+			t.Errorf("key %d: %d allowed, want %d", k, n, count)
 		}
 	}
 }
 
 // Counting an attempt makes an entry, which moves the entries of other limit requests.
-func TestAttemptsWithOtherWants(t *testing.T) {
+func TestAttemptsWithOtherLimits(t *testing.T) {
 	for k := range 200 {
 		key := "k" + strconv.Itoa(k)
 		p := openPartition(100)
@@ -412,12 +412,12 @@ func TestAttemptsWithOtherWants(t *testing.T) {
 		take(t, p, noon, 1, ws...)
 		out := bucket.Outcome{Each: make([]bucket.State, 3)}
 		if err := p.Take(noon+second, ws, 1, &out); err != nil || out.Allowed {
-			t.Fatalf("%+v %v", out, err)
+			t.Fatalf("Take() = %+v, %v; want a denial", out, err)
 		}
 		_, end := bucket.Month.Bounds(noon)
 		for i, wait := range []time.Duration{59 * time.Second, time.Hour - time.Second, end.Sub(noon + second)} {
 			if out.Each[i].Retry != wait {
-				t.Fatalf("%s, want %d: retry after %v, should be %v", key, i, out.Each[i].Retry, wait)
+				t.Fatalf("%s, limit %d: Retry = %v, want %v", key, i, out.Each[i].Retry, wait)
 			}
 		}
 	}
@@ -441,13 +441,13 @@ func TestFirstHitWindow(t *testing.T) {
 		allowed(t, p, began, 1, w)
 		p = move(p)
 		if out := allowed(t, p, began+40*second, 1, w); out.Remaining != 0 || out.Reset != 20*time.Second {
-			t.Errorf("%s: the second hit after 40 s: %+v", name, out)
+			t.Errorf("%s: second hit after 40s = %+v, want Remaining 0 and Reset 20s", name, out)
 		}
 		if out := denied(t, p, began+60*second-1, 1, w); out.Retry != time.Microsecond {
-			t.Errorf("%s: a moment before the end: %+v", name, out)
+			t.Errorf("%s: Take() just before the end = %+v, want Retry 1µs", name, out)
 		}
 		if out := allowed(t, p, began+100*second, 1, w); out.Remaining != 1 || out.Reset != time.Minute {
-			t.Errorf("%s: the next window: %+v", name, out)
+			t.Errorf("%s: Take() in the next window = %+v, want Remaining 1 and Reset 1m", name, out)
 		}
 	}
 }
@@ -462,10 +462,10 @@ func TestRefundOfAHitBeforeTheFirst(t *testing.T) {
 	allowed(t, p, noon+1000, 1, w)
 	r := allowed(t, p, noon+500, 1, w).Receipt
 	if out := refund(t, p, noon+2000, 1, before, w); out.Remaining != 0 {
-		t.Errorf("a hit of the window before was refunded: %+v", out)
+		t.Errorf("Refund() of a hit of the previous window = %+v, want Remaining 0", out)
 	}
 	if out := refund(t, p, noon+2000, 1, r, w); out.Remaining != 1 {
-		t.Errorf("after giving back: %+v", out)
+		t.Errorf("Refund() = %+v, want Remaining 1", out)
 	}
 	allowed(t, p, noon+3000, 1, w)
 	denied(t, p, noon+3000, 1, w)
@@ -476,6 +476,6 @@ func TestRefundOfAHitBeforeTheFirst(t *testing.T) {
 	allowed(t, p, noon+1000, 1, w)
 	allowed(t, p, noon-10, 1, w)
 	if out := refund(t, p, noon+2000, 1, before, w); out.Remaining != 0 {
-		t.Errorf("a hit of the window before was refunded: %+v", out)
+		t.Errorf("Refund() of a hit of the previous window = %+v, want Remaining 0", out)
 	}
 }

@@ -10,12 +10,12 @@ import (
 // Every name is a time zone, and none stands for another one.
 func TestNames(t *testing.T) {
 	if len(known().names) < 400 {
-		t.Fatalf("only %d names", len(known().names))
+		t.Fatalf("got %d zone names, want at least 400", len(known().names))
 	}
 	for i, name := range known().names {
 		number, found := Find(name)
 		if _, err := builtIn().read(name); err != nil || !found || number != i || Name(number) != name || Get(number).String() != name {
-			t.Errorf("%s: %v; found as %d: %v", name, err, number, found)
+			t.Errorf("zone %s: read error %v, Find() = %d, %v; want a readable zone at its own index", name, err, number, found)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestRowsBringNothingBack(t *testing.T) {
 			clear(r.Items[kept:]) // as Resize wants it
 			r.Resize(n)
 			if len(r.Items) != n {
-				t.Fatalf("%d items, not %d", len(r.Items), n)
+				t.Fatalf("len(Items) = %d, want %d", len(r.Items), n)
 			}
 			for i := range r.Items {
 				want := item{}
@@ -25,7 +25,7 @@ func TestRowsBringNothingBack(t *testing.T) {
 					want = item{1, uint64(i)}
 				}
 				if r.Items[i] != want {
-					t.Fatalf("%d items, %d kept: item %d is %v", n, kept, i, r.Items[i])
+					t.Fatalf("%d items, %d kept: item %d = %v, want kept items unchanged and new ones zero", n, kept, i, r.Items[i])
 				}
 				r.Items[i] = item{1, uint64(i)}
 			}

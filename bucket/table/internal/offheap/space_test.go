@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A row that is dropped gives its addresses back by itself.
+// The space of an unreachable row is freed automatically.
 func TestRowsLeaveNothingBehind(t *testing.T) {
 	first := func() *item {
 		var r Row[item]
@@ -33,5 +33,5 @@ func TestRowsLeaveNothingBehind(t *testing.T) {
 			return
 		}
 	}
-	t.Error("its addresses are still in use")
+	t.Error("the space of an unreachable row was not freed")
 }

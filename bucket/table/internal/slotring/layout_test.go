@@ -39,8 +39,7 @@ func (r ring) wait(g Layout, cur, need uint64, fresh bucket.Instant) bucket.Inst
 	return fresh
 }
 
-// randomRing returns a ring with hits in some or all of its slots, and the marks of an entry with the
-// same hits.
+// randomRing returns a ring with hits in some or all of its slots, and the same hits packed into words.
 func randomRing(r *rand.Rand, g Layout) (ring, [5]uint64) {
 	to, m := make(ring, g.SlotCount()), [5]uint64{}
 	filled, most := r.IntN(5), g.MaxHits()>>r.Uint64N(64>>g.lanesLog)
@@ -69,7 +68,7 @@ func TestLayoutAgainstPlainRing(t *testing.T) {
 			span, phase := uint64(w.Micros()), uint64(i%128)
 			g := New(k, span, phase)
 			if n := ns[k]; g.SlotCount() != n || g.Width*(n-1) < span || (g.Width-1)*(n-1) >= span || g.Offset != phase*g.Width/128 {
-				t.Fatalf("size %d, window %d, phase %d: %d slots %+v", k, w, phase, g.SlotCount(), g)
+				t.Fatalf("size %d, window %d, phase %d: got %d slots, %+v; want the narrowest slots of which all but one cover the window", k, w, phase, g.SlotCount(), g)
 			}
 			now := bucket.Instant(r.Int64N(1<<52 - Bias))
 			cur := g.Slot(now)
