@@ -76,7 +76,7 @@ func (gs *generationSet) lockedUntil(now bucket.Instant, req *LimitRequest) buck
 func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, evs []evaluation, op bucket.Op, n uint64) {
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
-		if !req.Limit.LocksOut() || ev.fits || ev.locked != 0 || req.Lowered || req.amount(n) > uint64(req.Limit.Most()) {
+		if !req.Limit.LocksOut() || ev.fits || ev.lockoutEnd != 0 || req.Lowered || req.amount(n) > uint64(req.Limit.Most()) {
 			continue
 		}
 		p.findEntries(req, ev)
@@ -98,8 +98,8 @@ func (p *Partition) recordViolations(now bucket.Instant, reqs []LimitRequest, ev
 		}
 		e.setDenying()
 		e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
-		ev.locked = now + lasts.Micros()
-		e.data[lockoutEnds] = uint64(ev.locked)
+		ev.lockoutEnd = now + lasts.Micros()
+		e.data[lockoutEnds] = uint64(ev.lockoutEnd)
 		p.recordExceeded(now, req, lasts)
 	}
 	for i := range reqs {
@@ -116,10 +116,10 @@ func (ev *evaluation) justLowered(req *LimitRequest) bool {
 // lockedState adjusts the state of a limit for a locked-out caller that requested n hits. The
 // caller must wait for both the lockout and the limit, or its retry would be the next violation.
 func (ev *evaluation) lockedState(now bucket.Instant, n uint64, s *bucket.State) {
-	if ev.locked == 0 {
+	if ev.lockoutEnd == 0 {
 		return
 	}
-	lockout, capacity := clampWait(ev.locked-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
+	lockout, capacity := clampWait(ev.lockoutEnd-now, bucket.MaxLockout.Micros()), uint64(s.Limit)
 	if ev.used < capacity {
 		s.Reset = 0
 	}

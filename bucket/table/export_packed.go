@@ -19,7 +19,7 @@ type Packed struct {
 	count int            // how many entries all partitions have
 	at    bucket.Instant // when they were exported, by the exporting node's clock
 
-	entries  Export       // scratch memory for the general path
+	scratch  Export       // scratch memory for the general path
 	received []entry      // scratch memory for Apply
 	rotation slotRotation // cached for the entries in received
 }
@@ -29,65 +29,67 @@ const (
 	packedChanges    = 1 << 31 // set if changes of one generation follow
 )
 
-// Reset empties x. What is added next was exported at that instant, by the exporting node's clock.
-func (x *Packed) Reset(at bucket.Instant) {
-	x.bytes = x.bytes[:0]
-	x.ends = x.ends[:0]
-	x.count = 0
-	x.at = clamp(at)
+// Reset empties the batch. What is added next was exported at that instant, by the exporting node's
+// clock.
+func (batch *Packed) Reset(at bucket.Instant) {
+	batch.bytes = batch.bytes[:0]
+	batch.ends = batch.ends[:0]
+	batch.count = 0
+	batch.at = clamp(at)
 }
 
 // At returns the instant that Reset was given.
-func (x *Packed) At() bucket.Instant { return x.at }
+func (batch *Packed) At() bucket.Instant { return batch.at }
 
 // Add adds the entries of the next partition.
-func (x *Packed) Add(export *Export) {
-	x.bytes = binary.LittleEndian.AppendUint32(x.bytes, uint32(export.Len()))
-	x.bytes = AppendExport(x.bytes, export)
-	x.end(export.Len())
+func (batch *Packed) Add(export *Export) {
+	batch.bytes = binary.LittleEndian.AppendUint32(batch.bytes, uint32(export.Len()))
+	batch.bytes = AppendExport(batch.bytes, export)
+	batch.end(export.Len())
 }
 
 // end finishes the current partition.
-func (x *Packed) end(entries int) {
-	x.count += entries
-	x.ends = append(x.ends, uint32(len(x.bytes)))
+func (batch *Packed) end(entries int) {
+	batch.count += entries
+	batch.ends = append(batch.ends, uint32(len(batch.bytes)))
 }
 
 // AddBytes adds the next partition in the encoding that Bytes returns. ReadInto and Apply validate it.
-func (x *Packed) AddBytes(b []byte) {
-	x.bytes = append(x.bytes, b...)
+func (batch *Packed) AddBytes(b []byte) {
+	batch.bytes = append(batch.bytes, b...)
 	n := 0
 	if len(b) >= packedHeaderSize {
 		n = int(binary.LittleEndian.Uint32(b) &^ packedChanges)
 	}
-	x.end(min(n, MaxPartitionEntries))
+	batch.end(min(n, MaxPartitionEntries))
 }
 
 // Len returns the number of entries. For received bytes, it is what the sender claims.
-func (x *Packed) Len() int { return x.count }
+func (batch *Packed) Len() int { return batch.count }
 
 // Size returns how many bytes all entries take.
-func (x *Packed) Size() int { return len(x.bytes) }
+func (batch *Packed) Size() int { return len(batch.bytes) }
 
-// Capacity returns how many bytes x has memory for. A caller uses it to decide whether to keep x.
-func (x *Packed) Capacity() int { return cap(x.bytes) }
+// Capacity returns how many bytes the batch has memory for. A caller uses it to decide whether to
+// keep x.
+func (batch *Packed) Capacity() int { return cap(batch.bytes) }
 
 // Bytes returns the entries of partition k, counted in the order in which they were added.
-func (x *Packed) Bytes(k int) []byte {
+func (batch *Packed) Bytes(k int) []byte {
 	begin := uint32(0)
 	if k > 0 {
-		begin = x.ends[k-1]
+		begin = batch.ends[k-1]
 	}
-	return x.bytes[begin:x.ends[k]]
+	return batch.bytes[begin:batch.ends[k]]
 }
 
 // ReadInto decodes partition k into export, and reuses its memory. Its error is ErrBadExport.
-func (x *Packed) ReadInto(export *Export, k int) error {
-	b := x.Bytes(k)
+func (batch *Packed) ReadInto(export *Export, k int) error {
+	b := batch.Bytes(k)
 	if len(b) < packedHeaderSize {
 		b = nil
 	} else if head := binary.LittleEndian.Uint32(b); head&packedChanges != 0 {
-		return x.readChanges(export, b)
+		return batch.readChanges(export, b)
 	} else {
 		b = b[packedHeaderSize:]
 	}
@@ -95,6 +97,6 @@ func (x *Packed) ReadInto(export *Export, k int) error {
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("read counters: %d trailing bytes: %w", len(rest), ErrBadExport)
 	}
-	export.at = x.at
+	export.at = batch.at
 	return err
 }

@@ -40,7 +40,7 @@ func (x *Packed) AddChanges(p *Partition) (seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.exportAllNext || len(p.others) > 0 {
-		x.Add(p.changesLocked(&x.entries, x.at, false))
+		x.Add(p.changesLocked(&x.scratch, x.at, false))
 		return p.own.seq
 	}
 	put := binary.LittleEndian.AppendUint64
@@ -251,28 +251,28 @@ type slotRotation struct {
 	// The cache key.
 	window bucket.Window
 	layout uint64         // kind and phase, as in entry.header
-	ahead  bucket.Instant // this node's clock minus the holder's
+	skew   bucket.Instant // this node's clock minus the holder's
 
-	span  bucket.Instant
-	from  slotring.Layout
-	turn  uint64 // the slot that the ring begins with here
-	phase uint64 // on this node, rounded up
-	late  uint64 // by how many µs each slot begins later because of that
+	span      bucket.Instant
+	from      slotring.Layout
+	firstSlot uint64 // the slot that the ring begins with here
+	phase     uint64 // on this node, rounded up
+	delay     uint64 // by how many µs each slot begins later because of that
 }
 
 // rotateSlots converts an entry from the holder's clock to this node's. It returns false in the
 // rare case that the last hit would move to the previous slot. Record.entry handles that case.
 func (e *entry) rotateSlots(t *slotRotation, ahead bucket.Instant) bool {
-	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.id.Window() || t.layout != layout || t.ahead != ahead {
+	if layout := e.header & (paramMask<<paramShift | kindMask); t.window != e.id.Window() || t.layout != layout || t.skew != ahead {
 		*t = newSlotRotation(e, ahead)
 		t.layout = layout
 	}
 	last := e.expiry() - t.span
-	if (uint64(last+slotring.Bias)-t.from.Offset)%t.from.Width < t.late {
+	if (uint64(last+slotring.Bias)-t.from.Offset)%t.from.Width < t.delay {
 		return false
 	}
-	if t.turn != 0 {
-		e.data = t.from.Rotated(&e.data, t.turn)
+	if t.firstSlot != 0 {
+		e.data = t.from.Rotated(&e.data, t.firstSlot)
 	}
 	e.header = e.header&(denyingMask|kindMask) | t.phase<<paramShift
 	e.setExpiry(last + ahead + t.span)
@@ -292,12 +292,12 @@ func newSlotRotation(e *entry, ahead bucket.Instant) slotRotation {
 		moved++
 	}
 	return slotRotation{
-		window: e.id.Window(),
-		ahead:  ahead,
-		span:   e.span(),
-		from:   g,
-		turn:   uint64((-moved%slots + slots) % slots),
-		phase:  phase,
-		late:   late,
+		window:    e.id.Window(),
+		skew:      ahead,
+		span:      e.span(),
+		from:      g,
+		firstSlot: uint64((-moved%slots + slots) % slots),
+		phase:     phase,
+		delay:     late,
 	}
 }

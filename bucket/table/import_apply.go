@@ -17,10 +17,10 @@ func (p *Partition) Replace(pr *Prepared) {
 
 func (p *Partition) replaceLocked(pr *Prepared) {
 	p.release(p.clearLocked())
-	put := 0
+	added := 0
 	for i, c := range pr.generations {
 		gen := generation{entryTable: newEntryTable(c.entries), name: c.name, seq: c.seq}
-		put += gen.count
+		added += gen.count
 		p.table.bytes.Add(gen.bytes())
 		if i == 0 {
 			p.own = gen
@@ -31,7 +31,7 @@ func (p *Partition) replaceLocked(pr *Prepared) {
 	p.retired = pr.retired
 	p.own.seq = pr.seq
 	p.hasReplica = true
-	p.finishPrepared(pr, put)
+	p.finishPrepared(pr, added)
 	p.clearEvictHint()
 }
 
@@ -50,7 +50,7 @@ func (p *Partition) Apply(pr *Prepared) {
 		p.replaceLocked(pr)
 		return
 	}
-	put, newer := 0, pr.seq > p.own.seq
+	added, newer := 0, pr.seq > p.own.seq
 	for _, c := range pr.generations {
 		gen := p.generationNamed(c.name)
 		if gen == nil {
@@ -59,11 +59,11 @@ func (p *Partition) Apply(pr *Prepared) {
 		}
 		gen.seq = max(gen.seq, c.seq)
 		for i := range c.entries {
-			put += p.applyEntry(gen, &c.entries[i], pr.asOf, newer)
+			added += p.applyEntry(gen, &c.entries[i], pr.asOf, newer)
 		}
 	}
 	p.own.seq = pr.seq
-	p.finishPrepared(pr, put)
+	p.finishPrepared(pr, added)
 	p.limitGenerations()
 	p.clearEvictHint()
 }
@@ -72,17 +72,17 @@ func (p *Partition) Apply(pr *Prepared) {
 // it added. If newer is false, the changes have the partition's Seq. It then only adds missing
 // entries: those of short windows, which the previous export omitted.
 func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, newer bool) int {
-	is, expired := gen.find(e.id, e.family()), now >= e.expiry()
+	existing, expired := gen.find(e.id, e.family()), now >= e.expiry()
 	switch {
-	case is == nil && !expired:
+	case existing == nil && !expired:
 		*p.insertIn(gen, e.id, e.kind()) = *e
 		return 1
-	case is == nil || !newer:
+	case existing == nil || !newer:
 	case expired:
-		gen.removeEntry(is)
+		gen.removeEntry(existing)
 		p.release(1)
 	default:
-		*is = *e
+		*existing = *e
 	}
 	return 0
 }
@@ -98,7 +98,7 @@ func (p *Partition) Merge(pr *Prepared) {
 	if !pr.markUsed(p) {
 		return
 	}
-	put, took := 0, false
+	added, took := 0, false
 	for _, c := range pr.generations {
 		if !pr.full || c.name == p.own.name || len(c.entries) == 0 || c.seq <= p.retired.seq(c.name) {
 			continue
@@ -114,10 +114,10 @@ func (p *Partition) Merge(pr *Prepared) {
 		p.freeEntries(gen)
 		gen.entryTable, gen.seq = newEntryTable(c.entries), c.seq
 		p.table.bytes.Add(gen.bytes())
-		put += gen.count
+		added += gen.count
 		took = true
 	}
-	p.finishPrepared(pr, put)
+	p.finishPrepared(pr, added)
 	if !took {
 		return
 	}

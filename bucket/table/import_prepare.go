@@ -196,10 +196,10 @@ func (pr *Prepared) markUsed(p *Partition) bool {
 	return ok
 }
 
-// finishPrepared corrects the table's entry count, after `put` entries were added under pr's
+// finishPrepared corrects the table's entry count, after entries were added under pr's
 // reservation.
-func (p *Partition) finishPrepared(pr *Prepared, put int) {
-	d := put - pr.reserved
+func (p *Partition) finishPrepared(pr *Prepared, added int) {
+	d := added - pr.reserved
 	p.preparedCount--
 	if p.preparedCount == 0 {
 		d -= p.freedWhilePrepared

@@ -41,7 +41,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
 		p.evaluate(now, req, job.ID, ev)
-		ev.fits = (ev.locked == 0 && ev.used+req.amount(n) <= uint64(req.Limit.Most())) || job.Op == bucket.Charge
+		ev.fits = (ev.lockoutEnd == 0 && ev.used+req.amount(n) <= uint64(req.Limit.Most())) || job.Op == bucket.Charge
 		if ev.fits {
 			ev.amount = n
 			if req.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
@@ -65,7 +65,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	case hits == 0 && job.Op != bucket.Reserve:
 		p.report(now, reqs, evs, n, out)
 		if len(reqs) == 1 && reqs[0].Shadow {
-			out.LockedOut = evs[0].locked != 0
+			out.LockedOut = evs[0].lockoutEnd != 0
 		}
 		return
 	case !out.Allowed:

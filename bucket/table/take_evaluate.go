@@ -16,7 +16,7 @@ type evaluation struct {
 	fits        bool                   // used and what the check spends are within the limit
 	amount      uint64                 // what to spend
 	ends        bucket.Instant         // when the first active permit or value expires
-	locked      bucket.Instant         // the end of the caller's lockout, or 0
+	lockoutEnd  bucket.Instant         // the end of the caller's lockout, or 0
 	// slots is valid only if own has slots and is the only entry.
 	slots slotView
 }
@@ -31,9 +31,9 @@ func (p *Partition) evaluations(n int) []evaluation {
 
 // evaluate counts what is used under a limit, excluding the check's own permit or distinct value.
 func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
-	ev.locked = 0
+	ev.lockoutEnd = 0
 	if req.Limit.LocksOut() {
-		ev.locked = gs.lockedUntil(now, req)
+		ev.lockoutEnd = gs.lockedUntil(now, req)
 	}
 	switch req.Limit.Unit {
 	case bucket.Places:
@@ -86,7 +86,7 @@ func (ev *evaluation) countUsed(req *LimitRequest, now bucket.Instant) {
 }
 
 func (ev *evaluation) remaining(req *LimitRequest) uint32 {
-	if ev.locked != 0 {
+	if ev.lockoutEnd != 0 {
 		return 0
 	}
 	return uint32(subSat(uint64(req.Limit.Most()), ev.used))

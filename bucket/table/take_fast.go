@@ -45,10 +45,10 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 	cur := g.Slot(max(now, last))
 	// The last hit is nearly always in the current slot or the previous one. Then the only expired
 	// hits are at the current slot's position in the ring.
-	var used, there uint64
+	var used, inCurrent uint64
 	switch {
 	case last >= g.Start(cur):
-		used, there = g.Sum(m), g.Hits(m, cur)
+		used, inCurrent = g.Sum(m), g.Hits(m, cur)
 	case now < expiry && last >= g.Start(cur-1):
 		used = g.Sum(m) - g.Hits(m, cur)
 	default:
@@ -57,11 +57,11 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 	capacity := uint64(req.Limit.Count)
 	fits := used+n <= capacity
 	if fits {
-		there += n
-		if there > g.MaxHits() {
+		inCurrent += n
+		if inCurrent > g.MaxHits() {
 			return false // COUNT was raised
 		}
-		g.SetHits(m, cur, there)
+		g.SetHits(m, cur, inCurrent)
 		if now > last {
 			expiry = min(now+span, maxExpiry)
 			e.setExpiry(expiry)
@@ -95,7 +95,7 @@ func (p *Partition) takeSlots(now bucket.Instant, req *LimitRequest, e *entry, n
 		need = used - capacity + 1
 	}
 	at := min(g.LeavesAt(cur), expiry)
-	if used != there { // otherwise all hits are in the current slot, and Wait would scan the whole ring
+	if used != inCurrent { // otherwise all hits are in the current slot, and Wait would scan the whole ring
 		at = g.Wait(m, cur, need, expiry)
 	}
 	out.Reset = clampWait(at-now, span)

@@ -47,7 +47,7 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		if better {
 			out.By = i
 			out.Never = never && !ev.fits
-			out.LockedOut = ev.locked != 0 && !ev.fits
+			out.LockedOut = ev.lockoutEnd != 0 && !ev.fits
 			out.State = s
 		}
 	}
