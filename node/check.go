@@ -13,7 +13,7 @@ import (
 
 // A workspace is scratch memory that calls of Check reuse.
 type workspace struct {
-	wants      []table.LimitRequest // of the current check
+	limits     []table.LimitRequest // of the current check
 	remote     []forwardedCheck     // checks that this node did not decide at once, in the request's order
 	remoteKeys [8]uint64            // one-hash Bloom filter of the keys in remote
 
@@ -104,51 +104,51 @@ func (w *workspace) lastRemote(key table.KeyHash) int {
 // decideHere decides a check of a partition whose route is local. It returns false if the partition
 // is closed or frozen.
 func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key table.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
-	w.wants = appendWants(w.wants[:0], now, c, key)
+	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
 	part := n.table.Partition(partition)
 	d.Each = statesFor(d.Each, c)
 	if s := n.split.Load(); s != nil && c.Hits >= 0 && c.Op.Asks() {
-		switch s.lowerLimits(n.onSplit(c.OnSplit), w.wants) {
+		switch s.lowerLimits(n.onSplit(c.OnSplit), w.limits) {
 		case splitUnavailable:
 			n.answerUnavailable(c, d)
 			return true
 		case splitNoShare:
-			s.denyNoShare(w.wants, &d.Outcome)
+			s.denyNoShare(w.limits, &d.Outcome)
 			d.Holder = n.cfg.Name
 			d.Epoch = rt.epoch
 			d.Via = transport.ViaHolder
 			return true
 		}
 	}
-	err := decideOne(part, now, w.wants, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, c.Receipt, &d.Outcome)
+	err := decideOne(part, now, w.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, c.Receipt, &d.Outcome)
 	if mayGiveBack(c) {
 		n.leases.ClearDenials(key.Key)
 	}
 	if err != nil {
 		return false
 	}
-	d.Holder, d.Epoch, d.Via = n.cfg.Name, rt.epoch, rt.via(now, w.wants)
+	d.Holder, d.Epoch, d.Via = n.cfg.Name, rt.epoch, rt.via(now, w.limits)
 	n.applyOnFull(c, d)
 	return true
 }
 
 // decideOne decides a check in a partition that this node holds.
-func decideOne(part *table.Partition, now bucket.Instant, wants []table.LimitRequest, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
+func decideOne(part *table.Partition, now bucket.Instant, limits []table.LimitRequest, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
 	switch {
 	case job.Op != bucket.Ask:
-		return part.Do(now, wants, job, hits, out)
+		return part.Do(now, limits, job, hits, out)
 	case hits < 0:
-		return part.Refund(now, wants, uint32(-hits), r, out)
+		return part.Refund(now, limits, uint32(-hits), r, out)
 	}
-	return part.Take(now, wants, uint32(hits), out)
+	return part.Take(now, limits, uint32(hits), out)
 }
 
 // via returns ViaClaimed for one window after a claim that may have lost hits. By then those hits
 // would have expired anyway.
-func (rt *route) via(now bucket.Instant, wants []table.LimitRequest) transport.Via {
+func (rt *route) via(now bucket.Instant, limits []table.LimitRequest) transport.Via {
 	if rt.claimedAt != 0 {
-		for i := range wants {
-			if now.Sub(rt.claimedAt) < wants[i].Limit.Window.Longest() {
+		for i := range limits {
+			if now.Sub(rt.claimedAt) < limits[i].Limit.Window.Longest() {
 				return transport.ViaClaimed
 			}
 		}
@@ -177,7 +177,7 @@ func mayGiveBack(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
 
-func appendWants(to []table.LimitRequest, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.LimitRequest {
+func appendLimitRequests(to []table.LimitRequest, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.LimitRequest {
 	for i := range c.Limits {
 		l := &c.Limits[i]
 		w := table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
@@ -195,9 +195,9 @@ func appendWants(to []table.LimitRequest, now bucket.Instant, c *transport.Check
 
 // countsHits reports whether all limits count hits. Only such checks use the lease cache: a lease
 // is a number of hits, and a permit may be released at any moment.
-func countsHits(wants []table.LimitRequest) bool {
-	for i := range wants {
-		if wants[i].Limit.Unit != bucket.Hits {
+func countsHits(limits []table.LimitRequest) bool {
+	for i := range limits {
+		if limits[i].Limit.Unit != bucket.Hits {
 			return false
 		}
 	}

@@ -76,7 +76,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		f, pc := &w.remote[k], &call.Checks[k]
 		c := &r.Checks[f.index]
 		f.peerCheck = pc
-		pc.Limits = appendWants(call.NewLimits(len(c.Limits))[:0], now, c, f.key)
+		pc.Limits = appendLimitRequests(call.NewLimits(len(c.Limits))[:0], now, c, f.key)
 		if c.Each {
 			pc.Outcome.Each = call.NewStates(len(c.Limits))
 		}

@@ -28,8 +28,8 @@ func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHas
 	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
 		return false
 	}
-	w.wants = appendWants(w.wants[:0], now, c, key)
-	return countsHits(w.wants)
+	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
+	return countsHits(w.limits)
 }
 
 // decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
@@ -40,7 +40,7 @@ func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table
 	}
 	d.Each = statesFor(d.Each, c)
 	var from lease.HoldID
-	a, borrow := n.leases.Answer(now, w.wants, uint32(c.Hits), &d.Outcome, &from)
+	a, borrow := n.leases.Answer(now, w.limits, uint32(c.Hits), &d.Outcome, &from)
 	switch a {
 	case lease.FromLoan:
 		d.Via = transport.ViaLease
@@ -90,7 +90,7 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 			continue
 		}
 		// Another check may be a violation. Only its holder can tell, and lock the caller out.
-		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.wants, uint32(c.Hits), &denial, &from) {
+		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.limits, uint32(c.Hits), &denial, &from) {
 			continue
 		}
 		if !denied {
@@ -121,11 +121,11 @@ func locksOut(checks []transport.Check) bool {
 }
 
 // leaseToRequest returns the size of the lease to request with a check.
-func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, wants []table.LimitRequest) uint32 {
-	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(wants) {
+func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, limits []table.LimitRequest) uint32 {
+	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(limits) {
 		return 0
 	}
-	return n.leases.HitsToBorrow(now, wants, uint32(c.Hits))
+	return n.leases.HitsToBorrow(now, limits, uint32(c.Hits))
 }
 
 // cacheResponse updates the lease cache with a holder's response.
@@ -163,17 +163,17 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 
 // returnLateLease schedules the return of a lease that arrived after its check had expired. The
 // zero lease.RequestStart makes it expire immediately.
-func (n *Node) returnLateLoan(wants []table.LimitRequest, l peer.Lease, from lease.HoldID) {
-	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), wants, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
+func (n *Node) returnLateLoan(limits []table.LimitRequest, l peer.Lease, from lease.HoldID) {
+	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
 // storeLateDenial caches a denial that arrived after its check had expired. Without it, a node
 // whose callers wait less than a round trip would never deny anything. The check's limits are gone
 // by now, so the check must have been of one rule. The denial is then stable if nothing remains
 // (see isStableDenial).
-func (n *Node) storeLateDenial(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
-	if denial.Remaining == 0 && countsHits(wants) && n.split.Load() == nil {
-		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), wants, hits, denial, from)
+func (n *Node) storeLateDenial(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
+	if denial.Remaining == 0 && countsHits(limits) && n.split.Load() == nil {
+		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), limits, hits, denial, from)
 	}
 }
 
@@ -257,7 +257,7 @@ func (n *Node) returnUnused(ctx context.Context) {
 		}
 		for i := range some {
 			r, pc := &some[i], &call.Checks[i]
-			pc.Limits = append(call.NewLimits(len(r.Wants()))[:0], r.Wants()...)
+			pc.Limits = append(call.NewLimits(len(r.Limits()))[:0], r.Limits()...)
 			pc.Partition = uint16(pc.Limits[0].ID.Partition(ring.Partitions))
 			pc.Epoch = r.From.Epoch
 			pc.Hits = -int64(r.Hits)

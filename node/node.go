@@ -141,11 +141,11 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 	l.pipe, err = lp.cfg.Pipe(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
-		LateLease: func(wants []table.LimitRequest, l peer.Lease, epoch uint64) {
-			lp.returnLateLoan(wants, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
+		LateLease: func(limits []table.LimitRequest, l peer.Lease, epoch uint64) {
+			lp.returnLateLoan(limits, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},
-		LateDenial: func(wants []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
-			lp.storeLateDenial(wants, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
+		LateDenial: func(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
+			lp.storeLateDenial(limits, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
 		NextPacket: func(lane peer.ControlStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
 		Undelivered: func(_ peer.ControlStream, err error) {

@@ -17,7 +17,7 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 	t.Helper()
 	c := transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{l}}
 	k := via.hasher.Load().Key(c.Key)
-	wants := appendWants(nil, 0, &c, k)
+	wants := appendLimitRequests(nil, 0, &c, k)
 	wants[0].CountDenied = countDenied
 	e := &peer.Entry{Request: peer.Request{Partition: uint16(k.Partition(ring.Partitions)), Limits: wants, Hits: 1, Relay: true}, Times: times, TimeLeft: time.Second}
 	var a peer.Result

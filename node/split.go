@@ -58,18 +58,18 @@ func (n *Node) onSplit(o transport.OnSplit) transport.OnSplit {
 }
 
 // lowerLimits lowers the limits to this side's share, if on_split is share.
-func (s *split) lowerLimits(o transport.OnSplit, wants []table.LimitRequest) splitEffect {
+func (s *split) lowerLimits(o transport.OnSplit, limits []table.LimitRequest) splitEffect {
 	if s.decidesNothing(o) {
 		return splitUnavailable
 	}
 	effect := splitDecide
 	if o == transport.SplitShare {
-		for i := range wants {
-			l, least := &wants[i].Limit, uint32(0)
-			if wants[i].Shadow {
+		for i := range limits {
+			l, least := &limits[i].Limit, uint32(0)
+			if limits[i].Shadow {
 				least = 1 // a share of 0 denies the check, and a shadow must not
 			}
-			l.Count, wants[i].Lowered = max(s.share(l.Count), least), true
+			l.Count, limits[i].Lowered = max(s.share(l.Count), least), true
 			if l.Burst > 0 {
 				l.Burst = max(s.share(l.Burst), least)
 				if l.Burst == 0 {
@@ -90,9 +90,9 @@ func (s *split) share(count uint32) uint32 {
 
 // denyNoShare denies a check because this side's share of a limit is 0. The caller may try again in
 // a second: the network partition may be over then.
-func (s *split) denyNoShare(wants []table.LimitRequest, o *bucket.Outcome) {
+func (s *split) denyNoShare(limits []table.LimitRequest, o *bucket.Outcome) {
 	clear(o.Each)
-	*o = bucket.Outcome{By: slices.IndexFunc(wants, func(w table.LimitRequest) bool { return w.Limit.Count == 0 }), Each: o.Each}
+	*o = bucket.Outcome{By: slices.IndexFunc(limits, func(w table.LimitRequest) bool { return w.Limit.Count == 0 }), Each: o.Each}
 	o.Retry, o.Reset = time.Second, time.Second
 }
 

@@ -14,7 +14,7 @@ const (
 	MinCount = table.LeaseMinCount
 	// MaxLimits is how many limits a check may have to be decided from a Cache. It bounds memory,
 	// and no realistic key has more.
-	MaxWants = 8
+	MaxLimits = 8
 	// Entries is the default capacity of a Cache, in shapes. They take 4 MB if all are in use.
 	Entries = 8192
 
@@ -53,7 +53,7 @@ type set struct {
 // An entry is the cached state of one shape of check. A shape is a list of limit requests: the same
 // limits on the same counters, in the same order.
 type entry struct {
-	wants  []table.LimitRequest // the shape; empty: the entry is free
+	limits []table.LimitRequest // the shape; empty: the entry is free
 	usedAt bucket.Instant       // the last check; a full set evicts the least recently used entry
 	loan   loan                 // granted 0: none
 	denial denial               // hits 0: none
@@ -106,19 +106,19 @@ const (
 //
 // If it returns Miss, the check goes to the holder, and should request a lease of borrow hits. That
 // is above 0 if the lease is about to run out and this check is to renew it.
-func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
-	s, e := c.lockKnown(wants)
+func (c *Cache) Answer(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return NoAnswer, 0
 	}
 	defer s.mu.Unlock()
 	e.usedAt = max(e.usedAt, now)
-	each := len(out.Each) == len(wants)
+	each := len(out.Each) == len(limits)
 	d := &e.denial
 	refused := d.covers(now, hits)
 	if l := &e.loan; l.left >= hits && now < l.ends {
 		// The caller wants the states of all limits, and the lease came without them.
-		noStates := each && len(l.outcome.Each) != len(wants)
+		noStates := each && len(l.outcome.Each) != len(limits)
 		// If the holder is known to deny, there is nothing to borrow.
 		if noStates || (!refused && (now >= l.renewFrom || l.left-hits < l.granted/renewShare)) {
 			borrow = e.loanWish(now, hits)
@@ -133,7 +133,7 @@ func (c *Cache) Answer(now bucket.Instant, wants []table.LimitRequest, hits uint
 		c.spendLoan(now, e, hits, out, from)
 		return FromLoan, 0
 	}
-	if refused && (!each || len(d.outcome.Each) == len(wants)) {
+	if refused && (!each || len(d.outcome.Each) == len(limits)) {
 		c.denyAgain(now, e, out, from)
 		return FromDenial, 0
 	}
@@ -159,13 +159,13 @@ func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, fro
 
 // DecideFromLease decides a check from a lease if that covers it. It is for a check that was sent
 // to renew the lease, and that the holder denied.
-func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
-	s, e := c.lockKnown(wants)
+func (c *Cache) AnswerFromLoan(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
 	}
 	defer s.mu.Unlock()
-	if e.loan.left < hits || now >= e.loan.ends || (len(out.Each) == len(wants) && len(e.loan.outcome.Each) != len(wants)) {
+	if e.loan.left < hits || now >= e.loan.ends || (len(out.Each) == len(limits) && len(e.loan.outcome.Each) != len(limits)) {
 		return false
 	}
 	c.spendLoan(now, e, hits, out, from)
@@ -174,8 +174,8 @@ func (c *Cache) AnswerFromLoan(now bucket.Instant, wants []table.LimitRequest, h
 
 // DecideFromDenial decides a check of hits > 0 if it is certain to be denied. Otherwise it returns
 // false, and spends nothing.
-func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
-	s, e := c.lockKnown(wants)
+func (c *Cache) AnswerFromDenial(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
 	}
@@ -189,9 +189,9 @@ func (c *Cache) AnswerFromDenial(now bucket.Instant, wants []table.LimitRequest,
 
 // find returns the entry of a shape, or nil. Outcome.By is an index, so the order of the limits
 // matters.
-func (s *set) find(wants []table.LimitRequest) *entry {
+func (s *set) find(limits []table.LimitRequest) *entry {
 	for i := range s.entries {
-		if e := &s.entries[i]; slices.Equal(e.wants, wants) {
+		if e := &s.entries[i]; slices.Equal(e.limits, limits) {
 			return e
 		}
 	}
@@ -208,7 +208,7 @@ func (c *Cache) eachEntry(f func(*entry)) {
 // eachShape calls f for each entry of a key, under the lock of their set.
 func (c *Cache) eachShape(key uint64, f func(*entry)) {
 	c.sets[c.setOf(key)].Load().each(func(e *entry) {
-		if len(e.wants) > 0 && e.wants[0].ID.Key == key {
+		if len(e.limits) > 0 && e.limits[0].ID.Key == key {
 			f(e)
 		}
 	})
@@ -227,13 +227,13 @@ func (s *set) each(f func(*entry)) {
 
 // lockKnown locks the set of a shape, and returns it with the shape's entry. If there is none, it
 // returns nil and locks nothing.
-func (c *Cache) lockKnown(wants []table.LimitRequest) (*set, *entry) {
-	s := c.sets[c.setOf(wants[0].ID.Key)].Load()
+func (c *Cache) lockKnown(limits []table.LimitRequest) (*set, *entry) {
+	s := c.sets[c.setOf(limits[0].ID.Key)].Load()
 	if s == nil {
 		return nil, nil
 	}
 	s.mu.Lock()
-	e := s.find(wants)
+	e := s.find(limits)
 	if e == nil {
 		s.mu.Unlock()
 	}
@@ -241,8 +241,8 @@ func (c *Cache) lockKnown(wants []table.LimitRequest) (*set, *entry) {
 }
 
 // lockEntry is lockKnown, but if there is no entry it makes one.
-func (c *Cache) lockEntry(now bucket.Instant, wants []table.LimitRequest) (*set, *entry) {
-	k := c.setOf(wants[0].ID.Key)
+func (c *Cache) lockEntry(now bucket.Instant, limits []table.LimitRequest) (*set, *entry) {
+	k := c.setOf(limits[0].ID.Key)
 	s := c.sets[k].Load()
 	if s == nil {
 		s = new(set)
@@ -251,13 +251,13 @@ func (c *Cache) lockEntry(now bucket.Instant, wants []table.LimitRequest) (*set,
 		}
 	}
 	s.mu.Lock()
-	e := s.find(wants)
+	e := s.find(limits)
 	if e == nil {
 		i := s.leastUseful(now)
 		e = &s.entries[i]
 		c.clearEntry(now, k, i, e)
-		e.wants = append(e.wants, wants...)
-		c.setTag(k, i, tag(wants[0].ID.Key))
+		e.limits = append(e.limits, limits...)
+		c.setTag(k, i, tag(limits[0].ID.Key))
 		c.stats.entries.Add(1)
 	}
 	e.usedAt = max(e.usedAt, now)
@@ -273,7 +273,7 @@ func (s *set) leastUseful(now bucket.Instant) int {
 		e := &s.entries[i]
 		w := 1
 		switch {
-		case len(e.wants) == 0:
+		case len(e.limits) == 0:
 			w = 0
 		case e.loan.left > 0 && now < e.loan.ends:
 			w = 3
@@ -289,7 +289,7 @@ func (s *set) leastUseful(now bucket.Instant) int {
 
 // clearEntry frees entry i of set k. What is left of its lease will be returned.
 func (c *Cache) clearEntry(now bucket.Instant, k, i int, e *entry) {
-	if len(e.wants) == 0 {
+	if len(e.limits) == 0 {
 		return
 	}
 	if (e.loan.left > 0 && now < e.loan.ends) || (e.denial.hits > 0 && now < e.denial.until) {
@@ -297,7 +297,7 @@ func (c *Cache) clearEntry(now bucket.Instant, k, i int, e *entry) {
 	}
 	c.endLoan(e)
 	loaned, refused := e.loan.outcome.Each[:0], e.denial.outcome.Each[:0]
-	*e = entry{wants: e.wants[:0]}
+	*e = entry{limits: e.limits[:0]}
 	e.loan.outcome.Each, e.denial.outcome.Each = loaned, refused
 	c.setTag(k, i, 0)
 	c.stats.entries.Add(-1)
@@ -311,16 +311,16 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 
 // canCacheDenial reports whether a denial of such a check may be cached. Every attempt must reach
 // the holder if denied attempts count, or if a limit is a shadow limit.
-func canRememberDenial(wants []table.LimitRequest) bool {
-	return len(wants) <= MaxWants && !slices.ContainsFunc(wants, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
+func canRememberDenial(limits []table.LimitRequest) bool {
+	return len(limits) <= MaxLimits && !slices.ContainsFunc(limits, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
 }
 
 // canBorrow reports whether such a check may use a lease.
-func canBorrow(wants []table.LimitRequest) bool {
-	for i := range wants {
-		if w := &wants[i]; w.Limit.Count < MinCount || w.Limit.LocksOut() || w.Shadow || w.CountDenied {
+func canBorrow(limits []table.LimitRequest) bool {
+	for i := range limits {
+		if w := &limits[i]; w.Limit.Count < MinCount || w.Limit.LocksOut() || w.Shadow || w.CountDenied {
 			return false
 		}
 	}
-	return len(wants) <= MaxWants
+	return len(limits) <= MaxLimits
 }

@@ -46,8 +46,8 @@ var holder = HoldID{"h", 4}
 type fixture struct {
 	testing.TB
 	*Cache
-	now   bucket.Instant
-	wants []table.LimitRequest
+	now    bucket.Instant
+	limits []table.LimitRequest
 }
 
 func newFixture(t testing.TB, limits ...string) *fixture {
@@ -60,7 +60,7 @@ func newFixture(t testing.TB, limits ...string) *fixture {
 // lend stores a lease, as if it had been asked for 1 ms ago.
 func (b *fixture) lend(hits uint32, term time.Duration) {
 	b.Helper()
-	b.AddLoan(b.AskStart(b.now-ms), b.now, b.wants, Grant{hits, term, 7, holder}, allowed(5000))
+	b.AddLoan(b.AskStart(b.now-ms), b.now, b.limits, Grant{hits, term, 7, holder}, allowed(5000))
 }
 
 // check makes the check, and compares from where it is answered.
@@ -68,7 +68,7 @@ func (b *fixture) check(hits uint32, want Answer) bucket.Outcome {
 	b.Helper()
 	var o bucket.Outcome
 	var f HoldID
-	a, _ := b.Answer(b.now, b.wants, hits, &o, &f)
+	a, _ := b.Answer(b.now, b.limits, hits, &o, &f)
 	if a != want {
 		b.Fatalf("%d hits: answer %d, want %d (%+v)", hits, a, want, o)
 	}
@@ -86,8 +86,8 @@ func (b *fixture) wantUnused(want ...uint32) []Unused {
 		b.Fatalf("%d ended loans, want %v", len(ended), want)
 	}
 	for i, r := range ended {
-		if r.Hits != want[i] || r.From != holder || r.Receipt != 7 || !slices.Equal(r.Wants(), b.wants) {
-			b.Fatalf("unused %+v, want %d hits of %+v", r, want[i], b.wants)
+		if r.Hits != want[i] || r.From != holder || r.Receipt != 7 || !slices.Equal(r.Limits(), b.limits) {
+			b.Fatalf("unused %+v, want %d hits of %+v", r, want[i], b.limits)
 		}
 	}
 	return ended
@@ -146,7 +146,7 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 // If the response takes longer than the term, nothing is handed out, and everything is returned.
 func TestLateLoanIsReturned(t *testing.T) {
 	b := newFixture(t)
-	b.AddLoan(b.AskStart(b.now-100*ms), b.now, b.wants, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
+	b.AddLoan(b.AskStart(b.now-100*ms), b.now, b.limits, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
 	b.check(1, NoAnswer)
 	b.wantUnused(50)
 }
@@ -177,20 +177,20 @@ func TestNewLoanReturnsTheOldOne(t *testing.T) {
 func TestEachShapeIsItsOwn(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
 	b.lend(100, Term)
-	b.AddDenial(b.AskStart(b.now-ms), b.now, b.wants, 300, denied(time.Minute), holder)
-	other := func(what string, wants []table.LimitRequest) {
+	b.AddDenial(b.AskStart(b.now-ms), b.now, b.limits, 300, denied(time.Minute), holder)
+	other := func(what string, limits []table.LimitRequest) {
 		t.Helper()
 		for _, hits := range []uint32{1, 300} {
 			var o bucket.Outcome
 			var f HoldID
-			if a, _ := b.Answer(b.now, wants, hits, &o, &f); a != NoAnswer {
+			if a, _ := b.Answer(b.now, limits, hits, &o, &f); a != NoAnswer {
 				t.Errorf("%s: %d hits: answer %d", what, hits, a)
 			}
 		}
 	}
 	other("a raised limit", wantsOf(t, "k", "10001/1h", "20000/1d"))
-	other("one limit less", b.wants[:1])
-	other("the other order", []table.LimitRequest{b.wants[1], b.wants[0]})
+	other("one limit less", b.limits[:1])
+	other("the other order", []table.LimitRequest{b.limits[1], b.limits[0]})
 	other("another key", wantsOf(t, "k2", "10000/1h", "20000/1d"))
 	other("another window", wantsOf(t, "k", "10000/2h", "20000/1d"))
 	other("another algorithm", wantsOf(t, "k", "10000/1h", "20000/1d fixed_window"))
@@ -200,9 +200,9 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
 		"another rule": func(w *table.LimitRequest) { w.ID.Entry ^= 1 },
 	} {
-		wants := append([]table.LimitRequest(nil), b.wants...)
-		change(&wants[1])
-		other(what, wants)
+		limits := append([]table.LimitRequest(nil), b.limits...)
+		change(&limits[1])
+		other(what, limits)
 	}
 	b.check(1, FromLoan)
 	b.check(300, FromDenial)
@@ -210,7 +210,7 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 
 func TestDenial(t *testing.T) {
 	b := newFixture(t, "5/1h")
-	b.AddDenial(b.AskStart(b.now-4*ms), b.now, b.wants, 2, denied(300*time.Millisecond), holder)
+	b.AddDenial(b.AskStart(b.now-4*ms), b.now, b.limits, 2, denied(300*time.Millisecond), holder)
 	if o := b.check(2, FromDenial); o.Retry != 300*time.Millisecond || o.Receipt != 0 {
 		t.Errorf("%+v", o)
 	}
@@ -248,7 +248,7 @@ func TestHowLongADenialIsRemembered(t *testing.T) {
 		{"it was allowed", allowed(3), 0},
 	} {
 		b := newFixture(t, "5/1h", "7/1d")
-		b.AddDenial(b.AskStart(b.now), b.now, b.wants, 1, c.o, holder)
+		b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, c.o, holder)
 		b.now += bucket.Instant(c.good/time.Microsecond) - 1
 		if c.good > 0 {
 			b.check(1, FromDenial)
@@ -268,11 +268,11 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
 	} {
 		b := newFixture(t, "5/1h", "7/1d")
-		change(&b.wants[1])
-		b.AddDenial(b.AskStart(b.now), b.now, b.wants, 1, denied(time.Hour), holder)
+		change(&b.limits[1])
+		b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 		b.check(1, NoAnswer)
 		for range 20 {
-			if b.HitsToBorrow(b.now, b.wants, 1) != 0 {
+			if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
 				t.Errorf("%s: asks to borrow", what)
 			}
 		}
@@ -283,19 +283,19 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 // refunded, it is forgotten.
 func TestDenialsReplaceEachOther(t *testing.T) {
 	b := newFixture(t)
-	deny := func(hits uint32) { b.AddDenial(b.AskStart(b.now), b.now, b.wants, hits, denied(time.Hour), holder) }
+	deny := func(hits uint32) { b.AddDenial(b.AskStart(b.now), b.now, b.limits, hits, denied(time.Hour), holder) }
 	deny(5)
 	deny(3)
 	b.check(3, FromDenial)
 	b.check(5, NoAnswer)
 	deny(5)
 	b.check(3, FromDenial)
-	b.ClearDenial(b.wants, 2)
+	b.ClearDenial(b.limits, 2)
 	b.check(3, FromDenial)
-	b.ClearDenial(b.wants, 3)
+	b.ClearDenial(b.limits, 3)
 	b.check(3, NoAnswer)
 	deny(3)
-	b.ClearDenials(b.wants[0].ID.Key)
+	b.ClearDenials(b.limits[0].ID.Key)
 	b.check(3, NoAnswer)
 	deny(3)
 	b.lend(50, Term)
@@ -306,23 +306,23 @@ func TestDenialsReplaceEachOther(t *testing.T) {
 func TestLoanBeforeDenial(t *testing.T) {
 	b := newFixture(t)
 	for range 40 {
-		b.HitsToBorrow(b.now, b.wants, 1)
+		b.HitsToBorrow(b.now, b.limits, 1)
 	}
 	b.lend(5, Term)
 	b.now += 180 * ms // it would be renewed
-	b.AddDenial(b.AskStart(b.now), b.now, b.wants, 1, denied(time.Hour), holder)
+	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 	var o bucket.Outcome
 	var f HoldID
-	if b.Cache.AnswerFromDenial(b.now, b.wants, 1, &o, &f) {
+	if b.Cache.AnswerFromDenial(b.now, b.limits, 1, &o, &f) {
 		t.Error("denied beside a loan")
 	}
 	b.check(1, FromLoan)
-	if !b.AnswerFromLoan(b.now, b.wants, 3, &o, &f) || !o.Allowed || f != holder || b.AnswerFromLoan(b.now, b.wants, 2, &o, &f) {
+	if !b.AnswerFromLoan(b.now, b.limits, 3, &o, &f) || !o.Allowed || f != holder || b.AnswerFromLoan(b.now, b.limits, 2, &o, &f) {
 		t.Errorf("%+v", o)
 	}
 	b.check(1, FromLoan)
 	b.check(1, FromDenial)
-	if !b.Cache.AnswerFromDenial(b.now, b.wants, 1, &o, &f) || o.Allowed {
+	if !b.Cache.AnswerFromDenial(b.now, b.limits, 1, &o, &f) || o.Allowed {
 		t.Errorf("%+v", o)
 	}
 	b.Sweep(b.now + sec)
@@ -333,7 +333,7 @@ func TestLoanBeforeDenial(t *testing.T) {
 func TestRefundKeepsLoans(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
-	b.ClearDenials(b.wants[0].ID.Key)
+	b.ClearDenials(b.limits[0].ID.Key)
 	b.check(1, FromLoan)
 }
 
@@ -342,7 +342,7 @@ func TestStatesOfAllLimits(t *testing.T) {
 	ask := func() (Answer, []bucket.State) {
 		o := bucket.Outcome{Each: make([]bucket.State, 2)}
 		var f HoldID
-		a, _ := b.Answer(b.now, b.wants, 5, &o, &f)
+		a, _ := b.Answer(b.now, b.limits, 5, &o, &f)
 		return a, o.Each
 	}
 	b.lend(100, Term)
@@ -352,7 +352,7 @@ func TestStatesOfAllLimits(t *testing.T) {
 	b.check(5, FromLoan)
 	o := allowed(5000)
 	o.Each = []bucket.State{o.State, {Limit: 20_000, Remaining: 15_000, Current: 5000, Reset: time.Hour}}
-	b.AddLoan(b.AskStart(b.now), b.now, b.wants, Grant{100, Term, 7, holder}, o)
+	b.AddLoan(b.AskStart(b.now), b.now, b.limits, Grant{100, Term, 7, holder}, o)
 	b.now += 2 * ms
 	if a, each := ask(); a != FromLoan || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
 		t.Errorf("%d %+v", a, each)
@@ -373,7 +373,7 @@ func TestClose(t *testing.T) {
 	b.check(1, NoAnswer)
 	b.wantUnused(40, 30)
 	for range 20 {
-		if b.HitsToBorrow(b.now, b.wants, 1) != 0 {
+		if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
 			t.Error("a closed cache asks to borrow")
 		}
 	}
@@ -382,7 +382,7 @@ func TestClose(t *testing.T) {
 func TestDrop(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
-	b.AddDenial(b.AskStart(b.now), b.now, b.wants, 60, denied(time.Hour), holder)
+	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	b.check(60, FromDenial)
 	b.Drop()
 	b.check(1, NoAnswer)
@@ -394,8 +394,8 @@ func TestDrop(t *testing.T) {
 	}
 	before := b.AskStart(b.now)
 	b.Drop()
-	b.AddLoan(before, b.now, b.wants, Grant{50, Term, 7, holder}, allowed(5000))
-	b.AddDenial(before, b.now, b.wants, 60, denied(time.Hour), holder)
+	b.AddLoan(before, b.now, b.limits, Grant{50, Term, 7, holder}, allowed(5000))
+	b.AddDenial(before, b.now, b.limits, 60, denied(time.Hour), holder)
 	b.check(1, NoAnswer) // answers to requests from before the drop are ignored
 	b.check(60, NoAnswer)
 	b.lend(50, Term)
@@ -412,29 +412,29 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 		shapes[i] = wantsOf(t, string(rune('a'+i)), "10000/1h")
 	}
 	for i := range setEntries {
-		b.wants = shapes[i]
+		b.limits = shapes[i]
 		b.now++
 		if i == 3 {
-			b.AddDenial(b.AskStart(b.now), b.now, b.wants, 1, denied(time.Hour), holder)
+			b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 		} else {
 			b.lend(uint32(10+i), Term)
 		}
 	}
 	b.now++
-	b.wants = shapes[setEntries]
+	b.limits = shapes[setEntries]
 	b.lend(100, Term) // in place of the denial
-	b.wants = shapes[3]
+	b.limits = shapes[3]
 	b.check(1, NoAnswer)
 	b.wantUnused()
-	b.wants = shapes[0]
+	b.limits = shapes[0]
 	b.check(1, FromLoan) // used just now
-	b.wants = shapes[setEntries+1]
+	b.limits = shapes[setEntries+1]
 	b.lend(200, Term) // in place of the lease that was used longest ago
-	b.wants = shapes[1]
+	b.limits = shapes[1]
 	b.check(1, NoAnswer)
 	b.wantUnused(11)
 	for _, i := range []int{0, 2, 4, setEntries, setEntries + 1} {
-		b.wants = shapes[i]
+		b.limits = shapes[i]
 		b.check(1, FromLoan)
 	}
 	if s := b.Stats(); s.Entries != setEntries || s.Evicted != 2 {
@@ -444,13 +444,13 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	b := newFixture(t)
-	key := b.wants[0].ID.Key
+	key := b.limits[0].ID.Key
 	if h := b.Explain(b.now, key); h != nil {
 		t.Errorf("%+v", h)
 	}
 	b.lend(50, Term)
 	b.check(10, FromLoan)
-	b.AddDenial(b.AskStart(b.now), b.now, b.wants, 60, denied(time.Hour), holder)
+	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	h := b.Explain(b.now, key)
 	if len(h) != 1 || h[0].Left != 40 || h[0].Granted != 50 || h[0].Ends != Term-time.Millisecond || h[0].DeniedHits != 60 || h[0].DeniedFor != time.Second ||
 		len(h[0].Limits) != 1 || h[0].Lender != holder || h[0].Denier != holder {

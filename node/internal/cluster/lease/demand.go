@@ -49,8 +49,8 @@ const (
 func slotsOf(key uint64) uint64 { return key * 0x9e3779b97f4a7c15 >> 50 &^ (slotsPerKey - 1) }
 
 // add counts a check. It returns about how many there were of its shape in this interval.
-func (h *hotCounters) add(now bucket.Instant, wants []table.LimitRequest) uint32 {
-	id := &wants[0].ID
+func (h *hotCounters) add(now bucket.Instant, limits []table.LimitRequest) uint32 {
+	id := &limits[0].ID
 	x := (id.Key ^ id.Entry) * 0x9e3779b97f4a7c15
 	slot := &h.slots[slotsOf(id.Key)|x>>60]
 	mine := uint32(x>>34)<<16 | interval(now)&0xff<<8
@@ -98,22 +98,22 @@ func (c *Cache) Prefetch(key uint64) { table.PrefetchAt(unsafe.Pointer(&c.hot.sl
 
 // HitsToBorrow returns the size of the lease that a check should request, or 0. The check has hits
 // > 0, and is about to be sent to the holder at now.
-func (c *Cache) HitsToBorrow(now bucket.Instant, wants []table.LimitRequest, hits uint32) uint32 {
-	if !canBorrow(wants) || c.closed.Load() {
+func (c *Cache) HitsToBorrow(now bucket.Instant, limits []table.LimitRequest, hits uint32) uint32 {
+	if !canBorrow(limits) || c.closed.Load() {
 		return 0
 	}
-	n := c.hot.add(now, wants)
-	if n < hotChecks && !c.Has(wants[0].ID.Key) {
+	n := c.hot.add(now, limits)
+	if n < hotChecks && !c.Has(limits[0].ID.Key) {
 		return 0
 	}
 	var s *set
 	var e *entry
 	if n >= hotChecks {
-		s, e = c.lockEntry(now, wants)
+		s, e = c.lockEntry(now, limits)
 		if e.demand.interval == 0 {
 			e.demand.add(now, min(n-1, maxWish/hits)*hits)
 		}
-	} else if s, e = c.lockKnown(wants); e == nil {
+	} else if s, e = c.lockKnown(limits); e == nil {
 		return 0
 	}
 	defer s.mu.Unlock()

@@ -14,29 +14,29 @@ import (
 func TestFrequentChecksBorrow(t *testing.T) {
 	b := newFixture(t)
 	for i := range hotChecks - 1 {
-		if w := b.HitsToBorrow(b.now, b.wants, 1); w != 0 {
+		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 			t.Fatalf("check %d asks for %d", i, w)
 		}
 	}
 	if s := b.Stats(); s.Entries != 0 {
 		t.Errorf("%d entries before any shape is frequent", s.Entries)
 	}
-	if w := b.HitsToBorrow(b.now, b.wants, 1); w != minLoan {
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w != minLoan {
 		t.Fatalf("asks for %d", w)
 	}
-	if w := b.HitsToBorrow(b.now, b.wants, 1); w != 0 {
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 		t.Errorf("another check asks for %d, while the first is on its way", w)
 	}
 	b.now += 51 * ms // it was lost
-	if w := b.HitsToBorrow(b.now, b.wants, 1); w == 0 {
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w == 0 {
 		t.Error("no check asks after an answer was lost")
 	}
-	b.NoLoanCame(b.now, b.wants)
-	if w := b.HitsToBorrow(b.now, b.wants, 1); w != 0 {
+	b.NoLoanCame(b.now, b.limits)
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 		t.Errorf("asks for %d just after the holder refused", w)
 	}
 	b.now += 51 * ms
-	if w := b.HitsToBorrow(b.now, b.wants, 1); w == 0 {
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w == 0 {
 		t.Error("no check asks a while after the holder refused")
 	}
 }
@@ -57,14 +57,14 @@ func TestCountersOfAKeyLieInOneCacheLine(t *testing.T) {
 func TestRareChecksDoNotBorrow(t *testing.T) {
 	b := newFixture(t)
 	for range 100 {
-		if w := b.HitsToBorrow(b.now, b.wants, 1); w != 0 {
+		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 			t.Fatalf("asks for %d", w)
 		}
 		b.now += 60 * ms
 	}
 	b = newFixture(t, "10000/1h", "999/1m") // `remaining` is exact below 1000
 	for range 100 {
-		if w := b.HitsToBorrow(b.now, b.wants, 1); w != 0 {
+		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 			t.Fatalf("asks for %d under a small limit", w)
 		}
 	}
@@ -76,9 +76,9 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 	limit := wantsOf(t, "k", "10000/1h")
 	wishes := 0
 	for i := range 200_000 {
-		wants := append([]table.LimitRequest(nil), limit...)
-		wants[0].ID.Key = hasher.Key(fmt.Appendf(nil, "key%d", i)).Key
-		if p.HitsToBorrow(now, wants, 1) > 0 {
+		limits := append([]table.LimitRequest(nil), limit...)
+		limits[0].ID.Key = hasher.Key(fmt.Appendf(nil, "key%d", i)).Key
+		if p.HitsToBorrow(now, limits, 1) > 0 {
 			wishes++
 		}
 		now += 5 // 200,000 a second
@@ -97,17 +97,17 @@ func TestLoansAdapt(t *testing.T) {
 		for end := b.now.Add(d); b.now < end; b.now += every {
 			var o bucket.Outcome
 			var f HoldID
-			a, borrow := b.Answer(b.now, b.wants, 1, &o, &f)
+			a, borrow := b.Answer(b.now, b.limits, 1, &o, &f)
 			if a == FromLoan {
 				continue
 			}
 			forwarded++
 			if borrow == 0 {
-				borrow = b.HitsToBorrow(b.now, b.wants, 1)
+				borrow = b.HitsToBorrow(b.now, b.limits, 1)
 			}
 			if borrow > 0 {
 				loans, last = loans+1, int(borrow)
-				b.AddLoan(b.AskStart(b.now), b.now, b.wants, Grant{borrow, Term, 7, holder}, allowed(1_000_000))
+				b.AddLoan(b.AskStart(b.now), b.now, b.limits, Grant{borrow, Term, 7, holder}, allowed(1_000_000))
 			}
 			b.Sweep(b.now)
 			b.TakeUnused(nil)
@@ -131,20 +131,20 @@ func TestLoansAdapt(t *testing.T) {
 func TestRenewal(t *testing.T) {
 	b := newFixture(t)
 	for range 40 {
-		b.HitsToBorrow(b.now, b.wants, 1)
+		b.HitsToBorrow(b.now, b.limits, 1)
 	}
 	b.lend(100, Term)
 	b.now += 160 * ms
 	var o bucket.Outcome
 	var f HoldID
-	if a, borrow := b.Answer(b.now, b.wants, 1, &o, &f); a != NoAnswer || borrow == 0 {
+	if a, borrow := b.Answer(b.now, b.limits, 1, &o, &f); a != NoAnswer || borrow == 0 {
 		t.Errorf("answer %d, borrow %d", a, borrow)
 	}
 	b.check(1, FromLoan)
 	b.lend(100, Term)
 	b.wantUnused(99)
 	b.check(70, FromLoan)
-	if a, borrow := b.Answer(b.now, b.wants, 10, &o, &f); a != NoAnswer || borrow < 200 {
+	if a, borrow := b.Answer(b.now, b.limits, 10, &o, &f); a != NoAnswer || borrow < 200 {
 		t.Errorf("nearly used up: answer %d, borrow %d", a, borrow)
 	}
 	b.check(30, FromLoan)

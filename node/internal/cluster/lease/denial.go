@@ -28,8 +28,8 @@ func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits ==
 // The denial is valid until time alone changes something at the holder: the same check would pass,
 // or the remaining of a limit grows. That time counts from start, because the holder decided after
 // it. Hits that others spend change nothing. Their refunds show within DenialTerm.
-func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
-	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(wants) {
+func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
+	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(limits) {
 		return
 	}
 	good := DenialTerm
@@ -48,7 +48,7 @@ func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, wants []table.Limi
 	if now >= end {
 		return
 	}
-	s, e := c.lockEntry(now, wants)
+	s, e := c.lockEntry(now, limits)
 	defer s.mu.Unlock()
 	d := &e.denial
 	if c.dropCount.Load() != asked.dropCount {
@@ -75,8 +75,8 @@ func shortest(good time.Duration, s *bucket.State) time.Duration {
 
 // ClearDenial records that the holder allowed this many hits, which invalidates a denial of as many
 // or fewer.
-func (c *Cache) ClearDenial(wants []table.LimitRequest, hits uint32) {
-	s, e := c.lockKnown(wants)
+func (c *Cache) ClearDenial(limits []table.LimitRequest, hits uint32) {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return
 	}

@@ -63,8 +63,8 @@ func age(s *bucket.State, used uint32, passed time.Duration) {
 // AddLeasedHits adds this node's unused leased hits to the Remaining that the holder has just
 // reported, because the holder counts them as spent. `remaining` then counts down evenly for a
 // caller that stays with one node, whether a lease or the holder decides.
-func (c *Cache) AddLoanLeft(now bucket.Instant, wants []table.LimitRequest, out *bucket.Outcome) {
-	s, e := c.lockKnown(wants)
+func (c *Cache) AddLoanLeft(now bucket.Instant, limits []table.LimitRequest, out *bucket.Outcome) {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return
 	}
@@ -106,15 +106,15 @@ func (c *Cache) AskStart(now bucket.Instant) AskStart { return AskStart{now, c.d
 
 // AddLease stores a lease that arrived at now, with the decision `out` for a check of this shape.
 // Its term counts from start. The unused hits of the entry's previous lease will be returned.
-func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitRequest, g Grant, out *bucket.Outcome) {
+func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, limits []table.LimitRequest, g Grant, out *bucket.Outcome) {
 	c.stats.loans.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
 	ends := asked.at.Add(min(g.Term, Term))
-	if now >= ends || !canBorrow(wants) || c.closed.Load() {
-		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, wants: slices.Clone(wants)})
+	if now >= ends || !canBorrow(limits) || c.closed.Load() {
+		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
 		return
 	}
-	s, e := c.lockEntry(now, wants)
+	s, e := c.lockEntry(now, limits)
 	defer s.mu.Unlock()
 	c.endLoan(e)
 	// Drop and Close first set their flag, and then lock one set after the other. So either the
@@ -124,7 +124,7 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitR
 		return
 	}
 	if c.closed.Load() {
-		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, wants: slices.Clone(wants)})
+		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
 		return
 	}
 	each := append(e.loan.outcome.Each[:0], out.Each...)
@@ -142,8 +142,8 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, wants []table.LimitR
 
 // LeaseRefused records that the holder responded to a lease request without a lease. It does
 // nothing if another response has brought one meanwhile.
-func (c *Cache) NoLoanCame(now bucket.Instant, wants []table.LimitRequest) {
-	s, e := c.lockKnown(wants)
+func (c *Cache) NoLoanCame(now bucket.Instant, limits []table.LimitRequest) {
+	s, e := c.lockKnown(limits)
 	if e == nil {
 		return
 	}
@@ -164,7 +164,7 @@ func (c *Cache) endLoan(e *entry) {
 		return
 	}
 	if l.left > 0 {
-		c.keepUnused(Unused{Hits: l.left, Receipt: l.receipt, From: l.from, wants: slices.Clone(e.wants)})
+		c.keepUnused(Unused{Hits: l.left, Receipt: l.receipt, From: l.from, limits: slices.Clone(e.limits)})
 	}
 	l.left, l.granted = 0, 0
 	c.stats.live.Add(-1)

@@ -67,7 +67,7 @@ func runModel(t *testing.T, seed uint64) {
 				t.Fatalf("what is left of loan %d is returned twice", u.Receipt)
 			case l.finished:
 				t.Fatalf("loan %d was dropped, and is returned", u.Receipt)
-			case u.Hits != l.granted-l.spent || !slices.Equal(u.Wants(), shapes[l.shape]) || u.From.Epoch != uint64(u.Receipt):
+			case u.Hits != l.granted-l.spent || !slices.Equal(u.Limits(), shapes[l.shape]) || u.From.Epoch != uint64(u.Receipt):
 				t.Fatalf("unused %+v of %+v", u, l)
 			}
 			l.returned = true
@@ -77,16 +77,16 @@ func runModel(t *testing.T, seed uint64) {
 	for step := range 4000 {
 		now += bucket.Instant(r.Int64N(int64(10 * ms)))
 		i := r.IntN(len(shapes))
-		wants := shapes[i]
+		limits := shapes[i]
 		hits := uint32(1 + r.IntN(4)*r.IntN(4))
 		switch op := r.IntN(20); {
 		case op < 10:
 			o := bucket.Outcome{}
 			if r.IntN(5) == 0 {
-				o.Each = make([]bucket.State, len(wants))
+				o.Each = make([]bucket.State, len(limits))
 			}
 			var f HoldID
-			switch a, _ := p.Answer(now, wants, hits, &o, &f); a {
+			switch a, _ := p.Answer(now, limits, hits, &o, &f); a {
 			case FromLoan:
 				l := loans[o.Receipt]
 				if l == nil || l.shape != i || now >= l.ends || l.returned || l.finished || l.spent+hits > l.granted || f.Epoch != uint64(o.Receipt) {
@@ -115,29 +115,29 @@ func runModel(t *testing.T, seed uint64) {
 			lent += uint64(g.Hits)
 			o := &bucket.Outcome{Allowed: true, State: bucket.State{Remaining: 1_000_000}}
 			if r.IntN(3) == 0 {
-				o.Each = make([]bucket.State, len(wants))
+				o.Each = make([]bucket.State, len(limits))
 			}
-			p.AddLoan(p.AskStart(sent), now, wants, g, o)
+			p.AddLoan(p.AskStart(sent), now, limits, g, o)
 			for _, d := range denials[i] {
-				d.doubted = d.doubted || (d.hits <= g.Hits && now < loans[receipt].ends && canBorrow(wants))
+				d.doubted = d.doubted || (d.hits <= g.Hits && now < loans[receipt].ends && canBorrow(limits))
 			}
 		case op < 16:
 			sent := now - bucket.Instant(r.Int64N(int64(30*ms)))
 			retry := time.Duration(1+r.Int64N(2000)) * time.Millisecond
 			o := denied(retry)
 			o.Reset = min(retry, time.Duration(1+r.Int64N(2000))*time.Millisecond)
-			p.AddDenial(p.AskStart(sent), now, wants, hits, o, HoldID{"h", 1})
+			p.AddDenial(p.AskStart(sent), now, limits, hits, o, HoldID{"h", 1})
 			denials[i] = append(denials[i], &modelDenial{hits, sent, now, retry, sent.Add(min(retry, o.Reset, time.Second)), false})
 		case op == 16:
-			p.ClearDenial(wants, hits)
+			p.ClearDenial(limits, hits)
 			for _, d := range denials[i] {
 				d.doubted = d.doubted || d.hits <= hits
 			}
 		case op == 17:
-			p.ClearDenials(wants[0].ID.Key)
+			p.ClearDenials(limits[0].ID.Key)
 			for k := range shapes {
 				for _, d := range denials[k] {
-					d.doubted = d.doubted || shapes[k][0].ID.Key == wants[0].ID.Key
+					d.doubted = d.doubted || shapes[k][0].ID.Key == limits[0].ID.Key
 				}
 			}
 		case op == 18:
@@ -160,7 +160,7 @@ func runModel(t *testing.T, seed uint64) {
 					}
 				}
 			default:
-				p.HitsToBorrow(now, wants, hits)
+				p.HitsToBorrow(now, limits, hits)
 			}
 		}
 	}
@@ -180,7 +180,7 @@ func runModel(t *testing.T, seed uint64) {
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
 	const loans, hits, asked = 300, 50, 20_000
-	wants := [][]table.LimitRequest{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
+	limits := [][]table.LimitRequest{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
 	start := time.Now()
 	clock := func() bucket.Instant { return 1000*sec + bucket.Instant(time.Since(start)/time.Microsecond) }
 	var mu sync.Mutex
@@ -192,7 +192,7 @@ func TestConcurrentUse(t *testing.T) {
 			for i := range asked {
 				var o bucket.Outcome
 				var f HoldID
-				if a, _ := p.Answer(clock(), wants[i%3], 1, &o, &f); a == FromLoan {
+				if a, _ := p.Answer(clock(), limits[i%3], 1, &o, &f); a == FromLoan {
 					mine[o.Receipt]++
 				}
 				if i%100 == 0 && id == 0 {
@@ -209,7 +209,7 @@ func TestConcurrentUse(t *testing.T) {
 	for id := range 2 {
 		wg.Go(func() {
 			for i := range loans {
-				p.AddLoan(p.AskStart(clock()), clock(), wants[i%3], Grant{hits, time.Millisecond, bucket.Receipt(2*i + id + 1), holder}, allowed(5000))
+				p.AddLoan(p.AskStart(clock()), clock(), limits[i%3], Grant{hits, time.Millisecond, bucket.Receipt(2*i + id + 1), holder}, allowed(5000))
 			}
 		})
 	}
@@ -235,23 +235,23 @@ func TestAnswersAllocateNothing(t *testing.T) {
 	b.lend(1_000_000, Term)
 	var o bucket.Outcome
 	var f HoldID
-	wants := b.wants
+	limits := b.limits
 	if n := testing.AllocsPerRun(1000, func() {
-		if a, _ := b.Answer(b.now, wants, 1, &o, &f); a != FromLoan {
+		if a, _ := b.Answer(b.now, limits, 1, &o, &f); a != FromLoan {
 			t.Fatal(a)
 		}
 	}); n != 0 {
 		t.Errorf("from a loan: %v allocations", n)
 	}
-	b.AddDenial(b.AskStart(b.now), b.now, b.wants, 2_000_000, denied(time.Hour), holder)
+	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 2_000_000, denied(time.Hour), holder)
 	if n := testing.AllocsPerRun(1000, func() {
-		if a, _ := b.Answer(b.now, wants, 2_000_000, &o, &f); a != FromDenial {
+		if a, _ := b.Answer(b.now, limits, 2_000_000, &o, &f); a != FromDenial {
 			t.Fatal(a)
 		}
 	}); n != 0 {
 		t.Errorf("from a denial: %v allocations", n)
 	}
-	if n := testing.AllocsPerRun(1000, func() { b.HitsToBorrow(b.now, wants, 1) }); n != 0 {
+	if n := testing.AllocsPerRun(1000, func() { b.HitsToBorrow(b.now, limits, 1) }); n != 0 {
 		t.Errorf("HitsToBorrow: %v allocations", n)
 	}
 }
@@ -261,9 +261,9 @@ func BenchmarkAnswer(b *testing.B) {
 	var o bucket.Outcome
 	var f HoldID
 	b.Run("loan", func(b *testing.B) {
-		k.AddLoan(k.AskStart(k.now), k.now, k.wants, Grant{1 << 31, Term, 7, holder}, allowed(5000))
+		k.AddLoan(k.AskStart(k.now), k.now, k.limits, Grant{1 << 31, Term, 7, holder}, allowed(5000))
 		for b.Loop() {
-			k.Answer(k.now, k.wants, 1, &o, &f)
+			k.Answer(k.now, k.limits, 1, &o, &f)
 		}
 	})
 	b.Run("nothing", func(b *testing.B) {

@@ -66,7 +66,7 @@ func (c *Cache) Explain(now bucket.Instant, key uint64) (list []Explanation) {
 		if h.Granted == 0 && h.DeniedHits == 0 {
 			return
 		}
-		for _, w := range e.wants {
+		for _, w := range e.limits {
 			h.Limits = append(h.Limits, w.Limit)
 		}
 		list = append(list, h)

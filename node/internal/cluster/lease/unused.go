@@ -20,12 +20,12 @@ type Unused struct {
 	Receipt bucket.Receipt
 	From    HoldID
 
-	wants []table.LimitRequest
-	tries int // how often it was put back
+	limits []table.LimitRequest
+	tries  int // how often it was put back
 }
 
 // Limits returns the limit requests that the lease was for.
-func (r *Unused) Wants() []table.LimitRequest { return r.wants }
+func (r *Unused) Limits() []table.LimitRequest { return r.limits }
 
 // queueUnused queues hits to be returned.
 func (c *Cache) keepUnused(r Unused) {
