@@ -33,8 +33,8 @@ func (lp *loop) apply(effects []hold.Effect) {
 			last := e.Batch.List[e.Batch.Sent-1]
 			lp.fullCopyAcked = lp.fullCopyAcked || last.IsFull() || e.Batch.Sent < len(e.Batch.List)
 		case hold.MergeReturn:
-			for _, lines := range lp.prepared {
-				lp.table.Partition(e.Partition).Merge(lines)
+			for _, entries := range lp.prepared {
+				lp.table.Partition(e.Partition).Merge(entries)
 			}
 			lp.figures.Merges++
 			lp.healing.lastMerge = lp.pulse.now()
@@ -76,8 +76,8 @@ func (lp *loop) openGate() table.AccessState {
 func (lp *loop) startHolding(e hold.StartHolding) {
 	part := lp.table.Partition(e.Partition)
 	if e.Handoff != nil {
-		for _, lines := range lp.prepared {
-			part.Apply(lines)
+		for _, entries := range lp.prepared {
+			part.Apply(entries)
 		}
 	}
 	part.SetGeneration(e.Generation)

@@ -16,25 +16,25 @@ import (
 
 // prepare stages received entries in pr. If the table is full, it evicts entries for a partition
 // whose home is this node, and for entries from a leaving member, which must go somewhere.
-func (lp *loop) prepare(pr *table.Prepared, from string, partition int, lines *table.Export) error {
+func (lp *loop) prepare(pr *table.Prepared, from string, partition int, entries *table.Export) error {
 	part := lp.table.Partition(partition)
 	now := lp.clock.Now()
 	r := lp.ring.Load()
 	if sender, _ := lp.view.Get(from); r != nil && (r.Home(partition) == lp.cfg.Name || sender.Leaving) {
-		if err := part.PrepareInto(pr, now, lines); !errors.Is(err, table.ErrFull) {
+		if err := part.PrepareInto(pr, now, entries); !errors.Is(err, table.ErrFull) {
 			return err
 		}
-		part.EvictFor(now, lines.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })
+		part.EvictFor(now, entries.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })
 	}
-	return part.PrepareWhatFits(pr, now, lines)
+	return part.PrepareWhatFits(pr, now, entries)
 }
 
 // SetMaxEntries changes the capacity of the table. Excess entries are evicted within seconds,
 // except those that are denying.
-func (n *Node) SetMaxLines(lines int) { n.table.SetMaxEntries(lines) }
+func (n *Node) SetMaxEntries(entries int) { n.table.SetMaxEntries(entries) }
 
 // EntryBytes returns the memory that the table's entries use.
-func (n *Node) LineBytes() int64 { return n.table.Stats().Bytes }
+func (n *Node) EntryBytes() int64 { return n.table.Stats().Bytes }
 
 // warnFullEvery is the time between two warnings that the table is full, or would be after a leave.
 const warnFullEvery = 10 * time.Minute
@@ -42,12 +42,12 @@ const warnFullEvery = 10 * time.Minute
 // fillAfterLeave returns the utilization of this table after one serving member has left and the
 // others have taken over its entries. 1 is full. Each entry is stored on replicas+1 members, if
 // there are that many. It returns 0 if this node is alone.
-func fillAfterLeave(lines, most, serving, copies int) float64 {
+func fillAfterLeave(entries, most, serving, copies int) float64 {
 	if serving < 2 || most <= 0 {
 		return 0
 	}
 	perMember := func(members int) float64 { return float64(min(copies+1, members)) / float64(members) }
-	return float64(lines) / float64(most) * perMember(serving-1) / perMember(serving)
+	return float64(entries) / float64(most) * perMember(serving-1) / perMember(serving)
 }
 
 // reportTable warns if entries are evicted early, or would be if a member left now.

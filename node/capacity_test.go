@@ -8,8 +8,8 @@ import (
 
 func TestFillAfterLeave(t *testing.T) {
 	for _, c := range []struct {
-		lines, most, serving, copies int
-		want                         float64
+		entries, most, serving, copies int
+		want                           float64
 	}{
 		{0, 100, 3, 1, 0},
 		{60, 100, 3, 1, .9},
@@ -20,8 +20,8 @@ func TestFillAfterLeave(t *testing.T) {
 		{50, 100, 2, 0, 1},
 		{100, 100, 1, 1, 0}, // there is no other member
 	} {
-		if got := fillAfterLeave(c.lines, c.most, c.serving, c.copies); got < c.want-1e-9 || got > c.want+1e-9 {
-			t.Errorf("%d of %d lines, %d members, %d copies: %v, want %v", c.lines, c.most, c.serving, c.copies, got, c.want)
+		if got := fillAfterLeave(c.entries, c.most, c.serving, c.copies); got < c.want-1e-9 || got > c.want+1e-9 {
+			t.Errorf("%d of %d lines, %d members, %d copies: %v, want %v", c.entries, c.most, c.serving, c.copies, got, c.want)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func TestAShadowDeniesNothingInAFullTable(t *testing.T) {
 	inSim(t, func(s *sim) {
 		holder, other := s.live()[0], s.live()[1]
 		holder.cfg.OnFull, other.cfg.OnFull = transport.Deny, transport.Deny
-		holder.SetMaxLines(1)
+		holder.SetMaxEntries(1)
 		s.request(holder, check(s.keyHeldBy(holder, "denied"), 1, limit(t, "1/1h")))
 		for _, x := range []*simNode{holder, other} {
 			for _, shadow := range []bool{false, true} {

@@ -49,7 +49,7 @@ type Config struct {
 	// Default: the public constant.
 	HashKey *hashkey.Agreement
 	// MaxEntries bounds the table, and thereby the node's memory. Default: 8,388,608.
-	MaxLines int
+	MaxEntries int
 	// FailureMode decides checks that no node can decide, unless they have their own mode. Default:
 	// Allow.
 	FailureMode transport.Mode
@@ -112,14 +112,14 @@ func (c *Config) fill() error {
 		return fmt.Errorf("node: gossip and peer connections are required")
 	case c.Copies < 0 || c.Copies > hold.MaxReplicas:
 		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Copies, hold.MaxReplicas)
-	case c.MaxLines < 0:
-		return fmt.Errorf("node: max-counters %d: must not be negative", c.MaxLines)
+	case c.MaxEntries < 0:
+		return fmt.Errorf("node: max-counters %d: must not be negative", c.MaxEntries)
 	}
 	c.Timers = cmp.Or(c.Timers, hold.Patience(1))
 	c.FailureMode = cmp.Or(c.FailureMode, transport.Allow)
 	c.OnFull = cmp.Or(c.OnFull, transport.Allow)
 	c.OnSplit = cmp.Or(c.OnSplit, transport.SplitFull)
-	c.MaxLines = cmp.Or(c.MaxLines, table.DefaultMaxEntries)
+	c.MaxEntries = cmp.Or(c.MaxEntries, table.DefaultMaxEntries)
 	c.Clock = cmp.Or(c.Clock, transport.NewClock())
 	c.HashKey = cmp.Or(c.HashKey, hashkey.Fixed(hashkey.Public.Hasher()))
 	c.Log = cmp.Or(c.Log, slog.Default())

@@ -24,7 +24,7 @@ const (
 
 // replicationState is the loop's scratch memory for replication messages.
 type copies struct {
-	lines    table.Export   // of the current partition
+	entries  table.Export   // of the current partition
 	buffer   table.Prepared // for changes that are stored at once
 	exported int            // bytes for all members in this replication round
 	at       bucket.Instant // the start of this replication round
@@ -56,9 +56,9 @@ func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 			if !c.KeepDirty {
 				export = part.ExportAll
 			}
-			lines := export(now, false)
-			c.Seq = lines.Seq
-			packed.Add(lines)
+			entries := export(now, false)
+			c.Seq = entries.Seq
+			packed.Add(entries)
 		} else {
 			c.Seq = lp.addChanges(m, k)
 		}
@@ -68,7 +68,7 @@ func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 		}
 	}
 	lp.copies.exported += packed.Size()
-	lp.figures.LinesSent += uint64(packed.Len())
+	lp.figures.EntriesSent += uint64(packed.Len())
 	lp.post(to, m) // if the outbox is full, the message counts as lost
 }
 
@@ -114,19 +114,19 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 // prepareReplica stages the entries of item k of a message. It returns nil if it has stored them
 // instead.
 func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (*table.Prepared, error) {
-	c, lines := &m.List[k], &lp.copies.lines
-	if err := control.PackedIn(m).ReadInto(lines, k); err != nil {
+	c, entries := &m.List[k], &lp.copies.entries
+	if err := control.PackedIn(m).ReadInto(entries, k); err != nil {
 		return nil, err
 	}
-	if lines.Seq != c.Seq || (c.IsFull() && !lines.Full) {
+	if entries.Seq != c.Seq || (c.IsFull() && !entries.Full) {
 		return nil, fmt.Errorf("replica of partition %d: %w", c.Partition(), table.ErrBadExport)
 	}
-	if lines.Full || !lp.machine.ExtendsReplica(it.From, it.StartID, c) {
+	if entries.Full || !lp.machine.ExtendsReplica(it.From, it.StartID, c) {
 		pr := new(table.Prepared)
-		return pr, lp.prepare(pr, it.From, c.Partition(), lines)
+		return pr, lp.prepare(pr, it.From, c.Partition(), entries)
 	}
 	pr := &lp.copies.buffer
-	err := lp.prepare(pr, it.From, c.Partition(), lines)
+	err := lp.prepare(pr, it.From, c.Partition(), entries)
 	lp.table.Partition(c.Partition()).Apply(pr) // after an error this does nothing
 	return nil, err
 }
@@ -146,13 +146,13 @@ func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
 
 // resend marks unacknowledged entries as dirty, so that the next message includes them again.
 func (lp *loop) resend(e hold.Unacknowledged) {
-	lines := new(table.Export)
+	entries := new(table.Export)
 	if e.Batch == nil {
-		lines = control.EntriesIn(e.Handoff)
-	} else if err := control.PackedIn(e.Batch).ReadInto(lines, e.Index); err != nil {
+		entries = control.EntriesIn(e.Handoff)
+	} else if err := control.PackedIn(e.Batch).ReadInto(entries, e.Index); err != nil {
 		return
 	}
-	if lines != nil {
-		lp.table.Partition(e.Partition).MarkChangedAgain(lines)
+	if entries != nil {
+		lp.table.Partition(e.Partition).MarkChangedAgain(entries)
 	}
 }

@@ -79,7 +79,7 @@ type LimitState struct {
 	// counts each request instead of distinct values. Only nodes of cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
 
-	line reservedLine // the entry that counts the hits: see reserved.go
+	entry entryRef // the entry that counts the hits: see reserved.go
 }
 
 // Explain tells which member decides for a key, and peeks at the given limits. Each peek has one
@@ -156,7 +156,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		x.Allowed, x.Spent, x.Remaining, x.ResetMS, x.RetryMS, x.Via = d.Allowed, d.Current, d.Remaining, millisUp(d.Reset), millisUp(d.Retry), d.Via.String()
 		x.LockedOut = d.LockedOut
 		if x.Spent > 0 {
-			x.line = reservedLine{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
+			x.entry = entryRef{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
 		}
 		list = append(list, x)
 	}

@@ -32,9 +32,9 @@ func (lp *loop) sendMessage(s *hold.Send) {
 //  3. The new holder's next changes look old to this node, and it ignores them.
 func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 	if f.Entries == nil {
-		lines := lp.table.Partition(f.Partition()).ExportChanges(lp.clock.Now(), true)
-		f.Entries, f.Seq = lines, lines.Seq
-		lp.figures.LinesSent += uint64(lines.Len())
+		entries := lp.table.Partition(f.Partition()).ExportChanges(lp.clock.Now(), true)
+		f.Entries, f.Seq = entries, entries.Seq
+		lp.figures.EntriesSent += uint64(entries.Len())
 	}
 	lp.post(to, f)
 }
@@ -42,9 +42,9 @@ func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 // sendReturn sends a partition's entries to its new holder, unless the hold has changed again.
 func (lp *loop) sendReturn(to string, m *hold.Return) {
 	if h, state := lp.machine.Hold(m.Partition()); state == hold.StateReturning && h == m.Hold {
-		lines := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
-		m.Entries = lines
-		lp.figures.LinesSent += uint64(lines.Len())
+		entries := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
+		m.Entries = entries
+		lp.figures.EntriesSent += uint64(entries.Len())
 		lp.post(to, m)
 	}
 }

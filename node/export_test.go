@@ -20,10 +20,10 @@ func TestHandoffSentAgainIsTheSame(t *testing.T) {
 			a.notices.runInLoop(func(lp *loop) {
 				f := &hold.Handoff{PartitionID: hold.PartitionID(p)}
 				lp.sendHandoff("nobody", f)
-				first, lines := f.Seq, f.Entries
+				first, entries := f.Seq, f.Entries
 				lp.sendHandoff("nobody", f)
-				if f.Entries != lines {
-					t.Errorf("partition %d: sent %v, then %v", p, lines, f.Entries)
+				if f.Entries != entries {
+					t.Errorf("partition %d: sent %v, then %v", p, entries, f.Entries)
 				}
 				lp.resend(hold.Unacknowledged{Partition: p, Handoff: f}) // it was refused
 				next := &hold.Handoff{PartitionID: hold.PartitionID(p)}  // a later handoff has a new Seq

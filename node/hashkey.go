@@ -37,12 +37,12 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	if lp.saver != nil {
 		lp.saver.SetCluster(lp.snapshotCluster())
 	}
-	switch lines := lp.table.Stats().Entries; {
-	case lines == 0:
+	switch entries := lp.table.Stats().Entries; {
+	case entries == 0:
 	case lp.Phase() == Starting:
-		lp.log.Warn("snapshot discarded: the cluster uses a different hash key", "lines", lines)
+		lp.log.Warn("snapshot discarded: the cluster uses a different hash key", "lines", entries)
 	default:
-		lp.log.Warn("counters discarded: the cluster uses a different hash key", "lines", lines)
+		lp.log.Warn("counters discarded: the cluster uses a different hash key", "lines", entries)
 		lp.figures.Resets["hash-key"] += uint64(lp.figures.Held)
 	}
 	lp.step(hold.HashKeyChanged{})

@@ -77,8 +77,8 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 			t.Errorf("c counts %d hits, want the cluster's 7", n)
 		}
 		for _, x := range s.live() {
-			if lines := x.table.Stats().Entries; lines > 1 {
-				t.Errorf("%s has %d lines for one key: those of the old hash key are of no use", x.name, lines)
+			if entries := x.table.Stats().Entries; entries > 1 {
+				t.Errorf("%s has %d lines for one key: those of the old hash key are of no use", x.name, entries)
 			}
 		}
 		if !s.logged("c", "the cluster uses a different hash key") {

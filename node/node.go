@@ -86,7 +86,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
-		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxLines}),
+		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
 		pulse:       newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		notices:     newNotices(cfg.Timers.TrustHolder),
@@ -122,7 +122,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedLines, n.answerReserved))
+	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedEntries, n.answerReserved))
 	n.saver = lp.newSaver()
 	if n.saver != nil {
 		lp.restore()

@@ -100,9 +100,9 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		// The entries are staged first, because that may fail. Nothing may fail once the state
 		// machine has decided to store them.
 		fit := false
-		if lines := control.EntriesIn(m); lines != nil {
+		if entries := control.EntriesIn(m); entries != nil {
 			pr := new(table.Prepared)
-			err := lp.prepare(pr, it.From, m.Partition(), lines)
+			err := lp.prepare(pr, it.From, m.Partition(), entries)
 			fit = err == nil
 			if !fit {
 				lp.events.refused[it.From] = err
@@ -115,11 +115,11 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 
 // deliver passes a message to the state machine. Its effects may store the entries in lp.prepared.
 // The rest are discarded.
-func (lp *loop) deliver(it *control.Delivery, linesFit bool) {
-	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, EntriesFit: linesFit}
+func (lp *loop) deliver(it *control.Delivery, entriesFit bool) {
+	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, EntriesFit: entriesFit}
 	lp.step(&lp.received)
-	for _, lines := range lp.prepared {
-		lines.Discard()
+	for _, entries := range lp.prepared {
+		entries.Discard()
 	}
 	clear(lp.prepared)
 	lp.prepared = lp.prepared[:0]

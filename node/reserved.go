@@ -17,14 +17,14 @@ import (
 // nodes query it when they explain a key.
 
 // An entryRef names one entry in a query for reserved hits.
-type reservedLine struct {
+type entryRef struct {
 	ID    table.ID `json:"id"`
 	Limit string   `json:"limit"`
 }
 
 // maxReservedEntries bounds the entries of one query. Further limits of an explanation show no
 // reserved hits.
-const maxReservedLines = 1000
+const maxReservedEntries = 1000
 
 // addReserved fills in LimitState.Reserved. It stays 0 if the holder does not respond, or if its
 // release does not know the query.
@@ -32,46 +32,46 @@ func (n *Node) addReserved(e *Explanation) {
 	byHolder := map[string][]*LimitState{}
 	for i := range e.Limits {
 		s := &e.Limits[i]
-		if holder := cmp.Or(s.Holder, e.Holder); s.Spent > 0 && holder != "" && len(byHolder[holder]) < maxReservedLines {
+		if holder := cmp.Or(s.Holder, e.Holder); s.Spent > 0 && holder != "" && len(byHolder[holder]) < maxReservedEntries {
 			byHolder[holder] = append(byHolder[holder], s)
 		}
 	}
 	for holder, states := range byHolder {
-		lines := make([]reservedLine, len(states))
+		entries := make([]entryRef, len(states))
 		for i, s := range states {
-			lines[i] = s.line
+			entries[i] = s.entry
 		}
-		for i, hits := range n.askReserved(holder, lines) {
+		for i, hits := range n.askReserved(holder, entries) {
 			states[i].Reserved = hits
 		}
 	}
 }
 
 // askReserved returns the reserved hits of each entry, or nil.
-func (n *Node) askReserved(holder string, lines []reservedLine) []uint64 {
+func (n *Node) askReserved(holder string, entries []entryRef) []uint64 {
 	if holder == n.cfg.Name {
-		return n.reservedHits(lines)
+		return n.reservedHits(entries)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var hits []uint64
-	if peerjson.Client(n.Ask).Query(ctx, holder, peer.QueryReserved, lines, &hits, 2+maxReservedLines) != nil || len(hits) != len(lines) {
+	if peerjson.Client(n.Ask).Query(ctx, holder, peer.QueryReserved, entries, &hits, 2+maxReservedEntries) != nil || len(hits) != len(entries) {
 		return nil
 	}
 	return hits
 }
 
 // handleReservedQuery responds to peer.QueryReserved.
-func (n *Node) answerReserved(_ peer.Member, lines *[]reservedLine) ([]uint64, error) {
-	if len(*lines) > maxReservedLines {
-		return nil, fmt.Errorf("%d counters; the maximum is %d", len(*lines), maxReservedLines)
+func (n *Node) answerReserved(_ peer.Member, entries *[]entryRef) ([]uint64, error) {
+	if len(*entries) > maxReservedEntries {
+		return nil, fmt.Errorf("%d counters; the maximum is %d", len(*entries), maxReservedEntries)
 	}
-	return n.reservedHits(*lines), nil
+	return n.reservedHits(*entries), nil
 }
 
-func (n *Node) reservedHits(lines []reservedLine) []uint64 {
-	hits := make([]uint64, len(lines))
-	for i, l := range lines {
+func (n *Node) reservedHits(entries []entryRef) []uint64 {
+	hits := make([]uint64, len(entries))
+	for i, l := range entries {
 		limit, err := bucket.Parse(l.Limit)
 		if err != nil {
 			continue

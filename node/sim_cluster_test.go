@@ -168,7 +168,7 @@ func (s *sim) start(name string, first bool) *simNode {
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
-		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxLines: 100_000, Log: log, Copies: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
+		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Copies: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() moment {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
 			return moment{passed, passed}
@@ -451,14 +451,14 @@ func (s *sim) readyNodes() []*simNode {
 
 // simTrace collects events, and what the nodes log.
 type simTrace struct {
-	mu    sync.Mutex
-	lines []string
+	mu      sync.Mutex
+	entries []string
 }
 
 func (t *simTrace) printf(at time.Duration, format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lines = append(t.lines, fmt.Sprintf("%10.3f ms  ", float64(at)/1e6)+fmt.Sprintf(format, args...))
+	t.entries = append(t.entries, fmt.Sprintf("%10.3f ms  ", float64(at)/1e6)+fmt.Sprintf(format, args...))
 }
 
 type simWriter struct {

@@ -47,7 +47,7 @@ func (s *sim) logged(name, words string) bool { return s.logs(name, words) > 0 }
 func (s *sim) logs(name, words string) (n int) {
 	s.trace.mu.Lock()
 	defer s.trace.mu.Unlock()
-	for _, line := range s.trace.lines {
+	for _, line := range s.trace.entries {
 		if strings.Contains(line, "    "+name+": ") && strings.Contains(line, words) {
 			n++
 		}

@@ -20,13 +20,13 @@ const (
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes
 	costOfTick   = 200 * time.Microsecond // of a look at all partitions
 	costOfView   = 2 * time.Millisecond   // of new homes for all partitions
-	costOfLine   = 300 * time.Nanosecond  // of a replica or a handoff
+	costOfEntry  = 300 * time.Nanosecond  // of a replica or a handoff
 	costOfMember = 5 * time.Millisecond   // that came to the ring or left it, beside the loop
 
 	// A node is charged for as many entries in each partition as with a million keys. What it sends
 	// at once is bounded (copiesSize).
-	chargedLines = 250
-	lineSize     = 35
+	chargedEntries = 250
+	entrySize      = 35
 )
 
 // A simLarge is what the nodes of a large cluster share.
@@ -123,13 +123,13 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 		case hold.ViewChanged:
 			cost += costOfView
 		case *hold.Received:
-			cost += l.costOfLines(e.Message, copiesSize)
+			cost += l.costOfEntries(e.Message, copiesSize)
 		}
 		left := copiesSize
 		for _, effect := range effects {
 			if s, ok := effect.(*hold.Send); ok {
-				c := l.costOfLines(s.Message, max(left, leastCopiesSize))
-				left -= int(c/costOfLine) * lineSize
+				c := l.costOfEntries(s.Message, max(left, leastCopiesSize))
+				left -= int(c/costOfEntry) * entrySize
 				cost += c
 			}
 		}
@@ -150,25 +150,25 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 	}
 }
 
-// costOfLines returns what the entries of a message cost, if no more than room bytes of them are sent.
-func (l *simLarge) costOfLines(m hold.Message, room int) time.Duration {
+// costOfEntries returns what the entries of a message cost, if no more than room bytes of them are sent.
+func (l *simLarge) costOfEntries(m hold.Message, room int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	lines := 0
+	entries := 0
 	switch m := m.(type) {
 	case *hold.ReplicaBatch:
 		for i := range m.List {
 			if m.List[i].IsFull() {
-				lines += chargedLines
+				entries += chargedEntries
 			}
 		}
 	case *hold.Return:
-		lines = chargedLines
+		entries = chargedEntries
 	}
 	if !l.filled {
 		return 0
 	}
-	return time.Duration(min(lines, room/lineSize)) * costOfLine
+	return time.Duration(min(entries, room/entrySize)) * costOfEntry
 }
 
 func (l *simLarge) note(late time.Duration, node, what string) {

@@ -255,7 +255,7 @@ func (s *sim) end() {
 	if *simShow || s.hasErrors() {
 		s.trace.mu.Lock()
 		defer s.trace.mu.Unlock()
-		s.t.Log("\n" + strings.Join(s.trace.lines, "\n"))
+		s.t.Log("\n" + strings.Join(s.trace.entries, "\n"))
 	}
 }
 

@@ -101,7 +101,7 @@ type Stats struct {
 	// longest freeze, for a handoff or after a stall.
 	FreezeTime, LongestFreeze time.Duration
 	Merges                    uint64        // messages with returned entries that were merged
-	LinesSent                 uint64        // entries in replication messages, handoffs and returns
+	EntriesSent               uint64        // entries in replication messages, handoffs and returns
 	Pauses                    uint64        // stalls of this node
 	PausedFor                 time.Duration // their total duration
 

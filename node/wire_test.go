@@ -17,7 +17,7 @@ func TestRecordedMessages(t *testing.T) {
 	}{
 		{
 			"query for reserved hits",
-			&[]reservedLine{{ID: table.ID{Key: 1<<63 + 1, Entry: 2}, Limit: "10/1m"}},
+			&[]entryRef{{ID: table.ID{Key: 1<<63 + 1, Entry: 2}, Limit: "10/1m"}},
 			`[{"id":{"Key":9223372036854775809,"Line":2},"limit":"10/1m"}]`,
 		},
 		{

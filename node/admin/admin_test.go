@@ -53,7 +53,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 		{Name: "a", StartID: 1, DataAddr: "127.0.0.1:7070", Serving: true, Version: "v1", Patience: 1},
 		{Name: "gone", StartID: 1, State: members.Left, Patience: 2},
 	}}, make(chan struct{})}
-	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxLines: 1000,
+	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxEntries: 1000,
 		Timers: hold.Patience(1),
 		Log:    slog.New(slog.DiscardHandler),
 		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") }})
@@ -224,7 +224,7 @@ func TestOtherPatience(t *testing.T) {
 		{Name: "a", StartID: 1, Patience: 1}, {Name: "b", StartID: 1, Patience: 3}, {Name: "c", StartID: 1, Patience: 1},
 		{Name: "d", StartID: 1}, {Name: "e", StartID: 1, State: members.Dead, Patience: 3}, {Name: "f", StartID: 1, State: members.Suspect, Patience: 1.001},
 	}}, make(chan struct{})}
-	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxLines: 1000,
+	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxEntries: 1000,
 		Timers: hold.Patience(20), // a busy machine must not make it wait for itself
 		Log:    slog.New(slog.DiscardHandler),
 		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { return nil, errors.New("nobody to call") }})

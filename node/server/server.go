@@ -123,7 +123,7 @@ func Start(c Config) (_ *Server, err error) {
 			}
 		}()
 	}
-	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxLines: c.MaxLines, ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys, OwnsProcess: c.OwnsProcess, Log: c.Log})
+	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxEntries: c.MaxLines, ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys, OwnsProcess: c.OwnsProcess, Log: c.Log})
 	s.budgets, s.stateBudget = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {
@@ -134,7 +134,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.access.warn(c.Log)
 		c.logPublicHashKey()
 	}
-	if err := s.startNode(seeds, watch.MaxLines()); err != nil {
+	if err := s.startNode(seeds, watch.MaxEntries()); err != nil {
 		ports.close()
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
 	s.status = s.newReporter()
-	go watch.Follow(s.node.SetMaxLines, s.node.LineBytes, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
+	go watch.Follow(s.node.SetMaxEntries, s.node.EntryBytes, func() int { return s.node.Gossip().View().CountLive() }, s.running.Done())
 	go s.manager.Run(s.running)
 	s.notifier.Start(s.node, s.node.Gossip().View)
 	if c.NoNetwork {
@@ -192,7 +192,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.auth = peer.NewAuth(c.Secret, c.AcceptSecret)
 	s.node, err = node.New(node.Config{
 		Name: c.Name, StartID: self.StartID, Gossip: gossip, First: c.First || len(seeds) == 0, JoinWait: c.JoinWait,
-		HashKey: hashKey, MaxLines: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoBackups: c.NoBackups, Copies: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
+		HashKey: hashKey, MaxEntries: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoBackups: c.NoBackups, Copies: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
 		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
 		Pipe: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")

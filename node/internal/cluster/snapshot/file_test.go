@@ -27,9 +27,9 @@ var (
 	noon  = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	ours  = Cluster{HashKey: 7, Partitions: 4093, Constants: "partitions=4093 factor=100"}
 	three = []Partition{
-		{Index: 0, Version: hold.Version{Epoch: 3, StartID: 11, Seq: 5}, Lines: []byte("first lines")},
-		{Index: 7, Version: hold.Version{Epoch: 1 << 60, StartID: 12, Seq: 1 << 50}, After: 300 * time.Millisecond, Lines: []byte{}},
-		{Index: 4092, Version: hold.Version{Epoch: 9, StartID: 13}, After: 2 * time.Second, Lines: bytes.Repeat([]byte{0xff}, 100)},
+		{Index: 0, Version: hold.Version{Epoch: 3, StartID: 11, Seq: 5}, Entries: []byte("first lines")},
+		{Index: 7, Version: hold.Version{Epoch: 1 << 60, StartID: 12, Seq: 1 << 50}, After: 300 * time.Millisecond, Entries: []byte{}},
+		{Index: 4092, Version: hold.Version{Epoch: 9, StartID: 13}, After: 2 * time.Second, Entries: bytes.Repeat([]byte{0xff}, 100)},
 	}
 )
 
@@ -57,7 +57,7 @@ func all(path string, want Cluster, now time.Time) (Info, []Partition, []time.Du
 	var ages []time.Duration
 	info, err := Read(path, want, now, func(p *Partition, age time.Duration) error {
 		q := *p
-		q.Lines = bytes.Clone(p.Lines)
+		q.Entries = bytes.Clone(p.Entries)
 		ps, ages = append(ps, q), append(ages, age)
 		return nil
 	})
@@ -130,13 +130,13 @@ func TestOldSnapshotStays(t *testing.T) {
 func TestWriterRefusesBadPartitions(t *testing.T) {
 	for _, p := range []Partition{
 		{Index: -1}, {Index: 4093}, {Index: 1 << 16},
-		{Index: 1, Lines: make([]byte, MaxLines+1)},
+		{Index: 1, Entries: make([]byte, MaxEntryBytes+1)},
 		{Index: 1, After: -time.Microsecond},
 		{Index: 0}, // again
 	} {
 		path := Path(t.TempDir(), "n0")
 		if err := Create(path, Header{ours, "n0", noon}, Partition{}, p); err == nil {
-			t.Errorf("partition %d with %d bytes accepted", p.Index, len(p.Lines))
+			t.Errorf("partition %d with %d bytes accepted", p.Index, len(p.Entries))
 		}
 		if got := files(t, path); got != "" {
 			t.Errorf("left in the directory: %s", got)
@@ -149,8 +149,8 @@ func TestWriterRefusesBadPartitions(t *testing.T) {
 
 // A partition may be as large as package bucket allows.
 func TestTheLargestPartitionFits(t *testing.T) {
-	big := Partition{Index: 1, Lines: bytes.Repeat([]byte{1, 2, 3, 4}, MaxLines/4)}
-	if _, ps, _, err := all(written(t, big), ours, noon); err != nil || len(ps) != 1 || !bytes.Equal(ps[0].Lines, big.Lines) {
+	big := Partition{Index: 1, Entries: bytes.Repeat([]byte{1, 2, 3, 4}, MaxEntryBytes/4)}
+	if _, ps, _, err := all(written(t, big), ours, noon); err != nil || len(ps) != 1 || !bytes.Equal(ps[0].Entries, big.Entries) {
 		t.Errorf("%d partitions, %v", len(ps), err)
 	}
 }
@@ -161,8 +161,8 @@ func TestMaxLinesIsLargeEnough(t *testing.T) {
 	for range 4 {
 		ls.Generations = append(ls.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
 	}
-	if n := len(table.AppendExport(nil, ls)); n > MaxLines {
-		t.Errorf("%d bytes, and a block has room for %d", n, MaxLines)
+	if n := len(table.AppendExport(nil, ls)); n > MaxEntryBytes {
+		t.Errorf("%d bytes, and a block has room for %d", n, MaxEntryBytes)
 	}
 }
 
@@ -355,25 +355,25 @@ func TestLengthIsCheckedBeforeAllocation(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := bytes.Index(good, []byte(partMagic))
-	lie := func(lines uint32) []byte {
+	lie := func(entries uint32) []byte {
 		b := bytes.Clone(good)
-		binary.LittleEndian.PutUint32(b[at+40:], lines)
+		binary.LittleEndian.PutUint32(b[at+40:], entries)
 		return b
 	}
-	for _, lines := range []uint32{MaxLines + 1, MaxLines, 1 << 31, 1<<32 - 1} {
-		b := lie(lines)
+	for _, entries := range []uint32{MaxEntryBytes + 1, MaxEntryBytes, 1 << 31, 1<<32 - 1} {
+		b := lie(entries)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		if _, err := read(bytes.NewReader(b), ours, noon, nil); !errors.Is(err, ErrDamaged) {
-			t.Errorf("%d: %v", lines, err)
+			t.Errorf("%d: %v", entries, err)
 		}
 		runtime.ReadMemStats(&after)
 		if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
-			t.Errorf("%d: %d bytes allocated for a file of %d", lines, n, len(b))
+			t.Errorf("%d: %d bytes allocated for a file of %d", entries, n, len(b))
 		}
 	}
 	// The file may be as long as the length says, and the length still too large for a partition.
-	b := append(lie(MaxLines + 1)[:at+partHeadSize], make([]byte, MaxLines+1)...)
+	b := append(lie(MaxEntryBytes + 1)[:at+partHeadSize], make([]byte, MaxEntryBytes+1)...)
 	b = binary.LittleEndian.AppendUint32(b, checksum(b[at:]))
 	_, err = read(bytes.NewReader(b), ours, noon, func(*Partition, time.Duration) error {
 		t.Error("a partition that is too large was used")
@@ -421,8 +421,8 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		last := -1
 		info, err := read(bytes.NewReader(b), ours, noon, func(p *Partition, age time.Duration) error {
-			if p.Index <= last || p.Index >= ours.Partitions || len(p.Lines) > MaxLines || age < 0 {
-				t.Errorf("partition %d after %d, age %v, with %d bytes", p.Index, last, age, len(p.Lines))
+			if p.Index <= last || p.Index >= ours.Partitions || len(p.Entries) > MaxEntryBytes || age < 0 {
+				t.Errorf("partition %d after %d, age %v, with %d bytes", p.Index, last, age, len(p.Entries))
 			}
 			last = p.Index
 			return nil

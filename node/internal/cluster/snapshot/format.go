@@ -96,7 +96,7 @@ type Partition struct {
 	Index   int
 	Version hold.Version  // the version of the entries
 	After   time.Duration // how long after Header.Written the entries were exported, to the microsecond
-	Lines   []byte        // in package table's encoding
+	Entries []byte        // in package table's encoding
 }
 
 const (
@@ -105,7 +105,7 @@ const (
 	partHeadSize = 44 // size of partMagic and partitionFields
 	// MaxEntryBytes bounds the encoded entries of a partition: 65,536 entries of 64 bytes, plus a
 	// few bytes before them and before each generation.
-	MaxLines = 4<<20 + 4096
+	MaxEntryBytes = 4<<20 + 4096
 )
 
 // partitionFields follow partMagic. They are followed by the entries, and the block's checksum.
@@ -123,10 +123,10 @@ type partitionFields struct {
 // appendHead appends what comes before the entries.
 func (p *Partition) appendHead(b []byte) ([]byte, error) {
 	after := p.After.Microseconds()
-	if p.Index < 0 || p.Index >= 1<<16 || len(p.Lines) > MaxLines || after < 0 {
+	if p.Index < 0 || p.Index >= 1<<16 || len(p.Entries) > MaxEntryBytes || after < 0 {
 		return nil, fmt.Errorf("snapshot: invalid partition %d with %d bytes of counters at time offset %v: want an index of at most 65535, at most %d bytes and no negative offset",
-			p.Index, len(p.Lines), p.After, MaxLines)
+			p.Index, len(p.Entries), p.After, MaxEntryBytes)
 	}
 	return binary.Append(append(b, partMagic...), binary.LittleEndian,
-		&partitionFields{uint32(p.Index), p.Version.Epoch, p.Version.StartID, p.Version.Seq, uint64(after), uint32(len(p.Lines))})
+		&partitionFields{uint32(p.Index), p.Version.Epoch, p.Version.StartID, p.Version.Seq, uint64(after), uint32(len(p.Entries))})
 }

@@ -41,13 +41,13 @@ func newHost(t *testing.T) *host {
 }
 
 // start starts a node with an empty table, and restores what is on disk.
-func (h *host) start(maxLines int) {
+func (h *host) start(maxEntries int) {
 	h.log.Reset()
 	if h.saver != nil {
 		h.saver.end()
 	}
 	h.node = node{
-		table:    table.NewTable(table.Config{Partitions: parts, MaxEntries: maxLines}),
+		table:    table.NewTable(table.Config{Partitions: parts, MaxEntries: maxEntries}),
 		versions: make([]hold.Version, parts), got: map[int]hold.Version{},
 	}
 	h.saver = NewSaver(SaverConfig{

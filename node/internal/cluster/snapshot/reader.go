@@ -206,7 +206,7 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	if _, err := binary.Decode(b[len(partMagic):], binary.LittleEndian, &f); err != nil {
 		return false, err
 	}
-	if string(b[:len(partMagic)]) != partMagic || f.Size > MaxLines || f.Index >= 1<<16 || f.After > uint64(MaxAge/time.Microsecond) {
+	if string(b[:len(partMagic)]) != partMagic || f.Size > MaxEntryBytes || f.Index >= 1<<16 || f.After > uint64(MaxAge/time.Microsecond) {
 		return false, damaged("invalid partition header")
 	}
 	size, sum := int(f.Size), checksum(b)

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-var errLines = errors.New("trailing data after a partition's counters")
+var errTrailingData = errors.New("trailing data after a partition's counters")
 
 // Restore loads the snapshot into the table, whose partitions must be closed and empty. It calls
 // got for each restored partition. If the snapshot is unusable, it logs why, and the node starts
@@ -76,12 +76,12 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 // restore loads one partition's entries into the table. They were exported `age` ago, so they are
 // staged as of then. Entries that have expired since are skipped, to save capacity.
 func (s *Saver) restore(p *Partition, now bucket.Instant, age time.Duration) error {
-	ls, rest, err := table.ReadExport(p.Lines)
+	ls, rest, err := table.ReadExport(p.Entries)
 	if err != nil {
 		return err
 	}
 	if len(rest) > 0 || !ls.Full {
-		return errLines
+		return errTrailingData
 	}
 	ls.DropExpired(age)
 	part := s.cfg.Table.Partition(p.Index)

@@ -106,9 +106,9 @@ func TestBadLinesWithGoodChecksum(t *testing.T) {
 	good := 0
 	_, err := Read(path, h.saver.cfg.Cluster, h.wall, func(p *Partition, _ time.Duration) error {
 		q := *p
-		q.Lines = bytes.Clone(p.Lines)
+		q.Entries = bytes.Clone(p.Entries)
 		if len(ps) > 0 && good == 0 {
-			q.Lines = append(q.Lines, 0)
+			q.Entries = append(q.Entries, 0)
 			good++
 		}
 		ps = append(ps, q)

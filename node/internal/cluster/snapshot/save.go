@@ -44,9 +44,9 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 		return 0, nil
 	}
 	var size int64
-	var lines int
+	var entries int
 	if err == nil {
-		size, lines, err = s.write(timeUp, begun, all)
+		size, entries, err = s.write(timeUp, begun, all)
 	}
 	took := s.cfg.Wall().Sub(begun)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	s.saved, s.failing = versions, false
 	s.count(func(c *Stats) { c.Saves, c.Bytes, c.Took, c.Saved = c.Saves+1, size, took, begun })
 	if last {
-		s.cfg.Log.Info("snapshot saved", "lines", lines, "bytes", size, "took", took.Round(time.Millisecond).String())
+		s.cfg.Log.Info("snapshot saved", "lines", entries, "bytes", size, "took", took.Round(time.Millisecond).String())
 	}
 	return took, nil
 }
@@ -107,9 +107,9 @@ func (s *Saver) prepareReplace(now time.Time) error {
 
 // write writes partitions to disk, one after the other. It locks a partition while it copies it, but
 // not while it writes.
-func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (size int64, lines int, err error) {
+func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (size int64, entries int, err error) {
 	cluster := s.cluster.Load()
-	copyLines := func(p *Partition) error {
+	exportEntries := func(p *Partition) error {
 		if timeUp() {
 			return errNotInTime
 		}
@@ -120,14 +120,14 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 		if gate != table.Closed {
 			p.Version.Seq = ls.Seq
 		}
-		lines += ls.Len()
+		entries += ls.Len()
 		s.buf = table.AppendExport(s.buf[:0], ls)
-		p.Lines = s.buf
+		p.Entries = s.buf
 		return nil
 	}
 	var next *flock.Flock
 	err = s.replace(s.file.path, func(out io.Writer) (err error) {
-		size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, copyLines)
+		size, err = write(out, Header{*cluster, s.cfg.Node, begun}, all, exportEntries)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 	})
 	s.file.adopt(next)
 	if err != nil {
-		return 0, 0, fmt.Errorf("write %d counters: %w", lines, err)
+		return 0, 0, fmt.Errorf("write %d counters: %w", entries, err)
 	}
-	return size, lines, nil
+	return size, entries, nil
 }

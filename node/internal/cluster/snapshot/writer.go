@@ -23,7 +23,7 @@ func Create(path string, h Header, all ...Partition) error {
 
 // write writes a snapshot of partitions, in order, and returns its size in bytes. It calls
 // copyLines for each partition before it writes it.
-func write(out io.Writer, h Header, all []Partition, copyLines func(*Partition) error) (size int64, err error) {
+func write(out io.Writer, h Header, all []Partition, exportEntries func(*Partition) error) (size int64, err error) {
 	head, err := h.encode(len(all))
 	if err != nil {
 		return 0, err
@@ -45,7 +45,7 @@ func write(out io.Writer, h Header, all []Partition, copyLines func(*Partition) 
 			return 0, fmt.Errorf("snapshot: partition %d is out of order after %d, of %d", p.Index, last, h.Partitions)
 		}
 		last = p.Index
-		if err := copyLines(p); err != nil {
+		if err := exportEntries(p); err != nil {
 			return 0, err
 		}
 		head, bad := p.appendHead(head[:0])
@@ -53,8 +53,8 @@ func write(out io.Writer, h Header, all []Partition, copyLines func(*Partition) 
 			return 0, bad
 		}
 		put(head)
-		put(p.Lines)
-		put(binary.LittleEndian.AppendUint32(nil, crc32.Update(checksum(head), castagnoli, p.Lines)))
+		put(p.Entries)
+		put(binary.LittleEndian.AppendUint32(nil, crc32.Update(checksum(head), castagnoli, p.Entries)))
 		if err != nil {
 			return 0, err
 		}

@@ -17,14 +17,14 @@ import (
 
 const (
 	// entryBytes is the total cost of an entry: 64 bytes, plus the free slots of a growing table.
-	lineBytes = 96
+	entryBytes = 96
 	// tablePercent is how much of what the ports leave the table may use. The rest is for incoming
 	// replicas, which are staged before they replace the old ones.
-	linesPart = 75
+	tablePercent = 75
 	// usageKeyBytes is what a customer takes while its usage is recorded, summed and reported.
 	usageKeyBytes = 5 << 10
 	// minEntries is the smallest default capacity.
-	leastLines = 1 << 16
+	minEntries = 1 << 16
 	// softLimitPercent is the part of the memory limit at which the garbage collector begins to run
 	// more often.
 	softPart = 80
@@ -32,9 +32,9 @@ const (
 
 // A Config describes the node that the process runs.
 type Config struct {
-	Open     func(port string) bool // reports whether the node has a port
-	MaxBody  int64                  // the longest body of a request that policies read
-	MaxLines int                    // 0: as many as fit
+	Open       func(port string) bool // reports whether the node has a port
+	MaxBody    int64                  // the longest body of a request that policies read
+	MaxEntries int                    // 0: as many as fit
 	// OwnsProcess means that nothing else runs in the process, so the garbage collector may be tuned.
 	OwnsProcess    bool
 	ExtraUsageKeys int // by how much --usage-keys exceeds its default
@@ -96,9 +96,9 @@ func (w *Watch) look(limit int64) bool {
 		w.cfg.Log.Warn("memory limit is too low", "memory_mb", limit>>20, "needs_mb", leastBytes>>20,
 			"hint", "the process may be OOM-killed and lose its counters; raise the memory limit")
 	}
-	if w.cfg.MaxLines > w.plan.lines && int64(w.cfg.MaxLines-w.plan.lines)*lineBytes > limit/10 {
+	if w.cfg.MaxEntries > w.plan.maxEntries && int64(w.cfg.MaxEntries-w.plan.maxEntries)*entryBytes > limit/10 {
 		w.cfg.Log.Warn("max-counters exceeds the memory limit",
-			"max_lines", w.cfg.MaxLines, "fits", w.plan.lines, "memory_mb", limit>>20,
+			"max_lines", w.cfg.MaxEntries, "fits", w.plan.maxEntries, "memory_mb", limit>>20,
 			"hint", "the process may be OOM-killed and lose its counters; lower --max-counters or raise the memory limit")
 	}
 	return true
@@ -132,11 +132,11 @@ func (w *Watch) followState() bool {
 
 // limitHeap sets the soft limit of the heap. It deducts the table's bytes, which the garbage
 // collector does not see.
-func (w *Watch) limitHeap(lines int64) {
+func (w *Watch) limitHeap(tableBytes int64) {
 	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
 		return
 	}
-	heap := max(w.limit/100*softPart-lines, programBytes/2)
+	heap := max(w.limit/100*softPart-tableBytes, programBytes/2)
 	if d := heap - ownLimit.Load(); max(d, -d) > w.limit/100 {
 		ownLimit.Store(heap)
 		debug.SetMemoryLimit(heap)
@@ -144,11 +144,11 @@ func (w *Watch) limitHeap(lines int64) {
 }
 
 // MaxEntries returns the capacity of the table: the configured one, or what fits.
-func (w *Watch) MaxLines() int { return cmp.Or(w.cfg.MaxLines, w.plan.lines) }
+func (w *Watch) MaxEntries() int { return cmp.Or(w.cfg.MaxEntries, w.plan.maxEntries) }
 
 // Follow updates the budgets whenever the memory limit changes or the cluster grows, until ended is
 // closed. tableBytes returns the table's memory, and members the size of the cluster.
-func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func() int, ended <-chan struct{}) {
+func (w *Watch) Follow(setMaxEntries func(int), taken func() int64, members func() int, ended <-chan struct{}) {
 	w.limitHeap(taken())
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
@@ -160,12 +160,12 @@ func (w *Watch) Follow(setMaxLines func(int), taken func() int64, members func()
 		}
 		grown, changed := w.grow(members()), w.look(processMemory())
 		if changed {
-			w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxLines())
+			w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxEntries())
 		}
 		if w.followState() || grown || changed {
 			w.State.most.Store(w.plan.state)
 			w.Shares.follow(w.plan)
-			setMaxLines(w.MaxLines())
+			setMaxEntries(w.MaxEntries())
 		}
 		w.limitHeap(taken())
 	}

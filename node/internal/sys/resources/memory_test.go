@@ -39,8 +39,8 @@ func TestSecondStartHasTheSameLines(t *testing.T) {
 	first := NewWatch(c)
 	first.limit = 300 << 20
 	first.limitHeap(200 << 20)
-	if second := NewWatch(c); second.softSet || second.MaxLines() != first.MaxLines() {
-		t.Errorf("first %d lines, then %d; an operator's limit: %v", first.MaxLines(), second.MaxLines(), second.softSet)
+	if second := NewWatch(c); second.softSet || second.MaxEntries() != first.MaxEntries() {
+		t.Errorf("first %d lines, then %d; an operator's limit: %v", first.MaxEntries(), second.MaxEntries(), second.softSet)
 	}
 	debug.SetMemoryLimit(299 << 20)
 	if !NewWatch(c).softSet {

@@ -74,9 +74,9 @@ const (
 
 // A plan has the size of each budget, and the capacity of the table.
 type plan struct {
-	portions map[[2]string]int64 // by port and name
-	lines    int
-	state    int64 // the budget for policies, overrides and blocks, in bytes
+	portions   map[[2]string]int64 // by port and name
+	maxEntries int
+	state      int64 // the budget for policies, overrides and blocks, in bytes
 }
 
 // planFor divides memory and file descriptors among the open ports of a node. 0 means no known limit.
@@ -112,11 +112,11 @@ func planFor(memory, files int64, c *Config) plan {
 		out.portions[[2]string{p.port, p.name}] = n
 		rest -= n * p.bytes
 	}
-	out.lines, out.state = table.DefaultMaxEntries, mostState
+	out.maxEntries, out.state = table.DefaultMaxEntries, mostState
 	if memory > 0 {
 		out.state = min(rest/100*statePart, mostState)
 		rest -= c.state + int64(c.ExtraUsageKeys)*usageKeyBytes
-		out.lines = int(min(max(rest/100*linesPart/lineBytes, leastLines), table.DefaultMaxEntries))
+		out.maxEntries = int(min(max(rest/100*tablePercent/entryBytes, minEntries), table.DefaultMaxEntries))
 	}
 	return out
 }

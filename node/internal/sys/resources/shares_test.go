@@ -41,7 +41,7 @@ func show(p plan) string {
 			out = append(out, fmt.Sprintf("%s %s %s", x.port, x.name, amount(x, n)))
 		}
 	}
-	return strings.Join(append(out, fmt.Sprintf("lines %d", p.lines)), ", ")
+	return strings.Join(append(out, fmt.Sprintf("lines %d", p.maxEntries)), ", ")
 }
 
 func amount(x portion, n int64) string {
@@ -56,7 +56,7 @@ func TestPlanStaysWithinItsLimits(t *testing.T) {
 	for memory := int64(80 << 20); memory < 8<<30; memory += memory / 7 {
 		for files := int64(64); files < 1<<17; files += files / 3 {
 			p := planFor(memory, files, everyPort)
-			taken, open := int64(programBytes)+int64(p.lines)*lineBytes, int64(0)
+			taken, open := int64(programBytes)+int64(p.maxEntries)*entryBytes, int64(0)
 			for _, x := range portions {
 				n := p.portions[[2]string{x.port, x.name}]
 				if n < 1 {
@@ -65,7 +65,7 @@ func TestPlanStaysWithinItsLimits(t *testing.T) {
 				taken += n * x.bytes
 				open += n * x.files
 			}
-			if taken > memory+leastLines*lineBytes || open > files {
+			if taken > memory+minEntries*entryBytes || open > files {
 				t.Fatalf("%d MiB, %d files: the plan takes %d MiB and %d files", memory>>20, files, taken>>20, open)
 			}
 		}
