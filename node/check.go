@@ -42,17 +42,17 @@ func (n *Node) Check(r *transport.Request) {
 		p := key.Partition(ring.Partitions)
 		before := w.lastRemote(key)
 		decided := false
-		loan := uint32(0)
+		borrow := uint32(0)
 		if fresh && before < 0 { // checks on one key take effect in order
 			if rt := n.routes[p].Load(); rt.here() {
 				decided = n.decideHere(now, rt, c, key, p, w, &r.Decisions[i])
 			} else {
-				decided, loan = n.answerFromLease(now, c, key, w, &r.Decisions[i])
+				decided, borrow = n.decideFromCache(now, c, key, w, &r.Decisions[i])
 			}
 		}
 		if !decided {
 			w.remoteKeys[key.Key>>6%8] |= 1 << (key.Key % 64)
-			w.remote = append(w.remote, forwardedCheck{index: i, partition: p, key: key, before: before, wantedLoan: loan})
+			w.remote = append(w.remote, forwardedCheck{index: i, partition: p, key: key, before: before, leaseWanted: borrow})
 		}
 	}
 	if len(w.remote) > 0 {

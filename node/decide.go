@@ -80,7 +80,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
 	case e.ReturnsLease:
 		if err = part.ReturnLease(now, e.Limits, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
-			n.stats.returned.Add(uint64(-e.Hits))
+			n.stats.hitsReturned.Add(uint64(-e.Hits))
 		}
 		a.Granted = 1
 	case e.Times > 1:
@@ -92,8 +92,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 			a.Granted, a.Denied = 0, a.Allowed
 		}
 	}
-	if err == nil && e.LeaseWanted > 0 && a.Granted == e.Times && s == nil && a.Via == transport.ViaHolder && rt.mayLend {
-		n.lend(now, part, e, a)
+	if err == nil && e.LeaseWanted > 0 && a.Granted == e.Times && s == nil && a.Via == transport.ViaHolder && rt.mayGrantLease {
+		n.grantLease(now, part, e, a)
 	}
 	return err == nil
 }

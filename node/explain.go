@@ -42,7 +42,7 @@ type Explanation struct {
 type LeaseEntry struct {
 	Limits   []string `json:"limits"`
 	Left     uint32   `json:"left,omitempty"`      // unused hits of the loan
-	Lent     uint32   `json:"lent,omitempty"`      // the initial size of the lease
+	Granted  uint32   `json:"lent,omitempty"`      // the initial size of the lease
 	EndsMS   int64    `json:"ends_ms,omitempty"`   // time until the lease expires
 	Denied   uint32   `json:"denied,omitempty"`    // the cost of the checks that are denied
 	DeniedMS int64    `json:"denied_ms,omitempty"` // time until the cached denial expires
@@ -166,7 +166,7 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 func (n *Node) explainLeases(key uint64) []LeaseEntry {
 	var list []LeaseEntry
 	for _, h := range n.leases.Explain(n.clock.Now(), key) {
-		x := LeaseEntry{Left: h.Left, Lent: h.Granted, EndsMS: millisUp(h.Ends), Denied: h.DeniedHits, DeniedMS: millisUp(h.DeniedFor)}
+		x := LeaseEntry{Left: h.Left, Granted: h.Granted, EndsMS: millisUp(h.Ends), Denied: h.DeniedHits, DeniedMS: millisUp(h.DeniedFor)}
 		for _, l := range h.Limits {
 			x.Limits = append(x.Limits, l.String())
 		}

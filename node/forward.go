@@ -20,7 +20,7 @@ const (
 	retryPause = 5 * time.Millisecond
 	// minTimeForLease is how much time a check must have left to request a lease. A lease that
 	// arrived after the deadline would stay spent and unused.
-	minTimeForLoan = 50 * time.Millisecond
+	minTimeForLease = 50 * time.Millisecond
 )
 
 // A forwardedCheck is a check in flight, with what its attempts have shown so far. Each attempt
@@ -34,18 +34,18 @@ type forwardedCheck struct {
 	partition int
 	key       table.KeyHash
 	// the index in workspace.remote of the previous check on the same key, or -1
-	before     int
-	wantedLoan uint32 // hits to lease with it; 0: forward chooses
+	before      int
+	leaseWanted uint32 // hits to lease with it; 0: forward chooses
 	// the wire form of the check; the client owns it from Send until the call's Wait returns
 	peerCheck *peer.Check
 	answered  bool // the decision is set
 
 	// The current attempt.
-	sentAs   sendKind       // notSent: it waits
-	sentTo   *contact       // the member that got it last; nil: none did
-	route    *route         // nil: it waits for an earlier check on the same key
-	askStart lease.AskStart // taken before sending; leases in the response count from here
-	retryNow bool           // the response names the next target, so the retry needs no pause
+	sentAs       sendKind       // notSent: it waits
+	sentTo       *contact       // the member that got it last; nil: none did
+	route        *route         // nil: it waits for an earlier check on the same key
+	requestStart lease.AskStart // taken before sending; leases in the response count from here
+	retryNow     bool           // the response names the next target, so the retry needs no pause
 
 	// What earlier attempts have shown.
 	movedTo *contact // the holder named by the last Moved; nil: follow the route
@@ -87,11 +87,11 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		pc.AllStates = c.Each
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), table.Job{Op: c.Op, ID: f.key.Job(c.Job)}
 		pc.KeepLateDenial = c.Hits > 0 && c.Op == bucket.Ask && (!c.Each || isOneRule(c.Limits))
-		if f.wantedLoan == 0 {
-			f.wantedLoan = n.loanToRequest(now, c, pc.Limits)
+		if f.leaseWanted == 0 {
+			f.leaseWanted = n.leaseToRequest(now, c, pc.Limits)
 		}
-		if f.wantedLoan > 0 && time.Until(r.Deadline) < minTimeForLoan {
-			f.wantedLoan = 0
+		if f.leaseWanted > 0 && time.Until(r.Deadline) < minTimeForLease {
+			f.leaseWanted = 0
 		}
 	}
 	for first := true; ; first = false {
@@ -166,7 +166,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 		f.successorAskedAt = time.Time{}
 	}
 	f.peerCheck.Epoch = max(f.peerCheck.Epoch, rt.epoch)
-	f.askStart = n.leases.AskStart(now)
+	f.requestStart = n.leases.StartRequest(now)
 	switch {
 	case rt.here():
 		if n.pulse.isFresh(now) {
@@ -219,7 +219,7 @@ func (f *forwardedCheck) sendTo(to *contact, how sendKind) {
 	f.peerCheck.Relay = how == toRelay
 	f.peerCheck.LeaseWanted = 0
 	if how == toHolder {
-		f.peerCheck.LeaseWanted = f.wantedLoan
+		f.peerCheck.LeaseWanted = f.leaseWanted
 	}
 	to.send(f.peerCheck)
 }
@@ -234,7 +234,7 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		}
 		n.storeAnswer(c, f)
 		f.answered = true
-		if n.answerFromLoan(c, f, d) {
+		if n.decideFromLease(c, f, d) {
 			return
 		}
 		states := append(d.Each[:0], pc.Outcome.Each...)

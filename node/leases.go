@@ -24,7 +24,7 @@ import (
 
 // mayUseCache reports whether the lease cache may be able to decide the check. If so, it leaves the
 // check's limit requests in w.
-func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace) bool {
+func (n *Node) mayUseCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace) bool {
 	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
 		return false
 	}
@@ -34,15 +34,15 @@ func (n *Node) mayLease(now bucket.Instant, c *transport.Check, key table.KeyHas
 
 // decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
 // borrow is the size of the lease to request with the check.
-func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
-	if !n.mayLease(now, c, key, w) {
+func (n *Node) decideFromCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
+	if !n.mayUseCache(now, c, key, w) {
 		return false, 0
 	}
 	d.Each = statesFor(d.Each, c)
 	var from lease.HoldID
-	a, borrow := n.leases.Answer(now, w.limits, uint32(c.Hits), &d.Outcome, &from)
+	a, borrow := n.leases.Decide(now, w.limits, uint32(c.Hits), &d.Outcome, &from)
 	switch a {
-	case lease.FromLoan:
+	case lease.FromLease:
 		d.Via = transport.ViaLease
 	case lease.FromDenial:
 		d.Via = transport.ViaDeniedCache
@@ -55,14 +55,14 @@ func (n *Node) answerFromLease(now bucket.Instant, c *transport.Check, key table
 
 // decideFromLease decides a check that the holder has denied although this node still has a lease:
 // the check was forwarded only to renew it.
-func (n *Node) answerFromLoan(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
-	if f.wantedLoan == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
+func (n *Node) decideFromLease(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
+	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
 		return false
 	}
 	now := n.pulse.instant()
 	d.Each = statesFor(d.Each, c)
 	var from lease.HoldID
-	if !n.pulse.isFresh(now) || !n.leases.AnswerFromLoan(now, f.peerCheck.Limits, uint32(c.Hits), &d.Outcome, &from) {
+	if !n.pulse.isFresh(now) || !n.leases.DecideFromLease(now, f.peerCheck.Limits, uint32(c.Hits), &d.Outcome, &from) {
 		return false
 	}
 	d.Via = transport.ViaLease
@@ -86,11 +86,11 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 		key := hasher.Key(c.Key)
 		var denial bucket.Outcome
 		var from lease.HoldID
-		if !n.mayLease(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() {
+		if !n.mayUseCache(now, c, key, w) || n.routes[key.Partition(ring.Partitions)].Load().here() {
 			continue
 		}
 		// Another check may be a violation. Only its holder can tell, and lock the caller out.
-		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.AnswerFromDenial(now, w.limits, uint32(c.Hits), &denial, &from) {
+		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.DecideFromDenial(now, w.limits, uint32(c.Hits), &denial, &from) {
 			continue
 		}
 		if !denied {
@@ -121,7 +121,7 @@ func locksOut(checks []transport.Check) bool {
 }
 
 // leaseToRequest returns the size of the lease to request with a check.
-func (n *Node) loanToRequest(now bucket.Instant, c *transport.Check, limits []table.LimitRequest) uint32 {
+func (n *Node) leaseToRequest(now bucket.Instant, c *transport.Check, limits []table.LimitRequest) uint32 {
 	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(limits) {
 		return 0
 	}
@@ -142,29 +142,29 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 	from := lease.HoldID{Holder: pc.Holder, Epoch: pc.HoldEpoch}
 	known := n.leases.Has(f.key.Key)
 	if o.Allowed && known {
-		n.leases.AddLoanLeft(n.clock.Now(), pc.Limits, o)
+		n.leases.AddLeasedHits(n.clock.Now(), pc.Limits, o)
 	}
 	if pc.Hits == 0 || f.sentAs != toHolder {
 		return // only responses that come straight from the holder are cached
 	}
 	if !o.Allowed {
-		if n.split.Load() == nil && isLasting(c.Limits, o) && !mayBeOutlasted(c, o) {
-			n.leases.AddDenial(f.askStart, n.clock.Now(), pc.Limits, uint32(pc.Hits), o, from)
+		if n.split.Load() == nil && isStableDenial(c.Limits, o) && !mayBeOutlasted(c, o) {
+			n.leases.AddDenial(f.requestStart, n.clock.Now(), pc.Limits, uint32(pc.Hits), o, from)
 		}
 	} else if known {
 		n.leases.ClearDenial(pc.Limits, uint32(pc.Hits))
 	}
 	if l := &pc.Lease; l.Hits > 0 {
-		n.leases.AddLoan(f.askStart, n.clock.Now(), pc.Limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, o)
+		n.leases.AddLease(f.requestStart, n.clock.Now(), pc.Limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, o)
 	} else if pc.LeaseWanted > 0 {
-		n.leases.NoLoanCame(n.clock.Now(), pc.Limits)
+		n.leases.LeaseRefused(n.clock.Now(), pc.Limits)
 	}
 }
 
 // returnLateLease schedules the return of a lease that arrived after its check had expired. The
 // zero lease.RequestStart makes it expire immediately.
-func (n *Node) returnLateLoan(limits []table.LimitRequest, l peer.Lease, from lease.HoldID) {
-	n.leases.AddLoan(lease.AskStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
+func (n *Node) returnLateLease(limits []table.LimitRequest, l peer.Lease, from lease.HoldID) {
+	n.leases.AddLease(lease.AskStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
 // storeLateDenial caches a denial that arrived after its check had expired. Without it, a node
@@ -173,7 +173,7 @@ func (n *Node) returnLateLoan(limits []table.LimitRequest, l peer.Lease, from le
 // (see isStableDenial).
 func (n *Node) storeLateDenial(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
 	if denial.Remaining == 0 && countsHits(limits) && n.split.Load() == nil {
-		n.leases.AddDenial(n.leases.AskStart(n.clock.At(sentAt)), n.clock.Now(), limits, hits, denial, from)
+		n.leases.AddDenial(n.leases.StartRequest(n.clock.At(sentAt)), n.clock.Now(), limits, hits, denial, from)
 	}
 }
 
@@ -190,7 +190,7 @@ func isOneRule(limits []transport.Limit) bool {
 // isStableDenial reports whether the numbers in a denial stay true whatever others spend. Two kinds
 // of limits cannot change: an exhausted one, and the others of its rule, which are only spent
 // together with it.
-func isLasting(limits []transport.Limit, o *bucket.Outcome) bool {
+func isStableDenial(limits []transport.Limit, o *bucket.Outcome) bool {
 	if o.By < 0 {
 		return false
 	}
@@ -283,7 +283,7 @@ func (n *Node) returnUnused(ctx context.Context) {
 
 // grantLease adds a lease to the response. It spends the hits first, so they stay spent if the
 // response is lost.
-func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Result) {
+func (n *Node) grantLease(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Result) {
 	if a.Allowed.By < 0 {
 		return
 	}
@@ -291,7 +291,7 @@ func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a 
 	if r := n.ring.Load(); r != nil {
 		members = len(r.Names())
 	}
-	hits := lease.LoanSize(a.Allowed.Limit, a.Allowed.Remaining, e.LeaseWanted, uint32(e.Hits), members)
+	hits := lease.GrantSize(a.Allowed.Limit, a.Allowed.Remaining, e.LeaseWanted, uint32(e.Hits), members)
 	if hits == 0 {
 		return
 	}
@@ -301,6 +301,6 @@ func (n *Node) lend(now bucket.Instant, part *table.Partition, e *peer.Entry, a 
 		return
 	}
 	a.Lease = peer.Lease{Hits: granted, TTL: term, Receipt: out.Receipt}
-	n.stats.loans.Add(1)
-	n.stats.lent.Add(uint64(granted))
+	n.stats.leasesGranted.Add(1)
+	n.stats.hitsLeased.Add(uint64(granted))
 }

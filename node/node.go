@@ -94,15 +94,15 @@ func New(cfg Config) (*Node, error) {
 		returning:   make(chan struct{}, 1),
 		allReleased: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	loanTerm := lease.Term
+	leaseTerm := lease.Term
 	if cfg.NoLeases {
 		n.leases.Close()
-		loanTerm = 0 // this node grants no leases either
+		leaseTerm = 0 // this node grants no leases either
 	}
 	n.inbox = control.NewInbox(ring.Partitions, &n.mail)
 	lp := &loop{
 		Node:    n,
-		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: loanTerm, NoReplicas: cfg.NoBackups, Replicas: cfg.Copies}),
+		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoBackups, Replicas: cfg.Copies}),
 		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), figures: newFigures(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: comparison{}}, routeCache: routeCache{},
 		starting:     starting{self: cfg.Name, nobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, wait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
@@ -142,7 +142,7 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
 		LateLease: func(limits []table.LimitRequest, l peer.Lease, epoch uint64) {
-			lp.returnLateLoan(limits, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
+			lp.returnLateLease(limits, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},
 		LateDenial: func(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(limits, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)

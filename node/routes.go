@@ -9,13 +9,13 @@ import (
 // instead of names. A route is immutable: the loop replaces it. A check that has read a stale route
 // finds the partition closed, here or at the former holder.
 type route struct {
-	way        hold.RouteKind
-	holder     *contact // nil: this node, or not known
-	holderName string   // "": not known
-	epoch      uint64   // the hold's epoch
-	askInstead *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
-	successor  *contact // for WayForward: the member that claims if the holder is silent; nil: this node
-	mayLend    bool     // for WayHere
+	way           hold.RouteKind
+	holder        *contact // nil: this node, or not known
+	holderName    string   // "": not known
+	epoch         uint64   // the hold's epoch
+	askInstead    *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
+	successor     *contact // for WayForward: the member that claims if the holder is silent; nil: this node
+	mayGrantLease bool     // for WayHere
 	// claimedAt is when this node claimed the partition with possibly incomplete counters. It is 0
 	// if they are complete.
 	claimedAt bucket.Instant
@@ -27,7 +27,7 @@ func (rt *route) here() bool { return rt.way == hold.RouteLocal }
 // updateRoute replaces a partition's route if the state machine has a new one.
 func (lp *loop) updateRoute(p int) {
 	r := lp.machine.Route(p)
-	next := route{way: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayLend: r.MayLease}
+	next := route{way: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayGrantLease: r.MayLease}
 	if next.holderName != lp.cfg.Name {
 		next.holder = lp.contacts.get(next.holderName)
 	}

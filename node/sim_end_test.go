@@ -197,7 +197,7 @@ func (s *sim) unreturned() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.allNodes {
-		hits += int64(x.stats.lent.Load()) - int64(x.stats.returned.Load())
+		hits += int64(x.stats.hitsLeased.Load()) - int64(x.stats.hitsReturned.Load())
 		if x.leases != nil {
 			hits -= int64(x.leases.Stats().Spent)
 		}

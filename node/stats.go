@@ -22,7 +22,7 @@ type stats struct {
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
 	retried, moved, relayed, relayedForOthers atomic.Uint64
-	loans, lent, returned                     atomic.Uint64
+	leasesGranted, hitsLeased, hitsReturned   atomic.Uint64
 }
 
 func (s *stats) count(d *transport.Decision) {
@@ -79,7 +79,7 @@ type Stats struct {
 
 	// LeasesGranted counts the leases that this node has granted, HitsLeased their hits, and
 	// HitsReturned the hits that came back unused.
-	Loans, Lent, Returned uint64
+	LeasesGranted, HitsLeased, HitsReturned uint64
 	// Leases describes this node's lease cache. It is zero if Config.NoLeases is set.
 	Leases lease.Stats
 
@@ -171,7 +171,7 @@ func (n *Node) Stats() Stats {
 	n.inLoop(loopPatience, (*loop).publishFigures)
 	s := *n.published.Load()
 	s.Retried, s.Moved, s.Relayed, s.RelayedForOthers = n.stats.retried.Load(), n.stats.moved.Load(), n.stats.relayed.Load(), n.stats.relayedForOthers.Load()
-	s.Loans, s.Lent, s.Returned = n.stats.loans.Load(), n.stats.lent.Load(), n.stats.returned.Load()
+	s.LeasesGranted, s.HitsLeased, s.HitsReturned = n.stats.leasesGranted.Load(), n.stats.hitsLeased.Load(), n.stats.hitsReturned.Load()
 	s.Table, s.Leases, s.Mail, s.Pipes, s.LateAfter = n.table.Stats(), n.leases.Stats(), &n.mail, map[string]Pipe{}, n.cfg.lateAfter()
 	if n.saver != nil {
 		kept := n.saver.Stats()

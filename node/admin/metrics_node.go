@@ -58,9 +58,9 @@ func (a *pages) collectNode(to scrape) {
 
 	l := &s.Leases
 	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Asked)
-	to.metric("loans_total", "Leases that this node received (in), or granted as a holder (out).", map[string]uint64{"in": l.Loans, "out": s.Loans}, "direction")
+	to.metric("loans_total", "Leases that this node received (in), or granted as a holder (out).", map[string]uint64{"in": l.Leases, "out": s.LeasesGranted}, "direction")
 	to.metric("loan_hits_total", "Leased hits. As a borrower, this node received them (granted), used them (spent), returned them (returned) or failed to return them (lost; they stay spent). As a holder, it leased them out (lent) or got them back (took_back).",
-		map[string]uint64{"granted": l.Granted, "spent": l.Spent, "returned": l.Returned, "lost": l.Lost, "lent": s.Lent, "took_back": s.Returned}, "what")
+		map[string]uint64{"granted": l.Granted, "spent": l.Spent, "returned": l.Returned, "lost": l.Lost, "lent": s.HitsLeased, "took_back": s.HitsReturned}, "what")
 	to.metric("denials_remembered_total", "Denials from other holders that this node cached. For checks decided from the cache, see the via label of stint_checks_total.", l.Denials)
 	to.metric("purse_entries", "Entries in the lease cache: leases, cached denials and request counts.", l.Entries)
 	to.metric("purse_loans", "Leases that this node currently has.", l.Live)

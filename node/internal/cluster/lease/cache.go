@@ -55,7 +55,7 @@ type set struct {
 type entry struct {
 	limits []table.LimitRequest // the shape; empty: the entry is free
 	usedAt bucket.Instant       // the last check; a full set evicts the least recently used entry
-	loan   loan                 // granted 0: none
+	lease  lease                // granted 0: none
 	denial denial               // hits 0: none
 	demand demand               // the recent rate of hits
 }
@@ -96,8 +96,8 @@ func (c *Cache) Has(key uint64) bool {
 type Answer uint8
 
 const (
-	NoAnswer   Answer = iota // the check must go to the holder
-	FromLoan                 // allowed, from a lease
+	Miss       Answer = iota // the check must go to the holder
+	FromLease                // allowed, from a lease
 	FromDenial               // denied, as the holder did before
 )
 
@@ -106,81 +106,81 @@ const (
 //
 // If it returns Miss, the check goes to the holder, and should request a lease of borrow hits. That
 // is above 0 if the lease is about to run out and this check is to renew it.
-func (c *Cache) Answer(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
+func (c *Cache) Decide(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
 	s, e := c.lockKnown(limits)
 	if e == nil {
-		return NoAnswer, 0
+		return Miss, 0
 	}
 	defer s.mu.Unlock()
 	e.usedAt = max(e.usedAt, now)
 	each := len(out.Each) == len(limits)
 	d := &e.denial
 	refused := d.covers(now, hits)
-	if l := &e.loan; l.left >= hits && now < l.ends {
+	if l := &e.lease; l.left >= hits && now < l.ends {
 		// The caller wants the states of all limits, and the lease came without them.
 		noStates := each && len(l.outcome.Each) != len(limits)
 		// If the holder is known to deny, there is nothing to borrow.
-		if noStates || (!refused && (now >= l.renewFrom || l.left-hits < l.granted/renewShare)) {
-			borrow = e.loanWish(now, hits)
+		if noStates || (!refused && (now >= l.renewFrom || l.left-hits < l.granted/renewDivisor)) {
+			borrow = e.requestSize(now, hits)
 			if borrow > 0 {
 				e.demand.add(now, hits)
 				c.stats.asked.Add(1)
 			}
 			if borrow > 0 || noStates {
-				return NoAnswer, borrow
+				return Miss, borrow
 			}
 		}
-		c.spendLoan(now, e, hits, out, from)
-		return FromLoan, 0
+		c.spendLease(now, e, hits, out, from)
+		return FromLease, 0
 	}
 	if refused && (!each || len(d.outcome.Each) == len(limits)) {
 		c.denyAgain(now, e, out, from)
 		return FromDenial, 0
 	}
-	return NoAnswer, 0
+	return Miss, 0
 }
 
 // spendLease decides a check from an entry's lease, which must cover it.
-func (c *Cache) spendLoan(now bucket.Instant, e *entry, hits uint32, out *bucket.Outcome, from *HoldID) {
+func (c *Cache) spendLease(now bucket.Instant, e *entry, hits uint32, out *bucket.Outcome, from *HoldID) {
 	e.demand.add(now, hits)
-	l := &e.loan
+	l := &e.lease
 	l.left -= hits
-	tellAgain(&l.outcome, l.granted-l.left, now.Sub(l.heardAt), out)
+	replay(&l.outcome, l.granted-l.left, now.Sub(l.receivedAt), out)
 	*from = l.from
 	c.stats.spent.Add(uint64(hits))
 }
 
 // denyAgain decides a check from an entry's denial, which must cover it.
 func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, from *HoldID) {
-	tellAgain(&e.denial.outcome, 0, now.Sub(e.denial.heardAt), out)
+	replay(&e.denial.outcome, 0, now.Sub(e.denial.receivedAt), out)
 	*from = e.denial.from
 	c.stats.denied.Add(1)
 }
 
 // DecideFromLease decides a check from a lease if that covers it. It is for a check that was sent
 // to renew the lease, and that the holder denied.
-func (c *Cache) AnswerFromLoan(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) DecideFromLease(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
 	}
 	defer s.mu.Unlock()
-	if e.loan.left < hits || now >= e.loan.ends || (len(out.Each) == len(limits) && len(e.loan.outcome.Each) != len(limits)) {
+	if e.lease.left < hits || now >= e.lease.ends || (len(out.Each) == len(limits) && len(e.lease.outcome.Each) != len(limits)) {
 		return false
 	}
-	c.spendLoan(now, e, hits, out, from)
+	c.spendLease(now, e, hits, out, from)
 	return true
 }
 
 // DecideFromDenial decides a check of hits > 0 if it is certain to be denied. Otherwise it returns
 // false, and spends nothing.
-func (c *Cache) AnswerFromDenial(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) DecideFromDenial(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
 	}
 	defer s.mu.Unlock()
-	if !e.denial.covers(now, hits) || (e.loan.left >= hits && now < e.loan.ends) {
+	if !e.denial.covers(now, hits) || (e.lease.left >= hits && now < e.lease.ends) {
 		return false
 	}
 	c.denyAgain(now, e, out, from)
@@ -253,7 +253,7 @@ func (c *Cache) lockEntry(now bucket.Instant, limits []table.LimitRequest) (*set
 	s.mu.Lock()
 	e := s.find(limits)
 	if e == nil {
-		i := s.leastUseful(now)
+		i := s.victim(now)
 		e = &s.entries[i]
 		c.clearEntry(now, k, i, e)
 		e.limits = append(e.limits, limits...)
@@ -267,7 +267,7 @@ func (c *Cache) lockEntry(now bucket.Instant, limits []table.LimitRequest) (*set
 // victim returns the index of a free entry, or else of the one to evict: first one whose lease and
 // denial have expired, then one with a denial, then one with a lease. Ties go to the least recently
 // used.
-func (s *set) leastUseful(now bucket.Instant) int {
+func (s *set) victim(now bucket.Instant) int {
 	best, worth := 0, 4
 	for i := range s.entries {
 		e := &s.entries[i]
@@ -275,7 +275,7 @@ func (s *set) leastUseful(now bucket.Instant) int {
 		switch {
 		case len(e.limits) == 0:
 			w = 0
-		case e.loan.left > 0 && now < e.loan.ends:
+		case e.lease.left > 0 && now < e.lease.ends:
 			w = 3
 		case e.denial.hits > 0 && now < e.denial.until:
 			w = 2
@@ -292,13 +292,13 @@ func (c *Cache) clearEntry(now bucket.Instant, k, i int, e *entry) {
 	if len(e.limits) == 0 {
 		return
 	}
-	if (e.loan.left > 0 && now < e.loan.ends) || (e.denial.hits > 0 && now < e.denial.until) {
+	if (e.lease.left > 0 && now < e.lease.ends) || (e.denial.hits > 0 && now < e.denial.until) {
 		c.stats.evicted.Add(1)
 	}
-	c.endLoan(e)
-	loaned, refused := e.loan.outcome.Each[:0], e.denial.outcome.Each[:0]
+	c.endLease(e)
+	leased, refused := e.lease.outcome.Each[:0], e.denial.outcome.Each[:0]
 	*e = entry{limits: e.limits[:0]}
-	e.loan.outcome.Each, e.denial.outcome.Each = loaned, refused
+	e.lease.outcome.Each, e.denial.outcome.Each = leased, refused
 	c.setTag(k, i, 0)
 	c.stats.entries.Add(-1)
 }
@@ -311,7 +311,7 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 
 // canCacheDenial reports whether a denial of such a check may be cached. Every attempt must reach
 // the holder if denied attempts count, or if a limit is a shadow limit.
-func canRememberDenial(limits []table.LimitRequest) bool {
+func canCacheDenial(limits []table.LimitRequest) bool {
 	return len(limits) <= MaxLimits && !slices.ContainsFunc(limits, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
 }
 

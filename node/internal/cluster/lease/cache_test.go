@@ -60,7 +60,7 @@ func newFixture(t testing.TB, limits ...string) *fixture {
 // lend stores a lease, as if it had been asked for 1 ms ago.
 func (b *fixture) lend(hits uint32, term time.Duration) {
 	b.Helper()
-	b.AddLoan(b.AskStart(b.now-ms), b.now, b.limits, Grant{hits, term, 7, holder}, allowed(5000))
+	b.AddLease(b.StartRequest(b.now-ms), b.now, b.limits, Grant{hits, term, 7, holder}, allowed(5000))
 }
 
 // check makes the check, and compares from where it is answered.
@@ -68,11 +68,11 @@ func (b *fixture) check(hits uint32, want Answer) bucket.Outcome {
 	b.Helper()
 	var o bucket.Outcome
 	var f HoldID
-	a, _ := b.Answer(b.now, b.limits, hits, &o, &f)
+	a, _ := b.Decide(b.now, b.limits, hits, &o, &f)
 	if a != want {
 		b.Fatalf("%d hits: answer %d, want %d (%+v)", hits, a, want, o)
 	}
-	if (a != NoAnswer && f != holder) || a == FromLoan != o.Allowed {
+	if (a != Miss && f != holder) || a == FromLease != o.Allowed {
 		b.Fatalf("%d hits: %+v by %+v", hits, o, f)
 	}
 	return o
@@ -95,24 +95,24 @@ func (b *fixture) wantUnused(want ...uint32) []Unused {
 
 func TestLoan(t *testing.T) {
 	b := newFixture(t)
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	b.lend(100, 200*time.Millisecond)
-	if o := b.check(3, FromLoan); o.Remaining != 4997 || o.Current != 5003 || o.Receipt != 7 || o.By != 0 || o.Retry != 0 {
+	if o := b.check(3, FromLease); o.Remaining != 4997 || o.Current != 5003 || o.Receipt != 7 || o.By != 0 || o.Retry != 0 {
 		t.Errorf("first: %+v", o)
 	}
 	b.now += 10 * ms
-	if o := b.check(7, FromLoan); o.Remaining != 4990 || o.Reset != time.Minute-10*time.Millisecond {
+	if o := b.check(7, FromLease); o.Remaining != 4990 || o.Reset != time.Minute-10*time.Millisecond {
 		t.Errorf("second: %+v", o)
 	}
-	b.check(91, NoAnswer) // more than is left
-	b.check(0x7fffffff, NoAnswer)
+	b.check(91, Miss) // more than is left
+	b.check(0x7fffffff, Miss)
 	if b.Sweep(b.now) {
 		t.Error("something to return of a loan that has not ended")
 	}
 	b.now += 189*ms - 1 // sent 1 ms before it came: the last microsecond
-	b.check(50, FromLoan)
+	b.check(50, FromLease)
 	b.now++
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	if !b.Sweep(b.now) {
 		t.Error("nothing to return")
 	}
@@ -146,8 +146,8 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 // If the response takes longer than the term, nothing is handed out, and everything is returned.
 func TestLateLoanIsReturned(t *testing.T) {
 	b := newFixture(t)
-	b.AddLoan(b.AskStart(b.now-100*ms), b.now, b.limits, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
-	b.check(1, NoAnswer)
+	b.AddLease(b.StartRequest(b.now-100*ms), b.now, b.limits, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
+	b.check(1, Miss)
 	b.wantUnused(50)
 }
 
@@ -156,18 +156,18 @@ func TestLoanEndsAfterTerm(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, time.Hour)
 	b.now += 199*ms - 1
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 	b.now++
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 }
 
 func TestNewLoanReturnsTheOldOne(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
-	b.check(20, FromLoan)
+	b.check(20, FromLease)
 	b.lend(80, Term)
 	b.wantUnused(30)
-	b.check(60, FromLoan)
+	b.check(60, FromLease)
 	b.now += sec
 	b.Sweep(b.now)
 	b.wantUnused(20)
@@ -177,13 +177,13 @@ func TestNewLoanReturnsTheOldOne(t *testing.T) {
 func TestEachShapeIsItsOwn(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
 	b.lend(100, Term)
-	b.AddDenial(b.AskStart(b.now-ms), b.now, b.limits, 300, denied(time.Minute), holder)
+	b.AddDenial(b.StartRequest(b.now-ms), b.now, b.limits, 300, denied(time.Minute), holder)
 	other := func(what string, limits []table.LimitRequest) {
 		t.Helper()
 		for _, hits := range []uint32{1, 300} {
 			var o bucket.Outcome
 			var f HoldID
-			if a, _ := b.Answer(b.now, limits, hits, &o, &f); a != NoAnswer {
+			if a, _ := b.Decide(b.now, limits, hits, &o, &f); a != Miss {
 				t.Errorf("%s: %d hits: answer %d", what, hits, a)
 			}
 		}
@@ -204,24 +204,24 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 		change(&limits[1])
 		other(what, limits)
 	}
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 	b.check(300, FromDenial)
 }
 
 func TestDenial(t *testing.T) {
 	b := newFixture(t, "5/1h")
-	b.AddDenial(b.AskStart(b.now-4*ms), b.now, b.limits, 2, denied(300*time.Millisecond), holder)
+	b.AddDenial(b.StartRequest(b.now-4*ms), b.now, b.limits, 2, denied(300*time.Millisecond), holder)
 	if o := b.check(2, FromDenial); o.Retry != 300*time.Millisecond || o.Receipt != 0 {
 		t.Errorf("%+v", o)
 	}
-	b.check(1, NoAnswer)
-	b.check(3, NoAnswer) // it must wait longer, and only the holder knows how long
+	b.check(1, Miss)
+	b.check(3, Miss) // it must wait longer, and only the holder knows how long
 	b.now += 296*ms - 1
 	if o := b.check(2, FromDenial); o.Retry != 4*time.Millisecond+time.Microsecond {
 		t.Errorf("%+v", o)
 	}
 	b.now++ // 300 ms after it was sent, the holder may say otherwise
-	b.check(2, NoAnswer)
+	b.check(2, Miss)
 }
 
 func TestHowLongADenialIsRemembered(t *testing.T) {
@@ -235,7 +235,7 @@ func TestHowLongADenialIsRemembered(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		o    *bucket.Outcome
-		good time.Duration
+		ttl  time.Duration
 	}{
 		{"a second at most", denied(time.Hour), time.Second},
 		{"until it passes", denied(20 * time.Millisecond), 20 * time.Millisecond},
@@ -248,13 +248,13 @@ func TestHowLongADenialIsRemembered(t *testing.T) {
 		{"it was allowed", allowed(3), 0},
 	} {
 		b := newFixture(t, "5/1h", "7/1d")
-		b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, c.o, holder)
-		b.now += bucket.Instant(c.good/time.Microsecond) - 1
-		if c.good > 0 {
+		b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, c.o, holder)
+		b.now += bucket.Instant(c.ttl/time.Microsecond) - 1
+		if c.ttl > 0 {
 			b.check(1, FromDenial)
 		}
 		b.now++
-		b.check(1, NoAnswer)
+		b.check(1, Miss)
 		if t.Failed() {
 			t.Fatal(c.what)
 		}
@@ -269,8 +269,8 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 	} {
 		b := newFixture(t, "5/1h", "7/1d")
 		change(&b.limits[1])
-		b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
-		b.check(1, NoAnswer)
+		b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
+		b.check(1, Miss)
 		for range 20 {
 			if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
 				t.Errorf("%s: asks to borrow", what)
@@ -283,23 +283,25 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 // refunded, it is forgotten.
 func TestDenialsReplaceEachOther(t *testing.T) {
 	b := newFixture(t)
-	deny := func(hits uint32) { b.AddDenial(b.AskStart(b.now), b.now, b.limits, hits, denied(time.Hour), holder) }
+	deny := func(hits uint32) {
+		b.AddDenial(b.StartRequest(b.now), b.now, b.limits, hits, denied(time.Hour), holder)
+	}
 	deny(5)
 	deny(3)
 	b.check(3, FromDenial)
-	b.check(5, NoAnswer)
+	b.check(5, Miss)
 	deny(5)
 	b.check(3, FromDenial)
 	b.ClearDenial(b.limits, 2)
 	b.check(3, FromDenial)
 	b.ClearDenial(b.limits, 3)
-	b.check(3, NoAnswer)
+	b.check(3, Miss)
 	deny(3)
 	b.ClearDenials(b.limits[0].ID.Key)
-	b.check(3, NoAnswer)
+	b.check(3, Miss)
 	deny(3)
 	b.lend(50, Term)
-	b.check(3, FromLoan)
+	b.check(3, FromLease)
 }
 
 // A lease is used up even if the holder has nothing left. Then no check asks for another lease.
@@ -310,19 +312,19 @@ func TestLoanBeforeDenial(t *testing.T) {
 	}
 	b.lend(5, Term)
 	b.now += 180 * ms // it would be renewed
-	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
+	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 	var o bucket.Outcome
 	var f HoldID
-	if b.Cache.AnswerFromDenial(b.now, b.limits, 1, &o, &f) {
+	if b.Cache.DecideFromDenial(b.now, b.limits, 1, &o, &f) {
 		t.Error("denied beside a loan")
 	}
-	b.check(1, FromLoan)
-	if !b.AnswerFromLoan(b.now, b.limits, 3, &o, &f) || !o.Allowed || f != holder || b.AnswerFromLoan(b.now, b.limits, 2, &o, &f) {
+	b.check(1, FromLease)
+	if !b.DecideFromLease(b.now, b.limits, 3, &o, &f) || !o.Allowed || f != holder || b.DecideFromLease(b.now, b.limits, 2, &o, &f) {
 		t.Errorf("%+v", o)
 	}
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 	b.check(1, FromDenial)
-	if !b.Cache.AnswerFromDenial(b.now, b.limits, 1, &o, &f) || o.Allowed {
+	if !b.Cache.DecideFromDenial(b.now, b.limits, 1, &o, &f) || o.Allowed {
 		t.Errorf("%+v", o)
 	}
 	b.Sweep(b.now + sec)
@@ -334,7 +336,7 @@ func TestRefundKeepsLoans(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
 	b.ClearDenials(b.limits[0].ID.Key)
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 }
 
 func TestStatesOfAllLimits(t *testing.T) {
@@ -342,23 +344,23 @@ func TestStatesOfAllLimits(t *testing.T) {
 	ask := func() (Answer, []bucket.State) {
 		o := bucket.Outcome{Each: make([]bucket.State, 2)}
 		var f HoldID
-		a, _ := b.Answer(b.now, b.limits, 5, &o, &f)
+		a, _ := b.Decide(b.now, b.limits, 5, &o, &f)
 		return a, o.Each
 	}
 	b.lend(100, Term)
-	if a, _ := ask(); a != NoAnswer {
+	if a, _ := ask(); a != Miss {
 		t.Errorf("answered %d without knowing the states", a)
 	}
-	b.check(5, FromLoan)
+	b.check(5, FromLease)
 	o := allowed(5000)
 	o.Each = []bucket.State{o.State, {Limit: 20_000, Remaining: 15_000, Current: 5000, Reset: time.Hour}}
-	b.AddLoan(b.AskStart(b.now), b.now, b.limits, Grant{100, Term, 7, holder}, o)
+	b.AddLease(b.StartRequest(b.now), b.now, b.limits, Grant{100, Term, 7, holder}, o)
 	b.now += 2 * ms
-	if a, each := ask(); a != FromLoan || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
+	if a, each := ask(); a != FromLease || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
 		t.Errorf("%d %+v", a, each)
 	}
 	o.Each[1].Remaining = 1 // the cache has a copy of its own
-	if a, each := ask(); a != FromLoan || each[1].Remaining != 14_990 {
+	if a, each := ask(); a != FromLease || each[1].Remaining != 14_990 {
 		t.Errorf("%d %+v", a, each)
 	}
 }
@@ -366,11 +368,11 @@ func TestStatesOfAllLimits(t *testing.T) {
 func TestClose(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
-	b.check(10, FromLoan)
+	b.check(10, FromLease)
 	b.Close()
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	b.lend(30, Term)
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	b.wantUnused(40, 30)
 	for range 20 {
 		if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
@@ -382,24 +384,24 @@ func TestClose(t *testing.T) {
 func TestDrop(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
-	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
+	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	b.check(60, FromDenial)
 	b.Drop()
-	b.check(1, NoAnswer)
-	b.check(60, NoAnswer)
+	b.check(1, Miss)
+	b.check(60, Miss)
 	b.Sweep(b.now + sec)
 	b.wantUnused()
 	if s := b.Stats(); s.Lost != 50 || s.Live != 0 {
 		t.Errorf("%+v", s)
 	}
-	before := b.AskStart(b.now)
+	before := b.StartRequest(b.now)
 	b.Drop()
-	b.AddLoan(before, b.now, b.limits, Grant{50, Term, 7, holder}, allowed(5000))
+	b.AddLease(before, b.now, b.limits, Grant{50, Term, 7, holder}, allowed(5000))
 	b.AddDenial(before, b.now, b.limits, 60, denied(time.Hour), holder)
-	b.check(1, NoAnswer) // answers to requests from before the drop are ignored
-	b.check(60, NoAnswer)
+	b.check(1, Miss) // answers to requests from before the drop are ignored
+	b.check(60, Miss)
 	b.lend(50, Term)
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 }
 
 // A full cache gives up denials before leases, and among leases the one that was used longest ago.
@@ -415,7 +417,7 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 		b.limits = shapes[i]
 		b.now++
 		if i == 3 {
-			b.AddDenial(b.AskStart(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
+			b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 		} else {
 			b.lend(uint32(10+i), Term)
 		}
@@ -424,18 +426,18 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b.limits = shapes[setEntries]
 	b.lend(100, Term) // in place of the denial
 	b.limits = shapes[3]
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	b.wantUnused()
 	b.limits = shapes[0]
-	b.check(1, FromLoan) // used just now
+	b.check(1, FromLease) // used just now
 	b.limits = shapes[setEntries+1]
 	b.lend(200, Term) // in place of the lease that was used longest ago
 	b.limits = shapes[1]
-	b.check(1, NoAnswer)
+	b.check(1, Miss)
 	b.wantUnused(11)
 	for _, i := range []int{0, 2, 4, setEntries, setEntries + 1} {
 		b.limits = shapes[i]
-		b.check(1, FromLoan)
+		b.check(1, FromLease)
 	}
 	if s := b.Stats(); s.Entries != setEntries || s.Evicted != 2 {
 		t.Errorf("%+v", s)
@@ -449,11 +451,11 @@ func TestExplain(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	b.lend(50, Term)
-	b.check(10, FromLoan)
-	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
+	b.check(10, FromLease)
+	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	h := b.Explain(b.now, key)
 	if len(h) != 1 || h[0].Left != 40 || h[0].Granted != 50 || h[0].Ends != Term-time.Millisecond || h[0].DeniedHits != 60 || h[0].DeniedFor != time.Second ||
-		len(h[0].Limits) != 1 || h[0].Lender != holder || h[0].Denier != holder {
+		len(h[0].Limits) != 1 || h[0].Grantor != holder || h[0].Denier != holder {
 		t.Errorf("%+v", h)
 	}
 	if h := b.Explain(b.now+2*sec, key); h != nil {

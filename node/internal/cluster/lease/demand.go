@@ -22,7 +22,7 @@ const (
 	// saves.
 	hotChecks = 4
 	// maxRequestedHits bounds a lease request: a few times what a node can serve during one lease.
-	maxWish = 1 << 24
+	maxRequestedHits = 1 << 24
 )
 
 // hotCounters finds frequently checked shapes without an entry for each. A shape maps to one of a
@@ -75,8 +75,8 @@ type demand struct {
 	interval          uint32 // the interval that current counts
 	current, previous uint32 // hits in this interval, and in the one before
 	// until then a lease request is in flight, and no other check sends one
-	askingUntil bucket.Instant
-	quietUntil  bucket.Instant // until then no check requests a lease, because the holder refused one
+	requestingUntil bucket.Instant
+	quietUntil      bucket.Instant // until then no check requests a lease, because the holder refused one
 }
 
 func (d *demand) add(now bucket.Instant, hits uint32) {
@@ -90,7 +90,7 @@ func (d *demand) add(now bucket.Instant, hits uint32) {
 		d.previous = 0
 		d.current = 0
 	}
-	d.current += min(hits, maxWish, ^uint32(0)-d.current)
+	d.current += min(hits, maxRequestedHits, ^uint32(0)-d.current)
 }
 
 // Prefetch loads what HitsToBorrow reads for a key into the processor's cache.
@@ -111,65 +111,65 @@ func (c *Cache) HitsToBorrow(now bucket.Instant, limits []table.LimitRequest, hi
 	if n >= hotChecks {
 		s, e = c.lockEntry(now, limits)
 		if e.demand.interval == 0 {
-			e.demand.add(now, min(n-1, maxWish/hits)*hits)
+			e.demand.add(now, min(n-1, maxRequestedHits/hits)*hits)
 		}
 	} else if s, e = c.lockKnown(limits); e == nil {
 		return 0
 	}
 	defer s.mu.Unlock()
 	e.demand.add(now, hits)
-	wish := e.loanWish(now, hits)
-	if wish > 0 {
+	requested := e.requestSize(now, hits)
+	if requested > 0 {
 		c.stats.asked.Add(1)
 	}
-	return wish
+	return requested
 }
 
 // requestSize returns how many hits to request: a little more than the demand of one interval. If
 // the last lease ran out early, it is a multiple of that lease. It is 0 if the shape is no longer
 // hot, if another request is in flight, or if the holder has just refused.
-func (e *entry) loanWish(now bucket.Instant, hits uint32) uint32 {
+func (e *entry) requestSize(now bucket.Instant, hits uint32) uint32 {
 	d := &e.demand
-	if now < d.askingUntil || now < d.quietUntil || uint64(d.previous)+uint64(d.current) < hotChecks*uint64(hits) {
+	if now < d.requestingUntil || now < d.quietUntil || uint64(d.previous)+uint64(d.current) < hotChecks*uint64(hits) {
 		return 0
 	}
-	d.askingUntil = now.Add(askTimeout)
+	d.requestingUntil = now.Add(requestTimeout)
 	n := uint64(max(d.previous, d.current))
 	n += n / 4
-	if l := &e.loan; l.granted > 0 && now < l.ends && l.left < hits+l.granted/renewShare {
+	if l := &e.lease; l.granted > 0 && now < l.ends && l.left < hits+l.granted/renewDivisor {
 		times := uint64(2)
 		if l.ends.Sub(now) > Term/2 {
 			times = 4
 		}
 		n = max(n, times*uint64(l.granted))
 	}
-	return uint32(min(max(n, minLoan, minLoanChecks*uint64(hits)), maxWish))
+	return uint32(min(max(n, minLease, minLeaseChecks*uint64(hits)), maxRequestedHits))
 }
 
 const (
 	// A holder grants one member at most 1/grantDivisor of what remains, divided by the number of
 	// members. So all members together leave three quarters for checks that go to the holder.
-	lendShare = 4
+	grantDivisor = 4
 	// If less than 1/nearLimit of the limit remains, nothing is leased. Every hit then goes to the
 	// holder, so none is denied while another member has unused leased hits.
 	nearLimit = 20
 	// A lease below minLease is not worth returning. A lease must also cover minLeaseChecks checks
 	// like the one that requested it. With fewer, other nodes would miss the hits before they are
 	// of use here.
-	minLoan       = 8
-	minLoanChecks = 4
+	minLease       = 8
+	minLeaseChecks = 4
 )
 
 // GrantSize returns how many hits a holder should lease to a member that requests `requested` with
 // a check of `hits` hits, or 0. limit and remaining are those of the limit that decided the check.
 // members includes the holder.
-func LoanSize(limit, remaining, wish, hits uint32, members int) uint32 {
+func GrantSize(limit, remaining, requested, hits uint32, members int) uint32 {
 	if remaining < limit/nearLimit {
 		return 0
 	}
-	most := uint32(uint64(remaining) / uint64(lendShare*max(members, 1)))
-	n := min(wish, most)
-	if most < minLoan || uint64(n) < minLoanChecks*uint64(hits) {
+	maxHits := uint32(uint64(remaining) / uint64(grantDivisor*max(members, 1)))
+	n := min(requested, maxHits)
+	if maxHits < minLease || uint64(n) < minLeaseChecks*uint64(hits) {
 		return 0
 	}
 	return n

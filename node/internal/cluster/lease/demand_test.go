@@ -21,7 +21,7 @@ func TestFrequentChecksBorrow(t *testing.T) {
 	if s := b.Stats(); s.Entries != 0 {
 		t.Errorf("%d entries before any shape is frequent", s.Entries)
 	}
-	if w := b.HitsToBorrow(b.now, b.limits, 1); w != minLoan {
+	if w := b.HitsToBorrow(b.now, b.limits, 1); w != minLease {
 		t.Fatalf("asks for %d", w)
 	}
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
@@ -31,7 +31,7 @@ func TestFrequentChecksBorrow(t *testing.T) {
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w == 0 {
 		t.Error("no check asks after an answer was lost")
 	}
-	b.NoLoanCame(b.now, b.limits)
+	b.LeaseRefused(b.now, b.limits)
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
 		t.Errorf("asks for %d just after the holder refused", w)
 	}
@@ -91,14 +91,14 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 // Leases grow until each lasts for a term, and shrink when fewer hits are asked for.
 func TestLoansAdapt(t *testing.T) {
 	b := newFixture(t, "100000000/1h")
-	var forwarded, loans, last int
+	var forwarded, leases, last int
 	run := func(d time.Duration, every bucket.Instant) {
-		forwarded, loans = 0, 0
+		forwarded, leases = 0, 0
 		for end := b.now.Add(d); b.now < end; b.now += every {
 			var o bucket.Outcome
 			var f HoldID
-			a, borrow := b.Answer(b.now, b.limits, 1, &o, &f)
-			if a == FromLoan {
+			a, borrow := b.Decide(b.now, b.limits, 1, &o, &f)
+			if a == FromLease {
 				continue
 			}
 			forwarded++
@@ -106,8 +106,8 @@ func TestLoansAdapt(t *testing.T) {
 				borrow = b.HitsToBorrow(b.now, b.limits, 1)
 			}
 			if borrow > 0 {
-				loans, last = loans+1, int(borrow)
-				b.AddLoan(b.AskStart(b.now), b.now, b.limits, Grant{borrow, Term, 7, holder}, allowed(1_000_000))
+				leases, last = leases+1, int(borrow)
+				b.AddLease(b.StartRequest(b.now), b.now, b.limits, Grant{borrow, Term, 7, holder}, allowed(1_000_000))
 			}
 			b.Sweep(b.now)
 			b.TakeUnused(nil)
@@ -115,15 +115,15 @@ func TestLoansAdapt(t *testing.T) {
 	}
 	run(time.Second, 20) // 50,000 a second
 	if forwarded > 60 || last < 6000 || last > 60_000 {
-		t.Errorf("busy: %d of 50,000 forwarded, %d loans, the last of %d", forwarded, loans, last)
+		t.Errorf("busy: %d of 50,000 forwarded, %d loans, the last of %d", forwarded, leases, last)
 	}
 	run(2*time.Second, 2*ms)
 	if forwarded > 100 || last > 400 {
-		t.Errorf("less busy: %d of 1,000 forwarded, %d loans, the last of %d", forwarded, loans, last)
+		t.Errorf("less busy: %d of 1,000 forwarded, %d loans, the last of %d", forwarded, leases, last)
 	}
 	run(2*time.Second, 100*ms)
-	if loans > 1 {
-		t.Errorf("idle: %d loans", loans)
+	if leases > 1 {
+		t.Errorf("idle: %d loans", leases)
 	}
 }
 
@@ -137,24 +137,24 @@ func TestRenewal(t *testing.T) {
 	b.now += 160 * ms
 	var o bucket.Outcome
 	var f HoldID
-	if a, borrow := b.Answer(b.now, b.limits, 1, &o, &f); a != NoAnswer || borrow == 0 {
+	if a, borrow := b.Decide(b.now, b.limits, 1, &o, &f); a != Miss || borrow == 0 {
 		t.Errorf("answer %d, borrow %d", a, borrow)
 	}
-	b.check(1, FromLoan)
+	b.check(1, FromLease)
 	b.lend(100, Term)
 	b.wantUnused(99)
-	b.check(70, FromLoan)
-	if a, borrow := b.Answer(b.now, b.limits, 10, &o, &f); a != NoAnswer || borrow < 200 {
+	b.check(70, FromLease)
+	if a, borrow := b.Decide(b.now, b.limits, 10, &o, &f); a != Miss || borrow < 200 {
 		t.Errorf("nearly used up: answer %d, borrow %d", a, borrow)
 	}
-	b.check(30, FromLoan)
+	b.check(30, FromLease)
 }
 
 func TestLoanSize(t *testing.T) {
 	for _, c := range []struct {
-		limit, remaining, wish, hits uint32
-		members                      int
-		want                         uint32
+		limit, remaining, requested, hits uint32
+		members                           int
+		want                              uint32
 	}{
 		{10_000, 9000, 64, 1, 3, 64},
 		{10_000, 9000, 4096, 1, 3, 750},
@@ -169,7 +169,7 @@ func TestLoanSize(t *testing.T) {
 		{10_000, 9000, 64, 20, 3, 0},
 		{10_000, 9000, 64, 1 << 31, 3, 0},
 	} {
-		if got := LoanSize(c.limit, c.remaining, c.wish, c.hits, c.members); got != c.want {
+		if got := GrantSize(c.limit, c.remaining, c.requested, c.hits, c.members); got != c.want {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
@@ -178,7 +178,7 @@ func TestLoanSize(t *testing.T) {
 	for members := 1; members < 50; members++ {
 		left := uint32(1_000_000)
 		for range members {
-			left -= LoanSize(1_000_000, left, 1<<31, 1, members)
+			left -= GrantSize(1_000_000, left, 1<<31, 1, members)
 		}
 		if left < 750_000 {
 			t.Errorf("%d members: %d left", members, left)

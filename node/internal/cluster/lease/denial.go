@@ -12,10 +12,10 @@ const DenialTerm = time.Second
 
 // A denial is the holder's rejection of a check with a given number of hits.
 type denial struct {
-	hits           uint32         // 0: there is no denial
-	heardAt, until bucket.Instant // when it arrived, and when it expires
-	from           HoldID         // the hold that denied
-	outcome        bucket.Outcome
+	hits              uint32         // 0: there is no denial
+	receivedAt, until bucket.Instant // when it arrived, and when it expires
+	from              HoldID         // the hold that denied
+	outcome           bucket.Outcome
 }
 
 // covers reports whether a check with this many hits gets the same decision now.
@@ -28,30 +28,30 @@ func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits ==
 // The denial is valid until time alone changes something at the holder: the same check would pass,
 // or the remaining of a limit grows. That time counts from start, because the holder decided after
 // it. Hits that others spend change nothing. Their refunds show within DenialTerm.
-func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
-	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canRememberDenial(limits) {
+func (c *Cache) AddDenial(start AskStart, now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
+	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canCacheDenial(limits) {
 		return
 	}
-	good := DenialTerm
+	ttl := DenialTerm
 	switch {
 	case out.Never:
 	case out.Retry <= 0:
 		return
 	default:
-		good = min(good, out.Retry)
+		ttl = min(ttl, out.Retry)
 	}
-	good = shortest(good, &out.State)
+	ttl = untilReset(ttl, &out.State)
 	for i := range out.Each {
-		good = shortest(good, &out.Each[i])
+		ttl = untilReset(ttl, &out.Each[i])
 	}
-	end := asked.at.Add(good)
+	end := start.at.Add(ttl)
 	if now >= end {
 		return
 	}
 	s, e := c.lockEntry(now, limits)
 	defer s.mu.Unlock()
 	d := &e.denial
-	if c.dropCount.Load() != asked.dropCount {
+	if c.dropCount.Load() != start.dropCount {
 		return
 	}
 	if d.hits != 0 && now < d.until && (d.hits < hits || (d.hits == hits && d.until >= end)) {
@@ -61,16 +61,16 @@ func (c *Cache) AddDenial(asked AskStart, now bucket.Instant, limits []table.Lim
 		c.stats.denials.Add(1)
 	}
 	each := append(d.outcome.Each[:0], out.Each...)
-	*d = denial{hits: hits, heardAt: now, until: end, from: from, outcome: *out}
+	*d = denial{hits: hits, receivedAt: now, until: end, from: from, outcome: *out}
 	d.outcome.Each = each
 }
 
 // untilReset returns ttl, or the time until the state resets if that is shorter.
-func shortest(good time.Duration, s *bucket.State) time.Duration {
+func untilReset(ttl time.Duration, s *bucket.State) time.Duration {
 	if s.Reset > 0 {
-		return min(good, s.Reset)
+		return min(ttl, s.Reset)
 	}
-	return good
+	return ttl
 }
 
 // ClearDenial records that the holder allowed this many hits, which invalidates a denial of as many

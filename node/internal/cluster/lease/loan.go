@@ -13,19 +13,19 @@ const (
 	// hundred round trips long. No denied caller waits longer for leased hits.
 	Term = 200 * time.Millisecond
 	// A lease is renewed when less than 1/renewDivisor of its hits or of its time is left.
-	renewShare = 4
+	renewDivisor = 4
 	// requestTimeout is how long a lease request may be in flight before another check sends one,
 	// as the response may be lost. It is longer than a round trip, and shorter than a lease.
-	askTimeout = 50 * time.Millisecond
+	requestTimeout = 50 * time.Millisecond
 	// refusalBackoff is how long no check requests a lease after the holder refused one. The
 	// counter is then near its limit, or cannot be leased.
-	refusedTime = 50 * time.Millisecond
+	refusalBackoff = 50 * time.Millisecond
 )
 
 // A lease is a number of hits that the holder has spent for this node.
-type loan struct {
+type lease struct {
 	left, granted   uint32         // left <= granted; both are 0 if there is no lease
-	heardAt         bucket.Instant // when the response with the lease came
+	receivedAt      bucket.Instant // when the response with the lease came
 	renewFrom, ends bucket.Instant // from renewFrom on, a check renews the lease; at ends it expires
 	from            HoldID
 	receipt         bucket.Receipt // for returning what is left
@@ -34,7 +34,7 @@ type loan struct {
 
 // replay writes an earlier decision of the holder to out, adjusted for `used` more hits and the
 // time that has passed.
-func tellAgain(heard *bucket.Outcome, used uint32, passed time.Duration, out *bucket.Outcome) {
+func replay(heard *bucket.Outcome, used uint32, passed time.Duration, out *bucket.Outcome) {
 	each := out.Each
 	*out = *heard
 	out.Each = each
@@ -63,18 +63,18 @@ func age(s *bucket.State, used uint32, passed time.Duration) {
 // AddLeasedHits adds this node's unused leased hits to the Remaining that the holder has just
 // reported, because the holder counts them as spent. `remaining` then counts down evenly for a
 // caller that stays with one node, whether a lease or the holder decides.
-func (c *Cache) AddLoanLeft(now bucket.Instant, limits []table.LimitRequest, out *bucket.Outcome) {
+func (c *Cache) AddLeasedHits(now bucket.Instant, limits []table.LimitRequest, out *bucket.Outcome) {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return
 	}
 	defer s.mu.Unlock()
-	if now >= e.loan.ends {
+	if now >= e.lease.ends {
 		return
 	}
-	addBack(&out.State, e.loan.left)
+	addBack(&out.State, e.lease.left)
 	for i := range out.Each {
-		addBack(&out.Each[i], e.loan.left)
+		addBack(&out.Each[i], e.lease.left)
 	}
 }
 
@@ -102,37 +102,37 @@ type AskStart struct {
 }
 
 // StartRequest must be called before the request is sent.
-func (c *Cache) AskStart(now bucket.Instant) AskStart { return AskStart{now, c.dropCount.Load()} }
+func (c *Cache) StartRequest(now bucket.Instant) AskStart { return AskStart{now, c.dropCount.Load()} }
 
 // AddLease stores a lease that arrived at now, with the decision `out` for a check of this shape.
 // Its term counts from start. The unused hits of the entry's previous lease will be returned.
-func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, limits []table.LimitRequest, g Grant, out *bucket.Outcome) {
-	c.stats.loans.Add(1)
+func (c *Cache) AddLease(start AskStart, now bucket.Instant, limits []table.LimitRequest, g Grant, out *bucket.Outcome) {
+	c.stats.leases.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
-	ends := asked.at.Add(min(g.Term, Term))
+	ends := start.at.Add(min(g.Term, Term))
 	if now >= ends || !canBorrow(limits) || c.closed.Load() {
-		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
+		c.queueUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
 		return
 	}
 	s, e := c.lockEntry(now, limits)
 	defer s.mu.Unlock()
-	c.endLoan(e)
+	c.endLease(e)
 	// Drop and Close first set their flag, and then lock one set after the other. So either the
 	// flag is seen here, or they find the lease.
-	if c.dropCount.Load() != asked.dropCount {
+	if c.dropCount.Load() != start.dropCount {
 		c.stats.lost.Add(uint64(g.Hits))
 		return
 	}
 	if c.closed.Load() {
-		c.keepUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
+		c.queueUnused(Unused{Hits: g.Hits, Receipt: g.Receipt, From: g.From, limits: slices.Clone(limits)})
 		return
 	}
-	each := append(e.loan.outcome.Each[:0], out.Each...)
-	e.loan = loan{left: g.Hits, granted: g.Hits, heardAt: now, ends: ends, renewFrom: ends.Add(-min(g.Term, Term) / renewShare), from: g.From, receipt: g.Receipt, outcome: *out}
-	e.loan.outcome.Each = each
-	e.loan.outcome.Receipt = g.Receipt
-	e.loan.outcome.Retry = 0
-	e.demand.askingUntil, e.demand.quietUntil = 0, 0
+	each := append(e.lease.outcome.Each[:0], out.Each...)
+	e.lease = lease{left: g.Hits, granted: g.Hits, receivedAt: now, ends: ends, renewFrom: ends.Add(-min(g.Term, Term) / renewDivisor), from: g.From, receipt: g.Receipt, outcome: *out}
+	e.lease.outcome.Each = each
+	e.lease.outcome.Receipt = g.Receipt
+	e.lease.outcome.Retry = 0
+	e.demand.requestingUntil, e.demand.quietUntil = 0, 0
 	if e.denial.hits <= g.Hits {
 		// The holder leased this many hits, so it would no longer deny them.
 		e.denial.hits = 0
@@ -142,29 +142,29 @@ func (c *Cache) AddLoan(asked AskStart, now bucket.Instant, limits []table.Limit
 
 // LeaseRefused records that the holder responded to a lease request without a lease. It does
 // nothing if another response has brought one meanwhile.
-func (c *Cache) NoLoanCame(now bucket.Instant, limits []table.LimitRequest) {
+func (c *Cache) LeaseRefused(now bucket.Instant, limits []table.LimitRequest) {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return
 	}
 	defer s.mu.Unlock()
-	if e.demand.askingUntil != 0 {
-		e.demand.askingUntil = 0
-		if e.loan.left == 0 || now >= e.loan.ends {
-			e.demand.quietUntil = now.Add(refusedTime)
+	if e.demand.requestingUntil != 0 {
+		e.demand.requestingUntil = 0
+		if e.lease.left == 0 || now >= e.lease.ends {
+			e.demand.quietUntil = now.Add(refusalBackoff)
 		}
 	}
 }
 
-// endLoan ends an entry's lease, if there is one. What is left of it will be returned. The set must
+// endLease ends an entry's lease, if there is one. What is left of it will be returned. The set must
 // be locked.
-func (c *Cache) endLoan(e *entry) {
-	l := &e.loan
+func (c *Cache) endLease(e *entry) {
+	l := &e.lease
 	if l.granted == 0 {
 		return
 	}
 	if l.left > 0 {
-		c.keepUnused(Unused{Hits: l.left, Receipt: l.receipt, From: l.from, limits: slices.Clone(e.limits)})
+		c.queueUnused(Unused{Hits: l.left, Receipt: l.receipt, From: l.from, limits: slices.Clone(e.limits)})
 	}
 	l.left, l.granted = 0, 0
 	c.stats.live.Add(-1)
@@ -174,8 +174,8 @@ func (c *Cache) endLoan(e *entry) {
 func (c *Cache) Sweep(now bucket.Instant) bool {
 	if c.stats.live.Load() > 0 {
 		c.eachEntry(func(e *entry) {
-			if now >= e.loan.ends {
-				c.endLoan(e)
+			if now >= e.lease.ends {
+				c.endLease(e)
 			}
 		})
 	}
@@ -188,7 +188,7 @@ func (c *Cache) Sweep(now bucket.Instant) bool {
 // will be returned.
 func (c *Cache) Close() {
 	c.closed.Store(true)
-	c.eachEntry(c.endLoan)
+	c.eachEntry(c.endLease)
 }
 
 // Drop discards everything and returns no hits, so leased hits stay spent. It is for a node that
@@ -196,9 +196,9 @@ func (c *Cache) Close() {
 func (c *Cache) Drop() {
 	c.dropCount.Add(1)
 	c.eachEntry(func(e *entry) {
-		c.CountLost(e.loan.left)
-		e.loan.left = 0
-		c.endLoan(e)
+		c.CountLost(e.lease.left)
+		e.lease.left = 0
+		c.endLease(e)
 		e.denial.hits = 0
 		e.demand = demand{}
 	})

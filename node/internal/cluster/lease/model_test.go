@@ -12,8 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A modelLoan is what the model knows of a lease. Each lease has its own receipt.
-type modelLoan struct {
+// A modelLease is what the model knows of a lease. Each lease has its own receipt.
+type modelLease struct {
 	shape              int
 	granted, spent     uint32
 	ends               bucket.Instant
@@ -55,13 +55,13 @@ func runModel(t *testing.T, seed uint64) {
 			}
 		}
 	}
-	loans := map[bucket.Receipt]*modelLoan{}
+	leases := map[bucket.Receipt]*modelLease{}
 	denials := map[int][]*modelDenial{}
 	now := 1000 * sec
 	var spent, lent, lost uint64
 	takeUnused := func() {
 		for _, u := range p.TakeUnused(nil) {
-			l := loans[u.Receipt]
+			l := leases[u.Receipt]
 			switch {
 			case l.returned:
 				t.Fatalf("what is left of loan %d is returned twice", u.Receipt)
@@ -86,9 +86,9 @@ func runModel(t *testing.T, seed uint64) {
 				o.Each = make([]bucket.State, len(limits))
 			}
 			var f HoldID
-			switch a, _ := p.Answer(now, limits, hits, &o, &f); a {
-			case FromLoan:
-				l := loans[o.Receipt]
+			switch a, _ := p.Decide(now, limits, hits, &o, &f); a {
+			case FromLease:
+				l := leases[o.Receipt]
 				if l == nil || l.shape != i || now >= l.ends || l.returned || l.finished || l.spent+hits > l.granted || f.Epoch != uint64(o.Receipt) {
 					t.Fatalf("step %d: %d hits of shape %d at %d answered from %+v", step, hits, i, now, l)
 				}
@@ -111,22 +111,22 @@ func runModel(t *testing.T, seed uint64) {
 			receipt := bucket.Receipt(step + 1)
 			sent := now - bucket.Instant(r.Int64N(int64(30*ms)))
 			g := Grant{uint32(1 + r.IntN(60)), time.Duration(5+r.IntN(300)) * time.Millisecond, receipt, HoldID{"h", uint64(receipt)}}
-			loans[receipt] = &modelLoan{shape: i, granted: g.Hits, ends: sent.Add(min(g.Term, Term))}
+			leases[receipt] = &modelLease{shape: i, granted: g.Hits, ends: sent.Add(min(g.Term, Term))}
 			lent += uint64(g.Hits)
 			o := &bucket.Outcome{Allowed: true, State: bucket.State{Remaining: 1_000_000}}
 			if r.IntN(3) == 0 {
 				o.Each = make([]bucket.State, len(limits))
 			}
-			p.AddLoan(p.AskStart(sent), now, limits, g, o)
+			p.AddLease(p.StartRequest(sent), now, limits, g, o)
 			for _, d := range denials[i] {
-				d.doubted = d.doubted || (d.hits <= g.Hits && now < loans[receipt].ends && canBorrow(limits))
+				d.doubted = d.doubted || (d.hits <= g.Hits && now < leases[receipt].ends && canBorrow(limits))
 			}
 		case op < 16:
 			sent := now - bucket.Instant(r.Int64N(int64(30*ms)))
 			retry := time.Duration(1+r.Int64N(2000)) * time.Millisecond
 			o := denied(retry)
 			o.Reset = min(retry, time.Duration(1+r.Int64N(2000))*time.Millisecond)
-			p.AddDenial(p.AskStart(sent), now, limits, hits, o, HoldID{"h", 1})
+			p.AddDenial(p.StartRequest(sent), now, limits, hits, o, HoldID{"h", 1})
 			denials[i] = append(denials[i], &modelDenial{hits, sent, now, retry, sent.Add(min(retry, o.Reset, time.Second)), false})
 		case op == 16:
 			p.ClearDenial(limits, hits)
@@ -148,7 +148,7 @@ func runModel(t *testing.T, seed uint64) {
 			case r.IntN(20) == 0:
 				takeUnused()
 				p.Drop()
-				for _, l := range loans {
+				for _, l := range leases {
 					if !l.returned && !l.finished && l.spent < l.granted {
 						lost += uint64(l.granted - l.spent)
 					}
@@ -179,7 +179,7 @@ func runModel(t *testing.T, seed uint64) {
 // returned or lost.
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
-	const loans, hits, asked = 300, 50, 20_000
+	const leases, hits, asked = 300, 50, 20_000
 	limits := [][]table.LimitRequest{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
 	start := time.Now()
 	clock := func() bucket.Instant { return 1000*sec + bucket.Instant(time.Since(start)/time.Microsecond) }
@@ -192,7 +192,7 @@ func TestConcurrentUse(t *testing.T) {
 			for i := range asked {
 				var o bucket.Outcome
 				var f HoldID
-				if a, _ := p.Answer(clock(), limits[i%3], 1, &o, &f); a == FromLoan {
+				if a, _ := p.Decide(clock(), limits[i%3], 1, &o, &f); a == FromLease {
 					mine[o.Receipt]++
 				}
 				if i%100 == 0 && id == 0 {
@@ -208,8 +208,8 @@ func TestConcurrentUse(t *testing.T) {
 	}
 	for id := range 2 {
 		wg.Go(func() {
-			for i := range loans {
-				p.AddLoan(p.AskStart(clock()), clock(), limits[i%3], Grant{hits, time.Millisecond, bucket.Receipt(2*i + id + 1), holder}, allowed(5000))
+			for i := range leases {
+				p.AddLease(p.StartRequest(clock()), clock(), limits[i%3], Grant{hits, time.Millisecond, bucket.Receipt(2*i + id + 1), holder}, allowed(5000))
 			}
 		})
 	}
@@ -225,8 +225,8 @@ func TestConcurrentUse(t *testing.T) {
 		}
 		total += n
 	}
-	if total != 2*loans*hits {
-		t.Errorf("%d handed out and returned, of %d", total, 2*loans*hits)
+	if total != 2*leases*hits {
+		t.Errorf("%d handed out and returned, of %d", total, 2*leases*hits)
 	}
 }
 
@@ -237,15 +237,15 @@ func TestAnswersAllocateNothing(t *testing.T) {
 	var f HoldID
 	limits := b.limits
 	if n := testing.AllocsPerRun(1000, func() {
-		if a, _ := b.Answer(b.now, limits, 1, &o, &f); a != FromLoan {
+		if a, _ := b.Decide(b.now, limits, 1, &o, &f); a != FromLease {
 			t.Fatal(a)
 		}
 	}); n != 0 {
 		t.Errorf("from a loan: %v allocations", n)
 	}
-	b.AddDenial(b.AskStart(b.now), b.now, b.limits, 2_000_000, denied(time.Hour), holder)
+	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 2_000_000, denied(time.Hour), holder)
 	if n := testing.AllocsPerRun(1000, func() {
-		if a, _ := b.Answer(b.now, limits, 2_000_000, &o, &f); a != FromDenial {
+		if a, _ := b.Decide(b.now, limits, 2_000_000, &o, &f); a != FromDenial {
 			t.Fatal(a)
 		}
 	}); n != 0 {
@@ -261,9 +261,9 @@ func BenchmarkAnswer(b *testing.B) {
 	var o bucket.Outcome
 	var f HoldID
 	b.Run("loan", func(b *testing.B) {
-		k.AddLoan(k.AskStart(k.now), k.now, k.limits, Grant{1 << 31, Term, 7, holder}, allowed(5000))
+		k.AddLease(k.StartRequest(k.now), k.now, k.limits, Grant{1 << 31, Term, 7, holder}, allowed(5000))
 		for b.Loop() {
-			k.Answer(k.now, k.limits, 1, &o, &f)
+			k.Decide(k.now, k.limits, 1, &o, &f)
 		}
 	})
 	b.Run("nothing", func(b *testing.B) {

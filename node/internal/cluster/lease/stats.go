@@ -8,7 +8,7 @@ import (
 )
 
 type counters struct {
-	asked, loans                   atomic.Uint64
+	asked, leases                  atomic.Uint64
 	granted, spent, returned, lost atomic.Uint64
 	denials, denied                atomic.Uint64
 	evicted                        atomic.Uint64
@@ -18,8 +18,8 @@ type counters struct {
 // Stats are the metrics of a Cache. Entries and Live are gauges; the others only increase. Granted
 // is the sum of Spent, Returned, Lost, and the hits that are still leased or being returned.
 type Stats struct {
-	Asked uint64 // checks that requested a lease
-	Loans uint64 // leases received
+	Asked  uint64 // checks that requested a lease
+	Leases uint64 // leases received
 	// hits of all leases, and of those: spent here, returned, and lost (they stay spent)
 	Granted, Spent, Returned, Lost uint64
 	Denials                        uint64 // denials that were cached
@@ -32,7 +32,7 @@ type Stats struct {
 func (c *Cache) Stats() Stats {
 	n := &c.stats
 	return Stats{
-		Asked: n.asked.Load(), Loans: n.loans.Load(),
+		Asked: n.asked.Load(), Leases: n.leases.Load(),
 		Granted: n.granted.Load(), Spent: n.spent.Load(), Returned: n.returned.Load(), Lost: n.lost.Load(),
 		Denials: n.denials.Load(), Denied: n.denied.Load(), Evicted: n.evicted.Load(),
 		Entries: int(n.entries.Load()), Live: int(n.live.Load()),
@@ -46,7 +46,7 @@ type Explanation struct {
 	// lease.
 	Left, Granted uint32
 	Ends          time.Duration
-	Lender        HoldID
+	Grantor       HoldID
 	// A check of DeniedHits hits is denied for the time DeniedFor. It is 0 if there is no denial.
 	DeniedHits uint32
 	DeniedFor  time.Duration
@@ -57,8 +57,8 @@ type Explanation struct {
 func (c *Cache) Explain(now bucket.Instant, key uint64) (list []Explanation) {
 	c.eachShape(key, func(e *entry) {
 		var h Explanation
-		if l := &e.loan; l.granted > 0 && now < l.ends {
-			h.Left, h.Granted, h.Ends, h.Lender = l.left, l.granted, l.ends.Sub(now), l.from
+		if l := &e.lease; l.granted > 0 && now < l.ends {
+			h.Left, h.Granted, h.Ends, h.Grantor = l.left, l.granted, l.ends.Sub(now), l.from
 		}
 		if d := &e.denial; d.hits > 0 && now < d.until {
 			h.DeniedHits, h.DeniedFor, h.Denier = d.hits, d.until.Sub(now), d.from

@@ -28,7 +28,7 @@ type Unused struct {
 func (r *Unused) Limits() []table.LimitRequest { return r.limits }
 
 // queueUnused queues hits to be returned.
-func (c *Cache) keepUnused(r Unused) {
+func (c *Cache) queueUnused(r Unused) {
 	c.unusedMu.Lock()
 	defer c.unusedMu.Unlock()
 	if len(c.unused) >= maxUnused || r.tries >= maxTries {
@@ -53,7 +53,7 @@ func (c *Cache) TakeUnused(buf []Unused) []Unused {
 // holder may have refunded: a double refund would exceed the limit.
 func (c *Cache) PutBack(r *Unused) {
 	r.tries++
-	c.keepUnused(*r)
+	c.queueUnused(*r)
 }
 
 // CountReturned counts hits that the holder has taken back.
