@@ -41,11 +41,11 @@ type forwardedCheck struct {
 	answered  bool // the decision is set
 
 	// The current attempt.
-	sentAs       sendKind       // notSent: it waits
-	sentTo       *contact       // the member that got it last; nil: none did
-	route        *route         // nil: it waits for an earlier check on the same key
-	requestStart lease.AskStart // taken before sending; leases in the response count from here
-	retryNow     bool           // the response names the next target, so the retry needs no pause
+	sentAs       sendKind           // notSent: it waits
+	sentTo       *contact           // the member that got it last; nil: none did
+	route        *route             // nil: it waits for an earlier check on the same key
+	requestStart lease.RequestStart // taken before sending; leases in the response count from here
+	retryNow     bool               // the response names the next target, so the retry needs no pause
 
 	// What earlier attempts have shown.
 	movedTo *contact // the holder named by the last Moved; nil: follow the route

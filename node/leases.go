@@ -164,7 +164,7 @@ func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
 // returnLateLease schedules the return of a lease that arrived after its check had expired. The
 // zero lease.RequestStart makes it expire immediately.
 func (n *Node) returnLateLease(limits []table.LimitRequest, l peer.Lease, from lease.HoldID) {
-	n.leases.AddLease(lease.AskStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
+	n.leases.AddLease(lease.RequestStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
 }
 
 // storeLateDenial caches a denial that arrived after its check had expired. Without it, a node

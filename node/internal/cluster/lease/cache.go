@@ -93,10 +93,10 @@ func (c *Cache) Has(key uint64) bool {
 }
 
 // A Source says from what the cache decided a check.
-type Answer uint8
+type Source uint8
 
 const (
-	Miss       Answer = iota // the check must go to the holder
+	Miss       Source = iota // the check must go to the holder
 	FromLease                // allowed, from a lease
 	FromDenial               // denied, as the holder did before
 )
@@ -106,7 +106,7 @@ const (
 //
 // If it returns Miss, the check goes to the holder, and should request a lease of borrow hits. That
 // is above 0 if the lease is about to run out and this check is to renew it.
-func (c *Cache) Decide(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Answer, borrow uint32) {
+func (c *Cache) Decide(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Source, borrow uint32) {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return Miss, 0

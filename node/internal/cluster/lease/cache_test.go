@@ -64,7 +64,7 @@ func (b *fixture) lend(hits uint32, term time.Duration) {
 }
 
 // check makes the check, and compares from where it is answered.
-func (b *fixture) check(hits uint32, want Answer) bucket.Outcome {
+func (b *fixture) check(hits uint32, want Source) bucket.Outcome {
 	b.Helper()
 	var o bucket.Outcome
 	var f HoldID
@@ -341,7 +341,7 @@ func TestRefundKeepsLoans(t *testing.T) {
 
 func TestStatesOfAllLimits(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
-	ask := func() (Answer, []bucket.State) {
+	ask := func() (Source, []bucket.State) {
 		o := bucket.Outcome{Each: make([]bucket.State, 2)}
 		var f HoldID
 		a, _ := b.Decide(b.now, b.limits, 5, &o, &f)

@@ -96,17 +96,19 @@ type Grant struct {
 // A RequestStart is taken before a request is sent to the holder. The response's lifetime counts
 // from then, and the response is ignored if the cache was dropped since. That matters after a
 // suspension: the clock may have stopped too, so an old lease would look new.
-type AskStart struct {
+type RequestStart struct {
 	at        bucket.Instant // not after the request was sent
 	dropCount uint32
 }
 
 // StartRequest must be called before the request is sent.
-func (c *Cache) StartRequest(now bucket.Instant) AskStart { return AskStart{now, c.dropCount.Load()} }
+func (c *Cache) StartRequest(now bucket.Instant) RequestStart {
+	return RequestStart{now, c.dropCount.Load()}
+}
 
 // AddLease stores a lease that arrived at now, with the decision `out` for a check of this shape.
 // Its term counts from start. The unused hits of the entry's previous lease will be returned.
-func (c *Cache) AddLease(start AskStart, now bucket.Instant, limits []table.LimitRequest, g Grant, out *bucket.Outcome) {
+func (c *Cache) AddLease(start RequestStart, now bucket.Instant, limits []table.LimitRequest, g Grant, out *bucket.Outcome) {
 	c.stats.leases.Add(1)
 	c.stats.granted.Add(uint64(g.Hits))
 	ends := start.at.Add(min(g.Term, Term))
