@@ -17,7 +17,7 @@ func TestChecksAllocateNothing(t *testing.T) {
 	a := nw.startNode(t, "a")
 	b := nw.startNode(t, "b", a.seed())
 	waitSettled(t, a, b)
-	waitCopied(t, a, b)
+	waitReplicated(t, a, b)
 	l := limit(t, "1000000/1h")
 	r := transport.Request{}
 	for _, holder := range []string{"a", "b"} {
@@ -48,7 +48,7 @@ func TestLeasesAllocateNothing(t *testing.T) {
 	a := nw.startNode(t, "a")
 	b := nw.startNode(t, "b", a.seed())
 	waitSettled(t, a, b)
-	waitCopied(t, a, b)
+	waitReplicated(t, a, b)
 	key := []byte("key0")
 	for i := 1; ask(a, 0, string(key), limit(t, "5/1h")).Holder == "a"; i++ {
 		key = fmt.Append(nil, "key", i)

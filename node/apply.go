@@ -28,10 +28,10 @@ func (lp *loop) apply(effects []hold.Effect) {
 		case hold.StopHolding:
 			lp.stopHolding(e)
 		case hold.StoreBatch:
-			lp.storeCopies(e.Batch)
+			lp.storeReplicas(e.Batch)
 		case hold.BatchAcknowledged:
 			last := e.Batch.List[e.Batch.Sent-1]
-			lp.fullCopyAcked = lp.fullCopyAcked || last.IsFull() || e.Batch.Sent < len(e.Batch.List)
+			lp.moreToReplicate = lp.moreToReplicate || last.IsFull() || e.Batch.Sent < len(e.Batch.List)
 		case hold.MergeReturn:
 			for _, entries := range lp.prepared {
 				lp.table.Partition(e.Partition).Merge(entries)

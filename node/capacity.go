@@ -42,11 +42,11 @@ const warnFullEvery = 10 * time.Minute
 // fillAfterLeave returns the utilization of this table after one serving member has left and the
 // others have taken over its entries. 1 is full. Each entry is stored on replicas+1 members, if
 // there are that many. It returns 0 if this node is alone.
-func fillAfterLeave(entries, most, serving, copies int) float64 {
+func fillAfterLeave(entries, most, serving, replicas int) float64 {
 	if serving < 2 || most <= 0 {
 		return 0
 	}
-	perMember := func(members int) float64 { return float64(min(copies+1, members)) / float64(members) }
+	perMember := func(members int) float64 { return float64(min(replicas+1, members)) / float64(members) }
 	return float64(entries) / float64(most) * perMember(serving-1) / perMember(serving)
 }
 
@@ -59,11 +59,11 @@ func (lp *loop) reportTable() {
 			serving++
 		}
 	}
-	copies := max(lp.cfg.Copies, 1)
-	if lp.cfg.NoBackups {
-		copies = 0
+	replicas := max(lp.cfg.Replicas, 1)
+	if lp.cfg.NoReplication {
+		replicas = 0
 	}
-	fill := fillAfterLeave(int(s.Entries), most, serving, copies)
+	fill := fillAfterLeave(int(s.Entries), most, serving, replicas)
 	lp.figures.FillAfterLeave = fill
 	if lost := s.Evicted + s.Skipped; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",

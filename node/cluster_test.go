@@ -405,9 +405,9 @@ func TestExplain(t *testing.T) {
 			var e Explanation
 			eventually(t, n.Name()+" knows who has the copy", func() bool {
 				e = n.Explain([]byte("k"), []transport.Check{{Limits: []transport.Limit{l}}})
-				return e.Backup != ""
+				return e.Replica != ""
 			})
-			if e.Holder == "" || e.Holder != e.Home || e.Backup == e.Holder || e.Here != (n.Name() == e.Holder) {
+			if e.Holder == "" || e.Holder != e.Home || e.Replica == e.Holder || e.Here != (n.Name() == e.Holder) {
 				t.Errorf("%s: %+v", n.Name(), e)
 			}
 			if e.Here != (e.State == "held") || e.Pending {

@@ -64,9 +64,9 @@ type Config struct {
 	NoLeases bool
 	// NoReplication disables replicas. This halves the memory, but a crash loses all counters that
 	// the node held.
-	NoBackups bool
+	NoReplication bool
 	// Replicas is the number of other members that replicate each partition: 1 or 2. Default: 1.
-	Copies int
+	Replicas int
 	// Data is the directory for snapshots, which survive a restart of the whole cluster. ""
 	// disables them.
 	Data string
@@ -110,8 +110,8 @@ func (c *Config) fill() error {
 		return fmt.Errorf("node: start ID is required")
 	case c.Gossip == nil || c.Pipe == nil:
 		return fmt.Errorf("node: gossip and peer connections are required")
-	case c.Copies < 0 || c.Copies > hold.MaxReplicas:
-		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Copies, hold.MaxReplicas)
+	case c.Replicas < 0 || c.Replicas > hold.MaxReplicas:
+		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Replicas, hold.MaxReplicas)
 	case c.MaxEntries < 0:
 		return fmt.Errorf("node: max-counters %d: must not be negative", c.MaxEntries)
 	}

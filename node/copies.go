@@ -17,9 +17,9 @@ const (
 	// changed entries. Exporting or storing them takes a few milliseconds, so the loop's next tick
 	// is on time. The partition that crosses the bound is still sent. The rest wait for the next
 	// messages.
-	copiesSize = 1 << 20
+	maxReplicationBytes = 1 << 20
 	// minReplicationBytes is what each member's message may use, however large the others are.
-	leastCopiesSize = 64 << 10
+	minReplicationBytes = 64 << 10
 )
 
 // replicationState is the loop's scratch memory for replication messages.
@@ -41,13 +41,13 @@ type exportedChanges struct {
 
 // sendReplicas exports the entries for a message, and sends it. If not all items fit, Sent is the
 // number that did.
-func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
+func (lp *loop) sendReplicas(to string, m *hold.ReplicaBatch) {
 	if m.Entries == nil {
 		m.Entries = new(table.Packed)
 	}
-	now, packed := lp.copies.at, control.PackedIn(m)
+	now, packed := lp.replication.at, control.PackedIn(m)
 	packed.Reset(now)
-	room := max(copiesSize-lp.copies.exported, leastCopiesSize)
+	room := max(maxReplicationBytes-lp.replication.exported, minReplicationBytes)
 	for k := range m.List {
 		c := &m.List[k]
 		if c.IsFull() {
@@ -67,7 +67,7 @@ func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 			break
 		}
 	}
-	lp.copies.exported += packed.Size()
+	lp.replication.exported += packed.Size()
 	lp.figures.EntriesSent += uint64(packed.Len())
 	lp.post(to, m) // if the outbox is full, the message counts as lost
 }
@@ -76,18 +76,18 @@ func (lp *loop) sendCopies(to string, m *hold.ReplicaBatch) {
 // already, it copies them from there, because an export clears the dirty flags.
 func (lp *loop) addChanges(m *hold.ReplicaBatch, k int) (seq uint64) {
 	p := m.List[k].Partition()
-	if x := lp.copies.changes[p]; x.in != nil {
+	if x := lp.replication.changes[p]; x.in != nil {
 		control.PackedIn(m).AddBytes(control.PackedIn(x.in).Bytes(x.k))
 		return x.in.List[x.k].Seq
 	}
-	lp.copies.changes[p] = exportedChanges{m, k}
+	lp.replication.changes[p] = exportedChanges{m, k}
 	return control.PackedIn(m).AddChanges(lp.table.Partition(p))
 }
 
 // handleReplicas stores entries from other holders, and passes the message to the state machine.
 // Changes to an existing replica are stored immediately. Everything else is only staged, because
 // the state machine decides whether to keep it.
-func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
+func (lp *loop) handleReplicas(it *control.Delivery, m *hold.ReplicaBatch) {
 	pauses := lp.figures.Pauses
 	lp.tickIfDue()
 	if lp.figures.Pauses != pauses {
@@ -99,7 +99,7 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 		var pr *table.Prepared
 		if !lp.machine.ExtendsReplica(it.From, it.StartID, c) || !packed.Apply(k, lp.table.Partition(c.Partition()), c.Seq, now) {
 			var err error
-			pr, err = lp.prepareCopy(it, m, k)
+			pr, err = lp.prepareReplica(it, m, k)
 			if err != nil {
 				lp.events.refused[it.From] = err
 			}
@@ -113,8 +113,8 @@ func (lp *loop) handleCopies(it *control.Delivery, m *hold.ReplicaBatch) {
 
 // prepareReplica stages the entries of item k of a message. It returns nil if it has stored them
 // instead.
-func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (*table.Prepared, error) {
-	c, entries := &m.List[k], &lp.copies.entries
+func (lp *loop) prepareReplica(it *control.Delivery, m *hold.ReplicaBatch, k int) (*table.Prepared, error) {
+	c, entries := &m.List[k], &lp.replication.entries
 	if err := control.PackedIn(m).ReadInto(entries, k); err != nil {
 		return nil, err
 	}
@@ -125,14 +125,14 @@ func (lp *loop) prepareCopy(it *control.Delivery, m *hold.ReplicaBatch, k int) (
 		pr := new(table.Prepared)
 		return pr, lp.prepare(pr, it.From, c.Partition(), entries)
 	}
-	pr := &lp.copies.buffer
+	pr := &lp.replication.buffer
 	err := lp.prepare(pr, it.From, c.Partition(), entries)
 	lp.table.Partition(c.Partition()).Apply(pr) // after an error this does nothing
 	return nil, err
 }
 
 // storeReplicas stores the entries that handleReplicas has staged.
-func (lp *loop) storeCopies(m *hold.ReplicaBatch) {
+func (lp *loop) storeReplicas(m *hold.ReplicaBatch) {
 	for k, pr := range lp.prepared {
 		switch c := &m.List[k]; {
 		case pr == nil || c.Ignored:

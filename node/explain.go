@@ -26,7 +26,7 @@ type Explanation struct {
 	State string `json:"state"`
 	// this node stalled, and asks the others whether it is still the holder
 	Unsure    bool   `json:"unsure,omitempty"`
-	Backup    string `json:"backup"`               // the replica, as far as this node knows; "": there is none yet
+	Replica   string `json:"backup"`               // the replica, as far as this node knows; "": there is none yet
 	Pending   bool   `json:"pending,omitempty"`    // this node is the holder, and its replica is incomplete
 	ClaimedMS int64  `json:"claimed_ms,omitempty"` // time since this node claimed the partition
 	Ring      string `json:"ring"`
@@ -97,7 +97,7 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	if x, ok := n.explainPartition(p); ok {
 		e.State = x.State.String()
 		e.Unsure = x.Unsure
-		e.Backup = x.Replica
+		e.Replica = x.Replica
 		e.Pending = x.UnderReplicated
 	}
 	e.Leases = n.explainLeases(hash.Key)

@@ -7,7 +7,7 @@ import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
 // extraRoundsPerInterval is how many additional replication rounds may run per replication interval
 // while full replicas are outstanding.
-const fullCopiesPerBackup = 20
+const extraRoundsPerInterval = 20
 
 // sendMessage sends a message. Returns are deferred, because there may be dozens and all other
 // effects come first.
@@ -18,7 +18,7 @@ func (lp *loop) sendMessage(s *hold.Send) {
 	case *hold.Handoff:
 		lp.sendHandoff(s.To, m)
 	case *hold.ReplicaBatch:
-		lp.sendCopies(s.To, m)
+		lp.sendReplicas(s.To, m)
 	default:
 		lp.post(s.To, m)
 	}
@@ -51,16 +51,16 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 
 // continueReplication sends more full replicas as soon as earlier ones are acknowledged. The state
 // machine sends only a few at a time, and a new member needs all of them.
-func (lp *loop) continueBackUp() {
-	if lp.fullCopyAcked && lp.pulse.now()-lp.lastBackup >= lp.cfg.Timers.ReplicateEvery/fullCopiesPerBackup {
-		lp.backUp()
+func (lp *loop) continueReplication() {
+	if lp.moreToReplicate && lp.pulse.now()-lp.lastReplication >= lp.cfg.Timers.ReplicateEvery/extraRoundsPerInterval {
+		lp.replicate()
 	}
 }
 
 // replicate starts a replication round, in which the state machine sends the changed partitions.
-func (lp *loop) backUp() {
-	lp.fullCopyAcked, lp.lastBackup, lp.copies.exported, lp.copies.at = false, lp.pulse.now(), 0, lp.clock.Now()
-	clear(lp.copies.changes[:])
+func (lp *loop) replicate() {
+	lp.moreToReplicate, lp.lastReplication, lp.replication.exported, lp.replication.at = false, lp.pulse.now(), 0, lp.clock.Now()
+	clear(lp.replication.changes[:])
 	lp.step(hold.ReplicationDue{Seq: lp.changes})
 }
 

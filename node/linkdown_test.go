@@ -81,7 +81,7 @@ func TestOneLinkDown(t *testing.T) {
 		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
-		waitCopied(t, a, b, c)
+		waitReplicated(t, a, b, c)
 		claims := countClaims(a, b, c)
 		cutLink(a, b, true)
 		checkRemembered(t, keyCount, l, a, b, c)

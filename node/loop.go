@@ -45,11 +45,11 @@ const (
 type loop struct {
 	*Node
 
-	machine    *hold.Machine
-	lastTick   time.Duration // when the state machine last got a hold.Tick
-	lastBackup time.Duration // the start of the last replication round
-	lastAsked  time.Duration // the last tick before which a decision was requested
-	figures    Stats         // what only the loop counts
+	machine         *hold.Machine
+	lastTick        time.Duration // when the state machine last got a hold.Tick
+	lastReplication time.Duration // the start of the last replication round
+	lastAsked       time.Duration // the last tick before which a decision was requested
+	figures         Stats         // what only the loop counts
 
 	// Membership, see membership.go.
 	view         *members.View // the members, as of the last updateView
@@ -87,13 +87,13 @@ type loop struct {
 	received hold.Received
 	// Its staged entries. A replication message has one element per item, which is nil if the
 	// entries are already stored or cannot be.
-	prepared []*table.Prepared
-	copies   copies
+	prepared    []*table.Prepared
+	replication copies
 
 	// A replica has acknowledged a full sync, or a message could not carry all changes, so the
 	// state machine may have more to send.
-	fullCopyAcked bool
-	frozenSince   [ring.Partitions]time.Duration // by partition; 0: not frozen
+	moreToReplicate bool
+	frozenSince     [ring.Partitions]time.Duration // by partition; 0: not frozen
 }
 
 // run is the loop. It feeds the state machine one event at a time, and applies the effects before
@@ -107,8 +107,8 @@ func (lp *loop) run() {
 	t := &lp.cfg.Timers
 	tick := time.NewTicker(t.Tick)
 	defer tick.Stop()
-	backup := time.NewTicker(t.ReplicateEvery)
-	defer backup.Stop()
+	replication := time.NewTicker(t.ReplicateEvery)
+	defer replication.Stop()
 	timers := time.NewTimer(time.Hour)
 	defer timers.Stop()
 	armed, resting := false, false
@@ -118,13 +118,13 @@ func (lp *loop) run() {
 		if rests := lp.isIdle() && lp.machine.IsQuiescent(); rests != resting {
 			resting = rests
 			if rests {
-				backup.Reset(logEvery)
+				replication.Reset(logEvery)
 			} else {
-				lp.backUp()
-				backup.Reset(t.ReplicateEvery)
+				lp.replicate()
+				replication.Reset(t.ReplicateEvery)
 			}
 		}
-		if !armed && (lp.fullCopyAcked || lp.machine.HasTimers()) {
+		if !armed && (lp.moreToReplicate || lp.machine.HasTimers()) {
 			armed = true
 			timers.Reset(timerStep)
 		}
@@ -151,9 +151,9 @@ func (lp *loop) run() {
 		case <-timers.C:
 			armed = false
 			lp.step(hold.RunTimers{})
-			lp.continueBackUp()
-		case <-backup.C:
-			lp.backUp()
+			lp.continueReplication()
+		case <-replication.C:
+			lp.replicate()
 		case <-lp.cfg.Gossip.Changed():
 			lp.updateView()
 		}

@@ -102,7 +102,7 @@ func New(cfg Config) (*Node, error) {
 	n.inbox = control.NewInbox(ring.Partitions, &n.mail)
 	lp := &loop{
 		Node:    n,
-		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoBackups, Replicas: cfg.Copies}),
+		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
 		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), figures: newFigures(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: comparison{}}, routeCache: routeCache{},
 		starting:     starting{self: cfg.Name, nobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, wait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},

@@ -45,7 +45,7 @@ func (lp *loop) handleMail() {
 			return
 		}
 	}
-	lp.continueBackUp()
+	lp.continueReplication()
 }
 
 // recordHeard records that a member is alive, regardless of gossip.
@@ -95,7 +95,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)
 	case *hold.ReplicaBatch:
-		lp.handleCopies(it, m)
+		lp.handleReplicas(it, m)
 	default:
 		// The entries are staged first, because that may fail. Nothing may fail once the state
 		// machine has decided to store them.

@@ -21,12 +21,12 @@ type CopyReport struct {
 	Ring string `json:"ring"`
 }
 
-// CopyReport returns this node's report.
-func (n *Node) CopyReport() *CopyReport {
+// ReplicationReport returns this node's report.
+func (n *Node) ReplicationReport() *CopyReport {
 	stats := n.Stats()
 	counts := stats.Counts
 	r := &CopyReport{Pending: counts.UnderReplicated, Unheld: stats.Unheld}
-	if n.cfg.NoBackups {
+	if n.cfg.NoReplication {
 		r.Pending = counts.Held
 	}
 	if ring := n.Ring(); ring != nil {

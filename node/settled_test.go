@@ -22,10 +22,10 @@ func TestNextNodeMayDie(t *testing.T) {
 				time.Sleep(time.Second)
 				for len(s.live()) > 2 {
 					nodes := s.live()
-					s.waitForCopies()
+					s.waitForReplicas()
 					s.crashCosting(nodes[s.rng.IntN(len(nodes))], s.rng.IntN(2) == 0, false)
 				}
-				s.waitForCopies()
+				s.waitForReplicas()
 				stop()
 				s.settle(maxSettleTime)
 				s.checkLedger()
@@ -34,13 +34,13 @@ func TestNextNodeMayDie(t *testing.T) {
 	}
 }
 
-// waitForCopies waits until the responses of all nodes say that the next one may die.
-func (s *sim) waitForCopies() {
+// waitForReplicas waits until the responses of all nodes say that the next one may die.
+func (s *sim) waitForReplicas() {
 	began := s.now()
 	for {
 		nodes, reports := s.live(), map[string]*CopyReport{}
 		for _, x := range nodes {
-			reports[x.name] = x.CopyReport()
+			reports[x.name] = x.ReplicationReport()
 		}
 		why := nodes[s.rng.IntN(len(nodes))].Unsettled(reports)
 		if len(why) == 0 {

@@ -168,7 +168,7 @@ func (s *sim) start(name string, first bool) *simNode {
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
-		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Copies: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
+		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() moment {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
 			return moment{passed, passed}

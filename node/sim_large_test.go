@@ -123,12 +123,12 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 		case hold.ViewChanged:
 			cost += costOfView
 		case *hold.Received:
-			cost += l.costOfEntries(e.Message, copiesSize)
+			cost += l.costOfEntries(e.Message, maxReplicationBytes)
 		}
-		left := copiesSize
+		left := maxReplicationBytes
 		for _, effect := range effects {
 			if s, ok := effect.(*hold.Send); ok {
-				c := l.costOfEntries(s.Message, max(left, leastCopiesSize))
+				c := l.costOfEntries(s.Message, max(left, minReplicationBytes))
 				left -= int(c/costOfEntry) * entrySize
 				cost += c
 			}

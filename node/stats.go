@@ -114,8 +114,8 @@ type Stats struct {
 	Coming map[string]int
 	// LastMove has the partitions that came to this node last. Zero: none has come yet.
 	LastMove Move
-	// BackupLag is about the age of the oldest change that no other member has acknowledged, now.
-	BackupLag time.Duration
+	// ReplicationLag is about the age of the oldest change that no other member has acknowledged, now.
+	ReplicationLag time.Duration
 	// Visible is how many of the Whole cluster's members this node reaches now.
 	Visible, Whole int
 
@@ -156,7 +156,7 @@ func (lp *loop) publishFigures() {
 	if lp.Phase() == Serving {
 		s.Unheld = lp.machine.Unheld()
 	}
-	_, s.BackupLag = lp.machine.ReplicationLag(lp.changes)
+	_, s.ReplicationLag = lp.machine.ReplicationLag(lp.changes)
 	s.Whole = len(lp.wholeCluster.members)
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {

@@ -37,14 +37,14 @@ func checkRemembered(t *testing.T, keys int, l transport.Limit, nodes ...*testNo
 	}
 }
 
-// waitCopied waits until every partition has a full and recent copy.
-func waitCopied(t *testing.T, nodes ...*testNode) {
+// waitReplicated waits until every partition has a full and recent copy.
+func waitReplicated(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	eventually(t, "all copies whole", func() bool {
 		for _, n := range nodes {
 			done := make(chan bool)
 			n.notices.runInLoop(func(lp *loop) {
-				lp.backUp()
+				lp.replicate()
 				behind, _ := lp.machine.ReplicationLag(lp.changes)
 				done <- behind+lp.machine.Counts().UnderReplicated == 0
 			})
@@ -174,7 +174,7 @@ func TestCrashKeepsWhatWasCopied(t *testing.T) {
 		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
-		waitCopied(t, a, b, c)
+		waitReplicated(t, a, b, c)
 		claims := countClaims(a, c)
 		b.kill()
 		checkRemembered(t, keyCount, l, a, c) // at once: gossip has not noticed yet
@@ -201,7 +201,7 @@ func TestQuickRestartKeepsCounts(t *testing.T) {
 		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
-		waitCopied(t, a, b, c)
+		waitReplicated(t, a, b, c)
 		claims := countClaims(a, c)
 		b = b.restart(t, a.seed())
 		checkRemembered(t, keyCount, l, a, c)
@@ -223,7 +223,7 @@ func TestPausedNodeAsksFirst(t *testing.T) {
 		c := nodes[2]
 		waitSettled(t, a, b, c)
 		l := spendThree(t, keyCount, a, b, c)
-		waitCopied(t, a, b, c)
+		waitReplicated(t, a, b, c)
 		own := ""
 		for k := range keyCount {
 			if d := ask(b, 0, fmt.Sprint("key", k), l); d.Holder == "b" {

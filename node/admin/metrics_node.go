@@ -103,7 +103,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
 	to.metric("histories_folded_total", "Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
 	to.metric("backup_pending", "Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.", c.UnderReplicated)
-	to.metric("backup_lag_seconds", "Replication lag: the age of the oldest change that no other member has acknowledged.", s.BackupLag)
+	to.metric("backup_lag_seconds", "Replication lag: the age of the oldest change that no other member has acknowledged.", s.ReplicationLag)
 	to.metric("lines_sent_total", "Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.EntriesSent)
 	to.metric("wakes_total", "Stalls of this node that exceeded its timeouts. After each, it confirmed its partitions with the other members before it decided checks again.", s.Pauses)
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)

@@ -192,7 +192,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	s.auth = peer.NewAuth(c.Secret, c.AcceptSecret)
 	s.node, err = node.New(node.Config{
 		Name: c.Name, StartID: self.StartID, Gossip: gossip, First: c.First || len(seeds) == 0, JoinWait: c.JoinWait,
-		HashKey: hashKey, MaxEntries: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoBackups: c.NoBackups, Copies: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
+		HashKey: hashKey, MaxEntries: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoReplication: c.NoBackups, Replicas: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
 		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
 		Pipe: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")

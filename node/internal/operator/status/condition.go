@@ -46,7 +46,7 @@ func (s *Reporter) condition() *admin.Condition {
 			faults = append(faults, admin.Fault{Cause: "reload", Now: true, Count: 1, Text: fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.Name, files)})
 		}
 	}
-	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.Name, &stats, time.Now()), Faults: faults, Copies: s.Node.CopyReport()}
+	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.Name, &stats, time.Now()), Faults: faults, Copies: s.Node.ReplicationReport()}
 }
 
 // CertificateWarning returns a sentence if the certificate from path has expired or soon will, and otherwise "". cert may be nil.
