@@ -23,7 +23,7 @@ const (
 )
 
 // replicationState is the loop's scratch memory for replication messages.
-type copies struct {
+type replicationState struct {
 	entries  table.Export   // of the current partition
 	buffer   table.Prepared // for changes that are stored at once
 	exported int            // bytes for all members in this replication round

@@ -88,7 +88,7 @@ type loop struct {
 	// Its staged entries. A replication message has one element per item, which is nil if the
 	// entries are already stored or cannot be.
 	prepared    []*table.Prepared
-	replication copies
+	replication replicationState
 
 	// A replica has acknowledged a full sync, or a message could not carry all changes, so the
 	// state machine may have more to send.

@@ -12,7 +12,7 @@ import (
 // so all nodes are queried.
 
 // A ReplicationReport is a node's replication status.
-type CopyReport struct {
+type ReplicationReport struct {
 	// Pending is the number of under-replicated partitions.
 	Pending int `json:"pending"`
 	// Unheld is how many partitions have no holder that this node knows of. Older releases omit it.
@@ -22,10 +22,10 @@ type CopyReport struct {
 }
 
 // ReplicationReport returns this node's report.
-func (n *Node) ReplicationReport() *CopyReport {
+func (n *Node) ReplicationReport() *ReplicationReport {
 	stats := n.Stats()
 	counts := stats.Counts
-	r := &CopyReport{Pending: counts.UnderReplicated, Unheld: stats.Unheld}
+	r := &ReplicationReport{Pending: counts.UnderReplicated, Unheld: stats.Unheld}
 	if n.cfg.NoReplication {
 		r.Pending = counts.Held
 	}
@@ -38,7 +38,7 @@ func (n *Node) ReplicationReport() *CopyReport {
 // Unsettled returns the reasons why another crash might lose more than the last moments of hits. It
 // is empty if each counter is on two nodes. reports has the reports of this node and of those that
 // responded, by name. A report is nil if the node's release does not send one.
-func (n *Node) Unsettled(reports map[string]*CopyReport) []string {
+func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 	why := []string{}
 	for _, o := range n.Obstacles() { // this node may not know the others yet
 		why = append(why, fmt.Sprintf("%s is not ready: %s", n.cfg.Name, o.Text))

@@ -38,7 +38,7 @@ func TestNextNodeMayDie(t *testing.T) {
 func (s *sim) waitForReplicas() {
 	began := s.now()
 	for {
-		nodes, reports := s.live(), map[string]*CopyReport{}
+		nodes, reports := s.live(), map[string]*ReplicationReport{}
 		for _, x := range nodes {
 			reports[x.name] = x.ReplicationReport()
 		}

@@ -136,7 +136,7 @@ func TestPartitionsWithoutAHolderAreReported(t *testing.T) {
 		if text := a.warning(WarnNoHolder); !strings.Contains(text, "have no holder") || !s.logged("a", "have no holder") {
 			t.Errorf("a warns %q, want a warning about partitions without a holder, also in the log", text)
 		}
-		why := a.Unsettled(map[string]*CopyReport{"a": a.ReplicationReport(), "b": b.ReplicationReport()})
+		why := a.Unsettled(map[string]*ReplicationReport{"a": a.ReplicationReport(), "b": b.ReplicationReport()})
 		if !strings.Contains(strings.Join(why, ";"), "without a holder") {
 			t.Errorf("Unsettled() = %q, want partitions without a holder", why)
 		}

@@ -22,7 +22,7 @@ func TestRecordedMessages(t *testing.T) {
 		},
 		{
 			"replication report",
-			&CopyReport{Pending: 3, Unheld: 4, Ring: "ab12"},
+			&ReplicationReport{Pending: 3, Unheld: 4, Ring: "ab12"},
 			`{"pending":3,"unheld":4,"ring":"ab12"}`,
 		},
 	} {

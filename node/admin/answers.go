@@ -133,7 +133,7 @@ type Condition struct {
 	Move   string  `json:"move,omitempty"`
 	Faults []Fault `json:"faults"`
 	// Replication is omitted by older releases.
-	Copies *node.CopyReport `json:"copies,omitempty"`
+	Copies *node.ReplicationReport `json:"copies,omitempty"`
 }
 
 // A Fault is something that has gone wrong once or more since the node started, or that is wrong now.

@@ -37,7 +37,7 @@ func (s *Reporter) localReport(of []overrides.Record) nodeReport {
 func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.localReport(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
-	conditions, copies := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.CopyReport{s.Name: here.Condition.Copies}
+	conditions, copies := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.ReplicationReport{s.Name: here.Condition.Copies}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	others := s.LivePeers()
