@@ -139,6 +139,6 @@ func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.server.NodeStalled()
 	lp.contacts.eachLink(func(_ *contact, l *link) {
 		l.outbox.Clear()
-		l.pipe.NodeStalled()
+		l.client.NodeStalled()
 	})
 }

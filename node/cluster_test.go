@@ -176,7 +176,7 @@ func (nw *testNetwork) startNodeAt(t testing.TB, name string, peers netip.AddrPo
 	}
 	cfg := Config{
 		Name: name, StartID: start, Gossip: g, Log: log, MaxEntries: 100_000, Timers: nw.timers, NoLeases: !*simLease,
-		Pipe: func(c peer.ClientConfig) (*peer.Client, error) {
+		NewClient: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = links.dial
 			return peer.NewClient(c)
 		},

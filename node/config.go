@@ -73,7 +73,7 @@ type Config struct {
 
 	// NewClient creates the client of one peer. The caller adds the cluster's secret. The node
 	// closes the client when the member has left or restarted.
-	Pipe func(peer.ClientConfig) (*peer.Client, error)
+	NewClient func(peer.ClientConfig) (*peer.Client, error)
 	// Server creates the server for other members. The caller adds the cluster's secret and the
 	// port's resource budget, and serves it. If it is nil, no peer is served.
 	Server func(peer.ServerConfig) (*peer.Server, error)
@@ -108,7 +108,7 @@ func (c *Config) fill() error {
 		return fmt.Errorf("node: name %q: want 1 to 64 bytes", c.Name)
 	case c.StartID == 0:
 		return fmt.Errorf("node: start ID is required")
-	case c.Gossip == nil || c.Pipe == nil:
+	case c.Gossip == nil || c.NewClient == nil:
 		return fmt.Errorf("node: gossip and peer connections are required")
 	case c.Replicas < 0 || c.Replicas > hold.MaxReplicas:
 		return fmt.Errorf("node: replicas %d: want 1 to %d", c.Replicas, hold.MaxReplicas)

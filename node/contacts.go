@@ -38,7 +38,7 @@ type contact struct {
 type link struct {
 	peer.Member
 	addr            string
-	pipe            *peer.Client
+	client          *peer.Client
 	outbox          *control.Outbox // control messages for the client's next packet
 	packetsAccepted uint64          // the client's count at the last poll; loop only
 	// the response totals at the last poll of reportSlow; loop only
@@ -47,12 +47,12 @@ type link struct {
 }
 
 // client returns nil if there is no link. The contact may be nil.
-func (c *contact) pipe() *peer.Client {
+func (c *contact) client() *peer.Client {
 	if c == nil {
 		return nil
 	}
 	if l := c.link.Load(); l != nil {
-		return l.pipe
+		return l.client
 	}
 	return nil
 }
@@ -60,8 +60,8 @@ func (c *contact) pipe() *peer.Client {
 // send queues a check for the member. Without a client, the check fails immediately as Unsent. The
 // contact may be nil.
 func (c *contact) send(pc *peer.Check) {
-	if pipe := c.pipe(); pipe != nil {
-		pipe.Send(pc)
+	if client := c.client(); client != nil {
+		client.Send(pc)
 	} else {
 		pc.Code = peer.Unsent
 	}
@@ -113,7 +113,7 @@ func (cs *contacts) connect(m peer.Member, addr string) error {
 	}
 	c.link.Store(next)
 	if old != nil {
-		cs.closing.Go(old.pipe.Close)
+		cs.closing.Go(old.client.Close)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (cs *contacts) connect(m peer.Member, addr string) error {
 func (cs *contacts) closeAllBut(keep map[string]bool) {
 	cs.eachLink(func(c *contact, l *link) {
 		if !keep[c.name] && c.link.CompareAndSwap(l, nil) {
-			cs.closing.Go(l.pipe.Close)
+			cs.closing.Go(l.client.Close)
 		}
 	})
 }
@@ -160,9 +160,9 @@ func (lp *loop) dropContacts() {
 
 // Query sends a query to another member, and returns its response.
 func (n *Node) Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
-	pipe := n.contacts.get(member).pipe()
-	if pipe == nil {
+	client := n.contacts.get(member).client()
+	if client == nil {
 		return nil, fmt.Errorf("query %q: no connection to this member", member)
 	}
-	return pipe.Query(ctx, kind, question)
+	return client.Query(ctx, kind, question)
 }

@@ -35,8 +35,8 @@ func TestTheDeadAreForgotten(t *testing.T) {
 			check := func(whole int, state members.State) {
 				t.Helper()
 				for _, x := range s.live() {
-					if st := x.Stats(); st.Visible != 3 || st.Whole != whole || len(st.Pipes) != 2 {
-						t.Errorf("silent %v: %s hears %d of %d members, and has %d pipes; want 3 of %d, and 2", silent, x.name, st.Visible, st.Whole, len(st.Pipes), whole)
+					if st := x.Stats(); st.Visible != 3 || st.Whole != whole || len(st.Peers) != 2 {
+						t.Errorf("silent %v: %s hears %d of %d members, and has %d pipes; want 3 of %d, and 2", silent, x.name, st.Visible, st.Whole, len(st.Peers), whole)
 					}
 					for _, m := range x.members.View().Members {
 						if !m.Live() && m.State != state {

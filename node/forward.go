@@ -192,8 +192,8 @@ func (f *forwardedCheck) holderIsBack(rt *route) bool {
 	if f.silentSince.IsZero() || rt.way != hold.RouteForward {
 		return false
 	}
-	pipe := rt.holder.pipe()
-	return pipe != nil && pipe.LastHeard().After(f.silentSince)
+	client := rt.holder.client()
+	return client != nil && client.LastHeard().After(f.silentSince)
 }
 
 // askSuccessor tells the successor that the holder is silent. If the successor is silent too, or if

@@ -36,7 +36,7 @@ func (n *Node) Misread(m members.Member) bool {
 }
 
 // controlFailed records that a control packet from or to a member was lost.
-func (n *Node) mailFailed(with peer.Member, err error) {
+func (n *Node) controlFailed(with peer.Member, err error) {
 	if l := n.contacts.find(with); l != nil && unreadable(err) && !l.misread.Swap(true) {
 		n.log.Error("peer protocol is incompatible",
 			"member", with.Name, "error", err,

@@ -20,7 +20,7 @@ func TestMailThatCannotBeRead(t *testing.T) {
 		garbage := []byte{1, 250}
 		send := func(m peer.Member) {
 			t.Helper()
-			eventually(t, "refused as unreadable", func() bool { return errors.Is(a.Mail(m, garbage), control.ErrUnreadable) })
+			eventually(t, "refused as unreadable", func() bool { return errors.Is(a.ReceiveControl(m, garbage), control.ErrUnreadable) })
 		}
 		send(peer.Member{Name: "nobody", StartID: 1})
 		send(peer.Member{Name: "b", StartID: from.StartID + 1})

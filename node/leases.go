@@ -222,7 +222,7 @@ func (n *Node) sweepLeases() {
 	if n.leases.Sweep(n.clock.Now()) {
 		select {
 		case n.returning <- struct{}{}:
-			n.pipeUsers.Go(func() { n.returnUnused(context.Background()) })
+			n.clientUsers.Go(func() { n.returnUnused(context.Background()) })
 		default:
 		}
 	}

@@ -94,7 +94,7 @@ func TestLateLoanGoesBack(t *testing.T) {
 		}
 		all.Wait()
 		time.Sleep(300 * time.Millisecond)
-		if late := x.Stats().Pipes[holder.Name()].LeasesLost.Load(); late == 0 {
+		if late := x.Stats().Peers[holder.Name()].LeasesLost.Load(); late == 0 {
 			t.Fatal("no loan was late")
 		}
 		if n := s.spent(holder, "k", l); n > asked {

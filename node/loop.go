@@ -145,7 +145,7 @@ func (lp *loop) run() {
 				lp.sumUp()
 			}
 		case <-lp.inbox.Ready():
-			lp.handleMail()
+			lp.handleControl()
 		case <-lp.notices.wake:
 			lp.handleNotices()
 		case <-timers.C:

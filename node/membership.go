@@ -118,7 +118,7 @@ func (lp *loop) updateLinks() {
 				"hint", "checks for its partitions cannot be forwarded")
 		}
 		if l := c.link.Load(); l != nil && l.StartID == m.StartID {
-			l.pipe.SetWireVersions(m.Wire)
+			l.client.SetWireVersions(m.Wire)
 		}
 	}
 	lp.contacts.closeAllBut(keep)

@@ -44,14 +44,14 @@ type Node struct {
 	policies     policies
 
 	// routes has one route per partition, never nil. Only the loop stores them.
-	routes   []atomic.Pointer[route]
-	ring     atomic.Pointer[ring.Ring] // nil before the first ring
-	split    atomic.Pointer[split]     // nil while no member is missing
-	contacts contacts
-	server   *peer.Server // for other members
-	inbox    *control.Inbox
-	mail     control.Stats
-	notices  *notices
+	routes       []atomic.Pointer[route]
+	ring         atomic.Pointer[ring.Ring] // nil before the first ring
+	split        atomic.Pointer[split]     // nil while no member is missing
+	contacts     contacts
+	server       *peer.Server // for other members
+	inbox        *control.Inbox
+	controlStats control.Stats
+	notices      *notices
 	// this node's leases and cached denials; closed if Config.NoLeases is set
 	leases *lease.Cache
 	saver  *snapshot.Saver // nil without Config.Data
@@ -70,7 +70,7 @@ type Node struct {
 
 	background sync.WaitGroup // goroutines that end after stop is closed
 	// goroutines that may wait for a peer client: they end after all peer clients are closed
-	pipeUsers sync.WaitGroup
+	clientUsers sync.WaitGroup
 }
 
 var (
@@ -99,7 +99,7 @@ func New(cfg Config) (*Node, error) {
 		n.leases.Close()
 		leaseTerm = 0 // this node grants no leases either
 	}
-	n.inbox = control.NewInbox(ring.Partitions, &n.mail)
+	n.inbox = control.NewInbox(ring.Partitions, &n.controlStats)
 	lp := &loop{
 		Node:    n,
 		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
@@ -118,7 +118,7 @@ func New(cfg Config) (*Node, error) {
 	n.hasher.Store(&hasher)
 	n.contacts.openLink = lp.openLink
 	var err error
-	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.Mail, Disconnected: n.Ended, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
+	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.ReceiveControl, Disconnected: n.Ended, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}
@@ -135,10 +135,10 @@ func New(cfg Config) (*Node, error) {
 
 // openLink creates the client and the outbox for a run of a member.
 func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
-	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.mail)}
+	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.controlStats)}
 	t := &lp.cfg.Timers
 	var err error
-	l.pipe, err = lp.cfg.Pipe(peer.ClientConfig{
+	l.client, err = lp.cfg.NewClient(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
 		LateLease: func(limits []table.LimitRequest, l peer.Lease, epoch uint64) {
@@ -147,9 +147,9 @@ func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
 		LateDenial: func(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time) {
 			lp.storeLateDenial(limits, hits, denial, lease.HoldID{Holder: m.Name, Epoch: epoch}, sentAt)
 		},
-		NextPacket: func(lane peer.ControlStream, dst []byte) []byte { return l.outbox.NextPacket(lane, dst) },
+		NextPacket: func(stream peer.ControlStream, dst []byte) []byte { return l.outbox.NextPacket(stream, dst) },
 		Undelivered: func(_ peer.ControlStream, err error) {
-			lp.mailFailed(m, err)
+			lp.controlFailed(m, err)
 			if errors.Is(err, peer.ErrHungUp) {
 				lp.notices.runInLoop(func(lp *loop) { lp.noteHungUp(m) })
 			}
@@ -192,6 +192,6 @@ func (n *Node) Close() error {
 	n.pulse.end()
 	n.contacts.closeAllBut(nil)
 	n.contacts.closing.Wait()
-	n.pipeUsers.Wait()
+	n.clientUsers.Wait()
 	return n.cfg.Gossip.Close()
 }

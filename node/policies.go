@@ -115,8 +115,8 @@ func (n *Node) askPolicies(m members.Member) {
 	if l == nil || l.StartID != m.StartID {
 		return // comparePolicies retries
 	}
-	n.pipeUsers.Go(func() {
-		there, err := l.pipe.QueryPolicies(context.Background())
+	n.clientUsers.Go(func() {
+		there, err := l.client.QueryPolicies(context.Background())
 		if err != nil {
 			n.log.Debug("cannot query the policies of a peer", "member", m.Name, "error", err)
 			return

@@ -100,7 +100,7 @@ func (lp *loop) contactState() contactState {
 func (lp *loop) checkReach() {
 	now := lp.pulse.now()
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		if k := l.pipe.Stats().Delivered.Load(); k != l.packetsAccepted {
+		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
 			l.packetsAccepted = k
 			lp.machine.PacketAccepted(c.name, now)
 		}

@@ -16,19 +16,19 @@ var errStandsStill = errors.New("this node's event loop is stalled")
 //
 // If the loop is stalled, it refuses the packet, because an accepted packet tells the sender that
 // this node is alive and will respond.
-func (n *Node) Mail(from peer.Member, packet []byte) error {
+func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
 	if !n.pulse.isFresh(n.pulse.instant()) {
 		return errStandsStill
 	}
 	err := n.inbox.Deliver(from, packet)
 	if err != nil {
-		n.mailFailed(from, err)
+		n.controlFailed(from, err)
 	}
 	return err
 }
 
 // handleControl passes all received control messages to the state machine, one at a time.
-func (lp *loop) handleMail() {
+func (lp *loop) handleControl() {
 	pauses := lp.figures.Pauses
 	items := lp.inbox.Take()
 	for i := range items {
@@ -130,7 +130,7 @@ func (l *link) post(m hold.Message) bool {
 	if !l.outbox.Put(m) {
 		return false
 	}
-	l.pipe.ControlReady(control.StreamOf(m))
+	l.client.ControlReady(control.StreamOf(m))
 	return true
 }
 

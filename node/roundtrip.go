@@ -19,7 +19,7 @@ const extraConnections = 64
 // RoundTrip returns the network round-trip time to a member, or 0 if it is not known.
 func (n *Node) RoundTrip(m members.Member) time.Duration {
 	if l := n.contacts.find(peer.Member{Name: m.Name, StartID: m.StartID}); l != nil && m.Live() {
-		return l.pipe.RoundTrip()
+		return l.client.RoundTrip()
 	}
 	return 0
 }
@@ -27,12 +27,12 @@ func (n *Node) RoundTrip(m members.Member) time.Duration {
 // followRoundTrips adapts the timers to the farthest member, and the number of streams to the size
 // of the cluster.
 func (lp *loop) followRoundTrips() {
-	lanes := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
+	streams := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
 	var longest time.Duration
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		l.pipe.LimitStreams(lanes)
+		l.client.LimitStreams(streams)
 		if c.goneAt == 0 {
-			longest = max(longest, l.pipe.TypicalRoundTrip())
+			longest = max(longest, l.client.TypicalRoundTrip())
 		}
 	})
 	lp.machine.SetRoundTrip(longest)
@@ -46,12 +46,12 @@ func (lp *loop) measureSilentMembers() {
 		return
 	}
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		if c.goneAt != 0 || time.Since(l.pipe.LastHeard()) < measureEvery+lp.machine.HeartbeatSlack() {
+		if c.goneAt != 0 || time.Since(l.client.LastHeard()) < measureEvery+lp.machine.HeartbeatSlack() {
 			return
 		}
-		lp.pipeUsers.Go(func() {
+		lp.clientUsers.Go(func() {
 			// reachability.go and split.go report a silent member.
-			_ = l.pipe.MeasureRoundTrip(context.Background())
+			_ = l.client.MeasureRoundTrip(context.Background())
 		})
 	})
 }

@@ -173,10 +173,10 @@ func (s *sim) start(name string, first bool) *simNode {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
 			return moment{passed, passed}
 		},
-		Pipe: func(c peer.ClientConfig) (*peer.Client, error) {
+		NewClient: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = dial
 			if s.large != nil {
-				c.DeliverPacket = s.carryMail(c.Self, c.Peer)
+				c.DeliverPacket = s.carryControl(c.Self, c.Peer)
 			}
 			return peer.NewClient(c)
 		},

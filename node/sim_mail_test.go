@@ -16,15 +16,15 @@ import (
 // other that they are there. So their control messages has no connections: sim.carryMail hands a
 // packet to the other node. Checks go over connections, as in all other sims.
 
-// simMailTrip is how long a packet and its response take at most. All packets arrive at multiples of
+// simControlTrip is how long a packet and its response take at most. All packets arrive at multiples of
 // it: each instant at which something happens is dear.
-const simMailTrip = time.Millisecond
+const simControlTrip = time.Millisecond
 
-// carryMail returns the function that brings packets from one run of a member to another.
-func (s *sim) carryMail(from, to peer.Member) func(context.Context, []byte, time.Time) error {
+// carryControl returns the function that brings packets from one run of a member to another.
+func (s *sim) carryControl(from, to peer.Member) func(context.Context, []byte, time.Time) error {
 	way, back := [2]string{from.Name, to.Name}, [2]string{to.Name, from.Name}
 	return func(ctx context.Context, packet []byte, until time.Time) error {
-		time.Sleep(simMailTrip - s.now()%simMailTrip)
+		time.Sleep(simControlTrip - s.now()%simControlTrip)
 		s.mu.Lock()
 		x, lost := s.up[to.Name], s.down[from.Name] || s.down[to.Name] || s.cut[way] || s.cut[back]
 		s.mu.Unlock()
@@ -39,7 +39,7 @@ func (s *sim) carryMail(from, to peer.Member) func(context.Context, []byte, time
 		case x.start != to.StartID:
 			return peer.ErrRestarted
 		}
-		if err := x.Mail(from, packet); err != nil {
+		if err := x.ReceiveControl(from, packet); err != nil {
 			return fmt.Errorf("%w: %w", peer.ErrRefused, err)
 		}
 		return nil

@@ -61,7 +61,7 @@ func (lp *loop) reportSlow() {
 	}
 	var all []Answers
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		late, answers := l.pipe.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.pipe.RoundTrip())
+		late, answers := l.client.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
 		all = append(all, Answers{c.name, late - l.answered.Late, answers - l.answered.All})
 		l.answered = Answers{c.name, late, answers}
 	})

@@ -33,8 +33,8 @@ func startAlone(t *testing.T, dir string) *Node {
 	start := lastStartID.Add(1)
 	n, err := New(Config{
 		Name: "n0", StartID: start, Data: dir, MaxEntries: 10_000, Log: slog.New(slog.DiscardHandler),
-		Gossip: &aloneGossip{members.View{Seq: 1, Self: "n0", Members: []members.Member{{Name: "n0", StartID: start}}}},
-		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") },
+		Gossip:    &aloneGossip{members.View{Seq: 1, Self: "n0", Members: []members.Member{{Name: "n0", StartID: start}}}},
+		NewClient: func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") },
 	})
 	if err != nil {
 		t.Fatal(err)

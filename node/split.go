@@ -179,7 +179,7 @@ func (lp *loop) updateSplit() {
 	heard := func(name string) (at time.Time, forgotten bool) {
 		c := lp.contacts.get(name)
 		if l := c.link.Load(); l != nil {
-			at = l.pipe.LastHeard().Add(lp.machine.HeartbeatSlack())
+			at = l.client.LastHeard().Add(lp.machine.HeartbeatSlack())
 		}
 		return at, c.forgotten
 	}

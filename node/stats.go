@@ -119,12 +119,12 @@ type Stats struct {
 	// Visible is how many of the Whole cluster's members this node reaches now.
 	Visible, Whole int
 
-	Table table.Stats
-	Mail  *control.Stats
+	Table   table.Stats
+	Control *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats
 	// Peers has the stats of the client of each other member, by name.
-	Pipes map[string]Pipe
+	Peers map[string]PeerStats
 	// Slow lists the members that often responded late in the last seconds. A response is late
 	// after LateAfter.
 	Slow      []Answers
@@ -132,7 +132,7 @@ type Stats struct {
 }
 
 // PeerStats describes the client of one peer.
-type Pipe struct {
+type PeerStats struct {
 	*peer.ClientStats
 	Healthy   bool
 	RoundTrip time.Duration // 0: not known yet
@@ -172,7 +172,7 @@ func (n *Node) Stats() Stats {
 	s := *n.published.Load()
 	s.Retried, s.Moved, s.Relayed, s.RelayedForOthers = n.stats.retried.Load(), n.stats.moved.Load(), n.stats.relayed.Load(), n.stats.relayedForOthers.Load()
 	s.LeasesGranted, s.HitsLeased, s.HitsReturned = n.stats.leasesGranted.Load(), n.stats.hitsLeased.Load(), n.stats.hitsReturned.Load()
-	s.Table, s.Leases, s.Mail, s.Pipes, s.LateAfter = n.table.Stats(), n.leases.Stats(), &n.mail, map[string]Pipe{}, n.cfg.lateAfter()
+	s.Table, s.Leases, s.Control, s.Peers, s.LateAfter = n.table.Stats(), n.leases.Stats(), &n.controlStats, map[string]PeerStats{}, n.cfg.lateAfter()
 	if n.saver != nil {
 		kept := n.saver.Stats()
 		s.Snapshot = &kept
@@ -192,7 +192,7 @@ func (n *Node) Stats() Stats {
 		s.Jobs[op.String()] = results
 	}
 	n.contacts.eachLink(func(c *contact, l *link) {
-		s.Pipes[c.name] = Pipe{l.pipe.Stats(), l.pipe.Healthy(), l.pipe.RoundTrip()}
+		s.Peers[c.name] = PeerStats{l.client.Stats(), l.client.Healthy(), l.client.RoundTrip()}
 	})
 	return s
 }

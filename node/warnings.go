@@ -86,7 +86,7 @@ func (lp *loop) roundTripWarning() string {
 	var farthest string
 	var rtt time.Duration
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		if d := l.pipe.RoundTrip(); c.goneAt == 0 && d > rtt {
+		if d := l.client.RoundTrip(); c.goneAt == 0 && d > rtt {
 			farthest, rtt = c.name, d
 		}
 	})

@@ -54,9 +54,9 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 		{Name: "gone", StartID: 1, State: members.Left, Patience: 2},
 	}}, make(chan struct{})}
 	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxEntries: 1000,
-		Timers: hold.Patience(1),
-		Log:    slog.New(slog.DiscardHandler),
-		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") }})
+		Timers:    hold.Patience(1),
+		Log:       slog.New(slog.DiscardHandler),
+		NewClient: func(peer.ClientConfig) (*peer.Client, error) { panic("nobody to call") }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,9 +225,9 @@ func TestOtherPatience(t *testing.T) {
 		{Name: "d", StartID: 1}, {Name: "e", StartID: 1, State: members.Dead, Patience: 3}, {Name: "f", StartID: 1, State: members.Suspect, Patience: 1.001},
 	}}, make(chan struct{})}
 	n, err := node.New(node.Config{Name: "a", StartID: 1, Gossip: gossip, MaxEntries: 1000,
-		Timers: hold.Patience(20), // a busy machine must not make it wait for itself
-		Log:    slog.New(slog.DiscardHandler),
-		Pipe:   func(peer.ClientConfig) (*peer.Client, error) { return nil, errors.New("nobody to call") }})
+		Timers:    hold.Patience(20), // a busy machine must not make it wait for itself
+		Log:       slog.New(slog.DiscardHandler),
+		NewClient: func(peer.ClientConfig) (*peer.Client, error) { return nil, errors.New("nobody to call") }})
 	if err != nil {
 		t.Fatal(err)
 	}

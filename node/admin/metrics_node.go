@@ -113,12 +113,12 @@ func collectPartitions(s *node.Stats, to scrape) {
 // collectPeerTraffic reports the control messages between members, and the batches of checks.
 func collectMail(s *node.Stats, to scrape) {
 	kinds := map[string]map[string]uint64{}
-	lost := map[string]uint64{"full": 0, "inbox": s.Mail.InboxFull.Load(), "bad": s.Mail.Bad.Load(), "undelivered": 0}
+	lost := map[string]uint64{"full": 0, "inbox": s.Control.InboxFull.Load(), "bad": s.Control.Bad.Load(), "undelivered": 0}
 	for _, k := range control.Kinds() {
-		kinds[k.String()] = map[string]uint64{"out": s.Mail.Out[k].Load(), "in": s.Mail.In[k].Load()}
-		lost["full"] += s.Mail.Full[k].Load()
+		kinds[k.String()] = map[string]uint64{"out": s.Control.Out[k].Load(), "in": s.Control.In[k].Load()}
+		lost["full"] += s.Control.Full[k].Load()
 	}
-	for name, p := range s.Pipes {
+	for name, p := range s.Peers {
 		lost["undelivered"] += p.Undelivered.Load()
 		to := to.about(name)
 		to.metric("peer_batches_total", "Batches of checks sent to a peer.", p.Batches.Load(), "peer")

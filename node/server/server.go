@@ -194,7 +194,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 		Name: c.Name, StartID: self.StartID, Gossip: gossip, First: c.First || len(seeds) == 0, JoinWait: c.JoinWait,
 		HashKey: hashKey, MaxEntries: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoReplication: c.NoBackups, Replicas: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
 		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
-		Pipe: func(p peer.ClientConfig) (*peer.Client, error) {
+		NewClient: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")
 			if c.Network != nil {
 				p.Dial = c.Network.Dial
