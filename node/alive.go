@@ -9,14 +9,14 @@ import (
 
 // markActive records that a decision was requested. Thousands of goroutines call it, so it writes
 // the shared flag only once per tick.
-func (n *Node) noteAsked() {
-	if !n.asked.Load() {
-		n.asked.Store(true)
+func (n *Node) markActive() {
+	if !n.active.Load() {
+		n.active.Store(true)
 	}
 }
 
 func (lp *loop) isIdle() bool {
-	return (lp.lastAsked == 0 || lp.lastTick-lp.lastAsked > idleAfter) && lp.Phase() == Serving
+	return (lp.lastActive == 0 || lp.lastTick-lp.lastActive > idleAfter) && lp.Phase() == Serving
 }
 
 // sendHeartbeats sends a heartbeat to every member. Each member responds, so this node also learns

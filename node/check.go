@@ -28,7 +28,7 @@ type workspace struct {
 // forwards the others. It implements transport.Checker. A zero deadline means
 // transport.DefaultTimeout.
 func (n *Node) Check(r *transport.Request) {
-	n.noteAsked()
+	n.markActive()
 	now := n.pulse.instant()
 	fresh := n.pulse.isFresh(now) // if not, the node may have stalled, and forward waits
 	w := n.workspaces.Get().(*workspace)
@@ -110,7 +110,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 	if s := n.split.Load(); s != nil && c.Hits >= 0 && c.Op.Asks() {
 		switch s.lowerLimits(n.onSplit(c.OnSplit), w.limits) {
 		case splitUnavailable:
-			n.answerUnavailable(c, d)
+			n.applyFailureMode(c, d)
 			return true
 		case splitNoShare:
 			s.denyNoShare(w.limits, &d.Outcome)
@@ -121,7 +121,7 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 		}
 	}
 	err := decideOne(part, now, w.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, c.Hits, c.Receipt, &d.Outcome)
-	if mayGiveBack(c) {
+	if mayRefund(c) {
 		n.leases.ClearDenials(key.Key)
 	}
 	if err != nil {
@@ -167,13 +167,13 @@ func (n *Node) applyOnFull(c *transport.Check, d *transport.Decision) {
 }
 
 // applyFailureMode decides by failure_mode, because no node could decide the check.
-func (n *Node) answerUnavailable(c *transport.Check, d *transport.Decision) {
+func (n *Node) applyFailureMode(c *transport.Check, d *transport.Decision) {
 	*d = transport.Decision{Via: transport.ViaUnavailable}
 	d.By, d.Allowed = -1, cmp.Or(c.Unavailable, n.cfg.FailureMode) == transport.Allow
 }
 
 // mayRefund reports whether the check may free hits or permits.
-func mayGiveBack(c *transport.Check) bool {
+func mayRefund(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
 

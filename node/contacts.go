@@ -42,8 +42,8 @@ type link struct {
 	outbox          *control.Outbox // control messages for the client's next packet
 	packetsAccepted uint64          // the client's count at the last poll; loop only
 	// the response totals at the last poll of reportSlow; loop only
-	answered Answers
-	misread  atomic.Bool // this node and the member cannot decode each other's messages
+	responses ResponseCounts
+	misread   atomic.Bool // this node and the member cannot decode each other's messages
 }
 
 // client returns nil if there is no link. The contact may be nil.
@@ -150,7 +150,7 @@ func (lp *loop) dropContacts() {
 	for p := 0; p < len(lp.routes) && len(unused) > 0; p++ {
 		rt := lp.routes[p].Load()
 		delete(unused, rt.holder)
-		delete(unused, rt.askInstead)
+		delete(unused, rt.fallback)
 		delete(unused, rt.successor)
 	}
 	for c := range unused {
@@ -159,10 +159,10 @@ func (lp *loop) dropContacts() {
 }
 
 // Query sends a query to another member, and returns its response.
-func (n *Node) Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
+func (n *Node) Query(ctx context.Context, member string, kind peer.QueryKind, request []byte) ([]byte, error) {
 	client := n.contacts.get(member).client()
 	if client == nil {
 		return nil, fmt.Errorf("query %q: no connection to this member", member)
 	}
-	return client.Query(ctx, kind, question)
+	return client.Query(ctx, kind, request)
 }

@@ -12,7 +12,7 @@ import (
 
 // Now returns the instant at which to decide a batch from another member.
 func (n *Node) Now() bucket.Instant {
-	n.noteAsked()
+	n.markActive()
 	return n.pulse.instant()
 }
 
@@ -51,7 +51,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 			a.Code, a.Holder = peer.Moved, rt.holderName
 		}
 	case hold.RouteFailover:
-		if rt.askInstead == nil || e.HolderSilent {
+		if rt.fallback == nil || e.HolderSilent {
 			n.notices.checkFailed(int(e.Partition), rt.epoch)
 		}
 	}

@@ -38,7 +38,7 @@ type forwardedCheck struct {
 	leaseWanted uint32 // hits to lease with it; 0: forward chooses
 	// the wire form of the check; the client owns it from Send until the call's Wait returns
 	peerCheck *peer.Check
-	answered  bool // the decision is set
+	decided   bool // the decision is set
 
 	// The current attempt.
 	sentAs       sendKind           // notSent: it waits
@@ -97,7 +97,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 	for first := true; ; first = false {
 		now := n.pulse.instant()
 		for k := range w.remote {
-			if f := &w.remote[k]; !f.answered {
+			if f := &w.remote[k]; !f.decided {
 				f.sentAs = notSent
 				f.route = nil
 				f.retryNow = false
@@ -113,17 +113,17 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		late := !time.Now().Before(r.Deadline) || n.hasher.Load() != w.hasher
 		for k := range w.remote {
 			f := &w.remote[k]
-			if f.answered {
+			if f.decided {
 				continue
 			}
 			if f.sentAs != notSent {
-				n.handleAnswer(r, f)
+				n.handleResponse(r, f)
 			}
-			if !f.answered && late {
-				n.answerUnavailable(&r.Checks[f.index], &r.Decisions[f.index])
-				f.answered = true
+			if !f.decided && late {
+				n.applyFailureMode(&r.Checks[f.index], &r.Decisions[f.index])
+				f.decided = true
 			}
-			if !f.answered {
+			if !f.decided {
 				left++
 				retryNow = retryNow && f.retryNow
 			}
@@ -144,7 +144,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 // order. A local route is different: the partition may open between the two.
 func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 	for k := f.before; k >= 0; k = w.remote[k].before {
-		if earlier := &w.remote[k]; !earlier.answered {
+		if earlier := &w.remote[k]; !earlier.decided {
 			return !first || rt.here() || earlier.route != rt
 		}
 	}
@@ -156,8 +156,8 @@ func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now bucket.Instant) {
 	c, rt := &r.Checks[f.index], f.route
 	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.way == hold.RouteWait && n.cannotDecide.Load()) {
-		n.answerUnavailable(c, &r.Decisions[f.index]) // no member on this side will decide before the deadline
-		f.answered = true
+		n.applyFailureMode(c, &r.Decisions[f.index]) // no member on this side will decide before the deadline
+		f.decided = true
 		return
 	}
 	if rt.epoch > f.silentEpoch || f.holderIsBack(rt) {
@@ -170,16 +170,16 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	switch {
 	case rt.here():
 		if n.pulse.isFresh(now) {
-			f.answered = n.decideHere(n.clock.Now(), rt, c, f.key, f.partition, w, &r.Decisions[f.index])
+			f.decided = n.decideHere(n.clock.Now(), rt, c, f.key, f.partition, w, &r.Decisions[f.index])
 		}
 	case f.movedTo != nil:
 		f.sendTo(f.movedTo, toHolder)
 		f.movedTo = nil
 	case rt.way == hold.RouteRelay:
-		f.sendTo(rt.askInstead, toRelay)
+		f.sendTo(rt.fallback, toRelay)
 	case rt.way == hold.RouteFailover:
 		f.silentEpoch = rt.epoch
-		n.askSuccessor(f, rt.askInstead)
+		n.askSuccessor(f, rt.fallback)
 	case rt.way == hold.RouteForward && f.silentEpoch != 0:
 		n.askSuccessor(f, rt.successor)
 	case rt.way == hold.RouteForward:
@@ -225,15 +225,15 @@ func (f *forwardedCheck) sendTo(to *contact, how sendKind) {
 }
 
 // handleResponse sets the decision, or prepares the next attempt.
-func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
+func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 	c, d := &r.Checks[f.index], &r.Decisions[f.index]
 	switch pc := f.peerCheck; pc.Code {
 	case peer.Decided:
 		if f.sentAs == toRelay {
 			n.stats.relayed.Add(1)
 		}
-		n.storeAnswer(c, f)
-		f.answered = true
+		n.cacheResponse(c, f)
+		f.decided = true
 		if n.decideFromLease(c, f, d) {
 			return
 		}
@@ -262,8 +262,8 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 		// then count twice, which admits less. A refund that counted twice would admit more, so it
 		// is retried only if it was never sent. A check for a job is idempotent.
 		if pc.Code == peer.Failed && c.Hits < 0 && c.Job == 0 {
-			n.answerUnavailable(c, d)
-			f.answered = true
+			n.applyFailureMode(c, d)
+			f.decided = true
 			return
 		}
 		// The next attempt goes to another member.
@@ -281,8 +281,8 @@ func (n *Node) handleAnswer(r *transport.Request, f *forwardedCheck) {
 			}
 		}
 	default: // the deadline has passed, or the client's queue is full
-		n.answerUnavailable(c, d)
-		f.answered = true
+		n.applyFailureMode(c, d)
+		f.decided = true
 	}
 }
 

@@ -34,7 +34,7 @@ func (n *Node) mayUseCache(now bucket.Instant, c *transport.Check, key table.Key
 
 // decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
 // borrow is the size of the lease to request with the check.
-func (n *Node) decideFromCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (answered bool, borrow uint32) {
+func (n *Node) decideFromCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (decided bool, borrow uint32) {
 	if !n.mayUseCache(now, c, key, w) {
 		return false, 0
 	}
@@ -129,10 +129,10 @@ func (n *Node) leaseToRequest(now bucket.Instant, c *transport.Check, limits []t
 }
 
 // cacheResponse updates the lease cache with a holder's response.
-func (n *Node) storeAnswer(c *transport.Check, f *forwardedCheck) {
+func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 	pc := f.peerCheck
 	switch {
-	case mayGiveBack(c) || c.Op == bucket.Charge: // a charge makes the wait longer
+	case mayRefund(c) || c.Op == bucket.Charge: // a charge makes the wait longer
 		n.leases.ClearDenials(f.key.Key)
 		return
 	case c.Op != bucket.Ask || !countsHits(pc.Limits):

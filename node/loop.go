@@ -48,7 +48,7 @@ type loop struct {
 	machine         *hold.Machine
 	lastTick        time.Duration // when the state machine last got a hold.Tick
 	lastReplication time.Duration // the start of the last replication round
-	lastAsked       time.Duration // the last tick before which a decision was requested
+	lastActive      time.Duration // the last tick before which a decision was requested
 	figures         Stats         // what only the loop counts
 
 	// Membership, see membership.go.
@@ -199,8 +199,8 @@ func (n *Node) sweep() {
 func (lp *loop) tick() {
 	began := lp.pulse.read()
 	lp.lastTick = lp.pulse.now()
-	if lp.asked.Swap(false) {
-		lp.lastAsked = lp.lastTick
+	if lp.active.Swap(false) {
+		lp.lastActive = lp.lastTick
 	}
 	lp.handle(lp.lastTick, hold.Tick{Idle: lp.isIdle()})
 	lp.pulse.publishTick(began)

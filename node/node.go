@@ -34,7 +34,7 @@ type Node struct {
 	phase atomic.Int32 // a Phase; only increases
 	// the node holds its home partitions, or has waited long enough for them
 	homeReceived atomic.Bool
-	asked        atomic.Bool // a caller or a member has requested a decision since the last tick
+	active       atomic.Bool // a caller or a member has requested a decision since the last tick
 	draining     atomic.Bool // Drain was called: the node is not ready, but still decides
 	// the node is still starting and no member can decide for it, so failure_mode applies immediately
 	cannotDecide atomic.Bool
@@ -122,7 +122,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedEntries, n.answerReserved))
+	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedEntries, n.handleReservedQuery))
 	n.saver = lp.newSaver()
 	if n.saver != nil {
 		lp.restore()

@@ -91,7 +91,7 @@ func (lp *loop) comparePolicies() {
 	p.start.over = p.start.over || (lp.Ready() && !lp.beganAlone)
 	r, ask := p.others.compare(now, lp.view, own, p.start.isWaiting())
 	for _, m := range ask {
-		lp.askPolicies(m)
+		lp.queryPolicies(m)
 	}
 	obstacle, news := p.start.update(now, r)
 	lp.obstacles.set(CausePolicies, obstacle)
@@ -110,7 +110,7 @@ func (lp *loop) comparePolicies() {
 }
 
 // queryPolicies queries a member for its policies, and passes the response to the loop.
-func (n *Node) askPolicies(m members.Member) {
+func (n *Node) queryPolicies(m members.Member) {
 	l := n.contacts.get(m.Name).link.Load()
 	if l == nil || l.StartID != m.StartID {
 		return // comparePolicies retries

@@ -41,28 +41,28 @@ func (n *Node) addReserved(e *Explanation) {
 		for i, s := range states {
 			entries[i] = s.entry
 		}
-		for i, hits := range n.askReserved(holder, entries) {
+		for i, hits := range n.queryReserved(holder, entries) {
 			states[i].Reserved = hits
 		}
 	}
 }
 
-// askReserved returns the reserved hits of each entry, or nil.
-func (n *Node) askReserved(holder string, entries []entryRef) []uint64 {
+// queryReserved returns the reserved hits of each entry, or nil.
+func (n *Node) queryReserved(holder string, entries []entryRef) []uint64 {
 	if holder == n.cfg.Name {
 		return n.reservedHits(entries)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var hits []uint64
-	if peerjson.Client(n.Ask).Query(ctx, holder, peer.QueryReserved, entries, &hits, 2+maxReservedEntries) != nil || len(hits) != len(entries) {
+	if peerjson.Client(n.Query).Query(ctx, holder, peer.QueryReserved, entries, &hits, 2+maxReservedEntries) != nil || len(hits) != len(entries) {
 		return nil
 	}
 	return hits
 }
 
 // handleReservedQuery responds to peer.QueryReserved.
-func (n *Node) answerReserved(_ peer.Member, entries *[]entryRef) ([]uint64, error) {
+func (n *Node) handleReservedQuery(_ peer.Member, entries *[]entryRef) ([]uint64, error) {
 	if len(*entries) > maxReservedEntries {
 		return nil, fmt.Errorf("%d counters; the maximum is %d", len(*entries), maxReservedEntries)
 	}

@@ -13,7 +13,7 @@ type route struct {
 	holder        *contact // nil: this node, or not known
 	holderName    string   // "": not known
 	epoch         uint64   // the hold's epoch
-	askInstead    *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
+	fallback      *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
 	successor     *contact // for WayForward: the member that claims if the holder is silent; nil: this node
 	mayGrantLease bool     // for WayHere
 	// claimedAt is when this node claimed the partition with possibly incomplete counters. It is 0
@@ -32,7 +32,7 @@ func (lp *loop) updateRoute(p int) {
 		next.holder = lp.contacts.get(next.holderName)
 	}
 	if r.To != "" && r.To != lp.cfg.Name {
-		next.askInstead = lp.contacts.get(r.To)
+		next.fallback = lp.contacts.get(r.To)
 	}
 	if r.Successor != "" && r.Successor != lp.cfg.Name {
 		next.successor = lp.contacts.get(r.Successor)

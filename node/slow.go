@@ -16,36 +16,36 @@ const (
 	// A slow member is also late this many times as often as the best member. Otherwise this node
 	// or the network is slow.
 	lateTimes    = 3
-	leastAnswers = 50 // fewer responses are no evidence
+	minResponses = 50 // fewer responses are no evidence
 )
 
 // lateAfter is when a response counts as late, beyond two round trips: 25 ms at patience 1.
 func (c *Config) lateAfter() time.Duration { return c.Timers.CheckTimeout / 4 }
 
 // ResponseCounts counts a member's responses to this node.
-type Answers struct {
+type ResponseCounts struct {
 	Member    string
 	Late, All uint64
 }
 
-func (a *Answers) share() float64 { return float64(a.Late) / float64(a.All) }
+func (a *ResponseCounts) share() float64 { return float64(a.Late) / float64(a.All) }
 
 // Percent returns a text such as "12 %".
-func (a *Answers) Percent() string { return fmt.Sprintf("%.0f %%", 100*a.share()) }
+func (a *ResponseCounts) Percent() string { return fmt.Sprintf("%.0f %%", 100*a.share()) }
 
 // slowMembers returns the members that are slow, sorted by name.
-func slowMembers(all []Answers) (slow []Answers) {
-	all = slices.DeleteFunc(all, func(a Answers) bool { return a.All < leastAnswers })
+func slowMembers(all []ResponseCounts) (slow []ResponseCounts) {
+	all = slices.DeleteFunc(all, func(a ResponseCounts) bool { return a.All < minResponses })
 	if len(all) == 0 {
 		return nil
 	}
-	best := slices.MinFunc(all, func(a, b Answers) int { return cmp.Compare(a.share(), b.share()) })
+	best := slices.MinFunc(all, func(a, b ResponseCounts) int { return cmp.Compare(a.share(), b.share()) })
 	for _, a := range all {
 		if a.share() >= lateShare && (len(all) == 1 || a.share() >= lateTimes*best.share()) {
 			slow = append(slow, a)
 		}
 	}
-	slices.SortFunc(slow, func(a, b Answers) int { return cmp.Compare(a.Member, b.Member) })
+	slices.SortFunc(slow, func(a, b ResponseCounts) int { return cmp.Compare(a.Member, b.Member) })
 	return slow
 }
 
@@ -59,11 +59,11 @@ func (lp *loop) reportSlow() {
 	if !lp.due(&lp.timedAt, slowTime) {
 		return
 	}
-	var all []Answers
+	var all []ResponseCounts
 	lp.contacts.eachLink(func(c *contact, l *link) {
-		late, answers := l.client.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
-		all = append(all, Answers{c.name, late - l.answered.Late, answers - l.answered.All})
-		l.answered = Answers{c.name, late, answers}
+		late, responses := l.client.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
+		all = append(all, ResponseCounts{c.name, late - l.responses.Late, responses - l.responses.All})
+		l.responses = ResponseCounts{c.name, late, responses}
 	})
 	lp.figures.Slow = slowMembers(all)
 	for _, slow := range lp.figures.Slow {

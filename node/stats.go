@@ -127,7 +127,7 @@ type Stats struct {
 	Peers map[string]PeerStats
 	// Slow lists the members that often responded late in the last seconds. A response is late
 	// after LateAfter.
-	Slow      []Answers
+	Slow      []ResponseCounts
 	LateAfter time.Duration
 }
 

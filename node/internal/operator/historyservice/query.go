@@ -57,7 +57,7 @@ func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory
 
 func (h *Service) source(member string) usagehistory.Source {
 	return usagehistory.RemoteSource(func(ctx context.Context, request []byte) ([]byte, error) {
-		return h.config.Node.Ask(ctx, member, peer.QueryHistory, request)
+		return h.config.Node.Query(ctx, member, peer.QueryHistory, request)
 	})
 }
 

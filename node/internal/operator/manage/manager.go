@@ -101,7 +101,7 @@ func New(c Config) (*Manager, error) {
 // Start connects the manager to its node, and saves the table in the background until Stop.
 func (s *Manager) Start(n *node.Node) {
 	s.node = n
-	s.query = n.Ask
+	s.query = n.Query
 	s.view = n.Gossip().View
 	if s.path != "" {
 		s.saver = saver.Start("overrides and blocks", syncInterval, func(now time.Time, last bool) error {

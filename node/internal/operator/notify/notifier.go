@@ -58,7 +58,7 @@ type Config struct {
 // A Node is what a Noticer needs of a node.Node.
 type Node interface {
 	transport.Checker
-	Ask(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error)
+	Query(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error)
 	Obstacles() []node.Obstacle
 }
 
@@ -247,7 +247,7 @@ func (n *Notifier) stepSoon() {
 // call sends a request to a peer, and passes the response to the machine.
 func (n *Notifier) call(a eventqueue.Call) {
 	reply := &eventqueue.Response{}
-	if err := peerjson.Client(n.node.Ask).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
+	if err := peerjson.Client(n.node.Query).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
 		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
 	}

@@ -45,7 +45,7 @@ var StartNode func(*testing.T) transport.Checker
 type lone struct{ transport.Checker }
 
 func (lone) Obstacles() []node.Obstacle { return nil }
-func (lone) Ask(context.Context, string, peer.QueryKind, []byte) ([]byte, error) {
+func (lone) Query(context.Context, string, peer.QueryKind, []byte) ([]byte, error) {
 	return nil, errors.New("the node is alone")
 }
 

@@ -41,7 +41,7 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	others := s.LivePeers()
-	answers, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Ask, others, peer.QueryUsage, of, peerjson.MaxValues)
+	answers, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Query, others, peer.QueryUsage, of, peerjson.MaxValues)
 	var missing []string
 	for i, r := range answers {
 		name := others[i]
