@@ -21,9 +21,9 @@ func (lp *loop) isIdle() bool {
 
 // sendHeartbeats sends a heartbeat to every member. Each member responds, so this node also learns
 // which members are alive.
-func (lp *loop) sayAlive(alive *hold.Heartbeat) {
-	if lp.cfg.Said != nil {
-		alive.OverridesChecksum = lp.cfg.Said()
+func (lp *loop) sendHeartbeats(heartbeat *hold.Heartbeat) {
+	if lp.cfg.OverridesChecksum != nil {
+		heartbeat.OverridesChecksum = lp.cfg.OverridesChecksum()
 	}
 	ping := &control.Ping{}
 	lp.contacts.eachLink(func(c *contact, l *link) {
@@ -34,16 +34,16 @@ func (lp *loop) sayAlive(alive *hold.Heartbeat) {
 		if m, _ := lp.view.Get(c.name); m.StartID != l.StartID { // gossip does not list this run yet
 			l.post(ping)
 		} else {
-			l.post(alive)
+			l.post(heartbeat)
 		}
 	})
 }
 
 // HasSameOverrides reports whether a member's recent heartbeat had the same checksum of overrides
 // as Config.OverridesChecksum returns.
-func (n *Node) SaysTheSame(member string) bool {
-	said := n.contacts.get(member).said.Load()
-	return said != nil && time.Since(said.at) < idleAfter && said.sum == n.cfg.Said()
+func (n *Node) HasSameOverrides(member string) bool {
+	reported := n.contacts.get(member).overrides.Load()
+	return reported != nil && time.Since(reported.at) < idleAfter && reported.sum == n.cfg.OverridesChecksum()
 }
 
 // A reportedChecksum is the checksum of overrides in a member's heartbeat, and its arrival time.

@@ -80,7 +80,7 @@ type Config struct {
 
 	// OverridesChecksum returns a checksum of the overrides and blocks that this node knows. Idle
 	// members compare it. If it is nil, they do not.
-	Said func() uint64
+	OverridesChecksum func() uint64
 
 	Clock *transport.Clock // default: a new one
 	Log   *slog.Logger     // default: slog.Default()

@@ -14,9 +14,9 @@ import (
 // A contact is what this node knows about a member, apart from gossip and the state machine (which
 // tracks the relays). It outlives restarts of the member, so that routes can point to it.
 type contact struct {
-	name string
-	link atomic.Pointer[link] // nil: the member left, or was never seen
-	said atomic.Pointer[said] // from its last heartbeat; nil: it has sent none
+	name      string
+	link      atomic.Pointer[link] // nil: the member left, or was never seen
+	overrides atomic.Pointer[said] // from its last heartbeat; nil: it has sent none
 	// relayFound is a member that reaches this one, as discovered by a check. It is nil once the
 	// loop has been told.
 	relayFound atomic.Pointer[contact]

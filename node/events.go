@@ -85,8 +85,8 @@ const maxWarned = 1000
 
 // mayWarn rate-limits the log. It returns true at most once per interval for each key.
 func (lp *loop) mayWarn(what string, pause time.Duration) bool {
-	at, said := lp.warned[what]
-	if said && lp.lastTick-at < pause {
+	at, warned := lp.warned[what]
+	if warned && lp.lastTick-at < pause {
 		return false
 	}
 	if len(lp.warned) >= maxWarned {

@@ -204,8 +204,8 @@ func (lp *loop) tick() {
 	}
 	lp.handle(lp.lastTick, hold.Tick{Idle: lp.isIdle()})
 	lp.pulse.publishTick(began)
-	if alive := lp.machine.NextHeartbeat(lp.lastTick); alive != nil {
-		lp.sayAlive(alive)
+	if heartbeat := lp.machine.NextHeartbeat(lp.lastTick); heartbeat != nil {
+		lp.sendHeartbeats(heartbeat)
 	}
 	lp.sweepLeases()
 	lp.updatePhase()

@@ -90,7 +90,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	switch m := it.Message.(type) {
 	case *control.Ping:
 	case *hold.Heartbeat:
-		lp.contacts.get(it.From).said.Store(&said{m.OverridesChecksum, time.Now()})
+		lp.contacts.get(it.From).overrides.Store(&said{m.OverridesChecksum, time.Now()})
 		lp.deliver(it, true)
 	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)

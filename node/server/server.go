@@ -208,7 +208,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			s.peers, err = peer.NewServer(p)
 			return s.peers, err
 		},
-		Said: s.manager.Table().Checksum,
+		OverridesChecksum: s.manager.Table().Checksum,
 	})
 	if err != nil {
 		gossip.Close()

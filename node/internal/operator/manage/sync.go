@@ -66,7 +66,7 @@ func (s *Manager) initialSync() bool {
 
 // syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same checksum. One round transfers only a few messages, so it repeats until nothing changes.
 func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
-	others := slices.DeleteFunc(s.LivePeers(), s.node.SaysTheSame)
+	others := slices.DeleteFunc(s.LivePeers(), s.node.HasSameOverrides)
 	if len(others) == 0 {
 		return false, false, nil
 	}
