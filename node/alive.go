@@ -26,7 +26,7 @@ func (lp *loop) sendHeartbeats(heartbeat *hold.Heartbeat) {
 		heartbeat.OverridesChecksum = lp.cfg.OverridesChecksum()
 	}
 	ping := &control.Ping{}
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if c.goneAt != 0 && lp.lastTick-max(c.goneAt, c.triedAt) < lp.cfg.Timers.AnnounceEvery {
 			return // each attempt to reach a dead member costs a connection
 		}
@@ -47,7 +47,7 @@ func (n *Node) HasSameOverrides(member string) bool {
 }
 
 // A reportedChecksum is the checksum of overrides in a member's heartbeat, and its arrival time.
-type said struct {
+type reportedChecksum struct {
 	sum uint64
 	at  time.Time
 }

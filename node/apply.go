@@ -137,7 +137,7 @@ func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.leases.Drop()
 	lp.inbox.Clear()
 	lp.server.NodeStalled()
-	lp.contacts.eachLink(func(_ *contact, l *link) {
+	lp.contacts.eachLink(func(_ *contact, l *peerLink) {
 		l.outbox.Clear()
 		l.client.NodeStalled()
 	})

@@ -222,7 +222,7 @@ func (o *testNode) seed() string { return o.gossip.Addr().String() }
 // apart.
 func (o *testNode) pingPeers() {
 	o.inLoop(testTimeout, func(lp *loop) {
-		lp.contacts.eachLink(func(_ *contact, l *link) { l.post(&control.Ping{}) })
+		lp.contacts.eachLink(func(_ *contact, l *peerLink) { l.post(&control.Ping{}) })
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 // tracks the relays). It outlives restarts of the member, so that routes can point to it.
 type contact struct {
 	name      string
-	link      atomic.Pointer[link] // nil: the member left, or was never seen
-	overrides atomic.Pointer[said] // from its last heartbeat; nil: it has sent none
+	link      atomic.Pointer[peerLink]         // nil: the member left, or was never seen
+	overrides atomic.Pointer[reportedChecksum] // from its last heartbeat; nil: it has sent none
 	// relayFound is a member that reaches this one, as discovered by a check. It is nil once the
 	// loop has been told.
 	relayFound atomic.Pointer[contact]
@@ -35,7 +35,7 @@ type contact struct {
 }
 
 // A peerLink is the client and the outbox for one run of a member.
-type link struct {
+type peerLink struct {
 	peer.Member
 	addr            string
 	client          *peer.Client
@@ -70,7 +70,7 @@ func (c *contact) send(pc *peer.Check) {
 // contacts has a contact for each member name that this node has seen recently. Any goroutine may
 // read it. Only the loop opens and closes links, and drops contacts.
 type contacts struct {
-	openLink func(m peer.Member, addr string) (*link, error)
+	openLink func(m peer.Member, addr string) (*peerLink, error)
 	byName   sync.Map       // *contact by name
 	closing  sync.WaitGroup // goroutines that close peer clients
 }
@@ -89,7 +89,7 @@ func (cs *contacts) get(name string) *contact {
 
 // find returns the link to this run of a member, or nil. Unlike get it creates no contact, so it is
 // safe for names that may be spoofed.
-func (cs *contacts) find(m peer.Member) *link {
+func (cs *contacts) find(m peer.Member) *peerLink {
 	if c, ok := cs.byName.Load(m.Name); ok {
 		if l := c.(*contact).link.Load(); l != nil && l.Member == m {
 			return l
@@ -120,14 +120,14 @@ func (cs *contacts) connect(m peer.Member, addr string) error {
 
 // closeAllBut closes the links to all members that are not in the set.
 func (cs *contacts) closeAllBut(keep map[string]bool) {
-	cs.eachLink(func(c *contact, l *link) {
+	cs.eachLink(func(c *contact, l *peerLink) {
 		if !keep[c.name] && c.link.CompareAndSwap(l, nil) {
 			cs.closing.Go(l.client.Close)
 		}
 	})
 }
 
-func (cs *contacts) eachLink(f func(c *contact, l *link)) {
+func (cs *contacts) eachLink(f func(c *contact, l *peerLink)) {
 	cs.byName.Range(func(_, c any) bool {
 		if l := c.(*contact).link.Load(); l != nil {
 			f(c.(*contact), l)

@@ -60,7 +60,7 @@ func (n *Node) Forget(name string) error {
 func (lp *loop) forgetEverywhere(name string, start uint64, why string) {
 	lp.forget(name, start, why)
 	msg := &control.Forget{Name: name, StartID: start}
-	lp.contacts.eachLink(func(_ *contact, l *link) { l.post(msg) })
+	lp.contacts.eachLink(func(_ *contact, l *peerLink) { l.post(msg) })
 }
 
 // removeMember removes this run of a member, unless the member is live or has restarted.

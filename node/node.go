@@ -134,8 +134,8 @@ func New(cfg Config) (*Node, error) {
 }
 
 // openLink creates the client and the outbox for a run of a member.
-func (lp *loop) openLink(m peer.Member, addr string) (*link, error) {
-	l := &link{Member: m, addr: addr, outbox: control.NewOutbox(&lp.controlStats)}
+func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
+	l := &peerLink{Member: m, addr: addr, outbox: control.NewOutbox(&lp.controlStats)}
 	t := &lp.cfg.Timers
 	var err error
 	l.client, err = lp.cfg.NewClient(peer.ClientConfig{

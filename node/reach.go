@@ -99,7 +99,7 @@ func (lp *loop) contactState() contactState {
 // operator if they do not.
 func (lp *loop) checkReach() {
 	now := lp.pulse.now()
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
 			l.packetsAccepted = k
 			lp.machine.PacketAccepted(c.name, now)

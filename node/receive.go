@@ -90,7 +90,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	switch m := it.Message.(type) {
 	case *control.Ping:
 	case *hold.Heartbeat:
-		lp.contacts.get(it.From).overrides.Store(&said{m.OverridesChecksum, time.Now()})
+		lp.contacts.get(it.From).overrides.Store(&reportedChecksum{m.OverridesChecksum, time.Now()})
 		lp.deliver(it, true)
 	case *control.Forget:
 		lp.forget(m.Name, m.StartID, byOther)
@@ -126,7 +126,7 @@ func (lp *loop) deliver(it *control.Delivery, entriesFit bool) {
 }
 
 // post puts a message into the member's outbox. It returns false if the outbox is full.
-func (l *link) post(m hold.Message) bool {
+func (l *peerLink) post(m hold.Message) bool {
 	if !l.outbox.Put(m) {
 		return false
 	}

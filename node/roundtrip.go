@@ -29,7 +29,7 @@ func (n *Node) RoundTrip(m members.Member) time.Duration {
 func (lp *loop) followRoundTrips() {
 	streams := 1 + extraConnections/max(lp.view.CountLive()-1, 1)
 	var longest time.Duration
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		l.client.LimitStreams(streams)
 		if c.goneAt == 0 {
 			longest = max(longest, l.client.TypicalRoundTrip())
@@ -45,7 +45,7 @@ func (lp *loop) measureSilentMembers() {
 	if !lp.due(&lp.measuredAt, measureEvery) {
 		return
 	}
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if c.goneAt != 0 || time.Since(l.client.LastHeard()) < measureEvery+lp.machine.HeartbeatSlack() {
 			return
 		}

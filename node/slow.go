@@ -60,7 +60,7 @@ func (lp *loop) reportSlow() {
 		return
 	}
 	var all []ResponseCounts
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		late, responses := l.client.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
 		all = append(all, ResponseCounts{c.name, late - l.responses.Late, responses - l.responses.All})
 		l.responses = ResponseCounts{c.name, late, responses}

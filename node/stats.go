@@ -191,7 +191,7 @@ func (n *Node) Stats() Stats {
 		}
 		s.Jobs[op.String()] = results
 	}
-	n.contacts.eachLink(func(c *contact, l *link) {
+	n.contacts.eachLink(func(c *contact, l *peerLink) {
 		s.Peers[c.name] = PeerStats{l.client.Stats(), l.client.Healthy(), l.client.RoundTrip()}
 	})
 	return s

@@ -85,7 +85,7 @@ func (lp *loop) updateWarnings() {
 func (lp *loop) roundTripWarning() string {
 	var farthest string
 	var rtt time.Duration
-	lp.contacts.eachLink(func(c *contact, l *link) {
+	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if d := l.client.RoundTrip(); c.goneAt == 0 && d > rtt {
 			farthest, rtt = c.name, d
 		}
