@@ -221,7 +221,7 @@ func (o *testNode) seed() string { return o.gossip.Addr().String() }
 // pingPeers sends a heartbeat now. A starting node waits for one, and on loopback they are seconds
 // apart.
 func (o *testNode) pingPeers() {
-	o.inLoop(testTimeout, func(lp *loop) {
+	o.callInLoop(testTimeout, func(lp *loop) {
 		lp.contacts.eachLink(func(_ *contact, l *peerLink) { l.post(&control.Ping{}) })
 	})
 }

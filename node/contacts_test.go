@@ -25,7 +25,7 @@ func TestContactsGoWithTheirMembers(t *testing.T) {
 		// the route's contact.
 		early := x.contacts.get("early")
 		was := x.routes[0].Swap(&route{holder: early})
-		x.inLoop(time.Second, (*loop).dropContacts)
+		x.callInLoop(time.Second, (*loop).dropContacts)
 		x.routes[0].Store(was)
 		if x.contacts.get("early") != early {
 			t.Error("the contact of a route was dropped")

@@ -40,7 +40,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 		// If this node has just queried the other members and its route still leads to the holder,
 		// the holder is alive and this node can relay.
 		newer := rt.epoch > e.Epoch
-		alive := newer || !e.HolderSilent || n.notices.checkFailed(int(e.Partition), e.Epoch)
+		alive := newer || !e.HolderSilent || n.queue.checkFailed(int(e.Partition), e.Epoch)
 		// Otherwise the sender knows a newer hold than this node does, or the route still names an
 		// earlier run of this node. The sender must wait.
 		if alive && rt.epoch >= e.Epoch && rt.holderName != n.cfg.Name {
@@ -52,7 +52,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 		}
 	case hold.RouteFailover:
 		if rt.fallback == nil || e.HolderSilent {
-			n.notices.checkFailed(int(e.Partition), rt.epoch)
+			n.queue.checkFailed(int(e.Partition), rt.epoch)
 		}
 	}
 }
@@ -139,6 +139,6 @@ func (n *Node) finishRelayed(c *peer.Check, a *peer.Result) {
 		if c.Code == peer.Unsent {
 			a.Code = peer.TryAgain
 		}
-		n.notices.checkFailed(int(c.Partition), c.Epoch)
+		n.queue.checkFailed(int(c.Partition), c.Epoch)
 	}
 }

@@ -181,7 +181,7 @@ func millisUp(d time.Duration) int64 { return int64((d + time.Millisecond - 1) /
 // respond.
 func (n *Node) explainPartition(p int) (hold.Explanation, bool) {
 	var x hold.Explanation
-	if !n.inLoop(loopPatience, func(lp *loop) { x = lp.machine.Explain(p) }) {
+	if !n.callInLoop(loopTimeout, func(lp *loop) { x = lp.machine.Explain(p) }) {
 		return hold.Explanation{}, false // the loop may still write to x
 	}
 	return x, true

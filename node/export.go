@@ -14,7 +14,7 @@ const extraRoundsPerInterval = 20
 func (lp *loop) sendMessage(s *hold.Send) {
 	switch m := s.Message.(type) {
 	case *hold.Return:
-		lp.notices.runInLoop(func(lp *loop) { lp.sendReturn(s.To, m) })
+		lp.queue.runInLoop(func(lp *loop) { lp.sendReturn(s.To, m) })
 	case *hold.Handoff:
 		lp.sendHandoff(s.To, m)
 	case *hold.ReplicaBatch:

@@ -17,7 +17,7 @@ func TestHandoffSentAgainIsTheSame(t *testing.T) {
 		ask(a, 1, "k", l)
 		for _, p := range []int{a.hasher.Load().Key([]byte("k")).Partition(ring.Partitions), 0} {
 			done := make(chan [3]uint64)
-			a.notices.runInLoop(func(lp *loop) {
+			a.queue.runInLoop(func(lp *loop) {
 				f := &hold.Handoff{PartitionID: hold.PartitionID(p)}
 				lp.sendHandoff("nobody", f)
 				first, entries := f.Seq, f.Entries

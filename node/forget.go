@@ -52,7 +52,7 @@ func (n *Node) Forget(name string) error {
 	case m.Live() || name == n.cfg.Name:
 		return fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
 	}
-	n.notices.runInLoop(func(lp *loop) { lp.forgetEverywhere(name, m.StartID, byOperator) })
+	n.queue.runInLoop(func(lp *loop) { lp.forgetEverywhere(name, m.StartID, byOperator) })
 	return nil
 }
 

@@ -203,7 +203,7 @@ func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 		f.sendTo(to, toSuccessor)
 		return
 	}
-	if n.notices.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
+	if n.queue.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
 		// The loop has asked the other members, and the route still leads to the same holder. So
 		// the holder is alive: try it again.
 		if rt := n.routes[f.partition].Load(); rt.way == hold.RouteForward && rt.epoch >= f.silentEpoch {
@@ -277,7 +277,7 @@ func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 			f.successorSilent, f.retryNow = true, true
 		case toRelay: // the route names the relay, and only the loop can change it
 			if rt := n.routes[f.partition].Load(); rt.way == hold.RouteRelay {
-				n.notices.checkFailed(f.partition, rt.epoch)
+				n.queue.checkFailed(f.partition, rt.epoch)
 			}
 		}
 	default: // the deadline has passed, or the client's queue is full
@@ -294,7 +294,7 @@ func (n *Node) handleMoved(f *forwardedCheck) {
 	if f.sentAs == toSuccessor && pc.HoldEpoch == f.silentEpoch && f.silentEpoch != 0 {
 		holder, relay := n.contacts.get(pc.Holder), f.sentTo
 		if holder.relayFound.Swap(relay) != relay { // otherwise the loop has been notified already
-			n.notices.runInLoop(func(lp *loop) {
+			n.queue.runInLoop(func(lp *loop) {
 				holder.relayFound.Store(nil)
 				lp.step(hold.RelayFound{Holder: holder.name, Through: relay.name})
 			})

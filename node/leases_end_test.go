@@ -61,7 +61,7 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 		s.borrow(x, "k", l)
 		gate := func(g table.AccessState) {
 			done := make(chan bool)
-			holder.notices.runInLoop(func(*loop) { holder.setGate(p, g); close(done) })
+			holder.queue.runInLoop(func(*loop) { holder.setGate(p, g); close(done) })
 			<-done
 		}
 		time.Sleep(lease.Term - 20*time.Millisecond)
@@ -110,7 +110,7 @@ func TestPauseDropsLeases(t *testing.T) {
 		x, _ := s.otherAndHolder("k")
 		s.borrow(x, "k", l)
 		done := make(chan bool)
-		x.notices.runInLoop(func(*loop) { x.leases.Drop(); close(done) })
+		x.queue.runInLoop(func(*loop) { x.leases.Drop(); close(done) })
 		<-done
 		if p := x.Explain([]byte("k"), nil).Leases; p != nil {
 			t.Errorf("still there: %+v", p)

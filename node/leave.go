@@ -14,7 +14,7 @@ import (
 // The node still responds to checks after Leave. Call Close next.
 func (n *Node) Leave(ctx context.Context) error {
 	n.closeLeases(ctx)
-	n.notices.runInLoop((*loop).beginLeaving)
+	n.queue.runInLoop((*loop).beginLeaving)
 	handing, cancel := n.handingTime(ctx)
 	defer cancel()
 	select {
@@ -29,7 +29,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 	// Other members claim the partitions as soon as they hear the announcement. There would be two
 	// holders if this node kept them.
-	n.inLoop(forever, func(lp *loop) { lp.step(hold.Quit{}) })
+	n.callInLoop(forever, func(lp *loop) { lp.step(hold.Quit{}) })
 	goodbye := time.Second
 	if d, ok := ctx.Deadline(); ok {
 		goodbye = max(time.Until(d), 200*time.Millisecond)
@@ -50,6 +50,6 @@ func (n *Node) handingTime(ctx context.Context) (context.Context, context.Cancel
 // saveFinalSnapshot saves the final snapshot. From then on no partition opens, even if its handoff
 // is refused.
 func (n *Node) saveLast(ctx context.Context) {
-	n.inLoop(forever, func(lp *loop) { lp.savesLast = true })
+	n.callInLoop(forever, func(lp *loop) { lp.savesLast = true })
 	n.saver.SaveFinal(ctx)
 }

@@ -42,7 +42,7 @@ func TestLeaveBesideADeadPeer(t *testing.T) {
 func TestGoodbyeIsNoClaim(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())
-		n.inLoop(forever, func(lp *loop) {
+		n.callInLoop(forever, func(lp *loop) {
 			lp.step(hold.Quit{})
 			if held := lp.figures.Held; held > 0 || len(lp.events.ended) > 0 {
 				t.Errorf("it holds %d partitions, and logs %v", held, lp.events.ended)

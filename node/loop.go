@@ -146,8 +146,8 @@ func (lp *loop) run() {
 			}
 		case <-lp.inbox.Ready():
 			lp.handleControl()
-		case <-lp.notices.wake:
-			lp.handleNotices()
+		case <-lp.queue.wake:
+			lp.handleQueue()
 		case <-timers.C:
 			armed = false
 			lp.step(hold.RunTimers{})
@@ -239,12 +239,12 @@ func (lp *loop) tickIfDue() {
 }
 
 // handleQueue passes failed checks to the state machine, and runs one queued task.
-func (lp *loop) handleNotices() {
-	failed, task := lp.notices.take()
+func (lp *loop) handleQueue() {
+	failed, task := lp.queue.take()
 	for p, epoch := range failed {
 		lp.step(hold.CheckFailed{Partition: p, Epoch: epoch})
 	}
-	lp.notices.markHandled(failed)
+	lp.queue.markHandled(failed)
 	if task != nil {
 		task(lp)
 	}

@@ -153,7 +153,7 @@ func (lp *loop) buildRing(names []string, zones map[string]string) {
 		if err != nil {
 			lp.log.Error("cannot build hash ring", "members", len(names), "error", err)
 		}
-		lp.notices.runInLoop(func(lp *loop) { lp.useRing(r) })
+		lp.queue.runInLoop(func(lp *loop) { lp.useRing(r) })
 	})
 }
 

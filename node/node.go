@@ -51,7 +51,7 @@ type Node struct {
 	server       *peer.Server // for other members
 	inbox        *control.Inbox
 	controlStats control.Stats
-	notices      *notices
+	queue        *loopQueue
 	// this node's leases and cached denials; closed if Config.NoLeases is set
 	leases *lease.Cache
 	saver  *snapshot.Saver // nil without Config.Data
@@ -89,7 +89,7 @@ func New(cfg Config) (*Node, error) {
 		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
 		pulse:       newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
-		notices:     newNotices(cfg.Timers.TrustHolder),
+		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
 		returning:   make(chan struct{}, 1),
 		allReleased: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
@@ -151,10 +151,10 @@ func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
 		Undelivered: func(_ peer.ControlStream, err error) {
 			lp.controlFailed(m, err)
 			if errors.Is(err, peer.ErrHungUp) {
-				lp.notices.runInLoop(func(lp *loop) { lp.noteHungUp(m) })
+				lp.queue.runInLoop(func(lp *loop) { lp.noteHungUp(m) })
 			}
 			if errors.Is(err, peer.ErrUnreachable) || errors.Is(err, peer.ErrRestarted) {
-				lp.notices.runInLoop(func(lp *loop) { lp.noteUnreachable(m) })
+				lp.queue.runInLoop(func(lp *loop) { lp.noteUnreachable(m) })
 			}
 		},
 	})

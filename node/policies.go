@@ -55,7 +55,7 @@ func (n *Node) SetPolicies(list []peer.PolicyDigest) {
 		return
 	}
 	n.policies.own.Store(own)
-	n.notices.runInLoop((*loop).updateView) // which gossips the digest
+	n.queue.runInLoop((*loop).updateView) // which gossips the digest
 }
 
 // Policies returns this node's policies, in response to another member's query.
@@ -121,7 +121,7 @@ func (n *Node) queryPolicies(m members.Member) {
 			n.log.Debug("cannot query the policies of a peer", "member", m.Name, "error", err)
 			return
 		}
-		n.notices.runInLoop(func(lp *loop) {
+		n.queue.runInLoop(func(lp *loop) {
 			lp.policyWatch.others.addAnswer(time.Now(), m, there)
 			lp.comparePolicies()
 		})

@@ -138,7 +138,7 @@ func (t trouble) text(v *members.View) string {
 // PeerDisconnected records that a member has closed its connections to this node. It is
 // peer.ServerConfig.Disconnected.
 func (n *Node) Ended(m peer.Member, finished bool) {
-	n.notices.runInLoop(func(lp *loop) {
+	n.queue.runInLoop(func(lp *loop) {
 		lp.machine.ConnectionsClosed(m.Name, m.StartID)
 		if finished {
 			c := lp.contacts.get(m.Name)

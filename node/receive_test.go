@@ -20,7 +20,7 @@ func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
 		s.boot()
 		a := s.get("a")
 		took := make(chan string)
-		a.notices.runInLoop(func(lp *loop) {
+		a.queue.runInLoop(func(lp *loop) {
 			for p := range ring.Partitions {
 				base := lp.machine.ReplicaVersion(p)
 				h, state := lp.machine.Hold(p)

@@ -316,7 +316,7 @@ func (s *sim) suspend(x *simNode, d time.Duration) {
 			s.cutOneWay(other, x.name)
 		}
 	}
-	x.notices.runInLoop(func(*loop) {
+	x.queue.runInLoop(func(*loop) {
 		time.Sleep(d)
 		x.stoodStill.Add(int64(d))
 		s.heal()

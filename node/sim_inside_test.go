@@ -12,7 +12,7 @@ func (x *simNode) holds(p int) bool { return x.routes[p].Load().here() }
 // withoutCopy returns how many partitions of this node have no full replica on another member.
 func (x *simNode) withoutCopy() int {
 	c := make(chan int, 1)
-	x.notices.runInLoop(func(lp *loop) { c <- lp.machine.Counts().UnderReplicated })
+	x.queue.runInLoop(func(lp *loop) { c <- lp.machine.Counts().UnderReplicated })
 	select {
 	case n := <-c:
 		return n
@@ -22,7 +22,7 @@ func (x *simNode) withoutCopy() int {
 }
 
 // blockLoop makes the node's loop stall for a while.
-func (x *simNode) blockLoop(d time.Duration) { x.notices.runInLoop(func(*loop) { time.Sleep(d) }) }
+func (x *simNode) blockLoop(d time.Duration) { x.queue.runInLoop(func(*loop) { time.Sleep(d) }) }
 
 // describePartition returns what the node's machine knows of a partition.
 func (x *simNode) describePartition(p int) string {

@@ -51,7 +51,7 @@ func (lp *loop) restore() {
 // versions asks the loop for the version of each partition's entries. It returns nil if the loop has
 // ended.
 func (n *Node) versions() (list []hold.Version) {
-	n.inLoop(forever, func(lp *loop) {
+	n.callInLoop(forever, func(lp *loop) {
 		for p := range ring.Partitions {
 			list = append(list, lp.machine.ReplicaVersion(p))
 		}

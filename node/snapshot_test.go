@@ -145,7 +145,7 @@ func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())
 		n.saveLast(t.Context())
-		n.inLoop(forever, func(lp *loop) {
+		n.callInLoop(forever, func(lp *loop) {
 			for p := range ring.Partitions {
 				lp.apply([]hold.Effect{hold.Thaw{Partition: p}})
 			}

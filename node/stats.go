@@ -168,7 +168,7 @@ func (lp *loop) publishFigures() {
 // Stats returns the current stats. If the loop is stalled or has ended, its part is what it last
 // published. The loop must not call it.
 func (n *Node) Stats() Stats {
-	n.inLoop(loopPatience, (*loop).publishFigures)
+	n.callInLoop(loopTimeout, (*loop).publishFigures)
 	s := *n.published.Load()
 	s.Retried, s.Moved, s.Relayed, s.RelayedForOthers = n.stats.retried.Load(), n.stats.moved.Load(), n.stats.relayed.Load(), n.stats.relayedForOthers.Load()
 	s.LeasesGranted, s.HitsLeased, s.HitsReturned = n.stats.leasesGranted.Load(), n.stats.hitsLeased.Load(), n.stats.hitsReturned.Load()

@@ -43,7 +43,7 @@ func waitReplicated(t *testing.T, nodes ...*testNode) {
 	eventually(t, "all copies whole", func() bool {
 		for _, n := range nodes {
 			done := make(chan bool)
-			n.notices.runInLoop(func(lp *loop) {
+			n.queue.runInLoop(func(lp *loop) {
 				lp.replicate()
 				behind, _ := lp.machine.ReplicationLag(lp.changes)
 				done <- behind+lp.machine.Counts().UnderReplicated == 0
@@ -232,7 +232,7 @@ func TestPausedNodeAsksFirst(t *testing.T) {
 		}
 		claims := countClaims(b)
 		stopped, resume := make(chan bool), make(chan bool)
-		b.notices.runInLoop(func(*loop) { close(stopped); <-resume })
+		b.queue.runInLoop(func(*loop) { close(stopped); <-resume })
 		goOn := sync.OnceFunc(func() { close(resume) })
 		defer goOn()
 		<-stopped
