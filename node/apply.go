@@ -36,7 +36,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 			for _, entries := range lp.prepared {
 				lp.table.Partition(e.Partition).Merge(entries)
 			}
-			lp.figures.Merges++
+			lp.loopStats.Merges++
 			lp.healing.lastMerge = lp.pulse.now()
 			lp.events.merges++
 		case hold.ClearEntries:
@@ -83,17 +83,17 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 	part.SetGeneration(e.Generation)
 	part.SetSeq(e.Seq)
 	if !lp.isOpen(e.Partition) {
-		lp.figures.Held++
-		lp.figures.Opened++
+		lp.loopStats.Held++
+		lp.loopStats.Opened++
 	}
 	part.SetState(lp.openGate(), e.Hold.Epoch)
 	lp.endFreeze(e.Partition)
-	lp.figures.HeldBecause[e.Reason.String()]++
+	lp.loopStats.HeldBecause[e.Reason.String()]++
 	switch known := e.Previous.Known(); {
 	case e.Reason == hold.ReasonClaimedWithReplica && !known:
-		lp.figures.Restarted++
+		lp.loopStats.Restarted++
 	case e.Reason == hold.ReasonClaimedWithoutReplica:
-		lp.figures.Resets["crash"]++
+		lp.loopStats.Resets["crash"]++
 	}
 	lp.events.claims[claimKey{e.Reason, e.Previous.Holder}]++
 }
@@ -101,13 +101,13 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 // stopHolding closes the partition. Its entries stay, as a replica or to be returned to the new holder.
 func (lp *loop) stopHolding(e hold.StopHolding) {
 	if lp.isOpen(e.Partition) {
-		lp.figures.Held--
-		lp.figures.Released++
+		lp.loopStats.Held--
+		lp.loopStats.Released++
 	}
 	lp.setGate(e.Partition, table.Closed)
 	if e.HandedOver {
-		lp.figures.HandedOver++
-		lp.figures.FreezeTime += lp.endFreeze(e.Partition)
+		lp.loopStats.HandedOver++
+		lp.loopStats.FreezeTime += lp.endFreeze(e.Partition)
 	}
 	lp.endFreeze(e.Partition)
 	if e.NewHold.Holder != lp.cfg.Name { // otherwise there is no new holder: this node is leaving
@@ -123,15 +123,15 @@ func (lp *loop) endFreeze(p int) time.Duration {
 	}
 	lp.frozenSince[p] = 0
 	d := lp.pulse.now() - since
-	lp.figures.LongestFreeze = max(lp.figures.LongestFreeze, d)
+	lp.loopStats.LongestFreeze = max(lp.loopStats.LongestFreeze, d)
 	return d
 }
 
 // resumeAfterPause drops the leases and queued messages from before a stall. They are stale, and
 // neither this node nor another member may act on them.
 func (lp *loop) resumeAfterPause(e hold.WasPaused) {
-	lp.figures.Pauses++
-	lp.figures.PausedFor += e.For
+	lp.loopStats.Pauses++
+	lp.loopStats.PausedFor += e.For
 	lp.log.Warn("node stalled", "for", e.For.Round(time.Millisecond),
 		"hint", "it confirms its partitions with its peers before it decides again; if this recurs, give it more CPU or raise --patience on all nodes")
 	lp.leases.Drop()

@@ -64,7 +64,7 @@ func (lp *loop) reportTable() {
 		replicas = 0
 	}
 	fill := fillAfterLeave(int(s.Entries), most, serving, replicas)
-	lp.figures.FillAfterLeave = fill
+	lp.loopStats.FillAfterLeave = fill
 	if lost := s.Evicted + s.Skipped; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",
 			"lines", s.Entries, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.Skipped,

@@ -68,7 +68,7 @@ func (lp *loop) sendReplicas(to string, m *hold.ReplicaBatch) {
 		}
 	}
 	lp.replication.exported += packed.Size()
-	lp.figures.EntriesSent += uint64(packed.Len())
+	lp.loopStats.EntriesSent += uint64(packed.Len())
 	lp.post(to, m) // if the outbox is full, the message counts as lost
 }
 
@@ -88,9 +88,9 @@ func (lp *loop) addChanges(m *hold.ReplicaBatch, k int) (seq uint64) {
 // Changes to an existing replica are stored immediately. Everything else is only staged, because
 // the state machine decides whether to keep it.
 func (lp *loop) handleReplicas(it *control.Delivery, m *hold.ReplicaBatch) {
-	pauses := lp.figures.Pauses
+	pauses := lp.loopStats.Pauses
 	lp.tickIfDue()
-	if lp.figures.Pauses != pauses {
+	if lp.loopStats.Pauses != pauses {
 		return // the message is from before a stall
 	}
 	packed, now := control.PackedIn(m), lp.clock.Now()

@@ -48,10 +48,10 @@ var claimTexts = [...]struct {
 
 // logEvents logs the summary, and starts a new one.
 func (lp *loop) logEvents() {
-	s, holds := lp.events, lp.figures.Held
+	s, holds := lp.events, lp.loopStats.Held
 	lp.events = newEventSummary()
-	if m := lp.figures.LastMove.next(s.claims, time.Now()); m != nil {
-		lp.figures.LastMove = *m
+	if m := lp.loopStats.LastMove.next(s.claims, time.Now()); m != nil {
+		lp.loopStats.LastMove = *m
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(s.claims), func(a, b claimKey) int { return cmp.Compare(a.why, b.why) }) {
 		t := claimTexts[c.why]

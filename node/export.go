@@ -34,7 +34,7 @@ func (lp *loop) sendHandoff(to string, f *hold.Handoff) {
 	if f.Entries == nil {
 		entries := lp.table.Partition(f.Partition()).ExportChanges(lp.clock.Now(), true)
 		f.Entries, f.Seq = entries, entries.Seq
-		lp.figures.EntriesSent += uint64(entries.Len())
+		lp.loopStats.EntriesSent += uint64(entries.Len())
 	}
 	lp.post(to, f)
 }
@@ -44,7 +44,7 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 	if h, state := lp.machine.Hold(m.Partition()); state == hold.StateReturning && h == m.Hold {
 		entries := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
 		m.Entries = entries
-		lp.figures.EntriesSent += uint64(entries.Len())
+		lp.loopStats.EntriesSent += uint64(entries.Len())
 		lp.post(to, m)
 	}
 }

@@ -43,7 +43,7 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 		lp.log.Warn("snapshot discarded: the cluster uses a different hash key", "lines", entries)
 	default:
 		lp.log.Warn("counters discarded: the cluster uses a different hash key", "lines", entries)
-		lp.figures.Resets["hash-key"] += uint64(lp.figures.Held)
+		lp.loopStats.Resets["hash-key"] += uint64(lp.loopStats.Held)
 	}
 	lp.step(hold.HashKeyChanged{})
 	lp.leases.Drop()

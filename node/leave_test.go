@@ -44,7 +44,7 @@ func TestGoodbyeIsNoClaim(t *testing.T) {
 		n := startAlone(t, t.TempDir())
 		n.callInLoop(forever, func(lp *loop) {
 			lp.step(hold.Quit{})
-			if held := lp.figures.Held; held > 0 || len(lp.events.ended) > 0 {
+			if held := lp.loopStats.Held; held > 0 || len(lp.events.ended) > 0 {
 				t.Errorf("it holds %d partitions, and logs %v", held, lp.events.ended)
 			}
 		})

@@ -49,7 +49,7 @@ type loop struct {
 	lastTick        time.Duration // when the state machine last got a hold.Tick
 	lastReplication time.Duration // the start of the last replication round
 	lastActive      time.Duration // the last tick before which a decision was requested
-	figures         Stats         // what only the loop counts
+	loopStats       Stats         // what only the loop counts
 
 	// Membership, see membership.go.
 	view         *members.View // the members, as of the last updateView
@@ -103,7 +103,7 @@ type loop struct {
 // Otherwise a tick would be late, and the node would appear stalled.
 func (lp *loop) run() {
 	defer close(lp.stopped)
-	defer lp.publishFigures()
+	defer lp.publishStats()
 	t := &lp.cfg.Timers
 	tick := time.NewTicker(t.Tick)
 	defer tick.Stop()
@@ -214,9 +214,9 @@ func (lp *loop) tick() {
 // step feeds the state machine one event. A due tick comes first, or a long run of events would
 // look like a stall. If that tick detects a real stall, a received message is stale and is dropped.
 func (lp *loop) step(e hold.Event) {
-	pauses := lp.figures.Pauses
+	pauses := lp.loopStats.Pauses
 	lp.tickIfDue()
-	if _, message := e.(*hold.Received); message && lp.figures.Pauses != pauses {
+	if _, message := e.(*hold.Received); message && lp.loopStats.Pauses != pauses {
 		return
 	}
 	lp.handle(lp.pulse.now(), e)

@@ -60,7 +60,7 @@ type Node struct {
 	unused    []lease.Unused // guarded by returning
 
 	workspaces sync.Pool // of *workspace
-	stats      stats
+	stats      sharedStats
 	published  atomic.Pointer[Stats] // the loop's last published stats
 
 	allReleased chan struct{} // the loop closes it when a leaving node holds nothing any more
@@ -103,7 +103,7 @@ func New(cfg Config) (*Node, error) {
 	lp := &loop{
 		Node:    n,
 		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
-		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), figures: newFigures(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: comparison{}}, routeCache: routeCache{},
+		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: comparison{}}, routeCache: routeCache{},
 		starting:     starting{self: cfg.Name, nobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, wait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
 	}
@@ -128,7 +128,7 @@ func New(cfg Config) (*Node, error) {
 		lp.restore()
 		n.background.Go(func() { n.saver.Run(n.stop) })
 	}
-	lp.publishFigures()
+	lp.publishStats()
 	go lp.run()
 	return n, nil
 }

@@ -41,7 +41,7 @@ func (lp *loop) updatePhase() {
 	case Serving:
 		if !lp.homeReceived.Load() && lp.hasWaitedForHome() {
 			lp.homeReceived.Store(true)
-			lp.log.Info("ready", "holds", lp.figures.Held, "after", time.Since(lp.servingSince).Round(time.Millisecond))
+			lp.log.Info("ready", "holds", lp.loopStats.Held, "after", time.Since(lp.servingSince).Round(time.Millisecond))
 		}
 	case Leaving:
 		if lp.machine.MayQuit() {
@@ -90,7 +90,7 @@ func (lp *loop) beginLeaving() {
 		return
 	}
 	if r := lp.ring.Load(); r != nil && len(r.Names()) > 1 {
-		lp.log.Info("leaving the cluster", "holds", lp.figures.Held)
+		lp.log.Info("leaving the cluster", "holds", lp.loopStats.Held)
 	}
 	lp.step(hold.Leave{})
 	lp.updateView()

@@ -29,7 +29,7 @@ func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
 
 // handleControl passes all received control messages to the state machine, one at a time.
 func (lp *loop) handleControl() {
-	pauses := lp.figures.Pauses
+	pauses := lp.loopStats.Pauses
 	items := lp.inbox.Take()
 	for i := range items {
 		it := &items[i]
@@ -39,7 +39,7 @@ func (lp *loop) handleControl() {
 			lp.reach.packetArrived = true
 		}
 		lp.handleDelivery(it)
-		if lp.figures.Pauses != pauses {
+		if lp.loopStats.Pauses != pauses {
 			// The state machine has detected a stall. The remaining messages are stale, and the
 			// holders will replicate again.
 			return

@@ -65,8 +65,8 @@ func (lp *loop) reportSlow() {
 		all = append(all, ResponseCounts{c.name, late - l.responses.Late, responses - l.responses.All})
 		l.responses = ResponseCounts{c.name, late, responses}
 	})
-	lp.figures.Slow = slowMembers(all)
-	for _, slow := range lp.figures.Slow {
+	lp.loopStats.Slow = slowMembers(all)
+	for _, slow := range lp.loopStats.Slow {
 		if lp.mayWarn(slow.Member+" is slow", warnSlowEvery) {
 			lp.log.Warn("peer is slow",
 				"member", slow.Member, "late", slow.Percent(), "after", lp.cfg.lateAfter(),

@@ -17,7 +17,7 @@ import (
 
 // sharedStats has the counters behind Stats that many goroutines increment. The loop counts the
 // rest in loop.loopStats.
-type stats struct {
+type sharedStats struct {
 	decisions                                 [transport.Vias][2]atomic.Uint64
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
@@ -25,7 +25,7 @@ type stats struct {
 	leasesGranted, hitsLeased, hitsReturned   atomic.Uint64
 }
 
-func (s *stats) count(d *transport.Decision) {
+func (s *sharedStats) count(d *transport.Decision) {
 	allowed := 0
 	if d.Allowed {
 		allowed = 1
@@ -45,7 +45,7 @@ const (
 var jobResultNames = [jobResults]string{"allowed", "denied", "repeated", "unavailable"}
 
 // countJob counts the response to a check of a job.
-func (s *stats) countJob(c *transport.Check, d *transport.Decision) {
+func (s *sharedStats) countJob(c *transport.Check, d *transport.Decision) {
 	result := jobDenied
 	switch {
 	case d.Via == transport.ViaUnavailable || d.Via == transport.ViaFull:
@@ -111,7 +111,7 @@ type Stats struct {
 	// the node starts.
 	Unheld int
 	// Incoming has the partitions of Counts.HomeNotHeld by their holder. "": this node knows none.
-	Coming map[string]int
+	Incoming map[string]int
 	// LastMove has the partitions that came to this node last. Zero: none has come yet.
 	LastMove Move
 	// ReplicationLag is about the age of the oldest change that no other member has acknowledged, now.
@@ -140,7 +140,7 @@ type PeerStats struct {
 
 // newLoopStats returns the loop's initial stats. They include every reason and cause, so that
 // metrics show zeros too.
-func newFigures() Stats {
+func newLoopStats() Stats {
 	s := Stats{HeldBecause: map[string]uint64{}, Resets: map[string]uint64{"crash": 0, "unknown": 0, "hash-key": 0}}
 	for why := hold.ReasonInitial; why <= hold.ReasonResumed; why++ {
 		s.HeldBecause[why.String()] = 0
@@ -149,10 +149,10 @@ func newFigures() Stats {
 }
 
 // publishStats publishes the loop's counters and current state.
-func (lp *loop) publishFigures() {
-	s := lp.figures
+func (lp *loop) publishStats() {
+	s := lp.loopStats
 	s.HeldBecause, s.Resets = maps.Clone(s.HeldBecause), maps.Clone(s.Resets)
-	s.Counts, s.Coming = lp.machine.Counts(), lp.machine.IncomingByHolder()
+	s.Counts, s.Incoming = lp.machine.Counts(), lp.machine.IncomingByHolder()
 	if lp.Phase() == Serving {
 		s.Unheld = lp.machine.Unheld()
 	}
@@ -168,7 +168,7 @@ func (lp *loop) publishFigures() {
 // Stats returns the current stats. If the loop is stalled or has ended, its part is what it last
 // published. The loop must not call it.
 func (n *Node) Stats() Stats {
-	n.callInLoop(loopTimeout, (*loop).publishFigures)
+	n.callInLoop(loopTimeout, (*loop).publishStats)
 	s := *n.published.Load()
 	s.Retried, s.Moved, s.Relayed, s.RelayedForOthers = n.stats.retried.Load(), n.stats.moved.Load(), n.stats.relayed.Load(), n.stats.relayedForOthers.Load()
 	s.LeasesGranted, s.HitsLeased, s.HitsReturned = n.stats.leasesGranted.Load(), n.stats.hitsLeased.Load(), n.stats.hitsReturned.Load()

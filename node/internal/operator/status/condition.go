@@ -64,7 +64,7 @@ func CertificateWarning(cert *certificate.Certificate, path string, now time.Tim
 // describeMove returns a sentence about the partitions that are moving to a node, or else about the last move. It returns "" if there was none.
 func describeMove(name string, s *node.Stats, now time.Time) string {
 	if n := s.Counts.HomeNotHeld; n > 0 {
-		return fmt.Sprintf("%s is taking over %s%s.", name, plural(n, "partition"), origins(s.Coming))
+		return fmt.Sprintf("%s is taking over %s%s.", name, plural(n, "partition"), origins(s.Incoming))
 	}
 	if len(s.LastMove.From) == 0 {
 		return ""
