@@ -197,13 +197,13 @@ func (n *Node) sweep() {
 // tick tells the state machine the time. It publishes the tick only after all effects are applied. So a
 // check that sees the fresh tick also sees its effects.
 func (lp *loop) tick() {
-	began := lp.pulse.read()
-	lp.lastTick = lp.pulse.now()
+	began := lp.watchdog.read()
+	lp.lastTick = lp.watchdog.now()
 	if lp.active.Swap(false) {
 		lp.lastActive = lp.lastTick
 	}
 	lp.handle(lp.lastTick, hold.Tick{Idle: lp.isIdle()})
-	lp.pulse.publishTick(began)
+	lp.watchdog.publishTick(began)
 	if heartbeat := lp.machine.NextHeartbeat(lp.lastTick); heartbeat != nil {
 		lp.sendHeartbeats(heartbeat)
 	}
@@ -219,7 +219,7 @@ func (lp *loop) step(e hold.Event) {
 	if _, message := e.(*hold.Received); message && lp.loopStats.Pauses != pauses {
 		return
 	}
-	lp.handle(lp.pulse.now(), e)
+	lp.handle(lp.watchdog.now(), e)
 }
 
 // handle tells the state machine an event, and applies the effects.
@@ -233,7 +233,7 @@ func (lp *loop) handle(now time.Duration, e hold.Event) {
 
 // tickIfDue keeps ticks in time during long work.
 func (lp *loop) tickIfDue() {
-	if lp.pulse.now()-lp.lastTick >= lp.cfg.Timers.Tick {
+	if lp.watchdog.now()-lp.lastTick >= lp.cfg.Timers.Tick {
 		lp.tick()
 	}
 }

@@ -29,7 +29,7 @@ type Node struct {
 	hasher atomic.Pointer[table.Hasher] // hashes keys, see hashkey.go
 	table  *table.Table                 // the entries of all partitions, both held and replicated
 	// detects stalls of the loop; without a fresh tick the node decides nothing
-	pulse *pulse
+	watchdog *pulse
 
 	phase atomic.Int32 // a Phase; only increases
 	// the node holds its home partitions, or has waited long enough for them
@@ -87,7 +87,7 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
 		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
-		pulse:       newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
+		watchdog:    newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
@@ -189,7 +189,7 @@ func (n *Node) Close() error {
 	<-n.stopped
 	n.background.Wait()
 	n.phase.Store(int32(Closed))
-	n.pulse.end()
+	n.watchdog.end()
 	n.contacts.closeAllBut(nil)
 	n.contacts.closing.Wait()
 	n.clientUsers.Wait()

@@ -98,7 +98,7 @@ func (lp *loop) contactState() contactState {
 // checkReach finds out whether this node and the other members reach each other, and tells the
 // operator if they do not.
 func (lp *loop) checkReach() {
-	now := lp.pulse.now()
+	now := lp.watchdog.now()
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
 			l.packetsAccepted = k

@@ -10,15 +10,15 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-var errStandsStill = errors.New("this node's event loop is stalled")
+var errStalled = errors.New("this node's event loop is stalled")
 
 // ReceiveControl accepts a packet of control messages from another member, and does not block.
 //
 // If the loop is stalled, it refuses the packet, because an accepted packet tells the sender that
 // this node is alive and will respond.
 func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
-	if !n.pulse.isFresh(n.pulse.instant()) {
-		return errStandsStill
+	if !n.watchdog.isFresh(n.watchdog.instant()) {
+		return errStalled
 	}
 	err := n.inbox.Deliver(from, packet)
 	if err != nil {
@@ -35,7 +35,7 @@ func (lp *loop) handleControl() {
 		it := &items[i]
 		if i == 0 || it.From != items[i-1].From || it.StartID != items[i-1].StartID {
 			lp.noteHeard(peer.Member{Name: it.From, StartID: it.StartID})
-			lp.machine.PacketArrived(it.From, lp.pulse.now())
+			lp.machine.PacketArrived(it.From, lp.watchdog.now())
 			lp.reach.packetArrived = true
 		}
 		lp.handleDelivery(it)

@@ -42,7 +42,7 @@ func (lp *loop) restore() {
 	var got []hold.Restored
 	lp.saver.Restore(func(p int, v hold.Version) { got = append(got, hold.Restored{Partition: p, Version: v}) })
 	lp.starting.restored = len(got) > 0
-	now := lp.pulse.now()
+	now := lp.watchdog.now()
 	for _, e := range got {
 		lp.machine.Step(now, e) // has no effects
 	}

@@ -188,7 +188,7 @@ func (lp *loop) updateSplit() {
 	if lp.beganAlone {
 		s = splitAlone(lp.view.OtherSeeds)
 	}
-	if !lp.healing.mayReplace(lp.pulse.now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {
+	if !lp.healing.mayReplace(lp.watchdog.now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {
 		return
 	}
 	switch {
