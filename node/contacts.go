@@ -22,16 +22,16 @@ type contact struct {
 	relayFound atomic.Pointer[contact]
 
 	// Only the loop touches these.
-	forgotten bool // the member was removed, until it returns: see remove.go
+	removed bool // the member was removed, until it returns: see remove.go
 	// goneAt is when gossip declared the member dead, or when this node last heard from it after
 	// that. It is 0 while the member is live.
 	goneAt  time.Duration
 	triedAt time.Duration // when this node last sent it a heartbeat
 	// closedRun is the StartID of the last run that closed its connections in order. exitedRun is
 	// the last such run at whose address nothing listened afterwards: see remove.go.
-	finished, ended uint64
-	finishedAt      time.Duration
-	heardAt         time.Duration // when its last packet arrived
+	closedRun, exitedRun uint64
+	closedAt             time.Duration
+	heardAt              time.Duration // when its last packet arrived
 }
 
 // A peerLink is the client and the outbox for one run of a member.

@@ -25,7 +25,7 @@ import (
 // the member's last heartbeat.
 
 // removeAfter is how long a process that has exited may take to restart.
-const forgetAfter = time.Minute
+const removeAfter = time.Minute
 
 const (
 	byOperator = "removed by an operator"
@@ -34,10 +34,10 @@ const (
 
 // removeExited removes the members whose process has exited. It notifies the other members, which
 // may have lost their connections in the middle of a message and cannot tell.
-func (lp *loop) forgetEnded() {
+func (lp *loop) removeExited() {
 	for _, m := range lp.view.Members {
-		if c := lp.contacts.get(m.Name); m.State == members.Dead && c.ended == m.StartID && !c.forgotten && lp.lastTick-c.goneAt > forgetAfter {
-			lp.forgetEverywhere(m.Name, m.StartID, "its process exited and did not restart")
+		if c := lp.contacts.get(m.Name); m.State == members.Dead && c.exitedRun == m.StartID && !c.removed && lp.lastTick-c.goneAt > removeAfter {
+			lp.removeEverywhere(m.Name, m.StartID, "its process exited and did not restart")
 		}
 	}
 }
@@ -52,24 +52,24 @@ func (n *Node) Forget(name string) error {
 	case m.Live() || name == n.cfg.Name:
 		return fmt.Errorf("forget %q: it is %s; stop it first", name, m.State)
 	}
-	n.queue.runInLoop(func(lp *loop) { lp.forgetEverywhere(name, m.StartID, byOperator) })
+	n.queue.runInLoop(func(lp *loop) { lp.removeEverywhere(name, m.StartID, byOperator) })
 	return nil
 }
 
 // removeEverywhere removes a run of a member, and notifies all other members.
-func (lp *loop) forgetEverywhere(name string, start uint64, why string) {
-	lp.forget(name, start, why)
+func (lp *loop) removeEverywhere(name string, start uint64, why string) {
+	lp.removeMember(name, start, why)
 	msg := &control.Forget{Name: name, StartID: start}
 	lp.contacts.eachLink(func(_ *contact, l *peerLink) { l.post(msg) })
 }
 
 // removeMember removes this run of a member, unless the member is live or has restarted.
-func (lp *loop) forget(name string, start uint64, why string) {
+func (lp *loop) removeMember(name string, start uint64, why string) {
 	if m, ok := lp.view.Get(name); name == lp.cfg.Name || (ok && (m.Live() || m.StartID > start)) {
 		return
 	}
-	if c := lp.contacts.get(name); !c.forgotten {
-		c.forgotten = true
+	if c := lp.contacts.get(name); !c.removed {
+		c.removed = true
 		lp.log.Info("member removed", "member", name, "because", why)
 	}
 	if g, ok := lp.cfg.Gossip.(interface{ Forget(name string) bool }); ok {

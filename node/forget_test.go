@@ -31,7 +31,7 @@ func TestTheDeadAreForgotten(t *testing.T) {
 				s.crash(s.get(name), silent)
 				time.Sleep(3*time.Second + 7*time.Millisecond) // not while all tell each other that they are there
 			}
-			time.Sleep(forgetAfter + 20*time.Second)
+			time.Sleep(removeAfter + 20*time.Second)
 			check := func(whole int, state members.State) {
 				t.Helper()
 				for _, x := range s.live() {
@@ -127,7 +127,7 @@ func TestADeadMemberBehindAProxyIsForgotten(t *testing.T) {
 				s.crash(gone, c.silentFor > 0)
 				if c.silentFor > 0 {
 					time.Sleep(c.silentFor)
-					a.Ended(gone.self(), true) // the sidecar gives up
+					a.PeerDisconnected(gone.self(), true) // the sidecar gives up
 				}
 				proxy, err := s.peers.Listen(netip.AddrPortFrom(s.addr("c"), 7071).String())
 				s.must(err)
@@ -137,7 +137,7 @@ func TestADeadMemberBehindAProxyIsForgotten(t *testing.T) {
 						conn.Close()
 					}
 				})
-				time.Sleep(forgetAfter + 20*time.Second)
+				time.Sleep(removeAfter + 20*time.Second)
 				if m, _ := a.members.View().Get("c"); m.State != c.want {
 					t.Errorf("c is %v, want %v", m.State, c.want)
 				}

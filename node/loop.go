@@ -171,7 +171,7 @@ func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 
 // housekeep polls slowly changing state, and reports it to the operator.
 func (lp *loop) sumUp() {
-	lp.forgetEnded()
+	lp.removeExited()
 	lp.updateLinks()
 	lp.dropContacts()
 	lp.logEvents()

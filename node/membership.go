@@ -21,8 +21,8 @@ func (lp *loop) updateView() {
 	lp.view = lp.cfg.Gossip.View()
 	lp.followHashKey()
 	for _, m := range lp.view.Members {
-		if m.State == members.Forgotten && !lp.contacts.get(m.Name).forgotten {
-			lp.forget(m.Name, m.StartID, byOther)
+		if m.State == members.Forgotten && !lp.contacts.get(m.Name).removed {
+			lp.removeMember(m.Name, m.StartID, byOther)
 		}
 	}
 	lp.updateLinks()
@@ -105,11 +105,11 @@ func (lp *loop) updateLinks() {
 	for _, m := range lp.view.Members {
 		c := lp.contacts.get(m.Name)
 		if m.Live() {
-			c.forgotten, c.goneAt = false, 0
+			c.removed, c.goneAt = false, 0
 		} else if c.goneAt == 0 {
 			c.goneAt = max(lp.lastTick, 1)
 		}
-		if m.Name == lp.cfg.Name || m.State == members.Left || c.forgotten || (c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink) {
+		if m.Name == lp.cfg.Name || m.State == members.Left || c.removed || (c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink) {
 			continue
 		}
 		keep[m.Name] = true

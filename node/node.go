@@ -118,7 +118,7 @@ func New(cfg Config) (*Node, error) {
 	n.hasher.Store(&hasher)
 	n.contacts.openLink = lp.openLink
 	var err error
-	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.ReceiveControl, Disconnected: n.Ended, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
+	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.ReceiveControl, Disconnected: n.PeerDisconnected, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}

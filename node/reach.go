@@ -137,12 +137,12 @@ func (t trouble) text(v *members.View) string {
 
 // PeerDisconnected records that a member has closed its connections to this node. It is
 // peer.ServerConfig.Disconnected.
-func (n *Node) Ended(m peer.Member, finished bool) {
+func (n *Node) PeerDisconnected(m peer.Member, orderly bool) {
 	n.queue.runInLoop(func(lp *loop) {
 		lp.machine.ConnectionsClosed(m.Name, m.StartID)
-		if finished {
+		if orderly {
 			c := lp.contacts.get(m.Name)
-			c.finished, c.finishedAt = m.StartID, lp.lastTick
+			c.closedRun, c.closedAt = m.StartID, lp.lastTick
 		}
 	})
 }

@@ -52,8 +52,8 @@ func (lp *loop) handleControl() {
 func (lp *loop) noteHeard(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	c.heardAt = lp.lastTick
-	if lp.lastTick > c.finishedAt { // otherwise the packet may predate the close
-		c.finished, c.ended = 0, 0
+	if lp.lastTick > c.closedAt { // otherwise the packet may predate the close
+		c.closedRun, c.exitedRun = 0, 0
 	}
 	if c.goneAt != 0 {
 		c.goneAt = lp.lastTick
@@ -71,8 +71,8 @@ func (lp *loop) noteHeard(m peer.Member) {
 
 // recordUnreachable records that no process listens at the address of this run of a member.
 func (lp *loop) noteUnreachable(m peer.Member) {
-	if c := lp.contacts.get(m.Name); c.finished == m.StartID {
-		c.ended = m.StartID
+	if c := lp.contacts.get(m.Name); c.closedRun == m.StartID {
+		c.exitedRun = m.StartID
 	}
 	lp.step(hold.Unreachable{Name: m.Name, StartID: m.StartID})
 }
@@ -81,8 +81,8 @@ func (lp *loop) noteUnreachable(m peer.Member) {
 // and closes them without a response: see remove.go.
 func (lp *loop) noteHungUp(m peer.Member) {
 	c := lp.contacts.get(m.Name)
-	if c.finished == m.StartID && c.finishedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
-		c.ended = m.StartID
+	if c.closedRun == m.StartID && c.closedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
+		c.exitedRun = m.StartID
 	}
 }
 
@@ -93,7 +93,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.contacts.get(it.From).overrides.Store(&reportedChecksum{m.OverridesChecksum, time.Now()})
 		lp.deliver(it, true)
 	case *control.Forget:
-		lp.forget(m.Name, m.StartID, byOther)
+		lp.removeMember(m.Name, m.StartID, byOther)
 	case *hold.ReplicaBatch:
 		lp.handleReplicas(it, m)
 	default:

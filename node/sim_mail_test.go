@@ -52,7 +52,7 @@ func (s *sim) hangUp(x *simNode) {
 		return
 	}
 	for _, other := range s.live() {
-		other.Ended(x.self(), true)
+		other.PeerDisconnected(x.self(), true)
 	}
 }
 

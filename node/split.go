@@ -106,7 +106,7 @@ type wholeCluster struct {
 
 // findSplit returns nil if no member is missing. heard returns when a member last responded, and
 // whether it was removed. A removed member is not missing.
-func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name string) (at time.Time, forgotten bool)) *split {
+func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name string) (at time.Time, removed bool)) *split {
 	present, next := map[string]bool{c.self: true}, map[string]bool{c.self: true}
 	for _, m := range v.Members {
 		if m.State == members.Left {
@@ -123,9 +123,9 @@ func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name
 	}
 	c.missing = nil
 	for name := range c.members {
-		switch _, forgotten := heard(name); {
+		switch _, removed := heard(name); {
 		case present[name]:
-		case forgotten:
+		case removed:
 			delete(c.members, name)
 		default:
 			c.missing = append(c.missing, name)
@@ -176,12 +176,12 @@ func (h *healing) mayReplace(now, t time.Duration, s, was *split) bool {
 
 // updateSplit looks for missing members, and publishes the result in Node.split.
 func (lp *loop) updateSplit() {
-	heard := func(name string) (at time.Time, forgotten bool) {
+	heard := func(name string) (at time.Time, removed bool) {
 		c := lp.contacts.get(name)
 		if l := c.link.Load(); l != nil {
 			at = l.client.LastHeard().Add(lp.machine.HeartbeatSlack())
 		}
-		return at, c.forgotten
+		return at, c.removed
 	}
 	s, was := lp.wholeCluster.findSplit(time.Now(), lp.view, heard), lp.split.Load()
 	lp.beganAlone = lp.beganAlone && len(lp.wholeCluster.members) == 1

@@ -15,7 +15,7 @@ func TestFindSplit(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := wholeCluster{self: "a", maxSilence: 500 * time.Millisecond}
 	at := map[string]time.Time{}
-	forgotten := map[string]bool{}
+	removed := map[string]bool{}
 	view := func(names string, dead string, left string) *members.View {
 		v := &members.View{Members: []members.Member{{Name: "a"}}}
 		for s, list := range map[members.State]string{members.Alive: names, members.Dead: dead, members.Left: left} {
@@ -55,11 +55,11 @@ func TestFindSplit(t *testing.T) {
 		{"a member of two is missing", "", "b", "", "", "c", 1, 2},
 	} {
 		heard(step.heard)
-		clear(forgotten)
+		clear(removed)
 		for _, n := range step.forget {
-			forgotten[string(n)] = true
+			removed[string(n)] = true
 		}
-		s := c.findSplit(now, view(step.alive, step.dead, step.left), func(n string) (time.Time, bool) { return at[n], forgotten[n] })
+		s := c.findSplit(now, view(step.alive, step.dead, step.left), func(n string) (time.Time, bool) { return at[n], removed[n] })
 		want := (*split)(nil)
 		if step.whole != 0 {
 			want = &split{step.visible, step.whole}
