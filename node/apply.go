@@ -20,10 +20,10 @@ func (lp *loop) apply(effects []hold.Effect) {
 		case hold.StartHolding:
 			lp.startHolding(e)
 		case hold.Freeze:
-			lp.setGate(e.Partition, table.Frozen)
+			lp.setAccess(e.Partition, table.Frozen)
 			lp.frozenSince[e.Partition] = lp.watchdog.now()
 		case hold.Thaw:
-			lp.setGate(e.Partition, lp.openGate())
+			lp.setAccess(e.Partition, lp.heldAccess())
 			lp.endFreeze(e.Partition)
 		case hold.StopHolding:
 			lp.stopHolding(e)
@@ -50,22 +50,22 @@ func (lp *loop) apply(effects []hold.Effect) {
 }
 
 // setAccess opens, freezes or closes a partition without changing its epoch.
-func (n *Node) setGate(p int, g table.AccessState) {
+func (n *Node) setAccess(p int, g table.AccessState) {
 	part := n.table.Partition(p)
 	epoch, _ := part.State()
 	part.SetState(g, epoch)
 }
 
 // holds reports whether this node holds the partition, which is then open or frozen.
-func (n *Node) isOpen(p int) bool {
-	_, gate := n.table.Partition(p).State()
-	return gate != table.Closed
+func (n *Node) holds(p int) bool {
+	_, access := n.table.Partition(p).State()
+	return access != table.Closed
 }
 
 // heldAccess returns the access state for a partition that this node holds. Partitions stay frozen
 // once the final snapshot has begun, because later hits would be lost.
-func (lp *loop) openGate() table.AccessState {
-	if lp.savesLast {
+func (lp *loop) heldAccess() table.AccessState {
+	if lp.finalSnapshotBegun {
 		return table.Frozen
 	}
 	return table.Open
@@ -82,11 +82,11 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 	}
 	part.SetGeneration(e.Generation)
 	part.SetSeq(e.Seq)
-	if !lp.isOpen(e.Partition) {
+	if !lp.holds(e.Partition) {
 		lp.loopStats.Held++
 		lp.loopStats.Opened++
 	}
-	part.SetState(lp.openGate(), e.Hold.Epoch)
+	part.SetState(lp.heldAccess(), e.Hold.Epoch)
 	lp.endFreeze(e.Partition)
 	lp.loopStats.HeldBecause[e.Reason.String()]++
 	switch known := e.Previous.Known(); {
@@ -100,11 +100,11 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 
 // stopHolding closes the partition. Its entries stay, as a replica or to be returned to the new holder.
 func (lp *loop) stopHolding(e hold.StopHolding) {
-	if lp.isOpen(e.Partition) {
+	if lp.holds(e.Partition) {
 		lp.loopStats.Held--
 		lp.loopStats.Released++
 	}
-	lp.setGate(e.Partition, table.Closed)
+	lp.setAccess(e.Partition, table.Closed)
 	if e.HandedOver {
 		lp.loopStats.HandedOver++
 		lp.loopStats.FreezeTime += lp.endFreeze(e.Partition)

@@ -24,7 +24,7 @@ func (lp *loop) prepare(pr *table.Prepared, from string, partition int, entries 
 		if err := part.PrepareInto(pr, now, entries); !errors.Is(err, table.ErrFull) {
 			return err
 		}
-		part.EvictFor(now, entries.Len(), func(p int) bool { return !lp.isOpen(p) && r.Home(p) != lp.cfg.Name })
+		part.EvictFor(now, entries.Len(), func(p int) bool { return !lp.holds(p) && r.Home(p) != lp.cfg.Name })
 	}
 	return part.PrepareWhatFits(pr, now, entries)
 }
@@ -42,17 +42,17 @@ const warnFullEvery = 10 * time.Minute
 // fillAfterLeave returns the utilization of this table after one serving member has left and the
 // others have taken over its entries. 1 is full. Each entry is stored on replicas+1 members, if
 // there are that many. It returns 0 if this node is alone.
-func fillAfterLeave(entries, most, serving, replicas int) float64 {
-	if serving < 2 || most <= 0 {
+func fillAfterLeave(entries, capacity, serving, replicas int) float64 {
+	if serving < 2 || capacity <= 0 {
 		return 0
 	}
 	perMember := func(members int) float64 { return float64(min(replicas+1, members)) / float64(members) }
-	return float64(entries) / float64(most) * perMember(serving-1) / perMember(serving)
+	return float64(entries) / float64(capacity) * perMember(serving-1) / perMember(serving)
 }
 
 // reportTable warns if entries are evicted early, or would be if a member left now.
 func (lp *loop) reportTable() {
-	s, most := lp.table.Stats(), lp.table.MaxEntries()
+	s, capacity := lp.table.Stats(), lp.table.MaxEntries()
 	serving := 0
 	for _, m := range lp.view.Members {
 		if m.Live() && !m.Leaving && (m.Serving || m.Name == lp.cfg.Name) {
@@ -63,17 +63,17 @@ func (lp *loop) reportTable() {
 	if lp.cfg.NoReplication {
 		replicas = 0
 	}
-	fill := fillAfterLeave(int(s.Entries), most, serving, replicas)
+	fill := fillAfterLeave(int(s.Entries), capacity, serving, replicas)
 	lp.loopStats.FillAfterLeave = fill
 	if lost := s.Evicted + s.Skipped; lost > lp.lostLogged && lp.mayWarn("the table is full", warnFullEvery) {
 		lp.log.Warn("counter table is full",
-			"lines", s.Entries, "max_lines", most, "forgotten", s.Evicted, "without_copy", s.Skipped,
+			"lines", s.Entries, "max_lines", capacity, "forgotten", s.Evicted, "without_copy", s.Skipped,
 			"hint", "counters are evicted early or not replicated, except those that are denying; raise --max-counters")
 		lp.lostLogged = lost
 	}
-	if fill > 1 && s.Entries < int64(most) && lp.mayWarn("a leave would fill the table", warnFullEvery) {
+	if fill > 1 && s.Entries < int64(capacity) && lp.mayWarn("a leave would fill the table", warnFullEvery) {
 		lp.log.Warn("counter table has no headroom for a handoff",
-			"lines", s.Entries, "max_lines", most, "serving", serving,
+			"lines", s.Entries, "max_lines", capacity, "serving", serving,
 			"hint", "if a member leaves now, counters that are not denying are evicted; raise --max-counters before a deploy")
 	}
 }

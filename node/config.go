@@ -88,7 +88,7 @@ type Config struct {
 	readClocks func() moment // nil: the host's clocks
 	// afterStep, if set, is called when the loop has handled an event and its effects. Work takes
 	// no simulated time, so simulations advance the clock here.
-	charge func(hold.Event, []hold.Effect)
+	afterStep func(hold.Event, []hold.Effect)
 	// buildRing builds the ring that follows the current one. Tests set it so that hundreds of
 	// nodes share their rings. If it is nil, each node builds its own.
 	buildRing func(now *ring.Ring, names []string, zones map[string]string) (*ring.Ring, error)
@@ -102,7 +102,7 @@ func buildRing(now *ring.Ring, names []string, zones map[string]string) (*ring.R
 	return now.Next(names, zones)
 }
 
-func (c *Config) fill() error {
+func (c *Config) applyDefaults() error {
 	switch {
 	case c.Name == "" || len(c.Name) > 64:
 		return fmt.Errorf("node: name %q: want 1 to 64 bytes", c.Name)

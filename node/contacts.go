@@ -42,8 +42,8 @@ type peerLink struct {
 	outbox          *control.Outbox // control messages for the client's next packet
 	packetsAccepted uint64          // the client's count at the last poll; loop only
 	// the response totals at the last poll of reportSlow; loop only
-	responses ResponseCounts
-	misread   atomic.Bool // this node and the member cannot decode each other's messages
+	responses    ResponseCounts
+	incompatible atomic.Bool // this node and the member cannot decode each other's messages
 }
 
 // client returns nil if there is no link. The contact may be nil.

@@ -47,7 +47,7 @@ func (lp *loop) sendReplicas(to string, m *hold.ReplicaBatch) {
 	}
 	now, packed := lp.replication.at, control.PackedIn(m)
 	packed.Reset(now)
-	room := max(maxReplicationBytes-lp.replication.exported, minReplicationBytes)
+	capacity := max(maxReplicationBytes-lp.replication.exported, minReplicationBytes)
 	for k := range m.List {
 		c := &m.List[k]
 		if c.IsFull() {
@@ -62,7 +62,7 @@ func (lp *loop) sendReplicas(to string, m *hold.ReplicaBatch) {
 		} else {
 			c.Seq = lp.addChanges(m, k)
 		}
-		if packed.Size() >= room {
+		if packed.Size() >= capacity {
 			m.Sent = k + 1
 			break
 		}

@@ -35,7 +35,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 		return
 	}
 	a.Code = peer.TryAgain
-	switch rt.way {
+	switch rt.kind {
 	case hold.RouteForward:
 		// If this node has just queried the other members and its route still leads to the holder,
 		// the holder is alive and this node can relay.
@@ -107,9 +107,9 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	for i := range batch {
 		e, a := batch[i].Entry, batch[i].Result
 		rt := n.routes[e.Partition].Load()
-		if rt.way != hold.RouteForward {
+		if rt.kind != hold.RouteForward {
 			n.Decide(now, e, a)
-			if a.Code == peer.TryAgain && rt.way == hold.RouteRelay {
+			if a.Code == peer.TryAgain && rt.kind == hold.RouteRelay {
 				a.Code = peer.Unsent // this node does not reach the holder either
 			}
 			continue

@@ -84,14 +84,14 @@ func (lp *loop) logEvents() {
 const maxWarned = 1000
 
 // mayWarn rate-limits the log. It returns true at most once per interval for each key.
-func (lp *loop) mayWarn(what string, pause time.Duration) bool {
-	at, warned := lp.warned[what]
-	if warned && lp.lastTick-at < pause {
+func (lp *loop) mayWarn(key string, interval time.Duration) bool {
+	at, warned := lp.warned[key]
+	if warned && lp.lastTick-at < interval {
 		return false
 	}
 	if len(lp.warned) >= maxWarned {
 		clear(lp.warned)
 	}
-	lp.warned[what] = lp.lastTick
+	lp.warned[key] = lp.lastTick
 	return true
 }

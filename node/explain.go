@@ -90,7 +90,7 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	hash := n.hasher.Load().Key(key)
 	p := hash.Partition(ring.Partitions)
 	rt := n.routes[p].Load()
-	e := Explanation{Key: string(key), Partition: p, Holder: rt.holderName, Here: rt.here(), Epoch: rt.epoch, Way: rt.way.String()}
+	e := Explanation{Key: string(key), Partition: p, Holder: rt.holderName, Here: rt.here(), Epoch: rt.epoch, Way: rt.kind.String()}
 	if r := n.ring.Load(); r != nil {
 		e.Home, e.Ring = r.Home(p), r.ID().String()
 	}

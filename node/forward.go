@@ -155,7 +155,7 @@ func (w *workspace) mustWait(f *forwardedCheck, rt *route, first bool) bool {
 // now, it decides the check itself.
 func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now bucket.Instant) {
 	c, rt := &r.Checks[f.index], f.route
-	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.way == hold.RouteWait && n.cannotDecide.Load()) {
+	if s := n.split.Load(); (s != nil && s.decidesNothing(n.onSplit(c.OnSplit))) || (rt.kind == hold.RouteWait && n.cannotDecide.Load()) {
 		n.applyFailureMode(c, &r.Decisions[f.index]) // no member on this side will decide before the deadline
 		f.decided = true
 		return
@@ -175,21 +175,21 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	case f.movedTo != nil:
 		f.sendTo(f.movedTo, toHolder)
 		f.movedTo = nil
-	case rt.way == hold.RouteRelay:
+	case rt.kind == hold.RouteRelay:
 		f.sendTo(rt.fallback, toRelay)
-	case rt.way == hold.RouteFailover:
+	case rt.kind == hold.RouteFailover:
 		f.silentEpoch = rt.epoch
 		n.askSuccessor(f, rt.fallback)
-	case rt.way == hold.RouteForward && f.silentEpoch != 0:
+	case rt.kind == hold.RouteForward && f.silentEpoch != 0:
 		n.askSuccessor(f, rt.successor)
-	case rt.way == hold.RouteForward:
+	case rt.kind == hold.RouteForward:
 		f.sendTo(rt.holder, toHolder)
 	}
 }
 
 // holderIsBack reports whether the silent holder has responded to anything since.
 func (f *forwardedCheck) holderIsBack(rt *route) bool {
-	if f.silentSince.IsZero() || rt.way != hold.RouteForward {
+	if f.silentSince.IsZero() || rt.kind != hold.RouteForward {
 		return false
 	}
 	client := rt.holder.client()
@@ -206,7 +206,7 @@ func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 	if n.queue.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
 		// The loop has asked the other members, and the route still leads to the same holder. So
 		// the holder is alive: try it again.
-		if rt := n.routes[f.partition].Load(); rt.way == hold.RouteForward && rt.epoch >= f.silentEpoch {
+		if rt := n.routes[f.partition].Load(); rt.kind == hold.RouteForward && rt.epoch >= f.silentEpoch {
 			f.silentEpoch, f.successorSilent = 0, false
 		}
 	}
@@ -276,7 +276,7 @@ func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 		case toSuccessor:
 			f.successorSilent, f.retryNow = true, true
 		case toRelay: // the route names the relay, and only the loop can change it
-			if rt := n.routes[f.partition].Load(); rt.way == hold.RouteRelay {
+			if rt := n.routes[f.partition].Load(); rt.kind == hold.RouteRelay {
 				n.queue.checkFailed(f.partition, rt.epoch)
 			}
 		}

@@ -30,14 +30,14 @@ func ClusterID(h table.Hasher) peer.ClusterID {
 
 // Incompatible reports whether this node and a member cannot decode each other's messages. Gossip
 // refuses members with other wire versions, so this indicates a bug in a release.
-func (n *Node) Misread(m members.Member) bool {
+func (n *Node) Incompatible(m members.Member) bool {
 	l := n.contacts.get(m.Name).link.Load()
-	return m.Live() && l != nil && l.StartID == m.StartID && l.misread.Load()
+	return m.Live() && l != nil && l.StartID == m.StartID && l.incompatible.Load()
 }
 
 // controlFailed records that a control packet from or to a member was lost.
 func (n *Node) controlFailed(with peer.Member, err error) {
-	if l := n.contacts.find(with); l != nil && unreadable(err) && !l.misread.Swap(true) {
+	if l := n.contacts.find(with); l != nil && unreadable(err) && !l.incompatible.Swap(true) {
 		n.log.Error("peer protocol is incompatible",
 			"member", with.Name, "error", err,
 			"hint", "replication between the two nodes fails, so a crash of either loses its counters; run the same release on all nodes")

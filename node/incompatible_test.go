@@ -15,7 +15,7 @@ func TestMailThatCannotBeRead(t *testing.T) {
 		a := nw.startNode(t, "a")
 		b := nw.startNode(t, "b", a.seed())
 		waitServing(t, a, b)
-		misread := func() bool { m, _ := a.gossip.View().Get("b"); return a.Misread(m) }
+		incompatible := func() bool { m, _ := a.gossip.View().Get("b"); return a.Incompatible(m) }
 		from, _ := a.gossip.View().Get("b")
 		garbage := []byte{1, 250}
 		send := func(m peer.Member) {
@@ -24,15 +24,15 @@ func TestMailThatCannotBeRead(t *testing.T) {
 		}
 		send(peer.Member{Name: "nobody", StartID: 1})
 		send(peer.Member{Name: "b", StartID: from.StartID + 1})
-		if misread() {
+		if incompatible() {
 			t.Error("b has said nothing wrong")
 		}
 		send(peer.Member{Name: "b", StartID: from.StartID})
-		if !misread() {
+		if !incompatible() {
 			t.Error("b is not understood, and nobody says so")
 		}
 		from.StartID++
-		if a.Misread(from) {
+		if a.Incompatible(from) {
 			t.Error("b was started again, maybe in another build")
 		}
 	})

@@ -21,8 +21,8 @@ var (
 	simPatient = flag.Float64("sim.patience", 1, "the --patience of the nodes of TestLarge. With more of it they tell each other less often that they are there, and most of the real time goes there")
 )
 
-// maxStandstill is how long a loop may stall.
-const maxStandstill = 20 * time.Millisecond
+// maxStall is how long a loop may stall.
+const maxStall = 20 * time.Millisecond
 
 // TestLarge runs large clusters of whole nodes: one joins, one leaves, some or all are restarted,
 // one crashes, and the network is cut in two. No loop may stall for long, and no check may
@@ -72,7 +72,7 @@ func runLarge(t *testing.T, members int) {
 		slowest, failed := s.ledger.longest, s.ledger.failed-failedBefore
 		s.ledger.mu.Unlock()
 		t.Logf("%s: settled after %v, slowest check %v, %d failed, a loop stood still for %v (%s)", what, took.Round(time.Second/10), slowest, failed, still, why)
-		if still > maxStandstill {
+		if still > maxStall {
 			s.errorf("%s: a loop stood still for %v: %s", what, still, why)
 		}
 		if longest > 0 && (slowest > longest || failed > 0) {

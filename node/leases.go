@@ -247,16 +247,16 @@ const maxReturnsPerCall = 512
 func (n *Node) returnUnused(ctx context.Context) {
 	defer func() { <-n.returning }()
 	n.unused = n.leases.TakeUnused(n.unused)
-	for rests := n.unused; len(rests) > 0; {
-		some := rests[:min(len(rests), maxReturnsPerCall)]
-		rests = rests[len(some):]
-		call := peer.GetCall(len(some))
+	for pending := n.unused; len(pending) > 0; {
+		batch := pending[:min(len(pending), maxReturnsPerCall)]
+		pending = pending[len(batch):]
+		call := peer.GetCall(len(batch))
 		deadline := time.Now().Add(transport.DefaultTimeout)
 		if last, ok := ctx.Deadline(); ok && last.Before(deadline) {
 			deadline = last
 		}
-		for i := range some {
-			r, pc := &some[i], &call.Checks[i]
+		for i := range batch {
+			r, pc := &batch[i], &call.Checks[i]
 			pc.Limits = append(call.NewLimits(len(r.Limits()))[:0], r.Limits()...)
 			pc.Partition = uint16(pc.Limits[0].ID.Partition(ring.Partitions))
 			pc.Epoch = r.From.Epoch
@@ -267,14 +267,14 @@ func (n *Node) returnUnused(ctx context.Context) {
 			n.contacts.get(r.From.Holder).send(pc)
 		}
 		call.Wait()
-		for i := range some {
+		for i := range batch {
 			switch pc := &call.Checks[i]; {
 			case pc.Code == peer.Decided && pc.Outcome.Allowed:
-				n.leases.CountReturned(some[i].Hits)
+				n.leases.CountReturned(batch[i].Hits)
 			case pc.Code == peer.TryAgain, pc.Code == peer.Unsent:
-				n.leases.PutBack(&some[i]) // it is sent again with the next tick
+				n.leases.PutBack(&batch[i]) // it is sent again with the next tick
 			default:
-				n.leases.CountLost(some[i].Hits)
+				n.leases.CountLost(batch[i].Hits)
 			}
 		}
 		call.Release()

@@ -59,18 +59,18 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 		x, holder := s.otherAndHolder("k")
 		p := s.hasher.Key([]byte("k")).Partition(ring.Partitions)
 		s.borrow(x, "k", l)
-		gate := func(g table.AccessState) {
+		access := func(g table.AccessState) {
 			done := make(chan bool)
-			holder.queue.runInLoop(func(*loop) { holder.setGate(p, g); close(done) })
+			holder.queue.runInLoop(func(*loop) { holder.setAccess(p, g); close(done) })
 			<-done
 		}
 		time.Sleep(lease.Term - 20*time.Millisecond)
-		gate(table.Frozen)
+		access(table.Frozen)
 		time.Sleep(80 * time.Millisecond)
 		if p := x.Stats().Leases; p.Live != 0 || s.unreturned() == 0 {
 			t.Fatalf("the rest has not come to a frozen partition: %+v", p)
 		}
-		gate(table.Open)
+		access(table.Open)
 		time.Sleep(50 * time.Millisecond)
 		if lost := s.unreturned(); lost != 0 {
 			t.Errorf("%d hits of loans were neither handed out nor taken back", lost)

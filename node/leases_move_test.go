@@ -149,7 +149,7 @@ func (s *sim) holdersOf(keys []*hotKey) map[*hotKey]string {
 	holders := map[*hotKey]string{}
 	for _, k := range keys {
 		for _, x := range s.live() {
-			if x.holds(k.partition) {
+			if x.decidesFor(k.partition) {
 				holders[k] = x.name
 			}
 		}

@@ -39,7 +39,7 @@ func check(key string, hits int64, limits ...transport.Limit) transport.Check {
 func (s *sim) otherAndHolder(key string) (other, holder *simNode) {
 	p := s.hasher.Key([]byte(key)).Partition(ring.Partitions)
 	for _, x := range s.live() {
-		if x.holds(p) {
+		if x.decidesFor(p) {
 			holder = x
 		} else {
 			other = x

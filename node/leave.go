@@ -15,17 +15,17 @@ import (
 func (n *Node) Leave(ctx context.Context) error {
 	n.closeLeases(ctx)
 	n.queue.runInLoop((*loop).beginLeaving)
-	handing, cancel := n.handingTime(ctx)
+	handoff, cancel := n.handoffContext(ctx)
 	defer cancel()
 	select {
 	case <-n.allReleased:
 	case <-n.stopped:
-	case <-handing.Done():
+	case <-handoff.Done():
 		n.log.Warn("leaving before handoff is complete", "holds", n.Stats().Held,
 			"hint", "the remaining partitions survive only in their replicas")
 	}
 	if n.saver != nil {
-		n.saveLast(ctx)
+		n.saveFinalSnapshot(ctx)
 	}
 	// Other members claim the partitions as soon as they hear the announcement. There would be two
 	// holders if this node kept them.
@@ -39,7 +39,7 @@ func (n *Node) Leave(ctx context.Context) error {
 
 // handoffContext reserves a quarter of the time for the final snapshot, which matters most when the
 // handoff is incomplete.
-func (n *Node) handingTime(ctx context.Context) (context.Context, context.CancelFunc) {
+func (n *Node) handoffContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	d, ok := ctx.Deadline()
 	if n.saver == nil || !ok {
 		return context.WithCancel(ctx)
@@ -49,7 +49,7 @@ func (n *Node) handingTime(ctx context.Context) (context.Context, context.Cancel
 
 // saveFinalSnapshot saves the final snapshot. From then on no partition opens, even if its handoff
 // is refused.
-func (n *Node) saveLast(ctx context.Context) {
-	n.callInLoop(forever, func(lp *loop) { lp.savesLast = true })
+func (n *Node) saveFinalSnapshot(ctx context.Context) {
+	n.callInLoop(forever, func(lp *loop) { lp.finalSnapshotBegun = true })
 	n.saver.SaveFinal(ctx)
 }

@@ -32,7 +32,7 @@ const (
 	// the same time.
 	logEvery = time.Second
 	// ticksPerPoll is the number of ticks between two polls of which members are reachable.
-	ticksPerLook = 3
+	ticksPerPoll = 3
 	// idleAfter is how long a node must get no checks to count as idle. An idle node sends
 	// heartbeats and polls for changes to replicate less often.
 	idleAfter = 5 * time.Second
@@ -53,30 +53,30 @@ type loop struct {
 
 	// Membership, see membership.go.
 	view         *members.View // the members, as of the last updateView
-	toldView     toldView      // the view that the state machine last received
+	appliedView  appliedView   // the view that the state machine last received
 	buildingRing bool          // a goroutine builds a ring, and will call useRing
 
 	hashKey hashkey.Choice // this node's hash key, as far as it is known; see hashkey.go
 
 	// Startup: see phase.go.
-	starting       starting
-	lastStartCheck time.Duration
-	servingSince   time.Time
-	beganAlone     bool   // the node began to serve alone, and has met no member since
-	release        func() // closes allReleased
-	savesLast      bool   // the final snapshot has begun
+	starting           starting
+	lastStartCheck     time.Duration
+	servingSince       time.Time
+	beganAlone         bool   // the node began to serve alone, and has met no member since
+	release            func() // closes allReleased
+	finalSnapshotBegun bool   // the final snapshot has begun
 
 	// Connectivity to the other members.
 	wholeCluster wholeCluster // split.go
 	healing      healing      // split.go
-	reach        reach        // reachability.go
+	reachability reachability // reachability.go
 
-	policyWatch  policyWatch
-	warningWatch warningWatch
-	routeCache   routeCache
+	policyWatch   policyWatch
+	warningTimers warningTimers
+	routeCache    routeCache
 
 	// When each periodic task last ran: see due.
-	lookedAt, sweptAt, summedUpAt, timedAt, measuredAt time.Duration
+	polledAt, sweptAt, housekeptAt, slowCheckedAt, measuredAt time.Duration
 
 	// The log, see events.go.
 	events     eventSummary
@@ -133,16 +133,16 @@ func (lp *loop) run() {
 			return
 		case <-tick.C:
 			lp.tick()
-			if lp.due(&lp.lookedAt, ticksPerLook*t.Tick) {
+			if lp.due(&lp.polledAt, ticksPerPoll*t.Tick) {
 				lp.followRoundTrips()
-				lp.checkReach()
+				lp.checkReachability()
 				lp.updateSplit()
 			}
 			if lp.due(&lp.sweptAt, sweepEvery) {
 				lp.background.Go(lp.sweep)
 			}
-			if lp.due(&lp.summedUpAt, logEvery) {
-				lp.sumUp()
+			if lp.due(&lp.housekeptAt, logEvery) {
+				lp.housekeep()
 			}
 		case <-lp.inbox.Ready():
 			lp.handleControl()
@@ -170,7 +170,7 @@ func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 }
 
 // housekeep polls slowly changing state, and reports it to the operator.
-func (lp *loop) sumUp() {
+func (lp *loop) housekeep() {
 	lp.removeExited()
 	lp.updateLinks()
 	lp.dropContacts()
@@ -226,8 +226,8 @@ func (lp *loop) step(e hold.Event) {
 func (lp *loop) handle(now time.Duration, e hold.Event) {
 	effects := lp.machine.Step(now, e)
 	lp.apply(effects)
-	if lp.cfg.charge != nil {
-		lp.cfg.charge(e, effects)
+	if lp.cfg.afterStep != nil {
+		lp.cfg.afterStep(e, effects)
 	}
 }
 

@@ -30,7 +30,7 @@ func (lp *loop) updateView() {
 	lp.compareTimeZones()
 	lp.reportSeeds()
 	lp.comparePolicies()
-	names, zones := ringMembers(lp.view, lp.cfg.Name, lp.Phase() == Leaving || lp.reach.mustStayOut(lp.contactState()))
+	names, zones := ringMembers(lp.view, lp.cfg.Name, lp.Phase() == Leaving || lp.reachability.mustStayOut(lp.contactState()))
 	r := lp.ring.Load()
 	// There are no names if this node is the only member and is leaving.
 	if len(names) > 0 && (r == nil || !r.Is(names, zones)) {
@@ -39,23 +39,23 @@ func (lp *loop) updateView() {
 	if r == nil {
 		return
 	}
-	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reach.mayServe(lp.contactState()) {
+	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reachability.mayServe(lp.contactState()) {
 		// Begin fails if the next view has another hash key.
 		if how := lp.starting.decide(lp.watchdog.now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}
 	lp.confirmHashKey()
-	if e := lp.viewChanged(r); lp.toldView.isNews(r, e, lp.lastTick) {
-		lp.toldView = toldView{e, r, lp.lastTick}
+	if e := lp.viewChanged(r); lp.appliedView.needsUpdate(r, e, lp.lastTick) {
+		lp.appliedView = appliedView{e, r, lp.lastTick}
 		lp.step(e)
 	}
-	lp.cfg.Gossip.SetLocal(members.Local{Serving: lp.Phase() == Serving, Leaving: lp.Phase() == Leaving, RingID: uint64(r.ID()), Unreached: lp.reach.mustStayOut(lp.contactState()),
+	lp.cfg.Gossip.SetLocal(members.Local{Serving: lp.Phase() == Serving, Leaving: lp.Phase() == Leaving, RingID: uint64(r.ID()), Unreached: lp.reachability.mustStayOut(lp.contactState()),
 		BeganAlone: lp.beganAlone, Policies: lp.policies.digest()})
 }
 
 // An appliedView is the view that the state machine last received.
-type toldView struct {
+type appliedView struct {
 	hold.ViewChanged
 	ring *ring.Ring
 	at   time.Duration
@@ -67,7 +67,7 @@ const repeatView = time.Second
 // needsUpdate reports whether the state machine must receive the view. It visits all partitions for
 // each view. After a ring change, every member gossips the new ring's ID, which the state machine
 // does not use. In a cluster of 300 that produces hundreds of views.
-func (t *toldView) isNews(r *ring.Ring, e hold.ViewChanged, now time.Duration) bool {
+func (t *appliedView) needsUpdate(r *ring.Ring, e hold.ViewChanged, now time.Duration) bool {
 	return r != t.ring || e.Zone != t.Zone || e.MayHold != t.MayHold || e.Alone != t.Alone || now-t.at >= repeatView ||
 		!slices.Equal(e.Members, t.Members) || !maps.Equal(e.Left, t.Left)
 }

@@ -81,7 +81,7 @@ var (
 
 // New starts a node, and returns immediately. Phase reports when the node is serving.
 func New(cfg Config) (*Node, error) {
-	if err := cfg.fill(); err != nil {
+	if err := cfg.applyDefaults(); err != nil {
 		return nil, err
 	}
 	n := &Node{
@@ -151,10 +151,10 @@ func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
 		Undelivered: func(_ peer.ControlStream, err error) {
 			lp.controlFailed(m, err)
 			if errors.Is(err, peer.ErrHungUp) {
-				lp.queue.runInLoop(func(lp *loop) { lp.noteHungUp(m) })
+				lp.queue.runInLoop(func(lp *loop) { lp.recordHungUp(m) })
 			}
 			if errors.Is(err, peer.ErrUnreachable) || errors.Is(err, peer.ErrRestarted) {
-				lp.queue.runInLoop(func(lp *loop) { lp.noteUnreachable(m) })
+				lp.queue.runInLoop(func(lp *loop) { lp.recordUnreachable(m) })
 			}
 		},
 	})

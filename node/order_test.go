@@ -19,7 +19,7 @@ func TestOrderWhileRoutesChange(t *testing.T) {
 	key := []byte("k")
 	p := a.hasher.Load().Key(key).Partition(ring.Partitions)
 	here := a.routes[p].Load()
-	wait := &route{way: hold.RouteWait}
+	wait := &route{kind: hold.RouteWait}
 	stop, stopped := make(chan bool), make(chan bool)
 	go func() {
 		defer close(stopped)

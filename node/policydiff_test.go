@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A policyWorld is a cluster as one node, "self", sees it. Policies are written as name=digest.
-type policyWorld struct {
+// A policySimulation is a cluster as one node, "self", sees it. Policies are written as name=digest.
+type policySimulation struct {
 	t      *testing.T
 	now    time.Time
 	own    *ownPolicies
@@ -30,8 +30,8 @@ type otherMember struct {
 	silent bool // does not respond to queries
 }
 
-func newPolicyWorld(t *testing.T, own string) *policyWorld {
-	w := &policyWorld{t: t, now: time.Unix(1e9, 0), others: map[string]*otherMember{}, comparison: comparison{}}
+func newPolicySimulation(t *testing.T, own string) *policySimulation {
+	w := &policySimulation{t: t, now: time.Unix(1e9, 0), others: map[string]*otherMember{}, comparison: comparison{}}
 	w.loadHere(own)
 	return w
 }
@@ -45,14 +45,14 @@ func parsePolicies(text string) (list []peer.PolicyDigest) {
 }
 
 // loadHere loads other policies at this node.
-func (w *policyWorld) loadHere(text string) {
+func (w *policySimulation) loadHere(text string) {
 	w.own = &ownPolicies{since: w.now}
 	w.own.List = parsePolicies(text)
 	w.own.digest = digestOf(w.own.List)
 }
 
 // loadAt starts a member with these policies, or loads them at a running one.
-func (w *policyWorld) loadAt(name, text string) *otherMember {
+func (w *policySimulation) loadAt(name, text string) *otherMember {
 	m := w.others[name]
 	if m == nil {
 		m = &otherMember{Member: members.Member{Name: name, StartID: 1, Wire: peer.WireVersions, RingID: 1}}
@@ -63,7 +63,7 @@ func (w *policyWorld) loadAt(name, text string) *otherMember {
 }
 
 // update compares the policies, with all questions and answers. It returns why the node is not ready.
-func (w *policyWorld) update() string {
+func (w *policySimulation) update() string {
 	w.t.Helper()
 	v := &members.View{Self: "self"}
 	for _, name := range w.order {
@@ -87,9 +87,9 @@ func (w *policyWorld) update() string {
 	return obstacle
 }
 
-func (w *policyWorld) later(d time.Duration) *policyWorld { w.now = w.now.Add(d); return w }
+func (w *policySimulation) later(d time.Duration) *policySimulation { w.now = w.now.Add(d); return w }
 
-func (w *policyWorld) notReady(words ...string) {
+func (w *policySimulation) notReady(words ...string) {
 	w.t.Helper()
 	obstacle := w.update()
 	for _, word := range words {
@@ -99,7 +99,7 @@ func (w *policyWorld) notReady(words ...string) {
 	}
 }
 
-func (w *policyWorld) isReady() {
+func (w *policySimulation) isReady() {
 	w.t.Helper()
 	if obstacle := w.update(); obstacle != "" {
 		w.t.Errorf("not ready, and should be: %s", obstacle)
@@ -107,9 +107,9 @@ func (w *policyWorld) isReady() {
 }
 
 // hasBeenReady records that the node was ready once.
-func (w *policyWorld) hasBeenReady() { w.isReady(); w.start.over = true }
+func (w *policySimulation) hasBeenReady() { w.isReady(); w.start.over = true }
 
-func (w *policyWorld) differences(want string) {
+func (w *policySimulation) differences(want string) {
 	w.t.Helper()
 	w.update()
 	var all []string
@@ -122,7 +122,7 @@ func (w *policyWorld) differences(want string) {
 }
 
 func TestDifferencesAreNamed(t *testing.T) {
-	w := newPolicyWorld(t, "api=1 shop=1")
+	w := newPolicySimulation(t, "api=1 shop=1")
 	w.differences("")
 	w.loadAt("a", "api=1 shop=1")
 	w.loadAt("b", "api=1 shop=1")
@@ -141,7 +141,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 
 // Members that have only just started do not differ.
 func TestDifferencesIgnoreSilentMembers(t *testing.T) {
-	w := newPolicyWorld(t, "api=1")
+	w := newPolicySimulation(t, "api=1")
 	w.loadAt("new", "").RingID = 0
 	w.isReady()
 	if w.report.Others != 0 || len(w.report.Members) != 1 {
@@ -150,7 +150,7 @@ func TestDifferencesIgnoreSilentMembers(t *testing.T) {
 }
 
 func TestStartWithoutAPolicy(t *testing.T) {
-	w := newPolicyWorld(t, "api=1")
+	w := newPolicySimulation(t, "api=1")
 	w.loadAt("a", "api=2 shop=1")
 	w.notReady(`policy "shop" is missing here but loaded on a`, "--policy")
 	w.later(policyWait - time.Second).notReady("shop")
@@ -168,14 +168,14 @@ func TestStartWithoutAPolicy(t *testing.T) {
 // A starting node is not ready until a member with other policies has said which. It does not wait
 // for ever.
 func TestStartWaitsForPolicies(t *testing.T) {
-	w := newPolicyWorld(t, "api=1")
+	w := newPolicySimulation(t, "api=1")
 	w.loadAt("a", "api=1 shop=1").silent = true
 	w.notReady("a has different policies")
 	w.later(time.Second)
 	w.others["a"].silent = false
 	w.notReady("shop")
 
-	w = newPolicyWorld(t, "api=1")
+	w = newPolicySimulation(t, "api=1")
 	w.loadAt("a", "api=1 shop=1").silent = true
 	w.notReady("a has different policies")
 	w.later(maxPoliciesWait).isReady()
@@ -183,20 +183,20 @@ func TestStartWaitsForPolicies(t *testing.T) {
 
 // A new policy is rolled out, node by node.
 func TestNewPolicyKeepsNodesReady(t *testing.T) {
-	old := newPolicyWorld(t, "api=1")
+	old := newPolicySimulation(t, "api=1")
 	old.loadAt("a", "api=1")
 	old.loadAt("b", "api=1")
 	old.hasBeenReady()
 	old.later(time.Hour)
 	old.loadAt("b", "api=1 shop=1").StartID++
 	old.isReady()
-	next := newPolicyWorld(t, "api=1 shop=1")
+	next := newPolicySimulation(t, "api=1 shop=1")
 	next.loadAt("a", "api=1")
 	next.isReady()
 
 	// An old node crashes meanwhile, and starts with the old files: the other old one has had them
 	// for long.
-	crashed := newPolicyWorld(t, "api=1")
+	crashed := newPolicySimulation(t, "api=1")
 	crashed.loadAt("a", "api=1").since = crashed.now.Add(-time.Hour)
 	crashed.loadAt("b", "api=1 shop=1")
 	crashed.isReady()
@@ -204,19 +204,19 @@ func TestNewPolicyKeepsNodesReady(t *testing.T) {
 
 // A policy is removed by restarts, node by node. Only the first start waits.
 func TestRemovedPolicyStopsOneStart(t *testing.T) {
-	first := newPolicyWorld(t, "api=1")
+	first := newPolicySimulation(t, "api=1")
 	first.loadAt("a", "api=1 shop=1").since = first.now.Add(-time.Hour)
 	first.loadAt("b", "api=1 shop=1").since = first.now.Add(-time.Hour)
 	first.notReady("shop")
 	first.later(policyWait).isReady()
 
-	second := newPolicyWorld(t, "api=1")
+	second := newPolicySimulation(t, "api=1")
 	second.loadAt("a", "api=1 shop=1").since = second.now.Add(-time.Hour)
 	second.loadAt("first", "api=1").since = second.now.Add(-policyWait)
 	second.isReady()
 
 	// Two nodes with the same wrong files must both wait.
-	wrong := newPolicyWorld(t, "api=1")
+	wrong := newPolicySimulation(t, "api=1")
 	wrong.loadAt("a", "api=1 shop=1").since = wrong.now.Add(-time.Hour)
 	wrong.loadAt("b", "api=1")
 	wrong.notReady("shop")
@@ -224,7 +224,7 @@ func TestRemovedPolicyStopsOneStart(t *testing.T) {
 
 // Doors ask whether another member has a policy that they do not have.
 func TestMissingPolicy(t *testing.T) {
-	w := newPolicyWorld(t, "")
+	w := newPolicySimulation(t, "")
 	missing := func(policy string) bool { w.update(); return w.report.misses(policy) }
 	if missing("") || missing("shop") {
 		t.Error("missing, and nobody has any")

@@ -23,16 +23,16 @@ const (
 	// hear again before it is back. Each change moves all partitions that it is home to.
 	outAfter = 5 * time.Second
 	// reportFaultAfter is how long a fault must last before the node reports it.
-	troubleAfter = time.Second
+	reportFaultAfter = time.Second
 )
 
 // reachability tracks whether this node and the other members reach each other. Only the loop uses
 // it. It is pure: time and state are arguments.
-type reach struct {
+type reachability struct {
 	packetArrived bool    // a member's packet has arrived since this node started; never false again
 	outOfRings    bool    // this node was deaf for too long, and is in no ring
-	differs       lasting // how long deafness has disagreed with outOfRings
-	trouble       lasting
+	mismatchTimer lasting // how long deafness has disagreed with outOfRings
+	faultTimer    lasting
 }
 
 // A contactState is what the loop sees of the traffic between this node and the other members.
@@ -46,45 +46,45 @@ type contactState struct {
 
 // A connectivityFault is the format string of a diagnosis. text fills in the members' names [1],
 // their peer addresses [2], and this node's peer address [3] and gossip address [4].
-type trouble string
+type connectivityFault string
 
 const (
-	troubleNone   trouble = ""
-	troubleIn     trouble = "no messages from %[1]s: this node's peer port %[3]s is unreachable. Check --advertise, and the firewall and NAT rules for that port"
-	troubleOut    trouble = "cannot reach the peer port of any member: %[2]s. Check --advertise on those nodes, and the firewall and NAT rules for that port"
-	troubleGossip trouble = "no gossip from %[1]s: this node's gossip port %[4]s is unreachable over both UDP and TCP. Check --advertise, and the firewall and NAT rules for that port"
+	faultNone     connectivityFault = ""
+	faultInbound  connectivityFault = "no messages from %[1]s: this node's peer port %[3]s is unreachable. Check --advertise, and the firewall and NAT rules for that port"
+	faultOutbound connectivityFault = "cannot reach the peer port of any member: %[2]s. Check --advertise on those nodes, and the firewall and NAT rules for that port"
+	faultGossip   connectivityFault = "no gossip from %[1]s: this node's gossip port %[4]s is unreachable over both UDP and TCP. Check --advertise, and the firewall and NAT rules for that port"
 )
 
 // update records the current state. It returns the fault, once that has lasted for reportFaultAfter.
-func (r *reach) update(now time.Duration, s contactState) trouble {
-	if r.differs.look(now, s.deaf != r.outOfRings) >= outAfter {
+func (r *reachability) update(now time.Duration, s contactState) connectivityFault {
+	if r.mismatchTimer.look(now, s.deaf != r.outOfRings) >= outAfter {
 		r.outOfRings = s.deaf
 	}
-	t := troubleNone
+	t := faultNone
 	switch {
 	case !s.hasOthers:
 	case s.starting && s.noGossip && r.packetArrived:
-		t = troubleGossip // without gossip a node is soon declared dead, and then nothing else arrives either
+		t = faultGossip // without gossip a node is soon declared dead, and then nothing else arrives either
 	case s.deaf || r.outOfRings, s.starting && !r.packetArrived && s.reachesOthers:
-		t = troubleIn
+		t = faultInbound
 	case s.starting && s.noGossip:
-		t = troubleGossip
+		t = faultGossip
 	case s.starting && !s.reachesOthers:
-		t = troubleOut
+		t = faultOutbound
 	}
-	if r.trouble.look(now, t != troubleNone) < troubleAfter {
-		return troubleNone
+	if r.faultTimer.look(now, t != faultNone) < reportFaultAfter {
+		return faultNone
 	}
 	return t
 }
 
 // mayServe reports whether connectivity is good enough for a starting node to serve.
-func (r *reach) mayServe(s contactState) bool {
+func (r *reachability) mayServe(s contactState) bool {
 	return !s.hasOthers || (r.packetArrived && s.reachesOthers && !s.noGossip)
 }
 
 // mustStayOut reports whether the members must leave this node out of their rings.
-func (r *reach) mustStayOut(s contactState) bool {
+func (r *reachability) mustStayOut(s contactState) bool {
 	return r.outOfRings || (s.starting && s.hasOthers && (!r.packetArrived || s.noGossip))
 }
 
@@ -95,9 +95,9 @@ func (lp *loop) contactState() contactState {
 	}
 }
 
-// checkReach finds out whether this node and the other members reach each other, and tells the
+// checkReachability finds out whether this node and the other members reach each other, and tells the
 // operator if they do not.
-func (lp *loop) checkReach() {
+func (lp *loop) checkReachability() {
 	now := lp.watchdog.now()
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
@@ -106,9 +106,9 @@ func (lp *loop) checkReach() {
 		}
 	})
 	s := lp.contactState()
-	was := lp.reach.mustStayOut(s)
-	t := lp.reach.update(now, s)
-	if lp.reach.mustStayOut(s) != was {
+	was := lp.reachability.mustStayOut(s)
+	t := lp.reachability.update(now, s)
+	if lp.reachability.mustStayOut(s) != was {
 		lp.updateView()
 	}
 	text := t.text(lp.view)
@@ -121,8 +121,8 @@ func (lp *loop) checkReach() {
 	}
 }
 
-func (t trouble) text(v *members.View) string {
-	if t == troubleNone {
+func (t connectivityFault) text(v *members.View) string {
+	if t == faultNone {
 		return ""
 	}
 	self, _ := v.Get(v.Self)

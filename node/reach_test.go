@@ -12,22 +12,22 @@ func TestClosedPortsAreNamed(t *testing.T) {
 		name          string
 		packetArrived bool
 		state         contactState
-		want          trouble
+		want          connectivityFault
 	}{
-		{"alone", false, contactState{starting: true, noGossip: true}, troubleNone},
-		{"all is well", true, contactState{hasOthers: true, starting: true, reachesOthers: true}, troubleNone},
-		{"the address is wrong", false, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true}, troubleIn},
-		{"the peers' port is closed", false, contactState{hasOthers: true, starting: true, reachesOthers: true}, troubleIn},
-		{"the gossip port is closed", true, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true}, troubleGossip},
-		{"the gossip port is closed, and the members have given the node up", true, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true, deaf: true}, troubleGossip},
-		{"the members' ports are closed", true, contactState{hasOthers: true, starting: true}, troubleOut},
-		{"the peers' port is closed later", true, contactState{hasOthers: true, reachesOthers: true, deaf: true}, troubleIn},
+		{"alone", false, contactState{starting: true, noGossip: true}, faultNone},
+		{"all is well", true, contactState{hasOthers: true, starting: true, reachesOthers: true}, faultNone},
+		{"the address is wrong", false, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true}, faultInbound},
+		{"the peers' port is closed", false, contactState{hasOthers: true, starting: true, reachesOthers: true}, faultInbound},
+		{"the gossip port is closed", true, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true}, faultGossip},
+		{"the gossip port is closed, and the members have given the node up", true, contactState{hasOthers: true, starting: true, reachesOthers: true, noGossip: true, deaf: true}, faultGossip},
+		{"the members' ports are closed", true, contactState{hasOthers: true, starting: true}, faultOutbound},
+		{"the peers' port is closed later", true, contactState{hasOthers: true, reachesOthers: true, deaf: true}, faultInbound},
 	} {
-		r := reach{packetArrived: c.packetArrived}
-		if got := r.update(time.Second, c.state); got != troubleNone {
+		r := reachability{packetArrived: c.packetArrived}
+		if got := r.update(time.Second, c.state); got != faultNone {
 			t.Errorf("%s: trouble %q is named at once", c.name, got)
 		}
-		if got := r.update(time.Second+troubleAfter, c.state); got != c.want {
+		if got := r.update(time.Second+reportFaultAfter, c.state); got != c.want {
 			t.Errorf("%s: trouble %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -34,9 +34,9 @@ func (lp *loop) handleControl() {
 	for i := range items {
 		it := &items[i]
 		if i == 0 || it.From != items[i-1].From || it.StartID != items[i-1].StartID {
-			lp.noteHeard(peer.Member{Name: it.From, StartID: it.StartID})
+			lp.recordHeard(peer.Member{Name: it.From, StartID: it.StartID})
 			lp.machine.PacketArrived(it.From, lp.watchdog.now())
-			lp.reach.packetArrived = true
+			lp.reachability.packetArrived = true
 		}
 		lp.handleDelivery(it)
 		if lp.loopStats.Pauses != pauses {
@@ -49,7 +49,7 @@ func (lp *loop) handleControl() {
 }
 
 // recordHeard records that a member is alive, regardless of gossip.
-func (lp *loop) noteHeard(m peer.Member) {
+func (lp *loop) recordHeard(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	c.heardAt = lp.lastTick
 	if lp.lastTick > c.closedAt { // otherwise the packet may predate the close
@@ -70,7 +70,7 @@ func (lp *loop) noteHeard(m peer.Member) {
 }
 
 // recordUnreachable records that no process listens at the address of this run of a member.
-func (lp *loop) noteUnreachable(m peer.Member) {
+func (lp *loop) recordUnreachable(m peer.Member) {
 	if c := lp.contacts.get(m.Name); c.closedRun == m.StartID {
 		c.exitedRun = m.StartID
 	}
@@ -79,7 +79,7 @@ func (lp *loop) noteUnreachable(m peer.Member) {
 
 // recordHungUp records that something accepts connections at the address of this run of a member,
 // and closes them without a response: see remove.go.
-func (lp *loop) noteHungUp(m peer.Member) {
+func (lp *loop) recordHungUp(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	if c.closedRun == m.StartID && c.closedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
 		c.exitedRun = m.StartID

@@ -9,7 +9,7 @@ import (
 // instead of names. A route is immutable: the loop replaces it. A check that has read a stale route
 // finds the partition closed, here or at the former holder.
 type route struct {
-	way           hold.RouteKind
+	kind          hold.RouteKind
 	holder        *contact // nil: this node, or not known
 	holderName    string   // "": not known
 	epoch         uint64   // the hold's epoch
@@ -22,12 +22,12 @@ type route struct {
 }
 
 // here reports whether this node decides.
-func (rt *route) here() bool { return rt.way == hold.RouteLocal }
+func (rt *route) here() bool { return rt.kind == hold.RouteLocal }
 
 // updateRoute replaces a partition's route if the state machine has a new one.
 func (lp *loop) updateRoute(p int) {
 	r := lp.machine.Route(p)
-	next := route{way: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayGrantLease: r.MayLease}
+	next := route{kind: r.Kind, holderName: r.Hold.Holder, epoch: r.Hold.Epoch, mayGrantLease: r.MayLease}
 	if next.holderName != lp.cfg.Name {
 		next.holder = lp.contacts.get(next.holderName)
 	}

@@ -27,7 +27,7 @@ const stillAlone = "still serving alone"
 func (lp *loop) reportSeeds() {
 	text, phase := "", lp.Phase()
 	if (phase == Starting || (phase == Serving && lp.starting.mayBeAlone)) && !lp.draining.Load() && !lp.starting.nobodyToJoin() {
-		text = seedTrouble(lp.view)
+		text = joinFailure(lp.view)
 	}
 	switch {
 	case phase != Starting:
@@ -45,7 +45,7 @@ func (lp *loop) reportSeeds() {
 }
 
 // joinFailure describes why this node knows no other member. It returns "" if it knows one.
-func seedTrouble(v *members.View) string {
+func joinFailure(v *members.View) string {
 	for _, m := range v.Members {
 		if m.Name != v.Self && m.Live() {
 			return ""

@@ -20,7 +20,7 @@ func TestReasonsOfSeeds(t *testing.T) {
 		{viewWithSeeds(members.SeedDown, members.SeedNoDNS, members.SeedNoName, members.SeedSilent, members.SeedSecret), "secret-differs; silent; refused; and 2 more"},
 		{viewWithSeeds(), "there are no seeds other than this node"},
 	} {
-		if got := seedTrouble(c.view); got != c.want {
+		if got := joinFailure(c.view); got != c.want {
 			t.Errorf("of %v: %q, want %q", c.view.Seeds, got, c.want)
 		}
 	}

@@ -195,7 +195,7 @@ func (s *sim) start(name string, first bool) *simNode {
 		cfg.buildRing = cachedRing
 	}
 	if s.large != nil {
-		cfg.charge, cfg.buildRing = s.large.charge(x, s.timers.Tick), s.large.buildRing
+		cfg.afterStep, cfg.buildRing = s.large.charge(x, s.timers.Tick), s.large.buildRing
 	}
 	n, err := New(cfg)
 	s.must(err)

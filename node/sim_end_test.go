@@ -74,7 +74,7 @@ func (s *sim) notAtHome() string {
 	for p := range ring.Partitions {
 		var holders []string
 		for _, x := range nodes {
-			if x.holds(p) {
+			if x.decidesFor(p) {
 				holders = append(holders, x.name)
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// holds reports whether the node decides for a partition.
-func (x *simNode) holds(p int) bool { return x.routes[p].Load().here() }
+// decidesFor reports whether the node decides for a partition.
+func (x *simNode) decidesFor(p int) bool { return x.routes[p].Load().here() }
 
 // withoutCopy returns how many partitions of this node have no full replica on another member.
 func (x *simNode) withoutCopy() int {
@@ -28,7 +28,7 @@ func (x *simNode) blockLoop(d time.Duration) { x.queue.runInLoop(func(*loop) { t
 func (x *simNode) describePartition(p int) string {
 	e, _ := x.explainPartition(p)
 	rt := x.routes[p].Load()
-	return fmt.Sprintf("%+v, route %v %s epoch %d", e, rt.way, rt.holderName, rt.epoch)
+	return fmt.Sprintf("%+v, route %v %s epoch %d", e, rt.kind, rt.holderName, rt.epoch)
 }
 
 // describeView returns the node's view of the members.

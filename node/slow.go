@@ -12,7 +12,7 @@ import (
 // rate of late responses with that of the other members.
 
 const (
-	lateShare = 0.05 // a slow member has at least this fraction of late responses
+	minLateFraction = 0.05 // a slow member has at least this fraction of late responses
 	// A slow member is also late this many times as often as the best member. Otherwise this node
 	// or the network is slow.
 	lateTimes    = 3
@@ -28,10 +28,10 @@ type ResponseCounts struct {
 	Late, All uint64
 }
 
-func (a *ResponseCounts) share() float64 { return float64(a.Late) / float64(a.All) }
+func (a *ResponseCounts) lateFraction() float64 { return float64(a.Late) / float64(a.All) }
 
 // Percent returns a text such as "12 %".
-func (a *ResponseCounts) Percent() string { return fmt.Sprintf("%.0f %%", 100*a.share()) }
+func (a *ResponseCounts) Percent() string { return fmt.Sprintf("%.0f %%", 100*a.lateFraction()) }
 
 // slowMembers returns the members that are slow, sorted by name.
 func slowMembers(all []ResponseCounts) (slow []ResponseCounts) {
@@ -39,9 +39,9 @@ func slowMembers(all []ResponseCounts) (slow []ResponseCounts) {
 	if len(all) == 0 {
 		return nil
 	}
-	best := slices.MinFunc(all, func(a, b ResponseCounts) int { return cmp.Compare(a.share(), b.share()) })
+	best := slices.MinFunc(all, func(a, b ResponseCounts) int { return cmp.Compare(a.lateFraction(), b.lateFraction()) })
 	for _, a := range all {
-		if a.share() >= lateShare && (len(all) == 1 || a.share() >= lateTimes*best.share()) {
+		if a.lateFraction() >= minLateFraction && (len(all) == 1 || a.lateFraction() >= lateTimes*best.lateFraction()) {
 			slow = append(slow, a)
 		}
 	}
@@ -50,13 +50,13 @@ func slowMembers(all []ResponseCounts) (slow []ResponseCounts) {
 }
 
 const (
-	slowTime      = 10 * time.Second // the period over which responses are evaluated
+	slowPeriod    = 10 * time.Second // the period over which responses are evaluated
 	warnSlowEvery = 10 * time.Minute // the time between two warnings of the same member
 )
 
 // reportSlow finds the members that were recently slow, and warns about them.
 func (lp *loop) reportSlow() {
-	if !lp.due(&lp.timedAt, slowTime) {
+	if !lp.due(&lp.slowCheckedAt, slowPeriod) {
 		return
 	}
 	var all []ResponseCounts

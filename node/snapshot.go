@@ -24,7 +24,7 @@ func (lp *loop) newSaver() *snapshot.Saver {
 
 // FinalSnapshotError returns, after Leave, why the final snapshot was not saved. It is nil if it
 // was saved, or if there was nothing to save.
-func (n *Node) Unsaved() error {
+func (n *Node) FinalSnapshotError() error {
 	if n.saver == nil {
 		return nil
 	}

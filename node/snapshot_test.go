@@ -144,7 +144,7 @@ func TestDamagedSnapshot(t *testing.T) {
 func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())
-		n.saveLast(t.Context())
+		n.saveFinalSnapshot(t.Context())
 		n.callInLoop(forever, func(lp *loop) {
 			for p := range ring.Partitions {
 				lp.apply([]hold.Effect{hold.Thaw{Partition: p}})

@@ -65,13 +65,13 @@ func (s *split) lowerLimits(o transport.OnSplit, limits []table.LimitRequest) sp
 	effect := splitDecide
 	if o == transport.SplitShare {
 		for i := range limits {
-			l, least := &limits[i].Limit, uint32(0)
+			l, floor := &limits[i].Limit, uint32(0)
 			if limits[i].Shadow {
-				least = 1 // a share of 0 denies the check, and a shadow must not
+				floor = 1 // a share of 0 denies the check, and a shadow must not
 			}
-			l.Count, limits[i].Lowered = max(s.share(l.Count), least), true
+			l.Count, limits[i].Lowered = max(s.share(l.Count), floor), true
 			if l.Burst > 0 {
-				l.Burst = max(s.share(l.Burst), least)
+				l.Burst = max(s.share(l.Burst), floor)
 				if l.Burst == 0 {
 					l.Count = 0
 				}

@@ -42,7 +42,7 @@ func (s *sim) heldTwice() (n int) {
 	for p := range ring.Partitions {
 		holders := 0
 		for _, x := range s.live() {
-			if x.holds(p) {
+			if x.decidesFor(p) {
 				holders++
 			}
 		}

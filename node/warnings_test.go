@@ -40,7 +40,7 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 				if got := a.Warnings(); len(got) > 0 {
 					t.Errorf("Warnings() = %v, want none", got)
 				}
-				keys := slices.DeleteFunc(slices.Clone(s.ledger.keys), func(k *simKey) bool { return !lost.holds(k.partition) })
+				keys := slices.DeleteFunc(slices.Clone(s.ledger.keys), func(k *simKey) bool { return !lost.decidesFor(k.partition) })
 				s.askAll(a, keys, time.Second)
 				time.Sleep(time.Second) // the hits are replicated
 				s.crash(lost, true)
@@ -55,7 +55,7 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 				b := s.get("b")
 				for p := range ring.Partitions {
 					// During a handoff both may have the hold, but only one decides.
-					if held, twice := a.isOpen(p) || b.isOpen(p), a.holds(p) && b.holds(p); !held || twice {
+					if held, twice := a.holds(p) || b.holds(p), a.decidesFor(p) && b.decidesFor(p); !held || twice {
 						t.Fatalf("%v after the crash partition %d is held: %v, by two: %v; want one holder", s.now()-crashedAt, p, held, twice)
 					}
 				}
@@ -157,7 +157,7 @@ func TestALateDenialIsCached(t *testing.T) {
 		defer s.end()
 		s.boot()
 		a := s.get("a")
-		i := slices.IndexFunc(s.ledger.keys, func(k *simKey) bool { return !a.holds(k.partition) && k.limit.Most() <= 10 })
+		i := slices.IndexFunc(s.ledger.keys, func(k *simKey) bool { return !a.decidesFor(k.partition) && k.limit.Most() <= 10 })
 		denied := 0
 		for range 100 {
 			if d := s.askAll(a, s.ledger.keys[i:i+1], 15*time.Millisecond)[0]; !d.Allowed {

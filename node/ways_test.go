@@ -15,7 +15,7 @@ import (
 // keyHeldBy returns a key that begins with the prefix, and that this node holds.
 func (s *sim) keyHeldBy(x *simNode, prefix string) string {
 	for i := 0; ; i++ {
-		if key := fmt.Sprint(prefix, i); x.holds(s.hasher.Key([]byte(key)).Partition(ring.Partitions)) {
+		if key := fmt.Sprint(prefix, i); x.decidesFor(s.hasher.Key([]byte(key)).Partition(ring.Partitions)) {
 			return key
 		}
 	}
@@ -30,7 +30,7 @@ func (s *sim) cutUntilRelayed(x, holder *simNode) {
 	key := s.keyHeldBy(holder, "probe")
 	for range 20 {
 		s.request(x, check(key, 0, limit(s.t, "1/1h")))
-		if x.routes[s.hasher.Key([]byte(key)).Partition(ring.Partitions)].Load().way == hold.RouteRelay {
+		if x.routes[s.hasher.Key([]byte(key)).Partition(ring.Partitions)].Load().kind == hold.RouteRelay {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)

@@ -33,7 +33,7 @@ func (a *pages) members(request *http.Request) (any, error) {
 		row := Member{
 			Name: m.Name, State: m.State.String(), Self: m.Name == a.Node.Name(), Serving: m.Serving, Leaving: m.Leaving,
 			StartID: m.StartID, Ring: ring.ID(m.RingID).String(), Checks: m.DataAddr, Peers: m.PeerAddr, Version: m.Version, Zone: m.Zone, TZData: m.TZData, Patience: m.Patience,
-			Policies: policiesOf(policies, m.Name), Misread: a.Node.Misread(m),
+			Policies: policiesOf(policies, m.Name), Misread: a.Node.Incompatible(m),
 			RoundTrip: a.Node.RoundTrip(m).Microseconds(),
 		}
 		if r != nil {

@@ -19,7 +19,7 @@ func (a *pages) collectMembers(to scrape) {
 		if ring != nil && m.Live() && m.RingID != uint64(ring.ID()) {
 			otherRing++
 		}
-		if a.Node.Misread(m) {
+		if a.Node.Incompatible(m) {
 			misread++
 		}
 	}

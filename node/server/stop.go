@@ -81,7 +81,7 @@ func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func
 
 // Unsaved reports, after Stop has returned, why the final snapshot under Config.Data failed and
 // which hits are lost. It returns nil if the snapshot was saved or none was needed.
-func (s *Server) Unsaved() error { return s.node.Unsaved() }
+func (s *Server) Unsaved() error { return s.node.FinalSnapshotError() }
 
 // drainDoors serves clients for the drain period, and tells each to close its connection. With a period of 0, it waits briefly and only for open connections.
 func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {

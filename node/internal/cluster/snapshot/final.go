@@ -17,13 +17,13 @@ const finalReserve = 300 * time.Millisecond
 // It returns shortly before the context's deadline at the latest. If the snapshot is not on disk by
 // then, the one before stays, and FinalSaveError says so.
 func (s *Saver) SaveFinal(ctx context.Context) {
-	s.finalTurn <- struct{}{}
-	defer func() { <-s.finalTurn }()
+	s.finalSem <- struct{}{}
+	defer func() { <-s.finalSem }()
 	s.finalCalled.Store(true)
 	held := 0
 	for i := range s.cfg.Cluster.Partitions {
 		p := s.cfg.Table.Partition(i)
-		if epoch, gate := p.State(); gate == table.Open {
+		if epoch, access := p.State(); access == table.Open {
 			p.SetState(table.Frozen, epoch)
 			held++
 		}
@@ -48,10 +48,10 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 		return
 	}
 	s.countFailure()
-	forgotten := s.whatIsLost(held)
-	s.cfg.Log.Error("final snapshot failed", "error", err, "forgotten", forgotten,
+	lost := s.describeLoss(held)
+	s.cfg.Log.Error("final snapshot failed", "error", err, "forgotten", lost,
 		"hint", "the previous snapshot is kept")
-	err = fmt.Errorf("cannot save the final snapshot in %s: %w; lost: %s", s.cfg.Dir, err, forgotten)
+	err = fmt.Errorf("cannot save the final snapshot in %s: %w; lost: %s", s.cfg.Dir, err, lost)
 	s.finalError.Store(&err)
 }
 
@@ -66,7 +66,7 @@ func (s *Saver) FinalSaveError() error {
 
 // describeLoss describes the hits that are not on disk. held is the number of partitions that the
 // node still held.
-func (s *Saver) whatIsLost(held int) string {
+func (s *Saver) describeLoss(held int) string {
 	what := "all hits"
 	if c := s.Stats(); !c.Saved.IsZero() {
 		what = "hits since " + c.Saved.UTC().Format(time.RFC3339)

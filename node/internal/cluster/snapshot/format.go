@@ -79,7 +79,7 @@ func (h *Header) encode(count int) ([]byte, error) {
 }
 
 // checkCluster returns an error if the snapshot is from another cluster.
-func (h *Header) foreign(want Cluster) error {
+func (h *Header) checkCluster(want Cluster) error {
 	switch {
 	case h.HashKey != want.HashKey:
 		return fmt.Errorf("%w: its hash key differs from the cluster's (--hash-key-file, --secret-file)", ErrForeign)

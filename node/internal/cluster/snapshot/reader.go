@@ -107,7 +107,7 @@ func (r *reader) next(n int) ([]byte, error) {
 
 func damaged(how string) error { return fmt.Errorf("%w: %s", ErrDamaged, how) }
 
-var errCut = damaged("unexpected end of file")
+var errTruncated = damaged("unexpected end of file")
 
 func (r *reader) header() (h Header, count int, err error) {
 	b, err := r.next(headerFixed)
@@ -153,7 +153,7 @@ func read(in io.Reader, want Cluster, now time.Time, use func(*Partition, time.D
 	if err != nil {
 		return info, err
 	}
-	if err := h.foreign(want); err != nil {
+	if err := h.checkCluster(want); err != nil {
 		return info, err
 	}
 	info.Age = now.Sub(h.Written)
@@ -200,7 +200,7 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	}
 	b, err := r.next(partHeadSize)
 	if err != nil {
-		return false, errCut
+		return false, errTruncated
 	}
 	var f partitionFields
 	if _, err := binary.Decode(b[len(partMagic):], binary.LittleEndian, &f); err != nil {
@@ -212,7 +212,7 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	size, sum := int(f.Size), checksum(b)
 	b, err = r.next(size + 4)
 	if err != nil {
-		return false, errCut
+		return false, errTruncated
 	}
 	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
 		return false, errChecksum
@@ -225,7 +225,7 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 func (r *reader) tail(count, used int) error {
 	b, err := r.next(len(tailMagic) + 4)
 	if err != nil {
-		return errCut
+		return errTruncated
 	}
 	n, sum := int(binary.LittleEndian.Uint32(b[len(tailMagic):])), r.sum
 	if n != count || n != used {
@@ -233,7 +233,7 @@ func (r *reader) tail(count, used int) error {
 	}
 	b, err = r.next(4)
 	if err != nil {
-		return errCut
+		return errTruncated
 	}
 	if binary.LittleEndian.Uint32(b) != sum {
 		return damaged("file checksum mismatch")

@@ -47,7 +47,7 @@ func TestSlowSavesAreRare(t *testing.T) {
 		time.Sleep(Every + parts*time.Second)
 		for range 2 {
 			h.take("k", "5/1h", 1)
-			time.Sleep(saveShare*parts*time.Second - time.Nanosecond)
+			time.Sleep(saveTimeDivisor*parts*time.Second - time.Nanosecond)
 			synctest.Wait()
 			before := h.saver.Stats().Saves
 			time.Sleep(time.Nanosecond + parts*time.Second)

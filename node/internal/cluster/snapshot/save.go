@@ -19,8 +19,8 @@ var errNotInTime = errors.New("timed out writing to disk")
 // save writes the table if it has changed, and returns how long that took. It aborts with
 // errNotInTime as soon as timeUp returns true. After the last save, further calls do nothing.
 func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
-	s.saveTurn <- struct{}{}
-	defer func() { <-s.saveTurn }()
+	s.saveSem <- struct{}{}
+	defer func() { <-s.saveSem }()
 	if s.ended {
 		return 0, nil
 	}
@@ -114,10 +114,10 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 			return errNotInTime
 		}
 		part := s.cfg.Table.Partition(p.Index)
-		_, gate := part.State()
+		_, access := part.State()
 		p.After = max(s.cfg.Wall().Sub(begun), 0)
 		ls := part.Snapshot(s.cfg.Now(), false)
-		if gate != table.Closed {
+		if access != table.Closed {
 			p.Version.Seq = ls.Seq
 		}
 		entries += ls.Len()

@@ -23,11 +23,11 @@ type Saver struct {
 
 	replace func(path string, write func(io.Writer) error) error // datafile.Replace, except in tests
 
-	finalTurn  chan struct{}         // semaphore, held during SaveFinal so that end waits for it
+	finalSem   chan struct{}         // semaphore, held during SaveFinal so that end waits for it
 	finalError atomic.Pointer[error] // why SaveFinal failed; nil: it did not
 
-	saveTurn chan struct{} // semaphore, held during a save; protects the following fields
-	file     *lockedFile   // the snapshot on disk, and the right to replace it
+	saveSem chan struct{} // semaphore, held during a save; protects the following fields
+	file    *lockedFile   // the snapshot on disk, and the right to replace it
 	// what the file has of each partition, so that an unchanged table need not be written again;
 	// nil: this Saver did not write it
 	saved   []hold.Version
@@ -58,7 +58,7 @@ func NewSaver(cfg SaverConfig) *Saver {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
 	}
-	s := &Saver{cfg: cfg, replace: datafile.Replace, file: reservedOrNew(cfg.Dir, cfg.Node), saveTurn: make(chan struct{}, 1), finalTurn: make(chan struct{}, 1)}
+	s := &Saver{cfg: cfg, replace: datafile.Replace, file: reservedOrNew(cfg.Dir, cfg.Node), saveSem: make(chan struct{}, 1), finalSem: make(chan struct{}, 1)}
 	s.SetCluster(cfg.Cluster)
 	return s
 }
@@ -96,7 +96,7 @@ const (
 	// at once, the cluster loses what was spent since.
 	Every = 10 * time.Second
 	// Saving takes at most 1/saveTimeDivisor of the time, however large the table is.
-	saveShare = 10
+	saveTimeDivisor = 10
 	// slowAfter is how long a save may take before the log warns of a stalled disk.
 	slowAfter = 30 * time.Second
 	// endTimeout is how long a stopping node waits for a save to abort.
@@ -124,7 +124,7 @@ func (s *Saver) Run(stop <-chan struct{}) {
 			return
 		case took := <-saved:
 			saving = false
-			timer.Reset(max(Every, saveShare*took))
+			timer.Reset(max(Every, saveTimeDivisor*took))
 		case <-timer.C:
 			if saving {
 				s.countFailure()
@@ -146,17 +146,17 @@ func (s *Saver) Run(stop <-chan struct{}) {
 // end unlocks the snapshot. If a save hangs on a stalled disk, it leaves that to the operating
 // system, which unlocks the file when the process exits.
 func (s *Saver) end() {
-	s.finalTurn <- struct{}{}
-	defer func() { <-s.finalTurn }()
+	s.finalSem <- struct{}{}
+	defer func() { <-s.finalSem }()
 	wait := endTimeout
 	if s.FinalSaveError() != nil {
 		wait /= 10 // SaveFinal has waited already
 	}
 	select {
-	case s.saveTurn <- struct{}{}:
+	case s.saveSem <- struct{}{}:
 		s.ended = true
 		s.file.release()
-		<-s.saveTurn
+		<-s.saveSem
 	case <-time.After(wait):
 	}
 }
