@@ -145,7 +145,7 @@ func (s *Server) failedReloads() map[string]bool {
 
 // certificateStats returns when the certificate expires, whether that is soon, and whether the last reload of the certificate or of the backends' CAs failed. Without a certificate the time is zero.
 func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
-	end, soon = s.cert.End(time.Now())
+	end, soon = s.cert.Expiry(time.Now())
 	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())
 }
 

@@ -233,7 +233,7 @@ func (s *Server) open(ports listeners) {
 		s.admin.Handler = admin.WantCertificate(s.admin.Handler)
 	}
 	if s.cert != nil {
-		go s.cert.Follow(s.running)
+		go s.cert.Watch(s.running)
 	}
 	s.serve("checks", func() error {
 		s.awaitStartup()

@@ -76,7 +76,7 @@ func Release(dir, node string) {
 // readAll reads the whole snapshot, so that a broken disk shows before the node has started. It
 // first removes an unfinished snapshot that a crash may have left.
 func (p *lockedFile) readAll() error {
-	if err := os.Remove(p.path + datafile.New); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(p.path + datafile.TempSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete snapshot: %w; remove it manually", err)
 	}
 	f, err := os.Open(p.path)

@@ -136,7 +136,7 @@ func (s *Saver) write(timeUp func() bool, begun time.Time, all []Partition) (siz
 		if timeUp() || s.cluster.Load() != cluster {
 			return errNotInTime
 		}
-		next, err = lockFile(s.file.path + datafile.New)
+		next, err = lockFile(s.file.path + datafile.TempSuffix)
 		return err
 	})
 	s.file.adopt(next)

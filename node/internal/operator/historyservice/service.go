@@ -121,7 +121,7 @@ func (h *Service) HandOver(ctx context.Context, timeout time.Duration) {
 }
 
 // Stop saves the history for the last time, and closes its file.
-func (h *Service) Stop() { h.saver.Stop(saver.LastWait) }
+func (h *Service) Stop() { h.saver.Stop(saver.StopTimeout) }
 
 // Stats returns nil if the history is only in memory.
 func (h *Service) Stats() *usagehistory.Stats { return h.history.Stats() }

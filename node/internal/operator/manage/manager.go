@@ -111,7 +111,7 @@ func (s *Manager) Start(n *node.Node) {
 }
 
 // Stop saves the table for the last time.
-func (s *Manager) Stop() { s.saver.Stop(saver.LastWait) }
+func (s *Manager) Stop() { s.saver.Stop(saver.StopTimeout) }
 
 // Table returns the node's table.
 func (s *Manager) Table() *overrides.Table { return s.table }

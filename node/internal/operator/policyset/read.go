@@ -12,11 +12,11 @@ import (
 
 // A Budget limits the memory of policies.
 type Budget interface {
-	// LoadRoom returns how many bytes loading may allocate temporarily.
-	LoadRoom() int64
+	// LoadCapacity returns how many bytes loading may allocate temporarily.
+	LoadCapacity() int64
 	// Admit returns an error if this many additional bytes do not fit.
 	Admit(bytes int64) error
-	// CountRefusal records that reading needed more than LoadRoom.
+	// CountRefusal records that reading needed more than LoadCapacity.
 	CountRefusal()
 }
 
@@ -57,7 +57,7 @@ func (s *Set) loader(reserved int64) *policy.Loader {
 	if s.budget == nil {
 		return &policy.Loader{}
 	}
-	return &policy.Loader{MaxBytes: max(s.budget.LoadRoom()-reserved, 1), Refused: s.budget.CountRefusal}
+	return &policy.Loader{MaxBytes: max(s.budget.LoadCapacity()-reserved, 1), Refused: s.budget.CountRefusal}
 }
 
 // read parses local or pushed files, and connects the policies to this node's overrides and blocks.

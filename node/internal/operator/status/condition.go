@@ -51,7 +51,7 @@ func (s *Reporter) condition() *admin.Condition {
 
 // CertificateWarning returns a sentence if the certificate from path has expired or soon will, and otherwise "". cert may be nil.
 func CertificateWarning(cert *certificate.Certificate, path string, now time.Time) string {
-	switch end, soon := cert.End(now); {
+	switch end, soon := cert.Expiry(now); {
 	case !soon:
 		return ""
 	case !now.Before(end):

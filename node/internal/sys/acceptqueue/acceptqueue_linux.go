@@ -57,7 +57,7 @@ func (l *queueListener) Close() error {
 	var fds []int
 	raw, err := l.SyscallConn()
 	if err == nil {
-		err = raw.Control(func(fd uintptr) { fds = emptyQueue(int(fd)) })
+		err = raw.Control(func(fd uintptr) { fds = drainQueue(int(fd)) })
 	}
 	for _, fd := range fds {
 		f := os.NewFile(uintptr(fd), "")
@@ -71,7 +71,7 @@ func (l *queueListener) Close() error {
 
 // drainQueue accepts all connections in a listening socket's queue, and then makes the kernel
 // refuse new ones. A connection that arrives between the two steps is still reset.
-func emptyQueue(listening int) (fds []int) {
+func drainQueue(listening int) (fds []int) {
 	for {
 		fd, _, err := syscall.Accept4(listening, syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK)
 		if errors.Is(err, syscall.EINTR) || errors.Is(err, syscall.ECONNABORTED) {

@@ -23,15 +23,15 @@ import (
 
 // pollEvery is how often the node polls its certificate files. Renewal tools replace a certificate
 // days before it expires.
-const lookEvery = 5 * time.Second
+const pollEvery = 5 * time.Second
 
 const (
 	// A certificate is due for renewal when it expires within renewBefore, or within a sixth of its
 	// lifetime if that is shorter. Automatic renewal happens earlier.
-	renewBefore = 14 * 24 * time.Hour
-	renewShare  = 6
+	renewBefore  = 14 * 24 * time.Hour
+	renewDivisor = 6
 	// expiryLogInterval is the time between two log messages about the expiry.
-	endingPause = 24 * time.Hour
+	expiryLogInterval = 24 * time.Hour
 )
 
 // A Certificate holds the TLS material of the ports for checks, gRPC and admin: the node's
@@ -41,17 +41,17 @@ type Certificate struct {
 	cert, key, clientCA string // files
 	log                 *slog.Logger
 
-	now    atomic.Pointer[readCertificate]
+	active atomic.Pointer[loadedCertificate]
 	failed atomic.Bool // the files cannot be used
 
-	mu    sync.Mutex // protects the following fields
-	tried string     // the contents of all files at the last attempt
-	doubt string     // contents that the last poll could not use, possibly a half-written change; "": none
-	said  time.Time  // when the expiry was last logged
+	mu             sync.Mutex // protects the following fields
+	tried          string     // the contents of all files at the last attempt
+	suspect        string     // contents that the last poll could not use, possibly a half-written change; "": none
+	expiryLoggedAt time.Time  // when the expiry was last logged
 }
 
 // A loadedCertificate has the TLS settings of the ports.
-type readCertificate struct {
+type loadedCertificate struct {
 	begin, end time.Time              // the certificate's validity period
 	ports      map[string]*tls.Config // by the port's name
 }
@@ -68,24 +68,24 @@ func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
 		return nil, nil
 	}
 	x := &Certificate{cert: cert, key: cmp.Or(key, cert), clientCA: clientCA, log: log}
-	now, found, err := x.read()
+	now, contents, err := x.read()
 	if err != nil {
 		return nil, err
 	}
-	x.tried = found
-	x.now.Store(now)
-	x.sayEnding(time.Now())
+	x.tried = contents
+	x.active.Store(now)
+	x.logExpiry(time.Now())
 	return x, nil
 }
 
 // Expiry returns when the certificate expires, and whether it is due for renewal. Without a
 // certificate the time is zero.
-func (x *Certificate) End(now time.Time) (end time.Time, soon bool) {
+func (x *Certificate) Expiry(now time.Time) (end time.Time, soon bool) {
 	if x == nil {
 		return end, false
 	}
-	c := x.now.Load()
-	return c.end, c.end.Sub(now) < min(renewBefore, c.end.Sub(c.begin)/renewShare)
+	c := x.active.Load()
+	return c.end, c.end.Sub(now) < min(renewBefore, c.end.Sub(c.begin)/renewDivisor)
 }
 
 // Failed reports whether the files cannot be used now. x may be nil.
@@ -93,19 +93,19 @@ func (x *Certificate) Failed() bool { return x != nil && x.failed.Load() }
 
 // logExpiry logs once a day that the certificate is about to expire. Once it has expired, it logs
 // that immediately, and then once a day.
-func (x *Certificate) sayEnding(now time.Time) {
+func (x *Certificate) logExpiry(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	end, soon := x.End(now)
+	end, soon := x.Expiry(now)
 	if !soon {
-		x.said = time.Time{}
+		x.expiryLoggedAt = time.Time{}
 		return
 	}
 	ended := now.After(end)
-	if now.Sub(x.said) < endingPause && ended == x.said.After(end) {
+	if now.Sub(x.expiryLoggedAt) < expiryLogInterval && ended == x.expiryLoggedAt.After(end) {
 		return
 	}
-	x.said = now
+	x.expiryLoggedAt = now
 	if ended {
 		x.log.Error("certificate has expired", "file", x.cert, "end", end,
 			"hint", "renew it; clients reject this node")
@@ -116,7 +116,7 @@ func (x *Certificate) sayEnding(now time.Time) {
 }
 
 // read reads the files. contents identifies their state: it has their bytes, or the read error.
-func (x *Certificate) read() (c *readCertificate, found string, err error) {
+func (x *Certificate) read() (c *loadedCertificate, contents string, err error) {
 	var texts [3][]byte
 	for i, f := range []struct{ name, path string }{{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}} {
 		if f.path == "" {
@@ -132,7 +132,7 @@ func (x *Certificate) read() (c *readCertificate, found string, err error) {
 	return c, string(bytes.Join(texts[:], []byte{0})), err
 }
 
-func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error) {
+func (x *Certificate) parse(cert, key, clientCA []byte) (*loadedCertificate, error) {
 	pair, err := httpserver.KeyPair(httpserver.KeyFile{Path: x.cert, Text: cert}, httpserver.KeyFile{Path: x.key, Text: key})
 	if err != nil {
 		return nil, fmt.Errorf("tls-cert %s with tls-key %s: %w", x.cert, x.key, err)
@@ -141,7 +141,7 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 	if x.clientCA != "" && !clients.AppendCertsFromPEM(clientCA) {
 		return nil, fmt.Errorf("tls-client-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)", x.clientCA)
 	}
-	c := &readCertificate{begin: pair.Leaf.NotBefore, end: pair.Leaf.NotAfter, ports: map[string]*tls.Config{}}
+	c := &loadedCertificate{begin: pair.Leaf.NotBefore, end: pair.Leaf.NotAfter, ports: map[string]*tls.Config{}}
 	for port, protocols := range map[string][]string{resources.Checks: {"http/1.1"}, resources.RESP: {"http/1.1"}, resources.Admin: {"http/1.1"}, resources.GRPC: {"h2"}, resources.API: {"h2", "http/1.1"}} {
 		settings := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, Certificates: []tls.Certificate{pair}}
 		switch {
@@ -158,25 +158,25 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*readCertificate, error
 }
 
 // Watch reloads the files when they change, until the context ends.
-func (x *Certificate) Follow(running context.Context) {
-	wait.Until(running, lookEvery, func() bool {
-		x.look(false)
-		x.sayEnding(time.Now())
+func (x *Certificate) Watch(ctx context.Context) {
+	wait.Until(ctx, pollEvery, func() bool {
+		x.poll(false)
+		x.logExpiry(time.Now())
 		return false
 	})
 }
 
 // Reload reloads the files at an operator's request.
-func (x *Certificate) Reload() { x.look(true) }
+func (x *Certificate) Reload() { x.poll(true) }
 
 // poll reads the files, and activates them if they have changed. Certificate and key are two files,
 // so a poll may find a new certificate with an old key. Unusable files are therefore reported only
 // if the next poll finds the same contents, or if an operator has forced this poll.
-func (x *Certificate) look(now bool) {
+func (x *Certificate) poll(forced bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	next, found, err := x.read()
-	if found == x.tried && !now {
+	next, contents, err := x.read()
+	if contents == x.tried && !forced {
 		return
 	}
 	if err == nil && time.Now().After(next.end) {
@@ -184,17 +184,17 @@ func (x *Certificate) look(now bool) {
 	}
 	switch {
 	case err == nil:
-		x.now.Store(next)
+		x.active.Store(next)
 		x.failed.Store(false)
-		x.tried, x.doubt = found, ""
+		x.tried, x.suspect = contents, ""
 		x.log.Info("certificate reloaded", "file", x.cert, "end", next.end)
-	case now || found == x.doubt:
+	case forced || contents == x.suspect:
 		x.failed.Store(true)
-		x.tried, x.doubt = found, ""
-		x.log.Error("certificate reload failed", "error", err, "end", x.now.Load().end,
+		x.tried, x.suspect = contents, ""
+		x.log.Error("certificate reload failed", "error", err, "end", x.active.Load().end,
 			"hint", "the previous certificate stays active")
 	default:
-		x.doubt = found
+		x.suspect = contents
 	}
 }
 
@@ -214,6 +214,6 @@ func (x *Certificate) Settings(port string) *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return x.now.Load().ports[port], nil },
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return x.active.Load().ports[port], nil },
 	}
 }

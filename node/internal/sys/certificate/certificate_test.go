@@ -36,7 +36,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	}
 	want := func(when string, end time.Time, refused bool, logged string) {
 		t.Helper()
-		if at, no := x.now.Load().end, x.failed.Load(); !at.Equal(end) || no != refused {
+		if at, no := x.active.Load().end, x.failed.Load(); !at.Equal(end) || no != refused {
 			t.Errorf("%s: it ends at %v, refused: %v; want %v, %v", when, at, no, end, refused)
 		}
 		if got := log.String(); (logged == "") != (got == "") || !strings.Contains(got, logged) || strings.Count(got, "\n") > 1 {
@@ -45,7 +45,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 		log.Reset()
 	}
 	want("at the start", first, false, "")
-	x.look(false)
+	x.poll(false)
 	want("nothing has changed", first, false, "")
 
 	old, err := os.ReadFile(key)
@@ -65,18 +65,18 @@ func TestACertificateIsReadAgain(t *testing.T) {
 		}
 	}
 	put(key, old)
-	x.look(false)
+	x.poll(false)
 	want("only the certificate has changed", first, false, "")
 	put(key, renewed)
-	x.look(false)
+	x.poll(false)
 	want("the key has changed too", second, false, "certificate reloaded")
 
 	put(cert, []byte("no certificate"))
-	x.look(false)
+	x.poll(false)
 	want("a broken file, at first", second, false, "")
-	x.look(false)
+	x.poll(false)
 	want("a broken file", second, true, "certificate reload failed")
-	x.look(false)
+	x.poll(false)
 	want("a broken file, still", second, true, "")
 	x.Reload()
 	want("a broken file, and an operator asks", second, true, "certificate reload failed")
@@ -89,7 +89,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	x.Reload()
 	want("no key", second, true, "no such file")
 	sign(first)
-	x.look(false)
+	x.poll(false)
 	want("a good one again", first, false, "certificate reloaded")
 }
 
@@ -104,10 +104,10 @@ func TestACertificateEndsSoon(t *testing.T) {
 	}{{90 * day, 14 * day, 16}, {365 * day, 14 * day, 16}, {day, 4 * time.Hour, 3}} {
 		var log bytes.Buffer
 		c := &Certificate{cert: "node.pem", log: slog.New(slog.NewTextHandler(&log, nil))}
-		c.now.Store(&readCertificate{begin: began, end: began.Add(x.lives)})
+		c.active.Store(&loadedCertificate{begin: began, end: began.Add(x.lives)})
 		var first, ended time.Duration
 		for now := began; now.Before(began.Add(x.lives + 2*day)); now = now.Add(time.Hour) {
-			c.sayEnding(now)
+			c.logExpiry(now)
 			if first == 0 && log.Len() > 0 {
 				first = began.Add(x.lives).Sub(now)
 			}
@@ -118,11 +118,11 @@ func TestACertificateEndsSoon(t *testing.T) {
 		if first > x.warned || first < x.warned-2*time.Hour || strings.Count(log.String(), "\n") != x.lines || ended != time.Hour {
 			t.Errorf("a certificate for %v: said %v before its end, and %v after it\n%s", x.lives, first, ended, log.String())
 		}
-		if _, soon := c.End(began); soon {
+		if _, soon := c.Expiry(began); soon {
 			t.Error("a new certificate ends soon")
 		}
 	}
-	if _, soon := (*Certificate)(nil).End(began); soon {
+	if _, soon := (*Certificate)(nil).Expiry(began); soon {
 		t.Error("no certificate ends soon")
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // TempSuffix ends the name of a file until it is complete.
-const New = ".new"
+const TempSuffix = ".new"
 
 // Replace writes a temporary file, and renames it to path. After an error the previous file is
 // still there, unless only the sync of the directory failed.
@@ -24,21 +24,21 @@ func Replace(path string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	os.Remove(path + New) // it may belong to another user, or be a symlink
-	f, err := os.OpenFile(path+New, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	os.Remove(path + TempSuffix) // it may belong to another user, or be a symlink
+	f, err := os.OpenFile(path+TempSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(f, 64<<10)
 	if err := errors.Join(write(w), w.Flush(), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path+New))
+		return errors.Join(err, os.Remove(path+TempSuffix))
 	}
-	if err := os.Rename(path+New, path); err != nil {
+	if err := os.Rename(path+TempSuffix, path); err != nil {
 		return err
 	}
-	folder, err := os.Open(filepath.Dir(path))
+	dir, err := os.Open(filepath.Dir(path))
 	if err == nil {
-		err = errors.Join(folder.Sync(), folder.Close())
+		err = errors.Join(dir.Sync(), dir.Close())
 	}
 	if err != nil {
 		return fmt.Errorf("sync the directory of %s: %w", path, err)
@@ -48,8 +48,8 @@ func Replace(path string, write func(io.Writer) error) error {
 
 // SetAside renames a file, so that it is neither in the way nor lost, and returns its new name.
 // reason becomes part of that name.
-func SetAside(path, how string, now time.Time) (string, error) {
-	base := path + "." + how + "-" + now.UTC().Format("20060102T150405Z")
+func SetAside(path, reason string, now time.Time) (string, error) {
+	base := path + "." + reason + "-" + now.UTC().Format("20060102T150405Z")
 	aside := base
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(aside); err != nil {

@@ -23,7 +23,7 @@ func TestReplace(t *testing.T) {
 	if err := Replace(path, text("one")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path+New, []byte("a longer text, of a process that was killed"), 0o600); err != nil {
+	if err := os.WriteFile(path+TempSuffix, []byte("a longer text, of a process that was killed"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := Replace(path, text("two")); err != nil {

@@ -15,14 +15,14 @@ import (
 
 const (
 	// minHeadroom applies to a small heap: the garbage of about 10,000 requests.
-	leastRoom = 32 << 20
+	minHeadroom = 32 << 20
 	// maxHeadroom applies to a large heap. In between, the headroom is 1/headroomDivisor of the heap.
-	mostRoom = 512 << 20
-	roomPart = 16
+	maxHeadroom     = 512 << 20
+	headroomDivisor = 16
 	// smallestHeap is Go's minimum heap target: it treats a smaller heap as one of this size.
 	smallestHeap = 4 << 20
 	// minGCPercent keeps the collector from running constantly on a host with a terabyte.
-	leastPercent = 2
+	minGCPercent = 2
 )
 
 // tuneCollector keeps the collector at this headroom from now on. It does nothing if the operator
@@ -50,7 +50,7 @@ type sentinel struct{ _ *byte }
 func (t *collectorTuner) next() {
 	metrics.Read(t.sample[:])
 	// Setting it stops the world for some microseconds.
-	if p := roomPercent(t.sample[0].Value.Uint64()); p < t.percent*9/10 || p > t.percent*11/10 {
+	if p := gcPercent(t.sample[0].Value.Uint64()); p < t.percent*9/10 || p > t.percent*11/10 {
 		t.percent = p
 		debug.SetGCPercent(p)
 	}
@@ -58,7 +58,7 @@ func (t *collectorTuner) next() {
 }
 
 // gcPercent returns GOGC for a live heap of the given size.
-func roomPercent(live uint64) int {
+func gcPercent(live uint64) int {
 	live = max(live, smallestHeap) // otherwise the first collection would come late
-	return max(int(min(max(live/roomPart, leastRoom), mostRoom)*100/live), leastPercent)
+	return max(int(min(max(live/headroomDivisor, minHeadroom), maxHeadroom)*100/live), minGCPercent)
 }

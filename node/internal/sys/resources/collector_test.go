@@ -13,9 +13,9 @@ func TestRoomPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 800}, {1 << 20, 800}, {32 << 20, 100}, {320 << 20, 10}, {1 << 30, 6}, {1 << 40, leastPercent},
+		{0, 800}, {1 << 20, 800}, {32 << 20, 100}, {320 << 20, 10}, {1 << 30, 6}, {1 << 40, minGCPercent},
 	} {
-		if got := roomPercent(x.live); got != x.want && got != x.want+1 {
+		if got := gcPercent(x.live); got != x.want && got != x.want+1 {
 			t.Errorf("%d MiB live: GOGC %d, want %d", x.live>>20, got, x.want)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	minEntries = 1 << 16
 	// softLimitPercent is the part of the memory limit at which the garbage collector begins to run
 	// more often.
-	softPart = 80
+	softLimitPercent = 80
 )
 
 // A Config describes the node that the process runs.
@@ -67,33 +67,33 @@ func NewWatch(c *Config) *Watch {
 	}
 	limit := debug.SetMemoryLimit(-1)
 	w := &Watch{cfg: c, files: openFiles(), softSet: limit != math.MaxInt64 && limit != ownLimit.Load()}
-	w.share()
-	w.look(processMemory())
+	w.replan()
+	w.observeLimit(processMemory())
 	w.Shares = newShares(w.plan, c.Log)
 	w.State = &State{log: c.Log}
-	w.State.most.Store(w.plan.state)
+	w.State.maxBytes.Store(w.plan.state)
 	return w
 }
 
 // replan recomputes all budgets.
-func (w *Watch) share() { w.plan = planFor(w.limit, w.files, w.cfg) }
+func (w *Watch) replan() { w.plan = planFor(w.limit, w.files, w.cfg) }
 
 // ownLimit is the soft memory limit that a node in this process has set, as opposed to an operator.
 var ownLimit atomic.Int64
 
 // observeLimit records the current memory limit, and reports whether it has changed. It warns if
 // the limit is below what a node needs, or too low for --max-counters.
-func (w *Watch) look(limit int64) bool {
+func (w *Watch) observeLimit(limit int64) bool {
 	if w.softSet {
-		limit = least(limit, debug.SetMemoryLimit(-1))
+		limit = lowerLimit(limit, debug.SetMemoryLimit(-1))
 	}
 	if limit == w.limit || limit == 0 {
 		return false
 	}
 	w.limit = limit
-	w.share()
-	if limit < leastBytes {
-		w.cfg.Log.Warn("memory limit is too low", "memory_mb", limit>>20, "needs_mb", leastBytes>>20,
+	w.replan()
+	if limit < minMemoryBytes {
+		w.cfg.Log.Warn("memory limit is too low", "memory_mb", limit>>20, "needs_mb", minMemoryBytes>>20,
 			"hint", "the process may be OOM-killed and lose its counters; raise the memory limit")
 	}
 	if w.cfg.MaxEntries > w.plan.maxEntries && int64(w.cfg.MaxEntries-w.plan.maxEntries)*entryBytes > limit/10 {
@@ -105,12 +105,12 @@ func (w *Watch) look(limit int64) bool {
 }
 
 // observeMembers records the size of the cluster, and reports whether the budgets have changed.
-func (w *Watch) grow(members int) bool {
+func (w *Watch) observeMembers(members int) bool {
 	if members <= max(w.cfg.members, memberStep) {
 		return false
 	}
 	w.cfg.members = (members + memberStep - 1) / memberStep * memberStep
-	w.share()
+	w.replan()
 	return true
 }
 
@@ -121,12 +121,12 @@ func (w *Watch) followState() bool {
 	if used == w.cfg.state {
 		return false
 	}
-	if most := w.State.most.Load(); used > most && w.cfg.state <= most {
-		w.cfg.Log.Warn("policies, overrides and blocks exceed their memory budget", "used_mb", used>>20, "budget_mb", most>>20,
+	if maxSize := w.State.maxBytes.Load(); used > maxSize && w.cfg.state <= maxSize {
+		w.cfg.Log.Warn("policies, overrides and blocks exceed their memory budget", "used_mb", used>>20, "budget_mb", maxSize>>20,
 			"hint", "they were stored earlier or accepted by a larger node; raise this node's memory limit")
 	}
 	w.cfg.state = used
-	w.share()
+	w.replan()
 	return true
 }
 
@@ -136,7 +136,7 @@ func (w *Watch) limitHeap(tableBytes int64) {
 	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
 		return
 	}
-	heap := max(w.limit/100*softPart-tableBytes, programBytes/2)
+	heap := max(w.limit/100*softLimitPercent-tableBytes, programBytes/2)
 	if d := heap - ownLimit.Load(); max(d, -d) > w.limit/100 {
 		ownLimit.Store(heap)
 		debug.SetMemoryLimit(heap)
@@ -148,8 +148,8 @@ func (w *Watch) MaxEntries() int { return cmp.Or(w.cfg.MaxEntries, w.plan.maxEnt
 
 // Follow updates the budgets whenever the memory limit changes or the cluster grows, until ended is
 // closed. tableBytes returns the table's memory, and members the size of the cluster.
-func (w *Watch) Follow(setMaxEntries func(int), taken func() int64, members func() int, ended <-chan struct{}) {
-	w.limitHeap(taken())
+func (w *Watch) Follow(setMaxEntries func(int), tableBytes func() int64, members func() int, ended <-chan struct{}) {
+	w.limitHeap(tableBytes())
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
 	for {
@@ -158,16 +158,16 @@ func (w *Watch) Follow(setMaxEntries func(int), taken func() int64, members func
 			return
 		case <-tick.C:
 		}
-		grown, changed := w.grow(members()), w.look(processMemory())
+		grown, changed := w.observeMembers(members()), w.observeLimit(processMemory())
 		if changed {
 			w.cfg.Log.Info("memory limit changed", "memory_mb", w.limit>>20, "max_lines", w.MaxEntries())
 		}
 		if w.followState() || grown || changed {
-			w.State.most.Store(w.plan.state)
-			w.Shares.follow(w.plan)
+			w.State.maxBytes.Store(w.plan.state)
+			w.Shares.resize(w.plan)
 			setMaxEntries(w.MaxEntries())
 		}
-		w.limitHeap(taken())
+		w.limitHeap(tableBytes())
 	}
 }
 
@@ -176,14 +176,14 @@ func (w *Watch) Follow(setMaxEntries func(int), taken func() int64, members func
 func processMemory() (limit int64) {
 	for _, of := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
 		if n, err := of(); err == nil {
-			limit = least(limit, int64(min(n, math.MaxInt64)))
+			limit = lowerLimit(limit, int64(min(n, math.MaxInt64)))
 		}
 	}
 	return limit
 }
 
 // lowerLimit returns the lower of two limits, where 0 means unlimited.
-func least(a, b int64) int64 {
+func lowerLimit(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)
 	}

@@ -57,7 +57,7 @@ func TestTooLittleMemoryIsWarnedOf(t *testing.T) {
 		warned    bool
 	}{{64, true}, {64, false}, {200, false}, {70, true}} {
 		log.Reset()
-		w.look(x.megabytes << 20)
+		w.observeLimit(x.megabytes << 20)
 		if got := strings.Contains(log.String(), "memory limit is too low"); got != x.warned {
 			t.Errorf("%d MB: warned: %v", x.megabytes, got)
 		}

@@ -17,9 +17,9 @@ const (
 )
 
 // A budgetSpec bounds what one port may use of one resource.
-type portion struct {
-	port, name  string
-	least, most int64 // the port gets min, and up to max if memory and files allow
+type budgetSpec struct {
+	port, name string
+	min, max   int64 // the port gets min, and up to max if memory and files allow
 	// worst-case memory of one connection or request; 1 if the budget itself is in bytes
 	bytes int64
 	files int64 // file descriptors of one connection or request
@@ -27,7 +27,7 @@ type portion struct {
 
 // budgetSpecs are the rows of the manual's table of resource budgets. Messages are request bodies
 // that are still arriving, and responses that have not been read yet.
-var portions = []portion{
+var budgetSpecs = []budgetSpec{
 	{Checks, Connections, 1000, 8192, 32 << 10, 1},
 	{Checks, Messages, 20 << 20, 64 << 20, 1, 0},
 	{Peers, Connections, 256, 1024, 24 << 10, 1},
@@ -52,9 +52,9 @@ const (
 	programBytes = 56 << 20
 	// Of the rest, the ports get their minimum, capped at maxPortsPercent, or usualPortsPercent if
 	// that is more.
-	mostForPorts, usualForPorts = 80, 33
+	maxPortsPercent, usualPortsPercent = 80, 33
 	// minMemoryBytes is what a node needs to work at all. With less it runs at the operator's own risk.
-	leastBytes = 78 << 20
+	minMemoryBytes = 78 << 20
 	// memberConnections is the maximum number of connections from one member: for checks, for
 	// relays, and for two streams of control messages. The peer port gets at least this many per
 	// member.
@@ -64,57 +64,57 @@ const (
 	memberStep = 64
 	// statePercent is how much of what the ports leave may go to policies, overrides and blocks.
 	// The table loses only what these actually use.
-	statePart = 60
+	statePercent = 60
 	// maxStateBytes is enough for the documented limits of all of them together.
-	mostState = 1 << 30
+	maxStateBytes = 1 << 30
 	// reservedFiles is how many file descriptors the node keeps for itself: snapshots, policies,
 	// and connections to other nodes.
-	keptFiles = 128
+	reservedFiles = 128
 )
 
 // A plan has the size of each budget, and the capacity of the table.
 type plan struct {
-	portions   map[[2]string]int64 // by port and name
+	sizes      map[[2]string]int64 // by port and name
 	maxEntries int
 	state      int64 // the budget for policies, overrides and blocks, in bytes
 }
 
 // planFor divides memory and file descriptors among the open ports of a node. 0 means no known limit.
 func planFor(memory, files int64, c *Config) plan {
-	var rows []portion
-	var least int64
-	for _, p := range portions {
+	var rows []budgetSpec
+	var minTotal int64
+	for _, p := range budgetSpecs {
 		if p.port == Peers && p.name == Connections {
-			p.least = max(p.least, int64(memberConnections*c.members))
-			p.most = max(p.most, p.least)
+			p.min = max(p.min, int64(memberConnections*c.members))
+			p.max = max(p.max, p.min)
 		}
 		if p.name == Messages { // must fit the longest body that policies read
 			switch p.port {
 			case Checks, API:
-				p.least = max(p.least, c.MaxBody+1)
+				p.min = max(p.min, c.MaxBody+1)
 			case GRPC: // it is in memory twice while it is read, so a small node accepts only shorter ones
 				longest := grpcserver.MessageMemory(c.MaxBody + transport.MaxRequest)
-				p.least, p.most = max(p.least, min(longest, memory/32)), max(p.most, longest)
+				p.min, p.max = max(p.min, min(longest, memory/32)), max(p.max, longest)
 			}
-			p.most = max(p.most, p.least)
+			p.max = max(p.max, p.min)
 		}
 		if c.Open(p.port) {
 			rows = append(rows, p)
-			least += p.least * p.bytes
+			minTotal += p.min * p.bytes
 		}
 	}
 	rest := max(memory-programBytes, 0)
-	byMemory := divide(memory, max(rest/100*usualForPorts, min(least, rest/100*mostForPorts)), rows, func(p portion) int64 { return p.bytes })
-	byFiles := divide(files, max(files-keptFiles, files/2), rows, func(p portion) int64 { return p.files })
-	out := plan{portions: map[[2]string]int64{}}
+	byMemory := divide(memory, max(rest/100*usualPortsPercent, min(minTotal, rest/100*maxPortsPercent)), rows, func(p budgetSpec) int64 { return p.bytes })
+	byFiles := divide(files, max(files-reservedFiles, files/2), rows, func(p budgetSpec) int64 { return p.files })
+	out := plan{sizes: map[[2]string]int64{}}
 	for i, p := range rows {
 		n := min(byMemory[i], byFiles[i])
-		out.portions[[2]string{p.port, p.name}] = n
+		out.sizes[[2]string{p.port, p.name}] = n
 		rest -= n * p.bytes
 	}
-	out.maxEntries, out.state = table.DefaultMaxEntries, mostState
+	out.maxEntries, out.state = table.DefaultMaxEntries, maxStateBytes
 	if memory > 0 {
-		out.state = min(rest/100*statePart, mostState)
+		out.state = min(rest/100*statePercent, maxStateBytes)
 		rest -= c.state + int64(c.ExtraUsageKeys)*usageKeyBytes
 		out.maxEntries = int(min(max(rest/100*tablePercent/entryBytes, minEntries), table.DefaultMaxEntries))
 	}
@@ -124,21 +124,21 @@ func planFor(memory, files int64, c *Config) plan {
 // divide distributes memory or file descriptors. cost returns what one unit of a budget takes. Each
 // budget gets its minimum, and all get the same fraction of the way to their maximum. If there is
 // not even enough for the minimums, all get the same fraction of those.
-func divide(limit, have int64, rows []portion, cost func(portion) int64) []int64 {
-	var least, most float64
+func divide(limit, have int64, rows []budgetSpec, cost func(budgetSpec) int64) []int64 {
+	var minTotal, maxTotal float64
 	for _, p := range rows {
-		least += float64(p.least * cost(p))
-		most += float64(p.most * cost(p))
+		minTotal += float64(p.min * cost(p))
+		maxTotal += float64(p.max * cost(p))
 	}
 	out := make([]int64, len(rows))
 	for i, p := range rows {
 		switch h := float64(have); {
-		case limit == 0 || cost(p) == 0 || h >= most:
-			out[i] = p.most
-		case h >= least:
-			out[i] = p.least + int64(float64(p.most-p.least)*(h-least)/(most-least))
+		case limit == 0 || cost(p) == 0 || h >= maxTotal:
+			out[i] = p.max
+		case h >= minTotal:
+			out[i] = p.min + int64(float64(p.max-p.min)*(h-minTotal)/(maxTotal-minTotal))
 		default:
-			out[i] = max(int64(float64(p.least)*h/least), 1)
+			out[i] = max(int64(float64(p.min)*h/minTotal), 1)
 		}
 	}
 	return out
@@ -149,8 +149,8 @@ type Shares map[[2]string]*budget.Share
 
 func newShares(p plan, log *slog.Logger) Shares {
 	out := Shares{}
-	for of, most := range p.portions {
-		out[of] = budget.NewShare(of[0], of[1], most, log)
+	for of, maxSize := range p.sizes {
+		out[of] = budget.NewShare(of[0], of[1], maxSize, log)
 	}
 	return out
 }
@@ -159,15 +159,15 @@ func newShares(p plan, log *slog.Logger) Shares {
 func (s Shares) Of(port, name string) *budget.Share { return s[[2]string{port, name}] }
 
 // resize applies a new plan.
-func (s Shares) follow(p plan) {
-	for of, most := range p.portions {
-		s[of].Resize(most)
+func (s Shares) resize(p plan) {
+	for of, maxSize := range p.sizes {
+		s[of].Resize(maxSize)
 	}
 }
 
 // Stats returns the usage of the budgets, in the order of budgetSpecs.
 func (s Shares) Stats() (all []budget.Stats) {
-	for _, p := range portions {
+	for _, p := range budgetSpecs {
 		if share := s.Of(p.port, p.name); share != nil {
 			all = append(all, share.Stats())
 		}

@@ -36,15 +36,15 @@ func TestPlan(t *testing.T) {
 // show writes a plan as people read it: bytes as MiB.
 func show(p plan) string {
 	var out []string
-	for _, x := range portions {
-		if n, open := p.portions[[2]string{x.port, x.name}]; open {
+	for _, x := range budgetSpecs {
+		if n, open := p.sizes[[2]string{x.port, x.name}]; open {
 			out = append(out, fmt.Sprintf("%s %s %s", x.port, x.name, amount(x, n)))
 		}
 	}
 	return strings.Join(append(out, fmt.Sprintf("lines %d", p.maxEntries)), ", ")
 }
 
-func amount(x portion, n int64) string {
+func amount(x budgetSpec, n int64) string {
 	if x.bytes == 1 {
 		return fmt.Sprintf("%d MiB", n>>20)
 	}
@@ -57,8 +57,8 @@ func TestPlanStaysWithinItsLimits(t *testing.T) {
 		for files := int64(64); files < 1<<17; files += files / 3 {
 			p := planFor(memory, files, everyPort)
 			taken, open := int64(programBytes)+int64(p.maxEntries)*entryBytes, int64(0)
-			for _, x := range portions {
-				n := p.portions[[2]string{x.port, x.name}]
+			for _, x := range budgetSpecs {
+				n := p.sizes[[2]string{x.port, x.name}]
 				if n < 1 {
 					t.Fatalf("%d MiB, %d files: nothing for %s %s", memory>>20, files, x.port, x.name)
 				}
@@ -86,9 +86,9 @@ func TestPlanIsDocumented(t *testing.T) {
 	}
 	table := "| port | resource | default budget | budget with 256 MiB |\n|---|---|---|---|\n"
 	usual, small := planFor(0, 0, everyPort), planFor(256<<20, 0, everyPort)
-	for _, x := range portions {
+	for _, x := range budgetSpecs {
 		of := [2]string{x.port, x.name}
-		table += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", x.port, x.name, amount(x, usual.portions[of]), amount(x, small.portions[of]))
+		table += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", x.port, x.name, amount(x, usual.sizes[of]), amount(x, small.sizes[of]))
 	}
 	table += fmt.Sprintf("| `%s` | `%s` | %d MiB | %d MiB |\n", Admin, StateShare, usual.state>>20, small.state>>20)
 	switch want := before + mark + "\n" + table + "\n" + end + after; {
@@ -120,11 +120,11 @@ func TestTheSharesFollowTheCluster(t *testing.T) {
 	} {
 		c := *fewPorts
 		w := &Watch{cfg: &c, limit: x.memory, files: x.files}
-		w.share()
-		if grown := w.grow(x.members); grown != x.grown || w.grow(x.members) {
+		w.replan()
+		if grown := w.observeMembers(x.members); grown != x.grown || w.observeMembers(x.members) {
 			t.Errorf("%d members: grown %v", x.members, grown)
 		}
-		if n := w.plan.portions[[2]string{Peers, Connections}]; n != x.connections {
+		if n := w.plan.sizes[[2]string{Peers, Connections}]; n != x.connections {
 			t.Errorf("%d MiB, %d files, %d members: %d connections, not %d", x.memory>>20, x.files, x.members, n, x.connections)
 		}
 	}

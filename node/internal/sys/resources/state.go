@@ -15,16 +15,16 @@ const (
 	stateStep = 1 << 20
 	// loadHeadroom is what loading a policy may use beyond the budget. It comes out of the
 	// allowance for garbage in programBytes, so the collector runs more often while it is in use.
-	loadRoom = 24 << 20
+	loadHeadroom = 24 << 20
 )
 
 // A State is the memory budget for what operators configure: policies with their tables, overrides
 // and blocks. It is safe for concurrent use, except for Track.
 type State struct {
-	log     *slog.Logger
-	users   []func() int64
-	most    atomic.Int64
-	refused atomic.Uint64
+	log      *slog.Logger
+	users    []func() int64
+	maxBytes atomic.Int64
+	refused  atomic.Uint64
 }
 
 // Track names the functions that return how many bytes are in use. Call it before Watch.Follow.
@@ -39,27 +39,27 @@ func (s *State) used() (bytes int64) {
 
 // Admit returns an error for the operator if this many more bytes do not fit.
 func (s *State) Admit(bytes int64) error {
-	used, most := s.used(), s.most.Load()
-	if bytes <= 0 || used+bytes <= most {
+	used, maxSize := s.used(), s.maxBytes.Load()
+	if bytes <= 0 || used+bytes <= maxSize {
 		return nil
 	}
 	s.CountRefusal()
 	return fmt.Errorf("not enough memory: policies, overrides and blocks use %.1f of this node's %.1f MiB for them, and this change needs %d KiB more; remove some, or give the nodes more memory",
-		float64(used)/(1<<20), float64(most)/(1<<20), (bytes+1023)>>10)
+		float64(used)/(1<<20), float64(maxSize)/(1<<20), (bytes+1023)>>10)
 }
 
 // LoadCapacity returns how many bytes loading a policy may use temporarily.
-func (s *State) LoadRoom() int64 { return max(s.most.Load()-s.used(), 0) + loadRoom }
+func (s *State) LoadCapacity() int64 { return max(s.maxBytes.Load()-s.used(), 0) + loadHeadroom }
 
 // CountRefusal records that something did not fit.
 func (s *State) CountRefusal() {
 	if refused := s.refused.Add(1); refused&(refused-1) == 0 { // at powers of two
-		s.log.Warn("resource budget exhausted", "port", Admin, "share", StateShare, "most", s.most.Load(), "refused", refused,
+		s.log.Warn("resource budget exhausted", "port", Admin, "share", StateShare, "most", s.maxBytes.Load(), "refused", refused,
 			"hint", "remove overrides, blocks or table rows, or give the node more memory")
 	}
 }
 
 // Stats returns the usage, for metrics.
 func (s *State) Stats() budget.Stats {
-	return budget.Stats{Port: Admin, Share: StateShare, Used: s.used(), Most: s.most.Load(), Refused: s.refused.Load()}
+	return budget.Stats{Port: Admin, Share: StateShare, Used: s.used(), Most: s.maxBytes.Load(), Refused: s.refused.Load()}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // StopTimeout is how long a stopping node waits for its disk.
-const LastWait = time.Second
+const StopTimeout = time.Second
 
 // A Saver writes a file under --data periodically, using at most a twentieth of the time. It has
 // its own goroutine, because a disk may hang.
@@ -56,14 +56,14 @@ func (s *Saver) run() {
 }
 
 // Stop triggers the final save, and waits for it up to timeout. s may be nil.
-func (s *Saver) Stop(most time.Duration) {
+func (s *Saver) Stop(timeout time.Duration) {
 	if s == nil {
 		return
 	}
 	close(s.stopping)
 	select {
 	case <-s.saved:
-	case <-time.After(most):
+	case <-time.After(timeout):
 		s.log.Warn("timed out saving "+s.what, "hint", "check the disk; the latest changes may be lost")
 	}
 }
