@@ -115,7 +115,7 @@ func Handler(c Config) http.Handler {
 	a := &pages{Config: c, historyTurn: make(chan struct{}, 1), redacted: new(redactedPush)}
 	mux := http.NewServeMux()
 	for pattern, page := range a.routes() {
-		longest := int64(maxOrderBody) // a client that sends a longer body is cut off early
+		longest := int64(maxChangeBody) // a client that sends a longer body is cut off early
 		if strings.HasSuffix(pattern, "/v1/policies") {
 			longest = maxPushBody
 		}
@@ -139,13 +139,13 @@ func (a *pages) routes() map[string]http.Handler {
 		"GET /v1/usage":        jsonPage(a.history),
 		"POST /v1/notify/test": jsonPage(a.testNotices),
 		"GET /v1/steering":     http.HandlerFunc(a.steeringList),
-		"PUT /v1/overrides":    a.say(overrides.Override, false),
-		"DELETE /v1/overrides": a.say(overrides.Override, true),
-		"PUT /v1/blocks":       a.say(overrides.Block, false),
-		"DELETE /v1/blocks":    a.say(overrides.Block, true),
-		"PUT /v1/reset":        a.order(a.reset),
-		"PUT /v1/links":        a.order(a.link),
-		"DELETE /v1/links":     a.order(a.revoke),
+		"PUT /v1/overrides":    a.recordHandler(overrides.Override, false),
+		"DELETE /v1/overrides": a.recordHandler(overrides.Override, true),
+		"PUT /v1/blocks":       a.recordHandler(overrides.Block, false),
+		"DELETE /v1/blocks":    a.recordHandler(overrides.Block, true),
+		"PUT /v1/reset":        a.withSubject(a.reset),
+		"PUT /v1/links":        a.withSubject(a.link),
+		"DELETE /v1/links":     a.withSubject(a.revoke),
 		"GET /v1/policies":     http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":     a.push(false),
 		"DELETE /v1/policies":  a.push(true),

@@ -172,7 +172,7 @@ type Records struct {
 }
 
 // A ChangeResult is the response to a ChangeRequest that sets or removes a record.
-type Told struct {
+type ChangeResult struct {
 	Record  Record   `json:"record"`
 	Records []Record `json:"records,omitempty"` // all that were set: policies may write one caller differently
 	// Reached is how many callers of the last minute the key matches. It is nil if that is unknown,

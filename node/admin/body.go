@@ -37,7 +37,7 @@ func readJSON(r *http.Request, into any) error {
 			err = &json.SyntaxError{Offset: d.InputOffset()}
 		}
 	}
-	if tooLong := new(http.MaxBytesError); errors.As(err, &tooLong) && tooLong.Limit > maxOrderBody {
+	if tooLong := new(http.MaxBytesError); errors.As(err, &tooLong) && tooLong.Limit > maxChangeBody {
 		return pushTooLarge(tooLong.Limit)
 	}
 	if err != nil {
@@ -46,8 +46,8 @@ func readJSON(r *http.Request, into any) error {
 	return nil
 }
 
-// maxOrderBody limits the body of every request except a push.
-const maxOrderBody = 64 << 10
+// maxChangeBody limits the body of every request except a push.
+const maxChangeBody = 64 << 10
 
 func pushTooLarge(limit int64) error {
 	if limit < maxPushBody {

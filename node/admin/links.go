@@ -16,7 +16,7 @@ const (
 )
 
 // createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
-func (a *pages) link(o *Order, s *subject, err error) (any, error) {
+func (a *pages) link(o *ChangeRequest, s *subject, err error) (any, error) {
 	lasts := time.Duration(cmp.Or(o.ForMS, usualLink.Milliseconds())) * time.Millisecond
 	switch {
 	case err != nil:
@@ -45,7 +45,7 @@ func (a *pages) link(o *Order, s *subject, err error) (any, error) {
 
 // revoke revokes all portal links of a customer, on all nodes. The record lasts as long as any of
 // the links could.
-func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
+func (a *pages) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err
 	}
@@ -69,13 +69,13 @@ func (a *pages) revoke(o *Order, s *subject, err error) (any, error) {
 	}
 	answer := Revoked{Key: shown}
 	for _, key := range keys {
-		told, err := a.Steering.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
+		result, err := a.Steering.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
 		if err != nil {
 			return nil, err
 		}
-		answer.Missed = append([]string{}, told.Missed...)
+		answer.Missed = append([]string{}, result.Missed...)
 		if !slices.Contains(keys, shown) {
-			answer.Older = told.Outdated
+			answer.Older = result.Outdated
 		}
 	}
 	if none := uncounted(""); errors.As(err, &none) {

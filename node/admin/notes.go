@@ -49,7 +49,7 @@ func (a *pages) note(r *overrides.Record, s *subject) string {
 	return ""
 }
 
-func (t *Told) addNote(note string) {
+func (t *ChangeResult) addNote(note string) {
 	if t.Note != "" && note != "" {
 		t.Note += "; "
 	}
@@ -80,7 +80,7 @@ func (s *subject) lifted(r *overrides.Record) string {
 		_, lifted := policy.Overridden(rule, override, r.KeepOthers)
 		for _, l := range lifted {
 			text := fmt.Sprintf("%s of rule %q", l.Text, l.Rule)
-			if (&Order{Policy: r.Policy, Rule: r.Rule}).names(l.Policy, l.Rule) && !slices.Contains(texts, text) {
+			if (&ChangeRequest{Policy: r.Policy, Rule: r.Rule}).matchesRule(l.Policy, l.Rule) && !slices.Contains(texts, text) {
 				texts = append(texts, text)
 			}
 		}

@@ -14,7 +14,7 @@ func TestOpenAPIHasEachField(t *testing.T) {
 	doc := openapitest.Load(t, openapi.Admin)
 	schemas := doc.Components.Schemas
 	for name, of := range map[string]reflect.Type{
-		"Order": reflect.TypeFor[Order](), "Told": reflect.TypeFor[Told](), "Record": reflect.TypeFor[Record](),
+		"Order": reflect.TypeFor[ChangeRequest](), "Told": reflect.TypeFor[ChangeResult](), "Record": reflect.TypeFor[Record](),
 		"Push": reflect.TypeFor[Push](), "Pushed": reflect.TypeFor[Pushed](), "Policies": reflect.TypeFor[LastPush](),
 		"Members":     reflect.TypeFor[Members](),
 		"Top":         reflect.TypeFor[Usage](),

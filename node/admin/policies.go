@@ -37,16 +37,16 @@ func (a *pages) push(remove bool) jsonPage {
 		for _, f := range p.Files {
 			r.Files = append(r.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
 		}
-		var told overrides.PutResult
+		var result overrides.PutResult
 		var refused overrides.RefusedError
 		var err error
 		switch {
 		case !remove:
-			told, err = a.Steering.PushPolicies(request.Context(), r)
+			result, err = a.Steering.PushPolicies(request.Context(), r)
 		case len(p.Files) > 0:
 			err = errors.New("DELETE does not accept files: use PUT to push policies")
 		default:
-			told, err = a.Steering.Put(r)
+			result, err = a.Steering.Put(r)
 		}
 		switch {
 		case errors.As(err, &refused):
@@ -56,13 +56,13 @@ func (a *pages) push(remove bool) jsonPage {
 		case err != nil:
 			return nil, err
 		}
-		answer := Pushed{Push: told.Push, Missed: append([]string{}, told.Missed...), Note: told.Refused}
-		if len(told.InClear) > 0 {
-			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " + strings.Join(told.InClear, ", ")
+		answer := Pushed{Push: result.Push, Missed: append([]string{}, result.Missed...), Note: result.Refused}
+		if len(result.InClear) > 0 {
+			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " + strings.Join(result.InClear, ", ")
 			answer.Note = strings.TrimPrefix(answer.Note+"; "+note, "; ")
 		}
-		if told.Newer != nil {
-			answer.Newer, answer.Note = describe(told.Newer), ""
+		if result.Newer != nil {
+			answer.Newer, answer.Note = describe(result.Newer), ""
 		}
 		return answer, nil
 	}

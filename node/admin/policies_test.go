@@ -101,7 +101,7 @@ func TestBodiesWithAByteOrderMark(t *testing.T) {
 	for _, body := range []string{`{"key":"k"}`, "\uFEFF" + `{"key":"k"}`, "\xff\xfe{\x00\"\x00k\x00e\x00y\x00\"\x00:\x00\"\x00k\x00\"\x00}\x00"} {
 		r := httptest.NewRequest(http.MethodPut, "/v1/overrides", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
-		var o Order
+		var o ChangeRequest
 		if err := readJSON(r, &o); err != nil || o.Key != "k" {
 			t.Errorf("%q: %+v, %v", body, o, err)
 		}
@@ -127,7 +127,7 @@ func TestWrongBodies(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPut, "/v1/overrides", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
-		jsonPage(func(r *http.Request) (any, error) { return nil, readJSON(r, new(Order)) }).ServeHTTP(w, r)
+		jsonPage(func(r *http.Request) (any, error) { return nil, readJSON(r, new(ChangeRequest)) }).ServeHTTP(w, r)
 		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s\nwant %s", body, w.Code, w.Body, want)
 		}

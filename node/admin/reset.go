@@ -15,7 +15,7 @@ import (
 const mostReset = 1000
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
-func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
+func (a *pages) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	inline, bad := s.inlinePeeks(o)
 	if bad != nil {
 		return nil, bad
@@ -49,12 +49,12 @@ func (a *pages) reset(o *Order, s *subject, err error) (any, error) {
 }
 
 // limitsOf returns peeks at the limits that count a subject and that the request applies to.
-func (a *pages) limitsOf(s *subject, o *Order) []transport.Check {
-	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.isFor(&c.Limits[0]) })
+func (a *pages) limitsOf(s *subject, o *ChangeRequest) []transport.Check {
+	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.matchesLimit(&c.Limits[0]) })
 }
 
 // inlinePeeks returns peeks at the inline limits that the request names.
-func (s *subject) inlinePeeks(o *Order) (peeks []transport.Check, err error) {
+func (s *subject) inlinePeeks(o *ChangeRequest) (peeks []transport.Check, err error) {
 	keys := map[string]bool{strings.TrimSpace(o.Key): true}
 	for i := range s.reached {
 		keys[s.reached[i].Key] = true // as the checks write it

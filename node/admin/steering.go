@@ -46,7 +46,7 @@ type Steering interface {
 }
 
 // A ChangeRequest is the body of a request that sets, removes or resets something.
-type Order struct {
+type ChangeRequest struct {
 	Key    string   `json:"key" want:"a caller, such as \"user=42\""`
 	Policy string   `json:"policy,omitempty" want:"a policy name, such as \"shop\""`
 	Rule   string   `json:"rule,omitempty" want:"a rule name, such as \"search\""`
@@ -63,17 +63,19 @@ type Order struct {
 }
 
 // matchesRule reports whether the request applies to a rule. An empty policy or rule matches all.
-func (o *Order) names(policy, rule string) bool {
+func (o *ChangeRequest) matchesRule(policy, rule string) bool {
 	return (o.Policy == "" || o.Policy == policy) && (o.Rule == "" || o.Rule == rule)
 }
 
 // matchesLimit reports whether the request applies to a limit. Unlimited callers have none.
-func (o *Order) isFor(l *transport.Limit) bool { return l.Count > 0 && o.names(l.Policy, l.Rule) }
+func (o *ChangeRequest) matchesLimit(l *transport.Limit) bool {
+	return l.Count > 0 && o.matchesRule(l.Policy, l.Rule)
+}
 
 // MaxFor is the longest lifetime of a record that expires.
 const MaxFor = 10 * 365 * 24 * time.Hour
 
-func readOrder(r *http.Request) (o Order, err error) {
+func readChangeRequest(r *http.Request) (o ChangeRequest, err error) {
 	if err := readJSON(r, &o); err != nil {
 		return o, err
 	}
@@ -92,9 +94,9 @@ func readOrder(r *http.Request) (o Order, err error) {
 
 // withSubject returns a handler that reads a ChangeRequest, resolves its subject, and calls do. The
 // err that do gets says why the key matches nobody, or is ambiguous.
-func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jsonPage {
+func (a *pages) withSubject(do func(o *ChangeRequest, s *subject, err error) (any, error)) jsonPage {
 	return func(r *http.Request) (any, error) {
-		o, err := readOrder(r)
+		o, err := readChangeRequest(r)
 		if err != nil {
 			return nil, err
 		}
@@ -104,15 +106,15 @@ func (a *pages) order(do func(o *Order, s *subject, err error) (any, error)) jso
 }
 
 // recordHandler returns the handler that sets or removes a record of this kind.
-func (a *pages) say(kind string, remove bool) jsonPage {
-	return a.order(func(o *Order, s *subject, err error) (any, error) {
+func (a *pages) recordHandler(kind string, remove bool) jsonPage {
+	return a.withSubject(func(o *ChangeRequest, s *subject, err error) (any, error) {
 		if remove {
 			return a.remove(kind, o, s)
 		}
 		if none := uncounted(""); errors.As(err, &none) && kind == overrides.Block && s.isUncounted() {
 			err = nil
 		} else if err == nil {
-			err = s.cannotReach(kind, o)
+			err = s.checkHasEffect(kind, o)
 		}
 		if err != nil {
 			return nil, err
@@ -122,7 +124,7 @@ func (a *pages) say(kind string, remove bool) jsonPage {
 }
 
 // set sets an override or a block.
-func (a *pages) set(kind string, o *Order, s *subject) (any, error) {
+func (a *pages) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	records := a.recordsToStore(s, kind)
 	for i := range records {
 		r := &records[i]
@@ -148,7 +150,7 @@ func (a *pages) set(kind string, o *Order, s *subject) (any, error) {
 }
 
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
-func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
+func (a *pages) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	var lockouts lockoutResult
 	if kind == overrides.Block {
 		inline, err := s.inlinePeeks(o)
@@ -160,7 +162,7 @@ func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
 		}
 		lockouts = a.endLockouts(append(a.limitsOf(s, o), inline...), s.Terms)
 	}
-	records, err := a.inForce(kind, o, append(s.spellings(), a.asSecrets(s.text)...))
+	records, err := a.findActive(kind, o, append(s.spellings(), a.asSecrets(s.text)...))
 	switch {
 	case err != nil && !lockouts.found():
 		return nil, err
@@ -168,7 +170,7 @@ func (a *pages) remove(kind string, o *Order, s *subject) (any, error) {
 		return nil, problem(http.StatusServiceUnavailable, lockouts.failure())
 	case err != nil: // there was no block, but a lockout
 		ended := Record{Kind: kind, Key: withoutRule(lockouts.ended[0].Key), Removed: true}
-		return Told{Record: ended, Missed: []string{}, Note: lockouts.warning()}, nil
+		return ChangeResult{Record: ended, Missed: []string{}, Note: lockouts.warning()}, nil
 	}
 	for i := range records {
 		records[i].Removed = true
@@ -195,25 +197,25 @@ func (a *pages) asSecrets(text string) []overrides.Record {
 }
 
 // put stores the records of a request on all nodes.
-func (a *pages) put(records []overrides.Record, o *Order, s *subject) (*Told, error) {
-	answer := &Told{Records: records}
+func (a *pages) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
+	answer := &ChangeResult{Records: records}
 	for i := range records {
 		r := &records[i]
 		r.Policy, r.Rule = o.Policy, o.Rule
 		r.Reason, r.Author = o.Reason, o.Author
-		told, err := a.Steering.Put(*r)
+		result, err := a.Steering.Put(*r)
 		if err != nil {
 			return nil, err
 		}
-		answer.Missed = append([]string{}, told.Missed...)
+		answer.Missed = append([]string{}, result.Missed...)
 		switch {
 		case !r.Removed && s.needsRevision(r):
-			answer.Older = told.Outdated
+			answer.Older = result.Outdated
 		case s.Group:
-			answer.Older = told.NoGroups
+			answer.Older = result.NoGroups
 		}
-		if told.Newer != nil {
-			answer.Note = "not applied: another operator changed it at the same time. Now active: " + describe(told.Newer)
+		if result.Newer != nil {
+			answer.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
 		}
 	}
 	answer.Record = records[0]
@@ -235,7 +237,7 @@ func (s *subject) needsRevision(r *overrides.Record) bool {
 
 // findActive returns the active records that an operator wants to remove. They may have other keys
 // today, if the policies have changed since.
-func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list []overrides.Record, err error) {
+func (a *pages) findActive(kind string, o *ChangeRequest, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
 	for _, w := range wanted {
 		keys = append(keys, w.Key)
@@ -264,11 +266,11 @@ func (a *pages) inForce(kind string, o *Order, wanted []overrides.Record) (list 
 }
 
 // checkHasEffect returns an error if the request would affect nobody.
-func (s *subject) cannotReach(kind string, o *Order) error {
+func (s *subject) checkHasEffect(kind string, o *ChangeRequest) error {
 	switch {
-	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.isFor(&c.Limits[0]) }):
+	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.matchesLimit(&c.Limits[0]) }):
 		return nil
-	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" && o.names(e.Policy, e.Rule.Rule) }):
+	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" && o.matchesRule(e.Policy, e.Rule.Rule) }):
 		return nil // of a program
 	case kind == overrides.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
 		return nil // a block also denies callers that are exempt

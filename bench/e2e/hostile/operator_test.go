@@ -52,7 +52,7 @@ func asJSON(v any) string {
 	return string(text)
 }
 
-func (c *smallNode) order(method, path string, o admin.Order) error {
+func (c *smallNode) order(method, path string, o admin.ChangeRequest) error {
 	_, err := exchange(method, "http://"+c.Admin()+path, asJSON(o))
 	return err
 }
@@ -60,7 +60,7 @@ func (c *smallNode) order(method, path string, o admin.Order) error {
 func address(i int) string { return fmt.Sprintf("ip=10.%d.%d.%d", i>>16, i>>8&0xff, i&0xff) }
 
 // setAll sends the orders 0 to n-1, and stops at the first refusal.
-func (c *smallNode) setAll(path string, n int, order func(i int) admin.Order) (accepted int, refusal error) {
+func (c *smallNode) setAll(path string, n int, order func(i int) admin.ChangeRequest) (accepted int, refusal error) {
 	var next, done atomic.Int64
 	var refused atomic.Pointer[error]
 	var all sync.WaitGroup

@@ -96,7 +96,7 @@ func ofRules(refusal string, rules func(n int) string) sizeLimit {
 	return ofPolicy(refusal, func(n int) string { return "name: api\nkey: [ip]\nrules: {" + rules(n) + "}\n" })
 }
 
-func ofOrder(refusal, path string, order func(n int) admin.Order) sizeLimit {
+func ofOrder(refusal, path string, order func(n int) admin.ChangeRequest) sizeLimit {
 	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error { return c.order(http.MethodPut, path, order(n)) }}
 }
 
@@ -105,7 +105,7 @@ func ofBlocks(refusal string, key func(i int) string) sizeLimit {
 	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error {
 		out, _ := kit.Stint(c.t, "override", "list", "--admin", c.Admin())
 		have := strings.Count(out, "blocked")
-		_, err := c.setAll("/v1/blocks", n-have, func(i int) admin.Order { return admin.Order{Key: key(have + i)} })
+		_, err := c.setAll("/v1/blocks", n-have, func(i int) admin.ChangeRequest { return admin.ChangeRequest{Key: key(have + i)} })
 		return err
 	}}
 }
@@ -216,19 +216,19 @@ var sizeLimits = map[string]sizeLimit{
 		}
 		return ofBlocks("", func(i int) string { return fmt.Sprintf("user=%d-*", i) }).try(c, n)
 	}},
-	"Limits of an override": ofOrder("the maximum is 16", "/v1/overrides", func(n int) admin.Order {
-		return admin.Order{Key: address(1), Limits: strings.Split(numbered(n, "9/%dm"), ",")}
+	"Limits of an override": ofOrder("the maximum is 16", "/v1/overrides", func(n int) admin.ChangeRequest {
+		return admin.ChangeRequest{Key: address(1), Limits: strings.Split(numbered(n, "9/%dm"), ",")}
 	}),
-	"Reason of a change": ofOrder("the maximum is 256", "/v1/blocks", func(n int) admin.Order { return admin.Order{Key: address(1), Reason: letters(n)} }),
-	"Author of a change": ofOrder("the maximum is 64", "/v1/blocks", func(n int) admin.Order { return admin.Order{Key: address(1), Author: letters(n)} }),
-	"Duration of an override or a block": ofOrder("ten years", "/v1/blocks", func(days int) admin.Order {
-		return admin.Order{Key: address(1), ForMS: int64(days) * dayMS}
+	"Reason of a change": ofOrder("the maximum is 256", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Reason: letters(n)} }),
+	"Author of a change": ofOrder("the maximum is 64", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Author: letters(n)} }),
+	"Duration of an override or a block": ofOrder("ten years", "/v1/blocks", func(days int) admin.ChangeRequest {
+		return admin.ChangeRequest{Key: address(1), ForMS: int64(days) * dayMS}
 	}),
-	"Duration of a customer link": ofOrder("400 days", "/v1/links", func(days int) admin.Order {
-		return admin.Order{Key: address(1), ForMS: int64(days) * dayMS}
+	"Duration of a customer link": ofOrder("400 days", "/v1/links", func(days int) admin.ChangeRequest {
+		return admin.ChangeRequest{Key: address(1), ForMS: int64(days) * dayMS}
 	}),
 	"Records on a page of `/v1/steering`": {refusal: "1000", try: func(c *smallNode, n int) error {
-		if _, err := c.setAll("/v1/blocks", n+1, func(i int) admin.Order { return admin.Order{Key: address(i)} }); err != nil {
+		if _, err := c.setAll("/v1/blocks", n+1, func(i int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(i)} }); err != nil {
 			return err
 		}
 		page, err := exchange(http.MethodGet, fmt.Sprintf("http://%s/v1/steering?limit=%d", c.Admin(), n), "")

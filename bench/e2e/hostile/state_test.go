@@ -72,7 +72,7 @@ func TestRecordsInSmallMemory(t *testing.T) {
 					}
 				}
 			})
-			accepted, err := c.setAll(path, 100_000, func(i int) admin.Order { return admin.Order{Key: address(i), Limits: limits} })
+			accepted, err := c.setAll(path, 100_000, func(i int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(i), Limits: limits} })
 			stop()
 			poller.Wait()
 			c.isAlive()
@@ -86,7 +86,7 @@ func TestRecordsInSmallMemory(t *testing.T) {
 			}
 			wantNoMemory(t, "a push of a large table", c.push(1, withTable("t.csv", "api_key,plan\n"+hashedRows(100_000, "%s,pro\n"))...))
 			began := time.Now()
-			if err := c.order(http.MethodDelete, path, admin.Order{Key: address(0)}); err != nil {
+			if err := c.order(http.MethodDelete, path, admin.ChangeRequest{Key: address(0)}); err != nil {
 				t.Errorf("DELETE %s = %v, want nil", path, err)
 			}
 			t.Logf("%d records; one removal took %v; %.0f counters; %s", accepted, time.Since(began), c.metric("stint_lines"), c.memory())

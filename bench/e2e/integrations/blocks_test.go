@@ -115,8 +115,8 @@ func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 // reaches.
 func block(t *testing.T, n *proc.Node, key string) (reached int) {
 	t.Helper()
-	said := admin.Told{Reached: &reached}
-	if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.Order{Key: key}, &said); err != nil || len(said.Missed) > 0 {
+	said := admin.ChangeResult{Reached: &reached}
+	if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.ChangeRequest{Key: key}, &said); err != nil || len(said.Missed) > 0 {
 		t.Errorf("block %s: %+v, %v", key, said, err)
 	}
 	return reached

@@ -22,7 +22,7 @@ func TestDashboardPagesBlocks(t *testing.T) {
 	show := chromium(t)
 	n := kit.StartCluster(t, 1).Nodes[0]
 	for i := range 101 {
-		if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.Order{Key: fmt.Sprintf("user=%03d", i)}, nil); err != nil {
+		if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.ChangeRequest{Key: fmt.Sprintf("user=%03d", i)}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

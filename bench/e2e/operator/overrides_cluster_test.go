@@ -89,7 +89,7 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 
 // override sets a user's limit as the command does, and without the time that a process takes to start.
 func override(n *proc.Node, user string, limit int) error {
-	order := admin.Order{Key: "user=" + user, Rule: "search", Limits: []string{fmt.Sprintf("%d/1h", limit)}}
+	order := admin.ChangeRequest{Key: "user=" + user, Rule: "search", Limits: []string{fmt.Sprintf("%d/1h", limit)}}
 	return proc.Call(context.Background(), http.MethodPut, n.AdminURL()+"/v1/overrides", order, nil)
 }
 

@@ -24,7 +24,7 @@ import (
 
 // An order is what they send to a node's admin. See docs/overrides.md.
 type order struct {
-	admin.Order
+	admin.ChangeRequest
 	lasting string
 }
 
@@ -233,7 +233,7 @@ func (o *order) ask(method, path string, answer any) error {
 		o.ForMS = d.Milliseconds()
 	}
 	o.Author, o.Groups = ask.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
-	_, err := ask.JSON(ask.LongWait, method, path, &o.Order, answer)
+	_, err := ask.JSON(ask.LongWait, method, path, &o.ChangeRequest, answer)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
 		return exit.Use.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
 	}
@@ -246,7 +246,7 @@ func (o *order) ask(method, path string, answer any) error {
 // send sends the order, and says what holds now.
 func (o *order) send(w io.Writer, method, path, done string) error {
 	var said struct {
-		admin.Told
+		admin.ChangeResult
 		Key string // of a reset
 	}
 	if err := o.ask(method, path, &said); err != nil {
