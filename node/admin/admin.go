@@ -53,13 +53,13 @@ type Config struct {
 	// Access says who may use the node's ports, for /v1/members and metrics.
 	Access *Access
 	// Store holds the overrides, blocks and pushed policies.
-	Steering Steering
+	Store RecordStore
 	// PortalLink returns a link to the customer page of a key, valid until the given time.
-	Link func(key string, until time.Time) (string, error)
+	PortalLink func(key string, until time.Time) (string, error)
 	// Persistent reports that the node stores overrides, blocks and revocations on disk.
 	Persistent bool
 	// Webhooks reports on and tests the policies' webhooks.
-	Notices Notices
+	Webhooks Webhooks
 	// Usage returns the cluster's usage in the last minute. If records are given, it reports only
 	// the keys to which one of them applies.
 	Usage func(context.Context, []Record) Usage
@@ -137,14 +137,14 @@ func (a *pages) routes() map[string]http.Handler {
 		"GET /v1/explain":      jsonPage(a.explain),
 		"GET /v1/top":          jsonPage(a.usage),
 		"GET /v1/usage":        jsonPage(a.history),
-		"POST /v1/notify/test": jsonPage(a.testNotices),
-		"GET /v1/steering":     http.HandlerFunc(a.steeringList),
+		"POST /v1/notify/test": jsonPage(a.testWebhooks),
+		"GET /v1/steering":     http.HandlerFunc(a.listRecords),
 		"PUT /v1/overrides":    a.recordHandler(overrides.Override, false),
 		"DELETE /v1/overrides": a.recordHandler(overrides.Override, true),
 		"PUT /v1/blocks":       a.recordHandler(overrides.Block, false),
 		"DELETE /v1/blocks":    a.recordHandler(overrides.Block, true),
 		"PUT /v1/reset":        a.withSubject(a.reset),
-		"PUT /v1/links":        a.withSubject(a.link),
+		"PUT /v1/links":        a.withSubject(a.createPortalLink),
 		"DELETE /v1/links":     a.withSubject(a.revoke),
 		"GET /v1/policies":     http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":     a.push(false),

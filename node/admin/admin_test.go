@@ -88,17 +88,17 @@ func whole(c Config) Config {
 			}))
 		}
 	}
-	if c.Steering == nil {
-		c.Steering = steered{}
+	if c.Store == nil {
+		c.Store = steered{}
 	}
 	if c.Guard == nil {
 		c.Guard = access.NewGuard(nil, nil)
 	}
-	c.Notices, c.Access, c.Log = silent{}, &Access{}, slog.New(slog.DiscardHandler)
+	c.Webhooks, c.Access, c.Log = silent{}, &Access{}, slog.New(slog.DiscardHandler)
 	return c
 }
 
-type silent struct{ Notices }
+type silent struct{ Webhooks }
 
 func (silent) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	return nil, nil

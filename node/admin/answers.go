@@ -199,7 +199,7 @@ type Revoked struct {
 }
 
 // A PortalLink leads to a customer's page.
-type Link struct {
+type PortalLink struct {
 	Key   string `json:"key"`
 	URL   string `json:"url"`
 	Until int64  `json:"until_ms"`
@@ -231,7 +231,7 @@ type LastPush struct {
 }
 
 // A WebhookTest is the result of a test event to one webhook.
-type NoticeTest struct {
+type WebhookTest struct {
 	Policy  string `json:"policy"`
 	Webhook string `json:"webhook"`         // its host: the rest of the URL may be a secret
 	Signed  bool   `json:"signed"`          // false: the policy has no secret_file for it
@@ -240,6 +240,6 @@ type NoticeTest struct {
 }
 
 // WebhookTests has one result for each webhook.
-type NoticeTests struct {
-	Tests []NoticeTest `json:"tests"`
+type WebhookTests struct {
+	Tests []WebhookTest `json:"tests"`
 }

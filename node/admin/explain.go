@@ -70,7 +70,7 @@ func (a *pages) explain(r *http.Request) (any, error) {
 		}
 	}
 	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
-		said, _ := a.Steering.Find(k)
+		said, _ := a.Store.Find(k)
 		for _, r := range said {
 			if !slices.ContainsFunc(answer.Operators, func(o overrides.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
 				answer.Operators = append(answer.Operators, r)
@@ -108,7 +108,7 @@ func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
 		of := cmp.Or(blockedBy, l.Key, key)
 		block, known := blocks[of]
 		if !known {
-			_, block = a.Steering.Find(of)
+			_, block = a.Store.Find(of)
 			blocks[of] = block
 		}
 		if block == nil {

@@ -12,31 +12,31 @@ import (
 
 const (
 	// defaultLinkTTL is the default lifetime of a portal link, and maxLinkTTL the longest.
-	usualLink, maxLink = 30 * 24 * time.Hour, 400 * 24 * time.Hour
+	defaultLinkTTL, maxLinkTTL = 30 * 24 * time.Hour, 400 * 24 * time.Hour
 )
 
 // createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
-func (a *pages) link(o *ChangeRequest, s *subject, err error) (any, error) {
-	lasts := time.Duration(cmp.Or(o.ForMS, usualLink.Milliseconds())) * time.Millisecond
+func (a *pages) createPortalLink(o *ChangeRequest, s *subject, err error) (any, error) {
+	lasts := time.Duration(cmp.Or(o.ForMS, defaultLinkTTL.Milliseconds())) * time.Millisecond
 	switch {
 	case err != nil:
 	case s.Group || len(s.Keys)+len(s.PlainKeys) > 1:
 		err = fmt.Errorf("%s matches several callers, but a customer page shows only one: specify a single caller", o.Key)
-	case lasts > maxLink:
-		err = fmt.Errorf("for_ms %d: a link can be valid for at most %d ms (400 days)", o.ForMS, maxLink.Milliseconds())
+	case lasts > maxLinkTTL:
+		err = fmt.Errorf("for_ms %d: a link can be valid for at most %d ms (400 days)", o.ForMS, maxLinkTTL.Milliseconds())
 	}
 	if err == nil && s.Keys[0] == s.unconfirmed {
 		err = errors.New("the key may be a secret: specify its attribute, as in user=42")
 	}
 	url, until := "", time.Now().Add(lasts)
 	if err == nil {
-		url, err = a.Link(s.Keys[0], until)
+		url, err = a.PortalLink(s.Keys[0], until)
 	}
 	if err != nil {
 		return nil, err
 	}
 	a.Log.Info("operator: customer link created", "key", s.Keys[0], "until", until.UTC().Format(time.RFC3339), "author", o.Author, "reason", o.Reason)
-	made := Link{Key: s.Keys[0], URL: url, Until: until.UnixMilli()}
+	made := PortalLink{Key: s.Keys[0], URL: url, Until: until.UnixMilli()}
 	if !a.Persistent {
 		made.Note = "this node runs without --data, so the link also ends if all nodes stop at once"
 	}
@@ -69,7 +69,7 @@ func (a *pages) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	}
 	answer := Revoked{Key: shown}
 	for _, key := range keys {
-		result, err := a.Steering.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLink).UnixMilli()})
+		result, err := a.Store.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLinkTTL).UnixMilli()})
 		if err != nil {
 			return nil, err
 		}

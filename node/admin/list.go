@@ -18,7 +18,7 @@ const MaxPage = 1000
 const streamedPage = 250
 
 // listRecords responds with one page of overrides and blocks, or with all if there is no limit.
-func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
+func (a *pages) listRecords(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	limit, paged := streamedPage, query.Has("limit")
 	if paged {
@@ -29,7 +29,7 @@ func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	page, err := a.Steering.Page(query.Get("after"), limit)
+	page, err := a.Store.Page(query.Get("after"), limit)
 	if err != nil {
 		problem(http.StatusBadRequest, err.Error()).Respond(w)
 		return
@@ -40,7 +40,7 @@ func (a *pages) steeringList(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(out, `{"records":[`)
 	err = writeRecords(out, page.Records, "")
 	for err == nil && !paged && page.Next != "" {
-		page, err = a.Steering.Page(page.Next, limit)
+		page, err = a.Store.Page(page.Next, limit)
 		if err == nil {
 			err = writeRecords(out, page.Records, ",")
 		}

@@ -37,7 +37,7 @@ func (a *pages) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (re
 	if len(locked) == 0 {
 		return result
 	}
-	a.Steering.EndLockouts(locked)
+	a.Store.EndLockouts(locked)
 	for i, d := range a.peekForLockouts(locked) {
 		switch {
 		case d.Via == transport.ViaUnavailable:

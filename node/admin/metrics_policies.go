@@ -3,7 +3,7 @@ package admin
 // collectPolicies reports which policies the node applies, and the activity of their rules and
 // webhooks.
 func (a *pages) collectPolicies(to scrape) {
-	push := a.Steering.Running()
+	push := a.Store.Running()
 	to.metric("policy_reload_failed", "1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())
 	to.metric("policy_push", "Number of the policy push that this node enforces. 0 if it uses its local files.", push.Push)
 	to.metric("policy_push_refused", "1 if this node rejected the latest policy push and enforces older policies.", push.Refused != "")
@@ -18,7 +18,7 @@ func (a *pages) collectPolicies(to scrape) {
 			to.metric("rule_hits_total", "Hits of requests that had a concurrency slot or a reservation. kind is reserved (before the request ran) or settled (after the response).", map[string]uint64{"reserved": r.Reserved, "settled": r.Settled}, "policy", "rule", "kind")
 		}
 	}
-	results, waiting := a.Notices.Counts()
+	results, waiting := a.Webhooks.Counts()
 	to.metric("notices_total", "Webhook events. result is sent, failed (one attempt, which is retried), undelivered (no more retries) or dropped (the queue was full).", results, "policy", "result")
 	for policy := range results {
 		to.about(policy).metric("notices_waiting", "Webhook events queued on this node. Other nodes may have the same events queued.", waiting[policy], "policy")

@@ -22,7 +22,7 @@ func (a *pages) note(r *overrides.Record, s *subject) string {
 		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
 			return "still active: " + rest
 		}
-		if _, by := a.Steering.Find(r.Key); r.Kind == overrides.Block && by != nil {
+		if _, by := a.Store.Find(r.Key); r.Kind == overrides.Block && by != nil {
 			return "still blocked by " + by.Key
 		}
 		return ""
@@ -159,7 +159,7 @@ func describe(r *overrides.Record) string {
 
 // overridesOf describes the active overrides of a key.
 func (a *pages) overridesOf(key string) string {
-	list := a.Steering.OfKey(key)
+	list := a.Store.OfKey(key)
 	slices.Reverse(list) // those for one rule first
 	return strings.Join(few(list, func(r Record) string {
 		rules := "rule"

@@ -6,18 +6,18 @@ import (
 )
 
 // Webhooks delivers the webhook events of policies.
-type Notices interface {
+type Webhooks interface {
 	// Test sends a message to each webhook of the node's policies, once.
-	Test(context.Context) []NoticeTest
+	Test(context.Context) []WebhookTest
 	// Counts returns the number of events by policy and result, and how many are queued for each
 	// policy.
 	Counts() (results map[string]map[string]uint64, waiting map[string]int)
 }
 
 // testWebhooks sends a test event to each webhook.
-func (a *pages) testNotices(r *http.Request) (any, error) {
+func (a *pages) testWebhooks(r *http.Request) (any, error) {
 	if err := wantJSON(r); err != nil {
 		return nil, err
 	}
-	return NoticeTests{append([]NoticeTest{}, a.Notices.Test(r.Context())...)}, nil
+	return WebhookTests{append([]WebhookTest{}, a.Webhooks.Test(r.Context())...)}, nil
 }

@@ -42,11 +42,11 @@ func (a *pages) push(remove bool) jsonPage {
 		var err error
 		switch {
 		case !remove:
-			result, err = a.Steering.PushPolicies(request.Context(), r)
+			result, err = a.Store.PushPolicies(request.Context(), r)
 		case len(p.Files) > 0:
 			err = errors.New("DELETE does not accept files: use PUT to push policies")
 		default:
-			result, err = a.Steering.Put(r)
+			result, err = a.Store.Put(r)
 		}
 		switch {
 		case errors.As(err, &refused):
@@ -75,7 +75,7 @@ func (a *pages) push(remove bool) jsonPage {
 // For some seconds after a push, gossip still reports the previous policies. So members that apply
 // the same push as this node are shown as equal.
 func (a *pages) running(r *http.Request, page *Members) {
-	own, last := a.Steering.Running(), a.Steering.Policies()
+	own, last := a.Store.Running(), a.Store.Policies()
 	pushed := (last != nil && !last.Removed) || own.Push > 0
 	var self *MemberPolicies
 	var others []string
@@ -95,7 +95,7 @@ func (a *pages) running(r *http.Request, page *Members) {
 	if len(others) == 0 {
 		return
 	}
-	answers := a.Steering.RunningAt(r.Context(), others)
+	answers := a.Store.RunningAt(r.Context(), others)
 	equal := func(name string) bool {
 		return self != nil && own.Push > 0 && own.Refused == "" && answers[name] == own
 	}

@@ -19,7 +19,7 @@ import (
 
 // steered is a node that has used some policies, and hears what others use.
 type steered struct {
-	Steering
+	RecordStore
 	own    overrides.Running
 	last   *overrides.Record
 	others map[string]overrides.Running
@@ -55,7 +55,7 @@ func TestMembersShowTheirPush(t *testing.T) {
 		"one member is behind":    {steered{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
 		"two cannot use the push": {steered{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
 	} {
-		a := &pages{Config: Config{Steering: c.steered}}
+		a := &pages{Config: Config{Store: c.steered}}
 		rows := []Member{{Name: "self", Self: true, Policies: &MemberPolicies{}}, {Name: "same", Policies: &MemberPolicies{}}, {Name: "other", Policies: &MemberPolicies{Other: true}}, {Name: "silent"}}
 		a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &Members{Members: rows})
 		got := map[string]overrides.Running{}
@@ -83,7 +83,7 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}
-	a := &pages{Config: Config{Steering: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
+	a := &pages{Config: Config{Store: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
 	a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
 		t.Errorf("late: %+v", p)
@@ -170,7 +170,7 @@ notify:
 		t.Fatal(err)
 	}
 	pushed := &overrides.Record{Push: 1, Files: []overrides.File{{Name: "shop.yaml", Text: []byte(text)}}}
-	h := Handler(whole(Config{Steering: steered{last: pushed}, Guard: access.NewGuard(all, nil)}))
+	h := Handler(whole(Config{Store: steered{last: pushed}, Guard: access.NewGuard(all, nil)}))
 	for role, whole := range map[access.Role]bool{access.Read: false, access.Steer: true} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/policies", nil)
 		r.Header.Set(access.TokenHeader, tokens[role])

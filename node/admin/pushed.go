@@ -21,7 +21,7 @@ import (
 func (a *pages) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 	last := LastPush{Files: []PolicyFile{}}
 	var files overrides.Files
-	if r := a.Steering.Policies(); r != nil {
+	if r := a.Store.Policies(); r != nil {
 		last.Since = r.Stamp
 		last.Author = r.Author
 		last.Reason = r.Reason

@@ -33,7 +33,7 @@ func (a *pages) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
 	}
-	if missed := a.Steering.Reset(lines); len(missed) > 0 {
+	if missed := a.Store.Reset(lines); len(missed) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
 	}
 	key := s.Keys[0]

@@ -18,7 +18,7 @@ import (
 )
 
 // A RecordStore holds the overrides, blocks and pushed policies of the whole cluster.
-type Steering interface {
+type RecordStore interface {
 	// Put stores a record and sends it to all members.
 	Put(r overrides.Record) (overrides.PutResult, error)
 	// Page returns at most limit active overrides and blocks that follow a cursor.
@@ -203,7 +203,7 @@ func (a *pages) put(records []overrides.Record, o *ChangeRequest, s *subject) (*
 		r := &records[i]
 		r.Policy, r.Rule = o.Policy, o.Rule
 		r.Reason, r.Author = o.Reason, o.Author
-		result, err := a.Steering.Put(*r)
+		result, err := a.Store.Put(*r)
 		if err != nil {
 			return nil, err
 		}
@@ -244,7 +244,7 @@ func (a *pages) findActive(kind string, o *ChangeRequest, wanted []overrides.Rec
 	}
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		for _, r := range a.Steering.OfKey(key) {
+		for _, r := range a.Store.OfKey(key) {
 			if r.Kind == kind && r.Policy == o.Policy && r.Rule == o.Rule {
 				list = append(list, overrides.Record{Kind: kind, Key: r.Key, Group: r.Group})
 			}
@@ -258,7 +258,7 @@ func (a *pages) findActive(kind string, o *ChangeRequest, wanted []overrides.Rec
 		if rest := a.overridesOf(w.Key); kind == overrides.Override && rest != "" {
 			return nil, fmt.Errorf("%w; the key has %s: specify the same policy and rule", err, rest)
 		}
-		if _, by := a.Steering.Find(w.Key); kind == overrides.Block && by != nil {
+		if _, by := a.Store.Find(w.Key); kind == overrides.Block && by != nil {
 			return nil, fmt.Errorf("%w; %s is blocked by %s", err, w.Key, by.Key)
 		}
 	}

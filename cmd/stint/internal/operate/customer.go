@@ -34,7 +34,7 @@ func newCustomerLink() *cobra.Command {
 	}, "", "", "")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.Key = args[0]
-		var made admin.Link
+		var made admin.PortalLink
 		if err := o.ask(http.MethodPut, "/v1/links", &made); err != nil {
 			return err
 		}

@@ -20,14 +20,14 @@ const (
 )
 
 // Test sends one test event to each webhook of the active policies.
-func (n *Notifier) Test(ctx context.Context) []admin.NoticeTest {
+func (n *Notifier) Test(ctx context.Context) []admin.WebhookTest {
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
-	var tests []admin.NoticeTest
+	var tests []admin.WebhookTest
 	var hooks []policy.Notification
 	for _, p := range n.c.Policies.All() {
 		for _, to := range p.Notify() {
-			tests = append(tests, admin.NoticeTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
+			tests = append(tests, admin.WebhookTest{Policy: p.Name, Webhook: webhook.Host(to.URL), Signed: to.SecretFile != ""})
 			hooks = append(hooks, to)
 		}
 	}
