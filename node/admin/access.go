@@ -18,7 +18,7 @@ type Access struct {
 
 // RequireClientCertificate rejects requests without a verified client certificate. The health
 // routes are exempt, because Kubernetes probes have no certificate.
-func WantCertificate(pages http.Handler) http.Handler {
+func RequireClientCertificate(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		health := r.URL.Path == "/livez" || r.URL.Path == "/readyz"
 		if !health && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {

@@ -112,7 +112,7 @@ func isProbe(r *http.Request) bool {
 
 // Handler returns the handler of the admin API.
 func Handler(c Config) http.Handler {
-	a := &pages{Config: c, historyTurn: make(chan struct{}, 1), redacted: new(redactedPush)}
+	a := &api{Config: c, historySem: make(chan struct{}, 1), redacted: new(redactedPush)}
 	mux := http.NewServeMux()
 	for pattern, page := range a.routes() {
 		longest := int64(maxChangeBody) // a client that sends a longer body is cut off early
@@ -125,19 +125,19 @@ func Handler(c Config) http.Handler {
 }
 
 // routes returns all handlers by their patterns. access.Routes says who may use each.
-func (a *pages) routes() map[string]http.Handler {
+func (a *api) routes() map[string]http.Handler {
 	return map[string]http.Handler{
 		"GET /{$}":             http.HandlerFunc(a.dashboard),
 		"GET /livez":           http.HandlerFunc(a.livez),
 		"GET /readyz":          http.HandlerFunc(a.readyz),
 		"GET /metrics":         a.metrics(),
 		"GET " + openapi.Path:  http.HandlerFunc(describeAPI),
-		"GET /v1/members":      jsonPage(a.members),
-		"POST /v1/forget":      jsonPage(a.forget),
-		"GET /v1/explain":      jsonPage(a.explain),
-		"GET /v1/top":          jsonPage(a.usage),
-		"GET /v1/usage":        jsonPage(a.history),
-		"POST /v1/notify/test": jsonPage(a.testWebhooks),
+		"GET /v1/members":      jsonHandler(a.members),
+		"POST /v1/forget":      jsonHandler(a.forget),
+		"GET /v1/explain":      jsonHandler(a.explain),
+		"GET /v1/top":          jsonHandler(a.usage),
+		"GET /v1/usage":        jsonHandler(a.history),
+		"POST /v1/notify/test": jsonHandler(a.testWebhooks),
 		"GET /v1/steering":     http.HandlerFunc(a.listRecords),
 		"PUT /v1/overrides":    a.recordHandler(overrides.Override, false),
 		"DELETE /v1/overrides": a.recordHandler(overrides.Override, true),
@@ -153,7 +153,7 @@ func (a *pages) routes() map[string]http.Handler {
 }
 
 // logged logs the owner of the token of each request that may change something.
-func (a *pages) logged(pattern string, page http.Handler) http.Handler {
+func (a *api) logged(pattern string, page http.Handler) http.Handler {
 	if strings.HasPrefix(pattern, http.MethodGet) {
 		return page
 	}
@@ -174,10 +174,10 @@ func refuse(w http.ResponseWriter, no *transport.Problem) {
 	problem(no.Status, no.Detail).Respond(w)
 }
 
-type pages struct {
+type api struct {
 	Config
-	historyTurn chan struct{} // semaphore: one history query at a time
-	redacted    *redactedPush
+	historySem chan struct{} // semaphore: one history query at a time
+	redacted   *redactedPush
 }
 
 // describeAPI responds with the OpenAPI document of the admin API.
@@ -188,10 +188,10 @@ func describeAPI(w http.ResponseWriter, _ *http.Request) {
 
 // A jsonHandler responds in JSON. Its error becomes status 400, unless it is a problem with another
 // status.
-type jsonPage func(*http.Request) (any, error)
+type jsonHandler func(*http.Request) (any, error)
 
-func (page jsonPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	said, err := page(r)
+func (page jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	response, err := page(r)
 	if err != nil {
 		no := problem(http.StatusBadRequest, err.Error())
 		errors.As(err, &no)
@@ -199,7 +199,7 @@ func (page jsonPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(said)
+	_ = json.NewEncoder(w).Encode(response)
 }
 
 func problem(status int, detail string) *transport.Problem {

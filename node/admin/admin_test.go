@@ -71,7 +71,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 		Callers: func(text string) []policy.Named {
 			return []policy.Named{{Keys: []string{text}, Own: []transport.Check{{Key: []byte(text), Limits: []transport.Limit{l}}}}}
 		},
-		Doors: func() []DoorStats { return []DoorStats{{Door: "check", Answers: map[string]uint64{"ok": 7}}} },
+		Doors: func() []DoorStats { return []DoorStats{{Door: "check", Responses: map[string]uint64{"ok": 7}}} },
 	}))
 }
 

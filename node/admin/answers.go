@@ -50,7 +50,7 @@ type Member struct {
 	// Policies is omitted if the member's release does not publish them.
 	Policies *MemberPolicies `json:"policies,omitempty"`
 	// Incompatible means that this node and the member cannot decode each other's messages.
-	Misread bool `json:"misread,omitempty"`
+	Incompatible bool `json:"misread,omitempty"`
 	// CountsOnly: the member runs an older release. Where it is the holder, limits have no lockouts
 	// and no time zones, and count each request instead of distinct values. Only nodes of
 	// cdada140 set it.

@@ -16,7 +16,7 @@ import (
 
 // requireJSON rejects requests that are not JSON. Another site can make a browser send a request
 // here, but not with this content type.
-func wantJSON(r *http.Request) error {
+func requireJSON(r *http.Request) error {
 	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/json" {
 		return problem(http.StatusUnsupportedMediaType, "the request must have Content-Type: application/json")
 	}
@@ -25,7 +25,7 @@ func wantJSON(r *http.Request) error {
 
 // readJSON reads the body.
 func readJSON(r *http.Request, into any) error {
-	if err := wantJSON(r); err != nil {
+	if err := requireJSON(r); err != nil {
 		return err
 	}
 	// Windows programs send a byte order mark.
@@ -41,7 +41,7 @@ func readJSON(r *http.Request, into any) error {
 		return pushTooLarge(tooLong.Limit)
 	}
 	if err != nil {
-		return errors.New(wrongBody(err, into))
+		return errors.New(describeBodyError(err, into))
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func pushTooLarge(limit int64) error {
 }
 
 // describeBodyError explains a decoding error. A field's `want` tag describes its valid values.
-func wrongBody(err error, into any) string {
+func describeBodyError(err error, into any) string {
 	fields := reflect.TypeOf(into).Elem()
 	var names []string
 	wants := map[string]string{}

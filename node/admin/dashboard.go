@@ -22,7 +22,7 @@ var dashboardPolicy = func() string {
 }()
 
 // dashboard shows the whole cluster to a person.
-func (*pages) dashboard(w http.ResponseWriter, _ *http.Request) {
+func (*api) dashboard(w http.ResponseWriter, _ *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", dashboardPolicy)

@@ -21,9 +21,9 @@ const maxExplained = 16_000
 
 // explainTimeout is how long an explanation waits for the other members' usage of the caller, so
 // that a member that is down does not delay it.
-const explainTime = 250 * time.Millisecond
+const explainTimeout = 250 * time.Millisecond
 
-func (a *pages) explain(r *http.Request) (any, error) {
+func (a *api) explain(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	key := q.Get("key")
 	probe := transport.Check{Key: []byte(key)}
@@ -38,29 +38,29 @@ func (a *pages) explain(r *http.Request) (any, error) {
 		}
 		peeks = append(peeks, transport.Check{Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
 	}
-	asking, cancel := context.WithTimeout(r.Context(), explainTime)
+	asking, cancel := context.WithTimeout(r.Context(), explainTimeout)
 	defer cancel()
-	whom := *a
+	resolver := *a
 	if q.Get("usage") == "false" {
-		whom.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
+		resolver.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
 	}
-	s, _ := whom.whom(asking, key) // a text that matches nobody has spent nothing
+	s, _ := resolver.resolveSubject(asking, key) // a text that matches nobody has spent nothing
 	if len(peeks) == 0 {
 		key = s.shownKey()
 	}
-	peeks = append(append(peeks, a.peeks(&s, shownOfGroup)...), s.Others...)
+	peeks = append(append(peeks, a.peeks(&s, maxGroupExplained)...), s.Others...)
 	if len(peeks) > maxExplained {
 		peeks = peeks[:maxExplained]
 	}
 	for i := range peeks {
 		peeks[i].Hits = s.Terms.Of(&peeks[i]).Cost
 	}
-	answer := Explanation{Explanation: a.Node.Explain([]byte(key), peeks)}
+	response := Explanation{Explanation: a.Node.Explain([]byte(key), peeks)}
 	if s.Group {
-		answer.Holder = "" // each caller has one
+		response.Holder = "" // each caller has one
 	}
-	for i := range answer.Limits {
-		l := &answer.Limits[i]
+	for i := range response.Limits {
+		l := &response.Limits[i]
 		terms := s.Terms.Of(&transport.Check{Key: []byte(cmp.Or(l.Key, key)), Limits: []transport.Limit{{Policy: l.Policy, Rule: l.Rule}}})
 		l.Conditional, l.DependsOn = terms.Conditional, terms.DependsOn
 		if withoutRule([]byte(l.Key)) == key { // a program's key has the name of its rule in front
@@ -70,15 +70,15 @@ func (a *pages) explain(r *http.Request) (any, error) {
 		}
 	}
 	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
-		said, _ := a.Store.Find(k)
-		for _, r := range said {
-			if !slices.ContainsFunc(answer.Operators, func(o overrides.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
-				answer.Operators = append(answer.Operators, r)
+		records, _ := a.Store.Find(k)
+		for _, r := range records {
+			if !slices.ContainsFunc(response.Operators, func(o overrides.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
+				response.Operators = append(response.Operators, r)
 			}
 		}
 	}
-	a.denyBlocked(answer.Limits, key, s.BlockedBy)
-	return answer, nil
+	a.denyBlocked(response.Limits, key, s.BlockedBy)
+	return response, nil
 }
 
 // shownKey returns the key that an explanation is about: the subject's own, unless only rules with
@@ -97,11 +97,11 @@ func withoutRule(key []byte) string {
 }
 
 // maxGroupExplained is how many callers of a group are explained: the busiest of the last minute.
-const shownOfGroup = 20
+const maxGroupExplained = 20
 
 // denyBlocked marks the limits of blocked keys as denied. key applies to the limits that have none
 // of their own. A block of blockedBy, which may be "", denies under all limits.
-func (a *pages) denyBlocked(limits []node.LimitState, key, blockedBy string) {
+func (a *api) denyBlocked(limits []node.LimitState, key, blockedBy string) {
 	now, blocks := time.Now(), map[string]*overrides.Record{}
 	for i := range limits {
 		l := &limits[i]

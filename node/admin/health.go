@@ -14,7 +14,7 @@ import (
 // Even a badly starved host stalls for less.
 const maxStall = 20 * time.Second
 
-func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
+func (a *api) livez(w http.ResponseWriter, _ *http.Request) {
 	if d := a.Node.Stall(); d >= maxStall {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprintf(w, "the event loop has been stalled for %v and no checks are being decided: restart this node and report a bug\n", d.Round(time.Second))
@@ -27,7 +27,7 @@ func (a *pages) livez(w http.ResponseWriter, _ *http.Request) {
 //
 // With ?verbose, a ready node lists its warnings below "ok". Without it there is no list, because a
 // load balancer may compare the whole body.
-func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
+func (a *api) readyz(w http.ResponseWriter, r *http.Request) {
 	obstacles := a.Node.Obstacles()
 	if len(obstacles) == 0 {
 		fmt.Fprintln(w, "ok")
@@ -44,13 +44,13 @@ func (a *pages) readyz(w http.ResponseWriter, r *http.Request) {
 	a.writeNodeWarnings(w) // they may be why the node does not become ready
 }
 
-func (a *pages) writeNodeWarnings(w io.Writer) {
+func (a *api) writeNodeWarnings(w io.Writer) {
 	for _, warning := range a.Node.Warnings() {
 		fmt.Fprintf(w, "%s: %s\n", warning.Cause, warning.Text)
 	}
 }
 
-func (a *pages) writeWarnings(w io.Writer) {
+func (a *api) writeWarnings(w io.Writer) {
 	a.writeNodeWarnings(w)
 	if text := a.beganAlone(); text != "" {
 		fmt.Fprintf(w, "alone: %s\n", text)
@@ -62,12 +62,12 @@ func (a *pages) writeWarnings(w io.Writer) {
 
 // beganAlone returns a warning if this node serves although it has reached none of its seeds, and
 // "" otherwise.
-func (a *pages) beganAlone() string {
+func (a *api) beganAlone() string {
 	v := a.Node.Gossip().View()
 	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {
 		return ""
 	}
-	reasons := few(v.Seeds, func(s members.Seed) string {
+	reasons := firstDistinct(v.Seeds, func(s members.Seed) string {
 		if s.State == members.SeedSelf {
 			return ""
 		}

@@ -15,9 +15,9 @@ import (
 )
 
 // defaultPeriod applies to a request without `since`: the day before `until`.
-const defaultTime = 24 * time.Hour
+const defaultPeriod = 24 * time.Hour
 
-func (a *pages) history(r *http.Request) (any, error) {
+func (a *api) history(r *http.Request) (any, error) {
 	q, err := a.readHistoryQuery(r.Context(), r.URL.Query(), time.Now())
 	if err == nil {
 		err = q.Check()
@@ -26,15 +26,15 @@ func (a *pages) history(r *http.Request) (any, error) {
 		return nil, err
 	}
 	select {
-	case a.historyTurn <- struct{}{}:
-		defer func() { <-a.historyTurn }()
+	case a.historySem <- struct{}{}:
+		defer func() { <-a.historySem }()
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
 	return a.History(r.Context(), q), nil
 }
 
-func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Time) (*usagehistory.Query, error) {
+func (a *api) readHistoryQuery(ctx context.Context, v url.Values, now time.Time) (*usagehistory.Query, error) {
 	q := &usagehistory.Query{Key: v.Get("key"), Policy: v.Get("policy"), Rule: v.Get("rule"), To: now}
 	var errs []error
 	read := func(name string, f func(text string) error) {
@@ -44,9 +44,9 @@ func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Tim
 			}
 		}
 	}
-	read("until", func(text string) (err error) { q.To, err = parseMoment(text, now); return err })
-	q.From = q.To.Add(-defaultTime)
-	read("since", func(text string) (err error) { q.From, err = parseMoment(text, now); return err })
+	read("until", func(text string) (err error) { q.To, err = parseTime(text, now); return err })
+	q.From = q.To.Add(-defaultPeriod)
+	read("since", func(text string) (err error) { q.From, err = parseTime(text, now); return err })
 	read("denied", func(text string) (err error) {
 		q.Denied, err = strconv.ParseBool(text)
 		if err != nil {
@@ -77,7 +77,7 @@ func (a *pages) readHistoryQuery(ctx context.Context, v url.Values, now time.Tim
 		if err != nil {
 			return err
 		}
-		s, several := a.whom(ctx, text)
+		s, several := a.resolveSubject(ctx, text)
 		q.Key = s.Keys[0]
 		if s.Group {
 			return fmt.Errorf("%s matches several callers, but usage is recorded per caller: specify a single caller", q.Key)
@@ -104,7 +104,7 @@ const maxAgo = 3650 * 24 * time.Hour
 
 // parseTime parses a duration ago (90m, 24h, 7d), a date (2027-03-01, at midnight UTC), or a
 // timestamp (2027-03-01T12:00:00Z).
-func parseMoment(text string, now time.Time) (time.Time, error) {
+func parseTime(text string, now time.Time) (time.Time, error) {
 	ago, err := ParseDuration(text)
 	t := now.Add(-ago)
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", time.DateOnly} {

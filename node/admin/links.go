@@ -16,7 +16,7 @@ const (
 )
 
 // createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
-func (a *pages) createPortalLink(o *ChangeRequest, s *subject, err error) (any, error) {
+func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, error) {
 	lasts := time.Duration(cmp.Or(o.ForMS, defaultLinkTTL.Milliseconds())) * time.Millisecond
 	switch {
 	case err != nil:
@@ -45,7 +45,7 @@ func (a *pages) createPortalLink(o *ChangeRequest, s *subject, err error) (any, 
 
 // revoke revokes all portal links of a customer, on all nodes. The record lasts as long as any of
 // the links could.
-func (a *pages) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
+func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	if unclear := ambiguous(""); errors.As(err, &unclear) {
 		return nil, err
 	}
@@ -67,21 +67,21 @@ func (a *pages) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	if hash := a.Hash(o.Key); !slices.Contains(keys, o.Key) && !slices.Contains(keys, hash) {
 		keys = append(keys, hash)
 	}
-	answer := Revoked{Key: shown}
+	response := Revoked{Key: shown}
 	for _, key := range keys {
 		result, err := a.Store.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLinkTTL).UnixMilli()})
 		if err != nil {
 			return nil, err
 		}
-		answer.Missed = append([]string{}, result.Missed...)
+		response.Missed = append([]string{}, result.Missed...)
 		if !slices.Contains(keys, shown) {
-			answer.Older = result.Outdated
+			response.Older = result.Outdated
 		}
 	}
 	if none := uncounted(""); errors.As(err, &none) {
-		answer.Note = err.Error() + ": check its spelling, because only links with exactly this key are revoked"
+		response.Note = err.Error() + ": check its spelling, because only links with exactly this key are revoked"
 	} else if err != nil {
 		return nil, fmt.Errorf("%w (only links with exactly the key that you gave are revoked)", err)
 	}
-	return answer, nil
+	return response, nil
 }

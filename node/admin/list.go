@@ -18,7 +18,7 @@ const MaxPage = 1000
 const streamedPage = 250
 
 // listRecords responds with one page of overrides and blocks, or with all if there is no limit.
-func (a *pages) listRecords(w http.ResponseWriter, r *http.Request) {
+func (a *api) listRecords(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	limit, paged := streamedPage, query.Has("limit")
 	if paged {

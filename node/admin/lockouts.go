@@ -23,7 +23,7 @@ type lockoutResult struct {
 func (r *lockoutResult) found() bool { return len(r.ended)+len(r.unknown)+len(r.refused) > 0 }
 
 // endLockouts ends the lockouts under some limits, and leaves their counters as they are.
-func (a *pages) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (result lockoutResult) {
+func (a *api) endLockouts(peeks []transport.Check, terms policy.RuleTerms) (result lockoutResult) {
 	peeks = slices.DeleteFunc(slices.Clone(peeks), func(c transport.Check) bool { return !c.Limits[0].LocksOut() })
 	var locked []transport.Check
 	for i, d := range a.peekForLockouts(withLowestQuotas(peeks, terms)) {
@@ -68,7 +68,7 @@ func withLowestQuotas(peeks []transport.Check, terms policy.RuleTerms) []transpo
 	return peeks
 }
 
-func (a *pages) peekForLockouts(peeks []transport.Check) []transport.Decision {
+func (a *api) peekForLockouts(peeks []transport.Check) []transport.Decision {
 	return transport.Peek(a.Node, peeks, time.Now().Add(transport.DefaultTimeout))
 }
 
@@ -109,5 +109,5 @@ func (r *lockoutResult) warning() string {
 }
 
 func keysOf(checks []transport.Check) string {
-	return strings.Join(few(checks, func(c transport.Check) string { return withoutRule(c.Key) }), ", ")
+	return strings.Join(firstDistinct(checks, func(c transport.Check) string { return withoutRule(c.Key) }), ", ")
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-func (a *pages) members(request *http.Request) (any, error) {
+func (a *api) members(request *http.Request) (any, error) {
 	page := Members{Phase: a.Node.Phase().String(), NotReady: a.Node.Obstacles(), Warnings: a.Node.Warnings(), Members: []Member{}, You: access.Owner(request), Open: a.Access.Open}
 	r := a.Node.Ring()
 	if r != nil {
@@ -33,7 +33,7 @@ func (a *pages) members(request *http.Request) (any, error) {
 		row := Member{
 			Name: m.Name, State: m.State.String(), Self: m.Name == a.Node.Name(), Serving: m.Serving, Leaving: m.Leaving,
 			StartID: m.StartID, Ring: ring.ID(m.RingID).String(), Checks: m.DataAddr, Peers: m.PeerAddr, Version: m.Version, Zone: m.Zone, TZData: m.TZData, Patience: m.Patience,
-			Policies: policiesOf(policies, m.Name), Misread: a.Node.Incompatible(m),
+			Policies: policiesOf(policies, m.Name), Incompatible: a.Node.Incompatible(m),
 			RoundTrip: a.Node.RoundTrip(m).Microseconds(),
 		}
 		if r != nil {
@@ -42,7 +42,7 @@ func (a *pages) members(request *http.Request) (any, error) {
 		page.Members = append(page.Members, row)
 	}
 	a.explainSilence(page.Members)
-	a.running(request, &page)
+	a.addRunningPolicies(request, &page)
 	return page, nil
 }
 
@@ -77,7 +77,7 @@ func refused(v *members.View) []RefusedPeer {
 }
 
 // forget removes a dead member. It responds with 409 if that is not possible.
-func (a *pages) forget(r *http.Request) (any, error) {
+func (a *api) forget(r *http.Request) (any, error) {
 	name := r.URL.Query().Get("name")
 	if name == "" {
 		return nil, errors.New("missing member name: use POST /v1/forget?name=NAME")
@@ -90,16 +90,16 @@ func (a *pages) forget(r *http.Request) (any, error) {
 
 const (
 	// probeTimeout is how long a silent member may take to accept a connection. A person is waiting.
-	callTime = 300 * time.Millisecond
+	probeTimeout = 300 * time.Millisecond
 	// maxProbes bounds the members that are probed. More would add no information.
-	maxCalls = 20
+	maxProbes = 20
 	// maxResponseHead bounds what is read of a response.
 	maxResponseHead = 4 << 10
 )
 
 // explainSilence adds to each silent member since when it has been silent, and what a probe reveals
 // about the cause.
-func (a *pages) explainSilence(rows []Member) {
+func (a *api) explainSilence(rows []Member) {
 	var calls sync.WaitGroup
 	n := 0
 	for i := range rows {
@@ -111,8 +111,8 @@ func (a *pages) explainSilence(rows []Member) {
 			m.SilentSince = since.UnixMilli()
 		}
 		n++
-		if n <= maxCalls {
-			calls.Go(func() { m.Why = whySilent(m.Peers) })
+		if n <= maxProbes {
+			calls.Go(func() { m.Why = probePeerPort(m.Peers) })
 		}
 	}
 	calls.Wait()
@@ -120,12 +120,12 @@ func (a *pages) explainSilence(rows []Member) {
 
 // probePeerPort diagnoses a silent member by connecting to its peer port. Only the node's process
 // can respond, but its host accepts or refuses the connection.
-func whySilent(address string) string {
-	c, err := net.DialTimeout("tcp", address, callTime)
+func probePeerPort(address string) string {
+	c, err := net.DialTimeout("tcp", address, probeTimeout)
 	switch {
 	case err == nil:
 		defer c.Close()
-		return whoAccepted(c)
+		return diagnoseListener(c)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "Its host is up, but the node is not running. Check its log and start it."
 	}
@@ -134,8 +134,8 @@ func whySilent(address string) string {
 
 // diagnoseListener tells a node from a proxy in front of it, such as the sidecar of a service mesh.
 // The proxy accepts connections even when the node is gone, but then hangs up or reports an error.
-func whoAccepted(c net.Conn) string {
-	_ = c.SetDeadline(time.Now().Add(callTime)) // if it fails, so does the read
+func diagnoseListener(c net.Conn) string {
+	_ = c.SetDeadline(time.Now().Add(probeTimeout)) // if it fails, so does the read
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: stint\r\n\r\n")
 	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseHead)), nil)
 	switch {

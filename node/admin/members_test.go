@@ -60,7 +60,7 @@ func TestWhoAcceptedTellsANodeFromAProxy(t *testing.T) {
 						there.Close()
 					}
 				}()
-				if got := whoAccepted(here); !strings.Contains(got, c.want) {
+				if got := diagnoseListener(here); !strings.Contains(got, c.want) {
 					t.Errorf("whoAccepted() = %q, want %q in it", got, c.want)
 				}
 			})

@@ -14,14 +14,14 @@ import (
 
 // metrics returns the handler of /metrics. Each handler has its own registry, so that many nodes
 // fit into one process.
-func (a *pages) metrics() http.Handler {
+func (a *api) metrics() http.Handler {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{a})
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
 }
 
 // A collector reads all counters when a scrape comes.
-type collector struct{ *pages }
+type collector struct{ *api }
 
 // Describe describes nothing: each metric is described where it is read.
 func (collector) Describe(chan<- *prometheus.Desc) {}
@@ -42,7 +42,7 @@ type scrape struct {
 }
 
 // withLabels returns a scrape for metrics whose first labels have these values.
-func (s scrape) about(values ...string) scrape { return scrape{s.to, values} }
+func (s scrape) withLabels(values ...string) scrape { return scrape{s.to, values} }
 
 // metric writes a number, a time, a bool or a histogram, or a map that has one of these for each
 // value of the next label. The manual is made from the calls of metric.

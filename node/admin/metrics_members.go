@@ -8,7 +8,7 @@ import (
 
 // collectMembers reports what this node knows about the other members. Names are not labels here,
 // because dead members would make the cardinality grow without bound.
-func (a *pages) collectMembers(to scrape) {
+func (a *api) collectMembers(to scrape) {
 	v, ring := a.Node.Gossip().View(), a.Node.Ring()
 	states := map[string]int{"alive": 0, "suspect": 0, "left": 0, "dead": 0, "forgotten": 0}
 	otherRing := 0
@@ -45,7 +45,7 @@ func (a *pages) collectMembers(to scrape) {
 
 // clockSkew returns the largest difference between this node's two clocks, or between them and the
 // other members' clocks.
-func (a *pages) clockOff() time.Duration {
+func (a *api) clockSkew() time.Duration {
 	off := a.Node.Clock().Off()
 	if g, ok := a.Node.Gossip().(interface {
 		ClockOff() (wall, windows time.Duration)

@@ -12,8 +12,8 @@ import (
 // These metrics describe the node's health and activity: checks, counters, partitions, messages,
 // leases and files.
 
-func (a *pages) collectHealth(to scrape) {
-	to.about(a.Version, runtime.Version(), a.Node.Name()).metric("info", "Always 1. The labels give the Stint version, the Go version and the node name.", true, "version", "go", "node")
+func (a *api) collectHealth(to scrape) {
+	to.withLabels(a.Version, runtime.Version(), a.Node.Name()).metric("info", "Always 1. The labels give the Stint version, the Go version and the node name.", true, "version", "go", "node")
 	obstacles, causes := a.Node.Obstacles(), map[node.Cause]bool{}
 	for _, cause := range node.Causes {
 		causes[cause] = false
@@ -24,13 +24,13 @@ func (a *pages) collectHealth(to scrape) {
 	to.metric("ready", "1 if the node is ready.", len(obstacles) == 0)
 	to.metric("not_ready", "1 for each cause that keeps this node from being ready. See /readyz for details.", causes, "cause")
 	to.metric("loop_stall_seconds", "Time since the node's event loop last ran. A few milliseconds are normal.", a.Node.Stall())
-	to.metric("clock_off_seconds", "Largest skew among this node's wall clock, the clock that it uses for rate limit windows, and the other members' clocks.", a.clockOff())
+	to.metric("clock_off_seconds", "Largest skew among this node's wall clock, the clock that it uses for rate limit windows, and the other members' clocks.", a.clockSkew())
 	if a.LogDropped != nil {
 		to.metric("log_lines_dropped_total", "Log lines dropped because the log consumer was too slow.", a.LogDropped())
 	}
 }
 
-func (a *pages) collectNode(to scrape) {
+func (a *api) collectNode(to scrape) {
 	s := a.Node.Stats()
 	decisions := map[string]map[string]uint64{}
 	for via, n := range s.Decisions {
@@ -54,7 +54,7 @@ func (a *pages) collectNode(to scrape) {
 	to.metric("checks_full_total", "Checks for which no counter could be created because the table was full.", s.Table.Full)
 
 	collectPartitions(&s, to)
-	collectMail(&s, to)
+	collectPeerTraffic(&s, to)
 
 	l := &s.Leases
 	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Asked)
@@ -111,7 +111,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 }
 
 // collectPeerTraffic reports the control messages between members, and the batches of checks.
-func collectMail(s *node.Stats, to scrape) {
+func collectPeerTraffic(s *node.Stats, to scrape) {
 	kinds := map[string]map[string]uint64{}
 	lost := map[string]uint64{"full": 0, "inbox": s.Control.InboxFull.Load(), "bad": s.Control.Bad.Load(), "undelivered": 0}
 	for _, k := range control.Kinds() {
@@ -120,7 +120,7 @@ func collectMail(s *node.Stats, to scrape) {
 	}
 	for name, p := range s.Peers {
 		lost["undelivered"] += p.Undelivered.Load()
-		to := to.about(name)
+		to := to.withLabels(name)
 		to.metric("peer_batches_total", "Batches of checks sent to a peer.", p.Batches.Load(), "peer")
 		to.metric("peer_asks_total", "Checks forwarded to a peer.", p.Checks.Load(), "peer")
 		to.metric("peer_asks_folded_total", "Always 0, and kept for compatibility. Earlier releases counted forwarded checks that were coalesced with identical ones.", 0, "peer")

@@ -2,13 +2,13 @@ package admin
 
 // collectPolicies reports which policies the node applies, and the activity of their rules and
 // webhooks.
-func (a *pages) collectPolicies(to scrape) {
+func (a *api) collectPolicies(to scrape) {
 	push := a.Store.Running()
 	to.metric("policy_reload_failed", "1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())
 	to.metric("policy_push", "Number of the policy push that this node enforces. 0 if it uses its local files.", push.Push)
 	to.metric("policy_push_refused", "1 if this node rejected the latest policy push and enforces older policies.", push.Refused != "")
 	for _, r := range a.Rules() {
-		to := to.about(r.Policy, r.Rule)
+		to := to.withLabels(r.Policy, r.Rule)
 		to.metric("rule_requests_total", "Requests that a rule counted. result is allowed, denied or would-deny (shadow rules).",
 			map[string]uint64{"allowed": r.Allowed, "denied": r.Denied, "would-deny": r.WouldDeny}, "policy", "rule", "result")
 		to.metric("rule_unclear_total", "Requests that a rule counted under one shared key because their own key was ambiguous, such as two email addresses. This can indicate an attempt to evade the rule.", r.Unclear, "policy", "rule")
@@ -21,6 +21,6 @@ func (a *pages) collectPolicies(to scrape) {
 	results, waiting := a.Webhooks.Counts()
 	to.metric("notices_total", "Webhook events. result is sent, failed (one attempt, which is retried), undelivered (no more retries) or dropped (the queue was full).", results, "policy", "result")
 	for policy := range results {
-		to.about(policy).metric("notices_waiting", "Webhook events queued on this node. Other nodes may have the same events queued.", waiting[policy], "policy")
+		to.withLabels(policy).metric("notices_waiting", "Webhook events queued on this node. Other nodes may have the same events queued.", waiting[policy], "policy")
 	}
 }

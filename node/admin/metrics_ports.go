@@ -8,7 +8,7 @@ import "github.com/stint-limiter/stint/node/access"
 type DoorStats struct {
 	Door string // check, auth
 	// Responses counts requests by result: ok, denied, bad, too-large, unavailable.
-	Answers map[string]uint64
+	Responses map[string]uint64
 	// Unplanned counts requests that had too many keys or limits for their policy to be applied in
 	// full.
 	Unplanned uint64
@@ -21,7 +21,7 @@ type PeerStats struct {
 	ForSecondSecret uint64            // messages that were accepted for the second secret
 }
 
-func (a *pages) collectPorts(to scrape) {
+func (a *api) collectPorts(to scrape) {
 	doors := a.Doors()
 	if s := a.Proxy(); s != nil {
 		doors = append(doors, DoorStats{"proxy", map[string]uint64{"ok": s.Passed, "denied": s.Denied, "quota": s.Quotas, "bad": s.Refused}, s.Unplanned})
@@ -29,7 +29,7 @@ func (a *pages) collectPorts(to scrape) {
 		to.metric("proxy_connections", "Open client connections to the proxy.", s.Connections)
 		to.metric("proxy_connections_refused_total", "Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)
 		for _, b := range s.Backends {
-			to := to.about(b.Backend)
+			to := to.withLabels(b.Backend)
 			to.metric("backend_up", "1 if the backend is healthy.", b.Up, "backend")
 			to.metric("backend_running", "In-flight requests to the backend.", b.Running, "backend")
 			to.metric("backend_answers_total", "Requests sent to the backend. answer is the status class (1xx to 5xx), failed (connection error) or late (timeout).", b.Answers, "backend", "answer")
@@ -37,8 +37,8 @@ func (a *pages) collectPorts(to scrape) {
 		}
 	}
 	for _, d := range doors {
-		to := to.about(d.Door)
-		to.metric("http_answers_total", "Requests handled, by integration (door) and result (answer).", d.Answers, "door", "answer")
+		to := to.withLabels(d.Door)
+		to.metric("http_answers_total", "Requests handled, by integration (door) and result (answer).", d.Responses, "door", "answer")
 		to.metric("http_unplanned_total", "Requests or checks to which the policy could not be fully applied: they had more than 8 keys or 64 limits, or a concurrency limit on an integration that does not see the response.", d.Unplanned, "door")
 	}
 
@@ -48,12 +48,12 @@ func (a *pages) collectPorts(to scrape) {
 	to.metric("secret_second_total", "Peer messages authenticated with the secret in --accept-secret-file.", peers.ForSecondSecret)
 
 	for _, s := range a.Shares() {
-		of := to.about(s.Port, s.Share)
+		of := to.withLabels(s.Port, s.Share)
 		of.metric("share_used", "Current use of a port's resource budget: connections, requests, or bytes of message memory.", s.Used, "port", "share")
 		of.metric("share_max", "Size of a port's resource budget.", s.Most, "port", "share")
 		of.metric("share_refused_total", "Connections or requests that a port rejected because a resource budget was exhausted.", s.Refused, "port", "share")
 		if s.Share == "connections" {
-			to.about(s.Port).metric("share_ended_total", "Idle connections closed to make room for new ones, longest idle first.", s.Ended, "port")
+			to.withLabels(s.Port).metric("share_ended_total", "Idle connections closed to make room for new ones, longest idle first.", s.Ended, "port")
 		} else {
 			of.metric("share_evicted_total", "Unfinished request bodies evicted to make room for other requests, slowest first.", s.Ended, "port", "share")
 		}
@@ -71,6 +71,6 @@ func (a *pages) collectPorts(to scrape) {
 		for i, cause := range access.Causes {
 			refused[cause] = g.Refused(i)
 		}
-		to.about(port).metric("requests_refused_total", "Requests rejected by access control. cause is no-token, unknown-token, role (the token lacks the required role) or browser (a cross-site browser request).", refused, "port", "cause")
+		to.withLabels(port).metric("requests_refused_total", "Requests rejected by access control. cause is no-token, unknown-token, role (the token lacks the required role) or browser (a cross-site browser request).", refused, "port", "cause")
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 const (
 	// A network is listed if it has at least minAddresses, and at most maxNetworks are listed.
-	fewestAddresses, mostNetworks = 5, 5
+	minAddresses, maxNetworks = 5, 5
 	// These prefix lengths are typical for a company or a hosted server.
 	bitsIPv4, bitsIPv6 = 24, 48
 )
@@ -44,12 +44,12 @@ func networksOf(entries []usage.Entry) []Network {
 	}
 	list := []Network{}
 	for _, n := range networks {
-		if n.Addresses >= fewestAddresses {
+		if n.Addresses >= minAddresses {
 			list = append(list, *n)
 		}
 	}
 	slices.SortFunc(list, func(a, b Network) int {
 		return cmp.Or(cmp.Compare(b.Allowed+b.Denied, a.Allowed+a.Denied), cmp.Compare(a.Network, b.Network))
 	})
-	return list[:min(len(list), mostNetworks)]
+	return list[:min(len(list), maxNetworks)]
 }

@@ -38,14 +38,14 @@ func TestWhySilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := []Member{{Name: "n1", State: "dead", Peers: l.Addr().String()}, {Name: "n2", State: "alive", Peers: l.Addr().String()}}
-	(&pages{Config: whole(Config{})}).explainSilence(rows)
+	(&api{Config: whole(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is stalled") || rows[1].Why != "" {
 		t.Errorf("%+v", rows)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	(&pages{Config: whole(Config{})}).explainSilence(rows)
+	(&api{Config: whole(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is not running") {
 		t.Errorf("%+v", rows)
 	}

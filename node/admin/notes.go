@@ -17,7 +17,7 @@ import (
 
 // note describes what an operator may not expect: where a record has no effect, or what still
 // applies after a removal.
-func (a *pages) note(r *overrides.Record, s *subject) string {
+func (a *api) note(r *overrides.Record, s *subject) string {
 	if r.Removed {
 		if rest := a.overridesOf(r.Key); r.Kind == overrides.Override && rest != "" {
 			return "still active: " + rest
@@ -30,10 +30,10 @@ func (a *pages) note(r *overrides.Record, s *subject) string {
 	if lifted := s.unlimited(r.Policy, r.Rule); lifted != "" && r.Kind == overrides.Override {
 		return fmt.Sprintf("no effect on rule %s: its policy makes this key unlimited", lifted)
 	}
-	if text := s.misread(); text != "" {
+	if text := s.patternHint(); text != "" {
 		return text
 	}
-	rules := few(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
+	rules := firstDistinct(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
 	if r.Kind == overrides.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
 		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") + ". Specify one rule to leave the others unchanged"
 	}
@@ -94,7 +94,7 @@ func (s *subject) lifted(r *overrides.Record) string {
 // unlimited names the rules whose policy makes the subject unlimited. No check for such a key
 // reaches the node.
 func (s *subject) unlimited(policy, rule string) string {
-	return strings.Join(few(s.Own, func(c transport.Check) string {
+	return strings.Join(firstDistinct(s.Own, func(c transport.Check) string {
 		l := &c.Limits[0]
 		if l.Count > 0 || (policy != "" && policy != l.Policy) || (rule != "" && rule != l.Rule) {
 			return ""
@@ -108,7 +108,7 @@ func (s *subject) noRule(policy, rule string) string {
 	if lifted := s.unlimited(policy, rule); lifted != "" {
 		return fmt.Sprintf("the policy of rule %s makes the key %q unlimited: change it in the policy", lifted, s.Keys[0])
 	}
-	rules := few(s.Own, func(c transport.Check) string {
+	rules := firstDistinct(s.Own, func(c transport.Check) string {
 		return fmt.Sprintf("%q of policy %q", c.Limits[0].Rule, c.Limits[0].Policy)
 	})
 	if len(rules) > 0 {
@@ -135,7 +135,7 @@ func (s *subject) otherKeys() string {
 	if len(others) == 0 {
 		return ""
 	}
-	return ", but by " + strings.Join(few(others, func(c transport.Check) string { return string(c.Key) }), " and ")
+	return ", but by " + strings.Join(firstDistinct(others, func(c transport.Check) string { return string(c.Key) }), " and ")
 }
 
 // describe says what a record does, and who has set it.
@@ -158,10 +158,10 @@ func describe(r *overrides.Record) string {
 }
 
 // overridesOf describes the active overrides of a key.
-func (a *pages) overridesOf(key string) string {
+func (a *api) overridesOf(key string) string {
 	list := a.Store.OfKey(key)
 	slices.Reverse(list) // those for one rule first
-	return strings.Join(few(list, func(r Record) string {
+	return strings.Join(firstDistinct(list, func(r Record) string {
 		rules := "rule"
 		switch {
 		case r.Kind != overrides.Override:
@@ -175,7 +175,7 @@ func (a *pages) overridesOf(key string) string {
 
 // firstDistinct returns the distinct non-empty texts of a list. It replaces all after the fifth
 // with "others", because more do not help in a sentence.
-func few[T any](list []T, text func(T) string) (texts []string) {
+func firstDistinct[T any](list []T, text func(T) string) (texts []string) {
 	for _, x := range list {
 		if t := text(x); t == "" || slices.Contains(texts, t) {
 			continue

@@ -15,8 +15,8 @@ type Webhooks interface {
 }
 
 // testWebhooks sends a test event to each webhook.
-func (a *pages) testWebhooks(r *http.Request) (any, error) {
-	if err := wantJSON(r); err != nil {
+func (a *api) testWebhooks(r *http.Request) (any, error) {
+	if err := requireJSON(r); err != nil {
 		return nil, err
 	}
 	return WebhookTests{append([]WebhookTest{}, a.Webhooks.Test(r.Context())...)}, nil

@@ -28,7 +28,7 @@ func TestOpenAPIHasEachField(t *testing.T) {
 		{"PUT", "/v1/reset"}: reflect.TypeFor[Reset](), {"POST", "/v1/forget"}: reflect.TypeFor[Forgotten](),
 		{"PUT", "/v1/links"}: reflect.TypeFor[PortalLink](), {"DELETE", "/v1/links"}: reflect.TypeFor[Revoked](),
 	} {
-		answer := doc.Paths.Find(route[1]).GetOperation(route[0]).Responses.Status(200).Value
-		openapitest.Compare(t, of.Name(), answer.Content.Get("application/json").Schema.Value, of)
+		response := doc.Paths.Find(route[1]).GetOperation(route[0]).Responses.Status(200).Value
+		openapitest.Compare(t, of.Name(), response.Content.Get("application/json").Schema.Value, of)
 	}
 }

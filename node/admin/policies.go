@@ -27,7 +27,7 @@ type Push struct {
 
 // push returns the handler that pushes policy files to all members, or removes the push so that
 // each member applies its own files again. It responds with 409 if a member cannot use the files.
-func (a *pages) push(remove bool) jsonPage {
+func (a *api) push(remove bool) jsonHandler {
 	return func(request *http.Request) (any, error) {
 		var p Push
 		if err := readJSON(request, &p); err != nil {
@@ -56,15 +56,15 @@ func (a *pages) push(remove bool) jsonPage {
 		case err != nil:
 			return nil, err
 		}
-		answer := Pushed{Push: result.Push, Missed: append([]string{}, result.Missed...), Note: result.Refused}
+		response := Pushed{Push: result.Push, Missed: append([]string{}, result.Missed...), Note: result.Refused}
 		if len(result.InClear) > 0 {
 			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " + strings.Join(result.InClear, ", ")
-			answer.Note = strings.TrimPrefix(answer.Note+"; "+note, "; ")
+			response.Note = strings.TrimPrefix(response.Note+"; "+note, "; ")
 		}
 		if result.Newer != nil {
-			answer.Newer, answer.Note = describe(result.Newer), ""
+			response.Newer, response.Note = describe(result.Newer), ""
 		}
-		return answer, nil
+		return response, nil
 	}
 }
 
@@ -74,7 +74,7 @@ func (a *pages) push(remove bool) jsonPage {
 //
 // For some seconds after a push, gossip still reports the previous policies. So members that apply
 // the same push as this node are shown as equal.
-func (a *pages) running(r *http.Request, page *Members) {
+func (a *api) addRunningPolicies(r *http.Request, page *Members) {
 	own, last := a.Store.Running(), a.Store.Policies()
 	pushed := (last != nil && !last.Removed) || own.Push > 0
 	var self *MemberPolicies
@@ -95,12 +95,12 @@ func (a *pages) running(r *http.Request, page *Members) {
 	if len(others) == 0 {
 		return
 	}
-	answers := a.Store.RunningAt(r.Context(), others)
+	responses := a.Store.RunningAt(r.Context(), others)
 	equal := func(name string) bool {
-		return self != nil && own.Push > 0 && own.Refused == "" && answers[name] == own
+		return self != nil && own.Push > 0 && own.Refused == "" && responses[name] == own
 	}
 	for _, m := range page.Members {
-		if there, ok := answers[m.Name]; ok {
+		if there, ok := responses[m.Name]; ok {
 			m.Policies.Running = &there
 		}
 		if equal(m.Name) {

@@ -55,9 +55,9 @@ func TestMembersShowTheirPush(t *testing.T) {
 		"one member is behind":    {steered{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
 		"two cannot use the push": {steered{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
 	} {
-		a := &pages{Config: Config{Store: c.steered}}
+		a := &api{Config: Config{Store: c.steered}}
 		rows := []Member{{Name: "self", Self: true, Policies: &MemberPolicies{}}, {Name: "same", Policies: &MemberPolicies{}}, {Name: "other", Policies: &MemberPolicies{Other: true}}, {Name: "silent"}}
-		a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &Members{Members: rows})
+		a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &Members{Members: rows})
 		got := map[string]overrides.Running{}
 		for _, row := range rows {
 			if row.Policies != nil && row.Policies.Running != nil {
@@ -83,8 +83,8 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}
-	a := &pages{Config: Config{Store: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
-	a.running(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
+	a := &api{Config: Config{Store: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
+	a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
 		t.Errorf("late: %+v", p)
 	}
@@ -127,7 +127,7 @@ func TestWrongBodies(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPut, "/v1/overrides", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
-		jsonPage(func(r *http.Request) (any, error) { return nil, readJSON(r, new(ChangeRequest)) }).ServeHTTP(w, r)
+		jsonHandler(func(r *http.Request) (any, error) { return nil, readJSON(r, new(ChangeRequest)) }).ServeHTTP(w, r)
 		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s\nwant %s", body, w.Code, w.Body, want)
 		}
@@ -176,11 +176,11 @@ notify:
 		r.Header.Set(access.TokenHeader, tokens[role])
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		var answer struct{ Files []PolicyFile }
-		if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || len(answer.Files) != 1 {
+		var response struct{ Files []PolicyFile }
+		if err := json.Unmarshal(w.Body.Bytes(), &response); err != nil || len(response.Files) != 1 {
 			t.Fatalf("%s: %v: %s", role, err, w.Body)
 		}
-		got := answer.Files[0].Text
+		got := response.Files[0].Text
 		if whole != (got == text) || strings.Contains(got, "s3cret") != whole || !strings.Contains(got, "hooks.example.com") {
 			t.Errorf("%s sees:\n%s", role, got)
 		}

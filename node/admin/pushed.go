@@ -18,7 +18,7 @@ import (
 
 // pushedPolicies responds with the last push or its removal, as a LastPush. It streams the files,
 // so that concurrent requests do not each hold a copy.
-func (a *pages) pushedPolicies(w http.ResponseWriter, request *http.Request) {
+func (a *api) pushedPolicies(w http.ResponseWriter, request *http.Request) {
 	last := LastPush{Files: []PolicyFile{}}
 	var files overrides.Files
 	if r := a.Store.Policies(); r != nil {
@@ -94,7 +94,7 @@ func (c *redactedPush) of(r *overrides.Record) overrides.Files {
 	for _, f := range r.Files {
 		text := hiddenTable
 		if !slices.ContainsFunc(tables, func(t policy.File) bool { return t.Name == f.Name }) {
-			text = hideURLs(f.Text)
+			text = redactURLs(f.Text)
 		}
 		files = append(files, overrides.File{Name: f.Name, Text: []byte(text)})
 	}

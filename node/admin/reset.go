@@ -12,28 +12,28 @@ import (
 )
 
 // maxReset bounds the callers of a group that are reset at once.
-const mostReset = 1000
+const maxReset = 1000
 
 // reset resets the subject's counters: under the limits that count it, and under those in the request.
-func (a *pages) reset(o *ChangeRequest, s *subject, err error) (any, error) {
+func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	inline, bad := s.inlinePeeks(o)
 	if bad != nil {
 		return nil, bad
 	}
-	lines := append(a.limitsOf(s, o), inline...)
-	if none := uncounted(""); len(inline) > 0 || (len(lines) > 0 && errors.As(err, &none)) {
+	peeks := append(a.limitsOf(s, o), inline...)
+	if none := uncounted(""); len(inline) > 0 || (len(peeks) > 0 && errors.As(err, &none)) {
 		err = nil
 	}
-	if len(lines) == 0 && err == nil && s.Group && len(s.reached) == 0 {
+	if len(peeks) == 0 && err == nil && s.Group && len(s.reached) == 0 {
 		err = fmt.Errorf("%s: no matching caller sent a request in the last minute. Specify a single caller", s.Keys[0])
 	}
-	if len(lines) == 0 && err == nil {
+	if len(peeks) == 0 && err == nil {
 		err = errors.New(s.noRule(o.Policy, o.Rule))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
 	}
-	if missed := a.Store.Reset(lines); len(missed) > 0 {
+	if missed := a.Store.Reset(peeks); len(missed) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
 	}
 	key := s.Keys[0]
@@ -41,16 +41,16 @@ func (a *pages) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 		key = string(s.Derived[0].Key)
 	}
 	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
-	answer := Reset{Key: key, Limits: len(lines)}
+	response := Reset{Key: key, Limits: len(peeks)}
 	if !s.isUncounted() {
-		answer.Reached = new(len(s.callers()))
+		response.Reached = new(len(s.callers()))
 	}
-	return answer, nil
+	return response, nil
 }
 
 // limitsOf returns peeks at the limits that count a subject and that the request applies to.
-func (a *pages) limitsOf(s *subject, o *ChangeRequest) []transport.Check {
-	return slices.DeleteFunc(a.peeks(s, mostReset), func(c transport.Check) bool { return !o.matchesLimit(&c.Limits[0]) })
+func (a *api) limitsOf(s *subject, o *ChangeRequest) []transport.Check {
+	return slices.DeleteFunc(a.peeks(s, maxReset), func(c transport.Check) bool { return !o.matchesLimit(&c.Limits[0]) })
 }
 
 // inlinePeeks returns peeks at the inline limits that the request names.

@@ -94,19 +94,19 @@ func readChangeRequest(r *http.Request) (o ChangeRequest, err error) {
 
 // withSubject returns a handler that reads a ChangeRequest, resolves its subject, and calls do. The
 // err that do gets says why the key matches nobody, or is ambiguous.
-func (a *pages) withSubject(do func(o *ChangeRequest, s *subject, err error) (any, error)) jsonPage {
+func (a *api) withSubject(do func(o *ChangeRequest, s *subject, err error) (any, error)) jsonHandler {
 	return func(r *http.Request) (any, error) {
 		o, err := readChangeRequest(r)
 		if err != nil {
 			return nil, err
 		}
-		s, err := a.whom(r.Context(), o.Key)
+		s, err := a.resolveSubject(r.Context(), o.Key)
 		return do(&o, &s, err)
 	}
 }
 
 // recordHandler returns the handler that sets or removes a record of this kind.
-func (a *pages) recordHandler(kind string, remove bool) jsonPage {
+func (a *api) recordHandler(kind string, remove bool) jsonHandler {
 	return a.withSubject(func(o *ChangeRequest, s *subject, err error) (any, error) {
 		if remove {
 			return a.remove(kind, o, s)
@@ -124,7 +124,7 @@ func (a *pages) recordHandler(kind string, remove bool) jsonPage {
 }
 
 // set sets an override or a block.
-func (a *pages) set(kind string, o *ChangeRequest, s *subject) (any, error) {
+func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 	records := a.recordsToStore(s, kind)
 	for i := range records {
 		r := &records[i]
@@ -140,17 +140,17 @@ func (a *pages) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 		}
 		raised = raisedBy(o.Limits, slices.DeleteFunc(a.limitsOf(s, o), notOwn))
 	}
-	answer, err := a.put(records, o, s)
+	response, err := a.put(records, o, s)
 	if err != nil {
 		return nil, err
 	}
 	lockouts := a.endLockouts(raised, s.Terms)
-	answer.addNote(lockouts.failure())
-	return answer, nil
+	response.addNote(lockouts.failure())
+	return response, nil
 }
 
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
-func (a *pages) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
+func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	var lockouts lockoutResult
 	if kind == overrides.Block {
 		inline, err := s.inlinePeeks(o)
@@ -175,18 +175,18 @@ func (a *pages) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	for i := range records {
 		records[i].Removed = true
 	}
-	answer, err := a.put(records, o, s)
+	response, err := a.put(records, o, s)
 	if err != nil {
 		return nil, err
 	}
-	answer.addNote(lockouts.failure())
-	answer.addNote(lockouts.warning())
-	return answer, nil
+	response.addNote(lockouts.failure())
+	response.addNote(lockouts.warning())
+	return response, nil
 }
 
 // asSecrets returns the keys that a text has if it is a secret. A record may have been stored under
 // one of them before any traffic showed what the text is.
-func (a *pages) asSecrets(text string) []overrides.Record {
+func (a *api) asSecrets(text string) []overrides.Record {
 	records := []overrides.Record{{Key: a.Hash(text)}}
 	for _, n := range a.Callers(text) {
 		if n.Secret {
@@ -197,8 +197,8 @@ func (a *pages) asSecrets(text string) []overrides.Record {
 }
 
 // put stores the records of a request on all nodes.
-func (a *pages) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
-	answer := &ChangeResult{Records: records}
+func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
+	response := &ChangeResult{Records: records}
 	for i := range records {
 		r := &records[i]
 		r.Policy, r.Rule = o.Policy, o.Rule
@@ -207,26 +207,26 @@ func (a *pages) put(records []overrides.Record, o *ChangeRequest, s *subject) (*
 		if err != nil {
 			return nil, err
 		}
-		answer.Missed = append([]string{}, result.Missed...)
+		response.Missed = append([]string{}, result.Missed...)
 		switch {
 		case !r.Removed && s.needsRevision(r):
-			answer.Older = result.Outdated
+			response.Older = result.Outdated
 		case s.Group:
-			answer.Older = result.NoGroups
+			response.Older = result.NoGroups
 		}
 		if result.Newer != nil {
-			answer.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
+			response.Note = "not applied: another operator changed it at the same time. Now active: " + describe(result.Newer)
 		}
 	}
-	answer.Record = records[0]
+	response.Record = records[0]
 	if !s.isUncounted() {
-		answer.Reached = new(len(s.callers()))
+		response.Reached = new(len(s.callers()))
 	}
-	if answer.Note == "" {
-		answer.Note = a.note(&records[0], s)
-		answer.addNote(s.lifted(&records[0]))
+	if response.Note == "" {
+		response.Note = a.note(&records[0], s)
+		response.addNote(s.lifted(&records[0]))
 	}
-	return answer, nil
+	return response, nil
 }
 
 // needsRevision reports whether older releases do not apply a record. See overrides.Revision.
@@ -237,7 +237,7 @@ func (s *subject) needsRevision(r *overrides.Record) bool {
 
 // findActive returns the active records that an operator wants to remove. They may have other keys
 // today, if the policies have changed since.
-func (a *pages) findActive(kind string, o *ChangeRequest, wanted []overrides.Record) (list []overrides.Record, err error) {
+func (a *api) findActive(kind string, o *ChangeRequest, wanted []overrides.Record) (list []overrides.Record, err error) {
 	keys := []string{o.Key}
 	for _, w := range wanted {
 		keys = append(keys, w.Key)

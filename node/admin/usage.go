@@ -4,7 +4,7 @@ import (
 	"net/http"
 )
 
-func (a *pages) usage(r *http.Request) (any, error) {
+func (a *api) usage(r *http.Request) (any, error) {
 	u := a.Usage(r.Context(), nil)
 	if u.Entries == nil {
 		u.Entries = []Entry{}

@@ -39,7 +39,7 @@ func (s *subject) records(kind string) (list []overrides.Record) {
 }
 
 // recordsToStore is like records, but has a hash in place of a key that may be a secret.
-func (a *pages) recordsToStore(s *subject, kind string) []overrides.Record {
+func (a *api) recordsToStore(s *subject, kind string) []overrides.Record {
 	records := s.records(kind)
 	for i := range records {
 		records[i].Key = a.keyToStore(s, records[i].Key)
@@ -47,7 +47,7 @@ func (a *pages) recordsToStore(s *subject, kind string) []overrides.Record {
 	return records
 }
 
-func (a *pages) keyToStore(s *subject, key string) string {
+func (a *api) keyToStore(s *subject, key string) string {
 	if key == s.unconfirmed {
 		return a.Hash(key)
 	}
@@ -77,60 +77,60 @@ func (s *subject) callers() (keys []string) {
 
 // resolveSubject finds the callers that a text names. An error says why it matches nobody, or that
 // it is ambiguous. The subject then includes all candidates.
-func (a *pages) whom(ctx context.Context, text string) (s subject, err error) {
+func (a *api) resolveSubject(ctx context.Context, text string) (s subject, err error) {
 	text = withoutRule([]byte(strings.TrimSpace(text)))
 	list := a.Callers(text)
 	if listed := slices.DeleteFunc(slices.Clone(list), func(n policy.Named) bool { return !n.Listed }); len(listed) == 1 {
 		list = listed
 	}
 	if len(list) == 1 && (list[0].Attribute == "" || list[0].Listed) {
-		found, u := a.reach(ctx, text, list)
+		found, u := a.candidates(ctx, text, list)
 		found[0].ofPolicy = true
-		return found[0], a.cannotBe(ctx, &found[0], &u, true)
+		return found[0], a.validateSubject(ctx, &found[0], &u, true)
 	}
 	// It may be the value of an attribute, or an inline key.
 	list = append(list, policy.Named{Keys: []string{text}, Group: strings.Contains(text, "*") && !isQuoted(text)})
-	found, u := a.reach(ctx, text, list)
+	found, u := a.candidates(ctx, text, list)
 	seen := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return len(f.reached) == 0 })
 	if possible := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return f.Unlisted }); len(possible) > 1 {
 		found = possible
 	}
-	asItIs := &found[len(found)-1]
+	literal := &found[len(found)-1]
 	secrets := slices.DeleteFunc(slices.Clone(found), func(f subject) bool { return !f.Secret })
-	if len(secrets) > 0 && !asItIs.Group {
-		asItIs.unconfirmed = text
+	if len(secrets) > 0 && !literal.Group {
+		literal.unconfirmed = text
 	}
 	network, near := caller.NearNetwork(text)
 	switch {
 	case len(seen) > 1 && seen[1].Attribute != "":
-		return together(seen), severalAttributes(text, seen)
+		return mergeSubjects(seen), severalAttributes(text, seen)
 	case len(seen) > 0:
-		return together(seen), nil
+		return mergeSubjects(seen), nil
 	case near && len(found) > 1:
-		return together(found), fmt.Errorf("%w. If this is a caller's name, use %s", noAddress(text, text), found[0].Keys[0])
-	case near && (network != "" || !sendsKeys(&u)):
-		return *asItIs, noAddress(text, text)
+		return mergeSubjects(found), fmt.Errorf("%w. If this is a caller's name, use %s", invalidAddress(text, text), found[0].Keys[0])
+	case near && (network != "" || !hasInlineKeys(&u)):
+		return *literal, invalidAddress(text, text)
 	case len(found) == 1:
-		s = *asItIs
-	case len(found) == 2 && sendsKeys(&u):
-		s = together(found)
+		s = *literal
+	case len(found) == 2 && hasInlineKeys(&u):
+		s = mergeSubjects(found)
 	case len(found) == 2:
 		s = found[0]
-	case sendsKeys(&u):
-		s = together(append([]subject{*asItIs}, secrets...))
+	case hasInlineKeys(&u):
+		s = mergeSubjects(append([]subject{*literal}, secrets...))
 		for _, f := range found[:len(found)-1] {
 			if !f.Secret {
 				s.Others, s.Terms = append(s.Others, f.Own...), append(s.Terms, f.Terms...)
 			}
 		}
 	default:
-		return together(found), severalAttributes(text, found)
+		return mergeSubjects(found), severalAttributes(text, found)
 	}
-	return s, a.cannotBe(ctx, &s, &u, false)
+	return s, a.validateSubject(ctx, &s, &u, false)
 }
 
 func severalAttributes(text string, list []subject) error {
-	may := few(list, func(s subject) string {
+	may := firstDistinct(list, func(s subject) string {
 		if s.Attribute == "" {
 			return ""
 		}
@@ -150,7 +150,7 @@ func isQuoted(text string) bool {
 }
 
 // candidates returns the subjects that a text may name, with their usage in the last minute.
-func (a *pages) reach(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
+func (a *api) candidates(ctx context.Context, text string, list []policy.Named) (found []subject, u Usage) {
 	var all []overrides.Record
 	for _, n := range list {
 		f := subject{text: text, Named: n, ofPolicy: n.Attribute != ""}
@@ -185,7 +185,7 @@ func (s *subject) spellings() []overrides.Record {
 
 // validateSubject returns an error if no caller can match the subject. known means that a policy
 // has parsed its attributes.
-func (a *pages) cannotBe(ctx context.Context, s *subject, u *Usage, known bool) error {
+func (a *api) validateSubject(ctx context.Context, s *subject, u *Usage, known bool) error {
 	if len(s.reached) > 0 {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (a *pages) cannotBe(ctx context.Context, s *subject, u *Usage, known bool) 
 	if known && !s.Group {
 		value, ofAddress := strings.CutPrefix(s.Keys[0], "ip=")
 		if _, is := caller.Address([]byte(s.Keys[0])); ofAddress && !is {
-			return noAddress(s.Keys[0], value)
+			return invalidAddress(s.Keys[0], value)
 		}
 		if strings.Contains(s.text, "*") && !isQuoted(s.text) {
 			return fmt.Errorf("%s: wildcards cannot match a secret attribute, because only its hash is compared: specify the full value", s.text)
@@ -205,11 +205,11 @@ func (a *pages) cannotBe(ctx context.Context, s *subject, u *Usage, known bool) 
 		return nil
 	}
 	if !known {
-		if meant := a.Misspelt(s.text); meant != "" && !a.sendsLike(ctx, s.text) {
+		if meant := a.Misspelt(s.text); meant != "" && !a.hasKeysLike(ctx, s.text) {
 			return fmt.Errorf("%s; did you mean %s?", s.noRule("", ""), meant)
 		}
 	}
-	if !sendsKeys(u) {
+	if !hasInlineKeys(u) {
 		return uncounted(s.noRule("", ""))
 	}
 	return nil
@@ -225,7 +225,7 @@ var notComma = regexp.MustCompile(`(?i)(?:\s+and\s+|[\s;&+|]+)([\w.-]+=)`)
 
 // withCommas returns a text such as `user=42 ip=203.0.113.9` with commas between its attributes. In
 // quotes, all of it is a value.
-func (a *pages) withCommas(text string) string {
+func (a *api) withCommas(text string) string {
 	if isQuoted(text) {
 		return text
 	}
@@ -239,7 +239,7 @@ func (a *pages) withCommas(text string) string {
 }
 
 // invalidAddress returns the error for an invalid IP address, with a correction if there is one.
-func noAddress(text, value string) error {
+func invalidAddress(text, value string) error {
 	if plain, _, quoted := caller.Unquote(value); quoted {
 		value = plain
 	}
@@ -256,7 +256,7 @@ func noAddress(text, value string) error {
 }
 
 // mergeSubjects combines subjects into one.
-func together(list []subject) (s subject) {
+func mergeSubjects(list []subject) (s subject) {
 	s = list[0]
 	for _, other := range list[1:] {
 		s.Keys, s.Own, s.Others = slices.Concat(s.Keys, other.Keys), slices.Concat(s.Own, other.Own), slices.Concat(s.Others, other.Others)
@@ -270,19 +270,19 @@ func together(list []subject) (s subject) {
 }
 
 // hasInlineKeys reports whether checks have come with their own keys and limits.
-func sendsKeys(u *Usage) bool {
+func hasInlineKeys(u *Usage) bool {
 	return slices.ContainsFunc(u.Rules, func(r usage.RuleTotal) bool { return r.Policy == "" })
 }
 
 // hasKeysLike reports whether checks of the last minute had keys with the same attribute.
-func (a *pages) sendsLike(ctx context.Context, text string) bool {
+func (a *api) hasKeysLike(ctx context.Context, text string) bool {
 	name, _, _ := strings.Cut(text, "=")
 	return len(a.Usage(ctx, []overrides.Record{{Key: strings.TrimSpace(name) + "=*", Group: true}}).Entries) > 0
 }
 
 // patternHint returns a correction if the text looks like a pattern in another syntax. It returns
 // "" if it does not, or if a caller has exactly this name.
-func (s *subject) misread() string {
+func (s *subject) patternHint() string {
 	text := s.text
 	m := caller.FindMisread(text[strings.IndexByte(text, '=')+1:])
 	if m == nil || len(s.reached) > 0 || strings.Contains(text, `="`) {
@@ -303,11 +303,11 @@ func (s *subject) misread() string {
 
 // peeks returns peeks at the limits that count the subject, including those of programs. For a
 // group it covers at most maxCallers of the callers of the last minute.
-func (a *pages) peeks(s *subject, most int) (list []transport.Check) {
+func (a *api) peeks(s *subject, maxCallers int) (list []transport.Check) {
 	keys := s.Keys
 	if s.Group {
 		keys = s.callers()
-		keys = keys[:min(len(keys), most)]
+		keys = keys[:min(len(keys), maxCallers)]
 		for _, key := range keys {
 			for _, n := range a.Callers(key) {
 				list = append(list, n.Own...)
@@ -326,7 +326,7 @@ func (a *pages) peeks(s *subject, most int) (list []transport.Check) {
 }
 
 // peeksOfProgram returns a peek at each limit that a program's rule has for a key.
-func (a *pages) peeksOfProgram(p Program, key string) (list []transport.Check) {
+func (a *api) peeksOfProgram(p Program, key string) (list []transport.Check) {
 	c := transport.Check{Key: caller.AppendOfRule(nil, p.Policy, p.Rule, []byte(key))}
 	_, _, at := caller.CutRule(c.Key)
 	c.Caller = uint16(at)

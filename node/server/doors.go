@@ -94,7 +94,7 @@ func (s *Server) doorStats() []admin.DoorStats {
 		)
 	}
 	if d.portal != nil {
-		all = append(all, admin.DoorStats{Door: "customer", Answers: d.portal.Stats()})
+		all = append(all, admin.DoorStats{Door: "customer", Responses: d.portal.Stats()})
 	}
 	if s.resp != nil {
 		all = append(all, requestStats("resp", s.resp.Stats().Stats))
@@ -104,11 +104,11 @@ func (s *Server) doorStats() []admin.DoorStats {
 
 // requestStats returns the counters of a door whose requests are allowed or denied, and batchStats those of a door whose requests have several checks.
 func requestStats(name string, s door.Stats) admin.DoorStats {
-	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
+	return admin.DoorStats{Door: name, Responses: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
 
 func batchStats(name string, s door.Stats) admin.DoorStats {
-	return admin.DoorStats{Door: name, Answers: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
+	return admin.DoorStats{Door: name, Responses: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
 }
 
 // rules returns the counters of every rule of the active policies.

@@ -230,7 +230,7 @@ func (s *Server) open(ports listeners) {
 		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
 		Requests: s.budgets.Of(resources.Admin, resources.Requests), Messages: s.budgets.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
 	if s.c.TLSClientCA != "" {
-		s.admin.Handler = admin.WantCertificate(s.admin.Handler)
+		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)
 	}
 	if s.cert != nil {
 		go s.cert.Watch(s.running)

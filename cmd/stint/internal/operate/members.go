@@ -72,7 +72,7 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 			why := show.If(m.Why != "", show.Plain(m.Why)+" ")
 			fmt.Fprintf(w, "%s is unreachable%s, and other nodes have taken over its partitions. %sIf it will not return, run: stint forget %[1]s\n", show.Plain(m.Name), began, why)
 		}
-		if m.Misread {
+		if m.Incompatible {
 			fmt.Fprintf(w, "%s and this node cannot parse each other's messages, so a crash of either loses counters: run the same release on all nodes\n", m.Name)
 		}
 	}
