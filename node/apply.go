@@ -21,7 +21,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 			lp.startHolding(e)
 		case hold.Freeze:
 			lp.setAccess(e.Partition, table.Frozen)
-			lp.frozenSince[e.Partition] = lp.watchdog.now()
+			lp.frozenSince[e.Partition] = lp.watchdog.Now()
 		case hold.Thaw:
 			lp.setAccess(e.Partition, lp.heldAccess())
 			lp.endFreeze(e.Partition)
@@ -37,7 +37,7 @@ func (lp *loop) apply(effects []hold.Effect) {
 				lp.table.Partition(e.Partition).Merge(entries)
 			}
 			lp.loopStats.Merges++
-			lp.healing.lastMerge = lp.watchdog.now()
+			lp.healing.lastMerge = lp.watchdog.Now()
 			lp.events.merges++
 		case hold.ClearEntries:
 			lp.table.Partition(e.Partition).Clear()
@@ -122,7 +122,7 @@ func (lp *loop) endFreeze(p int) time.Duration {
 		return 0
 	}
 	lp.frozenSince[p] = 0
-	d := lp.watchdog.now() - since
+	d := lp.watchdog.Now() - since
 	lp.loopStats.LongestFreeze = max(lp.loopStats.LongestFreeze, d)
 	return d
 }

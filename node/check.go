@@ -29,8 +29,8 @@ type workspace struct {
 // transport.DefaultTimeout.
 func (n *Node) Check(r *transport.Request) {
 	n.markActive()
-	now := n.watchdog.instant()
-	fresh := n.watchdog.isFresh(now) // if not, the node may have stalled, and forward waits
+	now := n.watchdog.Instant()
+	fresh := n.watchdog.IsFresh(now) // if not, the node may have stalled, and forward waits
 	w := n.workspaces.Get().(*workspace)
 	w.remote, w.remoteKeys, w.hasher = w.remote[:0], [8]uint64{}, n.hasher.Load()
 	r.Decisions = grow(r.Decisions, len(r.Checks))

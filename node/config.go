@@ -85,7 +85,7 @@ type Config struct {
 	Clock *transport.Clock // default: a new one
 	Log   *slog.Logger     // default: slog.Default()
 
-	readClocks func() moment // nil: the host's clocks
+	readClocks func() Reading // nil: the host's clocks
 	// afterStep, if set, is called when the loop has handled an event and its effects. Work takes
 	// no simulated time, so simulations advance the clock here.
 	afterStep func(hold.Event, []hold.Effect)

@@ -13,7 +13,7 @@ import (
 // Now returns the instant at which to decide a batch from another member.
 func (n *Node) Now() bucket.Instant {
 	n.markActive()
-	return n.watchdog.instant()
+	return n.watchdog.Instant()
 }
 
 // Prefetch prefetches the table entries for the next checks of a batch. It implements peer.Decider.
@@ -27,7 +27,7 @@ func (n *Node) Decide(now bucket.Instant, e *peer.Entry, a *peer.Result) {
 	rt := n.routes[e.Partition].Load()
 	a.HoldEpoch = rt.epoch
 	if rt.here() {
-		if n.watchdog.isFresh(now) && n.decideEntry(now, rt, e, a) {
+		if n.watchdog.IsFresh(now) && n.decideEntry(now, rt, e, a) {
 			a.Code, a.Holder = peer.Decided, n.cfg.Name
 		} else {
 			a.Code = peer.TryAgain

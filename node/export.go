@@ -52,14 +52,14 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 // continueReplication sends more full replicas as soon as earlier ones are acknowledged. The state
 // machine sends only a few at a time, and a new member needs all of them.
 func (lp *loop) continueReplication() {
-	if lp.moreToReplicate && lp.watchdog.now()-lp.lastReplication >= lp.cfg.Timers.ReplicateEvery/extraRoundsPerInterval {
+	if lp.moreToReplicate && lp.watchdog.Now()-lp.lastReplication >= lp.cfg.Timers.ReplicateEvery/extraRoundsPerInterval {
 		lp.replicate()
 	}
 }
 
 // replicate starts a replication round, in which the state machine sends the changed partitions.
 func (lp *loop) replicate() {
-	lp.moreToReplicate, lp.lastReplication, lp.replication.exported, lp.replication.at = false, lp.watchdog.now(), 0, lp.clock.Now()
+	lp.moreToReplicate, lp.lastReplication, lp.replication.exported, lp.replication.at = false, lp.watchdog.Now(), 0, lp.clock.Now()
 	clear(lp.replication.changes[:])
 	lp.step(hold.ReplicationDue{Seq: lp.changes})
 }

@@ -95,7 +95,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		}
 	}
 	for first := true; ; first = false {
-		now := n.watchdog.instant()
+		now := n.watchdog.Instant()
 		for k := range w.remote {
 			if f := &w.remote[k]; !f.decided {
 				f.sentAs = notSent
@@ -169,7 +169,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	f.requestStart = n.leases.StartRequest(now)
 	switch {
 	case rt.here():
-		if n.watchdog.isFresh(now) {
+		if n.watchdog.IsFresh(now) {
 			f.decided = n.decideHere(n.clock.Now(), rt, c, f.key, f.partition, w, &r.Decisions[f.index])
 		}
 	case f.movedTo != nil:

@@ -3,16 +3,16 @@ package node
 import "time"
 
 // A Timer measures how long a polled condition has been true. The zero value is ready to use.
-type lasting struct{ since time.Duration } // the first poll that found it true; 0: it is false
+type Timer struct{ since time.Duration } // the first poll that found it true; 0: it is false
 
 // Observe records the condition's current value, and returns how long it has been true.
-func (l *lasting) look(now time.Duration, so bool) time.Duration {
+func (t *Timer) Observe(now time.Duration, condition bool) time.Duration {
 	switch {
-	case !so:
-		l.since = 0
+	case !condition:
+		t.since = 0
 		return 0
-	case l.since == 0:
-		l.since = now
+	case t.since == 0:
+		t.since = now
 	}
-	return now - l.since
+	return now - t.since
 }

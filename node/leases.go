@@ -59,10 +59,10 @@ func (n *Node) decideFromLease(c *transport.Check, f *forwardedCheck, d *transpo
 	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
 		return false
 	}
-	now := n.watchdog.instant()
+	now := n.watchdog.Instant()
 	d.Each = statesFor(d.Each, c)
 	var from lease.HoldID
-	if !n.watchdog.isFresh(now) || !n.leases.DecideFromLease(now, f.peerCheck.Limits, uint32(c.Hits), &d.Outcome, &from) {
+	if !n.watchdog.IsFresh(now) || !n.leases.DecideFromLease(now, f.peerCheck.Limits, uint32(c.Hits), &d.Outcome, &from) {
 		return false
 	}
 	d.Via = transport.ViaLease
@@ -75,8 +75,8 @@ func (n *Node) decideFromLease(c *transport.Check, f *forwardedCheck, d *transpo
 // member. Nothing is spent. The decisions of such checks are set, and the others are marked as not
 // evaluated. It implements transport.Denier.
 func (n *Node) Denied(r *transport.Request) (denied bool) {
-	now, hasher := n.watchdog.instant(), n.hasher.Load()
-	if !n.watchdog.isFresh(now) {
+	now, hasher := n.watchdog.Instant(), n.hasher.Load()
+	if !n.watchdog.IsFresh(now) {
 		return false
 	}
 	w := n.workspaces.Get().(*workspace)

@@ -59,7 +59,7 @@ type loop struct {
 	hashKey hashkey.Choice // this node's hash key, as far as it is known; see hashkey.go
 
 	// Startup: see phase.go.
-	starting           starting
+	startup            Decider
 	lastStartCheck     time.Duration
 	servingSince       time.Time
 	beganAlone         bool   // the node began to serve alone, and has met no member since
@@ -197,13 +197,13 @@ func (n *Node) sweep() {
 // tick tells the state machine the time. It publishes the tick only after all effects are applied. So a
 // check that sees the fresh tick also sees its effects.
 func (lp *loop) tick() {
-	began := lp.watchdog.read()
-	lp.lastTick = lp.watchdog.now()
+	began := lp.watchdog.Read()
+	lp.lastTick = lp.watchdog.Now()
 	if lp.active.Swap(false) {
 		lp.lastActive = lp.lastTick
 	}
 	lp.handle(lp.lastTick, hold.Tick{Idle: lp.isIdle()})
-	lp.watchdog.publishTick(began)
+	lp.watchdog.PublishTick(began)
 	if heartbeat := lp.machine.NextHeartbeat(lp.lastTick); heartbeat != nil {
 		lp.sendHeartbeats(heartbeat)
 	}
@@ -219,7 +219,7 @@ func (lp *loop) step(e hold.Event) {
 	if _, message := e.(*hold.Received); message && lp.loopStats.Pauses != pauses {
 		return
 	}
-	lp.handle(lp.watchdog.now(), e)
+	lp.handle(lp.watchdog.Now(), e)
 }
 
 // handle tells the state machine an event, and applies the effects.
@@ -233,7 +233,7 @@ func (lp *loop) handle(now time.Duration, e hold.Event) {
 
 // tickIfDue keeps ticks in time during long work.
 func (lp *loop) tickIfDue() {
-	if lp.watchdog.now()-lp.lastTick >= lp.cfg.Timers.Tick {
+	if lp.watchdog.Now()-lp.lastTick >= lp.cfg.Timers.Tick {
 		lp.tick()
 	}
 }

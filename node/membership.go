@@ -41,7 +41,7 @@ func (lp *loop) updateView() {
 	}
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reachability.mayServe(lp.contactState()) {
 		// Begin fails if the next view has another hash key.
-		if how := lp.starting.decide(lp.watchdog.now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
+		if how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}

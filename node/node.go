@@ -29,7 +29,7 @@ type Node struct {
 	hasher atomic.Pointer[table.Hasher] // hashes keys, see hashkey.go
 	table  *table.Table                 // the entries of all partitions, both held and replicated
 	// detects stalls of the loop; without a fresh tick the node decides nothing
-	watchdog *pulse
+	watchdog *Watchdog
 
 	phase atomic.Int32 // a Phase; only increases
 	// the node holds its home partitions, or has waited long enough for them
@@ -87,7 +87,7 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
 		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
-		watchdog:    newPulse(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
+		watchdog:    NewWatchdog(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
@@ -103,8 +103,8 @@ func New(cfg Config) (*Node, error) {
 	lp := &loop{
 		Node:    n,
 		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
-		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: comparison{}}, routeCache: routeCache{},
-		starting:     starting{self: cfg.Name, nobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, wait: cfg.JoinWait},
+		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: Comparison{}}, routeCache: routeCache{},
+		startup:      Decider{Self: cfg.Name, NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, JoinWait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
 	}
 	n.roundTimeout.Store(int64(cfg.Timers.RoundTimeout))
@@ -189,7 +189,7 @@ func (n *Node) Close() error {
 	<-n.stopped
 	n.background.Wait()
 	n.phase.Store(int32(Closed))
-	n.watchdog.end()
+	n.watchdog.Stop()
 	n.contacts.closeAllBut(nil)
 	n.contacts.closing.Wait()
 	n.clientUsers.Wait()

@@ -60,7 +60,7 @@ func (lp *loop) hasWaitedForHome() bool {
 }
 
 // beginServing ends startup. From now on the node may hold partitions.
-func (lp *loop) beginServing(how beginning) {
+func (lp *loop) beginServing(how Mode) {
 	lp.phase.Store(int32(Serving))
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()

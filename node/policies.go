@@ -32,15 +32,15 @@ type policies struct {
 
 // policyWatch is what the loop needs to compare policies.
 type policyWatch struct {
-	others comparison
-	start  policyStart
-	same   lasting // no member's policies change
+	others Comparison
+	start  Readiness
+	same   Timer // no member's policies change
 }
 
 // digest returns the digest for gossip. 0: this node has no policies.
 func (p *policies) digest() uint64 {
 	if own := p.own.Load(); own != nil {
-		return own.digest
+		return own.Digest
 	}
 	return 0
 }
@@ -50,8 +50,8 @@ func (n *Node) SetPolicies(list []peer.PolicyDigest) {
 	list = slices.SortedFunc(slices.Values(list), func(a, b peer.PolicyDigest) int { return cmp.Compare(a.Name, b.Name) })
 	own := &ownPolicies{since: time.Now()}
 	own.List = list[:min(len(list), peer.MaxPolicies)]
-	own.digest = digestOf(own.List)
-	if was := n.policies.own.Load(); was != nil && was.digest == own.digest {
+	own.Digest = digestOf(own.List)
+	if was := n.policies.own.Load(); was != nil && was.Digest == own.Digest {
 		return
 	}
 	n.policies.own.Store(own)
@@ -77,7 +77,7 @@ func (n *Node) PolicyReport() *PolicyReport { return n.policies.report.Load() }
 // "" stands for a node's only policy. It is missing if this node has no policy and others have some.
 func (n *Node) Missing(policy string) bool {
 	r := n.policies.report.Load()
-	return r != nil && r.misses(policy)
+	return r != nil && r.MayLack(policy)
 }
 
 // comparePolicies compares the policies in the current view, and updates the report, the obstacle
@@ -89,17 +89,17 @@ func (lp *loop) comparePolicies() {
 	}
 	now := time.Now()
 	p.start.over = p.start.over || (lp.Ready() && !lp.beganAlone)
-	r, ask := p.others.compare(now, lp.view, own, p.start.isWaiting())
+	r, ask := p.others.Compare(now, lp.view, own, p.start.IsWaiting())
 	for _, m := range ask {
 		lp.queryPolicies(m)
 	}
-	obstacle, news := p.start.update(now, r)
+	obstacle, news := p.start.Update(now, r)
 	lp.obstacles.set(CausePolicies, obstacle)
 	if news != "" {
-		lp.log.Warn(news, "why", r.lacks())
+		lp.log.Warn(news, "why", r.FirstMissing())
 	}
 	was := lp.policies.report.Swap(r)
-	if p.same.look(lp.lastTick, was != nil && maps.Equal(was.Members, r.Members)) < policyQuiet {
+	if p.same.Observe(lp.lastTick, was != nil && maps.Equal(was.Members, r.Members)) < policyQuiet {
 		return
 	}
 	for _, d := range r.Differences {
@@ -122,7 +122,7 @@ func (n *Node) queryPolicies(m members.Member) {
 			return
 		}
 		n.queue.runInLoop(func(lp *loop) {
-			lp.policyWatch.others.addAnswer(time.Now(), m, there)
+			lp.policyWatch.others.AddResponse(time.Now(), m, there)
 			lp.comparePolicies()
 		})
 	})

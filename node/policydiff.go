@@ -31,7 +31,7 @@ type PolicyReport struct {
 }
 
 // FirstMissing describes the first policy that others have and this node lacks, or returns "".
-func (r *PolicyReport) lacks() string {
+func (r *PolicyReport) FirstMissing() string {
 	for _, d := range r.Differences {
 		if len(d.Have) > 0 {
 			return d.String()
@@ -42,7 +42,7 @@ func (r *PolicyReport) lacks() string {
 
 // MayLack reports whether others have, or may have, a policy that this node lacks. "" stands for a
 // node's only policy.
-func (r *PolicyReport) misses(policy string) bool {
+func (r *PolicyReport) MayLack(policy string) bool {
 	if policy == "" {
 		return r.noneHere && (len(r.missing) > 0 || r.unknownAt != "")
 	}
@@ -80,7 +80,7 @@ func (d PolicyDifference) String() string {
 
 const (
 	// queryEvery is the time between two queries to a member that has not responded.
-	askPoliciesEvery = time.Second
+	queryEvery = time.Second
 	// maxPoliciesWait is how long a member may take to answer. After that, its policies count as none.
 	maxPoliciesWait = 5 * time.Second
 	// keepPoliciesFor is how long the policies of a dead member count. Most likely it restarts.
@@ -90,7 +90,7 @@ const (
 // Local is this node's set of policies. It is immutable.
 type ownPolicies struct {
 	peer.Policies // without their age, which follows from the load time
-	digest        uint64
+	Digest        uint64
 	since         time.Time // when the node loaded them
 }
 
@@ -110,26 +110,26 @@ func digestOf(list []peer.PolicyDigest) uint64 {
 }
 
 // remotePolicies are the policies of one run of a member.
-type theirPolicies struct {
+type remotePolicies struct {
 	start, digest uint64            // from gossip
 	known         bool              // the member has responded, so list and since come from it
 	list          map[string]uint64 // digests by policy
 	since         time.Time         // when it loaded them; until known, when gossip first reported them
-	askedAt       time.Time         // zero: never
+	queriedAt     time.Time         // zero: never
 	goneSince     time.Time         // zero: the member is live
 }
 
 // A Comparison tracks the members' policies, by name. It is pure: time, views and responses are
 // arguments.
-type comparison map[string]*theirPolicies
+type Comparison map[string]*remotePolicies
 
 // Compare processes a view. It returns the report, and the members to query for their list. If all
 // is set, it also queries members with the same policies as this node, to learn how long they have
 // had them.
-func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, all bool) (r *PolicyReport, ask []members.Member) {
-	r = &PolicyReport{Members: map[string]MemberPolicies{v.Self: {Digest: own.digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.digest == 0}
+func (c Comparison) Compare(now time.Time, v *members.View, own *ownPolicies, all bool) (r *PolicyReport, toQuery []members.Member) {
+	r = &PolicyReport{Members: map[string]MemberPolicies{v.Self: {Digest: own.Digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.Digest == 0}
 	here, found := byName(own.List), map[string]*PolicyDifference{}
-	maps.DeleteFunc(c, func(name string, _ *theirPolicies) bool {
+	maps.DeleteFunc(c, func(name string, _ *remotePolicies) bool {
 		_, ok := v.Get(name)
 		return !ok
 	})
@@ -150,16 +150,16 @@ func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, al
 		if !t.goneSince.IsZero() {
 			continue
 		}
-		differs := t.digest != own.digest
-		if !t.known && (differs || all) && now.Sub(t.askedAt) >= askPoliciesEvery {
-			t.askedAt = now
-			ask = append(ask, m)
+		differs := t.digest != own.Digest
+		if !t.known && (differs || all) && now.Sub(t.queriedAt) >= queryEvery {
+			t.queriedAt = now
+			toQuery = append(toQuery, m)
 		}
 		row := MemberPolicies{Digest: t.digest, Count: len(t.list), Other: differs}
 		switch {
 		case !differs:
 			row.Count = len(own.List)
-			r.settled = r.settled || (t.known && now.Sub(t.since) >= policyWait)
+			r.settled = r.settled || (t.known && now.Sub(t.since) >= startWait)
 		case t.known:
 			addDifferences(found, m.Name, here, t.list)
 		default:
@@ -176,11 +176,11 @@ func (c comparison) compare(now time.Time, v *members.View, own *ownPolicies, al
 	for _, policy := range slices.Sorted(maps.Keys(found)) {
 		r.Differences = append(r.Differences, *found[policy])
 	}
-	return r, ask
+	return r, toQuery
 }
 
 // update records a member's gossiped state.
-func (c comparison) update(now time.Time, m members.Member) {
+func (c Comparison) update(now time.Time, m members.Member) {
 	t := c[m.Name]
 	switch {
 	case !m.Live():
@@ -195,7 +195,7 @@ func (c comparison) update(now time.Time, m members.Member) {
 		}
 	case m.RingID == 0: // the member has just started, and its doors may not have loaded their policies
 	case t == nil || t.start != m.StartID || t.digest != m.Policies:
-		c[m.Name] = &theirPolicies{start: m.StartID, digest: m.Policies, since: now}
+		c[m.Name] = &remotePolicies{start: m.StartID, digest: m.Policies, since: now}
 	default:
 		t.goneSince = time.Time{}
 	}
@@ -203,7 +203,7 @@ func (c comparison) update(now time.Time, m members.Member) {
 
 // AddResponse records a member's list, unless it is from an earlier run or the member has replaced
 // those policies since.
-func (c comparison) addAnswer(now time.Time, m members.Member, there peer.Policies) {
+func (c Comparison) AddResponse(now time.Time, m members.Member, there peer.Policies) {
 	if t := c[m.Name]; t != nil && t.start == m.StartID && t.digest == digestOf(there.List) {
 		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.InForce)
 	}

@@ -17,8 +17,8 @@ type policySimulation struct {
 	others map[string]*otherMember
 	order  []string // names of others
 
-	comparison comparison
-	start      policyStart
+	comparison Comparison
+	start      Readiness
 	report     *PolicyReport
 	log        []string
 }
@@ -31,7 +31,7 @@ type otherMember struct {
 }
 
 func newPolicySimulation(t *testing.T, own string) *policySimulation {
-	w := &policySimulation{t: t, now: time.Unix(1e9, 0), others: map[string]*otherMember{}, comparison: comparison{}}
+	w := &policySimulation{t: t, now: time.Unix(1e9, 0), others: map[string]*otherMember{}, comparison: Comparison{}}
 	w.loadHere(own)
 	return w
 }
@@ -48,7 +48,7 @@ func parsePolicies(text string) (list []peer.PolicyDigest) {
 func (w *policySimulation) loadHere(text string) {
 	w.own = &ownPolicies{since: w.now}
 	w.own.List = parsePolicies(text)
-	w.own.digest = digestOf(w.own.List)
+	w.own.Digest = digestOf(w.own.List)
 }
 
 // loadAt starts a member with these policies, or loads them at a running one.
@@ -71,14 +71,14 @@ func (w *policySimulation) update() string {
 	}
 	var obstacle string
 	for range 4 { // a question, its response, the question that this leads to, and its response
-		r, ask := w.comparison.compare(w.now, v, w.own, w.start.isWaiting())
+		r, ask := w.comparison.Compare(w.now, v, w.own, w.start.IsWaiting())
 		for _, m := range ask {
 			if o := w.others[m.Name]; !o.silent {
-				w.comparison.addAnswer(w.now, m, peer.Policies{InForce: w.now.Sub(o.since), List: o.list})
+				w.comparison.AddResponse(w.now, m, peer.Policies{InForce: w.now.Sub(o.since), List: o.list})
 			}
 		}
 		var news string
-		obstacle, news = w.start.update(w.now, r)
+		obstacle, news = w.start.Update(w.now, r)
 		if news != "" {
 			w.log = append(w.log, news)
 		}
@@ -153,12 +153,12 @@ func TestStartWithoutAPolicy(t *testing.T) {
 	w := newPolicySimulation(t, "api=1")
 	w.loadAt("a", "api=2 shop=1")
 	w.notReady(`policy "shop" is missing here but loaded on a`, "--policy")
-	w.later(policyWait - time.Second).notReady("shop")
+	w.later(startWait - time.Second).notReady("shop")
 	w.loadHere("api=1 shop=9") // another limit is no obstacle
 	w.isReady()
 	w.loadHere("api=1")
 	w.notReady("shop")
-	w.later(policyWait).isReady() // it may be meant
+	w.later(startWait).isReady() // it may be meant
 	if len(w.log) != 3 || !strings.Contains(w.log[2], "serving without") {
 		t.Errorf("the log says %q", w.log)
 	}
@@ -208,11 +208,11 @@ func TestRemovedPolicyStopsOneStart(t *testing.T) {
 	first.loadAt("a", "api=1 shop=1").since = first.now.Add(-time.Hour)
 	first.loadAt("b", "api=1 shop=1").since = first.now.Add(-time.Hour)
 	first.notReady("shop")
-	first.later(policyWait).isReady()
+	first.later(startWait).isReady()
 
 	second := newPolicySimulation(t, "api=1")
 	second.loadAt("a", "api=1 shop=1").since = second.now.Add(-time.Hour)
-	second.loadAt("first", "api=1").since = second.now.Add(-policyWait)
+	second.loadAt("first", "api=1").since = second.now.Add(-startWait)
 	second.isReady()
 
 	// Two nodes with the same wrong files must both wait.
@@ -225,7 +225,7 @@ func TestRemovedPolicyStopsOneStart(t *testing.T) {
 // Doors ask whether another member has a policy that they do not have.
 func TestMissingPolicy(t *testing.T) {
 	w := newPolicySimulation(t, "")
-	missing := func(policy string) bool { w.update(); return w.report.misses(policy) }
+	missing := func(policy string) bool { w.update(); return w.report.MayLack(policy) }
 	if missing("") || missing("shop") {
 		t.Error("missing, and nobody has any")
 	}

@@ -20,21 +20,21 @@ import (
 
 // startWait is how long a missing policy keeps a starting node unready. Tools and people need time
 // to notice that a rollout has stopped.
-const policyWait = 5 * time.Minute
+const startWait = 5 * time.Minute
 
 // A Readiness decides whether a missing policy keeps this node unready, by the rules above. It is pure.
-type policyStart struct {
+type Readiness struct {
 	over  bool      // the node has been ready, or serves without the policy; never reset
 	since time.Time // when it found that a policy is missing; zero: none is
 }
 
 // IsWaiting reports whether a missing policy keeps the node unready.
-func (s *policyStart) isWaiting() bool { return !s.over && !s.since.IsZero() }
+func (s *Readiness) IsWaiting() bool { return !s.over && !s.since.IsZero() }
 
 // Update processes a report. It returns why the node is not ready, and a message for the log. Both
 // may be "".
-func (s *policyStart) update(now time.Time, r *PolicyReport) (obstacle, news string) {
-	lacks := r.lacks()
+func (s *Readiness) Update(now time.Time, r *PolicyReport) (obstacle, message string) {
+	lacks := r.FirstMissing()
 	switch {
 	case s.over:
 		return "", ""
@@ -45,11 +45,11 @@ func (s *policyStart) update(now time.Time, r *PolicyReport) (obstacle, news str
 		return "", ""
 	}
 	if s.since.IsZero() {
-		s.since, news = now, "not ready: a policy is missing on this node"
+		s.since, message = now, "not ready: a policy is missing on this node"
 	}
-	if r.settled || now.Sub(s.since) >= policyWait {
+	if r.settled || now.Sub(s.since) >= startWait {
 		s.over = true
 		return "", "serving without a missing policy, failure_mode applies to it"
 	}
-	return fmt.Sprintf("%s: add its file to this node's --policy. After %d minutes the node becomes ready without it", lacks, int(policyWait.Minutes())), news
+	return fmt.Sprintf("%s: add its file to this node's --policy. After %d minutes the node becomes ready without it", lacks, int(startWait.Minutes())), message
 }

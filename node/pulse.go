@@ -20,11 +20,11 @@ import (
 // afterwards. So a wall clock that jumps forward by more than maxAge counts as a stall. If an
 // operator set the clock, the node queries the others needlessly, which costs one round. If the
 // wall clock stops too, only the other members can tell.
-type pulse struct {
+type Watchdog struct {
 	clock  *transport.Clock
-	maxAge time.Duration // a tick that is older is not fresh
-	start  time.Time     // when the node started
-	read   func() moment // reads both clocks
+	maxAge time.Duration  // a tick that is older is not fresh
+	start  time.Time      // when the node started
+	Read   func() Reading // reads both clocks
 
 	// Only the loop touches these.
 	wallAhead time.Duration // wall clock minus monotonic clock at the last call of Now
@@ -37,69 +37,69 @@ type pulse struct {
 }
 
 // A Reading has the values of the monotonic clock and the wall clock, both since the node started.
-type moment struct{ mono, wall time.Duration }
+type Reading struct{ Mono, Wall time.Duration }
 
 // New returns a Watchdog without a tick. If read is nil, it reads the host's clocks.
-func newPulse(clock *transport.Clock, gap time.Duration, read func() moment) *pulse {
+func NewWatchdog(clock *transport.Clock, maxAge time.Duration, read func() Reading) *Watchdog {
 	start := time.Now()
 	if read == nil {
-		read = func() moment {
+		read = func() Reading {
 			t := time.Now()
-			return moment{t.Sub(start), time.Duration(t.UnixNano() - start.UnixNano())}
+			return Reading{t.Sub(start), time.Duration(t.UnixNano() - start.UnixNano())}
 		}
 	}
-	return &pulse{clock: clock, maxAge: gap, start: start, read: read}
+	return &Watchdog{clock: clock, maxAge: maxAge, start: start, Read: read}
 }
 
 // Now returns the loop's time since the start, including suspensions. Only the loop calls it.
-func (p *pulse) now() time.Duration {
-	m := p.read()
-	ahead := m.wall - m.mono
-	if leap := ahead - p.wallAhead; leap > p.maxAge {
-		p.suspended += leap
+func (w *Watchdog) Now() time.Duration {
+	m := w.Read()
+	ahead := m.Wall - m.Mono
+	if leap := ahead - w.wallAhead; leap > w.maxAge {
+		w.suspended += leap
 	}
-	p.wallAhead = ahead
-	return m.mono + p.suspended
+	w.wallAhead = ahead
+	return m.Mono + w.suspended
 }
 
 // InstantOf converts the loop's time to an instant. After a suspension the result is too late by
 // the length of the suspension, which is the safe direction.
-func (p *pulse) instantOf(at time.Duration) bucket.Instant {
-	return p.clock.Now().Add(at - p.now())
+func (w *Watchdog) InstantOf(at time.Duration) bucket.Instant {
+	return w.clock.Now().Add(at - w.Now())
 }
 
-// publishTick publishes the tick that began at m.
-func (p *pulse) publishTick(m moment) {
-	p.tickWall.Store(int64(m.wall))
-	p.tickMono.Store(int64(m.mono))
-	p.tick.Store(int64(p.instantAt(m)))
+// PublishTick publishes the tick that began at m.
+func (w *Watchdog) PublishTick(m Reading) {
+	w.tickWall.Store(int64(m.Wall))
+	w.tickMono.Store(int64(m.Mono))
+	w.tick.Store(int64(w.instantAt(m)))
 }
 
 // Stop invalidates the last tick. From here on the node decides nothing.
-func (p *pulse) end() { p.tick.Store(0) }
+func (w *Watchdog) Stop() { w.tick.Store(0) }
 
-func (p *pulse) instantAt(m moment) bucket.Instant { return p.clock.At(p.start.Add(m.mono)) }
+func (w *Watchdog) instantAt(m Reading) bucket.Instant { return w.clock.At(w.start.Add(m.Mono)) }
 
 // Instant returns the current instant, for a request or a batch. If the host was suspended since
 // the last tick, it invalidates that tick, so no check is decided until the next one.
-func (p *pulse) instant() bucket.Instant {
-	m := p.read()
-	if last := p.tick.Load(); last != 0 && int64(m.wall)-p.tickWall.Load() > int64(p.maxAge) {
-		p.tick.CompareAndSwap(last, 0)
+func (w *Watchdog) Instant() bucket.Instant {
+	m := w.Read()
+	if last := w.tick.Load(); last != 0 && int64(m.Wall)-w.tickWall.Load() > int64(w.maxAge) {
+		w.tick.CompareAndSwap(last, 0)
 	}
-	return p.instantAt(m)
+	return w.instantAt(m)
 }
 
-// sinceTick returns the age of the last tick, or 0 before the first one. It does not count the time
+// SinceTick returns the age of the last tick, or 0 before the first one. It does not count the time
 // of suspensions.
-func (p *pulse) sinceTick() time.Duration {
-	if ticked := time.Duration(p.tickMono.Load()); ticked != 0 {
-		return p.read().mono - ticked
+func (w *Watchdog) SinceTick() time.Duration {
+	if ticked := time.Duration(w.tickMono.Load()); ticked != 0 {
+		return w.Read().Mono - ticked
 	}
 	return 0
 }
 
 // IsFresh reports whether the node may decide at now, which must come from Instant.
-func (p *pulse) isFresh(now bucket.Instant) bool {
-	return int64(now)-p.tick.Load() <= int64(p.maxAge/time.Microsecond)
+func (w *Watchdog) IsFresh(now bucket.Instant) bool {
+	return int64(now)-w.tick.Load() <= int64(w.maxAge/time.Microsecond)
 }

@@ -9,11 +9,11 @@ import (
 
 // A pulseAt returns the pulse of a node that has just ticked, and a function that lets time pass by
 // the two clocks.
-func pulseAt(gap time.Duration) (p *pulse, pass func(mono, wall time.Duration)) {
-	now := moment{mono: time.Hour, wall: time.Hour}
-	p = newPulse(transport.NewClock(), gap, func() moment { return now })
-	p.now()
-	return p, func(mono, wall time.Duration) { now.mono, now.wall = now.mono+mono, now.wall+wall }
+func pulseAt(gap time.Duration) (p *Watchdog, pass func(mono, wall time.Duration)) {
+	now := Reading{Mono: time.Hour, Wall: time.Hour}
+	p = NewWatchdog(transport.NewClock(), gap, func() Reading { return now })
+	p.Now()
+	return p, func(mono, wall time.Duration) { now.Mono, now.Wall = now.Mono+mono, now.Wall+wall }
 }
 
 // A wall clock that leaps forward is a stall: the host may have been suspended.
@@ -33,17 +33,17 @@ func TestPulseNoticesSuspension(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p, pass := pulseAt(gap)
-			p.publishTick(p.read())
-			before := p.now()
+			p.PublishTick(p.Read())
+			before := p.Now()
 			pass(c.mono, c.wall)
-			if got := p.isFresh(p.instant()); got != c.fresh {
+			if got := p.IsFresh(p.Instant()); got != c.fresh {
 				t.Errorf("the tick is fresh: %v, want %v", got, c.fresh)
 			}
-			if passed := p.now() - before; passed != c.passed {
+			if passed := p.Now() - before; passed != c.passed {
 				t.Errorf("%v have passed for the loop, want %v", passed, c.passed)
 			}
 			pass(gap/4, gap/4)
-			if passed := p.now() - before; passed != c.passed+gap/4 {
+			if passed := p.Now() - before; passed != c.passed+gap/4 {
 				t.Errorf("a tick later, %v have passed for the loop", passed)
 			}
 		})
@@ -52,12 +52,12 @@ func TestPulseNoticesSuspension(t *testing.T) {
 
 func TestPulseKnowsAStall(t *testing.T) {
 	p, pass := pulseAt(time.Second)
-	if d := p.sinceTick(); d != 0 {
+	if d := p.SinceTick(); d != 0 {
 		t.Errorf("no tick yet, and the last one is %v old", d)
 	}
-	p.publishTick(p.read())
+	p.PublishTick(p.Read())
 	pass(time.Minute, time.Minute)
-	if d := p.sinceTick(); d != time.Minute {
+	if d := p.SinceTick(); d != time.Minute {
 		t.Errorf("the last tick is %v old, want a minute", d)
 	}
 }

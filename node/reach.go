@@ -29,10 +29,10 @@ const (
 // reachability tracks whether this node and the other members reach each other. Only the loop uses
 // it. It is pure: time and state are arguments.
 type reachability struct {
-	packetArrived bool    // a member's packet has arrived since this node started; never false again
-	outOfRings    bool    // this node was deaf for too long, and is in no ring
-	mismatchTimer lasting // how long deafness has disagreed with outOfRings
-	faultTimer    lasting
+	packetArrived bool  // a member's packet has arrived since this node started; never false again
+	outOfRings    bool  // this node was deaf for too long, and is in no ring
+	mismatchTimer Timer // how long deafness has disagreed with outOfRings
+	faultTimer    Timer
 }
 
 // A contactState is what the loop sees of the traffic between this node and the other members.
@@ -57,7 +57,7 @@ const (
 
 // update records the current state. It returns the fault, once that has lasted for reportFaultAfter.
 func (r *reachability) update(now time.Duration, s contactState) connectivityFault {
-	if r.mismatchTimer.look(now, s.deaf != r.outOfRings) >= outAfter {
+	if r.mismatchTimer.Observe(now, s.deaf != r.outOfRings) >= outAfter {
 		r.outOfRings = s.deaf
 	}
 	t := faultNone
@@ -72,7 +72,7 @@ func (r *reachability) update(now time.Duration, s contactState) connectivityFau
 	case s.starting && !s.reachesOthers:
 		t = faultOutbound
 	}
-	if r.faultTimer.look(now, t != faultNone) < reportFaultAfter {
+	if r.faultTimer.Observe(now, t != faultNone) < reportFaultAfter {
 		return faultNone
 	}
 	return t
@@ -98,7 +98,7 @@ func (lp *loop) contactState() contactState {
 // checkReachability finds out whether this node and the other members reach each other, and tells the
 // operator if they do not.
 func (lp *loop) checkReachability() {
-	now := lp.watchdog.now()
+	now := lp.watchdog.Now()
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
 		if k := l.client.Stats().Delivered.Load(); k != l.packetsAccepted {
 			l.packetsAccepted = k

@@ -98,7 +98,7 @@ func (n *Node) obstaclesToOpen() []Obstacle {
 
 // Stall returns how long the loop has been stalled: a few milliseconds at most if it is healthy.
 // During a stall the node decides nothing, and other members take over its partitions.
-func (n *Node) Stall() time.Duration { return n.watchdog.sinceTick() }
+func (n *Node) Stall() time.Duration { return n.watchdog.SinceTick() }
 
 // SetObstacle sets a cause that only code outside of this package knows. "" means that it no longer
 // applies.

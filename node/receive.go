@@ -17,7 +17,7 @@ var errStalled = errors.New("this node's event loop is stalled")
 // If the loop is stalled, it refuses the packet, because an accepted packet tells the sender that
 // this node is alive and will respond.
 func (n *Node) ReceiveControl(from peer.Member, packet []byte) error {
-	if !n.watchdog.isFresh(n.watchdog.instant()) {
+	if !n.watchdog.IsFresh(n.watchdog.Instant()) {
 		return errStalled
 	}
 	err := n.inbox.Deliver(from, packet)
@@ -35,7 +35,7 @@ func (lp *loop) handleControl() {
 		it := &items[i]
 		if i == 0 || it.From != items[i-1].From || it.StartID != items[i-1].StartID {
 			lp.recordHeard(peer.Member{Name: it.From, StartID: it.StartID})
-			lp.machine.PacketArrived(it.From, lp.watchdog.now())
+			lp.machine.PacketArrived(it.From, lp.watchdog.Now())
 			lp.reachability.packetArrived = true
 		}
 		lp.handleDelivery(it)

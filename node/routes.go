@@ -38,7 +38,7 @@ func (lp *loop) updateRoute(p int) {
 		next.successor = lp.contacts.get(r.Successor)
 	}
 	if r.ClaimedAt != 0 {
-		next.claimedAt = lp.watchdog.instantOf(r.ClaimedAt)
+		next.claimedAt = lp.watchdog.InstantOf(r.ClaimedAt)
 		if old := lp.routes[p].Load(); old.claimedAt != 0 && old.epoch == next.epoch {
 			next.claimedAt = old.claimedAt
 		}

@@ -26,7 +26,7 @@ const stillAlone = "still serving alone"
 // metric and in the log. The loop calls it for each view, and at least once a second.
 func (lp *loop) reportSeeds() {
 	text, phase := "", lp.Phase()
-	if (phase == Starting || (phase == Serving && lp.starting.mayBeAlone)) && !lp.draining.Load() && !lp.starting.nobodyToJoin() {
+	if (phase == Starting || (phase == Serving && lp.startup.MayBeAlone)) && !lp.draining.Load() && !lp.startup.NobodyToJoin() {
 		text = joinFailure(lp.view)
 	}
 	switch {

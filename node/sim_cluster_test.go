@@ -169,9 +169,9 @@ func (s *sim) start(name string, first bool) *simNode {
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
 		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
-		readClocks: func() moment {
+		readClocks: func() Reading {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
-			return moment{passed, passed}
+			return Reading{passed, passed}
 		},
 		NewClient: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = dial

@@ -166,7 +166,7 @@ var simClasses = []simClass{
 			s.join()
 			s.noteSplit(s.now())
 		})
-		s.at(at+joinWait+s.span(0, 6*time.Second), s.heal)
+		s.at(at+DefaultJoinWait+s.span(0, 6*time.Second), s.heal)
 	}},
 	{"split", false, 0, func(s *sim) {
 		at := s.firstFaultAt()

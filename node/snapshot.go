@@ -41,8 +41,8 @@ func (lp *loop) snapshotCluster() snapshot.Cluster {
 func (lp *loop) restore() {
 	var got []hold.Restored
 	lp.saver.Restore(func(p int, v hold.Version) { got = append(got, hold.Restored{Partition: p, Version: v}) })
-	lp.starting.restored = len(got) > 0
-	now := lp.watchdog.now()
+	lp.startup.Restored = len(got) > 0
+	now := lp.watchdog.Now()
 	for _, e := range got {
 		lp.machine.Step(now, e) // has no effects
 	}

@@ -162,7 +162,7 @@ const mergeTime = 3
 // healing delays the end of a network partition until all returned entries are merged. Only the
 // loop uses it.
 type healing struct {
-	moreHeard lasting       // more members are heard than Node.split says
+	moreHeard Timer         // more members are heard than Node.split says
 	lastMerge time.Duration // when returned entries were last merged; 0: never
 }
 
@@ -170,7 +170,7 @@ type healing struct {
 // loss of members takes effect immediately, a gain only after the time t.
 func (h *healing) mayReplace(now, t time.Duration, s, was *split) bool {
 	more := was != nil && (s == nil || s.visible > was.visible)
-	heard := h.moreHeard.look(now, more)
+	heard := h.moreHeard.Observe(now, more)
 	return !more || (heard >= t && (h.lastMerge == 0 || now-h.lastMerge >= t))
 }
 
@@ -188,7 +188,7 @@ func (lp *loop) updateSplit() {
 	if lp.beganAlone {
 		s = splitAlone(lp.view.OtherSeeds)
 	}
-	if !lp.healing.mayReplace(lp.watchdog.now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {
+	if !lp.healing.mayReplace(lp.watchdog.Now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {
 		return
 	}
 	switch {

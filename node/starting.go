@@ -19,26 +19,26 @@ const (
 
 const (
 	// DefaultJoinWait is the default of Decider.JoinWait.
-	joinWait = 15 * time.Second
+	DefaultJoinWait = 15 * time.Second
 	// noDNSWait replaces it while DNS fails. The cluster may well be running, so the node stays
 	// unready long enough to stop a rollout.
 	noDNSWait = 5 * time.Minute
 )
 
 // A Mode is the way in which a starting node begins to serve.
-type beginning uint8
+type Mode uint8
 
 const (
-	beginNot    beginning = iota // it must wait
-	beginFirst                   // it has no other member to join
-	beginJoined                  // it has joined a cluster that serves
-	beginCold                    // there are other members, but none has held anything yet
-	beginAlone                   // no seed responds, so it serves as one side of a network partition
+	beginNot    Mode = iota // it must wait
+	beginFirst              // it has no other member to join
+	beginJoined             // it has joined a cluster that serves
+	beginCold               // there are other members, but none has held anything yet
+	beginAlone              // no seed responds, so it serves as one side of a network partition
 )
 
 // String returns the word for the log.
-func (b beginning) String() string {
-	return [...]string{"waiting", "first", "joined", "cold", "alone"}[b]
+func (m Mode) String() string {
+	return [...]string{"waiting", "first", "joined", "cold", "alone"}[m]
 }
 
 // A Decider decides when a starting node may serve. The node holds nothing until it has joined the
@@ -51,24 +51,24 @@ func (b beginning) String() string {
 // as long for the absent seeds, which may have the newest counters of some partitions.
 //
 // Time and view are arguments. Call Decide periodically, even if the view stays the same.
-type starting struct {
-	self         string
-	nobodyToJoin func() bool // the node is the first, or has no seeds but itself
+type Decider struct {
+	Self         string
+	NobodyToJoin func() bool // the node is the first, or has no seeds but itself
 	// how long seeds may be silent before the node serves without them; 0: DefaultJoinWait
-	wait     time.Duration
-	restored bool // the node has restored a snapshot
+	JoinWait time.Duration
+	Restored bool // the node has restored a snapshot
 
-	hasOthers  lasting // other members are in view
-	agreed     lasting // and all rings agree
-	silent     lasting // there are none, and no seed answers
-	silentDNS  lasting // the same, and DNS works
-	mayBeAlone bool    // the last decision was Alone
+	hasOthers  Timer // other members are in view
+	agreed     Timer // and all rings agree
+	silent     Timer // there are none, and no seed answers
+	silentDNS  Timer // the same, and DNS works
+	MayBeAlone bool  // the last decision was Alone
 }
 
 // Decide returns whether and how the node may serve now. ringID identifies the ring that this node
 // has built from the view.
-func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beginning {
-	if s.nobodyToJoin() {
+func (s *Decider) Decide(now time.Duration, v *members.View, ringID uint64) Mode {
+	if s.NobodyToJoin() {
 		return beginFirst
 	}
 	others := 0
@@ -76,18 +76,18 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 	serving := false
 	lowest := true
 	for _, m := range v.Members {
-		if m.Name == s.self || !m.Live() {
+		if m.Name == s.Self || !m.Live() {
 			continue
 		}
 		others++
 		agree = agree && m.RingID == ringID
 		serving = serving || m.Serving
-		lowest = lowest && s.self < m.Name
+		lowest = lowest && s.Self < m.Name
 	}
-	wait := cmp.Or(s.wait, joinWait)
-	waited, agreed := s.hasOthers.look(now, others > 0), s.agreed.look(now, others > 0 && agree)
-	s.mayBeAlone = s.seedsSilent(now, others == 0, v.Seeds, wait)
-	if s.mayBeAlone {
+	wait := cmp.Or(s.JoinWait, DefaultJoinWait)
+	waited, agreed := s.hasOthers.Observe(now, others > 0), s.agreed.Observe(now, others > 0 && agree)
+	s.MayBeAlone = s.seedsSilent(now, others == 0, v.Seeds, wait)
+	if s.MayBeAlone {
 		return beginAlone
 	}
 	late := waited >= maxAgreeWait
@@ -95,7 +95,7 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 	case others == 0:
 	case serving && (agree || late):
 		return beginJoined
-	case !serving && s.restored && others < v.OtherSeeds && waited < wait:
+	case !serving && s.Restored && others < v.OtherSeeds && waited < wait:
 	case !serving && ((agree && agreed >= agreeForCold) || (late && lowest)):
 		return beginCold
 	}
@@ -105,9 +105,9 @@ func (s *starting) decide(now time.Duration, v *members.View, ringID uint64) beg
 // seedsSilent reports whether this node has been alone, and its seeds silent, for long enough. A
 // seed that responds but rejects this node belongs to a cluster, and the operator must fix the
 // cause. If the node served beside that cluster, both would admit the full limits.
-func (s *starting) seedsSilent(now time.Duration, alone bool, seeds []members.Seed, wait time.Duration) bool {
-	answered := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Responded() })
+func (s *Decider) seedsSilent(now time.Duration, alone bool, seeds []members.Seed, wait time.Duration) bool {
+	responded := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State.Responded() })
 	noDNS := slices.ContainsFunc(seeds, func(s members.Seed) bool { return s.State == members.SeedNoDNS })
-	silent, silentDNS := s.silent.look(now, alone && !answered), s.silentDNS.look(now, alone && !answered && !noDNS)
+	silent, silentDNS := s.silent.Observe(now, alone && !responded), s.silentDNS.Observe(now, alone && !responded && !noDNS)
 	return silentDNS >= wait || silent >= max(wait, noDNSWait)
 }

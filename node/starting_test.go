@@ -32,7 +32,7 @@ func TestWhenAStartingNodeBegins(t *testing.T) {
 	type step struct {
 		at   time.Duration
 		view *members.View
-		want beginning
+		want Mode
 	}
 	awaiting := func(seeds int, v *members.View) *members.View { v.OtherSeeds = seeds; return v }
 	for _, c := range []struct {
@@ -76,9 +76,9 @@ func TestWhenAStartingNodeBegins(t *testing.T) {
 		{"a longer wait than for DNS holds for DNS as well", false, time.Hour, []step{{0, viewWithSeeds(noDNS), beginNot}, {3599 * s, viewWithSeeds(noDNS), beginNot}, {3600 * s, viewWithSeeds(noDNS), beginAlone}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			st := starting{self: "b", nobodyToJoin: func() bool { return c.first }, wait: c.wait, restored: true}
+			st := Decider{Self: "b", NobodyToJoin: func() bool { return c.first }, JoinWait: c.wait, Restored: true}
 			for i, step := range c.steps {
-				if got := st.decide(time.Second+step.at, step.view, 1); got != step.want {
+				if got := st.Decide(time.Second+step.at, step.view, 1); got != step.want {
 					t.Errorf("step %d, at %v: %v, want %v", i, step.at, got, step.want)
 				}
 			}

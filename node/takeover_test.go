@@ -236,7 +236,7 @@ func TestPausedNodeAsksFirst(t *testing.T) {
 		goOn := sync.OnceFunc(func() { close(resume) })
 		defer goOn()
 		<-stopped
-		eventually(t, "its last tick is old", func() bool { return !b.watchdog.isFresh(b.watchdog.instant()) })
+		eventually(t, "its last tick is old", func() bool { return !b.watchdog.IsFresh(b.watchdog.Instant()) })
 		r := transport.Request{Checks: []transport.Check{{Key: []byte(own), Limits: []transport.Limit{l}, Hits: 1}}, Deadline: time.Now().Add(20 * time.Millisecond)}
 		b.Check(&r)
 		if d := r.Decisions[0]; d.Via != transport.ViaUnavailable {

@@ -45,7 +45,7 @@ const (
 
 // warningTimers measures how long the conditions of warnings have lasted.
 type warningTimers struct {
-	tooFar, noHolder lasting
+	tooFar, noHolder Timer
 }
 
 // Warnings returns the warnings that apply now, in the order of WarningCauses.
@@ -93,7 +93,7 @@ func (lp *loop) roundTripWarning() string {
 	covered := lp.cfg.Timers.MaxRoundTrip()
 	// The margin keeps the warning from flapping when the network is right at the limit.
 	tooFar := rtt > covered+covered/8
-	if lp.warningTimers.tooFar.look(lp.lastTick, tooFar) < tooFarAfter {
+	if lp.warningTimers.tooFar.Observe(lp.lastTick, tooFar) < tooFarAfter {
 		return ""
 	}
 	return fmt.Sprintf("The round trip to %s takes %d ms, but --patience covers only %d ms. Checks may time out, and a failover may be slow or exceed a limit. "+
@@ -127,7 +127,7 @@ func (lp *loop) noHolderWarning(tooFar bool) string {
 	if lp.Phase() == Serving && !lp.machine.Deaf() {
 		unheld = lp.machine.Unheld()
 	}
-	if lp.warningTimers.noHolder.look(lp.lastTick, unheld > 0) < noHolderAfter*lp.cfg.Timers.AnnounceEvery {
+	if lp.warningTimers.noHolder.Observe(lp.lastTick, unheld > 0) < noHolderAfter*lp.cfg.Timers.AnnounceEvery {
 		return ""
 	}
 	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port, or raise --patience on all nodes."
