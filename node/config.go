@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -85,7 +86,7 @@ type Config struct {
 	Clock *transport.Clock // default: a new one
 	Log   *slog.Logger     // default: slog.Default()
 
-	readClocks func() Reading // nil: the host's clocks
+	readClocks func() watchdog.Reading // nil: the host's clocks
 	// afterStep, if set, is called when the loop has handled an event and its effects. Work takes
 	// no simulated time, so simulations advance the clock here.
 	afterStep func(hold.Event, []hold.Effect)

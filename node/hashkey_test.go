@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 )
 
 // sameHashKey checks that all nodes hash with the key of the cluster's first secret.
@@ -65,7 +67,7 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 		if d := s.request(c, check("k", 1, l))[0]; d.Allowed {
 			t.Errorf("decided before the hash key is settled: %+v", d)
 		}
-		time.Sleep(DefaultJoinWait + 5*time.Second)
+		time.Sleep(startup.DefaultJoinWait + 5*time.Second)
 		if d := s.request(c, check("k", 5, l))[0]; !d.Allowed || d.Current != 5 {
 			t.Errorf("alone: %+v", d)
 		}
@@ -99,7 +101,7 @@ func TestTwoThatBeganApartTakeTheHashKey(t *testing.T) {
 		for _, name := range apart {
 			s.back(name)
 		}
-		time.Sleep(DefaultJoinWait + 5*time.Second)
+		time.Sleep(startup.DefaultJoinWait + 5*time.Second)
 		x, y := s.get("x"), s.get("y")
 		s.request(x, check("k", 5, l))
 		if n := s.spent(y, "k", l); n != 5 || *x.hasher.Load() == s.hasher {

@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -59,7 +60,7 @@ type loop struct {
 	hashKey hashkey.Choice // this node's hash key, as far as it is known; see hashkey.go
 
 	// Startup: see phase.go.
-	startup            Decider
+	startup            startup.Decider
 	lastStartCheck     time.Duration
 	servingSince       time.Time
 	beganAlone         bool   // the node began to serve alone, and has met no member since
@@ -78,7 +79,7 @@ type loop struct {
 	// When each periodic task last ran: see due.
 	polledAt, sweptAt, housekeptAt, slowCheckedAt, measuredAt time.Duration
 
-	// The log, see events.go.
+	// The log, see logsummary.go.
 	events     eventSummary
 	warned     map[string]time.Duration // when each rate-limited message was last logged
 	lostLogged uint64                   // evicted and omitted entries at the last warning

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -41,7 +42,7 @@ func (lp *loop) updateView() {
 	}
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reachability.mayServe(lp.contactState()) {
 		// Begin fails if the next view has another hash key.
-		if how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID())); how != beginNot && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
+		if how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID())); how != startup.Wait && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}

@@ -13,7 +13,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
+	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -29,7 +32,7 @@ type Node struct {
 	hasher atomic.Pointer[table.Hasher] // hashes keys, see hashkey.go
 	table  *table.Table                 // the entries of all partitions, both held and replicated
 	// detects stalls of the loop; without a fresh tick the node decides nothing
-	watchdog *Watchdog
+	watchdog *watchdog.Watchdog
 
 	phase atomic.Int32 // a Phase; only increases
 	// the node holds its home partitions, or has waited long enough for them
@@ -87,7 +90,7 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
 		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
-		watchdog:    NewWatchdog(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
+		watchdog:    watchdog.New(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
@@ -103,8 +106,8 @@ func New(cfg Config) (*Node, error) {
 	lp := &loop{
 		Node:    n,
 		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
-		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: Comparison{}}, routeCache: routeCache{},
-		startup:      Decider{Self: cfg.Name, NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, JoinWait: cfg.JoinWait},
+		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: policydiff.Comparison{}}, routeCache: routeCache{},
+		startup:      startup.Decider{Self: cfg.Name, NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, JoinWait: cfg.JoinWait},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
 	}
 	n.roundTimeout.Store(int64(cfg.Timers.RoundTimeout))

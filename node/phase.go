@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 )
 
 // A Phase is a stage of a node's lifecycle. A node never returns to an earlier one:
@@ -60,11 +61,11 @@ func (lp *loop) hasWaitedForHome() bool {
 }
 
 // beginServing ends startup. From now on the node may hold partitions.
-func (lp *loop) beginServing(how Mode) {
+func (lp *loop) beginServing(how startup.Mode) {
 	lp.phase.Store(int32(Serving))
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()
-	lp.beganAlone = how == beginAlone
+	lp.beganAlone = how == startup.Alone
 	if lp.beganAlone {
 		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")

@@ -1,14 +1,14 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
@@ -26,15 +26,15 @@ const warnPoliciesEvery = time.Hour
 // policies has this node's policies, and how they compare with other members'. Any goroutine may
 // read it.
 type policies struct {
-	own    atomic.Pointer[ownPolicies]  // nil until SetPolicies: nothing is compared
-	report atomic.Pointer[PolicyReport] // nil before the first comparison
+	own    atomic.Pointer[policydiff.Local]  // nil until SetPolicies: nothing is compared
+	report atomic.Pointer[policydiff.Report] // nil before the first comparison
 }
 
 // policyWatch is what the loop needs to compare policies.
 type policyWatch struct {
-	others Comparison
-	start  Readiness
-	same   Timer // no member's policies change
+	others policydiff.Comparison
+	start  policydiff.Readiness
+	same   condtimer.Timer // no member's policies change
 }
 
 // digest returns the digest for gossip. 0: this node has no policies.
@@ -47,10 +47,7 @@ func (p *policies) digest() uint64 {
 
 // SetPolicies tells the node which policies its doors apply.
 func (n *Node) SetPolicies(list []peer.PolicyDigest) {
-	list = slices.SortedFunc(slices.Values(list), func(a, b peer.PolicyDigest) int { return cmp.Compare(a.Name, b.Name) })
-	own := &ownPolicies{since: time.Now()}
-	own.List = list[:min(len(list), peer.MaxPolicies)]
-	own.Digest = digestOf(own.List)
+	own := policydiff.NewLocal(list, time.Now())
 	if was := n.policies.own.Load(); was != nil && was.Digest == own.Digest {
 		return
 	}
@@ -64,12 +61,12 @@ func (n *Node) Policies() peer.Policies {
 	if own == nil {
 		return peer.Policies{}
 	}
-	return peer.Policies{InForce: time.Since(own.since), List: own.List}
+	return own.At(time.Now())
 }
 
 // PolicyReport returns how the members' policies compare with this node's. It is nil before the
 // first comparison.
-func (n *Node) PolicyReport() *PolicyReport { return n.policies.report.Load() }
+func (n *Node) PolicyReport() *policydiff.Report { return n.policies.report.Load() }
 
 // Missing reports whether other members have a policy that this node lacks. Doors call it when they
 // do not find a request's policy. The request may then be valid, so failure_mode decides it.
@@ -88,7 +85,9 @@ func (lp *loop) comparePolicies() {
 		return
 	}
 	now := time.Now()
-	p.start.over = p.start.over || (lp.Ready() && !lp.beganAlone)
+	if lp.Ready() && !lp.beganAlone {
+		p.start.MarkReady()
+	}
 	r, ask := p.others.Compare(now, lp.view, own, p.start.IsWaiting())
 	for _, m := range ask {
 		lp.queryPolicies(m)

@@ -1,11 +1,9 @@
 package node
 
 import (
-	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
-	"github.com/stint-limiter/stint/node/internal/sys/textlist"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 )
 
 const (
@@ -14,8 +12,6 @@ const (
 	firstReminder = 500 * time.Millisecond
 	// repeatSeeds is the time between two identical log messages.
 	repeatSeeds = time.Minute
-	// maxReasons is how many reasons a text has. The most useful ones come first.
-	maxReasons = 3
 )
 
 // stillAlone stands for all reasons once the node serves alone. So a new reason does not make the
@@ -27,7 +23,7 @@ const stillAlone = "still serving alone"
 func (lp *loop) reportSeeds() {
 	text, phase := "", lp.Phase()
 	if (phase == Starting || (phase == Serving && lp.startup.MayBeAlone)) && !lp.draining.Load() && !lp.startup.NobodyToJoin() {
-		text = joinFailure(lp.view)
+		text = startup.JoinFailure(lp.view)
 	}
 	switch {
 	case phase != Starting:
@@ -42,30 +38,4 @@ func (lp *loop) reportSeeds() {
 				"hint", "until it joins, the node holds no partitions and failure_mode decides its checks")
 		}
 	}
-}
-
-// joinFailure describes why this node knows no other member. It returns "" if it knows one.
-func joinFailure(v *members.View) string {
-	for _, m := range v.Members {
-		if m.Name != v.Self && m.Live() {
-			return ""
-		}
-	}
-	var seeds []members.Seed
-	for _, s := range v.Seeds {
-		if s.State != members.SeedSelf {
-			seeds = append(seeds, s)
-		}
-	}
-	if len(seeds) == 0 {
-		return "there are no seeds other than this node"
-	}
-	slices.SortStableFunc(seeds, func(a, b members.Seed) int { return int(b.State) - int(a.State) })
-	var reasons []string
-	for _, s := range seeds {
-		if !slices.Contains(reasons, s.Why) { // for example, one name with several ports
-			reasons = append(reasons, s.Why)
-		}
-	}
-	return textlist.Join(reasons, maxReasons, "; ")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/peer/peernet"
@@ -169,9 +170,9 @@ func (s *sim) start(name string, first bool) *simNode {
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
 		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
-		readClocks: func() Reading {
+		readClocks: func() watchdog.Reading {
 			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
-			return Reading{passed, passed}
+			return watchdog.Reading{Mono: passed, Wall: passed}
 		},
 		NewClient: func(c peer.ClientConfig) (*peer.Client, error) {
 			c.Dial = dial

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
@@ -166,7 +167,7 @@ var simClasses = []simClass{
 			s.join()
 			s.noteSplit(s.now())
 		})
-		s.at(at+DefaultJoinWait+s.span(0, 6*time.Second), s.heal)
+		s.at(at+startup.DefaultJoinWait+s.span(0, 6*time.Second), s.heal)
 	}},
 	{"split", false, 0, func(s *sim) {
 		at := s.firstFaultAt()

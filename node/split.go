@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -162,8 +163,8 @@ const mergeTime = 3
 // healing delays the end of a network partition until all returned entries are merged. Only the
 // loop uses it.
 type healing struct {
-	moreHeard Timer         // more members are heard than Node.split says
-	lastMerge time.Duration // when returned entries were last merged; 0: never
+	moreHeard condtimer.Timer // more members are heard than Node.split says
+	lastMerge time.Duration   // when returned entries were last merged; 0: never
 }
 
 // mayReplace reports whether split s may replace split was; nil means that no member is missing. A

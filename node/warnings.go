@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/ring"
 )
@@ -45,7 +46,7 @@ const (
 
 // warningTimers measures how long the conditions of warnings have lasted.
 type warningTimers struct {
-	tooFar, noHolder Timer
+	tooFar, noHolder condtimer.Timer
 }
 
 // Warnings returns the warnings that apply now, in the order of WarningCauses.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/ring"
 )
 
@@ -47,7 +47,7 @@ func (a *api) members(request *http.Request) (any, error) {
 }
 
 // policiesOf returns nil if the member does not publish its policies.
-func policiesOf(r *node.PolicyReport, member string) *MemberPolicies {
+func policiesOf(r *policydiff.Report, member string) *MemberPolicies {
 	if r == nil {
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
@@ -110,7 +110,7 @@ func (a *api) addRunningPolicies(r *http.Request, page *Members) {
 		}
 	}
 	unequal := func(names []string) []string { return slices.DeleteFunc(slices.Clone(names), equal) }
-	var left []node.PolicyDifference
+	var left []policydiff.Difference
 	for _, d := range page.PolicyDifferences {
 		d.Have, d.Lack, d.Differ = unequal(d.Have), unequal(d.Lack), unequal(d.Differ)
 		if len(d.Have)+len(d.Lack)+len(d.Differ) > 0 {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -79,7 +79,7 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 	}
 	page := Members{
 		Members: []Member{{Name: "self", Self: true, Policies: of("new", &two)}, {Name: "late", Policies: of("old", &one)}, {Name: "refuses", Policies: of("old", &one)}, {Name: "silent"}},
-		PolicyDifferences: []node.PolicyDifference{
+		PolicyDifferences: []policydiff.Difference{
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}

@@ -1,4 +1,5 @@
-package node
+// Package startup decides when a starting node may begin to serve.
+package startup
 
 import (
 	"cmp"
@@ -6,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 )
 
 const (
@@ -29,11 +31,11 @@ const (
 type Mode uint8
 
 const (
-	beginNot    Mode = iota // it must wait
-	beginFirst              // it has no other member to join
-	beginJoined             // it has joined a cluster that serves
-	beginCold               // there are other members, but none has held anything yet
-	beginAlone              // no seed responds, so it serves as one side of a network partition
+	Wait   Mode = iota // it must wait
+	First              // it has no other member to join
+	Joined             // it has joined a cluster that serves
+	Cold               // there are other members, but none has held anything yet
+	Alone              // no seed responds, so it serves as one side of a network partition
 )
 
 // String returns the word for the log.
@@ -58,18 +60,18 @@ type Decider struct {
 	JoinWait time.Duration
 	Restored bool // the node has restored a snapshot
 
-	hasOthers  Timer // other members are in view
-	agreed     Timer // and all rings agree
-	silent     Timer // there are none, and no seed answers
-	silentDNS  Timer // the same, and DNS works
-	MayBeAlone bool  // the last decision was Alone
+	hasOthers  condtimer.Timer // other members are in view
+	agreed     condtimer.Timer // and all rings agree
+	silent     condtimer.Timer // there are none, and no seed answers
+	silentDNS  condtimer.Timer // the same, and DNS works
+	MayBeAlone bool            // the last decision was Alone
 }
 
 // Decide returns whether and how the node may serve now. ringID identifies the ring that this node
 // has built from the view.
 func (s *Decider) Decide(now time.Duration, v *members.View, ringID uint64) Mode {
 	if s.NobodyToJoin() {
-		return beginFirst
+		return First
 	}
 	others := 0
 	agree := true
@@ -88,18 +90,18 @@ func (s *Decider) Decide(now time.Duration, v *members.View, ringID uint64) Mode
 	waited, agreed := s.hasOthers.Observe(now, others > 0), s.agreed.Observe(now, others > 0 && agree)
 	s.MayBeAlone = s.seedsSilent(now, others == 0, v.Seeds, wait)
 	if s.MayBeAlone {
-		return beginAlone
+		return Alone
 	}
 	late := waited >= maxAgreeWait
 	switch {
 	case others == 0:
 	case serving && (agree || late):
-		return beginJoined
+		return Joined
 	case !serving && s.Restored && others < v.OtherSeeds && waited < wait:
 	case !serving && ((agree && agreed >= agreeForCold) || (late && lowest)):
-		return beginCold
+		return Cold
 	}
-	return beginNot
+	return Wait
 }
 
 // seedsSilent reports whether this node has been alone, and its seeds silent, for long enough. A

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"github.com/stint-limiter/stint/node"
+	"github.com/stint-limiter/stint/node/internal/cluster/policydiff"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
@@ -20,7 +21,7 @@ type Members struct {
 	Warnings []node.Warning `json:"warnings,omitempty"`
 	Members  []Member       `json:"members"`
 	// PolicyDifferences has the policies that are not the same on all members.
-	PolicyDifferences []node.PolicyDifference `json:"policy_differences,omitempty"`
+	PolicyDifferences []policydiff.Difference `json:"policy_differences,omitempty"`
 	// Open lists the ports of this node that any host that reaches them may use.
 	Open []string `json:"open,omitempty"`
 	// You is the owner of the request's token.
@@ -127,12 +128,12 @@ type Network struct {
 // A Condition is a node's status for people: which partitions are moving to it, and its current and
 // past faults.
 type Condition struct {
-	// Incoming is how many partitions this node has yet to take over. 0: no move is in progress.
+	// Coming is how many partitions this node has yet to take over. 0: no move is in progress.
 	Coming int `json:"coming"`
 	// Move is a sentence about the move under way, or else about the last one. "": there was none.
 	Move   string  `json:"move,omitempty"`
 	Faults []Fault `json:"faults"`
-	// Replication is omitted by older releases.
+	// Copies is the replication status. It is omitted by older releases.
 	Copies *node.ReplicationReport `json:"copies,omitempty"`
 }
 

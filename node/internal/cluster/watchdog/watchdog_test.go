@@ -1,4 +1,4 @@
-package node
+package watchdog
 
 import (
 	"testing"
@@ -7,17 +7,17 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A pulseAt returns the pulse of a node that has just ticked, and a function that lets time pass by
+// newTestWatchdog returns the watchdog of a node that has just ticked, and a function that lets time pass by
 // the two clocks.
-func pulseAt(gap time.Duration) (p *Watchdog, pass func(mono, wall time.Duration)) {
+func newTestWatchdog(gap time.Duration) (p *Watchdog, pass func(mono, wall time.Duration)) {
 	now := Reading{Mono: time.Hour, Wall: time.Hour}
-	p = NewWatchdog(transport.NewClock(), gap, func() Reading { return now })
+	p = New(transport.NewClock(), gap, func() Reading { return now })
 	p.Now()
 	return p, func(mono, wall time.Duration) { now.Mono, now.Wall = now.Mono+mono, now.Wall+wall }
 }
 
 // A wall clock that leaps forward is a stall: the host may have been suspended.
-func TestPulseNoticesSuspension(t *testing.T) {
+func TestDetectsSuspension(t *testing.T) {
 	const gap = 80 * time.Millisecond
 	for _, c := range []struct {
 		name       string
@@ -32,7 +32,7 @@ func TestPulseNoticesSuspension(t *testing.T) {
 		{"the wall clock was put back by an hour", gap / 4, -time.Hour, true, gap / 4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, pass := pulseAt(gap)
+			p, pass := newTestWatchdog(gap)
 			p.PublishTick(p.Read())
 			before := p.Now()
 			pass(c.mono, c.wall)
@@ -50,8 +50,8 @@ func TestPulseNoticesSuspension(t *testing.T) {
 	}
 }
 
-func TestPulseKnowsAStall(t *testing.T) {
-	p, pass := pulseAt(time.Second)
+func TestSinceTick(t *testing.T) {
+	p, pass := newTestWatchdog(time.Second)
 	if d := p.SinceTick(); d != 0 {
 		t.Errorf("no tick yet, and the last one is %v old", d)
 	}

@@ -1,4 +1,5 @@
-package node
+// Package condtimer measures how long a polled condition has been true.
+package condtimer
 
 import "time"
 

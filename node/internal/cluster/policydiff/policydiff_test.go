@@ -1,4 +1,4 @@
-package node
+package policydiff
 
 import (
 	"strings"
@@ -13,13 +13,13 @@ import (
 type policySimulation struct {
 	t      *testing.T
 	now    time.Time
-	own    *ownPolicies
+	own    *Local
 	others map[string]*otherMember
 	order  []string // names of others
 
 	comparison Comparison
 	start      Readiness
-	report     *PolicyReport
+	report     *Report
 	log        []string
 }
 
@@ -46,9 +46,7 @@ func parsePolicies(text string) (list []peer.PolicyDigest) {
 
 // loadHere loads other policies at this node.
 func (w *policySimulation) loadHere(text string) {
-	w.own = &ownPolicies{since: w.now}
-	w.own.List = parsePolicies(text)
-	w.own.Digest = digestOf(w.own.List)
+	w.own = NewLocal(parsePolicies(text), w.now)
 }
 
 // loadAt starts a member with these policies, or loads them at a running one.
@@ -107,7 +105,7 @@ func (w *policySimulation) isReady() {
 }
 
 // hasBeenReady records that the node was ready once.
-func (w *policySimulation) hasBeenReady() { w.isReady(); w.start.over = true }
+func (w *policySimulation) hasBeenReady() { w.isReady(); w.start.MarkReady() }
 
 func (w *policySimulation) differences(want string) {
 	w.t.Helper()
@@ -131,7 +129,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 	w.differences(`policy "api" is different here than on a; policy "web" is missing here but loaded on a`)
 	w.loadAt("b", "")
 	w.differences(`policy "api" is missing on b, and different here than on a; policy "shop" is missing on b; policy "web" is missing here but loaded on a`)
-	if w.report.Others != 2 || w.report.Members["a"] != (MemberPolicies{w.others["a"].Policies, 3, true}) || w.report.Members["b"] != (MemberPolicies{0, 0, true}) {
+	if w.report.Others != 2 || w.report.Members["a"] != (Member{w.others["a"].Policies, 3, true}) || w.report.Members["b"] != (Member{0, 0, true}) {
 		t.Errorf("%d others, %+v", w.report.Others, w.report.Members)
 	}
 	w.loadHere("api=2 shop=1 web=1")

@@ -1,4 +1,4 @@
-package node
+package startup
 
 import (
 	"testing"
@@ -41,39 +41,39 @@ func TestWhenAStartingNodeBegins(t *testing.T) {
 		wait  time.Duration
 		steps []step
 	}{
-		{"the first node waits for no one", true, 0, []step{{0, viewOf(), beginFirst}}},
+		{"the first node waits for no one", true, 0, []step{{0, viewOf(), First}}},
 		{"joining a serving cluster: as soon as the rings agree", false, 0, []step{
-			{0, viewOf("a2+"), beginNot}, {100 * ms, viewOf("a1+"), beginJoined}}},
+			{0, viewOf("a2+"), Wait}, {100 * ms, viewOf("a1+"), Joined}}},
 		{"joining one that never agrees: after three seconds all the same", false, 0, []step{
-			{0, viewOf("a2+"), beginNot}, {2900 * ms, viewOf("a2+"), beginNot}, {3 * s, viewOf("a2+"), beginJoined}}},
+			{0, viewOf("a2+"), Wait}, {2900 * ms, viewOf("a2+"), Wait}, {3 * s, viewOf("a2+"), Joined}}},
 		{"all were stopped: when the rings have agreed for a second", false, 0, []step{
-			{0, viewOf("a1", "c1"), beginNot}, {900 * ms, viewOf("a1", "c1"), beginNot}, {s, viewOf("a1", "c1"), beginCold}}},
+			{0, viewOf("a1", "c1"), Wait}, {900 * ms, viewOf("a1", "c1"), Wait}, {s, viewOf("a1", "c1"), Cold}}},
 		{"all were stopped, and one is still away: it may have the newest counts", false, 0, []step{
-			{0, awaiting(2, viewOf("a1")), beginNot}, {14900 * ms, awaiting(2, viewOf("a1")), beginNot}, {15 * s, awaiting(2, viewOf("a1")), beginCold}}},
-		{"it comes", false, 0, []step{{0, awaiting(2, viewOf("a1")), beginNot}, {5 * s, awaiting(2, viewOf("a1", "c1")), beginCold}}},
+			{0, awaiting(2, viewOf("a1")), Wait}, {14900 * ms, awaiting(2, viewOf("a1")), Wait}, {15 * s, awaiting(2, viewOf("a1")), Cold}}},
+		{"it comes", false, 0, []step{{0, awaiting(2, viewOf("a1")), Wait}, {5 * s, awaiting(2, viewOf("a1", "c1")), Cold}}},
 		{"if agreement is lost, the time starts again", false, 0, []step{
-			{0, viewOf("a1"), beginNot}, {900 * ms, viewOf("a1", "c2"), beginNot}, {1000 * ms, viewOf("a1", "c1"), beginNot},
-			{1900 * ms, viewOf("a1", "c1"), beginNot}, {2000 * ms, viewOf("a1", "c1"), beginCold}}},
+			{0, viewOf("a1"), Wait}, {900 * ms, viewOf("a1", "c2"), Wait}, {1000 * ms, viewOf("a1", "c1"), Wait},
+			{1900 * ms, viewOf("a1", "c1"), Wait}, {2000 * ms, viewOf("a1", "c1"), Cold}}},
 		{"all were stopped and never agree: the lowest name goes first, which is not this one", false, 0, []step{
-			{0, viewOf("a2"), beginNot}, {4 * s, viewOf("a2"), beginNot}}},
+			{0, viewOf("a2"), Wait}, {4 * s, viewOf("a2"), Wait}}},
 		{"all were stopped and never agree: the lowest name goes first, which is this one", false, 0, []step{
-			{0, viewOf("c2"), beginNot}, {3 * s, viewOf("c2"), beginCold}}},
+			{0, viewOf("c2"), Wait}, {3 * s, viewOf("c2"), Cold}}},
 		{"a member that came and went does not count", false, 0, []step{
-			{0, viewOf("c2"), beginNot}, {2 * s, viewOf(), beginNot}, {4 * s, viewOf("c2"), beginNot}}},
+			{0, viewOf("c2"), Wait}, {2 * s, viewOf(), Wait}, {4 * s, viewOf("c2"), Wait}}},
 
 		{"no seed answers: alone after the wait, though the view never changes", false, 0, []step{
-			{0, viewWithSeeds(down, silent), beginNot}, {14900 * ms, viewWithSeeds(down, silent), beginNot}, {15 * s, viewWithSeeds(down, silent), beginAlone}}},
-		{"the wait can be set", false, 2 * s, []step{{0, viewWithSeeds(noName), beginNot}, {1900 * ms, viewWithSeeds(noName), beginNot}, {2 * s, viewWithSeeds(noName), beginAlone}}},
+			{0, viewWithSeeds(down, silent), Wait}, {14900 * ms, viewWithSeeds(down, silent), Wait}, {15 * s, viewWithSeeds(down, silent), Alone}}},
+		{"the wait can be set", false, 2 * s, []step{{0, viewWithSeeds(noName), Wait}, {1900 * ms, viewWithSeeds(noName), Wait}, {2 * s, viewWithSeeds(noName), Alone}}},
 		{"a seed that answers and refuses rules it out", false, 0, []step{
-			{0, viewWithSeeds(down, members.SeedSecret), beginNot}, {time.Hour, viewWithSeeds(down, members.SeedSecret), beginNot},
-			{time.Hour + s, viewWithSeeds(down, down), beginNot}, {time.Hour + 15*s, viewWithSeeds(down, down), beginNot}, {time.Hour + 16*s, viewWithSeeds(down, down), beginAlone}}},
+			{0, viewWithSeeds(down, members.SeedSecret), Wait}, {time.Hour, viewWithSeeds(down, members.SeedSecret), Wait},
+			{time.Hour + s, viewWithSeeds(down, down), Wait}, {time.Hour + 15*s, viewWithSeeds(down, down), Wait}, {time.Hour + 16*s, viewWithSeeds(down, down), Alone}}},
 		{"a member that was there and is gone: the wait begins anew", false, 0, []step{
-			{0, viewWithSeeds(down), beginNot}, {10 * s, viewOf("a2+"), beginNot}, {11 * s, viewWithSeeds(down), beginNot}, {25 * s, viewWithSeeds(down), beginNot}, {26 * s, viewWithSeeds(down), beginAlone}}},
+			{0, viewWithSeeds(down), Wait}, {10 * s, viewOf("a2+"), Wait}, {11 * s, viewWithSeeds(down), Wait}, {25 * s, viewWithSeeds(down), Wait}, {26 * s, viewWithSeeds(down), Alone}}},
 		{"without DNS nothing is known: after five minutes", false, 0, []step{
-			{0, viewWithSeeds(down, noDNS), beginNot}, {299 * s, viewWithSeeds(down, noDNS), beginNot}, {300 * s, viewWithSeeds(down, noDNS), beginAlone}}},
+			{0, viewWithSeeds(down, noDNS), Wait}, {299 * s, viewWithSeeds(down, noDNS), Wait}, {300 * s, viewWithSeeds(down, noDNS), Alone}}},
 		{"DNS comes late: the seeds get the whole wait", false, 0, []step{
-			{0, viewWithSeeds(noDNS), beginNot}, {20 * s, viewWithSeeds(noDNS), beginNot}, {21 * s, viewWithSeeds(silent), beginNot}, {35 * s, viewWithSeeds(silent), beginNot}, {36 * s, viewWithSeeds(silent), beginAlone}}},
-		{"a longer wait than for DNS holds for DNS as well", false, time.Hour, []step{{0, viewWithSeeds(noDNS), beginNot}, {3599 * s, viewWithSeeds(noDNS), beginNot}, {3600 * s, viewWithSeeds(noDNS), beginAlone}}},
+			{0, viewWithSeeds(noDNS), Wait}, {20 * s, viewWithSeeds(noDNS), Wait}, {21 * s, viewWithSeeds(silent), Wait}, {35 * s, viewWithSeeds(silent), Wait}, {36 * s, viewWithSeeds(silent), Alone}}},
+		{"a longer wait than for DNS holds for DNS as well", false, time.Hour, []step{{0, viewWithSeeds(noDNS), Wait}, {3599 * s, viewWithSeeds(noDNS), Wait}, {3600 * s, viewWithSeeds(noDNS), Alone}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			st := Decider{Self: "b", NobodyToJoin: func() bool { return c.first }, JoinWait: c.wait, Restored: true}

@@ -1,4 +1,4 @@
-package node
+package policydiff
 
 import (
 	"fmt"
@@ -28,12 +28,15 @@ type Readiness struct {
 	since time.Time // when it found that a policy is missing; zero: none is
 }
 
+// MarkReady records that the node has been ready. A missing policy then never makes it unready.
+func (s *Readiness) MarkReady() { s.over = true }
+
 // IsWaiting reports whether a missing policy keeps the node unready.
 func (s *Readiness) IsWaiting() bool { return !s.over && !s.since.IsZero() }
 
 // Update processes a report. It returns why the node is not ready, and a message for the log. Both
 // may be "".
-func (s *Readiness) Update(now time.Time, r *PolicyReport) (obstacle, message string) {
+func (s *Readiness) Update(now time.Time, r *Report) (obstacle, message string) {
 	lacks := r.FirstMissing()
 	switch {
 	case s.over:

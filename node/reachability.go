@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 	"github.com/stint-limiter/stint/transport/peer"
 )
@@ -29,10 +30,10 @@ const (
 // reachability tracks whether this node and the other members reach each other. Only the loop uses
 // it. It is pure: time and state are arguments.
 type reachability struct {
-	packetArrived bool  // a member's packet has arrived since this node started; never false again
-	outOfRings    bool  // this node was deaf for too long, and is in no ring
-	mismatchTimer Timer // how long deafness has disagreed with outOfRings
-	faultTimer    Timer
+	packetArrived bool            // a member's packet has arrived since this node started; never false again
+	outOfRings    bool            // this node was deaf for too long, and is in no ring
+	mismatchTimer condtimer.Timer // how long deafness has disagreed with outOfRings
+	faultTimer    condtimer.Timer
 }
 
 // A contactState is what the loop sees of the traffic between this node and the other members.

@@ -1,6 +1,12 @@
-package node
+// Package policydiff compares a node's policies with those of the other members.
+//
+// Gossip carries one digest of all policies of a member. The node queries a member for its list
+// only if that digest differs from its own. The package does no I/O: time, views and responses are
+// arguments.
+package policydiff
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -16,13 +22,13 @@ import (
 )
 
 // A Report describes how the members' policies compare with this node's. It is immutable.
-type PolicyReport struct {
+type Report struct {
 	// Members has this node, and all live members that publish their policies.
-	Members map[string]MemberPolicies
+	Members map[string]Member
 	// Others is the number of members whose policies differ from this node's.
 	Others int
 	// Differences has the policies that are not the same, sorted by name.
-	Differences []PolicyDifference
+	Differences []Difference
 
 	unknownAt string          // a member with different policies whose list is still unknown, or ""
 	missing   map[string]bool // policies that this node does not have, and that others have or had a moment ago
@@ -31,7 +37,7 @@ type PolicyReport struct {
 }
 
 // FirstMissing describes the first policy that others have and this node lacks, or returns "".
-func (r *PolicyReport) FirstMissing() string {
+func (r *Report) FirstMissing() string {
 	for _, d := range r.Differences {
 		if len(d.Have) > 0 {
 			return d.String()
@@ -42,29 +48,29 @@ func (r *PolicyReport) FirstMissing() string {
 
 // MayLack reports whether others have, or may have, a policy that this node lacks. "" stands for a
 // node's only policy.
-func (r *PolicyReport) MayLack(policy string) bool {
+func (r *Report) MayLack(policy string) bool {
 	if policy == "" {
 		return r.noneHere && (len(r.missing) > 0 || r.unknownAt != "")
 	}
 	return r.missing[policy] || r.unknownAt != ""
 }
 
-// MemberPolicies is what this node knows of one member's policies.
-type MemberPolicies struct {
+// Member is what this node knows of one member's policies.
+type Member struct {
 	Digest uint64 // of all its policies; 0: it has none
 	Count  int    // how many it has; -1: not known yet
 	Other  bool   // they differ from this node's
 }
 
-// A PolicyDifference is a policy that is not the same everywhere. The lists have names of members.
-type PolicyDifference struct {
+// A Difference is a policy that is not the same everywhere. The lists have names of members.
+type Difference struct {
 	Policy string   `json:"policy"`
 	Have   []string `json:"have,omitempty"`   // they have the policy, and this node does not
 	Lack   []string `json:"lack,omitempty"`   // they do not have it, and this node does
 	Differ []string `json:"differ,omitempty"` // they have another version of it
 }
 
-func (d PolicyDifference) String() string {
+func (d Difference) String() string {
 	var parts []string
 	if len(d.Have) > 0 {
 		parts = append(parts, "missing here but loaded on "+textlist.Names(d.Have))
@@ -88,10 +94,24 @@ const (
 )
 
 // Local is this node's set of policies. It is immutable.
-type ownPolicies struct {
+type Local struct {
 	peer.Policies // without their age, which follows from the load time
 	Digest        uint64
 	since         time.Time // when the node loaded them
+}
+
+// NewLocal returns the policies that this node loaded at now.
+func NewLocal(list []peer.PolicyDigest, now time.Time) *Local {
+	list = slices.SortedFunc(slices.Values(list), func(a, b peer.PolicyDigest) int { return cmp.Compare(a.Name, b.Name) })
+	l := &Local{since: now}
+	l.List = list[:min(len(list), peer.MaxPolicies)]
+	l.Digest = digestOf(l.List)
+	return l
+}
+
+// At returns the policies with their age at now, as other members receive them.
+func (l *Local) At(now time.Time) peer.Policies {
+	return peer.Policies{InForce: now.Sub(l.since), List: l.List}
 }
 
 // digestOf returns the digest of all policies of a node, sorted by name. It is 0 if there are none,
@@ -126,9 +146,9 @@ type Comparison map[string]*remotePolicies
 // Compare processes a view. It returns the report, and the members to query for their list. If all
 // is set, it also queries members with the same policies as this node, to learn how long they have
 // had them.
-func (c Comparison) Compare(now time.Time, v *members.View, own *ownPolicies, all bool) (r *PolicyReport, toQuery []members.Member) {
-	r = &PolicyReport{Members: map[string]MemberPolicies{v.Self: {Digest: own.Digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.Digest == 0}
-	here, found := byName(own.List), map[string]*PolicyDifference{}
+func (c Comparison) Compare(now time.Time, v *members.View, own *Local, all bool) (r *Report, toQuery []members.Member) {
+	r = &Report{Members: map[string]Member{v.Self: {Digest: own.Digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.Digest == 0}
+	here, found := byName(own.List), map[string]*Difference{}
 	maps.DeleteFunc(c, func(name string, _ *remotePolicies) bool {
 		_, ok := v.Get(name)
 		return !ok
@@ -155,7 +175,7 @@ func (c Comparison) Compare(now time.Time, v *members.View, own *ownPolicies, al
 			t.queriedAt = now
 			toQuery = append(toQuery, m)
 		}
-		row := MemberPolicies{Digest: t.digest, Count: len(t.list), Other: differs}
+		row := Member{Digest: t.digest, Count: len(t.list), Other: differs}
 		switch {
 		case !differs:
 			row.Count = len(own.List)
@@ -218,7 +238,7 @@ func byName(list []peer.PolicyDigest) map[string]uint64 {
 }
 
 // addDifferences records where a member's policies differ from this node's.
-func addDifferences(found map[string]*PolicyDifference, member string, here, there map[string]uint64) {
+func addDifferences(found map[string]*Difference, member string, here, there map[string]uint64) {
 	all := maps.Clone(here)
 	maps.Copy(all, there)
 	for policy := range all {
@@ -229,7 +249,7 @@ func addDifferences(found map[string]*PolicyDifference, member string, here, the
 		}
 		d := found[policy]
 		if d == nil {
-			d = &PolicyDifference{Policy: policy}
+			d = &Difference{Policy: policy}
 			found[policy] = d
 		}
 		switch {

@@ -1,4 +1,5 @@
-package node
+// Package watchdog detects stalls of a node, so that it decides nothing from stale state.
+package watchdog
 
 import (
 	"sync/atomic"
@@ -40,7 +41,7 @@ type Watchdog struct {
 type Reading struct{ Mono, Wall time.Duration }
 
 // New returns a Watchdog without a tick. If read is nil, it reads the host's clocks.
-func NewWatchdog(clock *transport.Clock, maxAge time.Duration, read func() Reading) *Watchdog {
+func New(clock *transport.Clock, maxAge time.Duration, read func() Reading) *Watchdog {
 	start := time.Now()
 	if read == nil {
 		read = func() Reading {

@@ -1,0 +1,37 @@
+package startup
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
+)
+
+// maxReasons is how many reasons JoinFailure lists. The most useful ones come first.
+const maxReasons = 3
+
+// JoinFailure describes why this node knows no other member. It returns "" if it knows one.
+func JoinFailure(v *members.View) string {
+	for _, m := range v.Members {
+		if m.Name != v.Self && m.Live() {
+			return ""
+		}
+	}
+	var seeds []members.Seed
+	for _, s := range v.Seeds {
+		if s.State != members.SeedSelf {
+			seeds = append(seeds, s)
+		}
+	}
+	if len(seeds) == 0 {
+		return "there are no seeds other than this node"
+	}
+	slices.SortStableFunc(seeds, func(a, b members.Seed) int { return int(b.State) - int(a.State) })
+	var reasons []string
+	for _, s := range seeds {
+		if !slices.Contains(reasons, s.Why) { // for example, one name with several ports
+			reasons = append(reasons, s.Why)
+		}
+	}
+	return textlist.Join(reasons, maxReasons, "; ")
+}

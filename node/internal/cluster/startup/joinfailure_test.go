@@ -1,0 +1,25 @@
+package startup
+
+import (
+	"testing"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+)
+
+func TestReasonsOfSeeds(t *testing.T) {
+	for _, c := range []struct {
+		view *members.View
+		want string
+	}{
+		{viewOf("a1"), ""},
+		{viewWithSeeds(members.SeedDown), "refused"},
+		{viewWithSeeds(members.SeedSelf, members.SeedDown, members.SeedSecret), "secret-differs; refused"},
+		{viewWithSeeds(members.SeedDown, members.SeedDown, members.SeedDown), "refused"},
+		{viewWithSeeds(members.SeedDown, members.SeedNoDNS, members.SeedNoName, members.SeedSilent, members.SeedSecret), "secret-differs; silent; refused; and 2 more"},
+		{viewWithSeeds(), "there are no seeds other than this node"},
+	} {
+		if got := JoinFailure(c.view); got != c.want {
+			t.Errorf("of %v: %q, want %q", c.view.Seeds, got, c.want)
+		}
+	}
+}
