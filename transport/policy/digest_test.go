@@ -152,7 +152,7 @@ func replaced(t *testing.T, old, with string) string {
 
 // The policy `everything` has no costs, so their part of the hashed text is pinned here.
 func TestDigestOfCostsIsTheSameInEveryRelease(t *testing.T) {
-	const want = ` cost "1" "" "" "0"
+	const want = ` cost "1" "header" "" "0"
   of "5"
 `
 	p := mustParse(t, "name: p\nrules: { r: { key: [ip], limits: 100/1m, cost: { GET /search: 5 } } }\n")
