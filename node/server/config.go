@@ -281,7 +281,9 @@ func (c *Config) checkCustomerPages() error {
 	return nil
 }
 
-// requireSecretWithTokens ensures that a node with tokens has a secret. Otherwise anyone who reaches the peer and gossip ports could bypass the tokens. A node without seeds gets a random secret.
+// requireSecretWithTokens ensures that a node with tokens has a secret. Otherwise anyone who
+// reaches the peer and gossip ports could bypass the tokens. A node without seeds gets a random
+// secret.
 func (c *Config) requireSecretWithTokens() error {
 	if c.TokenFile == "" || len(c.Secret) > 0 || c.NoNetwork {
 		return nil
@@ -293,7 +295,8 @@ func (c *Config) requireSecretWithTokens() error {
 	return nil
 }
 
-// timers returns the timers of the node. Without a network, no other node can take over while this one stalls, so it keeps deciding even after a long stall.
+// timers returns the timers of the node. Without a network, no other node can take over while this
+// one stalls, so it keeps deciding even after a long stall.
 func (c *Config) timers() hold.Timers {
 	if !c.NoNetwork {
 		return hold.Patience(c.Patience)

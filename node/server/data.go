@@ -10,11 +10,13 @@ import (
 const (
 	// exitGrace is how long a node's process may take to exit after LeaveTimeout.
 	exitGrace = time.Second
-	// slowDiskWarning is when the log first warns that the disk under Config.Data has not responded. The interval doubles after each warning.
+	// slowDiskWarning is when the log first warns that the disk under Config.Data has not
+	// responded. The interval doubles after each warning.
 	slowDiskWarning = 2 * time.Second
 )
 
-// reserveData creates and locks the data directory, and fails if starting would lose the counters stored there. It waits for as long as the disk takes, and logs that.
+// reserveData creates and locks the data directory, and fails if starting would lose the counters
+// stored there. It waits for as long as the disk takes, and logs that.
 func (c *Config) reserveData() error {
 	reserved := make(chan error, 1)
 	go func() { reserved <- c.reserve() }()

@@ -50,7 +50,8 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	return routes
 }
 
-// openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the check port.
+// openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the
+// check port.
 func (d *doorSet) openGRPC(health func() gubernator.Health) {
 	d.envoy = envoy.New(d.Config)
 	d.envoy.Missing = d.check.Missing
@@ -102,13 +103,22 @@ func (s *Server) doorStats() []admin.DoorStats {
 	return all
 }
 
-// requestStats returns the counters of a door whose requests are allowed or denied, and batchStats those of a door whose requests have several checks.
+// requestStats returns the counters of a door whose requests are allowed or denied, and batchStats
+// those of a door whose requests have several checks.
 func requestStats(name string, s door.Stats) admin.DoorStats {
-	return admin.DoorStats{Door: name, Responses: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
+	return admin.DoorStats{
+		Door:      name,
+		Responses: map[string]uint64{"ok": s.Allowed, "denied": s.Denied, "bad": s.Bad, "unavailable": s.Unavailable},
+		Unplanned: s.Unplanned,
+	}
 }
 
 func batchStats(name string, s door.Stats) admin.DoorStats {
-	return admin.DoorStats{Door: name, Responses: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable}, Unplanned: s.Unplanned}
+	return admin.DoorStats{
+		Door:      name,
+		Responses: map[string]uint64{"ok": s.OK, "bad": s.Bad, "too-large": s.TooLarge, "unavailable": s.Unavailable},
+		Unplanned: s.Unplanned,
+	}
 }
 
 // rules returns the counters of every rule of the active policies.

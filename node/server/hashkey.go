@@ -9,7 +9,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
-// agreeOnHashKey returns the hash key with which the node starts. Config.HashKey comes first. Without a secret the key is public, because anyone can read the traffic between nodes. Otherwise it is the key of the stored counters, or is derived from the secret, and the peers may have a different one.
+// agreeOnHashKey returns the hash key with which the node starts. Config.HashKey comes first.
+// Without a secret the key is public, because anyone can read the traffic between nodes. Otherwise
+// it is the key of the stored counters, or is derived from the secret, and the peers may have a
+// different one.
 func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	if len(c.HashKey) > 0 {
 		return hashkey.Fixed(table.NewHasher(c.HashKey))
@@ -29,7 +32,8 @@ func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	return hashkey.FromSecret(c.Secret, startID)
 }
 
-// logPublicHashKey logs the risk of a public hash key, if other hosts can reach the check port. With a secret the nodes agree on a key later, and package node logs if that one is public.
+// logPublicHashKey logs the risk of a public hash key, if other hosts can reach the check port.
+// With a secret the nodes agree on a key later, and package node logs if that one is public.
 func (c *Config) logPublicHashKey() {
 	if len(c.HashKey) > 0 || len(c.Secret) > 0 || net.ParseIP(c.ChecksBind).IsLoopback() {
 		return

@@ -9,7 +9,8 @@ import (
 // joinHintEvery is how often a node without --join polls for peers.
 const joinHintEvery = time.Second
 
-// warnOfMissingJoin warns once if a peer joins a node that has no --join. After a restart that node would start alone, with empty counters.
+// warnOfMissingJoin warns once if a peer joins a node that has no --join. After a restart that node
+// would start alone, with empty counters.
 func (s *Server) warnOfMissingJoin(seeds []string) {
 	if len(seeds) > 0 || !wait.Until(s.running, joinHintEvery, s.hasPeers) {
 		return

@@ -38,7 +38,8 @@ func (c *Config) isOpen(name string) bool {
 	return !c.NoNetwork && !closed[name]
 }
 
-// checkBinds returns an error if the node cannot listen on the addresses, or its peers could not reach it there. It normalizes localhost and [::1].
+// checkBinds returns an error if the node cannot listen on the addresses, or its peers could not
+// reach it there. It normalizes localhost and [::1].
 func (c *Config) checkBinds() error {
 	c.Advertise = strings.Trim(c.Advertise, "[]")
 	for _, a := range []struct {

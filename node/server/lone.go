@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// loneGossip is the membership of a node without a network. Its view has only that node, and never changes.
+// loneGossip is the membership of a node without a network. Its view has only that node, and never
+// changes.
 type loneGossip struct{ view members.View }
 
 func newLoneGossip(self peer.Member) *loneGossip {

@@ -143,7 +143,8 @@ func (s *Server) failedReloads() map[string]bool {
 	return map[string]bool{"policy files": s.policies.Failed(), "token file": s.access.tokens.Failed(), "TLS files": tls}
 }
 
-// certificateStats returns when the certificate expires, whether that is soon, and whether the last reload of the certificate or of the backends' CAs failed. Without a certificate the time is zero.
+// certificateStats returns when the certificate expires, whether that is soon, and whether the last
+// reload of the certificate or of the backends' CAs failed. Without a certificate the time is zero.
 func (s *Server) certificateStats() (end time.Time, soon, refused bool) {
 	end, soon = s.cert.Expiry(time.Now())
 	return end, soon, s.cert.Failed() || (s.proxy != nil && s.proxy.ReloadFailed())

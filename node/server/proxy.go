@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start. It tries the port, so that a conflict shows before the node joins the cluster.
+// fillProxy sets the defaults of Config.Proxy, and returns an error if the proxy could not start.
+// It tries the port, so that a conflict shows before the node joins the cluster.
 func (c *Config) fillProxy() error {
 	if c.Proxy == nil {
 		return nil
@@ -42,17 +43,30 @@ func (c *Config) listenForAPI() (net.Listener, error) {
 	return l, nil
 }
 
-// openProxy starts the proxy, whose port opens once the node can decide. Until then the node is not ready.
+// openProxy starts the proxy, whose port opens once the node can decide. Until then the node is not
+// ready.
 func (s *Server) openProxy() {
 	if s.c.Proxy == nil {
 		return
 	}
 	own := *s.c.Proxy
-	own.Shares = proxy.Shares{Connections: s.budgets.Of(resources.API, resources.Connections), Requests: s.budgets.Of(resources.API, resources.Requests), Messages: s.budgets.Of(resources.API, resources.Messages)}
+	own.Shares = proxy.Shares{
+		Connections: s.budgets.Of(resources.API, resources.Connections),
+		Requests:    s.budgets.Of(resources.API, resources.Requests),
+		Messages:    s.budgets.Of(resources.API, resources.Messages),
+	}
 	if s.doors.portal != nil {
 		own.Intercept = s.doors.portal.Intercept
 	}
-	s.proxy = proxy.New(own, middleware.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: s.c.FailureMode, Log: s.logger("proxy"), Bodies: s.budgets.Of(resources.API, resources.Messages), MaxBody: s.c.MaxBody})
+	s.proxy = proxy.New(own, middleware.Config{
+		Checker:     s.checker,
+		Policies:    s.policies.All,
+		Clock:       s.clock,
+		FailureMode: s.c.FailureMode,
+		Log:         s.logger("proxy"),
+		Bodies:      s.budgets.Of(resources.API, resources.Messages),
+		MaxBody:     s.c.MaxBody,
+	})
 	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {
 		if !s.canDecide() {
@@ -72,7 +86,8 @@ func (s *Server) openProxy() {
 // samplePrivateAddress is an address that `private` trusts, and that no policy names by itself.
 var samplePrivateAddress = netip.MustParseAddr("172.31.254.253")
 
-// warnOfTrust warns if clients on a private network, or behind NAT, can spoof their IP address. It also warns if a header that selects limits has no trusted source.
+// warnOfTrust warns if clients on a private network, or behind NAT, can spoof their IP address. It
+// also warns if a header that selects limits has no trusted source.
 func (s *Server) warnOfTrust(at net.Addr) {
 	tcp, ok := at.(*net.TCPAddr)
 	for _, p := range s.policies.All() {
@@ -88,7 +103,8 @@ func (s *Server) warnOfTrust(at net.Addr) {
 	}
 }
 
-// maxReadyWait is how long the proxy waits for a node that has started but is not ready. Such a node can decide by forwarding checks.
+// maxReadyWait is how long the proxy waits for a node that has started but is not ready. Such a
+// node can decide by forwarding checks.
 const maxReadyWait = 5 * time.Second
 
 // canDecide waits until the node can decide. It returns false if the node is stopped first.

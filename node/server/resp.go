@@ -12,7 +12,12 @@ import (
 
 // openRESP serves Redis clients.
 func (s *Server) openRESP(l net.Listener) {
-	c := resp.Config{Checker: s.checker, IdleTimeout: s.c.IdleTimeout, Connections: s.budgets.Of(resources.RESP, resources.Connections), Log: s.logger("resp")}
+	c := resp.Config{
+		Checker:     s.checker,
+		IdleTimeout: s.c.IdleTimeout,
+		Connections: s.budgets.Of(resources.RESP, resources.Connections),
+		Log:         s.logger("resp"),
+	}
 	if s.access.tokens != nil {
 		c.Guard = func(token string) *transport.Problem {
 			return s.access.guards[resources.RESP].AllowToken(token, access.Check)

@@ -50,7 +50,11 @@ func (s *Server) peerStats() admin.PeerStats {
 	s.secrets.Unlock()
 	st := s.peers.Stats()
 	return admin.PeerStats{
-		Refused:         map[string]uint64{"secret": st.Unauthenticated.Load(), "unreadable": st.Bad.Load(), "no-room": st.MemoryExhausted.Load()},
+		Refused: map[string]uint64{
+			"secret":     st.Unauthenticated.Load(),
+			"unreadable": st.Bad.Load(),
+			"no-room":    st.MemoryExhausted.Load(),
+		},
 		SecretsAccepted: accepted, ForSecondSecret: s.auth.Second(),
 	}
 }

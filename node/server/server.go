@@ -123,7 +123,14 @@ func Start(c Config) (_ *Server, err error) {
 			}
 		}()
 	}
-	watch := resources.NewWatch(&resources.Config{Open: c.isOpen, MaxBody: c.MaxBody, MaxEntries: c.MaxLines, ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys, OwnsProcess: c.OwnsProcess, Log: c.Log})
+	watch := resources.NewWatch(&resources.Config{
+		Open:           c.isOpen,
+		MaxBody:        c.MaxBody,
+		MaxEntries:     c.MaxLines,
+		ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys,
+		OwnsProcess:    c.OwnsProcess,
+		Log:            c.Log,
+	})
 	s.budgets, s.stateBudget = watch.Shares, watch.State
 	var ports listeners
 	if !c.NoNetwork {
@@ -140,7 +147,14 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.policies.Subscribe(s.node.SetPolicies)
 	s.startChecker()
-	s.doors = newDoors(door.Config{Checker: s.checker, Policies: s.policies.All, Clock: s.clock, FailureMode: c.FailureMode, Log: s.logger("doors"), MaxBody: c.MaxBody}, s.node.Missing)
+	s.doors = newDoors(door.Config{
+		Checker:     s.checker,
+		Policies:    s.policies.All,
+		Clock:       s.clock,
+		FailureMode: c.FailureMode,
+		Log:         s.logger("doors"),
+		MaxBody:     c.MaxBody,
+	}, s.node.Missing)
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
@@ -175,14 +189,28 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 			return err
 		}
 		s.members, err = members.New(members.Config{
-			Transport: sockets,
-			Name:      c.Name, StartID: self.StartID,
-			BindAddr: c.GossipBind, BindPort: uint16(c.Port + GossipOffset), AdvertiseAddr: c.Advertise,
-			PeerPort: uint16(c.Port + PeersOffset), DataPort: uint16(c.Port),
-			Seeds: seeds, Secret: c.Secret, AcceptSecret: c.AcceptSecret, Constants: ring.Constants(), HashKey: hashKey, Version: c.Version,
-			Patience: c.Patience, Wire: peer.WireVersions, Zone: c.Zone, TZData: bucket.TimeZoneVersion(), Log: s.logger("members"),
-			Streams: s.budgets.Of(resources.Gossip, resources.Connections), Messages: s.budgets.Of(resources.Gossip, resources.Messages),
-			Clock: func() int64 { return int64(s.clock.Now()) },
+			Transport:     sockets,
+			Name:          c.Name,
+			StartID:       self.StartID,
+			BindAddr:      c.GossipBind,
+			BindPort:      uint16(c.Port + GossipOffset),
+			AdvertiseAddr: c.Advertise,
+			PeerPort:      uint16(c.Port + PeersOffset),
+			DataPort:      uint16(c.Port),
+			Seeds:         seeds,
+			Secret:        c.Secret,
+			AcceptSecret:  c.AcceptSecret,
+			Constants:     ring.Constants(),
+			HashKey:       hashKey,
+			Version:       c.Version,
+			Patience:      c.Patience,
+			Wire:          peer.WireVersions,
+			Zone:          c.Zone,
+			TZData:        bucket.TimeZoneVersion(),
+			Log:           s.logger("members"),
+			Streams:       s.budgets.Of(resources.Gossip, resources.Connections),
+			Messages:      s.budgets.Of(resources.Gossip, resources.Messages),
+			Clock:         func() int64 { return int64(s.clock.Now()) },
 		})
 		if err != nil {
 			return fmt.Errorf("join the cluster: %w", err)
@@ -191,9 +219,23 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	}
 	s.auth = peer.NewAuth(c.Secret, c.AcceptSecret)
 	s.node, err = node.New(node.Config{
-		Name: c.Name, StartID: self.StartID, Gossip: gossip, First: c.First || len(seeds) == 0, JoinWait: c.JoinWait,
-		HashKey: hashKey, MaxEntries: maxLines, FailureMode: c.FailureMode, OnFull: c.OnFull, NoReplication: c.NoBackups, Replicas: c.Copies, NoLeases: c.NoLeases, Clock: s.clock, Log: s.logger("node"),
-		Timers: c.timers(), OnSplit: c.OnSplit, Data: c.Data,
+		Name:          c.Name,
+		StartID:       self.StartID,
+		Gossip:        gossip,
+		First:         c.First || len(seeds) == 0,
+		JoinWait:      c.JoinWait,
+		HashKey:       hashKey,
+		MaxEntries:    maxLines,
+		FailureMode:   c.FailureMode,
+		OnFull:        c.OnFull,
+		NoReplication: c.NoBackups,
+		Replicas:      c.Copies,
+		NoLeases:      c.NoLeases,
+		Clock:         s.clock,
+		Log:           s.logger("node"),
+		Timers:        c.timers(),
+		OnSplit:       c.OnSplit,
+		Data:          c.Data,
 		NewClient: func(p peer.ClientConfig) (*peer.Client, error) {
 			p.Auth, p.Log = s.auth, s.logger("peer")
 			if c.Network != nil {
@@ -224,11 +266,46 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 
 // open serves the ports.
 func (s *Server) open(ports listeners) {
-	s.checks = httpserver.New(httpserver.Config{Routes: s.doors.routes(), Below: s.doors.below(), Screen: s.doors.auth.Screen, MaxBody: int(s.c.MaxBody), Guard: s.access.guards[resources.Checks].Check, IdleTimeout: s.c.IdleTimeout, Log: s.logger("doors"),
-		Connections: s.budgets.Of(resources.Checks, resources.Connections), Bodies: s.budgets.Of(resources.Checks, resources.Messages)})
-	s.admin = admin.NewServer(admin.Config{Node: s.node, Guard: s.access.guards[resources.Admin], Access: s.access.report(), Callers: s.doors.callers, Misspelt: s.doors.misspelt, Override: s.checker.Override, Hash: s.directory.Hash, Doors: s.doorStats, Proxy: s.proxyStats, Rules: s.doors.rules, Store: s.manager, PortalLink: s.portalLink, Persistent: s.c.Data != "", MissingSince: s.notifier.MissingSince, Webhooks: s.notifier, Usage: s.status.Usage, History: s.History, HistoryStats: s.history.Stats, ReloadFailed: s.policies.Failed,
-		Peers: s.peerStats, Certificate: s.certificateStats, LogDropped: s.c.LogDropped, Version: s.c.Version, Log: s.logger("admin"),
-		Requests: s.budgets.Of(resources.Admin, resources.Requests), Messages: s.budgets.Of(resources.Admin, resources.Messages), Shares: s.budgetStats})
+	s.checks = httpserver.New(httpserver.Config{
+		Routes:      s.doors.routes(),
+		Below:       s.doors.below(),
+		Screen:      s.doors.auth.Screen,
+		MaxBody:     int(s.c.MaxBody),
+		Guard:       s.access.guards[resources.Checks].Check,
+		IdleTimeout: s.c.IdleTimeout,
+		Log:         s.logger("doors"),
+		Connections: s.budgets.Of(resources.Checks, resources.Connections),
+		Bodies:      s.budgets.Of(resources.Checks, resources.Messages),
+	})
+	s.admin = admin.NewServer(admin.Config{
+		Node:         s.node,
+		Guard:        s.access.guards[resources.Admin],
+		Access:       s.access.report(),
+		Callers:      s.doors.callers,
+		Misspelt:     s.doors.misspelt,
+		Override:     s.checker.Override,
+		Hash:         s.directory.Hash,
+		Doors:        s.doorStats,
+		Proxy:        s.proxyStats,
+		Rules:        s.doors.rules,
+		Store:        s.manager,
+		PortalLink:   s.portalLink,
+		Persistent:   s.c.Data != "",
+		MissingSince: s.notifier.MissingSince,
+		Webhooks:     s.notifier,
+		Usage:        s.status.Usage,
+		History:      s.History,
+		HistoryStats: s.history.Stats,
+		ReloadFailed: s.policies.Failed,
+		Peers:        s.peerStats,
+		Certificate:  s.certificateStats,
+		LogDropped:   s.c.LogDropped,
+		Version:      s.c.Version,
+		Log:          s.logger("admin"),
+		Requests:     s.budgets.Of(resources.Admin, resources.Requests),
+		Messages:     s.budgets.Of(resources.Admin, resources.Messages),
+		Shares:       s.budgetStats,
+	})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)
 	}
@@ -270,7 +347,9 @@ const pollInterval = 5 * time.Millisecond
 // maxStartupWait, times Config.Patience, is how long the first clients wait for the node to start.
 const maxStartupWait = 500 * time.Millisecond
 
-// awaitStartup waits briefly until the node can decide. Meanwhile clients wait in the accept queue. A load balancer that ignores /readyz sends requests as soon as the port is open, and all of them would get the failure mode.
+// awaitStartup waits briefly until the node can decide. Meanwhile clients wait in the accept queue.
+// A load balancer that ignores /readyz sends requests as soon as the port is open, and all of them
+// would get the failure mode.
 func (s *Server) awaitStartup() {
 	ctx, cancel := context.WithTimeout(s.running, time.Duration(float64(maxStartupWait)*s.c.Patience))
 	defer cancel()

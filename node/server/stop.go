@@ -16,9 +16,14 @@ import (
 //	fails     accepted and served    is closed      take over       0.2 s
 //	└──────────────────────── LeaveTimeout ────────────────────────────────────┘
 //
-// Load balancers keep sending requests for seconds after /readyz fails. So the port stays open during the drain, and each response tells the client to close its connection. The node keeps its partitions until the drain is over. Otherwise nodes that stop together would hand them to each other, and requests at the end of the drain could find no holder.
+// Load balancers keep sending requests for seconds after /readyz fails. So the port stays open
+// during the drain, and each response tells the client to close its connection. The node keeps its
+// partitions until the drain is over. Otherwise nodes that stop together would hand them to each
+// other, and requests at the end of the drain could find no holder.
 
-// lastResponseWait is how long keep-alive connections are served when there is no drain. Otherwise a client that sends a request just as its idle connection closes would not know whether it was counted.
+// lastResponseWait is how long keep-alive connections are served when there is no drain. Otherwise
+// a client that sends a request just as its idle connection closes would not know whether it was
+// counted.
 const lastResponseWait = 500 * time.Millisecond
 
 // Close stops the node without draining. Use it when no load balancer sends requests to the node.
@@ -51,7 +56,8 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		keep(s.peers.Shutdown(ctx))
 	}
-	// The table could change until here. It must be saved before Close, after which the next process may read the files.
+	// The table could change until here. It must be saved before Close, after which the next
+	// process may read the files.
 	s.manager.Stop()
 	keep(s.node.Close())
 	if !s.c.NoNetwork {
@@ -61,7 +67,10 @@ func (s *Server) Stop(drain time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// finishDoors serves clients until the drain is over, and finishes the requests in flight. Until it returns, the node keeps deciding for its partitions. Then the peers learn that it is leaving and take them over; until they have, their checks get the response `moved`. Peer connections and gossip close last.
+// finishDoors serves clients until the drain is over, and finishes the requests in flight. Until it
+// returns, the node keeps deciding for its partitions. Then the peers learn that it is leaving and
+// take them over; until they have, their checks get the response `moved`. Peer connections and
+// gossip close last.
 func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func(error)) {
 	// The doors get only a part of the time, so that a slow client cannot prevent the handoff.
 	ctx, cancel := context.WithTimeout(ctx, s.c.LeaveTimeout*6/10)
@@ -83,7 +92,8 @@ func (s *Server) finishDoors(ctx context.Context, drain time.Duration, keep func
 // which hits are lost. It returns nil if the snapshot was saved or none was needed.
 func (s *Server) Unsaved() error { return s.node.FinalSnapshotError() }
 
-// drainDoors serves clients for the drain period, and tells each to close its connection. With a period of 0, it waits briefly and only for open connections.
+// drainDoors serves clients for the drain period, and tells each to close its connection. With a
+// period of 0, it waits briefly and only for open connections.
 func (s *Server) drainDoors(ctx context.Context, drain time.Duration) {
 	if drain > 0 {
 		ctx, cancel := context.WithTimeout(ctx, drain)

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Checker wraps the node for all integrations. It applies overrides, denies blocked checks without contacting a holder, and records usage.
+// A Checker wraps the node for all integrations. It applies overrides, denies blocked checks
+// without contacting a holder, and records usage.
 type Checker struct {
 	*node.Node
 	*Directory
@@ -91,7 +92,8 @@ func (s Checker) decide(r *transport.Request) {
 	s.Node.Check(r)
 }
 
-// Denied implements transport.Denier. A block is a denial that needs no holder, so a blocked caller spends nothing from the request's other keys.
+// Denied implements transport.Denier. A block is a denial that needs no holder, so a blocked caller
+// spends nothing from the request's other keys.
 func (s Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
 	if denied {
@@ -142,7 +144,8 @@ func (s Checker) match(c *transport.Check) *overrides.Match {
 	return s.forPolicyKey(c.Key[c.Caller:], whole...)
 }
 
-// shownKey returns the key by which operators know the caller of a check. A prefix that a client adds is shown as a policy and rule name.
+// shownKey returns the key by which operators know the caller of a check. A prefix that a client
+// adds is shown as a policy and rule name.
 func shownKey(c *transport.Check) []byte {
 	if c.Limits[0].Policy == "" {
 		return c.Key
@@ -150,7 +153,8 @@ func shownKey(c *transport.Check) []byte {
 	return c.Key[c.Caller:]
 }
 
-// deniedKey returns the key to which a denial is attributed. If another key of the request is blocked, that is the one.
+// deniedKey returns the key to which a denial is attributed. If another key of the request is
+// blocked, that is the one.
 func (s Checker) deniedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
 		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.forPolicyKey(c.Address).BlockAt(now) != nil {
@@ -160,7 +164,8 @@ func (s Checker) deniedKey(c *transport.Check) []byte {
 	return shownKey(c)
 }
 
-// overrideClientChecks applies overrides to the checks of clients that evaluate a policy themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
+// overrideClientChecks applies overrides to the checks of clients that evaluate a policy
+// themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
 func (s Checker) overrideClientChecks(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
@@ -169,7 +174,8 @@ func (s Checker) overrideClientChecks(checks []transport.Check) {
 	}
 }
 
-// blocks returns the active block of each check, or nil if no check is blocked. Refunds and settlements of admitted work are never blocked.
+// blocks returns the active block of each check, or nil if no check is blocked. Refunds and
+// settlements of admitted work are never blocked.
 func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.Table.Empty() {
 		return nil
@@ -189,7 +195,8 @@ func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	return blocks
 }
 
-// blockOf returns the block that denies a check, or nil. match has the records of the check's own key. A block on any other key of the request also denies it.
+// blockOf returns the block that denies a check, or nil. match has the records of the check's own
+// key. A block on any other key of the request also denies it.
 func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Time) *overrides.Record {
 	if b := match.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
@@ -197,7 +204,8 @@ func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Ti
 	return s.forPolicyKey(c.Address).BlockAt(now)
 }
 
-// Override applies a key's overrides to a check from a policy. If the key is blocked and has only shadow limits, the first one becomes enforcing, so that the block still denies.
+// Override applies a key's overrides to a check from a policy. If the key is blocked and has only
+// shadow limits, the first one becomes enforcing, so that the block still denies.
 func (s Checker) Override(c *transport.Check) {
 	if s.Table.Empty() {
 		return
@@ -212,7 +220,8 @@ func (s Checker) Override(c *transport.Check) {
 	}
 }
 
-// applyOverrides replaces the limits of each rule that has an override. The most specific matching override wins.
+// applyOverrides replaces the limits of each rule that has an override. The most specific matching
+// override wins.
 func applyOverrides(c *transport.Check, match *overrides.Match, now time.Time) {
 	var limits []transport.Limit
 	replaced := false
@@ -246,10 +255,12 @@ func overrideOf(l *transport.Limit, match *overrides.Match, now time.Time) *over
 	return match.LimitsAt(l.Policy, l.Rule, now)
 }
 
-// blockedRetry caps the retry time that a blocked caller gets, because the block may be removed before it expires.
+// blockedRetry caps the retry time that a blocked caller gets, because the block may be removed
+// before it expires.
 const blockedRetry = time.Minute
 
-// deny returns the decision for a blocked check, and reports it to the webhooks. The decision names the first limit that is not a shadow limit.
+// deny returns the decision for a blocked check, and reports it to the webhooks. The decision names
+// the first limit that is not a shadow limit.
 func (s Checker) deny(c *transport.Check, b *overrides.Record) transport.Decision {
 	if w := s.notifier.Watcher(); w != nil {
 		w.Blocked(c, s.deniedKey(c), b)

@@ -8,14 +8,17 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Directory finds the overrides and blocks of a key. A key may contain a secret in plain text, while records have only its hash, so the directory also tries the key's other spellings. Checks and the admin API share it. It implements policy.Blocks.
+// A Directory finds the overrides and blocks of a key. A key may contain a secret in plain text,
+// while records have only its hash, so the directory also tries the key's other spellings. Checks
+// and the admin API share it. It implements policy.Blocks.
 type Directory struct {
 	Table    *overrides.Table
 	Policies func() []*policy.Policy
 	HashKey  []byte
 }
 
-// forPolicyKey returns the records for a key that a policy built, or nil. keys are other keys of the same check, and take precedence.
+// forPolicyKey returns the records for a key that a policy built, or nil. keys are other keys of
+// the same check, and take precedence.
 func (d *Directory) forPolicyKey(key []byte, keys ...[]byte) *overrides.Match {
 	keys = append(append(make([][]byte, 0, 4), keys...), key)
 	for _, p := range d.Policies() {

@@ -25,7 +25,8 @@ func (s Checker) record(r *transport.Request) {
 	decisionBuffers.Put(many)
 }
 
-// recordIn records a request, with the empty list as its buffer. It clears the buffer before it returns, so that the pool retains no keys.
+// recordIn records a request, with the empty list as its buffer. It clears the buffer before it
+// returns, so that the pool retains no keys.
 func (s Checker) recordIn(list []usage.Decision, r *transport.Request) {
 	for i := range min(len(r.Checks), len(r.Decisions)) {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -59,7 +60,13 @@ func (s Checker) recordIn(list []usage.Decision, r *transport.Request) {
 				clear(list)
 				list = list[:0]
 			}
-			a := usage.Decision{Key: key, Rule: usage.Rule{Policy: l.Policy, Rule: l.Rule}, Allowed: true, Undone: r.Undo, Hits: max(c.Hits, -c.Hits)}
+			a := usage.Decision{
+				Key:     key,
+				Rule:    usage.Rule{Policy: l.Policy, Rule: l.Rule},
+				Allowed: true,
+				Undone:  r.Undo,
+				Hits:    max(c.Hits, -c.Hits),
+			}
 			if decides := by >= 0 && c.Limits[by].Rule == l.Rule && c.Limits[by].Policy == l.Policy; decides && !r.Undo {
 				a.Allowed = d.Allowed
 				a.Limit = d.Limit
@@ -117,10 +124,13 @@ func (s Checker) Unrecord(checks []transport.Check) {
 	s.record(&transport.Request{Checks: checks, Decisions: make([]transport.Decision, len(checks)), Undo: true})
 }
 
-// RecordDenial records a request that a door denied itself, because other requests are queued ahead of it.
+// RecordDenial records a request that a door denied itself, because other requests are queued ahead
+// of it.
 func (s Checker) RecordDenial(r *transport.Request) { s.record(r) }
 
-// decidedBy returns the index of the limit that decided a check. If failure_mode or on_full denied the check, it is the first limit that is not a shadow limit. It is -1 if the check was not decided, or was allowed without a limit.
+// decidedBy returns the index of the limit that decided a check. If failure_mode or on_full denied
+// the check, it is the first limit that is not a shadow limit. It is -1 if the check was not
+// decided, or was allowed without a limit.
 func decidedBy(c *transport.Check, d *transport.Decision) int {
 	if d.By >= 0 && d.By < len(c.Limits) {
 		return d.By

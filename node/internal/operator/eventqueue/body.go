@@ -34,7 +34,13 @@ type faultData struct {
 }
 
 // bodyTypes maps triggers to event types. All other triggers are percentages.
-var bodyTypes = map[string]string{"denied": "limit.denied", "would-deny": "limit.would-deny", "blocked": "key.blocked", Recovered: "limit.recovered", "node-fault": "node.fault"}
+var bodyTypes = map[string]string{
+	"denied":     "limit.denied",
+	"would-deny": "limit.would-deny",
+	"blocked":    "key.blocked",
+	Recovered:    "limit.recovered",
+	"node-fault": "node.fault",
+}
 
 // Body returns the JSON for the webhook.
 func (n *Event) Body() []byte {
@@ -46,7 +52,15 @@ func (n *Event) Body() []byte {
 		b.Data = faultData{Policy: n.Policy, At: n.Trigger, Node: n.Key, Cause: n.Rule, Text: n.Text}
 		return marshal(b)
 	}
-	data := limitData{Policy: n.Policy, Rule: n.Rule, Key: n.Key, Limit: n.Limit, At: n.Trigger, Allowed: n.Max, Until: bodyTime(n.Until)}
+	data := limitData{
+		Policy:  n.Policy,
+		Rule:    n.Rule,
+		Key:     n.Key,
+		Limit:   n.Limit,
+		At:      n.Trigger,
+		Allowed: n.Max,
+		Until:   bodyTime(n.Until),
+	}
 	if n.Max > 0 {
 		left := n.Max - min(n.Used, n.Max)
 		data.Used, data.Remaining = &n.Used, &left
@@ -63,7 +77,11 @@ func bodyTime(ms int64) time.Time { return time.UnixMilli(min(max(ms, 0), maxBod
 
 // TestBody returns the JSON of a test event.
 func TestBody(now time.Time, policy, node string) []byte {
-	return marshal(body{Type: "test", Timestamp: now.UTC().Truncate(time.Millisecond), Data: map[string]string{"policy": policy, "node": node}})
+	return marshal(body{
+		Type:      "test",
+		Timestamp: now.UTC().Truncate(time.Millisecond),
+		Data:      map[string]string{"policy": policy, "node": node},
+	})
 }
 
 func marshal(b body) []byte {

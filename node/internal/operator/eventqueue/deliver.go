@@ -16,7 +16,8 @@ const (
 	UnknownWebhook        // no policy of this node has the webhook
 )
 
-// Sent records the result of a delivery. pause is the webhook's Retry-After, or 0. Sent reports whether the event was given up, and whether the webhook has started to fail or has recovered.
+// Sent records the result of a delivery. pause is the webhook's Retry-After, or 0. Sent reports
+// whether the event was given up, and whether the webhook has started to fail or has recovered.
 func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration) (givenUp, changed bool) {
 	t := m.targets[d.Target]
 	t.sending--
@@ -62,7 +63,8 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 	return false, changed
 }
 
-// goneID returns the ID of a pseudo-event that is done once a webhook has responded with 410. That way, members learn of a disabled webhook as they learn of deliveries.
+// goneID returns the ID of a pseudo-event that is done once a webhook has responded with 410. That
+// way, members learn of a disabled webhook as they learn of deliveries.
 func goneID(target string) ID { return (&Event{Target: target}).ID() }
 
 // forever is how long a webhook stays disabled, unless Reopen is called.

@@ -18,7 +18,8 @@ type Event struct {
 	Rule    string `json:"rule,omitempty"` // for a node fault, its cause
 	Key     string `json:"key,omitempty"`  // for a node fault, the node's name
 	Limit   string `json:"limit,omitempty"`
-	// Instance distinguishes events that are otherwise equal: two blocks of one key, or two runs of one node.
+	// Instance distinguishes events that are otherwise equal: two blocks of one key, or two runs of
+	// one node.
 	Instance uint64 `json:"case,omitempty"`
 
 	// Window is the number of the limit's window. There is at most one event per window.
@@ -26,7 +27,8 @@ type Event struct {
 	// Seen is when a node observed the trigger. Equal events are suppressed until Until.
 	Seen  int64 `json:"seen"`
 	Until int64 `json:"until"`
-	// RecoveredAt is when the key was found to have recovered. It is 0 before that, and for other triggers.
+	// RecoveredAt is when the key was found to have recovered. It is 0 before that, and for other
+	// triggers.
 	RecoveredAt int64 `json:"room_since,omitempty"`
 
 	Max  uint32 `json:"most,omitempty"` // hits that the limit allows
@@ -45,7 +47,8 @@ type ID struct {
 	Window  int64
 }
 
-// A Subject is a hash of an event's identity without its window, so that the same node delivers the events of all windows.
+// A Subject is a hash of an event's identity without its window, so that the same node delivers the
+// events of all windows.
 type Subject [16]byte
 
 // ID returns the notice's ID.

@@ -15,7 +15,8 @@ const (
 	maxDone      = 100_000 // remembered deliveries
 )
 
-// A Machine is one node's state in the delivery protocol (see the package documentation). It has no clock and no network. It is not safe for concurrent use.
+// A Machine is one node's state in the delivery protocol (see the package documentation). It has no
+// clock and no network. It is not safe for concurrent use.
 type Machine struct {
 	self        Member
 	random      *rand.Rand
@@ -42,7 +43,8 @@ type waiting struct {
 	Delivery
 	next time.Time // when the next step is due
 
-	// One other member must have a replica of the event: the first, or the second if this node is the first.
+	// One other member must have a replica of the event: the first, or the second if this node is
+	// the first.
 	attempts   int       // requests sent to that member
 	replica    Member    // the member that has confirmed its replica
 	yieldUntil time.Time // another member has claimed the event, so this node does not deliver earlier
@@ -72,7 +74,12 @@ type done struct {
 func New(self Member, random *rand.Rand) *Machine {
 	return &Machine{
 		self: self, random: random, ranking: newRanking([]Member{self}),
-		waiting: map[ID]*waiting{}, done: map[ID]done{}, targets: map[string]*target{}, calls: map[string]*Call{}, pendingDone: map[string][]ID{}, counts: map[string]map[string]uint64{},
+		waiting:     map[ID]*waiting{},
+		done:        map[ID]done{},
+		targets:     map[string]*target{},
+		calls:       map[string]*Call{},
+		pendingDone: map[string][]ID{},
+		counts:      map[string]map[string]uint64{},
 	}
 }
 
@@ -86,7 +93,8 @@ func (m *Machine) SetMembers(now time.Time, others []Member) {
 	m.rank(now)
 }
 
-// rank recomputes which members accept events. New members must learn of past deliveries, and pending events may now belong to another member.
+// rank recomputes which members accept events. New members must learn of past deliveries, and
+// pending events may now belong to another member.
 func (m *Machine) rank(now time.Time) {
 	all := slices.DeleteFunc(slices.Clone(m.others), func(o Member) bool { return slices.Contains(m.stopping, o) })
 	if !m.leaving {
@@ -124,7 +132,8 @@ func (m *Machine) Leave(now time.Time) {
 	}
 }
 
-// Remaining returns, after Leave, the events that would be lost with this node. busy is true while peers may still accept them.
+// Remaining returns, after Leave, the events that would be lost with this node. busy is true while
+// peers may still accept them.
 func (m *Machine) Remaining() (rest []Delivery, busy bool) {
 	for _, w := range m.waiting {
 		handed := slices.Contains(m.ranking.members, w.replica)
@@ -144,7 +153,9 @@ func (m *Machine) Add(now time.Time, n Event) {
 	}
 }
 
-// doneUntil reports whether an event was delivered, or follows the previous window's event too closely. A sliding window has no start, but the number in the ID changes at fixed times. So a key that stays near its limit could otherwise cause two events in quick succession.
+// doneUntil reports whether an event was delivered, or follows the previous window's event too
+// closely. A sliding window has no start, but the number in the ID changes at fixed times. So a key
+// that stays near its limit could otherwise cause two events in quick succession.
 func (m *Machine) doneUntil(id ID, n *Event) (until int64, known bool) {
 	before := ID{id.Subject, id.Window - 1}
 	until = max(m.done[id].until, m.done[before].until)
@@ -181,7 +192,8 @@ func (m *Machine) drop(id ID) {
 	m.target(w.Target).waiting[w.Trigger == Recovered]--
 }
 
-// finish suppresses the events with this ID that were observed before until. It is called when one was delivered, was given up, or came too early.
+// finish suppresses the events with this ID that were observed before until. It is called when one
+// was delivered, was given up, or came too early.
 func (m *Machine) finish(now time.Time, id ID, until int64) {
 	w := m.waiting[id]
 	if w != nil && w.Seen >= until {
@@ -235,7 +247,8 @@ func (m *Machine) Count(policy, result string, more uint64) {
 	m.counts[policy][result] += more
 }
 
-// Counts returns the counters and the number of pending events, by policy. Recovery events that are not yet true do not count as pending.
+// Counts returns the counters and the number of pending events, by policy. Recovery events that are
+// not yet true do not count as pending.
 func (m *Machine) Counts() (results map[string]map[string]uint64, waiting map[string]int) {
 	results, waiting = map[string]map[string]uint64{}, map[string]int{}
 	for policy, counts := range m.counts {

@@ -17,7 +17,8 @@ type pair struct{ first, second Member }
 
 func (p pair) has(m Member) bool { return p.first == m || p.second == m }
 
-// A ranking orders members by rendezvous hashing. A member that joins or leaves does not change the order of the others.
+// A ranking orders members by rendezvous hashing. A member that joins or leaves does not change the
+// order of the others.
 type ranking struct {
 	members []Member
 	hashes  []uint64 // of their names

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// Saved is what a node stores on disk, so that a restart of the whole cluster neither loses nor repeats events.
+// Saved is what a node stores on disk, so that a restart of the whole cluster neither loses nor
+// repeats events.
 type Saved struct {
 	Format  int     `json:"stint_notices"` // 1
 	SavedMS int64   `json:"saved_ms"`
@@ -28,7 +29,8 @@ func (m *Machine) Changes() uint64 { return m.changes }
 
 // Save returns the state to restore after a restart.
 func (m *Machine) Save(now time.Time) Saved {
-	// Restored events keep their date until they are requeued, because only then is it known whether the cluster kept running.
+	// Restored events keep their date until they are requeued, because only then is it known
+	// whether the cluster kept running.
 	s := Saved{Format: 1, SavedMS: cmp.Or(m.restored.SavedMS, now.UnixMilli()), Waiting: slices.Clone(m.restored.Waiting)}
 	for _, w := range m.waiting {
 		s.Waiting = append(s.Waiting, w.Event)
@@ -48,7 +50,9 @@ func (m *Machine) Restore(now time.Time, s Saved) {
 	m.settleUntil = now.Add(restartTime)
 }
 
-// requeueRestored queues the events that were pending at shutdown. It drops them if the cluster has long been running without this node: the peers have delivered them, and may no longer remember that.
+// requeueRestored queues the events that were pending at shutdown. It drops them if the cluster has
+// long been running without this node: the peers have delivered them, and may no longer remember
+// that.
 func (m *Machine) requeueRestored(now time.Time) {
 	saved := time.UnixMilli(m.restored.SavedMS)
 	older := func(o Member) bool { return o.StartID < uint64(saved.UnixNano()) }

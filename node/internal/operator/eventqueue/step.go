@@ -7,10 +7,12 @@ import (
 )
 
 const (
-	// maxBatch bounds each list of events in a request, and maxBatchDone its list of deliveries. Together they keep a request below peer.MaxQuery.
+	// maxBatch bounds each list of events in a request, and maxBatchDone its list of deliveries.
+	// Together they keep a request below peer.MaxQuery.
 	maxBatch     = 100
 	maxBatchDone = 2000
-	// MaxValues bounds the JSON values in a request or a response: about 20 per event, and 3 per delivery.
+	// MaxValues bounds the JSON values in a request or a response: about 20 per event, and 3 per
+	// delivery.
 	MaxValues = 20*2*maxBatch + 4*(2*maxBatch+maxBatchDone) + 100
 
 	maxSending = 4  // concurrent deliveries to one webhook
@@ -127,7 +129,8 @@ func (m *Machine) giveUpReason(now time.Time, w *waiting) string {
 
 const tooOld = "the event expired"
 
-// mayDeliver reports whether this node should deliver an event now. If not, it forwards the event to the first member, or claims it at the second.
+// mayDeliver reports whether this node should deliver an event now. If not, it forwards the event
+// to the first member, or claims it at the second.
 func (m *Machine) mayDeliver(now time.Time, w *waiting) bool {
 	p := m.ranking.of(w.ID.Subject)
 	if p.first != m.self {
@@ -188,7 +191,8 @@ func (m *Machine) removeExpired(now time.Time) {
 	}
 }
 
-// callTo returns this step's request to a member. It returns nil if there is no such member, or if the previous request still awaits its response.
+// callTo returns this step's request to a member. It returns nil if there is no such member, or if
+// the previous request still awaits its response.
 func (m *Machine) callTo(member string) *Call {
 	a := m.calls[member]
 	if a == nil && member != "" {

@@ -3,16 +3,20 @@ package eventqueue
 import "time"
 
 const (
-	// settleTime is how long a node delivers nothing after it joins. Meanwhile its peers announce earlier deliveries.
+	// settleTime is how long a node delivers nothing after it joins. Meanwhile its peers announce
+	// earlier deliveries.
 	settleTime = 3 * time.Second
-	// restartTime is settleTime for a restarted node. It also gives the nodes that stopped with it time to return.
+	// restartTime is settleTime for a restarted node. It also gives the nodes that stopped with it
+	// time to return.
 	restartTime = 5 * time.Second
 
-	// A node forwards an event repeatedly until it learns of the delivery. The interval doubles from minForwardInterval to maxForwardInterval.
+	// A node forwards an event repeatedly until it learns of the delivery. The interval doubles
+	// from minForwardInterval to maxForwardInterval.
 	minForwardInterval = 2 * time.Second
 	maxForwardInterval = 30 * time.Second
 
-	// claimPause is the time between two claims of an event. After maxClaims without a response, the node delivers without confirmation.
+	// claimPause is the time between two claims of an event. After maxClaims without a response,
+	// the node delivers without confirmation.
 	claimPause = time.Second
 	maxClaims  = 15
 	// yieldTime is how long a claim keeps other members from claiming the same event.
@@ -23,15 +27,18 @@ const (
 	maxBackoff = time.Minute
 	// giveUpAfter is the maximum age of a pending event.
 	giveUpAfter = 24 * time.Hour
-	// An event for a webhook that this node's policies lack is retried a few times, because during a rollout only some nodes have a new policy.
+	// An event for a webhook that this node's policies lack is retried a few times, because during
+	// a rollout only some nodes have a new policy.
 	unknownWebhookPause    = 5 * time.Second
 	maxUnknownWebhookTries = 12
 
-	// The first peek at a key comes after a tenth of its window, within these bounds. The interval then grows by half each time.
+	// The first peek at a key comes after a tenth of its window, within these bounds. The interval
+	// then grows by half each time.
 	minPeekInterval = time.Second
 	maxPeekInterval = 5 * time.Minute
 
-	// replicaLifetime is the minimum time for which a delivery is remembered. Members with a replica learn of the delivery within it.
+	// replicaLifetime is the minimum time for which a delivery is remembered. Members with a
+	// replica learn of the delivery within it.
 	replicaLifetime = 10 * time.Minute
 )
 

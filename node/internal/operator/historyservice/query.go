@@ -35,7 +35,12 @@ func (h *Service) handleRequest(_ peer.Member, request []byte) ([]byte, error) {
 // field has the error.
 func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory.Result {
 	if err := q.Check(); err != nil {
-		return usagehistory.Result{From: q.From, To: q.To, Failed: map[string]string{h.config.Name: err.Error()}, Periods: []usagehistory.ResultPeriod{}}
+		return usagehistory.Result{
+			From:    q.From,
+			To:      q.To,
+			Failed:  map[string]string{h.config.Name: err.Error()},
+			Periods: []usagehistory.ResultPeriod{},
+		}
 	}
 	q.DayKeys = h.config.Keys
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

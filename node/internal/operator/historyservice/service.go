@@ -48,7 +48,12 @@ type Config struct {
 func Start(c Config) *Service {
 	view := c.Node.Gossip().View()
 	self, _ := view.Get(view.Self)
-	config := usagehistory.Config{Self: usagehistory.RunID{Node: c.Name, Start: self.StartID}, Keys: c.Keys, Recorder: c.Recorder, Log: c.Log}
+	config := usagehistory.Config{
+		Self:     usagehistory.RunID{Node: c.Name, Start: self.StartID},
+		Keys:     c.Keys,
+		Recorder: c.Recorder,
+		Log:      c.Log,
+	}
 	if c.Data != "" {
 		config.Path = usagehistory.Path(c.Data, c.Name)
 	}
@@ -108,7 +113,8 @@ func (h *Service) count(ctx context.Context, toReplicate, toMaintain chan<- stru
 	}
 }
 
-// HandOver ends the history and sends it to the remaining members. Call it once the node serves no more checks.
+// HandOver ends the history and sends it to the remaining members. Call it once the node serves no
+// more checks.
 func (h *Service) HandOver(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -20,22 +20,28 @@ import (
 )
 
 const (
-	// syncInterval is how often a node compares its table with a peer's. It is also the minimum time between two saves.
+	// syncInterval is how often a node compares its table with a peer's. It is also the minimum
+	// time between two saves.
 	syncInterval = time.Second
-	// After backOffAfter consecutive syncs that find a difference but change nothing, the interval doubles each time, up to maxSyncInterval.
+	// After backOffAfter consecutive syncs that find a difference but change nothing, the interval
+	// doubles each time, up to maxSyncInterval.
 	backOffAfter    = 3
 	maxSyncInterval = time.Minute
-	// initialSyncTimeout bounds how long a starting node stays unready while it waits for its first sync.
+	// initialSyncTimeout bounds how long a starting node stays unready while it waits for its first
+	// sync.
 	initialSyncTimeout = 3 * time.Second
 	// maxParallelPushes bounds the peers that are called concurrently.
 	maxParallelPushes = 32
-	// rewriteInterval is how often an unchanged table is saved, so that the file never becomes stale. See overrides.Table.Load.
+	// rewriteInterval is how often an unchanged table is saved, so that the file never becomes
+	// stale. See overrides.Table.Load.
 	rewriteInterval = 24 * time.Hour
-	// startedTogether is how much earlier a peer may have started and still count as part of the same restart of the whole cluster.
+	// startedTogether is how much earlier a peer may have started and still count as part of the
+	// same restart of the whole cluster.
 	startedTogether = 5 * time.Minute
 )
 
-// A Manager applies operators' changes, and keeps the node's table equal to those of its peers. It is safe for concurrent use after Start.
+// A Manager applies operators' changes, and keeps the node's table equal to those of its peers. It
+// is safe for concurrent use after Start.
 type Manager struct {
 	table     *overrides.Table
 	directory *enforce.Directory
@@ -55,7 +61,8 @@ type Manager struct {
 
 	saving sync.Mutex // protects the following fields, and the file
 	saved  time.Time  // when the file was written or read; zero: there is none
-	// stale holds the records of a file older than 90 days, until the node knows whether the cluster kept running without it.
+	// stale holds the records of a file older than 90 days, until the node knows whether the
+	// cluster kept running without it.
 	stale []json.RawMessage
 }
 
@@ -170,7 +177,8 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	s.log.Info("operator: "+what, append(args, more...)...)
 }
 
-// Put stores an operator's change and sends it to all members. It returns once those that respond have it. The others get it with their next sync.
+// Put stores an operator's change and sends it to all members. It returns once those that respond
+// have it. The others get it with their next sync.
 func (s *Manager) Put(r overrides.Record) (result overrides.PutResult, err error) {
 	raw, err := s.table.Put(time.Now(), r)
 	if err != nil {
@@ -223,7 +231,8 @@ func (s *Manager) Page(after string, limit int) (overrides.Page, error) {
 // OfKey returns the active overrides and blocks that have exactly this key.
 func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(time.Now(), key) }
 
-// Find returns the active records of a key and of its groups, the most specific first. blocked is the block that denies the key, or nil.
+// Find returns the active records of a key and of its groups, the most specific first. blocked is
+// the block that denies the key, or nil.
 func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
 	all := s.directory.ForClientKey([]byte(key))

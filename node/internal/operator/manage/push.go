@@ -23,10 +23,12 @@ import (
 //	stint policy push ─► a node ── trial: can you load these files? ─► each peer   one rejection cancels the push
 //	                            ── the record with all files ────────► each peer   applies them before it responds
 //
-// A member that was down gets the record with its next sync, like overrides and blocks. If it cannot load the files, it keeps its active policies.
+// A member that was down gets the record with its next sync, like overrides and blocks. If it
+// cannot load the files, it keeps its active policies.
 
 const (
-	// trialTimeout is how long a member may fail to respond before the push is rejected. After a crash, gossip takes 4 to 6 s to declare the member dead.
+	// trialTimeout is how long a member may fail to respond before the push is rejected. After a
+	// crash, gossip takes 4 to 6 s to declare the member dead.
 	trialTimeout = 8 * time.Second
 	// trialRetryInterval is the time between two trials at an unresponsive member.
 	trialRetryInterval = 200 * time.Millisecond
@@ -38,7 +40,8 @@ const (
 	maxTrialValues = 1000
 )
 
-// A trial asks a member whether it can load some files. Without files, it only asks which policies are active.
+// A trial asks a member whether it can load some files. Without files, it only asks which policies
+// are active.
 type trial struct {
 	Files overrides.Files `json:"files,omitempty"`
 }
@@ -151,7 +154,8 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 	return nil
 }
 
-// tryAt returns why a member cannot load the files, or "" if it can or is gone. With large, the member's release must also accept large pushes.
+// tryAt returns why a member cannot load the files, or "" if it can or is gone. With large, the
+// member's release must also accept large pushes.
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
 	answered := wait.Until(ctx, trialRetryInterval, func() bool {
 		var a trialResponse
@@ -177,7 +181,8 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 	return why
 }
 
-// refusedChecks describes the checks that are rejected after the active policies changed from before to now. It returns "" if there are none.
+// refusedChecks describes the checks that are rejected after the active policies changed from
+// before to now. It returns "" if there are none.
 func refusedChecks(before, now []string) string {
 	if len(before) == 1 && len(now) > 1 {
 		return fmt.Sprintf("there are now %d policies: checks that do not name one are rejected", len(now))

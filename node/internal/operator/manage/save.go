@@ -7,7 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// finishStartup is called after the initial sync, or its timeout. The records of a stale file are used only if the whole cluster was stopped, because then nobody can have removed one. Otherwise the peers have all that are still active.
+// finishStartup is called after the initial sync, or its timeout. The records of a stale file are
+// used only if the whole cluster was stopped, because then nobody can have removed one. Otherwise
+// the peers have all that are still active.
 func (s *Manager) finishStartup(began time.Time) {
 	s.saving.Lock()
 	old := s.stale
@@ -63,7 +65,8 @@ func (s *Manager) save(now time.Time, last bool) error {
 	return nil
 }
 
-// renewFile schedules a save, which updates the file's date. Call it once the table is known to equal the cluster's.
+// renewFile schedules a save, which updates the file's date. Call it once the table is known to
+// equal the cluster's.
 func (s *Manager) renewFile() {
 	s.saving.Lock()
 	defer s.saving.Unlock()

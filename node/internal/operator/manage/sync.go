@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Run synchronizes the table with the peers' and prunes it, until running ends. The node is not ready before the initial sync.
+// Run synchronizes the table with the peers' and prunes it, until running ends. The node is not
+// ready before the initial sync.
 func (s *Manager) Run(running context.Context) {
 	began := time.Now()
 	startup, cancel := context.WithTimeout(running, initialSyncTimeout)
@@ -55,7 +56,8 @@ func (s *Manager) Run(running context.Context) {
 	}
 }
 
-// initialSync tries to sync once. It reports whether the table is now up to date, which it also is on a node without peers.
+// initialSync tries to sync once. It reports whether the table is now up to date, which it also is
+// on a node without peers.
 func (s *Manager) initialSync() bool {
 	if len(s.LivePeers()) == 0 {
 		return s.node.Phase() != node.Starting
@@ -64,7 +66,8 @@ func (s *Manager) initialSync() bool {
 	return err == nil && (changed || !differed)
 }
 
-// syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same checksum. One round transfers only a few messages, so it repeats until nothing changes.
+// syncWithPeer makes the table equal to that of a random peer, unless all heartbeats carry the same
+// checksum. One round transfers only a few messages, so it repeats until nothing changes.
 func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 	others := slices.DeleteFunc(s.LivePeers(), s.node.HasSameOverrides)
 	if len(others) == 0 {

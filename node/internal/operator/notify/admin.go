@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// testTimeout bounds all tests together, so that the operator gets a response. maxParallelTests bounds the connections.
+	// testTimeout bounds all tests together, so that the operator gets a response. maxParallelTests
+	// bounds the connections.
 	testTimeout      = 8 * time.Second
 	maxParallelTests = 32
 )
@@ -33,7 +34,10 @@ func (n *Notifier) Test(ctx context.Context) []admin.WebhookTest {
 	}
 	wait.All(len(tests), maxParallelTests, func(i int) {
 		t, began := &tests[i], time.Now()
-		m := webhook.Message{ID: fmt.Sprintf("msg_test_%016x", rand.Uint64()), Body: eventqueue.TestBody(began, t.Policy, n.c.Self.Name)}
+		m := webhook.Message{
+			ID:   fmt.Sprintf("msg_test_%016x", rand.Uint64()),
+			Body: eventqueue.TestBody(began, t.Policy, n.c.Self.Name),
+		}
 		if err := n.sender.Send(ctx, hooks[i].URL, hooks[i].SecretFile, m); err != nil {
 			t.Error = err.Error()
 		}

@@ -18,13 +18,15 @@ const (
 // missing is the cause of the fault for an unresponsive member.
 const missing = "missing"
 
-// faults tracks how long this node has been unready, and which members are missing. It is pure, and its zero value is ready to use.
+// faults tracks how long this node has been unready, and which members are missing. It is pure, and
+// its zero value is ready to use.
 type faults struct {
 	live  map[string]uint64       // start IDs of members that this node has seen alive, by name
 	since map[[2]string]time.Time // when a fault was first seen, by node and cause
 }
 
-// poll returns the faults that have lasted long enough to report. Each has its node, the node's start ID, a cause and a text.
+// poll returns the faults that have lasted long enough to report. Each has its node, the node's
+// start ID, a cause and a text.
 func (f *faults) poll(now time.Time, v *members.View, obstacles []node.Obstacle) (list []eventqueue.Event) {
 	live, since := map[string]uint64{}, map[[2]string]time.Time{}
 	add := func(x eventqueue.Event, after time.Duration) {
@@ -45,7 +47,12 @@ func (f *faults) poll(now time.Time, v *members.View, obstacles []node.Obstacle)
 			live[m.Name] = m.StartID
 		case m.State == members.Dead && seen: // it neither left gracefully nor was removed
 			live[m.Name] = startID
-			add(eventqueue.Event{Key: m.Name, Instance: startID, Rule: missing, Text: "the node stopped responding without a graceful shutdown"}, missingAfter)
+			add(eventqueue.Event{
+				Key:      m.Name,
+				Instance: startID,
+				Rule:     missing,
+				Text:     "the node stopped responding without a graceful shutdown",
+			}, missingAfter)
 		}
 	}
 	self, _ := v.Get(v.Self)

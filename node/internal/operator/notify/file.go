@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// With Config.Data, a node saves which events are pending and which were delivered. Otherwise a restart of the whole cluster would lose the former and repeat the latter.
+// With Config.Data, a node saves which events are pending and which were delivered. Otherwise a
+// restart of the whole cluster would lose the former and repeat the latter.
 
 // saveInterval is the minimum time between two saves.
 const saveInterval = time.Second

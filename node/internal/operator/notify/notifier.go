@@ -1,4 +1,5 @@
-// Package notify sends webhook events about keys and nodes. Package eventqueue decides which member delivers an event; this package has the clock, the sockets and the file.
+// Package notify sends webhook events about keys and nodes. Package eventqueue decides which member
+// delivers an event; this package has the clock, the sockets and the file.
 //
 //	watcher.go   compares decisions with the webhooks' triggers
 //	faults.go    detects node faults
@@ -40,7 +41,9 @@ const (
 	stepInterval = 250 * time.Millisecond
 	// faultPollInterval is how often it polls for node faults.
 	faultPollInterval = time.Second
-	// maxHandoffWait bounds how long a stopping node waits for webhooks to respond and for peers to accept its events. The wait is also limited to a quarter of the remaining time, because the handoff of counters matters more.
+	// maxHandoffWait bounds how long a stopping node waits for webhooks to respond and for peers to
+	// accept its events. The wait is also limited to a quarter of the remaining time, because the
+	// handoff of counters matters more.
 	maxHandoffWait = 2 * time.Second
 )
 
@@ -281,7 +284,8 @@ func (n *Notifier) peek(list []eventqueue.Delivery) {
 	}
 }
 
-// peekUsage returns for each event how much of the limit its key has used, and whether that is below the lowest trigger. The latter is false if no node can decide. It spends nothing.
+// peekUsage returns for each event how much of the limit its key has used, and whether that is
+// below the lowest trigger. The latter is false if no node can decide. It spends nothing.
 func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
 	var of []int // the notice of each check

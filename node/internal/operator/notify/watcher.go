@@ -17,20 +17,25 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Every decision is compared with the triggers of the policies' webhooks. That happens on the path of a check, so it only records observations. The notifier turns them into events a few times a second.
+// Every decision is compared with the triggers of the policies' webhooks. That happens on the path
+// of a check, so it only records observations. The notifier turns them into events a few times a
+// second.
 
 const (
 	maxObservations = 2000 // between two steps of the notifier
-	// reobserveInterval is how often the same state of a key is recorded again, because the event may have been lost with a node.
+	// reobserveInterval is how often the same state of a key is recorded again, because the event
+	// may have been lost with a node.
 	reobserveInterval = 10 * time.Second
 	// dedupeTableSize is the number of slots in the table of recent observations.
 	dedupeTableSize = 1 << 14
-	// minEventWindow is the minimum time between equal events. Otherwise a key that stays over a limit of 10/1s would cause one every second.
+	// minEventWindow is the minimum time between equal events. Otherwise a key that stays over a
+	// limit of 10/1s would cause one every second.
 	minEventWindow = time.Minute
 	day            = 24 * time.Hour
 )
 
-// A Watcher compares decisions with the triggers of a fixed set of policies. It is safe for concurrent use.
+// A Watcher compares decisions with the triggers of a fixed set of policies. It is safe for
+// concurrent use.
 type Watcher struct {
 	policies []watchedPolicy
 	percent  bool // a policy has a trigger such as 80%
@@ -113,7 +118,8 @@ func (w *Watcher) Observe(r *transport.Request) { w.observe(r, &checkSet{}) }
 // checkSet has a bit for each check of a request.
 type checkSet [(transport.MaxChecks + 63) / 64]uint64
 
-// requestAllStates sets Check.Each where a policy has a trigger such as 80%. The state of the deciding limit is not enough: of 100/1m and 5000/1d, that is nearly always the first.
+// requestAllStates sets Check.Each where a policy has a trigger such as 80%. The state of the
+// deciding limit is not enough: of 100/1m and 5000/1d, that is nearly always the first.
 func (w *Watcher) requestAllStates(checks []transport.Check) (changed checkSet) {
 	for i := range checks[:min(len(checks), transport.MaxChecks)] {
 		c := &checks[i]
@@ -131,7 +137,8 @@ func (w *Watcher) requestAllStates(checks []transport.Check) (changed checkSet) 
 	return changed
 }
 
-// observe compares the decisions of a request with the triggers. It also undoes the changes that requestAllStates reported in changed.
+// observe compares the decisions of a request with the triggers. It also undoes the changes that
+// requestAllStates reported in changed.
 func (w *Watcher) observe(r *transport.Request, changed *checkSet) {
 	for i := range r.Decisions[:min(len(r.Checks), len(r.Decisions))] {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -175,14 +182,23 @@ func (w *Watcher) compare(c *transport.Check, limit int, s *bucket.State, denied
 		reached += 100
 	}
 	if reached > 0 {
-		w.record(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, observation{policy: p, limit: l.Limit, denied: denied, Event: eventqueue.Event{Limit: l.Text, Max: s.Limit, Used: used}})
+		w.record(c.Key, l.Scope^uint64(l.Count)<<32^uint64(reached), l.Rule, observation{
+			policy: p,
+			limit:  l.Limit,
+			denied: denied,
+			Event:  eventqueue.Event{Limit: l.Text, Max: s.Limit, Used: used},
+		})
 	}
 }
 
 // shadowed records that a shadow limit would have denied a check.
 func (w *Watcher) shadowed(c *transport.Check, l *transport.Limit) {
 	if p := w.find(l.Policy); p != nil && p.shadow {
-		w.record(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, observation{policy: p, shadow: true, Event: eventqueue.Event{Limit: l.Text}})
+		w.record(c.Key, l.Scope^uint64(l.Count)<<32, l.Rule, observation{
+			policy: p,
+			shadow: true,
+			Event:  eventqueue.Event{Limit: l.Text},
+		})
 	}
 }
 
@@ -199,7 +215,8 @@ func (w *Watcher) Blocked(c *transport.Check, key []byte, b *overrides.Record) {
 	}
 }
 
-// record buffers an observation, unless the same state of the key was recorded recently. If the buffer is full, it counts the observation as dropped.
+// record buffers an observation, unless the same state of the key was recorded recently. If the
+// buffer is full, it counts the observation as dropped.
 func (w *Watcher) record(key []byte, state uint64, rule string, s observation) {
 	now := w.now()
 	h := maphash.Bytes(w.seed, key) ^ s.policy.salt ^ state*0x9e3779b97f4a7c15

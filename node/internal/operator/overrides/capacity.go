@@ -5,9 +5,11 @@ import (
 	"time"
 )
 
-// This file enforces the capacity of a table. Only the node that an operator calls rejects a record: if merging did, two full tables would never converge.
+// This file enforces the capacity of a table. Only the node that an operator calls rejects a
+// record: if merging did, two full tables would never converge.
 
-// MaxRecords bounds the active overrides, blocks and revocations. Together with inactive records that are still retained, there may be twice as many.
+// MaxRecords bounds the active overrides, blocks and revocations. Together with inactive records
+// that are still retained, there may be twice as many.
 const MaxRecords = 100_000
 
 var (

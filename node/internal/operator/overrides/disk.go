@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/datafile"
 )
 
-// The file has a header and then the records, each a line of JSON exactly as it was received. Later changes may be appended after the records that the header counts.
+// The file has a header and then the records, each a line of JSON exactly as it was received. Later
+// changes may be appended after the records that the header counts.
 
 // A fileHeader is the first line.
 type fileHeader struct {
@@ -124,7 +125,9 @@ func writeLines(w io.Writer, records []json.RawMessage) error {
 
 // Load merges the file that Save wrote, and returns the number of records. A missing file is empty.
 //
-// A file older than 90 days is stale: the peers may have pruned the tombstones of its records. Load then merges nothing and returns the records in old. The caller may merge them if no member has run in the meantime.
+// A file older than 90 days is stale: the peers may have pruned the tombstones of its records. Load
+// then merges nothing and returns the records in old. The caller may merge them if no member has
+// run in the meantime.
 func (t *Table) Load(path string, now time.Time) (n int, old []json.RawMessage, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

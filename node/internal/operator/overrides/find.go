@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// Find runs for every check, so it reads an immutable radix tree and takes no lock. A change builds the next tree, which shares most nodes with the previous one. The index key of a record is:
+// Find runs for every check, so it reads an immutable radix tree and takes no lock. A change builds
+// the next tree, which shares most nodes with the previous one. The index key of a record is:
 //
 //	ip=203.0.113.7, ip=203.0.113.0/24   networkPrefix and the network's bits: a prefix of its addresses' keys
 //	user=corp-*                         wildcardPrefix and the pattern; Find tries these one by one
@@ -55,7 +56,8 @@ type Limits struct {
 	Limits []bucket.Limit
 }
 
-// BlockAt returns the active block, or nil. The most specific record wins, so an override for all rules exempts one caller in a blocked network.
+// BlockAt returns the active block, or nil. The most specific record wins, so an override for all
+// rules exempts one caller in a blocked network.
 func (s *Match) BlockAt(now time.Time) *Record {
 	for ; s != nil; s = s.Wider {
 		if s.Block != nil && s.Block.IsActive(now) {
@@ -126,7 +128,8 @@ func appendNetworkKey(b []byte, p netip.Prefix) []byte {
 // Empty reports whether the index has no overrides or blocks.
 func (t *Table) Empty() bool { return t.index.Load().tree.Len() == 0 }
 
-// Find returns the records of a caller and of its groups, the most specific first, or nil. keys are the caller's spellings. The records may have expired.
+// Find returns the records of a caller and of its groups, the most specific first, or nil. keys are
+// the caller's spellings. The records may have expired.
 func (t *Table) Find(keys ...[]byte) (match *Match) {
 	x := t.index.Load()
 	if x.tree.Len() == 0 {

@@ -11,7 +11,8 @@ import (
 	"unicode"
 )
 
-// Pushed policies are one record with all their files, so a member has all of them or none. The record replaces the previous push. Its removal returns the members to their local files.
+// Pushed policies are one record with all their files, so a member has all of them or none. The
+// record replaces the previous push. Its removal returns the members to their local files.
 
 // Bounds of pushed policies. MaxPolicies fit maxLargeRecord even if they cannot be compressed.
 const (
@@ -19,7 +20,8 @@ const (
 	MaxPolicies = 8 << 20
 	// Releases up to cdada140 have these lower bounds for the files and for their record.
 	olderMaxPolicies, olderMaxRecord = 4 << 20, 1536 << 10
-	// maxUncompressed is the size above which a file is compressed. Older releases read only uncompressed files, and push at most this much.
+	// maxUncompressed is the size above which a file is compressed. Older releases read only
+	// uncompressed files, and push at most this much.
 	maxUncompressed = 512 << 10
 	maxFiles        = 100
 	maxFileName     = 64
@@ -111,7 +113,8 @@ func (files *Files) UnmarshalJSON(raw []byte) error {
 // Running says which policies are active on a member.
 type Running struct {
 	Push int64 `json:"push"` // the number of the push, or 0 for the member's local files
-	// Refused says why the member cannot load the last push. It is empty if it can, or if there is none.
+	// Refused says why the member cannot load the last push. It is empty if it can, or if there is
+	// none.
 	Refused string `json:"refused,omitempty"`
 }
 
@@ -148,7 +151,8 @@ func (r *Record) validPolicies() error {
 	return nil
 }
 
-// validFileName accepts only names that are valid on every operating system, because the files can be downloaded into a directory.
+// validFileName accepts only names that are valid on every operating system, because the files can
+// be downloaded into a directory.
 func validFileName(name string) error {
 	if name == "" || len(name) > maxFileName || strings.HasPrefix(name, ".") ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`/\:*?"<>|`, r) }) {

@@ -28,14 +28,17 @@ const (
 	LinkEpoch = "link-epoch"
 )
 
-// A Record is one change by an operator. Its identity is Kind, Key, Policy and Rule. A later record with the same identity replaces it.
+// A Record is one change by an operator. Its identity is Kind, Key, Policy and Rule. A later record
+// with the same identity replaces it.
 type Record struct {
 	Kind string `json:"kind"`
 	// Key is written as `stint policy key` and /v1/explain write it: user=42.
 	Key string `json:"key"`
-	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*. Releases without groups treat Key as a literal, which matches nobody.
+	// Group says that Key matches many callers: ip=203.0.113.0/24, user=corp-*. Releases without
+	// groups treat Key as a literal, which matches nobody.
 	Group bool `json:"group,omitempty"`
-	// Policy and Rule select the rules to which an override applies. Empty means all that count by the key.
+	// Policy and Rule select the rules to which an override applies. Empty means all that count by
+	// the key.
 	Policy string `json:"policy,omitempty"`
 	Rule   string `json:"rule,omitempty"`
 	// Limits are those of an override.
@@ -52,7 +55,9 @@ type Record struct {
 	Expires int64 `json:"expires_ms,omitempty"`
 	// Removed marks a tombstone: the operator has removed an earlier record.
 	Removed bool `json:"removed,omitempty"`
-	// Kept is until when members retain the record even if it is inactive, in Unix milliseconds. It replaces another record, which a member that was down may still have. It is 0 if the record replaces none.
+	// Kept is until when members retain the record even if it is inactive, in Unix milliseconds. It
+	// replaces another record, which a member that was down may still have. It is 0 if the record
+	// replaces none.
 	Kept int64 `json:"kept_ms,omitempty"`
 
 	// Stamp is when the record was made, in Unix milliseconds, or one more than the highest stamp
@@ -98,7 +103,8 @@ func (r *Record) IsActive(now time.Time) bool {
 	return !r.Removed && (r.Expires == 0 || now.UnixMilli() < r.Expires)
 }
 
-// retainUntil returns when members may prune the record. If they did so earlier, a member that was down could resurrect the record that it replaces.
+// retainUntil returns when members may prune the record. If they did so earlier, a member that was
+// down could resurrect the record that it replaces.
 func (r *Record) retainUntil() time.Time {
 	switch {
 	case r.Removed && r.Kept != 0:
@@ -111,7 +117,8 @@ func (r *Record) retainUntil() time.Time {
 	return time.UnixMilli(maxStamp)
 }
 
-// keepReplaced is how long a member may be down and still use its stored records. So a record that replaces another is retained for that long, or until the other would have been pruned anyway.
+// keepReplaced is how long a member may be down and still use its stored records. So a record that
+// replaces another is retained for that long, or until the other would have been pruned anyway.
 const keepReplaced = 90 * 24 * time.Hour
 
 // Valid returns an error for the operator if the record is invalid.
@@ -169,7 +176,9 @@ type entry struct {
 	inactive bool   // it is a tombstone, or Prune found it expired; the index omits it
 }
 
-// keepOthersSentinel is appended to the limits of an override with KeepOthers, on the wire and on disk. Older releases ignore an override with a limit that they cannot parse. Without the sentinel they would apply it, and lift the other limits.
+// keepOthersSentinel is appended to the limits of an override with KeepOthers, on the wire and on
+// disk. Older releases ignore an override with a limit that they cannot parse. Without the sentinel
+// they would apply it, and lift the other limits.
 const keepOthersSentinel = "keep_others"
 
 func newEntry(r *Record) (*entry, error) {
@@ -184,7 +193,8 @@ func newEntry(r *Record) (*entry, error) {
 	return readEntry(raw)
 }
 
-// readEntry decodes a record from a peer or from disk. It accepts kinds that this release does not know.
+// readEntry decodes a record from a peer or from disk. It accepts kinds that this release does not
+// know.
 func readEntry(raw []byte) (*entry, error) {
 	if len(raw) > maxLargeRecord {
 		return nil, fmt.Errorf("record of %d bytes; the maximum is %d", len(raw), maxLargeRecord)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Anti-entropy between two members. One calls Sync, and the other responds with HandleRequest. All messages are JSON:
+// Anti-entropy between two members. One calls Sync, and the other responds with HandleRequest. All
+// messages are JSON:
 //
 //	request                      response
 //	checksum of all records      nothing if it is equal, or else the checksums of the 256 parts
@@ -17,7 +18,8 @@ import (
 //
 // What does not fit in a message is sent with the next sync.
 
-// maxMessage bounds the bytes of records in one message. A single record may be larger, as pushed policies are. Either fits peer.MaxQuery together with maxVersions IDs.
+// maxMessage bounds the bytes of records in one message. A single record may be larger, as pushed
+// policies are. Either fits peer.MaxQuery together with maxVersions IDs.
 const maxMessage = 512 << 10
 
 // A batch has the records of one message.
@@ -153,7 +155,8 @@ func (t *Table) checksumLocked() (sum uint64) {
 	return sum
 }
 
-// Sync makes this table and a peer's equal, as far as a few messages allow. ask sends a request to the peer. Sync returns the records that were new here, and whether the tables differed.
+// Sync makes this table and a peer's equal, as far as a few messages allow. ask sends a request to
+// the peer. Sync returns the records that were new here, and whether the tables differed.
 func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
 	sum := t.Checksum()
 	r, err := ask(Request{Sum: &sum})

@@ -92,7 +92,8 @@ func (t *Table) Newer(than json.RawMessage) *Record {
 	return nil
 }
 
-// Merge stores records from a peer or from disk, and returns those that were new. The error is that of the first unreadable record.
+// Merge stores records from a peer or from disk, and returns those that were new. The error is that
+// of the first unreadable record.
 func (t *Table) Merge(now time.Time, raws []json.RawMessage) (accepted []Record, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -25,14 +25,16 @@ func (ask Client) Query(ctx context.Context, member string, kind peer.QueryKind,
 	return unmarshal(text, response, maxValues)
 }
 
-// QueryAll sends the same request to several members in parallel. The responses and errors are in the order of the members.
+// QueryAll sends the same request to several members in parallel. The responses and errors are in
+// the order of the members.
 func QueryAll[A any](ctx context.Context, ask Client, members []string, kind peer.QueryKind, request any, maxValues int) ([]A, []error) {
 	responses, errs := make([]A, len(members)), make([]error, len(members))
 	wait.All(len(members), len(members), func(i int) { errs[i] = ask.Query(ctx, members[i], kind, request, &responses[i], maxValues) })
 	return responses, errs
 }
 
-// Handler adapts a function for peer.Server.HandleQuery. It rejects requests with more than maxValues JSON values.
+// Handler adapts a function for peer.Server.HandleQuery. It rejects requests with more than
+// maxValues JSON values.
 func Handler[Q, A any](maxValues int, response func(from peer.Member, q *Q) (A, error)) func(peer.Member, []byte) ([]byte, error) {
 	return func(from peer.Member, request []byte) ([]byte, error) {
 		var q Q
@@ -53,7 +55,9 @@ func Handler[Q, A any](maxValues int, response func(from peer.Member, q *Q) (A, 
 // as many.
 const MaxValues = 200_000
 
-// unmarshal is json.Unmarshal for a peer's message. Three bytes can decode to a struct of hundreds, so a megabyte could allocate a hundred times as much. unmarshal therefore counts the values before it allocates.
+// unmarshal is json.Unmarshal for a peer's message. Three bytes can decode to a struct of hundreds,
+// so a megabyte could allocate a hundred times as much. unmarshal therefore counts the values
+// before it allocates.
 func unmarshal(text []byte, into any, maxValues int) error {
 	if n := countValues(text); n > maxValues {
 		return fmt.Errorf("the message has %d values; the maximum is %d", n, maxValues)
@@ -61,7 +65,8 @@ func unmarshal(text []byte, into any, maxValues int) error {
 	return json.Unmarshal(text, into)
 }
 
-// countValues returns an upper bound for the values in a JSON text: each one starts the text, an array or an object, or follows a comma.
+// countValues returns an upper bound for the values in a JSON text: each one starts the text, an
+// array or an object, or follows a comma.
 func countValues(text []byte) int {
 	n, quoted := 1, false
 	for i := 0; i < len(text); i++ {

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A Set has the active policies: the pushed ones, or else those of the node's local files. Doors read them once per request, and a change replaces them atomically.
+// A Set has the active policies: the pushed ones, or else those of the node's local files. Doors
+// read them once per request, and a change replaces them atomically.
 type Set struct {
 	paths   []string
 	hashKey []byte
@@ -84,7 +85,8 @@ func (s *Set) load() ([]*policy.Policy, policy.Problems) {
 	return policies, problems
 }
 
-// Reload reads the local files again. If they are invalid, it logs every error and keeps the active policies. Pushed policies also stay active.
+// Reload reads the local files again. If they are invalid, it logs every error and keeps the active
+// policies. Pushed policies also stay active.
 func (s *Set) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +106,8 @@ func (s *Set) Reload() {
 // Failed reports whether the last Reload failed.
 func (s *Set) Failed() bool { return s.failed.Load() }
 
-// Follow activates the last push, or the local files after its removal. latest returns the record of either, or nil.
+// Follow activates the last push, or the local files after its removal. latest returns the record
+// of either, or nil.
 func (s *Set) Follow(latest func() *overrides.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +122,8 @@ func (s *Set) Follow(latest func() *overrides.Record) {
 	s.apply()
 }
 
-// apply activates the pushed policies, or the local ones if there is no push. If a push cannot be loaded, the active policies stay. The caller holds s.mu.
+// apply activates the pushed policies, or the local ones if there is no push. If a push cannot be
+// loaded, the active policies stay. The caller holds s.mu.
 func (s *Set) apply() {
 	if s.pushed == nil {
 		s.use(s.own, 0)
@@ -166,7 +170,8 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 // Running says which policies are in force.
 func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
-// Subscribe calls node with the digests of the active policies, now and after each change. Members compare these digests.
+// Subscribe calls node with the digests of the active policies, now and after each change. Members
+// compare these digests.
 func (s *Set) Subscribe(node func([]peer.PolicyDigest)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

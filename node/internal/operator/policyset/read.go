@@ -109,7 +109,8 @@ func (s *Set) admitPush(policies []*policy.Policy, files overrides.Files) error 
 	return s.admit(growth)
 }
 
-// HashSecrets is like Try, and also returns the files with the secrets in their tables replaced by hashes. inClear names the columns where that is not possible.
+// HashSecrets is like Try, and also returns the files with the secrets in their tables replaced by
+// hashes. inClear names the columns where that is not possible.
 func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inClear []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

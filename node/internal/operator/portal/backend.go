@@ -64,7 +64,8 @@ func (s *Backend) NewLink(key string, ends time.Time) (string, error) {
 	return fmt.Sprintf("%s%s?link=%s", strings.TrimRight(s.BaseURL, "/"), Path, l.Seal(s.Sealer)), nil
 }
 
-// Limits returns the state of a key's limits, and whether the key is blocked. For a shadow limit it returns only the rule.
+// Limits returns the state of a key's limits, and whether the key is blocked. For a shadow limit it
+// returns only the rule.
 func (s *Backend) Limits(key string) (limits []Limit, blocked bool) {
 	_, block := s.Manager.Find(key)
 	blocked = block != nil

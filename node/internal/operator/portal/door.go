@@ -58,7 +58,8 @@ func (d *Door) Stats() map[string]uint64 {
 const (
 	// queueTimeout bounds the wait for renderLock, and historyTimeout the history queries.
 	queueTimeout, historyTimeout = 5 * time.Second, 10 * time.Second
-	// invalidLinkText is the response to every invalid link. It gives no reason, so that nobody can learn which customers exist.
+	// invalidLinkText is the response to every invalid link. It gives no reason, so that nobody can
+	// learn which customers exist.
 	invalidLinkText = "This link is invalid or has expired. Ask your API provider for a new one.\n"
 	busyText        = "The server is busy. Try again in a few seconds.\n"
 )
@@ -95,7 +96,8 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	ctx.SetBody(r.body)
 }
 
-// Intercept serves a request on the proxy's port if it has a link from this cluster, and reports whether it did. All other requests belong to the API, which may use the same path.
+// Intercept serves a request on the proxy's port if it has a link from this cluster, and reports
+// whether it did. All other requests belong to the API, which may use the same path.
 func (d *Door) Intercept(w http.ResponseWriter, request *http.Request) bool {
 	if request.URL.Path != Path {
 		return false
@@ -167,5 +169,10 @@ func (d *Door) render(p *Page, link, format string) response {
 
 func (d *Door) refuseAsBusy() response {
 	d.stats.busy.Add(1)
-	return response{status: http.StatusServiceUnavailable, contentType: plainText, body: []byte(busyText), headers: [][2]string{{"Retry-After", "5"}}}
+	return response{
+		status:      http.StatusServiceUnavailable,
+		contentType: plainText,
+		body:        []byte(busyText),
+		headers:     [][2]string{{"Retry-After", "5"}},
+	}
 }

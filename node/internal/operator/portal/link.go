@@ -16,9 +16,11 @@ type Sealer interface {
 type Link struct {
 	Key       string
 	ExpiresAt time.Time
-	// Revocation is the stamp of the key's newest revocation when the link was created, or 0. A newer revocation invalidates the link.
+	// Revocation is the stamp of the key's newest revocation when the link was created, or 0. A
+	// newer revocation invalidates the link.
 	Revocation int64
-	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link becomes invalid if the cluster loses its revocations. Releases up to cdada140 do not set it.
+	// InEpoch says that Revocation is also no older than the cluster's link epoch. Such a link
+	// becomes invalid if the cluster loses its revocations. Releases up to cdada140 do not set it.
 	InEpoch bool
 }
 

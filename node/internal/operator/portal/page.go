@@ -153,7 +153,8 @@ func (p *cachedUsage) rule(id usage.Rule) *Rule {
 	return &p.rules[i]
 }
 
-// page builds the page for a link. Limits that have never counted the customer may belong to another plan. They are omitted, unless the rule has a label and certainly applies.
+// page builds the page for a link. Limits that have never counted the customer may belong to
+// another plan. They are omitted, unless the rule has a label and certainly applies.
 func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
 	cached := d.cache[l.Key]
 	if cached == nil || now.Sub(cached.read) >= cacheTTL {
@@ -178,7 +179,15 @@ func (d *Door) page(ctx context.Context, l *Link, now time.Time) *Page {
 			r.Limits = append(slices.Clip(r.Limits), limit)
 		}
 	}
-	p := &Page{Key: l.Key, At: now.UTC().Truncate(time.Second), ExpiresAt: l.ExpiresAt.UTC(), Blocked: blocked, Rules: append([]Rule{}, all.rules...), Incomplete: len(cached.gaps) > 0, Gaps: cached.gaps}
+	p := &Page{
+		Key:        l.Key,
+		At:         now.UTC().Truncate(time.Second),
+		ExpiresAt:  l.ExpiresAt.UTC(),
+		Blocked:    blocked,
+		Rules:      append([]Rule{}, all.rules...),
+		Incomplete: len(cached.gaps) > 0,
+		Gaps:       cached.gaps,
+	}
 	d.label(p, limits)
 	return p
 }

@@ -43,13 +43,24 @@ func (s *Reporter) condition() *admin.Condition {
 	}
 	for files, refused := range s.FailedReloads() {
 		if refused {
-			faults = append(faults, admin.Fault{Cause: "reload", Now: true, Count: 1, Text: fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.Name, files)})
+			faults = append(faults, admin.Fault{
+				Cause: "reload",
+				Now:   true,
+				Count: 1,
+				Text:  fmt.Sprintf("%s failed to reload its %s. The previous version stays active. See the log for the error.", s.Name, files),
+			})
 		}
 	}
-	return &admin.Condition{Coming: stats.Counts.HomeNotHeld, Move: describeMove(s.Name, &stats, time.Now()), Faults: faults, Copies: s.Node.ReplicationReport()}
+	return &admin.Condition{
+		Coming: stats.Counts.HomeNotHeld,
+		Move:   describeMove(s.Name, &stats, time.Now()),
+		Faults: faults,
+		Copies: s.Node.ReplicationReport(),
+	}
 }
 
-// CertificateWarning returns a sentence if the certificate from path has expired or soon will, and otherwise "". cert may be nil.
+// CertificateWarning returns a sentence if the certificate from path has expired or soon will, and
+// otherwise "". cert may be nil.
 func CertificateWarning(cert *certificate.Certificate, path string, now time.Time) string {
 	switch end, soon := cert.Expiry(now); {
 	case !soon:
@@ -61,7 +72,8 @@ func CertificateWarning(cert *certificate.Certificate, path string, now time.Tim
 	}
 }
 
-// describeMove returns a sentence about the partitions that are moving to a node, or else about the last move. It returns "" if there was none.
+// describeMove returns a sentence about the partitions that are moving to a node, or else about the
+// last move. It returns "" if there was none.
 func describeMove(name string, s *node.Stats, now time.Time) string {
 	if n := s.Counts.HomeNotHeld; n > 0 {
 		return fmt.Sprintf("%s is taking over %s%s.", name, plural(n, "partition"), origins(s.Incoming))
@@ -113,26 +125,49 @@ func (c *counters) faults() []admin.Fault {
 		}
 	}
 	resets := c.Resets["crash"] + c.Resets["unknown"]
-	add("reset", resets, plural(resets, "partition")+" restarted empty on this node because no reachable node had a replica. Affected callers may have been granted their limit again. See this node's log for the time.")
+	add("reset", resets, plural(resets, "partition")+" restarted empty on this node because no reachable node had a replica. "+
+		"Affected callers may have been granted their limit again. "+
+		"See this node's log for the time.")
 	rehashed := c.Resets["hash-key"]
-	add("hash-key", rehashed, plural(rehashed, "partition")+" restarted empty because this node started apart from the cluster and then adopted its hash key. The hits that it counted alone are lost, so callers may have been granted their limit again.")
-	copied := c.HeldBecause["copied"] - min(c.Restarted, c.HeldBecause["copied"]) // the two are not read atomically
-	add("takeover", copied, "This node took over "+plural(copied, "partition")+" from unresponsive nodes, using replicas. The last hits that those nodes allowed may be lost. Check whether they crashed or stalled.")
-	add("pause", c.Pauses, "This node stalled "+plural(c.Pauses, "time")+", for "+roughly(c.PausedFor)+" in total. It was paused or starved of CPU, and confirmed its partitions with its peers before resuming. Hits at that moment may have exceeded a limit. Give it more CPU, or raise --patience on all nodes.")
+	add("hash-key", rehashed, plural(rehashed, "partition")+" restarted empty because this node started apart from the cluster and then adopted its hash key. "+
+		"The hits that it counted alone are lost, so callers may have been granted their limit again.")
+	// the two are not read atomically
+	copied := c.HeldBecause["copied"] - min(c.Restarted, c.HeldBecause["copied"])
+	add("takeover", copied, "This node took over "+plural(copied, "partition")+" from unresponsive nodes, using replicas. "+
+		"The last hits that those nodes allowed may be lost. "+
+		"Check whether they crashed or stalled.")
+	add("pause", c.Pauses, "This node stalled "+plural(c.Pauses, "time")+", for "+roughly(c.PausedFor)+" in total. "+
+		"It was paused or starved of CPU, and confirmed its partitions with its peers before resuming. "+
+		"Hits at that moment may have exceeded a limit. "+
+		"Give it more CPU, or raise --patience on all nodes.")
 	undecided := c.Decisions[transport.ViaUnavailable][0] + c.Decisions[transport.ViaUnavailable][1]
-	add("undecided", undecided, plural(undecided, "check")+" could not be decided in time, so failure_mode applied and no limit counted them. If the number grows, add nodes or look for unresponsive ones.")
-	add("forgotten", c.Table.Evicted, plural(c.Table.Evicted, "counter")+" had to be evicted to make room. None was denying, but those keys may have been granted their limit again. Raise --max-counters or add a node.")
-	add("full", c.Table.Full, plural(c.Table.Full, "check")+" found the counter table full, so --on-full applied. Raise --max-counters or add a node.")
+	add("undecided", undecided, plural(undecided, "check")+" could not be decided in time, so failure_mode applied and no limit counted them. "+
+		"If the number grows, add nodes or look for unresponsive ones.")
+	add("forgotten", c.Table.Evicted, plural(c.Table.Evicted, "counter")+" had to be evicted to make room. "+
+		"None was denying, but those keys may have been granted their limit again. "+
+		"Raise --max-counters or add a node.")
+	add("full", c.Table.Full, plural(c.Table.Full, "check")+" found the counter table full, so --on-full applied. "+
+		"Raise --max-counters or add a node.")
 	if c.Snapshot != nil {
-		add("snapshot", c.Snapshot.Failures, plural(c.Snapshot.Failures, "snapshot")+" could not be saved. Limits are not affected unless all nodes stop, which would lose the newer hits. Check the disk under --data.")
+		add("snapshot", c.Snapshot.Failures, plural(c.Snapshot.Failures, "snapshot")+" could not be saved. "+
+			"Limits are not affected unless all nodes stop, which would lose the newer hits. "+
+			"Check the disk under --data.")
 		lost := uint64(c.Snapshot.Lost)
-		add("restore", lost, plural(lost, "partition")+" of the last snapshot could not be restored at startup. Affected callers may have been granted their limit again. See this node's log for the cause.")
+		add("restore", lost, plural(lost, "partition")+" of the last snapshot could not be restored at startup. "+
+			"Affected callers may have been granted their limit again. "+
+			"See this node's log for the cause.")
 	}
 	if c.history != nil {
-		add("history", c.history.Failures, "Saving the usage history failed "+plural(c.history.Failures, "time")+". Limits are not affected, but a crash may lose usage data. Check the disk under --data.")
+		add("history", c.history.Failures, "Saving the usage history failed "+plural(c.history.Failures, "time")+". "+
+			"Limits are not affected, but a crash may lose usage data. "+
+			"Check the disk under --data.")
 	}
-	add("notices", c.eventsLost, plural(c.eventsLost, "webhook event")+" could not be delivered, and this node has stopped retrying. Limits are not affected. Check the webhooks with stint notify test.")
-	add("log", c.logDropped, "The log dropped "+plural(c.logDropped, "line")+" because its reader was too slow. Limits are not affected. Check the log collector.")
+	add("notices", c.eventsLost, plural(c.eventsLost, "webhook event")+" could not be delivered, and this node has stopped retrying. "+
+		"Limits are not affected. "+
+		"Check the webhooks with stint notify test.")
+	add("log", c.logDropped, "The log dropped "+plural(c.logDropped, "line")+" because its reader was too slow. "+
+		"Limits are not affected. "+
+		"Check the log collector.")
 	return list
 }
 
@@ -159,7 +194,8 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
 
-// backendFaults returns a fault while backends of the proxy are down, with their names and the reasons. s may be nil.
+// backendFaults returns a fault while backends of the proxy are down, with their names and the
+// reasons. s may be nil.
 func backendFaults(s *proxy.Stats) []admin.Fault {
 	if s == nil {
 		return nil
@@ -181,5 +217,10 @@ func backendFaults(s *proxy.Stats) []admin.Fault {
 	if len(down) == len(s.Backends) {
 		means = "No backend is up, so requests are still sent to these and may fail."
 	}
-	return []admin.Fault{{Cause: "backend", Now: true, Count: uint64(len(down)), Text: fmt.Sprintf("The API has %s down: %s. %s", plural(len(down), "backend"), named, means)}}
+	return []admin.Fault{{
+		Cause: "backend",
+		Now:   true,
+		Count: uint64(len(down)),
+		Text:  fmt.Sprintf("The API has %s down: %s. %s", plural(len(down), "backend"), named, means),
+	}}
 }

@@ -24,7 +24,8 @@ type nodeReport struct {
 	Programs []admin.Program `json:"programs,omitempty"`
 }
 
-// handleRequest reports to a peer. If the request has records, only keys that match one are reported. Older releases ignore that filter.
+// handleRequest reports to a peer. If the request has records, only keys that match one are
+// reported. Older releases ignore that filter.
 func (s *Reporter) handleRequest(_ peer.Member, of *[]overrides.Record) (nodeReport, error) {
 	return s.localReport(*of), nil
 }
@@ -33,7 +34,8 @@ func (s *Reporter) localReport(of []overrides.Record) nodeReport {
 	return nodeReport{s.Recorder.Report(time.Now(), overrides.Applies(of)), s.condition(), s.Programs()}
 }
 
-// Usage returns the cluster's traffic in the last minute, each node's condition, and the names of the nodes that did not respond. With records, it lists only keys that match one.
+// Usage returns the cluster's traffic in the last minute, each node's condition, and the names of
+// the nodes that did not respond. With records, it lists only keys that match one.
 func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.localReport(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
@@ -55,7 +57,14 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 			conditions[name], copies[name] = r.Condition, r.Condition.Copies
 		}
 	}
-	u := admin.Usage{Report: usage.Merge(reports), Nodes: len(reports), Missing: missing, Conditions: conditions, Unsettled: s.Node.Unsettled(copies), Programs: programs}
+	u := admin.Usage{
+		Report:     usage.Merge(reports),
+		Nodes:      len(reports),
+		Missing:    missing,
+		Conditions: conditions,
+		Unsettled:  s.Node.Unsettled(copies),
+		Programs:   programs,
+	}
 	if applies := overrides.Applies(of); applies != nil {
 		u.Entries = slices.DeleteFunc(u.Entries, func(e usage.Entry) bool { return !applies(e.Key) })
 	}

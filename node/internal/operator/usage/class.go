@@ -1,6 +1,7 @@
 package usage
 
-// A class is a kind of key with its own memory budget. Addresses are cheap to vary, so they must not evict customers.
+// A class is a kind of key with its own memory budget. Addresses are cheap to vary, so they must
+// not evict customers.
 type class int
 
 const (

@@ -16,7 +16,8 @@ const (
 	// Keys are spread over parts, each with its own lock, to reduce contention.
 	partsPerClass = 8
 	parts         = partsPerClass * int(classes)
-	// perPart is the capacity of a part for addresses. A part for customers starts at firstCustomers, and grows.
+	// perPart is the capacity of a part for addresses. A part for customers starts at
+	// firstCustomers, and grows.
 	perPart        = 1024
 	firstCustomers = 128
 	// recentEntries bounds each of the slices that are kept for reports of the last minute.
@@ -34,7 +35,8 @@ type Decision struct {
 	Undone bool
 	// Corrects says that this is not a request: Hits adjusts the cost of earlier ones.
 	Corrects bool
-	// IsUnknown says that only an upper bound of a correction is known. Hits is added to the key's error.
+	// IsUnknown says that only an upper bound of a correction is known. Hits is added to the key's
+	// error.
 	IsUnknown        bool
 	Hits             int64  // the cost of the request if it is allowed
 	Limit, Remaining uint32 // both 0 if unknown
@@ -66,7 +68,8 @@ type Slice struct {
 	Sums
 }
 
-// NewRecorder returns a recorder whose first slice begins now. A slice is exact for up to customerEntries entries of customers.
+// NewRecorder returns a recorder whose first slice begins now. A slice is exact for up to
+// customerEntries entries of customers.
 func NewRecorder(now time.Time, customerEntries int) *Recorder {
 	r := newRecorder(now, perPart)
 	share := customerEntries / partsPerClass

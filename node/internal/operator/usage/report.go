@@ -45,7 +45,13 @@ func (r *Recorder) Report(now time.Time, of func(key string) bool) Report {
 		s.Entries = slices.DeleteFunc(s.Entries, func(e Entry) bool { return !of(e.Key) })
 	}
 	s.Cut(MaxEntries)
-	out := Report{Seconds: now.Sub(began).Seconds(), Entries: s.Entries, Unseen: s.Unseen, UnseenHits: s.UnseenHits, Rules: addRules(r.totals, present.Rules)}
+	out := Report{
+		Seconds:    now.Sub(began).Seconds(),
+		Entries:    s.Entries,
+		Unseen:     s.Unseen,
+		UnseenHits: s.UnseenHits,
+		Rules:      addRules(r.totals, present.Rules),
+	}
 	for i := range s.Rules {
 		out.Allowed += s.Rules[i].Allowed
 		out.Denied += s.Rules[i].Denied

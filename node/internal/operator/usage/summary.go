@@ -18,15 +18,22 @@ const fewRules = 8
 
 // A summary finds the heavy hitters of one slice. It is not safe for concurrent use.
 //
-// Each key hashes to a cell. A heavy key has a counter. For all its other keys, the cell keeps only an upper bound of their requests.
+// Each key hashes to a cell. A heavy key has a counter. For all its other keys, the cell keeps only
+// an upper bound of their requests.
 //
-// A request of a key without a counter raises that bound by one. The key gets a counter once the bound has reached the threshold, and the counter's error starts at the bound. When all counters are in use, one at or below the threshold is evicted, and its cell's bound rises to cover it. If there is none, the threshold rises. So the threshold is 0, and all counts are exact, until there are more keys than counters. After that, a request of a rare key touches only a cell.
+// A request of a key without a counter raises that bound by one. The key gets a counter once the
+// bound has reached the threshold, and the counter's error starts at the bound. When all counters
+// are in use, one at or below the threshold is evicted, and its cell's bound rises to cover it. If
+// there is none, the threshold rises. So the threshold is 0, and all counts are exact, until there
+// are more keys than counters. After that, a request of a rare key touches only a cell.
 //
-// This is Filtered Space-Saving (Homem and Carvalho 2010), except that the threshold rises in steps. That keeps keys of equal weight from constantly evicting each other.
+// This is Filtered Space-Saving (Homem and Carvalho 2010), except that the threshold rises in
+// steps. That keeps keys of equal weight from constantly evicting each other.
 type summary struct {
 	seed  maphash.Seed
 	cells []cell // a power of two
-	// extraHits bounds, for each cell, by how much the hits of a key without a counter exceed its requests. Most requests cost one hit and do not touch it.
+	// extraHits bounds, for each cell, by how much the hits of a key without a counter exceed its
+	// requests. Most requests cost one hit and do not touch it.
 	extraHits []int64
 	counters  []counter // up to its capacity
 	keys      [][]byte  // of the counters; unused elements keep their memory for reuse
@@ -68,7 +75,16 @@ type countedRule struct {
 
 // newSummary returns a summary for size keys. size must be a power of two.
 func newSummary(seed maphash.Seed, size int) *summary {
-	return &summary{seed: seed, capacity: size, cells: make([]cell, cellsPerCounter*size), extraHits: make([]int64, cellsPerCounter*size), counters: make([]counter, 0, size), keys: make([][]byte, size), ruleIndex: map[Rule]int{}, refunds: map[int]Counts{}}
+	return &summary{
+		seed:      seed,
+		capacity:  size,
+		cells:     make([]cell, cellsPerCounter*size),
+		extraHits: make([]int64, cellsPerCounter*size),
+		counters:  make([]counter, 0, size),
+		keys:      make([][]byte, size),
+		ruleIndex: map[Rule]int{},
+		refunds:   map[int]Counts{},
+	}
 }
 
 // add counts a decision. hash is that of its key, and before is the previous slice's summary.
@@ -116,7 +132,8 @@ func (s *summary) add(hash uint64, a *Decision, before *summary) {
 	}
 }
 
-// prefetch loads what add will read into the CPU cache. of has a bit for each hash that will be added. It assumes that all decisions are of the last rule; a wrong guess is harmless.
+// prefetch loads what add will read into the CPU cache. of has a bit for each hash that will be
+// added. It assumes that all decisions are of the last rule; a wrong guess is harmless.
 func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 	if s.last >= len(s.rules) {
 		return
@@ -135,7 +152,10 @@ func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
 
 // undo refunds an allowed decision of this slice or the previous one, wherever it was counted.
 //
-// If the key had a counter at the end of the previous slice, the decision may be in that one. The refund is kept there until this slice ends, because a counter of this slice could be evicted and lose it. Otherwise the decision can only be in a counter of this slice. The bounds of cells do not change, because they also cover other keys.
+// If the key had a counter at the end of the previous slice, the decision may be in that one. The
+// refund is kept there until this slice ends, because a counter of this slice could be evicted and
+// lose it. Otherwise the decision can only be in a counter of this slice. The bounds of cells do
+// not change, because they also cover other keys.
 func (s *summary) undo(id uint64, hits int64, before *summary) {
 	refund := Counts{Allowed: 1, Hits: hits}
 	if i := before.find(id); i >= 0 {
@@ -279,7 +299,16 @@ func (s *summary) sums(before *summary) Sums {
 	}
 	for i := range s.counters {
 		c := &s.counters[i]
-		out.Entries[i] = Entry{Key: string(s.keys[i]), Rule: s.rules[c.rule].Rule, Counts: c.Counts, Error: int64(c.missed), HitsError: c.missedHits, Limit: c.limit, Remaining: c.remaining, WouldDeny: int64(c.wouldDeny)}
+		out.Entries[i] = Entry{
+			Key:       string(s.keys[i]),
+			Rule:      s.rules[c.rule].Rule,
+			Counts:    c.Counts,
+			Error:     int64(c.missed),
+			HitsError: c.missedHits,
+			Limit:     c.limit,
+			Remaining: c.remaining,
+			WouldDeny: int64(c.wouldDeny),
+		}
 	}
 	for i, n := range before.refunds {
 		c := &before.counters[i]

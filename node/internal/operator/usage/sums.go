@@ -16,7 +16,9 @@ func (r Rule) Compare(other Rule) int {
 	return cmp.Or(cmp.Compare(r.Policy, other.Policy), cmp.Compare(r.Rule, other.Rule))
 }
 
-// Counts are numbers of requests, and the hits that the allowed ones cost. A rule's counts can be negative in one slice: when one key denies a request, its other keys are refunded, possibly in the next slice. A key's counts are not (see Refund), except in responses of older releases.
+// Counts are numbers of requests, and the hits that the allowed ones cost. A rule's counts can be
+// negative in one slice: when one key denies a request, its other keys are refunded, possibly in
+// the next slice. A key's counts are not (see Refund), except in responses of older releases.
 type Counts struct {
 	Allowed int64 `json:"allowed"`
 	Denied  int64 `json:"denied"`
@@ -92,7 +94,8 @@ type Sums struct {
 	Rules           []RuleTotal // of all keys
 }
 
-// KeepDenied keeps the n entries with the most denials and would-be denials, sorted. It drops those without any.
+// KeepDenied keeps the n entries with the most denials and would-be denials, sorted. It drops those
+// without any.
 func (s *Sums) KeepDenied(n int) {
 	s.Entries = slices.DeleteFunc(s.Entries, func(e Entry) bool { return e.Denied+e.WouldDeny <= 0 })
 	slices.SortStableFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(b.Denied+b.WouldDeny, a.Denied+a.WouldDeny) })
@@ -191,7 +194,9 @@ func leaveOut(bounds *[classes]Bound, e *Entry) {
 	*bound = bound.max(Bound{requests, hits})
 }
 
-// trim drops entries that are barely above Unseen, but always keeps the maxEntries heaviest. With uniform traffic nearly all entries are like that, and they would only slow down the adding of slices.
+// trim drops entries that are barely above Unseen, but always keeps the maxEntries heaviest. With
+// uniform traffic nearly all entries are like that, and they would only slow down the adding of
+// slices.
 func (s *Sums) trim(maxEntries int) {
 	if s.Unseen == 0 || len(s.Entries) <= maxEntries {
 		return

@@ -10,7 +10,8 @@ import (
 
 // A Total adds up the sums of several periods or nodes.
 //
-// A key without an entry in one of them may have had up to its Unseen requests there, so the key's Error grows by that.
+// A key without an entry in one of them may have had up to its Unseen requests there, so the key's
+// Error grows by that.
 type Total struct {
 	entries map[entryID]*addedEntry
 	rules   map[Rule]Counts
@@ -26,7 +27,8 @@ type entryID struct {
 	rule Rule
 }
 
-// idOf returns a key with its rule. Older releases prefixed the key with the names of a client's policy and rule.
+// idOf returns a key with its rule. Older releases prefixed the key with the names of a client's
+// policy and rule.
 func idOf(key string, rule Rule) entryID {
 	if policy, name, at := caller.CutRule([]byte(key)); at > 0 {
 		return entryID{key[at:], Rule{string(policy), string(name)}}
@@ -40,7 +42,8 @@ func HasRuleName(key string) bool { return idOf(key, Rule{}).key != key }
 // SameKey reports whether a counted key equals key, whichever release counted it.
 func SameKey(counted, key string) bool { return counted == key || idOf(counted, Rule{}).key == key }
 
-// An addedEntry is an Entry whose Error does not yet include the bounds of the sums that lacked the key. Those are Total.unseen minus present.
+// An addedEntry is an Entry whose Error does not yet include the bounds of the sums that lacked the
+// key. Those are Total.unseen minus present.
 type addedEntry struct {
 	Entry
 	present Bound
@@ -111,7 +114,8 @@ func (t *Total) entry(a *addedEntry) Entry {
 	return e
 }
 
-// cut drops all but the heaviest entries of a class. A dropped key may return, so unseen grows to cover it.
+// cut drops all but the heaviest entries of a class. A dropped key may return, so unseen grows to
+// cover it.
 func (t *Total) cut(class class, maxEntries int) {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(t.entries)), func(a *addedEntry) bool { return classOf(a.Key) != class })
 	// Sort by upper bound. t.unseen is the same for all entries, so it is left out.

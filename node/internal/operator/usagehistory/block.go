@@ -20,12 +20,16 @@ import (
 //	 [policy, rule, allowed, denied, hits, …],
 //	 [key, rule index, allowed, denied, hits, error, hits error, would deny, since, …]]
 //
-// The first list repeats for each rule, and the second for each key. Responses and the shards of stored blocks use this encoding. Format 2 has no bounds for customers, and in format 1 a key also ends with the hits error. Files of earlier releases contain these formats, and nodes of those releases get their responses in them.
+// The first list repeats for each rule, and the second for each key. Responses and the shards of
+// stored blocks use this encoding. Format 2 has no bounds for customers, and in format 1 a key also
+// ends with the hits error. Files of earlier releases contain these formats, and nodes of those
+// releases get their responses in them.
 
 const (
 	blockFormat = 3
 	ruleFields  = 5
-	// maxInflated and maxTotals bound all blocks of one response together. A response has at most about 60,000 keys of 512 bytes.
+	// maxInflated and maxTotals bound all blocks of one response together. A response has at most
+	// about 60,000 keys of 512 bytes.
 	maxInflated = 64 << 20
 	maxTotals   = 200_000
 )
@@ -96,7 +100,8 @@ func compress(plain []byte) []byte {
 	return bytes.Clone(out.Bytes())
 }
 
-// decode decodes a block, and charges its size to left. It returns the keys that wanted selects, or none if wanted is nil.
+// decode decodes a block, and charges its size to left. It returns the keys that wanted selects, or
+// none if wanted is nil.
 func decode(block []byte, wanted func(key string, r usage.Rule) bool, left *decodeLimits) (s usage.Sums, err error) {
 	z, err := zlib.NewReader(bytes.NewReader(block))
 	if err != nil {

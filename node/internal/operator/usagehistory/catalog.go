@@ -57,7 +57,8 @@ func (h *History) slicesByDay(u Unit, from, to int64) (count map[runDay]int, old
 	return count, oldest
 }
 
-// holdings returns what the history stores of a range of whole days. If a unit's blocks cover fewer slices than the day has, some were evicted, here or at the node that sent them.
+// holdings returns what the history stores of a range of whole days. If a unit's blocks cover fewer
+// slices than the day has, some were evicted, here or at the node that sent them.
 func (h *History) holdings(from, to int64) []holding {
 	byRun := map[RunID]*holding{}
 	all, _ := h.slicesByDay(Day, from, to)

@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// MaxFile bounds a node's file, for the default number of customers. When it is three quarters full, the oldest blocks are evicted early.
+	// MaxFile bounds a node's file, for the default number of customers. When it is three quarters
+	// full, the oldest blocks are evicted early.
 	MaxFile = 384 << 20
-	// lockWait is how long a node waits for the file's lock. The process that has it may be about to exit.
+	// lockWait is how long a node waits for the file's lock. The process that has it may be about
+	// to exit.
 	lockWait = 5 * time.Second
 )
 
@@ -77,7 +79,8 @@ func (d *disk) tryOpen() error {
 				return err
 			}
 		}
-		// The freelist is an array, bbolt's default, which allocates first-fit. The hash map that bbolt also offers picks any gap, and fragments the file.
+		// The freelist is an array, bbolt's default, which allocates first-fit. The hash map that
+		// bbolt also offers picks any gap, and fragments the file.
 		db, err = bbolt.Open(d.path, 0o600, &bbolt.Options{Timeout: lockWait, MaxSize: int(d.max)})
 		return err
 	})
@@ -119,7 +122,8 @@ func (d *disk) setAside(now time.Time, why error) error {
 	return nil
 }
 
-// guard calls f, and turns a panic or a memory fault into an error. bbolt causes both on a corrupt or unreadable file.
+// guard calls f, and turns a panic or a memory fault into an error. bbolt causes both on a corrupt
+// or unreadable file.
 func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

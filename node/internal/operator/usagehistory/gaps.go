@@ -106,7 +106,8 @@ func (c *catalog) ownRun(id RunID) *run {
 	return c.runOf(id)
 }
 
-// isOnDisk reports whether the responses include the usage of a run of an earlier release: because the node still runs that release, or because a later run has found its file.
+// isOnDisk reports whether the responses include the usage of a run of an earlier release: because
+// the node still runs that release, or because a later run has found its file.
 func (p *plan) isOnDisk(r *run) bool {
 	if older := p.older[r.Node]; older != nil {
 		isRunning := !p.hasRun(func(other *run) bool { return other.Node == r.Node && other.Start > r.Start })

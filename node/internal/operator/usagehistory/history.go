@@ -66,7 +66,13 @@ type History struct {
 
 // New returns an empty history that begins now. It does not touch the disk yet.
 func New(c Config, now time.Time) *History {
-	h := &History{Config: c, inFlight: make(chan struct{}, maxConcurrentRequests), runs: runSet{}, blocks: map[blockID]*block{}, incoming: map[blockID][]byte{}}
+	h := &History{
+		Config:   c,
+		inFlight: make(chan struct{}, maxConcurrentRequests),
+		runs:     runSet{},
+		blocks:   map[blockID]*block{},
+		incoming: map[blockID][]byte{},
+	}
 	h.runs[c.Self] = &run{RunID: c.Self, Began: now.Unix(), Through: now.Unix()}
 	if c.Path != "" {
 		h.disk = &disk{path: c.Path, node: c.Self.Node, max: h.scaled(MaxFile), log: c.Log}
@@ -112,7 +118,8 @@ func (h *History) sliceID(s *usage.Slice) blockID {
 	return blockID{Run: h.Self, Unit: sliceUnit, Start: start, Serial: h.arrivals + 1}
 }
 
-// netSums returns the sums of a slice with its refunds as negative counts, because the previous slice's block is immutable.
+// netSums returns the sums of a slice with its refunds as negative counts, because the previous
+// slice's block is immutable.
 func netSums(s *usage.Slice) usage.Sums {
 	own := s.Sums
 	if len(s.Refunds) == 0 && !slices.ContainsFunc(s.Entries, func(e usage.Entry) bool { return usage.HasRuleName(e.Key) }) {
@@ -164,7 +171,9 @@ func (h *History) isCovered(id blockID, upTo Unit) bool {
 	return false
 }
 
-// cover returns blocks that count each request of a time range exactly once. They have the unit u, or a finer one where a run has not rolled them up. Earlier releases wrote every unit for all their requests.
+// cover returns blocks that count each request of a time range exactly once. They have the unit u,
+// or a finer one where a run has not rolled them up. Earlier releases wrote every unit for all
+// their requests.
 func (h *History) cover(u Unit, from, to int64, hasRun func(RunID) bool) []block {
 	var list []block
 	for id, b := range h.blocks {

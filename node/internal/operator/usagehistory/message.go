@@ -18,7 +18,8 @@ const (
 
 var errManyValues = errors.New("too many values")
 
-// read decodes a peer's request or response. Package msgpack allocates by the lengths in a message, and recurses without limit, so read counts the values first.
+// read decodes a peer's request or response. Package msgpack allocates by the lengths in a message,
+// and recurses without limit, so read counts the values first.
 func read(message []byte, into any) error {
 	left := maxValues
 	err := count(msgpack.NewDecoder(bytes.NewReader(message)), &left, maxNested)

@@ -22,7 +22,14 @@ type plan struct {
 
 // makePlan fetches the catalogs of all nodes. It returns the names of those that fail.
 func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) (p *plan, silent []string) {
-	p = &plan{from: from.Unix(), to: to.Unix() + 1, catalogs: map[string]*catalog{}, older: map[string]*Response{}, runs: runSet{}, sources: map[RunID]string{}}
+	p = &plan{
+		from:     from.Unix(),
+		to:       to.Unix() + 1,
+		catalogs: map[string]*catalog{},
+		older:    map[string]*Response{},
+		runs:     runSet{},
+		sources:  map[RunID]string{},
+	}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for name, source := range nodes {
@@ -50,7 +57,8 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	return p, silent
 }
 
-// chooseSources assigns each run to the node that stores most of it. A live run has the newest counts itself, so a replica is preferred only if it has more of the run's blocks.
+// chooseSources assigns each run to the node that stores most of it. A live run has the newest
+// counts itself, so a replica is preferred only if it has more of the run's blocks.
 func (p *plan) chooseSources() {
 	maxSlices := map[RunID]int{}
 	for name, c := range p.catalogs {

@@ -70,7 +70,8 @@ type ResultPeriod struct {
 	// Unseen and UnseenHits are upper bounds for the requests and hits of any key without a row.
 	Unseen     int64 `json:"unseen"`
 	UnseenHits int64 `json:"unseen_hits"`
-	// Unlisted is the usage of all keys without a row, by rule. Together with the rows, it is everything that the nodes counted.
+	// Unlisted is the usage of all keys without a row, by rule. Together with the rows, it is
+	// everything that the nodes counted.
 	Unlisted []usage.RuleTotal `json:"unlisted,omitempty"`
 }
 
@@ -99,7 +100,8 @@ func (q *Query) Check() error {
 	return nil
 }
 
-// intervals splits the query's time range. An interval becomes one period of the result, or one per unit if eachUnit. Each of its spans is one round of requests to the nodes.
+// intervals splits the query's time range. An interval becomes one period of the result, or one per
+// unit if eachUnit. Each of its spans is one round of requests to the nodes.
 func (q *Query) intervals(now time.Time) (list [][]Span) {
 	switch {
 	case !q.Each:
@@ -121,7 +123,8 @@ func (q *Query) intervals(now time.Time) (list [][]Span) {
 	return list
 }
 
-// cut splits a span, so that a node of an earlier release reads or sends at most this many keys per response. Later releases ask for a split when they need one.
+// cut splits a span, so that a node of an earlier release reads or sends at most this many keys per
+// response. Later releases ask for a split when they need one.
 func (q *Query) cut(s Span, keys int) (list []Span) {
 	step := time.Duration(max(keys/s.Unit.olderKeys(q.DayKeys), 1)) * s.Unit.Length()
 	for from := s.From; from.Before(s.To); from = from.Add(step) {
@@ -134,7 +137,8 @@ func (q *Query) cut(s Span, keys int) (list []Span) {
 	return list
 }
 
-// Ask queries all nodes, and adds up their responses. A node that fails once is not queried again. absent lists the members that cannot be queried, each as "NAME (STATE)".
+// Ask queries all nodes, and adds up their responses. A node that fails once is not queried again.
+// absent lists the members that cannot be queried, each as "NAME (STATE)".
 func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
 	intervals := q.intervals(now)
 	spans := slices.Concat(intervals...)
@@ -142,7 +146,13 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 	if to.After(now) {
 		to = now // the present hour or day has not ended
 	}
-	g := aggregator{query: q, nodes: maps.Clone(nodes), absent: map[string]string{}, parts: map[string]int{}, totals: map[int64]*usage.Total{}}
+	g := aggregator{
+		query:  q,
+		nodes:  maps.Clone(nodes),
+		absent: map[string]string{},
+		parts:  map[string]int{},
+		totals: map[int64]*usage.Total{},
+	}
 	g.result = Result{From: spans[0].From.UTC(), To: to.UTC(), Failed: map[string]string{}}
 	for _, member := range absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
@@ -178,7 +188,8 @@ func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source,
 
 const noResponse = "no response"
 
-// nameGaps records what the result lacks. A member that cannot be queried is missing only where no replica covers for it.
+// nameGaps records what the result lacks. A member that cannot be queried is missing only where no
+// replica covers for it.
 func (g *aggregator) nameGaps(spans []Span, now time.Time) {
 	r := &g.result
 	gaps := append(r.Gaps, g.plan.gaps(spans, now)...)
@@ -245,10 +256,21 @@ func (g *aggregator) queryAll(ctx context.Context, s Span) {
 	}
 }
 
-// queryNode queries one node. If the response does not fit in one message, it halves the span, and then splits the keys into parts.
+// queryNode queries one node. If the response does not fit in one message, it halves the span, and
+// then splits the keys into parts.
 func (g *aggregator) queryNode(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
-	ask := Request{Format: blockFormat, Unit: s.Unit, From: s.From.Unix(), To: s.To.Unix(), Each: q.eachUnit(), ByRule: q.ByRule, Key: q.Key, Policy: q.Policy, Rule: q.Rule}
+	ask := Request{
+		Format: blockFormat,
+		Unit:   s.Unit,
+		From:   s.From.Unix(),
+		To:     s.To.Unix(),
+		Each:   q.eachUnit(),
+		ByRule: q.ByRule,
+		Key:    q.Key,
+		Policy: q.Policy,
+		Rule:   q.Rule,
+	}
 	ask.Runs = g.plan.runsFor(name)
 	if q.Rows == 0 {
 		g.mu.Lock()
@@ -291,7 +313,8 @@ func (g *aggregator) queryNode(ctx context.Context, name string, source Source, 
 // eachUnit reports whether nodes respond with one period per unit.
 func (q *Query) eachUnit() bool { return q.Each && q.Unit != Month }
 
-// read adds the periods of a response to the sums of its node. The parts of one request have disjoint keys and the same rule totals.
+// read adds the periods of a response to the sums of its node. The parts of one request have
+// disjoint keys and the same rule totals.
 func (g *aggregator) read(a *Response, s Span, sums map[int64]*usage.Sums) error {
 	all := newDecodeLimits() // for the whole response
 	for _, p := range a.Periods {
@@ -375,7 +398,8 @@ func (g *aggregator) finish(end time.Time) {
 	clear(g.totals)
 }
 
-// addInexactGap adds a gap if a period that should list every customer does not, or lists one inexactly.
+// addInexactGap adds a gap if a period that should list every customer does not, or lists one
+// inexactly.
 func (g *aggregator) addInexactGap(s *usage.Sums, from, end time.Time) {
 	q := g.query
 	hasError := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool {

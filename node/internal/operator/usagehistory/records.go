@@ -60,7 +60,12 @@ func (d *disk) idAt(bucket string, key []byte) (blockID, error) {
 		return blockID{Run: RunID{Node: d.node}, Unit: u, Start: int64(number(0)), Serial: number(8)}, nil
 	}
 	if bucket == blocksBucket && len(key) > keyHeadSize {
-		id := blockID{Run: RunID{string(key[keyHeadSize:]), number(9)}, Unit: Unit(key[0]), Start: int64(number(1)), Serial: number(17)}
+		id := blockID{
+			Run:    RunID{string(key[keyHeadSize:]), number(9)},
+			Unit:   Unit(key[0]),
+			Start:  int64(number(1)),
+			Serial: number(17),
+		}
 		if id.isValid() {
 			return id, nil
 		}

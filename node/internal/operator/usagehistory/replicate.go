@@ -17,12 +17,14 @@ import (
 type Member struct {
 	RunID
 	Zone string
-	// IsLive is false for a member that is declared dead. It may still serve behind a network partition.
+	// IsLive is false for a member that is declared dead. It may still serve behind a network
+	// partition.
 	IsLive, IsLeaving bool
 	Source            Source
 }
 
-// A Replicator sends a history's blocks to the nodes that should have replicas. It is not safe for concurrent use.
+// A Replicator sends a history's blocks to the nodes that should have replicas. It is not safe for
+// concurrent use.
 type Replicator struct {
 	history *History
 	// replicas is how many nodes besides its own should have each run.
@@ -82,7 +84,8 @@ func (r *Replicator) Replicate(ctx context.Context, members []Member, now time.T
 	}
 }
 
-// HandOver sends all blocks of this node to the remaining members. A member that fails is replaced by the next. It returns an error if there are other members and none has accepted the blocks.
+// HandOver sends all blocks of this node to the remaining members. A member that fails is replaced
+// by the next. It returns an error if there are other members and none has accepted the blocks.
 func (r *Replicator) HandOver(ctx context.Context, members []Member, now time.Time) error {
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.RunID == r.history.Self || !m.IsLive })
 	for _, p := range r.peers {
@@ -182,7 +185,8 @@ func (r *Replicator) assign(live []Member) map[RunID][]RunID {
 	return due
 }
 
-// replicaNodes returns the n members that should store the runs of a node: the node itself, then members of other zones, in the order of rendezvous hashing.
+// replicaNodes returns the n members that should store the runs of a node: the node itself, then
+// members of other zones, in the order of rendezvous hashing.
 func replicaNodes(node string, candidates []Member, n int) []Member {
 	zone := ""
 	if i := slices.IndexFunc(candidates, func(m Member) bool { return m.Node == node }); i >= 0 {
@@ -215,7 +219,8 @@ const (
 	maxChunk = 512 << 10
 )
 
-// update sends a member the blocks that it lacks of some runs, and then the runs' records. In that order, a crash in between leaves no record that promises more than has arrived.
+// update sends a member the blocks that it lacks of some runs, and then the runs' records. In that
+// order, a crash in between leaves no record that promises more than has arrived.
 func (r *Replicator) update(ctx context.Context, m Member, peer *peerState, due []RunID, now time.Time) error {
 	h := r.history
 	h.mu.Lock()
@@ -347,7 +352,8 @@ func (h *History) blockData(id blockID) (data []byte) {
 	return data
 }
 
-// observe adds the runs of members that have not announced themselves, and marks the runs that are no longer members.
+// observe adds the runs of members that have not announced themselves, and marks the runs that are
+// no longer members.
 func (h *History) observe(members []Member, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

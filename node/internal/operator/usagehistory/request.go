@@ -26,7 +26,8 @@ type Request struct {
 	Key    string `msgpack:"Key"`
 	Policy string `msgpack:"Policy"`
 	Rule   string `msgpack:"Rule"`
-	// Part of Parts selects keys by their hash. With Parts, the node sets ManyKeys instead of dropping keys.
+	// Part of Parts selects keys by their hash. With Parts, the node sets ManyKeys instead of
+	// dropping keys.
 	Part  int `msgpack:"Part"`
 	Parts int `msgpack:"Parts"`
 	// Runs lists the runs to count, as JSON. An earlier release sends none, and gets this node's own.
@@ -63,8 +64,8 @@ type Period struct {
 const (
 	// maxConcurrentRequests bounds the usage queries that a node handles at once.
 	maxConcurrentRequests = 2
-	// maxKeysPerPeriod bounds the keys of one period while it is added up. Lighter ones are dropped, and
-	// the errors say so.
+	// maxKeysPerPeriod bounds the keys of one period while it is added up. Lighter ones are
+	// dropped, and the errors say so.
 	maxKeysPerPeriod = 20_000
 	// maxParts is more than a month of the most keys needs.
 	maxParts = 64
@@ -83,7 +84,8 @@ func (q *Request) wantsKey(key string, r usage.Rule) bool {
 	return (q.Key == "" || usage.SameKey(key, q.Key)) && q.wants(r) && (q.Parts < 2 || int(crc32.ChecksumIEEE([]byte(key))%uint32(q.Parts)) == q.Part)
 }
 
-// Handle responds to a request with at most maxBytes. It gives up when ctx ends, because a disk may hang.
+// Handle responds to a request with at most maxBytes. It gives up when ctx ends, because a disk may
+// hang.
 func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response, error) {
 	if q.Sync != nil {
 		return h.sync(q.Sync)
@@ -161,7 +163,8 @@ func (h *History) blocksFor(q *Request, hasRun func(RunID) bool, now time.Time) 
 	return blocks, begins
 }
 
-// isTooMuchWork reports whether the sender should split the request. bytesPerEntry is typical of a stored block.
+// isTooMuchWork reports whether the sender should split the request. bytesPerEntry is typical of a
+// stored block.
 func (q *Request) isTooMuchWork(blocks []block) bool {
 	const bytesPerEntry = 8
 	if q.Key != "" || q.ByRule || q.Runs == nil {
@@ -243,7 +246,8 @@ func (h *History) sumPeriods(q *Request, blocks []block, a *Response) map[int64]
 	return periods
 }
 
-// pack encodes the periods of the response, each with at most this many keys. It returns their size, and whether keys were dropped.
+// pack encodes the periods of the response, each with at most this many keys. It returns their
+// size, and whether keys were dropped.
 func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size int, dropped bool) {
 	a.Periods = nil
 	for start, s := range periods {

@@ -19,7 +19,8 @@ func (h *History) isRedundant(id blockID) bool {
 	return h.isCovered(id, Day) || (id.Run.isLegacy() && id.Unit != Day)
 }
 
-// evictExpired evicts the blocks that are past their retention. Blocks that were never rolled up stay as long as days do.
+// evictExpired evicts the blocks that are past their retention. Blocks that were never rolled up
+// stay as long as days do.
 func (h *History) evictExpired(now time.Time) {
 	var old []*block
 	for id, b := range h.blocks {
@@ -49,7 +50,9 @@ func (h *History) evictExpired(now time.Time) {
 // maxMemory bounds the blocks that are in memory, for the default number of customers.
 const maxMemory = 24 << 20
 
-// evictToFit evicts blocks until the rest fits the file and the memory. Minutes go first, then hours, and last the blocks that no coarser one covers, each oldest first. fromDisk requires that the caller holds h.reading exclusively.
+// evictToFit evicts blocks until the rest fits the file and the memory. Minutes go first, then
+// hours, and last the blocks that no coarser one covers, each oldest first. fromDisk requires that
+// the caller holds h.reading exclusively.
 func (h *History) evictToFit(fromDisk bool) {
 	exceedsMemory := func() bool {
 		if h.disk != nil && !h.saving.isFailing {

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// Maintain rolls up the units that have ended, and evicts the blocks that have expired or do not fit. It can take seconds. Only one goroutine calls it.
+// Maintain rolls up the units that have ended, and evicts the blocks that have expired or do not
+// fit. It can take seconds. Only one goroutine calls it.
 func (h *History) Maintain(now time.Time) {
 	for i, u := range levels[1:] {
 		h.rollUp(levels[i], u, now)

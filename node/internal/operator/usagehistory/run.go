@@ -23,7 +23,8 @@ type run struct {
 	Ended bool `json:"ended,omitempty"`
 	// GoneAt is when a run that has not ended was found to be no longer a member.
 	GoneAt int64 `json:"gone_at,omitempty"`
-	// LostFile is set if the run found the node's file corrupt, and so lost its records of earlier runs.
+	// LostFile is set if the run found the node's file corrupt, and so lost its records of earlier
+	// runs.
 	LostFile bool `json:"lost_file,omitempty"`
 	// Silent is set if the run is known only from gossip. Earlier releases do not announce their runs.
 	Silent bool `json:"silent,omitempty"`

@@ -28,7 +28,8 @@ type saveState struct {
 	fragmentation int64
 }
 
-// idleSaveEvery is how often an idle node saves its progress, which shortens the gap that a crash leaves.
+// idleSaveEvery is how often an idle node saves its progress, which shortens the gap that a crash
+// leaves.
 const idleSaveEvery = time.Minute
 
 // Stats returns nil if the history is only in memory. It never waits for the disk.
@@ -41,7 +42,8 @@ func (h *History) Stats() *Stats {
 	return new(h.saving.stats)
 }
 
-// Save writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine calls it, and nothing waits for that one.
+// Save writes all unsaved changes. It blocks for as long as the disk does, so only one goroutine
+// calls it, and nothing waits for that one.
 func (h *History) Save(now time.Time) error {
 	if h.disk == nil {
 		return nil

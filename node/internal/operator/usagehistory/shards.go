@@ -103,7 +103,8 @@ type selection struct {
 	capacity usage.Capacity
 }
 
-// sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result. It reports whether entries were dropped. With an error, the sums lack the unreadable shards.
+// sum adds up blocks one shard at a time, which bounds the memory that it needs beyond its result.
+// It reports whether entries were dropped. With an error, the sums lack the unreadable shards.
 func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err error) {
 	add := func(to *usage.Total, shard []byte) {
 		s, failed := decode(shard, sel.hasEntry, newDecodeLimits())

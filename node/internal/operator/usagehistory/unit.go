@@ -43,7 +43,8 @@ var units = [...]struct {
 
 const (
 	day = 24 * time.Hour
-	// DayKeys is the default number of customers for which a history is exact, and MaxDayKeys the maximum.
+	// DayKeys is the default number of customers for which a history is exact, and MaxDayKeys the
+	// maximum.
 	DayKeys, MaxDayKeys = 10_000, 100_000
 	// rulesPerCustomer is under how many rules each of them can be counted, on average.
 	rulesPerCustomer = 5
@@ -112,10 +113,13 @@ func finest(ago time.Duration) Unit {
 	return Day
 }
 
-// maxRequestDelay is more than a request takes to arrive. It keeps a query for the last 7 days from counting as a slightly longer one.
+// maxRequestDelay is more than a request takes to arrive. It keeps a query for the last 7 days from
+// counting as a slightly longer one.
 const maxRequestDelay = time.Minute
 
-// Cover returns spans that cover a time range with as few units as possible. The range is widened to whole units: to minutes if it begins in the last two hours, to hours if it begins in the last seven days, and otherwise to days.
+// Cover returns spans that cover a time range with as few units as possible. The range is widened
+// to whole units: to minutes if it begins in the last two hours, to hours if it begins in the last
+// seven days, and otherwise to days.
 func Cover(from, to, now time.Time) []Span {
 	fine := finest(now.Sub(from))
 	from = fine.begin(from)

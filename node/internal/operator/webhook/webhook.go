@@ -29,7 +29,8 @@ import (
 const (
 	// timeout bounds a request and its response.
 	timeout = 15 * time.Second
-	// maxResponseBytes bounds what is read of a response. Only the status matters; the body is read so that the connection can be reused.
+	// maxResponseBytes bounds what is read of a response. Only the status matters; the body is read
+	// so that the connection can be reused.
 	maxResponseBytes = 64 << 10
 	// maxSecrets bounds a file with secrets.
 	maxSecrets = 64 << 10
@@ -73,7 +74,8 @@ func NewSender(private bool) *Sender {
 
 var public = ssrf.New(ssrf.WithAnyPort())
 
-// guard prevents SSRF by rejecting connections to addresses that are not public. It runs after name resolution, for each address. A NAT64 address is as public as the IPv4 address that it embeds.
+// guard prevents SSRF by rejecting connections to addresses that are not public. It runs after name
+// resolution, for each address. A NAT64 address is as public as the IPv4 address that it embeds.
 func guard(network, address string, c syscall.RawConn) error {
 	err := public.Safe(network, address, c)
 	if to, bad := netip.ParseAddrPort(address); bad == nil && ssrf.IPv6NAT64Prefix.Contains(to.Addr()) {
@@ -89,7 +91,8 @@ func guard(network, address string, c syscall.RawConn) error {
 // Close closes idle connections.
 func (s *Sender) Close() { s.client.CloseIdleConnections() }
 
-// Send makes one attempt to send a message. It signs the message with each secret in the file, which allows secret rotation. Without a file, the message is not signed.
+// Send makes one attempt to send a message. It signs the message with each secret in the file,
+// which allows secret rotation. Without a file, the message is not signed.
 func (s *Sender) Send(ctx context.Context, to, secretFile string, m Message) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(m.Body))
 	if err != nil {
