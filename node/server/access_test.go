@@ -35,7 +35,7 @@ func tokenFile(t *testing.T, path string, roles ...string) map[string]string {
 	return tokens
 }
 
-// use sends a request to a route, and returns the status and the answer.
+// use sends a request to a route, and returns the status and the body of the response.
 func use(t *testing.T, s *Server, route, token, body string) (int, string) {
 	t.Helper()
 	method, path, found := strings.Cut(route, " ")
@@ -65,14 +65,14 @@ func use(t *testing.T, s *Server, route, token, body string) (int, string) {
 	return resp.StatusCode, string(answer)
 }
 
-// With a token file, no route of any port for callers and operators does anything without a token,
-// or with one of another role. Each route is tried, those of later days too.
-func TestEveryRouteWantsAToken(t *testing.T) {
+// With a token file, every route requires a token of its role. The test enumerates the routes, so
+// it also covers new ones.
+func TestEveryRouteRequiresAToken(t *testing.T) {
 	t.Parallel()
 	defer http.DefaultClient.CloseIdleConnections()
 	path := filepath.Join(t.TempDir(), "tokens")
 	tokens := tokenFile(t, path, "check", "read", "steer", "admin")
-	s := start(t, Config{Name: "a", Port: freeFamily(t), GRPC: true, TokenFile: path})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), GRPC: true, TokenFile: path})
 	defer s.Close()
 	for p := range s.doors.routes() {
 		if _, listed := access.Routes[p]; !listed {
@@ -91,7 +91,7 @@ func TestEveryRouteWantsAToken(t *testing.T) {
 		}
 		for _, token := range []string{"", "stint_WRONG"} {
 			if status, answer := use(t, s, route, token, body); (status == http.StatusUnauthorized) == r.Open {
-				t.Errorf("%s with the token %q: %d %s", route, token, status, answer)
+				t.Errorf("%s with the token %q: %d %s; want 401 unless the route is open", route, token, status, answer)
 			}
 		}
 		other := "check"
@@ -99,28 +99,28 @@ func TestEveryRouteWantsAToken(t *testing.T) {
 			other = "steer"
 		}
 		if status, answer := use(t, s, route, tokens[other], body); (status == http.StatusForbidden) == r.Open {
-			t.Errorf("%s with the role %s: %d %s", route, other, status, answer)
+			t.Errorf("%s with the role %s: %d %s; want 403 unless the route is open", route, other, status, answer)
 		}
 	}
 	if status, list := use(t, s, "GET /v1/steering", tokens["read"], ""); status != http.StatusOK || !strings.Contains(list, `"records":[]`) {
-		t.Errorf("after requests that were refused: %d %s", status, list)
+		t.Errorf("after rejected requests: %d %s; want no records", status, list)
 	}
 	if _, answer := use(t, s, "/v1/check", tokens["check"], spend); !strings.Contains(answer, `"allowed":true`) {
-		t.Errorf("requests that were refused have spent the limit: %s", answer)
+		t.Errorf("check after rejected requests = %s; want it allowed", answer)
 	}
 
 	// The name of the token is the author.
 	if status, answer := use(t, s, "PUT /v1/blocks", tokens["steer"], `{"key":"k"}`); status != http.StatusOK || !strings.Contains(answer, `"the-steer"`) {
-		t.Errorf("a block: %d %s", status, answer)
+		t.Errorf("a block: %d %s; want 200 with the token's name as the author", status, answer)
 	}
 }
 
-// A token that was taken out of the file does not work any more, on open connections neither. The
-// Go client keeps its connection, and the node knows its head.
-func TestTokenIsTakenAway(t *testing.T) {
+// A token that is removed from the file stops working, even on an open connection whose headers the
+// node has cached.
+func TestRemovedTokenStopsWorking(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	old := tokenFile(t, path, "check")["check"]
-	s := start(t, Config{Name: "a", Port: freeFamily(t), TokenFile: path})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: path})
 	defer s.Close()
 	ask := func(token string) (*client.Client, func() error) {
 		c, err := client.New(client.Config{Addrs: []string{s.Addr()}, Token: token})
@@ -142,16 +142,17 @@ func TestTokenIsTakenAway(t *testing.T) {
 	next := tokenFile(t, path, "check")["check"]
 	s.Reload()
 	if err := check(); err == nil || !strings.Contains(err.Error(), "Config.Token") {
-		t.Errorf("with the old token: %v", err)
+		t.Errorf("with the old token: %v; want an error that mentions Config.Token", err)
 	}
 	c, check = ask(next)
 	defer c.Close()
 	if err := check(); err != nil {
-		t.Errorf("with the new token: %v", err)
+		t.Errorf("with the new token: %v; want no error", err)
 	}
 }
 
-// What other machines reach without a token is said. Loopback and tokens need no word.
+// Ports that other hosts reach without a token are reported. Loopback ports and those with tokens
+// are not.
 func TestOpenPorts(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	tokenFile(t, path, "check")
@@ -176,24 +177,24 @@ func TestOpenPorts(t *testing.T) {
 			}
 		}
 		if err != nil || open != c.open || len(s.report().Open) != c.told {
-			t.Errorf("%+v: %q, %v", c, s.report().Open, err)
+			t.Errorf("open ports = %[2]q, %[3]v; want those of the case %+[1]v", c, s.report().Open, err)
 		}
 	}
 }
 
-// Where callers need a token, nobody does without one on the ports for nodes.
-func TestTokensWantASecret(t *testing.T) {
+// Tokens require a secret, so that the peer and gossip ports cannot bypass them.
+func TestTokensRequireASecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
 	tokenFile(t, path, "check")
-	if _, err := Start(Config{Name: "a", Port: freeFamily(t), TokenFile: path, Join: []string{"127.0.0.1:1"}}); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "--secret-file") {
-		t.Errorf("a cluster with tokens and no secret: %v", err)
+	if _, err := Start(Config{Name: "a", Port: freeBasePort(t), TokenFile: path, Join: []string{"127.0.0.1:1"}}); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "--secret-file") {
+		t.Errorf("a cluster with tokens and no secret: %v; want an ErrConfig that mentions --secret-file", err)
 	}
-	s := start(t, Config{Name: "a", Port: freeFamily(t), TokenFile: path})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: path})
 	defer s.Close()
 	if n := s.peerStats().SecretsAccepted; n != 1 {
 		t.Errorf("a single node with tokens accepts %d secrets, want one of its own", n)
 	}
 	if err := s.SetSecrets(nil, nil); err != nil {
-		t.Errorf("its files are read again: %v", err)
+		t.Errorf("SetSecrets(nil, nil) on a reload = %v; want nil", err)
 	}
 }

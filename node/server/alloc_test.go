@@ -21,11 +21,11 @@ func TestAllowAllocatesNothing(t *testing.T) {
 	}
 	allow := func() {
 		if d, err := s.Allow("account:42", "1000000/1h", "1000000000/24h"); err != nil || !d.Allowed {
-			t.Fatalf("%+v, %v", d, err)
+			t.Fatalf("Allow() = %+v, %v; want it allowed", d, err)
 		}
 	}
 	// The node's timers allocate meanwhile.
 	if n := testing.AllocsPerRun(10_000, allow); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("Allow() makes %v allocations; want 0", n)
 	}
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// What was set for good is there again, however long the whole cluster was stopped. If the cluster
-// went on, its members know what was removed since.
+// Permanent records survive, however long the whole cluster was stopped.
 func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Config{Name: "n0", Data: t.TempDir(), NoNetwork: true}
@@ -32,7 +31,7 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 		s := start(t, c)
 		for wait := time.Now().Add(10 * time.Second); len(s.manager.Table().List(time.Now())) != 2; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(wait) {
-				t.Fatalf("in force are %+v", s.manager.Table().List(time.Now()))
+				t.Fatalf("active records = %+v; want the two permanent ones", s.manager.Table().List(time.Now()))
 			}
 		}
 
@@ -46,9 +45,8 @@ func TestAnOldFileCountsIfAllWereStopped(t *testing.T) {
 	})
 }
 
-// A request that counts a caller by two keys takes nothing from one of them while the other one is
-// blocked.
-func TestABlockedRequestAsksNoHolder(t *testing.T) {
+// A request with two keys spends nothing from one while the other is blocked.
+func TestABlockedRequestReachesNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
@@ -64,16 +62,16 @@ func TestABlockedRequestAsksNoHolder(t *testing.T) {
 			r.Checks = append(r.Checks, transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{transport.NewLimit("", transport.Inline, limit)}})
 		}
 		if transport.Together(s.checker, &r) || len(r.Decisions) != 2 {
-			t.Fatalf("%+v", r.Decisions)
+			t.Fatalf("decisions = %+v; want two, and a denied request", r.Decisions)
 		}
 		if other, blocked := r.Decisions[0], r.Decisions[1]; other.By != -1 || blocked.By != 0 || blocked.Retry != time.Minute {
-			t.Errorf("the other key is asked for: %+v, %+v", other, blocked)
+			t.Errorf("decisions = %+v, %+v; want the first not evaluated, and the second blocked for a minute", other, blocked)
 		}
 	})
 }
 
-// A block of an address also stops callers who are counted by something else, and those of rules in
-// the shadow.
+// A block on an address also denies callers that are counted by another attribute, and those with
+// only shadow rules.
 func TestABlockedAddressGetsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
@@ -100,7 +98,7 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 				got := transport.Together(s.checker, &asked)
 				s.policies.All()[0].Render(&plan, asked.Decisions, 1, &a)
 				if got != allowed || a.Allowed != allowed {
-					t.Errorf("%s from %s: allowed %v, %d", path, address, got, a.Status)
+					t.Errorf("%s from %s: allowed %v, %d; want only the blocked network denied", path, address, got, a.Status)
 				}
 			}
 		}
@@ -109,12 +107,12 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 			denied[e.Key] += e.Denied
 		}
 		if denied["ip=192.0.2.9"] != 2 || denied["user=7"] != 0 {
-			t.Errorf("the denials are counted for %v", denied)
+			t.Errorf("denials by key = %v; want 2 for the address and none for the user", denied)
 		}
 	})
 }
 
-// A reset forgets all that was spent, whatever the limit counts.
+// A reset clears a counter, whatever the limit's unit.
 func TestResetOfEveryUnit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
@@ -143,8 +141,8 @@ func TestResetOfEveryUnit(t *testing.T) {
 	})
 }
 
-// A program may spell a key otherwise than the policy does. The most exact word counts all the same.
-func TestTheMostExactWordCountsForEverySpelling(t *testing.T) {
+// A client may spell a key differently from the policy. The most specific record still wins.
+func TestTheMostSpecificRecordWinsForEverySpelling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
 		if err := os.WriteFile(file, []byte("name: api\nattributes: { user: { header: X-User, lower: true } }\nrules: { all: { key: [user], limits: 5/1m } }\n"), 0o600); err != nil {
@@ -168,7 +166,7 @@ func TestTheMostExactWordCountsForEverySpelling(t *testing.T) {
 	})
 }
 
-// A block of somebody else costs a check no memory.
+// A block on another key does not make a check allocate.
 func TestBlocksOfOthersAllocateNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
@@ -178,7 +176,7 @@ func TestBlocksOfOthersAllocateNothing(t *testing.T) {
 		}
 		checks := []transport.Check{{Key: []byte("user=7"), Hits: 1, Limits: []transport.Limit{{Policy: "api"}}}}
 		if n := testing.AllocsPerRun(1000, func() { s.checker.Blocks(checks) }); n > 0 {
-			t.Errorf("%v allocations", n)
+			t.Errorf("Blocks() makes %v allocations; want 0", n)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestACustomerHasNothingLeftUnderABlockedRule(t *testing.T) {
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
 		if limits, _ := s.newPortalBackend().Limits("user=7"); len(limits) != 1 || limits[0].Max != 0 || limits[0].Left != 0 || limits[0].Limit != "blocked" {
-			t.Errorf("%+v", limits)
+			t.Errorf("Limits() = %+v; want one blocked limit with nothing left", limits)
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// in30s allows everything that has a reset in 30 seconds.
+// in30s allows every check, with a reset in 30 seconds.
 type in30s struct{}
 
 func (in30s) Check(r *transport.Request) {
@@ -33,8 +33,8 @@ func (in30s) Check(r *transport.Request) {
 	}
 }
 
-// A reset agrees with the answer's own Date, also after the wall clock was corrected while the node
-// runs. The doors have a wall clock of the test's own.
+// A reset time agrees with the response's Date header, even after the wall clock was corrected. The
+// test gives the doors their own wall clock.
 func TestResetsFollowACorrectedWallClock(t *testing.T) {
 	wall := time.Date(2027, 3, 14, 13, 5, 20, 0, time.UTC)
 	policies, err := policyset.New([]string{"testdata/resets.yaml"}, nil, nil, nil, false, slog.New(slog.DiscardHandler))

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// shopCheck returns a request of a user, as the policy shop makes it.
+// shopCheck returns the request that the policy shop plans for a user.
 func shopCheck(t *testing.T, user string) *transport.Request {
 	t.Helper()
 	var limits []transport.Limit
@@ -29,9 +29,9 @@ func shopCheck(t *testing.T, user string) *transport.Request {
 	return &transport.Request{Deadline: time.Now().Add(time.Minute), Checks: []transport.Check{{Key: []byte("user=" + user), Hits: 1, Limits: limits}}}
 }
 
-// A request that waits for its place is not denied yet. When its time is up, a denial that the node
-// remembers may answer it. The webhook hears of that one.
-func TestNoticeOfARememberedDenial(t *testing.T) {
+// A queued request is not denied yet. At its deadline a cached denial may decide it, and that must
+// cause an event.
+func TestEventForACachedDenial(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1000)
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -43,7 +43,7 @@ func TestNoticeOfARememberedDenial(t *testing.T) {
 	if err := os.WriteFile(path, fmt.Appendf(nil, "name: shop\nkey: ip\nrules: { all: { limits: 5/1m } }\nnotify: [{ url: %q, at: denied }]", hook.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ports := []int{freeFamily(t), freeFamily(t)}
+	ports := []int{freeBasePort(t), freeBasePort(t)}
 	join := []string{hostPort(DefaultBind, ports[0]+GossipOffset), hostPort(DefaultBind, ports[1]+GossipOffset)}
 	var s *Server
 	for i, port := range ports {
@@ -63,12 +63,12 @@ func TestNoticeOfARememberedDenial(t *testing.T) {
 		select {
 		case body := <-got:
 			if !strings.Contains(body, fmt.Sprintf(`"key":"user=%d","limit":"5/1m","at":"denied"`, user)) {
-				t.Errorf("user %d was denied, and the webhook got %s", user, body)
+				t.Errorf("user %d was denied, and the webhook got %s; want a denied event for that user", user, body)
 			}
 		case <-time.After(time.Minute):
 			t.Error("the webhook got nothing")
 		}
 		return
 	}
-	t.Error("no denial was remembered")
+	t.Error("no denial was cached; want one")
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 )
 
-// dialGRPC returns a connection to a node's port for gRPC. c is nil for one without TLS.
+// dialGRPC returns a connection to a node's gRPC port. c is nil for one without TLS.
 func dialGRPC(t *testing.T, s *Server, c *tls.Config) *grpc.ClientConn {
 	t.Helper()
 	with := insecure.NewCredentials()
@@ -36,18 +36,18 @@ func dialGRPC(t *testing.T, s *Server, c *tls.Config) *grpc.ClientConn {
 	return client
 }
 
-// health asks a node by gRPC whether it is ready.
+// health calls the gRPC health check.
 func health(client *grpc.ClientConn) (grpc_health_v1.HealthCheckResponse_ServingStatus, error) {
 	r, err := grpc_health_v1.NewHealthClient(client).Check(context.Background(), &grpc_health_v1.HealthCheckRequest{})
 	return r.GetStatus(), err
 }
 
-// With a token file, no method of the port for gRPC does anything without a token, or with one of
-// another role. Each method is tried, those of later days too.
-func TestEveryMethodWantsAToken(t *testing.T) {
+// With a token file, every gRPC method requires a token of its role. The test enumerates the
+// methods, so it also covers new ones.
+func TestEveryMethodRequiresAToken(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	tokens := tokenFile(t, file, "check", "steer")
-	s := start(t, Config{Name: "a", Port: freeFamily(t), GRPC: true, TokenFile: file})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), GRPC: true, TokenFile: file})
 	defer s.Close()
 	client := dialGRPC(t, s, nil)
 	for _, method := range s.grpc.Methods() {
@@ -62,7 +62,7 @@ func TestEveryMethodWantsAToken(t *testing.T) {
 			{"stint-token", tokens["check"]}:               codes.OK,
 			{"authorization", "Bearer " + tokens["check"]}: codes.OK,
 		} {
-			got := status.Code(firstAnswer(metadata.AppendToOutgoingContext(t.Context(), header[0], header[1]), client, method))
+			got := status.Code(firstResponse(metadata.AppendToOutgoingContext(t.Context(), header[0], header[1]), client, method))
 			if refused := got == codes.Unauthenticated || got == codes.PermissionDenied; refused != (want != codes.OK && !route.Open) || (refused && got != want) {
 				t.Errorf("%s with %s: %v, want %v", method, header, got, want)
 			}
@@ -70,9 +70,9 @@ func TestEveryMethodWantsAToken(t *testing.T) {
 	}
 }
 
-// firstAnswer sends an empty request to a method of any kind, and returns the error of the first
-// answer.
-func firstAnswer(ctx context.Context, client *grpc.ClientConn, method string) error {
+// firstResponse sends an empty request to a unary or streaming method, and returns the error of the
+// first response.
+func firstResponse(ctx context.Context, client *grpc.ClientConn, method string) error {
 	ctx, cancel := context.WithCancel(ctx) // ends the stream
 	defer cancel()
 	stream, err := client.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
@@ -84,8 +84,8 @@ func firstAnswer(ctx context.Context, client *grpc.ClientConn, method string) er
 	return stream.RecvMsg(&emptypb.Empty{})
 }
 
-// The port speaks TLS where the others do, and wants the same certificate from its callers. A node
-// that stops says so.
+// The gRPC port uses the same TLS and mTLS settings as the other ports. A draining node reports
+// NOT_SERVING.
 func TestGRPCOverTLS(t *testing.T) {
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {
@@ -95,7 +95,7 @@ func TestGRPCOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, Config{Name: "a", Port: freeFamily(t), GRPC: true, TLSCert: cert, TLSKey: key, TLSClientCA: authority.CA(), LeaveTimeout: time.Minute})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), GRPC: true, TLSCert: cert, TLSKey: key, TLSClientCA: authority.CA(), LeaveTimeout: time.Minute})
 	own, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		t.Fatal(err)
@@ -103,26 +103,26 @@ func TestGRPCOverTLS(t *testing.T) {
 	roots := authority.Pool()
 	client := dialGRPC(t, s, &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}})
 	if got, err := health(client); got != grpc_health_v1.HealthCheckResponse_SERVING {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("health() = %v, %v; want SERVING", got, err)
 	}
 	for what, c := range map[string]*tls.Config{"no TLS": nil, "no certificate": {RootCAs: roots}} {
 		if _, err := health(dialGRPC(t, s, c)); status.Code(err) != codes.Unavailable {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v; want Unavailable", what, err)
 		}
 	}
 	s.node.Drain()
 	if got, err := health(client); got != grpc_health_v1.HealthCheckResponse_NOT_SERVING {
-		t.Errorf("before the end: %v, %v", got, err)
+		t.Errorf("health() while draining = %v, %v; want NOT_SERVING", got, err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if _, err := health(client); status.Code(err) != codes.Unavailable {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("health() after Stop = %v; want Unavailable", err)
 	}
 }
 
-// Gubernator's clients ask each member at its port for gRPC.
+// Gubernator's clients call each member on its gRPC port.
 func TestGRPCAddress(t *testing.T) {
 	for checks, want := range map[string]string{"10.0.0.1:7070": "10.0.0.1:7074", "[2001:db8::1]:80": "[2001:db8::1]:84", "": "", "10.0.0.1": ""} {
 		if got := grpcAddress(checks); got != want {

@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
-// A node starts with the key of its file, or of the counts that it has stored, or of its secret.
-func TestWithWhichHashKeyANodeStarts(t *testing.T) {
+// A node starts with the hash key of its file, or else of its stored counters, or else of its secret.
+func TestInitialHashKey(t *testing.T) {
 	secret, file := []byte("a secret of this test"), []byte("a hash key of this test")
 	older := hashkey.Derive([]byte("the secret before"))
 	stored := func(k hashkey.Key, h table.Hasher) string {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A node without a secret warns if other machines reach its ports for nodes, whichever address it
-// advertises.
+// A node without a secret warns if other hosts can reach its peer and gossip ports, whichever
+// address it advertises.
 func TestTheLogWarnsOfOpenPorts(t *testing.T) {
 	for _, x := range []struct {
 		bind, advertise, secret string
@@ -34,12 +34,12 @@ func TestTheLogWarnsOfOpenPorts(t *testing.T) {
 		}
 		access.warn(c.Log)
 		if got := strings.Contains(log.String(), "--secret-file"); got != x.warned {
-			t.Errorf("%+v: warned: %v: %s", x, got, log.String())
+			t.Errorf("%+v: warned = %v, want %v; log: %s", x, got, x.warned, log.String())
 		}
 	}
 }
 
-// A node whose hash key is sure to be public says what that means, if others reach its checks.
+// A node whose hash key is certainly public logs the risk, if other hosts can reach its check port.
 func TestTheLogNamesThePublicHashKey(t *testing.T) {
 	for _, x := range []struct {
 		c    Config
@@ -59,16 +59,16 @@ func TestTheLogNamesThePublicHashKey(t *testing.T) {
 		}
 		x.c.logPublicHashKey()
 		if got := strings.Count(log.String(), "--hash-key-file"); got != x.said {
-			t.Errorf("%+v: said %d times: %s", x.c, got, log.String())
+			t.Errorf("%+v: logged %d times, want %d; log: %s", x.c, got, x.said, log.String())
 		}
 	}
 }
 
-// Each port may have an address of its own. The other nodes know one address for gossip and messages.
+// Each port may have its own address. Peers use one address for both the gossip and the peer port.
 func TestAnAddressForEachPort(t *testing.T) {
 	c := Config{Bind: "10.0.0.1", ChecksBind: "0.0.0.0", AdminBind: "::1"}
 	if err := c.fill(); err != nil || c.ChecksBind != "0.0.0.0" || c.PeersBind != "10.0.0.1" || c.GossipBind != "10.0.0.1" || c.AdminBind != "::1" {
-		t.Errorf("%v: %+v", err, c)
+		t.Errorf("fill() = %v with %+v; want each port's own address, or Bind", err, c)
 	}
 	for _, x := range []struct {
 		c    Config
@@ -103,7 +103,7 @@ func TestAddressesAsPeopleWriteThem(t *testing.T) {
 	}
 	if l, err := c.listen(); err == nil || !strings.Contains(err.Error(), "this host has no such address") {
 		l.close()
-		t.Errorf("a foreign address: %v", err)
+		t.Errorf("a foreign address: %v; want an error with a hint", err)
 	}
 }
 
@@ -121,6 +121,6 @@ func TestMembersToJoin(t *testing.T) {
 	}
 	c := Config{Port: DefaultPort, Join: []string{"n1:7072:9"}}
 	if _, err := c.seeds(); !errors.Is(err, ErrConfig) {
-		t.Errorf("--join with two ports: %v", err)
+		t.Errorf("--join with two ports: %v; want ErrConfig", err)
 	}
 }

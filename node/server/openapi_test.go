@@ -23,8 +23,8 @@ import (
 	"github.com/stint-limiter/stint/transport/openapi/openapitest"
 )
 
-// A node answers every example of its OpenAPI documents, and each answer is as the document says:
-// the status, the headers and every field. Each route is in a document.
+// A node serves every example of its OpenAPI documents, and each response matches the document in
+// status, headers and fields. Every route is documented.
 func TestOpenAPIDescribesTheNode(t *testing.T) {
 	t.Parallel()
 	defer http.DefaultClient.CloseIdleConnections()
@@ -34,7 +34,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 	if err := os.WriteFile(policy, []byte("name: api\nattributes: { user: { header: X-User-Id } }\nkey: [user, ip]\nrules:\n  all: { limits: 100/1m }\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, Config{Name: "a", Port: freeFamily(t), TokenFile: tokens, Policies: []string{policy}, Secret: []byte("a secret of the cluster"), CustomerPages: "https://limits.example.com"})
+	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: tokens, Policies: []string{policy}, Secret: []byte("a secret of the cluster"), CustomerPages: "https://limits.example.com"})
 	defer s.Close()
 
 	link, err := s.portalLink("ip=198.51.100.7", time.Now().Add(time.Hour))
@@ -68,7 +68,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 						open := operation.Security != nil && len(*operation.Security) == 0
 						good := status == http.StatusOK || (path == "/v1/forget" && status == http.StatusConflict)
 						if err != nil || good != (open || token != "") {
-							t.Errorf("%s %s %s with the token %.8q: %d %s %v", method, path, body, token, status, text, err)
+							t.Errorf("%s %s %s with the token %.8q: %d %s %v; want a documented response that succeeds only with access", method, path, body, token, status, text, err)
 						}
 						if path == openapi.Path && text != string(document) {
 							t.Errorf("port %d has another document: %.100s", port, text)
@@ -149,7 +149,7 @@ func request(t *testing.T, method, address string, operation *openapi3.Operation
 	return r
 }
 
-// send sends a request. The error says where the answer differs from the document.
+// send sends a request. The error says where the response differs from the document.
 func send(r *http.Request, operation *openapi3.Operation) (status int, text string, err error) {
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {

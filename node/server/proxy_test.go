@@ -14,9 +14,9 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// Reload reads the authorities of backends at once, and a metric says whether they can be used. A
-// node without a certificate of its own has the metric, too.
-func TestAuthoritiesOfBackendsAreReloaded(t *testing.T) {
+// Reload rereads the backends' CAs immediately, and a metric says whether that failed. A node
+// without its own certificate has the metric too.
+func TestBackendCAsAreReloaded(t *testing.T) {
 	t.Parallel()
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {
@@ -26,8 +26,8 @@ func TestAuthoritiesOfBackendsAreReloaded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := freeFamily(t)
-	s := start(t, Config{Name: "a", Port: port, Proxy: &proxy.Config{Listen: "127.0.0.1:0", Backends: []string{fmt.Sprintf("https://127.0.0.1:%d", freeFamily(t))}, BackendCA: authority.CA()}})
+	port := freeBasePort(t)
+	s := start(t, Config{Name: "a", Port: port, Proxy: &proxy.Config{Listen: "127.0.0.1:0", Backends: []string{fmt.Sprintf("https://127.0.0.1:%d", freeBasePort(t))}, BackendCA: authority.CA()}})
 	defer s.Close()
 	for i, step := range []struct{ text, want string }{{string(good), "0"}, {"broken", "1"}, {"broken", "1"}, {string(good), "0"}} {
 		if err := os.WriteFile(authority.CA(), []byte(step.text), 0o600); err != nil {
@@ -50,8 +50,8 @@ func TestAuthoritiesOfBackendsAreReloaded(t *testing.T) {
 func TestReadyMeansThatTheProxyListens(t *testing.T) {
 	t.Parallel()
 	for range 5 {
-		api := fmt.Sprintf("127.0.0.1:%d", freeFamily(t))
-		s, err := Start(Config{Name: "a", Port: freeFamily(t), Proxy: &proxy.Config{Listen: api, Backends: []string{"unix:" + t.TempDir() + "/s"}}})
+		api := fmt.Sprintf("127.0.0.1:%d", freeBasePort(t))
+		s, err := Start(Config{Name: "a", Port: freeBasePort(t), Proxy: &proxy.Config{Listen: api, Backends: []string{"unix:" + t.TempDir() + "/s"}}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// The secret changes in three rounds. A node refuses to leave one out, because the others would
-// refuse the node.
+// Secret rotation takes three rounds. A node refuses to skip one, because its peers would then
+// reject it.
 func TestSecretChangesInRounds(t *testing.T) {
 	t.Parallel()
 	old, next := []byte("the secret before"), []byte("the secret to come")
-	a := start(t, Config{Name: "a", Port: freeFamily(t), Secret: old, NoLeases: true})
+	a := start(t, Config{Name: "a", Port: freeBasePort(t), Secret: old, NoLeases: true})
 	defer a.Close()
 	if err := a.SetSecrets(next, nil); err != nil {
-		t.Errorf("a node alone: %v", err)
+		t.Errorf("SetSecrets() without peers = %v; want nil", err)
 	}
 	if err := a.SetSecrets(old, nil); err != nil {
-		t.Errorf("a node alone: %v", err)
+		t.Errorf("SetSecrets() without peers = %v; want nil", err)
 	}
-	b := start(t, Config{Name: "b", Port: freeFamily(t), Secret: old, Join: []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(a.c.Port+GossipOffset))}})
+	b := start(t, Config{Name: "b", Port: freeBasePort(t), Secret: old, Join: []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(a.c.Port+GossipOffset))}})
 	defer b.Close()
-	// Only the loop of a node is signalled when its members change, so the test looks again and again.
+	// Only the node's loop is notified of membership changes, so the test polls.
 	for deadline := time.Now().Add(time.Minute); !a.hasPeers(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("a does not see b")
@@ -36,7 +36,7 @@ func TestSecretChangesInRounds(t *testing.T) {
 	} {
 		for _, s := range []*Server{a, b} {
 			if err := s.SetSecrets(x.secret, x.accept); (err != nil) != x.refused {
-				t.Errorf("%s: send with %q and accept %q: %v", s.Name(), x.secret, x.accept, err)
+				t.Errorf("%s: SetSecrets(%q, %q) = %v; want an error: %v", s.Name(), x.secret, x.accept, err, x.refused)
 			}
 		}
 	}

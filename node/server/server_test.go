@@ -54,14 +54,14 @@ func allowed(t *testing.T, s *Server, key, limit string) bool {
 	t.Helper()
 	d, err := s.Allow(key, limit)
 	if err != nil || d.Via == transport.ViaUnavailable {
-		t.Fatalf("%v, %v", d.Via, err)
+		t.Fatalf("Allow() = via %v, %v; want a decision by a node", d.Via, err)
 	}
 	return d.Allowed
 }
 
-// freeFamily returns a port whose family nobody uses. It is below the ephemeral range, so no outgoing
-// connection takes it before the node listens.
-func freeFamily(t *testing.T) int {
+// freeBasePort returns a base port whose following ports are unused too. It is below the ephemeral
+// range, so no outgoing connection takes it before the node listens.
+func freeBasePort(t *testing.T) int {
 	t.Helper()
 	port, err := proc.FreePort()
 	if err != nil {
@@ -70,11 +70,10 @@ func freeFamily(t *testing.T) int {
 	return port
 }
 
-// Two nodes in one process are a cluster: they count together, and the program, the Go client and
-// policies ask the same counts.
+// Two nodes in one process form a cluster. The program, the Go client and policies share its counters.
 func TestClusterInOneProgram(t *testing.T) {
 	t.Parallel()
-	ports := []int{freeFamily(t), freeFamily(t)}
+	ports := []int{freeBasePort(t), freeBasePort(t)}
 	join := []string{hostPort(DefaultBind, ports[0]+GossipOffset), hostPort(DefaultBind, ports[1]+GossipOffset)}
 	var nodes []*Server
 	for i, port := range ports {
@@ -101,14 +100,14 @@ func TestClusterInOneProgram(t *testing.T) {
 	}
 	defer c.Close()
 	if d, err := c.Allow(t.Context(), "account:42", "3/1h"); err != nil || d.Allowed {
-		t.Errorf("the client: %+v, %v", d, err)
+		t.Errorf("client.Allow() = %+v, %v; want a denial", d, err)
 	}
 	if p := nodes[0].Policies(); len(p) != 1 || p[0].Name != "api" {
-		t.Errorf("policies: %v", p)
+		t.Errorf("Policies() = %v; want only api", p)
 	}
 }
 
-// A node without a network keeps its counts as others do.
+// A node without a network persists its counters like any other.
 func TestNoNetworkKeepsItsCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Config{Name: "x", NoNetwork: true, Data: filepath.Join(t.TempDir(), "data")}
@@ -124,7 +123,7 @@ func TestNoNetworkKeepsItsCounts(t *testing.T) {
 	})
 }
 
-// What cannot be meant refuses the start, and leaves nothing behind: the same node can be started then.
+// An invalid Config fails Start and leaks nothing, so the same node can be started afterwards.
 func TestStartRefuses(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -154,7 +153,7 @@ func TestStartRefuses(t *testing.T) {
 	}
 	_, err = Start(Config{Name: "x", Port: taken.Addr().(*net.TCPAddr).Port, Data: data, Log: quiet})
 	if err == nil || errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "listen for checks") {
-		t.Errorf("a port that is taken: %v", err)
+		t.Errorf("Start() on a port in use = %v; want a listen error that is not ErrConfig", err)
 	}
 	if err := start(t, Config{Name: "x", NoNetwork: true, Data: data}).Close(); err != nil {
 		t.Error(err)
@@ -162,21 +161,21 @@ func TestStartRefuses(t *testing.T) {
 	var p *PolicyError
 	_, err = Start(Config{NoNetwork: true, Policies: []string{"testdata/none.yaml"}, Log: quiet})
 	if !errors.As(err, &p) {
-		t.Errorf("a policy file that is not there: %v", err)
+		t.Errorf("Start() with a missing policy file = %v; want a PolicyError", err)
 	}
 }
 
-func TestAllowRefusesWhatIsNoCheck(t *testing.T) {
+func TestAllowRejectsInvalidChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{NoNetwork: true})
 		defer s.Close()
 		for _, x := range []struct{ key, limit string }{{"", "1/1m"}, {"k", "1/fortnight"}, {strings.Repeat("k", 600), "1/1m"}} {
 			if _, err := s.Allow(x.key, x.limit); err == nil {
-				t.Errorf("%.10q under %s is decided", x.key, x.limit)
+				t.Errorf("Allow(%.10q, %s) succeeded; want an error", x.key, x.limit)
 			}
 		}
 		if _, err := s.Allow("k"); err == nil {
-			t.Error("a check without a limit is decided")
+			t.Error("Allow() without a limit succeeded; want an error")
 		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A shared rule and a program that names the same key and window spend the same hits. Other rules
-// count by themselves.
+// A shared rule and a client that uses the same key and window share one counter. Other rules have
+// their own.
 func TestSharedRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "api.yaml")
@@ -39,21 +39,21 @@ rules:
 			return ask.Decisions[0]
 		}
 		for _, c := range []struct {
-			user    string
-			maxWait uint32
+			user  string
+			limit uint32
 		}{{"42", 2}, {"big", 3}} {
-			if d := byPolicy("POST", c.user); !d.Allowed || d.Remaining != c.maxWait-1 {
-				t.Errorf("%s: the first export: %+v", c.user, d)
+			if d := byPolicy("POST", c.user); !d.Allowed || d.Remaining != c.limit-1 {
+				t.Errorf("%s: the first export: %+v; want it allowed, with one hit spent", c.user, d)
 			}
 			if d, err := s.Allow("user="+c.user, "100/1h"); err != nil || d.Remaining != 98 {
-				t.Errorf("%s: a program: %+v, %v", c.user, d, err)
+				t.Errorf("%s: Allow() = %+v, %v; want 98 remaining", c.user, d, err)
 			}
 			if d := byPolicy("GET", c.user); d.Remaining != 1 {
-				t.Errorf("%s: a rule of its own: %+v", c.user, d)
+				t.Errorf("%s: an unshared rule: %+v; want 1 remaining", c.user, d)
 			}
 		}
 		if d := byPolicy("POST", "42"); d.Allowed {
-			t.Errorf("the third hit: %+v", d)
+			t.Errorf("the third hit: %+v; want a denial", d)
 		}
 	})
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 )
 
-// testdata/stored has what nodes of released versions left in --data. Each format opens whole, for
-// ever: neither the files nor what these tests want may change. A new format gets a folder of its
-// own.
+// testdata/stored has what nodes of released versions left in --data. Every format must always open
+// completely, so neither the files nor these tests' expectations may change. A new format gets its
+// own directory.
 
-// storedLimits were spent to the last hit, but for the key left.
+// storedLimits were spent completely, except for the key "left".
 var storedLimits = map[string]string{
 	"sliding-few": "3/1d", "sliding-many": "300/30d", "sliding-most": "70000/1h",
 	"fixed-few": "5/360d fixed_window", "fixed-many": "5000/360d fixed_window", "calendar": "12/month fixed_window",
@@ -39,7 +39,7 @@ func openStored(t *testing.T, format string, c Config) *Server {
 	c.Name, c.Data, c.NoNetwork = "n0", t.TempDir(), true
 	files, err := filepath.Glob(filepath.Join("testdata", "stored", format, "*.gz"))
 	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
+		t.Fatalf("stored files = %v, %v; want at least one", files, err)
 	}
 	for _, path := range files {
 		packed, err := os.Open(path)
@@ -63,7 +63,7 @@ func openStored(t *testing.T, format string, c Config) *Server {
 	return start(t, c)
 }
 
-// spent checks that nothing is left of what was spent, and something of what was not.
+// spent checks that the exhausted counters still deny, and that the partly spent one has its remainder.
 func spent(t *testing.T, s *Server) {
 	t.Helper()
 	for key, limit := range storedLimits {
@@ -73,7 +73,7 @@ func spent(t *testing.T, s *Server) {
 	}
 	for i := range 7 {
 		if got, want := allowed(t, s, "left", "10/1d"), i < 6; got != want {
-			t.Errorf("hit %d of a key that had 4 of 10: allowed %v", i+5, got)
+			t.Errorf("hit %d of a key that had 4 of 10: allowed = %v, want %v", i+5, got, want)
 		}
 	}
 }
@@ -86,8 +86,8 @@ func TestSnapshotsOfFormat1Open(t *testing.T) {
 	})
 }
 
-// Format 2 has the cluster's hash key in it. Beside it lie overrides, blocks, a pushed policy,
-// notices and the history of usage.
+// Format 2 contains the cluster's hash key. Its directory also has overrides, blocks, a pushed
+// policy, webhook events and the usage history.
 func TestDataOfFormat2Opens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openStored(t, "format2", Config{Secret: []byte("a secret of these tests alone")})
@@ -95,7 +95,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 		spent(t, s)
 
 		if p := s.Policies(); len(p) != 1 || p[0].Name != "shop" {
-			t.Errorf("the pushed policy is not in force: %v", p)
+			t.Errorf("Policies() = %v; want the pushed policy shop", p)
 		}
 		said := map[string]overrides.Record{}
 		for _, r := range s.manager.Table().List(time.Now()) {
@@ -112,12 +112,12 @@ func TestDataOfFormat2Opens(t *testing.T) {
 			}
 		}
 
-		// A notice that a webhook did not take is sent again, one that it took is not.
+		// An undelivered event is retried, and a delivered one is not.
 		if saved := s.notifier.Saved(time.Now()); len(saved.Waiting) != 5 || len(saved.Done) != 1 {
-			t.Errorf("notices: %+v", saved)
+			t.Errorf("webhook events = %+v; want 5 pending and 1 done", saved)
 		}
 
-		// Each node has the history of what it was asked itself.
+		// Each node has the history of the requests that it received.
 		got := map[string][2]uint64{}
 		for _, p := range s.History(t.Context(), &usagehistory.Query{From: time.Now().Add(-time.Hour), To: time.Now(), Policy: "shop"}).Periods {
 			for _, r := range p.Entries {

@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// No node can decide. One rule of a request allows it then, and another one denies it. So the
-// request is denied, and counts for the rule that has denied it, and for no other.
+// When no node can decide, one rule of a request fails open and another fails closed. The request
+// is denied, and counts only for the rule that denied it.
 func TestUsageOfARequestThatNobodyDecides(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "api.yaml")
 	if err := os.WriteFile(file, []byte(`name: api
@@ -30,31 +30,30 @@ rules:
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// nobody is there to be joined
-	s, err := Start(Config{Name: "a", Port: freeFamily(t), Join: []string{hostPort(DefaultBind, freeFamily(t))}, JoinWait: time.Hour, Policies: []string{file}, Log: quiet})
+	// The seed does not exist.
+	s, err := Start(Config{Name: "a", Port: freeBasePort(t), Join: []string{hostPort(DefaultBind, freeBasePort(t))}, JoinWait: time.Hour, Policies: []string{file}, Log: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got := askDoor(s.doors.auth.Handle, "GET", "/v1/auth?timeout_ms=1", ""); !strings.Contains(got, " 503 ") {
-		t.Errorf("auth: %s", got)
+	if got := callDoor(s.doors.auth.Handle, "GET", "/v1/auth?timeout_ms=1", ""); !strings.Contains(got, " 503 ") {
+		t.Errorf("auth: %s; want 503", got)
 	}
-	if got := askDoor(s.doors.check.Handle, "POST", "/v1/check", `{"timeout_ms":1,"checks":[{"attributes":{"path":"/","ip":"127.0.0.1","user":"7"}}]}`); !strings.Contains(got, `"allowed":false`) {
-		t.Errorf("check: %s", got)
+	if got := callDoor(s.doors.check.Handle, "POST", "/v1/check", `{"timeout_ms":1,"checks":[{"attributes":{"path":"/","ip":"127.0.0.1","user":"7"}}]}`); !strings.Contains(got, `"allowed":false`) {
+		t.Errorf("check: %s; want a denial", got)
 	}
 	var both []*ratelimit.RateLimitDescriptor
 	for _, key := range []string{"place", "name"} {
 		both = append(both, &ratelimit.RateLimitDescriptor{Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: key, Value: "7"}}})
 	}
 	if got, err := s.doors.rls.ShouldRateLimit(t.Context(), &rls.RateLimitRequest{Domain: "api", Descriptors: both}); err != nil || got.OverallCode != rls.RateLimitResponse_OVER_LIMIT {
-		t.Errorf("Envoy: %v, %v", got, err)
+		t.Errorf("Envoy: %v, %v; want OVER_LIMIT", got, err)
 	}
 	checkUsage(t, s, map[string]usage.Counts{"address": {}, "account": {Denied: 2}, "place": {}, "name": {Denied: 1}})
 }
 
-// nginx asks for a denial again to show its body. That counts nothing, and takes nothing back from
-// the usage.
-func TestUsageOfADenialThatIsAskedForAgain(t *testing.T) {
+// nginx repeats a denied request to get its body. The repeat is neither counted nor refunded.
+func TestUsageOfARepeatedDenial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
 		if err := os.WriteFile(file, []byte(`name: api
@@ -68,16 +67,16 @@ rules:
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
 		for i, query := range []string{"", "", "?denial=1"} {
-			if got := askDoor(s.doors.auth.Handle, "GET", "/v1/auth"+query, ""); strings.Contains(got, " 200 ") != (i == 0) {
-				t.Errorf("request %d: %s", i+1, got)
+			if got := callDoor(s.doors.auth.Handle, "GET", "/v1/auth"+query, ""); strings.Contains(got, " 200 ") != (i == 0) {
+				t.Errorf("request %d: %s; want only the first allowed", i+1, got)
 			}
 		}
 		checkUsage(t, s, map[string]usage.Counts{"address": {Allowed: 1, Hits: 2}, "account": {Allowed: 1, Denied: 1, Hits: 1}})
 	})
 }
 
-// A rule in the shadow denies nobody. The usage names whom it would deny, and how often. Its
-// requests count as allowed.
+// A shadow rule denies nobody. The usage shows whom it would deny and how often, and counts those
+// requests as allowed.
 func TestUsageNamesWhomAShadowWouldDeny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
@@ -93,8 +92,8 @@ rules:
 		s := start(t, Config{NoNetwork: true, Policies: []string{file}})
 		defer s.Close()
 		for range 5 {
-			if got := askDoor(s.doors.auth.Handle, "GET", "/v1/auth", ""); !strings.Contains(got, " 200 ") {
-				t.Errorf("the shadow denies: %s", got)
+			if got := callDoor(s.doors.auth.Handle, "GET", "/v1/auth", ""); !strings.Contains(got, " 200 ") {
+				t.Errorf("response under a shadow rule = %s; want 200", got)
 			}
 		}
 		checkUsage(t, s, map[string]usage.Counts{"old": {Allowed: 5, Hits: 5}, "new": {Allowed: 5, Hits: 5}})
@@ -106,8 +105,8 @@ rules:
 	})
 }
 
-// askDoor returns a door's answer to user 7.
-func askDoor(handle fasthttp.RequestHandler, method, uri, body string) string {
+// callDoor returns a door's response to user 7.
+func callDoor(handle fasthttp.RequestHandler, method, uri, body string) string {
 	var c fasthttp.RequestCtx
 	c.Init(&fasthttp.Request{}, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
 	c.Request.Header.SetMethod(method)
@@ -135,6 +134,6 @@ func checkUsage(t *testing.T, s *Server, want map[string]usage.Counts) {
 		}
 	}
 	if len(report.Rules) != len(want) || len(report.Entries) != len(want) {
-		t.Errorf("%+v", report)
+		t.Errorf("report = %+v; want one total and one entry per rule", report)
 	}
 }

@@ -39,7 +39,7 @@ func newSerialSite(t *testing.T, policy, table string) *site {
 			t.Fatal(err)
 		}
 	}
-	port := freeFamily(t)
+	port := freeBasePort(t)
 	s := start(t, Config{
 		Port:          port,
 		Policies:      []string{filepath.Join(dir, "api.yaml")},
@@ -135,7 +135,7 @@ func (x *site) link(key string) string {
 	var link struct{ URL string }
 	made := x.order("PUT /v1/links", fmt.Sprintf(`{"key":%q}`, key), "200 ")
 	if err := json.Unmarshal([]byte(made[len("200 "):]), &link); err != nil || link.URL == "" {
-		x.t.Fatalf("the link for %s is %s", key, made)
+		x.t.Fatalf("the link for %s is %s; want a URL", key, made)
 	}
 	return link.URL + "&format=json"
 }

@@ -165,7 +165,7 @@ rules: { keys: { key: [api_key], limits: 9/1h }, tokens: { key: [token], limits:
 	}
 }
 
-func TestTheQuotaPageHasTrueFigures(t *testing.T) {
+func TestTheQuotaPageHasCorrectNumbers(t *testing.T) {
 	x := newSite(t, withCustomers+`quota_page: /quota
 rules:
   all: { key: [org], limits: { from: quota, at_most: 1000/1h, else: 3/1h } }

@@ -9,9 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// An override says how much a key may spend. How much may run at once stays as the policy has it,
-// and so does the time zone.
-func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
+// An override replaces rate limits only. The policy's concurrency limits and time zone stay.
+func TestOverridesKeepConcurrencyLimitsAndTheTimeZone(t *testing.T) {
 	limits := func(texts ...string) (list []transport.Limit) {
 		for _, text := range texts {
 			l, err := bucket.Parse(text)
@@ -29,6 +28,6 @@ func TestOverridesKeepPlacesAndTheTimeZone(t *testing.T) {
 	}
 	applyOverrides(&c, &overrides.Match{Overrides: []overrides.Limits{{Record: &overrides.Record{Kind: overrides.Override}, Limits: []bucket.Limit{to[0].Limit, to[1].Limit}}}}, time.Now())
 	if len(c.Limits) != 3 || c.Limits[0].Text != "2 concurrent max=5m" || c.Limits[1].Text != "1000/1m" || c.Limits[2].Text != "9/1d fixed_window time_zone=Asia/Shanghai" {
-		t.Errorf("%+v", c.Limits)
+		t.Errorf("limits = %+v; want the concurrency limit, then the override's two limits in the policy's time zone", c.Limits)
 	}
 }

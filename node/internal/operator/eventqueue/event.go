@@ -51,7 +51,7 @@ type ID struct {
 // events of all windows.
 type Subject [16]byte
 
-// ID returns the notice's ID.
+// ID returns the event's ID.
 func (n *Event) ID() ID {
 	var text []byte
 	for _, s := range []string{n.Policy, n.Target, n.Trigger, n.Rule, n.Key, n.Limit} {
@@ -98,7 +98,7 @@ func (n *Event) window() time.Duration { return time.Duration(n.Until-n.Seen) * 
 // deliverable is false for a recovery event whose key has not recovered yet.
 func (n *Event) deliverable() bool { return n.Trigger != Recovered || n.RecoveredAt > 0 }
 
-// since returns when the notice became true.
+// since returns when the event became true.
 func (n *Event) since() time.Time { return time.UnixMilli(max(n.Seen, n.RecoveredAt)) }
 
 // recovery returns the recovery event that follows this one.

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Nodes die and join, messages get lost, and the webhook fails for a minute. Each notice arrives
-// once, whichever nodes have seen the reason.
-func TestEachNoticeOnce(t *testing.T) {
+// Nodes crash and join, messages are lost, and the webhook fails for a minute. Each event arrives
+// once, whichever nodes observed it.
+func TestEachEventArrivesOnce(t *testing.T) {
 	for seed := range uint64(15) {
 		w := newSimulation(t, seed)
 		w.lost = 0.05
@@ -30,8 +30,8 @@ func TestEachNoticeOnce(t *testing.T) {
 						n, at := w.newEvent(key), w.live()[w.random.IntN(len(w.live()))]
 						seen[n.ID().String()] = true
 						at.Add(w.now, n)
-						// a node that dies before takes the notice along, until another one has a
-						// reason
+						// An event is lost with a node that crashes early, until another node
+						// observes it.
 						w.in(3*time.Second, func() {
 							if at.alive {
 								want[n.ID().String()] = true
@@ -54,19 +54,19 @@ func TestEachNoticeOnce(t *testing.T) {
 		w.run(8 * time.Minute)
 		for id := range want {
 			if n := w.got[id]; n != 1 && !(n == 2 && w.excused[id]) {
-				t.Errorf("seed %d: %s arrived %d times", seed, id, n)
+				t.Errorf("seed %d: %s arrived %d times; want once", seed, id, n)
 			}
 		}
 		for id := range w.got {
 			if !seen[id] {
-				t.Errorf("seed %d: %s arrived, and nobody has seen a reason", seed, id)
+				t.Errorf("seed %d: %s arrived, but no node observed it", seed, id)
 			}
 		}
 	}
 }
 
-// A key that stays near its limit for some windows brings a notice for each window, and one when it
-// has room again. Each comes once, though a node dies.
+// A key that stays near its limit for several windows causes one event per window, and one when it
+// recovers. Each arrives once, although a node crashes.
 func TestRecovered(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newSimulation(t, seed)
@@ -95,14 +95,14 @@ func TestRecovered(t *testing.T) {
 		}
 		for id, n := range w.got {
 			if n != 1 && !w.excused[id] {
-				t.Errorf("seed %d: %s arrived %d times", seed, id, n)
+				t.Errorf("seed %d: %s arrived %d times; want once", seed, id, n)
 			}
 		}
 	}
 }
 
-// A sliding window begins with its notice, not with a multiple of its length. So a key that is near
-// its limit for long brings no two notices in a moment.
+// A sliding window begins with its event, not at a multiple of its length. So a key that stays near
+// its limit never causes two events in quick succession.
 func TestSlidingWindows(t *testing.T) {
 	w := newSimulation(t, 1)
 	n := w.join("n0")
@@ -119,7 +119,7 @@ func TestSlidingWindows(t *testing.T) {
 	}
 }
 
-// A node that stops hands on what it has. The last one says what is left.
+// A node that stops hands off its events. The last node reports what remains.
 func TestLeave(t *testing.T) {
 	w := newSimulation(t, 1)
 	a, b := w.join("a"), w.join("b")
@@ -140,8 +140,8 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// Members that are about to stop get no notices, however often gossip still lists them. When they
-// are gone, nobody waits to tell them something.
+// Members that are shutting down get no events, even while gossip lists them. Once they are gone,
+// no announcement waits for them.
 func TestSeveralStop(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"a", 1}, w.random)
@@ -160,11 +160,11 @@ func TestSeveralStop(t *testing.T) {
 	m.pendingDone["b"] = []ID{{}}
 	m.SetMembers(w.now, others[2:])
 	if _, busy := m.Remaining(); busy || len(m.pendingDone) > 0 {
-		t.Errorf("b and c are gone, and are yet to be told %v; busy: %v", m.pendingDone, busy)
+		t.Errorf("after b and c left: pending announcements %v, busy %v; want none and false", m.pendingDone, busy)
 	}
 }
 
-// A notice is known to be delivered for as long as another one may not follow.
+// A delivery is remembered for as long as equal events are suppressed.
 func TestDeliveredIsKeptLongEnough(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"a", 1}, w.random)
@@ -176,11 +176,11 @@ func TestDeliveredIsKeptLongEnough(t *testing.T) {
 	n.Seen = w.now.UnixMilli()
 	m.Add(w.now, n)
 	if len(m.waiting) != 0 {
-		t.Error("the notice would be delivered again within its hour")
+		t.Error("the event is queued again within its hour; want it suppressed")
 	}
 }
 
-// A webhook that fails is asked less and less, and does not hold up another one. What is too old is
+// A failing webhook is retried with backoff, and does not delay another one. Expired events are
 // given up.
 func TestFailingWebhook(t *testing.T) {
 	w := newSimulation(t, 1)
@@ -192,7 +192,7 @@ func TestFailingWebhook(t *testing.T) {
 		n := w.newEvent(key)
 		m.Add(w.now, n)
 		if dropped := m.counts["shop"]["dropped"]; dropped != uint64(max(key+1-maxPerTarget, 0)) {
-			t.Fatalf("after notice %d of a webhook %d are dropped", key, dropped)
+			t.Fatalf("after event %d, %d are dropped; want only those beyond maxPerTarget", key, dropped)
 		}
 	}
 	other := w.newEvent(0)
@@ -212,7 +212,7 @@ func TestFailingWebhook(t *testing.T) {
 		}
 	}
 	if delivered != 1 || given != maxPerTarget || tries < 500 || tries > 4000 {
-		t.Errorf("delivered %d, given up %d, and %d tries in a day", delivered, given, tries)
+		t.Errorf("delivered %d, given up %d, and %d tries in a day; want 1, maxPerTarget, and 500 to 4000", delivered, given, tries)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestIDs(t *testing.T) {
 	text, err := n.ID().MarshalText()
 	var id ID
 	if err != nil || id.UnmarshalText(text) != nil || id != n.ID() {
-		t.Errorf("%s is read as %v", text, id)
+		t.Errorf("UnmarshalText(%s) = %v; want the original ID", text, id)
 	}
 	for _, change := range []func(*Event){
 		func(n *Event) { n.Policy, n.Target = "shop"+n.Target[:1], n.Target[1:] }, func(n *Event) { n.Trigger = "90%" }, func(n *Event) { n.Instance = 1 }, func(n *Event) { n.Window++ },
@@ -229,17 +229,17 @@ func TestIDs(t *testing.T) {
 		other := n
 		change(&other)
 		if other.ID() == n.ID() {
-			t.Errorf("%+v has the same ID", other)
+			t.Errorf("%+v has the same ID; want a different one", other)
 		}
 	}
 	for _, bad := range []string{"", "msg_1_2", "msg_" + string(text[4:36]) + "_x", "msg_" + string(make([]byte, 32)) + "_1"} {
 		if id.UnmarshalText([]byte(bad)) == nil {
-			t.Errorf("%q is read as an ID", bad)
+			t.Errorf("UnmarshalText(%q) succeeded; want an error", bad)
 		}
 	}
 }
 
-// Members that have copies of each other's notices stop at the same time. None relies on the other.
+// Members with replicas of each other's events stop at the same time. Neither relies on the other.
 func TestLeaveTogether(t *testing.T) {
 	w := newSimulation(t, 1)
 	a, b := w.join("a"), w.join("b")
@@ -252,7 +252,7 @@ func TestLeaveTogether(t *testing.T) {
 	a.Leave(w.now)
 	b.Leave(w.now)
 	if _, busy := a.Remaining(); !busy {
-		t.Error("a does not ask whether b keeps its copies")
+		t.Error("a is not busy; want it to confirm that b keeps its replicas")
 	}
 	w.run(3 * time.Second)
 	for _, n := range []*simNode{a, b} {
@@ -262,8 +262,8 @@ func TestLeaveTogether(t *testing.T) {
 	}
 }
 
-// All nodes are stopped while the webhook fails, and start again one after the other. Each notice
-// arrives once, also if its reason lasts.
+// All nodes stop while the webhook fails, and restart one after the other. Each event arrives once,
+// even if its trigger persists.
 func TestAllRestart(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newSimulation(t, seed)
@@ -310,14 +310,13 @@ func TestAllRestart(t *testing.T) {
 		}
 		for id, n := range w.got {
 			if n != 1 {
-				t.Errorf("seed %d: %s arrived %d times", seed, id, n)
+				t.Errorf("seed %d: %s arrived %d times; want once", seed, id, n)
 			}
 		}
 	}
 }
 
-// A node that comes back after hours does not deliver again what the others have delivered and
-// forgotten.
+// A node that returns after hours does not repeat deliveries that its peers no longer remember.
 func TestLateReturn(t *testing.T) {
 	w := newSimulation(t, 1)
 	w.starts = uint64(w.now.UnixNano())
@@ -344,7 +343,7 @@ func TestLateReturn(t *testing.T) {
 	w.run(5 * time.Minute)
 	for id, n := range w.got {
 		if n != 1 {
-			t.Errorf("%s arrived %d times", id, n)
+			t.Errorf("%s arrived %d times; want once", id, n)
 		}
 	}
 	if len(w.got) != 20 {
@@ -352,8 +351,7 @@ func TestLateReturn(t *testing.T) {
 	}
 }
 
-// A webhook hears when a key has room again and how much it has used then, not what the first
-// notice said.
+// A recovery event has the time and the usage of the recovery, not those of the first event.
 func TestRecoveredBody(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
@@ -371,20 +369,20 @@ func TestRecoveredBody(t *testing.T) {
 		for _, d := range work.Sends {
 			want := `"used":1,"remaining":4`
 			if text := string(d.Body()); !strings.Contains(text, want) || strings.Contains(text, time.UnixMilli(n.Seen).UTC().Format(`"timestamp":"2006-01-02T15:04:05Z"`)) {
-				t.Errorf("the webhook gets %s", text)
+				t.Errorf("body = %s; want the time and usage of the recovery", text)
 			}
 			return
 		}
 	}
-	t.Error("nothing was sent")
+	t.Error("nothing was sent; want a recovery event")
 }
 
-// The times of a notice come from another member or from a file, so they may be anything.
+// An event's times come from a peer or a file, so they may have any value.
 func TestABodyOfAnyTime(t *testing.T) {
 	for _, ms := range []int64{math.MinInt64, -1 << 50, 1 << 50, math.MaxInt64} {
 		n := Event{Trigger: "denied", Seen: ms, Until: ms, RecoveredAt: ms}
 		if body := n.Body(); !json.Valid(body) {
-			t.Errorf("at %d: %s", ms, body)
+			t.Errorf("body at %d = %s; want valid JSON", ms, body)
 		}
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// sent has the machine do a step, answers each delivery, and returns how many there were and what
-// was given up.
+// sent steps the machine and completes each delivery with r. It returns the number of deliveries,
+// and the events that were given up.
 func sent(w *simulation, m *Machine, r Result, pause time.Duration) (sends int, given []GivenUp) {
 	work := m.Step(w.now)
 	for _, d := range work.Sends {
@@ -17,31 +17,31 @@ func sent(w *simulation, m *Machine, r Result, pause time.Duration) (sends int, 
 	return len(work.Sends), append(given, work.GivenUp...)
 }
 
-// A webhook that names a pause is left alone for so long, also by notices that come meanwhile.
-func TestAPauseOfTheReceiver(t *testing.T) {
+// A webhook's Retry-After is respected, also for events that arrive meanwhile.
+func TestRetryAfterPausesAWebhook(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	m.Add(w.now, w.newEvent(0))
 	if n, _ := sent(w, m, Failed, time.Hour); n != 1 {
-		t.Fatalf("%d deliveries", n)
+		t.Fatalf("%d deliveries; want 1", n)
 	}
 	began := w.now
 	for ; w.now.Sub(began) < time.Hour; w.now = w.now.Add(time.Minute) {
 		m.Add(w.now, w.newEvent(int(w.now.Sub(began)/time.Minute)))
 		if n, _ := sent(w, m, Failed, 0); n != 0 {
-			t.Fatalf("it is asked again after %v", w.now.Sub(began))
+			t.Fatalf("the webhook is called again after %v; want a pause of an hour", w.now.Sub(began))
 		}
 	}
 	if n, _ := sent(w, m, Delivered, 0); n != 1 {
-		t.Errorf("%d deliveries after the pause", n)
+		t.Errorf("%d deliveries after the pause; want 1", n)
 	}
 	if n, _ := sent(w, m, Delivered, 0); n != maxSending {
-		t.Errorf("%d deliveries once it takes them", n)
+		t.Errorf("%d deliveries after recovery; want maxSending", n)
 	}
 }
 
-// A webhook that wants no more notices gets none, until the policies are read again.
-func TestAReceiverThatHasEnded(t *testing.T) {
+// A webhook that responded with 410 gets no events until the policies are reloaded.
+func TestGoneDisablesAWebhook(t *testing.T) {
 	w := newSimulation(t, 1)
 	m := New(Member{"n0", 1}, w.random)
 	sends, given := 0, 0
@@ -52,17 +52,17 @@ func TestAReceiverThatHasEnded(t *testing.T) {
 		w.now = w.now.Add(time.Hour)
 	}
 	if sends != 1 || given != 10 {
-		t.Errorf("%d deliveries, and %d notices given up", sends, given)
+		t.Errorf("%d deliveries, %d events given up; want 1 and 10", sends, given)
 	}
 	m.Reopen()
 	m.Add(w.now, w.newEvent(10))
 	if n, g := sent(w, m, Delivered, 0); n != 1 || len(g) != 0 {
-		t.Errorf("after the policies were read again: %d deliveries, %v", n, g)
+		t.Errorf("after Reopen: %d deliveries, given up %v; want 1 and none", n, g)
 	}
 }
 
-// The other members hear of it, so that the webhook gets one notice and not one from each.
-func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
+// All members learn of a 410, so the webhook gets one event in total and not one from each.
+func TestGoneReachesAllMembers(t *testing.T) {
 	w := newSimulation(t, 1)
 	all := []*Machine{New(Member{"a", 1}, w.random), New(Member{"b", 2}, w.random), New(Member{"c", 3}, w.random)}
 	for _, m := range all {
@@ -94,17 +94,16 @@ func TestAllHearOfAReceiverThatHasEnded(t *testing.T) {
 		w.now = w.now.Add(250 * time.Millisecond)
 	}
 	if sends != 1 || given < 25 {
-		t.Errorf("%d deliveries, %d given up", sends, given)
+		t.Errorf("%d deliveries, %d given up; want 1 and at least 25", sends, given)
 	}
 	for _, m := range all {
 		if len(m.pendingDone) > 0 {
-			t.Errorf("%s still tells %v", m.self.Name, m.pendingDone)
+			t.Errorf("%s has pending announcements %v; want none", m.self.Name, m.pendingDone)
 		}
 	}
 }
 
-// All nodes were stopped for so long that a notice is too old. It is given up, and does not just
-// vanish.
+// An event that expired while all nodes were stopped is given up, not silently lost.
 func TestALongStop(t *testing.T) {
 	for _, stop := range []time.Duration{25 * time.Hour, 48 * time.Hour, 400 * 24 * time.Hour} {
 		w := newSimulation(t, 1)
@@ -119,12 +118,12 @@ func TestALongStop(t *testing.T) {
 			n, given := sent(w, m, Delivered, 0)
 			all = append(all, given...)
 			if n > 0 {
-				t.Errorf("delivered after %v", stop)
+				t.Errorf("delivered after %v; want the event given up", stop)
 			}
 			w.now = w.now.Add(time.Second)
 		}
 		if len(all) != 1 || all[0].Why != tooOld || all[0].Key != saved.Waiting[0].Key || len(m.Save(w.now).Waiting) != 0 {
-			t.Errorf("after %v: %+v", stop, all)
+			t.Errorf("given up after %v: %+v; want the saved event, as expired", stop, all)
 		}
 	}
 }

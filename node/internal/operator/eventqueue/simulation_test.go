@@ -68,7 +68,7 @@ func (w *simulation) run(d time.Duration) {
 	w.now = end
 }
 
-// join starts a node, or starts one again.
+// join starts or restarts a node.
 func (w *simulation) join(name string) *simNode {
 	w.starts++
 	n := &simNode{Member: Member{name, w.starts}, alive: true}
@@ -86,7 +86,7 @@ func (w *simulation) join(name string) *simNode {
 	return n
 }
 
-// kill ends a node at once. What it has delivered and not told yet may arrive again.
+// kill crashes a node. Deliveries that it has not announced yet may be repeated.
 func (w *simulation) kill(n *simNode) {
 	for _, ids := range n.pendingDone {
 		for _, id := range ids {
@@ -128,11 +128,11 @@ func (w *simulation) do(n *simNode, work Work) {
 		w.in(w.delay(), func() { n.Peeked(w.now, &d, 1, w.room(d.Key) && w.random.IntN(10) > 0) })
 	}
 	if len(work.GivenUp) > 0 {
-		w.t.Errorf("given up: %v", work.GivenUp)
+		w.t.Errorf("given up: %v; want none", work.GivenUp)
 	}
 }
 
-// ask carries a question and its answer, as JSON. Either may be lost.
+// ask sends a request and its response, as JSON. Either may be lost.
 func (w *simulation) ask(n *simNode, a Call) {
 	question, err := json.Marshal(a.Request)
 	if err != nil {
@@ -156,7 +156,7 @@ func (w *simulation) ask(n *simNode, a Call) {
 		}
 		r := w.live()[at].HandleRequest(w.now, &q)
 		if dropped := w.live()[at].counts["shop"]["dropped"]; dropped > 0 {
-			w.t.Errorf("dropped: %d", dropped)
+			w.t.Errorf("dropped: %d; want 0", dropped)
 		}
 		if w.random.Float64() < w.lost {
 			w.in(2*time.Second, func() { heard(nil) })
@@ -166,7 +166,7 @@ func (w *simulation) ask(n *simNode, a Call) {
 	})
 }
 
-// post delivers a notice. A node that dies before it hears of its success cannot tell the others.
+// post delivers an event. A node that crashes before the webhook responds cannot announce it.
 func (w *simulation) post(n *simNode, d Delivery) {
 	if !n.alive {
 		return
@@ -192,7 +192,7 @@ func (w *simulation) post(n *simNode, d Delivery) {
 	}
 }
 
-// newEvent returns a notice of a key that is denied now, with windows of a minute.
+// newEvent returns the event for a key that is denied now, with a window of one minute.
 func (w *simulation) newEvent(key int) Event {
 	n := Event{Policy: "shop", Target: "t", Trigger: "denied", Rule: "all", Key: fmt.Sprint("user=", key), Limit: "5/1m", Seen: w.now.UnixMilli()}
 	n.Window = n.Seen / 60_000

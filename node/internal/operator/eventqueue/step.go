@@ -35,7 +35,7 @@ type Call struct {
 	sent      bool // Step has returned it
 }
 
-// A Delivery is a notice with its ID.
+// A Delivery is an event with its ID.
 type Delivery struct {
 	ID ID
 	Event

@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 )
 
-// A file that is older than 90 days is not read: removals that it does not have are forgotten. So a
-// node that runs writes it again, though no operator says anything.
-func TestTheFileOfOverridesStaysYoung(t *testing.T) {
+// A file older than 90 days is stale, because its tombstones may be pruned. So a running node
+// rewrites it even without changes.
+func TestAnUnchangedFileIsRewritten(t *testing.T) {
 	c := Config{Name: "n0", StartID: 1, Data: t.TempDir(), Changed: func() {}, Log: slog.New(slog.DiscardHandler)}
 	open := func() *Manager {
 		s, err := New(c)

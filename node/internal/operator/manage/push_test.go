@@ -20,8 +20,7 @@ func shopFile(limit string) overrides.File {
 	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
-// A push needs the word of every member that is there. One that has crashed cannot give it, and
-// does not stop the push.
+// Every live member must accept a push. A crashed member does not block it.
 func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -51,7 +50,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 					},
 					query: func(_ context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error) {
 						if member != "n1" || kind != peer.QueryTrial || !strings.Contains(string(question), "shop.yaml") {
-							t.Errorf("%s is asked %d %s", member, kind, question)
+							t.Errorf("queried %s with kind %d and %s; want a trial of shop.yaml at n1", member, kind, question)
 						}
 						return []byte(c.answer), c.err
 					},
@@ -69,7 +68,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 	}
 }
 
-// An operator hears which callers a push breaks.
+// The operator learns which checks a push breaks.
 func TestRefusedChecks(t *testing.T) {
 	for _, c := range []struct{ before, now, want string }{
 		{"shop", "shop", ""},
@@ -85,8 +84,8 @@ func TestRefusedChecks(t *testing.T) {
 	}
 }
 
-// Only live members that were asked for are asked.
-func TestWhoIsAskedForItsPolicies(t *testing.T) {
+// RunningAt queries only the named members that are live.
+func TestRunningAtQueriesOnlyLiveMembers(t *testing.T) {
 	s := &Manager{
 		view: func() *members.View {
 			return &members.View{Self: "n0", Members: []members.Member{
@@ -94,7 +93,7 @@ func TestWhoIsAskedForItsPolicies(t *testing.T) {
 		},
 		query: func(_ context.Context, member string, _ peer.QueryKind, _ []byte) ([]byte, error) {
 			if member != "n1" {
-				t.Errorf("%s is asked", member)
+				t.Errorf("queried %s; want only n1", member)
 			}
 			return []byte(`{"push":3,"refused":"push 4: no"}`), nil
 		},

@@ -47,7 +47,7 @@ const (
 	maxHandoffWait = 2 * time.Second
 )
 
-// A Config says for which node a Noticer works.
+// A Config says for which node a Notifier works.
 type Config struct {
 	Self     eventqueue.Member
 	Data     string // the data directory; if it is empty, nothing is saved
@@ -58,14 +58,14 @@ type Config struct {
 	Log                *slog.Logger
 }
 
-// A Node is what a Noticer needs of a node.Node.
+// A Node is what a Notifier needs of a node.Node.
 type Node interface {
 	transport.Checker
 	Query(ctx context.Context, member string, kind peer.QueryKind, question []byte) ([]byte, error)
 	Obstacles() []node.Obstacle
 }
 
-// A Notifier sends the notices of one node.
+// A Notifier sends the webhook events of one node.
 type Notifier struct {
 	c              Config
 	node           Node
@@ -95,7 +95,7 @@ type Notifier struct {
 	running sync.WaitGroup
 }
 
-// New reads the notices that were saved. Nothing is sent before Start.
+// New loads the saved events. Nothing is sent before Start.
 func New(c Config) *Notifier {
 	n := &Notifier{
 		c: c, sender: webhook.NewSender(c.Private),
@@ -288,7 +288,7 @@ func (n *Notifier) peek(list []eventqueue.Delivery) {
 // below the lowest trigger. The latter is false if no node can decide. It spends nothing.
 func (n *Notifier) peekUsage(list []eventqueue.Delivery) (used []uint32, recovered []bool) {
 	r := transport.Request{Deadline: time.Now().Add(time.Second)}
-	var of []int // the notice of each check
+	var of []int // the index of each check's event
 	for i := range list {
 		l, err := bucket.Parse(list[i].Limit)
 		if err != nil {

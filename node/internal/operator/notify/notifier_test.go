@@ -41,7 +41,7 @@ rules: { all: { limits: [5/1m, 10/1d] } }
 // StartNode starts a node alone, without policies. See node_test.go.
 var StartNode func(*testing.T) transport.Checker
 
-// lone is a node that is ready, and has nobody to ask.
+// lone is a ready node without peers.
 type lone struct{ transport.Checker }
 
 func (lone) Obstacles() []node.Obstacle { return nil }
@@ -49,7 +49,7 @@ func (lone) Query(context.Context, string, peer.QueryKind, []byte) ([]byte, erro
 	return nil, errors.New("the node is alone")
 }
 
-// shop returns the policy, with more lines.
+// shop returns the test policy with more lines appended.
 func shop(t *testing.T, more string) *policyset.Set {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "shop.yaml")
@@ -63,13 +63,14 @@ func shop(t *testing.T, more string) *policyset.Set {
 	return set
 }
 
-// watching returns the watcher of a policy that has a webhook for these marks. A watcher sends nothing.
+// watching returns the watcher of a policy that has a webhook for these triggers. A watcher sends
+// nothing.
 func watching(t *testing.T, triggers string) *Watcher {
 	t.Helper()
 	return newWatcher(shop(t, "notify: [{ url: 'http://127.0.0.1:1', at: ["+triggers+"] }]").All())
 }
 
-// shopCheck returns a request of a user, as the policy makes it.
+// shopCheck returns the request that the policy plans for a user.
 func shopCheck(t *testing.T, user string) *transport.Request {
 	t.Helper()
 	var limits []transport.Limit
@@ -92,8 +93,8 @@ func triggers(w *Watcher) (all []string) {
 	return all
 }
 
-// A webhook hears whom a rule in the shadow would deny: once a day, however often it would.
-func TestShadowNamesItsVictims(t *testing.T) {
+// A would-be denial by a shadow rule causes one event a day, however often it occurs.
+func TestWouldDenyEvents(t *testing.T) {
 	w := watching(t, "denied, would-deny")
 	now := time.Unix(1_800_000_000, 0)
 	w.now = func() time.Time { return now }
@@ -116,13 +117,13 @@ func TestShadowNamesItsVictims(t *testing.T) {
 		}
 	}
 	if got := slices.Sorted(maps.Values(ids)); !slices.Equal(got, []string{"user=42 10/1d would-deny", "user=42 5/1m would-deny"}) {
-		t.Errorf("%q", got)
+		t.Errorf("events = %q; want one would-deny event for each of the two limits", got)
 	}
 }
 
-// The limit that decides hides the others, but their marks are noticed. What is below the marks, or
-// was noted already, costs no memory.
-func TestMarksOfAllLimits(t *testing.T) {
+// Triggers apply to all limits, not only the deciding one. A state below the triggers, or a
+// repeated one, does not allocate.
+func TestTriggersOfAllLimits(t *testing.T) {
 	w := watching(t, "30%, 90%, denied")
 	w.now = func() time.Time { return time.Unix(1_800_000_000, 0) }
 	checker := StartNode(t)
@@ -130,7 +131,7 @@ func TestMarksOfAllLimits(t *testing.T) {
 	for i, want := range [][]string{nil, {"5/1m 30%"}, {"10/1d 30%"}, nil, {"5/1m 30%", "5/1m 90%"}, {"5/1m 30%", "5/1m 90%", "5/1m denied"}, nil} {
 		w.Check(checker, r)
 		if r.Checks[0].Each {
-			t.Fatal("the request was changed")
+			t.Fatal("Check.Each is still set; want the request unchanged")
 		}
 		got := triggers(w)
 		if len(got) != len(want) {
@@ -145,20 +146,20 @@ func TestMarksOfAllLimits(t *testing.T) {
 	var changed checkSet
 	r.Decisions[0].Each = nil
 	if n := testing.AllocsPerRun(100, func() { w.observe(r, &changed) }); n > 0 {
-		t.Errorf("a state that was noted takes %v allocations", n)
+		t.Errorf("a repeated observation makes %v allocations; want 0", n)
 	}
 	if newWatcher(shop(t, "").All()) != nil {
 		t.Error("policies without webhooks are watched")
 	}
 }
 
-// A flood of denied keys fills the list, and not the memory.
-func TestSightingsAreBounded(t *testing.T) {
+// A flood of denied keys cannot grow the buffer beyond its bound.
+func TestObservationsAreBounded(t *testing.T) {
 	w := watching(t, "80%, denied")
 	r := shopCheck(t, "42")
 	w.compare(&r.Checks[0], 0, &bucket.State{}, false)
 	if len(w.drain()) > 0 {
-		t.Error("a limit that was not looked at has reached a mark")
+		t.Error("a limit that was not evaluated caused an observation; want none")
 	}
 	r.Decisions = []transport.Decision{{Outcome: bucket.Outcome{State: bucket.State{Limit: 5}}}}
 	var changed checkSet
@@ -167,28 +168,28 @@ func TestSightingsAreBounded(t *testing.T) {
 		w.observe(r, &changed)
 	}
 	if n, dropped := len(w.drain()), w.policies[0].dropped.Load(); n != maxObservations || dropped < maxObservations {
-		t.Errorf("%d are kept and %d dropped", n, dropped)
+		t.Errorf("%d observations kept and %d dropped; want maxObservations, and at least as many", n, dropped)
 	}
 }
 
-// A key has room again when it has used less than the lowest mark.
-func TestRoomAgain(t *testing.T) {
+// A key has recovered when its usage is below the lowest trigger.
+func TestRecovery(t *testing.T) {
 	n := &Notifier{c: Config{Policies: shop(t, "")}, node: lone{StartNode(t)}}
 	for range 4 {
 		n.node.Check(shopCheck(t, "42"))
 	}
 	list := []eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 80}}, {Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: "5/1m", Below: 90}}}
 	if used, recovered := n.peekUsage(list); used[1] != 4 || recovered[0] || !recovered[1] {
-		t.Errorf("with 4 of 5 used: %v, %v", used, recovered)
+		t.Errorf("peekUsage() = %v, %v; want 4 used, and only the second recovered", used, recovered)
 	}
 	for _, limit := range []string{transport.Blocked, "5/1m of_a_later_release"} {
 		if _, recovered := n.peekUsage([]eventqueue.Delivery{{Event: eventqueue.Event{Policy: "shop", Rule: "all", Key: "user=42", Limit: limit, Below: 100}}}); recovered[0] {
-			t.Errorf("there is room under the limit %q", limit)
+			t.Errorf("the key has recovered under the limit %q; want false", limit)
 		}
 	}
 }
 
-func TestWindowsOfNotices(t *testing.T) {
+func TestEventWindows(t *testing.T) {
 	at := time.Date(2026, 12, 19, 10, 20, 30, 0, time.UTC) // a Saturday
 	for text, want := range map[string]time.Time{
 		"5/1h":                 at.Add(time.Hour),
@@ -208,13 +209,13 @@ func TestWindowsOfNotices(t *testing.T) {
 			t.Errorf("%s: until %v, want %v", text, time.UnixMilli(until).UTC(), want)
 		}
 		if next, _ := windowOf(l, want); next != number+1 {
-			t.Errorf("%s: window %d is followed by %d", text, number, next)
+			t.Errorf("%s: window %d is followed by %d; want the next number", text, number, next)
 		}
 	}
 }
 
-// A member that dies is missed after a while. One that says goodbye, that is back, or that was dead
-// before this node came, is not.
+// A crashed member is reported after a delay. One that left gracefully, has returned, or was dead
+// before this node started is not.
 func TestFaults(t *testing.T) {
 	var f faults
 	now := time.Unix(1, 0)
@@ -235,26 +236,26 @@ func TestFaults(t *testing.T) {
 	look(0, view(members.Alive, members.Alive, members.Dead))
 	dead := view(members.Dead, members.Left, members.Dead)
 	if got := look(time.Second, dead) + look(missingAfter-time.Second, dead); got != "" {
-		t.Errorf("too early: %s", got)
+		t.Errorf("faults before missingAfter = %q; want none", got)
 	}
 	if got := look(time.Second, dead); got != "b missing;" {
-		t.Errorf("found %q", got)
+		t.Errorf("faults = %q; want b missing", got)
 	}
 	if got := look(time.Second, view(members.Alive)); got != "" {
-		t.Errorf("a member is back: %s", got)
+		t.Errorf("faults after the member returned = %q; want none", got)
 	}
 	if got := look(time.Second, dead) + look(missingAfter, &members.View{Self: "a"}); got != "" || len(f.live)+len(f.since) != 0 {
-		t.Errorf("a member that nobody lists any more is missing for ever: %q, %v", got, f)
+		t.Errorf("after the member was removed: faults %q, state %v; want both empty", got, f)
 	}
 	seeds, leaving := node.Obstacle{Cause: node.CauseSeeds, Text: "x"}, node.Obstacle{Cause: node.CauseLeaving, Text: "y"}
 	look(0, view(members.Alive), seeds, leaving)
 	if got := look(unreadyAfter, view(members.Alive), seeds, leaving); got != "a seeds;" {
-		t.Errorf("not ready: %q", got)
+		t.Errorf("faults of an unready node = %q; want only seeds", got)
 	}
 }
 
-// A webhook hears of a node that is missing.
-func TestNoticeOfAFault(t *testing.T) {
+// A missing node causes an event.
+func TestNodeFaultEvent(t *testing.T) {
 	got := make(chan string, 10)
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -270,15 +271,15 @@ func TestNoticeOfAFault(t *testing.T) {
 	select {
 	case body := <-got:
 		if !strings.Contains(body, `"type":"node.fault"`) || !strings.Contains(body, `"node":"b","cause":"missing"`) {
-			t.Errorf("the webhook got %s", body)
+			t.Errorf("the webhook got %s; want a node.fault event with the node b and the cause missing", body)
 		}
 	case <-time.After(time.Minute):
 		t.Error("the webhook got nothing")
 	}
 }
 
-// Two policies count one key: by a block, or by shared rules. The webhooks of each hear of it.
-func TestEachPolicyHearsOfAKey(t *testing.T) {
+// When two policies count one key, through a block or shared rules, the webhooks of both get an event.
+func TestEachPolicyGetsAnEvent(t *testing.T) {
 	var files []policy.File
 	for _, name := range []string{"shop", "web"} {
 		files = append(files, policy.File{Name: name + ".yaml", Src: []byte("name: " + name + "\nkey: ip\nrules: { all: { limits: 5/1m, shared: true } }\nnotify: [{ url: 'http://127.0.0.1:1', at: [denied, blocked] }]")})

@@ -300,7 +300,7 @@ func windowOf(l bucket.Limit, at time.Time) (number, until int64) {
 	return sliding(max(l.Window.Longest(), minEventWindow), at)
 }
 
-// sliding is windowOf for a window that begins with the notice.
+// sliding is windowOf for a window that begins with the event.
 func sliding(window time.Duration, at time.Time) (number, until int64) {
 	return at.UnixMilli() / window.Milliseconds(), at.Add(window).UnixMilli()
 }

@@ -41,7 +41,7 @@ func namesOf(key string) string {
 	return strings.Join(names, ",")
 }
 
-// countNames adds n to the number of blocks that have the same names as the block in said, which
+// countNames adds n to the number of blocks that have the same names as the block in match, which
 // may be nil. It reports whether the names have appeared or disappeared.
 func (t *Table) countNames(match *Match, n int) (changed bool) {
 	if match == nil || match.Block == nil {

@@ -13,7 +13,7 @@ import (
 const MaxRecords = 100_000
 
 var (
-	// ErrFull is returned by Put when MaxRecords are in force.
+	// ErrFull is returned by Put when MaxRecords are active.
 	ErrFull = fmt.Errorf("the maximum of %d overrides and blocks is reached: remove some first", MaxRecords)
 
 	errWildcards       = fmt.Errorf("the maximum of %d wildcard overrides and blocks is reached: remove some first", maxWildcards)

@@ -82,12 +82,12 @@ func TestPagesHaveEachRecordOnce(t *testing.T) {
 	want := x.List(now)
 	var got []Record
 	for after := ""; ; {
-		batch, err := x.Page(now, after, 3)
-		if err != nil || batch.Total != 20-len(got)/3 {
-			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, batch.Total, err, 20-len(got)/3)
+		page, err := x.Page(now, after, 3)
+		if err != nil || page.Total != 20-len(got)/3 {
+			t.Fatalf("Page(%q) has the total %d and the error %v, want %d and nil", after, page.Total, err, 20-len(got)/3)
 		}
-		got = append(got, batch.Records...)
-		after = batch.Next
+		got = append(got, page.Records...)
+		after = page.Next
 		if after == "" {
 			break
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A word about a network or a star is for all callers in it, however a check names them. The most
-// exact word counts.
+// A record for a network or a wildcard applies to all callers in it, however a check spells them.
+// The most specific record wins.
 func TestFindGroups(t *testing.T) {
 	x := newTable(1)
 	for _, r := range []Record{
@@ -44,19 +44,19 @@ func TestFindGroups(t *testing.T) {
 		}
 	}
 	if o := x.Find([]byte("user=corp-7")).LimitsAt("api", "all", noon); o == nil || o.Key != "user=*-7" {
-		t.Errorf("%+v", o)
+		t.Errorf("LimitsAt() = %+v; want the override of user=*-7", o)
 	}
 	for _, r := range x.List(noon) { // what is taken back has no effect on anybody
 		r.Removed = true
 		put(t, x, noon.Add(time.Second), Record{Kind: r.Kind, Key: r.Key, Rule: r.Rule, Removed: true})
 	}
 	if left := x.index.Load(); !x.Empty() || left.addresses || len(left.groups) > 0 {
-		t.Errorf("after all was removed there are still %d places, %+v", left.tree.Len(), left)
+		t.Errorf("after removing everything, the index has %d keys: %+v; want it empty", left.tree.Len(), left)
 	}
 }
 
-// Each check is compared with each star, so there are not many.
-func TestStarsAreBounded(t *testing.T) {
+// Each check is compared with every wildcard, so their number is bounded.
+func TestWildcardsAreBounded(t *testing.T) {
 	x := newTable(1)
 	for i := range maxWildcards {
 		put(t, x, noon, Record{Kind: Block, Key: fmt.Sprintf("user=%d-*", i), Group: true})
@@ -67,7 +67,7 @@ func TestStarsAreBounded(t *testing.T) {
 	put(t, x, noon, Record{Kind: Block, Key: "ip=10.0.0.0/8", Group: true})
 }
 
-// A check allocates nothing, whether operators have spoken of networks or not.
+// Find does not allocate, with or without records for networks.
 func TestFindAllocatesNothing(t *testing.T) {
 	x := newTable(1)
 	for _, r := range []Record{{Kind: Block, Key: "ip=203.0.113.0/24", Group: true}, {Kind: Block, Key: "ip=2001:db8:5::/48", Group: true}, {Kind: Block, Key: "user=corp-*", Group: true}, {Kind: Block, Key: "ip=198.51.100.7"}} {
@@ -76,33 +76,33 @@ func TestFindAllocatesNothing(t *testing.T) {
 	for _, key := range []string{"ip=203.0.113.9", "ip=192.0.2.1", "ip=2001:db8:6:1::/64", "ip=2001:db8:5:1::/64", "user=42", `user="a b"`, "account:42", "cafe:42", strings.Repeat("x", 300)} {
 		k := []byte(key)
 		if n := testing.AllocsPerRun(100, func() { x.Find(k).BlockAt(noon) }); n > 0 {
-			t.Errorf("%s: %v allocations", key, n)
+			t.Errorf("%s: %v allocations; want 0", key, n)
 		}
 	}
 }
 
-// Stars that are over leave room for others: nobody can list or remove them. Nor do they cost
-// checks any time.
-func TestStarsThatAreOverMakeRoom(t *testing.T) {
+// Expired wildcards do not count toward the bound, because nobody can list or remove them. They
+// also cost checks no time.
+func TestExpiredWildcardsDoNotCount(t *testing.T) {
 	x := newTable(1)
 	for i := range maxWildcards {
 		put(t, x, noon, Record{Kind: Block, Key: fmt.Sprintf("user=%d-*", i), Group: true, Expires: noon.Add(time.Minute).UnixMilli()})
 	}
 	put(t, x, noon.Add(time.Hour), Record{Kind: Block, Key: "user=more-*", Group: true, Expires: noon.Add(2 * time.Hour).UnixMilli()})
 	if n := len(x.index.Load().groups); n != 1 {
-		t.Errorf("checks are compared with %d stars", n)
+		t.Errorf("the index has %d wildcards; want 1", n)
 	}
 	x.Prune(noon.Add(3 * time.Hour))
 	if !x.Empty() || len(x.all) != maxWildcards+1 {
-		t.Errorf("all are over: empty %v, %d records are kept", x.Empty(), len(x.all))
+		t.Errorf("after all expired: empty %v, %d records retained; want true and maxWildcards+1", x.Empty(), len(x.all))
 	}
 	x.Prune(noon)
 	if x.Find([]byte("user=7-a")).BlockAt(noon) == nil {
-		t.Error("the clock was wrong and is put back, and the block is gone")
+		t.Error("the block is inactive after the clock was set back; want it active again")
 	}
 }
 
-// The records come with another member's question, so they may be anything.
+// The records come from a peer's request, so they may be invalid.
 func TestAppliesToARecordWithoutAKey(t *testing.T) {
 	if applies := Applies([]Record{{}, {Group: true}, {Key: "user=7"}}); !applies("user=7") || applies("user=8") {
 		t.Error("want only user=7")

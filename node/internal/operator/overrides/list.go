@@ -41,25 +41,25 @@ func (t *Table) Page(now time.Time, after string, limit int) (Page, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expire(now)
-	batch := Page{Total: t.listed.Len()}
+	page := Page{Total: t.listed.Len()}
 	t.listed.AscendGreaterOrEqual(start, func(e *entry) bool {
 		if !listedBefore(start, e) {
 			return true
 		}
-		if len(batch.Records) == limit {
-			batch.Next = cursorOf(&batch.Records[limit-1])
+		if len(page.Records) == limit {
+			page.Next = cursorOf(&page.Records[limit-1])
 			return false
 		}
-		batch.Records = append(batch.Records, e.Record)
+		page.Records = append(page.Records, e.Record)
 		return true
 	})
-	return batch, nil
+	return page, nil
 }
 
 // List returns a copy of all active overrides and blocks. A node uses Page, whose memory is bounded.
 func (t *Table) List(now time.Time) []Record {
-	batch, _ := t.Page(now, "", math.MaxInt) // the empty cursor is valid
-	return batch.Records
+	page, _ := t.Page(now, "", math.MaxInt) // the empty cursor is valid
+	return page.Records
 }
 
 // OfKey returns the active overrides and blocks that have exactly this key.

@@ -14,8 +14,8 @@ import (
 
 func pushOf(files ...File) Record { return Record{Kind: Policies, Key: PoliciesKey, Files: files} }
 
-// Pushes have numbers. Of two at the same time one wins everywhere, and the next one has a higher
-// number than both.
+// Of two concurrent pushes the same one wins everywhere, and the next push has a higher number than
+// both.
 func TestPushesHaveNumbers(t *testing.T) {
 	x, y := newTable(1), newTable(2)
 	number := func(t1 *Table, want int64, removed bool) {
@@ -39,7 +39,7 @@ func TestPushesHaveNumbers(t *testing.T) {
 	compare(t, noon, x, y)
 	for _, table := range []*Table{x, y} {
 		if r := table.Policies(); string(r.Files[0].Text) != "y" {
-			t.Errorf("after the split: %+v", r)
+			t.Errorf("Policies() after the network partition = %+v; want the push of y", r)
 		}
 	}
 	put(t, x, noon, pushOf(File{"z.yaml", []byte("z")}))
@@ -47,12 +47,12 @@ func TestPushesHaveNumbers(t *testing.T) {
 	put(t, x, noon, Record{Kind: Policies, Key: PoliciesKey, Removed: true})
 	number(x, 5, true)
 	if _, err := x.Put(noon, Record{Kind: Policies, Key: PoliciesKey, Removed: true}); !errors.Is(err, ErrNone) {
-		t.Errorf("what is taken back is taken back again: %v", err)
+		t.Errorf("second removal: %v; want ErrNone", err)
 	}
 	put(t, x, noon, pushOf(File{"z.yaml", []byte("z")}))
 	number(x, 6, false)
 	if list := x.List(noon); len(list) != 0 {
-		t.Errorf("policies are among overrides and blocks: %+v", list)
+		t.Errorf("List() = %+v; want no record of policies", list)
 	}
 }
 
@@ -81,8 +81,8 @@ func TestPushRefuses(t *testing.T) {
 	}
 }
 
-// The largest push reaches a member that also lacks many other records, and a disk. compare fails
-// if a message does not fit a query.
+// The largest push reaches a member that also lacks many other records, and survives a save.
+// compare fails if a message does not fit in a query.
 func TestTheLargestPush(t *testing.T) {
 	files := make([]File, maxFiles)
 	size := 0
@@ -113,12 +113,12 @@ func TestTheLargestPush(t *testing.T) {
 	}
 	for name, table := range map[string]*Table{"the other member": y, "the disk": z} {
 		if got := table.Policies(); got == nil || len(got.Files) != maxFiles || !bytes.Equal(got.Files[7].Text, files[7].Text) {
-			t.Errorf("%s has no such push", name)
+			t.Errorf("%s lacks the push; want all its files", name)
 		}
 	}
 }
 
-// A table of 100,000 customers, each with the hash of a secret, goes with the policy.
+// A table of 100,000 customers, each with a hashed secret, fits in a push.
 func TestATableOfHashesIsPushed(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	table := []byte("api_key,plan\n")
@@ -133,14 +133,14 @@ func TestATableOfHashesIsPushed(t *testing.T) {
 	}
 }
 
-// A short message can have many files that unfold to much. They are bounded together.
-func TestFilesUnfoldToABound(t *testing.T) {
+// A short message can have many files that decompress to a large size. Their total is bounded.
+func TestDecompressedFilesAreBounded(t *testing.T) {
 	half := File{"a.csv", make([]byte, MaxPolicies/2)}
 	for files, readable := range map[int]bool{2: true, 3: false} {
 		r := pushOf(slices.Repeat([]File{half}, files)...)
 		r.Stamp = noon.UnixMilli()
 		if _, err := newEntry(&r); (err == nil) != readable {
-			t.Errorf("%d files of half the bound: %v", files, err)
+			t.Errorf("%d files of half the bound: %v; want an error only above the bound", files, err)
 		}
 	}
 }

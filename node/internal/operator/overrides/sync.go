@@ -35,7 +35,7 @@ func (p *batch) add(raw []byte) {
 	}
 }
 
-// maxVersions bounds the versions in one question, 80 bytes each.
+// maxVersions bounds the versions in one request, at 80 bytes each.
 const maxVersions = 8000
 
 // A Request is one step of a sync, or a push of new records.

@@ -18,7 +18,7 @@ var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func newTable(node uint64) *Table { return NewTable(node, func() {}) }
 
-// put has an operator say something to a node.
+// put stores an operator's change in a table.
 func put(t testing.TB, at *Table, now time.Time, r Record) json.RawMessage {
 	t.Helper()
 	raw, err := at.Put(now, r)
@@ -28,7 +28,7 @@ func put(t testing.TB, at *Table, now time.Time, r Record) json.RawMessage {
 	return raw
 }
 
-// compare makes two tables equal, as two members do.
+// compare syncs two tables, as two members do.
 func compare(t *testing.T, now time.Time, a, b *Table) (accepted int, differed bool) {
 	t.Helper()
 	got, differed, err := a.Sync(now, func(q Request) (Response, error) {
@@ -45,7 +45,7 @@ func compare(t *testing.T, now time.Time, a, b *Table) (accepted int, differed b
 	return len(got), differed
 }
 
-// copyJSON sends a message as the network does.
+// copyJSON encodes and decodes a message, as the network does.
 func copyJSON(t *testing.T, to, from any) {
 	t.Helper()
 	b, err := json.Marshal(from)
@@ -72,15 +72,14 @@ func fill(t testing.TB, x *Table, records int) {
 		raws[i] = e.raw
 	}
 	if accepted, err := x.Merge(noon, raws); err != nil || len(accepted) != records {
-		t.Fatalf("%d records, %v", len(accepted), err)
+		t.Fatalf("Merge() = %d records, %v; want all accepted", len(accepted), err)
 	}
 }
 
 func text(t *Table, now time.Time) string { return fmt.Sprint(t.List(now)) }
 
-// Random writes at some nodes, removals among them, with clocks that differ by hours. Pieces are
-// lost, and pairs compare by chance. In the end all are equal, and what was said last of each key
-// holds.
+// Nodes with clocks hours apart make random changes, including removals. Messages are lost, and
+// random pairs sync. In the end all tables are equal, and the last change of each key wins.
 func TestTablesConverge(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -114,13 +113,13 @@ func TestTablesConverge(t *testing.T) {
 				t.Fatalf("seed %d: table %d differs:\n%s\n%s", seed, i, text(tables[0], noon), text(tables[i], noon))
 			}
 		}
-		// A later word wins everywhere, whatever the clocks said before.
+		// A later change wins everywhere, whatever the clocks showed before.
 		i := r.IntN(len(tables))
 		put(t, tables[i], noon, Record{Kind: Block, Key: "user=1", Reason: "last"})
 		for k := range tables {
 			compare(t, noon, tables[k], tables[i])
 			if match := tables[k].Find([]byte("user=1")); match == nil || match.Block.Reason != "last" {
-				t.Fatalf("seed %d: %+v", seed, match)
+				t.Fatalf("seed %d: Find() = %+v; want the last block", seed, match)
 			}
 		}
 	}
@@ -137,14 +136,14 @@ func TestFind(t *testing.T) {
 	put(t, x, noon, Record{Kind: Block, Key: "user=42", Expires: noon.Add(time.Minute).UnixMilli()})
 	match := x.Find([]byte("user=42"))
 	if match == nil || match.Block == nil || len(match.Overrides) != 3 || match.Overrides[0].Rule != "search" || match.Overrides[1].Policy != "api" || len(match.Overrides[0].Limits) != 2 {
-		t.Fatalf("%+v", match)
+		t.Fatalf("Find() = %+v; want a block and three overrides, the most specific first", match)
 	}
 	if !match.Block.IsActive(noon) || match.Block.IsActive(noon.Add(time.Minute)) {
 		t.Error("a block does not end at its time")
 	}
 	put(t, x, noon, Record{Kind: Block, Key: "user=42", Removed: true})
 	if match := x.Find([]byte("user=42")); match.Block != nil || len(match.Overrides) != 3 {
-		t.Errorf("after the block was removed: %+v", match)
+		t.Errorf("after the block was removed: %+v; want the three overrides and no block", match)
 	}
 }
 
@@ -162,20 +161,20 @@ func TestPutRefuses(t *testing.T) {
 		{Kind: Block, Key: "k", Removed: true}, // there is none
 	} {
 		if _, err := x.Put(noon, r); err == nil {
-			t.Errorf("%+v is taken", r)
+			t.Errorf("Put(%+v) succeeded; want an error", r)
 		}
 	}
 	fill(t, x, MaxRecords)
 	if _, err := x.Put(noon, Record{Kind: Block, Key: "one more"}); !errors.Is(err, ErrFull) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("Put() into a full table = %v; want ErrFull", err)
 	}
 	put(t, x, noon, Record{Kind: Block, Key: "7", Removed: true})
 	if _, err := x.Put(noon, Record{Kind: Block, Key: "7", Removed: true}); !errors.Is(err, ErrNone) {
-		t.Errorf("what is removed is removed once more: %v", err)
+		t.Errorf("second removal = %v; want ErrNone", err)
 	}
 	put(t, x, noon, Record{Kind: Block, Key: "in its place"})
 	if _, err := x.Put(noon, Record{Kind: Block, Key: "7"}); !errors.Is(err, ErrFull) {
-		t.Errorf("one too many comes back: %v", err)
+		t.Errorf("Put() of a removed key into a full table = %v; want ErrFull", err)
 	}
 	// A full table reaches another member in messages that fit.
 	y := newTable(2)
@@ -188,23 +187,23 @@ func TestPutRefuses(t *testing.T) {
 		}
 	}
 	if y.Find([]byte("8")) == nil || y.Find([]byte("7")) != nil {
-		t.Error("the copy is not complete")
+		t.Error("the synced table differs; want key 8 blocked and key 7 not")
 	}
 }
 
-// Records of a later release are kept, and passed on as they came. What is no record harms nothing.
+// Records of a later release are stored and forwarded unchanged. Invalid records are rejected.
 func TestUnknownRecords(t *testing.T) {
 	a, b := newTable(1), newTable(2)
 	later := json.RawMessage(`{"kind":"greeting","key":"k","text":"hello","stamp":5,"node":9}`)
 	if accepted, err := a.Merge(noon, []json.RawMessage{later, json.RawMessage(`{}`), json.RawMessage(`{"kind":"block","key":"k","stamp":9007199254740993,"node":1}`)}); len(accepted) != 1 || err == nil {
-		t.Errorf("%v, %v", accepted, err)
+		t.Errorf("Merge() = %v, %v; want one record and an error", accepted, err)
 	}
 	compare(t, noon, b, a)
 	if got := b.rawRecords(); len(got) != 1 || string(got[0]) != string(later) {
-		t.Errorf("it arrives as %s", got)
+		t.Errorf("the peer received %s; want the unchanged record", got)
 	}
 	if b.Find([]byte("k")) != nil {
-		t.Error("it has an effect")
+		t.Error("Find() returns a record of an unknown kind; want nil")
 	}
 }
 
@@ -219,19 +218,19 @@ func TestDisk(t *testing.T) {
 	}
 	y := newTable(2)
 	if n, old, err := y.Load(path, noon); n != 2 || old != nil || err != nil || text(y, noon) != text(x, noon) {
-		t.Errorf("%d records, %v: %s", n, err, text(y, noon))
+		t.Errorf("Load() = %d records, %v: %s; want the 2 saved records", n, err, text(y, noon))
 	}
-	// Of an old file the caller decides.
+	// A stale file is returned, not merged.
 	late, z := noon.Add(keepReplaced+time.Hour), newTable(3)
 	n, old, err := z.Load(path, late)
 	if n != 0 || len(old) != 2 || err != nil {
-		t.Errorf("of an old file %d records were taken in, %d returned, %v", n, len(old), err)
+		t.Errorf("Load() of a stale file merged %d records and returned %d, %v; want 0 and 2", n, len(old), err)
 	}
 	if accepted, err := z.Merge(late, old); len(accepted) != 1 || err != nil || text(z, late) != text(x, late) {
-		t.Errorf("%v, %v: %s", accepted, err, text(z, late))
+		t.Errorf("Merge() = %v, %v: %s; want the one record that is still active", accepted, err, text(z, late))
 	}
 	if n, _, err := newTable(3).Load(path+"x", noon); n != 0 || err != nil {
-		t.Errorf("without a file: %d, %v", n, err)
+		t.Errorf("without a file: %d, %v; want 0 and no error", n, err)
 	}
 	whole, err := os.ReadFile(path)
 	if err != nil {
@@ -242,13 +241,13 @@ func TestDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := newTable(3).Load(path, noon); err == nil {
-			t.Errorf("%.20q is read", bad)
+			t.Errorf("Load() accepted %.20q; want an error", bad)
 		}
 	}
 }
 
-// What is over for everybody is forgotten, and a member that still has it cannot bring it back.
-func TestForget(t *testing.T) {
+// Records past their retention are pruned, and a member that still has one cannot resurrect it.
+func TestPrune(t *testing.T) {
 	x, away := newTable(1), newTable(2)
 	put(t, x, noon, Record{Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()})
 	put(t, x, noon, Record{Kind: Block, Key: "b"})
@@ -267,9 +266,9 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// A member that was away for days still has a block for good. Meanwhile the others have replaced it
-// by a short one, or removed it, and that is long over.
-func TestWhatWasReplacedStaysAway(t *testing.T) {
+// A member that was down for days still has a permanent block. Meanwhile its peers removed it, or
+// replaced it with one that has long expired.
+func TestReplacedRecordsAreNotResurrected(t *testing.T) {
 	for name, then := range map[string]Record{
 		"a shorter block":       {Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()},
 		"a removal":             {Kind: Block, Key: "a", Removed: true},
@@ -283,10 +282,10 @@ func TestWhatWasReplacedStaysAway(t *testing.T) {
 		x.Prune(now)
 		compare(t, now, away, x)
 		if list := away.List(now); len(list) != 0 {
-			t.Errorf("%s is forgotten, and the old block is back: %+v", name, list)
+			t.Errorf("after the %s was pruned, List() = %+v; want the old block to stay removed", name, list)
 		}
 	}
-	// What had an end anyway is kept no longer than that.
+	// The tombstone of an expiring record is retained no longer than that record.
 	x := newTable(1)
 	put(t, x, noon, Record{Kind: Block, Key: "a", Expires: noon.Add(time.Hour).UnixMilli()})
 	put(t, x, noon, Record{Kind: Block, Key: "a", Removed: true})
@@ -296,9 +295,9 @@ func TestWhatWasReplacedStaysAway(t *testing.T) {
 	}
 }
 
-// Two operators change one key at the same time. One of them loses, and hears of it from the first
-// member that has both records.
-func TestALoserHearsOfIt(t *testing.T) {
+// Two operators change one key concurrently. The loser learns of it from the first member that has
+// both records.
+func TestConcurrentChangeIsReported(t *testing.T) {
 	x, y := newTable(1), newTable(2)
 	lost := put(t, x, noon, Record{Kind: Block, Key: "a"})
 	won := put(t, y, noon.Add(time.Millisecond), Record{Kind: Block, Key: "a", Author: "ann"})
@@ -316,7 +315,7 @@ func TestALoserHearsOfIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if newer := c.from.Newer(c.raw); (newer != nil) != c.newer || (c.newer && newer.Author != "ann") {
-			t.Errorf("newer than %s: %+v", c.raw, newer)
+			t.Errorf("Newer(%s) = %+v; want ann's record for the loser only", c.raw, newer)
 		}
 	}
 }
@@ -335,8 +334,8 @@ func BenchmarkFind(b *testing.B) {
 	}
 }
 
-// BenchmarkFindAddress compares a check of an address without any record of one, with one block,
-// and with networks.
+// BenchmarkFindAddress measures Find for an address with no address records, with one block, and
+// with networks.
 func BenchmarkFindAddress(b *testing.B) {
 	key := []byte("ip=198.51.100.9")
 	for _, keys := range [][]string{{"user=42"}, {"ip=192.0.2.1"}, {"ip=192.0.2.0/24", "ip=10.0.0.0/8"}} {
@@ -353,8 +352,7 @@ func BenchmarkFindAddress(b *testing.B) {
 	}
 }
 
-// Merging refuses nothing, so a table may have more records than an operator can put into it. Its
-// file opens whole.
+// Merge rejects nothing, so a table may exceed MaxRecords. Its file must still load completely.
 func TestAFileBeyondTheBoundOpensWhole(t *testing.T) {
 	const records = 2*MaxRecords + 1
 	var text strings.Builder
@@ -366,8 +364,8 @@ func TestAFileBeyondTheBoundOpensWhole(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// The records of an old file are returned, and not taken in. That is quicker.
+	// The records of a stale file are returned without being merged, which is faster.
 	if _, old, err := newTable(1).Load(path, noon.Add(2*keepReplaced)); err != nil || len(old) != records {
-		t.Errorf("%d of %d records: %v", len(old), records, err)
+		t.Errorf("Load() = %d of %d records, %v; want all", len(old), records, err)
 	}
 }

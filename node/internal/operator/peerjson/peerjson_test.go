@@ -16,13 +16,13 @@ func TestUnmarshal(t *testing.T) {
 	var into []struct{ Name string }
 	many := "[" + strings.Repeat("{},", 99) + "{}]"
 	if err := unmarshal([]byte(many), &into, 201); err != nil || len(into) != 100 {
-		t.Errorf("%d, %v", len(into), err)
+		t.Errorf("unmarshal() at the bound = %d elements, %v; want 100", len(into), err)
 	}
 	into = nil
 	if err := unmarshal([]byte(many), &into, 200); err == nil || into != nil {
-		t.Errorf("%d, %v", len(into), err)
+		t.Errorf("unmarshal() above the bound = %d elements, %v; want none and an error", len(into), err)
 	}
 	if err := unmarshal([]byte(`{`), &into, 200); err == nil {
-		t.Error("this is no JSON")
+		t.Error("unmarshal() accepted invalid JSON; want an error")
 	}
 }

@@ -93,7 +93,8 @@ func (s *Set) Reload() {
 	policies, problems := s.load()
 	s.failed.Store(problems.Err())
 	for _, p := range problems.Of(policy.Error) {
-		s.log.Error("policy reload failed, keeping the active policies", "file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
+		s.log.Error("policy reload failed, keeping the active policies",
+			"file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
 	}
 	if !problems.Err() {
 		s.setOwn(policies)
@@ -167,7 +168,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 	}
 }
 
-// Running says which policies are in force.
+// Running says which policies are active.
 func (s *Set) Running() overrides.Running { return *s.state.Load() }
 
 // Subscribe calls node with the digests of the active policies, now and after each change. Members

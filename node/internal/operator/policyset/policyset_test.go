@@ -16,8 +16,8 @@ func shopFile(limit string) overrides.File {
 	return overrides.File{Name: "shop.yaml", Text: []byte("name: shop\nkey: ip\nrules: { all: { limits: " + limit + " } }\n")}
 }
 
-// The node hears which policies are in force when it is there, and after each reload that succeeds.
-func TestTheNodeHearsOfPolicies(t *testing.T) {
+// A subscriber gets the digests of the active policies at once, and after each successful reload.
+func TestSubscribe(t *testing.T) {
 	const text = "name: shop\nkey: ip\nrules: { all: { limits: 5/1m } }\n"
 	path := filepath.Join(t.TempDir(), "shop.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -37,13 +37,13 @@ func TestTheNodeHearsOfPolicies(t *testing.T) {
 		s.Reload()
 	}
 	if len(told) != 3 || len(told[0]) != 1 || told[0][0].Name != "shop" || !slices.Equal(told[0], told[1]) || slices.Equal(told[1], told[2]) {
-		t.Errorf("the node heard %v", told)
+		t.Errorf("digests = %v; want three for shop, of which only the last differs", told)
 	}
 }
 
-// Pushed policies are in force instead of the node's own files until they are taken back. If the
-// node cannot use them, it goes on with those that it has.
-func TestPushedPoliciesAreInForce(t *testing.T) {
+// Pushed policies replace the local files until they are removed. If the node cannot load them, it
+// keeps the active ones.
+func TestPushedPoliciesReplaceLocalFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "own.yaml")
 	write := func(text string) {
 		t.Helper()

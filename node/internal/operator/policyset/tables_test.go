@@ -9,8 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 )
 
-// A table is read again with its policy. If it has a mistake, the one in force stays. Pushed with
-// the policy, it means the same.
+// A table is reloaded with its policy. If it is invalid, the active one stays. A pushed table has
+// the same digest as a local one.
 func TestTablesAreReloadedAndPushed(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -38,11 +38,11 @@ rules: { pro: { key: [api_key], when: { plan: pro }, limits: 5/1m } }
 	write("customers.csv", "api_key,plan\nk1,pro\nk1,free\n")
 	s.Reload()
 	if first == second || digest() != second || !s.Failed() {
-		t.Errorf("digests %x, %x, then %x; refused: %v", first, second, digest(), s.Failed())
+		t.Errorf("digests %x, %x, then %x, Failed() = %v; want a change, then none, and true", first, second, digest(), s.Failed())
 	}
 	pushed, err := s.readPushed([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}, {Name: "customers.csv", Text: []byte("api_key,plan\nk1,pro\n")}}, 0)
 	if err != nil || pushed[0].Digest() != first {
-		t.Errorf("a push: %v", err)
+		t.Errorf("a push: %v; want the digest of the local files", err)
 	}
 	if err = s.Try([]overrides.File{{Name: "a.yaml", Text: []byte(policy)}}); err == nil {
 		t.Error("a push without the table is accepted")

@@ -23,7 +23,7 @@ var (
 	trial  = usage.Rule{Policy: "shop", Rule: "trial"} // in the shadow
 )
 
-// A fixture has what the door asks.
+// A fixture is a door with fake data sources.
 type fixture struct {
 	*Door
 	revocations map[string]int64
@@ -54,7 +54,7 @@ func newFixture(secret string) *fixture {
 	return w
 }
 
-// get asks for the page by a link.
+// get requests the page of a link.
 func (w *fixture) get(link, more string) *fasthttp.Response {
 	var ctx fasthttp.RequestCtx
 	var r fasthttp.Request
@@ -66,8 +66,8 @@ func (w *fixture) get(link, more string) *fasthttp.Response {
 
 func link(key string) *Link { return &Link{Key: key, ExpiresAt: time.Now().Add(time.Hour)} }
 
-// A customer sees their limits and use as a page and as JSON. Their key is text. The history is not
-// asked for each time.
+// A customer sees their limits and usage as HTML and as JSON. Their key is escaped. The history is
+// cached.
 func TestPage(t *testing.T) {
 	w := newFixture("a secret of the cluster")
 	const key = `user=<script>alert("x")</script>`
@@ -80,7 +80,7 @@ func TestPage(t *testing.T) {
 		}
 	}
 	if strings.Contains(body, "<script") || strings.Contains(body, "Other plan") || strings.Contains(body, "Trial") || html.StatusCode() != 200 {
-		t.Errorf("status %d:\n%s", html.StatusCode(), body)
+		t.Errorf("got status %d and this page; want 200 without a script, other plans or shadow rules:\n%s", html.StatusCode(), body)
 	}
 	for name, want := range map[string]string{"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY", "Content-Security-Policy": "default-src 'none'"} {
 		if got := string(html.Header.Peek(name)); !strings.HasPrefix(got, want) {
@@ -89,15 +89,15 @@ func TestPage(t *testing.T) {
 	}
 	var p Page
 	if err := json.Unmarshal(w.get(sealed, "&format=json").Body(), &p); err != nil || p.Key != key || len(p.Rules) != 1 || len(p.Rules[0].Hours) != 24 || len(p.Rules[0].Days) != 30 || p.Rules[0].Limits[0].Left != 270 {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("JSON page = %+v, %v; want one rule with 24 hours, 30 days and 270 left", p, err)
 	}
 	if w.asked != 2 || w.key != key {
-		t.Errorf("the history was asked %d times, at last for %s", w.asked, w.key)
+		t.Errorf("the history was queried %d times, last for %s; want twice, for the link's key", w.asked, w.key)
 	}
 }
 
-// A link that is guessed, changed, of another cluster, ended or revoked gets the same answer as any
-// other, and asks nobody for anything.
+// A guessed, altered, foreign, expired or revoked link always gets the same response, and causes no
+// query.
 func TestBadLinks(t *testing.T) {
 	w := newFixture("a secret of the cluster")
 	good := link("user=42").Seal(w.Sealer)
@@ -117,23 +117,23 @@ func TestBadLinks(t *testing.T) {
 	want := w.get("", "").String()
 	for what, sent := range bad {
 		if got := w.get(sent, "").String(); got != want || !strings.Contains(got, "404") {
-			t.Errorf("%s: %s", what, got)
+			t.Errorf("%s: %s; want the uniform 404", what, got)
 		}
 	}
 	w.revocations["user=42"] = 7
 	if got := w.get(good, "").String(); got != want {
-		t.Errorf("a revoked one: %s", got)
+		t.Errorf("a revoked link: %s; want the uniform 404", got)
 	}
 	if w.asked != 0 {
-		t.Errorf("the history was asked %d times", w.asked)
+		t.Errorf("the history was queried %d times; want 0", w.asked)
 	}
 	later := &Link{Key: "user=42", ExpiresAt: time.Now().Add(time.Hour), Revocation: 7}
 	if got := w.get(later.Seal(w.Sealer), ""); got.StatusCode() != 200 {
-		t.Errorf("a link that was made after the revocation: %s", got)
+		t.Errorf("a link that was made after the revocation: %s; want status 200", got)
 	}
 }
 
-// Both secrets open a link while the cluster's secret is changed.
+// Both secrets open a link during secret rotation.
 func TestLinkWhileTheSecretChanges(t *testing.T) {
 	w := newFixture("an old secret")
 	sealed := link("user=42").Seal(w.Sealer)

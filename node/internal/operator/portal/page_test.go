@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// newProvider returns a world with a budget in dollars, and with two overlapping gaps at gapStart.
+// newProvider returns a fixture with a budget in dollars, and with two overlapping gaps at gapStart.
 func newProvider(t *testing.T, gapStart time.Time) *fixture {
 	t.Helper()
 	w := newFixture("a secret of the cluster")

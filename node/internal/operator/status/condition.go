@@ -35,8 +35,9 @@ func (s *Reporter) condition() *admin.Condition {
 		faults = append(faults, admin.Fault{Cause: string(w.Cause), Now: true, Count: 1, Text: w.Text})
 	}
 	for _, m := range stats.Slow {
-		faults = append(faults, admin.Fault{Cause: "slow-member", Now: true, Count: m.Late, Text: fmt.Sprintf("%s is slow: %s of its responses took more than %s, which delays the checks that it decides. Check its CPU and the network.",
-			m.Member, m.Percent(), roughly(stats.LateAfter))})
+		text := fmt.Sprintf("%s is slow: %s of its responses took more than %s, which delays the checks that it decides. "+
+			"Check its CPU and the network.", m.Member, m.Percent(), roughly(stats.LateAfter))
+		faults = append(faults, admin.Fault{Cause: "slow-member", Now: true, Count: m.Late, Text: text})
 	}
 	if text := CertificateWarning(s.Certificate, s.CertificatePath, time.Now()); text != "" {
 		faults = append(faults, admin.Fault{Cause: "certificate", Now: true, Count: 1, Text: text})
@@ -85,14 +86,16 @@ func describeMove(name string, s *node.Stats, now time.Time) string {
 	for _, count := range s.LastMove.From {
 		n += count
 	}
-	return fmt.Sprintf("%s took over %s%s, finishing %s ago.", name, plural(n, "partition"), origins(s.LastMove.From), roughly(max(now.Sub(s.LastMove.At), time.Second)))
+	ago := roughly(max(now.Sub(s.LastMove.At), time.Second))
+	return fmt.Sprintf("%s took over %s%s, finishing %s ago.", name, plural(n, "partition"), origins(s.LastMove.From), ago)
 }
 
 // origins returns ": 12 from n0, 3 from n1", or "" if no holder is known.
 func origins(from map[string]int) string {
 	var parts []string
 	others := 0
-	for i, holder := range slices.SortedFunc(maps.Keys(from), func(a, b string) int { return cmp.Or(cmp.Compare(from[b], from[a]), cmp.Compare(a, b)) }) {
+	largestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(from[b], from[a]), cmp.Compare(a, b)) }
+	for i, holder := range slices.SortedFunc(maps.Keys(from), largestFirst) {
 		switch {
 		case holder == "" && len(from) == 1:
 			return ""

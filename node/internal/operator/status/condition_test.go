@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
-// What moves shows before what has moved. A sentence names few nodes, however many there are.
+// A move in progress takes precedence over the last one. A sentence names only a few nodes.
 func TestDescribeMove(t *testing.T) {
 	now := time.Now()
 	took := node.Move{From: map[string]int{"n0": 1}, At: now.Add(-3 * time.Minute)}
@@ -31,10 +31,10 @@ func TestDescribeMove(t *testing.T) {
 	}
 }
 
-// A node without a fault says nothing, and each kind of fault is named once.
+// A healthy node reports no faults, and each kind of fault is reported once.
 func TestFaultsSinceTheStart(t *testing.T) {
 	if got := (&counters{Stats: &node.Stats{Opened: 4093, HeldBecause: map[string]uint64{"copied": 4093}, Restarted: 4093, Snapshot: &snapshot.Stats{Saves: 9}}, history: &usagehistory.Stats{Saves: 9}}).faults(); len(got) != 0 {
-		t.Errorf("nothing has happened: %+v", got)
+		t.Errorf("faults() of a healthy node = %+v; want none", got)
 	}
 	s := node.Stats{
 		HeldBecause: map[string]uint64{"copied": 5, "began": 9, "handed": 9}, Resets: map[string]uint64{"crash": 1, "unknown": 2, "hash-key": 12}, Restarted: 3, Pauses: 1, PausedFor: 1500 * time.Millisecond,
@@ -53,7 +53,7 @@ func TestFaultsSinceTheStart(t *testing.T) {
 		{"notices", 10, "10 webhook events"}, {"log", 1, "dropped 1 line because"},
 	}
 	if len(got) != len(want) {
-		t.Fatalf("%+v", got)
+		t.Fatalf("faults() = %+v; want one of each kind", got)
 	}
 	for i, w := range want {
 		if f := got[i]; f.Cause != w.cause || f.Count != w.count || !strings.Contains(f.Text, w.text) {
@@ -78,7 +78,7 @@ func TestBackendFaults(t *testing.T) {
 		for _, f := range backendFaults(&proxy.Stats{Backends: c.backends}) {
 			got += f.Text
 			if !f.Now {
-				t.Error("the fault does not say that it lasts")
+				t.Error("Fault.Now = false; want true")
 			}
 		}
 		if got != c.want {
@@ -86,6 +86,6 @@ func TestBackendFaults(t *testing.T) {
 		}
 	}
 	if got := backendFaults(nil); got != nil {
-		t.Errorf("a node without a proxy: %v", got)
+		t.Errorf("backendFaults(nil) = %v; want nil", got)
 	}
 }

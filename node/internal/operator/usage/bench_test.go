@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// BenchmarkAdd has the load of a busy node: 300,000 answers a second, in slices of ten seconds.
+// BenchmarkAdd has the load of a busy node: 300,000 decisions a second, in slices of ten seconds.
 func BenchmarkAdd(b *testing.B) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	equal := func(keys uint64) func() uint64 { return func() uint64 { return rng.Uint64N(keys) } }

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// Keys ask in many ways, and answers are taken back in the same slice or the next one. No count is
-// too high, none is too low by more than its error says, and keys without an entry have no more
-// than is said of them.
+// Under many traffic patterns, with refunds in the same slice or the next, no count is too high,
+// none is too low by more than its error, and keys without an entry stay within their bound.
 func TestBounds(t *testing.T) {
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -20,12 +19,12 @@ func TestBounds(t *testing.T) {
 			rand.NewZipf(rng, 1.05+rng.Float64(), 1+10*rng.Float64(), keys).Uint64,
 		}[seed%2]
 		undone, denied := rng.IntN(60), rng.IntN(100) // percent
-		type refund struct {
+		type admitted struct {
 			key  string
 			hits int64
 			turn int
 		}
-		var allowed []refund // in this slice and the one before
+		var allowed []admitted // in this slice and the one before
 		truth := counts{}
 		total := NewTotal(0)
 		short := NewTotal(20)
@@ -48,7 +47,7 @@ func TestBounds(t *testing.T) {
 						burst = rng.IntN(500)
 					}
 				}
-				a := refund{fmt.Sprint("user=", key), 1 + rng.Int64N(3), turn}
+				a := admitted{fmt.Sprint("user=", key), 1 + rng.Int64N(3), turn}
 				if rng.IntN(50) == 0 {
 					a.hits = rng.Int64N(1 << 32)
 				}
@@ -59,7 +58,7 @@ func TestBounds(t *testing.T) {
 				truth.add(a.key, ok, a.hits)
 				r.Add(&Decision{Key: []byte(a.key), Rule: search, Allowed: ok, Hits: a.hits})
 			}
-			allowed = slices.DeleteFunc(allowed, func(a refund) bool { return a.turn < turn })
+			allowed = slices.DeleteFunc(allowed, func(a admitted) bool { return a.turn < turn })
 			s := r.Rotate(noon)
 			total.Add(&s.Sums)
 			short.Add(&s.Sums)
@@ -78,8 +77,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// Errors are small: of a million answers to a million keys, some much busier than most, the busiest
-// thousand are nearly exact.
+// With a million skewed requests to a million keys, the busiest thousand are nearly exact.
 func TestErrorsAreSmall(t *testing.T) {
 	const decisions, busiest = 1_000_000, 1000
 	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 1)), 1.1, 10, 1_000_000) // the smaller a key, the busier it is
@@ -98,11 +96,11 @@ func TestErrorsAreSmall(t *testing.T) {
 		}
 	}
 	if found < busiest || errors > busiest/4 || s.Unseen > 50 {
-		t.Errorf("%d of the busiest are there, with errors of %d requests together, and any other key has at most %d", found, errors, s.Unseen)
+		t.Errorf("found %d of the busiest keys, total error %d, Unseen %d; want all, at most busiest/4, and at most 50", found, errors, s.Unseen)
 	}
 }
 
-// Many answers at once are counted like one after the other.
+// AddAll counts like repeated calls of Add.
 func TestAddAll(t *testing.T) {
 	const keys, decisions = 50, 1000
 	r := NewRecorder(noon, 0)
@@ -117,7 +115,7 @@ func TestAddAll(t *testing.T) {
 	}
 	for _, e := range s.Entries {
 		if e.Counts != (Counts{Allowed: decisions / keys, Hits: 2 * decisions / keys}) || e.Remaining < decisions-keys {
-			t.Errorf("%+v", e)
+			t.Errorf("entry = %+v; want an equal share of the decisions, and the last Remaining", e)
 		}
 	}
 }

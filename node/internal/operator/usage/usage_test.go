@@ -15,7 +15,7 @@ var (
 	login  = Rule{"api", "login"}
 )
 
-// counts are the truth, by key.
+// counts are the exact counts, by key.
 type counts map[string]*Counts
 
 func (c counts) add(key string, allowed bool, hits int64) {
@@ -32,8 +32,8 @@ func (c counts) add(key string, allowed bool, hits int64) {
 	}
 }
 
-// check compares sums with the truth: each count is right within its error, and so is what is said
-// of keys without an entry. It returns the most requests of such a key.
+// check verifies that each count is right within its error, and that the bounds cover the keys
+// without an entry. It returns the maximum requests of such a key.
 func (c counts) check(t *testing.T, s *Sums) (missing int64) {
 	t.Helper()
 	found := map[string]bool{}
@@ -41,10 +41,10 @@ func (c counts) check(t *testing.T, s *Sums) (missing int64) {
 		found[e.Key] = true
 		truth := c[e.Key]
 		if requests := truth.Requests(); e.Requests() > requests || e.Requests()+e.Error < requests || e.Allowed > truth.Allowed || e.Denied > truth.Denied {
-			t.Fatalf("%s: %+v, and there were %+v", e.Key, e, truth)
+			t.Fatalf("%s: got %+v; want it to bound the true %+v", e.Key, e, truth)
 		}
 		if e.Hits > truth.Hits || e.Hits+e.HitsError < truth.Hits {
-			t.Fatalf("%s: %d hits and at most %d more, and there were %d", e.Key, e.Hits, e.HitsError, truth.Hits)
+			t.Fatalf("%s: got %d hits with an error of %d; want them to bound the true %d", e.Key, e.Hits, e.HitsError, truth.Hits)
 		}
 	}
 	for key, truth := range c {
@@ -59,8 +59,8 @@ func (c counts) check(t *testing.T, s *Sums) (missing int64) {
 	return missing
 }
 
-// A million keys at three nodes, over some slices, added up in bounded memory: all that is stated
-// is true, and the totals of rules are exact.
+// A million keys at three nodes, over several slices, are added up in bounded memory. All bounds
+// hold, and the totals of rules are exact.
 func TestMillionKeys(t *testing.T) {
 	const requests, nodes, turns = 200_000, 3, 4
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -96,7 +96,7 @@ func TestMillionKeys(t *testing.T) {
 					t.Errorf("the rule has %+v, want %+v", s.Rules, all)
 				}
 				if len(s.Entries) > 6000 || s.Unseen > missing+requests/1000 {
-					t.Errorf("%d entries, and any other key has at most %d requests, it says, and really %d", len(s.Entries), s.Unseen, missing)
+					t.Errorf("%d entries, Unseen %d; want at most 6000, and close to the true %d", len(s.Entries), s.Unseen, missing)
 				}
 			}
 			report := Merge([]Report{recorders[0].Report(noon, nil), recorders[1].Report(noon, nil), recorders[2].Report(noon, nil)})
@@ -120,7 +120,7 @@ func TestFewKeysAreExact(t *testing.T) {
 	r.Add(&Decision{Key: []byte("user=7"), Rule: search, Undone: true, Hits: 3})
 	s := r.Rotate(noon.Add(SliceTime))
 	if len(s.Entries) != 200 || s.Unseen != 0 {
-		t.Fatalf("%d entries, %d unseen", len(s.Entries), s.Unseen)
+		t.Fatalf("%d entries, %d unseen; want 200 and 0", len(s.Entries), s.Unseen)
 	}
 	for _, e := range s.Entries {
 		want := Counts{30, 0, 90}
@@ -145,12 +145,12 @@ func TestThousandsOfKeysAreExact(t *testing.T) {
 			r.Add(&Decision{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
 		}
 		if s := r.Rotate(noon); len(s.Entries) != keys || s.Unseen != 0 {
-			t.Fatalf("%d entries, and any other key has at most %d requests", len(s.Entries), s.Unseen)
+			t.Fatalf("%d entries, Unseen %d; want one per key and 0", len(s.Entries), s.Unseen)
 		}
 	}
 }
 
-// Requests are counted and taken back while slices end and reports are made. Nothing is lost.
+// Requests are counted and refunded while slices rotate and reports are made. Nothing is lost.
 func TestConcurrentUse(t *testing.T) {
 	const callers, requests, keys = 4, 3000, 40
 	r := newRecorder(noon, 16)
@@ -196,7 +196,7 @@ func TestConcurrentUse(t *testing.T) {
 }
 
 // A report is about the last minute. The totals of rules are those since the start.
-func TestOldRequestsAreForgotten(t *testing.T) {
+func TestReportCoversTheLastMinute(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	for s := range 200 {
 		if s%10 == 0 && s > 0 {
@@ -206,13 +206,13 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 	}
 	got := r.Report(noon.Add(199*time.Second), nil)
 	if got.Allowed != 60 || got.Seconds != 59 || got.Entries[0].Remaining != 199 || got.Rules[0].Allowed != 200 {
-		t.Errorf("%+v", got)
+		t.Errorf("Report() = %+v; want 60 allowed in 59 s, 199 remaining, and 200 for the rule", got)
 	}
 	for s := 200; s < 300; s += 10 {
 		r.Rotate(noon.Add(time.Duration(s) * time.Second))
 	}
 	if got := r.Report(noon.Add(300*time.Second), nil); got.Allowed != 0 || len(got.Entries) != 0 || got.Rules[0].Allowed != 200 {
-		t.Errorf("later: %+v", got)
+		t.Errorf("later Report() = %+v; want no entries, and 200 for the rule", got)
 	}
 }
 
@@ -254,8 +254,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// A request may be taken back in the next slice. Once the first slice is too old, only the second
-// one is in the report. It has the rule below zero.
+// A request may be refunded in the next slice. Once the first slice has left the report, the rule's
+// count in it is negative.
 func TestNoReportIsNegative(t *testing.T) {
 	r := NewRecorder(noon, 0)
 	r.Add(&Decision{Key: []byte("k"), Rule: search, Allowed: true, Hits: 1})
@@ -266,6 +266,6 @@ func TestNoReportIsNegative(t *testing.T) {
 	}
 	got := Merge([]Report{r.Report(noon.Add((recentSlices+1)*SliceTime+time.Second), nil)})
 	if len(got.Entries) != 0 || got.Allowed != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("report = %+v; want no entries and 0 allowed", got)
 	}
 }

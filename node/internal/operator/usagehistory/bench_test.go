@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// BenchmarkTurn takes in a slice after which the recorder has as many keys as it can keep.
-func BenchmarkTurn(b *testing.B) {
+// BenchmarkRotate stores a slice from a recorder that is at its capacity.
+func BenchmarkRotate(b *testing.B) {
 	const answers = 200_000
 	rng := rand.New(rand.NewPCG(1, 1))
 	for name, draw := range map[string]func() uint64{

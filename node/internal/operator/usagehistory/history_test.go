@@ -27,15 +27,14 @@ var (
 
 const responseLimit = 1 << 20 // for an answer
 
-// slice returns some seconds in which a key had some allowed requests under a rule, of two hits
-// each, and one that was denied.
+// slice returns a slice in which a key had some allowed requests of two hits each, and one denial.
 func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.Slice {
 	c := usage.Counts{Allowed: allowed, Denied: 1, Hits: 2 * allowed}
 	return &usage.Slice{Begins: begins, Ends: begins.Add(usage.SliceTime), Sums: usage.Sums{
 		Entries: []usage.Entry{{Key: key, Rule: rule, Counts: c}}, Rules: []usage.RuleTotal{{Rule: rule, Counts: c}}}}
 }
 
-// add takes in a slice that no recorder has made.
+// add stores a slice without a recorder.
 func (h *History) add(s *usage.Slice) {
 	h.mu.Lock()
 	h.addSlice(s)
@@ -75,7 +74,7 @@ func asEarlierRelease(h *History, format int) Source {
 	}
 }
 
-// ask asks some histories as the nodes of one cluster.
+// ask queries some histories as the nodes of one cluster.
 func ask(t *testing.T, now time.Time, q Query, nodes ...*History) Result {
 	t.Helper()
 	if err := q.Check(); err != nil {
@@ -130,16 +129,15 @@ func TestUnits(t *testing.T) {
 	}
 	r := ask(t, now, Query{From: morning, To: now, Rows: 1}, a, b)
 	if p := r.Periods[0]; p.Unseen != 4 || p.UnseenHits != 6 {
-		t.Errorf("the key that is left out had 4 requests and 6 hits, and not %d and %d", p.Unseen, p.UnseenHits)
+		t.Errorf("Unseen = %d, UnseenHits = %d; want the omitted key's 4 and 6", p.Unseen, p.UnseenHits)
 	}
 	if r.Nodes != 2 || len(r.InMemory) != 2 || !r.Begins.Equal(morning) {
-		t.Errorf("%+v", r)
+		t.Errorf("result = %+v; want two nodes, both in memory, beginning in the morning", r)
 	}
 }
 
-// A request is taken back in the minute after its own, which has so many busier keys that a block
-// has no room for all.
-func TestTakenBackAfterTheMinute(t *testing.T) {
+// A request is refunded in the next minute, which has more keys than a block can keep.
+func TestRefundAfterTheMinute(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
 	now := monday.Add(2 * time.Minute)
@@ -149,7 +147,7 @@ func TestTakenBackAfterTheMinute(t *testing.T) {
 		for _, p := range ask(t, now.Add(time.Hour), Query{From: monday, To: now, Key: "user=x"}, h).Periods {
 			for _, e := range p.Entries {
 				if e.Counts != (usage.Counts{}) {
-					t.Errorf("%s: %+v", when, e)
+					t.Errorf("%s: %+v; want zero counts", when, e)
 				}
 			}
 		}
@@ -166,7 +164,7 @@ func TestTakenBackAfterTheMinute(t *testing.T) {
 	check("when the next minute has begun")
 }
 
-// A node that does not answer is named, and the others are counted.
+// A node that does not respond is named, and the others are counted.
 func TestSilentNode(t *testing.T) {
 	h := newHistory("", DayKeys)
 	h.add(slice(monday, "user=1", search, 5))
@@ -176,11 +174,11 @@ func TestSilentNode(t *testing.T) {
 		"silent": func(context.Context, Request) (Response, error) { return Response{}, errors.New("no answer") },
 	}, nil)
 	if r.Nodes != 1 || fmt.Sprint(r.Absent) != "[silent (no response)]" || r.Complete || rows(r, "15") != "00 user=1 search 5/1/10" {
-		t.Errorf("%+v", r)
+		t.Errorf("result = %+v; want it incomplete, with one node counted and the silent one absent", r)
 	}
 }
 
-// Memory has the hour in which the last 7 days begin.
+// A history in memory retains the hour in which the last 7 days begin.
 func TestFirstHourInMemory(t *testing.T) {
 	h := newHistory("", DayKeys)
 	now := monday.AddDate(0, 0, 7).Add(11*time.Hour + 20*time.Minute)
@@ -188,11 +186,12 @@ func TestFirstHourInMemory(t *testing.T) {
 	h.add(slice(now, "user=2", login, 1))
 	r := ask(t, now.Add(time.Millisecond), Query{From: now.Add(-7 * day), To: now}, h)
 	if got := rows(r, ""); !strings.Contains(got, "user=1 search 5") || r.From.Hour() != 11 {
-		t.Errorf("since %v: %s", r.From, got)
+		t.Errorf("since %v: %s; want 5 allowed since 11:00", r.From, got)
 	}
 }
 
-// After a restart the history goes on, and a day that was interrupted is one day. What is too old goes.
+// The history continues after a restart, and an interrupted day stays one day. Expired blocks are
+// evicted.
 func TestDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n0.usage")
 	open := func() *History { return newHistory(path, DayKeys) }
@@ -236,15 +235,15 @@ func TestDisk(t *testing.T) {
 		}
 	}
 	if r := ask(t, at.Add(800*day), Query{From: at, To: at.Add(800 * day)}, h); r.Begins == nil || r.Begins.Before(at.Add(60*day)) || len(r.InMemory) > 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("result = %+v; want a history on disk without its expired days", r)
 	}
 	if err := h.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// A file that is damaged is set aside, and a new one begins. A disk that takes nothing costs
-// nothing that memory has, and is written as soon as it takes something.
+// A corrupt file is set aside, and a new one is started. While the disk is full, memory keeps the
+// blocks, and they are saved once it has space.
 func TestBrokenDisk(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "n0.usage")
@@ -282,14 +281,14 @@ func TestBrokenDisk(t *testing.T) {
 			_ = h.Save(now)
 		}
 		if err := h.Save(now); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Save() = %v; want nil", name, err)
 		}
 		if got := rows(ask(t, now, q, h), ""); got != "user=2 search 2/2/4" {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: %s; want only the new usage", name, got)
 		}
 		aside, err := filepath.Glob(path + ".damaged-*")
 		if err != nil || len(aside) != 1 {
-			t.Errorf("%s: set aside: %v, %v", name, aside, err)
+			t.Errorf("%s: set aside: %v, %v; want one file", name, aside, err)
 		}
 		if err := h.Close(); err != nil {
 			t.Error(err)
@@ -305,14 +304,14 @@ func TestBrokenDisk(t *testing.T) {
 	h := newHistory(path, DayKeys)
 	h.add(slice(monday, "user=1", search, 5))
 	if err := h.Save(now); !errors.Is(err, syscall.ENOSPC) || h.Stats().Failures != 1 {
-		t.Errorf("a full disk takes the history: %v", err)
+		t.Errorf("Save() on a full disk = %v; want ENOSPC and one failure", err)
 	}
 	r := ask(t, now, q, h)
 	if got := rows(r, ""); got != "user=1 search 5/1/10" || !strings.Contains(r.Failed["n0"], "no space") {
-		t.Errorf("without a disk: %s, %v", got, r.Failed)
+		t.Errorf("without a disk: %s, %v; want the usage from memory and the disk's error", got, r.Failed)
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
-		t.Errorf("the full disk has %v, %v", files, err)
+		t.Errorf("the full disk has %v, %v; want no file", files, err)
 	}
 	if err := errors.Join(h.Save(now), h.Close()); err != nil {
 		t.Fatal(err)
@@ -323,11 +322,11 @@ func TestBrokenDisk(t *testing.T) {
 	}
 	defer h.Close()
 	if got := rows(ask(t, now, q, h), ""); got != "user=1 search 5/1/10" {
-		t.Errorf("from the disk: %s", got)
+		t.Errorf("from the disk: %s; want the usage from before the disk had space", got)
 	}
 }
 
-// The file does not grow beyond its bound. Hours make room before the days that are billed.
+// The file stays within its bound. Hours are evicted before the days, which are billed.
 func TestFileIsBounded(t *testing.T) {
 	h := newHistory(filepath.Join(t.TempDir(), "n0.usage"), DayKeys)
 	defer h.Close()
@@ -361,8 +360,8 @@ func TestFileIsBounded(t *testing.T) {
 	}
 }
 
-// An answer that is too long for one message comes in parts, and nothing is lost by that.
-func TestLongAnswers(t *testing.T) {
+// A response that is too large for one message is split without loss.
+func TestLargeResponses(t *testing.T) {
 	h := newHistory("", DayKeys)
 	const hours, keys = 30, 300
 	for i := range hours {
@@ -380,7 +379,7 @@ func TestLongAnswers(t *testing.T) {
 		questions++
 		answer, err := h.HandleEncoded(ctx, question, 10_000)
 		if len(answer) > 10_000 {
-			t.Errorf("an answer has %d bytes", len(answer))
+			t.Errorf("a response has %d bytes; want at most 10,000", len(answer))
 		}
 		return answer, err
 	})}, nil)
@@ -389,17 +388,17 @@ func TestLongAnswers(t *testing.T) {
 		n += len(p.Entries)
 	}
 	if len(r.Periods) != hours || n != hours*keys || questions < 4 {
-		t.Errorf("%d periods with %d entries, after %d questions", len(r.Periods), n, questions)
+		t.Errorf("%d periods with %d entries after %d requests; want every hour and key, in at least 4 requests", len(r.Periods), n, questions)
 	}
 	// One hour alone is too long for 1,000 bytes: the heaviest keys are there, and the error says
 	// what may be missing.
 	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: monday.Unix() + 1}, 1000)
 	if err != nil || len(a.Periods) != 1 {
-		t.Fatal(err, a)
+		t.Fatalf("response = %+v, %v; want one period", a, err)
 	}
 	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
 	if err != nil || len(s.Entries) == 0 || len(s.Entries) >= keys || s.Unseen != s.Entries[len(s.Entries)-1].Allowed-1 {
-		t.Errorf("%d entries, %d unseen, %v", len(s.Entries), s.Unseen, err)
+		t.Errorf("%d entries, %d unseen, %v; want some of the keys, and a bound just below the lightest", len(s.Entries), s.Unseen, err)
 	}
 }
 
@@ -433,7 +432,7 @@ func TestCover(t *testing.T) {
 	}
 }
 
-// Blocks say what they were made of. Bytes that are no block are refused.
+// A block decodes to the sums that were encoded. Corrupt and truncated blocks are rejected.
 func TestBlock(t *testing.T) {
 	s := usage.Sums{Unseen: 3, UnseenHits: 9, Rules: []usage.RuleTotal{{Rule: login, Counts: usage.Counts{Allowed: 1}}, {Rule: search, Counts: usage.Counts{Allowed: 1 << 40, Denied: -1, Hits: 7}}},
 		Entries: []usage.Entry{{Key: "k\x00\"é", Rule: search, Counts: usage.Counts{Allowed: 5, Denied: 6, Hits: 7}, Error: 8, HitsError: 9}}}
@@ -446,10 +445,10 @@ func TestBlock(t *testing.T) {
 		bad := append([]byte(nil), block...)
 		bad[i] ^= 0x10
 		if got, err := decode(bad, everything, newDecodeLimits()); err == nil && !reflect.DeepEqual(got, s) {
-			t.Errorf("with byte %d changed it is read as %+v", i, got)
+			t.Errorf("with byte %d changed it is read as %+v; want an error", i, got)
 		}
 		if _, err := decode(block[:i], everything, newDecodeLimits()); err == nil {
-			t.Errorf("%d bytes of %d are a block", i, len(block))
+			t.Errorf("decode() accepted %d of %d bytes; want an error", i, len(block))
 		}
 	}
 }

@@ -21,11 +21,11 @@ func TestMessagesOfOtherNodes(t *testing.T) {
 	}
 	var got Response
 	if err := read(b, &got); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("read() = %+v, %v; want the encoded response", got, err)
 	}
-	// A later release may say more.
+	// A later release may add fields.
 	if err := read(append([]byte{0x82, 0xa4, 'M', 'o', 'r', 'e', 0x91, 0xa1, 'x', 0xa6}, "Begins\x05"...), &got); err != nil || got.Begins != 5 {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("read() with an unknown field = %+v, %v; want Begins 5", got, err)
 	}
 	for what, bad := range map[string][]byte{
 		"four billion periods":  append([]byte{0x81, 0xa7}, "Periods\xdd\xff\xff\xff\xff\x80"...),
@@ -41,7 +41,7 @@ func TestMessagesOfOtherNodes(t *testing.T) {
 		err := read(bad, new(Response))
 		runtime.ReadMemStats(&after)
 		if took := after.TotalAlloc - before.TotalAlloc; err == nil || took > 8<<20 {
-			t.Errorf("%s: %v after %d MiB", what, err, took>>20)
+			t.Errorf("%s: %v after %d MiB; want an error within 8 MiB", what, err, took>>20)
 		}
 	}
 }
@@ -55,9 +55,8 @@ func compressed(text []byte) []byte {
 	return out.Bytes()
 }
 
-// A block has a few bytes for each megabyte that it may unfold to. So all blocks of an answer have
-// one bound together.
-func TestBlocksUnfoldToABound(t *testing.T) {
+// A few bytes of a block can decompress to a megabyte, so all blocks of a response share one bound.
+func TestDecompressedBlocksAreBounded(t *testing.T) {
 	everything := func(string, usage.Rule) bool { return true }
 	head := []byte{0x95, 1, 0, 0, 0x95, 0xa1, 'p', 0xa1, 'r', 1, 1, 1} // one rule
 	entry := []byte{0xa0, 0, 1, 1, 1, 0, 0}
@@ -66,19 +65,19 @@ func TestBlocksUnfoldToABound(t *testing.T) {
 		return compressed(append(append(head[:len(head):len(head)], 0xdd, byte(keys>>24), byte(keys>>16), byte(keys>>8), byte(keys)), bytes.Repeat(entry, n)...))
 	}
 	if s, err := decode(many(1000), everything, newDecodeLimits()); err != nil || len(s.Entries) != 1000 {
-		t.Fatalf("%d keys, %v", len(s.Entries), err)
+		t.Fatalf("decode() = %d keys, %v; want 1000", len(s.Entries), err)
 	}
 	if _, err := decode(many(maxTotals), everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
-		t.Errorf("too many keys: %v", err)
+		t.Errorf("too many keys: %v; want errTooLarge", err)
 	}
 	long := compressed(append([]byte{0x95, 1, 0, 0, 0x95, 0xdb, 0x7f, 0xff, 0xff, 0xff}, make([]byte, maxInflated)...))
 	if _, err := decode(long, everything, newDecodeLimits()); !errors.Is(err, errTooLarge) {
-		t.Errorf("a name of %d bytes from %d: %v", maxInflated, len(long), err)
+		t.Errorf("a name of %d bytes from %d: %v; want errTooLarge", maxInflated, len(long), err)
 	}
 	all, fifth := newDecodeLimits(), many(maxTotals/5)
 	for i := range 10 {
 		if _, err := decode(fifth, everything, all); (err == nil) != (i < 4) {
-			t.Errorf("block %d: %v", i, err)
+			t.Errorf("block %d: %v; want only the first four to fit", i, err)
 		}
 	}
 }

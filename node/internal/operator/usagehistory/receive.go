@@ -29,7 +29,7 @@ type syncResponse struct {
 }
 
 const (
-	// maxBlock is more than a block of the most customers takes.
+	// maxBlock is larger than a block for MaxDayKeys customers.
 	maxBlock = 64 << 20
 	// maxIncoming bounds the blocks that are being received at one time.
 	maxIncoming = 4

@@ -53,7 +53,7 @@ const (
 	warnAfter = time.Minute
 )
 
-// NewReplicator returns a replicator that keeps so many replicas of each run.
+// NewReplicator returns a replicator that keeps this many replicas of each run.
 func NewReplicator(h *History, replicas int) *Replicator {
 	return &Replicator{history: h, replicas: replicas, peers: map[RunID]*peerState{}}
 }

@@ -58,7 +58,7 @@ func (c *cluster) members() []Member {
 	return members
 }
 
-// serve lets each node allow one request in each of so many slices.
+// serve lets each node allow one request in each of count slices.
 func (c *cluster) serve(count int) {
 	for range count {
 		for _, n := range c.nodes {
@@ -157,7 +157,7 @@ func TestACrashIsNamedWithItsPeriod(t *testing.T) {
 	c.expect(0, "a 00:01:30-00:01:46", "b 00:02:10-00:02:20", "c 00:02:15-00:02:20")
 }
 
-func TestLosingAllCopiesIsNamed(t *testing.T) {
+func TestLosingAllReplicasIsNamed(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	c.serve(13)
 	replica := replicaNodes("a", c.members(), 2)[1].Node

@@ -22,7 +22,7 @@ func sliceWithKeys(begins time.Time, keys int) *usage.Slice {
 	return s
 }
 
-// hits adds up the rows of a period, and what is said of the keys that are not listed.
+// hits adds up the hits of a period's rows, and of its unlisted keys.
 func hits(p *ResultPeriod) (listed, unlisted int64) {
 	for _, e := range p.Entries {
 		listed += e.Hits
@@ -48,12 +48,12 @@ func TestMonths(t *testing.T) {
 	}
 	q.Rows = 1
 	if p := ask(t, now, q, a, b).Periods[1]; len(p.Entries) != 1 || len(p.Unlisted) != 1 || p.Unlisted[0].Hits != 6 {
-		t.Errorf("with one row: %+v", p)
+		t.Errorf("with one row: %+v; want one entry and 6 unlisted hits", p)
 	}
 }
 
-// A report has every customer, though they do not fit one message. Past the bound it says how much
-// may be missing.
+// A report has every customer, even if they do not fit in one message. Beyond the bound, it says
+// how much may be missing.
 func TestMoreKeysOfADay(t *testing.T) {
 	now := monday.Add(day)
 	for keys, isExact := range map[int]bool{45_000: true, 110_000: false} {
@@ -64,7 +64,7 @@ func TestMoreKeysOfADay(t *testing.T) {
 		p := &r.Periods[0]
 		listed, unlisted := hits(p)
 		if listed+unlisted != int64(keys)*int64(keys+1)/2 || len(p.Entries) < min(keys, 40_000) {
-			t.Errorf("of %d keys, %d are listed, with %d hits and %d of others", keys, len(p.Entries), listed, unlisted)
+			t.Errorf("of %d keys, %d are listed, with %d hits and %d of others; want all hits, and every key up to 40,000", keys, len(p.Entries), listed, unlisted)
 		}
 		if r.Complete != isExact || (p.Unseen == 0) != isExact || (unlisted == 0) != isExact {
 			t.Errorf("with %d keys: gaps %v, unseen %d, %d hits unlisted; want exact: %v", keys, r.Gaps, p.Unseen, unlisted, isExact)
@@ -101,8 +101,8 @@ func TestAddressesDoNotPushCustomersOut(t *testing.T) {
 	}
 }
 
-// Who was denied, and whom a rule in the shadow would have denied, is kept with the time when that
-// began. Nodes of an earlier release are answered as they understand it.
+// Denials and would-be denials are kept with the time when they began. Nodes of an earlier release
+// get responses in their own format.
 func TestWhoWouldBeDenied(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
@@ -117,18 +117,18 @@ func TestWhoWouldBeDenied(t *testing.T) {
 	now := monday.Add(time.Hour)
 	e := ask(t, now, Query{From: monday, To: now, Denied: true}, h).Periods[0].Entries
 	if len(e) != 1 || e[0].Key != "user=1" || e[0].WouldDeny != 8 || e[0].Since != monday.Add(usage.SliceTime).UnixMilli() {
-		t.Errorf("%+v", e)
+		t.Errorf("entries = %+v; want user=1 with 8 would-be denials since the second slice", e)
 	}
 	a, err := h.Handle(t.Context(), Request{Unit: Hour, From: monday.Unix(), To: now.Unix()}, responseLimit)
 	if err != nil || len(a.Periods) != 1 {
-		t.Fatalf("%+v, %v", a, err)
+		t.Fatalf("response = %+v, %v; want one period", a, err)
 	}
 	s, err := decode(a.Periods[0].Block, func(string, usage.Rule) bool { return true }, newDecodeLimits())
 	if err != nil || len(s.Entries) != 2 || s.Entries[0].Allowed != 12 || s.Entries[0].WouldDeny != 0 {
-		t.Errorf("a question without a format is answered with %+v, %v", s, err)
+		t.Errorf("response to a request without a format = %+v, %v; want two entries without would-be denials", s, err)
 	}
 	q := Query{From: monday, To: now}
 	if got := rows(q.Ask(t.Context(), now, map[string]Source{"early": asEarlierRelease(h, 0)}, nil), "15"); strings.Count(got, "12/0/12") != 2 {
-		t.Errorf("from an earlier node: %s", got)
+		t.Errorf("from an earlier node: %s; want two rows of 12/0/12", got)
 	}
 }

@@ -67,7 +67,7 @@ const (
 	// maxKeysPerPeriod bounds the keys of one period while it is added up. Lighter ones are
 	// dropped, and the errors say so.
 	maxKeysPerPeriod = 20_000
-	// maxParts is more than a month of the most keys needs.
+	// maxParts is enough for a month of MaxDayKeys customers.
 	maxParts = 64
 	// maxEntriesRead bounds the work for one response, for which the sender waits two seconds.
 	maxEntriesRead = 400_000

@@ -18,7 +18,7 @@ import (
 const (
 	shardedMagic = 0xb3 // no zlib stream begins with it
 	shardCount   = maxParts
-	// unshardedEntries is the most entries of a block that has a single shard.
+	// A block with up to unshardedEntries entries has a single shard.
 	unshardedEntries = 2000
 )
 
@@ -45,7 +45,7 @@ func split(s *usage.Sums) []usage.Sums {
 	return shards
 }
 
-// pack returns the stored form of the sums of so many slices.
+// pack returns the stored form of sums that cover this many slices.
 func pack(s *usage.Sums, slices int) []byte {
 	shards := []usage.Sums{*s}
 	if len(s.Entries) > unshardedEntries {

@@ -50,7 +50,7 @@ const (
 	rulesPerCustomer = 5
 )
 
-// Capacity returns how many entries a block keeps if the history is for so many customers.
+// Capacity returns how many entries a block keeps in a history for this many customers.
 func Capacity(keys int) usage.Capacity {
 	keys = max(keys, DayKeys)
 	return usage.Capacity{Addresses: keys, Customers: rulesPerCustomer * keys}

@@ -52,17 +52,17 @@ func TestSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(verified) != 3 || verified[oldSecret] != nil || verified[newSecret] != nil || verified["whsec_"+strings.Repeat("A", 32)] == nil {
-		t.Errorf("verified: %v", verified)
+		t.Errorf("verification by secret = %v; want the old and the new one to pass, and the third to fail", verified)
 	}
 	for _, bad := range []string{"", "whsec_?"} {
 		if err := sender.Send(t.Context(), s.URL, secrets(t, bad), Message{"msg_2", nil}); err == nil || !strings.Contains(err.Error(), "whsec_") {
-			t.Errorf("a file with %q: %v", bad, err)
+			t.Errorf("a file with %q: %v; want an error that mentions whsec_", bad, err)
 		}
 	}
 }
 
 // Only 2xx is a success. Redirects are not followed, and no error shows the URL's path.
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	followed := false
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -89,7 +89,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%s: %v, want %q", path, err, want)
 		}
 		if (path == "/gone") != errors.Is(err, ErrGone) {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: %v; want ErrGone only for /gone", path, err)
 		}
 	}
 	if followed {
@@ -112,7 +112,7 @@ func TestRetryAfter(t *testing.T) {
 			busy := &BusyError{}
 			errors.As(err, &busy)
 			if err == nil || busy.For != want || !strings.Contains(err.Error(), "responded with "+strconv.Itoa(status)) {
-				t.Errorf("%d with %q: %v, %v", status, header, err, busy.For)
+				t.Errorf("%d with %q: %v, %v; want an error with the status, and the header's pause", status, header, err, busy.For)
 			}
 			sender.Close()
 			s.Close()
@@ -120,7 +120,7 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// The guard is asked about addresses. No connection is made here.
+// This test calls the guard directly, and makes no connection.
 func TestGuard(t *testing.T) {
 	for address, public := range map[string]bool{
 		"93.184.215.14:443": true, "[2606:2800:21f:cb07:6820:80da:af6b:8b2c]:8443": true,
@@ -135,7 +135,7 @@ func TestGuard(t *testing.T) {
 			network = "tcp6"
 		}
 		if err := guard(network, address, nil); (err == nil) != public {
-			t.Errorf("%s: %v", address, err)
+			t.Errorf("guard(%s) = %v; want allowed = %v", address, err, public)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestHostHidesTheRest(t *testing.T) {
 	}
 }
 
-// The file of undelivered messages never has more than two times its size.
+// The dead-letter file and its rotated copy each stay within the bound.
 func TestUndeliveredIsBounded(t *testing.T) {
 	u := NewUndelivered(t.TempDir(), "n0")
 	u.max = 1000
@@ -162,7 +162,7 @@ func TestUndeliveredIsBounded(t *testing.T) {
 	for _, name := range []string{u.Path(), u.Path() + ".1"} {
 		text, err := os.ReadFile(name)
 		if err != nil || len(text) == 0 || len(text) > 1000 {
-			t.Fatalf("%s has %d bytes, %v", name, len(text), err)
+			t.Fatalf("%s has %d bytes, %v; want 1 to 1000 bytes", name, len(text), err)
 		}
 		for line := range strings.Lines(string(text)) {
 			var l struct {
@@ -170,7 +170,7 @@ func TestUndeliveredIsBounded(t *testing.T) {
 				Body struct{ Type string }
 			}
 			if err := json.Unmarshal([]byte(line), &l); err != nil || l.Why != "it answers 500" || l.Body.Type != "limit.denied" {
-				t.Fatalf("%s: %v", line, err)
+				t.Fatalf("%s: %v; want a line with the reason and the body", line, err)
 			}
 		}
 	}
