@@ -10,53 +10,53 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Call has the checks of one caller's request, and wakes the caller once for all of them:
+// A Call holds the checks of one caller's request, and wakes the caller once for all of them:
 //
-//	c := peer.GetCall(n)
-//	for i := range c.Checks {
-//		c.Checks[i].Wants = c.NewWants(k) // and the rest of the question
-//		pipe.Send(&c.Checks[i])
+//	call := peer.GetCall(n)
+//	for i := range call.Checks {
+//		call.Checks[i].Limits = call.NewLimits(k) // and the rest of the request
+//		client.Send(&call.Checks[i])
 //	}
-//	c.Wait()
-//	… read the answers; send some checks again, and Wait again …
-//	c.Release()
+//	call.Wait()
+//	… read the results; resend some checks and Wait again …
+//	call.Release()
 //
-// One goroutine uses a call. The goroutines of the pipes answer its checks. In steady state neither
-// a call nor a check allocates.
+// One goroutine uses a call, and the goroutines of the clients complete its checks. In steady state
+// neither a call nor a check allocates.
 //
-// # How the last answer wakes the caller
+// # How the last result wakes the caller
 //
-// Each answer subtracts 1 from pending. Wait adds the number of checks that were sent. So answers
-// that come before Wait take pending below zero, and wake nobody.
+// Each result subtracts 1 from pending, and Wait adds the number of checks that were sent. Results
+// that arrive before Wait therefore make pending negative, and wake nobody.
 //
-//  1. The caller sends 3 checks. A pipe answers 1. pending is −1.
-//  2. The caller waits: pending is −1 + 3 = 2. That is not 0, so the caller sleeps.
-//  3. Pipes answer the other 2. The one that brings pending to 0 wakes the caller, and does not
+//  1. The caller sends 3 checks. A client completes 1. pending is −1.
+//  2. The caller waits: pending is −1 + 3 = 2. That is not 0, so the caller blocks.
+//  3. Clients complete the other 2. The one that brings pending to 0 wakes the caller, and does not
 //     touch the call again.
 //
-// If all 3 had been answered before step 2, pending would be 0 there, and the caller would not sleep.
+// If all 3 complete before step 2, pending is 0 there and the caller does not block.
 //
-// # Why a call can be released while a batch in flight still points to it
+// # Releasing a call that a batch still points to
 //
-// An expired check is answered at once, but its batch may hang for another 100 ms. That batch still
-// points to the check, which may serve another caller by then. So each sending of a check has a
-// ticket, which works once: see lane.
+// An expired check completes immediately, but its batch may hang for another 100 ms. That batch
+// still points to the check, which may belong to another caller by then. So each send of a check
+// has a single-use ticket: see stream.
 type Call struct {
-	Checks []Check // made[:n]
+	Checks []Check // allocated[:n]
 
-	allocated []Check              // all checks that were ever made for this call, so that their tickets go on
-	limits    []table.LimitRequest // wants[:len] is handed out by NewWants
-	states    []bucket.State       // states[:len] is handed out by NewStates
+	allocated []Check              // kept across uses, so that their tickets keep increasing
+	limits    []table.LimitRequest // backs the slices of NewLimits
+	states    []bucket.State       // backs the slices of NewStates
 
 	sent        int          // checks sent since the last Wait
-	usedStreams []usedStream // the lane of each pipe that those checks have taken
-	idleStreams []*stream    // have checks of this call in their queue, and sleep until Flush
+	usedStreams []usedStream // the stream that those checks took, for each client
+	idleStreams []*stream    // streams that have checks of this call queued, and sleep until Flush
 
-	pending atomic.Int64 // checks that Wait waits for, minus those that were answered before Wait
+	pending atomic.Int64 // checks that Wait waits for, minus those completed before Wait
 
 	mu   sync.Mutex // protects done
 	cond sync.Cond
-	done bool // pending has come to 0, and the caller has not noticed yet
+	done bool // pending has reached 0, and the caller has not noticed yet
 }
 
 type usedStream struct {
@@ -64,15 +64,13 @@ type usedStream struct {
 	stream *stream
 }
 
-// A call that has grown beyond these lengths is not kept. Else one request of the largest size
-// would keep its memory for good.
+// A call that has grown beyond these lengths is not pooled. Otherwise one maximum-size request would pin its memory forever.
 const (
 	keepChecks = 2048
 	keepLimits = 4096
 )
 
-// calls wait on a sync.Cond and not on a channel: a channel belongs to the synctest bubble that
-// made it, and the pool outlives bubbles.
+// Calls wait on a sync.Cond, not on a channel: a channel belongs to the synctest bubble that created it, and the pool outlives bubbles.
 var calls = sync.Pool{New: func() any {
 	c := &Call{}
 	c.cond.L = &c.mu
@@ -93,17 +91,17 @@ func GetCall(n int) *Call {
 	return c
 }
 
-// NewLimits returns memory for n wants. It is good until Release.
+// NewLimits returns n zeroed limits, which are valid until Release.
 func (c *Call) NewLimits(n int) []table.LimitRequest { return carve(&c.limits, n) }
 
-// NewStates returns memory for n states, for Outcome.Each. It is good until Release.
+// NewStates returns n zeroed states for Outcome.Each, which are valid until Release.
 func (c *Call) NewStates(n int) []bucket.State { return carve(&c.states, n) }
 
-// carve returns n empty elements behind those of a slice.
+// carve extends a slice by n zeroed elements and returns them.
 func carve[T any](from *[]T, n int) []T {
 	at := len(*from)
 	if at+n > cap(*from) {
-		// The slices that were handed out keep the old memory.
+		// Slices returned earlier keep the old array.
 		at, *from = 0, make([]T, 0, max(2*cap(*from), n, 8))
 	}
 	*from = (*from)[:at+n]
@@ -112,8 +110,7 @@ func carve[T any](from *[]T, n int) []T {
 	return part
 }
 
-// Flush makes idle pipes send the checks that they were given. Wait calls it, too. Call it earlier
-// if there is other work to do before Wait.
+// Flush makes idle clients send the call's checks. Wait calls it too. Call it earlier if there is other work to do before Wait.
 func (c *Call) Flush() {
 	for i, s := range c.idleStreams {
 		s.cond.Signal()
@@ -122,8 +119,7 @@ func (c *Call) Flush() {
 	c.idleStreams = c.idleStreams[:0]
 }
 
-// Wait returns once every check that was sent is answered: at the latest a few milliseconds after
-// the latest deadline.
+// Wait blocks until every sent check has a result, at most a few milliseconds past the latest deadline.
 func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
@@ -140,7 +136,7 @@ func (c *Call) Wait() {
 	c.mu.Unlock()
 }
 
-// complete counts n checks as answered. Pipes call it.
+// complete counts n checks as completed, and wakes the caller after the last one.
 func (c *Call) complete(n int) {
 	if n == 0 || c.pending.Add(-int64(n)) != 0 {
 		return
@@ -151,8 +147,7 @@ func (c *Call) complete(n int) {
 	c.mu.Unlock()
 }
 
-// Release gives the call back to the pool. Call Wait first for all checks that were sent. Nothing
-// of the call may be used afterwards.
+// Release returns the call to the pool. Every sent check must have been waited for. Nothing in the call may be used afterwards.
 func (c *Call) Release() {
 	if c.sent != 0 {
 		panic("peer: Call.Release before Call.Wait")
@@ -168,8 +163,7 @@ func (c *Call) Release() {
 	calls.Put(c)
 }
 
-// reset empties the check field by field. It leaves the ticket alone: a late answer may look at it,
-// so only atomic operations write it.
+// reset clears every field except the ticket. A late response may still read the ticket, so only atomic operations may write it.
 func (c *Check) reset() {
 	c.Request = Request{}
 	c.Deadline = time.Time{}
@@ -188,8 +182,7 @@ func (c *Call) resetStreams() {
 	c.usedStreams = c.usedStreams[:0]
 }
 
-// flushLater remembers an idle lane for Flush, once: so a request of a hundred checks wakes the
-// lane once.
+// flushLater adds an idle stream to those that Flush wakes. It skips duplicates, so a request of a hundred checks wakes the stream once.
 func (c *Call) flushLater(s *stream) {
 	for _, have := range c.idleStreams {
 		if have == s {
@@ -199,41 +192,34 @@ func (c *Call) flushLater(s *stream) {
 	c.idleStreams = append(c.idleStreams, s)
 }
 
-// A Check is one check on its way to the member that is believed to hold its partition. The node
-// that received the check fills in the question and hands it to a Pipe. The pipe fills in the
-// answer.
+// A Check is one check that is sent to the presumed holder of its partition. The node fills in the request and passes it to Client.Send. The client fills in the result.
 //
-// Checks live in a Call. The caller may change the question before Send and after Call.Wait.
-// Between the two, the pipe has the check.
+// Checks live in a Call. The client owns a check from Send until Call.Wait returns.
 type Check struct {
 	Request
 	Deadline time.Time
-	// Relayed is the entry that a relaying member puts to the holder with this check, and the place
-	// for the whole answer. The entry may stand for many equal checks. This one check asks for all
-	// of them, and leaves Outcome as it is. nil: the check is not relayed for a member.
+	// Relayed is set if this node relays the check for another member. The whole result is then written to the item, and Outcome is left unchanged.
 	Relayed *RelayItem
-	// KeepLateDenial has PipeConfig.LateDenial called if the check expires in flight and the member
-	// denies it.
+	// KeepLateDenial requests a call of ClientConfig.LateDenial if the check expires in flight and the member denies it.
 	KeepLateDenial bool
 
-	// The following are the answer.
+	// The result.
 
 	Code    Code
 	Via     transport.Via
-	Holder  string // Decided: the member that decided. Moved: the member to ask
+	Holder  string // for Decided, the member that decided; for Moved, the member to retry at
 	Outcome bucket.Outcome
 	// HoldEpoch is the epoch of the hold that decided, or of the hold that Moved points to.
 	HoldEpoch uint64
-	// Lease is what the holder lent to this check.
+	// Lease is the lease that the holder granted with this check, if any.
 	Lease Lease
 
-	call *Call // that the check belongs to, for good
-	// ticket is odd while a pipe has the check. It only rises. Whoever answers the check must raise
-	// it first (waiting.claim).
+	call *Call // the call that owns the check; never changes
+	// ticket only increases, and is odd while a client owns the check. Whoever completes the check must increment it first (queuedCheck.claim).
 	ticket uint32
 }
 
-// times returns how many equal checks this one asks for.
+// times returns how many identical checks this one stands for. See frame.Entry.Times.
 func (c *Check) times() uint32 {
 	if c.Relayed != nil {
 		return c.Relayed.Times

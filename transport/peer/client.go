@@ -16,101 +16,87 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A ClientConfig is what a pipe is made from. Self, Peer, Addr and Cluster must be set.
+// A ClientConfig configures a Client. Self, Peer, Addr and Cluster are required.
 type ClientConfig struct {
 	Self    Member
 	Peer    Member
 	Addr    string // host:port of the peer's server
 	Cluster ClusterID
-	// Auth is nil where the cluster has no secret.
+	// Auth is nil if the cluster has no secret.
 	Auth *Auth
 
-	// MaxQueue is how many checks a lane holds, in flight or not, before it sheds. Default 65536.
+	// MaxQueue is how many checks a stream holds, in flight or queued, before it sheds load. The default is 65536.
 	MaxQueue int
 	// BatchTimeout and CircuitOpen default to the constants of these names.
 	BatchTimeout, CircuitOpen time.Duration
 
-	// LateLease is called with a lease whose check had expired when it came, so that the hits can
-	// go back. wants are the check's limits. They belong to the pipe. nil: the hits stay spent.
+	// LateLease receives a lease whose check expired before it arrived, so that the hits can be refunded. limits are the check's limits, and are valid only during the call. If LateLease is nil, the hits stay spent.
 	LateLease func(limits []table.LimitRequest, l Lease, epoch uint64)
-	// LateDenial is called with the denial of a check that had expired when it came, if the check
-	// had KeepLateDenial and a short deadline. The check was sent after sentAt. All memory belongs
-	// to the pipe. It may be nil.
+	// LateDenial receives the denial of a check that expired before it arrived, if the check had KeepLateDenial and a short deadline. The check was sent after sentAt. The arguments are valid only during the call. It may be nil.
 	LateDenial func(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, epoch uint64, sentAt time.Time)
 
-	// NextPacket returns dst with the next packet of a lane behind it, or dst as it is if there is
-	// nothing to send. One goroutine for each lane calls it, each time the packet before has its
-	// answer. So messages that gather meanwhile go together. Say with Pipe.MailReady that there is
-	// something to send. A packet has at most MaxMail bytes. nil: this pipe carries no mail.
+	// NextPacket appends a stream's next packet of control messages to dst, at most MaxPacket bytes. It returns dst unchanged if there is nothing to send. Each stream's goroutine calls it after the previous packet has its response, and after Client.ControlReady. If it is nil, the client sends no control messages.
 	NextPacket func(stream ControlStream, dst []byte) []byte
-	// Undelivered is called when a packet was not delivered, or perhaps not. The packet is not sent
-	// again. Pipe.MailReady lists the errors. The lane waits until the function returns. It must
-	// not close the pipe. It may be nil.
+	// Undelivered is called when a packet was not delivered, or may not have been. The packet is not sent again. Client.ControlReady lists the errors. The stream blocks until the function returns, so it must not close the client. It may be nil.
 	Undelivered func(stream ControlStream, err error)
-	// ControlTimeout is how long an urgent packet waits for its answer. A bulk packet waits 20 times
-	// as long. The default is the constant of this name.
+	// ControlTimeout is how long an urgent packet waits for its response. A bulk packet waits 20 times as long. The default is the constant of this name.
 	ControlTimeout time.Duration
-	// DeliverPacket delivers a packet in place of a connection, before until, and returns what
-	// Undelivered is to be told. Clusters of hundreds of nodes in one process use it: there,
-	// connections would take most of the work. nil: mail goes over connections.
+	// DeliverPacket, if set, delivers packets in place of a connection. It must return by until, with the error for Undelivered. Simulations of hundreds of nodes use it, because connections would dominate their cost.
 	DeliverPacket func(ctx context.Context, packet []byte, until time.Time) error
 
-	// Dial makes connections. nil is TCP. The error of a refused connection must wrap
-	// syscall.ECONNREFUSED.
+	// Dial opens connections. The default is TCP. The error of a refused connection must wrap syscall.ECONNREFUSED.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Log  *slog.Logger // nil logs nothing
 }
 
-// A Client leads to one start of one member. Any goroutine may call its methods. When the member
-// starts again, the pipe is of no more use: all its checks fail, and the node makes a new pipe.
+// A Client sends checks, control messages and queries to one start of one member. When the member restarts, all checks fail and the node must create a new Client. It is safe for concurrent use.
 type Client struct {
 	cfg     ClientConfig
 	stats   *ClientStats
 	log     *slog.Logger
-	created time.Time // now() counts from here
+	created time.Time // the origin of now()
 
-	circuitUntil atomic.Int64          // until when the circuit is open, by now(). 0: it is closed
-	ended        atomic.Pointer[error] // why the pipe has ended; nil: it has not
-	lastHeard    atomic.Int64          // when the member last answered, by now(); 0: never
-	stalls       atomic.Uint64         // how often WasPaused was called
-	refundable   atomic.Bool           // the member knows bucket.Refundable (Speaks)
+	circuitUntil atomic.Int64          // when the open circuit closes, by now(); 0 if it is closed
+	ended        atomic.Pointer[error] // why the client has stopped for good, or nil
+	lastHeard    atomic.Int64          // when the member last responded, by now(); 0 if never
+	stalls       atomic.Uint64         // number of calls of NodeStalled
+	refundable   atomic.Bool           // the member supports bucket.Refundable
 
 	rtt        rttEstimator
 	spareConns spareConns
 
-	streams     streamSet // for all checks but those with Relay
-	firstStream *stream   // the first of them. A pipe to a near member uses no other
-	// returns the lane for checks with Relay. The first call makes it: most pipes never need one
+	streams     streamSet // for all checks except those with Relay
+	firstStream *stream   // the only one of them that a client of a nearby member uses
+	// relay returns the stream for checks with Relay. It is created on first use, because most clients never need it.
 	relay   func() *stream
-	control []*controlStream // by MailLane; never changes; empty if the pipe carries no mail
-	running sync.WaitGroup   // the goroutines of all lanes
-	ctx     context.Context  // ends with Close
+	control []*controlStream // indexed by ControlStream; immutable; empty without NextPacket
+	running sync.WaitGroup   // the goroutines of all streams and hedged attempts
+	ctx     context.Context  // canceled by Close
 	cancel  context.CancelFunc
 
-	// has room for one: full while a query is under way, and for good once the pipe is closed
+	// querySlot is a semaphore of size 1. A query in flight holds it, and Close takes it for good.
 	querySlot chan struct{}
 	queryConn atomic.Pointer[connSlot] // the connection of the latest query
 
 	closing sync.Once
 }
 
-// Errors of pipes. They are wrapped with the name of the member.
+// Errors of a Client. They are wrapped with the name of the member.
 var (
 	ErrClosed     = errors.New("peer connection is closed")
 	ErrRestarted  = errors.New("member has restarted with a new start ID")
-	ErrSuperseded = errors.New("member has seen a newer start of this node's name: either two nodes have the same name, or this node's clock went back before it started")
-	ErrDiffers    = errors.New("member belongs to a cluster with different settings or a different hash key")
-	// ErrUnreachable says that the host answered, and refused the connection: no process listens
-	// there. A member that does not answer, or that the network does not reach, is another error.
+	ErrSuperseded = errors.New("member has seen a newer start of this node's name: " +
+		"either two nodes have the same name, or this node's clock went back before it started")
+	ErrDiffers = errors.New("member belongs to a cluster with different settings or a different hash key")
+	// ErrUnreachable means that the host refused the connection, so no process listens there. A timeout or a network failure is a different error.
 	ErrUnreachable = errors.New("member is unreachable")
-	// ErrHungUp says that a new connection was accepted, and then closed or answered with a gateway
-	// error. A proxy does this when no process is behind it.
+	// ErrHungUp means that a new connection was accepted, and then closed or given a gateway error. A proxy does this when no process is behind it.
 	ErrHungUp  = errors.New("connection accepted, but no node behind it")
 	errStalled = errors.New("this node stalled during the request")
 	errAgain   = errors.New("member stalled and requested a retry")
 )
 
-// NewClient returns a pipe. It connects when there is something to send. Call Close to end it.
+// NewClient returns a client, which connects when it first has something to send. The caller must call Close.
 func NewClient(cfg ClientConfig) (*Client, error) {
 	for _, m := range []Member{cfg.Self, cfg.Peer} {
 		if !frame.ValidName(m.Name) || m.StartID == 0 {
@@ -156,14 +142,13 @@ func (c *Client) startStream(id uint8) *stream {
 	return s
 }
 
-// Send hands a check to the pipe. It never blocks. When Call.Wait returns, the check has its
-// answer, with any Code but Pending. Failed, Unsent and Shed may already be its Code when Send
-// returns. A check with any answer but Expired may be sent again, through any pipe, before the call
-// is released. After Failed, its hits may count twice.
+// Send queues a check. It never blocks. When Call.Wait returns, the check has a Code other than Pending. Send itself may already set Failed, Unsent or Shed.
+//
+// A check with any code except Expired may be sent again, through any client, before the call is released. After Failed, its hits may then count twice.
 func (c *Client) Send(check *Check) {
 	check.Code, check.Lease = Pending, Lease{}
 	if err := check.Validate(c.cfg.Cluster.Partitions, check.times()); err != nil {
-		// One bad entry would make the server refuse the whole batch.
+		// One invalid entry would make the server reject the whole batch.
 		if c.stats.Invalid.Add(1) == 1 {
 			c.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")
 		}
@@ -191,17 +176,15 @@ func (c *Client) Send(check *Check) {
 	}
 }
 
-// SetWireVersions tells the pipe which versions of the wire the member speaks, as WireVersions has them.
-// Until then it sends what every member understands.
+// SetWireVersions sets the protocol versions that the member supports, encoded like WireVersions. Until it is called, the client sends only what every member understands.
 func (c *Client) SetWireVersions(versions uint8) {
 	c.refundable.Store(knowsRefundable(versions))
 }
 
-// Stats returns the pipe's counters.
+// Stats returns the client's counters.
 func (c *Client) Stats() *ClientStats { return c.stats }
 
-// LastHeard returns when the member last answered a batch, mail or a query. It is zero if the
-// member never did.
+// LastHeard returns when the member last responded to a batch, a control packet or a query. It is zero if the member never did.
 func (c *Client) LastHeard() time.Time {
 	if at := c.lastHeard.Load(); at != 0 {
 		return c.created.Add(time.Duration(at))
@@ -209,12 +192,10 @@ func (c *Client) LastHeard() time.Time {
 	return time.Time{}
 }
 
-// recordResponse notes that the member has answered, at a time by now().
+// recordResponse records that the member responded at the given time, by now().
 func (c *Client) recordResponse(at int64) { c.lastHeard.Store(max(at, 1)) }
 
-// Close ends the pipe. Checks without an answer fail. All connections are closed, and no goroutine
-// is left when Close returns. The member may still decide a batch that is in flight. Mail that
-// NextMail was not called for stays where it is.
+// Close fails all pending checks, closes all connections, and waits for all goroutines. The member may still decide a batch that is in flight. Control messages that NextPacket has not returned yet stay with the node.
 func (c *Client) Close() {
 	c.closing.Do(func() {
 		c.cancel()
@@ -229,28 +210,21 @@ func (c *Client) Close() {
 	})
 }
 
-// NodeStalled tells the pipe that this node did not run for a while. Answers may have waited
-// meanwhile. The answer to a batch counts: the member spent the hits while it held the partition.
-// Mail in flight is undelivered, whatever its answer says. A query in flight fails. The circuit
-// closes: this node was the one that did not answer.
+// NodeStalled tells the client that this node did not run for a while, so responses may be stale. The response to a batch still counts, because the member spent the hits while it held the partition. A control packet in flight is reported as undelivered, whatever its response. A query in flight fails. The circuit closes, because the timeouts were this node's fault.
 //
-// The connections stay. If all nodes lack processor time, each pause would cost hundreds of new
-// connections, and so bring about the next pause.
+// The connections stay open. If all nodes are short of CPU, reconnecting after each stall would open hundreds of connections and cause the next stall.
 func (c *Client) NodeStalled() {
 	c.stalls.Add(1)
 	c.queryConn.Load().interrupt()
 	c.closeCircuit()
 }
 
-// now returns the time since the pipe was made, in nanoseconds.
+// now returns the nanoseconds since the client was created.
 func (c *Client) now() int64 { return int64(time.Since(c.created)) }
 
-// The circuit of a pipe says whether checks are sent. It is closed while the member answers. It
-// opens for PipeConfig.CircuitOpen when the member does not answer, and for good when the pipe has
-// ended. While it is open, Send answers at once with Unsent. Mail and queries go out all the same.
-// Mail that is delivered closes the circuit, and mail that keeps timing out keeps it open.
+// The circuit breaker makes checks fail fast. It is closed while the member responds. It opens for ClientConfig.CircuitOpen when the member does not, and permanently when the client has ended. While it is open, Send fails checks with Unsent. Control packets and queries are still sent: a delivered packet closes the circuit, and repeated timeouts keep it open.
 
-// Healthy reports whether checks are being sent: whether the circuit is closed.
+// Healthy reports whether the circuit is closed, so that checks are being sent.
 func (c *Client) Healthy() bool { return !c.circuitIsOpen() }
 
 func (c *Client) circuitIsOpen() bool {
@@ -258,9 +232,7 @@ func (c *Client) circuitIsOpen() bool {
 	return (until != 0 && c.now() < until) || c.ended.Load() != nil
 }
 
-// openCircuit makes checks fail at once for a while. Checks that wait in a lane fail when their
-// turn comes. The circuit belongs to the pipe, and so to one start of the member: a late failure of
-// the old start cannot open the circuit of the new one.
+// openCircuit makes checks fail fast for a while. Queued checks fail when their turn comes. The circuit belongs to one start of the member, so a late failure of the old start cannot open the circuit of the new one.
 func (c *Client) openCircuit(err error) {
 	if c.circuitUntil.Swap(c.now()+int64(c.cfg.CircuitOpen)) == 0 && c.ended.Load() == nil {
 		c.stats.CircuitOpened.Add(1)
@@ -269,15 +241,14 @@ func (c *Client) openCircuit(err error) {
 	}
 }
 
-// closeCircuit says that the member answers. It does not bring a pipe back that has ended.
+// closeCircuit resumes sending checks, unless the client has ended.
 func (c *Client) closeCircuit() {
 	if c.circuitUntil.Load() != 0 && c.circuitUntil.Swap(0) != 0 {
 		c.log.Info("peer recovered")
 	}
 }
 
-// endIf ends the pipe for good if that is what an error says: the member has another start ID, or
-// knows a later start of this node.
+// endIf stops the client for good if err says that either end has restarted: the member has another start ID, or knows a later start of this node.
 func (c *Client) endIf(err error) bool {
 	if !errors.Is(err, ErrRestarted) && !errors.Is(err, ErrSuperseded) {
 		return false

@@ -16,15 +16,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
 )
 
-// A clientConn is one HTTP connection to a peer. It sends each request once. Its user decides what to do
-// when the connection breaks, because only the user knows whether the request may be sent again. A
-// general HTTP client sends some requests again by itself, and has a goroutine for idle
-// connections.
+// A clientConn is one HTTP connection to a peer. It never retries. Only the caller knows whether a request is safe to send again, whereas net/http retries some requests on its own and keeps goroutines for idle connections.
 type clientConn struct {
 	netConn  net.Conn
-	buf      []byte // buf[:have] has been read of the answer
+	buf      []byte // buf[:filled] is the part of the response read so far
 	filled   int
-	inFlight atomic.Bool // a request has no answer yet
+	inFlight atomic.Bool // a request has no response yet
 }
 
 var (
@@ -53,13 +50,10 @@ func newClientConn(netConn net.Conn) *clientConn {
 	return &clientConn{netConn: netConn, buf: make([]byte, 16<<10)}
 }
 
-// smallRequest is the size up to which a request fits into the send buffer of any socket.
+// smallRequest is the size up to which a request fits into the send buffer of any socket, so that writing it cannot block.
 const smallRequest = 8 << 10
 
-// send sends a request, and waits for the answer until readBy. It returns the body of the answer,
-// which is good until the next request, also if the connection is closed. keep says that the
-// connection can be used again. sent says that the request may have arrived whole. If it was sent
-// and the error is a timeout, await can go on waiting.
+// send writes a request and waits for the response until readBy. The returned body is valid until the next request, even if the connection is closed. keepAlive reports whether the connection can be reused, and sent whether the whole request may have arrived. After a timeout with sent set, await can keep waiting.
 func (conn *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time) (body []byte, keepAlive, sent bool, err error) {
 	err = conn.netConn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
@@ -77,18 +71,17 @@ func (conn *clientConn) send(request []byte, maxSize int, readBy, writeBy time.T
 	return body, keepAlive, true, err
 }
 
-// await waits for the answer to the request that begin has sent.
+// await waits for the response to the request that send wrote.
 //
-// If it runs out of time, it looks once more for the answer. An answer that has arrived counts,
-// also when it is read late:
+// After the deadline it tries one more read, because a response that has arrived counts even if it
+// is read late:
 //
-//  1. n0 sends a batch. n1 decides it and answers within a millisecond.
-//  2. n0 gets no processor until the time of the answer is over.
-//  3. n0 runs again. Its timers fire first, so the read ends with a timeout, and the answer still
-//     lies in the socket.
+//  1. n0 sends a batch. n1 decides it and responds within a millisecond.
+//  2. n0 gets no CPU until the deadline has passed.
+//  3. n0 runs again. Its timers fire first, so the read times out with the response in the socket.
 //
-// If that were a failure, the checks would go to another member, and hits would count twice. And if
-// many nodes lack processor time, each would connect anew to all others.
+// If that were a failure, the checks would go to another member and their hits would count twice.
+// And if many nodes were short of CPU, each would reconnect to all the others.
 func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAlive bool, err error) {
 	if time.Now().Before(until) {
 		if err := conn.netConn.SetReadDeadline(until); err != nil {
@@ -105,9 +98,7 @@ func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAl
 	return conn.readResponse(nil, maxSize)
 }
 
-// readResponse reads until an answer is complete. The body may have at most most bytes. err is the error
-// that the last read ended with. The buffer grows with the bytes that have come, not with the
-// length that the head names.
+// readResponse reads until a response is complete. The body may have at most maxSize bytes. err is the error of the previous read. The buffer grows with the bytes received, not with the length that the head claims.
 func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
 	at := -1
 	for {
@@ -148,21 +139,17 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 		}
 	}
 	conn.inFlight.Store(false)
-	// Only one answer was asked for. With more bytes behind it, the connection is not kept.
+	// Extra bytes after the response violate the protocol, so the connection is then not reused.
 	return conn.buf[from:to], h.KeepAlive && conn.filled == to, nil
 }
 
-// A connSlot is where a goroutine keeps the link that it uses, so that others can close its
-// connection. Only that goroutine writes link, and it may read link without the lock. The link
-// itself belongs to the goroutine, too: others do nothing but close it.
+// A connSlot holds the connection of one goroutine, so that other goroutines can close it. Only the owner writes current, so it may read current without the lock. Other goroutines do nothing with the connection except close it.
 type connSlot struct {
-	mu      sync.Mutex  // protects link
-	current *clientConn // nil: there is no connection
+	mu      sync.Mutex  // protects current
+	current *clientConn // nil if not connected
 }
 
-// exchange sends a request once, and waits for the answer. It connects if it must, and closes a
-// connection that cannot be used again. Whoever ends ctx must call cut afterwards. Its errors wrap
-// errConnect or errBroke, or are timeouts or an httpError.
+// exchange sends a request once and waits for the response. It connects if necessary, and closes a connection that cannot be reused. Whoever cancels ctx must then call interrupt. An error wraps errConnect or errConnBroken, or is a timeout or an httpmsg.StatusError.
 func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
 	if s.current == nil {
 		conn, err := c.dial(ctx, until)
@@ -170,7 +157,7 @@ func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxS
 			return attempt{err: err}, false
 		}
 		s.swap(conn)
-		if ctx.Err() != nil { // cut may have come before the link
+		if ctx.Err() != nil { // interrupt may have run before the slot was filled
 			s.drop()
 			return attempt{err: ctx.Err()}, false
 		}
@@ -186,7 +173,7 @@ func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxS
 	return attempt{body: body, took: time.Since(sentAt), err: wrapBroken(err)}, sent
 }
 
-// wrapBroken wraps errBroke around the error of a connection, unless it is a timeout or an httpError.
+// wrapBroken wraps a connection's error in errConnBroken, unless it is a timeout or an HTTP status.
 func wrapBroken(err error) error {
 	if err == nil || socket.IsTimeout(err) || errors.As(err, new(httpmsg.StatusError)) {
 		return err
@@ -194,7 +181,7 @@ func wrapBroken(err error) error {
 	return fmt.Errorf("%w: %w", errConnBroken, err)
 }
 
-// swap puts a link into the slot, and returns the one that was there. Both may be nil.
+// swap replaces the connection and returns the previous one. Both may be nil.
 func (s *connSlot) swap(conn *clientConn) *clientConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,23 +190,22 @@ func (s *connSlot) swap(conn *clientConn) *clientConn {
 	return old
 }
 
-// drop closes the connection and forgets it.
+// drop closes the connection and empties the slot.
 func (s *connSlot) drop() { s.swap(nil).close() }
 
-// interrupt closes the connection. The goroutine that uses it notices.
+// interrupt closes the connection from another goroutine, which fails the owner's read or write.
 func (s *connSlot) interrupt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.close()
 }
 
-// close closes the connection. If a request has no answer, the system forgets it with the
-// connection. Else it would go on sending:
+// close closes the connection. If a request is in flight, it resets the connection so that the
+// kernel stops retransmitting. Otherwise:
 //
-//  1. The network between n0 and n1 is cut. n0 sends a batch that takes hits back, gets no answer,
-//     and gives up.
-//  2. The network is whole again after ten seconds, and n0's system sends the batch once more.
-//  3. n1 takes back hits that came after the batch, and more pass than the limit allows.
+//  1. During a network partition, n0 sends a batch with refunds to n1, times out and gives up.
+//  2. The partition heals after ten seconds, and n0's kernel retransmits the batch.
+//  3. n1 refunds hits that were spent after the batch, and admits more than the limit allows.
 func (conn *clientConn) close() {
 	if conn == nil {
 		return

@@ -13,27 +13,21 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// Mail is packets of bytes from one member to another, one way. This package does not know what is
-// in them. Each packet is delivered once or not at all. If it was not, or perhaps not, the sender
-// is told (PipeConfig.Undelivered). No packet is sent again after that: only the writer of its
-// messages knows whether they are still worth saying.
+// Control messages are sent one way, in packets whose content is opaque to this package. Delivery is at most once. If a packet was not delivered, or may not have been, ClientConfig.Undelivered is called. The packet is not retried after that, because only the node knows whether its messages still matter.
 //
-// A pipe has two lanes of mail. Each has its own connection, its own goroutine and one packet in
-// flight. The lane asks the node for the next packet when the packet before has its answer, so
-// messages that gather meanwhile go together. An open circuit does not stop mail: members find out
-// by mail which others are there.
+// A client has two control streams. Each has its own connection, its own goroutine and one packet in flight. A stream fetches the next packet when the previous one has its response, so messages that accumulate meanwhile are batched. An open circuit does not stop control messages, because they are how members learn that others are alive.
 
-// keepPacketBytes is the capacity up to which a lane keeps its buffer while no mail waits.
+// keepPacketBytes is the capacity up to which an idle control stream keeps its buffer.
 const keepPacketBytes = 256 << 10
 
-// A controlStream sends the packets of one lane.
+// A controlStream sends the packets of one ControlStream.
 type controlStream struct {
 	requester
-	ready chan struct{} // has room for one: full if MailReady was called since the goroutine last waited
-	buf   []byte        // the latest request; belongs to the goroutine
+	ready chan struct{} // buffered; holds a value if ControlReady was called since the last wait
+	buf   []byte        // the latest request; owned by the goroutine
 
-	timeouts    int   // packets that have timed out since the member was last heard
-	heardBefore int64 // Pipe.lastHeard before the first of them
+	timeouts    int   // packets that have timed out since the member last responded
+	heardBefore int64 // Client.lastHeard before the first of them
 }
 
 func newControlStream(c *Client, id ControlStream) *controlStream {
@@ -41,20 +35,24 @@ func newControlStream(c *Client, id ControlStream) *controlStream {
 	if id == ControlBulk {
 		timeout *= bulkAttempts
 	}
-	s := &controlStream{requester: c.newRequester(ControlPath, seal.ControlRequest, uint8(id), timeout, frame.AppendControlHeader), ready: make(chan struct{}, 1)}
+	s := &controlStream{
+		requester: c.newRequester(ControlPath, seal.ControlRequest, uint8(id), timeout, frame.AppendControlHeader),
+		ready:     make(chan struct{}, 1),
+	}
 	s.measuresRTT = id == ControlUrgent
 	return s
 }
 
-// ControlReady says that PipeConfig.NextMail has something to send in a lane. It never blocks, and
-// costs next to nothing while the lane is busy. Put the message where NextMail finds it first, and
-// then call MailReady.
+// ControlReady signals that ClientConfig.NextPacket has something to send on a stream. Queue the
+// message first, and then call ControlReady. It never blocks, and is cheap while the stream is busy.
 //
-// The node hears of a packet only if it was not delivered, or perhaps not. Then the error of
-// Undelivered wraps ErrUnreachable if no process listens there; ErrHungUp if only a proxy does;
-// ErrRestarted, ErrSuperseded or ErrDiffers as for batches; ErrRefused if the member did not take
-// the packet; context.DeadlineExceeded if it did not answer in time; or ErrClosed if the pipe was
-// closed.
+// Only failures are reported. The error passed to ClientConfig.Undelivered wraps:
+//
+//   - ErrUnreachable if no process listens at the address, or ErrHungUp if only a proxy does
+//   - ErrRestarted, ErrSuperseded or ErrDiffers, as for batches
+//   - ErrRefused if the member rejected the packet
+//   - context.DeadlineExceeded if it did not respond in time
+//   - ErrClosed if the client was closed
 func (c *Client) ControlReady(stream ControlStream) {
 	if int(stream) >= len(c.control) {
 		return
@@ -65,7 +63,7 @@ func (c *Client) ControlReady(stream ControlStream) {
 	}
 }
 
-// run is the lane's goroutine.
+// run is the stream's goroutine.
 func (s *controlStream) run() {
 	defer s.conn.drop()
 	id := ControlStream(s.stream)
@@ -84,8 +82,8 @@ func (s *controlStream) run() {
 		}
 		if err := s.deliver(n); err != nil {
 			s.client.stats.Undelivered.Add(1)
-			if s.client.cfg.Undelivered != nil {
-				s.client.cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, s.client.cfg.Peer.Name, s.client.cfg.Addr, err))
+			if cfg := &s.client.cfg; cfg.Undelivered != nil {
+				cfg.Undelivered(id, fmt.Errorf("control message (%s) to %q at %s: %w", id, cfg.Peer.Name, cfg.Addr, err))
 			}
 			continue
 		}
@@ -111,7 +109,7 @@ func (s *controlStream) deliver(n int) error {
 	} else {
 		err = s.send(until, stalls)
 	}
-	// nobody knows how old the answer is
+	// After a stall the age of the response is unknown, so it does not prove that the member is alive.
 	stalled := c.stalls.Load() != stalls || (err == nil && time.Now().After(until))
 	switch {
 	case err == nil && !stalled:
@@ -130,11 +128,10 @@ func (s *controlStream) deliver(n int) error {
 	return err
 }
 
-// silentAfter is how many packets in a row must time out before the member counts as silent.
+// silentAfter is how many consecutive packets must time out before the member counts as unresponsive.
 const silentAfter = 3
 
-// recordTimeout keeps the circuit open while the member is silent. Otherwise a check would wait for its
-// timeout each time the circuit closes, and then as long again if the successor is silent too.
+// recordTimeout keeps the circuit open while the member is unresponsive. Otherwise a check would wait for its timeout each time the circuit closes, and as long again if the successor is unresponsive too.
 func (s *controlStream) recordTimeout(err error) {
 	if heard := s.client.lastHeard.Load(); heard != s.heardBefore {
 		s.heardBefore, s.timeouts = heard, 0
@@ -145,30 +142,31 @@ func (s *controlStream) recordTimeout(err error) {
 	}
 }
 
-// send sends the packet in the buffer over the lane's connection, and reads the answer. pauses is
-// the value of Pipe.pauses from before the packet was made.
+// send sends the packet in the buffer and reads the response. stalls is the value of Client.stalls
+// from before the packet was sent.
 //
-// A late packet is repeated as resend.go describes. The same bytes also go out a second time in two
-// cases:
+// A late packet is hedged (client_hedge.go). The same bytes are also retried once in two cases:
 //
-//   - The connection has ended without an answer. The server may have closed it while it was idle,
-//     or the member may have died before it read the packet. A new connection shows which. If the
-//     member has the packet already, it refuses it for its sequence.
-//   - The member was paused, and asks for the packet again.
+//   - The connection closed without a response. The server may have closed it while it was idle, or
+//     the member may have died. A new connection shows which. If the member already has the packet,
+//     it rejects the duplicate by its sequence number.
+//   - The member stalled, and requests a retry.
 func (s *controlStream) send(until time.Time, stalls uint64) error {
 	s.buf = s.finish(s.buf)
 	_, sends, err := s.roundTrip(s.buf, 0, until)
 	if sends > 1 && errors.Is(err, errStale) {
-		return nil // an earlier sending has arrived
+		return nil // an earlier attempt arrived
 	}
-	if (errors.Is(err, errConnBroken) || errors.Is(err, errAgain)) && s.client.stalls.Load() == stalls && s.client.ctx.Err() == nil {
+	retryable := errors.Is(err, errConnBroken) || errors.Is(err, errAgain)
+	if retryable && s.client.stalls.Load() == stalls && s.client.ctx.Err() == nil {
 		reconnects := s.conn.current == nil
 		_, _, err = s.roundTrip(s.buf, 0, until)
 		if reconnects && errors.Is(err, errConnBroken) {
 			return fmt.Errorf("%w: %w", ErrHungUp, err)
 		}
 	}
-	if errors.Is(err, httpmsg.StatusError(http.StatusBadGateway)) || errors.Is(err, httpmsg.StatusError(http.StatusServiceUnavailable)) {
+	if errors.Is(err, httpmsg.StatusError(http.StatusBadGateway)) ||
+		errors.Is(err, httpmsg.StatusError(http.StatusServiceUnavailable)) {
 		return fmt.Errorf("%w: %w", ErrHungUp, err)
 	}
 	return err

@@ -9,32 +9,32 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// TCP waits 200 ms before it retransmits a lost packet that no other packet follows. So when a
-// response is late, a requester sends the same bytes over another connection, and takes the first
-// response that arrives. The server recognizes the repeat (recent.go).
+// TCP waits 200 ms before it retransmits a lost packet that no other packet follows. So a late
+// request is hedged: the requester sends the same bytes over another connection, and takes the first
+// response. The server deduplicates the attempts (package dedupe).
 //
 //	connection 1  ──request──✕                       ···TCP retransmits···▶ becomes a spare
-//	connection 2               ──same bytes──▶ ◀──response──  is the lane's connection from now on
+//	connection 2               ──same bytes──▶ ◀──response──  becomes the stream's connection
 //
-// The first connection is not given up, because the member may only be slow.
+// The first connection stays open, because the member may only be slow.
 
 const (
-	// maxResends bounds the repeats of one request. The pause between two of them doubles.
+	// maxResends bounds the hedged attempts of one request. The pause between them doubles.
 	maxResends = 4
-	// maxSpares is how many idle connections a pipe keeps for repeats.
+	// maxSpares is how many idle connections a client keeps for hedging.
 	maxSpares = 2
-	// loserTime is how long a connection that lost a race may take to become usable again.
+	// loserTime is how long a losing attempt may take to finish, so that its connection can be reused.
 	loserTime = time.Second
 )
 
 // A hedge is one request on several connections. Each attempt has a goroutine.
 type hedge struct {
 	client  *Client
-	request []byte // a copy: losers still use it when the lane has made its next request
+	request []byte // a copy, because losing attempts outlive the stream's buffer
 	until   time.Time
-	results chan attempt // has room for all attempts
+	results chan attempt // buffered for all attempts
 
-	ctx   context.Context // ends when the attempts must give up
+	ctx   context.Context // canceled when the attempts must give up
 	abort context.CancelFunc
 
 	mu      sync.Mutex
@@ -45,18 +45,17 @@ type hedge struct {
 
 // An attempt is the result of sending a request once.
 type attempt struct {
-	first bool        // it is not a repeat
-	conn  *clientConn // that can be used again; nil: there is none
+	first bool        // it is the original request, not a hedged one
+	conn  *clientConn // the connection if it can be reused, or nil
 	body  []byte
 	took  time.Duration // from the request to the response, without the time to connect
 	err   error
 }
 
-// hedge sends the request again each time a pause has passed without a response. k is the connection
-// that has carried the request since sentAt, or nil if it has not been sent. The caller must call end.
-func (client *Client) hedge(request []byte, conn *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
-	h := &hedge{client: client, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
-	h.ctx, h.abort = context.WithCancel(client.ctx)
+// hedge sends the request again each time a pause passes without a response. conn is the connection on which the request was sent at sentAt, or nil if it has not been sent. The caller must call end.
+func (c *Client) hedge(request []byte, conn *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
+	h := &hedge{client: c, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
+	h.ctx, h.abort = context.WithCancel(c.ctx)
 	next := time.NewTimer(time.Until(sentAt.Add(pause)))
 	defer next.Stop()
 	if conn != nil {
@@ -80,12 +79,12 @@ func (client *Client) hedge(request []byte, conn *clientConn, sentAt time.Time, 
 			if !time.Now().Before(until) {
 				continue
 			}
-			client.stats.Resends.Add(1)
+			c.stats.Resends.Add(1)
 			h.start(func() attempt { return h.send(false) })
 			pending++
 			resends++
 			if resends < maxResends {
-				next.Reset(pause + client.networkDelay(true))
+				next.Reset(pause + c.networkDelay(true))
 				pause *= 2
 			}
 		}
@@ -158,7 +157,7 @@ func (h *hedge) result(conn *clientConn, sentAt time.Time, first bool, body []by
 	return attempt{first: first, conn: conn, body: body, took: time.Since(sentAt), err: wrapBroken(err)}
 }
 
-// countSends adds n to the attempts that may have reached the member, unless the race is over.
+// countSends adds n to the attempts that may have reached the member, unless the hedge is over.
 func (h *hedge) countSends(n int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -174,9 +173,7 @@ func (h *hedge) isOver() bool {
 	return h.over
 }
 
-// end ends the race, and returns how many attempts may have reached the member. If the member has
-// handled the request, a repeat is harmless whenever it arrives, so the losers go on. Otherwise they
-// are aborted: see link.close.
+// end ends the hedge, and returns how many attempts may have reached the member. If the member handled the request, a duplicate is harmless whenever it arrives, so the losing attempts continue. Otherwise they are aborted: see clientConn.close.
 func (h *hedge) end(handled bool) (sent int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -190,13 +187,13 @@ func (h *hedge) end(handled bool) (sent int) {
 	return h.sent
 }
 
-// spareConns are the idle connections of a pipe.
+// spareConns are the idle connections of a client.
 type spareConns struct {
 	mu    sync.Mutex
 	conns []*clientConn
 }
 
-// put keeps a connection, or closes it if there are enough. k may be nil.
+// put keeps a connection, or closes it if there are enough. conn may be nil.
 func (s *spareConns) put(conn *clientConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,10 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// Query sends a question to the member and returns its answer. It waits until ctx ends, and at most
-// two seconds. An open circuit does not stop a query: a member whose batches hang may still answer
-// it. The error wraps ErrRestarted if the member has another start ID than the pipe, and ErrRefused
-// if the member does not know the kind or its handler returned an error.
+// Query sends a query to the member and returns the response. It waits until ctx is done, and at most two seconds. An open circuit does not stop a query, because a member whose batches hang may still respond. The error wraps ErrRestarted if the member has another start ID, and ErrRefused if it does not know the kind or its handler returned an error.
 func (c *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte, error) {
 	response, err := c.query(ctx, kind, body, false)
 	if err != nil {
@@ -60,7 +57,8 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	}
 	payload, _, ok := auth.Open(seal.QueryRequest.Response(), nonce, a.body)
 	if !ok {
-		return nil, errors.New("response failed authentication: the cluster secrets differ, or another program is listening on that port")
+		return nil, errors.New("response failed authentication: " +
+			"the cluster secrets differ, or another program is listening on that port")
 	}
 	response, err := c.readQueryResponse(payload)
 	if err != nil {
@@ -74,28 +72,26 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	return response, nil
 }
 
-// MeasureRoundTrip updates RoundTrip with a query. Batches and mail do so too, but only a query
-// waits long enough for a member that is farther away than their timeouts allow. It does not count
-// for LastHeard, because such a member cannot decide checks.
+// MeasureRoundTrip updates RoundTrip with a query. Batches and control packets update it too, but only a query waits long enough for a member that is farther away than their timeouts allow. It does not update LastHeard, because such a member cannot decide checks.
 func (c *Client) MeasureRoundTrip(ctx context.Context) error {
 	_, err := c.query(ctx, QueryPolicies, []byte(policiesQuery), true)
 	return err
 }
 
-// queryError says why a query failed: the pipe was closed, the context ended, or else err.
+// queryError returns the cause of a failed query: ErrClosed, the context's error, or else err.
 func (c *Client) queryError(ctx context.Context, err error) error {
 	switch {
 	case c.ctx.Err() != nil:
 		return ErrClosed
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case socket.IsTimeout(err): // the connection has the deadline of the context, and may notice it first
+	case socket.IsTimeout(err): // the connection has the context's deadline, and may hit it first
 		return context.DeadlineExceeded
 	}
 	return err
 }
 
-// readQueryResponse reads a response and returns the answer in it.
+// readQueryResponse decodes the envelope of a response and returns its body.
 func (c *Client) readQueryResponse(body []byte) ([]byte, error) {
 	r := msgpack.Reader{B: body}
 	fields := r.Array()
@@ -116,7 +112,7 @@ func (c *Client) readQueryResponse(body []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%w: %s", ErrRefused, text)
 }
 
-// QueryPolicies asks the member for its policies.
+// QueryPolicies returns the digests of the member's policies.
 func (c *Client) QueryPolicies(ctx context.Context) (Policies, error) {
 	response, err := c.Query(ctx, QueryPolicies, []byte(policiesQuery))
 	if err != nil {

@@ -13,49 +13,62 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A requester is what a lane of checks and a lane of mail have in common. It sends one request at a
-// time, and numbers them. All of it but conn.cut belongs to the goroutine of the lane.
+// A requester is the part that streams of checks and control streams share. It sends one request at a time, and gives each a sequence number. Only the stream's goroutine may use it, except for conn.interrupt.
 type requester struct {
 	client      *Client
-	stream      uint8         // the lane's number on the wire
-	timeout     time.Duration // of one request, without the round trip
-	measuresRTT bool          // its requests show the round-trip time: the member answers them at once
+	stream      uint8         // the stream's number on the wire
+	timeout     time.Duration // for one request, excluding the network delay
+	measuresRTT bool          // the member responds immediately, so requests are samples of the round-trip time
 	domain      seal.Domain   // of the requests
 	template    template
 	conn        connSlot
-	sequence    uint64 // of the latest request; only rises
-	nonce       []byte // of that request, in its bytes: the answer is checked with it
+	sequence    uint64 // of the latest request; only increases
+	nonce       []byte // of the latest request; authenticates its response
 }
 
-// A template is the beginning of each request of a lane: HTTP head, room for the mark, frame header.
+// A template is the constant start of each request of a stream: the HTTP head, space for the nonce, and the frame header.
 type template struct {
 	bytes   []byte
-	frameAt int // where the frame begins
+	frameAt int // offset of the frame
 }
 
-// streamsCreated counts the lanes that this process has made. The sequences of a lane begin above those
-// of all lanes before it. Else:
+// streamsCreated counts the streams of this process. The sequence numbers of a stream start above
+// those of all earlier streams. Otherwise:
 //
-//  1. n0 has sent batches 1 to 5000 to n1, believes that n1 is dead, and closes the pipe.
-//  2. n1 was only cut off, and is back with the same start ID. n0 makes another pipe, whose batches
-//     are 1, 2, …
-//  3. n1 remembers batch 5000 of this start of n0. It refuses 4999 batches as old, and answers the
-//     next one from memory: hits are allowed that were never spent.
+//  1. n0 has sent batches 1 to 5000 to n1, considers n1 dead, and closes the client.
+//  2. n1 was only partitioned, and returns with the same start ID. n0 creates a new client, whose
+//     batches are 1, 2, …
+//  3. n1 has cached the response to batch 5000. It rejects 4999 batches as stale, and serves the
+//     next one from the cache, which allows hits that were never spent.
 //
-// There is room for 4 million lanes with 4 × 10^12 batches each, which is seven years at 20,000
-// batches a second.
+// The numbers suffice for 4 million streams of 4 × 10^12 batches each, which is seven years at
+// 20,000 batches per second.
 var streamsCreated atomic.Uint64
 
 const sequenceBits = 42
 
-func (c *Client) newRequester(path string, d seal.Domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frame.Header) []byte) requester {
-	begin := httpmsg.BeginRequest(path, c.cfg.Auth)
-	h := frame.Header{Stream: stream, Cluster: c.cfg.Cluster.hash(), SenderStart: c.cfg.Self.StartID, ReceiverStart: c.cfg.Peer.StartID, Name: []byte(c.cfg.Self.Name)}
-	return requester{client: c, stream: stream, timeout: timeout, domain: d, template: template{appendHeader(begin, &h), len(begin)}, sequence: streamsCreated.Add(1) << sequenceBits}
+func (c *Client) newRequester(
+	path string, d seal.Domain, stream uint8, timeout time.Duration, appendHeader func([]byte, *frame.Header) []byte,
+) requester {
+	head := httpmsg.BeginRequest(path, c.cfg.Auth)
+	h := frame.Header{
+		Stream:        stream,
+		Cluster:       c.cfg.Cluster.hash(),
+		SenderStart:   c.cfg.Self.StartID,
+		ReceiverStart: c.cfg.Peer.StartID,
+		Name:          []byte(c.cfg.Self.Name),
+	}
+	return requester{
+		client:   c,
+		stream:   stream,
+		timeout:  timeout,
+		domain:   d,
+		template: template{bytes: appendHeader(head, &h), frameAt: len(head)},
+		sequence: streamsCreated.Add(1) << sequenceBits,
+	}
 }
 
-// finish gives a request the next sequence, and protects it. From here on it is sent with these
-// bytes, however often.
+// finish gives a request the next sequence number and seals it. Every retry sends exactly these bytes.
 func (r *requester) finish(request []byte) []byte {
 	r.sequence++
 	binary.LittleEndian.PutUint64(request[r.template.frameAt+frame.SequenceOffset:], r.sequence)
@@ -68,11 +81,9 @@ func (r *requester) timeLimit() time.Duration {
 	return r.timeout + r.client.networkDelay(r.conn.current != nil)
 }
 
-// roundTrip sends the latest request, and again over other connections if the answer is late (resend.go).
-// It returns what follows the header of the answer, which must have that count. The answer is good
-// until the next request. sendings is how many times the request may have arrived whole.
+// roundTrip sends the latest request, and hedges it if the response is late. The response must have count entries. It returns the payload after the response header, which is valid until the next request. sends is how many times the whole request may have arrived.
 //
-// The errors are those of linkSlot.exchange and openAnswer.
+// The errors are those of connSlot.exchange and openResponse.
 func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sends int, err error) {
 	a, sent, hedge := r.exchange(request, until)
 	if err = a.err; err == nil {
@@ -91,13 +102,12 @@ func (r *requester) roundTrip(request []byte, count int, until time.Time) (paylo
 		sends = 1
 	}
 	if socket.IsTimeout(err) {
-		r.client.spareConns.closeAll() // they have probably gone silent too
+		r.client.spareConns.closeAll() // they are probably dead too
 	}
 	return payload, sends, err
 }
 
-// exchange returns the first response to a request. If it has taken a race, that one knows how
-// often the request was sent, and the caller must end it.
+// exchange returns the first response to a request. If the request was hedged, the returned hedge counts the sends, and the caller must end it.
 func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *hedge) {
 	c := r.client
 	pause := r.resendAfter(len(request))
@@ -123,7 +133,7 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 	return a, false, hedge
 }
 
-// resendAfter returns how long to wait before a request of this size is sent again. 0: it is not.
+// resendAfter returns how long to wait before hedging a request of this size, or 0 if it must not be hedged.
 func (r *requester) resendAfter(size int) time.Duration {
 	c := r.client
 	pause := time.Duration(c.rtt.resendAfter.Load())
@@ -131,25 +141,22 @@ func (r *requester) resendAfter(size int) time.Duration {
 		return 0
 	}
 	if r.domain == seal.ControlRequest {
-		// All members send mail to each other all the time. In one data centre, or in a large
-		// cluster, a busy moment would cost hundreds of new connections.
+		// All members exchange control messages constantly. In one data center, or in a large cluster, hedging them would open hundreds of connections in a busy moment.
 		if !c.rtt.distant.Load() || c.streams.limit.Load() == 1 || size > frame.MaxBatch {
 			return 0
 		}
 	} else if r.stream == frame.RelayStream {
-		pause *= 2 // the member asks the holder in turn
+		pause *= 2 // the member makes a round trip of its own to the holder
 	}
 	return pause + time.Duration(size)*resendPerByte
 }
 
 var errMismatch = errors.New("peer: response does not match the batch")
 
-// errStale is the answer to a request that the member has had before, and whose answer it does not
-// have.
+// errStale means that the member has already seen this sequence number, and has no cached response for it.
 var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
 
-// openResponse checks that an answer belongs to the latest request, and that the member has taken the
-// request. Else the error says why not.
+// openResponse authenticates a response, checks that it belongs to the latest request, and converts its status to an error.
 func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
 	payload, _, ok := r.client.cfg.Auth.Open(r.domain.Response(), r.nonce, body)
 	if !ok {

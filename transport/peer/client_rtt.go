@@ -7,25 +7,23 @@ import (
 )
 
 const (
-	// roundTripWindow is how long a sample counts towards Pipe.RoundTrip: for one to two windows.
+	// roundTripWindow sets how long a sample counts towards Client.RoundTrip: one to two windows.
 	roundTripWindow = 2 * time.Second
-	// streamSpacing is the least round-trip time for each lane in use. On a shorter path one batch in
-	// flight is enough, and larger batches cost less CPU time.
+	// streamSpacing is the round-trip time that justifies one more stream. On a shorter path one batch in flight is enough, and larger batches cost less CPU time.
 	streamSpacing = 250 * time.Microsecond
-	// resendMargin is how late a response must be, at least, before the request is sent again.
+	// resendMargin is the minimum time by which a response must be late before the request is hedged.
 	resendMargin = 3 * time.Millisecond
-	// nearResend replaces it on a path that needs only one lane. There a late response almost always
-	// means a busy machine, and a shorter timer would wake the scheduler for every batch.
+	// nearResend replaces resendMargin on a path that needs only one stream. There a late response almost always means a busy machine, and a shorter timer would wake the scheduler for every batch.
 	nearResend = 25 * time.Millisecond
-	// resendPerByte is the time that a large request gets in addition, to be sent and decided.
+	// resendPerByte is the extra time that a large request gets to be sent and decided.
 	resendPerByte = 100 * time.Nanosecond
 )
 
-// rttEstimator estimates the round-trip time to a member from the pipe's own requests.
+// An rttEstimator estimates the round-trip time to a member from the client's own requests.
 type rttEstimator struct {
 	// Results. Any goroutine may read them without the lock. They are 0 before the first sample.
 	recent      atomic.Int64 // the shortest time in the last one or two windows
-	typical     atomic.Int64 // see Pipe.TypicalRoundTrip
+	typical     atomic.Int64 // see Client.TypicalRoundTrip
 	connect     atomic.Int64 // how long the latest connection took to open
 	resendAfter atomic.Int64 // when a response counts as lost
 	streams     atomic.Int32 // how many batches in flight the path calls for
@@ -34,8 +32,8 @@ type rttEstimator struct {
 	mu          sync.Mutex
 	shortest    time.Duration    // of all samples: the path without any queue
 	windows     [2]time.Duration // the shortest time in this window and in the one before
-	windowStart int64            // by Pipe.now
-	previous    time.Duration    // the sample before
+	windowStart int64            // by Client.now
+	previous    time.Duration    // the previous sample
 	smoothed    time.Duration    // as in RFC 6298
 	deviation   time.Duration
 }

@@ -7,9 +7,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A ClusterID is what all members of a cluster must agree on. Members that differ in it would look
-// for a key in different partitions, or find different lines for it. Each batch and each packet of
-// mail carries a hash of it, and a member refuses those with another hash.
+// A ClusterID is the settings that all members of a cluster must share. Members that differ would map a key to different partitions or counters. Each batch and control packet carries a hash of it, and a member rejects those with another hash.
 type ClusterID struct {
 	// Partitions is the number of partitions, 1 to 65536.
 	Partitions int
@@ -19,7 +17,7 @@ type ClusterID struct {
 	HashKey uint64
 }
 
-// A Constant is one constant by name.
+// A Constant is a named setting.
 type Constant struct{ Name, Value string }
 
 func (c *ClusterID) valid() error {
@@ -29,7 +27,7 @@ func (c *ClusterID) valid() error {
 	return nil
 }
 
-// hash returns what frames carry of the ID.
+// hash returns the value of frame.Header.Cluster.
 func (c *ClusterID) hash() uint64 {
 	var b []byte
 	b = binary.AppendUvarint(b, uint64(c.Partitions))
@@ -43,8 +41,7 @@ func (c *ClusterID) hash() uint64 {
 	return xxh3.Hash(b)
 }
 
-// A Member is one start of a member. Name has 1 to MaxName bytes. StartID is never 0, and rises
-// with every start of that name.
+// A Member identifies one start of a member, that is, one run of its process. Name has 1 to MaxName bytes. StartID is never 0, and increases with every start of that name.
 type Member struct {
 	Name    string
 	StartID uint64

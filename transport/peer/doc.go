@@ -1,92 +1,91 @@
-// Package peer is machinery of Stint, and not for its users: it carries checks and messages between
-// the nodes of a cluster. Programs that call Stint use package transport/client.
+// Package peer implements the protocol between the nodes of a cluster. It is not a public API:
+// programs that call Stint use package transport/client.
 //
-// A node has one [Pipe] to each other member, and one [Server] that answers their pipes. The node
-// decides which member to ask, and what to do with the answer. This package knows neither who is a
-// member nor who holds a partition.
+// A node has one [Client] for each other member, and one [Server] for their clients. The node
+// chooses which member to call, and acts on the result. This package knows neither the membership
+// nor who holds a partition.
 //
-// # What goes over the wire
+// # Protocol
 //
-// Everything is an HTTP/1.1 POST to the peers' port. There are three kinds of requests:
+// Every request is an HTTP/1.1 POST to the peer port. There are three kinds:
 //
-//	path              body                        answer                         limit     connections of a pipe
-//	/peer/v1/batch    checks (batchframe.go)      decisions (answerframe.go)     256 KiB   one to seven, and one for relays
-//	/peer/v1/mail     a packet of mail (mail.go)  that it was taken, or why not  8 MiB     two: urgent and bulk
-//	/peer/v1/control  a query (query.go)          the answer to the query        3 MiB     one for each query, one query at a time
+//	path              request           response     size limit  connections per client
+//	/peer/v1/batch    checks            results      256 KiB     one to seven, and one for relays
+//	/peer/v1/mail     control messages  a status     8 MiB       two: urgent and bulk
+//	/peer/v1/control  a query           its result   12 MiB      one for each query, one at a time
 //
-// All limits are in limits.go. Batches and mail begin with a magic number that has the version of
-// the frames, and go on with the sender's name, the start IDs of both ends, the lane, a sequence
-// and a hash of the [ClusterID]. With a cluster secret, each body is encrypted and authenticated
-// (guard.go), which is checked before anything else is read. version.go says how the wire may
-// change while nodes of two releases are in one cluster.
+// With a cluster secret, the paths start with /peer/v2 and each body is encrypted. The server
+// authenticates a body before it decodes anything. Frames carry hashes of keys, never keys.
+// version.go describes how the protocol can change during a rolling upgrade.
+//
+// # Layout
+//
+//	client*.go        Client: connections, hedging, control messages and queries
+//	stream*.go        the client's queues of checks: batching, retries, deadlines, load shedding
+//	server*.go        Server: connections, memory limits, and a handler for each kind of request
+//	internal/frame    the binary encoding of batches, control packets and their responses
+//	internal/seal     encryption and authentication with the cluster secret
+//	internal/httpmsg  the HTTP heads around the frames
+//	internal/dedupe   the server's cache of responses, which makes retries safe
 //
 // # Checks
 //
-//	Pipe.Send ─▶ queue of a lane ─▶ batch ─▶ POST /peer/v1/batch ─▶ Server ─▶ Decider.Decide for each entry ─┐
-//	Call.Wait ◀─ answers of the checks ◀─ answer of the batch ◀──────────────────────────────────────────────┘
+//	Client.Send ─▶ stream's queue ─▶ batch ─▶ Server ─▶ Decider.Decide for each entry ─┐
+//	Call.Wait ◀─ results of the checks ◀─ response to the batch ◀──────────────────────┘
 //
-// A caller puts its checks into a [Call], sends each through the pipe of the member that is
-// believed to hold its partition, and waits once for all of them.
+// A caller puts its checks into a [Call], sends each through the client of its presumed holder, and
+// waits once for all of them. The checks of one call on one key are decided in order.
 //
-// A lane has a queue, a connection and one batch in flight. Checks that come while a batch is in
-// flight gather in the queue, and go with the next batch. An idle lane sends at once. A slow member
-// gets larger batches.
+// A stream has a queue, a connection and one batch in flight. Checks that arrive meanwhile go into
+// the next batch. An idle stream sends immediately, and a slow member gets larger batches.
 //
-// A pipe measures the round-trip time to its member (roundtrip.go). To a near member it has one
-// lane for checks. To a distant one it has up to seven, so that a check does not wait for the round
-// trip of the batch before it (lanes.go). Timeouts are extended by the round-trip time.
+// A client measures the round-trip time to its member, and extends its timeouts by it. It uses one
+// stream for a nearby member. For a distant one it uses up to seven, so that a check does not wait
+// for the round trip of the previous batch.
 //
-// The order of the checks on one key stays the same for all checks of one call.
-//
-// Each check is answered at its deadline or a few milliseconds later, whatever the network does
-// (sweep.go). A check that would be answered too late is shed when it is sent (pace.go).
+// Each check completes at most a few milliseconds after its deadline, whatever the network does. A
+// check that cannot complete in time is shed when it is sent.
 //
 // # Each batch is decided at most once
 //
-// The start IDs of both ends, the sender's name, the lane and the sequence name a batch. If its
-// connection breaks (send.go) or its answer is late (resend.go), the pipe sends the same bytes
-// again, and the server answers them from memory (recent.go).
+// A batch is identified by the start IDs of both ends, the sender's name, the stream and a sequence
+// number. If the connection breaks or the response is late, the client sends the same bytes again,
+// and the server returns the cached response. The same mechanism defeats replay attacks.
 //
-// A batch is never sent to another member. The caller learns whether its check may have been
-// decided ([Failed]) or surely was not ([Unsent]), and decides what to do. A check that gives hits
-// back may be sent again only after Unsent.
+// A batch is never sent to another member. The caller learns whether its check may have been decided
+// ([Failed]) or certainly was not ([Unsent]), and chooses what to do. A refund may be retried only
+// after Unsent.
 //
 // # Relays
 //
-// A check with Relay goes to a member that can reach the holder. That member asks the holder and
-// brings the answer back (relay.go). These checks have a lane of their own, so that other checks do
-// not wait behind them. A relaying member sends plain checks in its other lane, so two members that
-// relay for each other do not wait for each other.
+// A check with Relay goes to a member that can reach the holder. That member forwards the check and
+// returns the result. These checks have their own stream, so that other checks do not wait behind
+// them. The relaying member forwards them on its ordinary streams, so two members that relay for
+// each other cannot deadlock.
 //
-// # Mail
+// # Control messages
 //
-// The state machines of the nodes write to each other by mail (mail.go). [ErrUnreachable] means
-// that the member's host refused the connection. This is the one sign that a member is dead, and
-// not only silent. [ErrRestarted] means that the member has started again.
+// The state machines of the nodes exchange one-way control messages. [ErrUnreachable] means that the
+// member's host refused the connection. It is the only proof that a member is dead and not just
+// unresponsive. [ErrRestarted] means that the member has restarted.
 //
 // # Queries
 //
-// Nodes ask each other for their policies, and for what operators have said (query.go).
+// Nodes query each other for policies, overrides and usage. See query.go.
 //
-// # A node that was paused
+// # Stalls
 //
-// A node that did not run for a while calls WasPaused on its pipes and its server. What has waited
-// in its connections is old, and was said to a node that may no longer hold its partitions. The
-// connections stay:
+// A node that did not run for a while calls NodeStalled on its clients and its server. Requests that
+// waited in its sockets are stale: the node may no longer hold the partitions that they assume. The
+// server keeps the connections and responds with StatusAgain. A member that is still waiting then
+// sends the same bytes again.
 //
-//	member ──request──▶ (the node is paused, and goes on) ──statusAgain──▶ member ──the same bytes, if it still waits──▶ handled
+// # Why not net/http
 //
-// # Why HTTP, and why written by hand
+// HTTP provides well-known framing and tools. But a general HTTP client retries some requests
+// silently, and this package must know how often a request was sent. So a client writes each request
+// itself, with one write, and the server usually reads it with one read.
 //
-// The framing, the limits and the tools of HTTP are known. A general HTTP client hides when it
-// sends a request twice, and that must be known here. So a pipe writes its requests itself, each
-// with one write, and the server reads them with one read (requests.go).
-//
-// transport/client has lanes and batches, too. They are other code on purpose: a client may send
-// its checks to any node, and a pipe only to one.
-//
-// # What a recording is good for
-//
-// A frame has hashes of keys, counts and limits, and no keys. With a secret it is encrypted. A
-// recorded batch or packet that is sent again is answered from memory or refused.
+// Package transport/client also batches checks. It is separate code on purpose: it may send a check
+// to any node, whereas a peer's batch may only ever go to one.
 package peer

@@ -8,30 +8,24 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A query is a small question from one node to another, with one answer. It is for what operators
-// ask and for what happens at most about once a second, not for checks. A pipe sends one query at a
-// time, each over a new connection.
+// A query is a request from one node to another, with one response. Queries serve operators and work that happens at most about once a second, not checks. A client sends one query at a time, each over a new connection.
 //
-// The body of a request is a MessagePack array [version, kind, sender's name, sender's start ID,
-// receiver's start ID], and then the question. The body of the response is an array [version,
-// verdict, text], and then the answer if the verdict is good.
+// A request is a MessagePack array [version, kind, sender's name, sender's start ID, receiver's start ID], followed by the query's body. A response is an array [version, verdict, text], followed by the result if the verdict is verdictOK.
 //
-// To add a query: give it a kind, raise the version of the wire (version.go), write its question
-// and its answer, and register what answers it with Server.HandleQuery.
+// To add a query, give it a kind, raise the protocol version (version.go), define its encoding, and register its handler with Server.HandleQuery.
 
-// A QueryKind says what a query asks for.
+// A QueryKind identifies the type of a query.
 type QueryKind uint8
 
-// The kinds of queries. A number is never used again for another kind. Kind 1 was a handshake that
-// no release sent.
+// The kinds of queries. A number is never reused. Kind 1 is reserved.
 const (
 	QueryPolicies QueryKind = 2
 	QuerySteering QueryKind = 3 // JSON; see node/internal/operator/overrides
 	QueryUsage    QueryKind = 4 // JSON; see node/internal/operator/usage
 	QueryTrial    QueryKind = 5 // whether a member can run policies that an operator wants to push
 	QueryHistory  QueryKind = 6 // usage by minute, hour and day
-	QueryNotices  QueryKind = 7 // notices that the member is to deliver
-	QueryReserved QueryKind = 8 // how many hits of some lines are reserved; JSON, see node/reserved.go
+	QueryNotices  QueryKind = 7 // webhook events for the member to deliver
+	QueryReserved QueryKind = 8 // how many hits of some counters are reserved; JSON
 )
 
 const (
@@ -39,26 +33,22 @@ const (
 
 	verdictOK        = 0
 	verdictRefused   = 1 // the text says why
-	verdictRestarted = 2 // the question was for an earlier start of the receiver
+	verdictRestarted = 2 // the query was addressed to an earlier start of the receiver
 
-	maxText = 1024 // bytes of the text of a refusal
-	// maxLargeQueries bounds the queries above smallBody that are answered at the same time. In
-	// memory one may take twenty times as much as on the wire.
+	maxText = 1024 // bounds the reason of a refusal, in bytes
+	// maxLargeQueries bounds how many queries larger than smallBody are handled concurrently. A decoded query can take twenty times its encoded size.
 	maxLargeQueries = 4
 
-	// queryTimeout bounds each query, also where the context has a later deadline.
+	// queryTimeout bounds each query, even if the context has a later deadline.
 	queryTimeout = 2 * time.Second
 )
 
-// ErrRefused is wrapped by the errors of queries and mail that the other member received and
-// refused. The message has its reason.
+// ErrRefused means that the member received a query or a control packet and rejected it. The wrapping error has the reason.
 var ErrRefused = errors.New("member refused")
 
-// Policies are the policies that a member has. Members compare digests of their policies in gossip.
-// Where the digests differ, a member asks the other one for its Policies, and can tell the operator
-// which policy differs.
+// Policies describes a member's policies. Members compare a digest of their policies through gossip. If the digests differ, a member queries the other's Policies, to tell the operator which policy differs.
 type Policies struct {
-	// InForce is how long the member has had them, in whole seconds.
+	// ActiveFor is how long the policies have been active, in whole seconds.
 	InForce time.Duration
 	// List has at most MaxPolicies, sorted by name.
 	List []PolicyDigest
@@ -71,8 +61,7 @@ type PolicyDigest struct {
 }
 
 const (
-	// MaxPolicies bounds the policies in one answer. Each policy is a file that a person wrote, so
-	// no node has that many.
+	// MaxPolicies bounds the policies in one response. Each policy is a file that a person wrote, so no node has that many.
 	MaxPolicies = 4096
 	// maxPolicyName is twice what a policy file allows.
 	maxPolicyName = 64
@@ -81,7 +70,7 @@ const (
 // policiesQuery is an empty array.
 const policiesQuery = "\x90"
 
-// appendPolicies appends an array [seconds in force, [name, digest, name, digest, …]].
+// appendPolicies appends an array [seconds active, [name, digest, name, digest, …]].
 func appendPolicies(b []byte, p Policies) []byte {
 	list := p.List[:min(len(p.List), MaxPolicies)]
 	b = msgpack.AppendArray(b, 2)

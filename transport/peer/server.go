@@ -18,55 +18,44 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A ServerConfig is what a server is made from. Self, Decider and Cluster must be set.
+// A ServerConfig configures a Server. Self, Decider and Cluster are required.
 type ServerConfig struct {
 	Self    Member
 	Decider Decider
-	// Cluster is this member's ClusterID. The server refuses members with another one. Its
-	// Partitions bound the partitions of checks.
+	// Cluster is this member's ClusterID. The server rejects members with another one, and checks for partitions beyond its Partitions.
 	Cluster ClusterID
-	// Auth is nil where the cluster has no secret.
+	// Auth is nil if the cluster has no secret.
 	Auth *Auth
-	// HandlePacket takes a packet of mail. The bytes are good until it returns. The goroutine of the
-	// packet's connection calls it, so several calls run at once. Packets of one lane of one sender
-	// begin in their order. They overlap only if Mail takes longer than the sender waits. An error
-	// means that the packet is lost. The sender gets its text. nil refuses all mail.
+	// HandlePacket receives a packet of control messages, which is valid only during the call. It is called concurrently, by the goroutine of each connection. The calls for one stream of one sender start in order, and overlap only if one outlasts the sender's timeout. An error means that the packet is lost, and the sender receives its text. If HandlePacket is nil, all packets are rejected.
 	HandlePacket func(from Member, packet []byte) error
-	// Disconnected is called when a member has closed its last connection for mail. A process that
-	// ends does so. finished says that the connection was not broken off, as a firewall would do
-	// it. It must not block. It may be nil.
+	// Disconnected is called when a member closes its last control connection, as an exiting process does. finished reports a clean close, as opposed to a reset such as a firewall sends. It must not block, and may be nil.
 	Disconnected func(from Member, finished bool)
-	// Connections bounds the connections, and Messages the memory of large requests that are
-	// arriving. Default: 1024, and 64 MiB.
+	// Connections bounds the connections, and Messages the memory of large incoming requests. The defaults are 1024 and 64 MiB.
 	Connections, Messages *budget.Share
 	Log                   *slog.Logger // nil logs nothing
 }
 
-// A Server answers the pipes of other members. The goroutine of a connection decides the batches
-// that come over it, with the entries in their order.
-//
-//	NewServer ──Serve──▶ serving ──Shutdown──▶ stopping: takes no connection and no batch, ──▶ stopped
-//	                                           answers what it has begun
+// A Server serves the clients of other members. Each connection has a goroutine, which decides the entries of a batch in order.
 type Server struct {
 	cfg          ServerConfig
 	stats        *ServerStats
 	clusterHash  atomic.Uint64 // of this member's ClusterID
 	dedupe       *dedupe.Cache
 	scratch      sync.Pool     // of *scratch
-	relaying     atomic.Int64  // bytes that relayed batches take (relay.go)
-	largeQueries chan struct{} // has an element for each one that is being answered
+	relaying     atomic.Int64  // estimated memory of the batches being relayed
+	largeQueries chan struct{} // a semaphore for maxLargeQueries
 	stopping     atomic.Bool   // Shutdown was called
 	conns        *budget.Conns[*serverConn]
-	queries      [256]queryHandler // by kind; never changes once Serve was called
+	queries      [256]queryHandler // by kind; immutable once Serve is called
 
-	mu           sync.Mutex     // protects mailConns, and fields of serverConn
-	controlConns map[Member]int // how many connections for mail each member has; never 0
+	mu           sync.Mutex     // protects controlConns, and the memory fields of serverConn
+	controlConns map[Member]int // number of control connections of each member; never 0
 }
 
-// A scratch is the memory for deciding one batch.
+// A scratch is the reusable memory for serving one request.
 type scratch struct {
-	entry  Entry  // the entry at hand
-	result Result // and its answer
+	entry  Entry  // the current entry
+	result Result // its result
 	limits [bucket.MaxWants]table.LimitRequest
 	states [2][bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
@@ -85,9 +74,13 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	}
 	cfg.Connections = cmp.Or(cfg.Connections, budget.NewShare("peers", "connections", 1024, cfg.Log))
 	cfg.Messages = cmp.Or(cfg.Messages, budget.NewShare("peers", "messages", 64<<20, cfg.Log))
-	s := &Server{cfg: cfg, stats: new(ServerStats), conns: budget.NewConns[*serverConn](cfg.Connections),
-		controlConns: map[Member]int{}}
-	s.largeQueries = make(chan struct{}, maxLargeQueries)
+	s := &Server{
+		cfg:          cfg,
+		stats:        new(ServerStats),
+		conns:        budget.NewConns[*serverConn](cfg.Connections),
+		controlConns: map[Member]int{},
+		largeQueries: make(chan struct{}, maxLargeQueries),
+	}
 	s.SetCluster(cfg.Cluster)
 	s.dedupe = dedupe.NewCache(&s.stats.CachedBytes)
 	s.scratch.New = func() any { return new(scratch) }
@@ -95,15 +88,13 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// SetCluster replaces the ClusterID, because this member has taken over another hash key. The
-// partitions must be the same.
+// SetCluster replaces the ClusterID after this member has adopted another hash key. The number of partitions must not change.
 func (s *Server) SetCluster(c ClusterID) { s.clusterHash.Store(c.hash()) }
 
 // Stats returns the server's counters.
 func (s *Server) Stats() *ServerStats { return s.stats }
 
-// handle answers a request, and leaves the response in x.out. If the status is not 200, it has done
-// nothing, and the request is to be refused.
+// handle serves a request and leaves the response in x.out. If the status is not 200, it has done nothing and the caller must reject the request.
 func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time) (status int) {
 	if s.cfg.Auth != nil && !r.sealed {
 		return http.StatusForbidden
@@ -128,7 +119,7 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	return status
 }
 
-// checkHeader says whether a batch or a packet of mail is for this start of this member, and came in time.
+// checkHeader checks that a batch or a control packet is addressed to this start of this member, and is not stale.
 func (s *Server) checkHeader(h *frame.Header, stale bool) frame.Status {
 	switch {
 	case h.Cluster != s.clusterHash.Load():
@@ -141,7 +132,14 @@ func (s *Server) checkHeader(h *frame.Header, stale bool) frame.Status {
 	return frame.StatusOK
 }
 
-// appendHeader appends the header of the answer to a batch or a packet of mail.
+// appendHeader appends the header of the response to a batch or a control packet.
 func (s *Server) appendHeader(b []byte, h *frame.Header, st frame.Status, count int) []byte {
-	return frame.AppendResponseHeader(b, &frame.ResponseHeader{Status: st, Stream: h.Stream, Count: count, ReceiverStart: s.cfg.Self.StartID, SenderStart: h.SenderStart, Sequence: h.Sequence})
+	return frame.AppendResponseHeader(b, &frame.ResponseHeader{
+		Status:        st,
+		Stream:        h.Stream,
+		Count:         count,
+		ReceiverStart: s.cfg.Self.StartID,
+		SenderStart:   h.SenderStart,
+		Sequence:      h.Sequence,
+	})
 }

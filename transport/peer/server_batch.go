@@ -11,36 +11,27 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A Decider answers the checks of other members, and says by which policies. A node is one.
+// A Decider decides the checks that other members send. A node implements it.
 type Decider interface {
-	// Decide answers one entry of a batch. It must not block and does no I/O. Many goroutines call
-	// it, but only one for each batch, with the entries in their order. The server uses both
-	// structs again, and all that they point to, once Decide has returned. Where e.AllStates is
-	// set, Each of both outcomes is as long as the wants, and Decide may fill it.
+	// Decide decides one entry of a batch. It must not block or do I/O. It is called concurrently for different batches, and in order for the entries of one. It must not retain e, r or anything that they point to. If e.AllStates is set, Each of both outcomes is as long as e.Limits, and Decide may fill it.
 	Decide(now bucket.Instant, e *Entry, r *Result)
-	// Now returns the instant at which the entries of a batch are decided. The server calls it once
-	// for each batch, because reading the clock costs as much as finding a line.
+	// Now returns the instant at which the entries of a batch are decided. The server calls it once per batch, because reading the clock costs as much as finding a counter.
 	Now() bucket.Instant
-	// Prefetch gets the locations of the next entries, at most table.MaxPrefetch, so that it can
-	// load their lines into the processor's cache.
+	// Prefetch receives the locations of the next entries, at most table.MaxPrefetch, so that it can load their counters into the CPU cache.
 	Prefetch(locations []table.Location)
-	// Relay puts all entries of a batch to their holders, for a member that cannot reach them. It
-	// may block, for at most TimeLeft of the entries. It sends plain checks, so a check is relayed
-	// once and never goes in a circle. The server uses all that the items point to again once Relay
-	// has returned.
+	// Relay forwards all entries of a batch to their holders, for a member that cannot reach them. It may block for up to the entries' TimeLeft. It forwards them without Relay, so a check is relayed only once and cannot loop. It must not retain the items.
 	Relay(now bucket.Instant, batch []RelayItem)
-	// Policies returns the policies of the node. Many goroutines call it at once.
+	// Policies returns the node's policies. It is called concurrently.
 	Policies() Policies
 }
 
-// A RelayItem is an entry to relay, and the place for its answer. Its outcomes have room for states
-// as those of Decide have.
+// A RelayItem is an entry to relay, and the destination of its result. The Each slices of its outcomes are sized as for Decide.
 type RelayItem struct {
 	*Entry
 	*Result
 }
 
-// serveBatch has a batch decided, unless it was decided before or must not be.
+// serveBatch decides a batch, unless it is a retry or must be rejected.
 func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Time) (status int) {
 	var h frame.Header
 	entries, err := frame.ReadBatchHeader(payload, &h)
@@ -50,7 +41,7 @@ func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Tim
 	var stream *dedupe.LatestBatch
 	at := len(x.out)
 	st := s.checkHeader(&h, stale)
-	if st == frame.StatusOK { // else good entries may look bad: the ClusterID may be another one
+	if st == frame.StatusOK { // with another ClusterID, valid entries could look invalid
 		if frame.ValidateBatch(entries, &h, s.cfg.Cluster.Partitions, &x.entry, &x.limits) != nil {
 			return http.StatusBadRequest
 		}
@@ -75,7 +66,7 @@ func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Tim
 	return http.StatusOK
 }
 
-// decide decides all entries, which are known to be good, and appends their answers to x.out.
+// decide decides all entries, which have been validated, and appends their results to x.out.
 func (s *Server) decide(x *scratch, entries []byte, count int) {
 	now := s.cfg.Decider.Now()
 	for i := range count {
@@ -98,17 +89,13 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 }
 
 const (
-	// relayedSize is how many bytes relaying takes at most for each byte of a batch: for the
-	// entries, their checks and their places in a lane.
+	// relayedSize is the maximum memory that relaying needs for each byte of a batch: for the entries, their checks and their slots in a stream.
 	relayedSize = 20
-	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, members are
-	// told to try again.
+	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, entries get TryAgain.
 	maxRelaying = 16 << 20
 )
 
-// relay has the Decider relay all entries, and appends their answers to x.out. The Decider gets
-// them together, so that they wait for their holders at the same time. Relaying is rare, so the
-// memory is made each time.
+// relay passes all entries to Decider.Relay, and appends their results to x.out. They are passed together, so that they wait for their holders concurrently. Relaying is rare, so it may allocate.
 func (s *Server) relay(x *scratch, entries []byte, count int) {
 	size := int64(len(entries) * relayedSize)
 	full := s.relaying.Add(size) > maxRelaying

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// Serve takes connections until Shutdown, and then returns nil.
+// Serve accepts connections until Shutdown, and then returns nil.
 func (s *Server) Serve(ln net.Listener) error {
 	if !s.conns.Serves(ln) {
 		return ln.Close()
@@ -37,24 +37,24 @@ type serverConn struct {
 	net.Conn
 	server     *Server
 	since      int64       // Unix nanoseconds when it was accepted
-	busy       atomic.Bool // a request has begun to arrive, and has no answer yet
-	trusted    atomic.Bool // a good request has come over it; else the connection is a stranger's (room.go)
-	mayBeStale atomic.Bool // the next request may be from before a pause; see WasPaused
+	busy       atomic.Bool // a request has started to arrive, and has no response yet
+	trusted    atomic.Bool // it has carried a valid request; see server_memory.go
+	mayBeStale atomic.Bool // the next request may predate a stall; see Server.NodeStalled
 
-	// The following belong to the goroutine.
+	// Owned by the connection's goroutine.
 
-	retryRequested bool // the latest request was old, and the server has asked for it again
-	cleanClose     bool // the other side has ended the connection between two requests, and did not break it off
-	// the member that sends mail over it; zero before its first packet, and for other connections
+	retryRequested bool // the latest request was stale, and the server requested it again
+	cleanClose     bool // the peer closed the connection between requests, without a reset
+	// from is the member that sends control packets on this connection. It is zero before the first packet.
 	from Member
 
 	// Server.mu protects the following fields.
 
-	memory      int       // its part of ServerConfig.Messages
+	memory      int       // bytes taken from ServerConfig.Messages
 	memorySince time.Time // when memory was last 0
 }
 
-// Waits implements budget.Conn. A member's connection does not end for others.
+// Waits implements budget.Conn. A trusted connection is never evicted.
 func (c *serverConn) Waits() int64 {
 	if c.trusted.Load() {
 		return 0
@@ -65,7 +65,7 @@ func (c *serverConn) Waits() int64 {
 // Unread implements budget.Conn.
 func (c *serverConn) Unread() bool { return budget.Unread(c.Conn) }
 
-// End implements budget.Conn. In a shutdown, a request that has begun is answered first.
+// End implements budget.Conn. During a shutdown, a request in progress is served first.
 func (c *serverConn) End() (closed bool) {
 	if !c.server.stopping.Load() {
 		return c.Close() == nil
@@ -76,8 +76,7 @@ func (c *serverConn) End() (closed bool) {
 	return false
 }
 
-// markIdle notes that the connection waits for its next request. In a shutdown there is none. End may
-// have come while the connection was busy.
+// markIdle records that the connection waits for its next request. During a shutdown it interrupts that wait, because End may have been called while the connection was busy.
 func (c *serverConn) markIdle() {
 	c.busy.Store(false)
 	if c.server.stopping.Load() {
@@ -85,26 +84,19 @@ func (c *serverConn) markIdle() {
 	}
 }
 
-// wake ends the read that waits for a request. A request that has begun sets another deadline.
+// wake interrupts the read that waits for a request. A request that has started sets a new deadline.
 func (c *serverConn) wake() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
 
-// NodeStalled tells the server that this node did not run for a while. A request that has waited in a
-// connection is old. A member sends one request at a time, and the next one after it has the
-// answer. So only the next request of each connection may be old, and the server asks for it again
-// (statusAgain). A member that still waits for its answer sends it again.
+// NodeStalled tells the server that this node did not run for a while, so requests that waited in its sockets are stale. A member has one request in flight per connection, so only the next request of each can be stale. The server responds to it with StatusAgain, and a member that is still waiting sends it again.
 //
-// Once WasPaused has returned, no request from before is handled, except those whose handling has
-// begun. WasPaused does not wait for these. It does not see connections that the server has not
-// accepted yet: the handlers must still look at the time.
+// Once NodeStalled returns, no earlier request is handled, except those already in progress. It does not wait for these. It also cannot see connections that have not been accepted yet, so handlers must still check the time.
 func (s *Server) NodeStalled() {
 	for _, conn := range s.conns.All() {
 		conn.mayBeStale.Store(true)
 	}
 }
 
-// Shutdown stops taking connections and batches, answers the batches that it has begun, and returns
-// when all connections are closed. If ctx ends first, Shutdown closes them at once, and returns
-// ctx's error.
+// Shutdown stops accepting connections and requests, finishes those in progress, and returns when all connections are closed. If ctx is done first, it closes them immediately and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	err := s.conns.Shutdown(ctx)

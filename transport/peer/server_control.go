@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// serveControl hands a packet of mail to the node.
+// serveControl passes a control packet to the node.
 func (s *Server) serveControl(x *scratch, c *serverConn, payload []byte, stale bool, now time.Time) (status int) {
 	var h frame.Header
 	packet, err := frame.ReadControlHeader(payload, &h)
@@ -35,7 +35,7 @@ func (s *Server) serveControl(x *scratch, c *serverConn, payload []byte, stale b
 	return http.StatusOK
 }
 
-// addControlConn notes that a connection brings mail of a member.
+// addControlConn records that a connection carries a member's control packets.
 func (s *Server) addControlConn(c *serverConn, from Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,9 +43,7 @@ func (s *Server) addControlConn(c *serverConn, from Member) {
 	s.controlConns[from]++
 }
 
-// removeControlConn notes that a connection has ended. It tells the node if this was the member's last
-// connection. A member of wire version 6 also closes it when it is asked for mail again, which
-// means nothing.
+// removeControlConn records that a connection has closed, and notifies the node if it was the member's last one. A close after a stale request is not reported: the member may have timed out while this node was stalled.
 func (s *Server) removeControlConn(c *serverConn) {
 	if c.from.Name == "" {
 		return

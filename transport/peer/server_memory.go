@@ -6,30 +6,25 @@ import (
 	"time"
 )
 
-// Whoever reaches the port can send bytes before they are found to be no member's. So connections
-// and the memory for large requests are limited, and members come first.
+// Anyone who reaches the port can send bytes before they are authenticated. So connections and the
+// memory for large requests are limited, and members have priority.
 //
-//   - A connection is a stranger's until a good request has come over it. With a cluster secret,
-//     only a member can send one.
-//   - Memory is taken for bytes that have arrived, and not for a length that a head names.
-//   - If there is no room, the strangers that have taken it for longest are disconnected. Members
-//     are not.
+//   - A connection is untrusted until it has carried a valid request. With a cluster secret, only a
+//     member can send one.
+//   - Memory is charged for bytes that have arrived, not for the length that a head claims.
+//   - If the budget is exhausted, the untrusted connections that have held memory longest are
+//     closed. Trusted connections never are.
 //
-// A new connection of a member is a stranger's, too, but for milliseconds only. The oldest
-// strangers are others.
+// A member's new connection is untrusted too, but only for milliseconds, so it is never the oldest.
 
 const (
-	// freeBytes is how much of a request is read before the connection takes a part of
-	// ServerConfig.Messages.
+	// freeBytes is how much of a request is read before it counts against ServerConfig.Messages.
 	freeBytes = 4 << 10
-	// minEvictionAge is how long a stranger may have memory before it has to give way. A member sends
-	// the largest packet in less time.
+	// minEvictionAge is how long an untrusted connection may hold memory before it can be evicted. A member sends the largest packet in less time.
 	minEvictionAge = 500 * time.Millisecond
 )
 
-// takeMemory makes n bytes the connection's part of ServerConfig.Messages. For a moment it takes
-// them beside the part that it had, because both are in memory while the one is copied to the
-// other. It returns false if there is no room.
+// takeMemory sets the connection's charge against ServerConfig.Messages to n bytes. It takes the new amount before it frees the old, because both buffers exist during the copy. It returns false if the budget is exhausted.
 func (s *Server) takeMemory(c *serverConn, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,7 +36,7 @@ func (s *Server) takeMemory(c *serverConn, n int) bool {
 			return false
 		}
 		s.freeMemoryLocked(slow)
-		slow.Close() // its goroutine notices, and ends
+		slow.Close() // its goroutine's read fails
 	}
 	if c.memory == 0 {
 		c.memorySince = now
@@ -51,7 +46,7 @@ func (s *Server) takeMemory(c *serverConn, n int) bool {
 	return true
 }
 
-// freeMemory gives the connection's part back. A connection that had to give way has none.
+// freeMemory returns the connection's memory to the budget. An evicted connection has none.
 func (s *Server) freeMemory(c *serverConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,26 +58,24 @@ func (s *Server) freeMemoryLocked(c *serverConn) {
 	c.memory = 0
 }
 
-// slowestUntrusted returns the stranger that has had memory for longest, but for c, or nil. s.mu is
-// locked.
+// slowestUntrusted returns the evictable connection other than c that has held memory longest, or nil. s.mu must be held.
 func (s *Server) slowestUntrusted(c *serverConn, now time.Time) (slowest *serverConn) {
 	for _, o := range s.conns.All() {
-		if o != c && !o.trusted.Load() && o.memory > 0 && now.Sub(o.memorySince) >= minEvictionAge && (slowest == nil || o.memorySince.Before(slowest.memorySince)) {
+		evictable := o != c && !o.trusted.Load() && o.memory > 0 && now.Sub(o.memorySince) >= minEvictionAge
+		if evictable && (slowest == nil || o.memorySince.Before(slowest.memorySince)) {
 			slowest = o
 		}
 	}
 	return slowest
 }
 
-// trustedBodies has the memory of earlier requests of members. Copies for a crash and large batches
-// come many times a second.
+// trustedBodies pools the buffers of trusted connections, because replication and large batches arrive many times a second.
 var trustedBodies = sync.Pool{New: func() any {
 	b := make([]byte, 0, smallBody)
 	return &b
 }}
 
-// largeBody reads a body of n bytes into memory of its own, which doubles when it is full. The body
-// is good until release.
+// largeBody reads a body of n bytes into a separate buffer, which doubles when it is full. The body is valid until release.
 func (q *requestReader) largeBody(n int) (body []byte, status int) {
 	if q.c.trusted.Load() {
 		q.large = trustedBodies.Get().(*[]byte)
@@ -112,7 +105,7 @@ func (q *requestReader) largeBody(n int) (body []byte, status int) {
 	return b, http.StatusOK
 }
 
-// release gives the memory of a large body back.
+// release frees the buffer of a large body.
 func (q *requestReader) release() {
 	if q.large == nil {
 		return

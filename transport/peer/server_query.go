@@ -9,16 +9,13 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// errBadQuery is returned by a handler that cannot read the question: the server answers 400 and
-// closes the connection.
+// errBadQuery is returned for a query that cannot be decoded. The server responds with 400 and closes the connection.
 var errBadQuery = errors.New("peer: malformed query")
 
-// A queryHandler answers the queries of one kind.
+// A queryHandler serves the queries of one kind.
 type queryHandler func(from Member, body []byte) (response []byte, err error)
 
-// HandleQuery registers the function that answers queries of one kind. It must be called before
-// Serve. Many goroutines call the function at once. The question is good until the function
-// returns. The sender gets the text of an error, wrapped in ErrRefused.
+// HandleQuery registers the handler for one kind of query. It must be called before Serve. The handler is called concurrently, and body is valid only during the call. The sender receives the text of an error, wrapped in ErrRefused.
 func (s *Server) HandleQuery(kind QueryKind, handler func(from Member, body []byte) ([]byte, error)) {
 	if s.queries[kind] != nil {
 		panic(fmt.Sprintf("peer: the handler of queries of kind %d is registered twice", kind))
@@ -26,7 +23,7 @@ func (s *Server) HandleQuery(kind QueryKind, handler func(from Member, body []by
 	s.queries[kind] = handler
 }
 
-// serveQuery has the handler of its kind answer a query.
+// serveQuery handles a query and appends the response to x.out.
 func (s *Server) serveQuery(x *scratch, payload []byte) (status int) {
 	if len(payload) > smallBody {
 		s.largeQueries <- struct{}{}
@@ -51,7 +48,7 @@ func (s *Server) serveQuery(x *scratch, payload []byte) (status int) {
 	return http.StatusOK
 }
 
-// dispatchQuery reads a query and asks its handler.
+// dispatchQuery decodes the envelope of a query and calls its handler.
 func (s *Server) dispatchQuery(payload []byte) ([]byte, error) {
 	r := msgpack.Reader{B: payload}
 	fields := r.Array()
@@ -60,7 +57,9 @@ func (s *Server) dispatchQuery(payload []byte) ([]byte, error) {
 	from := Member{string(r.Text()), r.Uint()}
 	target := r.Uint()
 	switch {
-	case r.Err != nil, fields != 5, version != queryVersion, kind >= uint64(len(s.queries)), !frame.ValidName(from.Name), from.StartID == 0:
+	case r.Err != nil, fields != 5, version != queryVersion, kind >= uint64(len(s.queries)):
+		return nil, errBadQuery
+	case !frame.ValidName(from.Name), from.StartID == 0:
 		return nil, errBadQuery
 	case target != s.cfg.Self.StartID:
 		return nil, ErrRestarted
@@ -70,7 +69,7 @@ func (s *Server) dispatchQuery(payload []byte) ([]byte, error) {
 	return s.queries[kind](from, r.B)
 }
 
-// servePolicies answers QueryPolicies.
+// servePolicies handles QueryPolicies.
 func (s *Server) servePolicies(_ Member, body []byte) ([]byte, error) {
 	if string(body) != policiesQuery {
 		return nil, errBadQuery

@@ -14,51 +14,46 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A pipe has a few connections, and sends one request after the other over each. So the server
-// reads all requests itself, and answers the three kinds in the same way. Mostly a request is one
-// read, it is handled where it lies, and its answer is one write.
+// A client has a few connections, and one request in flight on each. So the server parses requests itself, without net/http. Usually a request takes one read, is handled in the read buffer, and its response takes one write.
 //
-// Any HTTP client may use the port. What is no request of a member gets a status that says why, and
-// its connection ends.
+// Any HTTP client may connect to the port. A request that no member would send gets an error status, and its connection is closed.
 
 const (
-	readTimeout  = 5 * time.Second // for the rest of a request that has begun: peers are near
+	readTimeout  = 5 * time.Second // for the rest of a request that has started
 	writeTimeout = 5 * time.Second
-	idleTimeout  = 5 * time.Minute // pipes connect again when they need to
-	// renewIdle and renewWrite make deadlines later than they need to be, so that they are not set
-	// for each request.
+	idleTimeout  = 5 * time.Minute // clients reconnect when they need to
+	// renewIdle and renewWrite add slack to the deadlines, so that they need not be set for each request.
 	renewIdle  = time.Minute
 	renewWrite = time.Second
-	// trustedBufferSize is the size of a member's buffer. A stranger has one for a head.
+	// trustedBufferSize is the size of a trusted connection's read buffer. That of an untrusted one fits only a head.
 	trustedBufferSize = 16 << 10
 )
 
-// A httpRequest is a request that has arrived whole.
+// An httpRequest is a request that has been read completely.
 type httpRequest struct {
-	domain    seal.Domain // batchRequest, queryRequest or mailRequest
-	sealed    bool
-	body      []byte // good until release
-	keepAlive bool   // the connection goes on
-	stale     bool   // it may be from before a pause of this node; see Server.WasPaused
+	domain    seal.Domain // the kind of request
+	sealed    bool        // the path starts with httpmsg.SealedPrefix
+	body      []byte      // valid until release
+	keepAlive bool        // the connection stays open
+	stale     bool        // it may predate a stall of this node; see Server.NodeStalled
 }
 
 // A requestReader reads the requests of one connection.
 type requestReader struct {
 	s     *Server
 	c     *serverConn
-	buf   []byte // buf[:used] belongs to the request that next returned, buf[used:to] has come after it
+	buf   []byte // buf[:used] is the current request, and buf[used:to] is input after it
 	used  int
 	to    int
-	full  bool      // the last read filled buf, so more may have come
-	large *[]byte   // the memory of a body that has no room in buf; nil: there is none
-	now   time.Time // when the last request had come
+	full  bool      // the last read filled buf, so more input may be waiting
+	large *[]byte   // the buffer of a body that does not fit in buf, or nil
+	now   time.Time // when the last request arrived
 
 	readUntil, writeUntil time.Time // the deadlines of the connection
-	onWritten             func()    // is called once an answer is written
+	onWritten             func()    // called after a response is written
 }
 
-// serveConn answers the requests of a connection. Errors of connections are not logged: the pipe at
-// the other end logs those that matter.
+// serveConn serves the requests of a connection. It logs no connection errors, because the client logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
 	q := requestReader{s: s, c: c, buf: make([]byte, httpmsg.MaxHead), now: time.Now(), onWritten: c.markIdle}
@@ -71,7 +66,7 @@ func (s *Server) serveConn(c *serverConn) {
 	s.conns.Remove(c)
 }
 
-// serve answers the next request. It returns false when the connection is to end.
+// serve handles the next request. It returns false if the connection must be closed.
 func (q *requestReader) serve() bool {
 	r, status, err := q.next()
 	if err != nil {
@@ -89,12 +84,11 @@ func (q *requestReader) serve() bool {
 		return false
 	}
 	err = q.writeResponse(x.out, r.keepAlive && q.c.trusted.Swap(true))
-	q.c.cleanClose = errors.Is(err, io.EOF) // it has waited for the next request
+	q.c.cleanClose = errors.Is(err, io.EOF) // writeResponse also waits for the next request
 	return err == nil && r.keepAlive
 }
 
-// next reads the next request. A status that is not 200 says why it must be refused. An error means
-// that the connection ended between two requests.
+// next reads the next request. A status other than 200 means that it must be rejected. An error means that the connection closed between requests.
 func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.to = copy(q.buf, q.buf[q.used:q.to])
 	q.used = 0
@@ -137,7 +131,7 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	}
 	if status != http.StatusOK {
 		q.release()
-		// The client reads no answer before it has sent everything.
+		// Drain the body, because the client does not read before it has sent everything.
 		_, _ = io.CopyN(io.Discard, q, int64(h.Length-len(r.body)))
 		return r, status, nil
 	}
@@ -145,14 +139,13 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.now = time.Now()
 	r.stale = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
 	q.c.retryRequested = r.stale
-	if q.s.stopping.Load() || (r.stale && r.domain == seal.QueryRequest) { // also if the body has taken long
+	if q.s.stopping.Load() || (r.stale && r.domain == seal.QueryRequest) { // checked last, because the body may have taken long
 		status = http.StatusServiceUnavailable
 	}
 	return r, status, nil
 }
 
-// body reads a body of n bytes: where it lies if the buffer has room for it, else into memory of
-// its own.
+// body reads a body of n bytes, in the read buffer if it fits.
 func (q *requestReader) body(n int) (body []byte, status int) {
 	if q.used+n > len(q.buf) {
 		return q.largeBody(n)
@@ -166,7 +159,7 @@ func (q *requestReader) body(n int) (body []byte, status int) {
 	return q.buf[q.used-n : q.used], http.StatusOK
 }
 
-// route fills in what the head of a request says. It returns the status with which to refuse it, or 200.
+// route fills in r from the head of a request. It returns 200, or the status that rejects the request.
 func (s *Server) route(r *httpRequest, h *httpmsg.Head) (status int) {
 	method, rest, _ := bytes.Cut(h.FirstLine, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
@@ -174,7 +167,7 @@ func (s *Server) route(r *httpRequest, h *httpmsg.Head) (status int) {
 	r.keepAlive = h.KeepAlive
 	maxSize := 0
 	if r.sealed || bytes.HasPrefix(path, []byte(httpmsg.ClearPrefix)) {
-		switch string(path[len(httpmsg.ClearPrefix):]) { // sealedPaths is as long
+		switch string(path[len(httpmsg.ClearPrefix):]) { // both prefixes have the same length
 		case BatchPath[len(httpmsg.ClearPrefix):]:
 			r.domain, maxSize = seal.BatchRequest, frame.MaxBatch+seal.Overhead
 		case QueryPath[len(httpmsg.ClearPrefix):]:
@@ -209,7 +202,7 @@ func (q *requestReader) fill() error {
 	return err
 }
 
-// Read reads the rest of a body that has no room in the buffer.
+// Read reads the rest of a body that does not fit in the buffer.
 func (q *requestReader) Read(b []byte) (int, error) {
 	if q.used < q.to {
 		n := copy(b, q.buf[q.used:q.to])
@@ -219,14 +212,13 @@ func (q *requestReader) Read(b []byte) (int, error) {
 	return q.c.Read(b)
 }
 
-// startRequest notes that a request has begun, and must end soon.
+// startRequest records that a request has started, and sets the deadline for the rest of it.
 func (q *requestReader) startRequest() {
 	q.c.busy.Store(true)
-	_ = q.setReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, the next read says so
+	_ = q.setReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, the next read reports it
 }
 
-// setIdleDeadline sets the deadline by which the next request must begin. A stranger has little time for its
-// first one.
+// setIdleDeadline sets the deadline by which the next request must start. An untrusted connection gets little time.
 func (q *requestReader) setIdleDeadline() error {
 	if !q.c.trusted.Load() {
 		return q.setReadDeadline(q.now.Add(readTimeout))
@@ -237,18 +229,14 @@ func (q *requestReader) setIdleDeadline() error {
 	return q.setReadDeadline(q.now.Add(idleTimeout + renewIdle))
 }
 
-// setReadDeadline sets the deadline for reading.
 func (q *requestReader) setReadDeadline(until time.Time) error {
 	q.readUntil = until
 	return q.c.SetReadDeadline(until)
 }
 
-// writeResponse writes an answer. If wait is set and no more bytes have come, it also reads the next
-// request: a pipe sends none before the last one has its answer.
+// writeResponse writes a response. If wait is set and no input is pending, it also reads the next request, which saves a system call (see socket.Exchange). A member sends no request before it has the previous response.
 //
-// The first answer of a connection is written without waiting. A client may send a request and
-// close its half of the connection with it, which a pipe never does. The poller tells of both
-// together, so the server would see the end only after idleTimeout.
+// The first response of a connection is written without waiting. Another HTTP client may half-close its connection together with its request. The poller reports both at once, so the server would see the EOF only after idleTimeout.
 func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	if q.writeUntil.Sub(q.now) < writeTimeout {
 		q.writeUntil = q.now.Add(writeTimeout + renewWrite)
@@ -263,7 +251,7 @@ func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	if len(q.buf) < trustedBufferSize {
 		q.buf = make([]byte, trustedBufferSize)
 	}
-	// Shutdown sets a deadline in the past. It ends the read, once the answer is written.
+	// During a shutdown, onWritten sets a deadline in the past, which ends the read.
 	if err := q.setIdleDeadline(); err != nil {
 		return err
 	}
@@ -277,7 +265,7 @@ func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	return err
 }
 
-// reject answers a request that no member sends, or for which there is no time or room.
+// reject responds with an error status, to an invalid request or one that the server cannot take now.
 func (q *requestReader) reject(status int) {
 	switch status {
 	case http.StatusServiceUnavailable:

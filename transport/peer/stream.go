@@ -13,71 +13,69 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A stream is one queue, one connection and one batch in flight. Its goroutine runs:
+// A stream is one queue of checks, one connection and one batch in flight. Its goroutine loops:
 //
-//	idle ──a check comes──▶ make a batch ──▶ send it, wait for the answer, perhaps send it again ──▶ answer the checks ─┐
-//	  ▲                         ▲ checks that have gathered meanwhile                                                   │
-//	  └──────nothing left───────┴───────────────────────────────────────────────────────────────────────────────────────┘
+//	wait for checks ─▶ build a batch ─▶ send it, with retries ─▶ complete the checks
 //
-// # Who answers a check
+// Checks that arrive meanwhile accumulate in the queue, for the next batch.
 //
-// The lane's goroutine answers a check, or the lane's sweep (a timer) does if the deadline passes
-// first. Each of them must swap the check's ticket before it writes to the check. So only one of
-// them can:
+// # Who completes a check
 //
-//  1. The lane sends a batch with check A, which is due in 20 ms. The answer hangs.
-//  2. The sweep finds that A is late. It swaps A's ticket, writes Expired, and tells the call. The
-//     caller goes on, and may use A again.
-//  3. The answer comes. The lane cannot swap the old ticket. It counts a late answer, and does not
-//     touch A.
+// Either the stream's goroutine completes a check, or the sweep (a timer) does if the deadline passes
+// first. Each must claim the check's ticket before it writes to the check, so only one of them can:
 //
-// The lane reads questions only while it makes a batch, and does so without the lock. The sweep
-// leaves the flight alone then (see making), and comes back a few milliseconds later. So no
-// question changes while the lane reads it.
+//  1. The stream sends a batch with check A, which is due in 20 ms. The response hangs.
+//  2. The sweep finds that A is late. It claims A's ticket, writes Expired, and notifies the call.
+//     The caller continues, and may reuse A.
+//  3. The response arrives. The stream cannot claim the old ticket. It counts a late result, and
+//     does not touch A.
+//
+// The goroutine reads requests only while it builds a batch, and does so without the lock. The sweep
+// skips the flight during that time (see building), and returns a few milliseconds later. So no
+// request changes while it is being read.
 type stream struct {
 	requester // of batches
 
-	mu     sync.Mutex    // protects the following, up to timer
+	mu     sync.Mutex    // protects the following fields, up to timer
 	cond   sync.Cond     // the goroutine waits here; Call.Flush and close signal it
-	idle   bool          // the goroutine waits at cond, or has been signalled and does not run yet
-	closed bool          // the queue takes no more checks
-	queue  []queuedCheck // checks that have gathered for the next flight
-	// flight has the checks that the goroutine is working on. 0 ≤ done ≤ sent ≤ len(flight):
+	idle   bool          // the goroutine waits on cond, or was signaled and has not run yet
+	closed bool          // the queue accepts no more checks
+	queue  []queuedCheck // checks for the next flight
+	// flight holds the checks that the goroutine is working on. 0 ≤ done ≤ sent ≤ len(flight):
 	//
-	//	flight[:done]      are answered
+	//	flight[:done]      are complete
 	//	flight[done:sent]  are in the batch in flight
 	//	flight[sent:]      wait for the next batch
 	flight   []queuedCheck
 	done     int
 	sent     int
-	building bool // the goroutine reads the questions of flight[done:], and does so without the lock
+	building bool // the goroutine is reading the requests of flight[done:] without the lock
 	pacer    pacer
 
-	notBefore int64 // the queue waits until then, by Pipe.now: see chooseLane
-	// not nil while the batch in flight has an expired check; it is closed when the batch ends
+	notBefore int64 // the queue is held until then, by Client.now; see chooseStream
+	// abandoned is not nil while the batch in flight has an expired check. It is closed when the batch ends.
 	abandoned chan struct{}
 
-	sweepAt int64 // when the sweep comes, by Pipe.now; 0: it does not
+	sweepAt int64 // when the next sweep runs, by Client.now; 0 if none is scheduled
 	timer   *time.Timer
 
-	// The following belong to the goroutine.
+	// Owned by the goroutine.
 
 	batch    batch         // in flight, or the last one
 	limit    time.Duration // how long that batch may take
 	timedOut bool          // it took longer, and was sent again
-	result   Result        // the answer to the entry at hand
+	result   Result        // the result of the current entry
 	states   [2][bucket.MaxWants]bucket.State
-	// the last one that an answer has named: mostly it is named again, and then needs no new string
+	// lastHolder caches the holder's name from the previous result, to avoid allocating it again.
 	lastHolder string
 }
 
-// A queuedCheck is a check in a lane. It has all that the sweep needs, except the ticket that the check
-// has now.
+// A queuedCheck is a check in a stream. It copies what the sweep needs, because the check itself may be reused once it is complete.
 type queuedCheck struct {
 	check    *Check
 	call     *Call
-	deadline int64  // by Pipe.now
-	ticket   uint32 // that the check had when it was queued; if the check has another one by now, it is answered
+	deadline int64  // by Client.now
+	ticket   uint32 // the check's ticket when it was queued; any other value means that it is complete
 }
 
 // keepSlots is the capacity up to which a queue keeps its memory after a burst.
@@ -86,8 +84,7 @@ const keepSlots = 2 * frame.MaxEntries
 func newStream(c *Client, id uint8) *stream {
 	s := &stream{requester: c.newRequester(BatchPath, seal.BatchRequest, id, c.cfg.BatchTimeout, frame.AppendBatchHeader)}
 	if id == frame.RelayStream {
-		// How long the holder takes says nothing of how much the relaying member can do, so this
-		// lane has no pace.
+		// The holder's latency says nothing about the relaying member's capacity, so this stream is not paced.
 		s.timeout *= 2
 		s.pacer.maxEntries = frame.MaxEntries
 	} else {
@@ -100,18 +97,18 @@ func newStream(c *Client, id uint8) *stream {
 	return s
 }
 
-// push queues a check. The ticket rises only if the check is queued, so a check that is refused
-// stays as it was.
+// push queues a check and returns Pending, or rejects it with Shed or Unsent. A rejected check keeps its ticket.
 func (s *stream) push(check *Check, deadline int64) Code {
 	if atomic.LoadUint32(&check.ticket)&1 != 0 {
-		panic("peer: a check was sent again before it was answered")
+		panic("peer: a check was sent again before it completed")
 	}
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
 		return Unsent
 	}
-	if len(s.queue)+len(s.flight)-s.done >= s.client.cfg.MaxQueue || s.pacer.tooLate(len(s.queue)+len(s.flight)-s.sent, deadline) {
+	total := len(s.queue) + len(s.flight)
+	if total-s.done >= s.client.cfg.MaxQueue || s.pacer.tooLate(total-s.sent, deadline) {
 		s.mu.Unlock()
 		return Shed
 	}
@@ -124,14 +121,13 @@ func (s *stream) push(check *Check, deadline int64) Code {
 	s.mu.Unlock()
 	check.call.sent++
 	if idle {
-		// The goroutine sleeps, or was signalled and does not run yet. It looks at the queue before
-		// it sleeps again. A busy lane looks at the queue anyway.
+		// Only an idle goroutine needs a signal. A busy one checks the queue before it sleeps again.
 		check.call.flushLater(s)
 	}
 	return Pending
 }
 
-// close ends the goroutine. Closing the connection ends what the goroutine waits for.
+// close stops the goroutine. Closing the connection interrupts its I/O.
 func (s *stream) close() {
 	s.mu.Lock()
 	s.closed = true
@@ -140,13 +136,12 @@ func (s *stream) close() {
 	s.conn.interrupt()
 }
 
-// claim gives the caller the right to answer the check. It returns true once. The caller must then
-// write the answer, and tell the call.
+// claim acquires the right to complete the check. It succeeds once. The caller must then write the result and notify the call.
 func (queued *queuedCheck) claim() bool {
 	return atomic.CompareAndSwapUint32(&queued.check.ticket, queued.ticket, queued.ticket+1)
 }
 
-// run is the lane's goroutine.
+// run is the stream's goroutine.
 func (s *stream) run() {
 	for s.take() {
 		if s.client.circuitIsOpen() {
@@ -157,15 +152,15 @@ func (s *stream) run() {
 		sent := s.buildBatch()
 		var took int64
 		if len(s.batch.entries) > 0 {
-			answer, code, err := s.send()
+			results, code, err := s.send()
 			t := s.client.now() - s.pacer.sentAt
 			inTime := err == nil && t < int64(s.limit)
-			if inTime || s.timedOut || socket.IsTimeout(err) { // else nobody knows when the answer came
+			if inTime || s.timedOut || socket.IsTimeout(err) { // otherwise the arrival time of the response is unknown
 				took = t
 				s.client.stats.Times.Add(time.Duration(took))
 			}
 			if err == nil {
-				code, err = Failed, s.completeBatch(answer)
+				code, err = Failed, s.completeBatch(results)
 			}
 			if err != nil {
 				s.fail(s.flight[s.done:sent], code)
@@ -178,10 +173,7 @@ func (s *stream) run() {
 		s.done = sent
 		s.clearAbandoned()
 		s.mu.Unlock()
-		// Callers that were just answered are ready to run, and may send more checks. If they run
-		// first, those checks go with the next batch and not with the one after it. This makes
-		// batches half as large again under load, and a check a tenth cheaper. If nobody is ready
-		// to run, Gosched returns at once.
+		// The callers that were just woken may send more checks. If they run first, those checks join the next batch instead of the one after it. Under load this makes batches 50 % larger and a check 10 % cheaper. If nothing else is runnable, Gosched returns immediately.
 		runtime.Gosched()
 	}
 	s.failAll()
@@ -189,7 +181,7 @@ func (s *stream) run() {
 	s.timer.Stop()
 }
 
-// take waits until there is something to send. It returns false when the pipe is closed.
+// take waits until there is something to send, and moves the queue into the flight. It returns false when the stream is closed.
 func (s *stream) take() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,17 +208,17 @@ func (s *stream) take() bool {
 	if s.client.streams.filling.Load() == s {
 		s.client.streams.filling.Store(nil)
 	}
-	clear(s.flight) // else an idle lane would keep calls from being collected
+	clear(s.flight) // otherwise an idle stream would keep calls from being collected
 	if cap(s.flight) > keepSlots && len(s.queue) < keepSlots {
 		s.flight = nil // the burst is over
 	}
-	s.flight, s.queue, s.done, s.sent = s.queue, s.flight[:0], 0, 0
+	s.flight, s.queue = s.queue, s.flight[:0]
+	s.done, s.sent = 0, 0
 	s.building = true
 	return true
 }
 
-// buildBatch makes a batch of the flight from done on, and returns where the batch ends in the
-// flight. It answers checks that have expired, and leaves them out.
+// buildBatch builds a batch from flight[done:], and returns the index at which it ends. It completes expired checks and leaves them out.
 func (s *stream) buildBatch() (end int) {
 	now := s.client.now()
 	b := &s.batch
@@ -257,7 +249,7 @@ func (s *stream) buildBatch() (end int) {
 	s.pacer.sentAt = now
 	s.mu.Unlock()
 	if len(b.entries) > 0 {
-		binary.LittleEndian.PutUint16(b.buf[s.template.frameAt+6:], uint16(len(b.entries)))
+		binary.LittleEndian.PutUint16(b.buf[s.template.frameAt+frame.CountOffset:], uint16(len(b.entries)))
 		b.buf = s.finish(b.buf)
 		s.client.stats.Checks.Add(uint64(len(b.entries)))
 	}

@@ -8,37 +8,33 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A batch has the bytes of one request with checks, and knows which check belongs to which entry.
+// A batch is one encoded request with checks, and the mapping from its entries back to the checks.
 //
-// Each check is an entry of its own, also if others are equal to it. Members of the release before
-// this one send equal checks as one entry with a number of times. That gained nothing any more:
-// where a key is asked for often, the lease cache answers nearly all checks (BenchmarkHot in
-// package node).
+// Identical checks are not merged. That would gain nothing, because leases serve nearly all checks of a hot key (BenchmarkHot in package node).
 type batch struct {
-	template *template // that buf begins with
-	buf      []byte    // the request: HTTP head, mark, frame. Once it is sealed, the frame cannot be read
+	template *template // the start of buf
+	buf      []byte    // the request: HTTP head, nonce and frame; unreadable once sealed
 	entries  []batchEntry
-	// the limits of the checks whose answer is of use when the check is gone: a lease or a denial
+	// lateLimits copies the limits of checks whose result is still useful after they expire: a lease or a denial.
 	lateLimits []table.LimitRequest
-	builtAt    int64  // by Pipe.now
-	stalls     uint64 // Pipe.pauses at that time
-	maxEntries int    // at most MaxEntries (limits.go)
-	latest     int64  // the latest deadline of the checks, by Pipe.now
+	builtAt    int64  // by Client.now
+	stalls     uint64 // Client.stalls at that time
+	maxEntries int    // at most frame.MaxEntries
+	latest     int64  // the latest deadline of the checks, by Client.now
 }
 
-// A batchEntry is what answering the check of an entry takes.
+// A batchEntry is what the stream needs to complete the check of an entry.
 type batchEntry struct {
-	index      int    // of the check in the lane's flight
-	limitsAt   int    // where its limits begin in batch.lateWants, if they are there
-	denialHits uint32 // the hits of the check, if a late denial is to be reported; else 0
+	index      int    // of the check in the stream's flight
+	limitsAt   int    // offset of its limits in batch.lateLimits, if they are there
+	denialHits uint32 // the check's hits if a late denial must be reported, and otherwise 0
 	frame.Expected
 }
 
-// shortDeadline is the time left, in milliseconds, below which a check can expire in flight
-// although the member is well.
+// shortDeadline is the time left, in milliseconds, below which a check can expire in flight although the member is healthy.
 const shortDeadline = 500
 
-// reset begins a batch of at most most entries, in the memory of the last one.
+// reset starts an empty batch, reusing the memory of the previous one.
 func (b *batch) reset(t *template, maxEntries int) {
 	b.template = t
 	b.buf = append(b.buf[:0], t.bytes...)
@@ -48,8 +44,7 @@ func (b *batch) reset(t *template, maxEntries int) {
 	b.latest = 0
 }
 
-// add puts the check at a place of the flight into the batch. False: the batch is full, and the
-// check is not in it.
+// add appends the check at the given index of the flight. It returns false, and adds nothing, if the batch is full.
 func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
 	b.buf = frame.AppendEntry(b.buf, &check.Request, check.times(), left)
@@ -75,7 +70,7 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	return true
 }
 
-// withoutRefundable returns the check for a member that takes every reservation for an estimated cost.
+// withoutRefundable downgrades a check for a member of protocol version 7, which treats every reservation as an estimated cost. It does not modify check.
 func withoutRefundable(check *Check) *Check {
 	if !slices.ContainsFunc(check.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
 		return check

@@ -7,10 +7,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// completeBatch gives the answers of a batch to its checks. An error means that the rest of the answer
-// cannot be read. Checks that were answered stay so.
+// completeBatch delivers the results of a batch to its checks. An error means that the rest of the response is malformed. Checks that were already completed keep their results.
 func (s *stream) completeBatch(body []byte) (err error) {
-	// Answers for one call mostly come in a row, and the call is told of them together.
+	// The results of one call are usually adjacent, so the call is notified once for each run.
 	var call *Call
 	completed, late := 0, 0
 	defer func() { call.complete(completed) }()
@@ -21,7 +20,7 @@ func (s *stream) completeBatch(body []byte) (err error) {
 		if err != nil {
 			return err
 		}
-		if got.Code == Decided && got.Holder == "" { // a member that relays names the holder
+		if got.Code == Decided && got.Holder == "" { // only a relaying member names the holder
 			got.Holder = s.client.cfg.Peer.Name
 		}
 		if got.Lease.Hits > 0 {
@@ -63,7 +62,7 @@ func (s *stream) completeBatch(body []byte) (err error) {
 	return nil
 }
 
-// reportLate passes on what is still of use in the answer to a check that has expired.
+// reportLate passes on the lease or the denial in the result of an expired check.
 func (s *stream) reportLate(e *batchEntry, got *Result) {
 	c, b := s.client, &s.batch
 	if got.Lease.Hits > 0 {
@@ -79,8 +78,7 @@ func (s *stream) reportLate(e *batchEntry, got *Result) {
 	}
 }
 
-// fail answers those checks with a code that have no answer yet. The lane's goroutine and the sweep
-// call it.
+// fail completes the checks that have no result yet with the given code. Both the stream's goroutine and the sweep call it.
 func (s *stream) fail(slots []queuedCheck, code Code) {
 	count := &s.client.stats.Failed
 	if code == Expired {
@@ -95,7 +93,7 @@ func (s *stream) fail(slots []queuedCheck, code Code) {
 	}
 }
 
-// failAll fails all checks that wait in the lane. None of them was sent.
+// failAll fails all waiting checks of the stream with Unsent.
 func (s *stream) failAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,13 +106,9 @@ func (s *stream) failAll() {
 	s.building = false
 }
 
-// The sweep of a lane answers the checks whose deadline has passed, in the queue or in a batch that
-// hangs. It is one timer for each lane. The timer runs only while checks have no answer. The
-// comment of lane says what the sweep may touch, and when.
+// The sweep expires the checks whose deadline has passed, in the queue or in a batch that hangs. Each stream has one timer for it, which runs only while checks are pending. The comment on stream says what the sweep may touch, and when.
 
-// arm sets the timer. In steady state it fires about once in the longest time that a caller waits:
-// the check that it was set for is mostly answered long before, and the sweep then sets it for the
-// earliest deadline that is left.
+// arm sets the timer. In steady state it fires about once per caller timeout: the check that it was set for has usually completed long before, and the sweep then sets it to the earliest remaining deadline.
 func (s *stream) arm(at int64) {
 	s.sweepAt = max(at, s.client.now()+int64(sweepGap), 1)
 	s.timer.Reset(time.Duration(s.sweepAt - s.client.now()))

@@ -9,27 +9,25 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
 )
 
-// send sends the lane's batch until it has an answer, and returns the entries of the answer. Or it
-// returns an error, and the code that the checks without an answer fail with: Unsent if surely no
-// member has decided them, else Failed.
+// send sends the stream's batch until it gets a response, and returns the encoded results. On
+// failure it returns the code for the pending checks: Unsent if certainly no member decided them,
+// and otherwise Failed.
 //
-// What happens, and what send does then:
+//   - If it cannot connect, it gives up and opens the circuit.
+//   - If the connection breaks, it retries on a new one. The batch may or may not have been decided.
+//     An idle connection that the server has closed looks the same.
+//   - If the response is late, it hedges (client_hedge.go).
+//   - On a timeout it gives up, unless the member has responded to something else meanwhile.
+//   - If the member rejects the batch or is shutting down, it gives up.
+//   - If the member stalled and requests a retry, it retries on the same connection.
+//   - If this node stalled and finds no response, it retries on a new connection with a new timeout.
+//     It gives up if the batch had not been sent.
 //
-//   - No connection can be made: it gives up, and the circuit opens.
-//   - The connection breaks: it sends the same bytes over a new one. Nobody knows whether the batch
-//     was decided. A connection that the server has closed because it was idle looks the same.
-//   - The answer is late: it sends the same bytes over other connections too (resend.go).
-//   - No answer comes in time: it gives up, unless the member has answered something else meanwhile.
-//   - The member refuses the batch, or is shutting down: it gives up.
-//   - The member was paused: it asks for the same bytes again, and gets them over the same connection.
-//   - This node was paused, and finds no answer: it sends the same bytes over a new connection, and
-//     their time begins anew. It gives up if the batch had not gone out.
+// It also gives up after maxTries, and when no caller is waiting any more.
 //
-// It also gives up after maxTries, and when no caller waits any more.
-//
-// A batch that never went out whole was decided by no member. The same is true of a batch that went
-// out whole once and was refused: the refusal is signed, and says that nothing was decided. After
-// two sendings, the first one may have been decided.
+// A batch that was never sent whole was not decided. Neither was one that was sent once and
+// rejected, because the authenticated rejection says so. After two sends, the first may have been
+// decided.
 func (s *stream) send() ([]byte, Code, error) {
 	c, b := s.client, &s.batch
 	began, stalls := c.now(), c.stalls.Load()
@@ -47,7 +45,7 @@ func (s *stream) send() ([]byte, Code, error) {
 		}
 		if err == nil {
 			c.stats.Batches.Add(1)
-			if at := c.now(); at < until { // else nobody knows when the answer came, and how the member does now
+			if at := c.now(); at < until { // a response that was read late says nothing about the member's health now
 				c.closeCircuit()
 				c.recordResponse(at)
 			}
@@ -73,7 +71,7 @@ func (s *stream) send() ([]byte, Code, error) {
 		case errors.As(err, new(httpmsg.StatusError)):
 			c.openCircuit(err)
 			return nil, code, err
-		case c.stalls.Load() != stalls: // a dial that failed says nothing of the member
+		case c.stalls.Load() != stalls: // after a stall, a failed dial says nothing about the member
 			if code == Unsent || !s.resendAfterStall(try) {
 				return nil, code, errStalled
 			}
@@ -83,31 +81,29 @@ func (s *stream) send() ([]byte, Code, error) {
 			c.openCircuit(err)
 			return nil, code, err
 		}
-		// A late answer is mostly the member's fault, and opens the circuit. There are two
-		// exceptions. A member that relays may be waiting for the holder. And the member may have
-		// answered something else since the batch went out:
+		// A timeout is usually the member's fault, and opens the circuit. There are two exceptions. A
+		// relaying member may be waiting for the holder. And the member may have responded to something
+		// else since the batch was sent:
 		//
-		//  1. n1 is stopped. n0's batch to it is late, and so is n0's mail.
-		//  2. n1 goes on. It has the mail sent again, and answers it.
-		//  3. The time of the batch is over. If the circuit opened now, checks would fail though n1
-		//     answers.
+		//  1. n1 stalls. n0's batch is late, and so is its control packet.
+		//  2. n1 resumes, requests the packet again, and responds to it.
+		//  3. The batch times out. If the circuit opened now, checks would fail although n1 is healthy.
 		//
-		// An answer that came just after the batch went out does not count, because it may have
-		// been on its way. Else:
+		// A response that arrived just after the batch was sent does not count, because it may have been
+		// in flight already. Otherwise:
 		//
-		//  1. n0's batch goes out, the answer to n0's mail comes in, n1 dies.
-		//  2. The time of the batch is over, and the circuit stays closed. The next batch goes to
-		//     n1, and waits as long again.
-		//  3. Only then does n0 turn to the member that is to claim. A check has waited for two
-		//     timeouts and a round.
+		//  1. n0 sends a batch, the response to its control packet arrives, and n1 dies.
+		//  2. The batch times out, and the circuit stays closed. The next batch goes to n1 too, and
+		//     waits as long again.
+		//  3. Only then does n0 turn to the member that will claim the partition. A check has waited
+		//     for two timeouts and a round of claiming.
 		late := socket.IsTimeout(err)
 		heardSince := c.lastHeard.Load() > now+int64(s.timeout/10+c.networkDelay(true))
 		blame := !late || (s.stream != frame.RelayStream && !heardSince)
 		stillAnswers := late && s.stream != frame.RelayStream && heardSince
 		now = c.now()
 		if stillAnswers && now >= until && now < b.latest && try < maxTries {
-			// The member is alive and may have decided the batch. Through another member, its hits
-			// would count twice.
+			// The member is alive and may have decided the batch. Failing over to another member would count its hits twice.
 			began, s.limit, s.timedOut = now, s.timeLimit(), true
 			continue
 		}
@@ -121,18 +117,18 @@ func (s *stream) send() ([]byte, Code, error) {
 	}
 }
 
-// resendAfterStall begins the time of a batch anew. The batch had gone out before this node was
-// paused. False: no caller waits for the batch any more.
+// resendAfterStall prepares to retry a batch that was sent before this node stalled. It returns
+// false if no caller is waiting any more, or no tries are left.
 //
-// The same bytes must go again, because the member may have decided them:
+// The retry must have the same bytes, because the member may have decided them:
 //
 //  1. n0 sends a batch. n1 holds the partitions and decides it: 25 of 25 hits are spent.
-//  2. n0 was paused, and its connection broke before it has read the answer.
-//  3. n0 sends the batch again. n1 answers from memory. Other bytes would be new checks to n1. It
-//     would deny them, and no caller would hear of the 25 hits.
+//  2. n0 stalls, and its connection breaks before it reads the response.
+//  3. n0 sends the batch again, and n1 returns the cached response. A new batch would be denied,
+//     and no caller would get the 25 hits.
 //
-// The pause of n0 does not make n1's answer wrong. n1 answers from memory what it spent while it
-// held the partition. It decides new batches only if it still holds the partition.
+// n0's stall does not invalidate that response. n1 spent those hits while it held the partition, and
+// it decides new batches only if it still does.
 func (s *stream) resendAfterStall(try int) bool {
 	now := s.client.now()
 	if try == maxTries || now >= s.batch.latest {

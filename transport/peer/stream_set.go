@@ -10,40 +10,41 @@ import (
 )
 
 // With one batch in flight, a check waits for up to two round trips: the rest of the batch ahead of
-// it, and its own. So a pipe to a distant member uses several lanes, and a check takes an idle one.
+// it, and its own. So a client of a distant member uses several streams, and a check takes an idle
+// one.
 //
 // # Order
 //
-// Batches in different lanes may overtake each other. No caller can tell:
+// Batches on different streams may overtake each other. No caller can observe that:
 //
-//   - All checks that a call sends to a member before it waits take the same lane.
-//   - A check that is sent after another one was answered is decided after it.
-//   - A check that expired in flight was not answered by the member, and its caller may go on to undo
-//     it. So a batch that gives hits back waits for all batches with such checks (awaitAbandoned).
+//   - All checks that a call sends to a member before it waits take the same stream.
+//   - A check that is sent after another one completed is decided after it.
+//   - A check that expired in flight may still be decided, and its caller may go on to undo it. So a
+//     batch with refunds waits for all batches that have such checks (awaitAbandoned).
 
-// A streamSet has the lanes of a pipe for checks without Relay.
+// A streamSet holds a client's streams for checks without Relay.
 type streamSet struct {
-	limit     atomic.Int32           // see Pipe.LimitLanes
-	filling   atomic.Pointer[stream] // the lane whose queue leaves next; nil: it must be chosen anew
-	abandoned atomic.Int32           // how many lanes have a batch in flight with an expired check
+	limit     atomic.Int32           // see Client.LimitStreams
+	filling   atomic.Pointer[stream] // the stream whose queue is sent next; nil if one must be chosen
+	abandoned atomic.Int32           // number of streams whose batch in flight has an expired check
 
-	mu      sync.Mutex // protects the following. Lock it before the lock of a lane
-	streams []*stream  // by number; they are made when they are needed
+	mu      sync.Mutex // protects the following fields; acquire it before a stream's lock
+	streams []*stream  // by number; created on demand
 	closed  bool
-	// scarcity is a moving average of how often at most one lane was idle, from 0 to 1.
+	// scarcity is a moving average of how often at most one stream was idle, from 0 to 1.
 	scarcity float64
 }
 
 const (
-	scarcityWeight = 1.0 / 32 // of the latest choice in laneSet.scarcity
-	scarceFrom     = 0.15
+	scarcityWeight = 1.0 / 32 // weight of the latest sample in streamSet.scarcity
+	scarceFrom     = 0.15     // the scarcity above which batches are spaced out
 )
 
 // LimitStreams bounds the batches in flight, each of which needs a connection. The default is as many
 // as the wire allows.
 func (c *Client) LimitStreams(n int) { c.streams.limit.Store(int32(min(max(n, 1), checkStreams))) }
 
-// streamFor returns the lane for the checks of a call.
+// streamFor returns the stream for the checks of a call.
 func (c *Client) streamFor(call *Call) *stream {
 	for _, used := range call.usedStreams {
 		if used.client == c {
@@ -61,7 +62,7 @@ func (c *Client) streamFor(call *Call) *stream {
 	return s
 }
 
-// chooseStream returns the one of the first width lanes that can send soonest.
+// chooseStream returns the stream that can send soonest, among the first width.
 func (c *Client) chooseStream(width int) *stream {
 	set := &c.streams
 	set.mu.Lock()
@@ -112,9 +113,7 @@ func (c *Client) chooseStream(width int) *stream {
 		set.scarcity += scarcityWeight
 	}
 	if busy > width/2 && set.scarcity > scarceFrom {
-		// More checks come in a round trip than there are lanes. If the rest left at once too, all
-		// would be in flight for a whole round trip. So they leave at even intervals until the
-		// first one is back.
+		// More checks arrive in a round trip than there are streams. If the remaining streams all sent now, all would be busy for a whole round trip. So they send at even intervals until the first response is due.
 		interval := rtt / int64(width)
 		if idle != nil {
 			interval = min(soonestAt-lastSentAt, rtt) / int64(width-busy+1)
@@ -127,7 +126,7 @@ func (c *Client) chooseStream(width int) *stream {
 	return chosen
 }
 
-// all returns the lanes that have been made.
+// all returns the streams that have been created.
 func (set *streamSet) all() []*stream {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -143,7 +142,7 @@ func (set *streamSet) close() {
 	}
 }
 
-// markAbandoned notes that a check of the batch in flight has expired. l.mu is locked.
+// markAbandoned records that a check of the batch in flight has expired. s.mu must be held.
 func (s *stream) markAbandoned() {
 	if s.abandoned == nil && s.stream != frame.RelayStream {
 		s.abandoned = make(chan struct{})
@@ -151,7 +150,7 @@ func (s *stream) markAbandoned() {
 	}
 }
 
-// clearAbandoned notes that the batch in flight has ended. l.mu is locked.
+// clearAbandoned records that the batch in flight has ended. s.mu must be held.
 func (s *stream) clearAbandoned() {
 	if s.abandoned != nil {
 		close(s.abandoned)
@@ -160,8 +159,7 @@ func (s *stream) clearAbandoned() {
 	}
 }
 
-// awaitAbandoned keeps a check that gives hits back from overtaking the expired check that it undoes.
-// The lane's goroutine calls it before it makes a batch.
+// awaitAbandoned keeps a refund from overtaking the expired check that it undoes. The stream's goroutine calls it before it builds a batch.
 func (s *stream) awaitAbandoned() {
 	if s.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(s.flight[s.done:], isRefund) {
 		return
@@ -184,7 +182,7 @@ func (s *stream) setBuilding(building bool) {
 	s.building = building
 }
 
-// isRefund reports whether a check still waits, and refunds hits or ends a job.
+// isRefund reports whether a check is still pending, and refunds hits or ends a job.
 func isRefund(queued queuedCheck) bool {
 	if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 		return false

@@ -2,53 +2,45 @@ package peer
 
 import "fmt"
 
-// Versions of the wire. The wire is everything that members send to each other's peers' port:
-// batches, mail and queries.
+// Versions of the peer protocol, which covers batches, control messages and queries.
 //
-//	version | what a member of it understands
-//	--------+------------------------------------------------------------------------------------------
-//	      7 | everything that cdada140 sends
-//	      8 | also what the settlement of a reservation may refund (bucket.Refundable)
+//	version  what a member understands
+//	7        everything that release cdada140 sends
+//	8        also what the settlement of a reservation may refund (bucket.Refundable)
 //
-// Each member says in its gossip which versions it speaks, from the oldest to the newest. Two
-// members use the newest version that both speak. If there is none, each keeps the other one out,
-// and names it in its log.
+// Each member advertises its range of versions through gossip. Two members use the newest version
+// that both support. If there is none, each rejects the other and logs its name.
 //
-// To change the wire, raise newestWire, add a row above, and send what is new only to members whose
-// common version has it. Raise oldestWire when the code for a version is removed. Members that
-// speak no newer version can then not be in one cluster with this build.
+// To change the protocol, raise newestWire, add a row above, and send the new feature only to
+// members that support it. Raise oldestWire when the code for a version is removed. Members that
+// support nothing newer can then not join a cluster with this build.
 const (
 	oldestWire = 7
 	newestWire = 8
 
-	// wireVersionMemory is the first version with limits that need more than a count.
-	wireVersionMemory = 7
 	// wireVersionRefundable is the first version with bucket.Refundable.
 	wireVersionRefundable = 8
 )
 
-// knowsRefundable reports whether a member that says this of its versions understands
-// bucket.Refundable.
+// knowsRefundable reports whether a member with these versions understands bucket.Refundable.
 func knowsRefundable(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= wireVersionRefundable
 }
 
-// WireVersions is what this build says of its versions. The lower five bits have the newest one.
-// The upper three bits say how many older ones it speaks.
+// WireVersions encodes the versions that this build supports. The low five bits are the newest version, and the high three bits the number of older ones.
 const WireVersions uint8 = newestWire | (newestWire-oldestWire)<<newestBits
 
 const newestBits = 5
 
-// CommonWireVersion returns the version that two members use with each other. here and there are
-// what each says of its versions. The error is for the operator of the member that said here. It
-// begins with "it", which is the other member.
+// CommonWireVersion returns the version that two members use with each other, given their WireVersions. The error is for the operator of the local member. It starts with "it", which refers to the remote one.
 func CommonWireVersion(local, remote uint8) (version int, err error) {
 	oldest, newest := versionRange(local)
 	otherOldest, otherNewest := versionRange(remote)
 	version = min(newest, otherNewest)
 	if version < max(oldest, otherOldest) {
-		return 0, fmt.Errorf("it supports peer protocol %s, and this node supports %s: upgrade all nodes to an intermediate release first", WireVersionsText(remote), WireVersionsText(local))
+		return 0, fmt.Errorf("it supports peer protocol %s, and this node supports %s: "+
+			"upgrade all nodes to an intermediate release first", WireVersionsText(remote), WireVersionsText(local))
 	}
 	return version, nil
 }
@@ -62,8 +54,7 @@ func WireVersionsText(versions uint8) string {
 	return fmt.Sprintf("versions %d to %d", oldest, newest)
 }
 
-// versionRange returns the versions that a member speaks. A member that says nothing speaks version
-// 1 only.
+// versionRange decodes WireVersions. A member that advertises nothing supports only version 1.
 func versionRange(versions uint8) (oldest, newest int) {
 	if versions == 0 {
 		return 1, 1

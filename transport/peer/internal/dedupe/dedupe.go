@@ -1,3 +1,4 @@
+// Package dedupe makes a server handle each batch and each control packet at most once.
 package dedupe
 
 import (
@@ -9,42 +10,37 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// Cache remembers the latest batch of each lane of each sender, and the answer to it. So a
-// batch that is sent again does no harm.
+// A Cache holds the latest batch of each stream of each sender, and the response to it, so that a
+// retry is harmless. It is safe for concurrent use.
 //
-// A lane has one batch in flight. Its sequences only rise, also from one pipe to the next
-// (lanesMade). So a batch with a sequence
+// A stream has one batch in flight. Its sequence numbers only increase, even from one client to the
+// next. So a batch with a sequence number
 //
-//   - above the latest is new, and is decided. If an earlier one is still being decided, its sender
-//     has given that one up.
-//   - equal to the latest is answered from memory, once it is decided.
-//   - below the latest is refused. Its sender has given it up, or it is a recording.
+//   - above the latest is new, and is decided. If an earlier batch is still being decided, its
+//     sender has abandoned it.
+//   - equal to the latest gets the cached response. If the first attempt is still being decided,
+//     for example because the machine is short of CPU, the retry waits for it.
+//   - below the latest is rejected. Its sender has abandoned it, or it is a replay.
 //
-// An example of waiting for a decision: A batch arrives, and deciding it is slow because the
-// machine lacks CPU. The sender's timeout is over, and it sends the same bytes over a new
-// connection. The second request waits here, and both get the same answer.
-//
-// A name has one start ID at a time, the highest that has come. Requests with a lower one are
-// refused. An answer is forgotten when its sender has been idle for idleAnswers, which is longer
-// than any caller waits. The sequences stay, so that a recorded batch is not decided again a day
-// later.
+// Only the highest start ID of a name is accepted. A response is evicted when its sender has been
+// idle for responseTTL, which is longer than any caller waits. The sequence numbers stay, so that a
+// batch that is replayed a day later is not decided again.
 type Cache struct {
 	cachedBytes *atomic.Int64
-	maxBytes    int64 // of all remembered answers
+	maxBytes    int64 // limit on cachedBytes
 
-	mu      sync.Mutex // protects following, and all of the senders
+	mu      sync.Mutex // protects the following fields, and all senders
 	senders map[string]*sender
-	swept   time.Time // when the answers of idle senders were last forgotten
+	swept   time.Time // when the responses of idle senders were last evicted
 }
 
 const (
-	// maxSenders bounds the senders that are remembered. Each takes about 1 kB beside its answers.
+	// maxSenders bounds the senders. Each takes about 1 kB, excluding its responses.
 	maxSenders = 4096
-	// maxCachedBytes bounds the bytes of all remembered answers. An answer beyond it is not kept.
-	// Its batch is refused if it comes again.
+	// maxCachedBytes bounds the total size of cached responses. A response that does not fit is not cached, and a retry of its batch is rejected.
 	maxCachedBytes = 64 << 20
 	responseTTL    = time.Minute
-	idleSender     = time.Hour // a sender that was idle for longer may be forgotten for a new one
+	idleSender     = time.Hour // a sender that is idle for longer may be evicted for a new one
 )
 
 // A sender is one start of a member.
@@ -52,24 +48,23 @@ type sender struct {
 	start   uint64
 	last    time.Time // when it last sent anything
 	streams [frame.MaxStreams]LatestBatch
-	control [frame.ControlStreams]uint64 // the sequence of the latest packet in each lane of mail
+	control [frame.ControlStreams]uint64 // the latest sequence number of each control stream
 }
 
-// A LatestBatch has the latest batch of a lane.
+// A LatestBatch is the state of the latest batch of a stream.
 type LatestBatch struct {
-	sequence uint64    // of that batch; only rises
+	sequence uint64    // only increases
 	deciding bool      // it is being decided
-	decided  sync.Cond // is signalled when it is decided
-	response []byte    // to that batch; empty: there is none yet, or it is forgotten
+	decided  sync.Cond // signaled when deciding becomes false
+	response []byte    // empty if there is none yet, or it was evicted
 }
 
+// NewCache returns an empty cache, which keeps the size of its responses in cachedBytes.
 func NewCache(cachedBytes *atomic.Int64) *Cache {
 	return &Cache{cachedBytes: cachedBytes, maxBytes: maxCachedBytes, senders: make(map[string]*sender)}
 }
 
-// Begin says what to do with a batch. If it returns a lane, the batch is to be decided, and then
-// finish to be called. Else, with statusDone, it has appended the remembered answer to dst. With
-// any other status, the batch is refused.
+// Begin looks up a batch. If the batch is new, it returns its stream: the caller must decide the batch and then call Finish. If it is a retry, Begin appends the cached response to dst and returns StatusOK. Any other status rejects the batch.
 func (c *Cache) Begin(h *frame.Header, now time.Time, dst []byte) (stream *LatestBatch, response []byte, st frame.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +88,7 @@ func (c *Cache) Begin(h *frame.Header, now time.Time, dst []byte) (stream *Lates
 	return nil, append(dst, l.response...), frame.StatusOK
 }
 
-// Finish remembers a copy of the answer to a batch, and wakes the goroutines that wait for it.
+// Finish caches a copy of the response to a batch, and wakes the retries that wait for it.
 func (c *Cache) Finish(l *LatestBatch, sequence uint64, response []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +98,7 @@ func (c *Cache) Finish(l *LatestBatch, sequence uint64, response []byte) {
 	l.deciding = false
 	l.decided.Broadcast()
 	if had := cap(l.response); had < len(response) {
-		size := len(response) + len(response)/4 // the next answer may be a little longer
+		size := len(response) + len(response)/4 // headroom, because the next response may be a little longer
 		if c.cachedBytes.Load()+int64(size-had) > c.maxBytes {
 			return
 		}
@@ -113,7 +108,7 @@ func (c *Cache) Finish(l *LatestBatch, sequence uint64, response []byte) {
 	l.response = append(l.response, response...)
 }
 
-// AcceptControl notes the sequence of a packet of mail, or returns why the packet is refused.
+// AcceptControl records the sequence number of a control packet, or returns the status that rejects it.
 func (c *Cache) AcceptControl(h *frame.Header, now time.Time) frame.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,7 +123,7 @@ func (c *Cache) AcceptControl(h *frame.Header, now time.Time) frame.Status {
 	return frame.StatusOK
 }
 
-// senderLocked returns the sender of a frame. It makes a new one for a new start.
+// senderLocked returns the sender of a frame. A new start ID replaces the previous sender.
 func (c *Cache) senderLocked(h *frame.Header, now time.Time) (*sender, frame.Status) {
 	if now.Sub(c.swept) > responseTTL/4 {
 		c.sweepLocked(now)
@@ -162,8 +157,7 @@ func (c *Cache) sweepLocked(now time.Time) {
 	}
 }
 
-// dropResponsesLocked forgets the answers to a sender. gone: the sender is forgotten, too, and no later
-// answer is kept.
+// dropResponsesLocked evicts the responses of a sender. If gone is set, the sender is being removed, so responses that are still being computed will not be cached either.
 func (c *Cache) dropResponsesLocked(s *sender, gone bool) {
 	for i := range s.streams {
 		l := &s.streams[i]
@@ -176,7 +170,7 @@ func (c *Cache) dropResponsesLocked(s *sender, gone bool) {
 	}
 }
 
-// evictLocked forgets the sender that has been idle longest, if that is longer than idleSender.
+// evictLocked removes the sender that has been idle longest, if that is longer than idleSender.
 func (c *Cache) evictLocked(now time.Time) bool {
 	var oldest string
 	var last time.Time

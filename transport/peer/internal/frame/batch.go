@@ -10,34 +10,33 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A batch on the wire, little-endian, with the bytes of each field:
+// The encoding of a batch, with the size of each field:
 //
-//	header  that of frames (frameheader.go) with flags 1 (0), lane 1, count of entries 2
-//	entry   partition 2, count of wants 1, flags 1, times 4, milliseconds left 2, lease wanted 1 (see leaseByte), operation 1, hits 8, epoch 8,
-//	        receipt 8 (with an operation: the job), key 8, then the wants
-//	want    line 8, count 4, burst 4 (of a limit on different values: the value), algorithm 1, flags 1
-//	more    lockout 6, calendar 8, 0 3, flags 1: what else the want before has. It counts as a want here
+//	header     a Header whose type fields are: zero 1, stream 1, number of entries 2
+//	entry      partition 2, number of limit records 1, flags 1, times 4, milliseconds left 2,
+//	           lease wanted 1 (see leaseByte), operation 1, hits 8, epoch 8,
+//	           receipt or job ID 8, key 8, and then the limit records
+//	limit      entry ID 8, count 4, burst or distinct value 4, algorithm 1, flags 1
+//	extension  lockout 6, calendar 8, zero 3, flags 1
 //
-// The flags of an entry: 1 all states are wanted, 2 the holder is silent, 4 relay it, 8 and 16 what
-// to do on a split, 32 it returns a lease.
-//
-// The window of a limit is not on the wire, because the ID of its line has it.
-//
-// Times is 1, except in batches of the release before this one: it folds equal checks into one
-// entry. What may differ between these lies between times and hits.
+// An extension is a limit record that adds rarely used fields to the limit before it. The window of
+// a limit is not sent, because the entry ID contains it.
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
 	EntrySize  = 44
 	LimitSize  = 18
 
-	// Places of fields in an entry.
-	entryTimes = 4
-	entryLeft  = 8
-	entryLease = 10
-	entryOp    = 11
-	entryHits  = 12
-	entryKey   = 36
+	// Offsets of fields in an entry.
+	entryTimes   = 4
+	entryLeft    = 8
+	entryLease   = 10
+	entryOp      = 11
+	entryHits    = 12
+	entryEpoch   = 20
+	entryReceipt = 28
+	entryKey     = 36
 
+	// Flags of an entry.
 	flagAllStates    = 1
 	flagHolderSilent = 2
 	flagRelay        = 4
@@ -45,6 +44,7 @@ const (
 	splitMask        = 3 << splitShift
 	flagReturnsLease = 32
 
+	// Flags of a limit record.
 	flagShadow      = 1
 	flagCountDenied = 2
 	unitShift       = 2 // two bits for bucket.Unit
@@ -53,17 +53,17 @@ const (
 	refundableShift = 5 // two bits for bucket.Refundable
 	refundableMask  = 3 << refundableShift
 
-	// maxLimitRecords bounds the wants of an entry, and what else their limits have.
+	// maxLimitRecords bounds the limits of an entry plus their extensions.
 	maxLimitRecords = 2 * bucket.MaxWants
 )
 
 var (
 	errFlags       = errors.New("peer: unknown flags")
 	errEntries     = errors.New("peer: a batch has 1 to 4096 entries")
-	errStream      = errors.New("peer: lane out of range")
+	errStream      = errors.New("peer: stream out of range")
 	ErrTrailing    = errors.New("peer: bytes after the last entry")
 	errExtension   = errors.New("peer: a limit's extension must follow the limit and must not be empty")
-	errRelayStream = errors.New("peer: relayed entries must use the relay lane")
+	errRelayStream = errors.New("peer: relayed entries must use the relay stream")
 )
 
 // AppendBatchHeader appends the header of a batch.
@@ -71,8 +71,7 @@ func AppendBatchHeader(b []byte, h *Header) []byte {
 	return h.append(b, batchMagic, [4]byte{0, h.Stream, byte(h.Count), byte(h.Count >> 8)})
 }
 
-// ReadBatchHeader reads the header of a batch, and returns what follows it. The count is checked
-// against the bytes that are left.
+// ReadBatchHeader reads the header of a batch and returns the entries. It checks the count against the remaining bytes.
 func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
 	b, typeFields, err := h.read(b, batchMagic)
 	if err != nil {
@@ -95,7 +94,7 @@ func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
 	return b, nil
 }
 
-// AppendEntry appends a check as an entry of its own. left is in milliseconds.
+// AppendEntry appends an entry. left is the time until its deadline, in milliseconds.
 func AppendEntry(b []byte, r *Request, times uint32, left uint16) []byte {
 	var e [EntrySize]byte
 	at := len(b)
@@ -107,8 +106,8 @@ func AppendEntry(b []byte, r *Request, times uint32, left uint16) []byte {
 	binary.LittleEndian.PutUint16(e[entryLeft:], left)
 	e[entryLease] = leaseByte(r.LeaseWanted)
 	binary.LittleEndian.PutUint64(e[entryHits:], uint64(r.Hits))
-	binary.LittleEndian.PutUint64(e[20:], r.Epoch)
-	binary.LittleEndian.PutUint64(e[28:], uint64(r.Receipt)|uint64(r.Job.ID)) // one of them is 0
+	binary.LittleEndian.PutUint64(e[entryEpoch:], r.Epoch)
+	binary.LittleEndian.PutUint64(e[entryReceipt:], uint64(r.Receipt)|uint64(r.Job.ID)) // one of them is 0
 	e[entryOp] = byte(r.Job.Op)
 	binary.LittleEndian.PutUint64(e[entryKey:], r.Limits[0].ID.Key)
 	b = append(b, e[:]...)
@@ -118,20 +117,22 @@ func AppendEntry(b []byte, r *Request, times uint32, left uint16) []byte {
 		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
 		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
-		x[16], x[17] = byte(w.Limit.Algorithm), byte(w.Limit.Unit)<<unitShift|bit(w.Shadow, flagShadow)|bit(w.CountDenied, flagCountDenied)
+		x[16] = byte(w.Limit.Algorithm)
+		x[17] = byte(w.Limit.Unit)<<unitShift | bit(w.Shadow, flagShadow) | bit(w.CountDenied, flagCountDenied)
 		x[17] |= byte(w.Refundable) << refundableShift
 		b = append(b, x[:]...)
 		if w.Limit.LocksOut() || w.Calendar != 0 {
 			x = [LimitSize]byte{LimitSize - 1: flagExtension}
-			binary.LittleEndian.PutUint64(x[copy(x[:], w.Limit.Lockout[:]):], uint64(w.Calendar))
+			n := copy(x[:], w.Limit.Lockout[:])
+			binary.LittleEndian.PutUint64(x[n:], uint64(w.Calendar))
 			b = append(b, x[:]...)
-			b[at+2]++
+			b[at+2]++ // the extension counts as a limit record
 		}
 	}
 	return b
 }
 
-// bit returns a flag if it is set, else 0.
+// bit returns flag if set is true, and otherwise 0.
 func bit(set bool, flag byte) byte {
 	if set {
 		return flag
@@ -139,8 +140,7 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// ReadEntry reads one entry into e, and its wants into wants. It returns what follows the entry. It
-// checks lengths and flags. Question.valid checks the rest.
+// ReadEntry decodes one entry into e, using limits as the storage for e.Limits, and returns the remaining bytes. It checks lengths and flags. Request.Validate checks the rest.
 func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
 	if len(b) < EntrySize {
 		return nil, errShort
@@ -162,10 +162,12 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 	e.OnSplit = transport.OnSplit(b[3] & splitMask >> splitShift)
 	e.Times = binary.LittleEndian.Uint32(b[entryTimes:])
 	e.TimeLeft = time.Duration(binary.LittleEndian.Uint16(b[entryLeft:])) * time.Millisecond
-	e.LeaseWanted, e.ReturnsLease = leaseHits(b[entryLease]), b[3]&flagReturnsLease != 0
+	e.LeaseWanted = leaseHits(b[entryLease])
+	e.ReturnsLease = b[3]&flagReturnsLease != 0
 	e.Hits = int64(binary.LittleEndian.Uint64(b[entryHits:]))
-	e.Epoch = binary.LittleEndian.Uint64(b[20:])
-	e.Receipt, e.Job = bucket.Receipt(binary.LittleEndian.Uint64(b[28:])), table.Job{Op: bucket.Op(b[entryOp])}
+	e.Epoch = binary.LittleEndian.Uint64(b[entryEpoch:])
+	e.Receipt = bucket.Receipt(binary.LittleEndian.Uint64(b[entryReceipt:]))
+	e.Job = table.Job{Op: bucket.Op(b[entryOp])}
 	if e.Job.Op != bucket.Ask {
 		e.Receipt, e.Job.ID = 0, bucket.JobID(e.Receipt)
 	}
@@ -214,22 +216,25 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 	return b, nil
 }
 
-// readExtension reads what else a want has. validWant checks it.
+// readExtension decodes an extension into w, and reports whether it is well-formed. validLimit checks its values.
 func readExtension(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
 }
 
-// ReadLocations reads the places of the next entries. The entries are known to be good.
+// ReadLocations reads the locations of the next entries, which must have been validated.
 func ReadLocations(b []byte, locations []table.Location) {
 	for i := range locations {
-		locations[i] = table.Location{Partition: int(binary.LittleEndian.Uint16(b)), Key: binary.LittleEndian.Uint64(b[entryKey:])}
+		locations[i] = table.Location{
+			Partition: int(binary.LittleEndian.Uint16(b)),
+			Key:       binary.LittleEndian.Uint64(b[entryKey:]),
+		}
 		b = b[EntrySize+int(b[2])*LimitSize:]
 	}
 }
 
-// ValidateBatch checks all entries of a batch, so that no hit is spent for a bad batch.
+// ValidateBatch checks all entries before any is decided, so that an invalid batch spends nothing. e and limits are scratch space.
 func ValidateBatch(b []byte, h *Header, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
 	for range h.Count {
 		b, err = ReadEntry(b, e, limits)

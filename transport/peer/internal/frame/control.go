@@ -2,14 +2,13 @@ package frame
 
 import "errors"
 
-// A ControlStream is one of the two lanes of mail. A packet in one lane does not wait for packets in the
-// other.
+// A ControlStream is one of the two streams of control messages. A packet on one never waits for packets on the other.
 type ControlStream uint8
 
 const (
-	ControlUrgent ControlStream = iota // for short messages that another member waits for
-	ControlBulk                        // for messages with lines
-	ControlStreams
+	ControlUrgent  ControlStream = iota // short messages that another member waits for
+	ControlBulk                         // messages that carry counters
+	ControlStreams                      // the number of streams
 )
 
 var controlStreamNames = [ControlStreams]string{"urgent", "bulk"}
@@ -21,28 +20,25 @@ func (s ControlStream) String() string {
 	return "unknown"
 }
 
-// A packet of mail on the wire, little-endian, with the bytes of each field:
+// The encoding of a control packet, with the size of each field:
 //
-//	header  that of frames (frameheader.go) with lane 1, zero 3
-//	packet  as package mail writes it
+//	header  a Header whose type fields are: stream 1, zero 3
+//	packet  opaque; see node/internal/cluster/control
 //
-// The answer is the header of a batch's answer with a count of 0. If its status is statusRefused, a
-// text follows.
-//
-// The sequences of a lane only rise, also from one pipe to the next (lanesMade). A packet with a
-// lower sequence than the latest is refused: its sender has given it up, or it is a recording.
+// The response is a ResponseHeader with a count of 0. With StatusRefused, the reason follows as text.
 const controlMagic = 'S' | 'p'<<8 | 'm'<<16 | frameVersion<<24
 
 var (
-	errControlStream = errors.New("peer: control message lane out of range")
+	errControlStream = errors.New("peer: control stream out of range")
 	errControlZero   = errors.New("peer: unknown control message flags")
 )
 
+// AppendControlHeader appends the header of a control packet.
 func AppendControlHeader(b []byte, h *Header) []byte {
 	return h.append(b, controlMagic, [4]byte{h.Stream})
 }
 
-// ReadControlHeader reads the header of a packet of mail, and returns the packet.
+// ReadControlHeader reads the header of a control packet and returns the packet.
 func ReadControlHeader(b []byte, h *Header) ([]byte, error) {
 	b, typeFields, err := h.read(b, controlMagic)
 	if err != nil {

@@ -1,3 +1,6 @@
+// Package frame encodes and decodes the batches, control packets and responses that nodes exchange.
+// Integers are little-endian. Decoders check every length against the bytes that remain, and
+// allocate nothing except a holder's name when it changes.
 package frame
 
 import (
@@ -5,25 +8,27 @@ import (
 	"errors"
 )
 
-// A Header is what batches and packets of mail begin with, little-endian, with the bytes of
-// each field:
+// A Header starts each batch and control packet. Its encoding, with the size of each field:
 //
-//	magic 4, the frame's own 4, cluster 8, sender's start ID 8, receiver's start ID 8, sequence 8, length of the sender's name 1, name
+//	magic 4, type fields 4, cluster 8, sender's start ID 8, receiver's start ID 8, sequence 8,
+//	length of the sender's name 1, name
 type Header struct {
 	Stream                     uint8
-	Count                      int // of a batch's entries
-	Cluster                    uint64
+	Count                      int    // number of entries in a batch
+	Cluster                    uint64 // hash of the peer.ClusterID
 	SenderStart, ReceiverStart uint64
 	Sequence                   uint64
-	Name                       []byte // points into the frame
+	Name                       []byte // the sender's name; points into the frame
 }
 
 const (
-	// frameVersion is the version of all frames: batches, their answers and mail. A frame of
-	// another version is refused unread, with status 400. Version 2 brought leases.
+	// frameVersion is the last byte of every magic number. A frame of another version is rejected with status 400.
 	frameVersion = 2
-	HeaderSize   = 41
-	// SequenceOffset is the place of the sequence, which is known last.
+	// HeaderSize is the size of a Header without the name.
+	HeaderSize = 41
+	// CountOffset locates the count of a batch, which is written once the batch is complete.
+	CountOffset = 6
+	// SequenceOffset locates the sequence number, which is written last.
 	SequenceOffset = 32
 )
 
@@ -41,7 +46,7 @@ func (h *Header) append(b []byte, magic uint32, typeFields [4]byte) []byte {
 	return append(append(b, byte(len(h.Name))), h.Name...)
 }
 
-// read returns what follows the header, and the frame's own bytes in it.
+// read decodes the header. It returns the remaining bytes, and the four that depend on the type of frame.
 func (h *Header) read(b []byte, magic uint32) (rest, typeFields []byte, err error) {
 	if len(b) < HeaderSize {
 		return nil, nil, errShort

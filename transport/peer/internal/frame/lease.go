@@ -9,26 +9,20 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Lease is hits that the holder has spent so that another node can hand them out. Hits 0: there
-// is none.
+// A Lease is hits that the holder has spent in advance, so that another node can grant them locally. The zero value means no lease.
 //
-// A check may want a lease (Check.LeaseWanted), and its answer may bring one (Check.Lease). Unused
-// hits go back by a check with ReturnsLease.
+// A check requests a lease with Request.LeaseWanted, and its result may carry one. A check with ReturnsLease refunds the unused hits. Relayed checks have no leases.
 //
-// A lease is lost if its answer does not arrive. Its hits stay spent then: no node hands them out,
-// and none are handed out twice. A batch that is sent again is answered from memory, and brings the
-// same lease. If the check has expired meanwhile, PipeConfig.LateLease gets the lease. Relayed
-// checks have no leases.
+// If the response never arrives, the lease is lost and its hits stay spent, so none is granted twice. A retry of the batch gets the cached response, with the same lease. If the check has expired by then, peer.ClientConfig.LateLease receives the lease.
 type Lease struct {
 	Hits uint32
-	// TTL is how long the hits may be handed out, at most MaxLeaseTTL. The receiver counts it from
-	// before it sent the check, so the lease ends here no later than at the holder.
+	// TTL is how long the hits may be granted, at most MaxLeaseTTL. The receiver counts it from before it sent the check, so the lease expires there no later than at the holder.
 	TTL time.Duration
-	// Receipt names the spending at the holder.
+	// Receipt identifies the spent hits at the holder, for a refund.
 	Receipt bucket.Receipt
 }
 
-// leaseSize is the bytes of a lease on the wire: hits 4, TTL in microseconds 4, receipt 8.
+// leaseSize is the encoded size of a lease: hits 4, TTL in microseconds 4, receipt 8.
 const leaseSize = 16
 
 // maxLeaseByte is the largest value of leaseByte.
@@ -40,8 +34,7 @@ var (
 	errLease       = errors.New("peer: lease is unrequested or out of range")
 )
 
-// leaseByte returns the byte that LeaseWanted travels as: 0 for none, else one more than the
-// logarithm to base 2, rounded up.
+// leaseByte encodes LeaseWanted: 0 for none, and otherwise 1 + ceil(log2(hits)).
 func leaseByte(hits uint32) byte {
 	if hits == 0 {
 		return 0
@@ -49,7 +42,7 @@ func leaseByte(hits uint32) byte {
 	return byte(min(bits.Len32(hits-1)+1, maxLeaseByte))
 }
 
-// leaseHits returns the hits that such a byte stands for.
+// leaseHits decodes a leaseByte.
 func leaseHits(b byte) uint32 {
 	if b == 0 {
 		return 0
@@ -60,8 +53,7 @@ func leaseHits(b byte) uint32 {
 // RoundLease rounds a requested lease size as the wire does: up to a power of two.
 func RoundLease(hits uint32) uint32 { return leaseHits(leaseByte(hits)) }
 
-// fit makes a decider's lease one that the sender accepts. The TTL is rounded down, so that the
-// lease does not end late. It returns the zero Lease if nothing is left.
+// fit clamps a lease to what the sender accepts. The TTL is rounded down, so that the lease never expires late. It returns the zero Lease if nothing is left.
 func (l Lease) fit(wanted uint32) Lease {
 	l.Hits = min(l.Hits, wanted)
 	l.TTL = min(l.TTL, MaxLeaseTTL).Truncate(time.Microsecond)
@@ -77,7 +69,7 @@ func appendLease(b []byte, l *Lease) []byte {
 	return binary.LittleEndian.AppendUint64(b, uint64(l.Receipt))
 }
 
-// readLease reads a lease, and returns what follows it. wanted is how many hits the entry wanted.
+// readLease decodes a lease of at most wanted hits, and returns the remaining bytes.
 func readLease(b []byte, wanted uint32, l *Lease) ([]byte, error) {
 	if len(b) < leaseSize {
 		return nil, errShort

@@ -9,17 +9,18 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The answer to a batch on the wire, little-endian, with the bytes of each field. The entries are
-// in the order of the batch:
+// The encoding of the response to a batch, with the size of each field. It has one result for each
+// entry, in order:
 //
-//	header   magic 4, status 1, lane 1, count of entries 2, answerer's start ID 8, sender's start ID 8, sequence 8
-//	entry    code 1, via 1, flags 1, length of the holder's name 1, granted 4, epoch of the hold 8, name, and if decided:
-//	         the lease, if there is one (flag 1); the outcome of the allowed checks, if there are any; that of the denied checks, if there are any
-//	outcome  flags 1, by 1 (255: none), count of states 1, zero 1, limit 4, remaining 4, current 8, reset 8, retry 8, receipt 8, shadowed 8,
-//	         then the states of all wants, if they were asked for
+//	header   magic 4, status 1, stream 1, number of results 2, receiver's start ID 8,
+//	         sender's start ID 8, sequence 8
+//	result   code 1, via 1, flags 1, length of the holder's name 1, granted 4, hold epoch 8, name;
+//	         if decided: the lease with flagLease, the outcome if allowed, the outcome if denied
+//	outcome  flags 1, by 1 (255 for none), number of states 1, zero 1, state 32, receipt 8,
+//	         shadowed 8, and then the state of each limit if AllStates was set
 //	state    limit 4, remaining 4, current 8, reset 8, retry 8
 //
-// Durations are microseconds. There are no instants on the wire, because clocks differ.
+// Durations are in microseconds. No instants are sent, because the clocks of nodes differ.
 const (
 	responseMagic      = 'S' | 'p'<<8 | 'a'<<16 | frameVersion<<24
 	ResponseHeaderSize = 32
@@ -27,33 +28,31 @@ const (
 	OutcomeSize        = 52
 	stateSize          = 32
 
+	// Flags of a result.
 	flagLease = 1
 
-	flagNever   = 1
-	flagFull    = 2
-	flagRepeat  = 4 // only for checks of a job, as flagSettled
-	flagSettled = 8
-	// flagLockedOut is only for members that have sent a lockout.
+	// Flags of an outcome.
+	flagNever     = 1
+	flagFull      = 2
+	flagRepeat    = 4 // only for the checks of a job, like flagSettled
+	flagSettled   = 8
 	flagLockedOut = 16
 
 	byNone = 255
 )
 
-// A Status is what a server says of a batch or a packet as a whole. With any status but statusDone
-// nothing was decided now.
+// A Status is the server's verdict on a whole batch or control packet. With any status except StatusOK, this request decided nothing.
 type Status uint8
 
 const (
 	StatusOK         Status = 1 + iota
-	StatusRestarted         // it was for an earlier start of this member
-	StatusSuperseded        // the sender's name has started again since
-	StatusStale             // it is older than the latest one, or the answer to the latest one is gone
+	StatusRestarted         // it was addressed to an earlier start of this member
+	StatusSuperseded        // the server has seen a later start of the sender
+	StatusStale             // a later request has arrived, or the cached response is gone
 	StatusDiffers           // the sender has another ClusterID
-	StatusBusy              // there is no room to remember another sender
-	StatusRefused           // mail only: the node did not take it; a text behind the header says why
-	// this member was paused, and asks for the same bytes again. A member of wire version 6 does
-	// not understand it, and connects anew
-	StatusAgain
+	StatusBusy              // the server has no capacity for another sender
+	StatusRefused           // the node rejected a control packet; the reason follows the header
+	StatusAgain             // this member stalled, and requests the same bytes again
 	statusCount
 )
 
@@ -65,6 +64,8 @@ var (
 	errStates   = errors.New("peer: outcome's states do not match the entry's limits")
 )
 
+// A ResponseHeader starts the response to a batch or a control packet. It echoes the request's
+// stream, sender and sequence number.
 type ResponseHeader struct {
 	Status        Status
 	Stream        uint8
@@ -74,6 +75,7 @@ type ResponseHeader struct {
 	Sequence      uint64
 }
 
+// AppendResponseHeader appends the header of a response.
 func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
 	b = binary.LittleEndian.AppendUint32(b, responseMagic)
 	b = append(b, byte(h.Status), h.Stream)
@@ -83,6 +85,7 @@ func AppendResponseHeader(b []byte, h *ResponseHeader) []byte {
 	return binary.LittleEndian.AppendUint64(b, h.Sequence)
 }
 
+// ReadResponseHeader reads the header of a response and returns the results.
 func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 	if len(b) < ResponseHeaderSize {
 		return nil, errShort
@@ -105,9 +108,7 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 	return b, nil
 }
 
-// AppendResult appends the answer to an entry. It makes harmless what a decider must not say: an
-// impossible code becomes Failed, a name that is too long becomes none, and a duration that is too
-// long becomes the longest.
+// AppendResult appends the result of an entry. It sanitizes values for which the client would reject the whole response: an invalid code becomes Failed, an over-long name is dropped, and an over-long duration is capped.
 func AppendResult(b []byte, e *Entry, r *Result) []byte {
 	code := r.Code
 	holder := r.Holder
@@ -151,7 +152,8 @@ func AppendResult(b []byte, e *Entry, r *Result) []byte {
 
 func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
 	var x [OutcomeSize]byte
-	x[0] = bit(o.Never, flagNever) | bit(o.Full, flagFull) | bit(o.Repeat, flagRepeat) | bit(o.Settled, flagSettled) | bit(o.LockedOut, flagLockedOut)
+	x[0] = bit(o.Never, flagNever) | bit(o.Full, flagFull) | bit(o.Repeat, flagRepeat) |
+		bit(o.Settled, flagSettled) | bit(o.LockedOut, flagLockedOut)
 	x[1] = byNone
 	if o.By >= 0 && o.By < len(e.Limits) {
 		x[1] = byte(o.By)
@@ -183,13 +185,15 @@ func putState(b []byte, s *bucket.State) {
 // readState reads a state. It returns false if a duration is too long.
 func readState(b []byte, s *bucket.State) bool {
 	const maxMicros = uint64(MaxDuration / time.Microsecond)
-	s.Limit, s.Remaining, s.Current = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint64(b[8:])
+	s.Limit = binary.LittleEndian.Uint32(b)
+	s.Remaining = binary.LittleEndian.Uint32(b[4:])
+	s.Current = binary.LittleEndian.Uint64(b[8:])
 	reset, retry := binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
 	s.Reset, s.Retry = time.Duration(reset)*time.Microsecond, time.Duration(retry)*time.Microsecond
 	return reset <= maxMicros && retry <= maxMicros
 }
 
-// An Expected says what the answer to an entry may have. The sender knows it from the entry.
+// Expected is what the client knows about an entry. ReadResult validates the result against it.
 type Expected struct {
 	Limits      int
 	Times       uint32
@@ -197,15 +201,14 @@ type Expected struct {
 	LeaseWanted uint32
 }
 
-// ReadResult reads the answer to one entry, and returns what follows it. The states go into Each of
-// the outcomes, which must have capacity for MaxWants. Each comes back as long as what was read.
-// named is the last name that an answer had: it needs no new string if it comes again.
+// ReadResult decodes the result of one entry, and returns the remaining bytes. The states go into the Each slices of the outcomes, which must have capacity for bucket.MaxWants and are resliced. lastHolder caches the previous holder's name, so that a repeated name does not allocate.
 func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
 		return nil, errShort
 	}
 	r.Code, r.Via = Code(b[0]), transport.Via(b[1])
-	if (r.Code != Decided && r.Code != Moved && r.Code != TryAgain && r.Code != Failed && r.Code != Unsent) || r.Via > transport.ViaUnavailable {
+	validCode := r.Code == Decided || r.Code == Moved || r.Code == TryAgain || r.Code == Failed || r.Code == Unsent
+	if !validCode || r.Via > transport.ViaUnavailable {
 		return nil, errCode
 	}
 	hasLease := b[2] == flagLease
@@ -317,5 +320,5 @@ func micros(d time.Duration) uint64 {
 	return uint64((d + time.Microsecond - 1) / time.Microsecond)
 }
 
-// limitMask returns a bit for each of n wants. For 64 the shift gives 0, and so all bits.
+// limitMask returns a mask with a bit for each of n limits. For 64 the shift yields 0, and so all bits.
 func limitMask(n int) uint64 { return 1<<n - 1 }

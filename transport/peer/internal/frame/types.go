@@ -8,85 +8,73 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Code says how a member answered a check.
+// A Code says what became of a check.
 type Code uint8
 
 const (
-	Pending Code = iota // there is no answer yet
-	Decided             // the holder has decided; see Check.Outcome
-	// the member does not hold the partition: ask Check.Holder, whose epoch is at least Check.Epoch
+	Pending Code = iota // there is no result yet
+	Decided             // the holder decided; see the outcome
+	// Moved means that the member does not hold the partition. Retry at the named holder, whose epoch is at least that of the request.
 	Moved
-	// the partition is frozen, or the member is not sure that it holds it: ask the same member
-	// again in a moment
+	// TryAgain means that the partition is frozen, or the member is not sure that it holds it. Retry at the same member shortly.
 	TryAgain
 	Expired // the deadline passed; nothing was spent if the check was not sent yet
-	Failed  // the member did not answer, or could not tell: it may have decided, or not
-	Shed    // the pipe's queue is full, or too long for the deadline; nothing was spent
-	// surely no member has decided: no connection, open circuit, closed pipe, or refused unread
+	Failed  // the member did not respond, or does not know; the check may have been decided
+	Shed    // the client's queue is full, or too long for the deadline; nothing was spent
+	// Unsent means that certainly no member decided the check: there was no connection, the circuit was open, the client was closed, or the batch was rejected.
 	Unsent
 )
 
-// A Request is what a check asks. Check and Entry have it at the two ends of a pipe.
+// A Request is the input of a check. The client sends it in a peer.Check, and the server receives it in an Entry.
 type Request struct {
 	Partition uint16
-	// Epoch is the epoch of the hold that the sender believes in.
+	// Epoch is the epoch of the hold, as far as the sender knows.
 	Epoch uint64
-	// Limits has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
-	// the check is answered.
+	// Limits has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until the check completes.
 	Limits []table.LimitRequest
 	Hits   int64
-	// Receipt names the spending that a negative Hits gives back. 0: none. Only with Hits < 0.
+	// Receipt identifies the hits that a refund returns. It must be 0 unless Hits is negative.
 	Receipt bucket.Receipt
-	// Job says which work the check is for, and what it does. The zero value is an ordinary check.
+	// Job is the check's operation and job ID. The zero value is an ordinary check.
 	Job table.Job
-	// AllStates asks for the state of each want. The caller makes Outcome.Each as long as Wants.
+	// AllStates requests the state of each limit. The caller must make Outcome.Each as long as Limits.
 	AllStates bool
-	// HolderSilent says that the holder under Epoch did not answer this node. The check goes to the
-	// member that is to claim the partition.
+	// HolderSilent means that the holder of Epoch did not respond to this node. The check goes to the member that would claim the partition.
 	HolderSilent bool
-	// Relay asks the member to put the check to the holder, because this node cannot reach the
-	// holder. Such checks wait for two members, so they have a lane of their own.
+	// Relay makes the member forward the check to the holder, which this node cannot reach. Such checks wait for two members, so they have their own stream.
 	Relay bool
-	// OnSplit says what to do while members are missing (transport.OnSplit).
+	// OnSplit selects the behavior during a network partition.
 	OnSplit transport.OnSplit
-	// LeaseWanted is how many more hits the sender would like to get as a lease, at most MaxLease.
-	// 0: none. It is rounded up to a power of two on the wire. Only with Hits > 0, and not with
-	// Relay.
+	// LeaseWanted is how many extra hits the sender wants as a lease, at most MaxLease, or 0. It is rounded up to a power of two on the wire. It requires positive Hits and no Relay.
 	LeaseWanted uint32
-	// ReturnsLease says that Hits are the unused hits of a lease, whose receipt is Receipt. Only
-	// the hold of Epoch takes them back: each later one was told that the whole lease is spent.
-	// Only with Hits < 0 and a Receipt, and not with Relay.
+	// ReturnsLease means that the check refunds the unused hits of the lease with this Receipt. Only the hold of Epoch accepts the refund, because later holds count the whole lease as spent. It requires negative Hits, a Receipt and no Relay.
 	ReturnsLease bool
 }
 
-// An Entry is a check as it arrives. From a member of the release before this one it may be several
-// equal checks. Hits are those of each of them. LeaseWanted is a power of two, or 0, and the
-// largest of all.
+// An Entry is a check as the server receives it. LeaseWanted is a power of two, or 0.
 type Entry struct {
 	Request
-	Times uint32 // how many equal checks there are; 1 unless Hits > 0
-	// TimeLeft is how long the sender went on waiting when it made the batch, in whole
-	// milliseconds, at most 65.535 s. Of several checks it is the longest.
+	// Times is how many identical checks of Hits each the entry stands for. It is 1 unless Hits is
+	// positive. Only releases before cdada140 originate entries with more than 1.
+	Times uint32
+	// TimeLeft is the time until the sender's deadline when it built the batch, in whole milliseconds.
 	TimeLeft time.Duration
 }
 
-// An Result answers an entry.
+// A Result is the server's reply to an Entry.
 type Result struct {
 	Code      Code
 	Via       transport.Via
 	HoldEpoch uint64
-	Holder    string // Decided: the member that decided; "": this one. Moved: the member to ask
-	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the
-	// last allowed check, Denied that of the first denied one. With Times = 1 only one of the two
-	// counts.
+	Holder    string // for Decided, the member that decided, or "" for this one; for Moved, where to retry
+	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the last allowed check, and Denied that of the first denied one. If Times is 1, only one of them is valid.
 	Granted         uint32
 	Allowed, Denied bucket.Outcome
-	// Lease is what was lent, only with Decided. The server cuts it to Entry.LeaseWanted hits and
-	// to MaxLeaseTTL. What it cuts off stays spent.
+	// Lease is the granted lease, only with Decided. The server clamps it to Entry.LeaseWanted hits and to MaxLeaseTTL. Any excess stays spent.
 	Lease Lease
 }
 
-// CopyFrom copies another answer.
+// CopyFrom copies another result, reusing the Each slices of r.
 func (r *Result) CopyFrom(from *Result) {
 	allowed, denied := r.Allowed, r.Denied
 	*r = *from
@@ -95,7 +83,7 @@ func (r *Result) CopyFrom(from *Result) {
 	r.Allowed, r.Denied = allowed, denied
 }
 
-// CopyOutcome copies an outcome. The states go into the memory that Each has.
+// CopyOutcome copies an outcome, reusing the Each slice of to.
 func CopyOutcome(to, from *bucket.Outcome) {
 	each := to.Each
 	*to = *from

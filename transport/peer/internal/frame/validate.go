@@ -8,9 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Errors of an entry. The same rules hold before a check gets into a batch, because one bad check
-// would make the server refuse all others, and after it is read from the wire. The errors are plain
-// values, so that a bad frame allocates nothing.
+// Errors of an entry. The client validates a check before it batches it, because one invalid entry makes the server reject the whole batch. The server validates it again. The errors are preallocated, so an invalid frame allocates nothing.
 var (
 	errPartition = errors.New("peer: partition out of range, or not that of the key")
 	errLimits    = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
@@ -26,8 +24,7 @@ var (
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
-// Validate checks a question. partitions is the cluster's number of them, and times is how many equal
-// checks ask it.
+// Validate checks a request, given the cluster's number of partitions and the entry's Times.
 func (q *Request) Validate(partitions int, times uint32) error {
 	limits := q.Limits
 	hits := q.Hits
@@ -96,5 +93,5 @@ func validLimit(w *table.LimitRequest) error {
 	return nil
 }
 
-// ValidName checks a member's name: 1 to MaxName bytes.
+// ValidName reports whether a member's name has 1 to MaxName bytes.
 func ValidName[S string | []byte](name S) bool { return len(name) >= 1 && len(name) <= MaxName }

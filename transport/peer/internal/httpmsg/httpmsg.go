@@ -1,3 +1,7 @@
+// Package httpmsg writes and parses the HTTP/1.1 heads of messages between nodes.
+//
+// The heads that it writes are constant except for the digits of Content-Length, so a stream builds
+// its head once. It also parses heads that other programs have written or changed.
 package httpmsg
 
 import (
@@ -10,20 +14,18 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// Members speak HTTP to each other. Both ends are written here, so a head has the same bytes each
-// time, but for the digits of the length. Both ends also understand heads that others have written.
 const (
-	// MaxHead bounds the head of an HTTP request or answer. Those of members have about 100 bytes.
+	// MaxHead bounds the head of a request or a response. Those of members have about 100 bytes.
 	MaxHead = 4096
 
-	// The path of a request starts with sealedPaths if the cluster has a secret.
+	// A path starts with SealedPrefix if the cluster has a secret, and otherwise with ClearPrefix.
 	ClearPrefix, SealedPrefix = "/peer/v1", "/peer/v2"
 
 	StatusLineOK = "HTTP/1.1 200 OK\r\n"
 	HeadEnd      = "\r\n\r\n"
 )
 
-// BeginRequest returns what a request has before its frame. path is the one without sealing.
+// BeginRequest returns the head of a request, and space for its nonce. path starts with ClearPrefix.
 func BeginRequest(path string, auth *seal.Auth) []byte {
 	if auth != nil {
 		path = SealedPrefix + path[len(ClearPrefix):]
@@ -31,14 +33,12 @@ func BeginRequest(path string, auth *seal.Auth) []byte {
 	return BeginMessage(nil, "POST "+path+" HTTP/1.1\r\nHost: stint\r\n", auth)
 }
 
-// BeginMessage appends the head of a message, and room for the mark. The frame follows.
+// BeginMessage appends the given lines, a placeholder for Content-Length, and space for the nonce. The caller appends the payload and calls EndMessage.
 func BeginMessage(b []byte, lines string, auth *seal.Auth) []byte {
 	return auth.AppendNonce(append(append(b, lines...), "Content-Length: 0000000"+HeadEnd...))
 }
 
-// EndMessage protects a message whose frame begins at `at`, and writes the length of the body into
-// the head. answers is the mark of the request that the message answers, or nil for a request. It
-// returns the whole message and its mark.
+// EndMessage seals the payload message[at:] and fills in Content-Length. requestNonce is the nonce of the request if the message is a response, and otherwise nil. It returns the whole message and its nonce.
 func EndMessage(message []byte, at int, auth *seal.Auth, d seal.Domain, requestNonce []byte) (whole, nonce []byte) {
 	message = auth.Seal(d, requestNonce, message, at)
 	body := at - auth.NonceSize()
@@ -48,8 +48,7 @@ func EndMessage(message []byte, at int, auth *seal.Auth, d seal.Domain, requestN
 	return message, message[body:at]
 }
 
-// readDigits reads a number. It returns -1 if there is none, and of a number that is far too large
-// another one that is too large.
+// readDigits parses a decimal number. It returns -1 for invalid input, and saturates on overflow.
 func readDigits(b []byte) int {
 	n, err := strconv.ParseUint(string(b), 10, 31)
 	if errors.Is(err, strconv.ErrSyntax) {
@@ -58,25 +57,26 @@ func readDigits(b []byte) int {
 	return int(n)
 }
 
+// ErrHead is returned for a head that cannot be parsed.
 var ErrHead = errors.New("peer: malformed HTTP header")
 
-// A Head is what the head of a request or an answer says.
+// A Head is the parsed head of a request or a response.
 type Head struct {
-	FirstLine []byte // the first one
-	Length    int    // of the body; -1: the head does not say it
+	FirstLine []byte // the request line or the status line
+	Length    int    // of the body; -1 if unknown
 	KeepAlive bool   // the connection may be used again
 }
 
-// ParseHead reads a head. b ends before the empty line.
+// ParseHead parses a head, without its final empty line.
 func ParseHead(b []byte) (h Head, err error) {
 	crlf := []byte("\r\n")
 	line, rest, _ := bytes.Cut(b, crlf)
-	h = Head{line, -1, !bytes.Contains(line, []byte("HTTP/1.0"))}
+	h = Head{FirstLine: line, Length: -1, KeepAlive: !bytes.Contains(line, []byte("HTTP/1.0"))}
 	chunked := false
 	for more := len(rest) > 0; more; {
 		line, rest, more = bytes.Cut(rest, crlf)
 		name, value, ok := bytes.Cut(line, []byte(":"))
-		if !ok || bytes.IndexByte(line, '\n') >= 0 { // other programs would see other lines
+		if !ok || bytes.IndexByte(line, '\n') >= 0 { // other parsers would split the line at a bare LF
 			return h, ErrHead
 		}
 		value = bytes.TrimSpace(value)
@@ -102,10 +102,10 @@ func ParseHead(b []byte) (h Head, err error) {
 	return h, err
 }
 
-// ParseResponseHead reads the head of an answer.
+// ParseResponseHead parses the head of a response. Status 200 requires a Content-Length.
 func ParseResponseHead(b []byte) (code int, h Head, err error) {
 	h, err = ParseHead(b)
-	if err != nil || len(h.FirstLine) < 12 || string(h.FirstLine[:7]) != "HTTP/1." || h.FirstLine[8] != ' ' || (len(h.FirstLine) > 12 && h.FirstLine[12] != ' ') {
+	if err != nil || !isStatusLine(h.FirstLine) {
 		return 0, h, ErrHead
 	}
 	code = readDigits(h.FirstLine[9:12])
@@ -115,7 +115,15 @@ func ParseResponseHead(b []byte) (code int, h Head, err error) {
 	return code, h, nil
 }
 
-// An StatusError is the status of an answer that is not 200. Nothing was decided.
+// isStatusLine reports whether line has the form "HTTP/1.x NNN", with an optional reason.
+func isStatusLine(line []byte) bool {
+	if len(line) < 12 || string(line[:7]) != "HTTP/1." || line[8] != ' ' {
+		return false
+	}
+	return len(line) == 12 || line[12] == ' '
+}
+
+// A StatusError is an HTTP status other than 200. The request decided nothing.
 type StatusError int
 
 func (e StatusError) Error() string {

@@ -1,3 +1,4 @@
+// Package seal encrypts and authenticates messages with keys derived from the cluster secret.
 package seal
 
 import (
@@ -9,13 +10,12 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A Domain is what a MAC is for. Each domain has a key of its own, so a message cannot be used as
-// one of another kind, or in the other direction.
+// A Domain is a kind of message. Each domain has its own key, so a message cannot be replayed as another kind, or in the other direction.
 type Domain uint8
 
 const (
 	BatchRequest  Domain = iota
-	BatchResponse        // each is behind that of its requests
+	BatchResponse        // each response follows its request; see Domain.Response
 	QueryRequest
 	QueryResponse
 	ControlRequest
@@ -24,36 +24,34 @@ const (
 	domains
 )
 
-// Response returns the domain of the answers to requests of a domain.
+// Response returns the domain of the responses to requests of d.
 func (d Domain) Response() Domain { return d + 1 }
 
-var domainNames = [domains]string{"ask /peer/v1/batch", "answer /peer/v1/batch", "ask /peer/v1/control", "answer /peer/v1/control",
-	"ask /peer/v1/mail", "answer /peer/v1/mail", "customer link"}
+// domainNames are inputs of the key derivation, so they must never change.
+var domainNames = [domains]string{
+	"ask /peer/v1/batch", "answer /peer/v1/batch",
+	"ask /peer/v1/control", "answer /peer/v1/control",
+	"ask /peer/v1/mail", "answer /peer/v1/mail",
+	"customer link",
+}
 
-// An Auth has the keys that are made from the cluster's secret. A guard signs and encrypts with
-// them (guard.go). Without the secret, nobody can send requests, answer them, or change them on
-// their way. The MAC of an answer covers the MAC of its request, so an answer fits no other
-// request.
+// An Auth holds the keys that are derived from the cluster secret. Without the secret, nobody can read, forge or modify a message.
 //
-// An Auth does not keep a recorded request from being sent again, which does no harm. A batch has
-// its start ID, lane and sequence in it. The server never decides one batch twice, and refuses
-// those for an earlier start of its own. The same holds for mail. Queries must bear to be repeated.
+// It does not prevent replays, which are harmless. Batches and control packets carry start IDs and a sequence number, and the server handles each at most once. Queries must be idempotent.
 //
-// It may accept a second secret beside the one that it signs with. So a cluster's secret is changed
-// node by node, while the nodes go on understanding each other.
+// An Auth can accept a second secret besides the one that it seals with. That allows secret rotation node by node.
 //
-// Many goroutines may use an Auth. A nil Auth signs nothing and accepts everything: the cluster has
-// no secret.
+// It is safe for concurrent use. A nil *Auth stands for a cluster without a secret: it seals nothing and accepts everything.
 type Auth struct {
-	keys atomic.Pointer[[]*derivedKeys] // the first ones sign, and all are accepted; never empty
+	keys atomic.Pointer[[]*derivedKeys] // never empty; the first seals, and all are accepted
 
 	secondaryUses atomic.Uint64 // see Second
 }
 
-// An derivedKeys has the keys that are derived from one secret.
+// derivedKeys are the keys of one secret.
 type derivedKeys struct {
 	ciphers [domains]cipher.AEAD
-	hint    [HintSize]byte // says which secret a message is sealed with, and nothing about the secret
+	hint    [HintSize]byte // identifies the secret without revealing it
 }
 
 // NewAuth returns the Auth for a secret of any length. It returns nil for an empty one. accept is a
@@ -76,8 +74,7 @@ func (a *Auth) SetSecrets(secret, accept []byte) {
 	a.keys.Store(&keys)
 }
 
-// Second returns how many messages were accepted for the second secret. A node that still sends
-// with it makes this number rise.
+// Second returns how many messages were accepted with the second secret. It rises as long as some node still seals with that secret.
 func (a *Auth) Second() uint64 {
 	if a == nil {
 		return 0
@@ -93,20 +90,19 @@ func deriveKeys(secret []byte) *derivedKeys {
 		return h.Sum(nil)
 	}
 	for d := range k.ciphers {
-		// only fails for a key of another length
+		// NewX fails only for a key of the wrong length.
 		k.ciphers[d], _ = chacha20poly1305.NewX(derive("stint peer v2\x00" + domainNames[d]))
 	}
 	copy(k.hint[:], derive("stint peer v2 hint"))
 	return k
 }
 
-// SealLink returns a text that only OpenLink can read, on each node of the cluster. There must be a
-// secret.
+// SealLink encrypts the content of a portal link, which any node of the cluster can then open. The cluster must have a secret.
 func (a *Auth) SealLink(text []byte) []byte {
 	return a.Seal(portalLink, nil, append(a.AppendNonce(nil), text...), nonceSize)
 }
 
-// OpenLink returns a text that SealLink has sealed with one of the secrets.
+// OpenLink decrypts a link that SealLink sealed with either secret.
 func (a *Auth) OpenLink(sealed []byte) (text []byte, ok bool) {
 	if len(sealed) < nonceSize {
 		return nil, false
