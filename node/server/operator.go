@@ -155,7 +155,7 @@ func (s *Server) handlePeerQueries() {
 	s.manager.HandleQueries(s.peers)
 	s.status.HandleQueries(s.peers)
 	s.history.HandleQueries(s.peers)
-	s.peers.HandleQuery(peer.QueryNotices, peerjson.Handler(eventqueue.MaxValues, s.notifier.HandleRequest))
+	s.peers.HandleQuery(peer.QueryEvents, peerjson.Handler(eventqueue.MaxValues, s.notifier.HandleRequest))
 }
 
 func (s *Server) newPortalBackend() *portal.Backend {

@@ -33,7 +33,7 @@ type controlStream struct {
 func newControlStream(c *Client, id ControlStream) *controlStream {
 	timeout := c.cfg.ControlTimeout
 	if id == ControlBulk {
-		timeout *= bulkAttempts
+		timeout *= bulkTimeoutFactor
 	}
 	s := &controlStream{
 		requester: c.newRequester(ControlPath, seal.ControlRequest, uint8(id), timeout, frame.AppendControlHeader),

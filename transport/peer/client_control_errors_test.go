@@ -48,7 +48,7 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		// The member is silent. The bulk lane has no connection, and so no answer to look for.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
-		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkAttempts * ControlTimeout} {
+		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkTimeoutFactor * ControlTimeout} {
 			say(ControlStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {

@@ -30,8 +30,8 @@ const (
 	// CircuitOpen is how long checks fail fast after the member did not respond.
 	CircuitOpen = 300 * time.Millisecond
 	// ControlTimeout is how long an urgent control packet waits for its response. A bulk packet waits bulkTimeoutFactor times as long.
-	ControlTimeout = 100 * time.Millisecond
-	bulkAttempts   = 20
+	ControlTimeout    = 100 * time.Millisecond
+	bulkTimeoutFactor = 20
 	// sweepGap is the minimum time between two sweeps of a stream. A check expires at most this long after its deadline.
 	sweepGap = 4 * time.Millisecond
 	// maxTries bounds how often a batch is sent, in case a member closes each connection at once.

@@ -29,17 +29,17 @@ func manyPolicies(n int) (list []PolicyDigest) {
 func TestAMemberTellsItsPolicies(t *testing.T) {
 	for _, c := range []struct{ has, told Policies }{
 		{Policies{}, Policies{}},
-		{Policies{InForce: 90*time.Second + 5, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}, Policies{InForce: 90 * time.Second, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}},
+		{Policies{ActiveFor: 90*time.Second + 5, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}, Policies{ActiveFor: 90 * time.Second, List: []PolicyDigest{{"shop", 7}, {"web", 0}}}},
 		{Policies{List: manyPolicies(MaxPolicies)}, Policies{List: manyPolicies(MaxPolicies)}},
 		{Policies{List: manyPolicies(MaxPolicies + 1)}, Policies{List: manyPolicies(MaxPolicies)}},
-		{Policies{InForce: 1 << 62}, Policies{InForce: frame.MaxDuration}},
+		{Policies{ActiveFor: 1 << 62}, Policies{ActiveFor: frame.MaxDuration}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newPair(t, &policiesDecider{newCounters(), c.has}, nil)
 			defer x.close()
 			got, err := x.client.QueryPolicies(t.Context())
-			if err != nil || got.InForce != c.told.InForce || !slices.Equal(got.List, c.told.List) {
-				t.Errorf("told for %v, %d policies, %v; want for %v, %d policies", got.InForce, len(got.List), err, c.told.InForce, len(c.told.List))
+			if err != nil || got.ActiveFor != c.told.ActiveFor || !slices.Equal(got.List, c.told.List) {
+				t.Errorf("told for %v, %d policies, %v; want for %v, %d policies", got.ActiveFor, len(got.List), err, c.told.ActiveFor, len(c.told.List))
 			}
 		})
 	}

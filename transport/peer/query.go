@@ -19,13 +19,13 @@ type QueryKind uint8
 
 // The kinds of queries. A number is never reused. Kind 1 is reserved.
 const (
-	QueryPolicies QueryKind = 2
-	QuerySteering QueryKind = 3 // JSON; see node/internal/operator/overrides
-	QueryUsage    QueryKind = 4 // JSON; see node/internal/operator/usage
-	QueryTrial    QueryKind = 5 // whether a member can run policies that an operator wants to push
-	QueryHistory  QueryKind = 6 // usage by minute, hour and day
-	QueryNotices  QueryKind = 7 // webhook events for the member to deliver
-	QueryReserved QueryKind = 8 // how many hits of some counters are reserved; JSON
+	QueryPolicies  QueryKind = 2
+	QueryOverrides QueryKind = 3 // JSON; see node/internal/operator/overrides
+	QueryUsage     QueryKind = 4 // JSON; see node/internal/operator/usage
+	QueryTrial     QueryKind = 5 // whether a member can run policies that an operator wants to push
+	QueryHistory   QueryKind = 6 // usage by minute, hour and day
+	QueryEvents    QueryKind = 7 // webhook events for the member to deliver
+	QueryReserved  QueryKind = 8 // how many hits of some counters are reserved; JSON
 )
 
 const (
@@ -49,7 +49,7 @@ var ErrRefused = errors.New("member refused")
 // Policies describes a member's policies. Members compare a digest of their policies through gossip. If the digests differ, a member queries the other's Policies, to tell the operator which policy differs.
 type Policies struct {
 	// ActiveFor is how long the policies have been active, in whole seconds.
-	InForce time.Duration
+	ActiveFor time.Duration
 	// List has at most MaxPolicies, sorted by name.
 	List []PolicyDigest
 }
@@ -74,7 +74,7 @@ const policiesQuery = "\x90"
 func appendPolicies(b []byte, p Policies) []byte {
 	list := p.List[:min(len(p.List), MaxPolicies)]
 	b = msgpack.AppendArray(b, 2)
-	b = msgpack.AppendUint(b, uint64(p.InForce/time.Second))
+	b = msgpack.AppendUint(b, uint64(p.ActiveFor/time.Second))
 	b = msgpack.AppendArray(b, 2*len(list))
 	for _, one := range list {
 		b = msgpack.AppendString(b, one.Name)
@@ -90,7 +90,7 @@ func readPolicies(b []byte) (p Policies, err error) {
 	fields := r.Array()
 	seconds := r.Uint()
 	n := r.Array()
-	p.InForce = time.Duration(min(seconds, uint64(frame.MaxDuration/time.Second))) * time.Second
+	p.ActiveFor = time.Duration(min(seconds, uint64(frame.MaxDuration/time.Second))) * time.Second
 	if fields != 2 || n%2 != 0 || n > 2*MaxPolicies {
 		return Policies{}, errors.Join(errPolicies, r.Err)
 	}

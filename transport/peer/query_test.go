@@ -176,7 +176,7 @@ func FuzzQuery(f *testing.F) {
 	b = msgpack.AppendUint(b, n0.StartID)
 	b = msgpack.AppendUint(b, n1.StartID)
 	f.Add(msgpack.AppendArray(b, 0))
-	f.Add(appendPolicies(nil, Policies{InForce: time.Minute, List: manyPolicies(3)}))
+	f.Add(appendPolicies(nil, Policies{ActiveFor: time.Minute, List: manyPolicies(3)}))
 	f.Add([]byte{0x95, 1, 1, 0xdb, 0xff, 0xff, 0xff, 0xff})
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Add(append(bytes.Clone(b), 0x93, 1, 1, 0xdd, 0x7f, 0xff, 0xff, 0xff))

@@ -90,7 +90,7 @@ func TestWireNumbersAreStable(t *testing.T) {
 			frame.StatusRefused, frame.StatusAgain), "1 2 3 4 5 6 7 8"},
 		{"codes", fmt.Sprint(Decided, Moved, TryAgain, Failed, Unsent), "1 2 3 5 7"},
 		{"query verdicts", fmt.Sprint(verdictOK, verdictRefused, verdictRestarted), "0 1 2"},
-		{"query kinds", fmt.Sprint(QueryPolicies, QuerySteering, QueryUsage, QueryTrial, QueryHistory, QueryNotices,
+		{"query kinds", fmt.Sprint(QueryPolicies, QueryOverrides, QueryUsage, QueryTrial, QueryHistory, QueryEvents,
 			QueryReserved), "2 3 4 5 6 7 8"},
 	} {
 		if c.got != c.want {
@@ -222,7 +222,7 @@ func (d everyResult) Relay(now bucket.Instant, batch []RelayItem) {
 }
 
 func (everyResult) Policies() Policies {
-	return Policies{InForce: time.Hour, List: []PolicyDigest{{"shop", 7}, {"web", 1 << 60}}}
+	return Policies{ActiveFor: time.Hour, List: []PolicyDigest{{"shop", 7}, {"web", 1 << 60}}}
 }
 
 // decrypt replaces the body of the request and of the response with its key hint and plaintext.

@@ -100,9 +100,9 @@ func (s *stream) send() ([]byte, Code, error) {
 		late := socket.IsTimeout(err)
 		heardSince := c.lastHeard.Load() > now+int64(s.timeout/10+c.networkDelay(true))
 		blame := !late || (s.stream != frame.RelayStream && !heardSince)
-		stillAnswers := late && s.stream != frame.RelayStream && heardSince
+		stillResponds := late && s.stream != frame.RelayStream && heardSince
 		now = c.now()
-		if stillAnswers && now >= until && now < b.latest && try < maxTries {
+		if stillResponds && now >= until && now < b.latest && try < maxTries {
 			// The member is alive and may have decided the batch. Failing over to another member would count its hits twice.
 			began, s.limit, s.timedOut = now, s.timeLimit(), true
 			continue

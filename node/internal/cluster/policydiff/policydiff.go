@@ -111,7 +111,7 @@ func NewLocal(list []peer.PolicyDigest, now time.Time) *Local {
 
 // At returns the policies with their age at now, as other members receive them.
 func (l *Local) At(now time.Time) peer.Policies {
-	return peer.Policies{InForce: now.Sub(l.since), List: l.List}
+	return peer.Policies{ActiveFor: now.Sub(l.since), List: l.List}
 }
 
 // digestOf returns the digest of all policies of a node, sorted by name. It is 0 if there are none,
@@ -225,7 +225,7 @@ func (c Comparison) update(now time.Time, m members.Member) {
 // those policies since.
 func (c Comparison) AddResponse(now time.Time, m members.Member, there peer.Policies) {
 	if t := c[m.Name]; t != nil && t.start == m.StartID && t.digest == digestOf(there.List) {
-		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.InForce)
+		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.ActiveFor)
 	}
 }
 

@@ -72,7 +72,7 @@ func (w *policySimulation) update() string {
 		r, ask := w.comparison.Compare(w.now, v, w.own, w.start.IsWaiting())
 		for _, m := range ask {
 			if o := w.others[m.Name]; !o.silent {
-				w.comparison.AddResponse(w.now, m, peer.Policies{InForce: w.now.Sub(o.since), List: o.list})
+				w.comparison.AddResponse(w.now, m, peer.Policies{ActiveFor: w.now.Sub(o.since), List: o.list})
 			}
 		}
 		var news string

@@ -91,7 +91,7 @@ func (s *Manager) syncWithPeer() (changed, differed bool, err error) {
 }
 
 func (s *Manager) call(member string, q overrides.Request) (r overrides.Response, err error) {
-	return r, s.query.Query(context.Background(), member, peer.QuerySteering, q, &r, peerjson.MaxValues)
+	return r, s.query.Query(context.Background(), member, peer.QueryOverrides, q, &r, peerjson.MaxValues)
 }
 
 // handleRequest responds to a peer's sync or push.
@@ -103,7 +103,7 @@ func (s *Manager) handleRequest(from peer.Member, q *overrides.Request) (overrid
 
 // HandleQueries makes the node respond to its peers' queries about overrides and pushed policies.
 func (s *Manager) HandleQueries(server *peer.Server) {
-	server.HandleQuery(peer.QuerySteering, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
+	server.HandleQuery(peer.QueryOverrides, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
 	server.HandleQuery(peer.QueryTrial, peerjson.Handler(maxTrialValues, s.handleTrial))
 }
 

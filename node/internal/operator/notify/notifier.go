@@ -250,7 +250,7 @@ func (n *Notifier) stepSoon() {
 // call sends a request to a peer, and passes the response to the machine.
 func (n *Notifier) call(a eventqueue.Call) {
 	reply := &eventqueue.Response{}
-	if err := peerjson.Client(n.node.Query).Query(n.sending, a.To, peer.QueryNotices, a.Request, reply, eventqueue.MaxValues); err != nil {
+	if err := peerjson.Client(n.node.Query).Query(n.sending, a.To, peer.QueryEvents, a.Request, reply, eventqueue.MaxValues); err != nil {
 		reply = nil
 		n.c.Log.Debug("cannot replicate webhook events", "member", a.To, "error", err)
 	}
