@@ -11,9 +11,14 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Applications send the same few limits with every check, as text. A LimitCache keeps the parsed limits, so the hot path does not parse, merge or hash them.
+// Applications send the same few limits with every check, as text. A LimitCache keeps the parsed
+// limits, so the hot path does not parse, merge or hash them.
 //
-// The cache is set-associative, like a CPU cache: a hash of the texts selects a set of four slots, and a new entry replaces one of them. A read takes no lock, and a write is one atomic store. A caller that sends a new limit every time therefore pays for its own parsing, and only rarely evicts the entry of another caller. A copy-on-write map would be copied for each such limit, and a locked map would serialize all checks of the node.
+// The cache is set-associative, like a CPU cache: a hash of the texts selects a set of four slots,
+// and a new entry replaces one of them. A read takes no lock, and a write is one atomic store. A
+// caller that sends a new limit every time therefore pays for its own parsing, and only rarely
+// evicts the entry of another caller. A copy-on-write map would be copied for each such limit, and
+// a locked map would serialize all checks of the node.
 
 const (
 	// LimitCacheSize is the maximum number of entries in a LimitCache. A node typically sees tens
@@ -23,7 +28,8 @@ const (
 	limitWays      = 4
 	// maxLimitText is the length of the longest valid limit. bucket.Parse has the same maximum.
 	maxLimitText = 128
-	// maxCachedTexts bounds the texts of one entry. It fits 16 limits of ordinary length, and keeps the whole cache below 8 MiB. Longer lists are parsed every time.
+	// maxCachedTexts bounds the texts of one entry. It fits 16 limits of ordinary length, and keeps
+	// the whole cache below 8 MiB. Longer lists are parsed every time.
 	maxCachedTexts = 256
 )
 
@@ -79,7 +85,9 @@ func (c *LimitCache) Limits(texts [][]byte) ([]Limit, error) {
 	return limits, nil
 }
 
-// store puts an entry into an empty slot, or else evicts one in round-robin order. Concurrent callers may store duplicates or overwrite each other. That is harmless, because each already has its result.
+// store puts an entry into an empty slot, or else evicts one in round-robin order. Concurrent
+// callers may store duplicates or overwrite each other. That is harmless, because each already has
+// its result.
 func (c *LimitCache) store(e *limitEntry) {
 	set := &c.slots[e.hash%limitSets]
 	victim := &set[c.nextVictim.Add(1)%limitWays]
@@ -120,7 +128,8 @@ func (c *LimitCache) OfRule(policy, rule []byte, limits []Limit) []Limit {
 	return labeled
 }
 
-// maxRules bounds the rules that programs can name, because a node keeps totals for each. Further rules are counted as inline.
+// maxRules bounds the rules that programs can name, because a node keeps totals for each. Further
+// rules are counted as inline.
 const maxRules = 1000
 
 func (c *LimitCache) keepRule(name string, limits []Limit) bool {

@@ -47,7 +47,8 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	}
 	c.Check(&again)
 	for n, i := range indexes {
-		// The second check ignores lockouts, so that it does not count as a violation. The lockout that the peek saw may be the longer wait.
+		// The second check ignores lockouts, so that it does not count as a violation. The lockout
+		// that the peek saw may be the longer wait.
 		peek, full := &decisions[i], &again.Decisions[n]
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
 		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)

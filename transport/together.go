@@ -51,7 +51,8 @@ func KnownDenied(c Checker, r *Request) bool {
 	}
 	if !deniable(r.Checks) {
 		b, ok := c.(Blocker)
-		reports := func(k Check) bool { return k.Hits < 0 || !k.Op.Asks() } // refunds and settlements apply even to a blocked caller
+		// refunds and settlements apply even to a blocked caller
+		reports := func(k Check) bool { return k.Hits < 0 || !k.Op.Asks() }
 		return ok && b.Blocks(r.Checks) && !slices.ContainsFunc(r.Checks, reports) && b.Denied(r)
 	}
 	d, ok := c.(Denier)
@@ -79,7 +80,8 @@ type BlockWatcher interface {
 	WatchBlocks(changed func()) (stop func())
 }
 
-// deniable reports whether the denial of one check makes the others unnecessary. It does not if a check needs the state of all its limits, or counts denied attempts.
+// deniable reports whether the denial of one check makes the others unnecessary. It does not if a
+// check needs the state of all its limits, or counts denied attempts.
 func deniable(checks []Check) bool {
 	for i := range checks {
 		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask {
@@ -142,7 +144,8 @@ func (l *Limit) MayDenyFor(hits int64, wait time.Duration) bool {
 	return l.Window.Longest() >= wait
 }
 
-// minRefundTimeout is the minimum time allowed for a refund. It covers a round trip to any healthy holder, and is small compared with a request's timeout.
+// minRefundTimeout is the minimum time allowed for a refund. It covers a round trip to any healthy
+// holder, and is small compared with a request's timeout.
 const minRefundTimeout = 100 * time.Millisecond
 
 // GiveBackBy returns the deadline for refunding a request that had the given deadline. The result
@@ -191,7 +194,8 @@ func Unrecord(c Checker, checks []Check, decisions []Decision) {
 	}
 }
 
-// appendUndo appends the checks that undo the allowed checks. If unspentOnly is set, it covers the checks that spent nothing from a counter. Otherwise it covers all others.
+// appendUndo appends the checks that undo the allowed checks. If unspentOnly is set, it covers the
+// checks that spent nothing from a counter. Otherwise it covers all others.
 func appendUndo(refunds, checks []Check, decisions []Decision, unspentOnly bool) []Check {
 	for i := range decisions {
 		d := &decisions[i]
@@ -222,7 +226,9 @@ func appendUndo(refunds, checks []Check, decisions []Decision, unspentOnly bool)
 	return refunds
 }
 
-// undoneLimits returns the limits that spent hits. shadowed has a bit for each shadow limit that did not. If unspentOnly is set, it returns instead the limits of the rules that spent nothing at all.
+// undoneLimits returns the limits that spent hits. shadowed has a bit for each shadow limit that
+// did not. If unspentOnly is set, it returns instead the limits of the rules that spent nothing at
+// all.
 func undoneLimits(limits []Limit, shadowed uint64, unspentOnly bool) []Limit {
 	var spent []Limit
 	for i := range limits {

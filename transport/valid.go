@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Integrations validate their input once, before anything is decided. A request with one invalid check therefore spends nothing.
+// Integrations validate their input once, before anything is decided. A request with one invalid
+// check therefore spends nothing.
 
 // Valid returns an error if the check is invalid. A Checker may assume that its checks are valid.
 // Valid allocates only on error.
@@ -28,7 +29,8 @@ func (c *Check) Valid() error {
 	if len(c.Limits) > bucket.MaxWants {
 		return fmt.Errorf("limits: got %d; the maximum is %d", len(c.Limits), bucket.MaxWants)
 	}
-	// The quadratic loop is fine: a check usually has one or two limits, and 64 take about a microsecond.
+	// The quadratic loop is fine: a check usually has one or two limits, and 64 take about a
+	// microsecond.
 	for i := range c.Limits {
 		for j := range i {
 			if SameLine(&c.Limits[i], &c.Limits[j]) {

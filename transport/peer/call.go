@@ -64,13 +64,15 @@ type usedStream struct {
 	stream *stream
 }
 
-// A call that has grown beyond these lengths is not pooled. Otherwise one maximum-size request would pin its memory forever.
+// A call that has grown beyond these lengths is not pooled. Otherwise one maximum-size request
+// would pin its memory forever.
 const (
 	keepChecks = 2048
 	keepLimits = 4096
 )
 
-// Calls wait on a sync.Cond, not on a channel: a channel belongs to the synctest bubble that created it, and the pool outlives bubbles.
+// Calls wait on a sync.Cond, not on a channel: a channel belongs to the synctest bubble that
+// created it, and the pool outlives bubbles.
 var calls = sync.Pool{New: func() any {
 	c := &Call{}
 	c.cond.L = &c.mu
@@ -110,7 +112,8 @@ func carve[T any](from *[]T, n int) []T {
 	return part
 }
 
-// Flush makes idle clients send the call's checks. Wait calls it too. Call it earlier if there is other work to do before Wait.
+// Flush makes idle clients send the call's checks. Wait calls it too. Call it earlier if there is
+// other work to do before Wait.
 func (c *Call) Flush() {
 	for i, s := range c.idleStreams {
 		s.cond.Signal()
@@ -147,7 +150,8 @@ func (c *Call) complete(n int) {
 	c.mu.Unlock()
 }
 
-// Release returns the call to the pool. Every sent check must have been waited for. Nothing in the call may be used afterwards.
+// Release returns the call to the pool. Every sent check must have been waited for. Nothing in the
+// call may be used afterwards.
 func (c *Call) Release() {
 	if c.sent != 0 {
 		panic("peer: Call.Release before Call.Wait")
@@ -163,7 +167,8 @@ func (c *Call) Release() {
 	calls.Put(c)
 }
 
-// reset clears every field except the ticket. A late response may still read the ticket, so only atomic operations may write it.
+// reset clears every field except the ticket. A late response may still read the ticket, so only
+// atomic operations may write it.
 func (c *Check) reset() {
 	c.Request = Request{}
 	c.Deadline = time.Time{}
@@ -182,7 +187,8 @@ func (c *Call) resetStreams() {
 	c.usedStreams = c.usedStreams[:0]
 }
 
-// flushLater adds an idle stream to those that Flush wakes. It skips duplicates, so a request of a hundred checks wakes the stream once.
+// flushLater adds an idle stream to those that Flush wakes. It skips duplicates, so a request of a
+// hundred checks wakes the stream once.
 func (c *Call) flushLater(s *stream) {
 	for _, have := range c.idleStreams {
 		if have == s {
@@ -192,15 +198,18 @@ func (c *Call) flushLater(s *stream) {
 	c.idleStreams = append(c.idleStreams, s)
 }
 
-// A Check is one check that is sent to the presumed holder of its partition. The node fills in the request and passes it to Client.Send. The client fills in the result.
+// A Check is one check that is sent to the presumed holder of its partition. The node fills in the
+// request and passes it to Client.Send. The client fills in the result.
 //
 // Checks live in a Call. The client owns a check from Send until Call.Wait returns.
 type Check struct {
 	Request
 	Deadline time.Time
-	// Relayed is set if this node relays the check for another member. The whole result is then written to the item, and Outcome is left unchanged.
+	// Relayed is set if this node relays the check for another member. The whole result is then
+	// written to the item, and Outcome is left unchanged.
 	Relayed *RelayItem
-	// KeepLateDenial requests a call of ClientConfig.LateDenial if the check expires in flight and the member denies it.
+	// KeepLateDenial requests a call of ClientConfig.LateDenial if the check expires in flight and
+	// the member denies it.
 	KeepLateDenial bool
 
 	// The result.
@@ -215,7 +224,8 @@ type Check struct {
 	Lease Lease
 
 	call *Call // the call that owns the check; never changes
-	// ticket only increases, and is odd while a client owns the check. Whoever completes the check must increment it first (queuedCheck.claim).
+	// ticket only increases, and is odd while a client owns the check. Whoever completes the check
+	// must increment it first (queuedCheck.claim).
 	ticket uint32
 }
 

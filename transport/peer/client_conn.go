@@ -16,7 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
 )
 
-// A clientConn is one HTTP connection to a peer. It never retries. Only the caller knows whether a request is safe to send again, whereas net/http retries some requests on its own and keeps goroutines for idle connections.
+// A clientConn is one HTTP connection to a peer. It never retries. Only the caller knows whether a
+// request is safe to send again, whereas net/http retries some requests on its own and keeps
+// goroutines for idle connections.
 type clientConn struct {
 	netConn  net.Conn
 	buf      []byte // buf[:filled] is the part of the response read so far
@@ -50,10 +52,14 @@ func newClientConn(netConn net.Conn) *clientConn {
 	return &clientConn{netConn: netConn, buf: make([]byte, 16<<10)}
 }
 
-// smallRequest is the size up to which a request fits into the send buffer of any socket, so that writing it cannot block.
+// smallRequest is the size up to which a request fits into the send buffer of any socket, so that
+// writing it cannot block.
 const smallRequest = 8 << 10
 
-// send writes a request and waits for the response until readBy. The returned body is valid until the next request, even if the connection is closed. keepAlive reports whether the connection can be reused, and sent whether the whole request may have arrived. After a timeout with sent set, await can keep waiting.
+// send writes a request and waits for the response until readBy. The returned body is valid until
+// the next request, even if the connection is closed. keepAlive reports whether the connection can
+// be reused, and sent whether the whole request may have arrived. After a timeout with sent set,
+// await can keep waiting.
 func (conn *clientConn) send(request []byte, maxSize int, readBy, writeBy time.Time) (body []byte, keepAlive, sent bool, err error) {
 	err = conn.netConn.SetDeadline(readBy)
 	if err == nil && len(request) > smallRequest {
@@ -98,7 +104,9 @@ func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAl
 	return conn.readResponse(nil, maxSize)
 }
 
-// readResponse reads until a response is complete. The body may have at most maxSize bytes. err is the error of the previous read. The buffer grows with the bytes received, not with the length that the head claims.
+// readResponse reads until a response is complete. The body may have at most maxSize bytes. err is
+// the error of the previous read. The buffer grows with the bytes received, not with the length
+// that the head claims.
 func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
 	at := -1
 	for {
@@ -143,13 +151,17 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 	return conn.buf[from:to], h.KeepAlive && conn.filled == to, nil
 }
 
-// A connSlot holds the connection of one goroutine, so that other goroutines can close it. Only the owner writes current, so it may read current without the lock. Other goroutines do nothing with the connection except close it.
+// A connSlot holds the connection of one goroutine, so that other goroutines can close it. Only the
+// owner writes current, so it may read current without the lock. Other goroutines do nothing with
+// the connection except close it.
 type connSlot struct {
 	mu      sync.Mutex  // protects current
 	current *clientConn // nil if not connected
 }
 
-// exchange sends a request once and waits for the response. It connects if necessary, and closes a connection that cannot be reused. Whoever cancels ctx must then call interrupt. An error wraps errConnect or errConnBroken, or is a timeout or an httpmsg.StatusError.
+// exchange sends a request once and waits for the response. It connects if necessary, and closes a
+// connection that cannot be reused. Whoever cancels ctx must then call interrupt. An error wraps
+// errConnect or errConnBroken, or is a timeout or an httpmsg.StatusError.
 func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
 	if s.current == nil {
 		conn, err := c.dial(ctx, until)

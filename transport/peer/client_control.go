@@ -13,9 +13,15 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// Control messages are sent one way, in packets whose content is opaque to this package. Delivery is at most once. If a packet was not delivered, or may not have been, ClientConfig.Undelivered is called. The packet is not retried after that, because only the node knows whether its messages still matter.
+// Control messages are sent one way, in packets whose content is opaque to this package. Delivery
+// is at most once. If a packet was not delivered, or may not have been, ClientConfig.Undelivered is
+// called. The packet is not retried after that, because only the node knows whether its messages
+// still matter.
 //
-// A client has two control streams. Each has its own connection, its own goroutine and one packet in flight. A stream fetches the next packet when the previous one has its response, so messages that accumulate meanwhile are batched. An open circuit does not stop control messages, because they are how members learn that others are alive.
+// A client has two control streams. Each has its own connection, its own goroutine and one packet
+// in flight. A stream fetches the next packet when the previous one has its response, so messages
+// that accumulate meanwhile are batched. An open circuit does not stop control messages, because
+// they are how members learn that others are alive.
 
 // keepPacketBytes is the capacity up to which an idle control stream keeps its buffer.
 const keepPacketBytes = 256 << 10
@@ -131,7 +137,9 @@ func (s *controlStream) deliver(n int) error {
 // silentAfter is how many consecutive packets must time out before the member counts as unresponsive.
 const silentAfter = 3
 
-// recordTimeout keeps the circuit open while the member is unresponsive. Otherwise a check would wait for its timeout each time the circuit closes, and as long again if the successor is unresponsive too.
+// recordTimeout keeps the circuit open while the member is unresponsive. Otherwise a check would
+// wait for its timeout each time the circuit closes, and as long again if the successor is
+// unresponsive too.
 func (s *controlStream) recordTimeout(err error) {
 	if heard := s.client.lastHeard.Load(); heard != s.heardBefore {
 		s.heardBefore, s.timeouts = heard, 0

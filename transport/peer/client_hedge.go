@@ -52,7 +52,9 @@ type attempt struct {
 	err   error
 }
 
-// hedge sends the request again each time a pause passes without a response. conn is the connection on which the request was sent at sentAt, or nil if it has not been sent. The caller must call end.
+// hedge sends the request again each time a pause passes without a response. conn is the connection
+// on which the request was sent at sentAt, or nil if it has not been sent. The caller must call
+// end.
 func (c *Client) hedge(request []byte, conn *clientConn, sentAt time.Time, pause time.Duration, until time.Time) (*hedge, attempt) {
 	h := &hedge{client: c, request: bytes.Clone(request), until: until, results: make(chan attempt, 1+maxResends)}
 	h.ctx, h.abort = context.WithCancel(c.ctx)
@@ -173,7 +175,9 @@ func (h *hedge) isOver() bool {
 	return h.over
 }
 
-// end ends the hedge, and returns how many attempts may have reached the member. If the member handled the request, a duplicate is harmless whenever it arrives, so the losing attempts continue. Otherwise they are aborted: see clientConn.close.
+// end ends the hedge, and returns how many attempts may have reached the member. If the member
+// handled the request, a duplicate is harmless whenever it arrives, so the losing attempts
+// continue. Otherwise they are aborted: see clientConn.close.
 func (h *hedge) end(handled bool) (sent int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

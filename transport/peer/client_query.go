@@ -11,7 +11,10 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// Query sends a query to the member and returns the response. It waits until ctx is done, and at most two seconds. An open circuit does not stop a query, because a member whose batches hang may still respond. The error wraps ErrRestarted if the member has another start ID, and ErrRefused if it does not know the kind or its handler returned an error.
+// Query sends a query to the member and returns the response. It waits until ctx is done, and at
+// most two seconds. An open circuit does not stop a query, because a member whose batches hang may
+// still respond. The error wraps ErrRestarted if the member has another start ID, and ErrRefused if
+// it does not know the kind or its handler returned an error.
 func (c *Client) Query(ctx context.Context, kind QueryKind, body []byte) ([]byte, error) {
 	response, err := c.query(ctx, kind, body, false)
 	if err != nil {
@@ -72,7 +75,9 @@ func (c *Client) query(ctx context.Context, kind QueryKind, body []byte, measure
 	return response, nil
 }
 
-// MeasureRoundTrip updates RoundTrip with a query. Batches and control packets update it too, but only a query waits long enough for a member that is farther away than their timeouts allow. It does not update LastHeard, because such a member cannot decide checks.
+// MeasureRoundTrip updates RoundTrip with a query. Batches and control packets update it too, but
+// only a query waits long enough for a member that is farther away than their timeouts allow. It
+// does not update LastHeard, because such a member cannot decide checks.
 func (c *Client) MeasureRoundTrip(ctx context.Context) error {
 	_, err := c.query(ctx, QueryPolicies, []byte(policiesQuery), true)
 	return err

@@ -13,7 +13,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A requester is the part that streams of checks and control streams share. It sends one request at a time, and gives each a sequence number. Only the stream's goroutine may use it, except for conn.interrupt.
+// A requester is the part that streams of checks and control streams share. It sends one request at
+// a time, and gives each a sequence number. Only the stream's goroutine may use it, except for
+// conn.interrupt.
 type requester struct {
 	client      *Client
 	stream      uint8         // the stream's number on the wire
@@ -26,7 +28,8 @@ type requester struct {
 	nonce       []byte // of the latest request; authenticates its response
 }
 
-// A template is the constant start of each request of a stream: the HTTP head, space for the nonce, and the frame header.
+// A template is the constant start of each request of a stream: the HTTP head, space for the nonce,
+// and the frame header.
 type template struct {
 	bytes   []byte
 	frameAt int // offset of the frame
@@ -81,7 +84,9 @@ func (r *requester) timeLimit() time.Duration {
 	return r.timeout + r.client.networkDelay(r.conn.current != nil)
 }
 
-// roundTrip sends the latest request, and hedges it if the response is late. The response must have count entries. It returns the payload after the response header, which is valid until the next request. sends is how many times the whole request may have arrived.
+// roundTrip sends the latest request, and hedges it if the response is late. The response must have
+// count entries. It returns the payload after the response header, which is valid until the next
+// request. sends is how many times the whole request may have arrived.
 //
 // The errors are those of connSlot.exchange and openResponse.
 func (r *requester) roundTrip(request []byte, count int, until time.Time) (payload []byte, sends int, err error) {
@@ -107,7 +112,8 @@ func (r *requester) roundTrip(request []byte, count int, until time.Time) (paylo
 	return payload, sends, err
 }
 
-// exchange returns the first response to a request. If the request was hedged, the returned hedge counts the sends, and the caller must end it.
+// exchange returns the first response to a request. If the request was hedged, the returned hedge
+// counts the sends, and the caller must end it.
 func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent bool, _ *hedge) {
 	c := r.client
 	pause := r.resendAfter(len(request))
@@ -133,7 +139,8 @@ func (r *requester) exchange(request []byte, until time.Time) (a attempt, sent b
 	return a, false, hedge
 }
 
-// resendAfter returns how long to wait before hedging a request of this size, or 0 if it must not be hedged.
+// resendAfter returns how long to wait before hedging a request of this size, or 0 if it must not
+// be hedged.
 func (r *requester) resendAfter(size int) time.Duration {
 	c := r.client
 	pause := time.Duration(c.rtt.resendAfter.Load())
@@ -141,7 +148,8 @@ func (r *requester) resendAfter(size int) time.Duration {
 		return 0
 	}
 	if r.domain == seal.ControlRequest {
-		// All members exchange control messages constantly. In one data center, or in a large cluster, hedging them would open hundreds of connections in a busy moment.
+		// All members exchange control messages constantly. In one data center, or in a large
+		// cluster, hedging them would open hundreds of connections in a busy moment.
 		if !c.rtt.distant.Load() || c.streams.limit.Load() == 1 || size > frame.MaxBatch {
 			return 0
 		}
@@ -153,10 +161,12 @@ func (r *requester) resendAfter(size int) time.Duration {
 
 var errMismatch = errors.New("peer: response does not match the batch")
 
-// errStale means that the member has already seen this sequence number, and has no cached response for it.
+// errStale means that the member has already seen this sequence number, and has no cached response
+// for it.
 var errStale = fmt.Errorf("%w: it already has this packet or a later one", ErrRefused)
 
-// openResponse authenticates a response, checks that it belongs to the latest request, and converts its status to an error.
+// openResponse authenticates a response, checks that it belongs to the latest request, and converts
+// its status to an error.
 func (r *requester) openResponse(body []byte, count int) ([]byte, error) {
 	payload, _, ok := r.client.cfg.Auth.Open(r.domain.Response(), r.nonce, body)
 	if !ok {

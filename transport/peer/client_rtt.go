@@ -9,11 +9,14 @@ import (
 const (
 	// roundTripWindow sets how long a sample counts towards Client.RoundTrip: one to two windows.
 	roundTripWindow = 2 * time.Second
-	// streamSpacing is the round-trip time that justifies one more stream. On a shorter path one batch in flight is enough, and larger batches cost less CPU time.
+	// streamSpacing is the round-trip time that justifies one more stream. On a shorter path one
+	// batch in flight is enough, and larger batches cost less CPU time.
 	streamSpacing = 250 * time.Microsecond
 	// resendMargin is the minimum time by which a response must be late before the request is hedged.
 	resendMargin = 3 * time.Millisecond
-	// nearResend replaces resendMargin on a path that needs only one stream. There a late response almost always means a busy machine, and a shorter timer would wake the scheduler for every batch.
+	// nearResend replaces resendMargin on a path that needs only one stream. There a late response
+	// almost always means a busy machine, and a shorter timer would wake the scheduler for every
+	// batch.
 	nearResend = 25 * time.Millisecond
 	// resendPerByte is the extra time that a large request gets to be sent and decided.
 	resendPerByte = 100 * time.Nanosecond

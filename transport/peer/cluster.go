@@ -7,7 +7,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A ClusterID is the settings that all members of a cluster must share. Members that differ would map a key to different partitions or counters. Each batch and control packet carries a hash of it, and a member rejects those with another hash.
+// A ClusterID is the settings that all members of a cluster must share. Members that differ would
+// map a key to different partitions or counters. Each batch and control packet carries a hash of
+// it, and a member rejects those with another hash.
 type ClusterID struct {
 	// Partitions is the number of partitions, 1 to 65536.
 	Partitions int
@@ -41,7 +43,8 @@ func (c *ClusterID) hash() uint64 {
 	return xxh3.Hash(b)
 }
 
-// A Member identifies one start of a member, that is, one run of its process. Name has 1 to MaxName bytes. StartID is never 0, and increases with every start of that name.
+// A Member identifies one start of a member, that is, one run of its process. Name has 1 to MaxName
+// bytes. StartID is never 0, and increases with every start of that name.
 type Member struct {
 	Name    string
 	StartID uint64

@@ -266,5 +266,6 @@ func allocatedBytes(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// allocationLimit returns what other goroutines may allocate meanwhile, and a little for each of n bytes.
+// allocationLimit returns what other goroutines may allocate meanwhile, and a little for each of n
+// bytes.
 func allocationLimit(n int) uint64 { return 64<<10 + 64*uint64(n) }

@@ -86,7 +86,8 @@ func TestTheLargestBatch(t *testing.T) {
 		checks := make([]*Check, frame.MaxEntries)
 		for i := range checks {
 			limits := []table.LimitRequest{perMinute(uint64(i), 10)}
-			if i < (frame.MaxBatch-frame.MaxEntries*(frame.EntrySize+frame.LimitSize)-100)/frame.LimitSize { // as many more as there is room for
+			// as many more as there is room for
+			if i < (frame.MaxBatch-frame.MaxEntries*(frame.EntrySize+frame.LimitSize)-100)/frame.LimitSize {
 				limits = append(limits, perMinute(uint64(i), 20))
 				limits[1].ID.Entry++
 			}

@@ -8,11 +8,16 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A query is a request from one node to another, with one response. Queries serve operators and work that happens at most about once a second, not checks. A client sends one query at a time, each over a new connection.
+// A query is a request from one node to another, with one response. Queries serve operators and
+// work that happens at most about once a second, not checks. A client sends one query at a time,
+// each over a new connection.
 //
-// A request is a MessagePack array [version, kind, sender's name, sender's start ID, receiver's start ID], followed by the query's body. A response is an array [version, verdict, text], followed by the result if the verdict is verdictOK.
+// A request is a MessagePack array [version, kind, sender's name, sender's start ID, receiver's
+// start ID], followed by the query's body. A response is an array [version, verdict, text],
+// followed by the result if the verdict is verdictOK.
 //
-// To add a query, give it a kind, raise the protocol version (version.go), define its encoding, and register its handler with Server.HandleQuery.
+// To add a query, give it a kind, raise the protocol version (version.go), define its encoding, and
+// register its handler with Server.HandleQuery.
 
 // A QueryKind identifies the type of a query.
 type QueryKind uint8
@@ -36,17 +41,21 @@ const (
 	verdictRestarted = 2 // the query was addressed to an earlier start of the receiver
 
 	maxText = 1024 // bounds the reason of a refusal, in bytes
-	// maxLargeQueries bounds how many queries larger than smallBody are handled concurrently. A decoded query can take twenty times its encoded size.
+	// maxLargeQueries bounds how many queries larger than smallBody are handled concurrently. A
+	// decoded query can take twenty times its encoded size.
 	maxLargeQueries = 4
 
 	// queryTimeout bounds each query, even if the context has a later deadline.
 	queryTimeout = 2 * time.Second
 )
 
-// ErrRefused means that the member received a query or a control packet and rejected it. The wrapping error has the reason.
+// ErrRefused means that the member received a query or a control packet and rejected it. The
+// wrapping error has the reason.
 var ErrRefused = errors.New("member refused")
 
-// Policies describes a member's policies. Members compare a digest of their policies through gossip. If the digests differ, a member queries the other's Policies, to tell the operator which policy differs.
+// Policies describes a member's policies. Members compare a digest of their policies through
+// gossip. If the digests differ, a member queries the other's Policies, to tell the operator which
+// policy differs.
 type Policies struct {
 	// ActiveFor is how long the policies have been active, in whole seconds.
 	ActiveFor time.Duration
@@ -61,7 +70,8 @@ type PolicyDigest struct {
 }
 
 const (
-	// MaxPolicies bounds the policies in one response. Each policy is a file that a person wrote, so no node has that many.
+	// MaxPolicies bounds the policies in one response. Each policy is a file that a person wrote,
+	// so no node has that many.
 	MaxPolicies = 4096
 	// maxPolicyName is twice what a policy file allows.
 	maxPolicyName = 64

@@ -22,20 +22,29 @@ import (
 type ServerConfig struct {
 	Self    Member
 	Decider Decider
-	// Cluster is this member's ClusterID. The server rejects members with another one, and checks for partitions beyond its Partitions.
+	// Cluster is this member's ClusterID. The server rejects members with another one, and checks
+	// for partitions beyond its Partitions.
 	Cluster ClusterID
 	// Auth is nil if the cluster has no secret.
 	Auth *Auth
-	// HandlePacket receives a packet of control messages, which is valid only during the call. It is called concurrently, by the goroutine of each connection. The calls for one stream of one sender start in order, and overlap only if one outlasts the sender's timeout. An error means that the packet is lost, and the sender receives its text. If HandlePacket is nil, all packets are rejected.
+	// HandlePacket receives a packet of control messages, which is valid only during the call. It
+	// is called concurrently, by the goroutine of each connection. The calls for one stream of one
+	// sender start in order, and overlap only if one outlasts the sender's timeout. An error means
+	// that the packet is lost, and the sender receives its text. If HandlePacket is nil, all
+	// packets are rejected.
 	HandlePacket func(from Member, packet []byte) error
-	// Disconnected is called when a member closes its last control connection, as an exiting process does. finished reports a clean close, as opposed to a reset such as a firewall sends. It must not block, and may be nil.
+	// Disconnected is called when a member closes its last control connection, as an exiting
+	// process does. finished reports a clean close, as opposed to a reset such as a firewall sends.
+	// It must not block, and may be nil.
 	Disconnected func(from Member, finished bool)
-	// Connections bounds the connections, and Messages the memory of large incoming requests. The defaults are 1024 and 64 MiB.
+	// Connections bounds the connections, and Messages the memory of large incoming requests. The
+	// defaults are 1024 and 64 MiB.
 	Connections, Messages *budget.Share
 	Log                   *slog.Logger // nil logs nothing
 }
 
-// A Server serves the clients of other members. Each connection has a goroutine, which decides the entries of a batch in order.
+// A Server serves the clients of other members. Each connection has a goroutine, which decides the
+// entries of a batch in order.
 type Server struct {
 	cfg          ServerConfig
 	stats        *ServerStats
@@ -88,13 +97,15 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// SetCluster replaces the ClusterID after this member has adopted another hash key. The number of partitions must not change.
+// SetCluster replaces the ClusterID after this member has adopted another hash key. The number of
+// partitions must not change.
 func (s *Server) SetCluster(c ClusterID) { s.clusterHash.Store(c.hash()) }
 
 // Stats returns the server's counters.
 func (s *Server) Stats() *ServerStats { return s.stats }
 
-// handle serves a request and leaves the response in x.out. If the status is not 200, it has done nothing and the caller must reject the request.
+// handle serves a request and leaves the response in x.out. If the status is not 200, it has done
+// nothing and the caller must reject the request.
 func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time) (status int) {
 	if s.cfg.Auth != nil && !r.sealed {
 		return http.StatusForbidden
@@ -119,7 +130,8 @@ func (s *Server) handle(x *scratch, c *serverConn, r *httpRequest, now time.Time
 	return status
 }
 
-// checkHeader checks that a batch or a control packet is addressed to this start of this member, and is not stale.
+// checkHeader checks that a batch or a control packet is addressed to this start of this member,
+// and is not stale.
 func (s *Server) checkHeader(h *frame.Header, stale bool) frame.Status {
 	switch {
 	case h.Cluster != s.clusterHash.Load():

@@ -13,19 +13,27 @@ import (
 
 // A Decider decides the checks that other members send. A node implements it.
 type Decider interface {
-	// Decide decides one entry of a batch. It must not block or do I/O. It is called concurrently for different batches, and in order for the entries of one. It must not retain e, r or anything that they point to. If e.AllStates is set, Each of both outcomes is as long as e.Limits, and Decide may fill it.
+	// Decide decides one entry of a batch. It must not block or do I/O. It is called concurrently
+	// for different batches, and in order for the entries of one. It must not retain e, r or
+	// anything that they point to. If e.AllStates is set, Each of both outcomes is as long as
+	// e.Limits, and Decide may fill it.
 	Decide(now bucket.Instant, e *Entry, r *Result)
-	// Now returns the instant at which the entries of a batch are decided. The server calls it once per batch, because reading the clock costs as much as finding a counter.
+	// Now returns the instant at which the entries of a batch are decided. The server calls it once
+	// per batch, because reading the clock costs as much as finding a counter.
 	Now() bucket.Instant
-	// Prefetch receives the locations of the next entries, at most table.MaxPrefetch, so that it can load their counters into the CPU cache.
+	// Prefetch receives the locations of the next entries, at most table.MaxPrefetch, so that it
+	// can load their counters into the CPU cache.
 	Prefetch(locations []table.Location)
-	// Relay forwards all entries of a batch to their holders, for a member that cannot reach them. It may block for up to the entries' TimeLeft. It forwards them without Relay, so a check is relayed only once and cannot loop. It must not retain the items.
+	// Relay forwards all entries of a batch to their holders, for a member that cannot reach them.
+	// It may block for up to the entries' TimeLeft. It forwards them without Relay, so a check is
+	// relayed only once and cannot loop. It must not retain the items.
 	Relay(now bucket.Instant, batch []RelayItem)
 	// Policies returns the node's policies. It is called concurrently.
 	Policies() Policies
 }
 
-// A RelayItem is an entry to relay, and the destination of its result. The Each slices of its outcomes are sized as for Decide.
+// A RelayItem is an entry to relay, and the destination of its result. The Each slices of its
+// outcomes are sized as for Decide.
 type RelayItem struct {
 	*Entry
 	*Result
@@ -89,13 +97,16 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 }
 
 const (
-	// relayedSize is the maximum memory that relaying needs for each byte of a batch: for the entries, their checks and their slots in a stream.
+	// relayedSize is the maximum memory that relaying needs for each byte of a batch: for the
+	// entries, their checks and their slots in a stream.
 	relayedSize = 20
-	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, entries get TryAgain.
+	// maxRelaying bounds the memory of all batches that are being relayed. Beyond it, entries get
+	// TryAgain.
 	maxRelaying = 16 << 20
 )
 
-// relay passes all entries to Decider.Relay, and appends their results to x.out. They are passed together, so that they wait for their holders concurrently. Relaying is rare, so it may allocate.
+// relay passes all entries to Decider.Relay, and appends their results to x.out. They are passed
+// together, so that they wait for their holders concurrently. Relaying is rare, so it may allocate.
 func (s *Server) relay(x *scratch, entries []byte, count int) {
 	size := int64(len(entries) * relayedSize)
 	full := s.relaying.Add(size) > maxRelaying

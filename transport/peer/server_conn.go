@@ -45,7 +45,8 @@ type serverConn struct {
 
 	retryRequested bool // the latest request was stale, and the server requested it again
 	cleanClose     bool // the peer closed the connection between requests, without a reset
-	// from is the member that sends control packets on this connection. It is zero before the first packet.
+	// from is the member that sends control packets on this connection. It is zero before the first
+	// packet.
 	from Member
 
 	// Server.mu protects the following fields.
@@ -76,7 +77,8 @@ func (c *serverConn) End() (closed bool) {
 	return false
 }
 
-// markIdle records that the connection waits for its next request. During a shutdown it interrupts that wait, because End may have been called while the connection was busy.
+// markIdle records that the connection waits for its next request. During a shutdown it interrupts
+// that wait, because End may have been called while the connection was busy.
 func (c *serverConn) markIdle() {
 	c.busy.Store(false)
 	if c.server.stopping.Load() {
@@ -87,16 +89,23 @@ func (c *serverConn) markIdle() {
 // wake interrupts the read that waits for a request. A request that has started sets a new deadline.
 func (c *serverConn) wake() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
 
-// NodeStalled tells the server that this node did not run for a while, so requests that waited in its sockets are stale. A member has one request in flight per connection, so only the next request of each can be stale. The server responds to it with StatusAgain, and a member that is still waiting sends it again.
+// NodeStalled tells the server that this node did not run for a while, so requests that waited in
+// its sockets are stale. A member has one request in flight per connection, so only the next
+// request of each can be stale. The server responds to it with StatusAgain, and a member that is
+// still waiting sends it again.
 //
-// Once NodeStalled returns, no earlier request is handled, except those already in progress. It does not wait for these. It also cannot see connections that have not been accepted yet, so handlers must still check the time.
+// Once NodeStalled returns, no earlier request is handled, except those already in progress. It
+// does not wait for these. It also cannot see connections that have not been accepted yet, so
+// handlers must still check the time.
 func (s *Server) NodeStalled() {
 	for _, conn := range s.conns.All() {
 		conn.mayBeStale.Store(true)
 	}
 }
 
-// Shutdown stops accepting connections and requests, finishes those in progress, and returns when all connections are closed. If ctx is done first, it closes them immediately and returns ctx's error.
+// Shutdown stops accepting connections and requests, finishes those in progress, and returns when
+// all connections are closed. If ctx is done first, it closes them immediately and returns ctx's
+// error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	err := s.conns.Shutdown(ctx)

@@ -43,7 +43,9 @@ func (s *Server) addControlConn(c *serverConn, from Member) {
 	s.controlConns[from]++
 }
 
-// removeControlConn records that a connection has closed, and notifies the node if it was the member's last one. A close after a stale request is not reported: the member may have timed out while this node was stalled.
+// removeControlConn records that a connection has closed, and notifies the node if it was the
+// member's last one. A close after a stale request is not reported: the member may have timed out
+// while this node was stalled.
 func (s *Server) removeControlConn(c *serverConn) {
 	if c.from.Name == "" {
 		return

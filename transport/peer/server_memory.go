@@ -20,11 +20,14 @@ import (
 const (
 	// freeBytes is how much of a request is read before it counts against ServerConfig.Messages.
 	freeBytes = 4 << 10
-	// minEvictionAge is how long an untrusted connection may hold memory before it can be evicted. A member sends the largest packet in less time.
+	// minEvictionAge is how long an untrusted connection may hold memory before it can be evicted.
+	// A member sends the largest packet in less time.
 	minEvictionAge = 500 * time.Millisecond
 )
 
-// takeMemory sets the connection's charge against ServerConfig.Messages to n bytes. It takes the new amount before it frees the old, because both buffers exist during the copy. It returns false if the budget is exhausted.
+// takeMemory sets the connection's charge against ServerConfig.Messages to n bytes. It takes the
+// new amount before it frees the old, because both buffers exist during the copy. It returns false
+// if the budget is exhausted.
 func (s *Server) takeMemory(c *serverConn, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +61,8 @@ func (s *Server) freeMemoryLocked(c *serverConn) {
 	c.memory = 0
 }
 
-// slowestUntrusted returns the evictable connection other than c that has held memory longest, or nil. s.mu must be held.
+// slowestUntrusted returns the evictable connection other than c that has held memory longest, or
+// nil. s.mu must be held.
 func (s *Server) slowestUntrusted(c *serverConn, now time.Time) (slowest *serverConn) {
 	for _, o := range s.conns.All() {
 		evictable := o != c && !o.trusted.Load() && o.memory > 0 && now.Sub(o.memorySince) >= minEvictionAge
@@ -69,13 +73,15 @@ func (s *Server) slowestUntrusted(c *serverConn, now time.Time) (slowest *server
 	return slowest
 }
 
-// trustedBodies pools the buffers of trusted connections, because replication and large batches arrive many times a second.
+// trustedBodies pools the buffers of trusted connections, because replication and large batches
+// arrive many times a second.
 var trustedBodies = sync.Pool{New: func() any {
 	b := make([]byte, 0, smallBody)
 	return &b
 }}
 
-// largeBody reads a body of n bytes into a separate buffer, which doubles when it is full. The body is valid until release.
+// largeBody reads a body of n bytes into a separate buffer, which doubles when it is full. The body
+// is valid until release.
 func (q *requestReader) largeBody(n int) (body []byte, status int) {
 	if q.c.trusted.Load() {
 		q.large = trustedBodies.Get().(*[]byte)

@@ -9,13 +9,16 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// errBadQuery is returned for a query that cannot be decoded. The server responds with 400 and closes the connection.
+// errBadQuery is returned for a query that cannot be decoded. The server responds with 400 and
+// closes the connection.
 var errBadQuery = errors.New("peer: malformed query")
 
 // A queryHandler serves the queries of one kind.
 type queryHandler func(from Member, body []byte) (response []byte, err error)
 
-// HandleQuery registers the handler for one kind of query. It must be called before Serve. The handler is called concurrently, and body is valid only during the call. The sender receives the text of an error, wrapped in ErrRefused.
+// HandleQuery registers the handler for one kind of query. It must be called before Serve. The
+// handler is called concurrently, and body is valid only during the call. The sender receives the
+// text of an error, wrapped in ErrRefused.
 func (s *Server) HandleQuery(kind QueryKind, handler func(from Member, body []byte) ([]byte, error)) {
 	if s.queries[kind] != nil {
 		panic(fmt.Sprintf("peer: the handler of queries of kind %d is registered twice", kind))

@@ -14,18 +14,23 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// A client has a few connections, and one request in flight on each. So the server parses requests itself, without net/http. Usually a request takes one read, is handled in the read buffer, and its response takes one write.
+// A client has a few connections, and one request in flight on each. So the server parses requests
+// itself, without net/http. Usually a request takes one read, is handled in the read buffer, and
+// its response takes one write.
 //
-// Any HTTP client may connect to the port. A request that no member would send gets an error status, and its connection is closed.
+// Any HTTP client may connect to the port. A request that no member would send gets an error
+// status, and its connection is closed.
 
 const (
 	readTimeout  = 5 * time.Second // for the rest of a request that has started
 	writeTimeout = 5 * time.Second
 	idleTimeout  = 5 * time.Minute // clients reconnect when they need to
-	// renewIdle and renewWrite add slack to the deadlines, so that they need not be set for each request.
+	// renewIdle and renewWrite add slack to the deadlines, so that they need not be set for each
+	// request.
 	renewIdle  = time.Minute
 	renewWrite = time.Second
-	// trustedBufferSize is the size of a trusted connection's read buffer. That of an untrusted one fits only a head.
+	// trustedBufferSize is the size of a trusted connection's read buffer. That of an untrusted one
+	// fits only a head.
 	trustedBufferSize = 16 << 10
 )
 
@@ -53,7 +58,8 @@ type requestReader struct {
 	onWritten             func()    // called after a response is written
 }
 
-// serveConn serves the requests of a connection. It logs no connection errors, because the client logs those that matter.
+// serveConn serves the requests of a connection. It logs no connection errors, because the client
+// logs those that matter.
 func (s *Server) serveConn(c *serverConn) {
 	s.stats.Conns.Add(1)
 	q := requestReader{s: s, c: c, buf: make([]byte, httpmsg.MaxHead), now: time.Now(), onWritten: c.markIdle}
@@ -88,7 +94,8 @@ func (q *requestReader) serve() bool {
 	return err == nil && r.keepAlive
 }
 
-// next reads the next request. A status other than 200 means that it must be rejected. An error means that the connection closed between requests.
+// next reads the next request. A status other than 200 means that it must be rejected. An error
+// means that the connection closed between requests.
 func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.to = copy(q.buf, q.buf[q.used:q.to])
 	q.used = 0
@@ -139,7 +146,8 @@ func (q *requestReader) next() (r httpRequest, status int, err error) {
 	q.now = time.Now()
 	r.stale = q.c.mayBeStale.Load() && q.c.mayBeStale.Swap(false)
 	q.c.retryRequested = r.stale
-	if q.s.stopping.Load() || (r.stale && r.domain == seal.QueryRequest) { // checked last, because the body may have taken long
+	// checked last, because the body may have taken long
+	if q.s.stopping.Load() || (r.stale && r.domain == seal.QueryRequest) {
 		status = http.StatusServiceUnavailable
 	}
 	return r, status, nil
@@ -218,7 +226,8 @@ func (q *requestReader) startRequest() {
 	_ = q.setReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, the next read reports it
 }
 
-// setIdleDeadline sets the deadline by which the next request must start. An untrusted connection gets little time.
+// setIdleDeadline sets the deadline by which the next request must start. An untrusted connection
+// gets little time.
 func (q *requestReader) setIdleDeadline() error {
 	if !q.c.trusted.Load() {
 		return q.setReadDeadline(q.now.Add(readTimeout))
@@ -234,9 +243,13 @@ func (q *requestReader) setReadDeadline(until time.Time) error {
 	return q.c.SetReadDeadline(until)
 }
 
-// writeResponse writes a response. If wait is set and no input is pending, it also reads the next request, which saves a system call (see socket.Exchange). A member sends no request before it has the previous response.
+// writeResponse writes a response. If wait is set and no input is pending, it also reads the next
+// request, which saves a system call (see socket.Exchange). A member sends no request before it has
+// the previous response.
 //
-// The first response of a connection is written without waiting. Another HTTP client may half-close its connection together with its request. The poller reports both at once, so the server would see the EOF only after idleTimeout.
+// The first response of a connection is written without waiting. Another HTTP client may half-close
+// its connection together with its request. The poller reports both at once, so the server would
+// see the EOF only after idleTimeout.
 func (q *requestReader) writeResponse(b []byte, wait bool) error {
 	if q.writeUntil.Sub(q.now) < writeTimeout {
 		q.writeUntil = q.now.Add(writeTimeout + renewWrite)

@@ -53,7 +53,8 @@ type stream struct {
 	pacer    pacer
 
 	notBefore int64 // the queue is held until then, by Client.now; see chooseStream
-	// abandoned is not nil while the batch in flight has an expired check. It is closed when the batch ends.
+	// abandoned is not nil while the batch in flight has an expired check. It is closed when the
+	// batch ends.
 	abandoned chan struct{}
 
 	sweepAt int64 // when the next sweep runs, by Client.now; 0 if none is scheduled
@@ -70,7 +71,8 @@ type stream struct {
 	lastHolder string
 }
 
-// A queuedCheck is a check in a stream. It copies what the sweep needs, because the check itself may be reused once it is complete.
+// A queuedCheck is a check in a stream. It copies what the sweep needs, because the check itself
+// may be reused once it is complete.
 type queuedCheck struct {
 	check    *Check
 	call     *Call
@@ -84,7 +86,8 @@ const keepSlots = 2 * frame.MaxEntries
 func newStream(c *Client, id uint8) *stream {
 	s := &stream{requester: c.newRequester(BatchPath, seal.BatchRequest, id, c.cfg.BatchTimeout, frame.AppendBatchHeader)}
 	if id == frame.RelayStream {
-		// The holder's latency says nothing about the relaying member's capacity, so this stream is not paced.
+		// The holder's latency says nothing about the relaying member's capacity, so this stream is
+		// not paced.
 		s.timeout *= 2
 		s.pacer.maxEntries = frame.MaxEntries
 	} else {
@@ -97,7 +100,8 @@ func newStream(c *Client, id uint8) *stream {
 	return s
 }
 
-// push queues a check and returns Pending, or rejects it with Shed or Unsent. A rejected check keeps its ticket.
+// push queues a check and returns Pending, or rejects it with Shed or Unsent. A rejected check
+// keeps its ticket.
 func (s *stream) push(check *Check, deadline int64) Code {
 	if atomic.LoadUint32(&check.ticket)&1 != 0 {
 		panic("peer: a check was sent again before it completed")
@@ -136,7 +140,8 @@ func (s *stream) close() {
 	s.conn.interrupt()
 }
 
-// claim acquires the right to complete the check. It succeeds once. The caller must then write the result and notify the call.
+// claim acquires the right to complete the check. It succeeds once. The caller must then write the
+// result and notify the call.
 func (queued *queuedCheck) claim() bool {
 	return atomic.CompareAndSwapUint32(&queued.check.ticket, queued.ticket, queued.ticket+1)
 }
@@ -155,7 +160,8 @@ func (s *stream) run() {
 			results, code, err := s.send()
 			t := s.client.now() - s.pacer.sentAt
 			inTime := err == nil && t < int64(s.limit)
-			if inTime || s.timedOut || socket.IsTimeout(err) { // otherwise the arrival time of the response is unknown
+			// otherwise the arrival time of the response is unknown
+			if inTime || s.timedOut || socket.IsTimeout(err) {
 				took = t
 				s.client.stats.Times.Add(time.Duration(took))
 			}
@@ -173,7 +179,10 @@ func (s *stream) run() {
 		s.done = sent
 		s.clearAbandoned()
 		s.mu.Unlock()
-		// The callers that were just woken may send more checks. If they run first, those checks join the next batch instead of the one after it. Under load this makes batches 50 % larger and a check 10 % cheaper. If nothing else is runnable, Gosched returns immediately.
+		// The callers that were just woken may send more checks. If they run first, those checks
+		// join the next batch instead of the one after it. Under load this makes batches 50 %
+		// larger and a check 10 % cheaper. If nothing else is runnable, Gosched returns
+		// immediately.
 		runtime.Gosched()
 	}
 	s.failAll()
@@ -181,7 +190,8 @@ func (s *stream) run() {
 	s.timer.Stop()
 }
 
-// take waits until there is something to send, and moves the queue into the flight. It returns false when the stream is closed.
+// take waits until there is something to send, and moves the queue into the flight. It returns
+// false when the stream is closed.
 func (s *stream) take() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,7 +228,8 @@ func (s *stream) take() bool {
 	return true
 }
 
-// buildBatch builds a batch from flight[done:], and returns the index at which it ends. It completes expired checks and leaves them out.
+// buildBatch builds a batch from flight[done:], and returns the index at which it ends. It
+// completes expired checks and leaves them out.
 func (s *stream) buildBatch() (end int) {
 	now := s.client.now()
 	b := &s.batch

@@ -10,12 +10,14 @@ import (
 
 // A batch is one encoded request with checks, and the mapping from its entries back to the checks.
 //
-// Identical checks are not merged. That would gain nothing, because leases serve nearly all checks of a hot key (BenchmarkHot in package node).
+// Identical checks are not merged. That would gain nothing, because leases serve nearly all checks
+// of a hot key (BenchmarkHot in package node).
 type batch struct {
 	template *template // the start of buf
 	buf      []byte    // the request: HTTP head, nonce and frame; unreadable once sealed
 	entries  []batchEntry
-	// lateLimits copies the limits of checks whose result is still useful after they expire: a lease or a denial.
+	// lateLimits copies the limits of checks whose result is still useful after they expire: a
+	// lease or a denial.
 	lateLimits []table.LimitRequest
 	builtAt    int64  // by Client.now
 	stalls     uint64 // Client.stalls at that time
@@ -31,7 +33,8 @@ type batchEntry struct {
 	frame.Expected
 }
 
-// shortDeadline is the time left, in milliseconds, below which a check can expire in flight although the member is healthy.
+// shortDeadline is the time left, in milliseconds, below which a check can expire in flight
+// although the member is healthy.
 const shortDeadline = 500
 
 // reset starts an empty batch, reusing the memory of the previous one.
@@ -44,7 +47,8 @@ func (b *batch) reset(t *template, maxEntries int) {
 	b.latest = 0
 }
 
-// add appends the check at the given index of the flight. It returns false, and adds nothing, if the batch is full.
+// add appends the check at the given index of the flight. It returns false, and adds nothing, if
+// the batch is full.
 func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
 	b.buf = frame.AppendEntry(b.buf, &check.Request, check.times(), left)
@@ -70,7 +74,8 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	return true
 }
 
-// withoutRefundable downgrades a check for a member of protocol version 7, which treats every reservation as an estimated cost. It does not modify check.
+// withoutRefundable downgrades a check for a member of protocol version 7, which treats every
+// reservation as an estimated cost. It does not modify check.
 func withoutRefundable(check *Check) *Check {
 	if !slices.ContainsFunc(check.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
 		return check

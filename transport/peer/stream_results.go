@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// completeBatch delivers the results of a batch to its checks. An error means that the rest of the response is malformed. Checks that were already completed keep their results.
+// completeBatch delivers the results of a batch to its checks. An error means that the rest of the
+// response is malformed. Checks that were already completed keep their results.
 func (s *stream) completeBatch(body []byte) (err error) {
 	// The results of one call are usually adjacent, so the call is notified once for each run.
 	var call *Call
@@ -78,7 +79,8 @@ func (s *stream) reportLate(e *batchEntry, got *Result) {
 	}
 }
 
-// fail completes the checks that have no result yet with the given code. Both the stream's goroutine and the sweep call it.
+// fail completes the checks that have no result yet with the given code. Both the stream's
+// goroutine and the sweep call it.
 func (s *stream) fail(slots []queuedCheck, code Code) {
 	count := &s.client.stats.Failed
 	if code == Expired {
@@ -106,9 +108,13 @@ func (s *stream) failAll() {
 	s.building = false
 }
 
-// The sweep expires the checks whose deadline has passed, in the queue or in a batch that hangs. Each stream has one timer for it, which runs only while checks are pending. The comment on stream says what the sweep may touch, and when.
+// The sweep expires the checks whose deadline has passed, in the queue or in a batch that hangs.
+// Each stream has one timer for it, which runs only while checks are pending. The comment on stream
+// says what the sweep may touch, and when.
 
-// arm sets the timer. In steady state it fires about once per caller timeout: the check that it was set for has usually completed long before, and the sweep then sets it to the earliest remaining deadline.
+// arm sets the timer. In steady state it fires about once per caller timeout: the check that it was
+// set for has usually completed long before, and the sweep then sets it to the earliest remaining
+// deadline.
 func (s *stream) arm(at int64) {
 	s.sweepAt = max(at, s.client.now()+int64(sweepGap), 1)
 	s.timer.Reset(time.Duration(s.sweepAt - s.client.now()))

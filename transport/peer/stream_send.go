@@ -45,7 +45,8 @@ func (s *stream) send() ([]byte, Code, error) {
 		}
 		if err == nil {
 			c.stats.Batches.Add(1)
-			if at := c.now(); at < until { // a response that was read late says nothing about the member's health now
+			// a response that was read late says nothing about the member's health now
+			if at := c.now(); at < until {
 				c.closeCircuit()
 				c.recordResponse(at)
 			}
@@ -89,8 +90,8 @@ func (s *stream) send() ([]byte, Code, error) {
 		//  2. n1 resumes, requests the packet again, and responds to it.
 		//  3. The batch times out. If the circuit opened now, checks would fail although n1 is healthy.
 		//
-		// A response that arrived just after the batch was sent does not count, because it may have been
-		// in flight already. Otherwise:
+		// A response that arrived just after the batch was sent does not count, because it may have
+		// been in flight already. Otherwise:
 		//
 		//  1. n0 sends a batch, the response to its control packet arrives, and n1 dies.
 		//  2. The batch times out, and the circuit stays closed. The next batch goes to n1 too, and
@@ -103,7 +104,8 @@ func (s *stream) send() ([]byte, Code, error) {
 		stillResponds := late && s.stream != frame.RelayStream && heardSince
 		now = c.now()
 		if stillResponds && now >= until && now < b.latest && try < maxTries {
-			// The member is alive and may have decided the batch. Failing over to another member would count its hits twice.
+			// The member is alive and may have decided the batch. Failing over to another member
+			// would count its hits twice.
 			began, s.limit, s.timedOut = now, s.timeLimit(), true
 			continue
 		}

@@ -113,7 +113,9 @@ func (c *Client) chooseStream(width int) *stream {
 		set.scarcity += scarcityWeight
 	}
 	if busy > width/2 && set.scarcity > scarceFrom {
-		// More checks arrive in a round trip than there are streams. If the remaining streams all sent now, all would be busy for a whole round trip. So they send at even intervals until the first response is due.
+		// More checks arrive in a round trip than there are streams. If the remaining streams all
+		// sent now, all would be busy for a whole round trip. So they send at even intervals until
+		// the first response is due.
 		interval := rtt / int64(width)
 		if idle != nil {
 			interval = min(soonestAt-lastSentAt, rtt) / int64(width-busy+1)
@@ -159,7 +161,8 @@ func (s *stream) clearAbandoned() {
 	}
 }
 
-// awaitAbandoned keeps a refund from overtaking the expired check that it undoes. The stream's goroutine calls it before it builds a batch.
+// awaitAbandoned keeps a refund from overtaking the expired check that it undoes. The stream's
+// goroutine calls it before it builds a batch.
 func (s *stream) awaitAbandoned() {
 	if s.client.streams.abandoned.Load() == 0 || !slices.ContainsFunc(s.flight[s.done:], isRefund) {
 		return

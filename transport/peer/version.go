@@ -28,12 +28,15 @@ func knowsRefundable(versions uint8) bool {
 	return newest >= wireVersionRefundable
 }
 
-// WireVersions encodes the versions that this build supports. The low five bits are the newest version, and the high three bits the number of older ones.
+// WireVersions encodes the versions that this build supports. The low five bits are the newest
+// version, and the high three bits the number of older ones.
 const WireVersions uint8 = newestWire | (newestWire-oldestWire)<<newestBits
 
 const newestBits = 5
 
-// CommonWireVersion returns the version that two members use with each other, given their WireVersions. The error is for the operator of the local member. It starts with "it", which refers to the remote one.
+// CommonWireVersion returns the version that two members use with each other, given their
+// WireVersions. The error is for the operator of the local member. It starts with "it", which
+// refers to the remote one.
 func CommonWireVersion(local, remote uint8) (version int, err error) {
 	oldest, newest := versionRange(local)
 	otherOldest, otherNewest := versionRange(remote)

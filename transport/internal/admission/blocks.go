@@ -8,7 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is called. It may call blocked more than once, and shortly after stop. header returns the request's headers, which must no longer change. c may be released while the watch continues.
+// WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
+// called. It may call blocked more than once, and shortly after stop. header returns the request's
+// headers, which must no longer change. c may be released while the watch continues.
 func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
 	watcher := g.Checker.(transport.BlockWatcher)
 	request := c.Request

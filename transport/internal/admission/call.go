@@ -15,15 +15,22 @@ type Call struct {
 	// The integration sets these fields before Gate.Decide.
 
 	Request policy.Request
-	// Timeout is how long the nodes may take to decide. It starts once the request has been read. NewCall sets it to transport.DefaultTimeout.
+	// Timeout is how long the nodes may take to decide. It starts once the request has been read.
+	// NewCall sets it to transport.DefaultTimeout.
 	Timeout time.Duration
-	// RepeatDenial renders the denial that the request received a moment ago. It spends nothing, and the response is always a denial. nginx's error_page needs this: it would otherwise show a 200 to a client whose request never reached the backend.
+	// RepeatDenial renders the denial that the request received a moment ago. It spends nothing,
+	// and the response is always a denial. nginx's error_page needs this: it would otherwise show a
+	// 200 to a client whose request never reached the backend.
 	RepeatDenial bool
 
-	// Unread reports why the request body could not be read, after the policies tried to read it. Such a request is rejected and spends nothing. It is nil if the integration has the whole body.
+	// Unread reports why the request body could not be read, after the policies tried to read it.
+	// Such a request is rejected and spends nothing. It is nil if the integration has the whole
+	// body.
 	Unread interface{ Unread() *transport.Problem }
 
-	// OnWait is called when the request is about to be queued under `delay`. It returns a channel that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil if the integration never queues requests.
+	// OnWait is called when the request is about to be queued under `delay`. It returns a channel
+	// that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil
+	// if the integration never queues requests.
 	OnWait func() <-chan struct{}
 
 	Response // set by Gate.Decide and Gate.DecideByName
@@ -44,11 +51,13 @@ type Response struct {
 	// Headers must be set in order: a later header replaces an earlier one with the same name.
 	Headers []policy.Header
 	Body    []byte
-	// Problem is set for a denial that no policy renders. The integration encodes it in its own format, with Retry-After 1.
+	// Problem is set for a denial that no policy renders. The integration encodes it in its own
+	// format, with Retry-After 1.
 	Problem *transport.Problem
 	// Work is what the integration must settle when an allowed request ends. It may be nil.
 	Work *policy.Work
-	// Decision is the decision that the headers describe, and By is its limit. Both are nil if no limit decided.
+	// Decision is the decision that the headers describe, and By is its limit. Both are nil if no
+	// limit decided.
 	Decision *transport.Decision
 	By       *transport.Limit
 	// WouldDeny are the shadow rules that would have denied an allowed request.
@@ -165,10 +174,12 @@ func (c *Call) renderDenial(now bucket.Instant) {
 	c.By = a.By
 }
 
-// isDenial reports whether a limit denied the check. A check can also be disallowed without a limit: no node could decide it, or another denial made it unnecessary (transport.Denier).
+// isDenial reports whether a limit denied the check. A check can also be disallowed without a
+// limit: no node could decide it, or another denial made it unnecessary (transport.Denier).
 func isDenial(d transport.Decision) bool { return !d.Allowed && d.By >= 0 }
 
-// respondUnmatched responds to a request that no limit applies to. A repeated denial stays a denial, because the policy may have changed since.
+// respondUnmatched responds to a request that no limit applies to. A repeated denial stays a
+// denial, because the policy may have changed since.
 func (c *Call) respondUnmatched() {
 	c.Unmatched = true
 	if c.RepeatDenial {
@@ -195,7 +206,9 @@ func (c *Call) applyFailureMode(mode transport.Mode) {
 	}
 }
 
-// forceDenial turns the decisions into a denial, for RepeatDenial. If the limits have capacity again, the response is still a denial, but tells the client to retry immediately. It returns false if no limit decided: no node could decide, or all rules are shadow rules.
+// forceDenial turns the decisions into a denial, for RepeatDenial. If the limits have capacity
+// again, the response is still a denial, but tells the client to retry immediately. It returns
+// false if no limit decided: no node could decide, or all rules are shadow rules.
 func (c *Call) forceDenial() bool {
 	decisions := c.round.Decisions
 	if !transport.AllAllowed(decisions) {

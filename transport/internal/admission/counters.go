@@ -7,7 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 )
 
-// Counters count the responses of an integration: see door.Stats. All cores share them, so an integration updates them once per call, not once per check.
+// Counters count the responses of an integration: see door.Stats. All cores share them, so an
+// integration updates them once per call, not once per check.
 type Counters struct {
 	OK, Allowed, Denied, Bad, TooLarge, Unavailable Counter
 	Unplanned, Missing, Unmatched, Rendered, Checks Counter

@@ -8,9 +8,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// This file decides requests that may wait under a rule with `delay`. A request is queued only if its forecast says that it will be allowed in time, so a hopeless request delays nobody.
+// This file decides requests that may wait under a rule with `delay`. A request is queued only if
+// its forecast says that it will be allowed in time, so a hopeless request delays nobody.
 
-// decideOrQueue decides a request, queueing it first if necessary. It returns a problem if the request ends without a decision.
+// decideOrQueue decides a request, queueing it first if necessary. It returns a problem if the
+// request ends without a decision.
 func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 	arrived := time.Now()
 	if !c.hasDelay() {
@@ -18,7 +20,8 @@ func (g *Gate) decideOrQueue(c *Call) *transport.Problem {
 		return nil
 	}
 	c.round.Waits = true
-	// Under a lockout a denied request must be checked only once, because the second check could count as a violation.
+	// Under a lockout a denied request must be checked only once, because the second check could
+	// count as a violation.
 	if !g.Queues.hasWaiters(c) && !slices.ContainsFunc(c.round.Checks, locksOut) {
 		if c.decide(g.Checker) {
 			return nil
@@ -66,7 +69,8 @@ func (c *Call) hasDelay() bool {
 	return false
 }
 
-// turnGrace is how long past its delay a request still waits for those ahead of it, if it was predicted to be allowed. Its turn may come at the very end of the delay, together with theirs.
+// turnGrace is how long past its delay a request still waits for those ahead of it, if it was
+// predicted to be allowed. Its turn may come at the very end of the delay, together with theirs.
 const turnGrace = 50 * time.Millisecond
 
 // wait blocks until the queued request is decided.
@@ -104,7 +108,8 @@ func (g *Gate) wait(c *Call, p *waiter, turn *demand, gone <-chan struct{}) *tra
 	}
 }
 
-// sleep waits until ready is closed or maxWait has passed. It returns a problem if the client disconnects or the server shuts down.
+// sleep waits until ready is closed or maxWait has passed. It returns a problem if the client
+// disconnects or the server shuts down.
 func (g *Gate) sleep(c *Call, ready, gone <-chan struct{}, maxWait time.Duration) *transport.Problem {
 	late := time.NewTimer(maxWait)
 	defer late.Stop()
@@ -124,7 +129,8 @@ func (g *Gate) sleep(c *Call, ready, gone <-chan struct{}, maxWait time.Duration
 	}
 }
 
-// tryTurn checks the request at the head of a queue. If it is denied, next says whether it may keep waiting.
+// tryTurn checks the request at the head of a queue. If it is denied, next says whether it may keep
+// waiting.
 func (c *Call) tryTurn(checker transport.Checker, arrived time.Time) (next policy.Turn, allowed bool) {
 	waited := func() time.Duration { return max(time.Since(arrived), 1) }
 	if slices.ContainsFunc(c.round.Checks, locksOut) { // a real check before its turn could count as a violation
@@ -162,7 +168,8 @@ func (c *Call) peek(checker transport.Checker) *transport.Request {
 	return r
 }
 
-// decideFinal decides a request that cannot wait, or cannot wait any longer. A denial is now final, so the nodes record it.
+// decideFinal decides a request that cannot wait, or cannot wait any longer. A denial is now final,
+// so the nodes record it.
 func (c *Call) decideFinal(checker transport.Checker) (allowed bool) {
 	c.round.Waits = false
 	return c.decide(checker)
@@ -178,7 +185,8 @@ func (c *Call) decide(checker transport.Checker) (allowed bool) {
 	return allowed
 }
 
-// newJobs gives the reservations of a denied request new IDs. A remote Checker undoes a reservation by settling it. With the same ID, the next attempt would be a repeat and spend nothing.
+// newJobs gives the reservations of a denied request new IDs. A remote Checker undoes a reservation
+// by settling it. With the same ID, the next attempt would be a repeat and spend nothing.
 func (c *Call) newJobs() {
 	for _, part := range c.parts {
 		for i := range part.plan.Checks {
@@ -190,7 +198,8 @@ func (c *Call) newJobs() {
 	}
 }
 
-// withoutCountDenied returns the checks with `count_denied` turned off. A waiting request is one attempt, however often it is checked.
+// withoutCountDenied returns the checks with `count_denied` turned off. A waiting request is one
+// attempt, however often it is checked.
 func withoutCountDenied(checks []transport.Check) []transport.Check {
 	counts := func(l transport.Limit) bool { return l.CountDenied }
 	if !slices.ContainsFunc(checks, func(k transport.Check) bool { return slices.ContainsFunc(k.Limits, counts) }) {
@@ -207,7 +216,9 @@ func withoutCountDenied(checks []transport.Check) []transport.Check {
 	return checks
 }
 
-// denyBehindQueue denies the request by the limit with the longest wait. It spends nothing, because the remaining quota belongs to the requests ahead. It returns a problem if no node could report the state of a limit.
+// denyBehindQueue denies the request by the limit with the longest wait. It spends nothing, because
+// the remaining quota belongs to the requests ahead. It returns a problem if no node could report
+// the state of a limit.
 func (c *Call) denyBehindQueue(checker transport.Checker, f *forecast) *transport.Problem {
 	longest := f.longest()
 	if longest == nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A forecast predicts how long a request would wait under each of its limits. It assumes that the requests ahead of it spend first, and that nobody else spends.
+// A forecast predicts how long a request would wait under each of its limits. It assumes that the
+// requests ahead of it spend first, and that nobody else spends.
 type forecast struct {
 	peek    *transport.Request
 	demands []demand
@@ -25,11 +26,13 @@ type demand struct {
 	limit        *transport.Limit
 	state        bucket.State
 	queue        policy.Wait // zero if the limit does not queue
-	// predictable means that the requests ahead get no refunds: their hits stay spent until they leave the window.
+	// predictable means that the requests ahead get no refunds: their hits stay spent until they
+	// leave the window.
 	predictable bool
 
 	wait time.Duration
-	// In a sliding window, wait is the time until the window has capacity for `first` hits, plus `windows`. Only the holder knows the first part exactly.
+	// In a sliding window, wait is the time until the window has capacity for `first` hits, plus
+	// `windows`. Only the holder knows the first part exactly.
 	first   uint64
 	windows time.Duration
 }
@@ -102,7 +105,8 @@ func (f *forecast) computeWaits(queues map[string][]*waiter) {
 	}
 }
 
-// inTime reports whether a request that has already waited this long gets its turn within each delay, and whether all other limits have capacity by then.
+// inTime reports whether a request that has already waited this long gets its turn within each
+// delay, and whether all other limits have capacity by then.
 func (f *forecast) inTime(waited time.Duration) bool {
 	latest := f.turn.wait
 	if !f.turn.predictable {
@@ -120,10 +124,12 @@ func (f *forecast) inTime(waited time.Duration) bool {
 	return true
 }
 
-// waitTolerance is how much two waits may differ and still count as equal. Different holders report them, at different times.
+// waitTolerance is how much two waits may differ and still count as equal. Different holders report
+// them, at different times.
 const waitTolerance = 20 * time.Millisecond
 
-// longest returns the demand with the longest wait, or nil if there is none. On a tie it prefers the first that queues.
+// longest returns the demand with the longest wait, or nil if there is none. On a tie it prefers
+// the first that queues.
 func (f *forecast) longest() (longest *demand) {
 	for i := range f.demands {
 		d := &f.demands[i]
@@ -135,7 +141,8 @@ func (f *forecast) longest() (longest *demand) {
 	return longest
 }
 
-// computeWait computes the wait behind the requests in a queue. For a sliding window the result is a lower bound until refine has run.
+// computeWait computes the wait behind the requests in a queue. For a sliding window the result is
+// a lower bound until refine has run.
 func (d *demand) computeWait(queue []*waiter) {
 	var amounts []uint64
 	for _, p := range queue {
@@ -184,7 +191,8 @@ func (d *demand) inTokenBucket(total uint64) {
 	d.wait = d.state.Reset + scaleDuration(float64(missing)/float64(d.limit.Count), d.limit.Window.Longest())
 }
 
-// inSlidingWindow works backwards from the request. It is allowed one window after the last request that does not fit into the same window as it and those between them.
+// inSlidingWindow works backwards from the request. It is allowed one window after the last request
+// that does not fit into the same window as it and those between them.
 func (d *demand) inSlidingWindow(amounts []uint64, total uint64) {
 	limit, windows := uint64(d.state.Limit), 0
 	for last := len(amounts) - 1; total > limit; windows++ {

@@ -16,7 +16,8 @@ import (
 type Gate struct {
 	// Config must have its defaults filled in (door.Config.Filled).
 	door.Config
-	// Settles means that the integration sees the API's response and settles Call.Work with it. Otherwise estimates stay spent, and concurrency limits cannot be applied.
+	// Settles means that the integration sees the API's response and settles Call.Work with it.
+	// Otherwise estimates stay spent, and concurrency limits cannot be applied.
 	Settles bool
 	// Count counts the integration's responses.
 	Count Counters
@@ -31,7 +32,9 @@ var (
 	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
 )
 
-// Pick returns the named policy, or the only policy if name is empty. missing, which may be nil, reports whether the cluster has a policy that this node lacks. For such a policy Pick returns nil, nil, and the caller must apply the failure mode.
+// Pick returns the named policy, or the only policy if name is empty. missing, which may be nil,
+// reports whether the cluster has a policy that this node lacks. For such a policy Pick returns
+// nil, nil, and the caller must apply the failure mode.
 func (g *Gate) Pick(policies []*policy.Policy, name string, missing func(policy string) bool) (*policy.Policy, error) {
 	p, err := door.Pick(policies, name)
 	// With several policies loaded, a request that names none is invalid regardless of the cluster.
@@ -51,15 +54,19 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 	return true
 }
 
-// PartialPlanMode returns the failure mode for a request to which a policy cannot be applied in full: it matches too many keys or limits, or a concurrency limit. Only the log has the reason, because the policy may be secret.
+// PartialPlanMode returns the failure mode for a request to which a policy cannot be applied in
+// full: it matches too many keys or limits, or a concurrency limit. Only the log has the reason,
+// because the policy may be secret.
 //
-// If the mode allows, the integration must still decide the checks in the plan. Otherwise a client could escape all limits by sending enough headers to make the plan fail.
+// If the mode allows, the integration must still decide the checks in the plan. Otherwise a client
+// could escape all limits by sending enough headers to make the plan fail.
 func (g *Gate) PartialPlanMode(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
 	return policy.FailureMode(err, g.FailureMode)
 }
 
-// DecideByName decides c.Request under the named policy (see Pick), sets the response and counts it. After an error, nothing was spent.
+// DecideByName decides c.Request under the named policy (see Pick), sets the response and counts
+// it. After an error, nothing was spent.
 func (g *Gate) DecideByName(c *Call, name string, missing func(policy string) bool) error {
 	p, err := g.Pick(g.Policies(), name, missing)
 	if err != nil {
@@ -81,7 +88,9 @@ func (g *Gate) DecideByName(c *Call, name string, missing func(policy string) bo
 	return nil
 }
 
-// Decide decides c.Request under all the policies and sets the response. The request is allowed if every policy allows it. Otherwise it spends nothing under any of them, and the policy with the longest wait renders the denial.
+// Decide decides c.Request under all the policies and sets the response. The request is allowed if
+// every policy allows it. Otherwise it spends nothing under any of them, and the policy with the
+// longest wait renders the denial.
 func (g *Gate) Decide(c *Call, policies ...*policy.Policy) {
 	c.Response = Response{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
@@ -155,5 +164,6 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 	return head, nil
 }
 
-// newJob returns a random ID for a reservation. The ID never comes from the client, which could reuse an old one and pay nothing.
+// newJob returns a random ID for a reservation. The ID never comes from the client, which could
+// reuse an old one and pay nothing.
 func newJob() bucket.JobID { return bucket.JobID(max(rand.Uint64(), 1)) }

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// deniesHead reports whether the checks that need no body deny the request. If so, the round has their decisions. Otherwise nothing was spent.
+// deniesHead reports whether the checks that need no body deny the request. If so, the round has
+// their decisions. Otherwise nothing was spent.
 func (g *Gate) deniesHead(c *Call) bool {
 	if len(c.round.Checks) == 0 {
 		return false
@@ -22,7 +23,8 @@ func (g *Gate) deniesHead(c *Call) bool {
 	return false
 }
 
-// expectsDenial peeks at the checks. It uses at most half of the timeout, because a real decision must follow.
+// expectsDenial peeks at the checks. It uses at most half of the timeout, because a real decision
+// must follow.
 func (g *Gate) expectsDenial(c *Call) bool {
 	checks := c.round.Checks
 	if b, ok := g.Checker.(transport.Blocker); ok && b.Blocks(checks) {
@@ -58,7 +60,8 @@ func (c *Call) confirmDenial(checker transport.Checker) bool {
 	return false
 }
 
-// DeniesBeforeBody is like [Gate.DecideByName] for a request whose body exceeds policy.SmallBody and has not arrived. If it returns false, nothing was spent and the call has no response.
+// DeniesBeforeBody is like [Gate.DecideByName] for a request whose body exceeds policy.SmallBody
+// and has not arrived. If it returns false, nothing was spent and the call has no response.
 func (g *Gate) DeniesBeforeBody(c *Call, name string) bool {
 	p, err := door.Pick(g.Policies(), name)
 	readsSmallOnly := g.MaxBody > 0 && g.MaxBody <= policy.SmallBody // then the plan would not wait for the body

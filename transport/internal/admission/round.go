@@ -67,7 +67,8 @@ func (r *Round) Reset() {
 	r.Waits = false
 }
 
-// Add appends the checks of a plan, multiplied by the number of requests, as Checks[from:to]. With 0 requests the checks only peek: their decisions say whether one such request would be allowed.
+// Add appends the checks of a plan, multiplied by the number of requests, as Checks[from:to]. With
+// 0 requests the checks only peek: their decisions say whether one such request would be allowed.
 func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	from = len(r.Checks)
 	plan.Looks = requests == 0

@@ -8,7 +8,8 @@ import (
 
 // This file implements the queues of rules with `delay`.
 //
-// Requests that wait for the same limit of the same caller share a queue. Only the request at its head sends checks, so requests are allowed in FIFO order.
+// Requests that wait for the same limit of the same caller share a queue. Only the request at its
+// head sends checks, so requests are allowed in FIFO order.
 
 // Each waiting request holds a connection, so their number is bounded per integration and per caller.
 const (
@@ -55,7 +56,9 @@ type amount struct {
 	n       uint64
 }
 
-// join completes the request's forecast and appends it to the queue in which it waits longest. It returns nil if the request cannot be allowed in time, if that queue is full, or if maxWaiters requests are waiting already.
+// join completes the request's forecast and appends it to the queue in which it waits longest. It
+// returns nil if the request cannot be allowed in time, if that queue is full, or if maxWaiters
+// requests are waiting already.
 func (l *WaitQueues) join(f *forecast, arrived time.Time, maxWaiters int) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +79,8 @@ func (l *WaitQueues) join(f *forecast, arrived time.Time, maxWaiters int) *waite
 	return p
 }
 
-// insert adds a request to a queue in order of arrival. It never displaces the head, whose checks may be in flight.
+// insert adds a request to a queue in order of arrival. It never displaces the head, whose checks
+// may be in flight.
 func (l *WaitQueues) insert(p *waiter, name string) {
 	if l.queues == nil {
 		l.queues = map[string][]*waiter{}
@@ -114,7 +118,8 @@ func (l *WaitQueues) leave(p *waiter) {
 	l.remove(p)
 }
 
-// move transfers a request to another queue, so that it does not block requests that wait for a different limit.
+// move transfers a request to another queue, so that it does not block requests that wait for a
+// different limit.
 func (l *WaitQueues) move(p *waiter, to string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,7 +136,8 @@ func (p *waiter) isHead() bool {
 	}
 }
 
-// hasWaiters reports whether others wait in one of the request's queues. The request must not overtake them.
+// hasWaiters reports whether others wait in one of the request's queues. The request must not
+// overtake them.
 func (l *WaitQueues) hasWaiters(c *Call) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -27,7 +27,8 @@ func (h *Histogram) Add(took time.Duration) {
 	h.nanoseconds.Add(uint64(took))
 }
 
-// Sums returns the cumulative count for each upper bound in seconds, the total count, and the sum of all durations.
+// Sums returns the cumulative count for each upper bound in seconds, the total count, and the sum
+// of all durations.
 func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64) {
 	upTo = map[float64]uint64{}
 	for i, bound := range bounds {
@@ -37,7 +38,8 @@ func (h *Histogram) Sums() (upTo map[float64]uint64, all uint64, seconds float64
 	return upTo, all + h.counts[len(bounds)].Load(), time.Duration(h.nanoseconds.Load()).Seconds()
 }
 
-// Above returns how many durations exceeded threshold, and the total count. threshold is rounded up to a bucket bound.
+// Above returns how many durations exceeded threshold, and the total count. threshold is rounded up
+// to a bucket bound.
 func (h *Histogram) Above(threshold time.Duration) (above, all uint64) {
 	for i := range h.counts {
 		n := h.counts[i].Load()

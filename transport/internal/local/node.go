@@ -1,4 +1,5 @@
-// Package local decides checks with real counters in one process, to try policies and to test integrations.
+// Package local decides checks with real counters in one process, to try policies and to test
+// integrations.
 package local
 
 import (
@@ -7,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Node stands in for a whole cluster. It is a transport.Checker that holds all keys, and its clock moves only when Now is set. It is not safe for concurrent use.
+// A Node stands in for a whole cluster. It is a transport.Checker that holds all keys, and its
+// clock moves only when Now is set. It is not safe for concurrent use.
 type Node struct {
 	Now   bucket.Instant
 	Table *table.Table

@@ -1,11 +1,14 @@
-// Package msgpack encodes and decodes MessagePack for the native API, its client, and queries between nodes.
+// Package msgpack encodes and decodes MessagePack for the native API, its client, and queries
+// between nodes.
 //
-// Each Append function appends one value to b in its shortest encoding and returns the extended slice. It allocates only to grow b.
+// Each Append function appends one value to b in its shortest encoding and returns the extended
+// slice. It allocates only to grow b.
 package msgpack
 
 import "encoding/binary"
 
-// AppendMap appends the header of a map of n fields, at most 65535. The caller appends each name and value.
+// AppendMap appends the header of a map of n fields, at most 65535. The caller appends each name
+// and value.
 func AppendMap(b []byte, n int) []byte { return appendLength(b, 0x80, 0xde, n) }
 
 // AppendArray appends the header of an array of n values, at most 65535.

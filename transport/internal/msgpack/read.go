@@ -5,9 +5,12 @@ import (
 	"fmt"
 )
 
-// A Reader decodes values from the front of B. Errors are sticky: after the first one, Err keeps it and every method returns a zero value.
+// A Reader decodes values from the front of B. Errors are sticky: after the first one, Err keeps it
+// and every method returns a zero value.
 //
-// It accepts integers and lengths of any width, and bin in place of str, because some libraries write byte strings. It accepts a length or a count only if enough bytes follow, so a caller can safely allocate by it. It allocates only errors.
+// It accepts integers and lengths of any width, and bin in place of str, because some libraries
+// write byte strings. It accepts a length or a count only if enough bytes follow, so a caller can
+// safely allocate by it. It allocates only errors.
 type Reader struct {
 	B   []byte // the unread bytes
 	Err error
@@ -35,7 +38,8 @@ func (r *Reader) Map() int { return r.header("a map", " of %d fields", 0x80, 0xd
 // Array reads the header of an array and returns its number of values.
 func (r *Reader) Array() int { return r.header("an array", " of %d", 0x90, 0xdc, 1) }
 
-// header reads the header of a map or an array. short is the type whose low bits hold the count, and long is the first type with a separate count. Each element takes at least minSize bytes.
+// header reads the header of a map or an array. short is the type whose low bits hold the count,
+// and long is the first type with a separate count. Each element takes at least minSize bytes.
 func (r *Reader) header(kind, size string, short, long byte, minSize uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == short {
@@ -78,7 +82,8 @@ func (r *Reader) Text() []byte {
 	return r.take(int(n))
 }
 
-// length reads the length that follows the type byte first, or one of the next types, each of which doubles the width of the length. It returns false if the next value has another type.
+// length reads the length that follows the type byte first, or one of the next types, each of which
+// doubles the width of the length. It returns false if the next value has another type.
 func (r *Reader) length(first byte, size int) (n uint64, ok bool) {
 	if len(r.B) == 0 || r.B[0] < first {
 		return 0, false

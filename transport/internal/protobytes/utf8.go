@@ -34,7 +34,8 @@ func read(b []byte, into proto.Message) error {
 // maxDepth bounds the nesting of messages. Deeper messages are skipped.
 const maxDepth = 100
 
-// readFields decodes a message without validating its strings. It leaves all other fields to the library. A field that cannot be decoded is skipped.
+// readFields decodes a message without validating its strings. It leaves all other fields to the
+// library. A field that cannot be decoded is skipped.
 func readFields(b []byte, m protoreflect.Message, depth int) error {
 	for depth > 0 && len(b) > 0 {
 		number, kind, tag := protowire.ConsumeTag(b)
@@ -71,7 +72,8 @@ func readFields(b []byte, m protoreflect.Message, depth int) error {
 	return nil
 }
 
-// readMapEntry decodes an entry of a map<string, string>. It skips other maps, which no integration reads.
+// readMapEntry decodes an entry of a map<string, string>. It skips other maps, which no integration
+// reads.
 func readMapEntry(b []byte, field protoreflect.FieldDescriptor, to protoreflect.Map) {
 	if field.MapKey().Kind() != protoreflect.StringKind || field.MapValue().Kind() != protoreflect.StringKind {
 		return

@@ -11,7 +11,8 @@ import (
 	"unsafe"
 )
 
-// Direct wraps a *net.TCPConn so that it reads and writes with raw system calls. It returns any other connection unchanged. The result is safe for concurrent use.
+// Direct wraps a *net.TCPConn so that it reads and writes with raw system calls. It returns any
+// other connection unchanged. The result is safe for concurrent use.
 func Direct(c net.Conn) net.Conn {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -50,7 +51,8 @@ type transfer struct {
 	// try is the bound method read or write. Binding it for each call would allocate.
 	try func(fd uintptr) (done bool)
 
-	// busy is set while a goroutine uses the transfer. A concurrent read or write falls back to package net.
+	// busy is set while a goroutine uses the transfer. A concurrent read or write falls back to
+	// package net.
 	busy atomic.Bool
 }
 
@@ -99,7 +101,8 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	err = q.raw.Read(q.turn)
 	q.in.b, q.out.b, q.wrote = nil, nil, nil
 	if !q.written {
-		// The deadline has passed, the write failed, or the send buffer is full. Write handles all three.
+		// The deadline has passed, the write failed, or the send buffer is full. Write handles all
+		// three.
 		return plainExchange(q, out[q.out.n:], in, wrote)
 	}
 	n, err = q.in.result("read", err, q)
@@ -109,7 +112,9 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	return n, true, err
 }
 
-// writeThenRead is the callback of RawConn.Read. The first call writes and returns false, so the poller waits for bytes that arrive after the write. The poller discards earlier readiness when the wait starts.
+// writeThenRead is the callback of RawConn.Read. The first call writes and returns false, so the
+// poller waits for bytes that arrive after the write. The poller discards earlier readiness when
+// the wait starts.
 func (q *directConn) writeThenRead(fd uintptr) bool {
 	if q.written {
 		return q.in.read(fd)
@@ -150,7 +155,8 @@ func (q *directConn) readEach(b []byte, each func(n int) bool) error {
 	return err
 }
 
-// do performs a transfer. wait calls try once, and again whenever the socket is ready, until try returns true.
+// do performs a transfer. wait calls try once, and again whenever the socket is ready, until try
+// returns true.
 func (t *transfer) do(op string, wait func(func(uintptr) bool) error, b []byte, c net.Conn) (int, error) {
 	t.begin(b)
 	err := wait(t.try)

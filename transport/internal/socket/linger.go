@@ -22,7 +22,8 @@ const (
 	LingerBytes = 64 << 20
 	// maxLinger limits the total time. It equals the default ReadTimeout.
 	maxLinger = 10 * time.Second
-	// LingerSilence is how long the server waits for the next byte. A client that is silent this long has sent everything, and receives its response after a normal close.
+	// LingerSilence is how long the server waits for the next byte. A client that is silent this
+	// long has sent everything, and receives its response after a normal close.
 	LingerSilence = 500 * time.Millisecond
 	// LingerLast limits the total time when the connection is evicted for a new one.
 	LingerLast = 200 * time.Millisecond
@@ -31,7 +32,9 @@ const (
 // discardBuffers holds the buffers that discarded bytes are read into.
 var discardBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
-// Linger closes the sending half of a connection. It then reads until the client closes the other half, is silent, or a limit is reached. A silence below LingerSilence also limits the total time. Linger does nothing if the connection does not support half-close.
+// Linger closes the sending half of a connection. It then reads until the client closes the other
+// half, is silent, or a limit is reached. A silence below LingerSilence also limits the total time.
+// Linger does nothing if the connection does not support half-close.
 func Linger(c net.Conn, silence time.Duration) {
 	half, ok := c.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
@@ -52,14 +55,16 @@ func Linger(c net.Conn, silence time.Duration) {
 		}
 		k, err := c.Read(b[:])
 		n += k
-		// Another goroutine may have interrupted the read with a deadline, to end the connection. It is already ending, so keep reading.
+		// Another goroutine may have interrupted the read with a deadline, to end the connection.
+		// It is already ending, so keep reading.
 		if err != nil && !(IsTimeout(err) && time.Now().Before(silent)) {
 			return
 		}
 	}
 }
 
-// Abort makes Close discard unsent data and reset the connection. Otherwise the kernel would keep retransmitting for minutes.
+// Abort makes Close discard unsent data and reset the connection. Otherwise the kernel would keep
+// retransmitting for minutes.
 func Abort(c net.Conn) {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()

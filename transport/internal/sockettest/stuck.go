@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Stuck returns a connection that delivers almost nothing before CheckLost. What is written waits in the kernel's send buffer, as it does during a network partition.
+// Stuck returns a connection that delivers almost nothing before CheckLost. What is written waits
+// in the kernel's send buffer, as it does during a network partition.
 func Stuck(t *testing.T, bufferSize int) (near net.Conn, far *Far) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -60,7 +61,8 @@ func (c patientWriter) SetWriteDeadline(time.Time) error {
 // Far is the far end of a stuck connection.
 type Far struct{ conn net.Conn }
 
-// CheckLost reads everything that can still arrive. The test fails if that is a whole request of the given size.
+// CheckLost reads everything that can still arrive. The test fails if that is a whole request of
+// the given size.
 func (f *Far) CheckLost(t *testing.T, request int) {
 	t.Helper()
 	if arrived, err := io.ReadAll(f.conn); err == nil || len(arrived) >= request {

@@ -123,7 +123,8 @@ func (c *conn) usableLocked(op int, now time.Time) error {
 	return nil
 }
 
-// waitLocked waits until the network or the other end changes, a deadline passes, or the next segment arrives.
+// waitLocked waits until the network or the other end changes, a deadline passes, or the next
+// segment arrives.
 func (c *conn) waitLocked(now time.Time) {
 	times := [3]time.Time{c.until[reading], c.until[writing]}
 	if len(c.in.queue) > 0 {
@@ -196,7 +197,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// sendLocked sends bytes to the other end. If that end is closed and its host is up, the reply is a reset.
+// sendLocked sends bytes to the other end. If that end is closed and its host is up, the reply is a
+// reset.
 func (c *conn) sendLocked(b []byte) {
 	if !c.peer.closed || c.peer.hostLocked().gone {
 		c.out.sendLocked(segment{data: slices.Clone(b)})
@@ -207,7 +209,8 @@ func (c *conn) sendLocked(b []byte) {
 	}
 }
 
-// Close closes this end. The other end reads the bytes in flight, and then io.EOF. If this end has unread input, the other end gets a reset.
+// Close closes this end. The other end reads the bytes in flight, and then io.EOF. If this end has
+// unread input, the other end gets a reset.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -233,7 +236,8 @@ func (c *conn) SetLinger(seconds int) error {
 	return nil
 }
 
-// closeErrorLocked returns the error that the other end reads if this end closes now, or if its process exits.
+// closeErrorLocked returns the error that the other end reads if this end closes now, or if its
+// process exits.
 func (c *conn) closeErrorLocked() error {
 	if c.in.size > 0 && !c.in.dead {
 		return syscall.ECONNRESET

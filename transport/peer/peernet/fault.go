@@ -22,14 +22,17 @@ const (
 	synRetransmit = time.Second
 )
 
-// SetLoss sets the fraction of packets that are lost, which must be below 1. As with TCP, their bytes arrive with a retransmission, and later bytes wait for them. Each write counts as one packet.
+// SetLoss sets the fraction of packets that are lost, which must be below 1. As with TCP, their
+// bytes arrive with a retransmission, and later bytes wait for them. Each write counts as one
+// packet.
 func (n *Net) SetLoss(fraction float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss = fraction
 }
 
-// Cut cuts a link in both directions. New packets and those in flight do not arrive. Neither end is notified.
+// Cut cuts a link in both directions. New packets and those in flight do not arrive. Neither end is
+// notified.
 func (n *Net) Cut(a, b string) {
 	n.CutOneWay(a, b)
 	n.CutOneWay(b, a)
@@ -99,7 +102,9 @@ func (n *Net) SetFirewall(host string, f Firewall) {
 	n.changedLocked()
 }
 
-// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns before Resume. Other hosts can still connect and send. Deadlines still pass, and the timers of the process still fire.
+// Pause stops a host as SIGSTOP stops a process. No read, write or accept of the host returns
+// before Resume. Other hosts can still connect and send. Deadlines still pass, and the timers of
+// the process still fire.
 func (n *Net) Pause(host string) { n.pause(host, true) }
 
 // Resume ends a Pause.
@@ -116,7 +121,8 @@ func (n *Net) pause(host string, paused bool) {
 // new ones are refused. The host may Listen again.
 func (n *Net) Crash(host string) { n.end(host, false) }
 
-// Vanish takes a host off the network silently: dials to it get no response. The host is back once it listens again.
+// Vanish takes a host off the network silently: dials to it get no response. The host is back once
+// it listens again.
 func (n *Net) Vanish(host string) { n.end(host, true) }
 
 func (n *Net) end(name string, silent bool) {

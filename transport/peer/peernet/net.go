@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A Net is an in-memory network. A host is the part of an address before the port, or a whole address without a port. It exists from its first use. A Net is safe for concurrent use.
+// A Net is an in-memory network. A host is the part of an address before the port, or a whole
+// address without a port. It exists from its first use. A Net is safe for concurrent use.
 type Net struct {
 	mu       sync.Mutex // protects all fields, also those of connections and listeners
 	rand     *rand.Rand
@@ -91,7 +92,8 @@ func (n *Net) randomDelayLocked() time.Duration {
 	return n.min + time.Duration(n.rand.Int64N(int64(max(n.max-n.min, 0))+1))
 }
 
-// lossDelayLocked returns the random delay that retransmissions add to a packet. It is 0 if the packet is not lost.
+// lossDelayLocked returns the random delay that retransmissions add to a packet. It is 0 if the
+// packet is not lost.
 func (n *Net) lossDelayLocked(timeout time.Duration) (delay time.Duration) {
 	for n.loss > 0 && n.rand.Float64() < n.loss {
 		delay += timeout
@@ -106,7 +108,9 @@ type addr string
 func (a addr) Network() string { return "mem" }
 func (a addr) String() string  { return string(a) }
 
-// Dialer returns the dial function of a host. A dial takes one round trip. If the other host is up and has no listener at the address, it fails with syscall.ECONNREFUSED. If packets are dropped in either direction, it retries until they arrive or the context is done.
+// Dialer returns the dial function of a host. A dial takes one round trip. If the other host is up
+// and has no listener at the address, it fails with syscall.ECONNREFUSED. If packets are dropped in
+// either direction, it retries until they arrive or the context is done.
 func (n *Net) Dialer(from string) func(ctx context.Context, address string) (net.Conn, error) {
 	from = hostOf(from)
 	return func(ctx context.Context, address string) (net.Conn, error) { return n.dial(ctx, from, address) }
@@ -170,7 +174,8 @@ func (n *Net) Listen(address string) (net.Listener, error) {
 	h.listeners[address] = l
 	if h.gone {
 		h.gone = false
-		// The host has lost its old connections. Their other ends get a reset now if they have sent something, and otherwise when they send.
+		// The host has lost its old connections. Their other ends get a reset now if they have sent
+		// something, and otherwise when they send.
 		for c := range n.connsLocked {
 			if c.peer.vanished && c.out.to == name && c.out.size > 0 {
 				c.in.endLocked(syscall.ECONNRESET)

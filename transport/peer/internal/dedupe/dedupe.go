@@ -37,7 +37,8 @@ type Cache struct {
 const (
 	// maxSenders bounds the senders. Each takes about 1 kB, excluding its responses.
 	maxSenders = 4096
-	// maxCachedBytes bounds the total size of cached responses. A response that does not fit is not cached, and a retry of its batch is rejected.
+	// maxCachedBytes bounds the total size of cached responses. A response that does not fit is not
+	// cached, and a retry of its batch is rejected.
 	maxCachedBytes = 64 << 20
 	responseTTL    = time.Minute
 	idleSender     = time.Hour // a sender that is idle for longer may be evicted for a new one
@@ -64,7 +65,9 @@ func NewCache(cachedBytes *atomic.Int64) *Cache {
 	return &Cache{cachedBytes: cachedBytes, maxBytes: maxCachedBytes, senders: make(map[string]*sender)}
 }
 
-// Begin looks up a batch. If the batch is new, it returns its stream: the caller must decide the batch and then call Finish. If it is a retry, Begin appends the cached response to dst and returns StatusOK. Any other status rejects the batch.
+// Begin looks up a batch. If the batch is new, it returns its stream: the caller must decide the
+// batch and then call Finish. If it is a retry, Begin appends the cached response to dst and
+// returns StatusOK. Any other status rejects the batch.
 func (c *Cache) Begin(h *frame.Header, now time.Time, dst []byte) (stream *LatestBatch, response []byte, st frame.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,7 +160,8 @@ func (c *Cache) sweepLocked(now time.Time) {
 	}
 }
 
-// dropResponsesLocked evicts the responses of a sender. If gone is set, the sender is being removed, so responses that are still being computed will not be cached either.
+// dropResponsesLocked evicts the responses of a sender. If gone is set, the sender is being
+// removed, so responses that are still being computed will not be cached either.
 func (c *Cache) dropResponsesLocked(s *sender, gone bool) {
 	for i := range s.streams {
 		l := &s.streams[i]

@@ -71,7 +71,8 @@ func AppendBatchHeader(b []byte, h *Header) []byte {
 	return h.append(b, batchMagic, [4]byte{0, h.Stream, byte(h.Count), byte(h.Count >> 8)})
 }
 
-// ReadBatchHeader reads the header of a batch and returns the entries. It checks the count against the remaining bytes.
+// ReadBatchHeader reads the header of a batch and returns the entries. It checks the count against
+// the remaining bytes.
 func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
 	b, typeFields, err := h.read(b, batchMagic)
 	if err != nil {
@@ -140,7 +141,8 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// ReadEntry decodes one entry into e, using limits as the storage for e.Limits, and returns the remaining bytes. It checks lengths and flags. Request.Validate checks the rest.
+// ReadEntry decodes one entry into e, using limits as the storage for e.Limits, and returns the
+// remaining bytes. It checks lengths and flags. Request.Validate checks the rest.
 func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) ([]byte, error) {
 	if len(b) < EntrySize {
 		return nil, errShort
@@ -216,7 +218,8 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 	return b, nil
 }
 
-// readExtension decodes an extension into w, and reports whether it is well-formed. validLimit checks its values.
+// readExtension decodes an extension into w, and reports whether it is well-formed. validLimit
+// checks its values.
 func readExtension(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
@@ -234,7 +237,8 @@ func ReadLocations(b []byte, locations []table.Location) {
 	}
 }
 
-// ValidateBatch checks all entries before any is decided, so that an invalid batch spends nothing. e and limits are scratch space.
+// ValidateBatch checks all entries before any is decided, so that an invalid batch spends nothing.
+// e and limits are scratch space.
 func ValidateBatch(b []byte, h *Header, partitions int, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) (err error) {
 	for range h.Count {
 		b, err = ReadEntry(b, e, limits)

@@ -2,7 +2,8 @@ package frame
 
 import "errors"
 
-// A ControlStream is one of the two streams of control messages. A packet on one never waits for packets on the other.
+// A ControlStream is one of the two streams of control messages. A packet on one never waits for
+// packets on the other.
 type ControlStream uint8
 
 const (

@@ -22,7 +22,8 @@ type Header struct {
 }
 
 const (
-	// frameVersion is the last byte of every magic number. A frame of another version is rejected with status 400.
+	// frameVersion is the last byte of every magic number. A frame of another version is rejected
+	// with status 400.
 	frameVersion = 2
 	// HeaderSize is the size of a Header without the name.
 	HeaderSize = 41
@@ -46,7 +47,8 @@ func (h *Header) append(b []byte, magic uint32, typeFields [4]byte) []byte {
 	return append(append(b, byte(len(h.Name))), h.Name...)
 }
 
-// read decodes the header. It returns the remaining bytes, and the four that depend on the type of frame.
+// read decodes the header. It returns the remaining bytes, and the four that depend on the type of
+// frame.
 func (h *Header) read(b []byte, magic uint32) (rest, typeFields []byte, err error) {
 	if len(b) < HeaderSize {
 		return nil, nil, errShort

@@ -9,14 +9,19 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A Lease is hits that the holder has spent in advance, so that another node can grant them locally. The zero value means no lease.
+// A Lease is hits that the holder has spent in advance, so that another node can grant them
+// locally. The zero value means no lease.
 //
-// A check requests a lease with Request.LeaseWanted, and its result may carry one. A check with ReturnsLease refunds the unused hits. Relayed checks have no leases.
+// A check requests a lease with Request.LeaseWanted, and its result may carry one. A check with
+// ReturnsLease refunds the unused hits. Relayed checks have no leases.
 //
-// If the response never arrives, the lease is lost and its hits stay spent, so none is granted twice. A retry of the batch gets the cached response, with the same lease. If the check has expired by then, peer.ClientConfig.LateLease receives the lease.
+// If the response never arrives, the lease is lost and its hits stay spent, so none is granted
+// twice. A retry of the batch gets the cached response, with the same lease. If the check has
+// expired by then, peer.ClientConfig.LateLease receives the lease.
 type Lease struct {
 	Hits uint32
-	// TTL is how long the hits may be granted, at most MaxLeaseTTL. The receiver counts it from before it sent the check, so the lease expires there no later than at the holder.
+	// TTL is how long the hits may be granted, at most MaxLeaseTTL. The receiver counts it from
+	// before it sent the check, so the lease expires there no later than at the holder.
 	TTL time.Duration
 	// Receipt identifies the spent hits at the holder, for a refund.
 	Receipt bucket.Receipt
@@ -53,7 +58,8 @@ func leaseHits(b byte) uint32 {
 // RoundLease rounds a requested lease size as the wire does: up to a power of two.
 func RoundLease(hits uint32) uint32 { return leaseHits(leaseByte(hits)) }
 
-// fit clamps a lease to what the sender accepts. The TTL is rounded down, so that the lease never expires late. It returns the zero Lease if nothing is left.
+// fit clamps a lease to what the sender accepts. The TTL is rounded down, so that the lease never
+// expires late. It returns the zero Lease if nothing is left.
 func (l Lease) fit(wanted uint32) Lease {
 	l.Hits = min(l.Hits, wanted)
 	l.TTL = min(l.TTL, MaxLeaseTTL).Truncate(time.Microsecond)

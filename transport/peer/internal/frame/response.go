@@ -41,7 +41,8 @@ const (
 	byNone = 255
 )
 
-// A Status is the server's verdict on a whole batch or control packet. With any status except StatusOK, this request decided nothing.
+// A Status is the server's verdict on a whole batch or control packet. With any status except
+// StatusOK, this request decided nothing.
 type Status uint8
 
 const (
@@ -108,7 +109,9 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 	return b, nil
 }
 
-// AppendResult appends the result of an entry. It sanitizes values for which the client would reject the whole response: an invalid code becomes Failed, an over-long name is dropped, and an over-long duration is capped.
+// AppendResult appends the result of an entry. It sanitizes values for which the client would
+// reject the whole response: an invalid code becomes Failed, an over-long name is dropped, and an
+// over-long duration is capped.
 func AppendResult(b []byte, e *Entry, r *Result) []byte {
 	code := r.Code
 	holder := r.Holder
@@ -201,7 +204,9 @@ type Expected struct {
 	LeaseWanted uint32
 }
 
-// ReadResult decodes the result of one entry, and returns the remaining bytes. The states go into the Each slices of the outcomes, which must have capacity for bucket.MaxWants and are resliced. lastHolder caches the previous holder's name, so that a repeated name does not allocate.
+// ReadResult decodes the result of one entry, and returns the remaining bytes. The states go into
+// the Each slices of the outcomes, which must have capacity for bucket.MaxWants and are resliced.
+// lastHolder caches the previous holder's name, so that a repeated name does not allocate.
 func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
 		return nil, errShort

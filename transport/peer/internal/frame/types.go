@@ -14,23 +14,28 @@ type Code uint8
 const (
 	Pending Code = iota // there is no result yet
 	Decided             // the holder decided; see the outcome
-	// Moved means that the member does not hold the partition. Retry at the named holder, whose epoch is at least that of the request.
+	// Moved means that the member does not hold the partition. Retry at the named holder, whose
+	// epoch is at least that of the request.
 	Moved
-	// TryAgain means that the partition is frozen, or the member is not sure that it holds it. Retry at the same member shortly.
+	// TryAgain means that the partition is frozen, or the member is not sure that it holds it.
+	// Retry at the same member shortly.
 	TryAgain
 	Expired // the deadline passed; nothing was spent if the check was not sent yet
 	Failed  // the member did not respond, or does not know; the check may have been decided
 	Shed    // the client's queue is full, or too long for the deadline; nothing was spent
-	// Unsent means that certainly no member decided the check: there was no connection, the circuit was open, the client was closed, or the batch was rejected.
+	// Unsent means that certainly no member decided the check: there was no connection, the circuit
+	// was open, the client was closed, or the batch was rejected.
 	Unsent
 )
 
-// A Request is the input of a check. The client sends it in a peer.Check, and the server receives it in an Entry.
+// A Request is the input of a check. The client sends it in a peer.Check, and the server receives
+// it in an Entry.
 type Request struct {
 	Partition uint16
 	// Epoch is the epoch of the hold, as far as the sender knows.
 	Epoch uint64
-	// Limits has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until the check completes.
+	// Limits has 1 to bucket.MaxWants limits, all with the same ID.Key. They must not change until
+	// the check completes.
 	Limits []table.LimitRequest
 	Hits   int64
 	// Receipt identifies the hits that a refund returns. It must be 0 unless Hits is negative.
@@ -39,15 +44,20 @@ type Request struct {
 	Job table.Job
 	// AllStates requests the state of each limit. The caller must make Outcome.Each as long as Limits.
 	AllStates bool
-	// HolderSilent means that the holder of Epoch did not respond to this node. The check goes to the member that would claim the partition.
+	// HolderSilent means that the holder of Epoch did not respond to this node. The check goes to
+	// the member that would claim the partition.
 	HolderSilent bool
-	// Relay makes the member forward the check to the holder, which this node cannot reach. Such checks wait for two members, so they have their own stream.
+	// Relay makes the member forward the check to the holder, which this node cannot reach. Such
+	// checks wait for two members, so they have their own stream.
 	Relay bool
 	// OnSplit selects the behavior during a network partition.
 	OnSplit transport.OnSplit
-	// LeaseWanted is how many extra hits the sender wants as a lease, at most MaxLease, or 0. It is rounded up to a power of two on the wire. It requires positive Hits and no Relay.
+	// LeaseWanted is how many extra hits the sender wants as a lease, at most MaxLease, or 0. It is
+	// rounded up to a power of two on the wire. It requires positive Hits and no Relay.
 	LeaseWanted uint32
-	// ReturnsLease means that the check refunds the unused hits of the lease with this Receipt. Only the hold of Epoch accepts the refund, because later holds count the whole lease as spent. It requires negative Hits, a Receipt and no Relay.
+	// ReturnsLease means that the check refunds the unused hits of the lease with this Receipt.
+	// Only the hold of Epoch accepts the refund, because later holds count the whole lease as
+	// spent. It requires negative Hits, a Receipt and no Relay.
 	ReturnsLease bool
 }
 
@@ -67,10 +77,13 @@ type Result struct {
 	Via       transport.Via
 	HoldEpoch uint64
 	Holder    string // for Decided, the member that decided, or "" for this one; for Moved, where to retry
-	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the last allowed check, and Denied that of the first denied one. If Times is 1, only one of them is valid.
+	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the
+	// last allowed check, and Denied that of the first denied one. If Times is 1, only one of them
+	// is valid.
 	Granted         uint32
 	Allowed, Denied bucket.Outcome
-	// Lease is the granted lease, only with Decided. The server clamps it to Entry.LeaseWanted hits and to MaxLeaseTTL. Any excess stays spent.
+	// Lease is the granted lease, only with Decided. The server clamps it to Entry.LeaseWanted hits
+	// and to MaxLeaseTTL. Any excess stays spent.
 	Lease Lease
 }
 

@@ -8,7 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// Errors of an entry. The client validates a check before it batches it, because one invalid entry makes the server reject the whole batch. The server validates it again. The errors are preallocated, so an invalid frame allocates nothing.
+// Errors of an entry. The client validates a check before it batches it, because one invalid entry
+// makes the server reject the whole batch. The server validates it again. The errors are
+// preallocated, so an invalid frame allocates nothing.
 var (
 	errPartition = errors.New("peer: partition out of range, or not that of the key")
 	errLimits    = errors.New("peer: an entry must have 1 to 64 limits, all on one key")

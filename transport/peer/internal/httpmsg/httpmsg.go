@@ -33,12 +33,15 @@ func BeginRequest(path string, auth *seal.Auth) []byte {
 	return BeginMessage(nil, "POST "+path+" HTTP/1.1\r\nHost: stint\r\n", auth)
 }
 
-// BeginMessage appends the given lines, a placeholder for Content-Length, and space for the nonce. The caller appends the payload and calls EndMessage.
+// BeginMessage appends the given lines, a placeholder for Content-Length, and space for the nonce.
+// The caller appends the payload and calls EndMessage.
 func BeginMessage(b []byte, lines string, auth *seal.Auth) []byte {
 	return auth.AppendNonce(append(append(b, lines...), "Content-Length: 0000000"+HeadEnd...))
 }
 
-// EndMessage seals the payload message[at:] and fills in Content-Length. requestNonce is the nonce of the request if the message is a response, and otherwise nil. It returns the whole message and its nonce.
+// EndMessage seals the payload message[at:] and fills in Content-Length. requestNonce is the nonce
+// of the request if the message is a response, and otherwise nil. It returns the whole message and
+// its nonce.
 func EndMessage(message []byte, at int, auth *seal.Auth, d seal.Domain, requestNonce []byte) (whole, nonce []byte) {
 	message = auth.Seal(d, requestNonce, message, at)
 	body := at - auth.NonceSize()

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A Domain is a kind of message. Each domain has its own key, so a message cannot be replayed as another kind, or in the other direction.
+// A Domain is a kind of message. Each domain has its own key, so a message cannot be replayed as
+// another kind, or in the other direction.
 type Domain uint8
 
 const (
@@ -35,13 +36,17 @@ var domainNames = [domains]string{
 	"customer link",
 }
 
-// An Auth holds the keys that are derived from the cluster secret. Without the secret, nobody can read, forge or modify a message.
+// An Auth holds the keys that are derived from the cluster secret. Without the secret, nobody can
+// read, forge or modify a message.
 //
-// It does not prevent replays, which are harmless. Batches and control packets carry start IDs and a sequence number, and the server handles each at most once. Queries must be idempotent.
+// It does not prevent replays, which are harmless. Batches and control packets carry start IDs and
+// a sequence number, and the server handles each at most once. Queries must be idempotent.
 //
-// An Auth can accept a second secret besides the one that it seals with. That allows secret rotation node by node.
+// An Auth can accept a second secret besides the one that it seals with. That allows secret
+// rotation node by node.
 //
-// It is safe for concurrent use. A nil *Auth stands for a cluster without a secret: it seals nothing and accepts everything.
+// It is safe for concurrent use. A nil *Auth stands for a cluster without a secret: it seals
+// nothing and accepts everything.
 type Auth struct {
 	keys atomic.Pointer[[]*derivedKeys] // never empty; the first seals, and all are accepted
 
@@ -74,7 +79,8 @@ func (a *Auth) SetSecrets(secret, accept []byte) {
 	a.keys.Store(&keys)
 }
 
-// Second returns how many messages were accepted with the second secret. It rises as long as some node still seals with that secret.
+// Second returns how many messages were accepted with the second secret. It rises as long as some
+// node still seals with that secret.
 func (a *Auth) Second() uint64 {
 	if a == nil {
 		return 0
@@ -97,7 +103,8 @@ func deriveKeys(secret []byte) *derivedKeys {
 	return k
 }
 
-// SealLink encrypts the content of a portal link, which any node of the cluster can then open. The cluster must have a secret.
+// SealLink encrypts the content of a portal link, which any node of the cluster can then open. The
+// cluster must have a secret.
 func (a *Auth) SealLink(text []byte) []byte {
 	return a.Seal(portalLink, nil, append(a.AppendNonce(nil), text...), nonceSize)
 }
