@@ -19,7 +19,7 @@ type exchange struct {
 	released chan struct{} // closed to let the API respond
 
 	once      sync.Once
-	decided   chan struct{} // closed when the request has reached the API or has been answered
+	decided   chan struct{} // closed when the request has reached the API or has been denied
 	decidedAt time.Time
 
 	done     chan struct{} // closed when response and err are set

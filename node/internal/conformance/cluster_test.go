@@ -33,14 +33,14 @@ const (
 	patience = 100
 )
 
-// A cluster is whole nodes, each with all integrations, and an API behind them.
+// A cluster is a set of complete nodes, each with all integrations, and an API behind them.
 type cluster struct {
 	name    string
 	network *network
 	nodes   []*node
 	api     api
 	backend *http.Server
-	// isTwin says that the cluster gets neither shadow rules nor denied requests.
+	// isTwin marks the cluster that gets neither shadow rules nor denied requests.
 	isTwin bool
 }
 
@@ -188,7 +188,7 @@ func (c *cluster) push(p model.Policy) error {
 	return c.nodes[0].callAdmin(http.MethodPut, "/v1/policies", map[string]any{"files": files}, nil)
 }
 
-// run carries out an operator's command.
+// run executes an operator's command.
 func (n *node) run(command model.Command) error {
 	routes := map[model.Verb][2]string{
 		model.SetOverride:    {http.MethodPut, "/v1/overrides"},

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// A network is in memory and has no latency, so a request takes no simulated time.
+// A network is an in-memory network without latency, so a request takes no simulated time.
 type network struct {
 	streams *peernet.Net
 	gossip  members.MemNet

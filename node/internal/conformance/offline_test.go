@@ -63,7 +63,7 @@ func responseOf(answer *policy.Answer) model.Response {
 	return response
 }
 
-// Time is free here, so clients obey waits of any length: lockouts escalate and months end.
+// Advancing time costs nothing here, so clients obey waits of any length: lockouts escalate and months end.
 func TestReplayAgreesWithModel(t *testing.T) {
 	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
 		m := model.New(&s.Policy)
@@ -97,7 +97,7 @@ func TestReplayAgreesWithModel(t *testing.T) {
 				now = now.Add(retryAfter(responseOf(&trial.Answer).Headers))
 				decision, err = send(step.Send)
 				if err == nil && !decision.Allowed && !m.LimitsChanged(deniedAt, now) {
-					err = fmt.Errorf("the request is denied again after the %v that it was told to wait", now.Sub(deniedAt))
+					err = fmt.Errorf("the request is denied again after its Retry-After of %v", now.Sub(deniedAt))
 				}
 			}
 			if m.Undetermined != "" {

@@ -17,7 +17,7 @@ func plainSend(headers ...model.Field) scenario.Send {
 	}
 }
 
-// These scenarios once failed, and are too rare for a short run to generate.
+// These scenarios are too rare for a short run to generate.
 func TestRareScenarios(t *testing.T) {
 	per := func(count int64, window time.Duration) model.Limit { return model.Limit{Count: count, Window: window} }
 	plain := plainSend()

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// longestObeyedWait bounds the waits on clusters, whose simulated time is not free.
+	// longestObeyedWait bounds the waits on clusters, where simulated time costs CPU.
 	longestObeyedWait = 10 * time.Second
 	// queueTolerance is how much later than due a queued request may be decided.
 	queueTolerance = time.Millisecond
@@ -72,7 +72,7 @@ func runOnClusters(s *scenario.Scenario, clusters []*cluster, totals *totals) (e
 	return nil
 }
 
-// sleepToWholeMillisecond keeps one odd wait in a queue from blurring all later comparisons.
+// sleepToWholeMillisecond keeps a fractional wait in a queue from making all later comparisons inexact.
 func sleepToWholeMillisecond() {
 	time.Sleep(time.Until(time.Now().Add(time.Millisecond - 1).Truncate(time.Millisecond)))
 }
@@ -85,7 +85,7 @@ func (r *run) cleanUp() {
 	for _, command := range r.commands {
 		for _, c := range r.clusters {
 			if verb, ok := undo[command.Verb]; ok {
-				// it may have ended
+				// The override or block may have expired, so the error is ignored.
 				_ = c.node(0).run(model.Command{Verb: verb, Key: command.Key, Rule: command.Rule})
 			}
 		}
@@ -161,7 +161,7 @@ func (r *run) sendAndObey(send *scenario.Send, nodeIndex int) error {
 	}
 	r.totals.obeyed++
 	if !second.decision.Allowed && !r.model.LimitsChanged(first.decidedAt, second.decidedAt) {
-		return fmt.Errorf("the request is denied again after the %v that it was told to wait", wait)
+		return fmt.Errorf("the request is denied again after its Retry-After of %v", wait)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// look compares what the views say of a caller with how the model stands for its next request.
+// checkViews compares what the views show for a caller with the model's state for its next request.
 func (r *run) look(send *scenario.Send, nodeIndex int) error {
 	if len(send.Request.Descriptors) > 0 {
 		return nil

@@ -31,13 +31,13 @@ func (v value) text() string {
 	return v.texts[0]
 }
 
-// A reading is one interpretation of a request under a policy.
+// An evaluation is one interpretation of a request under a policy.
 type reading struct {
 	policy  *Policy
 	request Request
 	via     Integration
 	now     time.Time
-	// descriptor is the one of the request's descriptors that is being read, if it has any.
+	// descriptor is the descriptor being evaluated, if the request has any.
 	descriptor Fields
 	// wildcards has the values of the wildcards of the pattern that matched.
 	wildcards Fields

@@ -44,7 +44,7 @@ type counter struct {
 	violations int
 	lockedSize int64 // of the limit at the last violation
 	lockedAt   time.Time
-	// exhaustedSize is the size of the limit if the caller was last told that nothing remains.
+	// exhaustedSize is the size of the limit if the last response reported that nothing remains.
 	exhaustedSize int64
 }
 
@@ -72,7 +72,7 @@ func (c *counter) used(limit Limit, now time.Time) int64 {
 	return hits
 }
 
-// debt returns what a token bucket lacks at a time, in hits times the window in microseconds.
+// debt returns a token bucket's deficit at a time, in hits times the window in microseconds.
 func (c *counter) debt(limit Limit, now time.Time) int64 {
 	var debt int64
 	for i, s := range c.spends {
@@ -96,7 +96,7 @@ func (c *counter) without(isOmitted func(spend) bool) *counter {
 // forever is longer than every window and every lockout.
 const forever = 400 * Day
 
-// timeUntil returns how long it takes until a condition holds that then stays true.
+// timeUntil returns the time until a condition holds. Once true, the condition must stay true.
 func timeUntil(now time.Time, holds func(time.Time) bool) time.Duration {
 	if holds(now) {
 		return 0
@@ -146,10 +146,10 @@ func (c *counter) hasReservations(limit Limit, now time.Time) bool {
 	return c.used(limit, now) > c.withoutReservations().used(limit, now)
 }
 
-// mayBeCached reports whether a node may still repeat the last denial without asking the holder.
+// mayBeCached reports whether a node may still repeat the last denial without calling the holder.
 func (c *counter) mayBeCached(now time.Time) bool { return now.Sub(c.deniedAt) < time.Second }
 
-// openQuestion says why the manual does not determine what is spent now. It is usually "".
+// ambiguity returns why the manual does not determine what is spent now. It is usually "".
 func (c *counter) openQuestion(limit Limit, now time.Time) string {
 	if c.mayBeCached(now) && c.hasChangedSinceDenial {
 		return "a node may repeat a cached denial after the counter has changed"
@@ -185,7 +185,7 @@ func (c *counter) lockoutEnd(durations []time.Duration) time.Time {
 	return c.lockedAt.Add(durations[min(c.violations, len(durations))-1])
 }
 
-// lockOut records a violation. Earlier ones are forgotten after the longest lockout has passed.
+// lockOut records a violation. Earlier ones expire after the longest lockout has passed.
 func (c *counter) lockOut(limit Limit, durations []time.Duration, now time.Time) {
 	if c.violations > 0 && !now.Before(c.lockoutEnd(durations).Add(slices.Max(durations))) {
 		c.violations = 0

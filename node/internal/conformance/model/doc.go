@@ -7,5 +7,5 @@
 //
 // Where the manual allows more than one result, so does the model. A tie between limits gives
 // several acceptable responses, and a sliding window with a COUNT above 10 gives a range of waits.
-// If even the verdict is open, [Model.Undetermined] says why, and later predictions are void.
+// If even the decision is ambiguous, [Model.Undetermined] says why, and later predictions are void.
 package model

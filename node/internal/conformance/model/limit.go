@@ -45,7 +45,7 @@ type Limit struct {
 	Of       string
 	TimeZone string
 
-	billingDay int // of the request at hand
+	billingDay int // of the current request
 }
 
 // String returns the limit in the syntax of the manual.
@@ -89,7 +89,7 @@ func durationName(d time.Duration) string {
 	return fmt.Sprintf("%dms", d.Milliseconds())
 }
 
-// Size returns the most that the limit allows at once.
+// Size returns the maximum that the limit allows at once.
 func (l Limit) Size() int64 {
 	if l.Burst > 0 {
 		return l.Burst

@@ -46,7 +46,7 @@ func (r reading) matches(p Pattern, method string) (Fields, bool) {
 	return wildcards, len(rest) == 0 || slices.Equal(rest, []string{""})
 }
 
-// matchesValue reports whether a value in a condition, an override or a command names a text.
+// matchesValue reports whether a value in a condition, an override or a command matches text.
 func matchesValue(wanted, text string) bool {
 	if wanted == Absent || text == "" {
 		return wanted == Absent && text == ""
@@ -100,8 +100,7 @@ func (r reading) mustApply(rule *Rule) bool {
 	return !slices.ContainsFunc(rule.When, func(c Condition) bool { return !r.mustHold(c) })
 }
 
-// selectedBy reports whether a rule's patterns select the request under a method. It returns the
-// reading with the wildcards of the first pattern that does.
+// selectedBy reports whether a rule's patterns select the request under a method. It returns the evaluation with the wildcards of the first pattern that does.
 func (r reading) selectedBy(rule *Rule, method string) (reading, bool) {
 	for _, pattern := range rule.Match {
 		if wildcards, ok := r.matches(pattern, method); ok {

@@ -21,7 +21,7 @@ func New(p *Policy) *Model {
 	return &Model{policy: p, counters: map[counterID]*counter{}}
 }
 
-// A demand is one limit of a charge, with its counter.
+// A limitRequest is one limit of a charge, with its counter.
 type demand struct {
 	charge
 	limit   Limit
@@ -35,7 +35,8 @@ func (m *Model) demands(request Request, via Integration, now time.Time) []deman
 	var demands []demand
 	for _, c := range m.policy.charges(request, via, now) {
 		c = m.applyOverride(c, now)
-		if c.blocked && c.rule.Quota != nil && len(c.rule.Lockout) > 0 && len(m.counterOf(c.rule, c.caller, c.rule.Quota.Else).spends) > 0 {
+		hasQuotaLockout := c.rule.Quota != nil && len(c.rule.Lockout) > 0
+		if c.blocked && hasQuotaLockout && len(m.counterOf(c.rule, c.caller, c.rule.Quota.Else).spends) > 0 {
 			m.Undetermined = "a quota of 0 may use up the first denial after COUNT was lowered"
 		}
 		if c.blocked {
@@ -172,7 +173,7 @@ func (d demand) passes(now time.Time) bool {
 	return d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
 }
 
-// canNeverPass reports whether waiting is of no use.
+// canNeverPass reports whether the request is denied however long it waits.
 func (d demand) canNeverPass() bool { return d.blocked || d.amount() > d.limit.Size() }
 
 // isHeldByReservations reports whether only requests in flight keep this one from fitting.

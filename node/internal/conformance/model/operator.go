@@ -17,16 +17,16 @@ const (
 	Reset          Verb = "reset"
 )
 
-// A Command is what an operator says about the callers that have one value of an attribute.
+// A Command is an operator's action on the callers that have one value of an attribute.
 type Command struct {
 	Verb Verb
 	Key  Field
 	// Rule restricts an override or a reset to one rule.
 	Rule   string
 	Limits []Limit
-	// KeepOthers leaves the limits with other windows in force.
+	// KeepOthers keeps the limits with other windows active.
 	KeepOthers bool
-	// For is how long an override or a block lasts. 0 is without an end.
+	// For is how long an override or a block lasts. 0 means that it never expires.
 	For time.Duration
 
 	expires time.Time
@@ -34,7 +34,7 @@ type Command struct {
 
 func (c Command) isActive(now time.Time) bool { return c.expires.IsZero() || now.Before(c.expires) }
 
-// names reports whether the command is about the counters of a rule for a caller.
+// targets reports whether the command applies to the counters of a rule for a caller.
 func (c Command) names(rule *Rule, caller Caller) bool {
 	if c.Rule != "" && c.Rule != rule.Name {
 		return false
@@ -42,7 +42,7 @@ func (c Command) names(rule *Rule, caller Caller) bool {
 	return len(caller) == 1 && caller[0].Name == c.Key.Name && matchesValue(c.Key.Value, caller[0].Value)
 }
 
-// reaches is like names, but includes keys that follow from the command's by a table or a network.
+// reaches is like targets, but includes keys derived from the command's by a table or a network.
 func (m *Model) reaches(c Command, rule *Rule, caller Caller) bool {
 	if c.names(rule, caller) {
 		return true
@@ -63,7 +63,7 @@ func (m *Model) reaches(c Command, rule *Rule, caller Caller) bool {
 	return derived.names(rule, caller)
 }
 
-// Run carries out a command that Stint has accepted.
+// Run executes a command that Stint has accepted.
 func (m *Model) Run(c Command, now time.Time) {
 	if c.For > 0 {
 		c.expires = now.Add(c.For)
@@ -123,7 +123,7 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 	}
 }
 
-// applyOverride gives a charge the limits that an operator has set. One for the rule goes first.
+// applyOverride gives a charge the limits that an operator has set. An override for the rule takes precedence over one for all rules.
 func (m *Model) applyOverride(c charge, now time.Time) charge {
 	var best *Command
 	for i := range m.overrides {
@@ -156,11 +156,10 @@ func (m *Model) LimitsChanged(from, to time.Time) bool {
 	return slices.ContainsFunc(ends, func(end time.Time) bool { return end.After(from) && !end.After(to) })
 }
 
-// blockRetry is the longest wait that a blocked caller is told.
+// blockRetry is the maximum Retry-After for a blocked caller.
 const blockRetry = time.Minute
 
-// blockOf reports whether an operator has blocked the caller of a request, and the wait to tell
-// it. Of several blocks, any may be the one that answers.
+// blockOf reports whether an operator has blocked the caller of a request, and returns the wait to report. If several blocks match, the response may come from any of them.
 func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
 	r := reading{policy: m.policy, request: request, via: via, now: now}
 	wait := Span{Min: forever}

@@ -71,7 +71,7 @@ const (
 	FromTable      SourceKind = "table"
 )
 
-// A Source is a place in the request, or a way to derive a value.
+// A Source is a part of the request, or a way to derive a value.
 type Source struct {
 	Kind SourceKind
 	// Name is the value of the field Kind: a header, a parameter, a table, or one of [Expressions].

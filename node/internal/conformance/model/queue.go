@@ -7,7 +7,7 @@ import (
 
 // A Queued is a request that waits under `delay`.
 type Queued struct {
-	// Wait is how long it does.
+	// Wait is how long it waits.
 	Wait Span
 
 	demands []demand
@@ -50,9 +50,7 @@ func (m *Model) Dequeue(q *Queued, via Integration, now time.Time) Decision {
 	return m.decide(q.demands, via, now)
 }
 
-// Crowd decides copies of a request that arrive at one node at once, and spends their hits. It
-// returns how long each of those that pass waits; the rest is denied at once. It does nothing and
-// returns false unless a single limit with `delay` applies, and its waits can be predicted.
+// Burst decides identical requests that arrive at one node at once, and spends their hits. It returns the wait of each request that passes; the rest are denied immediately. It does nothing and returns false unless a single limit with `delay` applies and its waits can be predicted.
 func (m *Model) Crowd(request Request, via Integration, now time.Time, copies int) ([]time.Duration, bool) {
 	demands := m.demands(request, via, now)
 	isUnpredictable := func(d demand) bool {

@@ -135,7 +135,7 @@ type expansion struct {
 	text      string
 	isNumber  bool
 	low, high int64
-	isOpen    bool // the manual does not say
+	isOpen    bool // the manual allows any value
 }
 
 func between(low, high int64) expansion { return expansion{isNumber: true, low: low, high: high} }

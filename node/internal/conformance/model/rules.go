@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A charge is what one rule asks of one caller for a request.
+// A charge is the limits and the cost that one rule applies to one caller for a request.
 type charge struct {
 	rule   *Rule
 	caller Caller
@@ -22,7 +22,7 @@ type charge struct {
 	billingDay int
 }
 
-// charges returns what the policy asks of a request, before operators have their say.
+// charges returns the policy's charges for a request, before operators' overrides and blocks.
 func (p *Policy) charges(request Request, via Integration, now time.Time) []charge {
 	r := reading{policy: p, request: request, via: via, now: now}
 	if !r.isHTTP() {
@@ -62,7 +62,7 @@ func (p *Policy) requestRules() []*Rule {
 	return rules
 }
 
-// isExemptFromPolicy reports whether `exempt` or an unlimited rule frees the request.
+// isExemptFromPolicy reports whether `exempt` or an unlimited rule exempts the request.
 func (r reading) isExemptFromPolicy() bool {
 	for _, method := range r.methods() {
 		isUnlimited := slices.ContainsFunc(r.policy.requestRules(), func(rule *Rule) bool {

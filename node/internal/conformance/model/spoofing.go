@@ -10,8 +10,7 @@ func (r reading) isFromUntrustedClient() bool {
 	return r.via == Proxy && !r.policy.ClientIP.trusts(r.request.Peer, 1)
 }
 
-// withoutSpoofed returns the reading without the headers that may be spoofed. Each condition, cost
-// and quota is evaluated with and without them, and the stricter result applies.
+// withoutSpoofed returns the evaluation without the headers that may be spoofed. Each condition, cost and quota is evaluated with and without them, and the stricter result applies.
 func (r reading) withoutSpoofed() reading {
 	if r.isFromUntrustedClient() {
 		for _, header := range GatewayHeaders {
@@ -21,8 +20,7 @@ func (r reading) withoutSpoofed() reading {
 	return r
 }
 
-// variantsForKeys returns the readings from which keys are taken. Without `trusted_proxies`, keys
-// accept the headers of any client.
+// variantsForKeys returns the evaluations from which keys are taken. Without `trusted_proxies`, keys accept the headers of any client.
 func (r reading) variantsForKeys() []reading {
 	if r.policy.ClientIP == nil {
 		return []reading{r}
@@ -42,7 +40,7 @@ func (r reading) isSpoofableKey(name string) bool {
 	})
 }
 
-// KnownToQuotaPage returns the parts of r from which the quota page can tell its caller.
+// KnownToQuotaPage returns the parts of r by which the quota page identifies its caller.
 func (p *Policy) KnownToQuotaPage(r Request, via Integration) Request {
 	r.Query = nil
 	r.JSON = nil

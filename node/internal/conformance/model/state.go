@@ -7,7 +7,7 @@ type Span struct {
 	Min, Max time.Duration
 }
 
-// A State is how one limit stands for a caller.
+// A State is the state of one limit for a caller.
 type State struct {
 	Rule   *Rule
 	Caller Caller
@@ -23,7 +23,7 @@ type State struct {
 	Never bool
 	// Wait is the time until it does.
 	Wait Span
-	// IsHint is set if Wait only says when to ask again, because others have to act first.
+	// IsHint is set if Wait only suggests when to retry, because other requests have to end first.
 	IsHint bool
 }
 
@@ -78,8 +78,7 @@ func (d demand) span(wait, lockout time.Duration) Span {
 	return Span{max(wait, lockout), max(wait+d.counter.slack, lockout)}
 }
 
-// Standing returns how the limits of a request stand before it is sent, and whether an operator
-// has blocked it. It spends nothing. The state of a limit denies if the request would not pass it.
+// Peek returns the states of a request's limits before it is sent, and whether an operator has blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
 func (m *Model) Standing(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
 	for _, d := range m.demands(request, via, now) {
 		states = append(states, d.state(now, false))

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A generator makes one scenario. All its values come from small sets, so that requests often
-// meet in one counter and rules often overlap.
+// A generator makes one scenario. All its values come from small sets, so that requests often share a counter and rules often overlap.
 type generator struct {
 	random *rand.Rand
 	start  time.Time
@@ -22,7 +21,7 @@ func Generate(seed uint64, start time.Time) Scenario {
 	return g.Scenario
 }
 
-// chance returns true in so many of 100 calls.
+// chance returns true with the given probability.
 func (g *generator) chance(percent int) bool { return g.random.IntN(100) < percent }
 
 // between returns a number from low to high, inclusive.
@@ -30,7 +29,7 @@ func (g *generator) between(low, high int) int { return low + g.random.IntN(high
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.random.IntN(len(choices))] }
 
-// sometimes returns one of the choices in so many of 100 calls, and else the zero value.
+// sometimes returns one of the choices with the given probability, and otherwise the zero value.
 func sometimes[T any](g *generator, percent int, choices ...T) T {
 	var zero T
 	if !g.chance(percent) {
@@ -39,7 +38,7 @@ func sometimes[T any](g *generator, percent int, choices ...T) T {
 	return pick(g, choices...)
 }
 
-// several returns from low to high results of next.
+// several calls next between low and high times, and returns the results.
 func several[T any](g *generator, low, high int, next func() T) []T {
 	var items []T
 	for range g.between(low, high) {

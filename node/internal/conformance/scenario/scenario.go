@@ -24,7 +24,7 @@ type Step struct {
 	// Finish lets the API respond to the oldest request in flight.
 	Finish  bool
 	Command *model.Command
-	// Node is the index of the node that is called, in a cluster that has so many.
+	// Node is the index of the node that is called, modulo the size of the cluster.
 	Node int
 }
 
@@ -35,15 +35,15 @@ type Send struct {
 	Response model.APIResponse
 	// StaysInFlight holds the API's response back until a step finishes the request.
 	StaysInFlight bool
-	// LooksFirst asks explain, the quota page and the customer page before the request is sent.
+	// ChecksViews verifies explain, the quota page and the customer page before the request is sent.
 	LooksFirst bool
 	// Obeys repeats a denied request after the time in Retry-After.
 	Obeys bool
-	// InCrowd sends [CrowdSize] copies at once, if the model can predict their queue.
+	// InBurst sends the request [BurstSize] times at once, if the model can predict the queue.
 	InCrowd bool
 }
 
-// CrowdSize is the number of requests in a crowd.
+// BurstSize is the number of requests in a burst.
 const CrowdSize = 6
 
 // String returns the policy file, its tables and the steps.
@@ -108,8 +108,8 @@ func (s *Send) String() string {
 	add(r.MalformedJSON, "malformed JSON")
 	add(s.Via.SeesResponse(), "response %+v", s.Response)
 	add(s.StaysInFlight, "stays in flight")
-	add(s.LooksFirst, "looks at the views first")
-	add(s.InCrowd, "in a crowd")
+	add(s.LooksFirst, "checks the views first")
+	add(s.InCrowd, "in a burst")
 	add(s.Obeys, "obeys Retry-After")
 	return strings.Join(parts, ", ")
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
 )
 
-// sendCrowd sends copies of a request at once. The first ones must pass in order, after the waits
-// that the model predicts, and the others must be denied without waiting.
+// sendBurst sends identical requests at once. The first ones must pass in order, after the waits that the model predicts, and the others must be denied without waiting.
 func (r *run) sendCrowd(send *scenario.Send, nodeIndex int, waits []time.Duration) error {
 	r.totals.crowds++
 	sentAt := time.Now()
@@ -32,7 +31,7 @@ func (r *run) sendCrowd(send *scenario.Send, nodeIndex int, waits []time.Duratio
 			}
 			waited := e.decidedAt.Sub(sentAt)
 			if err == nil && (e.reachedAPI != passes || waited != due) {
-				err = fmt.Errorf("%s: request %d of the crowd: allowed is %v after %v, want %v after %v",
+				err = fmt.Errorf("%s: request %d of the burst: allowed is %v after %v, want %v after %v",
 					r.clusters[i].name, position+1, e.reachedAPI, waited, passes, due)
 			}
 		}
