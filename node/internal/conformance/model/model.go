@@ -22,17 +22,17 @@ func New(p *Policy) *Model {
 }
 
 // A limitRequest is one limit of a charge, with its counter.
-type demand struct {
+type limitRequest struct {
 	charge
 	limit   Limit
 	counter *counter
 }
 
-func (d demand) amount() int64 { return d.limit.amount(d.cost) }
+func (d limitRequest) amount() int64 { return d.limit.amount(d.cost) }
 
-// demands returns every limit that a request has to pass.
-func (m *Model) demands(request Request, via Integration, now time.Time) []demand {
-	var demands []demand
+// limitRequests returns every limit that a request has to pass.
+func (m *Model) limitRequests(request Request, via Integration, now time.Time) []limitRequest {
+	var limitRequests []limitRequest
 	for _, c := range m.policy.charges(request, via, now) {
 		c = m.applyOverride(c, now)
 		hasQuotaLockout := c.rule.Quota != nil && len(c.rule.Lockout) > 0
@@ -40,33 +40,33 @@ func (m *Model) demands(request Request, via Integration, now time.Time) []deman
 			m.Undetermined = "a quota of 0 may use up the first denial after COUNT was lowered"
 		}
 		if c.blocked {
-			demands = append(demands, demand{charge: c, counter: &counter{}})
+			limitRequests = append(limitRequests, limitRequest{charge: c, counter: &counter{}})
 			continue
 		}
 		for _, limit := range c.limits {
 			limit.billingDay = c.billingDay
-			demands = m.addDemand(demands, demand{c, limit, m.counterOf(c.rule, c.caller, limit)})
+			limitRequests = m.addLimitRequest(limitRequests, limitRequest{c, limit, m.counterOf(c.rule, c.caller, limit)})
 		}
 	}
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		if question := d.counter.openQuestion(d.limit, now); question != "" {
 			m.Undetermined = question
 		}
 		m.noteMonth(d, now)
 	}
-	return demands
+	return limitRequests
 }
 
-// addDemand adds d. Of two limits with the same counter, the smaller one applies.
-func (m *Model) addDemand(demands []demand, d demand) []demand {
-	i := slices.IndexFunc(demands, func(known demand) bool { return known.counter == d.counter })
+// addLimitRequest adds d. Of two limits with the same counter, the smaller one applies.
+func (m *Model) addLimitRequest(limitRequests []limitRequest, d limitRequest) []limitRequest {
+	i := slices.IndexFunc(limitRequests, func(known limitRequest) bool { return known.counter == d.counter })
 	if i < 0 {
-		return append(demands, d)
+		return append(limitRequests, d)
 	}
-	if d.limit.Count < demands[i].limit.Count {
-		demands[i] = d
+	if d.limit.Count < limitRequests[i].limit.Count {
+		limitRequests[i] = d
 	}
-	return demands
+	return limitRequests
 }
 
 func (m *Model) counterOf(rule *Rule, caller Caller, limit Limit) *counter {
@@ -105,42 +105,42 @@ func (d Decision) PromisesToPass() bool {
 
 // Decide decides a request, and spends its hits if it is allowed.
 func (m *Model) Decide(request Request, via Integration, now time.Time) Decision {
-	demands := m.demands(request, via, now)
-	if !via.SeesResponse() && slices.ContainsFunc(demands, m.failsClosed) {
+	limitRequests := m.limitRequests(request, via, now)
+	if !via.SeesResponse() && slices.ContainsFunc(limitRequests, m.failsClosed) {
 		return Decision{FailsClosed: true}
 	}
 	if !via.SeesResponse() {
-		demands = slices.DeleteFunc(demands, func(d demand) bool { return d.limit.Unit == Concurrent })
+		limitRequests = slices.DeleteFunc(limitRequests, func(d limitRequest) bool { return d.limit.Unit == Concurrent })
 	}
 	if wait, isBlocked := m.blockOf(request, via, now); isBlocked {
-		return blockedDecision(demands, wait)
+		return blockedDecision(limitRequests, wait)
 	}
-	if queued := queue(demands, now); queued != nil && via.Queues() {
+	if queued := queue(limitRequests, now); queued != nil && via.Queues() {
 		return Decision{Queued: queued}
 	}
-	return m.decide(demands, via, now)
+	return m.decide(limitRequests, via, now)
 }
 
-func (m *Model) decide(demands []demand, via Integration, now time.Time) Decision {
+func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.Time) Decision {
 	decision := Decision{Allowed: true}
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		decision.Allowed = decision.Allowed && d.passes(now)
 		if question := d.counter.openQuestion(d.limit, now); question != "" {
 			m.Undetermined = question
 		}
 	}
 	if decision.Allowed {
-		decision.Job = m.spend(demands, via, now)
+		decision.Job = m.spend(limitRequests, via, now)
 	} else {
-		decision.LeavesTrace = m.recordDenial(demands, now)
-		for _, d := range demands {
+		decision.LeavesTrace = m.recordDenial(limitRequests, now)
+		for _, d := range limitRequests {
 			if !d.passes(now) {
 				d.counter.deniedAt, d.counter.hasChangedSinceDenial = now, false
 				d.counter.deniedSize = d.limit.Size()
 			}
 		}
 	}
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		if !decision.Allowed {
 			d.counter = d.others()
 		}
@@ -149,7 +149,7 @@ func (m *Model) decide(demands []demand, via Integration, now time.Time) Decisio
 	return decision
 }
 
-func (m *Model) failsClosed(d demand) bool {
+func (m *Model) failsClosed(d limitRequest) bool {
 	mode := d.rule.FailureMode
 	if mode == "" {
 		mode = m.policy.FailureMode
@@ -157,39 +157,39 @@ func (m *Model) failsClosed(d demand) bool {
 	return d.limit.Unit == Concurrent && mode == "deny"
 }
 
-func (d demand) fits(now time.Time) bool {
+func (d limitRequest) fits(now time.Time) bool {
 	return !d.blocked && d.others().used(d.limit, now)+d.amount() <= d.limit.Size()
 }
 
 // others returns what competes with the request: under a distinct limit, only the other values.
-func (d demand) others() *counter {
+func (d limitRequest) others() *counter {
 	if d.limit.Unit != Distinct {
 		return d.counter
 	}
 	return d.counter.without(func(s spend) bool { return s.value == d.value })
 }
 
-func (d demand) passes(now time.Time) bool {
+func (d limitRequest) passes(now time.Time) bool {
 	return d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
 }
 
 // canNeverPass reports whether the request is denied however long it waits.
-func (d demand) canNeverPass() bool { return d.blocked || d.amount() > d.limit.Size() }
+func (d limitRequest) canNeverPass() bool { return d.blocked || d.amount() > d.limit.Size() }
 
 // isHeldByReservations reports whether only requests in flight keep this one from fitting.
-func (d demand) isHeldByReservations(now time.Time) bool {
+func (d limitRequest) isHeldByReservations(now time.Time) bool {
 	settled := d
 	settled.counter = d.counter.withoutReservations()
 	return !d.fits(now) && settled.fits(now)
 }
 
-func (m *Model) spend(demands []demand, via Integration, now time.Time) *Job {
+func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Time) *Job {
 	job := &Job{}
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		s := spend{hits: d.amount(), at: now, value: d.value}
 		if via.SeesResponse() && d.needsResponse() {
 			s.job = job
-			job.demands = append(job.demands, d)
+			job.limitRequests = append(job.limitRequests, d)
 		}
 		d.counter.add(d.limit, s, m.policy.TimeZone)
 		if d.limit.Size() != d.counter.deniedSize {
@@ -201,9 +201,9 @@ func (m *Model) spend(demands []demand, via Integration, now time.Time) *Job {
 }
 
 // recordDenial starts lockouts. It reports whether it changed anything.
-func (m *Model) recordDenial(demands []demand, now time.Time) bool {
+func (m *Model) recordDenial(limitRequests []limitRequest, now time.Time) bool {
 	changed := false
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		if len(d.rule.Lockout) == 0 || d.limit.Unit == Concurrent {
 			continue
 		}

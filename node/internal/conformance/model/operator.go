@@ -177,10 +177,10 @@ func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, 
 	return wait, wait.Max > 0
 }
 
-func blockedDecision(demands []demand, wait Span) Decision {
+func blockedDecision(limitRequests []limitRequest, wait Span) Decision {
 	decision := Decision{Blocked: true}
 	// The manual does not say which of the rules reports a block.
-	for _, d := range append(demands, demand{charge: charge{rule: &Rule{Name: "inline"}}}) {
+	for _, d := range append(limitRequests, limitRequest{charge: charge{rule: &Rule{Name: "inline"}}}) {
 		decision.States = append(decision.States, State{
 			Rule: d.rule, Caller: d.caller, Limit: d.limit,
 			Denies: true, IsHint: true, Wait: wait, Reset: Span{0, wait.Max},

@@ -10,15 +10,15 @@ type Queued struct {
 	// Wait is how long it waits.
 	Wait Span
 
-	demands []demand
+	limitRequests []limitRequest
 }
 
 // queue returns nil if a request is decided at once.
-func queue(demands []demand, now time.Time) *Queued {
+func queue(limitRequests []limitRequest, now time.Time) *Queued {
 	var wait Span
 	delay, longestDelay := forever, time.Duration(0)
 	dependsOnOthers := false
-	for _, d := range demands {
+	for _, d := range limitRequests {
 		if d.passes(now) {
 			continue
 		}
@@ -40,20 +40,20 @@ func queue(demands []demand, now time.Time) *Queued {
 	case delay == forever || delay == 0 || wait.Min > longestDelay:
 		return nil
 	case dependsOnOthers || wait.Max > delay:
-		return &Queued{Span{0, longestDelay}, demands}
+		return &Queued{Span{0, longestDelay}, limitRequests}
 	}
-	return &Queued{wait, demands}
+	return &Queued{wait, limitRequests}
 }
 
 // Dequeue decides a request at the end of its wait.
 func (m *Model) Dequeue(q *Queued, via Integration, now time.Time) Decision {
-	return m.decide(q.demands, via, now)
+	return m.decide(q.limitRequests, via, now)
 }
 
 // Burst decides identical requests that arrive at one node at once, and spends their hits. It returns the wait of each request that passes; the rest are denied immediately. It does nothing and returns false unless a single limit with `delay` applies and its waits can be predicted.
 func (m *Model) Crowd(request Request, via Integration, now time.Time, copies int) ([]time.Duration, bool) {
-	demands := m.demands(request, via, now)
-	isUnpredictable := func(d demand) bool {
+	limitRequests := m.limitRequests(request, via, now)
+	isUnpredictable := func(d limitRequest) bool {
 		isExact := d.counter.slack == 0 && slot(d.limit.Window, d.limit.Count) == 0
 		if d.limit.Algorithm == TokenBucket && d.limit.Window.Microseconds()%d.limit.Count != 0 {
 			return true // rounding decides a turn at the very end of the delay
@@ -62,20 +62,20 @@ func (m *Model) Crowd(request Request, via Integration, now time.Time, copies in
 		return !isExact || !isPlain
 	}
 	_, isBlocked := m.blockOf(request, via, now)
-	if len(demands) != 1 || demands[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(demands, isUnpredictable) {
+	if len(limitRequests) != 1 || limitRequests[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(limitRequests, isUnpredictable) {
 		return nil, false
 	}
 	allPass := func(t time.Time) bool {
-		return !slices.ContainsFunc(demands, func(d demand) bool { return !d.passes(t) })
+		return !slices.ContainsFunc(limitRequests, func(d limitRequest) bool { return !d.passes(t) })
 	}
 	var waits []time.Duration
 	turn := now
 	for range copies {
 		turn = turn.Add(timeUntil(turn, allPass))
-		if turn.Sub(now) > demands[0].rule.Delay {
+		if turn.Sub(now) > limitRequests[0].rule.Delay {
 			break
 		}
-		m.spend(demands, via, turn)
+		m.spend(limitRequests, via, turn)
 		waits = append(waits, turn.Sub(now))
 	}
 	return waits, true

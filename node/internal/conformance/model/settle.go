@@ -9,11 +9,11 @@ import (
 
 // A Job is an allowed request whose response has not ended.
 type Job struct {
-	demands []demand // those that wait for the response
+	limitRequests []limitRequest // those that wait for the response
 }
 
 // needsResponse reports whether the hits are only reserved until the API has responded.
-func (d demand) needsResponse() bool {
+func (d limitRequest) needsResponse() bool {
 	rule := d.rule
 	hasActualCost := rule.Cost != nil && rule.Cost.Answer != "" && d.limit.Unit == Hits
 	return rule.Outcomes != nil || hasActualCost || d.limit.Unit == Concurrent
@@ -21,7 +21,7 @@ func (d demand) needsResponse() bool {
 
 // Settle replaces the reservations of a job with what its response has cost.
 func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
-	for _, d := range job.demands {
+	for _, d := range job.limitRequests {
 		c := d.counter
 		i := slices.IndexFunc(c.spends, func(s spend) bool { return s.job == job })
 		if i < 0 {
@@ -47,7 +47,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 	}
 }
 
-func (d demand) actualCost(response APIResponse) int64 {
+func (d limitRequest) actualCost(response APIResponse) int64 {
 	cost := d.rule.Cost
 	switch {
 	case d.limit.Unit == Concurrent || !d.rule.Outcomes.count(response.Status):

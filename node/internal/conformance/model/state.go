@@ -30,7 +30,7 @@ type State struct {
 // retryHint is the longest wait for a request that is denied only by requests in flight.
 const retryHint = time.Second
 
-func (d demand) state(now time.Time, isAllowed bool) State {
+func (d limitRequest) state(now time.Time, isAllowed bool) State {
 	s := State{Rule: d.rule, Caller: d.caller, Limit: d.limit}
 	s.Denies = !isAllowed && !d.passes(now)
 	s.Never = d.canNeverPass()
@@ -71,7 +71,7 @@ func (d demand) state(now time.Time, isAllowed bool) State {
 }
 
 // span returns the bounds of a wait for the counter that lasts at least as long as the lockout.
-func (d demand) span(wait, lockout time.Duration) Span {
+func (d limitRequest) span(wait, lockout time.Duration) Span {
 	if wait == 0 {
 		return Span{lockout, lockout}
 	}
@@ -80,7 +80,7 @@ func (d demand) span(wait, lockout time.Duration) Span {
 
 // Peek returns the states of a request's limits before it is sent, and whether an operator has blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
 func (m *Model) Standing(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
-	for _, d := range m.demands(request, via, now) {
+	for _, d := range m.limitRequests(request, via, now) {
 		states = append(states, d.state(now, false))
 	}
 	_, isBlocked = m.blockOf(request, via, now)
