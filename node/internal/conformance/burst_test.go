@@ -9,21 +9,21 @@ import (
 )
 
 // sendBurst sends identical requests at once. The first ones must pass in order, after the waits that the model predicts, and the others must be denied without waiting.
-func (r *run) sendCrowd(send *scenario.Send, nodeIndex int, waits []time.Duration) error {
-	r.totals.crowds++
+func (r *run) sendBurst(send *scenario.Send, nodeIndex int, waits []time.Duration) error {
+	r.totals.bursts++
 	sentAt := time.Now()
-	crowds := make([][]*exchange, len(r.clusters))
-	for range scenario.CrowdSize {
+	bursts := make([][]*exchange, len(r.clusters))
+	for range scenario.BurstSize {
 		for i, c := range r.clusters {
 			e := r.begin(c.node(nodeIndex), send)
 			close(e.released)
-			crowds[i] = append(crowds[i], e)
+			bursts[i] = append(bursts[i], e)
 		}
 		synctest.Wait()
 	}
 	var err error
-	for i, crowd := range crowds {
-		for position, e := range crowd {
+	for i, burst := range bursts {
+		for position, e := range burst {
 			<-e.done
 			passes, due := position < len(waits), time.Duration(0)
 			if passes {

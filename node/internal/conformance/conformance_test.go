@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // totals count what a test has compared, which shows that its scenarios are not trivial.
 type totals struct {
 	policies, refused, undetermined int
-	allowed, denied, queued, crowds int
+	allowed, denied, queued, bursts int
 	obeyed, commands, views         int
 }
 

@@ -22,9 +22,9 @@ func TestRareScenarios(t *testing.T) {
 	per := func(count int64, window time.Duration) model.Limit { return model.Limit{Count: count, Window: window} }
 	plain := plainSend()
 	raised := plainSend(model.Field{Name: "X-Quota", Value: "2"})
-	crowd := plainSend()
+	burst := plainSend()
 	looking := plainSend()
-	crowd.InCrowd, looking.LooksFirst = true, true
+	burst.InBurst, looking.LooksFirst = true, true
 	lockout := []time.Duration{3 * time.Second}
 	cases := []struct {
 		name  string
@@ -33,7 +33,7 @@ func TestRareScenarios(t *testing.T) {
 	}{
 		{"turn-at-the-end-of-the-delay",
 			[]model.Rule{{Name: "queue", Limits: []model.Limit{per(2, time.Second)}, Delay: 2 * time.Second}},
-			[]*scenario.Send{&crowd}},
+			[]*scenario.Send{&burst}},
 		{"lowered-count-beside-a-delay",
 			[]model.Rule{
 				{Name: "lock", Quota: &model.Quota{From: "quota", AtMost: per(2, time.Second), Else: per(1, time.Second)}, Lockout: lockout},

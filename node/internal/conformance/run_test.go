@@ -140,9 +140,9 @@ func (r *run) sendAndObey(send *scenario.Send, nodeIndex int) error {
 			return err
 		}
 	}
-	if send.InCrowd {
-		if waits, ok := r.model.Crowd(send.Request, send.Via, time.Now(), scenario.CrowdSize); ok {
-			return r.sendCrowd(send, nodeIndex, waits)
+	if send.InBurst {
+		if waits, ok := r.model.Burst(send.Request, send.Via, time.Now(), scenario.BurstSize); ok {
+			return r.sendBurst(send, nodeIndex, waits)
 		}
 	}
 	first, err := r.send(send, nodeIndex)

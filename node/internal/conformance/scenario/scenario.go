@@ -40,11 +40,11 @@ type Send struct {
 	// Obeys repeats a denied request after the time in Retry-After.
 	Obeys bool
 	// InBurst sends the request [BurstSize] times at once, if the model can predict the queue.
-	InCrowd bool
+	InBurst bool
 }
 
 // BurstSize is the number of requests in a burst.
-const CrowdSize = 6
+const BurstSize = 6
 
 // String returns the policy file, its tables and the steps.
 func (s *Scenario) String() string {
@@ -109,7 +109,7 @@ func (s *Send) String() string {
 	add(s.Via.SeesResponse(), "response %+v", s.Response)
 	add(s.StaysInFlight, "stays in flight")
 	add(s.LooksFirst, "checks the views first")
-	add(s.InCrowd, "in a burst")
+	add(s.InBurst, "in a burst")
 	add(s.Obeys, "obeys Retry-After")
 	return strings.Join(parts, ", ")
 }

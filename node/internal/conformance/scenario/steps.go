@@ -47,7 +47,7 @@ func (g *generator) send(r model.Request) *Send {
 		Size:   pick[int64](g, 100, 1000, 2500),
 	}
 	s.StaysInFlight = s.Via.SeesResponse() && g.chance(25)
-	s.InCrowd = s.Via.Queues() && g.chance(40)
+	s.InBurst = s.Via.Queues() && g.chance(40)
 	return s
 }
 
