@@ -147,7 +147,7 @@ func TestTryAgreesWithModel(t *testing.T) {
 			if arrival := start.Add(time.Duration(i) * interval); arrival.After(now) {
 				now = arrival
 			}
-			if states, _ := m.Standing(send.Request, model.Offline, now); len(states) == 0 {
+			if states, _ := m.Peek(send.Request, model.Offline, now); len(states) == 0 {
 				return nil // `try` stops here, unless a shadow rule counts the request
 			}
 			passes, at, isExact := decideOffline(m, send, now)

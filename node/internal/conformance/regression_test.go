@@ -23,8 +23,8 @@ func TestRareScenarios(t *testing.T) {
 	plain := plainSend()
 	raised := plainSend(model.Field{Name: "X-Quota", Value: "2"})
 	burst := plainSend()
-	looking := plainSend()
-	burst.InBurst, looking.LooksFirst = true, true
+	viewed := plainSend()
+	burst.InBurst, viewed.ChecksViews = true, true
 	lockout := []time.Duration{3 * time.Second}
 	cases := []struct {
 		name  string
@@ -41,7 +41,7 @@ func TestRareScenarios(t *testing.T) {
 			[]*scenario.Send{&raised, &plain}},
 		{"explain-lockout-with-a-cost",
 			[]model.Rule{{Name: "lock", Limits: []model.Limit{per(3, 5*time.Second)}, Cost: &model.Cost{Hits: 2}, Lockout: lockout}},
-			[]*scenario.Send{&plain, &plain, &looking}},
+			[]*scenario.Send{&plain, &plain, &viewed}},
 	}
 	quota := model.Attribute{Name: "quota", Sources: []model.Source{{Kind: model.FromHeader, Name: "X-Quota"}}}
 	withClusters(t, startTime(0), func(clusters []*cluster) {

@@ -135,8 +135,8 @@ func (r *run) command(command model.Command, nodeIndex int) error {
 
 // sendAndObey sends a request. If the client obeys Retry-After, the request must then pass.
 func (r *run) sendAndObey(send *scenario.Send, nodeIndex int) error {
-	if send.LooksFirst {
-		if err := r.look(send, nodeIndex); err != nil {
+	if send.ChecksViews {
+		if err := r.checkViews(send, nodeIndex); err != nil {
 			return err
 		}
 	}

@@ -40,8 +40,8 @@ func TestUntrustedHeadersGainNothing(t *testing.T) {
 			for _, header := range append(model.GatewayHeaders, "X-Forwarded-For", "X-Client-Address") {
 				honest.Headers = honest.Headers.Without(header)
 			}
-			if got, most := passesAtEdge(loaded, spoofed, now), passesAtEdge(loaded, honest, now); got > most {
-				return fmt.Errorf("%d requests pass with the headers %v, want at most the %d that pass without them", got, spoofed.Headers, most)
+			if got, allowed := passesAtEdge(loaded, spoofed, now), passesAtEdge(loaded, honest, now); got > allowed {
+				return fmt.Errorf("%d requests pass with the headers %v, want at most the %d that pass without them", got, spoofed.Headers, allowed)
 			}
 		}
 		return nil
@@ -60,8 +60,8 @@ func TestOmittedCostGainsNothing(t *testing.T) {
 			stated.JSON = model.Fields{{Name: "n", Value: "0"}}
 			unreadable.MalformedJSON = true
 			without := passesAtEdge(loaded, omitted, now)
-			if most := passesAtEdge(loaded, stated, now); without > most {
-				return fmt.Errorf("%d requests pass without the field n, want at most the %d that pass with n = 0", without, most)
+			if allowed := passesAtEdge(loaded, stated, now); without > allowed {
+				return fmt.Errorf("%d requests pass without the field n, want at most the %d that pass with n = 0", without, allowed)
 			}
 			if got := passesAtEdge(loaded, unreadable, now); got > without {
 				return fmt.Errorf("%d requests pass with a malformed body, want at most the %d that pass with an empty one", got, without)

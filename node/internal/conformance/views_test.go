@@ -18,17 +18,17 @@ import (
 )
 
 // checkViews compares what the views show for a caller with the model's state for its next request.
-func (r *run) look(send *scenario.Send, nodeIndex int) error {
+func (r *run) checkViews(send *scenario.Send, nodeIndex int) error {
 	if len(send.Request.Descriptors) > 0 {
 		return nil
 	}
-	states, isBlocked := r.model.Standing(send.Request, model.Middleware, time.Now())
+	states, isBlocked := r.model.Peek(send.Request, model.Middleware, time.Now())
 	for _, c := range r.clusters {
 		if c.isTwin {
 			continue
 		}
 		n := c.node(nodeIndex)
-		if err := r.lookAtQuotaPage(n, send); err != nil {
+		if err := r.checkQuotaPage(n, send); err != nil {
 			return fmt.Errorf("%s: quota page: %w", c.name, err)
 		}
 		for _, state := range states {
@@ -40,13 +40,13 @@ func (r *run) look(send *scenario.Send, nodeIndex int) error {
 				continue // without the rate, not even what is spent is known
 			}
 			r.totals.views++
-			if err := n.lookAtExplain(r.policy, state); err != nil {
+			if err := n.checkExplain(r.policy, state); err != nil {
 				return fmt.Errorf("%s: explain %s: %w", c.name, state.Caller, err)
 			}
 			if state.Used == 0 || len(c.nodes) == 1 {
 				continue // the page is costly, because it has a month of usage
 			}
-			if err := n.lookAtCustomerPage(r.policy, state); err != nil {
+			if err := n.checkCustomerPage(r.policy, state); err != nil {
 				return fmt.Errorf("%s: customer page of %s: %w", c.name, state.Caller, err)
 			}
 		}
@@ -73,7 +73,7 @@ func isUsed(p *model.Policy, shown uint64, state model.State) bool {
 // isKnownFromKey reports whether the limit is the same for all requests of a caller.
 func isKnownFromKey(state model.State) bool { return state.Rule.Quota == nil }
 
-func (n *node) lookAtExplain(p *model.Policy, want model.State) error {
+func (n *node) checkExplain(p *model.Policy, want model.State) error {
 	var got admin.Explanation
 	if err := n.callAdmin(http.MethodGet, "/v1/explain?key="+url.QueryEscape(want.Caller.String()), nil, &got); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (n *node) lookAtExplain(p *model.Policy, want model.State) error {
 	return fmt.Errorf("the rows are %+v, want one with %s", got.Limits, describeState(want))
 }
 
-func (n *node) lookAtCustomerPage(p *model.Policy, want model.State) error {
+func (n *node) checkCustomerPage(p *model.Policy, want model.State) error {
 	var link struct{ URL string }
 	if err := n.callAdmin(http.MethodPut, "/v1/links", map[string]any{"key": want.Caller.String()}, &link); err != nil {
 		return err
@@ -123,12 +123,12 @@ type quotaRow struct {
 	Limit, Remaining int64
 }
 
-func (r *run) lookAtQuotaPage(n *node, send *scenario.Send) error {
+func (r *run) checkQuotaPage(n *node, send *scenario.Send) error {
 	if r.policy.QuotaPage == "" || (send.Via != model.Proxy && send.Via != model.Middleware) {
 		return nil
 	}
 	next := r.policy.KnownToQuotaPage(send.Request, send.Via)
-	states, isBlocked := r.model.Standing(next, send.Via, time.Now())
+	states, isBlocked := r.model.Peek(next, send.Via, time.Now())
 	page := model.Request{Method: "GET", Host: next.Host, Path: r.policy.QuotaPage, Peer: next.Peer, Headers: send.Request.Headers, Cookies: next.Cookies}
 	response, err := n.send(r.policy, page, send.Via, "")
 	var got struct {

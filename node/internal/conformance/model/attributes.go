@@ -32,7 +32,7 @@ func (v value) text() string {
 }
 
 // An evaluation is one interpretation of a request under a policy.
-type reading struct {
+type evaluation struct {
 	policy  *Policy
 	request Request
 	via     Integration
@@ -43,10 +43,10 @@ type reading struct {
 	wildcards Fields
 }
 
-func (r reading) isHTTP() bool { return len(r.request.Descriptors) == 0 }
+func (r evaluation) isHTTP() bool { return len(r.request.Descriptors) == 0 }
 
 // attribute returns the value of an attribute.
-func (r reading) attribute(name string) value {
+func (r evaluation) attribute(name string) value {
 	if !r.isHTTP() && len(r.descriptor.Values(name)) > 0 {
 		return valueOf(r.descriptor.Get(name))
 	}
@@ -71,7 +71,7 @@ func (r reading) attribute(name string) value {
 }
 
 // sourcesForBody leaves a form to the attribute's `form` source, if it has one.
-func (r reading) sourcesForBody(sources []Source) []Source {
+func (r evaluation) sourcesForBody(sources []Source) []Source {
 	readsForms := slices.ContainsFunc(sources, func(s Source) bool { return s.Kind == FromForm })
 	if !readsForms || len(r.request.Form) == 0 {
 		return sources
@@ -79,7 +79,7 @@ func (r reading) sourcesForBody(sources []Source) []Source {
 	return slices.DeleteFunc(slices.Clone(sources), func(s Source) bool { return s.Kind == FromJSON })
 }
 
-func (r reading) read(s Source) value {
+func (r evaluation) read(s Source) value {
 	v := r.readRaw(s)
 	if !s.Lower {
 		return v
@@ -91,7 +91,7 @@ func (r reading) read(s Source) value {
 	return v
 }
 
-func (r reading) readRaw(s Source) value {
+func (r evaluation) readRaw(s Source) value {
 	request := &r.request
 	switch s.Kind {
 	case FromHeader:
@@ -133,7 +133,7 @@ func (r reading) readRaw(s Source) value {
 	panic("the model lacks the source " + s.Kind)
 }
 
-func (r reading) credentials(header, scheme string) string {
+func (r evaluation) credentials(header, scheme string) string {
 	sent, credentials, _ := strings.Cut(r.request.Headers.Get(header), " ")
 	if !strings.EqualFold(sent, scheme) {
 		return ""
@@ -141,7 +141,7 @@ func (r reading) credentials(header, scheme string) string {
 	return credentials
 }
 
-func (r reading) lookUp(s Source) value {
+func (r evaluation) lookUp(s Source) value {
 	return applyTo(r.attribute(s.By), func(key string) value { return valueOf(r.policy.cell(s, key)) })
 }
 
@@ -165,7 +165,7 @@ func (p *Policy) cell(s Source, key string) string {
 // AttributesOf describes r as a caller of /v1/check does: by the values that the policy would read.
 func (p *Policy) AttributesOf(r *Request) Fields {
 	var fields Fields
-	in := reading{policy: p, request: *r, via: CheckAPI}
+	in := evaluation{policy: p, request: *r, via: CheckAPI}
 	for _, attribute := range p.Attributes {
 		if attribute.IsDerived() {
 			continue

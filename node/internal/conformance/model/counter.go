@@ -150,7 +150,7 @@ func (c *counter) hasReservations(limit Limit, now time.Time) bool {
 func (c *counter) mayBeCached(now time.Time) bool { return now.Sub(c.deniedAt) < time.Second }
 
 // ambiguity returns why the manual does not determine what is spent now. It is usually "".
-func (c *counter) openQuestion(limit Limit, now time.Time) string {
+func (c *counter) ambiguity(limit Limit, now time.Time) string {
 	if c.mayBeCached(now) && c.hasChangedSinceDenial {
 		return "a node may repeat a cached denial after the counter has changed"
 	}
@@ -166,7 +166,7 @@ func (c *counter) openQuestion(limit Limit, now time.Time) string {
 	return ""
 }
 
-func (c *counter) noteExhaustion(limit Limit, now time.Time) {
+func (c *counter) recordExhaustion(limit Limit, now time.Time) {
 	c.exhaustedSize = 0
 	if c.used(limit, now) >= limit.Size() {
 		c.exhaustedSize = limit.Size()

@@ -7,7 +7,7 @@ import (
 
 // descriptorRule returns the rule for the descriptor that is being read, or nil. It selects entry
 // by entry, without backtracking: an exact value, then a wildcard, then a bare name.
-func (r reading) descriptorRule() *Rule {
+func (r evaluation) descriptorRule() *Rule {
 	var candidates []*Rule
 	for i := range r.policy.Rules {
 		if rule := &r.policy.Rules[i]; len(rule.Descriptor) > 0 {
@@ -48,7 +48,7 @@ func precedence(rule *Rule, depth int, entry Field) int {
 }
 
 // descriptorKey returns the key of a descriptor rule that sets none.
-func (r reading) descriptorKey(rule *Rule) Caller {
+func (r evaluation) descriptorKey(rule *Rule) Caller {
 	key := Caller(slices.Clone(r.descriptor))
 	for i, entry := range rule.Descriptor {
 		if entry.Together {

@@ -19,41 +19,41 @@ const (
 )
 
 // Expressions has a Go equivalent of each expression, by the rules of docs/expressions.md.
-var Expressions map[string]func(reading) value
+var Expressions map[string]func(evaluation) value
 
 // The map refers to itself through reading.attribute, so it cannot have an initializer.
 func init() {
-	Expressions = map[string]func(reading) value{
-		IsBigPage: func(r reading) value {
+	Expressions = map[string]func(evaluation) value{
+		IsBigPage: func(r evaluation) value {
 			page, _ := strconv.Atoi(r.request.Query.Get("page"))
 			return boolean(page > 2)
 		},
-		IsNotPro: func(r reading) value {
+		IsNotPro: func(r evaluation) value {
 			return applyTo(r.attribute("plan"), func(plan string) value { return boolean(plan != "pro") })
 		},
-		IsWrite: func(r reading) value {
+		IsWrite: func(r evaluation) value {
 			return boolean(r.request.Method == "POST" && strings.HasPrefix(r.request.Path, "/b"))
 		},
-		IsFromOffice: func(r reading) value {
+		IsFromOffice: func(r evaluation) value {
 			return boolean(networkOf("203.0.113.0/24").Contains(r.policy.ClientAddress(&r.request, r.via)))
 		},
-		IsOfOrgRed: func(r reading) value { return boolean(r.request.Headers.Get("X-Org") == "red") },
-		IsTestToken: func(r reading) value {
+		IsOfOrgRed: func(r evaluation) value { return boolean(r.request.Headers.Get("X-Org") == "red") },
+		IsTestToken: func(r evaluation) value {
 			return boolean(strings.HasPrefix(r.attribute("token").text(), "test"))
 		},
-		OrgWithPrefix: func(r reading) value {
+		OrgWithPrefix: func(r evaluation) value {
 			if org := r.request.Headers.Get("X-Org"); org != "" {
 				return valueOf("org-" + org)
 			}
 			return value{}
 		},
-		TwiceN: func(r reading) value {
+		TwiceN: func(r evaluation) value {
 			return applyTo(r.read(Source{Kind: FromJSON, Name: "n"}), func(text string) value {
 				n, _ := strconv.Atoi(text)
 				return valueOf(number(2 * n))
 			})
 		},
-		PriceOfPlan: func(r reading) value {
+		PriceOfPlan: func(r evaluation) value {
 			return applyTo(r.attribute("plan"), func(plan string) value {
 				if plan == "pro" {
 					return valueOf("1")

@@ -7,7 +7,7 @@ import (
 )
 
 // methods returns the methods under which the request counts.
-func (r reading) methods() []string {
+func (r evaluation) methods() []string {
 	override := r.request.Headers.Get(MethodOverrideHeader)
 	if r.policy.MethodOverride && r.request.Method == "POST" && override != "" {
 		return []string{"POST", override}
@@ -16,7 +16,7 @@ func (r reading) methods() []string {
 }
 
 // matches reports whether a pattern selects the request, and returns the values of its wildcards.
-func (r reading) matches(p Pattern, method string) (Fields, bool) {
+func (r evaluation) matches(p Pattern, method string) (Fields, bool) {
 	isHeadOfGet := p.Method == "GET" && method == "HEAD"
 	if !r.isHTTP() || (p.Method != "" && p.Method != method && !isHeadOfGet) {
 		return nil, false
@@ -64,11 +64,11 @@ func (c Condition) holdsFor(text string) bool {
 }
 
 // mayHold is the test for `when`: an unclear value satisfies it.
-func (r reading) mayHold(c Condition) bool {
+func (r evaluation) mayHold(c Condition) bool {
 	return r.mayHoldAsSent(c) || r.withoutSpoofed().mayHoldAsSent(c)
 }
 
-func (r reading) mayHoldAsSent(c Condition) bool {
+func (r evaluation) mayHoldAsSent(c Condition) bool {
 	v := r.attribute(c.Attribute)
 	if v.isAbsent() {
 		return c.holdsFor("")
@@ -77,13 +77,13 @@ func (r reading) mayHoldAsSent(c Condition) bool {
 }
 
 // mustHold is the test for `exempt`: every value has to satisfy it.
-func (r reading) mustHold(c Condition) bool {
+func (r evaluation) mustHold(c Condition) bool {
 	c.Not = !c.Not
 	return !r.mayHold(c)
 }
 
 // mayApply reports whether a rule's `when` may hold.
-func (r reading) mayApply(rule *Rule) bool {
+func (r evaluation) mayApply(rule *Rule) bool {
 	if rule.WhenCEL != "" {
 		evaluate := Expressions[rule.WhenCEL]
 		return evaluate(r).text() != "false" || evaluate(r.withoutSpoofed()).text() != "false"
@@ -92,7 +92,7 @@ func (r reading) mayApply(rule *Rule) bool {
 }
 
 // mustApply reports whether a rule's `when` holds whatever an unclear value is.
-func (r reading) mustApply(rule *Rule) bool {
+func (r evaluation) mustApply(rule *Rule) bool {
 	if rule.WhenCEL != "" {
 		evaluate := Expressions[rule.WhenCEL]
 		return evaluate(r).text() == "true" && evaluate(r.withoutSpoofed()).text() == "true"
@@ -101,7 +101,7 @@ func (r reading) mustApply(rule *Rule) bool {
 }
 
 // selectedBy reports whether a rule's patterns select the request under a method. It returns the evaluation with the wildcards of the first pattern that does.
-func (r reading) selectedBy(rule *Rule, method string) (reading, bool) {
+func (r evaluation) selectedBy(rule *Rule, method string) (evaluation, bool) {
 	for _, pattern := range rule.Match {
 		if wildcards, ok := r.matches(pattern, method); ok {
 			r.wildcards = wildcards
@@ -112,7 +112,7 @@ func (r reading) selectedBy(rule *Rule, method string) (reading, bool) {
 }
 
 // isExempt reports whether the request is exempt under every method.
-func (r reading) isExempt(exemptions []Exemption) bool {
+func (r evaluation) isExempt(exemptions []Exemption) bool {
 	for _, method := range r.methods() {
 		if !r.isExemptAs(exemptions, method) {
 			return false
@@ -121,7 +121,7 @@ func (r reading) isExempt(exemptions []Exemption) bool {
 	return true
 }
 
-func (r reading) isExemptAs(exemptions []Exemption, method string) bool {
+func (r evaluation) isExemptAs(exemptions []Exemption, method string) bool {
 	return slices.ContainsFunc(exemptions, func(e Exemption) bool {
 		if e.Condition != nil {
 			return r.mustHold(*e.Condition)

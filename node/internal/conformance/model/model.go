@@ -49,10 +49,10 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		}
 	}
 	for _, d := range limitRequests {
-		if question := d.counter.openQuestion(d.limit, now); question != "" {
-			m.Undetermined = question
+		if reason := d.counter.ambiguity(d.limit, now); reason != "" {
+			m.Undetermined = reason
 		}
-		m.noteMonth(d, now)
+		m.trackMonth(d, now)
 	}
 	return limitRequests
 }
@@ -125,8 +125,8 @@ func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.T
 	decision := Decision{Allowed: true}
 	for _, d := range limitRequests {
 		decision.Allowed = decision.Allowed && d.passes(now)
-		if question := d.counter.openQuestion(d.limit, now); question != "" {
-			m.Undetermined = question
+		if reason := d.counter.ambiguity(d.limit, now); reason != "" {
+			m.Undetermined = reason
 		}
 	}
 	if decision.Allowed {
@@ -195,7 +195,7 @@ func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Ti
 		if d.limit.Size() != d.counter.deniedSize {
 			d.counter.hasChangedSinceDenial = true
 		}
-		d.counter.noteExhaustion(d.limit, now)
+		d.counter.recordExhaustion(d.limit, now)
 	}
 	return job
 }

@@ -35,7 +35,7 @@ type Command struct {
 func (c Command) isActive(now time.Time) bool { return c.expires.IsZero() || now.Before(c.expires) }
 
 // targets reports whether the command applies to the counters of a rule for a caller.
-func (c Command) names(rule *Rule, caller Caller) bool {
+func (c Command) targets(rule *Rule, caller Caller) bool {
 	if c.Rule != "" && c.Rule != rule.Name {
 		return false
 	}
@@ -44,7 +44,7 @@ func (c Command) names(rule *Rule, caller Caller) bool {
 
 // reaches is like targets, but includes keys derived from the command's by a table or a network.
 func (m *Model) reaches(c Command, rule *Rule, caller Caller) bool {
-	if c.names(rule, caller) {
+	if c.targets(rule, caller) {
 		return true
 	}
 	if len(caller) != 1 || m.policy.Attribute(caller[0].Name) == nil {
@@ -60,7 +60,7 @@ func (m *Model) reaches(c Command, rule *Rule, caller Caller) bool {
 	default:
 		return false
 	}
-	return derived.names(rule, caller)
+	return derived.targets(rule, caller)
 }
 
 // Run executes a command that Stint has accepted.
@@ -90,7 +90,7 @@ func (m *Model) reset(c Command) {
 		if !m.reaches(c, counter.rule, counter.caller) {
 			continue
 		}
-		m.noteReset(counter)
+		m.checkReset(counter)
 		counter.spends = nil
 		counter.violations = 0
 		counter.exhaustedSize = 0
@@ -98,7 +98,7 @@ func (m *Model) reset(c Command) {
 	}
 }
 
-func (m *Model) noteReset(c *counter) {
+func (m *Model) checkReset(c *counter) {
 	if slices.ContainsFunc(c.spends, func(s spend) bool { return s.job != nil }) {
 		m.Undetermined = "a counter with an open reservation was reset"
 	}
@@ -117,7 +117,7 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 		isRaised := slices.ContainsFunc(c.Limits, func(l Limit) bool {
 			return l.Window == id.window && l.Algorithm == id.algorithm && l.Size() > counter.lockedSize
 		})
-		if isRaised && c.names(counter.rule, counter.caller) {
+		if isRaised && c.targets(counter.rule, counter.caller) {
 			counter.endLockout()
 		}
 	}
@@ -128,7 +128,7 @@ func (m *Model) applyOverride(c charge, now time.Time) charge {
 	var best *Command
 	for i := range m.overrides {
 		o := &m.overrides[i]
-		if o.isActive(now) && o.names(c.rule, c.caller) && (best == nil || o.Rule != "") {
+		if o.isActive(now) && o.targets(c.rule, c.caller) && (best == nil || o.Rule != "") {
 			best = o
 		}
 	}
@@ -161,7 +161,7 @@ const blockRetry = time.Minute
 
 // blockOf reports whether an operator has blocked the caller of a request, and returns the wait to report. If several blocks match, the response may come from any of them.
 func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
-	r := reading{policy: m.policy, request: request, via: via, now: now}
+	r := evaluation{policy: m.policy, request: request, via: via, now: now}
 	wait := Span{Min: forever}
 	for _, block := range m.blocks {
 		isNamed := func(text string) bool { return matchesValue(block.Key.Value, text) }

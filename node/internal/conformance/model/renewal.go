@@ -7,7 +7,7 @@ import (
 
 // billingDay returns the day on which the rule's months start for this request ("Billing days" in
 // docs/limits.md).
-func (r reading) billingDay(rule *Rule) int {
+func (r evaluation) billingDay(rule *Rule) int {
 	if rule.RenewsOn == "" {
 		return 1
 	}
@@ -35,7 +35,7 @@ func nextRenewal(local time.Time, billingDay int) time.Time {
 }
 
 // trackMonth detects a change of the billing day in a month whose hits were all refunded, or were never spent. Such a month may keep its end.
-func (m *Model) noteMonth(d limitRequest, now time.Time) {
+func (m *Model) trackMonth(d limitRequest, now time.Time) {
 	if d.rule.RenewsOn == "" || d.limit.Window != Month || len(d.counter.live(now)) > 0 {
 		return
 	}

@@ -132,16 +132,16 @@ func (r rendering) compare(got Response) string {
 // An expansion is the acceptable values of a placeholder: a text, or else a range of numbers.
 // The zero value is a header that is omitted.
 type expansion struct {
-	text      string
-	isNumber  bool
-	low, high int64
-	isOpen    bool // the manual allows any value
+	text          string
+	isNumber      bool
+	low, high     int64
+	isUnspecified bool // the manual allows any value
 }
 
 func between(low, high int64) expansion { return expansion{isNumber: true, low: low, high: high} }
 
 func (e expansion) accepts(text string) bool {
-	if e.isOpen {
+	if e.isUnspecified {
 		return true
 	}
 	if !e.isNumber {
@@ -171,7 +171,7 @@ func (r rendering) expand(placeholder string) expansion {
 	state := r.deciding
 	name, suffix, hasSuffix := strings.Cut(placeholder, "/")
 	if hasSuffix && r.decision.Blocked {
-		return expansion{isOpen: true}
+		return expansion{isUnspecified: true}
 	}
 	if hasSuffix {
 		return r.remainingUnder(suffix)
@@ -188,7 +188,7 @@ func (r rendering) expand(placeholder string) expansion {
 	case isTime && state.Never && strings.HasPrefix(name, "retry"):
 		return expansion{}
 	case isTime && state.Never:
-		return expansion{isOpen: true}
+		return expansion{isUnspecified: true}
 	case name == "reset":
 		return state.Reset.in(time.Second)
 	case name == "reset_unix":
@@ -206,7 +206,7 @@ func (r rendering) remainingUnder(suffix string) expansion {
 	var remaining []int64
 	for _, s := range r.decision.States {
 		if s.Limit.Count == 0 {
-			return expansion{isOpen: true} // a blocked rule has no window
+			return expansion{isUnspecified: true} // a blocked rule has no window
 		}
 		if s.Rule.Name == suffix || (s.Limit.Window > 0 && s.Limit.WindowName() == suffix) {
 			remaining = append(remaining, s.Remaining)

@@ -24,14 +24,14 @@ type charge struct {
 
 // charges returns the policy's charges for a request, before operators' overrides and blocks.
 func (p *Policy) charges(request Request, via Integration, now time.Time) []charge {
-	r := reading{policy: p, request: request, via: via, now: now}
+	r := evaluation{policy: p, request: request, via: via, now: now}
 	if !r.isHTTP() {
 		return r.chargesOfDescriptors()
 	}
 	return r.chargesOfRules(false)
 }
 
-func (r reading) chargesOfDescriptors() []charge {
+func (r evaluation) chargesOfDescriptors() []charge {
 	var replaced []string
 	for _, r.descriptor = range r.request.Descriptors {
 		if rule := r.descriptorRule(); rule != nil && !rule.Shadow {
@@ -63,7 +63,7 @@ func (p *Policy) requestRules() []*Rule {
 }
 
 // isExemptFromPolicy reports whether `exempt` or an unlimited rule exempts the request.
-func (r reading) isExemptFromPolicy() bool {
+func (r evaluation) isExemptFromPolicy() bool {
 	for _, method := range r.methods() {
 		isUnlimited := slices.ContainsFunc(r.policy.requestRules(), func(rule *Rule) bool {
 			selected, ok := r.selectedBy(rule, method)
@@ -77,7 +77,7 @@ func (r reading) isExemptFromPolicy() bool {
 }
 
 // chargesOfRules applies every matching rule. hasRule says that a descriptor rule has matched.
-func (r reading) chargesOfRules(hasRule bool) []charge {
+func (r evaluation) chargesOfRules(hasRule bool) []charge {
 	if r.isExemptFromPolicy() {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (r reading) chargesOfRules(hasRule bool) []charge {
 	return charges
 }
 
-func (r reading) chargesOfOtherwise() []charge {
+func (r evaluation) chargesOfOtherwise() []charge {
 	var charges []charge
 	for _, rule := range r.policy.requestRules() {
 		switch {
@@ -119,7 +119,7 @@ func (r reading) chargesOfOtherwise() []charge {
 
 // chargeOf returns the charges of a rule that matches. There is none if the request is exempt from
 // the rule or has no key. There are two if the key depends on a header that may be spoofed.
-func (r reading) chargeOf(rule *Rule) []charge {
+func (r evaluation) chargeOf(rule *Rule) []charge {
 	if r.isExempt(rule.Exempt) {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (r reading) chargeOf(rule *Rule) []charge {
 }
 
 // chargeTo returns the charge of a rule to a caller, or none if an override makes it unlimited.
-func (r reading) chargeTo(rule *Rule, caller Caller) []charge {
+func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 	c := charge{rule: rule, caller: caller, limits: rule.Limits, blocked: rule.Blocked, billingDay: r.billingDay(rule)}
 	if override := r.overrideFor(rule, caller); override != nil {
 		if len(override.Limits) == 0 {
@@ -170,7 +170,7 @@ func (rule *Rule) ownLimits() []Limit {
 
 // callerOf returns the first alternative of the key whose attributes are all present. If there is
 // none, it returns the first that lacks only unclear ones.
-func (r reading) callerOf(rule *Rule) (Caller, bool) {
+func (r evaluation) callerOf(rule *Rule) (Caller, bool) {
 	key := rule.Key
 	if len(key) == 0 && len(rule.Descriptor) > 0 {
 		return r.descriptorKey(rule), true
@@ -188,7 +188,7 @@ func (r reading) callerOf(rule *Rule) (Caller, bool) {
 	return nil, false
 }
 
-func (r reading) callerBy(alternative string, acceptUnclear bool) (Caller, bool) {
+func (r evaluation) callerBy(alternative string, acceptUnclear bool) (Caller, bool) {
 	if alternative == Everyone {
 		return nil, true
 	}
@@ -214,7 +214,7 @@ func (v value) inKey() string {
 }
 
 // overrideFor returns the most specific override in the file that names the caller.
-func (r reading) overrideFor(rule *Rule, caller Caller) *Override {
+func (r evaluation) overrideFor(rule *Rule, caller Caller) *Override {
 	var best *Override
 	for i := range rule.Overrides {
 		o := &rule.Overrides[i]
@@ -241,7 +241,7 @@ func specificity(value string) int {
 	return 1
 }
 
-func (r reading) quotaOf(q *Quota) Limit {
+func (r evaluation) quotaOf(q *Quota) Limit {
 	count, err := strconv.ParseInt(r.attribute(q.From).text(), 10, 64)
 	if err != nil {
 		return q.Else
@@ -251,7 +251,7 @@ func (r reading) quotaOf(q *Quota) Limit {
 	return limit
 }
 
-func (r reading) costOf(rule *Rule, limits []Limit) int64 {
+func (r evaluation) costOf(rule *Rule, limits []Limit) int64 {
 	cost := rule.Cost
 	switch {
 	case cost == nil:
@@ -277,7 +277,7 @@ func (r reading) costOf(rule *Rule, limits []Limit) int64 {
 	return hits
 }
 
-func (r reading) costByPattern(entries []PatternCost) int64 {
+func (r evaluation) costByPattern(entries []PatternCost) int64 {
 	highest := int64(1)
 	for _, entry := range entries {
 		for _, method := range r.methods() {

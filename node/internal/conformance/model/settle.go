@@ -40,10 +40,10 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 			}
 		}
 		if d.rule.Outcomes != nil && d.limit.Unit != Concurrent && hasStatus(d.rule.Outcomes.Clear, response.Status) {
-			m.noteReset(c)
+			m.checkReset(c)
 			c.spends, c.violations = nil, 0
 		}
-		c.noteExhaustion(d.limit, now)
+		c.recordExhaustion(d.limit, now)
 	}
 }
 

@@ -6,12 +6,12 @@ import "slices"
 var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost", "X-Billing-Day"}
 
 // isFromUntrustedClient reports whether the gateway headers of the request may be spoofed.
-func (r reading) isFromUntrustedClient() bool {
+func (r evaluation) isFromUntrustedClient() bool {
 	return r.via == Proxy && !r.policy.ClientIP.trusts(r.request.Peer, 1)
 }
 
 // withoutSpoofed returns the evaluation without the headers that may be spoofed. Each condition, cost and quota is evaluated with and without them, and the stricter result applies.
-func (r reading) withoutSpoofed() reading {
+func (r evaluation) withoutSpoofed() evaluation {
 	if r.isFromUntrustedClient() {
 		for _, header := range GatewayHeaders {
 			r.request.Headers = r.request.Headers.Without(header)
@@ -21,15 +21,15 @@ func (r reading) withoutSpoofed() reading {
 }
 
 // variantsForKeys returns the evaluations from which keys are taken. Without `trusted_proxies`, keys accept the headers of any client.
-func (r reading) variantsForKeys() []reading {
+func (r evaluation) variantsForKeys() []evaluation {
 	if r.policy.ClientIP == nil {
-		return []reading{r}
+		return []evaluation{r}
 	}
-	return []reading{r, r.withoutSpoofed()}
+	return []evaluation{r, r.withoutSpoofed()}
 }
 
 // isSpoofableKey reports whether an untrusted client could choose this attribute of its key.
-func (r reading) isSpoofableKey(name string) bool {
+func (r evaluation) isSpoofableKey(name string) bool {
 	attribute := r.policy.Attribute(name)
 	if attribute == nil || r.policy.ClientIP == nil || !r.isFromUntrustedClient() {
 		return false
@@ -49,5 +49,5 @@ func (p *Policy) KnownToQuotaPage(r Request, via Integration) Request {
 	if p.ClientIP == nil {
 		return r
 	}
-	return reading{policy: p, request: r, via: via}.withoutSpoofed().request
+	return evaluation{policy: p, request: r, via: via}.withoutSpoofed().request
 }

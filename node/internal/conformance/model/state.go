@@ -79,7 +79,7 @@ func (d limitRequest) span(wait, lockout time.Duration) Span {
 }
 
 // Peek returns the states of a request's limits before it is sent, and whether an operator has blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
-func (m *Model) Standing(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
+func (m *Model) Peek(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
 	for _, d := range m.limitRequests(request, via, now) {
 		states = append(states, d.state(now, false))
 	}

@@ -36,7 +36,7 @@ type Send struct {
 	// StaysInFlight holds the API's response back until a step finishes the request.
 	StaysInFlight bool
 	// ChecksViews verifies explain, the quota page and the customer page before the request is sent.
-	LooksFirst bool
+	ChecksViews bool
 	// Obeys repeats a denied request after the time in Retry-After.
 	Obeys bool
 	// InBurst sends the request [BurstSize] times at once, if the model can predict the queue.
@@ -108,7 +108,7 @@ func (s *Send) String() string {
 	add(r.MalformedJSON, "malformed JSON")
 	add(s.Via.SeesResponse(), "response %+v", s.Response)
 	add(s.StaysInFlight, "stays in flight")
-	add(s.LooksFirst, "checks the views first")
+	add(s.ChecksViews, "checks the views first")
 	add(s.InBurst, "in a burst")
 	add(s.Obeys, "obeys Retry-After")
 	return strings.Join(parts, ", ")

@@ -40,7 +40,7 @@ func (g *generator) send(r model.Request) *Send {
 	} else if !r.NeedsHTTP() {
 		integrations = append(integrations, model.CheckAPI, model.EnvoyRLS)
 	}
-	s := &Send{Request: r, Via: pick(g, integrations...), LooksFirst: g.chance(10), Obeys: g.chance(25)}
+	s := &Send{Request: r, Via: pick(g, integrations...), ChecksViews: g.chance(10), Obeys: g.chance(25)}
 	s.Response = model.APIResponse{
 		Status: pick(g, 200, 200, 401, 401, 500),
 		Used:   sometimes[int64](g, 75, 1, 2, 4),
