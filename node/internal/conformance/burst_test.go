@@ -8,7 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
 )
 
-// sendBurst sends identical requests at once. The first ones must pass in order, after the waits that the model predicts, and the others must be denied without waiting.
+// sendBurst sends identical requests at once. The first ones must pass in order, after the waits
+// that the model predicts, and the others must be denied without waiting.
 func (r *run) sendBurst(send *scenario.Send, nodeIndex int, waits []time.Duration) error {
 	r.totals.bursts++
 	sentAt := time.Now()

@@ -154,7 +154,8 @@ func hasSharedRule(p *model.Policy) bool {
 	return slices.ContainsFunc(p.Rules, func(r model.Rule) bool { return r.Shared })
 }
 
-// reportOnClusters shrinks a failure. Most failures reproduce at any time with the same window phase, so their candidates can share clusters. The others get new clusters for each candidate.
+// reportOnClusters shrinks a failure. Most failures reproduce at any time with the same window
+// phase, so their candidates can share clusters. The others get new clusters for each candidate.
 func reportOnClusters(t *testing.T, f failure) {
 	t.Helper()
 	const period = 10 * time.Second

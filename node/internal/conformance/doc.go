@@ -1,6 +1,8 @@
 // Package conformance tests the policy language as a whole. It has only tests.
 //
-// Package scenario generates a policy and a sequence of steps from a seed. Package model predicts what the manual promises for each step. The tests run the steps in simulated time, on complete nodes in an in-memory network, and compare every response with the model's:
+// Package scenario generates a policy and a sequence of steps from a seed. Package model predicts
+// what the manual promises for each step. The tests run the steps in simulated time, on complete
+// nodes in an in-memory network, and compare every response with the model's:
 //
 //   - Each request takes one of six integrations at one of the nodes. All share the same counters.
 //   - Three clusters receive the steps in lockstep: one node, three nodes, and a twin. The twin's

@@ -63,7 +63,8 @@ func responseOf(answer *policy.Answer) model.Response {
 	return response
 }
 
-// Advancing time costs nothing here, so clients obey waits of any length: lockouts escalate and months end.
+// Advancing time costs nothing here, so clients obey waits of any length: lockouts escalate and
+// months end.
 func TestReplayAgreesWithModel(t *testing.T) {
 	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
 		m := model.New(&s.Policy)

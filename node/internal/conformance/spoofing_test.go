@@ -48,7 +48,8 @@ func TestUntrustedHeadersGainNothing(t *testing.T) {
 	})
 }
 
-// A request without its cost field costs `default`, so it never passes more often than one that states that cost. An unreadable request never passes more often than one that lacks the field.
+// A request without its cost field costs `default`, so it never passes more often than one that
+// states that cost. An unreadable request never passes more often than one that lacks the field.
 func TestOmittedCostGainsNothing(t *testing.T) {
 	forEachScenario(t, func(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
 		sends := httpSends(s)

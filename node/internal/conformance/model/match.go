@@ -100,7 +100,8 @@ func (r evaluation) mustApply(rule *Rule) bool {
 	return !slices.ContainsFunc(rule.When, func(c Condition) bool { return !r.mustHold(c) })
 }
 
-// selectedBy reports whether a rule's patterns select the request under a method. It returns the evaluation with the wildcards of the first pattern that does.
+// selectedBy reports whether a rule's patterns select the request under a method. It returns the
+// evaluation with the wildcards of the first pattern that does.
 func (r evaluation) selectedBy(rule *Rule, method string) (evaluation, bool) {
 	for _, pattern := range rule.Match {
 		if wildcards, ok := r.matches(pattern, method); ok {

@@ -123,7 +123,8 @@ func (m *Model) endLockoutsOfRaised(c Command) {
 	}
 }
 
-// applyOverride gives a charge the limits that an operator has set. An override for the rule takes precedence over one for all rules.
+// applyOverride gives a charge the limits that an operator has set. An override for the rule takes
+// precedence over one for all rules.
 func (m *Model) applyOverride(c charge, now time.Time) charge {
 	var best *Command
 	for i := range m.overrides {
@@ -159,7 +160,8 @@ func (m *Model) LimitsChanged(from, to time.Time) bool {
 // blockRetry is the maximum Retry-After for a blocked caller.
 const blockRetry = time.Minute
 
-// blockOf reports whether an operator has blocked the caller of a request, and returns the wait to report. If several blocks match, the response may come from any of them.
+// blockOf reports whether an operator has blocked the caller of a request, and returns the wait to
+// report. If several blocks match, the response may come from any of them.
 func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
 	r := evaluation{policy: m.policy, request: request, via: via, now: now}
 	wait := Span{Min: forever}

@@ -10,7 +10,8 @@ func (r evaluation) isFromUntrustedClient() bool {
 	return r.via == Proxy && !r.policy.ClientIP.trusts(r.request.Peer, 1)
 }
 
-// withoutSpoofed returns the evaluation without the headers that may be spoofed. Each condition, cost and quota is evaluated with and without them, and the stricter result applies.
+// withoutSpoofed returns the evaluation without the headers that may be spoofed. Each condition,
+// cost and quota is evaluated with and without them, and the stricter result applies.
 func (r evaluation) withoutSpoofed() evaluation {
 	if r.isFromUntrustedClient() {
 		for _, header := range GatewayHeaders {
@@ -20,7 +21,8 @@ func (r evaluation) withoutSpoofed() evaluation {
 	return r
 }
 
-// variantsForKeys returns the evaluations from which keys are taken. Without `trusted_proxies`, keys accept the headers of any client.
+// variantsForKeys returns the evaluations from which keys are taken. Without `trusted_proxies`,
+// keys accept the headers of any client.
 func (r evaluation) variantsForKeys() []evaluation {
 	if r.policy.ClientIP == nil {
 		return []evaluation{r}

@@ -78,7 +78,8 @@ func (d limitRequest) span(wait, lockout time.Duration) Span {
 	return Span{max(wait, lockout), max(wait+d.counter.slack, lockout)}
 }
 
-// Peek returns the states of a request's limits before it is sent, and whether an operator has blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
+// Peek returns the states of a request's limits before it is sent, and whether an operator has
+// blocked it. It spends nothing. A state has Denies set if the request would not pass that limit.
 func (m *Model) Peek(request Request, via Integration, now time.Time) (states []State, isBlocked bool) {
 	for _, d := range m.limitRequests(request, via, now) {
 		states = append(states, d.state(now, false))

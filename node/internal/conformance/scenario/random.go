@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A generator makes one scenario. All its values come from small sets, so that requests often share a counter and rules often overlap.
+// A generator makes one scenario. All its values come from small sets, so that requests often share
+// a counter and rules often overlap.
 type generator struct {
 	random *rand.Rand
 	start  time.Time
