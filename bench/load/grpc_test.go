@@ -14,7 +14,7 @@ import (
 // The whole way of a session through a real gRPC server, in messages short and long.
 func TestGRPCIsCountedRight(t *testing.T) {
 	counter := doortest.New()
-	counter.Forget = true
+	counter.SkipBatches = true
 	s := grpc.NewServer()
 	door.New(door.Config{Checker: counter}).Register(s)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -249,7 +249,7 @@ func invalidAddress(text, value string) error {
 		if strings.Contains(value, "-") && strings.Contains(network, "/") {
 			repair += ", which covers the whole range"
 		}
-	} else if m := caller.FindMisread(value); m != nil && len(m.Values) > 1 {
+	} else if m := caller.FindForeignSyntax(value); m != nil && len(m.Values) > 1 {
 		repair = "; specify each address separately: ip=" + strings.Join(m.Values, ", ip=")
 	}
 	return fmt.Errorf("%s is not a valid IP address or network%s", text, repair)
@@ -284,7 +284,7 @@ func (a *api) hasKeysLike(ctx context.Context, text string) bool {
 // "" if it does not, or if a caller has exactly this name.
 func (s *subject) patternHint() string {
 	text := s.text
-	m := caller.FindMisread(text[strings.IndexByte(text, '=')+1:])
+	m := caller.FindForeignSyntax(text[strings.IndexByte(text, '=')+1:])
 	if m == nil || len(s.reached) > 0 || strings.Contains(text, `="`) {
 		return ""
 	}

@@ -25,9 +25,9 @@ func Listen(l net.Listener, share *Share) *Listener {
 // Len returns how many connections are open.
 func (l *Listener) Len() int { return l.conns.Len() }
 
-// EndLongest closes the connection that has been idle longest, because its requests may hold
+// EvictLongestIdle closes the connection that has been idle longest, because its requests may hold
 // resources that others need. It spares connections that have been idle for less than a second.
-func (l *Listener) EndLongest() { l.conns.evictIfIdleFor(time.Second) }
+func (l *Listener) EvictLongestIdle() { l.conns.evictIfIdleFor(time.Second) }
 
 // Accept returns the next connection that fits in the budget.
 func (l *Listener) Accept() (net.Conn, error) {

@@ -2,9 +2,9 @@ package caller
 
 import "strings"
 
-// A Misread describes a value that appears to use another pattern syntax, such as a regular
+// A ForeignSyntax describes a value that appears to use another pattern syntax, such as a regular
 // expression. Such a value would be compared literally and match nothing.
-type Misread struct {
+type ForeignSyntax struct {
 	// Mark is the character that has no special meaning here, such as |.
 	Mark string
 	// Values are the probable intended values, with * wildcards. It is empty if they are unknown.
@@ -13,28 +13,28 @@ type Misread struct {
 	Not bool
 }
 
-// FindMisread detects foreign pattern syntax in value. It returns nil if value is a plain string or
+// FindForeignSyntax detects foreign pattern syntax in value. It returns nil if value is a plain string or
 // uses only * wildcards.
-func FindMisread(value string) *Misread {
+func FindForeignSyntax(value string) *ForeignSyntax {
 	s := strings.TrimSpace(value)
 	rest := strings.TrimLeft(s, "!= ")
 	switch mark, word, _ := strings.Cut(s, " "); {
 	case s == "" || rest == "":
 		return nil
 	case s[0] == '!':
-		return &Misread{Mark: "!", Values: []string{rest}, Not: true}
+		return &ForeignSyntax{Mark: "!", Values: []string{rest}, Not: true}
 	case s[0] == '>' || s[0] == '<':
-		return &Misread{Mark: s[:1]}
+		return &ForeignSyntax{Mark: s[:1]}
 	case s[0] == '=':
-		return &Misread{Mark: "=", Values: []string{rest}}
+		return &ForeignSyntax{Mark: "=", Values: []string{rest}}
 	case mark == "~" || mark == "~*":
-		return &Misread{Mark: mark, Values: []string{"*" + strings.TrimSpace(word) + "*"}}
+		return &ForeignSyntax{Mark: mark, Values: []string{"*" + strings.TrimSpace(word) + "*"}}
 	case isRegexp(s):
 		return ofRegexp(s)
 	case len(s) > 2 && s[0] == '%' && s[len(s)-1] == '%':
-		return &Misread{Mark: "%", Values: []string{"*" + strings.Trim(s, "%") + "*"}}
+		return &ForeignSyntax{Mark: "%", Values: []string{"*" + strings.Trim(s, "%") + "*"}}
 	case strings.Contains(s, "|"):
-		return &Misread{Mark: "|", Values: split(s, "|")}
+		return &ForeignSyntax{Mark: "|", Values: split(s, "|")}
 	case strings.ContainsAny(s, " /="): // a sentence, a media type or a URL may have the rest
 		if list := split(s, ","); len(list) < 2 || strings.ContainsAny(strings.Join(list, ""), " /=;") {
 			return nil
@@ -42,11 +42,11 @@ func FindMisread(value string) *Misread {
 	}
 	for _, separator := range []string{",", ";"} {
 		if list := split(s, separator); len(list) > 1 {
-			return &Misread{Mark: separator, Values: list}
+			return &ForeignSyntax{Mark: separator, Values: list}
 		}
 	}
 	if i := strings.IndexByte(s, '?'); i > 0 {
-		return &Misread{Mark: "?", Values: []string{strings.ReplaceAll(s, "?", "*")}}
+		return &ForeignSyntax{Mark: "?", Values: []string{strings.ReplaceAll(s, "?", "*")}}
 	}
 	return nil
 }
@@ -74,8 +74,8 @@ func isRegexp(s string) bool {
 }
 
 // ofRegexp translates a simple regular expression into wildcard values.
-func ofRegexp(s string) *Misread {
-	m := &Misread{}
+func ofRegexp(s string) *ForeignSyntax {
+	m := &ForeignSyntax{}
 	for _, m.Mark = range []string{"^", "$", `\`, "[", "|", "(", ".", "+", "/"} {
 		if strings.Contains(s, m.Mark) {
 			break

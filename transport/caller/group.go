@@ -75,7 +75,7 @@ func (g Group) Has(key []byte) bool {
 			if at, ok := Address(value); !ok || at.Bits() < p.net.Bits() || !p.net.Contains(at.Addr()) {
 				return false
 			}
-		} else if !p.value.Fits(value) {
+		} else if !p.value.Matches(value) {
 			return false
 		}
 	}
@@ -101,10 +101,10 @@ func cutValue(key []byte, whole bool) (value, rest []byte) {
 	return key, nil
 }
 
-// Exactness returns the specificity of the group. A higher value is more specific.
-func (g Group) Exactness() (n int) {
+// Specificity returns the specificity of the group. A higher value is more specific.
+func (g Group) Specificity() (n int) {
 	for i := range g {
-		n += g[i].value.Exactness()
+		n += g[i].value.Specificity()
 		if len(g[i].value) == 1 {
 			n += len(g) * 1000 // an exact value outranks wildcards
 		}

@@ -31,8 +31,8 @@ func ReadPattern(value string) Pattern {
 	return p
 }
 
-// Fits reports whether value matches the pattern.
-func (p Pattern) Fits(value []byte) bool {
+// Matches reports whether value matches the pattern.
+func (p Pattern) Matches(value []byte) bool {
 	first, last := p[0], p[len(p)-1]
 	if len(p) == 1 {
 		return bytes.Equal(value, first)
@@ -51,9 +51,9 @@ func (p Pattern) Fits(value []byte) bool {
 	return true
 }
 
-// Exactness returns the number of literal bytes in the pattern. Of two patterns that match a value,
+// Specificity returns the number of literal bytes in the pattern. Of two patterns that match a value,
 // the one with more is more specific.
-func (p Pattern) Exactness() (n int) {
+func (p Pattern) Specificity() (n int) {
 	for _, part := range p {
 		n += len(part)
 	}

@@ -216,7 +216,7 @@ func TestDenialsAreBounded(t *testing.T) {
 // Only denials by a limit are cached, not those by a full table or a failure mode.
 func TestOnlyDenialsByALimitAreCached(t *testing.T) {
 	for _, answer := range []func(*transport.Check, *transport.Decision){
-		doortest.Nobody(false),
+		doortest.Unavailable(false),
 		func(_ *transport.Check, d *transport.Decision) {
 			*d = transport.Decision{Outcome: bucket.Outcome{By: -1, Full: true}, Via: transport.ViaFull}
 		},

@@ -19,7 +19,7 @@ import (
 )
 
 func cannotDecide(allow bool) func(*transport.Check, *transport.Decision) {
-	return doortest.Nobody(allow)
+	return doortest.Unavailable(allow)
 }
 
 // Each kind of failure, with a check that spends hits, a refund and a peek.

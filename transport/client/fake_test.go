@@ -239,7 +239,7 @@ func (nw *network) spent(key, limit string) int64 {
 		if err != nil {
 			panic(err)
 		}
-		return f.counter.Spent[doortest.Line{Key: key, Scope: l[0].Scope}]
+		return f.counter.Spent[doortest.CounterID{Key: key, Scope: l[0].Scope}]
 	}
 	return 0
 }

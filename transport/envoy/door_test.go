@@ -254,7 +254,7 @@ func TestBadCalls(t *testing.T) {
 func TestNoNodeCanDecide(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) {
-		doortest.Nobody(k.Unavailable != transport.Deny)(k, d)
+		doortest.Unavailable(k.Unavailable != transport.Deny)(k, d)
 	}
 	d, client := start(t, c, shop)
 	for path, want := range map[string]string{"/items": "200", "/strict": "503 Content-Type=text/plain; charset=utf-8 Retry-After=1 slow down, strict"} {

@@ -287,7 +287,7 @@ func TestDeadline(t *testing.T) {
 func TestNobodyDecides(t *testing.T) {
 	w := newFixture(t, messaging)
 	for _, allow := range []bool{true, false} {
-		w.counter.Answer = doortest.Nobody(allow)
+		w.counter.Answer = doortest.Unavailable(allow)
 		r, err := w.send(&rls.RateLimitRequest{Domain: "messaging_prod", Descriptors: descriptors(t, "to=7")})
 		if err != nil {
 			t.Fatal(err)

@@ -173,7 +173,7 @@ func TestNginx(t *testing.T) {
 	// If no limit decided, the denial has no headers and body of the policy, but it is never a 200.
 	for _, uri := range []string{"/health", "/assets"} {
 		if uri == "/assets" {
-			c.Answer = doortest.Nobody(true)
+			c.Answer = doortest.Unavailable(true)
 		}
 		r := ask(t, d, "?denial=1", nginx(uri, "192.0.2.4")...)
 		expect(t, r, 429, "", "1", "-")
@@ -312,7 +312,7 @@ func TestPaths(t *testing.T) {
 
 func TestUndecided(t *testing.T) {
 	c := doortest.New()
-	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Nobody(k.Unavailable.Allows())(k, d) }
+	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Unavailable(k.Unavailable.Allows())(k, d) }
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	r := ask(t, d, "", get("/assets", "192.0.2.1")...)
 	expect(t, r, 200, "", "", "")
@@ -397,7 +397,7 @@ func TestDeadline(t *testing.T) {
 // A request may have any method. Concurrent callers do not get each other's responses.
 func TestConcurrent(t *testing.T) {
 	c := doortest.New()
-	c.Forget = true
+	c.SkipBatches = true
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	var wg sync.WaitGroup
 	for g := range 8 {
@@ -420,7 +420,7 @@ func FuzzDoor(f *testing.F) {
 	f.Add("?denial=1", "POST", "/login?a=%zz", "192.0.2.1, ::1", "shop.example", []byte(`{"email":"e"}`))
 	f.Add("?deny_status=403&policy=shop&timeout_ms=5", "", "//user/7", "x", "[::", []byte{0xff})
 	c := doortest.New()
-	c.Forget = true
+	c.SkipBatches = true
 	d := New(Config{Checker: c, Policies: doortest.Policies(f, shop)})
 	f.Fuzz(func(t *testing.T, query, method, uri, from, host string, body []byte) {
 		clear(c.Spent)

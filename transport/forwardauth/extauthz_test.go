@@ -59,7 +59,7 @@ func TestEnvoy(t *testing.T) {
 // Envoy treats a 5xx as a failure, and may then fail open.
 func TestEnvoyNeverGets5xx(t *testing.T) {
 	c := doortest.New()
-	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Nobody(false)(k, d) }
+	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Unavailable(false)(k, d) }
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, strings.Replace(shop, "denied:", "denied:\n  status: 503", 1))})
 	expect(t, below(t, d, "GET /v1/auth/assets", ""), 429, "", "1", slow)
 	c.Answer = nil

@@ -55,7 +55,7 @@ func (s *Server) checkBudget(taken bool) error {
 	if taken {
 		return nil
 	}
-	s.listener.Load().EndLongest()
+	s.listener.Load().EvictLongestIdle()
 	return status.Error(codes.ResourceExhausted, "too many concurrent gRPC calls; retry shortly, or use another node")
 }
 

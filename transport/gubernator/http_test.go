@@ -67,7 +67,7 @@ func TestJSON(t *testing.T) {
 func TestUnavailable(t *testing.T) {
 	for _, allow := range []bool{true, false} {
 		counter := doortest.New()
-		counter.Answer = doortest.Nobody(allow)
+		counter.Answer = doortest.Unavailable(allow)
 		d, client := serve(t, counter)
 		want := map[bool]string{true: `{"responses":[{"limit":"5","metadata":{"via":"unavailable"}}]}`, false: `{"responses":[{"status":"OVER_LIMIT","limit":"5","metadata":{"via":"unavailable"}}]}`}[allow]
 		if got, err := callJSON(t, client, "GetRateLimits", `{"requests":[{"name":"a","unique_key":"1","hits":1,"limit":5,"duration":60000}]}`); got != want {

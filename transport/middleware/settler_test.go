@@ -14,8 +14,8 @@ func TestSettlementsThatWaitAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nobody := doortest.New()
 		s := &settler{checker: nobody}
-		nobody.Forget, nobody.Answer = true, func(k *transport.Check, d *transport.Decision) {
-			doortest.Nobody(true)(k, d)
+		nobody.SkipBatches, nobody.Answer = true, func(k *transport.Check, d *transport.Decision) {
+			doortest.Unavailable(true)(k, d)
 			s.add(make([]transport.Check, 1))
 		}
 		s.add(make([]transport.Check, maxPendingSettlements))

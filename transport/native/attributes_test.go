@@ -266,7 +266,7 @@ func TestAttributesUndecided(t *testing.T) {
 		if k.Unavailable != transport.Deny {
 			t.Errorf("check %s has failure mode %v, want deny", k.Key, k.Unavailable)
 		}
-		doortest.Nobody(k.Unavailable.Allows())(k, d)
+		doortest.Unavailable(k.Unavailable.Allows())(k, d)
 	}
 	r := post(t, d, `{"checks":[{"attributes":{"method":"POST","path":"/login","ip":"192.0.2.1","email":"e"},"render":true}]}`)
 	if want := `{"decisions":[{"allowed":false,"via":"unavailable","status":503,"headers":{`; r.StatusCode() != 503 || !strings.HasPrefix(string(r.Body()), want) || !strings.Contains(string(r.Body()), `"Retry-After":"1"`) {
@@ -311,7 +311,7 @@ func TestPoliciesSwapped(t *testing.T) {
 	var now atomic.Pointer[policy.Policy]
 	now.Store(one)
 	c := doortest.New()
-	c.Forget = true
+	c.SkipBatches = true
 	d := New(Config{Checker: c, Policies: func() []*policy.Policy { return []*policy.Policy{now.Load()} }})
 	var wg sync.WaitGroup
 	for g := range 4 {

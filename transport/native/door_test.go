@@ -68,7 +68,7 @@ func TestDeadline(t *testing.T) {
 // Concurrent callers never get each other's responses.
 func TestConcurrent(t *testing.T) {
 	c := doortest.New()
-	c.Forget = true
+	c.SkipBatches = true
 	d := New(Config{Checker: c})
 	var wg sync.WaitGroup
 	for g := range 8 {
@@ -145,7 +145,7 @@ func TestAnswer(t *testing.T) {
 	if status != 200 || string(answer) != "before"+string(want.Body()) || d.MediaType() != string(want.Header.ContentType()) {
 		t.Errorf("%d %q\nwant %q", status, answer, want.Body())
 	}
-	c.Answer = doortest.Nobody(false)
+	c.Answer = doortest.Unavailable(false)
 	want = post(t, d, two)
 	answer, status = d.Answer(nil, []byte(two), time.Now())
 	if status != 503 || string(answer) != string(want.Body()) {

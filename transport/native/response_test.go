@@ -51,10 +51,10 @@ func TestUndecided(t *testing.T) {
 	d := New(Config{Checker: c})
 	two := `{"checks":[{"key":"a","limits":["2/1m"]},{"key":"b","limits":["2/1m"]}]}`
 
-	c.Answer = doortest.Nobody(true)
+	c.Answer = doortest.Unavailable(true)
 	expectResponse(t, d, two, 200, `{"decisions":[{"allowed":true,"via":"unavailable"},{"allowed":true,"via":"unavailable"}]}`)
 
-	c.Answer = doortest.Nobody(false)
+	c.Answer = doortest.Unavailable(false)
 	expectResponse(t, d, two, 503, `{"decisions":[{"allowed":false,"via":"unavailable"},{"allowed":false,"via":"unavailable"}]}`)
 	if got := post(t, d, two).Header.Peek("Retry-After"); string(got) != "1" {
 		t.Errorf("Retry-After = %q, want 1", got)
@@ -63,7 +63,7 @@ func TestUndecided(t *testing.T) {
 	// If one of the checks was decided, the status is 200.
 	c.Answer = func(k *transport.Check, d *transport.Decision) {
 		if string(k.Key) == "a" {
-			doortest.Nobody(false)(k, d)
+			doortest.Unavailable(false)(k, d)
 		}
 	}
 	if r := post(t, d, two); r.StatusCode() != 200 || r.Header.Peek("Retry-After") != nil {

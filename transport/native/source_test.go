@@ -316,7 +316,7 @@ func FuzzBudget(f *testing.F) {
 	f.Add([]byte("\xdf\xff\xff\xff\xff" + strings.Repeat("\xa0", 100)))
 	f.Add([]byte(`{"checks":[` + strings.Repeat(`{"key":"k","limits":["2/1m"]},`, 50) + `{"key":"k"}]}`))
 	c := doortest.New()
-	c.Forget = true
+	c.SkipBatches = true
 	d := New(Config{Checker: c})
 	f.Add([]byte("\x81\xa6checks\x9f" + strings.Repeat("\x81\xaaattributes\x81\xa4path\xa7/assets", 15)))
 	f.Add([]byte(`{"checks":[{"attributes":{"method":"POST","path":"/login?a=b","ip":"192.0.2.1","token":"t","email":"e"},"render":true}]}`))

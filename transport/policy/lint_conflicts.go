@@ -48,7 +48,7 @@ func displaces(r, other *rule) bool {
 		return true
 	}
 	within := func(part, wider callers.DescriptorPart) bool {
-		return part.Name == wider.Name && (wider.Value == "" || caller.NewPattern(wider.Value).Fits([]byte(part.Value)))
+		return part.Name == wider.Name && (wider.Value == "" || caller.NewPattern(wider.Value).Matches([]byte(part.Value)))
 	}
 	return len(r.descriptor) > 0 && slices.EqualFunc(r.descriptor, other.descriptor, within)
 }

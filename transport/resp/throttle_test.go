@@ -129,7 +129,7 @@ func TestThrottleSharesCounterWithLimitText(t *testing.T) {
 func TestThrottleWithoutADecision(t *testing.T) {
 	for mode, want := range map[transport.Mode]string{transport.Allow: "[0 16 0 -1 0]", transport.Deny: "[1 16 0 1 0]"} {
 		c := doortest.New()
-		c.Answer = doortest.Nobody(mode.Allows())
+		c.Answer = doortest.Unavailable(mode.Allows())
 		s := newSession(c, nil)
 		if got := ask(t, s, "CL.THROTTLE user:42 15 30 60"); got != want {
 			t.Errorf("%v: %s, want %s", mode, got, want)

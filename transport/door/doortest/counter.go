@@ -16,18 +16,18 @@ import (
 // use.
 type Counter struct {
 	// Spent holds the hits of each counter.
-	Spent map[Line]int64
+	Spent map[CounterID]int64
 	// Batches records the checks of each request, with keys copied, unless Forget is set.
-	Batches [][]transport.Check
-	Forget  bool
+	Batches     [][]transport.Check
+	SkipBatches bool
 	// Answer, if set, may modify each decision before it is returned.
 	Answer func(k *transport.Check, d *transport.Decision)
 
 	mu sync.Mutex // protects all of it while Check runs
 }
 
-// A Line identifies a counter by its key and the Scope of its transport.Limit.
-type Line struct {
+// A CounterID identifies a counter by its key and the Scope of its transport.Limit.
+type CounterID struct {
 	Key   string
 	Scope uint64
 }
@@ -36,13 +36,13 @@ type Line struct {
 const Receipt bucket.Receipt = 0xbeef
 
 // New returns an empty Counter.
-func New() *Counter { return &Counter{Spent: map[Line]int64{}} }
+func New() *Counter { return &Counter{Spent: map[CounterID]int64{}} }
 
 // Check implements transport.Checker.
 func (c *Counter) Check(r *transport.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.Forget {
+	if !c.SkipBatches {
 		var batch []transport.Check
 		for _, k := range r.Checks {
 			k.Key = []byte(string(k.Key))
@@ -63,14 +63,14 @@ func (c *Counter) Check(r *transport.Request) {
 
 func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 	d.Allowed = true
-	ask := max(k.Hits, 1)
+	needed := max(k.Hits, 1)
 	if k.Hits < 0 {
-		ask = 0
+		needed = 0
 	}
 	for i := range k.Limits {
 		l := &k.Limits[i]
-		spent := c.Spent[Line{string(k.Key), l.Scope}]
-		if spent+ask > int64(l.Count) {
+		spent := c.Spent[CounterID{string(k.Key), l.Scope}]
+		if spent+needed > int64(l.Count) {
 			if l.Shadow {
 				d.Shadowed |= 1 << i
 				continue
@@ -78,7 +78,7 @@ func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 			if d.Allowed {
 				d.Allowed, d.By = false, i
 			}
-			d.Never = d.Never || ask > int64(l.Count)
+			d.Never = d.Never || needed > int64(l.Count)
 		}
 	}
 	if d.Allowed {
@@ -86,7 +86,7 @@ func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 		for i := range k.Limits {
 			l := &k.Limits[i]
 			if d.Shadowed&(1<<i) == 0 {
-				at := Line{string(k.Key), l.Scope}
+				at := CounterID{string(k.Key), l.Scope}
 				if k.Hits != 0 {
 					c.Spent[at] = max(0, c.Spent[at]+k.Hits)
 				}
@@ -101,7 +101,7 @@ func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 	}
 	if d.By >= 0 {
 		l := &k.Limits[d.By]
-		spent := c.Spent[Line{string(k.Key), l.Scope}]
+		spent := c.Spent[CounterID{string(k.Key), l.Scope}]
 		d.Limit = l.Count
 		d.Remaining = uint32(int64(l.Count) - spent)
 		d.Current = uint64(spent)
@@ -115,8 +115,8 @@ func (c *Counter) decide(k *transport.Check, d *transport.Decision) {
 	d.Via = transport.ViaHolder
 }
 
-// Nobody returns a Counter.Answer function that simulates an outage in which no node can decide.
-func Nobody(allow bool) func(*transport.Check, *transport.Decision) {
+// Unavailable returns a Counter.Answer function that simulates an outage in which no node can decide.
+func Unavailable(allow bool) func(*transport.Check, *transport.Decision) {
 	return func(_ *transport.Check, d *transport.Decision) {
 		*d = transport.Decision{Outcome: bucket.Outcome{Allowed: allow, By: -1}, Via: transport.ViaUnavailable}
 	}

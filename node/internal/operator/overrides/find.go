@@ -205,7 +205,7 @@ func (t *Table) publish() {
 			next.groups = append(next.groups, groupMatch{caller.ReadGroup(string(indexKey[1:])), match.(*Match)})
 			return false
 		})
-		slices.SortFunc(next.groups, func(a, b groupMatch) int { return cmp.Compare(b.Exactness(), a.Exactness()) })
+		slices.SortFunc(next.groups, func(a, b groupMatch) int { return cmp.Compare(b.Specificity(), a.Specificity()) })
 	}
 	t.index.Store(&next)
 	t.changed()

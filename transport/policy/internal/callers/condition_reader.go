@@ -158,7 +158,7 @@ func (d *Reader) attributeValue(a int, n *yaml.Node) (string, bool) {
 	case of.IsNetwork():
 		return d.networkValue(n, name)
 	}
-	if m := caller.FindMisread(s); m != nil {
+	if m := caller.FindForeignSyntax(s); m != nil {
 		d.At(yamlfile.Warning, n, name+": "+suggestValues(m), "%s is compared literally, so %s has no special meaning", name, m.Mark)
 	}
 	return d.normalizeCase(a, s), true
@@ -177,7 +177,7 @@ func (d *Reader) hashed(a int, secret string) string {
 }
 
 // suggestValues translates a foreign pattern into the values of a condition, for a hint.
-func suggestValues(m *caller.Misread) string {
+func suggestValues(m *caller.ForeignSyntax) string {
 	switch {
 	case len(m.Values) == 0:
 		return "[ONE, ANOTHER], listing each value"

@@ -73,7 +73,7 @@ func (l *Lookup) HoldsAsSent(c *Condition, m *pattern.Pattern, sure certainty) b
 }
 
 func (l *Lookup) hasValue(c *Condition, text []byte) bool {
-	return !yamlfile.Every(c.Matchers, func(want *Matcher) bool { return !want.Pattern.Fits(text) && !want.net.Contains(l.address) })
+	return !yamlfile.Every(c.Matchers, func(want *Matcher) bool { return !want.Pattern.Matches(text) && !want.net.Contains(l.address) })
 }
 
 func (l *Lookup) AllHold(when []Condition, m *pattern.Pattern, sure certainty) bool {
@@ -167,7 +167,7 @@ func (c *Condition) Within(other *Condition) bool {
 	}
 	return yamlfile.Every(c.Matchers, func(own *Matcher) bool {
 		return slices.ContainsFunc(other.Matchers, func(m Matcher) bool {
-			return m.Pattern.Fits([]byte(own.text)) || (own.net.IsValid() && m.net.Bits() <= own.net.Bits() && m.net.Contains(own.net.Addr()))
+			return m.Pattern.Matches([]byte(own.text)) || (own.net.IsValid() && m.net.Bits() <= own.net.Bits() && m.net.Contains(own.net.Addr()))
 		})
 	})
 }

@@ -72,7 +72,7 @@ func (n *descriptorNode) follow(name string, value []byte) *descriptorNode {
 		return node
 	}
 	for _, g := range n.globs {
-		if g.Name == name && g.pattern.Fits(value) {
+		if g.Name == name && g.pattern.Matches(value) {
 			return g
 		}
 	}

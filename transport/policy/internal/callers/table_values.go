@@ -134,7 +134,7 @@ func (u *AttributeUses) names() []string {
 // matches reports whether a value fits a pattern in a condition, such as trial*.
 func (u *AttributeUses) matches(value string) bool {
 	for _, c := range u.Conditions {
-		if slices.ContainsFunc(c.Matchers, func(m Matcher) bool { return m.Pattern.Fits([]byte(value)) }) {
+		if slices.ContainsFunc(c.Matchers, func(m Matcher) bool { return m.Pattern.Matches([]byte(value)) }) {
 			return true
 		}
 	}

@@ -181,5 +181,5 @@ func (im *envoyImport) precedingValues(path []callers.DescriptorPart) (values []
 
 // valueMatches reports whether a configured descriptor value matches an entry's value.
 func valueMatches(want, value string) bool {
-	return want == "" || caller.NewPattern(want).Fits([]byte(value))
+	return want == "" || caller.NewPattern(want).Matches([]byte(value))
 }
