@@ -13,8 +13,8 @@ type ForeignSyntax struct {
 	Not bool
 }
 
-// FindForeignSyntax detects foreign pattern syntax in value. It returns nil if value is a plain string or
-// uses only * wildcards.
+// FindForeignSyntax detects foreign pattern syntax in value. It returns nil if value is a plain
+// string or uses only * wildcards.
 func FindForeignSyntax(value string) *ForeignSyntax {
 	s := strings.TrimSpace(value)
 	rest := strings.TrimLeft(s, "!= ")
