@@ -34,15 +34,15 @@ func TestChecksAllocateNothing(t *testing.T) {
 		})
 		// Gossip and timers of the two nodes allocate meanwhile.
 		if n > 1 {
-			t.Errorf("a check held by %s, asked at a: %v allocations", holder, n)
+			t.Errorf("a check held by %s, asked at a: %v allocations; want at most 1", holder, n)
 		}
 		if d := r.Decisions[0]; !d.Allowed || d.Holder != holder {
-			t.Fatalf("%+v", d)
+			t.Fatalf("decision = %+v; want allowed by the holder", d)
 		}
 	}
 }
 
-// A response from a lease or a remembered denial allocates nothing.
+// A response from a lease or a cached denial allocates nothing.
 func TestLeasesAllocateNothing(t *testing.T) {
 	nw := clusterOnLoopback()
 	a := nw.startNode(t, "a")
@@ -65,10 +65,10 @@ func TestLeasesAllocateNothing(t *testing.T) {
 		})
 		after := a.Stats().Decisions[c.via]
 		if n > 0 {
-			t.Errorf("%s: %v allocations", c.limit, n)
+			t.Errorf("%s: %v allocations; want 0", c.limit, n)
 		}
 		if told := after[0] + after[1] - before[0] - before[1]; told < 25_000 {
-			t.Errorf("%s: only %d checks of 50,000 were answered by %v", c.limit, told, c.via)
+			t.Errorf("%s: only %d checks of 50,000 were answered by %v; want at least half", c.limit, told, c.via)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func BenchmarkCheck(b *testing.B) {
 					r.Deadline = time.Now().Add(5 * time.Second)
 					node.Check(&r)
 					if via := r.Decisions[0].Via; via != transport.ViaHolder && via != transport.ViaLease {
-						b.Errorf("%+v", r.Decisions[0])
+						b.Errorf("decision = %+v; want one via the holder or a lease", r.Decisions[0])
 						return
 					}
 				}

@@ -21,12 +21,12 @@ func TestFillAfterLeave(t *testing.T) {
 		{100, 100, 1, 1, 0}, // there is no other member
 	} {
 		if got := fillAfterLeave(c.entries, c.most, c.serving, c.copies); got < c.want-1e-9 || got > c.want+1e-9 {
-			t.Errorf("%d of %d lines, %d members, %d copies: %v, want %v", c.entries, c.most, c.serving, c.copies, got, c.want)
+			t.Errorf("%d of %d entries, %d members, %d copies: %v, want %v", c.entries, c.most, c.serving, c.copies, got, c.want)
 		}
 	}
 }
 
-// on_full answers for limits that have no capacity, but a limit in the shadow denies nothing.
+// on_full decides for limits whose entry does not fit, but a shadow limit never denies.
 func TestAShadowDeniesNothingInAFullTable(t *testing.T) {
 	inSim(t, func(s *sim) {
 		holder, other := s.live()[0], s.live()[1]
@@ -38,7 +38,7 @@ func TestAShadowDeniesNothingInAFullTable(t *testing.T) {
 				c := check(s.keyHeldBy(holder, "new"), 1, limit(t, "5/1h distinct"))
 				c.Value, c.Limits[0].Shadow = 1, shadow
 				if d := s.request(x, c)[0]; d.Via != transport.ViaFull || d.Allowed != shadow {
-					t.Errorf("shadow %v at %s: %+v", shadow, x.name, d)
+					t.Errorf("shadow %v at %s: %+v; want via full, and allowed only for a shadow limit", shadow, x.name, d)
 				}
 			}
 		}

@@ -79,8 +79,7 @@ type expectingPeers struct{ *members.Members }
 
 func (expectingPeers) Alone() bool { return false }
 
-// onSimulatedNetwork runs f with an in-memory network, in simulated time. Timeouts expire only when
-// the test makes them, however busy the state machine is.
+// onSimulatedNetwork runs f with an in-memory network, in simulated time. Timeouts expire only when the test makes them, however busy the host is.
 func onSimulatedNetwork(t *testing.T, f func(t *testing.T, nw *testNetwork)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T) {
@@ -255,7 +254,7 @@ func eventually(t testing.TB, what string, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); !f(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("never came: %s", what)
+			t.Fatalf("timed out waiting until: %s", what)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -279,7 +278,7 @@ func limit(t testing.TB, text string) transport.Limit {
 	return transport.NewLimit("", transport.Inline, l)
 }
 
-// ask sends one check to a node. It waits long for the decision, because the state machine may be busy.
+// ask sends one check to a node. Its deadline is long, because the host may be busy.
 func ask(n *testNode, hits int64, key string, limits ...transport.Limit) transport.Decision {
 	r := transport.Request{
 		Checks:   []transport.Check{{Key: []byte(key), Limits: limits, Hits: hits}},
@@ -323,7 +322,7 @@ func TestExactFromAllNodes(t *testing.T) {
 					n.Check(&r)
 					for k, d := range r.Decisions {
 						if d.Via != transport.ViaHolder && (d.Via != transport.ViaDeniedCache || d.Allowed) {
-							t.Errorf("key %d: via %v", k, d.Via)
+							t.Errorf("key %d: via %v; want the holder or a cached denial", k, d.Via)
 						} else if d.Allowed {
 							admitted[k].Add(1)
 						}
@@ -349,16 +348,16 @@ func TestForwardedLikeLocal(t *testing.T) {
 		key := fmt.Sprint("key", k)
 		at := func(i int) *testNode { return nodes[i%3] }
 		if d := ask(at(k), 0, key, limits...); !d.Allowed || d.Remaining != 7 || d.By != 1 {
-			t.Fatalf("%s: a peek at a fresh key: %+v", key, d)
+			t.Fatalf("%s: a peek at a fresh key: %+v; want allowed by limit 1 with 7 remaining", key, d)
 		}
 		d := ask(at(k+1), 4, key, limits...)
 		if !d.Allowed || d.Remaining != 3 || d.Limit != 7 {
-			t.Fatalf("%s: 4 hits: %+v", key, d)
+			t.Fatalf("%s: 4 hits: %+v; want allowed with 3 of 7 remaining", key, d)
 		}
 		receipt := d.Receipt
 		d = ask(at(k+2), 4, key, limits...)
 		if d.Allowed || d.By != 1 || d.Retry <= 0 {
-			t.Fatalf("%s: 4 more: %+v", key, d)
+			t.Fatalf("%s: 4 more: %+v; want a denial by limit 1 with a retry delay", key, d)
 		}
 		r := transport.Request{Deadline: time.Now().Add(testTimeout), Checks: []transport.Check{
 			{Key: []byte(key), Limits: limits, Hits: -4, Receipt: receipt},
@@ -366,10 +365,10 @@ func TestForwardedLikeLocal(t *testing.T) {
 		}}
 		at(k).Check(&r)
 		if d := r.Decisions[1]; !d.Allowed || d.Remaining != 7 || len(d.Each) != 3 || d.Each[0].Remaining != 10 || d.Each[2].Remaining != 1000 {
-			t.Fatalf("%s: after giving back, in the same request: %+v", key, d)
+			t.Fatalf("%s: after a refund in the same request: %+v; want 7 remaining, and the states of 3 limits", key, d)
 		}
 		if d := ask(at(k+1), 8, key, limits...); d.Allowed || !d.Never {
-			t.Fatalf("%s: more than the burst: %+v", key, d)
+			t.Fatalf("%s: more than the burst: %+v; want a denial that never passes", key, d)
 		}
 	}
 }
@@ -384,7 +383,7 @@ func TestNobodyCanDecide(t *testing.T) {
 				Checks: []transport.Check{{Key: []byte("k"), Limits: []transport.Limit{l}, Hits: 1, Unavailable: mode}}}
 			a.Check(&r)
 			if d := r.Decisions[0]; d.Allowed != want || d.Via != transport.ViaUnavailable || d.By != -1 {
-				t.Errorf("mode %v: %+v", mode, d)
+				t.Errorf("mode %v: %+v; want the failure mode's decision, via unavailable", mode, d)
 			}
 			if time.Now().Before(r.Deadline) {
 				t.Errorf("mode %v: answered before the deadline", mode)
@@ -408,20 +407,20 @@ func TestExplain(t *testing.T) {
 				return e.Replica != ""
 			})
 			if e.Holder == "" || e.Holder != e.Home || e.Replica == e.Holder || e.Here != (n.Name() == e.Holder) {
-				t.Errorf("%s: %+v", n.Name(), e)
+				t.Errorf("Explain() at %s: %+v; want the home as the holder, and another member as the replica", n.Name(), e)
 			}
 			if e.Here != (e.State == "held") || e.Pending {
-				t.Errorf("%s: %+v", n.Name(), e)
+				t.Errorf("Explain() at %s: %+v; want state held only at the holder, and no pending replica", n.Name(), e)
 			}
 			if len(e.Limits) != 1 || e.Limits[0].Spent != 3 || e.Limits[0].Remaining != 7 || !e.Limits[0].Allowed {
-				t.Errorf("%s: %+v", n.Name(), e.Limits)
+				t.Errorf("limits at %s: %+v; want one, allowed, with 3 spent and 7 remaining", n.Name(), e.Limits)
 			}
 		}
 		// A rule that blocks counts nothing, and is shown all the same.
 		blocked := transport.NewLimit("api", "old", l.Limit)
 		blocked.Text = transport.Blocked
 		if e := nodes[0].Explain([]byte("k"), []transport.Check{{Limits: []transport.Limit{blocked}}}); len(e.Limits) != 1 || e.Limits[0].Allowed {
-			t.Errorf("a rule that blocks: %+v", e.Limits)
+			t.Errorf("a rule that blocks: %+v; want one denying limit", e.Limits)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestContactsGoWithTheirMembers(t *testing.T) {
 			contacts++
 		}
 		if remembered := len(x.members.View().Members); contacts > remembered || remembered >= 130 {
-			t.Errorf("%d contacts for %d members", contacts, remembered)
+			t.Errorf("%d contacts for %d members; want no more contacts than members, and fewer than 130 members", contacts, remembered)
 		}
 
 		// A route may name a holder before gossip does. The link that opens then must be that of
@@ -31,7 +31,7 @@ func TestContactsGoWithTheirMembers(t *testing.T) {
 			t.Error("the contact of a route was dropped")
 		}
 		if d := s.request(x, check(s.keyHeldBy(holder, "key"), 1, limit(t, "1/1h")))[0]; !d.Allowed || d.Holder != holder.name {
-			t.Errorf("a forwarded check: %+v", d)
+			t.Errorf("a forwarded check: %+v; want allowed by the holder", d)
 		}
 	})
 }

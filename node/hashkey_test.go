@@ -65,11 +65,11 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 		s.back("c")
 		c := s.get("c")
 		if d := s.request(c, check("k", 1, l))[0]; d.Allowed {
-			t.Errorf("decided before the hash key is settled: %+v", d)
+			t.Errorf("decided before the hash key is settled: %+v; want a denial", d)
 		}
 		time.Sleep(startup.DefaultJoinWait + 5*time.Second)
 		if d := s.request(c, check("k", 5, l))[0]; !d.Allowed || d.Current != 5 {
-			t.Errorf("alone: %+v", d)
+			t.Errorf("alone: %+v; want allowed with 5 hits counted", d)
 		}
 		alone := *c.hasher.Load()
 		s.heal()
@@ -80,11 +80,11 @@ func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 		}
 		for _, x := range s.live() {
 			if entries := x.table.Stats().Entries; entries > 1 {
-				t.Errorf("%s has %d lines for one key: those of the old hash key are of no use", x.name, entries)
+				t.Errorf("%s has %d entries for one key; want those of the old hash key dropped", x.name, entries)
 			}
 		}
 		if !s.logged("c", "the cluster uses a different hash key") {
-			t.Error("the log does not say what is forgotten")
+			t.Error("the log does not mention the discarded counters")
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestTwoThatBeganApartTakeTheHashKey(t *testing.T) {
 		s.settle(maxSettleTime)
 		s.sameHashKey()
 		if x.Stats().Resets["hash-key"] == 0 {
-			t.Error("no metric says that x has forgotten what it counted")
+			t.Error("Resets[hash-key] = 0; want the discarded partitions counted")
 		}
 		for _, node := range s.live() {
 			if n := s.spent(node, "k", l); n != 7 {

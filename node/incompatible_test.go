@@ -25,15 +25,15 @@ func TestMailThatCannotBeRead(t *testing.T) {
 		send(peer.Member{Name: "nobody", StartID: 1})
 		send(peer.Member{Name: "b", StartID: from.StartID + 1})
 		if incompatible() {
-			t.Error("b has said nothing wrong")
+			t.Error("b is incompatible before any bad packet")
 		}
 		send(peer.Member{Name: "b", StartID: from.StartID})
 		if !incompatible() {
-			t.Error("b is not understood, and nobody says so")
+			t.Error("b is not reported as incompatible after an undecodable packet")
 		}
 		from.StartID++
 		if a.Incompatible(from) {
-			t.Error("b was started again, maybe in another build")
+			t.Error("b is still incompatible after a restart")
 		}
 	})
 }

@@ -14,9 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Callers take places through all nodes. A third of them dies, and so does a node. There are never
-// more than 20 at once, but for places that the dead node had just given and not copied yet. After
-// `max` all places that the dead had are free.
+// Callers acquire permits through all nodes. A third of them die, and so does a node. No more than 20 run at once, except for permits that the dead node had granted and not yet replicated. After `max`, all permits of the dead callers are free.
 func TestPlacesInACluster(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const most = 20
@@ -38,7 +36,7 @@ func TestPlacesInACluster(t *testing.T) {
 					d := s.request(nodes[node%len(nodes)], job("exports", bucket.Reserve, id, 1, l))[0]
 					if !d.Allowed {
 						if d.Retry > time.Second {
-							t.Errorf("a wait of %v", d.Retry)
+							t.Errorf("a wait of %v; want at most a second", d.Retry)
 						}
 						time.Sleep(max(d.Retry, 10*time.Millisecond))
 						continue
@@ -67,7 +65,7 @@ func TestPlacesInACluster(t *testing.T) {
 		_, holder := s.otherAndHolder("exports")
 		mu.Lock()
 		if top != most {
-			t.Errorf("%d ran at once", top)
+			t.Errorf("%d ran at once; want exactly the limit", top)
 		}
 		uncopied := 0
 		for _, since := range running {
@@ -125,7 +123,7 @@ func TestWrongEstimates(t *testing.T) {
 					mu.Unlock()
 					time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)
 					if d := s.request(nodes[r.IntN(len(nodes))], job("ai", bucket.Settle, id, int64(cost), l))[0]; !d.Settled {
-						t.Errorf("%+v", d)
+						t.Errorf("decision = %+v; want settled", d)
 					}
 					mu.Lock()
 					under -= max(cost-estimate, 0)

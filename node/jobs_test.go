@@ -25,18 +25,18 @@ func TestASettlementCountsOnce(t *testing.T) {
 			key := fmt.Sprint("key", i)
 			other, _ := s.otherAndHolder(key)
 			if d := s.request(other, job(key, bucket.Reserve, "job-7", 300, l))[0]; !d.Allowed || d.Remaining != 99_700 {
-				t.Fatalf("reserve: %+v", d)
+				t.Fatalf("reserve: %+v; want allowed with 99,700 remaining", d)
 			}
 			_, holder := s.otherAndHolder(key) // the first check may have had a node take over
 			for _, n := range s.live() {
 				if x := n.Explain([]byte(key), []transport.Check{{Limits: []transport.Limit{l}}}).Limits[0]; x.Reserved != 300 || x.Spent != 300 {
-					t.Errorf("%s explains: %+v", n.cfg.Name, x)
+					t.Errorf("%s explains: %+v; want 300 spent and reserved", n.cfg.Name, x)
 				}
 			}
 			for k := range 5 {
 				x := s.live()[k%len(s.live())]
 				if d := s.request(x, job(key, bucket.Settle, "job-7", 812, l))[0]; !d.Settled || d.Repeat != (k > 0) || d.Remaining != 99_188 {
-					t.Errorf("%s: settled for the %d. time: %+v", key, k+1, d)
+					t.Errorf("%s: settled for the %d. time: %+v; want settled once, with 99,188 remaining", key, k+1, d)
 				}
 				if k == 0 && i == 0 {
 					time.Sleep(time.Second) // a replica is made every 50 ms
@@ -44,7 +44,7 @@ func TestASettlementCountsOnce(t *testing.T) {
 				}
 			}
 			if d := s.request(other, job(key, bucket.Reserve, "job-7", 300, l))[0]; !d.Allowed || !d.Repeat || d.Remaining != 99_188 {
-				t.Errorf("%s: a late copy of the reservation: %+v", key, d)
+				t.Errorf("%s: a late copy of the reservation: %+v; want a repeat with 99,188 remaining", key, d)
 			}
 		}
 	})

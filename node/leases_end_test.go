@@ -42,11 +42,11 @@ func TestLoanOutlivesItsHolder(t *testing.T) {
 			ask()
 		}
 		if fromOld == 0 || !claimed {
-			t.Errorf("%d came from the loan of the former holder, claimed %v", fromOld, claimed)
+			t.Errorf("%d came from the lease of the former holder, claimed %v; want some, and a claim", fromOld, claimed)
 		}
 		s.settle(maxSettleTime)
 		if got, lost := s.spent(x, "k", l), s.unreturned(); got > allowed+uint64(lost) {
-			t.Errorf("%d spent, %d were allowed, %d of loans did not come back", got, allowed, lost)
+			t.Errorf("%d spent, %d were allowed, %d of leases did not come back", got, allowed, lost)
 		}
 	})
 }
@@ -73,7 +73,7 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 		access(table.Open)
 		time.Sleep(50 * time.Millisecond)
 		if lost := s.unreturned(); lost != 0 {
-			t.Errorf("%d hits of loans were neither handed out nor taken back", lost)
+			t.Errorf("%d hits of leases were neither handed out nor taken back; want 0", lost)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestLateLoanGoesBack(t *testing.T) {
 		all.Wait()
 		time.Sleep(300 * time.Millisecond)
 		if late := x.Stats().Peers[holder.Name()].LeasesLost.Load(); late == 0 {
-			t.Fatal("no loan was late")
+			t.Fatal("no lease was late")
 		}
 		if n := s.spent(holder, "k", l); n > asked {
 			t.Errorf("%d hits are spent after %d checks", n, asked)
@@ -113,19 +113,19 @@ func TestPauseDropsLeases(t *testing.T) {
 		x.queue.runInLoop(func(*loop) { x.leases.Drop(); close(done) })
 		<-done
 		if p := x.Explain([]byte("k"), nil).Leases; p != nil {
-			t.Errorf("still there: %+v", p)
+			t.Errorf("still there: %+v; want no leases", p)
 		}
 		few := limit(t, "5/2h") // another entry: the holder leases nothing on an entry that denies
 		s.request(x, check("k", 5, few))
 		s.request(x, check("k", 1, few))
 		if d := s.request(x, check("k", 1, few))[0]; d.Via != transport.ViaDeniedCache {
-			t.Fatalf("%+v", d)
+			t.Fatalf("decision = %+v; want a cached denial", d)
 		}
 		s.borrow(x, "k", l)
 		x.blockLoop(300 * time.Millisecond) // this is a stall for the node
 		time.Sleep(200 * time.Millisecond)
 		if d := s.request(x, check("k", 1, l))[0]; d.Via == transport.ViaLease {
-			t.Errorf("a node that was stopped answers from a loan: %+v", d)
+			t.Errorf("a node that was stopped answers from a lease: %+v", d)
 		}
 		time.Sleep(300 * time.Millisecond)
 		if d := s.request(x, check("k", 1, few))[0]; d.Via == transport.ViaDeniedCache {
@@ -134,7 +134,7 @@ func TestPauseDropsLeases(t *testing.T) {
 		time.Sleep(time.Second)
 		s.settle(maxSettleTime)
 		if wakes := x.Stats().Pauses; wakes == 0 {
-			t.Error("it has not noticed")
+			t.Error("Pauses = 0; want the stall detected")
 		}
 	})
 }
@@ -156,10 +156,10 @@ func TestSplitDropsLeases(t *testing.T) {
 		}
 		for range 200 {
 			if d := s.request(x, check("k", 1, l))[0]; d.Via == transport.ViaLease || d.Via == transport.ViaDeniedCache {
-				t.Fatalf("%+v", d)
+				t.Fatalf("decision = %+v; want none from the lease cache", d)
 			}
 			if d := s.request(holder, check("k", 1, l))[0]; d.Via == transport.ViaLease {
-				t.Fatalf("%+v", d)
+				t.Fatalf("decision = %+v; want none from the lease cache", d)
 			}
 			time.Sleep(time.Millisecond)
 		}

@@ -84,10 +84,10 @@ func TestLeasesAddUp(t *testing.T) {
 		time.Sleep(time.Second) // unused hits come back
 		t.Logf("%v", count)
 		if count[transport.ViaLease] < 1000 || count[transport.ViaDeniedCache] < 100 {
-			t.Errorf("answers by via: %v", count)
+			t.Errorf("decisions by via: %v; want at least 1000 from leases and 100 from cached denials", count)
 		}
 		if lost := s.unreturned(); lost != 0 {
-			t.Errorf("%d hits of loans were neither handed out nor taken back", lost)
+			t.Errorf("%d hits of leases were neither handed out nor taken back; want 0", lost)
 		}
 		nodes := s.live()
 		for k, limits := range mixes {
@@ -104,10 +104,10 @@ func TestLeasesAddUp(t *testing.T) {
 					kept = 1 + int64(float64(refunds[name])*float64(l.Count)*6/l.Window.Longest().Seconds())
 				}
 				if got > net[name]+kept || got < net[name]-refilled {
-					t.Errorf("%s, %s: %d counted, %d allowed, %d given back", name, l.Text, got, net[name], refunds[name])
+					t.Errorf("%s, %s: %d counted, %d allowed, %d refunded", name, l.Text, got, net[name], refunds[name])
 				}
 				if net[name] > int64(l.Most())+refilled {
-					t.Errorf("%s, %s: %d allowed", name, l.Text, net[name])
+					t.Errorf("%s, %s: %d allowed; want at most the limit and its refill", name, l.Text, net[name])
 				}
 			}
 		}
@@ -132,7 +132,7 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 			}
 			p := x.Explain([]byte("k"), nil).Leases
 			if len(p) != 1 || p[0].Left == 0 || p[0].Limits[0] != l.Text {
-				t.Fatalf("nothing is lent at the moment: %+v", p)
+				t.Fatalf("nothing is leased at the moment: %+v", p)
 			}
 			// this lease, and unused hits of the one before, which go back with the next tick
 			has := x.Stats().Leases
@@ -143,13 +143,13 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 				s.inBackground(func() { s.leave(x) })
 				time.Sleep(30 * time.Millisecond) // far less than a term
 				if p := x.Stats().Leases; p.Live != 0 || x.Phase() == Closed {
-					t.Errorf("a node that leaves has loans: %+v", p)
+					t.Errorf("a node that leaves has leases: %+v", p)
 				}
 			}
 			time.Sleep(3 * time.Second)
 			lost := s.unreturned()
 			if got := s.spent(holder, "k", l); got != allowed+uint64(lost) || crash != (lost > 0) {
-				t.Errorf("crash %v: %d spent, %d were allowed, %d of loans did not come back", crash, got, allowed, lost)
+				t.Errorf("crash %v: %d spent, %d were allowed, %d of leases did not come back", crash, got, allowed, lost)
 			}
 			if lost > out {
 				t.Errorf("crash %v: %d are lost, and no more than %d were out", crash, lost, out)
@@ -198,16 +198,16 @@ func TestDenialWhileHitsAreLent(t *testing.T) {
 					hits := int64(1000-spent) + int64(out.Left)/2 // half of the lease would be enough to allow it
 					d := s.request(asked, check(key, hits, ls...))[0]
 					if d.Allowed || d.Retry <= 0 || d.Retry > lease.Term || d.Reset > d.Retry {
-						t.Errorf("at the %s: %d hits with %d spent, %d of them on loan: %+v", at, hits, spent, out.Left, d)
+						t.Errorf("at the %s: %d hits with %d spent, %d of them leased: %+v; want a denial with a delay of at most one lease term", at, hits, spent, out.Left, d)
 						continue
 					}
 					time.Sleep(d.Retry / 2)
 					if again := s.request(asked, check(key, hits, ls...))[0]; again.Allowed || again.Retry > d.Retry/2+10*time.Millisecond {
-						t.Errorf("at the %s: told %v, and after half of that %+v", at, d.Retry, again)
+						t.Errorf("at the %s: told %v, and after half of that %+v; want a denial with the rest of the delay", at, d.Retry, again)
 					}
 					time.Sleep(d.Retry - d.Retry/2)
 					if again := s.request(asked, check(key, hits, ls...))[0]; !again.Allowed {
-						t.Errorf("at the %s: told %v, and then %+v", at, d.Retry, again)
+						t.Errorf("at the %s: told %v, and then %+v; want allowed", at, d.Retry, again)
 					}
 				}
 			})

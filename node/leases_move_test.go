@@ -50,7 +50,7 @@ func TestHandoffsLoseNothing(t *testing.T) {
 			moved += countMoved(before, s.holdersOf(keys))
 			time.Sleep(lease.DenialTerm + lease.Term)
 			if lost := s.unreturned(); lost != 0 {
-				t.Errorf("seed %d: %d hits of loans were neither handed out nor taken back", s.seed, lost)
+				t.Errorf("seed %d: %d hits of leases were neither handed out nor taken back", s.seed, lost)
 			}
 			leased := 0
 			for _, k := range keys {
@@ -63,12 +63,12 @@ func TestHandoffsLoseNothing(t *testing.T) {
 					least--
 				}
 				if k.allowed < least || k.allowed > int64(k.limit.Count) {
-					t.Errorf("seed %d: %s, %s: %d allowed", s.seed, k.name, k.limit.Text, k.allowed)
+					t.Errorf("seed %d: %s, %s: %d allowed; want the limit", s.seed, k.name, k.limit.Text, k.allowed)
 				}
 				leased += k.leased
 			}
 			if leased < 1000 || moved < 4 {
-				t.Errorf("seed %d: %d allowed from loans, %d keys moved: that shows nothing", s.seed, leased, moved)
+				t.Errorf("seed %d: %d allowed from leases, %d keys moved: that shows nothing", s.seed, leased, moved)
 			}
 		})
 	}

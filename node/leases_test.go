@@ -57,7 +57,7 @@ func (s *sim) borrow(x *simNode, key string, limits ...transport.Limit) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	s.t.Fatalf("%s was never lent", key)
+	s.t.Fatalf("%s was never leased", key)
 }
 
 // spent returns how many hits of a key the holder counts.
@@ -75,27 +75,27 @@ func TestDeniedCache(t *testing.T) {
 		s.request(holder, check("k", 5, l))
 		first := s.request(x, check("k", 1, l))[0]
 		if first.Allowed || first.Via != transport.ViaHolder {
-			t.Fatalf("%+v", first)
+			t.Fatalf("decision = %+v; want a denial by the holder", first)
 		}
 		time.Sleep(100 * time.Millisecond)
 		d := s.request(x, check("k", 1, l))[0]
 		if d.Allowed || d.Via != transport.ViaDeniedCache || d.Holder != holder.name || d.Epoch != first.Epoch || d.Limit != 5 || d.By != 0 {
-			t.Errorf("%+v", d)
+			t.Errorf("decision = %+v; want the holder's denial from the cache", d)
 		}
 		real := s.request(holder, check("k", 1, l))[0]
 		if d.Retry < real.Retry || d.Retry > real.Retry+20*time.Millisecond {
-			t.Errorf("told to come back in %v, the holder says %v", d.Retry, real.Retry)
+			t.Errorf("told to come back in %v, the holder says %v; want at most 20 ms more", d.Retry, real.Retry)
 		}
 		if d := s.request(x, check("k", 1, more))[0]; !d.Allowed || d.Via != transport.ViaHolder {
-			t.Errorf("under a raised limit: %+v", d)
+			t.Errorf("under a raised limit: %+v; want allowed by the holder", d)
 		}
 		if d := s.request(x, check("k", 0, l))[0]; d.Via != transport.ViaHolder {
-			t.Errorf("a peek: %+v", d)
+			t.Errorf("a peek: %+v; want a decision by the holder", d)
 		}
 		// A refund here: later checks in the same request see it.
 		ds := s.request(x, check("k", 1, l), check("k", -2, l), check("k", 1, l), check("k", 1, l))
 		if ds[0].Allowed || !ds[1].Allowed || !ds[2].Allowed || ds[3].Allowed {
-			t.Errorf("%+v", ds)
+			t.Errorf("decisions = %+v; want denied, allowed, allowed, denied", ds)
 		}
 		// A refund elsewhere.
 		s.request(x, check("k", 1, l))
@@ -113,8 +113,7 @@ func TestDeniedCache(t *testing.T) {
 	})
 }
 
-// A node answers as the holder does, also where it has heard a denial before and others have spent
-// since what was left then.
+// A node decides as the holder does, even if it saw a denial earlier and others have since spent what remained.
 func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 	inSim(t, func(s *sim) {
 		rule := func(name, text string) transport.Limit { return transport.NewLimit("api", name, limit(t, text).Limit) }
@@ -147,7 +146,7 @@ func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 				d = s.request(x, c)[0]
 			}
 			if d.Allowed || d.Via != story.via {
-				t.Errorf("%s: %+v", story.name, d)
+				t.Errorf("%s: %+v; want a denial via the expected source", story.name, d)
 			}
 			for i, left := range story.left {
 				if d.Each[i].Remaining != left {
@@ -190,7 +189,7 @@ func TestRefundShowsBesideALoan(t *testing.T) {
 			}
 		}
 		if d := s.request(x, check("k", 1, limit(t, "3000/1h")))[0]; d.Limit != 3000 || d.Via != transport.ViaHolder {
-			t.Errorf("a raised limit: %+v", d)
+			t.Errorf("a raised limit: %+v; want the holder's decision under limit 3000", d)
 		}
 	})
 }
@@ -216,29 +215,28 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 		s.request(holder, check("k", 5, l))
 		r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{check("other", 1, l), check("k", 1, l)}}
 		if transport.Together(x, &r) || r.Decisions[1].Via != transport.ViaHolder {
-			t.Fatalf("%+v", r.Decisions)
+			t.Fatalf("decisions = %+v; want the group denied by the holder", r.Decisions)
 		}
 		if transport.Together(x, &r) {
-			t.Fatalf("%+v", r.Decisions)
+			t.Fatalf("decisions = %+v; want the group denied", r.Decisions)
 		}
 		if d := r.Decisions[1]; d.Allowed || d.Via != transport.ViaDeniedCache || d.By != 0 || d.Retry <= 0 || d.Holder != holder.name {
-			t.Errorf("%+v", d)
+			t.Errorf("decision = %+v; want the holder's denial from the cache", d)
 		}
 		if d := r.Decisions[0]; d.Allowed || d.By != -1 {
-			t.Errorf("the other was made: %+v", d)
+			t.Errorf("the other check was evaluated: %+v; want it skipped", d)
 		}
 		r.Checks[0].Each = true // the caller asks for the states of all limits
 		if transport.Together(x, &r) || r.Decisions[0].By != 0 {
-			t.Errorf("%+v", r.Decisions)
+			t.Errorf("decisions = %+v; want the group denied, with the first check evaluated", r.Decisions)
 		}
 		if got := s.spent(x, "other", l); got != 0 {
-			t.Errorf("%d spent of the other", got)
+			t.Errorf("%d spent of the other; want 0", got)
 		}
 	})
 }
 
-// A request that exceeds a limit with a lockout is an offence, also at a node that knows that
-// another check of the request is denied.
+// A request that exceeds a limit with a lockout is a violation, even at a node that knows that another check of the request is denied.
 func TestAKnownDenialHidesNoOffence(t *testing.T) {
 	inSim(t, func(s *sim) {
 		address, account := limit(t, "1/1h"), limit(t, "1/1m lockout=1h")
@@ -251,7 +249,7 @@ func TestAKnownDenialHidesNoOffence(t *testing.T) {
 			r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{check("k", 1, address), check(key, 1, account)}}
 			transport.Together(asked, &r)
 			if d := s.request(asked, check(key, 0, account))[0]; !d.LockedOut {
-				t.Errorf("%s: %+v", key, d)
+				t.Errorf("%s: %+v; want a lockout", key, d)
 			}
 			// A caller that is locked out still costs other keys nothing.
 			r.Checks[0] = check("other", 1, address)
@@ -262,8 +260,7 @@ func TestAKnownDenialHidesNoOffence(t *testing.T) {
 	})
 }
 
-// Doors use the memory of decisions again, and show the states that they find in Each. No way of a
-// check leaves those of an earlier caller there.
+// Doors reuse the memory of decisions, and show the states that they find in Each. No path of a check leaves an earlier caller's states there.
 func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "5/1h")
@@ -275,7 +272,7 @@ func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 			x.Check(&r)
 			r.Checks = []transport.Check{check(s.keyHeldBy(x, "here"), 1, l), check("k", 1, l)}
 			if transport.Together(x, &r) || r.Decisions[1].Via != via || len(r.Decisions[0].Each)+len(r.Decisions[1].Each) != 0 {
-				t.Errorf("via %v: %+v", via, r.Decisions)
+				t.Errorf("via %v: %+v; want a denial without the states of an earlier request", via, r.Decisions)
 			}
 		}
 	})
@@ -292,12 +289,12 @@ func TestNoLeases(t *testing.T) {
 		for _, x := range s.live() {
 			for _, via := range []transport.Via{transport.ViaLease, transport.ViaDeniedCache} {
 				if n := x.Stats().Decisions[via]; n != [2]uint64{} {
-					t.Errorf("%s: %v by %v", x.name, n, via)
+					t.Errorf("%s: %v by %v; want none", x.name, n, via)
 				}
 			}
 		}
 		if n := sum(allowed); n > 2000 || n < 1999 {
-			t.Errorf("%d allowed", n)
+			t.Errorf("%d allowed; want 1999 or 2000", n)
 		}
 	})
 }

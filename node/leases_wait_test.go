@@ -19,7 +19,7 @@ func TestFirstDenialOfTwoCallers(t *testing.T) {
 			}
 			d := s.request(holder, check("k", 1, l))[0]
 			if p := borrower.Explain([]byte("k"), nil).Leases; !d.Allowed && len(p) > 0 && p[0].Left > 0 && d.Retry > lease.Term {
-				t.Fatalf("check %d: %d are on loan: %+v", i, p[0].Left, d)
+				t.Fatalf("check %d: %d are leased: %+v; want a delay of at most one lease term", i, p[0].Left, d)
 			}
 			time.Sleep(100 * time.Microsecond)
 		}
@@ -37,12 +37,12 @@ func TestRemainingIsSteadyAtOneNode(t *testing.T) {
 			d := s.request(x, check("k", 1, l))[0]
 			via[d.Via]++
 			if d.Remaining != 5000-1-i || d.Current != uint64(i)+1 {
-				t.Fatalf("request %d, via %v: %d left and %d spent", i+1, d.Via, d.Remaining, d.Current)
+				t.Fatalf("request %d, via %v: %d left and %d spent; want one hit more than before", i+1, d.Via, d.Remaining, d.Current)
 			}
 			time.Sleep(3 * time.Millisecond)
 		}
 		if via[transport.ViaLease] < 500 || via[transport.ViaHolder] < 10 {
-			t.Errorf("answers by via: %v", via)
+			t.Errorf("decisions by via: %v; want at least 500 from leases and 10 from the holder", via)
 		}
 	})
 }

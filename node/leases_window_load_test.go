@@ -41,7 +41,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 			}
 			t.Logf("%s: %d hits allowed, %d of %d checks, %d of them from loans", c.text, sum(allowed), len(allowed), checks, leased)
 			if leased < len(allowed)/20 { // on a busy machine they are few
-				t.Errorf("%s: only %d of %d from loans", c.text, leased, len(allowed))
+				t.Errorf("%s: only %d of %d from leases", c.text, leased, len(allowed))
 			}
 			if got := float64(sum(allowed)); got < c.least*cycles*float64(l.Count) {
 				t.Errorf("%s: %.0f hits allowed in %d cycles", c.text, got, cycles)
@@ -49,11 +49,11 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 			switch l.Algorithm {
 			case bucket.SlidingWindow:
 				if n, at := maxInSlidingWindow(allowed, w); n > int64(l.Count) {
-					t.Errorf("%s: %d hits in the window from %v", c.text, n, at)
+					t.Errorf("%s: %d hits in the window from %v; want at most the limit", c.text, n, at)
 				}
 			case bucket.FixedWindow:
 				if n, at := s.maxInFixedWindow(allowed, w); n > int64(l.Count) {
-					t.Errorf("%s: %d hits in the window from %v", c.text, n, at)
+					t.Errorf("%s: %d hits in the window from %v; want at most the limit", c.text, n, at)
 				}
 			case bucket.TokenBucket:
 				if over, at, to := hitsOverTokenBucket(allowed, float64(l.Count)/w.Seconds(), float64(l.Burst)); over > 0.001 {
@@ -99,7 +99,7 @@ func TestLoanInItsLastMoment(t *testing.T) {
 			}
 		}
 		if n, at := maxInSlidingWindow(allowed, time.Second); n > 1000 || leased < 100 {
-			t.Errorf("%d hits in the window from %v; %d from loans", n, at, leased)
+			t.Errorf("%d hits in the window from %v; %d from leases; want at most 1000, and at least 100 from leases", n, at, leased)
 		}
 	})
 }

@@ -119,19 +119,19 @@ func TestLeaseJudges(t *testing.T) {
 		return allowedHit{from: time.Duration(ms) * time.Millisecond, to: time.Duration(ms+1) * time.Millisecond, hits: n}
 	}
 	if n, _ := maxInSlidingWindow([]allowedHit{at(0, 5), at(900, 5), at(1000, 3)}, time.Second); n != 10 {
-		t.Errorf("sliding: %d", n)
+		t.Errorf("sliding: %d; want 10", n)
 	}
 	if n, _ := maxInSlidingWindow([]allowedHit{at(10, 5), at(900, 5), at(1005, 3)}, time.Second); n != 13 {
-		t.Errorf("sliding: %d", n)
+		t.Errorf("sliding: %d; want 13", n)
 	}
 	if over, _, _ := hitsOverTokenBucket([]allowedHit{at(0, 100), at(500, 51)}, 100, 100); over < 0.8 || over > 1 {
-		t.Errorf("token: %v over", over)
+		t.Errorf("token: %v over; want 0.8 to 1", over)
 	}
 	if over, _, _ := hitsOverTokenBucket([]allowedHit{at(0, 100), at(500, 50)}, 100, 100); over > 0 {
-		t.Errorf("token: %v over", over)
+		t.Errorf("token: %v over; want 0", over)
 	}
 	s := &sim{begin: time.Unix(1000, 0)}
 	if n, _ := s.maxInFixedWindow([]allowedHit{at(10, 5), at(998, 5), at(1000, 3), at(999, 100)}, time.Second); n != 10 {
-		t.Errorf("fixed: %d", n)
+		t.Errorf("fixed: %d; want 10", n)
 	}
 }

@@ -24,14 +24,14 @@ func TestLeaveBesideADeadPeer(t *testing.T) {
 			x, other := nodes[0], nodes[2]
 			s.crash(nodes[1], true)
 			if took := s.leaveWithin(x, c.bound); took > c.bound+goodbyeLeast {
-				t.Errorf("it took %v, of %v", took, c.bound)
+				t.Errorf("the leave took %v; want about %v at most", took, c.bound)
 			}
 			if early := s.logged(x.name, "leaving before handoff is complete"); early != c.early {
-				t.Errorf("of %v: early %v", c.bound, early)
+				t.Errorf("with %v to leave, incomplete handoff logged: %v; want the opposite", c.bound, early)
 			}
 			time.Sleep(100 * time.Millisecond) // gossip needs much longer to miss a member
 			if m, _ := other.members.View().Get(x.name); m.State != members.Left {
-				t.Errorf("of %v: it is %v", c.bound, m.State)
+				t.Errorf("of %v: it is %v; want left", c.bound, m.State)
 			}
 		})
 	}
@@ -45,7 +45,7 @@ func TestGoodbyeIsNoClaim(t *testing.T) {
 		n.callInLoop(forever, func(lp *loop) {
 			lp.step(hold.Quit{})
 			if held := lp.loopStats.Held; held > 0 || len(lp.events.ended) > 0 {
-				t.Errorf("it holds %d partitions, and logs %v", held, lp.events.ended)
+				t.Errorf("it holds %d partitions, and logs %v; want neither", held, lp.events.ended)
 			}
 		})
 	})

@@ -90,7 +90,7 @@ func TestOneLinkDown(t *testing.T) {
 			for _, n := range []*testNode{a, b, a, b} {
 				d := ask(n, 1, fmt.Sprint("key", k), l)
 				if d.Via != transport.ViaHolder {
-					t.Fatalf("key %d at %s: %+v", k, n.Name(), d)
+					t.Fatalf("key %d at %s: %+v; want a decision by the holder", k, n.Name(), d)
 				}
 				if d.Allowed {
 					over++

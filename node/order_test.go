@@ -47,7 +47,7 @@ func TestOrderWhileRoutesChange(t *testing.T) {
 		a.Check(&r)
 		for i, d := range r.Decisions {
 			if d.Via != transport.ViaHolder || d.Remaining >= last {
-				t.Fatalf("check %d: %d remaining via %v after %d", i, d.Remaining, d.Via, last)
+				t.Fatalf("check %d: %d remaining via %v after %d; want fewer, via the holder", i, d.Remaining, d.Via, last)
 			}
 			last = d.Remaining
 		}

@@ -10,7 +10,7 @@ func TestStatsOfAReadyNode(t *testing.T) {
 		b := nw.startNode(t, "b", a.seed())
 		eventually(t, "b is ready", b.Ready)
 		if s := b.Stats(); s.Counts.HomeNotHeld > 0 || s.Held == 0 {
-			t.Errorf("%+v", s.Counts)
+			t.Errorf("Counts = %+v; want all home partitions held", s.Counts)
 		}
 	})
 }

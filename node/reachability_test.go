@@ -25,7 +25,7 @@ func TestClosedPortsAreNamed(t *testing.T) {
 	} {
 		r := reachability{packetArrived: c.packetArrived}
 		if got := r.update(time.Second, c.state); got != faultNone {
-			t.Errorf("%s: trouble %q is named at once", c.name, got)
+			t.Errorf("%s: fault %q is reported immediately; want it only after reportFaultAfter", c.name, got)
 		}
 		if got := r.update(time.Second+reportFaultAfter, c.state); got != c.want {
 			t.Errorf("%s: trouble %q, want %q", c.name, got, c.want)

@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// relayed puts a folded entry to the holder through another member, and returns the response and the
-// entry.
+// relayed sends a coalesced batch entry to the holder through another member, and returns the response and the entry.
 func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Result, *peer.Entry) {
 	t.Helper()
 	c := transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{l}}
@@ -25,8 +24,7 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 	return a, e
 }
 
-// The relaying member asks once for all checks of an entry, and passes on what the holder says of
-// the first one that was denied.
+// The relay sends one check for a whole batch entry, and passes on the holder's decision for the first denied check.
 func TestFoldedChecksAreRelayedAsOne(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
@@ -37,11 +35,11 @@ func TestFoldedChecksAreRelayedAsOne(t *testing.T) {
 		for i := range 30 {
 			a, e := relayed(t, nodes[0], peer.MaxTimes, fmt.Sprint("key", i), limit(t, "3/1m"), true)
 			if a.Code != peer.Decided || a.Granted != 3 || a.Allowed.Remaining != 0 {
-				t.Fatalf("key %d: %+v", i, a)
+				t.Fatalf("key %d: %+v; want 3 hits granted, and none remaining", i, a)
 			}
 			// The first denied check saw 3 hits and itself. All others count too.
 			if a.Denied.Current != 4 {
-				t.Errorf("key %d: the first denied check was told of %d hits", i, a.Denied.Current)
+				t.Errorf("key %d: the first denied check was told of %d hits; want 4", i, a.Denied.Current)
 			}
 			if !nodes[0].routes[e.Partition].Load().here() {
 				forwarded++
@@ -52,7 +50,7 @@ func TestFoldedChecksAreRelayedAsOne(t *testing.T) {
 			t.Fatal("this node holds all keys")
 		}
 		if took := after.TotalAlloc - before.TotalAlloc; took > 16<<20 {
-			t.Errorf("30 entries took %d MiB", took>>20)
+			t.Errorf("30 entries took %d MiB; want at most 16", took>>20)
 		}
 	})
 }

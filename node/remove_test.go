@@ -16,9 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Five of eight members die and never come back. Those whose process was killed are forgotten, and
-// count as missing no longer. Those whose machine is silent may be on the other side of a network
-// partition, so they count until an operator forgets them. None of them costs a connection.
+// Five of eight members die and never return. Those whose process was killed are removed, and stop counting as missing. Those whose host is silent may be behind a network partition, so they count until an operator removes them. None of them costs a connection.
 func TestTheDeadAreForgotten(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {
@@ -100,7 +98,7 @@ func TestAMissingMemberOutlastsThoseThatLeave(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		for _, x := range s.live() {
 			if st := x.Stats(); st.Visible != st.Whole {
-				t.Errorf("%s hears %d of %d members", x.name, st.Visible, st.Whole)
+				t.Errorf("%s hears %d of %d members; want all", x.name, st.Visible, st.Whole)
 			}
 		}
 	})

@@ -8,9 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The holder and the replica of a partition crash at once, so that no member has a replica. The last
-// node claims the partition, and its hits are forgotten. The metric, the log and the responses say
-// so. Partitions that the last node has a replica of keep their hits.
+// The holder and the replica of a partition crash together. The last node claims the partition, and its hits are lost. The metric, the log and the responses report that. Partitions that the last node replicates keep their hits.
 func TestCrashWithoutACopy(t *testing.T) {
 	inSim(t, func(s *sim) {
 		nodes := s.live()
@@ -28,7 +26,7 @@ func TestCrashWithoutACopy(t *testing.T) {
 				continue
 			}
 			if d := s.request(x, check(key, 3, l))[0]; !d.Allowed || d.Via != transport.ViaHolder {
-				t.Fatalf("%s: %+v", key, d)
+				t.Fatalf("%s: %+v; want allowed by the holder", key, d)
 			}
 		}
 		time.Sleep(time.Second) // long enough for every copy
@@ -37,24 +35,24 @@ func TestCrashWithoutACopy(t *testing.T) {
 		}
 		for _, key := range kept {
 			if d := s.request(x, check(key, 0, l))[0]; d.Remaining != 2 || d.Via != transport.ViaClaimed {
-				t.Errorf("%s, which was copied: %+v", key, d)
+				t.Errorf("%s, which was copied: %+v; want 2 remaining, via claimed", key, d)
 			}
 		}
 		if r := x.Stats().Resets; r["crash"]+r["unknown"] != 0 {
-			t.Errorf("forgotten before anything had to be: %v", r)
+			t.Errorf("resets before any partition was lost: %v; want none", r)
 		}
 		for _, key := range bare {
 			if d := s.request(x, check(key, 0, l))[0]; d.Remaining != 5 || d.Via != transport.ViaClaimed {
-				t.Errorf("%s, which nobody had: %+v", key, d)
+				t.Errorf("%s, which nobody had: %+v; want 5 remaining, via claimed", key, d)
 			}
 		}
 		stats := x.Stats()
 		if stats.Resets["crash"] == 0 || stats.Resets["unknown"] != 0 || stats.HeldBecause["reset"] != stats.Resets["crash"] {
-			t.Errorf("resets %v, of %v", stats.Resets, stats.HeldBecause)
+			t.Errorf("resets %v, of %v; want each reset counted as a crash", stats.Resets, stats.HeldBecause)
 		}
 		time.Sleep(time.Second) // until the log has its summary
 		if !s.logged(x.name, "failover: no replica") {
-			t.Error("it did not say so")
+			t.Error("the log does not mention the failover without a replica")
 		}
 	})
 }

@@ -74,7 +74,7 @@ func TestAllWaysAnswerTheSame(t *testing.T) {
 			job("", bucket.Once, "a", 6), job("", bucket.Once, "a", 6), job("", bucket.Charge, "b", 9), job("", bucket.Once, "c", -8), job("", bucket.Once, "c", -8),
 		}},
 	}
-	// The ways take different times, and a remembered denial says that it is one.
+	// The routes take different times, and a cached denial reports its source.
 	comparable := func(d transport.Decision) string {
 		if d.Via == transport.ViaDeniedCache {
 			d.Via = transport.ViaHolder

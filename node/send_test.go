@@ -23,7 +23,7 @@ func TestHandoffSentAgainIsTheSame(t *testing.T) {
 				first, entries := f.Seq, f.Entries
 				lp.sendHandoff("nobody", f)
 				if f.Entries != entries {
-					t.Errorf("partition %d: sent %v, then %v", p, entries, f.Entries)
+					t.Errorf("partition %d: sent %v, then %v; want the same entries", p, entries, f.Entries)
 				}
 				lp.resend(hold.Unacknowledged{Partition: p, Handoff: f}) // it was refused
 				next := &hold.Handoff{PartitionID: hold.PartitionID(p)}  // a later handoff has a new Seq

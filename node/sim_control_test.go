@@ -12,12 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Large clusters send a million packets of control messages a second, because all members tell each
-// other that they are there. So their control messages has no connections: sim.carryMail hands a
-// packet to the other node. Checks go over connections, as in all other sims.
+// Large clusters send a million heartbeats a second. So their control messages use no connections: sim.carryControl hands a packet directly to the other node. Checks use connections, as in all other simulations.
 
-// simControlTrip is how long a packet and its response take at most. All packets arrive at multiples of
-// it: each instant at which something happens is dear.
+// simControlTrip is the longest round trip of a packet. All packets arrive at multiples of it, because each distinct instant is expensive to simulate.
 const simControlTrip = time.Millisecond
 
 // carryControl returns the function that brings packets from one run of a member to another.

@@ -12,9 +12,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// Work takes no time in simulated time. So these costs are charged to the loop of each node: it stands
-// still for so long. They are the stats of benchmarks, rounded up: BenchmarkCluster in
-// node/internal/cluster/hold for 300 members, BenchmarkNext in ring, and BenchmarkCopy in bucket/table.
+// Work takes no simulated time, so each node's loop stalls for these costs instead. They are benchmark results, rounded up: BenchmarkCluster in package hold for 300 members, BenchmarkNext in ring, and the replication benchmark in bucket/table.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes
@@ -23,8 +21,7 @@ const (
 	costOfEntry  = 300 * time.Nanosecond  // of a replica or a handoff
 	costOfMember = 5 * time.Millisecond   // that came to the ring or left it, beside the loop
 
-	// A node is charged for as many entries in each partition as with a million keys. What it sends
-	// at once is bounded (copiesSize).
+	// A node is charged for as many entries in each partition as with a million keys. What it sends at once is bounded by maxReplicationBytes.
 	chargedEntries = 250
 	entrySize      = 35
 )
@@ -107,8 +104,7 @@ func apartBy(a, b []string) (n int) {
 	return n + len(a) + len(b)
 }
 
-// charge returns the node's Config.charge. It sleeps only for whole milliseconds, because each
-// sleep is dear.
+// charge returns the node's Config.afterStep. It sleeps only for whole milliseconds, because each sleep is expensive.
 func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hold.Effect) {
 	var owed, most time.Duration
 	var ticked time.Time

@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A ledger has what callers asked and what they were told, by key, and the faults of the cluster.
-// That is all that can be known from outside. From it follows how much the guarantees excuse.
+// A ledger records the checks and decisions of each key, and the faults of the cluster: all that is observable from outside. It determines how much error the guarantees permit.
 type ledger struct {
 	mu       sync.Mutex // protects following fields
 	keys     []*simKey
@@ -77,15 +76,13 @@ type simFault struct {
 	comesBack bool
 }
 
-// lossWindow is how far back a crash may forget admitted hits. It is 50 ms until the next backup,
-// three round trips, and the wait for a lost one.
+// lossWindow is how far back a crash may lose admitted hits: 50 ms until the next replication, three round trips, and the wait for a lost message.
 const lossWindow = 150 * time.Millisecond
 
 // faultEffect is how long after a fault two holders may get the same hit, or a refund may be lost.
 const faultEffect = 1500 * time.Millisecond
 
-// maxParts is when a partition has so many histories that two of them become one. Later changes to
-// these do not count. There are four, and one from before the network partition.
+// maxParts is the number of generations at which a partition compacts two of them into one. Later changes to these do not count. There are four, and one from before the network partition.
 const maxParts = 4
 
 // simLimits are the limits of the keys. simHotLimits are those of a sim with hot keys, most of

@@ -67,7 +67,7 @@ var counterModel = porcupine.Model{
 // With stable members, a cluster behaves like one bucket on one machine. All answers, at all nodes,
 // must have an order in which a single counter would give the same ones.
 //
-// Remembered denials are not part of this order. Each must repeat a holder's answer to the same
+// Cached denials are not part of this order. Each must repeat a holder's answer to the same
 // node, at most a second old. Limits from 1000 on are not tested here: holders lease their hits, and
 // `remaining` has no such order.
 func TestLinearizable(t *testing.T) {
@@ -104,7 +104,7 @@ func TestLinearizable(t *testing.T) {
 					mu.Unlock()
 					continue
 				case d.Via != transport.ViaHolder:
-					t.Errorf("%v: via %v", in, d.Via)
+					t.Errorf("%v: via %v; want the holder or a cached denial", in, d.Via)
 				case !d.Allowed:
 					heard[told] = append(heard[told], timedDenial{told, call, back})
 				}

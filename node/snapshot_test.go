@@ -53,7 +53,7 @@ func leaveNow(t *testing.T, n *Node) {
 		t.Error(err)
 	}
 	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("leaving nobody took %v", took)
+		t.Errorf("leaving nobody took %v; want at most 10 s", took)
 	}
 	n.Close()
 }
@@ -74,7 +74,7 @@ func TestSnapshotOutlivesAStop(t *testing.T) {
 		}
 		leaveNow(t, n)
 		if d := askNode(n, "key0", 1, l); d.Via != transport.ViaUnavailable {
-			t.Errorf("decided after the last snapshot: %+v", d)
+			t.Errorf("decided after the last snapshot: %+v; want via unavailable", d)
 		}
 		for run := range uint32(3) {
 			n = startAlone(t, dir)
@@ -88,19 +88,19 @@ func TestSnapshotOutlivesAStop(t *testing.T) {
 				}
 			}
 			if d := askNode(n, "key7", 1, l); d.Allowed != (run < 2) {
-				t.Errorf("start %d: %+v", run, d)
+				t.Errorf("start %d: %+v; want allowed only in the first two starts", run, d)
 			}
 			if s := n.Stats().Snapshot; s.Restored != ring.Partitions || s.Lost != 0 {
-				t.Errorf("start %d: %+v", run, s)
+				t.Errorf("start %d: %+v; want all partitions restored", run, s)
 			}
 			if s := n.Stats(); s.Restarted != ring.Partitions || s.HeldBecause["copied"] != ring.Partitions {
-				t.Errorf("start %d: %d of %v went on after a stop of all nodes", run, s.Restarted, s.HeldBecause)
+				t.Errorf("start %d: %d of %v went on after a stop of all nodes; want all", run, s.Restarted, s.HeldBecause)
 			}
 			leaveNow(t, n)
 		}
 		// Epochs never start again. Otherwise an old receipt could name a new lease.
 		if e, _ := n.table.Partition(0).State(); e < 4 {
-			t.Errorf("epoch %d after four starts", e)
+			t.Errorf("epoch %d after four starts; want at least 4", e)
 		}
 	})
 }
@@ -124,13 +124,13 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 		n = startAlone(t, dir)
 		if s := n.Stats().Snapshot; s.Restored == 0 || s.Lost == 0 || s.Restored+s.Lost != ring.Partitions {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v; want some partitions restored, and the rest lost", s)
 		}
 		if d := askNode(n, "other", 5, l); !d.Allowed || d.Via == transport.ViaUnavailable {
-			t.Errorf("%+v", d)
+			t.Errorf("decision = %+v; want allowed", d)
 		}
 		if list, _ := filepath.Glob(path + ".damaged-*"); len(list) != 1 {
-			t.Errorf("set aside: %v", list)
+			t.Errorf("set aside: %v; want one file", list)
 		}
 		leaveNow(t, n)
 		if _, err := os.Stat(path); err != nil {
@@ -151,7 +151,7 @@ func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 			}
 		})
 		if d := askNode(n, "key", 1, limit(t, "5/1h")); d.Via != transport.ViaUnavailable {
-			t.Errorf("decided after the last snapshot: %+v", d)
+			t.Errorf("decided after the last snapshot: %+v; want via unavailable", d)
 		}
 	})
 }
@@ -196,7 +196,7 @@ func TestSnapshotOfAHurriedLeave(t *testing.T) {
 			t.Errorf("it took %v, of %v", took, bound)
 		}
 		if !s.logged(x.name, "leaving before handoff is complete") || !s.logged(x.name, "snapshot saved") {
-			t.Error("it handed everything over, or saved nothing")
+			t.Error("the log lacks the incomplete handoff or the saved snapshot")
 		}
 		if _, err := os.Stat(snapshot.Path(s.data, x.name)); err != nil {
 			t.Error(err)

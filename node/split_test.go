@@ -126,7 +126,7 @@ func TestSplitEndsAfterMerge(t *testing.T) {
 			h.lastMerge = step.at
 		}
 		if got := h.mayReplace(step.at, 3, step.s, step.was); got != step.want {
-			t.Errorf("at %d from %v to %v: %v", step.at, step.was, step.s, got)
+			t.Errorf("mayReplace() at %d from %v to %v: %v; want the opposite", step.at, step.was, step.s, got)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func TestSplitSharesAddUp(t *testing.T) {
 			for one := 1; one < whole; one++ {
 				a, b := split{one, whole}, split{whole - one, whole}
 				if a.share(count)+b.share(count) > count {
-					t.Errorf("%d of %d: %d and %d of %d", one, whole, a.share(count), b.share(count), count)
+					t.Errorf("%d of %d: %d and %d of %d; want a sum within the limit", one, whole, a.share(count), b.share(count), count)
 				}
 			}
 		}
@@ -219,7 +219,7 @@ func TestOnSplit(t *testing.T) {
 				t.Errorf("%s: %d and %d admitted, want %v", key, small, large, want)
 			}
 			if silent := last.Via == transport.ViaUnavailable; silent != (key == "deny") {
-				t.Errorf("%s: the smaller side answers %+v", key, last)
+				t.Errorf("%s: the smaller side answers %+v; want unavailable only with on_split deny", key, last)
 			}
 			// An explanation follows on_split, too.
 			peek := []transport.Check{{Limits: []transport.Limit{limit(t, "9/1h")}, OnSplit: o}}

@@ -29,7 +29,7 @@ func TestSuspendedWithAllClocks(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 		}
 		if took := s.now() - woke; took > 200*time.Millisecond {
-			t.Errorf("two nodes decided for %v", took)
+			t.Errorf("two nodes decided for %v; want at most 200 ms", took)
 		} else {
 			t.Logf("two nodes decided for %v", took)
 		}

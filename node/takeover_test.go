@@ -17,7 +17,7 @@ func spendThree(t *testing.T, keys int, nodes ...*testNode) transport.Limit {
 	l := limit(t, "5/1h")
 	for k := range keys {
 		if d := ask(nodes[k%len(nodes)], 3, fmt.Sprint("key", k), l); !d.Allowed || d.Remaining != 2 {
-			t.Fatalf("key %d: 3 hits: %+v", k, d)
+			t.Fatalf("key %d: 3 hits: %+v; want allowed with 2 remaining", k, d)
 		}
 	}
 	return l
@@ -37,7 +37,7 @@ func checkRemembered(t *testing.T, keys int, l transport.Limit, nodes ...*testNo
 	}
 }
 
-// waitReplicated waits until every partition has a full and recent copy.
+// waitReplicated waits until every partition has a full and recent replica.
 func waitReplicated(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	eventually(t, "all copies whole", func() bool {
@@ -100,7 +100,7 @@ func TestJoinKeepsCounts(t *testing.T) {
 		a := nw.startNode(t, "a")
 		waitServing(t, a)
 		if s := a.Stats(); s.Held != ring.Partitions || s.HeldBecause["began"] != ring.Partitions {
-			t.Fatalf("alone: holds %d, %v", s.Held, s.HeldBecause)
+			t.Fatalf("alone: holds %d, %v; want all partitions, as new ones", s.Held, s.HeldBecause)
 		}
 		l := spendThree(t, keyCount, a)
 		b := nw.startNode(t, "b", a.seed())
@@ -132,7 +132,7 @@ func TestLeaveKeepsCounts(t *testing.T) {
 			t.Error(err)
 		}
 		if held := b.Stats().Held; held != 0 {
-			t.Errorf("b left, and holds %d", held)
+			t.Errorf("b left, and holds %d; want 0", held)
 		}
 		checkRemembered(t, keyCount, l, a, c)
 		checkRemembered(t, keyCount, l, b) // b still forwards checks
@@ -186,7 +186,7 @@ func TestCrashKeepsWhatWasCopied(t *testing.T) {
 			claimed = claimed || ask(a, 0, fmt.Sprint("key", k), l).Via == transport.ViaClaimed
 		}
 		if !claimed {
-			t.Error("no answer says that its partition was claimed")
+			t.Error("no decision was via claimed; want at least one")
 		}
 	})
 }
@@ -208,7 +208,7 @@ func TestQuickRestartKeepsCounts(t *testing.T) {
 		waitSettled(t, a, b, c)
 		checkRemembered(t, keyCount, l, a, b, c)
 		if _, reset := claims(); reset+b.Stats().HeldBecause["reset"] != 0 {
-			t.Errorf("a and c claimed %d partitions without a copy; b: %v", reset, b.Stats().HeldBecause)
+			t.Errorf("a and c claimed %d partitions without a replica; b: %v; want none", reset, b.Stats().HeldBecause)
 		}
 	})
 }
@@ -240,12 +240,12 @@ func TestPausedNodeAsksFirst(t *testing.T) {
 		r := transport.Request{Checks: []transport.Check{{Key: []byte(own), Limits: []transport.Limit{l}, Hits: 1}}, Deadline: time.Now().Add(20 * time.Millisecond)}
 		b.Check(&r)
 		if d := r.Decisions[0]; d.Via != transport.ViaUnavailable {
-			t.Errorf("a node that stands still decided: %+v", d)
+			t.Errorf("a stalled node decided %+v; want via unavailable", d)
 		}
 		goOn()
 		checkRemembered(t, keyCount, l, a, b, c)
 		if _, reset := claims(); reset != 0 || b.Stats().Pauses == 0 {
-			t.Errorf("woke %d times, and claimed %d partitions without a copy", b.Stats().Pauses, reset)
+			t.Errorf("stalled %d times, and claimed %d partitions without a replica; want a stall and no such claim", b.Stats().Pauses, reset)
 		}
 	})
 }
@@ -275,7 +275,7 @@ func TestFrozenChecksWait(t *testing.T) {
 		part.SetState(1, epoch)
 		x, y := <-done, <-done
 		if !x.Allowed || !y.Allowed || min(x.Remaining, y.Remaining) != 2 {
-			t.Errorf("%+v, %+v", x, y)
+			t.Errorf("decisions = %+v, %+v; want both allowed, the second with 2 remaining", x, y)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func TestRoles(t *testing.T) {
 				t.Errorf("%s with the role %s: %v, want allowed %v", route, role, no, want)
 			}
 			if no == nil && !Routes[route].Open && name != "the-"+role {
-				t.Errorf("the token's name is %q", name)
+				t.Errorf("the token's name is %q; want the owner of the role's token", name)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func TestWaysToSendAToken(t *testing.T) {
 			t.Errorf("%s with %s: %v, want %d", c.route, c.name, no, c.want)
 		}
 		if no != nil && strings.Contains(no.Detail, token) {
-			t.Errorf("the answer has the token: %s", no.Detail)
+			t.Errorf("the response reveals the token: %s", no.Detail)
 		}
 	}
 	if n := g.Refused(noToken); n != 4 {
@@ -109,8 +109,7 @@ func TestWaysToSendAToken(t *testing.T) {
 	}
 }
 
-// A file with a mistake is refused, and the message names the line. It has no text from the place
-// of a token. Windows saves texts with a byte order mark, or in UTF-16.
+// An invalid file is rejected. The message names the line, and never quotes a possible token. Windows saves text with a byte order mark, or in UTF-16.
 func TestTokenFileOfWindows(t *testing.T) {
 	role, err := ParseRole("check")
 	if err != nil {
@@ -128,7 +127,7 @@ func TestTokenFileOfWindows(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "tokens")
 		write(t, path, text)
 		if _, err := Open(path); err != nil {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("Open() of %q: %v; want no error", text, err)
 		}
 	}
 }
@@ -164,7 +163,7 @@ func TestReload(t *testing.T) {
 	has := func(token string) bool { _, known := tokens.find(token); return known }
 	write(t, tokens.path, "nonsense\n")
 	if err := tokens.Reload(); err == nil || !tokens.Failed() || !has(made["check"]) {
-		t.Errorf("a bad file: %v, failed %v, the old token is known: %v", err, tokens.Failed(), has(made["check"]))
+		t.Errorf("a bad file: %v, failed %v, the old token is known: %v; want an error, and the old token still valid", err, tokens.Failed(), has(made["check"]))
 	}
 	token, line, err := New("next", Check)
 	if err != nil {
@@ -172,12 +171,11 @@ func TestReload(t *testing.T) {
 	}
 	write(t, tokens.path, line)
 	if err := tokens.Reload(); err != nil || tokens.Failed() || has(made["check"]) || !has(token) {
-		t.Errorf("a new file: %v, the old token is known: %v, the new one: %v", err, has(made["check"]), has(token))
+		t.Errorf("a new file: %v, the old token is known: %v, the new one: %v; want only the new token to be valid", err, has(made["check"]), has(token))
 	}
 }
 
-// A page of another site cannot use a node through the browser of its reader. Programs may ask by
-// any name.
+// Another site cannot use a node through a visitor's browser. Programs may use any host name.
 func TestBrowsers(t *testing.T) {
 	g := NewGuard(nil, NewHosts("n0", "Stint.internal."))
 	for _, c := range []struct {
@@ -220,7 +218,7 @@ func TestBrowsers(t *testing.T) {
 	}
 }
 
-// A browser that has a token may ask by any name: a page whose name leads here does not have it.
+// A browser with a token may use any host name, because a DNS rebinding page does not have the token.
 func TestBrowserWithAToken(t *testing.T) {
 	tokens, made := open(t, "read")
 	g := NewGuard(tokens, nil)
@@ -230,7 +228,7 @@ func TestBrowserWithAToken(t *testing.T) {
 	}
 	h.Set("Sec-Fetch-Site", "cross-site") // the browser has kept the token, and another page uses it
 	if _, no := g.Allow("GET /v1/top", "GET", "stint.example", h.Get); no == nil {
-		t.Error("a page of another site uses the token that the browser has kept")
+		t.Error("a cross-site request with the browser's stored token was allowed; want a rejection")
 	}
 }
 
@@ -245,6 +243,6 @@ func TestGuardAllocatesNothing(t *testing.T) {
 			t.Error(no)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations; want 0", n)
 	}
 }

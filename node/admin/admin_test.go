@@ -46,7 +46,7 @@ func (l lone) Close() error              { return nil }
 // startupTime is enough simulated time for a lone node's loop to tick and start serving.
 const startupTime = time.Second
 
-// page returns the admin pages of a lone node that is ready. It must run in a synctest bubble.
+// newHandler returns the admin API of a single ready node. It must run in a synctest bubble.
 func page(t *testing.T) (*node.Node, http.Handler) {
 	t.Helper()
 	gossip := lone{&members.View{Self: "a", Members: []members.Member{
@@ -75,7 +75,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 	}))
 }
 
-// whole fills a Config up with what has nothing to say.
+// withDefaults completes a Config with empty implementations.
 func whole(c Config) Config {
 	fields := reflect.ValueOf(&c).Elem()
 	for i := range fields.NumField() {
@@ -114,14 +114,14 @@ func TestHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, h := page(t)
 		if code, body := get(h, "/readyz"); code != 200 || body != "ok\n" {
-			t.Errorf("serving: %d %q", code, body)
+			t.Errorf("/readyz while serving: %d %q; want 200 ok", code, body)
 		}
 		n.Drain()
 		if code, _ := get(h, "/readyz"); code != 503 {
 			t.Errorf("draining: %d, want 503", code)
 		}
 		if code, _ := get(h, "/livez"); code != 200 {
-			t.Errorf("draining is alive: %d", code)
+			t.Errorf("/livez while draining = %d; want 200", code)
 		}
 	})
 }
@@ -132,11 +132,11 @@ func TestMembers(t *testing.T) {
 		code, body := get(h, "/v1/members")
 		var v Members
 		if err := json.Unmarshal([]byte(body), &v); err != nil || code != 200 {
-			t.Fatalf("%d %q: %v", code, body, err)
+			t.Fatalf("response = %d %q: %v; want 200 with JSON", code, body, err)
 		}
 		if len(v.Ring) != 8 || len(v.Members) != 2 || v.Members[0].Partitions != ring.Partitions || !v.Members[0].Self ||
 			v.Members[0].State != "alive" || v.Members[1].State != "left" || v.Members[1].Partitions != 0 {
-			t.Errorf("%s", body)
+			t.Errorf("/v1/members = %s; want this node alive, and a member that has left without partitions", body)
 		}
 	})
 }
@@ -150,36 +150,36 @@ func TestExplain(t *testing.T) {
 		code, body := get(h, "/v1/explain?key=ip%3D1&limit=9/1h")
 		var e node.Explanation
 		if err := json.Unmarshal([]byte(body), &e); err != nil || code != 200 {
-			t.Fatalf("%d %q: %v", code, body, err)
+			t.Fatalf("response = %d %q: %v; want 200 with JSON", code, body, err)
 		}
 		if e.Holder != "a" || e.Home != "a" || !e.Here || len(e.Limits) != 2 ||
 			e.Limits[0].Limit != "9/1h" || e.Limits[0].Spent != 0 || e.Limits[1].Rule != "all" || e.Limits[1].Spent != 2 || e.Limits[1].Remaining != 3 {
-			t.Errorf("%s", body)
+			t.Errorf("/v1/explain = %s; want nothing spent of 9/1h, and 2 spent and 3 remaining of rule all", body)
 		}
 		// A key that no policy has counted shows no policy's limits.
 		if _, body := get(h, "/v1/explain?key=other"); strings.Contains(body, `"limits"`) {
-			t.Errorf("never spent: %s", body)
+			t.Errorf("never spent: %s; want no limits", body)
 		}
 		for _, bad := range []string{"/v1/explain", "/v1/explain?key=", "/v1/explain?key=%ff", "/v1/explain?key=a&limit=9", "/v1/explain?key=" + strings.Repeat("k", 513)} {
 			if code, body := get(h, bad); code != 400 || !strings.Contains(body, `"detail"`) {
-				t.Errorf("%s: %d %q", bad, code, body)
+				t.Errorf("%s: %d %q; want 400 with a detail", bad, code, body)
 			}
 		}
 	})
 }
 
-// A program that explains many keys can do so without a question to all nodes for each.
+// A program can explain many keys without querying all nodes for each.
 func TestExplainWithoutUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := page(t)
 		asked := 0
 		h := Handler(whole(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { asked++; return Usage{} }}))
 		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || asked != 0 {
-			t.Errorf("%d %s, usage was asked for %d times", code, body, asked)
+			t.Errorf("%d %s, usage was asked for %d times; want 200 with the holder, and no usage query", code, body, asked)
 		}
 		get(h, "/v1/explain?key=a")
 		if asked == 0 {
-			t.Error("usage was not asked for")
+			t.Error("usage was not queried; want a query by default")
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestMetrics(t *testing.T) {
 			`stint_http_answers_total{answer="ok",door="check"} 7`, `stint_partition_resets_total{cause="crash"} 0`, `go_goroutines`,
 		} {
 			if !strings.Contains(body, want) {
-				t.Errorf("no %s", want)
+				t.Errorf("/metrics lacks %s", want)
 			}
 		}
 		if strings.Contains(body, "secret-key") {
@@ -211,7 +211,7 @@ func TestMetrics(t *testing.T) {
 		}
 		for _, m := range regexp.MustCompile(`(?m)^(stint_\w+)`).FindAllString(body, -1) {
 			if !regexp.MustCompile(`^stint_[a-z_]+$`).MatchString(m) {
-				t.Errorf("%s: not a good name", m)
+				t.Errorf("metric name %s does not match stint_[a-z_]+", m)
 			}
 		}
 	})
@@ -234,7 +234,7 @@ func TestOtherPatience(t *testing.T) {
 	defer n.Close()
 	h := Handler(whole(Config{Node: n}))
 	if _, body := get(h, "/metrics"); !strings.Contains(body, "stint_members_other_patience 2\n") {
-		t.Error("b and f are not counted")
+		t.Error("stint_members_other_patience is not 2; want b and f counted")
 	}
 	_, body := get(h, "/v1/members")
 	var v Members

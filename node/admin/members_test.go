@@ -16,12 +16,12 @@ func TestMembersShowTheirPolicies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, h := page(t)
 		if _, body := get(h, "/v1/members"); strings.Contains(body, "policies") {
-			t.Errorf("nobody has said which policies there are: %s", body)
+			t.Errorf("before SetPolicies, /v1/members = %s; want no policies", body)
 		}
 		n.SetPolicies([]peer.PolicyDigest{{Name: "web", Digest: 1}, {Name: "shop", Digest: 2}})
 		synctest.Wait() // until the node's loop has updated its policy report
 		if _, body := get(h, "/v1/members"); strings.Count(body, `"policies":{"digest":"`) != 1 || !strings.Contains(body, `","count":2,"push":0}`) {
-			t.Errorf("%s", body)
+			t.Errorf("/v1/members = %s; want one member with a digest and 2 policies", body)
 		}
 	})
 }
@@ -34,7 +34,7 @@ func TestRefusedPeersThatAreMembersNow(t *testing.T) {
 		Refused: []members.Refusal{{Name: "a", Why: "old"}, {Name: "b", Why: "old"}, {Name: "c", Addr: "10.0.0.3:7072", Why: "old"}},
 	}
 	if got := refused(v); !slices.Equal(got, []RefusedPeer{{"b", "", "old"}, {"c", "10.0.0.3:7072", "old"}}) {
-		t.Errorf("%v", got)
+		t.Errorf("refused() = %v; want b and c", got)
 	}
 }
 

@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// Twenty addresses that ask a little each are one network that asks much. An address that two rules
-// count asks once.
+// Twenty addresses with little traffic each are one busy network. An address that two rules count is counted once.
 func TestNetworks(t *testing.T) {
 	var all []usage.Entry
 	add := func(key, rule string, allowed, denied int64) {
@@ -31,7 +30,7 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// A silent node is named with what a connection to it tells: its process stalls, or it has ended.
+// A probe of a silent node reveals whether its process is stalled or has exited.
 func TestWhySilent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // it accepts, and nobody answers
 	if err != nil {
@@ -40,13 +39,13 @@ func TestWhySilent(t *testing.T) {
 	rows := []Member{{Name: "n1", State: "dead", Peers: l.Addr().String()}, {Name: "n2", State: "alive", Peers: l.Addr().String()}}
 	(&api{Config: whole(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is stalled") || rows[1].Why != "" {
-		t.Errorf("%+v", rows)
+		t.Errorf("explainSilence() = %+v; want only the first member diagnosed, as stalled", rows)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	(&api{Config: whole(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is not running") {
-		t.Errorf("%+v", rows)
+		t.Errorf("explainSilence() = %+v; want the first member diagnosed as not running", rows)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// steered is a node that has used some policies, and hears what others use.
+// A fakeStore reports the policies that this node and other members apply.
 type steered struct {
 	RecordStore
 	own    overrides.Running
@@ -70,8 +70,7 @@ func TestMembersShowTheirPush(t *testing.T) {
 	}
 }
 
-// Gossip tells late of a push. A member that applies the push of this node has the same policies;
-// one that could not use it may differ.
+// Gossip reports a push late. A member that applies this node's push has the same policies; one that rejected it may differ.
 func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 	one, two := 1, 2
 	of := func(digest string, count *int) *MemberPolicies {
@@ -86,13 +85,13 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 	a := &api{Config: Config{Store: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
 	a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
-		t.Errorf("late: %+v", p)
+		t.Errorf("late: %+v; want this node's digest and 2 policies", p)
 	}
 	if p := page.Members[2].Policies; !p.Other || p.Digest != "old" {
-		t.Errorf("refuses: %+v", p)
+		t.Errorf("refuses: %+v; want the old digest, marked as different", p)
 	}
 	if d := page.PolicyDifferences; len(d) != 1 || d[0].String() != `policy "api" is different here than on refuses` {
-		t.Errorf("%v", d)
+		t.Errorf("differences = %v; want only api on the member that rejected the push", d)
 	}
 }
 
@@ -103,7 +102,7 @@ func TestBodiesWithAByteOrderMark(t *testing.T) {
 		r.Header.Set("Content-Type", "application/json")
 		var o ChangeRequest
 		if err := readJSON(r, &o); err != nil || o.Key != "k" {
-			t.Errorf("%q: %+v, %v", body, o, err)
+			t.Errorf("readJSON() of %q: %+v, %v; want key k", body, o, err)
 		}
 	}
 }
@@ -134,8 +133,7 @@ func TestWrongBodies(t *testing.T) {
 	}
 }
 
-// Whoever may only read sees no webhook, however its URL is written. To push such a text again is
-// refused.
+// The read role sees no webhook URL, however it is written. Pushing the redacted text again is rejected.
 func TestReadersSeeNoWebhooks(t *testing.T) {
 	text := `# before: https://hooks.example.com/services/T0/s3cret
 name: shop
@@ -178,14 +176,14 @@ notify:
 		h.ServeHTTP(w, r)
 		var response struct{ Files []PolicyFile }
 		if err := json.Unmarshal(w.Body.Bytes(), &response); err != nil || len(response.Files) != 1 {
-			t.Fatalf("%s: %v: %s", role, err, w.Body)
+			t.Fatalf("%s: %v: %s; want one file", role, err, w.Body)
 		}
 		got := response.Files[0].Text
 		if whole != (got == text) || strings.Contains(got, "s3cret") != whole || !strings.Contains(got, "hooks.example.com") {
 			t.Errorf("%s sees:\n%s", role, got)
 		}
 		if _, problems := policy.Parse("shop.yaml", []byte(got)); problems.Err() == whole {
-			t.Errorf("%s pushes it again: %v", role, problems)
+			t.Errorf("%s pushes it again: %v; want it to parse only if it was not redacted", role, problems)
 		}
 	}
 }

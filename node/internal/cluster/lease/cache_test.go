@@ -16,7 +16,7 @@ const (
 
 var hasher = table.NewHasher(nil)
 
-// wantsOf returns the wants of a check of a key under these limits.
+// limitsOf returns the limit requests of a check of a key.
 func wantsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
 	t.Helper()
 	var requests []table.LimitRequest
@@ -30,12 +30,12 @@ func wantsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
 	return requests
 }
 
-// allowed is a holder's answer: allowed, with so many hits left.
+// allowed returns a holder's decision that allows, with this many hits left.
 func allowed(remaining uint32) *bucket.Outcome {
 	return &bucket.Outcome{Allowed: true, State: bucket.State{Limit: 10_000, Remaining: remaining, Current: 10_000 - uint64(remaining), Reset: time.Minute}, Receipt: 99}
 }
 
-// denied is a holder's answer: denied, with this wait.
+// denied returns a holder's denial with this retry delay.
 func denied(retry time.Duration) *bucket.Outcome {
 	return &bucket.Outcome{State: bucket.State{Limit: 10_000, Reset: retry, Retry: retry}}
 }
@@ -63,7 +63,7 @@ func (b *fixture) lend(hits uint32, term time.Duration) {
 	b.AddLease(b.StartRequest(b.now-ms), b.now, b.limits, Grant{hits, term, 7, holder}, allowed(5000))
 }
 
-// check makes the check, and compares from where it is answered.
+// check decides a check, and verifies the source of the decision.
 func (b *fixture) check(hits uint32, want Source) bucket.Outcome {
 	b.Helper()
 	var o bucket.Outcome
@@ -73,7 +73,7 @@ func (b *fixture) check(hits uint32, want Source) bucket.Outcome {
 		b.Fatalf("%d hits: answer %d, want %d (%+v)", hits, a, want, o)
 	}
 	if (a != Miss && f != holder) || a == FromLease != o.Allowed {
-		b.Fatalf("%d hits: %+v by %+v", hits, o, f)
+		b.Fatalf("%d hits: %+v by %+v; want it from the holder's hold, and allowed only from a lease", hits, o, f)
 	}
 	return o
 }
@@ -83,7 +83,7 @@ func (b *fixture) wantUnused(want ...uint32) []Unused {
 	b.Helper()
 	ended := b.TakeUnused(nil)
 	if len(ended) != len(want) {
-		b.Fatalf("%d ended loans, want %v", len(ended), want)
+		b.Fatalf("%d ended leases, want %v", len(ended), want)
 	}
 	for i, r := range ended {
 		if r.Hits != want[i] || r.From != holder || r.Receipt != 7 || !slices.Equal(r.Limits(), b.limits) {
@@ -98,31 +98,31 @@ func TestLoan(t *testing.T) {
 	b.check(1, Miss)
 	b.lend(100, 200*time.Millisecond)
 	if o := b.check(3, FromLease); o.Remaining != 4997 || o.Current != 5003 || o.Receipt != 7 || o.By != 0 || o.Retry != 0 {
-		t.Errorf("first: %+v", o)
+		t.Errorf("first: %+v; want 4997 remaining, 5003 spent, receipt 7", o)
 	}
 	b.now += 10 * ms
 	if o := b.check(7, FromLease); o.Remaining != 4990 || o.Reset != time.Minute-10*time.Millisecond {
-		t.Errorf("second: %+v", o)
+		t.Errorf("second: %+v; want 4990 remaining, and a reset 10 ms sooner", o)
 	}
 	b.check(91, Miss) // more than is left
 	b.check(0x7fffffff, Miss)
 	if b.Sweep(b.now) {
-		t.Error("something to return of a loan that has not ended")
+		t.Error("Sweep() = true before the lease has expired; want false")
 	}
 	b.now += 189*ms - 1 // sent 1 ms before it came: the last microsecond
 	b.check(50, FromLease)
 	b.now++
 	b.check(1, Miss)
 	if !b.Sweep(b.now) {
-		t.Error("nothing to return")
+		t.Error("Sweep() = false after the lease has expired; want true")
 	}
 	b.wantUnused(40)
 	if b.Sweep(b.now + sec) {
-		t.Error("returned twice")
+		t.Error("Sweep() = true after the hits were taken; want them returned once")
 	}
 	b.wantUnused()
 	if s := b.Stats(); s.Granted != 100 || s.Spent != 60 || s.Live != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want 100 granted, 60 spent and no live lease", s)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 	}
 	b.wantUnused()
 	if b.Stats().Lost != 100 || b.Stats().Returned != 0 {
-		t.Errorf("%+v", b.Stats())
+		t.Errorf("Stats() = %+v; want 100 lost and none returned", b.Stats())
 	}
 }
 
@@ -184,7 +184,7 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 			var o bucket.Outcome
 			var f HoldID
 			if a, _ := b.Decide(b.now, limits, hits, &o, &f); a != Miss {
-				t.Errorf("%s: %d hits: answer %d", what, hits, a)
+				t.Errorf("%s: %d hits: source %d; want Miss", what, hits, a)
 			}
 		}
 	}
@@ -212,13 +212,13 @@ func TestDenial(t *testing.T) {
 	b := newFixture(t, "5/1h")
 	b.AddDenial(b.StartRequest(b.now-4*ms), b.now, b.limits, 2, denied(300*time.Millisecond), holder)
 	if o := b.check(2, FromDenial); o.Retry != 300*time.Millisecond || o.Receipt != 0 {
-		t.Errorf("%+v", o)
+		t.Errorf("decision = %+v; want a retry delay of 300 ms and no receipt", o)
 	}
 	b.check(1, Miss)
 	b.check(3, Miss) // it must wait longer, and only the holder knows how long
 	b.now += 296*ms - 1
 	if o := b.check(2, FromDenial); o.Retry != 4*time.Millisecond+time.Microsecond {
-		t.Errorf("%+v", o)
+		t.Errorf("decision = %+v; want a retry delay of 4.001 ms", o)
 	}
 	b.now++ // 300 ms after it was sent, the holder may say otherwise
 	b.check(2, Miss)
@@ -273,7 +273,7 @@ func TestShadowsAndCountedDenialsGoToTheHolder(t *testing.T) {
 		b.check(1, Miss)
 		for range 20 {
 			if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
-				t.Errorf("%s: asks to borrow", what)
+				t.Errorf("%s: HitsToBorrow() > 0; want 0", what)
 			}
 		}
 	}
@@ -316,16 +316,16 @@ func TestLoanBeforeDenial(t *testing.T) {
 	var o bucket.Outcome
 	var f HoldID
 	if b.Cache.DecideFromDenial(b.now, b.limits, 1, &o, &f) {
-		t.Error("denied beside a loan")
+		t.Error("DecideFromDenial() = true while a lease covers the check; want false")
 	}
 	b.check(1, FromLease)
 	if !b.DecideFromLease(b.now, b.limits, 3, &o, &f) || !o.Allowed || f != holder || b.DecideFromLease(b.now, b.limits, 2, &o, &f) {
-		t.Errorf("%+v", o)
+		t.Errorf("DecideFromLease() = %+v; want 3 hits allowed, and 2 more not covered", o)
 	}
 	b.check(1, FromLease)
 	b.check(1, FromDenial)
 	if !b.Cache.DecideFromDenial(b.now, b.limits, 1, &o, &f) || o.Allowed {
-		t.Errorf("%+v", o)
+		t.Errorf("DecideFromDenial() = %+v; want a denial", o)
 	}
 	b.Sweep(b.now + sec)
 	b.wantUnused()
@@ -349,7 +349,7 @@ func TestStatesOfAllLimits(t *testing.T) {
 	}
 	b.lend(100, Term)
 	if a, _ := ask(); a != Miss {
-		t.Errorf("answered %d without knowing the states", a)
+		t.Errorf("source %d without the states of all limits; want Miss", a)
 	}
 	b.check(5, FromLease)
 	o := allowed(5000)
@@ -357,11 +357,11 @@ func TestStatesOfAllLimits(t *testing.T) {
 	b.AddLease(b.StartRequest(b.now), b.now, b.limits, Grant{100, Term, 7, holder}, o)
 	b.now += 2 * ms
 	if a, each := ask(); a != FromLease || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
-		t.Errorf("%d %+v", a, each)
+		t.Errorf("Decide() = %d %+v; want FromLease with 4995 and 14995 remaining", a, each)
 	}
 	o.Each[1].Remaining = 1 // the cache has a copy of its own
 	if a, each := ask(); a != FromLease || each[1].Remaining != 14_990 {
-		t.Errorf("%d %+v", a, each)
+		t.Errorf("Decide() = %d %+v; want FromLease with 14990 remaining of the second limit", a, each)
 	}
 }
 
@@ -376,7 +376,7 @@ func TestClose(t *testing.T) {
 	b.wantUnused(40, 30)
 	for range 20 {
 		if b.HitsToBorrow(b.now, b.limits, 1) != 0 {
-			t.Error("a closed cache asks to borrow")
+			t.Error("HitsToBorrow() > 0 after Close; want 0")
 		}
 	}
 }
@@ -392,7 +392,7 @@ func TestDrop(t *testing.T) {
 	b.Sweep(b.now + sec)
 	b.wantUnused()
 	if s := b.Stats(); s.Lost != 50 || s.Live != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want 50 lost and no live lease", s)
 	}
 	before := b.StartRequest(b.now)
 	b.Drop()
@@ -404,8 +404,7 @@ func TestDrop(t *testing.T) {
 	b.check(1, FromLease)
 }
 
-// A full cache gives up denials before leases, and among leases the one that was used longest ago.
-// What is left of that is returned.
+// A full cache evicts denials before leases, and among leases the least recently used. Its unused hits are returned.
 func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 	b := newFixture(t)
 	b.Cache = New(1) // one set
@@ -440,7 +439,7 @@ func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
 		b.check(1, FromLease)
 	}
 	if s := b.Stats(); s.Entries != setEntries || s.Evicted != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want a full set and 2 evictions", s)
 	}
 }
 
@@ -448,7 +447,7 @@ func TestExplain(t *testing.T) {
 	b := newFixture(t)
 	key := b.limits[0].ID.Key
 	if h := b.Explain(b.now, key); h != nil {
-		t.Errorf("%+v", h)
+		t.Errorf("Explain() = %+v; want nil", h)
 	}
 	b.lend(50, Term)
 	b.check(10, FromLease)
@@ -456,9 +455,9 @@ func TestExplain(t *testing.T) {
 	h := b.Explain(b.now, key)
 	if len(h) != 1 || h[0].Left != 40 || h[0].Granted != 50 || h[0].Ends != Term-time.Millisecond || h[0].DeniedHits != 60 || h[0].DeniedFor != time.Second ||
 		len(h[0].Limits) != 1 || h[0].Grantor != holder || h[0].Denier != holder {
-		t.Errorf("%+v", h)
+		t.Errorf("Explain() = %+v; want one entry with the holder's lease and denial", h)
 	}
 	if h := b.Explain(b.now+2*sec, key); h != nil {
-		t.Errorf("%+v", h)
+		t.Errorf("Explain() = %+v; want nil", h)
 	}
 }

@@ -15,29 +15,29 @@ func TestFrequentChecksBorrow(t *testing.T) {
 	b := newFixture(t)
 	for i := range hotChecks - 1 {
 		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
-			t.Fatalf("check %d asks for %d", i, w)
+			t.Fatalf("check %d asks for %d; want 0", i, w)
 		}
 	}
 	if s := b.Stats(); s.Entries != 0 {
-		t.Errorf("%d entries before any shape is frequent", s.Entries)
+		t.Errorf("%d entries before any shape is frequent; want 0", s.Entries)
 	}
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w != minLease {
-		t.Fatalf("asks for %d", w)
+		t.Fatalf("HitsToBorrow() = %d; want minLease", w)
 	}
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
-		t.Errorf("another check asks for %d, while the first is on its way", w)
+		t.Errorf("HitsToBorrow() = %d while a request is in flight; want 0", w)
 	}
 	b.now += 51 * ms // it was lost
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w == 0 {
-		t.Error("no check asks after an answer was lost")
+		t.Error("HitsToBorrow() = 0 after a response was lost; want a new request")
 	}
 	b.LeaseRefused(b.now, b.limits)
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
-		t.Errorf("asks for %d just after the holder refused", w)
+		t.Errorf("HitsToBorrow() = %d just after a refusal; want 0", w)
 	}
 	b.now += 51 * ms
 	if w := b.HitsToBorrow(b.now, b.limits, 1); w == 0 {
-		t.Error("no check asks a while after the holder refused")
+		t.Error("HitsToBorrow() = 0 after the backoff; want a new request")
 	}
 }
 
@@ -49,7 +49,7 @@ func TestCountersOfAKeyLieInOneCacheLine(t *testing.T) {
 		first := slotsOf(key << 57)
 		begin, end := uintptr(unsafe.Pointer(&c.hot.slots[first])), uintptr(unsafe.Pointer(&c.hot.slots[first+slotsPerKey-1]))
 		if begin/cacheLine != end/cacheLine {
-			t.Fatalf("the counters of key %d are from %#x to %#x", key, begin, end)
+			t.Fatalf("the counters of key %d are from %#x to %#x; want one cache line", key, begin, end)
 		}
 	}
 }
@@ -58,14 +58,14 @@ func TestRareChecksDoNotBorrow(t *testing.T) {
 	b := newFixture(t)
 	for range 100 {
 		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
-			t.Fatalf("asks for %d", w)
+			t.Fatalf("HitsToBorrow() = %d for rare checks; want 0", w)
 		}
 		b.now += 60 * ms
 	}
 	b = newFixture(t, "10000/1h", "999/1m") // `remaining` is exact below 1000
 	for range 100 {
 		if w := b.HitsToBorrow(b.now, b.limits, 1); w != 0 {
-			t.Fatalf("asks for %d under a small limit", w)
+			t.Fatalf("HitsToBorrow() = %d under a small limit; want 0", w)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 		now += 5 // 200,000 a second
 	}
 	if s := p.Stats(); s.Entries > 2000 || wishes > 0 {
-		t.Errorf("%d entries, %d wishes of 200,000 keys that were asked for once", s.Entries, wishes)
+		t.Errorf("%d entries and %d lease requests for 200,000 keys that were checked once; want at most 2000 and 0", s.Entries, wishes)
 	}
 }
 
@@ -115,15 +115,15 @@ func TestLoansAdapt(t *testing.T) {
 	}
 	run(time.Second, 20) // 50,000 a second
 	if forwarded > 60 || last < 6000 || last > 60_000 {
-		t.Errorf("busy: %d of 50,000 forwarded, %d loans, the last of %d", forwarded, leases, last)
+		t.Errorf("busy: %d of 50,000 forwarded, %d leases, the last of %d; want at most 60 forwarded, and a last lease of 6000 to 60,000", forwarded, leases, last)
 	}
 	run(2*time.Second, 2*ms)
 	if forwarded > 100 || last > 400 {
-		t.Errorf("less busy: %d of 1,000 forwarded, %d loans, the last of %d", forwarded, leases, last)
+		t.Errorf("less busy: %d of 1,000 forwarded, %d leases, the last of %d; want at most 100 forwarded, and a last lease of at most 400", forwarded, leases, last)
 	}
 	run(2*time.Second, 100*ms)
 	if leases > 1 {
-		t.Errorf("idle: %d loans", leases)
+		t.Errorf("idle: %d leases; want at most 1", leases)
 	}
 }
 
@@ -138,14 +138,14 @@ func TestRenewal(t *testing.T) {
 	var o bucket.Outcome
 	var f HoldID
 	if a, borrow := b.Decide(b.now, b.limits, 1, &o, &f); a != Miss || borrow == 0 {
-		t.Errorf("answer %d, borrow %d", a, borrow)
+		t.Errorf("Decide() = %d, borrow %d; want Miss with a renewal", a, borrow)
 	}
 	b.check(1, FromLease)
 	b.lend(100, Term)
 	b.wantUnused(99)
 	b.check(70, FromLease)
 	if a, borrow := b.Decide(b.now, b.limits, 10, &o, &f); a != Miss || borrow < 200 {
-		t.Errorf("nearly used up: answer %d, borrow %d", a, borrow)
+		t.Errorf("nearly used up: Decide() = %d, borrow %d; want Miss with at least 200", a, borrow)
 	}
 	b.check(30, FromLease)
 }
@@ -170,18 +170,17 @@ func TestLoanSize(t *testing.T) {
 		{10_000, 9000, 64, 1 << 31, 3, 0},
 	} {
 		if got := GrantSize(c.limit, c.remaining, c.requested, c.hits, c.members); got != c.want {
-			t.Errorf("%+v: %d", c, got)
+			t.Errorf("GrantSize() of %+v: %d; want the case's want", c, got)
 		}
 	}
-	// What all members together can be leased at once, each asking again and again, leaves most of
-	// what is left.
+	// Even if all members request leases repeatedly, most of the remaining hits stay with the holder.
 	for members := 1; members < 50; members++ {
 		left := uint32(1_000_000)
 		for range members {
 			left -= GrantSize(1_000_000, left, 1<<31, 1, members)
 		}
 		if left < 750_000 {
-			t.Errorf("%d members: %d left", members, left)
+			t.Errorf("%d members: %d left; want at least 750,000", members, left)
 		}
 	}
 }

@@ -64,11 +64,11 @@ func runModel(t *testing.T, seed uint64) {
 			l := leases[u.Receipt]
 			switch {
 			case l.returned:
-				t.Fatalf("what is left of loan %d is returned twice", u.Receipt)
+				t.Fatalf("what is left of lease %d is returned twice", u.Receipt)
 			case l.finished:
-				t.Fatalf("loan %d was dropped, and is returned", u.Receipt)
+				t.Fatalf("lease %d was dropped, and is returned", u.Receipt)
 			case u.Hits != l.granted-l.spent || !slices.Equal(u.Limits(), shapes[l.shape]) || u.From.Epoch != uint64(u.Receipt):
-				t.Fatalf("unused %+v of %+v", u, l)
+				t.Fatalf("unused %+v of %+v; want the lease's remainder, limits and hold", u, l)
 			}
 			l.returned = true
 			p.CountReturned(u.Hits)
@@ -171,7 +171,7 @@ func runModel(t *testing.T, seed uint64) {
 		t.Errorf("%+v, want %d lent, %d spent, %d lost", s, lent, spent, lost)
 	}
 	if spent == 0 || s.Denied == 0 || s.Returned == 0 {
-		t.Errorf("nothing happened: %+v", s)
+		t.Errorf("nothing happened: %+v; want hits spent, denied and returned", s)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestConcurrentUse(t *testing.T) {
 	total := uint32(0)
 	for r, n := range given {
 		if n != hits {
-			t.Errorf("loan %d: %d handed out and returned, of %d", r, n, hits)
+			t.Errorf("lease %d: %d handed out and returned, of %d", r, n, hits)
 		}
 		total += n
 	}
@@ -241,7 +241,7 @@ func TestAnswersAllocateNothing(t *testing.T) {
 			t.Fatal(a)
 		}
 	}); n != 0 {
-		t.Errorf("from a loan: %v allocations", n)
+		t.Errorf("from a lease: %v allocations; want 0", n)
 	}
 	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 2_000_000, denied(time.Hour), holder)
 	if n := testing.AllocsPerRun(1000, func() {
@@ -249,10 +249,10 @@ func TestAnswersAllocateNothing(t *testing.T) {
 			t.Fatal(a)
 		}
 	}); n != 0 {
-		t.Errorf("from a denial: %v allocations", n)
+		t.Errorf("from a denial: %v allocations; want 0", n)
 	}
 	if n := testing.AllocsPerRun(1000, func() { b.HitsToBorrow(b.now, limits, 1) }); n != 0 {
-		t.Errorf("HitsToBorrow: %v allocations", n)
+		t.Errorf("HitsToBorrow: %v allocations; want 0", n)
 	}
 }
 
@@ -270,7 +270,7 @@ func BenchmarkAnswer(b *testing.B) {
 		other := wantsOf(b, "other", "10000/1h")
 		for b.Loop() {
 			if k.Has(other[0].ID.Key) {
-				b.Fatal("there is nothing")
+				b.Fatal("Has() = true for a key that was never stored")
 			}
 		}
 	})

@@ -130,7 +130,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 	w.loadAt("b", "")
 	w.differences(`policy "api" is missing on b, and different here than on a; policy "shop" is missing on b; policy "web" is missing here but loaded on a`)
 	if w.report.Others != 2 || w.report.Members["a"] != (Member{w.others["a"].Policies, 3, true}) || w.report.Members["b"] != (Member{0, 0, true}) {
-		t.Errorf("%d others, %+v", w.report.Others, w.report.Members)
+		t.Errorf("%d others, %+v; want a with 3 policies and b with none", w.report.Others, w.report.Members)
 	}
 	w.loadHere("api=2 shop=1 web=1")
 	w.loadAt("b", "api=2 shop=1 web=1")
@@ -143,7 +143,7 @@ func TestDifferencesIgnoreSilentMembers(t *testing.T) {
 	w.loadAt("new", "").RingID = 0
 	w.isReady()
 	if w.report.Others != 0 || len(w.report.Members) != 1 {
-		t.Errorf("%d others, %+v", w.report.Others, w.report.Members)
+		t.Errorf("%d others, %+v; want only this node", w.report.Others, w.report.Members)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestStartWithoutAPolicy(t *testing.T) {
 	w.notReady("shop")
 	w.later(startWait).isReady() // it may be meant
 	if len(w.log) != 3 || !strings.Contains(w.log[2], "serving without") {
-		t.Errorf("the log says %q", w.log)
+		t.Errorf("the log says %q; want 3 messages, the last about serving without the policy", w.log)
 	}
 	w.later(time.Second).isReady()
 }
@@ -225,30 +225,30 @@ func TestMissingPolicy(t *testing.T) {
 	w := newPolicySimulation(t, "")
 	missing := func(policy string) bool { w.update(); return w.report.MayLack(policy) }
 	if missing("") || missing("shop") {
-		t.Error("missing, and nobody has any")
+		t.Error("MayLack() = true although no member has a policy")
 	}
 	w.loadAt("a", "shop=1")
 	if !missing("") || !missing("shop") || missing("bar") {
-		t.Error("a has shop, this node has nothing")
+		t.Error("a has shop, this node has nothing; want only the unnamed policy and shop missing")
 	}
 	w.loadHere("api=1")
 	if missing("") || !missing("shop") {
-		t.Error("a has shop, this node has api")
+		t.Error("a has shop, this node has api; want only shop missing")
 	}
 	// a is restarted, or has crashed: what it had is not unknown all at once.
 	w.others["a"].State = members.Dead
 	if !missing("shop") || w.report.Others != 0 || w.update() != "" {
-		t.Errorf("a has just died: %+v", w.report)
+		t.Errorf("a has just died: %+v; want shop still missing, no differences, and a ready node", w.report)
 	}
 	w.others["a"].State = members.Alive
 	w.others["a"].StartID = 2
 	w.others["a"].RingID = 0
 	if !missing("shop") {
-		t.Error("a is back and has yet to say what it has")
+		t.Error("a is back and has yet to say what it has; want shop still missing")
 	}
 	w.loadAt("a", "api=1").RingID = 1
 	if missing("shop") {
-		t.Error("a is back without shop")
+		t.Error("a is back without shop; want shop not missing")
 	}
 	w.loadAt("a", "api=1 shop=1")
 	missing("shop")
@@ -256,15 +256,15 @@ func TestMissingPolicy(t *testing.T) {
 	missing("shop")
 	w.later(keepPoliciesFor)
 	if missing("shop") {
-		t.Error("a has been gone for long")
+		t.Error("a has been gone for long; want shop not missing")
 	}
 	// A member that has not responded yet may have any policy.
 	w.loadAt("b", "shop=1").silent = true
 	if !missing("bar") {
-		t.Error("b may have it")
+		t.Error("b's policies are unknown; want bar possibly missing")
 	}
 	w.later(maxPoliciesWait)
 	if missing("bar") {
-		t.Error("b never says")
+		t.Error("b never responded; want bar not missing")
 	}
 }

@@ -83,19 +83,19 @@ func TestWhatWasWrittenIsRead(t *testing.T) {
 		t.Fatalf("%v\n got %v\nwant %v", err, ps, three)
 	}
 	if info.Header != (Header{ours, "n0", noon}) || info.Used != 3 || info.Lost != 0 || info.Age != time.Minute || info.ClockBack || info.SetAside != "" {
-		t.Errorf("%+v", info)
+		t.Errorf("Read() = %+v; want the written header, 3 partitions and an age of a minute", info)
 	}
 	if want := []time.Duration{time.Minute, time.Minute - 300*time.Millisecond, 58 * time.Second}; !reflect.DeepEqual(ages, want) {
 		t.Errorf("ages %v, want %v: each partition has its own", ages, want)
 	}
 	if got := files(t, path); got != "n0.snapshot" {
-		t.Errorf("left in the directory: %s", got)
+		t.Errorf("left in the directory: %s; want only the snapshot", got)
 	}
 }
 
 func TestAnEmptySnapshot(t *testing.T) {
 	if info, ps, _, err := all(written(t), ours, noon); err != nil || len(ps) != 0 || info.Used != 0 {
-		t.Errorf("%+v, %v", info, err)
+		t.Errorf("Read() = %+v, %v; want no partitions and no error", info, err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestOldSnapshotStays(t *testing.T) {
 	}
 	still("after it was given up", 1)
 	if got := files(t, path); got != "n0.snapshot" {
-		t.Errorf("left in the directory: %s", got)
+		t.Errorf("left in the directory: %s; want only the snapshot", got)
 	}
 	// A crash leaves an unfinished snapshot behind.
 	if err := os.WriteFile(path+".new", bytes.Repeat([]byte("x"), 1<<16), 0o600); err != nil {
@@ -123,7 +123,7 @@ func TestOldSnapshotStays(t *testing.T) {
 	rewrite(t, path, three...)
 	still("after the next", 3)
 	if got := files(t, path); got != "n0.snapshot" {
-		t.Errorf("left in the directory: %s", got)
+		t.Errorf("left in the directory: %s; want only the snapshot", got)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestWriterRefusesBadPartitions(t *testing.T) {
 			t.Errorf("partition %d with %d bytes accepted", p.Index, len(p.Entries))
 		}
 		if got := files(t, path); got != "" {
-			t.Errorf("left in the directory: %s", got)
+			t.Errorf("left in the directory: %s; want nothing", got)
 		}
 	}
 	if err := Create(Path(t.TempDir(), "n0"), Header{ours, strings.Repeat("n", 256), noon}); err == nil {
@@ -151,7 +151,7 @@ func TestWriterRefusesBadPartitions(t *testing.T) {
 func TestTheLargestPartitionFits(t *testing.T) {
 	big := Partition{Index: 1, Entries: bytes.Repeat([]byte{1, 2, 3, 4}, MaxEntryBytes/4)}
 	if _, ps, _, err := all(written(t, big), ours, noon); err != nil || len(ps) != 1 || !bytes.Equal(ps[0].Entries, big.Entries) {
-		t.Errorf("%d partitions, %v", len(ps), err)
+		t.Errorf("%d partitions, %v; want the large partition", len(ps), err)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestAnyDamagedByte(t *testing.T) {
 		}
 		info, ps, _, err := all(path, ours, noon)
 		if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v; want ErrDamaged or ErrForeign", what, err)
 		}
 		for i, p := range ps {
 			for _, w := range three {
@@ -200,7 +200,7 @@ func TestAnyDamagedByte(t *testing.T) {
 			t.Fatal(err)
 		}
 		if info.Used != len(ps) || info.Used > 3 || (info.Header.Node != "" && info.Used < 3 && info.Used+info.Lost < 3) {
-			t.Fatalf("%s: used %d, lost %d", what, info.Used, info.Lost)
+			t.Fatalf("%s: used %d, lost %d; want all 3 partitions accounted for", what, info.Used, info.Lost)
 		}
 		return info
 	}
@@ -245,7 +245,7 @@ func TestLinesRefusedByTheReader(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, ErrDamaged) || info.Used != 2 || info.Lost != 1 || !strings.Contains(info.SetAside, "n0.snapshot.damaged-2026") {
-		t.Errorf("%+v, %v", info, err)
+		t.Errorf("Read() = %+v, %v; want ErrDamaged, 2 used, 1 lost, and the file set aside", info, err)
 	}
 }
 
@@ -258,13 +258,13 @@ func TestSnapshotWithAHashKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		if info, ps, _, err := all(path, c, noon); err != nil || info.Header != (Header{c, "n0", noon}) || len(ps) != 1 {
-			t.Errorf("%+v, %v", info, err)
+			t.Errorf("Read() = %+v, %v; want the written header and one partition", info, err)
 		}
 		if h, err := ReadHeader(path, noon); err != nil || h.Cluster != c {
-			t.Errorf("%+v, %v", h, err)
+			t.Errorf("ReadHeader() = %+v, %v; want the written cluster", h, err)
 		}
 		if _, err := ReadHeader(path, noon.Add(MaxAge+time.Hour)); !errors.Is(err, ErrOld) {
-			t.Errorf("too old: %v", err)
+			t.Errorf("too old: %v; want ErrOld", err)
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -272,7 +272,7 @@ func TestSnapshotWithAHashKey(t *testing.T) {
 		}
 		// The first release reads version 1 alone, and has only public keys and those of files.
 		if version := b[8]; version != 1 && c.Key == hashkey.Public {
-			t.Errorf("version %d", version)
+			t.Errorf("version %d; want 1 for the public hash key", version)
 		}
 		for i := range headerFixed + len(c.Constants) {
 			damaged := bytes.Clone(b)
@@ -281,13 +281,13 @@ func TestSnapshotWithAHashKey(t *testing.T) {
 				t.Fatal(err)
 			}
 			if h, err := ReadHeader(path, noon); err == nil {
-				t.Errorf("byte %d is wrong, and it read %+v", i, h)
+				t.Errorf("byte %d is wrong, and it read %+v; want an error", i, h)
 			}
 			if err := os.WriteFile(path, b[:i], 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if h, err := ReadHeader(path, noon); err == nil {
-				t.Errorf("of %d bytes it read %+v", i, h)
+				t.Errorf("of %d bytes it read %+v; want an error", i, h)
 			}
 		}
 	}
@@ -306,7 +306,7 @@ func TestSnapshotOfAnotherCluster(t *testing.T) {
 		path := written(t, three...)
 		info, ps, _, err := all(path, c.want, noon)
 		if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), c.says) || len(ps) != 0 {
-			t.Errorf("%q: %v, %d partitions", c.says, err, len(ps))
+			t.Errorf("%q: %v, %d partitions; want ErrForeign", c.says, err, len(ps))
 		}
 		if info.SetAside != path+".foreign-20261122T120000Z" || files(t, path) != "n0.snapshot.foreign-20261122T120000Z" {
 			t.Errorf("%q: set aside as %s; there is %s", c.says, info.SetAside, files(t, path))
@@ -319,7 +319,7 @@ func TestSnapshotOfAnotherCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, _, err := all(path, ours, noon); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "version 3") {
-		t.Errorf("a later version: %v", err)
+		t.Errorf("a later version: %v; want ErrForeign", err)
 	}
 }
 
@@ -327,24 +327,24 @@ func TestAge(t *testing.T) {
 	path := written(t, three...)
 	info, ps, ages, err := all(path, ours, noon.Add(-time.Hour))
 	if err != nil || !info.ClockBack || info.Age != 0 || len(ps) != 3 || ages[0] != 0 || ages[2] != 0 {
-		t.Errorf("a clock that went back: %+v, ages %v, %v", info, ages, err)
+		t.Errorf("a clock that went back: %+v, ages %v, %v; want ClockBack, and ages of 0", info, ages, err)
 	}
 	_, ps, _, err = all(path, ours, noon.Add(MaxAge))
 	if err != nil || len(ps) != 3 {
-		t.Errorf("at the most: %d partitions, %v", len(ps), err)
+		t.Errorf("at the most: %d partitions, %v; want 3", len(ps), err)
 	}
 	info, ps, _, err = all(path, ours, noon.Add(MaxAge+time.Microsecond))
 	if !errors.Is(err, ErrOld) || len(ps) != 0 || info.SetAside != "" {
-		t.Errorf("too old: %d partitions, %+v, %v", len(ps), info, err)
+		t.Errorf("too old: %d partitions, %+v, %v; want ErrOld", len(ps), info, err)
 	}
 }
 
 func TestNothingToRead(t *testing.T) {
 	if _, _, _, err := all(Path(t.TempDir(), "n0"), ours, noon); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no file: %v", err)
+		t.Errorf("no file: %v; want fs.ErrNotExist", err)
 	}
 	if info, _, _, err := all(t.TempDir(), ours, noon); err == nil || info.SetAside != "" {
-		t.Errorf("a directory: %v", err)
+		t.Errorf("a directory: %v; want an error, and nothing set aside", err)
 	}
 }
 
@@ -365,11 +365,11 @@ func TestLengthIsCheckedBeforeAllocation(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		if _, err := read(bytes.NewReader(b), ours, noon, nil); !errors.Is(err, ErrDamaged) {
-			t.Errorf("%d: %v", entries, err)
+			t.Errorf("%d: %v; want ErrDamaged", entries, err)
 		}
 		runtime.ReadMemStats(&after)
 		if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
-			t.Errorf("%d: %d bytes allocated for a file of %d", entries, n, len(b))
+			t.Errorf("%d: %d bytes allocated for a file of %d; want at most 1 MiB", entries, n, len(b))
 		}
 	}
 	// The file may be as long as the length says, and the length still too large for a partition.
@@ -390,10 +390,10 @@ func TestPrepareDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	if st, err := os.Stat(dir); err != nil || st.Mode().Perm() != 0o700 {
-		t.Errorf("%v, %v", st, err)
+		t.Errorf("Stat() = %v, %v; want mode 0700", st, err)
 	}
 	if list, _ := os.ReadDir(dir); len(list) != 0 {
-		t.Errorf("left in it: %v", list)
+		t.Errorf("left in it: %v; want nothing", list)
 	}
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -428,7 +428,7 @@ func FuzzRead(f *testing.F) {
 			return nil
 		})
 		if (err == nil && info.Lost > 0) || info.Used < 0 || info.Lost < 0 {
-			t.Errorf("%+v, %v", info, err)
+			t.Errorf("Read() = %+v, %v; want an error if anything was lost, and no negative count", info, err)
 		}
 	})
 }

@@ -75,7 +75,7 @@ func (h *host) frozen(id table.ID, l bucket.Limit) {
 	var out bucket.Outcome
 	err := h.table.Partition(id.Partition(parts)).Take(bucket.Instant(h.wall.UnixMicro()), []table.LimitRequest{{ID: id, Limit: l}}, 1, &out)
 	if !errors.Is(err, table.ErrFrozen) {
-		h.Errorf("after the last save: %v", err)
+		h.Errorf("after the last save: %v; want table.ErrFrozen", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestFinalSaveEndsInTime(t *testing.T) {
 		began := time.Now()
 		h.saver.SaveFinal(ctx)
 		if took := time.Since(began); took != parts*time.Second/2-finalReserve {
-			t.Errorf("it took %v", took)
+			t.Errorf("it took %v; want it to end finalReserve before the deadline", took)
 		}
 		time.Sleep(parts * time.Second)
 		synctest.Wait()
@@ -110,7 +110,7 @@ func TestFinalSaveEndsInTime(t *testing.T) {
 		}
 		h.says("the previous snapshot is kept")
 		if s := h.saver.Stats(); s.Saves != 1 || s.Failures != 1 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v; want 1 save and 1 failure", s)
 		}
 	})
 }
@@ -137,7 +137,7 @@ func TestFinalSaveInterruptsAnother(t *testing.T) {
 				t.Errorf("it took %v, want %v", took, most)
 			}
 			if s := h.saver.Stats(); s.Saves != want || s.Failures != 0 {
-				t.Errorf("leave %v: %+v", leave, s)
+				t.Errorf("leave %v: %+v; want the interrupted save not counted, and no failure", leave, s)
 			}
 		})
 	}
@@ -171,10 +171,10 @@ func TestDiskThatHangs(t *testing.T) {
 				time.Sleep(Every + 2*slowAfter)
 				synctest.Wait()
 				if n := strings.Count(h.log.String(), "snapshot save is slow"); n != 1 {
-					t.Errorf("said %d times", n)
+					t.Errorf("the slow save was logged %d times; want once", n)
 				}
 				if s := h.saver.Stats(); s.Failures != 1 {
-					t.Errorf("%+v", s)
+					t.Errorf("Stats() = %+v; want 1 failure", s)
 				}
 			}
 			began := time.Now()
@@ -184,10 +184,10 @@ func TestDiskThatHangs(t *testing.T) {
 			close(stop)
 			<-done
 			if took := time.Since(began); took > 4*time.Second {
-				t.Errorf("the end took %v", took)
+				t.Errorf("the end took %v; want at most 4 s", took)
 			}
 			if err := h.saver.FinalSaveError(); !errors.Is(err, errNotInTime) || !strings.Contains(err.Error(), "all hits in the 7 partitions") {
-				t.Errorf("unsaved: %v", err)
+				t.Errorf("FinalSaveError() = %v; want a timeout that names the 7 partitions", err)
 			}
 			close(answers)
 			synctest.Wait()

@@ -29,7 +29,7 @@ func TestOneNodePerSnapshot(t *testing.T) {
 		_, err := reserve(t, h.dir)
 		used := (*InUseError)(nil)
 		if !errors.As(err, &used) || (used.PID != 0 && used.PID != os.Getpid()) {
-			t.Errorf("%s: %v", when, err)
+			t.Errorf("%s: %v; want an InUseError", when, err)
 		}
 	}
 	refused("before the first save")
@@ -41,7 +41,7 @@ func TestOneNodePerSnapshot(t *testing.T) {
 	}
 	other := Path(h.dir, "n1")
 	if err := Reserve(h.dir, "n1", 0, nil); err != nil {
-		t.Errorf("a node of another name: %v", err)
+		t.Errorf("a node of another name: %v; want no error", err)
 	}
 	reservedOrNew(h.dir, "n1").release()
 	if _, err := os.Stat(other); err == nil {
@@ -49,7 +49,7 @@ func TestOneNodePerSnapshot(t *testing.T) {
 	}
 	h.saver.end()
 	if _, err := reserve(t, h.dir); err != nil {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("after the end: %v; want no error", err)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestReserveWaits(t *testing.T) {
 	waited := 0
 	err := Reserve(h.dir, "n0", 10*time.Second, func(*InUseError) { waited++; h.saver.end() })
 	if err != nil || waited != 1 {
-		t.Errorf("%v, told %d times", err, waited)
+		t.Errorf("Reserve() = %v, told %d times; want success after one notification", err, waited)
 	}
 	reservedOrNew(h.dir, "n0").release()
 }
@@ -72,7 +72,7 @@ func TestNotAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := reserve(t, dir); err == nil || !strings.Contains(err.Error(), "move it away") {
-		t.Errorf("a directory: %v", err)
+		t.Errorf("a directory: %v; want advice to move it away", err)
 	}
 	os.Remove(path)
 	target := filepath.Join(t.TempDir(), "gone")
@@ -80,7 +80,7 @@ func TestNotAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := reserve(t, dir); err == nil || !strings.Contains(err.Error(), target) {
-		t.Errorf("a link to nothing: %v", err)
+		t.Errorf("a link to nothing: %v; want an error that names the target", err)
 	}
 	if _, err := os.Lstat(target); err == nil {
 		t.Error("the link's target was made")
@@ -128,10 +128,10 @@ func TestUnreadSnapshotIsRenamed(t *testing.T) {
 	h.says("moved aside")
 	list, _ := filepath.Glob(path + ".unread-*")
 	if len(list) != 1 {
-		t.Fatalf("set aside: %v", list)
+		t.Fatalf("set aside: %v; want one file", list)
 	}
 	if b, _ := os.ReadFile(list[0]); !bytes.Equal(b, stranger) {
-		t.Error("it was written to")
+		t.Error("the unread snapshot was modified")
 	}
 	h.start(1000)
 	h.hold(2)
@@ -153,7 +153,7 @@ func TestRemovedDirectory(t *testing.T) {
 	h.save()
 	h.says("recreating it")
 	if _, err := reserve(t, h.dir); err == nil {
-		t.Error("another process may have the place")
+		t.Error("Reserve() succeeded; want the recreated file locked")
 	}
 	h.start(1000)
 	h.hold(2)

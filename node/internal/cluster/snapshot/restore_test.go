@@ -29,7 +29,7 @@ func TestSpentHitsAreRestored(t *testing.T) {
 	h.start(1000)
 	h.says("snapshot restored")
 	if len(h.got) != parts || h.got[2].Epoch != 3 || h.got[2].StartID != 5 || h.got[0].Seq+h.got[1].Seq+h.got[2].Seq == 0 {
-		t.Errorf("versions %v", h.got)
+		t.Errorf("versions %v; want all partitions, with the saved epoch, start ID and changes", h.got)
 	}
 	h.hold(4)
 	for i := range 50 {
@@ -79,15 +79,15 @@ func TestRestoreIntoASmallTable(t *testing.T) {
 	h.wall = h.wall.Add(2 * time.Minute)
 	h.start(100)
 	if n := h.table.Stats().Entries; n != 100 || len(h.got) != parts {
-		t.Errorf("%d lines of %d partitions, want 100 of all", n, len(h.got))
+		t.Errorf("%d entries of %d partitions, want 100 of all", n, len(h.got))
 	}
 	h.start(50)
 	if n := h.table.Stats().Entries; n > 50 || n == 0 || len(h.got) == parts || len(h.got) == 0 {
-		t.Errorf("%d lines of %d partitions: more than fit, or nothing", n, len(h.got))
+		t.Errorf("%d entries of %d partitions; want 1 to 50 entries, of some partitions", n, len(h.got))
 	}
 	h.says("raise --max-counters")
 	if s := h.saver.Stats(); s.Restored != len(h.got) || s.Lost != parts-len(h.got) {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want each partition counted as restored or lost", s)
 	}
 	if _, err := os.Stat(Path(h.dir, "n0")); err != nil {
 		t.Errorf("a good snapshot was set aside: %v", err)
@@ -123,7 +123,7 @@ func TestBadLinesWithGoodChecksum(t *testing.T) {
 	h.start(1000)
 	h.says("snapshot is corrupt")
 	if s := h.saver.Stats(); s.Restored != parts-1 || s.Lost != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want exactly 1 partition lost", s)
 	}
 	if st, err := os.Stat(path); err != nil || st.Size() > 0 {
 		t.Errorf("not set aside: %v, %v", st, err)
@@ -150,8 +150,7 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 	h.says("foreign-2026")
 }
 
-// After a restart a token bucket has an entry in two histories. They refill one after the other, so
-// each counts for longer than it would alone.
+// After a restart a token bucket has an entry in two generations. They refill one after the other, so each counts for longer than it would alone.
 func TestTokensOfTwoHistoriesAreRestored(t *testing.T) {
 	const limit = "60/1h token_bucket"
 	h := newHost(t)

@@ -53,7 +53,7 @@ func TestSlowSavesAreRare(t *testing.T) {
 			time.Sleep(time.Nanosecond + parts*time.Second)
 			synctest.Wait()
 			if after := h.saver.Stats().Saves; after != before+1 {
-				t.Errorf("%d saves, then %d", before, after)
+				t.Errorf("%d saves, then %d; want exactly one more", before, after)
 			}
 		}
 		close(stop)

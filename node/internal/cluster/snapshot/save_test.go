@@ -24,7 +24,7 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	path := Path(h.dir, "n0")
 	h.save()
 	if st, err := os.Stat(path); err != nil || st.Size() > 0 {
-		t.Errorf("saved nothing: %v, %v", st, err)
+		t.Errorf("saved nothing: %v, %v; want an empty file", st, err)
 	}
 	h.hold(1)
 	h.take("k", "5/1h", 5)
@@ -32,7 +32,7 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	h.wall = h.wall.Add(time.Minute)
 	h.save()
 	if s := h.saver.Stats(); s.Saves != 1 || !s.Saved.Equal(h.wall) || s.Bytes == 0 {
-		t.Errorf("without news: %+v", s)
+		t.Errorf("Stats() without changes = %+v; want 1 save, and the snapshot up to date", s)
 	}
 	h.take("k2", "5/1h", 5)
 	h.save()
@@ -47,7 +47,7 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	h.saver.SaveFinal(context.Background())
 	h.start(1000)
 	if len(h.got) != parts {
-		t.Errorf("%d partitions after a node that had nothing", len(h.got))
+		t.Errorf("%d partitions after a node that had nothing; want all", len(h.got))
 	}
 }
 
@@ -85,10 +85,10 @@ func TestDiskThatFails(t *testing.T) {
 	h.save()
 	h.save()
 	if n := strings.Count(h.log.String(), "cannot save"); n != 1 {
-		t.Errorf("said %d times", n)
+		t.Errorf("the failure was logged %d times; want once", n)
 	}
 	if s := h.saver.Stats(); s.Failures != 2 || s.Saves != 0 || !s.Saved.IsZero() {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v; want 2 failures and no save", s)
 	}
 	h.saver.replace = datafile.Replace
 	h.save()
@@ -97,7 +97,7 @@ func TestDiskThatFails(t *testing.T) {
 	h.saver.replace = full
 	h.saver.SaveFinal(context.Background())
 	if err := h.saver.FinalSaveError(); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "since 2026-11-22T12:00:00Z in the 7 partitions") {
-		t.Errorf("unsaved: %v", err)
+		t.Errorf("FinalSaveError() = %v; want ENOSPC, and what was lost", err)
 	}
 	h.says("final snapshot failed")
 }
@@ -119,13 +119,13 @@ func TestFileThatCannotBeWritten(t *testing.T) {
 	h.save()
 	h.says("cannot save")
 	if list, _ := os.ReadDir(h.dir); len(list) != 1 {
-		t.Errorf("in the directory: %v", list)
+		t.Errorf("in the directory: %v; want one file", list)
 	}
 	h.saver.replace = datafile.Replace
 	h.save()
 	h.says("snapshot saving recovered")
 	if list, _ := os.ReadDir(h.dir); len(list) != 1 {
-		t.Errorf("in the directory: %v", list)
+		t.Errorf("in the directory: %v; want one file", list)
 	}
 	h.start(1000)
 	h.hold(2)

@@ -44,7 +44,7 @@ func TestDetectsSuspension(t *testing.T) {
 			}
 			pass(gap/4, gap/4)
 			if passed := p.Now() - before; passed != c.passed+gap/4 {
-				t.Errorf("a tick later, %v have passed for the loop", passed)
+				t.Errorf("a tick later, %v have passed for the loop; want one tick more", passed)
 			}
 		})
 	}
@@ -53,7 +53,7 @@ func TestDetectsSuspension(t *testing.T) {
 func TestSinceTick(t *testing.T) {
 	p, pass := newTestWatchdog(time.Second)
 	if d := p.SinceTick(); d != 0 {
-		t.Errorf("no tick yet, and the last one is %v old", d)
+		t.Errorf("no tick yet, and the last one is %v old; want 0", d)
 	}
 	p.PublishTick(p.Read())
 	pass(time.Minute, time.Minute)

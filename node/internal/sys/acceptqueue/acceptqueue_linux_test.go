@@ -38,7 +38,7 @@ func TestTheQueueOfAClosedListener(t *testing.T) {
 		}
 		b := make([]byte, 1)
 		if _, err := io.ReadFull(c, b); err != nil || b[0] != '?' {
-			t.Errorf("the caller has said %q, %v", b, err)
+			t.Errorf("read %q, %v; want the caller's request", b, err)
 		}
 		if _, err := io.WriteString(c, "!"); err != nil {
 			t.Error(err)
@@ -46,11 +46,11 @@ func TestTheQueueOfAClosedListener(t *testing.T) {
 		c.Close()
 	}
 	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("after the last one: %v", err)
+		t.Errorf("after the last one: %v; want net.ErrClosed", err)
 	}
 	for _, c := range callers {
 		if b, err := io.ReadAll(c); err != nil || string(b) != "!" {
-			t.Errorf("the answer is %q, %v", b, err)
+			t.Errorf("the response is %q, %v; want !", b, err)
 		}
 	}
 	if _, err := net.Dial("tcp", l.Addr().String()); !errors.Is(err, syscall.ECONNREFUSED) {

@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bench/certs"
 )
 
-// The node takes a new certificate when both of its files have changed. Files that cannot be used
-// leave the old one in force, and the log says so once.
+// The node activates a new certificate when both of its files have changed. Unusable files leave the old one active, and are logged once.
 func TestACertificateIsReadAgain(t *testing.T) {
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {
@@ -93,8 +92,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	want("a good one again", first, false, "certificate reloaded")
 }
 
-// People hear of the end two weeks before, once a day, and earlier than the programs that renew
-// short certificates have failed to. When it has come, they hear so at once.
+// The expiry is logged daily from two weeks before, or for a short-lived certificate once automatic renewal is overdue. The expiry itself is logged immediately.
 func TestACertificateEndsSoon(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -119,10 +117,10 @@ func TestACertificateEndsSoon(t *testing.T) {
 			t.Errorf("a certificate for %v: said %v before its end, and %v after it\n%s", x.lives, first, ended, log.String())
 		}
 		if _, soon := c.Expiry(began); soon {
-			t.Error("a new certificate ends soon")
+			t.Error("a new certificate is due for renewal")
 		}
 	}
 	if _, soon := (*Certificate)(nil).Expiry(began); soon {
-		t.Error("no certificate ends soon")
+		t.Error("a nil Certificate is due for renewal")
 	}
 }

@@ -31,17 +31,17 @@ func TestReplace(t *testing.T) {
 	}
 	full := errors.New("the disk is full")
 	if err := Replace(path, func(w io.Writer) error { return errors.Join(text("three")(w), full) }); !errors.Is(err, full) {
-		t.Errorf("the error is %v", err)
+		t.Errorf("the error is %v; want the writer's", err)
 	}
 	if b, err := os.ReadFile(path); string(b) != "two" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("the file has %q, %v; want the previous contents", b, err)
 	}
 	if left, err := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
-		t.Errorf("%v, %v", left, err)
+		t.Errorf("the directory has %v, %v; want one file", left, err)
 	}
 }
 
-// What is set aside takes the place of nothing that was set aside in the same second.
+// SetAside never overwrites a file that was set aside in the same second.
 func TestSetAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	now := time.Date(2026, 12, 22, 1, 2, 3, 0, time.UTC)
@@ -60,6 +60,6 @@ func TestSetAside(t *testing.T) {
 		t.Errorf("%q, want %q", names, want)
 	}
 	if _, err := SetAside(path, "damaged", now); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no file: %v", err)
+		t.Errorf("no file: %v; want fs.ErrNotExist", err)
 	}
 }

@@ -102,7 +102,7 @@ func TestPlanIsDocumented(t *testing.T) {
 	}
 }
 
-// The port for other nodes has room for all members, as far as there are files and memory.
+// The peer port has connections for all members, as far as files and memory allow.
 func TestTheSharesFollowTheCluster(t *testing.T) {
 	for _, x := range []struct {
 		memory, files int64

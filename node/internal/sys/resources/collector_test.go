@@ -21,7 +21,7 @@ func TestRoomPercent(t *testing.T) {
 	}
 }
 
-// After a run of the collector the room is that of what lives then.
+// After a collection, the headroom follows the live heap.
 func TestTheRoomFollowsTheHeap(t *testing.T) {
 	was := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(was)

@@ -25,7 +25,7 @@ func TestHeapHasWhatLinesLeave(t *testing.T) {
 	for _, w := range []*Watch{{cfg: node, softSet: true, limit: 500 << 20}, {cfg: &Config{}, limit: 500 << 20}, {cfg: node}} {
 		w.limitHeap(0)
 		if got := debug.SetMemoryLimit(-1); got != 800<<20 {
-			t.Errorf("%+v has set %d MiB", w, got>>20)
+			t.Errorf("%+v has set %d MiB; want 800", w, got>>20)
 		}
 	}
 }
@@ -40,7 +40,7 @@ func TestSecondStartHasTheSameLines(t *testing.T) {
 	first.limit = 300 << 20
 	first.limitHeap(200 << 20)
 	if second := NewWatch(c); second.softSet || second.MaxEntries() != first.MaxEntries() {
-		t.Errorf("first %d lines, then %d; an operator's limit: %v", first.MaxEntries(), second.MaxEntries(), second.softSet)
+		t.Errorf("first %d entries, then %d; an operator's limit: %v; want the same capacity, and false", first.MaxEntries(), second.MaxEntries(), second.softSet)
 	}
 	debug.SetMemoryLimit(299 << 20)
 	if !NewWatch(c).softSet {
@@ -59,7 +59,7 @@ func TestTooLittleMemoryIsWarnedOf(t *testing.T) {
 		log.Reset()
 		w.observeLimit(x.megabytes << 20)
 		if got := strings.Contains(log.String(), "memory limit is too low"); got != x.warned {
-			t.Errorf("%d MB: warned: %v", x.megabytes, got)
+			t.Errorf("%d MB: warned: %v; want the opposite", x.megabytes, got)
 		}
 	}
 }
