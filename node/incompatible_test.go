@@ -10,7 +10,7 @@ import (
 )
 
 // A node names a member whose messages it cannot read, until that member restarts.
-func TestMailThatCannotBeRead(t *testing.T) {
+func TestControlPacketThatCannotBeRead(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		a := nw.startNode(t, "a")
 		b := nw.startNode(t, "b", a.seed())

@@ -15,7 +15,7 @@ import (
 )
 
 // Callers acquire permits through all nodes. A third of them die, and so does a node. No more than 20 run at once, except for permits that the dead node had granted and not yet replicated. After `max`, all permits of the dead callers are free.
-func TestPlacesInACluster(t *testing.T) {
+func TestPermitsInACluster(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const most = 20
 		l := limit(t, "20 concurrent max=10s")
@@ -67,17 +67,17 @@ func TestPlacesInACluster(t *testing.T) {
 		if top != most {
 			t.Errorf("%d ran at once; want exactly the limit", top)
 		}
-		uncopied := 0
+		unreplicated := 0
 		for _, since := range running {
 			if time.Since(since) < 100*time.Millisecond {
-				uncopied++
+				unreplicated++
 			}
 		}
 		mu.Unlock()
 		s.crash(holder, true)
 		callers.Wait()
-		if top > most+uncopied || began < 300 {
-			t.Errorf("%d ran at once, %d in all; %d had begun just before the crash", top, began, uncopied)
+		if top > most+unreplicated || began < 300 {
+			t.Errorf("%d ran at once, %d in all; %d had begun just before the crash", top, began, unreplicated)
 		}
 		time.Sleep(10 * time.Second)
 		for i := range most + 1 {

@@ -61,13 +61,13 @@ func runLarge(t *testing.T, members int) {
 		s.ledger.longest = 0
 		failedBefore := s.ledger.failed
 		s.ledger.mu.Unlock()
-		s.large.standstill()
+		s.large.longestStall()
 		began := s.now()
 		do()
 		s.settle(time.Minute)
 		took := s.now() - began
 		lost = took >= time.Minute && s.unsettled() != ""
-		still, why := s.large.standstill()
+		still, why := s.large.longestStall()
 		s.ledger.mu.Lock()
 		slowest, failed := s.ledger.longest, s.ledger.failed-failedBefore
 		s.ledger.mu.Unlock()
@@ -123,8 +123,8 @@ func runLarge(t *testing.T, members int) {
 	})
 }
 
-// standstill returns the longest time that a loop has stalled since the last call, and why.
-func (l *simLarge) standstill() (time.Duration, string) {
+// longestStall returns the longest time that a loop has stalled since the last call, and why.
+func (l *simLarge) longestStall() (time.Duration, string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.longest

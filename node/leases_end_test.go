@@ -13,7 +13,7 @@ import (
 
 // A lease is valid until its end, even if the holder has crashed and another member has claimed the
 // partition. Its unused hits go back to the hold that has leased them, or are lost.
-func TestLoanOutlivesItsHolder(t *testing.T) {
+func TestLeaseOutlivesItsHolder(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
 		x, old := s.otherAndHolder("k")
@@ -79,7 +79,7 @@ func TestUnusedHitsReturnAfterAFreeze(t *testing.T) {
 }
 
 // A lease can come when the check that asked for it has expired. Then it goes back unused.
-func TestLateLoanGoesBack(t *testing.T) {
+func TestLateLeaseGoesBack(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "100000/1h")
 		x, holder := s.otherAndHolder("k")

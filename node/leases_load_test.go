@@ -160,7 +160,7 @@ func TestBorrowerLeavesOrCrashes(t *testing.T) {
 
 // One node has borrowed hits, and another check needs them. It is denied. Every node must tell the
 // caller to come back when the lease has ended, not when the window has. Then the check is allowed.
-func TestDenialWhileHitsAreLent(t *testing.T) {
+func TestDenialWhileHitsAreLeased(t *testing.T) {
 	for name, limits := range map[string][]string{
 		"sliding": {"1000/1h"}, "fixed": {"1000/1h fixed_window"}, "day": {"1000/day fixed_window"}, "token": {"1000/1h token_bucket"},
 		"several": {"1000/1h", "1000/1d fixed_window", "2000/2h"},

@@ -114,13 +114,13 @@ func TestDeniedCache(t *testing.T) {
 }
 
 // A node decides as the holder does, even if it saw a denial earlier and others have since spent what remained.
-func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
+func TestCachedDenialTellsWhatIsLeft(t *testing.T) {
 	inSim(t, func(s *sim) {
 		rule := func(name, text string) transport.Limit { return transport.NewLimit("api", name, limit(t, text).Limit) }
 		login := rule("login", "5/1h")
 		all := rule("all", "100/1h")
 		day := rule("login", "50/1d")
-		for _, story := range []struct {
+		for _, scenario := range []struct {
 			name   string
 			limits []transport.Limit
 			hits   []int64 // at the other node, one after the other
@@ -134,23 +134,23 @@ func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 			{"two limits of one rule", []transport.Limit{login, day}, []int64{5, 1, 1}, 0, []uint32{0, 45}, transport.ViaDeniedCache},
 			{"another rule goes on", []transport.Limit{login, all}, []int64{5, 1, 1}, 10, []uint32{0, 85}, transport.ViaHolder},
 		} {
-			key := story.name
+			key := scenario.name
 			x, holder := s.otherAndHolder(key)
 			var d transport.Decision
-			for i, hits := range story.hits {
-				if i == len(story.hits)-1 && story.others > 0 {
-					s.request(holder, check(key, story.others, all))
+			for i, hits := range scenario.hits {
+				if i == len(scenario.hits)-1 && scenario.others > 0 {
+					s.request(holder, check(key, scenario.others, all))
 				}
-				c := check(key, hits, story.limits...)
+				c := check(key, hits, scenario.limits...)
 				c.Each = true
 				d = s.request(x, c)[0]
 			}
-			if d.Allowed || d.Via != story.via {
-				t.Errorf("%s: %+v; want a denial via the expected source", story.name, d)
+			if d.Allowed || d.Via != scenario.via {
+				t.Errorf("%s: %+v; want a denial via the expected source", scenario.name, d)
 			}
-			for i, left := range story.left {
+			for i, left := range scenario.left {
 				if d.Each[i].Remaining != left {
-					t.Errorf("%s: %d left of %s, want %d", story.name, d.Each[i].Remaining, story.limits[i].Text, left)
+					t.Errorf("%s: %d left of %s, want %d", scenario.name, d.Each[i].Remaining, scenario.limits[i].Text, left)
 				}
 			}
 		}
@@ -158,7 +158,7 @@ func TestRememberedDenialTellsWhatIsLeft(t *testing.T) {
 }
 
 // A node with a lease still sees refunds of other nodes, and a raised limit.
-func TestRefundShowsBesideALoan(t *testing.T) {
+func TestRefundShowsBesideALease(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "2000/1h")
 		x, holder := s.otherAndHolder("k")
@@ -237,7 +237,7 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 }
 
 // A request that exceeds a limit with a lockout is a violation, even at a node that knows that another check of the request is denied.
-func TestAKnownDenialHidesNoOffence(t *testing.T) {
+func TestAKnownDenialHidesNoViolation(t *testing.T) {
 	inSim(t, func(s *sim) {
 		address, account := limit(t, "1/1h"), limit(t, "1/1m lockout=1h")
 		x, holder := s.otherAndHolder("k")

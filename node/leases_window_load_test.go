@@ -66,7 +66,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 
 // A node uses a lease in its last moment, while the bucket is always full. The holder has charged
 // the lease to a slot of the window. A hit after the end of that slot would be one too many.
-func TestLoanInItsLastMoment(t *testing.T) {
+func TestLeaseInItsLastMoment(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "1000/1s")
 		x, holder := s.otherAndHolder("k")

@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-// goodbyeLeast is how long a leave may last beyond its context, to say goodbye.
-const goodbyeLeast = 200 * time.Millisecond
+// goodbyeTime is how long a leave may last beyond its context, to say goodbye.
+const goodbyeTime = 200 * time.Millisecond
 
 // A node leaves while another member is dead, and gossip does not know it yet. The dead member
 // never answers a handoff. The leave must end in time all the same. And the third member must see a
@@ -23,7 +23,7 @@ func TestLeaveBesideADeadPeer(t *testing.T) {
 			nodes := s.live()
 			x, other := nodes[0], nodes[2]
 			s.crash(nodes[1], true)
-			if took := s.leaveWithin(x, c.bound); took > c.bound+goodbyeLeast {
+			if took := s.leaveWithin(x, c.bound); took > c.bound+goodbyeTime {
 				t.Errorf("the leave took %v; want about %v at most", took, c.bound)
 			}
 			if early := s.logged(x.name, "leaving before handoff is complete"); early != c.early {

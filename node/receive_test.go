@@ -13,7 +13,7 @@ import (
 
 // A node has taken a Handoff from its inbox, and stalls before it handles it. Meanwhile the
 // sender has claimed the partition back. So the node must not take it when it wakes.
-func TestHandoffThatWaitedWhileTheNodeStoodStill(t *testing.T) {
+func TestHandoffThatWaitedWhileTheNodeStalled(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSim(t, "handoff", 1, false)
 		defer s.end()

@@ -25,7 +25,7 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 }
 
 // The relay sends one check for a whole batch entry, and passes on the holder's decision for the first denied check.
-func TestFoldedChecksAreRelayedAsOne(t *testing.T) {
+func TestCoalescedChecksAreRelayedAsOne(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
 		waitSettled(t, nodes[0], nodes[1], nodes[2])

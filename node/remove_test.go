@@ -17,7 +17,7 @@ import (
 )
 
 // Five of eight members die and never return. Those whose process was killed are removed, and stop counting as missing. Those whose host is silent may be behind a network partition, so they count until an operator removes them. None of them costs a connection.
-func TestTheDeadAreForgotten(t *testing.T) {
+func TestTheDeadAreRemoved(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {
 			s := newSim(t, "forget", 1, false)
@@ -107,7 +107,7 @@ func TestAMissingMemberOutlastsThoseThatLeave(t *testing.T) {
 // A node is killed behind a sidecar, which goes on accepting connections and hangs up on them. That is
 // as certain an end as a refused connection. A sidecar does the same when the network is cut, but then
 // the member was silent before its connections ended.
-func TestADeadMemberBehindAProxyIsForgotten(t *testing.T) {
+func TestADeadMemberBehindAProxyIsRemoved(t *testing.T) {
 	for name, c := range map[string]struct {
 		silentFor time.Duration
 		want      members.State

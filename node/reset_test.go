@@ -9,7 +9,7 @@ import (
 )
 
 // The holder and the replica of a partition crash together. The last node claims the partition, and its hits are lost. The metric, the log and the responses report that. Partitions that the last node replicates keep their hits.
-func TestCrashWithoutACopy(t *testing.T) {
+func TestCrashWithoutAReplica(t *testing.T) {
 	inSim(t, func(s *sim) {
 		nodes := s.live()
 		x := nodes[0]

@@ -39,7 +39,7 @@ func (s *sim) cutUntilRelayed(x, holder *simNode) {
 }
 
 // Each kind of check gets the same answers at its holder, forwarded, and relayed.
-func TestAllWaysAnswerTheSame(t *testing.T) {
+func TestAllRoutesDecideTheSame(t *testing.T) {
 	shadow, counting := limit(t, "2/1d"), limit(t, "2/1h")
 	shadow.Shadow, counting.CountDenied = true, true
 	hits := func(all ...int64) (list []transport.Check) {
@@ -54,7 +54,7 @@ func TestAllWaysAnswerTheSame(t *testing.T) {
 		}
 		return list
 	}
-	stories := []struct {
+	scenarios := []struct {
 		what   string
 		limits []transport.Limit
 		checks []transport.Check
@@ -93,18 +93,18 @@ func TestAllWaysAnswerTheSame(t *testing.T) {
 		near := nodes[1]
 		far := nodes[2]
 		s.cutUntilRelayed(far, holder)
-		for _, story := range stories {
+		for _, scenario := range scenarios {
 			for _, each := range []bool{false, true} {
-				for i, c := range story.checks {
-					c.Limits, c.Each = story.limits, each
+				for i, c := range scenario.checks {
+					c.Limits, c.Each = scenario.limits, each
 					var want string
 					for _, x := range []*simNode{holder, near, far} {
-						c.Key = []byte(s.keyHeldBy(holder, fmt.Sprint(story.what, each, x.name)))
+						c.Key = []byte(s.keyHeldBy(holder, fmt.Sprint(scenario.what, each, x.name)))
 						got := comparable(s.request(x, c)[0])
 						if x == holder {
 							want = got
 						} else if got != want {
-							s.t.Errorf("%s, check %d:\nat %s %s\nat %s %s", story.what, i, x.name, got, holder.name, want)
+							s.t.Errorf("%s, check %d:\nat %s %s\nat %s %s", scenario.what, i, x.name, got, holder.name, want)
 						}
 					}
 				}

@@ -82,8 +82,8 @@ type simNode struct {
 	leaving atomic.Bool
 	paused  atomic.Bool
 	pauses  atomic.Int64
-	// stoodStill is how long its clocks have been stopped, in ns.
-	stoodStill *atomic.Int64
+	// clocksStopped is how long its clocks have been stopped, in ns.
+	clocksStopped *atomic.Int64
 }
 
 func newSim(t *testing.T, class string, seed uint64, hot bool) *sim {
@@ -165,13 +165,13 @@ func (s *sim) start(name string, first bool) *simNode {
 	g, err := members.New(members.Config{Name: name, StartID: start, PeerPort: 7071, DataPort: 7070, Seeds: seeds,
 		Constants: ring.Constants(), HashKey: hashKey, Patience: s.patience[name], Wire: peer.WireVersions, Zone: s.zone(name), Log: log, Transport: transport, Timing: timing})
 	s.must(err)
-	x := &simNode{name: name, start: start, members: g, stoodStill: new(atomic.Int64)}
+	x := &simNode{name: name, start: start, members: g, clocksStopped: new(atomic.Int64)}
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
 		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() watchdog.Reading {
-			passed := time.Since(began) - time.Duration(x.stoodStill.Load())
+			passed := time.Since(began) - time.Duration(x.clocksStopped.Load())
 			return watchdog.Reading{Mono: passed, Wall: passed}
 		},
 		NewClient: func(c peer.ClientConfig) (*peer.Client, error) {
@@ -266,7 +266,7 @@ func (s *sim) crashCosting(x *simNode, silent, costsAll bool) {
 		s.hangUp(x)
 	}
 	s.inBackground(x.shutdown)
-	s.noteSplit(s.now())
+	s.recordSplit(s.now())
 	if !silent {
 		s.mu.Lock()
 		delete(s.down, x.name)
@@ -288,7 +288,7 @@ func (s *sim) pause(x *simNode, d time.Duration) {
 	s.mu.Lock()
 	s.down[x.name] = true
 	s.mu.Unlock()
-	s.noteSplit(s.now()) // it may have been a relay
+	s.recordSplit(s.now()) // it may have been a relay
 	s.peers.Pause(s.ip(x.name))
 	x.blockLoop(d)
 	s.inBackground(func() {
@@ -319,7 +319,7 @@ func (s *sim) suspend(x *simNode, d time.Duration) {
 	}
 	x.queue.runInLoop(func(*loop) {
 		time.Sleep(d)
-		x.stoodStill.Add(int64(d))
+		x.clocksStopped.Add(int64(d))
 		s.heal()
 		x.paused.Store(false)
 	})
@@ -363,7 +363,7 @@ func (s *sim) leaveWithin(x *simNode, within time.Duration) time.Duration {
 	x.dead.Store(true)
 	x.Close()
 	s.hangUp(x)
-	s.noteSplit(began) // a node that leaves is no relay
+	s.recordSplit(began) // a node that leaves is no relay
 	return took
 }
 
@@ -419,8 +419,8 @@ func (s *sim) parts() int {
 	return most(0, nil)
 }
 
-// noteSplit records a new split since then. A cut can cause it, or the end of a relay.
-func (s *sim) noteSplit(since time.Duration) {
+// recordSplit records a new split since then. A cut can cause it, or the end of a relay.
+func (s *sim) recordSplit(since time.Duration) {
 	parts := s.parts()
 	s.mu.Lock()
 	more := parts - max(s.partCount, 1)

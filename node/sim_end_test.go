@@ -44,7 +44,7 @@ func (s *sim) unsettled() string {
 		if live != len(nodes) {
 			return fmt.Sprintf("%s sees %d members, there are %d", x.name, live, len(nodes))
 		}
-		if n := x.withoutCopy(); n > 0 {
+		if n := x.underReplicated(); n > 0 {
 			return fmt.Sprintf("%s has %d partitions to back up", x.name, n)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 // decidesFor reports whether the node decides for a partition.
 func (x *simNode) decidesFor(p int) bool { return x.routes[p].Load().here() }
 
-// withoutCopy returns how many partitions of this node have no full replica on another member.
-func (x *simNode) withoutCopy() int {
+// underReplicated returns how many partitions of this node have no full replica on another member.
+func (x *simNode) underReplicated() int {
 	c := make(chan int, 1)
 	x.queue.runInLoop(func(lp *loop) { c <- lp.machine.Counts().UnderReplicated })
 	select {

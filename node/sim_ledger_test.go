@@ -46,22 +46,22 @@ type simEntry struct {
 	holder      string
 	epoch       uint64
 	hits        int64
-	answer      simAnswer
+	answer      simResult
 	via         transport.Via
 	spentSince  time.Duration // for a refund: the earliest time when its hits were spent
 	interrupted bool          // the node crashed or stalled meanwhile, so the time of the response says nothing
 }
 
-// A simAnswer is what a caller knows of its check.
-type simAnswer uint8
+// A simResult is what a caller knows of its check.
+type simResult uint8
 
 const (
-	simAllowed simAnswer = iota
+	simAllowed simResult = iota
 	simDenied
 	simUnknown // no response, or none by a holder: the hits may be spent
 )
 
-func (a simAnswer) String() string { return [...]string{"allowed", "denied", "unknown"}[a] }
+func (a simResult) String() string { return [...]string{"allowed", "denied", "unknown"}[a] }
 
 // A simFault is something that happened to the cluster.
 type simFault struct {

@@ -165,7 +165,7 @@ var simClasses = []simClass{
 				}
 			}
 			s.join()
-			s.noteSplit(s.now())
+			s.recordSplit(s.now())
 		})
 		s.at(at+startup.DefaultJoinWait+s.span(0, 6*time.Second), s.heal)
 	}},
@@ -328,7 +328,7 @@ func (s *sim) cutLink(both bool) {
 	if both {
 		s.cutOneWay(b, a)
 	}
-	s.noteSplit(s.now())
+	s.recordSplit(s.now())
 }
 
 func (s *sim) cutFor(at time.Duration, both bool) {
@@ -355,5 +355,5 @@ func (s *sim) splitNow() {
 			s.cutOneWay(b, a)
 		}
 	}
-	s.noteSplit(s.now())
+	s.recordSplit(s.now())
 }

@@ -192,7 +192,7 @@ func TestSnapshotOfAHurriedLeave(t *testing.T) {
 			s.crash(other, true)
 		}
 		const bound = 300 * time.Millisecond
-		if took := s.leaveWithin(x, bound); took > bound+goodbyeLeast {
+		if took := s.leaveWithin(x, bound); took > bound+goodbyeTime {
 			t.Errorf("it took %v, of %v", took, bound)
 		}
 		if !s.logged(x.name, "leaving before handoff is complete") || !s.logged(x.name, "snapshot saved") {

@@ -166,7 +166,7 @@ func TestAllLeaveAtOnce(t *testing.T) {
 	})
 }
 
-func TestCrashKeepsWhatWasCopied(t *testing.T) {
+func TestCrashKeepsWhatWasReplicated(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
 		a := nodes[0]

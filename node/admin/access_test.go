@@ -8,8 +8,8 @@ import (
 )
 
 // Each page has a row in access.Routes, and each row there for this port has a page.
-func TestPagesHaveARole(t *testing.T) {
-	routes := (&api{Config: whole(Config{})}).routes()
+func TestRoutesHaveARole(t *testing.T) {
+	routes := (&api{Config: withDefaults(Config{})}).routes()
 	for pattern := range routes {
 		if _, listed := access.Routes[pattern]; !listed {
 			t.Errorf("%s is not in access.Routes, so nobody may use it", pattern)

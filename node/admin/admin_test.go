@@ -47,7 +47,7 @@ func (l lone) Close() error              { return nil }
 const startupTime = time.Second
 
 // newHandler returns the admin API of a single ready node. It must run in a synctest bubble.
-func page(t *testing.T) (*node.Node, http.Handler) {
+func newHandler(t *testing.T) (*node.Node, http.Handler) {
 	t.Helper()
 	gossip := lone{&members.View{Self: "a", Members: []members.Member{
 		{Name: "a", StartID: 1, DataAddr: "127.0.0.1:7070", Serving: true, Version: "v1", Patience: 1},
@@ -67,7 +67,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 		t.Fatalf("after %v, Obstacles() = %v, want none", startupTime, n.Obstacles())
 	}
 	l := transport.NewLimit("api", "all", bucket.Limit{Count: 5, Window: 60_000})
-	return n, Handler(whole(Config{Node: n, Version: "v1",
+	return n, Handler(withDefaults(Config{Node: n, Version: "v1",
 		Callers: func(text string) []policy.Named {
 			return []policy.Named{{Keys: []string{text}, Own: []transport.Check{{Key: []byte(text), Limits: []transport.Limit{l}}}}}
 		},
@@ -76,7 +76,7 @@ func page(t *testing.T) (*node.Node, http.Handler) {
 }
 
 // withDefaults completes a Config with empty implementations.
-func whole(c Config) Config {
+func withDefaults(c Config) Config {
 	fields := reflect.ValueOf(&c).Elem()
 	for i := range fields.NumField() {
 		if f := fields.Field(i); f.Kind() == reflect.Func && f.IsNil() {
@@ -89,7 +89,7 @@ func whole(c Config) Config {
 		}
 	}
 	if c.Store == nil {
-		c.Store = steered{}
+		c.Store = fakeStore{}
 	}
 	if c.Guard == nil {
 		c.Guard = access.NewGuard(nil, nil)
@@ -112,7 +112,7 @@ func get(h http.Handler, path string) (int, string) {
 
 func TestHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, h := page(t)
+		n, h := newHandler(t)
 		if code, body := get(h, "/readyz"); code != 200 || body != "ok\n" {
 			t.Errorf("/readyz while serving: %d %q; want 200 ok", code, body)
 		}
@@ -128,7 +128,7 @@ func TestHealth(t *testing.T) {
 
 func TestMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, h := page(t)
+		_, h := newHandler(t)
 		code, body := get(h, "/v1/members")
 		var v Members
 		if err := json.Unmarshal([]byte(body), &v); err != nil || code != 200 {
@@ -143,7 +143,7 @@ func TestMembers(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, h := page(t)
+		n, h := newHandler(t)
 		all := transport.NewLimit("api", "all", bucket.Limit{Count: 5, Window: 60_000})
 		r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{{Key: []byte("ip=1"), Limits: []transport.Limit{all}, Hits: 2}}}
 		n.Check(&r)
@@ -171,9 +171,9 @@ func TestExplain(t *testing.T) {
 // A program can explain many keys without querying all nodes for each.
 func TestExplainWithoutUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := page(t)
+		n, _ := newHandler(t)
 		asked := 0
-		h := Handler(whole(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { asked++; return Usage{} }}))
+		h := Handler(withDefaults(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { asked++; return Usage{} }}))
 		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || asked != 0 {
 			t.Errorf("%d %s, usage was asked for %d times; want 200 with the holder, and no usage query", code, body, asked)
 		}
@@ -187,7 +187,7 @@ func TestExplainWithoutUsage(t *testing.T) {
 // Every metric exists from the start. No label has text from a caller.
 func TestMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, h := page(t)
+		n, h := newHandler(t)
 		l := transport.NewLimit("", transport.Inline, bucket.Limit{Count: 1, Window: 60_000})
 		for range 3 {
 			r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{{Key: []byte("secret-key"), Limits: []transport.Limit{l}, Hits: 1}}}
@@ -232,7 +232,7 @@ func TestOtherPatience(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	h := Handler(whole(Config{Node: n}))
+	h := Handler(withDefaults(Config{Node: n}))
 	if _, body := get(h, "/metrics"); !strings.Contains(body, "stint_members_other_patience 2\n") {
 		t.Error("stint_members_other_patience is not 2; want b and f counted")
 	}
@@ -250,7 +250,7 @@ func TestOtherPatience(t *testing.T) {
 
 func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, h := page(t)
+		_, h := newHandler(t)
 		for _, c := range []struct {
 			method, query string
 			want          int
@@ -274,7 +274,7 @@ func TestForget(t *testing.T) {
 
 func TestAnythingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, h := page(t)
+		_, h := newHandler(t)
 		for _, c := range []struct {
 			method, path string
 			want         int

@@ -14,7 +14,7 @@ import (
 
 func TestMembersShowTheirPolicies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, h := page(t)
+		n, h := newHandler(t)
 		if _, body := get(h, "/v1/members"); strings.Contains(body, "policies") {
 			t.Errorf("before SetPolicies, /v1/members = %s; want no policies", body)
 		}
@@ -38,7 +38,7 @@ func TestRefusedPeersThatAreMembersNow(t *testing.T) {
 	}
 }
 
-func TestWhoAcceptedTellsANodeFromAProxy(t *testing.T) {
+func TestDiagnoseListenerTellsANodeFromAProxy(t *testing.T) {
 	for name, c := range map[string]struct {
 		response string
 		hangsUp  bool

@@ -31,20 +31,20 @@ func TestNetworks(t *testing.T) {
 }
 
 // A probe of a silent node reveals whether its process is stalled or has exited.
-func TestWhySilent(t *testing.T) {
+func TestProbePeerPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // it accepts, and nobody answers
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := []Member{{Name: "n1", State: "dead", Peers: l.Addr().String()}, {Name: "n2", State: "alive", Peers: l.Addr().String()}}
-	(&api{Config: whole(Config{})}).explainSilence(rows)
+	(&api{Config: withDefaults(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is stalled") || rows[1].Why != "" {
 		t.Errorf("explainSilence() = %+v; want only the first member diagnosed, as stalled", rows)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	(&api{Config: whole(Config{})}).explainSilence(rows)
+	(&api{Config: withDefaults(Config{})}).explainSilence(rows)
 	if !strings.Contains(rows[0].Why, "is not running") {
 		t.Errorf("explainSilence() = %+v; want the first member diagnosed as not running", rows)
 	}

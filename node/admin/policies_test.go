@@ -18,19 +18,19 @@ import (
 )
 
 // A fakeStore reports the policies that this node and other members apply.
-type steered struct {
+type fakeStore struct {
 	RecordStore
 	own    overrides.Running
 	last   *overrides.Record
 	others map[string]overrides.Running
 }
 
-func (s steered) Running() overrides.Running  { return s.own }
-func (s steered) Policies() *overrides.Record { return s.last }
+func (s fakeStore) Running() overrides.Running  { return s.own }
+func (s fakeStore) Policies() *overrides.Record { return s.last }
 
-func (steered) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
+func (fakeStore) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
 
-func (s steered) RunningAt(_ context.Context, names []string) map[string]overrides.Running {
+func (s fakeStore) RunningAt(_ context.Context, names []string) map[string]overrides.Running {
 	asked := map[string]overrides.Running{}
 	for _, name := range names {
 		asked[name] = s.others[name]
@@ -38,7 +38,7 @@ func (s steered) RunningAt(_ context.Context, names []string) map[string]overrid
 	return asked
 }
 
-func (s steered) Put(overrides.Record) (overrides.PutResult, error) {
+func (s fakeStore) Put(overrides.Record) (overrides.PutResult, error) {
 	return overrides.PutResult{Push: 4, Missed: []string{"n1"}}, nil
 }
 
@@ -48,14 +48,14 @@ func TestMembersShowTheirPush(t *testing.T) {
 	pushed := &overrides.Record{Push: 4}
 	refused := overrides.Running{Push: 3, Refused: "push 4: no"}
 	for name, c := range map[string]struct {
-		steered
+		fakeStore
 		want map[string]overrides.Running // same has the digest of this node, and other has not
 	}{
-		"nothing was pushed":      {steered{}, map[string]overrides.Running{"self": {}, "same": {}, "other": {}}},
-		"one member is behind":    {steered{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
-		"two cannot use the push": {steered{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
+		"nothing was pushed":      {fakeStore{}, map[string]overrides.Running{"self": {}, "same": {}, "other": {}}},
+		"one member is behind":    {fakeStore{own: overrides.Running{Push: 4}, last: pushed, others: map[string]overrides.Running{"other": refused}}, map[string]overrides.Running{"self": {Push: 4}, "same": {Push: 4}, "other": refused}},
+		"two cannot use the push": {fakeStore{own: refused, last: pushed, others: map[string]overrides.Running{"same": refused, "other": {Push: 4}}}, map[string]overrides.Running{"self": refused, "same": refused, "other": {Push: 4}}},
 	} {
-		a := &api{Config: Config{Store: c.steered}}
+		a := &api{Config: Config{Store: c.fakeStore}}
 		rows := []Member{{Name: "self", Self: true, Policies: &MemberPolicies{}}, {Name: "same", Policies: &MemberPolicies{}}, {Name: "other", Policies: &MemberPolicies{Other: true}}, {Name: "silent"}}
 		a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &Members{Members: rows})
 		got := map[string]overrides.Running{}
@@ -82,7 +82,7 @@ func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 			{Policy: "api", Differ: []string{"late", "refuses"}}, {Policy: "shop", Lack: []string{"late"}},
 		},
 	}
-	a := &api{Config: Config{Store: steered{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
+	a := &api{Config: Config{Store: fakeStore{own: overrides.Running{Push: 4}, others: map[string]overrides.Running{"late": {Push: 4}, "refuses": {Push: 3, Refused: "push 4: no"}}}}}
 	a.addRunningPolicies(httptest.NewRequest(http.MethodGet, "/v1/members", nil), &page)
 	if p := page.Members[1].Policies; p.Other || p.Digest != "new" || *p.Count != 2 {
 		t.Errorf("late: %+v; want this node's digest and 2 policies", p)
@@ -168,8 +168,8 @@ notify:
 		t.Fatal(err)
 	}
 	pushed := &overrides.Record{Push: 1, Files: []overrides.File{{Name: "shop.yaml", Text: []byte(text)}}}
-	h := Handler(whole(Config{Store: steered{last: pushed}, Guard: access.NewGuard(all, nil)}))
-	for role, whole := range map[access.Role]bool{access.Read: false, access.Steer: true} {
+	h := Handler(withDefaults(Config{Store: fakeStore{last: pushed}, Guard: access.NewGuard(all, nil)}))
+	for role, withDefaults := range map[access.Role]bool{access.Read: false, access.Steer: true} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/policies", nil)
 		r.Header.Set(access.TokenHeader, tokens[role])
 		w := httptest.NewRecorder()
@@ -179,10 +179,10 @@ notify:
 			t.Fatalf("%s: %v: %s; want one file", role, err, w.Body)
 		}
 		got := response.Files[0].Text
-		if whole != (got == text) || strings.Contains(got, "s3cret") != whole || !strings.Contains(got, "hooks.example.com") {
+		if withDefaults != (got == text) || strings.Contains(got, "s3cret") != withDefaults || !strings.Contains(got, "hooks.example.com") {
 			t.Errorf("%s sees:\n%s", role, got)
 		}
-		if _, problems := policy.Parse("shop.yaml", []byte(got)); problems.Err() == whole {
+		if _, problems := policy.Parse("shop.yaml", []byte(got)); problems.Err() == withDefaults {
 			t.Errorf("%s pushes it again: %v; want it to parse only if it was not redacted", role, problems)
 		}
 	}

@@ -17,7 +17,7 @@ const (
 var hasher = table.NewHasher(nil)
 
 // limitsOf returns the limit requests of a check of a key.
-func wantsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
+func limitsOf(t testing.TB, key string, limits ...string) []table.LimitRequest {
 	t.Helper()
 	var requests []table.LimitRequest
 	for _, text := range limits {
@@ -54,7 +54,7 @@ func newFixture(t testing.TB, limits ...string) *fixture {
 	if limits == nil {
 		limits = []string{"10000/1h"}
 	}
-	return &fixture{t, New(64), 1000 * sec, wantsOf(t, "k", limits...)}
+	return &fixture{t, New(64), 1000 * sec, limitsOf(t, "k", limits...)}
 }
 
 // lend stores a lease, as if it had been asked for 1 ms ago.
@@ -93,7 +93,7 @@ func (b *fixture) wantUnused(want ...uint32) []Unused {
 	return ended
 }
 
-func TestLoan(t *testing.T) {
+func TestLease(t *testing.T) {
 	b := newFixture(t)
 	b.check(1, Miss)
 	b.lend(100, 200*time.Millisecond)
@@ -144,7 +144,7 @@ func TestUnusedHitsAreSentAgain(t *testing.T) {
 }
 
 // If the response takes longer than the term, nothing is handed out, and everything is returned.
-func TestLateLoanIsReturned(t *testing.T) {
+func TestLateLeaseIsReturned(t *testing.T) {
 	b := newFixture(t)
 	b.AddLease(b.StartRequest(b.now-100*ms), b.now, b.limits, Grant{50, 100 * time.Millisecond, 7, holder}, allowed(5000))
 	b.check(1, Miss)
@@ -152,7 +152,7 @@ func TestLateLoanIsReturned(t *testing.T) {
 }
 
 // A lease ends after Term, even if the holder grants it for longer.
-func TestLoanEndsAfterTerm(t *testing.T) {
+func TestLeaseEndsAfterTerm(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, time.Hour)
 	b.now += 199*ms - 1
@@ -161,7 +161,7 @@ func TestLoanEndsAfterTerm(t *testing.T) {
 	b.check(1, Miss)
 }
 
-func TestNewLoanReturnsTheOldOne(t *testing.T) {
+func TestNewLeaseReturnsTheOldOne(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
 	b.check(20, FromLease)
@@ -188,13 +188,13 @@ func TestEachShapeIsItsOwn(t *testing.T) {
 			}
 		}
 	}
-	other("a raised limit", wantsOf(t, "k", "10001/1h", "20000/1d"))
+	other("a raised limit", limitsOf(t, "k", "10001/1h", "20000/1d"))
 	other("one limit less", b.limits[:1])
 	other("the other order", []table.LimitRequest{b.limits[1], b.limits[0]})
-	other("another key", wantsOf(t, "k2", "10000/1h", "20000/1d"))
-	other("another window", wantsOf(t, "k", "10000/2h", "20000/1d"))
-	other("another algorithm", wantsOf(t, "k", "10000/1h", "20000/1d fixed_window"))
-	other("another burst", wantsOf(t, "k", "10000/1h", "20000/1d token_bucket"))
+	other("another key", limitsOf(t, "k2", "10000/1h", "20000/1d"))
+	other("another window", limitsOf(t, "k", "10000/2h", "20000/1d"))
+	other("another algorithm", limitsOf(t, "k", "10000/1h", "20000/1d fixed_window"))
+	other("another burst", limitsOf(t, "k", "10000/1h", "20000/1d token_bucket"))
 	for what, change := range map[string]func(*table.LimitRequest){
 		"shadow":       func(w *table.LimitRequest) { w.Shadow = true },
 		"count_denied": func(w *table.LimitRequest) { w.CountDenied = true },
@@ -224,7 +224,7 @@ func TestDenial(t *testing.T) {
 	b.check(2, Miss)
 }
 
-func TestHowLongADenialIsRemembered(t *testing.T) {
+func TestHowLongADenialIsCached(t *testing.T) {
 	each := denied(time.Hour)
 	each.Each = []bucket.State{{Reset: time.Minute}, {Reset: 70 * time.Millisecond}}
 	never := &bucket.Outcome{Never: true}
@@ -305,7 +305,7 @@ func TestDenialsReplaceEachOther(t *testing.T) {
 }
 
 // A lease is used up even if the holder has nothing left. Then no check asks for another lease.
-func TestLoanBeforeDenial(t *testing.T) {
+func TestLeaseBeforeDenial(t *testing.T) {
 	b := newFixture(t)
 	for range 40 {
 		b.HitsToBorrow(b.now, b.limits, 1)
@@ -332,7 +332,7 @@ func TestLoanBeforeDenial(t *testing.T) {
 }
 
 // A refund forgets the denials of its key, not the leases.
-func TestRefundKeepsLoans(t *testing.T) {
+func TestRefundKeepsLeases(t *testing.T) {
 	b := newFixture(t)
 	b.lend(50, Term)
 	b.ClearDenials(b.limits[0].ID.Key)
@@ -405,12 +405,12 @@ func TestDrop(t *testing.T) {
 }
 
 // A full cache evicts denials before leases, and among leases the least recently used. Its unused hits are returned.
-func TestFullCacheReplacesTheLeastUseful(t *testing.T) {
+func TestFullCacheEvicts(t *testing.T) {
 	b := newFixture(t)
 	b.Cache = New(1) // one set
 	shapes := make([][]table.LimitRequest, setEntries+2)
 	for i := range shapes {
-		shapes[i] = wantsOf(t, string(rune('a'+i)), "10000/1h")
+		shapes[i] = limitsOf(t, string(rune('a'+i)), "10000/1h")
 	}
 	for i := range setEntries {
 		b.limits = shapes[i]

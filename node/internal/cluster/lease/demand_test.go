@@ -73,7 +73,7 @@ func TestRareChecksDoNotBorrow(t *testing.T) {
 func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 	p := New(0)
 	now := 1000 * sec
-	limit := wantsOf(t, "k", "10000/1h")
+	limit := limitsOf(t, "k", "10000/1h")
 	wishes := 0
 	for i := range 200_000 {
 		limits := append([]table.LimitRequest(nil), limit...)
@@ -89,7 +89,7 @@ func TestFloodOfKeysMakesNoEntries(t *testing.T) {
 }
 
 // Leases grow until each lasts for a term, and shrink when fewer hits are asked for.
-func TestLoansAdapt(t *testing.T) {
+func TestLeasesAdapt(t *testing.T) {
 	b := newFixture(t, "100000000/1h")
 	var forwarded, leases, last int
 	run := func(d time.Duration, every bucket.Instant) {
@@ -150,7 +150,7 @@ func TestRenewal(t *testing.T) {
 	b.check(30, FromLease)
 }
 
-func TestLoanSize(t *testing.T) {
+func TestGrantSize(t *testing.T) {
 	for _, c := range []struct {
 		limit, remaining, requested, hits uint32
 		members                           int

@@ -45,7 +45,7 @@ func runModel(t *testing.T, seed uint64) {
 	var shapes [][]table.LimitRequest
 	for i := range 24 {
 		limits := [][]string{{"10000/1h"}, {"10000/1h", "50000/1d fixed_window"}, {"3000/1m token_bucket burst=9000"}, {"20/1h"}}[i%4]
-		shapes = append(shapes, wantsOf(t, fmt.Sprint("key", i/6), limits...)) // several shapes of one key
+		shapes = append(shapes, limitsOf(t, fmt.Sprint("key", i/6), limits...)) // several shapes of one key
 		if i%6 > 3 {
 			for k := range shapes[i] {
 				shapes[i][k].Limit.Count += uint32(i)
@@ -180,7 +180,7 @@ func runModel(t *testing.T, seed uint64) {
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
 	const leases, hits, asked = 300, 50, 20_000
-	limits := [][]table.LimitRequest{wantsOf(t, "a", "10000/1h"), wantsOf(t, "b", "10000/1h"), wantsOf(t, "c", "10000/1h")}
+	limits := [][]table.LimitRequest{limitsOf(t, "a", "10000/1h"), limitsOf(t, "b", "10000/1h"), limitsOf(t, "c", "10000/1h")}
 	start := time.Now()
 	clock := func() bucket.Instant { return 1000*sec + bucket.Instant(time.Since(start)/time.Microsecond) }
 	var mu sync.Mutex
@@ -230,7 +230,7 @@ func TestConcurrentUse(t *testing.T) {
 	}
 }
 
-func TestAnswersAllocateNothing(t *testing.T) {
+func TestDecisionsAllocateNothing(t *testing.T) {
 	b := newFixture(t)
 	b.lend(1_000_000, Term)
 	var o bucket.Outcome
@@ -256,7 +256,7 @@ func TestAnswersAllocateNothing(t *testing.T) {
 	}
 }
 
-func BenchmarkAnswer(b *testing.B) {
+func BenchmarkDecide(b *testing.B) {
 	k := newFixture(b)
 	var o bucket.Outcome
 	var f HoldID
@@ -267,7 +267,7 @@ func BenchmarkAnswer(b *testing.B) {
 		}
 	})
 	b.Run("nothing", func(b *testing.B) {
-		other := wantsOf(b, "other", "10000/1h")
+		other := limitsOf(b, "other", "10000/1h")
 		for b.Loop() {
 			if k.Has(other[0].ID.Key) {
 				b.Fatal("Has() = true for a key that was never stored")
@@ -275,7 +275,7 @@ func BenchmarkAnswer(b *testing.B) {
 		}
 	})
 	b.Run("want", func(b *testing.B) {
-		other := wantsOf(b, "other", "10000/1h")
+		other := limitsOf(b, "other", "10000/1h")
 		now := k.now
 		for b.Loop() {
 			k.HitsToBorrow(now, other, 1)

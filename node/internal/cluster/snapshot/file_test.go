@@ -156,7 +156,7 @@ func TestTheLargestPartitionFits(t *testing.T) {
 }
 
 // The largest partition that package bucket makes fits into a block.
-func TestMaxLinesIsLargeEnough(t *testing.T) {
+func TestMaxEntryBytesIsLargeEnough(t *testing.T) {
 	ls := &table.Export{Retired: make([]table.RetiredGeneration, 8)}
 	for range 4 {
 		ls.Generations = append(ls.Generations, table.GenerationExport{Records: make([]table.Record, table.MaxPartitionEntries/4)})
@@ -236,7 +236,7 @@ func TestAnyDamagedByte(t *testing.T) {
 }
 
 // If `use` refuses the entries of a partition, they count as lost and the file as damaged.
-func TestLinesRefusedByTheReader(t *testing.T) {
+func TestEntriesRefusedByTheReader(t *testing.T) {
 	path := written(t, three...)
 	info, err := Read(path, ours, noon, func(p *Partition, _ time.Duration) error {
 		if p.Index == 7 {

@@ -96,7 +96,7 @@ func TestRestoreIntoASmallTable(t *testing.T) {
 
 // If the entries of one partition are wrong although the checksum is right, only that partition is
 // lost.
-func TestBadLinesWithGoodChecksum(t *testing.T) {
+func TestBadEntriesWithGoodChecksum(t *testing.T) {
 	h := newHost(t)
 	h.hold(1)
 	h.take("k", "5/1h", 5)
@@ -151,7 +151,7 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 }
 
 // After a restart a token bucket has an entry in two generations. They refill one after the other, so each counts for longer than it would alone.
-func TestTokensOfTwoHistoriesAreRestored(t *testing.T) {
+func TestTokensOfTwoGenerationsAreRestored(t *testing.T) {
 	const limit = "60/1h token_bucket"
 	h := newHost(t)
 	for epoch := range uint64(2) {

@@ -6,7 +6,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 )
 
-func TestReasonsOfSeeds(t *testing.T) {
+func TestJoinFailure(t *testing.T) {
 	for _, c := range []struct {
 		view *members.View
 		want string

@@ -93,7 +93,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 }
 
 // The expiry is logged daily from two weeks before, or for a short-lived certificate once automatic renewal is overdue. The expiry itself is logged immediately.
-func TestACertificateEndsSoon(t *testing.T) {
+func TestACertificateExpiresSoon(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, x := range []struct {

@@ -103,7 +103,7 @@ func TestPlanIsDocumented(t *testing.T) {
 }
 
 // The peer port has connections for all members, as far as files and memory allow.
-func TestTheSharesFollowTheCluster(t *testing.T) {
+func TestBudgetsFollowTheCluster(t *testing.T) {
 	for _, x := range []struct {
 		memory, files int64
 		members       int

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestRoomPercent(t *testing.T) {
+func TestGCPercent(t *testing.T) {
 	for _, x := range []struct {
 		live uint64
 		want int
@@ -22,7 +22,7 @@ func TestRoomPercent(t *testing.T) {
 }
 
 // After a collection, the headroom follows the live heap.
-func TestTheRoomFollowsTheHeap(t *testing.T) {
+func TestHeadroomFollowsTheHeap(t *testing.T) {
 	was := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(was)
 	t.Setenv("GOGC", "")

@@ -9,7 +9,7 @@ import (
 )
 
 // The collector does not see the entries. So the heap may have what they leave of the process's memory.
-func TestHeapHasWhatLinesLeave(t *testing.T) {
+func TestHeapHasWhatEntriesLeave(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer func() { debug.SetMemoryLimit(before); ownLimit.Store(0) }()
 	node := &Config{OwnsProcess: true}
@@ -32,7 +32,7 @@ func TestHeapHasWhatLinesLeave(t *testing.T) {
 
 // A node that starts again in its process has as many entries as before: the limit that it told the
 // collector is not an operator's.
-func TestSecondStartHasTheSameLines(t *testing.T) {
+func TestSecondStartHasTheSameEntries(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer func() { debug.SetMemoryLimit(before); ownLimit.Store(0) }()
 	c := &Config{Open: fewPorts.Open, OwnsProcess: true, Log: slog.New(slog.DiscardHandler)}
