@@ -52,11 +52,20 @@ func metricOf(t testing.TB, call *ast.CallExpr) Metric {
 	t.Helper()
 	var texts []string
 	for _, arg := range slices.Delete(slices.Clone(call.Args), 2, 3) {
-		text, err := strconv.Unquote(arg.(*ast.BasicLit).Value)
-		if err != nil {
-			t.Fatal(err)
-		}
-		texts = append(texts, text)
+		texts = append(texts, stringOf(t, arg))
 	}
 	return Metric{Name: "stint_" + texts[0], Help: texts[1], Labels: texts[2:]}
+}
+
+// stringOf returns the value of a string literal, or of a concatenation of them.
+func stringOf(t testing.TB, expr ast.Expr) string {
+	t.Helper()
+	if sum, ok := expr.(*ast.BinaryExpr); ok {
+		return stringOf(t, sum.X) + stringOf(t, sum.Y)
+	}
+	text, err := strconv.Unquote(expr.(*ast.BasicLit).Value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
 }
