@@ -32,7 +32,9 @@ func (n *Node) Check(r *transport.Request) {
 	now := n.watchdog.Instant()
 	fresh := n.watchdog.IsFresh(now) // if not, the node may have stalled, and forward waits
 	w := n.workspaces.Get().(*workspace)
-	w.remote, w.remoteKeys, w.hasher = w.remote[:0], [8]uint64{}, n.hasher.Load()
+	w.remote = w.remote[:0]
+	w.remoteKeys = [8]uint64{}
+	w.hasher = n.hasher.Load()
 	r.Decisions = grow(r.Decisions, len(r.Checks))
 	for i := range r.Checks {
 		if i%table.MaxPrefetch == 0 {
@@ -103,7 +105,9 @@ func (w *workspace) lastRemote(key table.KeyHash) int {
 
 // decideHere decides a check of a partition whose route is local. It returns false if the partition
 // is closed or frozen.
-func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key table.KeyHash, partition int, w *workspace, d *transport.Decision) bool {
+func (n *Node) decideHere(
+	now bucket.Instant, rt *route, c *transport.Check, key table.KeyHash, partition int, w *workspace, d *transport.Decision,
+) bool {
 	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
 	part := n.table.Partition(partition)
 	d.Each = statesFor(d.Each, c)
@@ -127,13 +131,23 @@ func (n *Node) decideHere(now bucket.Instant, rt *route, c *transport.Check, key
 	if err != nil {
 		return false
 	}
-	d.Holder, d.Epoch, d.Via = n.cfg.Name, rt.epoch, rt.via(now, w.limits)
+	d.Holder = n.cfg.Name
+	d.Epoch = rt.epoch
+	d.Via = rt.via(now, w.limits)
 	n.applyOnFull(c, d)
 	return true
 }
 
 // decideOne decides a check in a partition that this node holds.
-func decideOne(part *table.Partition, now bucket.Instant, limits []table.LimitRequest, job table.Job, hits int64, r bucket.Receipt, out *bucket.Outcome) error {
+func decideOne(
+	part *table.Partition,
+	now bucket.Instant,
+	limits []table.LimitRequest,
+	job table.Job,
+	hits int64,
+	r bucket.Receipt,
+	out *bucket.Outcome,
+) error {
 	switch {
 	case job.Op != bucket.Ask:
 		return part.Do(now, limits, job, hits, out)
@@ -177,10 +191,19 @@ func mayRefund(c *transport.Check) bool {
 	return c.Hits < 0 || c.Op == bucket.Settle || c.Op == bucket.Undo
 }
 
-func appendLimitRequests(to []table.LimitRequest, now bucket.Instant, c *transport.Check, key table.KeyHash) []table.LimitRequest {
+func appendLimitRequests(
+	to []table.LimitRequest, now bucket.Instant, c *transport.Check, key table.KeyHash,
+) []table.LimitRequest {
 	for i := range c.Limits {
 		l := &c.Limits[i]
-		w := table.LimitRequest{ID: key.ID(l.Window, l.Scope), Limit: l.Limit, Shadow: l.Shadow, CountDenied: l.CountDenied, Refundable: c.Refundable, Calendar: l.CalendarAt(now)}
+		w := table.LimitRequest{
+			ID:          key.ID(l.Window, l.Scope),
+			Limit:       l.Limit,
+			Shadow:      l.Shadow,
+			CountDenied: l.CountDenied,
+			Refundable:  c.Refundable,
+			Calendar:    l.CalendarAt(now),
+		}
 		switch {
 		case l.Unit == bucket.Requests && c.Op == bucket.Ask && -1 <= c.Hits && c.Hits <= 1:
 			// One hit equals one request, and counting hits lets the lease cache decide the check.

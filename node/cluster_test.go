@@ -79,7 +79,8 @@ type expectingPeers struct{ *members.Members }
 
 func (expectingPeers) Alone() bool { return false }
 
-// onSimulatedNetwork runs f with an in-memory network, in simulated time. Timeouts expire only when the test makes them, however busy the host is.
+// onSimulatedNetwork runs f with an in-memory network, in simulated time. Timeouts expire only when
+// the test makes them, however busy the host is.
 func onSimulatedNetwork(t *testing.T, f func(t *testing.T, nw *testNetwork)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T) {

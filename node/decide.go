@@ -116,7 +116,9 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 		}
 		n.stats.relayedForOthers.Add(uint64(e.Times))
 		c := &call.Checks[i]
-		c.Relayed, c.Request, c.Deadline = &batch[i], e.Request, time.Now().Add(e.TimeLeft)
+		c.Relayed = &batch[i]
+		c.Request = e.Request
+		c.Deadline = time.Now().Add(e.TimeLeft)
 		c.Epoch, c.Relay = max(e.Epoch, rt.epoch), false
 		rt.holder.send(c)
 	}

@@ -90,7 +90,14 @@ func (n *Node) Explain(key []byte, peeks []transport.Check) Explanation {
 	hash := n.hasher.Load().Key(key)
 	p := hash.Partition(ring.Partitions)
 	rt := n.routes[p].Load()
-	e := Explanation{Key: string(key), Partition: p, Holder: rt.holderName, Here: rt.here(), Epoch: rt.epoch, Way: rt.kind.String()}
+	e := Explanation{
+		Key:       string(key),
+		Partition: p,
+		Holder:    rt.holderName,
+		Here:      rt.here(),
+		Epoch:     rt.epoch,
+		Way:       rt.kind.String(),
+	}
 	if r := n.ring.Load(); r != nil {
 		e.Home, e.Ring = r.Home(p), r.ID().String()
 	}
@@ -147,13 +154,19 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 			list = append(list, x)
 			continue
 		}
-		if l.Rule != transport.Inline && d.Current == 0 && d.Allowed && (d.Via == transport.ViaHolder || d.Via == transport.ViaClaimed) {
+		if l.Rule != transport.Inline && d.Current == 0 && d.Allowed &&
+			(d.Via == transport.ViaHolder || d.Via == transport.ViaClaimed) {
 			continue
 		}
 		if d.Holder != e.Holder {
 			x.Holder = d.Holder
 		}
-		x.Allowed, x.Spent, x.Remaining, x.ResetMS, x.RetryMS, x.Via = d.Allowed, d.Current, d.Remaining, millisUp(d.Reset), millisUp(d.Retry), d.Via.String()
+		x.Allowed = d.Allowed
+		x.Spent = d.Current
+		x.Remaining = d.Remaining
+		x.ResetMS = millisUp(d.Reset)
+		x.RetryMS = millisUp(d.Retry)
+		x.Via = d.Via.String()
 		x.LockedOut = d.LockedOut
 		if x.Spent > 0 {
 			x.entry = entryRef{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
@@ -166,7 +179,13 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 func (n *Node) explainLeases(key uint64) []LeaseEntry {
 	var list []LeaseEntry
 	for _, h := range n.leases.Explain(n.clock.Now(), key) {
-		x := LeaseEntry{Left: h.Left, Granted: h.Granted, EndsMS: millisUp(h.Ends), Denied: h.DeniedHits, DeniedMS: millisUp(h.DeniedFor)}
+		x := LeaseEntry{
+			Left:     h.Left,
+			Granted:  h.Granted,
+			EndsMS:   millisUp(h.Ends),
+			Denied:   h.DeniedHits,
+			DeniedMS: millisUp(h.DeniedFor),
+		}
 		for _, l := range h.Limits {
 			x.Limits = append(x.Limits, l.String())
 		}

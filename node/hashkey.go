@@ -23,7 +23,8 @@ func (lp *loop) followHashKey() {
 	}
 	if lp.Phase() == Serving && k.IsExposed() && lp.mayWarn("the hash key is public", forever) {
 		lp.log.Info("hash key is public",
-			"hint", "the cluster was started without a secret or on an older release; callers that choose their own keys can force the eviction of other keys' counters")
+			"hint", "the cluster was started without a secret or on an older release; "+
+				"callers that choose their own keys can force the eviction of other keys' counters")
 	}
 }
 
@@ -52,7 +53,8 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 // confirmHashKey tells gossip that this node and another one decide under one key, which then never
 // changes.
 func (lp *loop) confirmHashKey() {
-	if lp.Phase() == Serving && slices.ContainsFunc(lp.view.Members, func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() && m.Serving }) {
+	otherServes := func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() && m.Serving }
+	if lp.Phase() == Serving && slices.ContainsFunc(lp.view.Members, otherServes) {
 		lp.cfg.HashKey.Confirm(lp.hashKey.Hasher)
 	}
 }

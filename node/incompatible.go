@@ -40,13 +40,15 @@ func (n *Node) controlFailed(with peer.Member, err error) {
 	if l := n.contacts.find(with); l != nil && unreadable(err) && !l.incompatible.Swap(true) {
 		n.log.Error("peer protocol is incompatible",
 			"member", with.Name, "error", err,
-			"hint", "replication between the two nodes fails, so a crash of either loses its counters; run the same release on all nodes")
+			"hint", "replication between the two nodes fails, so a crash of either loses its counters; "+
+				"run the same release on all nodes")
 	}
 }
 
 // unreadable reports whether the receiver could not decode the packet. A remote error arrives as text.
 func unreadable(err error) bool {
-	return errors.Is(err, control.ErrUnreadable) || (errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error()))
+	return errors.Is(err, control.ErrUnreadable) ||
+		(errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), control.ErrUnreadable.Error()))
 }
 
 // comparePatience warns about each member whose patience differs from this node's: once, and again
@@ -71,7 +73,8 @@ func (lp *loop) compareTimeZones() {
 	for _, m := range lp.view.OtherTimeZones() {
 		if lp.mayWarn(fmt.Sprint(m.Name, " has tzdata ", m.TZData), forever) {
 			lp.log.Warn("member uses a different time zone database", "member", m.Name, "there", m.TZData, "here", self.TZData,
-				"hint", "calendar windows in recently changed zones may differ; use the same release of Stint and of tzdata on all nodes")
+				"hint", "calendar windows in recently changed zones may differ; "+
+					"use the same release of Stint and of tzdata on all nodes")
 		}
 	}
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Callers acquire permits through all nodes. A third of them die, and so does a node. No more than 20 run at once, except for permits that the dead node had granted and not yet replicated. After `max`, all permits of the dead callers are free.
+// Callers acquire permits through all nodes. A third of them die, and so does a node. No more than
+// 20 run at once, except for permits that the dead node had granted and not yet replicated. After
+// `max`, all permits of the dead callers are free.
 func TestPermitsInACluster(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const most = 20

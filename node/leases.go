@@ -34,7 +34,9 @@ func (n *Node) mayUseCache(now bucket.Instant, c *transport.Check, key table.Key
 
 // decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
 // borrow is the size of the lease to request with the check.
-func (n *Node) decideFromCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision) (decided bool, borrow uint32) {
+func (n *Node) decideFromCache(
+	now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace, d *transport.Decision,
+) (decided bool, borrow uint32) {
 	if !n.mayUseCache(now, c, key, w) {
 		return false, 0
 	}
@@ -90,13 +92,17 @@ func (n *Node) Denied(r *transport.Request) (denied bool) {
 			continue
 		}
 		// Another check may be a violation. Only its holder can tell, and lock the caller out.
-		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) || !n.leases.DecideFromDenial(now, w.limits, uint32(c.Hits), &denial, &from) {
+		if locksOut(r.Checks[:i]) || locksOut(r.Checks[i+1:]) ||
+			!n.leases.DecideFromDenial(now, w.limits, uint32(c.Hits), &denial, &from) {
 			continue
 		}
 		if !denied {
 			r.Decisions = grow(r.Decisions, len(r.Checks))
 			for k := range r.Decisions {
-				r.Decisions[k] = transport.Decision{Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each[:0]}, Via: transport.ViaDeniedCache}
+				r.Decisions[k] = transport.Decision{
+					Outcome: bucket.Outcome{By: -1, Each: r.Decisions[k].Each[:0]},
+					Via:     transport.ViaDeniedCache,
+				}
 			}
 		}
 		denied = true
@@ -155,7 +161,8 @@ func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 		n.leases.ClearDenial(pc.Limits, uint32(pc.Hits))
 	}
 	if l := &pc.Lease; l.Hits > 0 {
-		n.leases.AddLease(f.requestStart, n.clock.Now(), pc.Limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, o)
+		grant := lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}
+		n.leases.AddLease(f.requestStart, n.clock.Now(), pc.Limits, grant, o)
 	} else if pc.LeaseWanted > 0 {
 		n.leases.LeaseRefused(n.clock.Now(), pc.Limits)
 	}
@@ -164,14 +171,17 @@ func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 // returnLateLease schedules the return of a lease that arrived after its check had expired. The
 // zero lease.RequestStart makes it expire immediately.
 func (n *Node) returnLateLease(limits []table.LimitRequest, l peer.Lease, from lease.HoldID) {
-	n.leases.AddLease(lease.RequestStart{}, n.clock.Now(), limits, lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}, nil)
+	grant := lease.Grant{Hits: l.Hits, Term: l.TTL, Receipt: l.Receipt, From: from}
+	n.leases.AddLease(lease.RequestStart{}, n.clock.Now(), limits, grant, nil)
 }
 
 // storeLateDenial caches a denial that arrived after its check had expired. Without it, a node
 // whose callers wait less than a round trip would never deny anything. The check's limits are gone
 // by now, so the check must have been of one rule. The denial is then stable if nothing remains
 // (see isStableDenial).
-func (n *Node) storeLateDenial(limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time) {
+func (n *Node) storeLateDenial(
+	limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time,
+) {
 	if denial.Remaining == 0 && countsHits(limits) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.StartRequest(n.clock.At(sentAt)), n.clock.Now(), limits, hits, denial, from)
 	}
@@ -200,7 +210,8 @@ func isStableDenial(limits []transport.Limit, o *bucket.Outcome) bool {
 	}
 	for i := range o.Each {
 		l := &limits[i]
-		if o.Each[i].Remaining > 0 && l.Text != transport.Blocked && (l.Policy == "" || l.Policy != by.Policy || l.Rule != by.Rule) {
+		if o.Each[i].Remaining > 0 && l.Text != transport.Blocked &&
+			(l.Policy == "" || l.Policy != by.Policy || l.Rule != by.Rule) {
 			return false
 		}
 	}

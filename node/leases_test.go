@@ -113,7 +113,8 @@ func TestDeniedCache(t *testing.T) {
 	})
 }
 
-// A node decides as the holder does, even if it saw a denial earlier and others have since spent what remained.
+// A node decides as the holder does, even if it saw a denial earlier and others have since spent
+// what remained.
 func TestCachedDenialTellsWhatIsLeft(t *testing.T) {
 	inSim(t, func(s *sim) {
 		rule := func(name, text string) transport.Limit { return transport.NewLimit("api", name, limit(t, text).Limit) }
@@ -236,7 +237,8 @@ func TestGroupIsDeniedWithoutSpending(t *testing.T) {
 	})
 }
 
-// A request that exceeds a limit with a lockout is a violation, even at a node that knows that another check of the request is denied.
+// A request that exceeds a limit with a lockout is a violation, even at a node that knows that
+// another check of the request is denied.
 func TestAKnownDenialHidesNoViolation(t *testing.T) {
 	inSim(t, func(s *sim) {
 		address, account := limit(t, "1/1h"), limit(t, "1/1m lockout=1h")
@@ -260,7 +262,8 @@ func TestAKnownDenialHidesNoViolation(t *testing.T) {
 	})
 }
 
-// Doors reuse the memory of decisions, and show the states that they find in Each. No path of a check leaves an earlier caller's states there.
+// Doors reuse the memory of decisions, and show the states that they find in Each. No path of a
+// check leaves an earlier caller's states there.
 func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "5/1h")

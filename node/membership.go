@@ -41,8 +41,9 @@ func (lp *loop) updateView() {
 		return
 	}
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reachability.mayServe(lp.contactState()) {
+		how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID()))
 		// Begin fails if the next view has another hash key.
-		if how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID())); how != startup.Wait && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
+		if how != startup.Wait && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}
@@ -51,8 +52,14 @@ func (lp *loop) updateView() {
 		lp.appliedView = appliedView{e, r, lp.lastTick}
 		lp.step(e)
 	}
-	lp.cfg.Gossip.SetLocal(members.Local{Serving: lp.Phase() == Serving, Leaving: lp.Phase() == Leaving, RingID: uint64(r.ID()), Unreached: lp.reachability.mustStayOut(lp.contactState()),
-		BeganAlone: lp.beganAlone, Policies: lp.policies.digest()})
+	lp.cfg.Gossip.SetLocal(members.Local{
+		Serving:    lp.Phase() == Serving,
+		Leaving:    lp.Phase() == Leaving,
+		RingID:     uint64(r.ID()),
+		Unreached:  lp.reachability.mustStayOut(lp.contactState()),
+		BeganAlone: lp.beganAlone,
+		Policies:   lp.policies.digest(),
+	})
 }
 
 // An appliedView is the view that the state machine last received.
@@ -76,7 +83,14 @@ func (t *appliedView) needsUpdate(r *ring.Ring, e hold.ViewChanged, now time.Dur
 // viewChanged returns the event that tells the state machine of the view and the ring.
 func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 	self, _ := lp.view.Get(lp.cfg.Name)
-	e := hold.ViewChanged{Zone: self.Zone, Home: r.Home, Successors: r.Successors, Left: map[string]uint64{}, MayHold: lp.Phase() == Serving || lp.Phase() == Leaving, Alone: lp.beganAlone}
+	e := hold.ViewChanged{
+		Zone:       self.Zone,
+		Home:       r.Home,
+		Successors: r.Successors,
+		Left:       map[string]uint64{},
+		MayHold:    lp.Phase() == Serving || lp.Phase() == Leaving,
+		Alone:      lp.beganAlone,
+	}
 	for _, m := range lp.view.Members {
 		switch {
 		case m.Name == lp.cfg.Name:

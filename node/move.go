@@ -20,7 +20,10 @@ const moveGap = 10 * time.Second
 func (m *Move) next(came map[claimKey]int, now time.Time) *Move {
 	from := map[string]int{}
 	for c, count := range came {
-		if c.holder != "" && (c.why == hold.ReasonHandedOver || c.why == hold.ReasonClaimedWithReplica || c.why == hold.ReasonClaimedWithoutReplica) {
+		moved := c.why == hold.ReasonHandedOver ||
+			c.why == hold.ReasonClaimedWithReplica ||
+			c.why == hold.ReasonClaimedWithoutReplica
+		if moved && c.holder != "" {
 			from[c.holder] += count
 		}
 	}

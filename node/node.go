@@ -104,10 +104,28 @@ func New(cfg Config) (*Node, error) {
 	}
 	n.inbox = control.NewInbox(ring.Partitions, &n.controlStats)
 	lp := &loop{
-		Node:    n,
-		machine: hold.New(hold.Config{Name: cfg.Name, StartID: cfg.StartID, Partitions: ring.Partitions, Timers: cfg.Timers, LeaseTerm: leaseTerm, NoReplicas: cfg.NoReplication, Replicas: cfg.Replicas}),
-		view:    &members.View{}, release: sync.OnceFunc(func() { close(n.allReleased) }), loopStats: newLoopStats(), events: newEventSummary(), warned: map[string]time.Duration{}, policyWatch: policyWatch{others: policydiff.Comparison{}}, routeCache: routeCache{},
-		startup:      startup.Decider{Self: cfg.Name, NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() }, JoinWait: cfg.JoinWait},
+		Node: n,
+		machine: hold.New(hold.Config{
+			Name:       cfg.Name,
+			StartID:    cfg.StartID,
+			Partitions: ring.Partitions,
+			Timers:     cfg.Timers,
+			LeaseTerm:  leaseTerm,
+			NoReplicas: cfg.NoReplication,
+			Replicas:   cfg.Replicas,
+		}),
+		view:        &members.View{},
+		release:     sync.OnceFunc(func() { close(n.allReleased) }),
+		loopStats:   newLoopStats(),
+		events:      newEventSummary(),
+		warned:      map[string]time.Duration{},
+		policyWatch: policyWatch{others: policydiff.Comparison{}},
+		routeCache:  routeCache{},
+		startup: startup.Decider{
+			Self:         cfg.Name,
+			NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() },
+			JoinWait:     cfg.JoinWait,
+		},
 		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
 	}
 	n.roundTimeout.Store(int64(cfg.Timers.RoundTimeout))
@@ -121,7 +139,14 @@ func New(cfg Config) (*Node, error) {
 	n.hasher.Store(&hasher)
 	n.contacts.openLink = lp.openLink
 	var err error
-	n.server, err = cfg.Server(peer.ServerConfig{Self: n.self(), Decider: n, HandlePacket: n.ReceiveControl, Disconnected: n.PeerDisconnected, Cluster: ClusterID(lp.hashKey.Hasher), Log: cfg.Log})
+	n.server, err = cfg.Server(peer.ServerConfig{
+		Self:         n.self(),
+		Decider:      n,
+		HandlePacket: n.ReceiveControl,
+		Disconnected: n.PeerDisconnected,
+		Cluster:      ClusterID(lp.hashKey.Hasher),
+		Log:          cfg.Log,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -50,10 +50,13 @@ type contactState struct {
 type connectivityFault string
 
 const (
-	faultNone     connectivityFault = ""
-	faultInbound  connectivityFault = "no messages from %[1]s: this node's peer port %[3]s is unreachable. Check --advertise, and the firewall and NAT rules for that port"
-	faultOutbound connectivityFault = "cannot reach the peer port of any member: %[2]s. Check --advertise on those nodes, and the firewall and NAT rules for that port"
-	faultGossip   connectivityFault = "no gossip from %[1]s: this node's gossip port %[4]s is unreachable over both UDP and TCP. Check --advertise, and the firewall and NAT rules for that port"
+	faultNone    connectivityFault = ""
+	faultInbound connectivityFault = "no messages from %[1]s: this node's peer port %[3]s is unreachable. " +
+		"Check --advertise, and the firewall and NAT rules for that port"
+	faultOutbound connectivityFault = "cannot reach the peer port of any member: %[2]s. Check --advertise on those nodes, " +
+		"and the firewall and NAT rules for that port"
+	faultGossip connectivityFault = "no gossip from %[1]s: this node's gossip port %[4]s is unreachable over both UDP " +
+		"and TCP. Check --advertise, and the firewall and NAT rules for that port"
 )
 
 // update records the current state. It returns the fault, once that has lasted for reportFaultAfter.
@@ -91,8 +94,11 @@ func (r *reachability) mustStayOut(s contactState) bool {
 
 func (lp *loop) contactState() contactState {
 	return contactState{
-		hasOthers: slices.ContainsFunc(lp.view.Members, func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() }),
-		deaf:      lp.machine.Deaf(), reachesOthers: lp.machine.ReachesMembers(), starting: lp.Phase() == Starting, noGossip: lp.view.NoGossip,
+		hasOthers:     slices.ContainsFunc(lp.view.Members, func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() }),
+		deaf:          lp.machine.Deaf(),
+		reachesOthers: lp.machine.ReachesMembers(),
+		starting:      lp.Phase() == Starting,
+		noGossip:      lp.view.NoGossip,
 	}
 }
 

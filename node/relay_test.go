@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// relayed sends a coalesced batch entry to the holder through another member, and returns the response and the entry.
+// relayed sends a coalesced batch entry to the holder through another member, and returns the
+// response and the entry.
 func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.Limit, countDenied bool) (peer.Result, *peer.Entry) {
 	t.Helper()
 	c := transport.Check{Key: []byte(key), Hits: 1, Limits: []transport.Limit{l}}
@@ -24,7 +25,8 @@ func relayed(t *testing.T, via *testNode, times uint32, key string, l transport.
 	return a, e
 }
 
-// The relay sends one check for a whole batch entry, and passes on the holder's decision for the first denied check.
+// The relay sends one check for a whole batch entry, and passes on the holder's decision for the
+// first denied check.
 func TestCoalescedChecksAreRelayedAsOne(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)

@@ -16,7 +16,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Five of eight members die and never return. Those whose process was killed are removed, and stop counting as missing. Those whose host is silent may be behind a network partition, so they count until an operator removes them. None of them costs a connection.
+// Five of eight members die and never return. Those whose process was killed are removed, and stop
+// counting as missing. Those whose host is silent may be behind a network partition, so they count
+// until an operator removes them. None of them costs a connection.
 func TestTheDeadAreRemoved(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {

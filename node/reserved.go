@@ -55,7 +55,8 @@ func (n *Node) queryReserved(holder string, entries []entryRef) []uint64 {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var hits []uint64
-	if peerjson.Client(n.Query).Query(ctx, holder, peer.QueryReserved, entries, &hits, 2+maxReservedEntries) != nil || len(hits) != len(entries) {
+	err := peerjson.Client(n.Query).Query(ctx, holder, peer.QueryReserved, entries, &hits, 2+maxReservedEntries)
+	if err != nil || len(hits) != len(entries) {
 		return nil
 	}
 	return hits
@@ -76,7 +77,8 @@ func (n *Node) reservedHits(entries []entryRef) []uint64 {
 		if err != nil {
 			continue
 		}
-		hits[i] = n.table.Partition(l.ID.Partition(ring.Partitions)).Reserved(n.clock.Now(), &table.LimitRequest{ID: l.ID, Limit: limit})
+		part := n.table.Partition(l.ID.Partition(ring.Partitions))
+		hits[i] = part.Reserved(n.clock.Now(), &table.LimitRequest{ID: l.ID, Limit: limit})
 	}
 	return hits
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// The holder and the replica of a partition crash together. The last node claims the partition, and its hits are lost. The metric, the log and the responses report that. Partitions that the last node replicates keep their hits.
+// The holder and the replica of a partition crash together. The last node claims the partition, and
+// its hits are lost. The metric, the log and the responses report that. Partitions that the last
+// node replicates keep their hits.
 func TestCrashWithoutAReplica(t *testing.T) {
 	inSim(t, func(s *sim) {
 		nodes := s.live()

@@ -59,7 +59,10 @@ func (lp *loop) continueReplication() {
 
 // replicate starts a replication round, in which the state machine sends the changed partitions.
 func (lp *loop) replicate() {
-	lp.moreToReplicate, lp.lastReplication, lp.replication.exported, lp.replication.at = false, lp.watchdog.Now(), 0, lp.clock.Now()
+	lp.moreToReplicate = false
+	lp.lastReplication = lp.watchdog.Now()
+	lp.replication.exported = 0
+	lp.replication.at = lp.clock.Now()
 	clear(lp.replication.changes[:])
 	lp.step(hold.ReplicationDue{Seq: lp.changes})
 }

@@ -12,9 +12,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Large clusters send a million heartbeats a second. So their control messages use no connections: sim.carryControl hands a packet directly to the other node. Checks use connections, as in all other simulations.
+// Large clusters send a million heartbeats a second. So their control messages use no connections:
+// sim.carryControl hands a packet directly to the other node. Checks use connections, as in all
+// other simulations.
 
-// simControlTrip is the longest round trip of a packet. All packets arrive at multiples of it, because each distinct instant is expensive to simulate.
+// simControlTrip is the longest round trip of a packet. All packets arrive at multiples of it,
+// because each distinct instant is expensive to simulate.
 const simControlTrip = time.Millisecond
 
 // carryControl returns the function that brings packets from one run of a member to another.

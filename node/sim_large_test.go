@@ -12,7 +12,9 @@ import (
 	"github.com/stint-limiter/stint/ring"
 )
 
-// Work takes no simulated time, so each node's loop stalls for these costs instead. They are benchmark results, rounded up: BenchmarkCluster in package hold for 300 members, BenchmarkNext in ring, and the replication benchmark in bucket/table.
+// Work takes no simulated time, so each node's loop stalls for these costs instead. They are
+// benchmark results, rounded up: BenchmarkCluster in package hold for 300 members, BenchmarkNext in
+// ring, and the replication benchmark in bucket/table.
 const (
 	costOfEvent  = 2 * time.Microsecond
 	costOfEffect = time.Microsecond       // a message is posted, or a route changes
@@ -21,7 +23,8 @@ const (
 	costOfEntry  = 300 * time.Nanosecond  // of a replica or a handoff
 	costOfMember = 5 * time.Millisecond   // that came to the ring or left it, beside the loop
 
-	// A node is charged for as many entries in each partition as with a million keys. What it sends at once is bounded by maxReplicationBytes.
+	// A node is charged for as many entries in each partition as with a million keys. What it sends
+	// at once is bounded by maxReplicationBytes.
 	chargedEntries = 250
 	entrySize      = 35
 )
@@ -104,7 +107,8 @@ func apartBy(a, b []string) (n int) {
 	return n + len(a) + len(b)
 }
 
-// charge returns the node's Config.afterStep. It sleeps only for whole milliseconds, because each sleep is expensive.
+// charge returns the node's Config.afterStep. It sleeps only for whole milliseconds, because each
+// sleep is expensive.
 func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hold.Effect) {
 	var owed, most time.Duration
 	var ticked time.Time
@@ -146,7 +150,8 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 	}
 }
 
-// costOfEntries returns what the entries of a message cost, if no more than room bytes of them are sent.
+// costOfEntries returns what the entries of a message cost, if no more than room bytes of them are
+// sent.
 func (l *simLarge) costOfEntries(m hold.Message, room int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

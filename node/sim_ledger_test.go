@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A ledger records the checks and decisions of each key, and the faults of the cluster: all that is observable from outside. It determines how much error the guarantees permit.
+// A ledger records the checks and decisions of each key, and the faults of the cluster: all that is
+// observable from outside. It determines how much error the guarantees permit.
 type ledger struct {
 	mu       sync.Mutex // protects following fields
 	keys     []*simKey
@@ -76,13 +77,15 @@ type simFault struct {
 	comesBack bool
 }
 
-// lossWindow is how far back a crash may lose admitted hits: 50 ms until the next replication, three round trips, and the wait for a lost message.
+// lossWindow is how far back a crash may lose admitted hits: 50 ms until the next replication,
+// three round trips, and the wait for a lost message.
 const lossWindow = 150 * time.Millisecond
 
 // faultEffect is how long after a fault two holders may get the same hit, or a refund may be lost.
 const faultEffect = 1500 * time.Millisecond
 
-// maxParts is the number of generations at which a partition compacts two of them into one. Later changes to these do not count. There are four, and one from before the network partition.
+// maxParts is the number of generations at which a partition compacts two of them into one. Later
+// changes to these do not count. There are four, and one from before the network partition.
 const maxParts = 4
 
 // simLimits are the limits of the keys. simHotLimits are those of a sim with hot keys, most of

@@ -33,7 +33,12 @@ func (n *Node) FinalSnapshotError() error {
 
 // snapshotCluster identifies the cluster in a snapshot. A node refuses snapshots of other clusters.
 func (lp *loop) snapshotCluster() snapshot.Cluster {
-	return snapshot.Cluster{HashKey: lp.hashKey.Hasher.Fingerprint(), Key: lp.hashKey.Key, Partitions: ring.Partitions, Constants: ring.Constants()}
+	return snapshot.Cluster{
+		HashKey:    lp.hashKey.Hasher.Fingerprint(),
+		Key:        lp.hashKey.Key,
+		Partitions: ring.Partitions,
+		Constants:  ring.Constants(),
+	}
 }
 
 // restore loads the snapshot before the loop starts. It notifies the state machine only after it

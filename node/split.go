@@ -200,7 +200,8 @@ func (lp *loop) updateSplit() {
 	case lp.beganAlone: // already logged
 	case lp.Phase() == Leaving: // most likely the whole cluster is stopping
 	default:
-		lp.log.Warn("members are unreachable", "missing", lp.wholeCluster.missing, "heard", s.visible, "of", s.whole, "without_one", lp.cfg.OnSplit.String(),
+		lp.log.Warn("members are unreachable", "missing", lp.wholeCluster.missing, "heard", s.visible, "of", s.whole,
+			"without_one", lp.cfg.OnSplit.String(),
 			"hint", "this may be a network partition; each rule's on_split applies")
 	}
 	lp.split.Store(s)

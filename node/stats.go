@@ -170,9 +170,18 @@ func (lp *loop) publishStats() {
 func (n *Node) Stats() Stats {
 	n.callInLoop(loopTimeout, (*loop).publishStats)
 	s := *n.published.Load()
-	s.Retried, s.Moved, s.Relayed, s.RelayedForOthers = n.stats.retried.Load(), n.stats.moved.Load(), n.stats.relayed.Load(), n.stats.relayedForOthers.Load()
-	s.LeasesGranted, s.HitsLeased, s.HitsReturned = n.stats.leasesGranted.Load(), n.stats.hitsLeased.Load(), n.stats.hitsReturned.Load()
-	s.Table, s.Leases, s.Control, s.Peers, s.LateAfter = n.table.Stats(), n.leases.Stats(), &n.controlStats, map[string]PeerStats{}, n.cfg.lateAfter()
+	s.Retried = n.stats.retried.Load()
+	s.Moved = n.stats.moved.Load()
+	s.Relayed = n.stats.relayed.Load()
+	s.RelayedForOthers = n.stats.relayedForOthers.Load()
+	s.LeasesGranted = n.stats.leasesGranted.Load()
+	s.HitsLeased = n.stats.hitsLeased.Load()
+	s.HitsReturned = n.stats.hitsReturned.Load()
+	s.Table = n.table.Stats()
+	s.Leases = n.leases.Stats()
+	s.Control = &n.controlStats
+	s.Peers = map[string]PeerStats{}
+	s.LateAfter = n.cfg.lateAfter()
 	if n.saver != nil {
 		kept := n.saver.Stats()
 		s.Snapshot = &kept

@@ -97,8 +97,10 @@ func (lp *loop) roundTripWarning() string {
 	if lp.warningTimers.tooFar.Observe(lp.lastTick, tooFar) < tooFarAfter {
 		return ""
 	}
-	return fmt.Sprintf("The round trip to %s takes %d ms, but --patience covers only %d ms. Checks may time out, and a failover may be slow or exceed a limit. "+
-		"Set --patience %d on all nodes, or run one cluster per region.", farthest, rtt.Milliseconds(), covered.Milliseconds(), patienceFor(rtt))
+	return fmt.Sprintf("The round trip to %s takes %d ms, but --patience covers only %d ms. Checks may time out, "+
+		"and a failover may be slow or exceed a limit. "+
+		"Set --patience %d on all nodes, or run one cluster per region.",
+		farthest, rtt.Milliseconds(), covered.Milliseconds(), patienceFor(rtt))
 }
 
 // patienceFor returns the lowest whole --patience that covers a round-trip time. The measurement
@@ -118,7 +120,8 @@ func (lp *loop) udpWarning() string {
 		return ""
 	}
 	self, _ := lp.view.Get(lp.cfg.Name)
-	return fmt.Sprintf("Gossip reaches %s over TCP, but not over UDP. Limits are not affected, but changes of membership take longer to spread. "+
+	return fmt.Sprintf("Gossip reaches %s over TCP, but not over UDP. Limits are not affected, "+
+		"but changes of membership take longer to spread. "+
 		"Open the gossip port for UDP in both directions, there and on this node (%s).", textlist.Names(blocked), self.Addr)
 }
 
@@ -131,9 +134,11 @@ func (lp *loop) noHolderWarning(tooFar bool) string {
 	if lp.warningTimers.noHolder.Observe(lp.lastTick, unheld > 0) < noHolderAfter*lp.cfg.Timers.AnnounceEvery {
 		return ""
 	}
-	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port, or raise --patience on all nodes."
+	remedy := "The members do not respond to each other in time: check their CPU and the firewall for the peer port, " +
+		"or raise --patience on all nodes."
 	if tooFar {
 		remedy = "The members are too far apart: raise --patience on all nodes."
 	}
-	return fmt.Sprintf("%d of %d partitions have no holder, so failure_mode decides their checks. %s", unheld, ring.Partitions, remedy)
+	return fmt.Sprintf("%d of %d partitions have no holder, so failure_mode decides their checks. %s",
+		unheld, ring.Partitions, remedy)
 }

@@ -109,7 +109,8 @@ func TestWaysToSendAToken(t *testing.T) {
 	}
 }
 
-// An invalid file is rejected. The message names the line, and never quotes a possible token. Windows saves text with a byte order mark, or in UTF-16.
+// An invalid file is rejected. The message names the line, and never quotes a possible token.
+// Windows saves text with a byte order mark, or in UTF-16.
 func TestTokenFileOfWindows(t *testing.T) {
 	role, err := ParseRole("check")
 	if err != nil {

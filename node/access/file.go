@@ -84,11 +84,12 @@ func parseLine(line string) (h hash, o owner, err error) {
 	}
 	// The words may be in a wrong order, so any of them may be the token.
 	digits, ok := strings.CutPrefix(fields[2], hashPrefix)
-	if sum, err := hex.DecodeString(digits); !ok || err != nil || len(sum) != len(h) {
-		return h, o, fmt.Errorf("invalid token hash: want sha256: and %d hex digits (the file stores the hash, not the token)", 2*len(h))
-	} else {
-		copy(h[:], sum)
+	sum, err := hex.DecodeString(digits)
+	if !ok || err != nil || len(sum) != len(h) {
+		return h, o, fmt.Errorf("invalid token hash: want sha256: and %d hex digits (the file stores the hash, not the token)",
+			2*len(h))
 	}
+	copy(h[:], sum)
 	o.role, err = ParseRole(fields[1])
 	if err != nil {
 		return h, o, fmt.Errorf("invalid role: %w", errRole)
@@ -101,5 +102,6 @@ func parseLine(line string) (h hash, o owner, err error) {
 }
 
 func validName(name string) bool {
-	return name != "" && len(name) <= maxName && utf8.ValidString(name) && name[0] != '#' && !strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
+	return name != "" && len(name) <= maxName && utf8.ValidString(name) && name[0] != '#' &&
+		!strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
 }

@@ -47,7 +47,8 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	r, known := Routes[route]
 	switch {
 	case !known:
-		return "", g.refuse(wrongRole, http.StatusForbidden, "no role is defined for "+route+", so access is denied; please report this bug")
+		return "", g.refuse(wrongRole, http.StatusForbidden,
+			"no role is defined for "+route+", so access is denied; please report this bug")
 	case r.Open:
 		return "", nil
 	}
@@ -65,7 +66,8 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	// safe.
 	if from == ownPage && !g.hosts.has(host) {
 		return "", g.refuse(byBrowser, http.StatusForbidden,
-			fmt.Sprintf("host %.100q is not allowed for browser requests: use the node's IP address, or start it with --allowed-hosts or --token-file", host))
+			fmt.Sprintf("host %.100q is not allowed for browser requests: use the node's IP address, "+
+				"or start it with --allowed-hosts or --token-file", host))
 	}
 	return "", nil
 }
@@ -103,7 +105,8 @@ func (g *Guard) ownerOf(token string, needs Role) (name string, refusal *transpo
 		return "", g.refuse(unknownToken, http.StatusUnauthorized, "unknown token")
 	}
 	if !o.role.may(needs) {
-		return "", g.refuse(wrongRole, http.StatusForbidden, fmt.Sprintf("the role %s is required; the token of %s has %s", needs, o.name, o.role))
+		return "", g.refuse(wrongRole, http.StatusForbidden,
+			fmt.Sprintf("the role %s is required; the token of %s has %s", needs, o.name, o.role))
 	}
 	return o.name, nil
 }
@@ -147,7 +150,9 @@ func (g *Guard) Check(path []byte, h *fasthttp.RequestHeader) *transport.Problem
 	if g.tokens == nil && len(h.Peek("Sec-Fetch-Site")) == 0 && len(h.Peek("Origin")) == 0 {
 		return nil // a program: browsers send Origin with each POST, and no other method is a check
 	}
-	_, refusal := g.Allow(string(path), string(h.Method()), string(h.Host()), func(name string) string { return string(h.Peek(name)) })
+	_, refusal := g.Allow(string(path), string(h.Method()), string(h.Host()), func(name string) string {
+		return string(h.Peek(name))
+	})
 	return refusal
 }
 

@@ -99,7 +99,13 @@ func withinBudget(c *Config, next http.Handler) http.Handler {
 		if c.Messages != nil {
 			longest = min(longest, c.Messages.Stats().Most)
 		}
-		h := budget.Handler{Requests: c.Requests, Messages: c.Messages, LongestBody: longest, Free: isProbe, Next: http.MaxBytesHandler(next, longest)}
+		h := budget.Handler{
+			Requests:    c.Requests,
+			Messages:    c.Messages,
+			LongestBody: longest,
+			Free:        isProbe,
+			Next:        http.MaxBytesHandler(next, longest),
+		}
 		h.ServeHTTP(w, r)
 	})
 }

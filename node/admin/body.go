@@ -51,7 +51,8 @@ const maxChangeBody = 64 << 10
 
 func pushTooLarge(limit int64) error {
 	if limit < maxPushBody {
-		return fmt.Errorf("not enough memory: this node accepts a request body of at most %d bytes; push less, or give the nodes more memory", limit)
+		return fmt.Errorf("not enough memory: this node accepts a request body of at most %d bytes; push less, "+
+			"or give the nodes more memory", limit)
 	}
 	return fmt.Errorf("the request body exceeds %d bytes; the policy files may total %d bytes", limit, MaxPolicies)
 }
@@ -88,7 +89,8 @@ func describeBodyError(err error, into any) string {
 	}
 	if wrong := (*json.SyntaxError)(nil); errors.As(err, &wrong) {
 		_, example, _ := strings.Cut(wants[names[0]], "such as ")
-		return fmt.Sprintf("invalid JSON at byte %d: send one object, with double quotes around names and strings: {%q: %s}", wrong.Offset, names[0], example)
+		return fmt.Sprintf("invalid JSON at byte %d: send one object, with double quotes around names and strings: {%q: %s}",
+			wrong.Offset, names[0], example)
 	}
 	return "cannot read the request body: " + err.Error()
 }

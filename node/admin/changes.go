@@ -267,10 +267,13 @@ func (a *api) findActive(kind string, o *ChangeRequest, wanted []overrides.Recor
 
 // checkHasEffect returns an error if the request would affect nobody.
 func (s *subject) checkHasEffect(kind string, o *ChangeRequest) error {
+	ofProgram := func(e usage.Entry) bool {
+		return e.Policy != "" && o.matchesRule(e.Policy, e.Rule.Rule)
+	}
 	switch {
 	case slices.ContainsFunc(s.Own, func(c transport.Check) bool { return o.matchesLimit(&c.Limits[0]) }):
 		return nil
-	case slices.ContainsFunc(s.reached, func(e usage.Entry) bool { return e.Policy != "" && o.matchesRule(e.Policy, e.Rule.Rule) }):
+	case slices.ContainsFunc(s.reached, ofProgram):
 		return nil // of a program
 	case kind == overrides.Block && (len(s.Own) == 0 || len(s.reached) > 0 || s.unlimited(o.Policy, o.Rule) != ""):
 		return nil // a block also denies callers that are exempt

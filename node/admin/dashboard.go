@@ -17,7 +17,8 @@ var dashboardPolicy = func() string {
 	_, rest, _ := bytes.Cut(dashboardPage, []byte("<script>"))
 	script, _, _ := bytes.Cut(rest, []byte("</script>"))
 	sum := sha256.Sum256(script)
-	return "default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) +
+	return "default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; " +
+		"script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) +
 		"'; form-action 'none'; frame-ancestors 'none'; base-uri 'none'"
 }()
 

@@ -61,7 +61,10 @@ func (a *api) explain(r *http.Request) (any, error) {
 	}
 	for i := range response.Limits {
 		l := &response.Limits[i]
-		terms := s.Terms.Of(&transport.Check{Key: []byte(cmp.Or(l.Key, key)), Limits: []transport.Limit{{Policy: l.Policy, Rule: l.Rule}}})
+		terms := s.Terms.Of(&transport.Check{
+			Key:    []byte(cmp.Or(l.Key, key)),
+			Limits: []transport.Limit{{Policy: l.Policy, Rule: l.Rule}},
+		})
 		l.Conditional, l.DependsOn = terms.Conditional, terms.DependsOn
 		if withoutRule([]byte(l.Key)) == key { // a program's key has the name of its rule in front
 			l.Key = ""
@@ -72,7 +75,10 @@ func (a *api) explain(r *http.Request) (any, error) {
 	for _, k := range keysFor(append([]string{key, s.BlockedBy}, s.Keys...), peeks) {
 		records, _ := a.Store.Find(k)
 		for _, r := range records {
-			if !slices.ContainsFunc(response.Operators, func(o overrides.Record) bool { return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind }) {
+			same := func(o overrides.Record) bool {
+				return o.Stamp == r.Stamp && o.Key == r.Key && o.Kind == r.Kind
+			}
+			if !slices.ContainsFunc(response.Operators, same) {
 				response.Operators = append(response.Operators, r)
 			}
 		}

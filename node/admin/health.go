@@ -17,7 +17,9 @@ const maxStall = 20 * time.Second
 func (a *api) livez(w http.ResponseWriter, _ *http.Request) {
 	if d := a.Node.Stall(); d >= maxStall {
 		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "the event loop has been stalled for %v and no checks are being decided: restart this node and report a bug\n", d.Round(time.Second))
+		fmt.Fprintf(w,
+			"the event loop has been stalled for %v and no checks are being decided: restart this node and report a bug\n",
+			d.Round(time.Second))
 		return
 	}
 	fmt.Fprintln(w, "ok")
@@ -56,7 +58,9 @@ func (a *api) writeWarnings(w io.Writer) {
 		fmt.Fprintf(w, "alone: %s\n", text)
 	}
 	if end, _, _ := a.Certificate(); !end.IsZero() && end.Before(time.Now()) {
-		fmt.Fprintf(w, "certificate: This node's TLS certificate expired on %s, so clients reject it. Renew the certificate in --tls-cert.\n", end.UTC().Format(time.DateOnly))
+		fmt.Fprintf(w,
+			"certificate: This node's TLS certificate expired on %s, so clients reject it. "+
+				"Renew the certificate in --tls-cert.\n", end.UTC().Format(time.DateOnly))
 	}
 }
 
@@ -73,5 +77,6 @@ func (a *api) beganAlone() string {
 		}
 		return s.Why
 	})
-	return strings.TrimSpace("This node has not reached any member named in --join, so it does not share counters with them. " + strings.Join(reasons, "; "))
+	return strings.TrimSpace("This node has not reached any member named in --join, " +
+		"so it does not share counters with them. " + strings.Join(reasons, "; "))
 }

@@ -54,7 +54,11 @@ func (a *api) readHistoryQuery(ctx context.Context, v url.Values, now time.Time)
 		}
 		return err
 	})
-	read("per", func(text string) (err error) { q.Unit, err = usagehistory.ParseUnit(text); q.Each = true; return err })
+	read("per", func(text string) (err error) {
+		q.Unit, err = usagehistory.ParseUnit(text)
+		q.Each = true
+		return err
+	})
 	read("rows", func(text string) (err error) {
 		q.Rows, err = strconv.Atoi(text)
 		if err != nil || q.Rows < 1 {

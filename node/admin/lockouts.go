@@ -92,9 +92,11 @@ func raisedBy(limits []string, peeks []transport.Check) []transport.Check {
 func (r *lockoutResult) failure() string {
 	switch {
 	case len(r.unknown) > 0:
-		return fmt.Sprintf("the lockout of %s may still be active because its holder did not respond: try again", keysOf(r.unknown))
+		return fmt.Sprintf("the lockout of %s may still be active because its holder did not respond: try again",
+			keysOf(r.unknown))
 	case len(r.refused) > 0:
-		return fmt.Sprintf("the lockout of %s is still active because its holder runs an older release: stint reset ends it, and clears the counters too", keysOf(r.refused))
+		return fmt.Sprintf("the lockout of %s is still active because its holder runs an older release: "+
+			"stint reset ends it, and clears the counters too", keysOf(r.refused))
 	}
 	return ""
 }

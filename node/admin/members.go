@@ -19,7 +19,14 @@ import (
 )
 
 func (a *api) members(request *http.Request) (any, error) {
-	page := Members{Phase: a.Node.Phase().String(), NotReady: a.Node.Obstacles(), Warnings: a.Node.Warnings(), Members: []Member{}, You: access.Owner(request), Open: a.Access.Open}
+	page := Members{
+		Phase:    a.Node.Phase().String(),
+		NotReady: a.Node.Obstacles(),
+		Warnings: a.Node.Warnings(),
+		Members:  []Member{},
+		You:      access.Owner(request),
+		Open:     a.Access.Open,
+	}
 	r := a.Node.Ring()
 	if r != nil {
 		page.Ring = r.ID().String()
@@ -32,7 +39,14 @@ func (a *api) members(request *http.Request) (any, error) {
 	for _, m := range view.Members {
 		row := Member{
 			Name: m.Name, State: m.State.String(), Self: m.Name == a.Node.Name(), Serving: m.Serving, Leaving: m.Leaving,
-			StartID: m.StartID, Ring: ring.ID(m.RingID).String(), Checks: m.DataAddr, Peers: m.PeerAddr, Version: m.Version, Zone: m.Zone, TZData: m.TZData, Patience: m.Patience,
+			StartID:  m.StartID,
+			Ring:     ring.ID(m.RingID).String(),
+			Checks:   m.DataAddr,
+			Peers:    m.PeerAddr,
+			Version:  m.Version,
+			Zone:     m.Zone,
+			TZData:   m.TZData,
+			Patience: m.Patience,
 			Policies: policiesOf(policies, m.Name), Incompatible: a.Node.Incompatible(m),
 			RoundTrip: a.Node.RoundTrip(m).Microseconds(),
 		}
@@ -140,9 +154,12 @@ func diagnoseListener(c net.Conn) string {
 	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, maxResponseHead)), nil)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return "It accepts connections but does not respond, so it is stalled or gossip cannot reach it. Check its CPU and the firewall."
+		return "It accepts connections but does not respond, so it is stalled or gossip cannot reach it. " +
+			"Check its CPU and the firewall."
 	case err == nil && response.StatusCode == http.StatusMethodNotAllowed:
-		return "It responds on its peer port, so gossip cannot reach it. Check the firewall for its gossip port, over TCP and UDP."
+		return "It responds on its peer port, so gossip cannot reach it. " +
+			"Check the firewall for its gossip port, over TCP and UDP."
 	}
-	return "A proxy accepts connections for it, but the node is not running or the proxy cannot reach it. Check its log and start it."
+	return "A proxy accepts connections for it, but the node is not running or the proxy cannot reach it. " +
+		"Check its log and start it."
 }

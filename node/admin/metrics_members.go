@@ -34,13 +34,21 @@ func (a *api) collectMembers(to scrape) {
 	for _, w := range a.Node.Warnings() {
 		warnings[w.Cause] = true
 	}
-	to.metric("cluster_warning", "1 for each warning that applies now: round-trip (a member is farther away than --patience covers), udp (gossip over UDP is blocked) or no-holder (partitions have had no holder for seconds). stint health prints the remedy.", warnings, "cause")
+	to.metric("cluster_warning",
+		"1 for each warning that applies now: round-trip (a member is farther away than --patience covers), "+
+			"udp (gossip over UDP is blocked) or no-holder (partitions have had no holder for seconds). "+
+			"stint health prints the remedy.", warnings, "cause")
 	to.metric("members_other_ring", "Live members whose hash ring differs from this node's.", otherRing)
-	to.metric("members_other_patience", "Live members whose --patience differs from this node's. With mismatched timeouts, two members may decide for the same key.", len(v.OtherPatience()))
+	to.metric("members_other_patience",
+		"Live members whose --patience differs from this node's. With mismatched timeouts, "+
+			"two members may decide for the same key.", len(v.OtherPatience()))
 	to.metric("members_other_policies", "Live members whose policies differ from this node's.", otherPolicies)
-	to.metric("members_other_tzdata", "Live members that use a different release of the time zone database than this node.", len(v.OtherTimeZones()))
+	to.metric("members_other_tzdata",
+		"Live members that use a different release of the time zone database than this node.", len(v.OtherTimeZones()))
 	to.metric("members_other_wire", "Live members whose wire protocol is incompatible with this node's.", misread)
-	to.metric("members_refused", "Peers that this node has rejected since it started and that are not members now. Only the last 16 are tracked.", len(refused(v)))
+	to.metric("members_refused",
+		"Peers that this node has rejected since it started and that are not members now. Only the last 16 are tracked.",
+		len(refused(v)))
 }
 
 // clockSkew returns the largest difference between this node's two clocks, or between them and the

@@ -13,7 +13,8 @@ import (
 // leases and files.
 
 func (a *api) collectHealth(to scrape) {
-	to.withLabels(a.Version, runtime.Version(), a.Node.Name()).metric("info", "Always 1. The labels give the Stint version, the Go version and the node name.", true, "version", "go", "node")
+	to.withLabels(a.Version, runtime.Version(), a.Node.Name()).metric("info",
+		"Always 1. The labels give the Stint version, the Go version and the node name.", true, "version", "go", "node")
 	obstacles, causes := a.Node.Obstacles(), map[node.Cause]bool{}
 	for _, cause := range node.Causes {
 		causes[cause] = false
@@ -24,7 +25,9 @@ func (a *api) collectHealth(to scrape) {
 	to.metric("ready", "1 if the node is ready.", len(obstacles) == 0)
 	to.metric("not_ready", "1 for each cause that keeps this node from being ready. See /readyz for details.", causes, "cause")
 	to.metric("loop_stall_seconds", "Time since the node's event loop last ran. A few milliseconds are normal.", a.Node.Stall())
-	to.metric("clock_off_seconds", "Largest skew among this node's wall clock, the clock that it uses for rate limit windows, and the other members' clocks.", a.clockSkew())
+	to.metric("clock_off_seconds",
+		"Largest skew among this node's wall clock, the clock that it uses for rate limit windows, "+
+			"and the other members' clocks.", a.clockSkew())
 	if a.LogDropped != nil {
 		to.metric("log_lines_dropped_total", "Log lines dropped because the log consumer was too slow.", a.LogDropped())
 	}
@@ -36,21 +39,34 @@ func (a *api) collectNode(to scrape) {
 	for via, n := range s.Decisions {
 		decisions[transport.Via(via).String()] = map[string]uint64{"false": n[0], "true": n[1]}
 	}
-	to.metric("checks_total", "Checks that clients sent to this node, by source of the decision (via) and result.", decisions, "via", "allowed")
+	to.metric("checks_total",
+		"Checks that clients sent to this node, by source of the decision (via) and result.", decisions, "via", "allowed")
 	to.metric("forward_retries_total", "Forwarded checks that were retried.", s.Retried)
 	to.metric("forward_moved_total", "Forwarded checks that got the response `moved`, because the member no longer held the partition.", s.Moved)
-	to.metric("relays_total", "Checks relayed to the holder by another member for this node (out), or by this node for another member (in).", map[string]uint64{"out": s.Relayed, "in": s.RelayedForOthers}, "direction")
-	to.metric("jobs_total", "Checks with an ID or an operation that clients sent to this node. op is once, charge, reserve, settle or renew. result is allowed, denied, repeated (the ID was already counted) or unavailable.", s.Jobs, "op", "result")
-	to.metric("job_hits_total", "Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.", s.JobHits, "op")
-	to.metric("ids_forgotten_total", "IDs and reservations evicted early because a partition had too many. A retried check may then count twice, and an evicted reservation stays spent.", s.Table.JobsEvicted)
+	to.metric("relays_total",
+		"Checks relayed to the holder by another member for this node (out), or by this node for another member (in).",
+		map[string]uint64{"out": s.Relayed, "in": s.RelayedForOthers}, "direction")
+	to.metric("jobs_total",
+		"Checks with an ID or an operation that clients sent to this node. op is once, charge, reserve, settle or renew. "+
+			"result is allowed, denied, repeated (the ID was already counted) or unavailable.", s.Jobs, "op", "result")
+	to.metric("job_hits_total",
+		"Hits of allowed checks that had an ID or an operation. reserve counts estimates, and settle counts actual costs.",
+		s.JobHits, "op")
+	to.metric("ids_forgotten_total",
+		"IDs and reservations evicted early because a partition had too many. A retried check may then count twice, "+
+			"and an evicted reservation stays spent.", s.Table.JobsEvicted)
 
 	to.metric("lines", "Counters in memory. A counter is the state of one key under one limit.", s.Table.Entries)
-	to.metric("lines_max", "Maximum number of counters on this node: --max-counters, or as many as fit in its memory.", s.Table.Max)
+	to.metric("lines_max",
+		"Maximum number of counters on this node: --max-counters, or as many as fit in its memory.", s.Table.Max)
 	to.metric("lines_bytes", "Memory allocated for counters, whether in use or not.", s.Table.Bytes)
-	to.metric("lines_fill_after_leave", "Projected utilization of this node's counter table if a member left now and handed off its counters. 1 means full. 0 if there are no other members.", s.FillAfterLeave)
+	to.metric("lines_fill_after_leave",
+		"Projected utilization of this node's counter table if a member left now and handed off its counters. "+
+			"1 means full. 0 if there are no other members.", s.FillAfterLeave)
 	to.metric("lines_expired_total", "Counters removed because all of their hits had expired.", s.Table.Expired)
 	to.metric("lines_evicted_total", "Counters evicted early because the table was full. Their hits are lost.", s.Table.Evicted)
-	to.metric("lines_left_out_total", "Counters received from other nodes, mostly replicas, that were dropped because the table was full.", s.Table.Skipped)
+	to.metric("lines_left_out_total",
+		"Counters received from other nodes, mostly replicas, that were dropped because the table was full.", s.Table.Skipped)
 	to.metric("checks_full_total", "Checks for which no counter could be created because the table was full.", s.Table.Full)
 
 	collectPartitions(&s, to)
@@ -58,17 +74,35 @@ func (a *api) collectNode(to scrape) {
 
 	l := &s.Leases
 	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Asked)
-	to.metric("loans_total", "Leases that this node received (in), or granted as a holder (out).", map[string]uint64{"in": l.Leases, "out": s.LeasesGranted}, "direction")
-	to.metric("loan_hits_total", "Leased hits. As a borrower, this node received them (granted), used them (spent), returned them (returned) or failed to return them (lost; they stay spent). As a holder, it leased them out (lent) or got them back (took_back).",
-		map[string]uint64{"granted": l.Granted, "spent": l.Spent, "returned": l.Returned, "lost": l.Lost, "lent": s.HitsLeased, "took_back": s.HitsReturned}, "what")
-	to.metric("denials_remembered_total", "Denials from other holders that this node cached. For checks decided from the cache, see the via label of stint_checks_total.", l.Denials)
+	to.metric("loans_total",
+		"Leases that this node received (in), or granted as a holder (out).",
+		map[string]uint64{"in": l.Leases, "out": s.LeasesGranted}, "direction")
+	to.metric("loan_hits_total",
+		"Leased hits. As a borrower, this node received them (granted), used them (spent), "+
+			"returned them (returned) or failed to return them (lost; they stay spent). As a holder, "+
+			"it leased them out (lent) or got them back (took_back).",
+		map[string]uint64{
+			"granted":   l.Granted,
+			"spent":     l.Spent,
+			"returned":  l.Returned,
+			"lost":      l.Lost,
+			"lent":      s.HitsLeased,
+			"took_back": s.HitsReturned,
+		}, "what")
+	to.metric("denials_remembered_total",
+		"Denials from other holders that this node cached. For checks decided from the cache, "+
+			"see the via label of stint_checks_total.", l.Denials)
 	to.metric("purse_entries", "Entries in the lease cache: leases, cached denials and request counts.", l.Entries)
 	to.metric("purse_loans", "Leases that this node currently has.", l.Live)
-	to.metric("purse_evicted_total", "Leases and cached denials evicted early because the lease cache was full. Evicted leases are returned to the holder.", l.Evicted)
+	to.metric("purse_evicted_total",
+		"Leases and cached denials evicted early because the lease cache was full. Evicted leases are returned to the holder.",
+		l.Evicted)
 
 	if f := s.Snapshot; f != nil {
 		if !f.Saved.IsZero() {
-			to.metric("snapshot_age_seconds", "Time since the snapshot on disk was last up to date. Absent until there is a snapshot.", max(time.Since(f.Saved), 0))
+			to.metric("snapshot_age_seconds",
+				"Time since the snapshot on disk was last up to date. Absent until there is a snapshot.",
+				max(time.Since(f.Saved), 0))
 		}
 		to.metric("snapshot_bytes", "Size of the last snapshot.", f.Bytes)
 		to.metric("snapshot_seconds", "Time taken to write the last snapshot.", f.Took)
@@ -79,7 +113,9 @@ func (a *api) collectNode(to scrape) {
 	}
 	if h := a.HistoryStats(); h != nil {
 		if !h.Saved.IsZero() {
-			to.metric("usage_saved_age_seconds", "Time since the usage history on disk was last up to date. Absent until it has been saved.", max(time.Since(h.Saved), 0))
+			to.metric("usage_saved_age_seconds",
+				"Time since the usage history on disk was last up to date. Absent until it has been saved.",
+				max(time.Since(h.Saved), 0))
 		}
 		to.metric("usage_file_bytes", "Size of the usage history file.", h.Bytes)
 		to.metric("usage_saves_total", "Writes of the usage history to disk.", h.Saves)
@@ -90,24 +126,53 @@ func (a *api) collectNode(to scrape) {
 func collectPartitions(s *node.Stats, to scrape) {
 	c := &s.Counts
 	to.metric("partitions_held", "Partitions that this node holds and therefore decides checks for.", s.Held)
-	to.metric("partitions", "Partitions on this node, by state: held, copy (a replica), frozen (handoff in progress), returning (another member took over and has not yet received all hits) or unsure (held, but being confirmed with other members after a stall).",
-		map[string]int{"held": c.Held, "copy": c.Replicas, "frozen": c.Frozen, "returning": c.Returning, "unsure": c.Unsure}, "state")
+	to.metric("partitions",
+		"Partitions on this node, by state: held, copy (a replica), frozen (handoff in progress), "+
+			"returning (another member took over and has not yet received all hits) or unsure (held, "+
+			"but being confirmed with other members after a stall).",
+		map[string]int{
+			"held":      c.Held,
+			"copy":      c.Replicas,
+			"frozen":    c.Frozen,
+			"returning": c.Returning,
+			"unsure":    c.Unsure,
+		}, "state")
 	to.metric("partitions_away", "Partitions whose home is this node but that another member still holds.", c.HomeNotHeld)
-	to.metric("partitions_unheld", "Partitions that have no holder, as far as this node knows. failure_mode decides their checks until a member takes them over.", s.Unheld)
-	to.metric("partitions_opened_total", "Partitions that this node started to hold, by reason: began (new), handed (handoff), copied (failover to a replica), reset (failover without a replica) or resumed (kept after a stall).", s.HeldBecause, "why")
-	to.metric("partition_resets_total", "Partitions whose counters were lost. cause is crash (the previous holder was unreachable and there was no replica), hash-key (this node adopted the hash key of other nodes) or unknown (always 0).", s.Resets, "cause")
-	to.metric("partitions_shut_total", "Partitions that this node stopped holding, because it handed them off (handed) or another member took them over (claimed).",
+	to.metric("partitions_unheld",
+		"Partitions that have no holder, as far as this node knows. "+
+			"failure_mode decides their checks until a member takes them over.", s.Unheld)
+	to.metric("partitions_opened_total",
+		"Partitions that this node started to hold, by reason: began (new), handed (handoff), "+
+			"copied (failover to a replica), reset (failover without a replica) or resumed (kept after a stall).",
+		s.HeldBecause, "why")
+	to.metric("partition_resets_total",
+		"Partitions whose counters were lost. "+
+			"cause is crash (the previous holder was unreachable and there was no replica), "+
+			"hash-key (this node adopted the hash key of other nodes) or unknown (always 0).", s.Resets, "cause")
+	to.metric("partitions_shut_total",
+		"Partitions that this node stopped holding, "+
+			"because it handed them off (handed) or another member took them over (claimed).",
 		map[string]uint64{"handed": s.HandedOver, "claimed": s.Released - s.HandedOver}, "how")
 	to.metric("handoff_seconds_total", "Total time that partitions were frozen during handoffs.", s.FreezeTime)
-	to.metric("longest_freeze_seconds", "Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
+	to.metric("longest_freeze_seconds",
+		"Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
 	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
-	to.metric("histories_folded_total", "Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
-	to.metric("backup_pending", "Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.", c.UnderReplicated)
-	to.metric("backup_lag_seconds", "Replication lag: the age of the oldest change that no other member has acknowledged.", s.ReplicationLag)
-	to.metric("lines_sent_total", "Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.EntriesSent)
-	to.metric("wakes_total", "Stalls of this node that exceeded its timeouts. After each, it confirmed its partitions with the other members before it decided checks again.", s.Pauses)
+	to.metric("histories_folded_total",
+		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
+	to.metric("backup_pending",
+		"Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.",
+		c.UnderReplicated)
+	to.metric("backup_lag_seconds",
+		"Replication lag: the age of the oldest change that no other member has acknowledged.", s.ReplicationLag)
+	to.metric("lines_sent_total",
+		"Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.EntriesSent)
+	to.metric("wakes_total",
+		"Stalls of this node that exceeded its timeouts. After each, "+
+			"it confirmed its partitions with the other members before it decided checks again.", s.Pauses)
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)
-	to.metric("split_members", "Members of the whole cluster (whole), and members that this node can reach (visible). The two are equal unless a member is missing.", map[string]int{"whole": s.Whole, "visible": s.Visible}, "which")
+	to.metric("split_members",
+		"Members of the whole cluster (whole), and members that this node can reach (visible). "+
+			"The two are equal unless a member is missing.", map[string]int{"whole": s.Whole, "visible": s.Visible}, "which")
 }
 
 // collectPeerTraffic reports the control messages between members, and the batches of checks.
@@ -123,15 +188,29 @@ func collectPeerTraffic(s *node.Stats, to scrape) {
 		to := to.withLabels(name)
 		to.metric("peer_batches_total", "Batches of checks sent to a peer.", p.Batches.Load(), "peer")
 		to.metric("peer_asks_total", "Checks forwarded to a peer.", p.Checks.Load(), "peer")
-		to.metric("peer_asks_folded_total", "Always 0, and kept for compatibility. Earlier releases counted forwarded checks that were coalesced with identical ones.", 0, "peer")
-		to.metric("peer_asks_failed_total", "Forwarded checks that got no response. cause is expired (the deadline passed), shed (the queue was too long) or failed (the peer or the connection failed).", map[string]uint64{"expired": p.Expired.Load(), "shed": p.Shed.Load(), "failed": p.Failed.Load()}, "peer", "cause")
+		to.metric("peer_asks_folded_total",
+			"Always 0, and kept for compatibility. "+
+				"Earlier releases counted forwarded checks that were coalesced with identical ones.", 0, "peer")
+		to.metric("peer_asks_failed_total",
+			"Forwarded checks that got no response. cause is expired (the deadline passed), "+
+				"shed (the queue was too long) or failed (the peer or the connection failed).", map[string]uint64{
+				"expired": p.Expired.Load(),
+				"shed":    p.Shed.Load(),
+				"failed":  p.Failed.Load(),
+			}, "peer", "cause")
 		to.metric("peer_batch_retries_total", "Batches retried because their connection failed.", p.Retries.Load(), "peer")
-		to.metric("peer_resends_total", "Batches and control messages sent again over another connection because the response was late, usually after packet loss.", p.Resends.Load(), "peer")
-		to.metric("peer_round_trip_seconds", "Network round-trip time to a peer: the shortest of the last seconds.", p.RoundTrip, "peer")
+		to.metric("peer_resends_total",
+			"Batches and control messages sent again over another connection because the response was late, "+
+				"usually after packet loss.", p.Resends.Load(), "peer")
+		to.metric("peer_round_trip_seconds",
+			"Network round-trip time to a peer: the shortest of the last seconds.", p.RoundTrip, "peer")
 		upTo, all, seconds := p.Times.Sums()
-		to.metric("peer_answer_seconds", "Round-trip time of a batch of checks forwarded to a peer.", histogram{upTo, all, seconds}, "peer")
+		to.metric("peer_answer_seconds", "Round-trip time of a batch of checks forwarded to a peer.",
+			histogram{upTo, all, seconds}, "peer")
 		to.metric("peer_healthy", "1 if the connection to the peer is healthy.", p.Healthy, "peer")
 	}
 	to.metric("mail_total", "Control messages between members, by kind and direction.", kinds, "kind", "direction")
-	to.metric("mail_lost_total", "Control messages dropped. cause is full (the send queue was full), inbox (the receive queue was full), bad (malformed) or undelivered (counted in packets).", lost, "cause")
+	to.metric("mail_lost_total",
+		"Control messages dropped. cause is full (the send queue was full), inbox (the receive queue was full), "+
+			"bad (malformed) or undelivered (counted in packets).", lost, "cause")
 }

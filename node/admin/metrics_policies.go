@@ -4,23 +4,36 @@ package admin
 // webhooks.
 func (a *api) collectPolicies(to scrape) {
 	push := a.Store.Running()
-	to.metric("policy_reload_failed", "1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())
+	to.metric("policy_reload_failed",
+		"1 if the policy files on disk failed to load and the previous policies remain active.", a.ReloadFailed())
 	to.metric("policy_push", "Number of the policy push that this node enforces. 0 if it uses its local files.", push.Push)
-	to.metric("policy_push_refused", "1 if this node rejected the latest policy push and enforces older policies.", push.Refused != "")
+	to.metric("policy_push_refused",
+		"1 if this node rejected the latest policy push and enforces older policies.", push.Refused != "")
 	for _, r := range a.Rules() {
 		to := to.withLabels(r.Policy, r.Rule)
 		to.metric("rule_requests_total", "Requests that a rule counted. result is allowed, denied or would-deny (shadow rules).",
 			map[string]uint64{"allowed": r.Allowed, "denied": r.Denied, "would-deny": r.WouldDeny}, "policy", "rule", "result")
-		to.metric("rule_unclear_total", "Requests that a rule counted under one shared key because their own key was ambiguous, such as two email addresses. This can indicate an attempt to evade the rule.", r.Unclear, "policy", "rule")
+		to.metric("rule_unclear_total",
+			"Requests that a rule counted under one shared key because their own key was ambiguous, "+
+				"such as two email addresses. This can indicate an attempt to evade the rule.", r.Unclear, "policy", "rule")
 		if r.Reserved > 0 {
-			to.metric("rule_running", "In-flight requests that have a concurrency slot or a reservation under a rule. Reported only by integrations that see the response.", r.Running, "policy", "rule")
-			to.metric("rule_estimated_total", "Responses that did not report their cost in full, and were charged an estimate.", r.Estimated, "policy", "rule")
-			to.metric("rule_hits_total", "Hits of requests that had a concurrency slot or a reservation. kind is reserved (before the request ran) or settled (after the response).", map[string]uint64{"reserved": r.Reserved, "settled": r.Settled}, "policy", "rule", "kind")
+			to.metric("rule_running",
+				"In-flight requests that have a concurrency slot or a reservation under a rule. "+
+					"Reported only by integrations that see the response.", r.Running, "policy", "rule")
+			to.metric("rule_estimated_total",
+				"Responses that did not report their cost in full, and were charged an estimate.", r.Estimated, "policy", "rule")
+			to.metric("rule_hits_total",
+				"Hits of requests that had a concurrency slot or a reservation. "+
+					"kind is reserved (before the request ran) or settled (after the response).",
+				map[string]uint64{"reserved": r.Reserved, "settled": r.Settled}, "policy", "rule", "kind")
 		}
 	}
 	results, waiting := a.Webhooks.Counts()
-	to.metric("notices_total", "Webhook events. result is sent, failed (one attempt, which is retried), undelivered (no more retries) or dropped (the queue was full).", results, "policy", "result")
+	to.metric("notices_total",
+		"Webhook events. result is sent, failed (one attempt, which is retried), "+
+			"undelivered (no more retries) or dropped (the queue was full).", results, "policy", "result")
 	for policy := range results {
-		to.withLabels(policy).metric("notices_waiting", "Webhook events queued on this node. Other nodes may have the same events queued.", waiting[policy], "policy")
+		to.withLabels(policy).metric("notices_waiting",
+			"Webhook events queued on this node. Other nodes may have the same events queued.", waiting[policy], "policy")
 	}
 }

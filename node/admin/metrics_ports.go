@@ -24,53 +24,84 @@ type PeerStats struct {
 func (a *api) collectPorts(to scrape) {
 	doors := a.Doors()
 	if s := a.Proxy(); s != nil {
-		doors = append(doors, DoorStats{"proxy", map[string]uint64{"ok": s.Passed, "denied": s.Denied, "quota": s.Quotas, "bad": s.Refused}, s.Unplanned})
-		to.metric("proxy_waited_total", "Requests queued by a rule with a delay, by result: passed, denied (it could not be admitted in time) or left (the client disconnected).", s.Waited, "result")
+		doors = append(doors, DoorStats{
+			Door:      "proxy",
+			Responses: map[string]uint64{"ok": s.Passed, "denied": s.Denied, "quota": s.Quotas, "bad": s.Refused},
+			Unplanned: s.Unplanned,
+		})
+		to.metric("proxy_waited_total",
+			"Requests queued by a rule with a delay, by result: passed, "+
+				"denied (it could not be admitted in time) or left (the client disconnected).", s.Waited, "result")
 		to.metric("proxy_connections", "Open client connections to the proxy.", s.Connections)
-		to.metric("proxy_connections_refused_total", "Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)
+		to.metric("proxy_connections_refused_total",
+			"Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)
 		for _, b := range s.Backends {
 			to := to.withLabels(b.Backend)
 			to.metric("backend_up", "1 if the backend is healthy.", b.Up, "backend")
 			to.metric("backend_running", "In-flight requests to the backend.", b.Running, "backend")
-			to.metric("backend_answers_total", "Requests sent to the backend. answer is the status class (1xx to 5xx), failed (connection error) or late (timeout).", b.Answers, "backend", "answer")
-			to.metric("backend_answer_seconds", "Time until the backend started to respond.", histogram{b.Times, b.Count, b.Seconds}, "backend")
+			to.metric("backend_answers_total",
+				"Requests sent to the backend. answer is the status class (1xx to 5xx), "+
+					"failed (connection error) or late (timeout).", b.Answers, "backend", "answer")
+			to.metric("backend_answer_seconds", "Time until the backend started to respond.",
+				histogram{b.Times, b.Count, b.Seconds}, "backend")
 		}
 	}
 	for _, d := range doors {
 		to := to.withLabels(d.Door)
-		to.metric("http_answers_total", "Requests handled, by integration (door) and result (answer).", d.Responses, "door", "answer")
-		to.metric("http_unplanned_total", "Requests or checks to which the policy could not be fully applied: they had more than 8 keys or 64 limits, or a concurrency limit on an integration that does not see the response.", d.Unplanned, "door")
+		to.metric("http_answers_total",
+			"Requests handled, by integration (door) and result (answer).", d.Responses, "door", "answer")
+		to.metric("http_unplanned_total",
+			"Requests or checks to which the policy could not be fully applied: they had more than 8 keys or 64 limits, "+
+				"or a concurrency limit on an integration that does not see the response.", d.Unplanned, "door")
 	}
 
 	peers := a.Peers()
-	to.metric("peer_requests_refused_total", "Requests rejected on the peer port. cause is secret (wrong or missing cluster secret), unreadable (malformed) or no-room (over the resource budget).", peers.Refused, "cause")
-	to.metric("secrets_accepted", "Number of cluster secrets that this node accepts: 2 during secret rotation, and 0 if none is configured.", peers.SecretsAccepted)
-	to.metric("secret_second_total", "Peer messages authenticated with the secret in --accept-secret-file.", peers.ForSecondSecret)
+	to.metric("peer_requests_refused_total",
+		"Requests rejected on the peer port. cause is secret (wrong or missing cluster secret), "+
+			"unreadable (malformed) or no-room (over the resource budget).", peers.Refused, "cause")
+	to.metric("secrets_accepted",
+		"Number of cluster secrets that this node accepts: 2 during secret rotation, and 0 if none is configured.",
+		peers.SecretsAccepted)
+	to.metric("secret_second_total",
+		"Peer messages authenticated with the secret in --accept-secret-file.", peers.ForSecondSecret)
 
 	for _, s := range a.Shares() {
 		of := to.withLabels(s.Port, s.Share)
-		of.metric("share_used", "Current use of a port's resource budget: connections, requests, or bytes of message memory.", s.Used, "port", "share")
+		of.metric("share_used",
+			"Current use of a port's resource budget: connections, requests, or bytes of message memory.",
+			s.Used, "port", "share")
 		of.metric("share_max", "Size of a port's resource budget.", s.Most, "port", "share")
-		of.metric("share_refused_total", "Connections or requests that a port rejected because a resource budget was exhausted.", s.Refused, "port", "share")
+		of.metric("share_refused_total",
+			"Connections or requests that a port rejected because a resource budget was exhausted.", s.Refused, "port", "share")
 		if s.Share == "connections" {
-			to.withLabels(s.Port).metric("share_ended_total", "Idle connections closed to make room for new ones, longest idle first.", s.Ended, "port")
+			to.withLabels(s.Port).metric("share_ended_total",
+				"Idle connections closed to make room for new ones, longest idle first.", s.Ended, "port")
 		} else {
-			of.metric("share_evicted_total", "Unfinished request bodies evicted to make room for other requests, slowest first.", s.Ended, "port", "share")
+			of.metric("share_evicted_total",
+				"Unfinished request bodies evicted to make room for other requests, slowest first.", s.Ended, "port", "share")
 		}
 	}
 
 	end, soon, failed := a.Certificate()
 	if !end.IsZero() {
-		to.metric("tls_certificate_end_timestamp_seconds", "Expiry time of this node's TLS certificate, in Unix seconds.", end.Unix())
-		to.metric("tls_certificate_due", "1 if this node's TLS certificate is due for renewal: it has expired, or expires within two weeks or a sixth of its lifetime, whichever is shorter.", soon)
+		to.metric("tls_certificate_end_timestamp_seconds",
+			"Expiry time of this node's TLS certificate, in Unix seconds.", end.Unix())
+		to.metric("tls_certificate_due",
+			"1 if this node's TLS certificate is due for renewal: it has expired, "+
+				"or expires within two weeks or a sixth of its lifetime, whichever is shorter.", soon)
 	}
-	to.metric("tls_reload_failed", "1 if TLS files failed to load and the previous ones remain active. Covers the node's certificate and the CAs for clients and backends.", failed)
-	to.metric("token_reload_failed", "1 if the token file on disk failed to load and the previous tokens remain active.", a.Access.Tokens.Failed())
+	to.metric("tls_reload_failed",
+		"1 if TLS files failed to load and the previous ones remain active. "+
+			"Covers the node's certificate and the CAs for clients and backends.", failed)
+	to.metric("token_reload_failed",
+		"1 if the token file on disk failed to load and the previous tokens remain active.", a.Access.Tokens.Failed())
 	for port, g := range a.Access.Guards {
 		refused := map[string]uint64{}
 		for i, cause := range access.Causes {
 			refused[cause] = g.Refused(i)
 		}
-		to.withLabels(port).metric("requests_refused_total", "Requests rejected by access control. cause is no-token, unknown-token, role (the token lacks the required role) or browser (a cross-site browser request).", refused, "port", "cause")
+		to.withLabels(port).metric("requests_refused_total",
+			"Requests rejected by access control. cause is no-token, unknown-token, "+
+				"role (the token lacks the required role) or browser (a cross-site browser request).", refused, "port", "cause")
 	}
 }

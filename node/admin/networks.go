@@ -38,9 +38,9 @@ func networksOf(entries []usage.Entry) []Network {
 			networks[of] = &Network{Network: of.String()}
 		}
 		n := networks[of]
-		n.Addresses = n.Addresses + 1
-		n.Allowed = n.Allowed + e.Allowed
-		n.Denied = n.Denied + e.Denied
+		n.Addresses++
+		n.Allowed += e.Allowed
+		n.Denied += e.Denied
 	}
 	list := []Network{}
 	for _, n := range networks {

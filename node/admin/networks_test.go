@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 )
 
-// Twenty addresses with little traffic each are one busy network. An address that two rules count is counted once.
+// Twenty addresses with little traffic each are one busy network. An address that two rules count
+// is counted once.
 func TestNetworks(t *testing.T) {
 	var all []usage.Entry
 	add := func(key, rule string, allowed, denied int64) {

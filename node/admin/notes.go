@@ -35,7 +35,8 @@ func (a *api) note(r *overrides.Record, s *subject) string {
 	}
 	rules := firstDistinct(s.Own, func(c transport.Check) string { return strconv.Quote(c.Limits[0].Rule) })
 	if r.Kind == overrides.Override && r.Rule == "" && !r.KeepOthers && len(rules) > 1 {
-		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") + ". Specify one rule to leave the others unchanged"
+		return "this override replaces the limits of the rules " + strings.Join(rules, ", ") +
+			". Specify one rule to leave the others unchanged"
 	}
 	if len(s.Own) == 0 && len(s.reached) == 0 && len(a.Rules()) > 0 {
 		if r.Kind == overrides.Block && strings.HasPrefix(r.Key, "ip=") && !strings.Contains(r.Key, ",") {
@@ -112,7 +113,8 @@ func (s *subject) noRule(policy, rule string) string {
 		return fmt.Sprintf("%q of policy %q", c.Limits[0].Rule, c.Limits[0].Policy)
 	})
 	if len(rules) > 0 {
-		return fmt.Sprintf("no rule%s counts by the key %q; these rules do: %s", ofRule(policy, rule), s.Keys[0], strings.Join(rules, ", "))
+		return fmt.Sprintf("no rule%s counts by the key %q; these rules do: %s", ofRule(policy, rule),
+			s.Keys[0], strings.Join(rules, ", "))
 	}
 	return fmt.Sprintf("no rule%s counts by the key %q%s", ofRule(policy, rule), s.Keys[0], s.otherKeys())
 }
@@ -177,13 +179,14 @@ func (a *api) overridesOf(key string) string {
 // with "others", because more do not help in a sentence.
 func firstDistinct[T any](list []T, text func(T) string) (texts []string) {
 	for _, x := range list {
-		if t := text(x); t == "" || slices.Contains(texts, t) {
+		t := text(x)
+		if t == "" || slices.Contains(texts, t) {
 			continue
-		} else if len(texts) == 5 {
-			return append(texts, "others")
-		} else {
-			texts = append(texts, t)
 		}
+		if len(texts) == 5 {
+			return append(texts, "others")
+		}
+		texts = append(texts, t)
 	}
 	return texts
 }

@@ -33,7 +33,13 @@ func (a *api) push(remove bool) jsonHandler {
 		if err := readJSON(request, &p); err != nil {
 			return nil, err
 		}
-		r := overrides.Record{Kind: overrides.Policies, Key: overrides.PoliciesKey, Reason: p.Reason, Author: cmp.Or(p.Author, access.Owner(request)), Removed: remove}
+		r := overrides.Record{
+			Kind:    overrides.Policies,
+			Key:     overrides.PoliciesKey,
+			Reason:  p.Reason,
+			Author:  cmp.Or(p.Author, access.Owner(request)),
+			Removed: remove,
+		}
 		for _, f := range p.Files {
 			r.Files = append(r.Files, overrides.File{Name: f.Name, Text: []byte(f.Text)})
 		}
@@ -58,7 +64,8 @@ func (a *api) push(remove bool) jsonHandler {
 		}
 		response := Pushed{Push: result.Push, Missed: append([]string{}, result.Missed...), Note: result.Refused}
 		if len(result.InClear) > 0 {
-			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " + strings.Join(result.InClear, ", ")
+			note := "stored in plain text, because a policy uses it for more than looking up a row by a secret: " +
+				strings.Join(result.InClear, ", ")
 			response.Note = strings.TrimPrefix(response.Note+"; "+note, "; ")
 		}
 		if result.Newer != nil {
@@ -112,7 +119,9 @@ func (a *api) addRunningPolicies(r *http.Request, page *Members) {
 	unequal := func(names []string) []string { return slices.DeleteFunc(slices.Clone(names), equal) }
 	var left []policydiff.Difference
 	for _, d := range page.PolicyDifferences {
-		d.Have, d.Lack, d.Differ = unequal(d.Have), unequal(d.Lack), unequal(d.Differ)
+		d.Have = unequal(d.Have)
+		d.Lack = unequal(d.Lack)
+		d.Differ = unequal(d.Differ)
 		if len(d.Have)+len(d.Lack)+len(d.Differ) > 0 {
 			left = append(left, d)
 		}

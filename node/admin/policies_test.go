@@ -70,7 +70,8 @@ func TestMembersShowTheirPush(t *testing.T) {
 	}
 }
 
-// Gossip reports a push late. A member that applies this node's push has the same policies; one that rejected it may differ.
+// Gossip reports a push late. A member that applies this node's push has the same policies; one
+// that rejected it may differ.
 func TestMembersThatFollowAPushAreTheSame(t *testing.T) {
 	one, two := 1, 2
 	of := func(digest string, count *int) *MemberPolicies {
@@ -133,7 +134,8 @@ func TestWrongBodies(t *testing.T) {
 	}
 }
 
-// The read role sees no webhook URL, however it is written. Pushing the redacted text again is rejected.
+// The read role sees no webhook URL, however it is written. Pushing the redacted text again is
+// rejected.
 func TestReadersSeeNoWebhooks(t *testing.T) {
 	text := `# before: https://hooks.example.com/services/T0/s3cret
 name: shop

@@ -35,7 +35,8 @@ func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, er
 	if err != nil {
 		return nil, err
 	}
-	a.Log.Info("operator: customer link created", "key", s.Keys[0], "until", until.UTC().Format(time.RFC3339), "author", o.Author, "reason", o.Reason)
+	a.Log.Info("operator: customer link created", "key", s.Keys[0], "until", until.UTC().Format(time.RFC3339),
+		"author", o.Author, "reason", o.Reason)
 	made := PortalLink{Key: s.Keys[0], URL: url, Until: until.UnixMilli()}
 	if !a.Persistent {
 		made.Note = "this node runs without --data, so the link also ends if all nodes stop at once"
@@ -50,7 +51,8 @@ func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 		return nil, err
 	}
 	if s.Group {
-		return nil, fmt.Errorf("%s matches several callers, but a link is for only one: revoke the links of each caller, or rotate the cluster secret to end all links", o.Key)
+		return nil, fmt.Errorf("%s matches several callers, but a link is for only one: revoke the links of each caller, "+
+			"or rotate the cluster secret to end all links", o.Key)
 	}
 	// The policies may have changed since the link was created, so its key may be the literal text,
 	// however they read it today. The text may be a secret, so only its hash is stored.
@@ -69,7 +71,13 @@ func (a *api) revoke(o *ChangeRequest, s *subject, err error) (any, error) {
 	}
 	response := Revoked{Key: shown}
 	for _, key := range keys {
-		result, err := a.Store.Put(overrides.Record{Kind: overrides.Revocation, Key: key, Reason: o.Reason, Author: o.Author, Expires: time.Now().Add(maxLinkTTL).UnixMilli()})
+		result, err := a.Store.Put(overrides.Record{
+			Kind:    overrides.Revocation,
+			Key:     key,
+			Reason:  o.Reason,
+			Author:  o.Author,
+			Expires: time.Now().Add(maxLinkTTL).UnixMilli(),
+		})
 		if err != nil {
 			return nil, err
 		}

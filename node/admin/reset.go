@@ -34,13 +34,15 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
 	}
 	if missed := a.Store.Reset(peeks); len(missed) > 0 {
-		return nil, problem(http.StatusServiceUnavailable, fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
+		return nil, problem(http.StatusServiceUnavailable,
+			fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
 	}
 	key := s.Keys[0]
 	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
 		key = string(s.Derived[0].Key)
 	}
-	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "author", o.Author, "reason", o.Reason)
+	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule,
+		"author", o.Author, "reason", o.Reason)
 	response := Reset{Key: key, Limits: len(peeks)}
 	if !s.isUncounted() {
 		response.Reached = new(len(s.callers()))
@@ -65,7 +67,10 @@ func (s *subject) inlinePeeks(o *ChangeRequest) (peeks []transport.Check, err er
 			return nil, err
 		}
 		for key := range keys {
-			peeks = append(peeks, transport.Check{Key: []byte(key), Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
+			peeks = append(peeks, transport.Check{
+				Key:    []byte(key),
+				Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)},
+			})
 		}
 	}
 	return peeks, nil

@@ -33,7 +33,11 @@ type subject struct {
 func (s *subject) records(kind string) (list []overrides.Record) {
 	for _, key := range s.Keys {
 		// An IPv6 caller is a network, and a check may name one address in it.
-		list = append(list, overrides.Record{Kind: kind, Key: key, Group: s.Group || (strings.HasPrefix(key, "ip=") && strings.Contains(key, "/"))})
+		list = append(list, overrides.Record{
+			Kind:  kind,
+			Key:   key,
+			Group: s.Group || (strings.HasPrefix(key, "ip=") && strings.Contains(key, "/")),
+		})
 	}
 	return list
 }
@@ -107,7 +111,8 @@ func (a *api) resolveSubject(ctx context.Context, text string) (s subject, err e
 	case len(seen) > 0:
 		return mergeSubjects(seen), nil
 	case near && len(found) > 1:
-		return mergeSubjects(found), fmt.Errorf("%w. If this is a caller's name, use %s", invalidAddress(text, text), found[0].Keys[0])
+		return mergeSubjects(found), fmt.Errorf("%w. If this is a caller's name, use %s",
+			invalidAddress(text, text), found[0].Keys[0])
 	case near && (network != "" || !hasInlineKeys(&u)):
 		return *literal, invalidAddress(text, text)
 	case len(found) == 1:
@@ -198,7 +203,8 @@ func (a *api) validateSubject(ctx context.Context, s *subject, u *Usage, known b
 			return invalidAddress(s.Keys[0], value)
 		}
 		if strings.Contains(s.text, "*") && !isQuoted(s.text) {
-			return fmt.Errorf("%s: wildcards cannot match a secret attribute, because only its hash is compared: specify the full value", s.text)
+			return fmt.Errorf("%s: wildcards cannot match a secret attribute, because only its hash is compared: "+
+				"specify the full value", s.text)
 		}
 	}
 	if len(s.Own) > 0 || len(a.Rules()) == 0 {
@@ -259,7 +265,9 @@ func invalidAddress(text, value string) error {
 func mergeSubjects(list []subject) (s subject) {
 	s = list[0]
 	for _, other := range list[1:] {
-		s.Keys, s.Own, s.Others = slices.Concat(s.Keys, other.Keys), slices.Concat(s.Own, other.Own), slices.Concat(s.Others, other.Others)
+		s.Keys = slices.Concat(s.Keys, other.Keys)
+		s.Own = slices.Concat(s.Own, other.Own)
+		s.Others = slices.Concat(s.Others, other.Others)
 		s.Derived, s.Terms = slices.Concat(s.Derived, other.Derived), slices.Concat(s.Terms, other.Terms)
 		s.PlainKeys = slices.Concat(s.PlainKeys, other.PlainKeys)
 		s.reached, s.Group = slices.Concat(s.reached, other.reached), s.Group || other.Group

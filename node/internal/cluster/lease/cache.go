@@ -106,7 +106,9 @@ const (
 //
 // If it returns Miss, the check goes to the holder, and should request a lease of borrow hits. That
 // is above 0 if the lease is about to run out and this check is to renew it.
-func (c *Cache) Decide(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) (a Source, borrow uint32) {
+func (c *Cache) Decide(
+	now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID,
+) (a Source, borrow uint32) {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return Miss, 0
@@ -159,7 +161,9 @@ func (c *Cache) denyAgain(now bucket.Instant, e *entry, out *bucket.Outcome, fro
 
 // DecideFromLease decides a check from a lease if that covers it. It is for a check that was sent
 // to renew the lease, and that the holder denied.
-func (c *Cache) DecideFromLease(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) DecideFromLease(
+	now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID,
+) bool {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
@@ -174,7 +178,9 @@ func (c *Cache) DecideFromLease(now bucket.Instant, limits []table.LimitRequest,
 
 // DecideFromDenial decides a check of hits > 0 if it is certain to be denied. Otherwise it returns
 // false, and spends nothing.
-func (c *Cache) DecideFromDenial(now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID) bool {
+func (c *Cache) DecideFromDenial(
+	now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from *HoldID,
+) bool {
 	s, e := c.lockKnown(limits)
 	if e == nil {
 		return false
@@ -312,7 +318,8 @@ func (c *Cache) setTag(k, i int, tag uint64) {
 // canCacheDenial reports whether a denial of such a check may be cached. Every attempt must reach
 // the holder if denied attempts count, or if a limit is a shadow limit.
 func canCacheDenial(limits []table.LimitRequest) bool {
-	return len(limits) <= MaxLimits && !slices.ContainsFunc(limits, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
+	return len(limits) <= MaxLimits &&
+		!slices.ContainsFunc(limits, func(w table.LimitRequest) bool { return w.Shadow || w.CountDenied })
 }
 
 // canBorrow reports whether such a check may use a lease.

@@ -404,7 +404,8 @@ func TestDrop(t *testing.T) {
 	b.check(1, FromLease)
 }
 
-// A full cache evicts denials before leases, and among leases the least recently used. Its unused hits are returned.
+// A full cache evicts denials before leases, and among leases the least recently used. Its unused
+// hits are returned.
 func TestFullCacheEvicts(t *testing.T) {
 	b := newFixture(t)
 	b.Cache = New(1) // one set

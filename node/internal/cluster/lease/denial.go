@@ -28,7 +28,9 @@ func (d *denial) covers(now bucket.Instant, hits uint32) bool { return d.hits ==
 // The denial is valid until time alone changes something at the holder: the same check would pass,
 // or the remaining of a limit grows. That time counts from start, because the holder decided after
 // it. Hits that others spend change nothing. Their refunds show within DenialTerm.
-func (c *Cache) AddDenial(start RequestStart, now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID) {
+func (c *Cache) AddDenial(
+	start RequestStart, now bucket.Instant, limits []table.LimitRequest, hits uint32, out *bucket.Outcome, from HoldID,
+) {
 	if out.Allowed || out.Full || out.By < 0 || hits == 0 || c.closed.Load() || !canCacheDenial(limits) {
 		return
 	}

@@ -130,7 +130,16 @@ func (c *Cache) AddLease(start RequestStart, now bucket.Instant, limits []table.
 		return
 	}
 	each := append(e.lease.outcome.Each[:0], out.Each...)
-	e.lease = lease{left: g.Hits, granted: g.Hits, receivedAt: now, ends: ends, renewFrom: ends.Add(-min(g.Term, Term) / renewDivisor), from: g.From, receipt: g.Receipt, outcome: *out}
+	e.lease = lease{
+		left:       g.Hits,
+		granted:    g.Hits,
+		receivedAt: now,
+		ends:       ends,
+		renewFrom:  ends.Add(-min(g.Term, Term) / renewDivisor),
+		from:       g.From,
+		receipt:    g.Receipt,
+		outcome:    *out,
+	}
 	e.lease.outcome.Each = each
 	e.lease.outcome.Receipt = g.Receipt
 	e.lease.outcome.Retry = 0

@@ -58,10 +58,15 @@ func (c *Cache) Explain(now bucket.Instant, key uint64) (list []Explanation) {
 	c.eachShape(key, func(e *entry) {
 		var h Explanation
 		if l := &e.lease; l.granted > 0 && now < l.ends {
-			h.Left, h.Granted, h.Ends, h.Grantor = l.left, l.granted, l.ends.Sub(now), l.from
+			h.Left = l.left
+			h.Granted = l.granted
+			h.Ends = l.ends.Sub(now)
+			h.Grantor = l.from
 		}
 		if d := &e.denial; d.hits > 0 && now < d.until {
-			h.DeniedHits, h.DeniedFor, h.Denier = d.hits, d.until.Sub(now), d.from
+			h.DeniedHits = d.hits
+			h.DeniedFor = d.until.Sub(now)
+			h.Denier = d.from
 		}
 		if h.Granted == 0 && h.DeniedHits == 0 {
 			return

@@ -147,7 +147,11 @@ type Comparison map[string]*remotePolicies
 // is set, it also queries members with the same policies as this node, to learn how long they have
 // had them.
 func (c Comparison) Compare(now time.Time, v *members.View, own *Local, all bool) (r *Report, toQuery []members.Member) {
-	r = &Report{Members: map[string]Member{v.Self: {Digest: own.Digest, Count: len(own.List)}}, missing: map[string]bool{}, noneHere: own.Digest == 0}
+	r = &Report{
+		Members:  map[string]Member{v.Self: {Digest: own.Digest, Count: len(own.List)}},
+		missing:  map[string]bool{},
+		noneHere: own.Digest == 0,
+	}
 	here, found := byName(own.List), map[string]*Difference{}
 	maps.DeleteFunc(c, func(name string, _ *remotePolicies) bool {
 		_, ok := v.Get(name)
@@ -225,7 +229,9 @@ func (c Comparison) update(now time.Time, m members.Member) {
 // those policies since.
 func (c Comparison) AddResponse(now time.Time, m members.Member, there peer.Policies) {
 	if t := c[m.Name]; t != nil && t.start == m.StartID && t.digest == digestOf(there.List) {
-		t.known, t.list, t.since = true, byName(there.List), now.Add(-there.ActiveFor)
+		t.known = true
+		t.list = byName(there.List)
+		t.since = now.Add(-there.ActiveFor)
 	}
 }
 

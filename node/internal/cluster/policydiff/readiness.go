@@ -54,5 +54,6 @@ func (s *Readiness) Update(now time.Time, r *Report) (obstacle, message string) 
 		s.over = true
 		return "", "serving without a missing policy, failure_mode applies to it"
 	}
-	return fmt.Sprintf("%s: add its file to this node's --policy. After %d minutes the node becomes ready without it", lacks, int(startWait.Minutes())), message
+	return fmt.Sprintf("%s: add its file to this node's --policy. After %d minutes the node becomes ready without it",
+		lacks, int(startWait.Minutes())), message
 }

@@ -61,11 +61,16 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 // encode returns the header of a snapshot with count partitions.
 func (h *Header) encode(count int) ([]byte, error) {
 	if len(h.Node) > 255 || len(h.Constants) > 255 || h.Partitions < 1 || h.Partitions > 1<<16 {
-		return nil, fmt.Errorf("snapshot: header too large: name of %d bytes, constants of %d bytes, %d partitions; the maximums are 255, 255 and 65536",
+		return nil, fmt.Errorf("snapshot: header too large: name of %d bytes, constants of %d bytes, %d partitions; "+
+			"the maximums are 255, 255 and 65536",
 			len(h.Node), len(h.Constants), h.Partitions)
 	}
 	f := headerFields{
-		Version: version, Count: uint32(count), Written: h.Written.UnixMicro(), HashKey: h.HashKey, Partitions: uint32(h.Partitions),
+		Version:    version,
+		Count:      uint32(count),
+		Written:    h.Written.UnixMicro(),
+		HashKey:    h.HashKey,
+		Partitions: uint32(h.Partitions),
 		NodeLength: uint8(len(h.Node)), ConstantLength: uint8(len(h.Constants)),
 	}
 	texts := h.Node + h.Constants
@@ -124,9 +129,17 @@ type partitionFields struct {
 func (p *Partition) appendHead(b []byte) ([]byte, error) {
 	after := p.After.Microseconds()
 	if p.Index < 0 || p.Index >= 1<<16 || len(p.Entries) > MaxEntryBytes || after < 0 {
-		return nil, fmt.Errorf("snapshot: invalid partition %d with %d bytes of counters at time offset %v: want an index of at most 65535, at most %d bytes and no negative offset",
+		return nil, fmt.Errorf("snapshot: invalid partition %d with %d bytes of counters at time offset %v: "+
+			"want an index of at most 65535, at most %d bytes and no negative offset",
 			p.Index, len(p.Entries), p.After, MaxEntryBytes)
 	}
 	return binary.Append(append(b, partMagic...), binary.LittleEndian,
-		&partitionFields{uint32(p.Index), p.Version.Epoch, p.Version.StartID, p.Version.Seq, uint64(after), uint32(len(p.Entries))})
+		&partitionFields{
+			Index:   uint32(p.Index),
+			Epoch:   p.Version.Epoch,
+			StartID: p.Version.StartID,
+			Seq:     p.Version.Seq,
+			After:   uint64(after),
+			Size:    uint32(len(p.Entries)),
+		})
 }

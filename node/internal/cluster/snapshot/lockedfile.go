@@ -66,7 +66,8 @@ func ensureExists(path string) error {
 		return nil // if this is another error, opening the file will return it too
 	}
 	if target, err := os.Readlink(path); err == nil {
-		return fmt.Errorf("%s is a broken symlink to %s: mount the target, or remove the link to start with empty counters", path, target)
+		return fmt.Errorf("%s is a broken symlink to %s: mount the target, or remove the link to start with empty counters",
+			path, target)
 	}
 	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -92,10 +93,12 @@ func lockFile(path string) (*flock.Flock, error) {
 
 func readError(path string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("cannot read the snapshot %s: %w; make user %d, which runs this node, the owner of the file, or move the file away to start with empty counters",
+		return fmt.Errorf("cannot read the snapshot %s: %w; make user %d, which runs this node, the owner of the file, "+
+			"or move the file away to start with empty counters",
 			path, err, os.Geteuid())
 	}
-	return fmt.Errorf("cannot read the snapshot %s: %w; restart the node when the disk is available, or move the file away to start with empty counters", path, err)
+	return fmt.Errorf("cannot read the snapshot %s: %w; restart the node when the disk is available, "+
+		"or move the file away to start with empty counters", path, err)
 }
 
 // isCurrent reports whether the file at path is still the one that this process has locked.

@@ -127,7 +127,8 @@ func (r *reader) header() (h Header, count int, err error) {
 	case versionKey:
 		size += len(h.Key)
 	default:
-		return h, 0, fmt.Errorf("%w: unsupported format version %d (this release reads %d and %d)", ErrForeign, f.Version, version, versionKey)
+		return h, 0, fmt.Errorf("%w: unsupported format version %d (this release reads %d and %d)",
+			ErrForeign, f.Version, version, versionKey)
 	}
 	if int(f.Size) != headerFixed+size+4 {
 		return h, 0, damaged("invalid header length")
@@ -140,7 +141,11 @@ func (r *reader) header() (h Header, count int, err error) {
 	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
 		return h, 0, damaged("header checksum mismatch")
 	}
-	h = Header{Cluster{HashKey: f.HashKey, Partitions: int(f.Partitions), Constants: string(b[node:texts])}, string(b[:node]), time.UnixMicro(f.Written).UTC()}
+	h = Header{
+		Cluster: Cluster{HashKey: f.HashKey, Partitions: int(f.Partitions), Constants: string(b[node:texts])},
+		Node:    string(b[:node]),
+		Written: time.UnixMicro(f.Written).UTC(),
+	}
 	copy(h.Key[:], b[texts:size])
 	r.sum = 0
 	return h, int(f.Count), nil
@@ -206,7 +211,8 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	if _, err := binary.Decode(b[len(partMagic):], binary.LittleEndian, &f); err != nil {
 		return false, err
 	}
-	if string(b[:len(partMagic)]) != partMagic || f.Size > MaxEntryBytes || f.Index >= 1<<16 || f.After > uint64(MaxAge/time.Microsecond) {
+	if string(b[:len(partMagic)]) != partMagic || f.Size > MaxEntryBytes || f.Index >= 1<<16 ||
+		f.After > uint64(MaxAge/time.Microsecond) {
 		return false, damaged("invalid partition header")
 	}
 	size, sum := int(f.Size), checksum(b)
@@ -217,7 +223,12 @@ func (r *reader) partition(p *Partition) (end bool, err error) {
 	if crc32.Update(sum, castagnoli, b[:size]) != binary.LittleEndian.Uint32(b[size:]) {
 		return false, errChecksum
 	}
-	*p = Partition{int(f.Index), hold.Version{Epoch: f.Epoch, StartID: f.StartID, Seq: f.Seq}, time.Duration(f.After) * time.Microsecond, b[:size:size]}
+	*p = Partition{
+		Index:   int(f.Index),
+		Version: hold.Version{Epoch: f.Epoch, StartID: f.StartID, Seq: f.Seq},
+		After:   time.Duration(f.After) * time.Microsecond,
+		Entries: b[:size:size],
+	}
 	return false, nil
 }
 
@@ -229,7 +240,8 @@ func (r *reader) tail(count, used int) error {
 	}
 	n, sum := int(binary.LittleEndian.Uint32(b[len(tailMagic):])), r.sum
 	if n != count || n != used {
-		return fmt.Errorf("%w: the header declares %d partitions and the trailer %d, but the file has %d", ErrDamaged, count, n, used)
+		return fmt.Errorf("%w: the header declares %d partitions and the trailer %d, but the file has %d",
+			ErrDamaged, count, n, used)
 	}
 	b, err = r.next(4)
 	if err != nil {

@@ -21,7 +21,8 @@ func PrepareDir(dir string) error {
 	}
 	f, err := os.CreateTemp(dir, ".try-*")
 	if err != nil {
-		return fmt.Errorf("cannot write snapshots in %s: %w; give the node's user write permission, or use another directory", dir, err)
+		return fmt.Errorf("cannot write snapshots in %s: %w; give the node's user write permission, or use another directory",
+			dir, err)
 	}
 	f.Close()
 	if err := os.Remove(f.Name()); err != nil {
@@ -111,5 +112,6 @@ func (e *InUseError) Error() string {
 	if e.PID != 0 {
 		by = "process " + strconv.Itoa(e.PID)
 	}
-	return fmt.Sprintf("%s has locked the snapshot %s: nodes with the same name cannot share a directory; stop that process, or give this node a different --name or --data", by, e.Path)
+	return fmt.Sprintf("%s has locked the snapshot %s: nodes with the same name cannot share a directory; "+
+		"stop that process, or give this node a different --name or --data", by, e.Path)
 }

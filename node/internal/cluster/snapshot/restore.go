@@ -68,7 +68,8 @@ func (s *Saver) Restore(got func(partition int, v hold.Version)) {
 			"hint", "counters that are denying were restored first; raise --max-counters to its previous value")
 	}
 	if info.Used > full {
-		log.Info("snapshot restored", "partitions", info.Used-full, "lines", after.Entries-before.Entries, "age", info.Age.Round(time.Second).String(),
+		log.Info("snapshot restored", "partitions", info.Used-full, "lines", after.Entries-before.Entries,
+			"age", info.Age.Round(time.Second).String(),
 			"hint", "it applies only to partitions that no running node holds")
 	}
 }

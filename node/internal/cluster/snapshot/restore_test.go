@@ -150,7 +150,8 @@ func TestOldForeignAndFromTheFuture(t *testing.T) {
 	h.says("foreign-2026")
 }
 
-// After a restart a token bucket has an entry in two generations. They refill one after the other, so each counts for longer than it would alone.
+// After a restart a token bucket has an entry in two generations. They refill one after the other,
+// so each counts for longer than it would alone.
 func TestTokensOfTwoGenerationsAreRestored(t *testing.T) {
 	const limit = "60/1h token_bucket"
 	h := newHost(t)

@@ -61,7 +61,12 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 		s.cfg.Log.Info("snapshot saving recovered")
 	}
 	s.saved, s.failing = versions, false
-	s.count(func(c *Stats) { c.Saves, c.Bytes, c.Took, c.Saved = c.Saves+1, size, took, begun })
+	s.count(func(c *Stats) {
+		c.Saves++
+		c.Bytes = size
+		c.Took = took
+		c.Saved = begun
+	})
 	if last {
 		s.cfg.Log.Info("snapshot saved", "lines", entries, "bytes", size, "took", took.Round(time.Millisecond).String())
 	}

@@ -58,7 +58,13 @@ func NewSaver(cfg SaverConfig) *Saver {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
 	}
-	s := &Saver{cfg: cfg, replace: datafile.Replace, file: reservedOrNew(cfg.Dir, cfg.Node), saveSem: make(chan struct{}, 1), finalSem: make(chan struct{}, 1)}
+	s := &Saver{
+		cfg:      cfg,
+		replace:  datafile.Replace,
+		file:     reservedOrNew(cfg.Dir, cfg.Node),
+		saveSem:  make(chan struct{}, 1),
+		finalSem: make(chan struct{}, 1),
+	}
 	s.SetCluster(cfg.Cluster)
 	return s
 }

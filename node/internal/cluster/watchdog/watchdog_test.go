@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// newTestWatchdog returns the watchdog of a node that has just ticked, and a function that lets time pass by
-// the two clocks.
+// newTestWatchdog returns the watchdog of a node that has just ticked, and a function that lets
+// time pass by the two clocks.
 func newTestWatchdog(gap time.Duration) (p *Watchdog, pass func(mono, wall time.Duration)) {
 	now := Reading{Mono: time.Hour, Wall: time.Hour}
 	p = New(transport.NewClock(), gap, func() Reading { return now })

@@ -44,10 +44,11 @@ type Certificate struct {
 	active atomic.Pointer[loadedCertificate]
 	failed atomic.Bool // the files cannot be used
 
-	mu             sync.Mutex // protects the following fields
-	tried          string     // the contents of all files at the last attempt
-	suspect        string     // contents that the last poll could not use, possibly a half-written change; "": none
-	expiryLoggedAt time.Time  // when the expiry was last logged
+	mu    sync.Mutex // protects the following fields
+	tried string     // the contents of all files at the last attempt
+	// contents that the last poll could not use, possibly a half-written change; "": none
+	suspect        string
+	expiryLoggedAt time.Time // when the expiry was last logged
 }
 
 // A loadedCertificate has the TLS settings of the ports.
@@ -139,10 +140,18 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*loadedCertificate, err
 	}
 	clients := x509.NewCertPool()
 	if x.clientCA != "" && !clients.AppendCertsFromPEM(clientCA) {
-		return nil, fmt.Errorf("tls-client-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)", x.clientCA)
+		return nil, fmt.Errorf("tls-client-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)",
+			x.clientCA)
 	}
 	c := &loadedCertificate{begin: pair.Leaf.NotBefore, end: pair.Leaf.NotAfter, ports: map[string]*tls.Config{}}
-	for port, protocols := range map[string][]string{resources.Checks: {"http/1.1"}, resources.RESP: {"http/1.1"}, resources.Admin: {"http/1.1"}, resources.GRPC: {"h2"}, resources.API: {"h2", "http/1.1"}} {
+	protocolsByPort := map[string][]string{
+		resources.Checks: {"http/1.1"},
+		resources.RESP:   {"http/1.1"},
+		resources.Admin:  {"http/1.1"},
+		resources.GRPC:   {"h2"},
+		resources.API:    {"h2", "http/1.1"},
+	}
+	for port, protocols := range protocolsByPort {
 		settings := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, Certificates: []tls.Certificate{pair}}
 		switch {
 		case x.clientCA == "" || port == resources.API: // an API's clients need no certificate

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bench/certs"
 )
 
-// The node activates a new certificate when both of its files have changed. Unusable files leave the old one active, and are logged once.
+// The node activates a new certificate when both of its files have changed. Unusable files leave
+// the old one active, and are logged once.
 func TestACertificateIsReadAgain(t *testing.T) {
 	authority, err := certs.New(t.TempDir(), "ca")
 	if err != nil {
@@ -92,7 +93,8 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	want("a good one again", first, false, "certificate reloaded")
 }
 
-// The expiry is logged daily from two weeks before, or for a short-lived certificate once automatic renewal is overdue. The expiry itself is logged immediately.
+// The expiry is logged daily from two weeks before, or for a short-lived certificate once automatic
+// renewal is overdue. The expiry itself is logged immediately.
 func TestACertificateExpiresSoon(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

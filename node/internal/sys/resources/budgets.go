@@ -11,9 +11,17 @@ import (
 
 // The names of the ports and their budgets in metrics, in the log and in the manual.
 const (
-	Checks, Peers, Gossip, Admin, GRPC, RESP, API = "checks", "peers", "gossip", "admin", "grpc", "resp", "api"
+	Checks = "checks"
+	Peers  = "peers"
+	Gossip = "gossip"
+	Admin  = "admin"
+	GRPC   = "grpc"
+	RESP   = "resp"
+	API    = "api"
 
-	Connections, Requests, Messages = "connections", "requests", "messages"
+	Connections = "connections"
+	Requests    = "requests"
+	Messages    = "messages"
 )
 
 // A budgetSpec bounds what one port may use of one resource.
@@ -104,7 +112,8 @@ func planFor(memory, files int64, c *Config) plan {
 		}
 	}
 	rest := max(memory-programBytes, 0)
-	byMemory := divide(memory, max(rest/100*usualPortsPercent, min(minTotal, rest/100*maxPortsPercent)), rows, func(p budgetSpec) int64 { return p.bytes })
+	forPorts := max(rest/100*usualPortsPercent, min(minTotal, rest/100*maxPortsPercent))
+	byMemory := divide(memory, forPorts, rows, func(p budgetSpec) int64 { return p.bytes })
 	byFiles := divide(files, max(files-reservedFiles, files/2), rows, func(p budgetSpec) int64 { return p.files })
 	out := plan{sizes: map[[2]string]int64{}}
 	for i, p := range rows {

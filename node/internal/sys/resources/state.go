@@ -44,7 +44,8 @@ func (s *State) Admit(bytes int64) error {
 		return nil
 	}
 	s.CountRefusal()
-	return fmt.Errorf("not enough memory: policies, overrides and blocks use %.1f of this node's %.1f MiB for them, and this change needs %d KiB more; remove some, or give the nodes more memory",
+	return fmt.Errorf("not enough memory: policies, overrides and blocks use %.1f of this node's %.1f MiB for them, "+
+		"and this change needs %d KiB more; remove some, or give the nodes more memory",
 		float64(used)/(1<<20), float64(maxSize)/(1<<20), (bytes+1023)>>10)
 }
 
