@@ -41,7 +41,7 @@ type Explanation struct {
 // A LeaseEntry is what the lease cache has for a key under some limits: a lease, a denial, or both.
 type LeaseEntry struct {
 	Limits   []string `json:"limits"`
-	Left     uint32   `json:"left,omitempty"`      // unused hits of the loan
+	Left     uint32   `json:"left,omitempty"`      // unused hits of the lease
 	Granted  uint32   `json:"lent,omitempty"`      // the initial size of the lease
 	EndsMS   int64    `json:"ends_ms,omitempty"`   // time until the lease expires
 	Denied   uint32   `json:"denied,omitempty"`    // the cost of the checks that are denied

@@ -9,13 +9,14 @@ import (
 // instead of names. A route is immutable: the loop replaces it. A check that has read a stale route
 // finds the partition closed, here or at the former holder.
 type route struct {
-	kind          hold.RouteKind
-	holder        *contact // nil: this node, or not known
-	holderName    string   // "": not known
-	epoch         uint64   // the hold's epoch
-	fallback      *contact // for WayThrough and WayFailover: the relay, or the member that claims; nil: this node
-	successor     *contact // for WayForward: the member that claims if the holder is silent; nil: this node
-	mayGrantLease bool     // for WayHere
+	kind       hold.RouteKind
+	holder     *contact // nil: this node, or not known
+	holderName string   // "": not known
+	epoch      uint64   // the hold's epoch
+	// for RouteRelay and RouteFailover: the relay, or the member that claims; nil: this node
+	fallback      *contact
+	successor     *contact // for RouteForward: the member that claims if the holder is silent; nil: this node
+	mayGrantLease bool     // for RouteLocal
 	// claimedAt is when this node claimed the partition with possibly incomplete counters. It is 0
 	// if they are complete.
 	claimedAt bucket.Instant

@@ -13,7 +13,7 @@ import (
 //     later. A reload that removes a policy does not make it unready either: nodes are reloaded one
 //     after the other, and all but the last would be unready. A node that began alone counts as
 //     starting until it has met the others.
-//   - The wait ends after policyWait. The operator may have removed the policy on purpose, or
+//   - The wait ends after startWait. The operator may have removed the policy on purpose, or
 //     restarted an old node during a rollout.
 //   - The wait ends at once if another member has had exactly this node's policies for that long.
 //     So if a policy is removed, only the first node that starts without it waits.

@@ -22,7 +22,7 @@ func Create(path string, h Header, all ...Partition) error {
 }
 
 // write writes a snapshot of partitions, in order, and returns its size in bytes. It calls
-// copyLines for each partition before it writes it.
+// exportEntries for each partition before it writes it.
 func write(out io.Writer, h Header, all []Partition, exportEntries func(*Partition) error) (size int64, err error) {
 	head, err := h.encode(len(all))
 	if err != nil {
