@@ -29,13 +29,13 @@ func TestLimitCacheRemembers(t *testing.T) {
 	}
 	again, _ := c.Limits(bytesOf("100/1m", "1000/1h"))
 	if &first[0] != &again[0] {
-		t.Error("parsed twice")
+		t.Error("the same limits were parsed twice, want a cache hit")
 	}
 	// The texts were the caller's: the cache must not have kept them.
 	copy(in[0], "999/9m")
 	again, _ = c.Limits(bytesOf("100/1m", "1000/1h"))
 	if &first[0] != &again[0] {
-		t.Error("forgotten when the caller used its memory again")
+		t.Error("the entry was lost when the caller reused its buffer")
 	}
 	if first[0].Rule != Inline || first[0].Policy != "" || first[0].Text != "100/1m" {
 		t.Errorf("not an inline limit: %+v", first[0])
@@ -47,19 +47,19 @@ func TestLimitCacheTellsListsApart(t *testing.T) {
 	for _, texts := range [][]string{{"10/1m", "20/1h"}, {"20/1h", "10/1m"}, {"10/1m"}, {"20/1h"}} {
 		got, err := c.Limits(bytesOf(texts...))
 		if err != nil || len(got) != len(texts) || got[0].Text != texts[0] {
-			t.Errorf("%q: %v, %v", texts, got, err)
+			t.Errorf("%q: %v, %v; want the same limits and no error", texts, got, err)
 		}
 	}
 	// The same bytes, cut elsewhere.
 	for _, texts := range [][]string{{"10/1m20/1h"}, {"10/1m2", "0/1h"}} {
 		if got, err := c.Limits(bytesOf(texts...)); err == nil {
-			t.Errorf("%q: read as %v", texts, got)
+			t.Errorf("%q: read as %v, want an error", texts, got)
 		}
 	}
 	// One text that holds what would be two, with any byte between them, is not the two.
 	for sep := range 256 {
 		if got, err := c.Limits([][]byte{[]byte("10/1m" + string([]byte{byte(sep)}) + "20/1h")}); err == nil {
-			t.Errorf("separator %#x: read as %v", sep, texts(got))
+			t.Errorf("separator %#x: read as %v, want an error", sep, texts(got))
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestLimitCacheIsBounded(t *testing.T) {
 		text := fmt.Sprintf("%d/1m", i+1)
 		got, err := c.Limits(bytesOf(text))
 		if err != nil || got[0].Text != text {
-			t.Fatalf("%s: %v, %v", text, got, err)
+			t.Fatalf("%s: %v, %v; want the same limit", text, got, err)
 		}
 	}
 	n := 0
@@ -121,7 +121,7 @@ func TestLimitCacheIsBounded(t *testing.T) {
 		}
 	}
 	if n > LimitCacheSize || n < LimitCacheSize*9/10 {
-		t.Errorf("%d entries of %d", n, LimitCacheSize)
+		t.Errorf("%d entries of %d, want 90%% to 100%%", n, LimitCacheSize)
 	}
 	// Lists too long to be worth remembering are read all the same.
 	var many [][]byte
@@ -129,7 +129,7 @@ func TestLimitCacheIsBounded(t *testing.T) {
 		many = append(many, fmt.Appendf(nil, "%d/%dms token_bucket burst=%d", 4294960000+i, 31622400000-i, 4294967295))
 	}
 	if got, err := c.Limits(many); err != nil || len(got) != MaxLimits {
-		t.Errorf("%d limits, %v", len(got), err)
+		t.Errorf("%d limits, %v; want MaxLimits and no error", len(got), err)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestLimitCacheHitAllocatesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestLimitCacheTogether(t *testing.T) {
 			for i := range 2000 {
 				text := fmt.Sprintf("%d/1m", 1+(i*7+g)%50)
 				if got, err := c.Limits(bytesOf(text)); err != nil || got[0].Text != text {
-					t.Errorf("%s: %v, %v", text, got, err)
+					t.Errorf("%s: %v, %v; want the same limit", text, got, err)
 					return
 				}
 			}
@@ -162,7 +162,7 @@ func TestLimitCacheTogether(t *testing.T) {
 	wg.Wait()
 }
 
-// The law: what the cache answers, first and later, is what parsing answers.
+// Property: the cache returns what parsing returns, on a miss and on a hit.
 func FuzzLimitCache(f *testing.F) {
 	f.Add("100/1m", "1000/1h")
 	f.Add("10/1m", "20/1m")

@@ -22,7 +22,7 @@ func TestFoldLimits(t *testing.T) {
 		{[]string{"10/1m", "10/1h"}, []string{"10/1m", "10/1h"}},
 		{[]string{"10/1m", "5/1m fixed_window"}, []string{"10/1m", "5/1m fixed_window"}},
 		{[]string{"10/1s", "9/1h", "5/1s", "7/1h", "8/1d"}, []string{"5/1s", "7/1h", "8/1d"}},
-		// The least of each, though no one of the limits has both.
+		// The lowest count and the lowest burst, although they come from different limits.
 		{[]string{"10/1s token_bucket burst=20", "5/1s token_bucket burst=50"}, []string{"5/1s token_bucket burst=20"}},
 		{[]string{"10/1m", "100/1m lockout=1h"}, []string{"10/1m"}},
 		{[]string{"100/1m", "10/1m lockout=1h"}, []string{"10/1m lockout=1h"}},
@@ -40,8 +40,8 @@ func TestFoldLimits(t *testing.T) {
 	}
 }
 
-// A folded list has no two limits on one line, folds to itself, and is no less strict than any
-// limit that went in.
+// A merged list has one limit per counter, is unchanged by merging again, and is at least as strict
+// as each input.
 func TestFoldLimitsLaws(t *testing.T) {
 	pool := []string{"1/1s", "2/1s", "3/1s token_bucket", "4/1s token_bucket burst=9", "5/1m", "6/1m", "7/1m fixed_window", "8/1m fixed_window"}
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -54,7 +54,7 @@ func TestFoldLimitsLaws(t *testing.T) {
 		for i := range out {
 			for j := range i {
 				if SameLine(&out[i], &out[j]) {
-					t.Fatalf("%q folds to %q", texts(in), texts(out))
+					t.Fatalf("%q folds to %q, want one limit per counter", texts(in), texts(out))
 				}
 			}
 		}
@@ -65,7 +65,7 @@ func TestFoldLimitsLaws(t *testing.T) {
 			}
 		}
 		if again := FoldLimits(slices.Clone(out)); !slices.Equal(texts(again), texts(out)) {
-			t.Fatalf("%q folds again to %q", texts(out), texts(again))
+			t.Fatalf("%q folds again to %q, want no change", texts(out), texts(again))
 		}
 	}
 }

@@ -38,7 +38,8 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 			continue
 		}
 		k := checks[i]
-		k.Op, k.Job, k.Limits = bucket.Ask, 0, WithoutAttempts(k.Limits)
+		k.Op, k.Job = bucket.Ask, 0
+		k.Limits = WithoutAttempts(k.Limits)
 		k.Refundable = bucket.RefundableHits
 		again.Checks, indexes = append(again.Checks, k), append(indexes, i)
 	}

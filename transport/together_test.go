@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// script answers each request with the next decisions it holds, and keeps what it was asked.
+// A script is a Checker that returns prepared decisions, and records its requests.
 type script struct {
 	answers [][]Decision
 	asked   []Request
@@ -51,7 +51,7 @@ func TestTogether(t *testing.T) {
 			r.Checks = append(r.Checks, Check{Key: []byte(k), Hits: c.hits, Limits: []Limit{limit(t, "10/1m")}})
 		}
 		if got := Together(s, r); got != c.allowed {
-			t.Errorf("%s: %v", c.name, got)
+			t.Errorf("%s: Together() = %v, want the opposite", c.name, got)
 		}
 		var back map[string]bucket.Receipt
 		for _, a := range s.asked[1:] {
@@ -61,19 +61,19 @@ func TestTogether(t *testing.T) {
 				}
 				back[string(k.Key)] = k.Receipt
 				if k.Hits != -c.hits || len(k.Limits) != 1 || !a.Deadline.Equal(r.Deadline) {
-					t.Errorf("%s: gave back %+v until %v", c.name, k, a.Deadline)
+					t.Errorf("%s: refunded %+v with deadline %v; want the hits of the check and the request's deadline", c.name, k, a.Deadline)
 				}
 			}
 		}
 		if len(s.asked) > 2 || !reflect.DeepEqual(back, c.back) {
-			t.Errorf("%s: gave back %v in %d requests, want %v", c.name, back, len(s.asked)-1, c.back)
+			t.Errorf("%s: refunded %v in %d requests, want %v", c.name, back, len(s.asked)-1, c.back)
 		}
 	}
 }
 
-// A holder that answers at the deadline, or never, leaves no time: what the others took goes back
-// all the same.
-func TestGivingBackAfterTheDeadline(t *testing.T) {
+// A holder that responds at the deadline, or never, leaves no time. The other checks are refunded
+// anyway.
+func TestRefundAfterTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{answers: [][]Decision{{decided(true, ViaHolder, 7), decided(false, ViaUnavailable, 0)}}}
 		r := &Request{Deadline: time.Now()}
@@ -81,10 +81,10 @@ func TestGivingBackAfterTheDeadline(t *testing.T) {
 			r.Checks = append(r.Checks, Check{Key: []byte(k), Hits: 1, Limits: []Limit{limit(t, "10/1m")}})
 		}
 		if Together(s, r) || len(s.asked) != 2 {
-			t.Fatalf("asked %d times", len(s.asked))
+			t.Fatalf("got %d requests, want a denial and 2", len(s.asked))
 		}
 		if back := s.asked[1]; len(back.Checks) != 1 || back.Checks[0].Hits != -1 || time.Until(back.Deadline) <= 0 {
-			t.Errorf("gave back %+v until %v", back.Checks, back.Deadline)
+			t.Errorf("refunded %+v with deadline %v; want one hit and a deadline in the future", back.Checks, back.Deadline)
 		}
 	})
 }
@@ -100,10 +100,10 @@ func TestTogetherUndoesJobs(t *testing.T) {
 		r.Checks = append(r.Checks, Check{Key: []byte{'a' + byte(i)}, Hits: 3, Op: op, Job: 5, Limits: []Limit{limit(t, "10/1m")}})
 	}
 	if Together(s, r) || len(s.asked) != 2 {
-		t.Fatalf("asked %d times", len(s.asked))
+		t.Fatalf("got %d requests, want a denial and 2", len(s.asked))
 	}
 	if back := s.asked[1].Checks; len(back) != 1 || string(back[0].Key) != "a" || back[0].Op != bucket.Undo || back[0].Hits != 3 || back[0].Job != 5 || back[0].Valid() != nil {
-		t.Errorf("gave back %+v", back)
+		t.Errorf("refunds = %+v, want one Undo of 3 hits of job 5 on key a", back)
 	}
 }
 
@@ -122,8 +122,8 @@ func (d *denier) Denied(r *Request) bool {
 	return d.knows
 }
 
-// Where a denial is known beforehand nothing is taken, unless that would leave something untold or
-// uncounted.
+// If a denial is known locally, nothing is spent, unless that would leave a state unreported or an
+// attempt uncounted.
 func TestTogetherIsDeniedFirst(t *testing.T) {
 	group := func(change func(c *Check)) []Check {
 		var checks []Check
@@ -149,14 +149,14 @@ func TestTogetherIsDeniedFirst(t *testing.T) {
 			d := &denier{knows: knows}
 			r := &Request{Checks: c.checks, Deadline: time.Now().Add(time.Hour)}
 			if Together(d, r) {
-				t.Errorf("%s: allowed", what)
+				t.Errorf("%s: allowed, want a denial", what)
 			}
 			if d.asked != c.asked {
 				t.Errorf("%s: asked %d times for a denial, want %d", what, d.asked, c.asked)
 			}
 			peeked := knows && len(d.script.asked) == 1 && len(d.script.asked[0].Checks) == 1 && d.script.asked[0].Checks[0].Hits == 0
 			if taken := len(d.script.asked) > 0 && (!peeked || c.asked == 0); taken == (knows && c.asked > 0) {
-				t.Errorf("%s, known %v: taken %v", what, knows, taken)
+				t.Errorf("%s, known %v: taken %v, want the opposite", what, knows, taken)
 			}
 		}
 	}

@@ -46,9 +46,9 @@ func TestCheckValid(t *testing.T) {
 		err := c.check.Valid()
 		switch {
 		case c.want == "" && err != nil:
-			t.Errorf("%s: refused: %v", c.name, err)
+			t.Errorf("%s: refused: %v, want no error", c.name, err)
 		case c.want != "" && err == nil:
-			t.Errorf("%s: accepted", c.name)
+			t.Errorf("%s: accepted, want an error", c.name)
 		case c.want != "" && !strings.Contains(err.Error(), c.want):
 			t.Errorf("%s: %q does not say %q", c.name, err, c.want)
 		}
@@ -69,7 +69,7 @@ func TestCheckValidAllocatesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -93,6 +93,6 @@ func TestModes(t *testing.T) {
 		}
 	}
 	if !ByDefault.Allows() || !Allow.Allows() || Deny.Allows() {
-		t.Error("only deny denies")
+		t.Error("Allows() must be false for Deny only")
 	}
 }

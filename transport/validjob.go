@@ -27,7 +27,9 @@ func (c *Check) ValidJob() error {
 			return errors.New("a job requires an operation: use bucket.Once to count it once")
 		}
 		if concurrency >= 0 && c.Hits != 0 {
-			return fmt.Errorf("%s is a concurrency limit: send an id, with reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[concurrency].Text)
+			return fmt.Errorf("%s is a concurrency limit: "+
+				"send an id, with reserve to acquire a slot, renew to extend it and settle to release it",
+				c.Limits[concurrency].Text)
 		}
 		return nil
 	}
@@ -43,7 +45,9 @@ func (c *Check) ValidJob() error {
 	case c.Op == bucket.Renew && concurrency < 0:
 		return errors.New("renew requires a concurrency limit, such as 20 concurrent max=5m")
 	case concurrency >= 0 && (c.Op == bucket.Charge || (c.Op == bucket.Once && c.Hits != 0)):
-		return fmt.Errorf("%s is a concurrency limit: use reserve to acquire a slot, renew to extend it and settle to release it", c.Limits[concurrency].Text)
+		return fmt.Errorf("%s is a concurrency limit: "+
+			"use reserve to acquire a slot, renew to extend it and settle to release it",
+			c.Limits[concurrency].Text)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 					c.Wait()
 					for i := range c.Checks {
 						if code := c.Checks[i].Code; code != Decided && code != Moved {
-							t.Fatalf("code %d", code)
+							t.Fatalf("code %d, want Decided or Moved", code)
 						}
 					}
 					c.Release()
@@ -71,7 +71,7 @@ func TestNothingIsAllocatedForACheck(t *testing.T) {
 			// Less than a hundredth of an allocation for each check. The rest comes from the
 			// sweep's timer, and from garbage collections that empty the pools.
 			if n := testing.AllocsPerRun(20, once); n > checks/100 {
-				t.Errorf("secret %q, %d in a batch: %v allocations for %d checks", secret, per, n, checks)
+				t.Errorf("secret %q, %d in a batch: %v allocations for %d checks, want at most 1%%", secret, per, n, checks)
 			}
 		}
 		p.Close()
@@ -96,7 +96,7 @@ func (mixed) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	a.Code = Decided
 	a.Via = transport.ViaHolder
 	a.Granted = e.Times - e.Times/2
-	a.Lease = Lease{e.LeaseWanted, time.Second, 1}
+	a.Lease = Lease{Hits: e.LeaseWanted, TTL: time.Second, Receipt: 1}
 	for _, o := range []*bucket.Outcome{&a.Allowed, &a.Denied} {
 		o.Limit, o.Remaining = 1000, 5
 		for i := range o.Each {

@@ -21,7 +21,7 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 		{"same", secret, secret, true},
 		{"none", nil, nil, true},
 		{"other", other, secret, false},
-		{"pipe has none", nil, secret, false},
+		{"client has none", nil, secret, false},
 		{"server has none", secret, nil, false},
 	}
 	for _, x := range rows {
@@ -33,15 +33,15 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 			defer p.close()
 			a := sendCheck(t, p.client, 7, 1, 10)
 			_, err := p.client.Query(context.Background(), testQuery, nil)
-			answered := errors.Is(err, ErrRefused) // for its kind, and not for its MAC
+			answered := errors.Is(err, ErrRefused) // for its unknown kind, so it was authenticated
 			if ok := a.Code == Decided && answered; ok != x.decided {
-				t.Errorf("%s: code %d, query: %v", x.what, a.Code, err)
+				t.Errorf("%s: code %d, query: %v; want success only with equal secrets", x.what, a.Code, err)
 			}
 			if n := d.total(7); (n == 1) != x.decided {
-				t.Errorf("%s: %d spent", x.what, n)
+				t.Errorf("%s: %d spent, want 1 only with equal secrets", x.what, n)
 			}
 			if n := p.server.Stats().Unauthenticated.Load() + p.server.Stats().Bad.Load(); (n == 0) != x.decided {
-				t.Errorf("%s: %d counted", x.what, n)
+				t.Errorf("%s: %d rejected, want 0 only with equal secrets", x.what, n)
 			}
 		})
 	}
@@ -62,7 +62,7 @@ func (c *tamper) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func TestAChangedAnswerIsNotBelieved(t *testing.T) {
+func TestAChangedResponseIsNotTrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
@@ -77,13 +77,13 @@ func TestAChangedAnswerIsNotBelieved(t *testing.T) {
 		})
 		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || a.Outcome.Remaining != 9 || x.client.Stats().Retries.Load() != 1 || d.total(7) != 1 {
-			t.Errorf("%+v, %d retries, %d spent", a, x.client.Stats().Retries.Load(), d.total(7))
+			t.Errorf("%+v, %d retries, %d spent; want 9 remaining, 1, 1", a, x.client.Stats().Retries.Load(), d.total(7))
 		}
 	})
 }
 
 // With a secret, nothing readable crosses the wire.
-func TestAPipeSeals(t *testing.T) {
+func TestAClientSeals(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		testSealing(t, secret)
 	}
@@ -135,15 +135,15 @@ func testSealing(t *testing.T, secret string) {
 			mu.Unlock()
 			x.client.ControlReady(ControlUrgent)
 			if a := sendCheck(t, x.client, 0x00a7a6a5a4a3a2a1, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-round) {
-				t.Errorf("sealed %v: %+v", sealed, a)
+				t.Errorf("sealed %v: %+v, want Decided", sealed, a)
 			}
-			// for its kind
+			// The server refuses the unknown kind, after it has authenticated the query.
 			if _, err := x.client.Query(t.Context(), testQuery, []byte("a question")); !errors.Is(err, ErrRefused) {
-				t.Errorf("sealed %v: %v", sealed, err)
+				t.Errorf("sealed %v: %v, want ErrRefused", sealed, err)
 			}
 			synctest.Wait()
 			if delivered != round+1 {
-				t.Errorf("sealed %v: %d packets delivered", sealed, delivered)
+				t.Errorf("sealed %v: %d packets delivered, want one per round", sealed, delivered)
 			}
 			readable := 0
 			for _, r := range all {
@@ -152,11 +152,11 @@ func testSealing(t *testing.T, secret string) {
 				}
 			}
 			if (readable == 0) != sealed {
-				t.Errorf("sealed %v: %d texts can be read on the wire", sealed, readable)
+				t.Errorf("sealed %v: %d texts can be read on the wire, want 0 only when sealed", sealed, readable)
 			}
 		}
 		if n := x.server.Stats().Bad.Load() + x.server.Stats().Unauthenticated.Load(); n != 0 {
-			t.Errorf("%d requests refused", n)
+			t.Errorf("%d requests refused, want 0", n)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// allowAll allows everything at no cost, so that only the way there and back is measured.
+// allowAll allows everything at no cost, so that only the round trip is measured.
 type allowAll struct{ stubDecider }
 
 func (allowAll) Now() bucket.Instant { return 0 }
@@ -77,7 +77,7 @@ func loopback(b *testing.B, callers, per int, secret string) {
 				c.Wait()
 				for j := range c.Checks {
 					if c.Checks[j].Code != Decided {
-						b.Errorf("code %d", c.Checks[j].Code)
+						b.Errorf("code %d, want Decided", c.Checks[j].Code)
 						return
 					}
 				}
@@ -107,8 +107,8 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// This measures what each other member costs a node: memory for a connection to it and one from it,
-// and processor time for a sign of life there and back.
+// This measures what each other member costs a node: memory for a connection in each direction, and
+// CPU time for a heartbeat.
 func BenchmarkMember(b *testing.B) {
 	const members = 300
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

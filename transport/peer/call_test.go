@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestChecksAreDecidedAndAnswered(t *testing.T) {
+func TestChecksAreDecidedAndReturned(t *testing.T) {
 	d := newCounters()
 	x := newPair(t, d, nil)
 	defer x.close()
@@ -20,18 +20,18 @@ func TestChecksAreDecidedAndAnswered(t *testing.T) {
 	for i, allowed := range []bool{true, true, false} {
 		a := &c.Checks[i]
 		if a.Code != Decided || a.Outcome.Allowed != allowed || a.Holder != "n1" || a.HoldEpoch != 1 {
-			t.Errorf("check %d: %+v", i, a)
+			t.Errorf("check %d: %+v, want the first two allowed by n1 in epoch 1", i, a)
 		}
 	}
 	if r := []uint32{c.Checks[0].Outcome.Remaining, c.Checks[1].Outcome.Remaining}; r[0] != 1 || r[1] != 0 {
-		t.Errorf("remaining %v", r)
+		t.Errorf("remaining %v, want [1 0]", r)
 	}
 	c.Release()
 }
 
-// Answers come from many goroutines while the caller still sends, or waits. The caller wakes once,
-// and only when all answers are there.
-func TestACallWakesOnceWithTheLastAnswer(t *testing.T) {
+// Results come from many goroutines while the caller still sends, or waits. The caller wakes once,
+// and only when all responses are there.
+func TestACallWakesOnceWithTheLastResponse(t *testing.T) {
 	c := GetCall(0)
 	defer c.Release()
 	for round := range 3000 {
@@ -46,7 +46,7 @@ func TestACallWakesOnceWithTheLastAnswer(t *testing.T) {
 		}
 		c.Wait()
 		if p := c.pending.Load(); p != 0 {
-			t.Fatalf("round %d: woken with %d answers missing", round, p)
+			t.Fatalf("round %d: woken with %d answers missing, want 0", round, p)
 		}
 		told.Wait()
 	}
@@ -82,7 +82,7 @@ func TestACallStartsEmpty(t *testing.T) {
 		a.Outcome.Remaining = 7
 		a.LeaseWanted = 8
 		a.ReturnsLease = true
-		a.Lease = Lease{1, 2, 3}
+		a.Lease = Lease{Hits: 1, TTL: 2, Receipt: 3}
 	}
 	c.Release()
 	for range 100 { // one of them is likely that call; with -race the pool drops some on purpose
@@ -92,18 +92,18 @@ func TestACallStartsEmpty(t *testing.T) {
 			if a.Partition != 0 || a.Epoch != 0 || a.Limits != nil || a.Hits != 0 || a.Receipt != 0 || a.AllStates || !a.Deadline.IsZero() ||
 				a.Code != Pending || a.Holder != "" || a.HoldEpoch != 0 || a.Via != 0 || a.Outcome.Remaining != 0 || a.Outcome.Each != nil ||
 				a.LeaseWanted != 0 || a.ReturnsLease || a.Lease != (Lease{}) {
-				t.Fatalf("check %d: %+v", i, a)
+				t.Fatalf("check %d: %+v, want it empty", i, a)
 			}
 		}
 		if w := c.NewLimits(2); w[0] != (c.NewLimits(1)[0]) {
-			t.Fatalf("wants %+v", w)
+			t.Fatalf("NewLimits() = %+v, want zero values", w)
 		}
 		c.Release()
 	}
 }
 
-// Memory that was handed out stays where it is when more is wanted.
-func TestWantsStayWhereTheyAre(t *testing.T) {
+// Slices from NewLimits stay valid when the call grows.
+func TestLimitsStayWhereTheyAre(t *testing.T) {
 	c := GetCall(100)
 	defer c.Release()
 	for i := range c.Checks {
@@ -112,13 +112,13 @@ func TestWantsStayWhereTheyAre(t *testing.T) {
 	}
 	for i := range c.Checks {
 		if c.Checks[i].Limits[0].ID.Key != uint64(i) || len(c.Checks[i].Limits) != 1+i%3 {
-			t.Fatalf("wants of check %d: %+v", i, c.Checks[i].Limits)
+			t.Fatalf("limits of check %d: %+v, want them unchanged", i, c.Checks[i].Limits)
 		}
 	}
 }
 
-// While a batch is made, the lane reads the questions without the lock. If the sweep answered a
-// check then, its caller could change the question at the same time.
+// While it builds a batch, the stream reads requests without the lock. If the sweep completed a
+// check then, its caller could modify the request concurrently.
 func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 	p := &Client{created: time.Now(), stats: new(ClientStats)}
 	p.cfg.MaxQueue = 10
@@ -136,13 +136,13 @@ func TestTheSweepLeavesABatchThatIsBeingMadeAlone(t *testing.T) {
 		l.sweep()
 		l.mu.Lock()
 		if swept := a.ticket&1 == 0; swept == building || (building && l.sweepAt == 0) {
-			t.Errorf("making %v: swept %v, next sweep at %d", building, swept, l.sweepAt)
+			t.Errorf("building %v: swept %v, next sweep at %d; want the sweep postponed only while building", building, swept, l.sweepAt)
 		}
 		l.mu.Unlock()
 	}
 	c.Wait()
 	if a.Code != Expired {
-		t.Errorf("code %d", a.Code)
+		t.Errorf("code %d, want Expired", a.Code)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestMistakesOfTheNode(t *testing.T) {
 		bad := fill(c, 1, 7, 1, perMinute(7, 0))
 		x.client.Send(bad)
 		if bad.Code != Failed || x.client.Stats().Invalid.Load() != 1 {
-			t.Errorf("a bad check: code %d", bad.Code)
+			t.Errorf("a bad check: code %d, want Failed", bad.Code)
 		}
 		close(hang)
 		c.Wait()

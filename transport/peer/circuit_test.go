@@ -8,18 +8,18 @@ import (
 
 // The circuit shows whether the member answers now.
 
-func TestDeliveredMailClosesTheCircuit(t *testing.T) {
+func TestADeliveredPacketClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
 		x.mem.Cut("n0", "n1")
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
-			t.Fatalf("cut: code %d, healthy %v", a.Code, x.client.Healthy())
+			t.Fatalf("cut: code %d, healthy %v; want Unsent, false", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
 		x.out.put(x.client, ControlUrgent, "are you there?")
 		if got := x.in.got(); len(got) != 1 || !x.client.Healthy() {
-			t.Errorf("after %q was delivered the pipe is healthy: %v", got, x.client.Healthy())
+			t.Errorf("after %q was delivered the client is healthy: %v, want true", got, x.client.Healthy())
 		}
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
 			t.Errorf("code %d, want decided at once", a.Code)
@@ -27,9 +27,9 @@ func TestDeliveredMailClosesTheCircuit(t *testing.T) {
 	})
 }
 
-// A batch hangs in a member that was stopped, and mail after it was answered. So the batch waits
-// on. An answer that comes just as the batch goes out shows nothing.
-func TestALateBatchFromBeforeTheLastAnswerLeavesTheCircuitClosed(t *testing.T) {
+// A batch hangs in a member that was stopped, and control traffic after it was answered. So the
+// batch waits on. A response that comes just as the batch goes out shows nothing.
+func TestALateBatchFromBeforeTheLastResponseLeavesTheCircuitClosed(t *testing.T) {
 	for _, after := range []time.Duration{0, BatchTimeout / 50, BatchTimeout / 2} {
 		heard := after > BatchTimeout/10
 		synctest.Test(t, func(t *testing.T) {

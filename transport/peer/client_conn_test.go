@@ -16,7 +16,7 @@ func TestWhatIsGivenUpDoesNotArriveLater(t *testing.T) {
 	k, request := newClientConn(sockettest.PatientWrites(socket.Direct(near))), bytes.Repeat([]byte("hits"), frame.MaxBatch/4)
 	until := time.Now().Add(50 * time.Millisecond)
 	if _, _, sent, err := k.send(request, frame.MaxResponse, until, until); !sent || !socket.IsTimeout(err) {
-		t.Fatalf("sent: %t, %v", sent, err)
+		t.Fatalf("sent: %t, %v; want true and a timeout", sent, err)
 	}
 	k.close()
 	far.CheckLost(t, len(request))

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// Each reason for not delivering mail has its own error.
-func TestWhyMailIsNotDelivered(t *testing.T) {
+// Each reason for not delivering control traffic has its own error.
+func TestWhyAPacketIsNotDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		sc := x.server.cfg
@@ -42,17 +42,17 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		x.serve(sc)
 		say(ControlUrgent)
 		if f := x.out.failures(); f != nil {
-			t.Errorf("over a connection that was closed meanwhile: %v", f)
+			t.Errorf("over a connection that was closed meanwhile: %v, want no failure", f)
 		}
 
-		// The member is silent. The bulk lane has no connection, and so no answer to look for.
+		// The member is silent. The bulk stream has no connection, and so no answer to look for.
 		x.in.got()
 		x.mem.Cut("n0", "n1")
 		for stream, after := range []time.Duration{ControlTimeout + finalReadTimeout, bulkTimeoutFactor * ControlTimeout} {
 			say(ControlStream(stream))
 			time.Sleep(after - 1)
 			if f := x.out.failures(); f != nil {
-				t.Errorf("lane %d: %v too early", stream, f)
+				t.Errorf("stream %d: %v too early", stream, f)
 			}
 			time.Sleep(time.Nanosecond)
 			expectOneFailure(t, "silence", x.out.failures(), context.DeadlineExceeded)
@@ -60,11 +60,11 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		x.mem.Heal()
 		time.Sleep(time.Second)
 
-		// An open circuit does not stop mail.
+		// An open circuit does not stop control traffic.
 		x.client.openCircuit(errors.New("for a test"))
 		say(ControlUrgent)
 		if got := x.in.got(); !x.client.Healthy() || len(got) == 0 {
-			t.Errorf("healthy %v, got %q", x.client.Healthy(), got)
+			t.Errorf("healthy %v, got %q; want true and a packet", x.client.Healthy(), got)
 		}
 
 		// No process listens there. The node is told at once.
@@ -77,10 +77,10 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		expectOneFailure(t, "dead", f, ErrUnreachable)
 		expectOneFailure(t, "dead", f, syscall.ECONNREFUSED)
 		if x.client.LastHeard() != heard {
-			t.Error("the dead were heard")
+			t.Error("LastHeard changed although the member is dead")
 		}
 
-		// The member has started again. The pipe has ended, and does not ask the member again.
+		// The member has started again. The client has ended, and does not ask the member again.
 		sc.Self.StartID++
 		x.serve(sc)
 		say(ControlUrgent)
@@ -89,17 +89,17 @@ func TestWhyMailIsNotDelivered(t *testing.T) {
 		say(ControlBulk)
 		expectOneFailure(t, "restarted, again", x.out.failures(), ErrRestarted)
 		if got := x.in.got(); got != nil || x.client.ended.Load() == nil {
-			t.Errorf("gone %v, got %q", x.client.ended.Load() != nil, got)
+			t.Errorf("ended %v, got %q; want true and nothing", x.client.ended.Load() != nil, got)
 		}
 		if n := x.client.Stats().Undelivered.Load(); n != 6 {
-			t.Errorf("%d counted as undelivered", n)
+			t.Errorf("%d counted as undelivered, want 6", n)
 		}
 		x.mem.Heal()
 		x.close()
 	})
 }
 
-func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
+func TestAPacketOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster.HashKey++ })
 		x.out.put(x.client, ControlUrgent, "x")
@@ -113,7 +113,7 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 			})
 			x.out.put(x.client, ControlUrgent, "x")
 			if f, got := x.out.failures(), x.in.got(); len(f) != 1 || got != nil {
-				t.Errorf("secrets %q: %v, got %q", secrets, f, got)
+				t.Errorf("secrets %q: %v, got %q; want one failure and no packet", secrets, f, got)
 			}
 			x.close()
 		})
@@ -126,9 +126,9 @@ func TestMailOfAnotherClusterOrSecretIsRefused(t *testing.T) {
 	})
 }
 
-// A later start of a name ends the earlier one, for mail and for batches, whichever of the two came
-// first.
-func TestMailSupersedesEarlierStarts(t *testing.T) {
+// A later start of a name ends the earlier one, for control traffic and for batches, whichever of
+// the two came first.
+func TestAPacketSupersedesEarlierStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		cfg := x.client.cfg
@@ -142,12 +142,12 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 		later.put(next, ControlUrgent, "later")
 		synctest.Wait()
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.d.total(7) != 0 {
-			t.Errorf("the earlier start's check: code %d", a.Code)
+			t.Errorf("the earlier start's check: code %d, want Unsent", a.Code)
 		}
 		x.out.put(x.client, ControlUrgent, "earlier")
 		expectOneFailure(t, "the earlier start", x.out.failures(), ErrSuperseded)
 		if got := x.in.got(); len(got) != 1 || got[0] != "later" || later.failures() != nil {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want only the later start's packet", got)
 		}
 		next.Close()
 		x.close()
@@ -156,7 +156,7 @@ func TestMailSupersedesEarlierStarts(t *testing.T) {
 
 // A packet that its sender gave up, and that arrives after the next one, is refused. So is a
 // recorded packet.
-func TestStaleMailIsRefused(t *testing.T) {
+func TestAStalePacketIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
@@ -185,16 +185,16 @@ func TestStaleMailIsRefused(t *testing.T) {
 			want     frame.Status
 		}{{0, 5, frame.StatusOK}, {0, 5, frame.StatusStale}, {0, 4, frame.StatusStale}, {1, 4, frame.StatusOK}, {0, 9, frame.StatusOK}, {1, 5, frame.StatusOK}, {0, 6, frame.StatusStale}} {
 			if st := send(s.stream, s.sequence); st != s.want {
-				t.Errorf("lane %d, sequence %d: status %d, not %d", s.stream, s.sequence, st, s.want)
+				t.Errorf("stream %d, sequence %d: status %d, want %d", s.stream, s.sequence, st, s.want)
 			}
 		}
 		if got := strings.Join(x.in.got(), ","); got != "5,4,9,5" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 5,4,9,5", got)
 		}
 	})
 }
 
-func TestCloseLeavesMailUndelivered(t *testing.T) {
+func TestCloseLeavesAPacketUndelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		hang := make(chan struct{})
@@ -205,11 +205,11 @@ func TestCloseLeavesMailUndelivered(t *testing.T) {
 		began := time.Now()
 		x.client.Close()
 		if took := time.Since(began); took != 0 {
-			t.Errorf("closed after %v", took)
+			t.Errorf("closed after %v, want immediately", took)
 		}
 		expectOneFailure(t, "closed", x.out.failures(), ErrClosed)
 		if len(x.out.texts[ControlUrgent]) != 1 {
-			t.Error("mail was asked for after Close")
+			t.Error("NextPacket was called after Close")
 		}
 		close(hang)
 		x.close()

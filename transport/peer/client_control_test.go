@@ -90,7 +90,7 @@ func (b *inbox) got() []string {
 	return got
 }
 
-// A controlPair is a pipe from n0 to n1's server on a network with faults.
+// A controlPair is a client from n0 to n1's server on a network with faults.
 type controlPair struct {
 	*pair
 	mem *peernet.Net
@@ -136,11 +136,11 @@ func (x *controlPair) serve(sc ServerConfig) {
 func expectOneFailure(t *testing.T, what string, failures []error, kind error) {
 	t.Helper()
 	if len(failures) != 1 || !errors.Is(failures[0], kind) {
-		t.Errorf("%s: undelivered with %v, not %v", what, failures, kind)
+		t.Errorf("%s: undelivered with %v, want %v", what, failures, kind)
 	}
 }
 
-func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
+func TestAPacketArrivesOnceAndSaysFromWhom(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
@@ -148,35 +148,35 @@ func TestMailArrivesOnceAndSaysFromWhom(t *testing.T) {
 			})
 			x.mem.SetDelay(time.Millisecond, time.Millisecond)
 			if !x.client.LastHeard().IsZero() {
-				t.Error("heard before anything was said")
+				t.Error("LastHeard is set before the first response")
 			}
 			x.out.put(x.client, ControlUrgent, "one")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "one" || x.in.from[0] != n0 {
-				t.Errorf("got %q from %v", got, x.in.from)
+				t.Errorf("got %q from %v, want one from n0", got, x.in.from)
 			}
 			if ago := time.Since(x.client.LastHeard()); ago != time.Second-4*time.Millisecond {
-				t.Errorf("heard %v ago", ago)
+				t.Errorf("LastHeard was %v ago, want 996ms", ago)
 			}
 			x.out.put(x.client, ControlBulk, "two")
 			time.Sleep(time.Second)
 			if got := x.in.got(); len(got) != 1 || got[0] != "two" {
-				t.Errorf("got %q", got)
+				t.Errorf("got %q, want two", got)
 			}
 			if f := x.out.failures(); f != nil {
-				t.Error(f)
+				t.Errorf("undelivered: %v, want none", f)
 			}
 			if st := x.client.Stats(); st.Delivered.Load() != 2 || st.Undelivered.Load() != 0 {
-				t.Errorf("counted %d packets delivered, and %d not", st.Delivered.Load(), st.Undelivered.Load())
+				t.Errorf("counted %d packets delivered, and %d not; want 2 and 0", st.Delivered.Load(), st.Undelivered.Load())
 			}
 			x.close()
 		})
 	}
 }
 
-// Messages that come while a packet is in flight go together in the next one. The lanes do not wait
-// for each other. A lane without mail does not go on asking for a packet.
-func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
+// Messages that are queued while a packet is in flight go into the next one. The streams do not
+// wait for each other. An idle stream does not poll NextPacket.
+func TestMessagesAccumulateWhileAPacketIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
@@ -189,21 +189,21 @@ func TestMailGathersWhileAPacketIsInFlight(t *testing.T) {
 		x.out.put(x.client, ControlBulk, "lines")
 		time.Sleep(45 * time.Millisecond)
 		if got := strings.Join(x.in.got(), ","); got != "a,lines" && got != "lines,a" {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want the first packet of each stream", got)
 		}
 		time.Sleep(time.Second)
 		if got := x.in.got(); len(got) != 1 || len(got[0]) != 199 {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want all 100 messages in one packet", got)
 		}
 		x.out.mu.Lock()
 		if x.out.asked > 10 {
-			t.Errorf("asked %d times", x.out.asked)
+			t.Errorf("NextPacket was called %d times, want at most 10", x.out.asked)
 		}
 		x.out.mu.Unlock()
 	})
 }
 
-func TestMailReadyIsNeverLost(t *testing.T) {
+func TestControlReadyIsNeverLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		var wg sync.WaitGroup
@@ -224,15 +224,15 @@ func TestMailReadyIsNeverLost(t *testing.T) {
 			n += (len(p) + 1) / 2
 		}
 		if n != 4000 {
-			t.Errorf("%d of 4000 messages arrived, none waits", n)
+			t.Errorf("%d messages arrived, want 4000", n)
 		}
-		x.client.ControlReady(frame.ControlStreams) // of no lane: nothing happens
+		x.client.ControlReady(frame.ControlStreams) // of no stream: nothing happens
 		x.close()
 	})
 }
 
-// A message may come when NextMail has just returned nothing. The lane must ask again.
-func TestMailReadyCountsDuringNextMail(t *testing.T) {
+// A message may be queued just after NextPacket returned nothing. The stream must call it again.
+func TestControlReadyCountsDuringNextPacket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var x *controlPair
 		ready := make(chan struct{})
@@ -256,15 +256,15 @@ func TestMailReadyCountsDuringNextMail(t *testing.T) {
 		synctest.Wait()
 		x.client.ControlReady(ControlUrgent)
 		if got := x.in.got(); len(got) != 1 || calls != 4 {
-			t.Errorf("got %q, asked %d times", got, calls)
+			t.Errorf("got %q after %d calls of NextPacket; want one packet and 4", got, calls)
 		}
 		x.close()
 	})
 }
 
-// A pipe may replace another one to the same start. Its mail is taken, because its sequences are
-// above those of the first pipe.
-func TestMailOfALaterPipeIsNotStale(t *testing.T) {
+// A client may replace another one to the same start. Its control traffic is taken, because its
+// sequences are above those of the first client.
+func TestAPacketOfALaterClientIsNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		for range 3 {
@@ -279,14 +279,14 @@ func TestMailOfALaterPipeIsNotStale(t *testing.T) {
 		x.client = next
 		x.out.put(next, ControlUrgent, "y")
 		if got := strings.Join(x.in.got(), ","); got != "x,x,x,y" || x.out.failures() != nil {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want x,x,x,y", got)
 		}
 		x.close()
 	})
 }
 
 // With real sockets, the kernel tells a dead process from a silent one.
-func TestMailOverSockets(t *testing.T) {
+func TestAPacketOverSockets(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -311,7 +311,7 @@ func TestMailOverSockets(t *testing.T) {
 		text := strings.Repeat("x", 1+int(stream)*MaxPacket/2)
 		out.put(p, stream, text)
 		if got := <-taken; got != text {
-			t.Errorf("%d bytes of %d", len(got), len(text))
+			t.Errorf("got %d bytes, want %d", len(got), len(text))
 		}
 	}
 	if err := s.Shutdown(t.Context()); err != nil {
@@ -320,7 +320,7 @@ func TestMailOverSockets(t *testing.T) {
 	<-served
 	out.put(p, ControlUrgent, "x")
 	if err := <-failed; !errors.Is(err, ErrUnreachable) {
-		t.Errorf("%v", err)
+		t.Errorf("undelivered with %v, want ErrUnreachable", err)
 	}
 	p.Close()
 }

@@ -10,13 +10,13 @@ import (
 
 // Deadlines, order and queues: what a caller can rely on, whatever the member does.
 
-func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
+func TestEachCheckIsServedByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		hang := make(chan struct{})
 		d.before = func(*Entry) { <-hang }
 		x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
-		synctest.Wait() // the lane is idle: one that is only beginning would take the first few asks alone
+		synctest.Wait() // an idle stream takes all flushed checks in one batch
 		began := time.Now()
 		c := GetCall(30)
 		for i := range c.Checks {
@@ -34,10 +34,10 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 		}
 		for i := range c.Checks {
 			if c.Checks[i].Code != Expired {
-				t.Errorf("check %d: code %d", i, c.Checks[i].Code)
+				t.Errorf("check %d: code %d, want Expired", i, c.Checks[i].Code)
 			}
 		}
-		// The call serves another caller while the batch is still in flight. The late answers must
+		// The call serves another caller while the batch is still in flight. The late responses must
 		// not touch it.
 		c.Release()
 		again := GetCall(30)
@@ -48,17 +48,17 @@ func TestEachCheckIsAnsweredByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 		synctest.Wait()
 		for i := range again.Checks {
 			if again.Checks[i].Code != Pending {
-				t.Errorf("check %d of the next caller was answered: %d", i, again.Checks[i].Code)
+				t.Errorf("check %d of the next caller was answered: %d, want Pending", i, again.Checks[i].Code)
 			}
 		}
 		again.Release()
 		if late := x.client.Stats().Late.Load(); late != 11 {
-			t.Errorf("%d late answers", late)
+			t.Errorf("%d late responses, want 11", late)
 		}
 		// A check that was not sent in time was never sent.
 		d.mu.Lock()
 		if len(d.log) != 11 {
-			t.Errorf("%d entries arrived", len(d.log))
+			t.Errorf("%d entries arrived, want 11", len(d.log))
 		}
 		d.mu.Unlock()
 		x.close()
@@ -81,7 +81,7 @@ func TestWhatIsLateBeforeItIsSentIsNotSent(t *testing.T) {
 		}
 		c.Wait()
 		if c.Checks[0].Code != Expired || c.Checks[1].Code != Decided || c.Checks[2].Code != Expired || d.total(7) != 1 {
-			t.Errorf("codes %d, %d, %d; %d spent", c.Checks[0].Code, c.Checks[1].Code, c.Checks[2].Code, d.total(7))
+			t.Errorf("codes %d, %d, %d; %d spent; want Expired, Decided, Expired; 1", c.Checks[0].Code, c.Checks[1].Code, c.Checks[2].Code, d.total(7))
 		}
 		c.Release()
 	})
@@ -114,7 +114,7 @@ func TestTheOrderOfACallStays(t *testing.T) {
 			c.Wait()
 			for i, hits := range d.log {
 				if hits != int64(i+1) {
-					t.Fatalf("order of arrival %v", d.log)
+					t.Fatalf("order of arrival %v, want ascending", d.log)
 				}
 			}
 			c.Release()
@@ -140,7 +140,7 @@ func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
 				x.client.Send(a)
 				c.Wait()
 				if late := time.Since(a.Deadline); a.Code != Expired || late < 0 || late > sweepGap {
-					t.Errorf("code %d, %v after the deadline", a.Code, late)
+					t.Errorf("code %d, %v after the deadline; want Expired within sweepGap", a.Code, late)
 				}
 				c.Release()
 			})
@@ -163,15 +163,15 @@ func TestAFullQueueSheds(t *testing.T) {
 		}
 		for i := range c.Checks {
 			if shed := c.Checks[i].Code == Shed; shed != (i >= 10) {
-				t.Errorf("check %d: code %d", i, c.Checks[i].Code)
+				t.Errorf("check %d: code %d, want Shed from check 10 on", i, c.Checks[i].Code)
 			}
 		}
 		close(hang)
 		c.Wait()
 		if x.client.Stats().Shed.Load() != 5 || d.total(7) != 10 {
-			t.Errorf("%d shed, %d spent", x.client.Stats().Shed.Load(), d.total(7))
+			t.Errorf("%d shed, %d spent; want 5 and 10", x.client.Stats().Shed.Load(), d.total(7))
 		}
-		// The shed checks may be sent again once the lane has removed what it answered. Callers
+		// The shed checks may be sent again once the stream has removed what it answered. Callers
 		// wake before that.
 		synctest.Wait()
 		for i := 10; i < 15; i++ {
@@ -179,7 +179,7 @@ func TestAFullQueueSheds(t *testing.T) {
 		}
 		c.Wait()
 		if d.total(7) != 15 {
-			t.Errorf("%d spent", d.total(7))
+			t.Errorf("%d spent, want 15", d.total(7))
 		}
 		c.Release()
 		x.close()

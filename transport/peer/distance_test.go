@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// newDistantPair returns a pair whose members are rtt apart, and whose pipe has measured that.
+// newDistantPair returns a pair whose members are rtt apart, and whose client has measured that.
 func newDistantPair(t *testing.T, rtt time.Duration, change func(*ClientConfig, *ServerConfig)) *controlPair {
 	t.Helper()
 	x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
@@ -56,7 +56,7 @@ func TestACheckTakesOneRoundTrip(t *testing.T) {
 	}{
 		{"2ms", 2 * time.Millisecond, 4 * time.Millisecond},
 		{"10ms", 10 * time.Millisecond, 4 * time.Millisecond},
-		{"10ms with all lanes in use", 10 * time.Millisecond, 200 * time.Microsecond},
+		{"10ms with all streams in use", 10 * time.Millisecond, 200 * time.Microsecond},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -72,13 +72,13 @@ func TestACheckTakesOneRoundTrip(t *testing.T) {
 	}
 }
 
-func TestANearMemberGetsOneLane(t *testing.T) {
+func TestANearMemberGetsOneStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDistantPair(t, 200*time.Microsecond, nil)
 		defer x.close()
 		sendAtRate(t, x.client, 300, 20*time.Microsecond)
 		if n := len(x.client.streams.all()); n != 1 {
-			t.Errorf("the pipe has %d lanes, want 1", n)
+			t.Errorf("the client has %d streams, want 1", n)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestALostPacketCostsMillisecondsAndCountsOnce(t *testing.T) {
 	}
 }
 
-func TestLostMailIsDeliveredOnce(t *testing.T) {
+func TestALostControlPacketIsDeliveredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDistantPair(t, 2*time.Millisecond, nil)
 		defer x.close()
@@ -125,7 +125,7 @@ func TestLostMailIsDeliveredOnce(t *testing.T) {
 	})
 }
 
-// The first check of a call is held up in its batch. The second must not take an idle lane.
+// The first check of a call is held up in its batch. The second must not take an idle stream.
 func TestChecksOfACallKeepTheirOrderAcrossFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDistantPair(t, 10*time.Millisecond, nil)
@@ -217,8 +217,8 @@ func TestALateDenialIsReported(t *testing.T) {
 	})
 }
 
-// A distant member that can decide 2000 checks a second gets 4000. More lanes do not help it, so the
-// pipe sheds the rest instead of letting batches time out.
+// A distant member that can decide 2000 checks a second gets 4000. More streams do not help it, so the
+// client sheds the rest instead of letting batches time out.
 func TestOverloadAtADistanceIsShed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDistantPair(t, 2*time.Millisecond, nil)

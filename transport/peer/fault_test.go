@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A cut closes itself after it has carried a number of bytes one way. A request that was cut was
-// never decided. An answer that was cut was decided.
+// A cut is a connection that closes itself after a number of bytes in one direction. A truncated
+// request was not decided. The request of a truncated response was.
 type cut struct {
 	net.Conn
 	out, in *atomic.Int64 // bytes that may still go, -1: any number
@@ -100,7 +100,7 @@ func breaking(t *testing.T, seed uint64) {
 					case a.Code == Unsent:
 						// Nothing was spent for it, as the sum below shows.
 					default:
-						t.Errorf("seed %d: code %d, %+v", seed, a.Code, a.Outcome)
+						t.Errorf("seed %d: code %d, %+v; want allowed, Failed or Unsent", seed, a.Code, a.Outcome)
 					}
 				}
 				c.Release()
@@ -112,38 +112,38 @@ func breaking(t *testing.T, seed uint64) {
 	}
 	wg.Wait()
 	if got := d.total(7); got < spent.Load() || got > spent.Load()+failed.Load() {
-		t.Errorf("seed %d: %d spent, callers know of %d (and %d unknown)", seed, got, spent.Load(), failed.Load())
+		t.Errorf("seed %d: %d spent, callers know of %d (and %d unknown); want the known hits plus at most the unknown", seed, got, spent.Load(), failed.Load())
 	}
 	if spent.Load() == 0 || x.client.Stats().Retries.Load() == 0 || x.server.Stats().Repeats.Load() == 0 {
-		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats", seed, spent.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
+		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats; want all above 0", seed, spent.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
 	}
 	t.Logf("seed %d: %d spent, %d failed, %d retries, %d repeats", seed, spent.Load(), failed.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
 	x.close()
 }
 
-func TestALostAnswerIsRepeatedAndNotDecidedAgain(t *testing.T) {
+func TestALostResponseIsRepeatedAndNotDecidedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
 		x.net.setFault(func(dial int, c net.Conn) (net.Conn, error) {
 			if dial == 1 {
-				return cutAfter(c, -1, 40), nil // the answer breaks off
+				return cutAfter(c, -1, 40), nil // the response breaks off
 			}
 			return c, nil
 		})
 		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || !a.Outcome.Allowed || a.Outcome.Remaining != 9 {
-			t.Errorf("%+v", a)
+			t.Errorf("check = %+v, want allowed with 9 remaining", a)
 		}
 		if d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("%d spent, %d repeats", d.total(7), x.server.Stats().Repeats.Load())
+			t.Errorf("%d spent, %d repeats; want 1 and 1", d.total(7), x.server.Stats().Repeats.Load())
 		}
 	})
 }
 
-// Giving hits back twice would let hits through, so it must not happen over a broken connection.
-func TestAGiveBackIsNotRepeated(t *testing.T) {
+// A duplicate refund would admit extra hits, so a broken connection must not cause one.
+func TestARefundIsNotRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
@@ -157,10 +157,10 @@ func TestAGiveBackIsNotRepeated(t *testing.T) {
 			return c, nil
 		})
 		if a := sendCheck(t, x.client, 7, -3, 10); a.Code != Decided {
-			t.Errorf("%+v", a)
+			t.Errorf("check = %+v, want Decided", a)
 		}
 		if d.total(7) != 7 {
-			t.Errorf("%d left spent of 10 after one give-back of 3", d.total(7))
+			t.Errorf("%d spent after refunding 3 of 10, want 7", d.total(7))
 		}
 	})
 }
@@ -183,10 +183,10 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		began := time.Now()
 		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Decided || d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("code %d, %d spent, %d repeats", a.Code, d.total(7), x.server.Stats().Repeats.Load())
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, d.total(7), x.server.Stats().Repeats.Load())
 		}
 		if took := time.Since(began); took != 20*time.Millisecond {
-			t.Errorf("took %v", took)
+			t.Errorf("took %v, want 20ms", took)
 		}
 	})
 }
@@ -206,28 +206,28 @@ func TestAnUnreachableMemberFailsAtOnceAndIsTriedAgainLater(t *testing.T) {
 		began := time.Now()
 		for range 10 {
 			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
-				t.Errorf("code %d", a.Code)
+				t.Errorf("code %d, want Unsent", a.Code)
 			}
 		}
 		if x.client.Healthy() || x.net.dials != 1 || time.Since(began) != 0 {
-			t.Errorf("healthy %v, %d dials, %v", x.client.Healthy(), x.net.dials, time.Since(began))
+			t.Errorf("healthy %v, %d dials, %v; want false, 1, 0s", x.client.Healthy(), x.net.dials, time.Since(began))
 		}
 		reject = false
 		time.Sleep(CircuitOpen - 1)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
-			t.Errorf("code %d before its time", a.Code)
+			t.Errorf("code %d while the circuit is open, want Unsent", a.Code)
 		}
 		time.Sleep(time.Nanosecond)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || !x.client.Healthy() || x.client.circuitUntil.Load() != 0 {
-			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
+			t.Errorf("code %d, healthy %v; want Decided, true", a.Code, x.client.Healthy())
 		}
 		if d.total(7) != 1 {
-			t.Errorf("%d spent", d.total(7))
+			t.Errorf("%d spent, want 1", d.total(7))
 		}
 	})
 }
 
-func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
+func TestAMemberThatDoesNotRespondFailsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		hang := make(chan struct{})
@@ -236,21 +236,21 @@ func TestAMemberThatDoesNotAnswerFailsInTime(t *testing.T) {
 		began := time.Now()
 		a := sendCheck(t, x.client, 7, 1, 10)
 		if a.Code != Failed || time.Since(began) != BatchTimeout+finalReadTimeout {
-			t.Errorf("code %d after %v", a.Code, time.Since(began))
+			t.Errorf("code %d after %v; want Failed after BatchTimeout", a.Code, time.Since(began))
 		}
 		if x.client.Healthy() || x.client.Stats().Retries.Load() != 0 {
-			t.Errorf("healthy %v, %d retries", x.client.Healthy(), x.client.Stats().Retries.Load())
+			t.Errorf("healthy %v, %d retries; want false, 0", x.client.Healthy(), x.client.Stats().Retries.Load())
 		}
 		close(hang)
 		synctest.Wait()
 		if d.total(7) != 1 {
-			t.Errorf("%d spent", d.total(7))
+			t.Errorf("%d spent, want 1", d.total(7))
 		}
 		x.close()
 	})
 }
 
-// sendCheck sends one check and waits for it. It returns a copy of the answer.
+// sendCheck sends one check and waits for it. It returns a copy of the response.
 func sendCheck(t *testing.T, p *Client, key uint64, hits int64, count uint32) Check {
 	t.Helper()
 	c := GetCall(1)

@@ -86,7 +86,7 @@ var (
 	n1      = Member{"n1", 200}
 )
 
-// A pair is a pipe from n0 to n1's server over a network in memory.
+// A pair is a client from n0 to n1's server over a network in memory.
 type pair struct {
 	t      testing.TB
 	net    *network
@@ -161,8 +161,8 @@ func (stubDecider) Prefetch([]table.Location)         {}
 func (stubDecider) Relay(bucket.Instant, []RelayItem) {}
 func (stubDecider) Policies() Policies                { return Policies{} }
 
-// counters is a simple decider. It keeps one number for each line: what was ever spent. Batches and
-// repeating are compared with it.
+// counters is a model decider. It keeps the total spent for each counter, against which tests
+// compare batching and retries.
 type counters struct {
 	stubDecider
 	mu     sync.Mutex

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// both returns a batch in two forms: as a pipe sends it, and as another client might.
+// both returns a batch in two forms: as a client sends it, and as another client might.
 func both(body []byte) (own, other []byte) {
 	own = post(BatchPath, body)
 	other = append([]byte("POST "+BatchPath+" HTTP/1.1\r\nhost: stint\r\naccept: */*\r\ncontent-length: "), own[bytes.Index(own, []byte("Length: "))+len("Length: "):]...)
@@ -26,7 +26,7 @@ func both(body []byte) (own, other []byte) {
 
 // Requests of both forms go over one connection in any order, in pieces of any size. They are
 // answered in their order.
-func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
+func TestABatchIsServedHoweverItsRequestIsWritten(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
 	for _, forms := range []string{"ooo", "oooooxoo", "xo", "oxoxo"} {
@@ -59,16 +59,16 @@ func TestABatchIsAnsweredHoweverItsRequestIsWritten(t *testing.T) {
 				for i := range forms {
 					resp, err := http.ReadResponse(br, nil)
 					if err != nil || resp.StatusCode != 200 || resp.Close {
-						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, resp, err)
+						t.Fatalf("%s in pieces of %d, request %d: %+v, %v; want 200 on an open connection", forms, piece, i, resp, err)
 					}
 					body, _ := io.ReadAll(resp.Body)
 					var h frame.ResponseHeader
 					if _, err := frame.ReadResponseHeader(body, &h); err != nil || h.Sequence != uint64(i+1) {
-						t.Fatalf("%s in pieces of %d, request %d: %+v, %v", forms, piece, i, h, err)
+						t.Fatalf("%s in pieces of %d, request %d: %+v, %v; want the request's sequence number", forms, piece, i, h, err)
 					}
 				}
 				if n := d.total(7); n != int64(len(forms)) {
-					t.Errorf("%s in pieces of %d: %d spent", forms, piece, n)
+					t.Errorf("%s in pieces of %d: %d spent, want one per request", forms, piece, n)
 				}
 			})
 		}
@@ -95,24 +95,24 @@ func TestTheLargestBatch(t *testing.T) {
 		}
 		own, other := both(batchTo(n1, 1, checks...))
 		if n := len(own) - len(httpmsg.BeginRequest(BatchPath, nil)); n > frame.MaxBatch || n < frame.MaxBatch-200 {
-			t.Fatalf("a batch of %d bytes", n)
+			t.Fatalf("a batch of %d bytes, want almost MaxBatch", n)
 		}
 		status, first, closed := sendRaw(t, x.net, own)
 		if status != 200 || closed {
-			t.Errorf("status %d, hung up: %v", status, closed)
+			t.Errorf("status %d, hung up: %v; want 200, false", status, closed)
 		}
 		if _, again, _ := sendRaw(t, x.net, other); !bytes.Equal(first, again) || len(first) < frame.MaxEntries*frame.OutcomeSize {
-			t.Errorf("answers of %d and %d bytes", len(first), len(again))
+			t.Errorf("answers of %d and %d bytes, want equal ones with all results", len(first), len(again))
 		}
 		for i := range checks {
 			if n := d.total(uint64(i)); n != 1 {
-				t.Fatalf("key %d: %d spent", i, n)
+				t.Fatalf("key %d: %d spent, want 1", i, n)
 			}
 		}
 	})
 }
 
-// A client that begins a request in the form of a pipe and does not end it is disconnected as soon
+// A client that begins a request in the form of a client and does not end it is disconnected as soon
 // as any other.
 func TestARequestThatNeverEnds(t *testing.T) {
 	c := GetCall(1)
@@ -135,7 +135,7 @@ func TestARequestThatNeverEnds(t *testing.T) {
 	}
 }
 
-func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
+func TestWhatAClientReadsOfAResponse(t *testing.T) {
 	own := httpmsg.BeginMessage(nil, httpmsg.StatusLineOK, nil)
 	own, _ = httpmsg.EndMessage(append(own, "abc"...), len(own), nil, seal.BatchResponse, nil)
 	for _, x := range []struct {
@@ -183,7 +183,7 @@ func TestWhatAPipeReadsOfAnAnswer(t *testing.T) {
 				keepAlive = false // it has not come yet
 			}
 			if string(body) != x.body || keepAlive != x.keepAlive || (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
-				t.Errorf("%s, in pieces of %d: %q, %v, %v", x.what, piece, body, keepAlive, err)
+				t.Errorf("%s, in pieces of %d: %q, %v, %v; want what the table has", x.what, piece, body, keepAlive, err)
 			}
 			client.Close()
 		}

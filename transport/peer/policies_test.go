@@ -39,7 +39,7 @@ func TestAMemberTellsItsPolicies(t *testing.T) {
 			defer x.close()
 			got, err := x.client.QueryPolicies(t.Context())
 			if err != nil || got.ActiveFor != c.told.ActiveFor || !slices.Equal(got.List, c.told.List) {
-				t.Errorf("told for %v, %d policies, %v; want for %v, %d policies", got.ActiveFor, len(got.List), err, c.told.ActiveFor, len(c.told.List))
+				t.Errorf("active for %v, %d policies, %v; want %v, %d policies", got.ActiveFor, len(got.List), err, c.told.ActiveFor, len(c.told.List))
 			}
 		})
 	}
@@ -71,10 +71,10 @@ func TestPoliciesThatCannotBeRead(t *testing.T) {
 		var p Policies
 		var err error
 		if n := allocatedBytes(func() { p, err = readPolicies(b) }); n > allocationLimit(len(b)) {
-			t.Errorf("%s: %d bytes allocated from %d", what, n, len(b))
+			t.Errorf("%s: %d bytes allocated from %d, want at most allocationLimit", what, n, len(b))
 		}
 		if err == nil {
-			t.Errorf("%s: read as %d policies", what, len(p.List))
+			t.Errorf("%s: read as %d policies, want an error", what, len(p.List))
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// An prefetchChecker is a decider that notes which places it was told of, and which entries it decided.
+// A prefetchChecker is a decider that records which locations were prefetched and decided.
 type prefetchChecker struct {
 	*counters
 	told, decided []table.Location
@@ -29,8 +29,7 @@ func (x *prefetchChecker) Decide(now bucket.Instant, e *Entry, a *Result) {
 	x.counters.Decide(now, e, a)
 }
 
-// The decider is told of all entries of a batch, in their order, a few at a time, and shortly
-// before it decides them.
+// All entries of a batch are prefetched in order, a few at a time, shortly before they are decided.
 func TestServerPrefetchesEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &prefetchChecker{counters: newCounters()}
@@ -47,13 +46,13 @@ func TestServerPrefetchesEntries(t *testing.T) {
 			}
 			checks = append(checks, fill(call, i, uint64(i), 1, limits...))
 		}
-		// In one batch: the pipe would cut them into batches as it has time, and an entry that is
-		// alone in its batch is not prefetched.
+		// Send one raw batch. A client could split the checks, and an entry that is alone in its
+		// batch is not prefetched.
 		if status, _, _ := sendRaw(t, x.net, post(BatchPath, batchTo(n1, 1, checks...))); status != 200 {
-			t.Fatalf("status %d", status)
+			t.Fatalf("status %d, want 200", status)
 		}
 		if len(d.decided) != n || !slices.Equal(d.told, d.decided) || d.maxSize != table.MaxPrefetch {
-			t.Errorf("%d decided, told of %d, at most %d at a time", len(d.decided), len(d.told), d.maxSize)
+			t.Errorf("%d decided, %d prefetched, at most %d at a time; want all, in order, MaxPrefetch at a time", len(d.decided), len(d.told), d.maxSize)
 		}
 		x.close()
 	})

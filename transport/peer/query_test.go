@@ -17,7 +17,7 @@ import (
 
 const testQuery QueryKind = 200
 
-// newQueryPair returns a pipe to a server that answers queries of one more kind.
+// newQueryPair returns a client to a server that answers queries of one more kind.
 func newQueryPair(t *testing.T, secret string, answer func(Member, []byte) ([]byte, error)) *pair {
 	nw := newNetwork()
 	auth := NewAuth([]byte(secret), nil)
@@ -36,7 +36,7 @@ func newQueryPair(t *testing.T, secret string, answer func(Member, []byte) ([]by
 	return x
 }
 
-func TestAQueryIsAnswered(t *testing.T) {
+func TestAQueryIsServed(t *testing.T) {
 	for _, secret := range []string{"", "secret"} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newQueryPair(t, secret, func(from Member, body []byte) ([]byte, error) {
@@ -49,33 +49,33 @@ func TestAQueryIsAnswered(t *testing.T) {
 			for _, body := range []string{"hi", "", strings.Repeat("x", MaxQuery-100)} {
 				answer, err := x.client.Query(t.Context(), testQuery, []byte(body))
 				if err != nil || string(answer) != "n0 says "+body {
-					t.Errorf("%.20q, %v", answer, err)
+					t.Errorf("Query() = %.20q, %v; want the echo", answer, err)
 				}
 			}
 			if _, err := x.client.Query(t.Context(), testQuery, []byte("no")); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "not today") {
-				t.Errorf("refused with %v", err)
+				t.Errorf("refused with %v, want ErrRefused with the reason", err)
 			}
 			if _, err := x.client.Query(t.Context(), testQuery+1, nil); !errors.Is(err, ErrRefused) {
-				t.Errorf("a kind that the member does not know: %v", err)
+				t.Errorf("a kind that the member does not know: %v, want ErrRefused", err)
 			}
 			if _, err := x.client.Query(t.Context(), testQuery, make([]byte, MaxQuery)); err == nil || x.server.Stats().Bad.Load() != 0 {
-				t.Errorf("a question that is too long was sent: %v", err)
+				t.Errorf("an oversized query: %v, want an error before it is sent", err)
 			}
 			synctest.Wait()
 			if n := x.server.Stats().Conns.Load(); n != 0 {
-				t.Errorf("%d connections are left after the queries", n)
+				t.Errorf("%d connections are left after the queries, want 0", n)
 			}
 		})
 	}
 }
 
-// An answer that is longer than MaxQuery is not read.
-func TestALongAnswerToAQueryIsNotRead(t *testing.T) {
+// A response that is longer than MaxQuery is not read.
+func TestALongResponseToAQueryIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueryPair(t, "", func(Member, []byte) ([]byte, error) { return make([]byte, MaxQuery), nil })
 		defer x.close()
 		if answer, err := x.client.Query(t.Context(), testQuery, nil); err == nil {
-			t.Errorf("%d bytes were read", len(answer))
+			t.Errorf("%d bytes were read, want an error", len(answer))
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestAQueryForAnEarlierStartIsRefused(t *testing.T) {
 		x := newPair(t, newCounters(), func(_ *ClientConfig, sc *ServerConfig) { sc.Self.StartID++ })
 		defer x.close()
 		if _, err := x.client.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRestarted) || x.client.ended.Load() == nil {
-			t.Errorf("%v, gone %v", err, x.client.ended.Load() != nil)
+			t.Errorf("Query() = %v, ended %v; want ErrRestarted, true", err, x.client.ended.Load() != nil)
 		}
 	})
 }
@@ -105,30 +105,30 @@ func TestQueriesEndInTime(t *testing.T) {
 		go func() { first <- query(ctx) }()
 		synctest.Wait()
 		if err := query(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a query behind another: %v", err)
+			t.Errorf("a query behind another: %v, want a timeout", err)
 		}
 		if err := <-first; !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != 70*time.Millisecond {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Query() = %v after %v; want a timeout after 70ms", err, time.Since(began))
 		}
 		if err := query(t.Context()); err == nil || time.Since(began) != 70*time.Millisecond+queryTimeout {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Query() = %v after %v; want an error after queryTimeout", err, time.Since(began))
 		}
-		// A query in flight ends when its pipe is closed.
+		// A query in flight ends when its client is closed.
 		go func() { first <- query(t.Context()) }()
 		synctest.Wait()
 		x.client.Close()
 		if err := <-first; !errors.Is(err, ErrClosed) {
-			t.Error(err)
+			t.Errorf("error = %v, want ErrClosed", err)
 		}
 		if err := query(t.Context()); !errors.Is(err, ErrClosed) {
-			t.Error(err)
+			t.Errorf("error = %v, want ErrClosed", err)
 		}
 		close(hang)
 		x.close()
 	})
 }
 
-func TestAfterABrokenConnectionTheNextQueryIsAnswered(t *testing.T) {
+func TestAfterABrokenConnectionTheNextQueryIsServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueryPair(t, "", func(_ Member, body []byte) ([]byte, error) { return body, nil })
 		defer x.close()
@@ -140,7 +140,7 @@ func TestAfterABrokenConnectionTheNextQueryIsAnswered(t *testing.T) {
 		})
 		for i := range 3 {
 			if _, err := x.client.Query(t.Context(), testQuery, []byte("hi")); (err != nil) != (i == 0) {
-				t.Errorf("query %d: %v", i, err)
+				t.Errorf("query %d: %v, want an error for the first only", i, err)
 			}
 		}
 	})
@@ -163,7 +163,7 @@ func TestALyingLengthAllocatesNothing(t *testing.T) {
 				r.Text()
 			}
 		}); n > allocationLimit(len(b)) || r.Err == nil {
-			t.Errorf("%s: %d bytes allocated, %v", what, n, r.Err)
+			t.Errorf("%s: %d bytes allocated, %v; want an error and no large allocation", what, n, r.Err)
 		}
 	}
 }
@@ -189,13 +189,13 @@ func FuzzQuery(f *testing.F) {
 			_, _ = s.dispatchQuery(b)
 			_, _ = readPolicies(b)
 		}); n > allocationLimit(len(b)) {
-			t.Fatalf("%d bytes allocated from %d", n, len(b))
+			t.Fatalf("%d bytes allocated from %d, want at most allocationLimit", n, len(b))
 		}
 	})
 }
 
-// Large questions wait for each other, because they may take far more memory than bytes. Small ones
-// do not wait for them.
+// Large queries are limited, because decoding them can take much memory. Small ones do not wait for
+// them.
 func TestFewLargeQueriesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang, running := make(chan struct{}), atomic.Int32{}
@@ -218,7 +218,7 @@ func TestFewLargeQueriesAtOnce(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := running.Load(); n != maxLargeQueries {
-			t.Errorf("%d large questions are answered at once, want %d", n, maxLargeQueries)
+			t.Errorf("%d large queries run concurrently, want %d", n, maxLargeQueries)
 		}
 		if _, err := x.client.Query(t.Context(), testQuery, []byte("small")); err != nil {
 			t.Error(err)
@@ -226,7 +226,7 @@ func TestFewLargeQueriesAtOnce(t *testing.T) {
 		close(hang)
 		done.Wait()
 		if n := running.Load(); n != maxLargeQueries+3 {
-			t.Errorf("%d were answered in the end", n)
+			t.Errorf("%d large queries were served, want all", n)
 		}
 		for _, p := range clients {
 			p.Close()

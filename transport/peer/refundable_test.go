@@ -18,7 +18,7 @@ func TestRefundableOnTheWire(t *testing.T) {
 		w.Refundable = refundable
 		check := fill(c, 0, 3, 1, w)
 		if _, err := frame.ReadEntry(frame.AppendEntry(nil, &check.Request, 1, 1), &e, &limits); err != nil || e.Limits[0] != w {
-			t.Errorf("readEntry returned %+v and error %v, want %+v", e.Limits, err, w)
+			t.Errorf("ReadEntry returned %+v and error %v, want %+v", e.Limits, err, w)
 		}
 		older := frame.AppendEntry(nil, &withoutRefundable(check).Request, 1, 1)
 		if flags := older[len(older)-1]; flags != 0 {

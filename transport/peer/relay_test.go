@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// A relayer relays to the holder over its own pipe, as a node does, and decides plain checks itself.
+// A relayer relays to the holder over its own client, as a node does, and decides plain checks itself.
 type relayer struct {
 	*counters
 	to      *Client
@@ -41,7 +41,7 @@ func (r *relayer) Relay(_ bucket.Instant, batch []RelayItem) {
 	}
 }
 
-// A chain is n0 with a pipe to n1, which relays to n2, the holder.
+// A chain is n0 with a client to n1, which relays to n2, the holder.
 func newChain(t *testing.T) (first, second *controlPair, holder *counters, r *relayer) {
 	t.Helper()
 	n2 := Member{"n2", 300}
@@ -76,7 +76,7 @@ func TestACheckIsRelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
 		first.client.relay()
-		synctest.Wait() // the lane is idle: one that is only beginning would take the first few asks alone
+		synctest.Wait() // an idle stream takes all checks in one batch
 		c := GetCall(12)
 		for i := range c.Checks {
 			a := fill(c, i, uint64(i), int64(1+i%2), perMinute(uint64(i), 1), perMinute(uint64(i), 5))
@@ -94,21 +94,21 @@ func TestACheckIsRelayed(t *testing.T) {
 		for i := range c.Checks {
 			a := &c.Checks[i]
 			if a.Code != Decided || a.Outcome.Allowed != (i%2 == 0) || a.HoldEpoch != 6 {
-				t.Errorf("check %d: %+v", i, a)
+				t.Errorf("check %d: %+v; want Decided in epoch 6, and allowed if even", i, a)
 			}
 			if e := a.Outcome.Each; i%3 == 0 && (len(e) != 2 || e[0].Limit != 1 || e[1].Limit != 5 || e[1].Current != uint64((i+1)%2)) {
-				t.Errorf("check %d: states %+v", i, a.Outcome.Each)
+				t.Errorf("check %d: states %+v, want those of both limits", i, a.Outcome.Each)
 			}
 			if at := holder.total(uint64(i)); at != int64((i+1)%2) {
-				t.Errorf("key %d: %d spent at the holder", i, at)
+				t.Errorf("key %d: %d spent at the holder, want 1 for even keys only", i, at)
 			}
 		}
 		if r.batches != 1 || len(r.seen) != 11 {
-			t.Errorf("relayed %d entries in %d batches", len(r.seen), r.batches)
+			t.Errorf("relayed %d entries in %d batches, want 11 in 1", len(r.seen), r.batches)
 		}
 		for _, e := range r.seen {
 			if !e.Relay || e.Epoch != 5 || e.TimeLeft < 9*time.Second {
-				t.Errorf("%+v", e)
+				t.Errorf("entry = %+v, want Relay, epoch 5 and about 10s left", e)
 			}
 		}
 		c.Release()
@@ -117,8 +117,7 @@ func TestACheckIsRelayed(t *testing.T) {
 	})
 }
 
-// Members of the release before this one send equal checks as one entry. It is one entry on both
-// ways, with one answer for all of them.
+// An entry with Times above 1 stays one entry on both hops, with one result.
 func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
@@ -128,10 +127,10 @@ func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 		first.client.Send(a)
 		c.Wait()
 		if a.Code != Decided || answer.Granted != 10 || answer.Allowed.Remaining != 0 || answer.Denied.Allowed || answer.Denied.By != 0 {
-			t.Errorf("code %d, %+v", a.Code, answer)
+			t.Errorf("code %d, %+v; want Decided with 10 granted", a.Code, answer)
 		}
 		if len(r.seen) != 1 || r.seen[0].Times != 100 || second.client.Stats().Checks.Load() != 1 || holder.total(7) != 10 {
-			t.Errorf("%d entries, %d checks to the holder, %d spent", len(r.seen), second.client.Stats().Checks.Load(), holder.total(7))
+			t.Errorf("%d entries, %d checks to the holder, %d spent; want 1, 1, 10", len(r.seen), second.client.Stats().Checks.Load(), holder.total(7))
 		}
 		c.Release()
 		first.close()
@@ -150,13 +149,13 @@ func TestRelayingHasABound(t *testing.T) {
 		first.client.Send(a)
 		c.Wait()
 		if a.Code != TryAgain || r.batches != 0 || holder.total(7) != 0 {
-			t.Errorf("code %d, %d relayed", a.Code, r.batches)
+			t.Errorf("code %d, %d relayed; want TryAgain, 0", a.Code, r.batches)
 		}
 		first.server.relaying.Store(0)
 		first.client.Send(a)
 		c.Wait()
 		if a.Code != Decided || first.server.relaying.Load() != 0 {
-			t.Errorf("code %d, %d bytes are still taken", a.Code, first.server.relaying.Load())
+			t.Errorf("code %d, %d bytes are still taken; want Decided, 0", a.Code, first.server.relaying.Load())
 		}
 		c.Release()
 		first.close()
@@ -179,12 +178,12 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		relayed.Flush()
 		synctest.Wait()
 		if own := sendCheck(t, first.client, 8, 1, 10); own.Code != Decided || time.Since(began) != 0 {
-			t.Errorf("code %d after %v", own.Code, time.Since(began))
+			t.Errorf("code %d after %v; want Decided immediately", own.Code, time.Since(began))
 		}
 		relayed.Wait()
 		// The relaying member gives up early enough to say so.
 		if a.Code != Failed || time.Since(began) != BatchTimeout+finalReadTimeout {
-			t.Errorf("code %d after %v", a.Code, time.Since(began))
+			t.Errorf("code %d after %v; want Failed after BatchTimeout", a.Code, time.Since(began))
 		}
 		relayed.Release()
 		close(hang)
@@ -204,7 +203,7 @@ func TestALateHolderIsNotTheRelayingMembersFault(t *testing.T) {
 		first.client.Send(a)
 		c.Wait()
 		if a.Code != Failed || time.Since(began) != 2*BatchTimeout+finalReadTimeout || !first.client.Healthy() {
-			t.Errorf("code %d after %v, healthy %v", a.Code, time.Since(began), first.client.Healthy())
+			t.Errorf("code %d after %v, healthy %v; want Failed after twice BatchTimeout, true", a.Code, time.Since(began), first.client.Healthy())
 		}
 		c.Release()
 		close(hang)
@@ -236,32 +235,32 @@ func TestAnEntryHasTheFieldsOfItsCheck(t *testing.T) {
 		c.Wait()
 		for i, e := range seen {
 			if e.HolderSilent != (i%2 == 1) || e.OnSplit != transport.OnSplit(i) || e.Relay {
-				t.Errorf("entry %d: %+v", i, e)
+				t.Errorf("entry %d: %+v, want the flags of its check", i, e)
 			}
 		}
 		if len(seen) != 4 {
-			t.Errorf("%d entries", len(seen))
+			t.Errorf("%d entries, want 4", len(seen))
 		}
 		c.Release()
 		// A call that is used again has nothing of its last use.
 		c = GetCall(4)
 		for i := range c.Checks {
 			if a := &c.Checks[i]; a.HolderSilent || a.Relay || a.OnSplit != 0 {
-				t.Errorf("%+v", a)
+				t.Errorf("reused check = %+v, want it empty", a)
 			}
 		}
 		c.Release()
 	})
 }
 
-// The lane for relays is made only when it is used. Close ends it, too.
-func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
+// The stream for relays is made only when it is used. Close ends it, too.
+func TestTheStreamOfRelaysBeginsWithTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newPair(t, newCounters(), nil)
 		made := streamsCreated.Load()
 		sendCheck(t, x.client, 7, 1, 10)
 		if streamsCreated.Load() != made {
-			t.Error("a lane that nobody needs")
+			t.Error("the relay stream was created before it was needed")
 		}
 		c := GetCall(2)
 		a := fill(c, 0, 7, 1, perMinute(7, 10))
@@ -271,13 +270,13 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 			c.Wait()
 		}
 		if n := streamsCreated.Load() - made; n != 1 {
-			t.Errorf("%d lanes for relays", n)
+			t.Errorf("%d streams for relays, want 1", n)
 		}
 		x.close()
 		x.client.Send(a)
 		c.Wait()
 		if a.Code != Unsent {
-			t.Errorf("code %d after Close", a.Code)
+			t.Errorf("code %d after Close, want Unsent", a.Code)
 		}
 		c.Release()
 	})
@@ -290,7 +289,7 @@ func TestTheLaneOfRelaysBeginsWithTheFirst(t *testing.T) {
 		x.client.Send(a)
 		c.Wait()
 		if a.Code != Unsent {
-			t.Errorf("code %d after Close", a.Code)
+			t.Errorf("code %d after Close, want Unsent", a.Code)
 		}
 		c.Release()
 	})

@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// Members that start again, and pipes and servers that end.
+// Members that start again, and clients and servers that end.
 
-func TestARestartedMemberFailsThePipeForGood(t *testing.T) {
+func TestARestartedMemberFailsTheClientForGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Self.StartID++ })
 		defer x.close()
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent {
-			t.Errorf("code %d", a.Code)
+			t.Errorf("code %d, want Unsent", a.Code)
 		}
 		time.Sleep(time.Hour)
 		if x.client.ended.Load() == nil || x.client.Healthy() {
-			t.Error("the pipe still believes in the old start")
+			t.Error("the client has not ended after the member restarted")
 		}
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 0 {
-			t.Errorf("code %d, %d spent", a.Code, d.total(7))
+			t.Errorf("code %d, %d spent; want Unsent, 0", a.Code, d.total(7))
 		}
 	})
 }
@@ -41,7 +41,7 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			sendCheck(t, x.client, 7, 5, 10)
 			heard := x.client.LastHeard()
 			if heard.IsZero() {
-				t.Error("an answer is not heard")
+				t.Error("LastHeard is zero after a response")
 			}
 			if first {
 				x.server.cfg.Self.StartID++ // it has started again before it was asked
@@ -51,10 +51,10 @@ func TestARefusalOfARepeatLeavesTheFirstInDoubt(t *testing.T) {
 			want := map[bool]Code{true: Unsent, false: Failed}[first]
 			left := map[bool]int64{true: 5, false: 2}[first]
 			if a := sendCheck(t, x.client, 7, -3, 10); a.Code != want || d.total(7) != left {
-				t.Errorf("refused at first: %v; code %d, %d spent", first, a.Code, d.total(7))
+				t.Errorf("refused at first: %v; code %d, %d spent; want Unsent and 5 if so, else Failed and 2", first, a.Code, d.total(7))
 			}
 			if x.client.LastHeard() != heard {
-				t.Error("a refusal counts as heard")
+				t.Error("a rejection changed LastHeard")
 			}
 		})
 	}
@@ -76,10 +76,10 @@ func TestASenderIsSupersededByItsNewStart(t *testing.T) {
 		defer next.Close()
 		sendCheck(t, next, 7, 1, 10)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 2 {
-			t.Errorf("code %d, %d spent", a.Code, d.total(7))
+			t.Errorf("code %d, %d spent; want Unsent, 2", a.Code, d.total(7))
 		}
 		if a := sendCheck(t, next, 7, 1, 10); a.Code != Decided {
-			t.Errorf("code %d", a.Code)
+			t.Errorf("code %d, want Decided", a.Code)
 		}
 	})
 }
@@ -98,11 +98,11 @@ func TestCloseFailsWhatIsPending(t *testing.T) {
 		go x.client.Close()
 		c.Wait()
 		if c.Checks[0].Code != Failed || c.Checks[1].Code != Unsent {
-			t.Errorf("codes %d and %d", c.Checks[0].Code, c.Checks[1].Code)
+			t.Errorf("codes %d and %d, want Failed and Unsent", c.Checks[0].Code, c.Checks[1].Code)
 		}
 		x.client.Send(&c.Checks[0])
 		if c.Checks[0].Code != Unsent {
-			t.Errorf("code %d after Close", c.Checks[0].Code)
+			t.Errorf("code %d after Close, want Unsent", c.Checks[0].Code)
 		}
 		c.Release()
 		close(hang)
@@ -128,7 +128,7 @@ func TestShutdownWaitsForARequestThatHasBegun(t *testing.T) {
 		go conn.Write(append(one, two[:60]...))
 		resp, err := http.ReadResponse(br, nil)
 		if err != nil || resp.StatusCode != 200 {
-			t.Fatal(resp, err)
+			t.Fatalf("response = %v, %v; want 200", resp, err)
 		}
 		io.Copy(io.Discard, resp.Body)
 		synctest.Wait()
@@ -138,17 +138,17 @@ func TestShutdownWaitsForARequestThatHasBegun(t *testing.T) {
 		go conn.Write(two[60:])
 		resp, err = http.ReadResponse(br, nil)
 		if err != nil || resp.StatusCode != 503 {
-			t.Fatal(resp, err)
+			t.Fatalf("response = %v, %v; want 503", resp, err)
 		}
 		if err := <-down; err != nil || d.total(7) != 1 {
-			t.Errorf("%v, %d spent", err, d.total(7))
+			t.Errorf("Shutdown() = %v, %d spent; want nil, 1", err, d.total(7))
 		}
 		x.close()
 	})
 }
 
 // A shutdown answers the requests that have begun, and takes no more.
-func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
+func TestShutdownServesWhatIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
@@ -171,14 +171,14 @@ func TestShutdownAnswersWhatIsInFlight(t *testing.T) {
 		close(hang)
 		c.Wait()
 		if c.Checks[0].Code != Decided || d.total(7) != 1 {
-			t.Errorf("code %d, %d spent", c.Checks[0].Code, d.total(7))
+			t.Errorf("code %d, %d spent; want Decided, 1", c.Checks[0].Code, d.total(7))
 		}
 		c.Release()
 		if err := <-down; err != nil {
 			t.Error(err)
 		}
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || d.total(7) != 1 {
-			t.Errorf("code %d, %d spent after shutdown", a.Code, d.total(7))
+			t.Errorf("code %d, %d spent after shutdown; want Unsent, 1", a.Code, d.total(7))
 		}
 		x.close()
 	})
@@ -197,7 +197,7 @@ func TestShutdownIsBounded(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
 		if err := x.server.Shutdown(ctx); err == nil {
-			t.Error("no error")
+			t.Error("Shutdown() = nil, want the context's error")
 		}
 		close(hang)
 		c.Wait()
@@ -206,10 +206,9 @@ func TestShutdownIsBounded(t *testing.T) {
 	})
 }
 
-// A node believed that a member was dead, and makes a new pipe when the member is back with the
-// same start ID. What the member remembers of the old pipe's batches must neither answer nor refuse
-// those of the new one.
-func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
+// A node considered a member dead, and creates a new client when the member returns with the same
+// start ID. The member's cache of the old client's batches must not affect the new one.
+func TestANewClientIsNotTakenForTheOldOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newCounters()
 		var cfg ClientConfig
@@ -226,7 +225,7 @@ func TestANewPipeIsNotTakenForTheOldOne(t *testing.T) {
 		x.client = again
 		for i := range 5 {
 			if a := sendCheck(t, x.client, 8, 1, 10); a.Code != Decided || a.Outcome.Remaining != uint32(9-i) || d.total(8) != int64(i+1) {
-				t.Errorf("check %d: %d spent, %+v", i, d.total(8), a)
+				t.Errorf("check %d: %d spent, %+v; want each check decided once", i, d.total(8), a)
 			}
 		}
 	})

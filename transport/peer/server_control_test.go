@@ -25,22 +25,22 @@ func TestPacketsAreBounded(t *testing.T) {
 			}
 			x.out.put(x.client, ControlBulk, string(text))
 			if got := x.in.got(); len(got) != 1 || got[0] != string(text) {
-				t.Errorf("%d bytes: got %d packets; %v", n, len(got), x.out.failures())
+				t.Errorf("%d bytes: got %d packets; %v; want the same packet", n, len(got), x.out.failures())
 			}
 		}
 		x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket+1))
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "exceeds the maximum of 8388608") {
-			t.Errorf("too large a packet: %v", f)
+			t.Errorf("too large a packet: %v, want a size error", f)
 		}
 		if room := x.server.cfg.Messages.Stats().Used; room != 0 {
-			t.Errorf("%d bytes are still taken", room)
+			t.Errorf("%d bytes are still taken, want 0", room)
 		}
 		x.close()
 	})
 }
 
 // Other requests are refused, and take no memory for the length that they name.
-func TestWhatIsNoMailIsRefused(t *testing.T) {
+func TestAnInvalidPacketIsRefused(t *testing.T) {
 	head := func(change func(b []byte) []byte) []byte {
 		b := frame.AppendControlHeader(nil, &frame.Header{Stream: 1, Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: 1, Name: []byte("n0")})
 		return change(append(b, "text"...))
@@ -54,7 +54,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 	}{
 		{"good", post(ControlPath, head(as)), 200},
 		{"magic", post(ControlPath, head(at(2, 'q'))), 400},
-		{"lane", post(ControlPath, head(at(4, byte(frame.ControlStreams)))), 400},
+		{"stream", post(ControlPath, head(at(4, byte(frame.ControlStreams)))), 400},
 		{"zero", post(ControlPath, head(at(6, 1))), 400},
 		{"no name", post(ControlPath, head(at(40, 0))), 400},
 		{"long name", post(ControlPath, head(at(40, MaxName+1))), 400},
@@ -70,7 +70,7 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 		{"a body that never comes", post(ControlPath, make([]byte, MaxPacket))[:5000], 400},
 		{"a large body that never comes", post(ControlPath, make([]byte, MaxPacket))[:smallBody+1000], 400},
 		{"another path", post(ControlPath+"s", head(as)), 404},
-		{"a batch after mail", append(post(ControlPath, head(as)), post(BatchPath, nil)...), 200},
+		{"a batch after control traffic", append(post(ControlPath, head(as)), post(BatchPath, nil)...), 200},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(t, newCounters(), func(_ *ClientConfig, sc *ServerConfig) { sc.HandlePacket = new(inbox).control })
@@ -78,22 +78,22 @@ func TestWhatIsNoMailIsRefused(t *testing.T) {
 			var status int
 			n := allocatedBytes(func() { status, _, _ = sendRaw(t, p.net, x.request) })
 			if status != x.status {
-				t.Errorf("%s: status %d, not %d", x.what, status, x.status)
+				t.Errorf("%s: status %d, want %d", x.what, status, x.status)
 			}
 			if n > 1<<20 {
-				t.Errorf("%s: %d bytes allocated", x.what, n)
+				t.Errorf("%s: %d bytes allocated, want at most 1 MiB", x.what, n)
 			}
 			st := p.server.Stats()
 			if p.server.cfg.Messages.Stats().Used != 0 || ((st.Bad.Load() == 0) != (x.status == 200 && x.what == "good") && x.status != 200) {
-				t.Errorf("%s: %d bytes taken, %d counted as bad", x.what, p.server.cfg.Messages.Stats().Used, st.Bad.Load())
+				t.Errorf("%s: %d bytes taken, %d counted as bad; want 0 bytes, and a count for a bad request", x.what, p.server.cfg.Messages.Stats().Used, st.Bad.Load())
 			}
 		})
 	}
 }
 
-// Connections with large packets share a bounded memory. A sender for which there is none is told.
-// Small packets need none of it.
-func TestTheMemoryForMailIsBounded(t *testing.T) {
+// Large packets share a memory budget. A sender gets an error when it is exhausted. Small packets
+// need none of it.
+func TestTheMemoryForPacketsIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		defer x.close()
@@ -112,17 +112,17 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if room := x.server.cfg.Messages.Stats().Used; room != (64<<20)-MaxPacket {
-			t.Errorf("%d bytes taken", room)
+			t.Errorf("%d bytes taken, want 56 MiB", room)
 		}
 		// The memory that is left is enough for the packet. It is not enough for the packet and
 		// half of it, which it takes for a moment when the buffer doubles.
 		x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "503") || x.server.Stats().MemoryExhausted.Load() != 1 {
-			t.Errorf("no room: %v", f)
+			t.Errorf("without memory: %v, want one failure with status 503", f)
 		}
 		x.out.put(x.client, ControlUrgent, "small")
 		if got := x.in.got(); len(got) != 1 || got[0] != "small" {
-			t.Errorf("got %d packets", len(got))
+			t.Errorf("got %d packets, want the small one", len(got))
 		}
 		for _, c := range slow {
 			c.Close()
@@ -130,7 +130,7 @@ func TestTheMemoryForMailIsBounded(t *testing.T) {
 		synctest.Wait()
 		x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
 		if got := x.in.got(); len(got) != 1 || x.server.cfg.Messages.Stats().Used != 0 {
-			t.Errorf("got %d packets; %d bytes taken; %v", len(got), x.server.cfg.Messages.Stats().Used, x.out.failures())
+			t.Errorf("got %d packets; %d bytes taken; %v; want 1 and 0", len(got), x.server.cfg.Messages.Stats().Used, x.out.failures())
 		}
 	})
 }

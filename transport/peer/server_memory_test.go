@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// Strangers that name a length, and send next to nothing of it, take no memory for it.
+// An untrusted client that claims a large length, and sends little, gets no memory for it.
 func TestALengthTakesNoMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := NewAuth([]byte("secret"), nil)
@@ -32,15 +32,15 @@ func TestALengthTakesNoMemory(t *testing.T) {
 				synctest.Wait()
 			})
 			if got > 200*64<<10 || x.server.cfg.Messages.Stats().Used != 0 {
-				t.Errorf("%s: 200 heads take %d KiB, and %d bytes of the room for bodies", r.path, got>>10, x.server.cfg.Messages.Stats().Used)
+				t.Errorf("%s: 200 heads allocate %d KiB and charge %d bytes; want under 64 KiB each, and 0", r.path, got>>10, x.server.cfg.Messages.Stats().Used)
 			}
 		}
 	})
 }
 
-// Strangers that hold all the memory for large requests give way to members, also to those whose
-// connection is new.
-func TestStrangersGiveWayToMembers(t *testing.T) {
+// Untrusted clients that hold all the memory for large requests are evicted for members, even for
+// those on a new connection.
+func TestUntrustedClientsYieldToMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("secret"), nil), NewAuth([]byte("secret"), nil)
@@ -63,17 +63,17 @@ func TestStrangersGiveWayToMembers(t *testing.T) {
 			}
 		}
 		if held < (64<<20)*3/4 || held > (64<<20) {
-			t.Fatalf("strangers hold %d bytes: the test is not what it says", held)
+			t.Fatalf("untrusted connections hold %d bytes, want 48 to 64 MiB", held)
 		}
-		time.Sleep(minEvictionAge) // from now on the server may close the strangers' connections
+		time.Sleep(minEvictionAge) // untrusted connections can now be evicted
 		for range 2 {              // over a new connection, and over one that is known
 			x.out.put(x.client, ControlBulk, strings.Repeat("x", MaxPacket))
 			if got := x.in.got(); len(got) != 1 {
-				t.Errorf("got %d packets: %v", len(got), x.out.failures())
+				t.Errorf("got %d packets: %v; want 1", len(got), x.out.failures())
 			}
 		}
 		if n := x.server.Stats().MemoryExhausted.Load(); n == 0 {
-			t.Error("no stranger was counted")
+			t.Error("MemoryExhausted = 0, want evictions")
 		}
 	})
 }

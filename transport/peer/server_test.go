@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
 )
 
-// sendRaw sends bytes to a server. It returns the status and the body of the answer, and whether the
+// sendRaw sends bytes to a server. It returns the status and the body of the response, and whether the
 // server closes the connection.
 func sendRaw(t *testing.T, n *network, request []byte) (status int, body []byte, closed bool) {
 	t.Helper()
@@ -87,17 +87,17 @@ func TestWhatTheServerRefuses(t *testing.T) {
 			defer p.close()
 			status, _, closed := sendRaw(t, p.net, x.request)
 			if status != x.status || closed != (status != 200) {
-				t.Errorf("%s: status %d, not %d; hung up: %v", x.what, status, x.status, closed)
+				t.Errorf("%s: status %d, want %d; hung up: %v", x.what, status, x.status, closed)
 			}
 			if spent := d.total(7); (spent == 1) != (x.status == 200) {
-				t.Errorf("%s: %d spent", x.what, spent)
+				t.Errorf("%s: %d spent, want 1 only with status 200", x.what, spent)
 			}
 			if st := p.server.Stats(); (st.Bad.Load() == 0) != (x.status == 200) {
-				t.Errorf("%s: %d counted", x.what, st.Bad.Load())
+				t.Errorf("%s: %d counted as bad, want 0 only with status 200", x.what, st.Bad.Load())
 			}
 			// A bad frame does not use up its sequence. A good one with the same sequence is decided.
 			if status, _, _ := sendRaw(t, p.net, post(BatchPath, good())); status != 200 || d.total(7) != 1 {
-				t.Errorf("a good batch after %s: %d, %d spent", x.what, status, d.total(7))
+				t.Errorf("a good batch after %s: %d, %d spent; want 200, 1", x.what, status, d.total(7))
 			}
 		})
 	}
@@ -116,28 +116,28 @@ func TestAReplayedBatchDecidesNothing(t *testing.T) {
 		two := post(BatchPath, batchTo(n1, 2, fill(c, 0, 7, 1, perMinute(7, 10))))
 		old := post(BatchPath, batchTo(Member{"n1", n1.StartID - 1}, 3, fill(c, 0, 7, 1, perMinute(7, 10))))
 		_, first, _ := sendRaw(t, x.net, one)
-		for i := range 30 { // somebody else's, whose answers must not be remembered in the place of the first
+		for i := range 30 { // another sender's responses must not evict the first
 			other := batchTo(n1, uint64(1+i), fill(c, 0, 9, 1, perMinute(9, 100)))
 			copy(other[frame.HeaderSize:], "m0")
 			sendRaw(t, x.net, post(BatchPath, other))
 			if d.total(9) != int64(1+i) {
-				t.Errorf("%d spent", d.total(9))
+				t.Errorf("%d spent, want one more for each batch", d.total(9))
 			}
 		}
 		_, again, _ := sendRaw(t, x.net, one)
 		if !bytes.Equal(first, again) || d.total(7) != 1 {
-			t.Errorf("answers %x and %x, %d spent", first, again, d.total(7))
+			t.Errorf("answers %x and %x, %d spent; want equal bytes and 1", first, again, d.total(7))
 		}
 		sendRaw(t, x.net, two)
 		for what, request := range map[string][]byte{"an older one": one, "for an earlier start": old} {
 			_, body, _ := sendRaw(t, x.net, request)
 			var h frame.ResponseHeader
 			if _, err := frame.ReadResponseHeader(body, &h); err != nil || h.Status == frame.StatusOK || d.total(7) != 2 {
-				t.Errorf("%s: status %d, %v, %d spent", what, h.Status, err, d.total(7))
+				t.Errorf("%s: status %d, %v, %d spent; want a rejection and 2", what, h.Status, err, d.total(7))
 			}
 		}
 		if n := x.server.Stats().Refused.Load(); n != 2 {
-			t.Errorf("%d refused", n)
+			t.Errorf("%d refused, want 2", n)
 		}
 	})
 }
@@ -167,18 +167,18 @@ func TestAStoppingServerTakesNoBatch(t *testing.T) {
 		for i, status := range []int{200, 503} {
 			resp, err := http.ReadResponse(br, nil)
 			if err != nil || resp.StatusCode != status {
-				t.Fatalf("batch %d: %v, %v", i, resp, err)
+				t.Fatalf("batch %d: %v, %v; want 200 and then 503", i, resp, err)
 			}
 			io.Copy(io.Discard, resp.Body)
 		}
 		if err := <-down; err != nil || d.total(7) != 1 {
-			t.Errorf("%v, %d spent", err, d.total(7))
+			t.Errorf("Shutdown() = %v, %d spent; want nil, 1", err, d.total(7))
 		}
 		x.close()
 	})
 }
 
-// If all connections are in use, the oldest stranger has to go. Members stay.
+// If all connections are in use, the oldest untrusted one is evicted. Members stay.
 func TestConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := NewAuth([]byte("secret"), nil)
@@ -187,7 +187,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 		})
 		defer x.close()
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
-			t.Fatalf("code %d", a.Code)
+			t.Fatalf("code %d, want Decided", a.Code)
 		}
 		var open []net.Conn
 		for range 10 {
@@ -201,24 +201,24 @@ func TestConnectionsAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); n != 3 {
-			t.Errorf("%d connections", n)
+			t.Errorf("%d connections, want 3", n)
 		}
 		for i, c := range open {
 			c.SetReadDeadline(time.Now().Add(time.Millisecond))
 			if _, err := c.Read(make([]byte, 1)); (err == io.EOF) != (i < 8) {
-				t.Errorf("stranger %d of 10: %v", i, err)
+				t.Errorf("untrusted connection %d of 10: %v; want EOF for the oldest 8 only", i, err)
 			}
 		}
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || x.client.Stats().Retries.Load() != 0 {
-			t.Errorf("the member that was there: code %d, %d retries", a.Code, x.client.Stats().Retries.Load())
+			t.Errorf("the connected member: code %d, %d retries; want Decided, 0", a.Code, x.client.Stats().Retries.Load())
 		}
 		if _, err := x.client.Query(t.Context(), testQuery, nil); !errors.Is(err, ErrRefused) { // for its kind
-			t.Errorf("a new connection of a member: %v", err)
+			t.Errorf("a new connection of a member: %v, want ErrRefused for the unknown kind", err)
 		}
 		// A client that sends nothing is disconnected.
 		time.Sleep(readTimeout + writeTimeout + time.Second)
 		if n := x.server.Stats().Conns.Load(); n != 1 {
-			t.Errorf("%d connections, and one is a member's", n)
+			t.Errorf("%d connections, want only the member's", n)
 		}
 	})
 }
@@ -261,20 +261,20 @@ func TestRandomBytesDoNoHarm(t *testing.T) {
 			c.(*net.TCPConn).CloseWrite()
 			c.SetReadDeadline(time.Now().Add(10 * time.Second))
 			if _, err := io.Copy(io.Discard, c); socket.IsTimeout(err) {
-				t.Errorf("request %d: its sender has closed its half, and the server goes on waiting for more", i)
+				t.Errorf("request %d: the server still waits after a half-close", i)
 			}
 			c.Close()
 		}
 	})
 	if grew > 64<<20 {
-		t.Errorf("%d bytes allocated", grew)
+		t.Errorf("%d bytes allocated, want at most 64 MiB", grew)
 	}
 	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: ln.Addr().String(), Cluster: cluster, BatchTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if a := sendCheck(t, p, 5000, 1, 10); a.Code != Decided {
-		t.Errorf("a good ask after: code %d", a.Code)
+		t.Errorf("a valid check afterwards: code %d, want Decided", a.Code)
 	}
 	p.Close()
 	if err := s.Shutdown(t.Context()); err != nil {
@@ -297,10 +297,10 @@ func TestConfigsThatCannotBe(t *testing.T) {
 		cfg := ok
 		change(&cfg)
 		if _, err := NewClient(cfg); err == nil {
-			t.Errorf("%s: no error", what)
+			t.Errorf("%s: NewClient() succeeded, want an error", what)
 		}
 		if _, err := NewServer(ServerConfig{Self: cfg.Self, Cluster: cfg.Cluster}); err == nil && cfg.Peer == ok.Peer {
-			t.Errorf("%s: the server takes it", what)
+			t.Errorf("%s: NewServer() succeeded, want an error", what)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// A node that was paused believes nothing that has waited in its connections. It keeps the connections.
+// After a stall, a node trusts nothing that waited in its sockets, but keeps the connections.
 
-// countDials counts the connections that a pipe makes.
+// countDials counts the connections that a client makes.
 func countDials(pc *ClientConfig, n *atomic.Int32) {
 	dial := pc.Dial
 	pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -24,7 +24,7 @@ func countDials(pc *ClientConfig, n *atomic.Int32) {
 	}
 }
 
-func TestAfterAPauseThePipeGoesOn(t *testing.T) {
+func TestAfterAStallTheClientGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
@@ -54,19 +54,19 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 		c.Wait()
 		later.Wait()
 		if inFlight.Code != Decided || x.d.total(7) != 1 || queued.Code != Decided || x.d.total(8) != 1 || !x.client.Healthy() {
-			t.Errorf("in flight: code %d, %d spent; what waited: code %d; healthy %v", inFlight.Code, x.d.total(7), queued.Code, x.client.Healthy())
+			t.Errorf("in flight: code %d, %d spent; queued: code %d; healthy %v; want both Decided, 1, true", inFlight.Code, x.d.total(7), queued.Code, x.client.Healthy())
 		}
 		close(hang)
 		if f := x.out.failures(); len(f) != 2 || !errors.Is(f[0], errStalled) || !errors.Is(f[1], errStalled) {
-			t.Errorf("undelivered: %v", f)
+			t.Errorf("undelivered: %v, want errStalled twice", f)
 		}
 		x.in.got()
 		x.out.put(x.client, ControlUrgent, "z")
 		if got := x.in.got(); len(got) != 1 || got[0] != "z" {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want z", got)
 		}
 		if n := dials.Load(); n != 3 {
-			t.Errorf("%d connections were made for three lanes", n)
+			t.Errorf("%d connections, want 3", n)
 		}
 		c.Release()
 		later.Release()
@@ -74,9 +74,8 @@ func TestAfterAPauseThePipeGoesOn(t *testing.T) {
 	})
 }
 
-// The answer to a batch is lost in a pause of this node. The same bytes go out again, and are
-// answered from memory.
-func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
+// The response to a batch is lost while this node stalls. The retry gets the cached response.
+func TestABatchWhoseResponseIsLostInAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
@@ -92,15 +91,15 @@ func TestABatchWhoseAnswerIsLostInAPause(t *testing.T) {
 		close(decide)
 		c.Wait()
 		if a.Code != Decided || x.d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("code %d, %d spent, %d repeats", a.Code, x.d.total(7), x.server.Stats().Repeats.Load())
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, x.d.total(7), x.server.Stats().Repeats.Load())
 		}
 		c.Release()
 		x.close()
 	})
 }
 
-// If no caller waits any more when the node goes on, the batch is not sent again.
-func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
+// If no caller is waiting when the node resumes, the batch is not retried.
+func TestAfterAStallABatchWithoutCallersIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		decide := make(chan struct{})
@@ -116,21 +115,21 @@ func TestAfterAPauseABatchWithoutCallersIsDropped(t *testing.T) {
 		x.client.firstStream.conn.interrupt()
 		synctest.Wait()
 		if n := x.server.Stats().Conns.Load(); a.Code != Expired || n > 1 {
-			t.Errorf("code %d, %d connections", a.Code, n)
+			t.Errorf("code %d, %d connections; want Expired and at most 1", a.Code, n)
 		}
 		close(decide)
 		synctest.Wait()
 		if n := x.server.Stats().Repeats.Load(); n != 0 || x.d.total(7) != 1 {
-			t.Errorf("%d repeats, %d spent", n, x.d.total(7))
+			t.Errorf("%d repeats, %d spent; want 0 and 1", n, x.d.total(7))
 		}
 		c.Release()
 		x.close()
 	})
 }
 
-// A process that got no processor finds that its timers are over before it finds what has come
-// meanwhile. The answer counts, and the batch is not sent again.
-func TestAnAnswerIsFoundLate(t *testing.T) {
+// A process that was starved of CPU sees its timeout before it sees the response. The response
+// counts, and the batch is not retried.
+func TestAResponseIsFoundLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) {
@@ -143,21 +142,21 @@ func TestAnAnswerIsFoundLate(t *testing.T) {
 		for range 3 {
 			starved = true
 			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || starved || !x.client.Healthy() {
-				t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
+				t.Errorf("code %d, healthy %v; want Decided, true", a.Code, x.client.Healthy())
 			}
 			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
-				t.Errorf("and then: code %d", a.Code)
+				t.Errorf("next check: code %d, want Decided", a.Code)
 			}
 		}
 		if n := x.server.Stats().Repeats.Load(); n != 0 || x.d.total(7) != 6 {
-			t.Errorf("%d repeats, %d spent", n, x.d.total(7))
+			t.Errorf("%d repeats, %d spent; want 0 and 6", n, x.d.total(7))
 		}
 		x.close()
 	})
 }
 
-// The same for mail. The answer comes too late to count, but the connection stays.
-func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
+// The same for a control packet. The response is too late to count, but the connection stays open.
+func TestALateResponseToAPacketSavesTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starved bool
 		var dials atomic.Int32
@@ -176,17 +175,17 @@ func TestALateAnswerToMailSavesTheConnection(t *testing.T) {
 			expectOneFailure(t, "late", x.out.failures(), errStalled)
 			x.out.put(x.client, ControlUrgent, "y")
 			if got, f := x.in.got(), x.out.failures(); len(got) != 2 || f != nil {
-				t.Errorf("got %q, undelivered %v", got, f)
+				t.Errorf("got %q, undelivered %v; want 2 packets and no failure", got, f)
 			}
 		}
 		if n := dials.Load(); n != 1 {
-			t.Errorf("%d connections were made", n)
+			t.Errorf("%d connections were made, want 1", n)
 		}
 		x.close()
 	})
 }
 
-// The next Read of a starvedConn gets no processor until its deadline is over.
+// The next Read of a starvedConn gets no CPU until its deadline has passed.
 type starvedConn struct {
 	net.Conn
 	starved *bool
@@ -208,44 +207,44 @@ func (c *starvedConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// A node that was stopped finds every member late. The circuits must close again.
-func TestAPauseClosesTheCircuit(t *testing.T) {
+// To a node that stalled, every member looks late. Its circuits must close again.
+func TestAStallClosesTheCircuit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || x.client.Healthy() {
-			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
+			t.Errorf("code %d, healthy %v; want Unsent, false", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
 		x.client.NodeStalled()
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
-			t.Errorf("code %d", a.Code)
+			t.Errorf("code %d, want Decided", a.Code)
 		}
-		// A pipe that has ended stays so.
+		// A client that has ended stays so.
 		x.client.end(ErrRestarted)
 		x.client.NodeStalled()
 		if x.client.ended.Load() == nil {
-			t.Error("the pipe believes in an earlier start")
+			t.Error("NodeStalled revived a client that had ended")
 		}
 		x.close()
 	})
 }
 
-// A dial that was under way in a pause says nothing of the member.
-func TestAPauseDuringADial(t *testing.T) {
+// A dial that fails during a stall says nothing about the member.
+func TestAStallDuringADial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, nil)
 		x.mem.Cut("n0", "n1")
 		time.AfterFunc(BatchTimeout/2, x.client.NodeStalled)
 		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Unsent || !x.client.Healthy() {
-			t.Errorf("code %d, healthy %v", a.Code, x.client.Healthy())
+			t.Errorf("code %d, healthy %v; want Unsent, true", a.Code, x.client.Healthy())
 		}
 		x.mem.Heal()
 		x.close()
 	})
 }
 
-func TestAPauseEndsAQuery(t *testing.T) {
+func TestAStallEndsAQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang, failed := make(chan struct{}), make(chan error)
 		x := newQueryPair(t, "", func(Member, []byte) ([]byte, error) { <-hang; return nil, nil })
@@ -258,17 +257,17 @@ func TestAPauseEndsAQuery(t *testing.T) {
 		synctest.Wait()
 		x.client.NodeStalled()
 		if err := <-failed; err == nil || time.Since(began) != 0 || !x.client.LastHeard().IsZero() {
-			t.Errorf("%v after %v", err, time.Since(began))
+			t.Errorf("Query() = %v after %v; want an immediate error", err, time.Since(began))
 		}
 		close(hang)
 		if _, err := x.client.Query(t.Context(), testQuery, nil); err != nil || x.client.LastHeard().IsZero() {
-			t.Errorf("after the pause: %v, last heard at %v", err, x.client.LastHeard())
+			t.Errorf("after the stall: %v, last heard at %v; want no error and a time", err, x.client.LastHeard())
 		}
 	})
 }
 
-// A server does not wait for the requests that it had begun before the pause. Their answers count.
-func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
+// NodeStalled does not wait for requests in progress. Their responses count.
+func TestAServerServesWhatItHadBegunBeforeAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newControlPair(t, func(pc *ClientConfig, _ *ServerConfig) { pc.BatchTimeout = time.Minute })
 		begun, hang := make(chan struct{}, 1), make(chan struct{})
@@ -285,16 +284,16 @@ func TestAServerAnswersWhatItHadBegunBeforeAPause(t *testing.T) {
 		close(hang)
 		c.Wait()
 		if c.Checks[0].Code != Decided || x.d.total(7) != 1 || x.server.Stats().Repeats.Load() != 0 {
-			t.Errorf("code %d, %d spent, %d repeats", c.Checks[0].Code, x.d.total(7), x.server.Stats().Repeats.Load())
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 0", c.Checks[0].Code, x.d.total(7), x.server.Stats().Repeats.Load())
 		}
 		c.Release()
 		x.close()
 	})
 }
 
-// After a pause, a server has the next request of each connection sent again, and handles it once.
-// No connection is made for that.
-func TestAServerAsksAgainAfterAPause(t *testing.T) {
+// After a stall, a server requests a retry of the next request of each connection, and handles it
+// once. No new connection is needed.
+func TestAServerAsksAgainAfterAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
 		ended := 0
@@ -306,30 +305,30 @@ func TestAServerAsksAgainAfterAPause(t *testing.T) {
 			for _, stream := range []ControlStream{ControlUrgent, ControlBulk} {
 				x.out.put(x.client, stream, "x")
 				if got, f := x.in.got(), x.out.failures(); len(got) != 1 || len(f) != 0 {
-					t.Errorf("after %d pauses: got %q, undelivered %v", pause, got, f)
+					t.Errorf("after %d stalls: got %q, undelivered %v; want 1 packet and no failure", pause, got, f)
 				}
 			}
 			if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided {
-				t.Errorf("after %d pauses: code %d", pause, a.Code)
+				t.Errorf("after %d stalls: code %d, want Decided", pause, a.Code)
 			}
 			if n := x.server.Stats().ControlRefused.Load(); n != uint64(2*pause) {
-				t.Errorf("after %d pauses: %d packets were asked for again", pause, n)
+				t.Errorf("after %d stalls: %d packets were requested again, want 2 per stall", pause, n)
 			}
 			x.server.NodeStalled()
 		}
 		if n := dials.Load(); n != 3 || ended != 0 || x.d.total(7) != 3 || !x.client.Healthy() {
-			t.Errorf("%d connections for three lanes, the member ended %d times, %d spent, healthy %v", n, ended, x.d.total(7), x.client.Healthy())
+			t.Errorf("%d connections, %d disconnects, %d spent, healthy %v; want 3, 0, 3, true", n, ended, x.d.total(7), x.client.Healthy())
 		}
 		x.close()
 		if ended != 1 {
-			t.Errorf("the member ended %d times", ended)
+			t.Errorf("%d disconnects, want 1", ended)
 		}
 	})
 }
 
-// A request that has arrived, and whose handling has not begun, is not handled after a pause. The
-// pause of this connection lies between the arrival of the last bytes and the handling.
-func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
+// A request that has arrived but is not yet being handled is not handled after a stall. Here the
+// stall falls between the last bytes and the handling.
+func TestWhatWasReadBeforeAStallIsNotHandled(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
 	control := frame.AppendControlHeader(nil, &frame.Header{Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: 200, Sequence: 1, Name: []byte("n0")})
@@ -363,7 +362,7 @@ func TestWhatWasReadBeforeAPauseIsNotHandled(t *testing.T) {
 				}
 				synctest.Wait()
 				if n := int(d.total(7)) + len(in.got()); (n == 0) != stalled {
-					t.Errorf("paused: %v; handled: %d", stalled, n)
+					t.Errorf("stalled: %v; handled: %d; want 0 only after a stall", stalled, n)
 				}
 				k.Close()
 				if err := s.Shutdown(t.Context()); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// This sends random checks on few keys in batches, and compares each answer with that to the same
+// This sends random checks on few keys in batches, and compares each response with that to the same
 // check decided alone.
-func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
+func TestChecksOfABatchGetTheResultsOfSingleOnes(t *testing.T) {
 	for seed := range uint64(150) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 3))
@@ -39,7 +39,7 @@ func TestChecksOfABatchGetTheAnswersOfSingleOnes(t *testing.T) {
 			}
 			for id, n := range alone.spent {
 				if d.spent[id] != n {
-					t.Fatalf("seed %d: line %v: %d spent, alone %d", seed, id, d.spent[id], n)
+					t.Fatalf("seed %d: counter %v: %d spent, want %d", seed, id, d.spent[id], n)
 				}
 			}
 		})
@@ -102,7 +102,7 @@ func same(a, b bucket.Outcome) bool {
 		a.Receipt == b.Receipt && a.Shadowed == b.Shadowed
 }
 
-// newBatch makes a batch of checks, and returns its entries as the server reads them.
+// entriesOf builds a batch of checks, and returns its entries as the server reads them.
 func entriesOf(t *testing.T, checks ...*Check) []Entry {
 	t.Helper()
 	var b batch
@@ -124,7 +124,7 @@ func entriesOf(t *testing.T, checks ...*Check) []Entry {
 		got = append(got, e)
 	}
 	if len(rest) != 0 {
-		t.Fatalf("%d bytes left", len(rest))
+		t.Fatalf("%d bytes left, want 0", len(rest))
 	}
 	return got
 }
@@ -141,11 +141,11 @@ func TestABatchKeepsTheOrderOnAKey(t *testing.T) {
 	}
 	expect := []brief{{7, 1}, {8, 1}, {7, 1}, {7, -1}, {7, 1}, {8, 1}}
 	if len(got) != len(expect) {
-		t.Fatalf("%d entries: %+v", len(got), got)
+		t.Fatalf("%d entries: %+v; want 6", len(got), got)
 	}
 	for i, e := range got {
 		if b := (brief{e.Limits[0].ID.Key, e.Hits}); b != expect[i] || e.Times != 1 {
-			t.Errorf("entry %d: %+v, %d times, not %+v", i, b, e.Times, expect[i])
+			t.Errorf("entry %d: %+v, %d times, want %+v", i, b, e.Times, expect[i])
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestABatchIsBounded(t *testing.T) {
 	c := GetCall(1)
 	defer c.Release()
 	if n := fits(2*frame.MaxEntries, func(i int) *Check { return fill(c, 0, uint64(i), 1, perMinute(uint64(i), 10)) }); n != frame.MaxEntries {
-		t.Errorf("%d small entries", n)
+		t.Errorf("%d small entries, want MaxEntries", n)
 	}
 	var all []table.LimitRequest
 	for i := range uint64(bucket.MaxWants) {
@@ -176,6 +176,6 @@ func TestABatchIsBounded(t *testing.T) {
 	size := frame.EntrySize + bucket.MaxWants*frame.LimitSize
 	many := fill(c, 0, 7, 0, all...)
 	if n := fits(frame.MaxEntries, func(i int) *Check { return many }); n != frame.MaxBatch/size {
-		t.Errorf("%d entries of %d bytes, not %d", n, size, frame.MaxBatch/size)
+		t.Errorf("%d entries of %d bytes, want %d", n, size, frame.MaxBatch/size)
 	}
 }

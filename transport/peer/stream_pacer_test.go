@@ -34,7 +34,7 @@ func (s *slow) Decide(now bucket.Instant, e *Entry, a *Result) {
 	s.counters.Decide(now, e, a)
 }
 
-// A crowd sends single checks, each with its own key, and counts their answers.
+// A crowd sends single checks, each with its own key, and counts their responses.
 type crowd struct {
 	t      *testing.T
 	client *Client
@@ -55,7 +55,7 @@ func (c *crowd) ask(within time.Duration) {
 		call.Wait()
 		c.codes[a.Code].Add(1)
 		if took := time.Since(began); took > within+sweepGap || (a.Code == Shed && took != 0) {
-			c.t.Errorf("code %d after %v of %v", a.Code, took, within)
+			c.t.Errorf("code %d after %v of %v; want a result by the deadline, and Shed immediately", a.Code, took, within)
 		}
 		call.Release()
 	})
@@ -74,11 +74,11 @@ func (c *crowd) take(code Code) int { return int(c.codes[code].Swap(0)) }
 
 // A member can answer 2000 checks a second, and gets 4000. Half of them are answered in time, and
 // the others are shed at once. When it gets fewer than it can answer, all are answered.
-func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
+func TestOverloadShedsWhatCannotBeServedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(0, 500*time.Microsecond)
 		x := newPair(t, d, nil)
-		x.client.LimitStreams(1) // this decider would be as fast again with each lane
+		x.client.LimitStreams(1) // this decider would be as fast again with each stream
 		c := &crowd{t: t, client: x.client}
 		const within = 200 * time.Millisecond
 		c.steady(within, time.Second/4000, 2*time.Second)
@@ -91,7 +91,7 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 		expired := c.take(Expired)
 		t.Logf("of 8000: %d decided, %d shed, %d expired; %d batches", decided, shed, expired, x.client.Stats().Batches.Load())
 		if decided < 3600 || expired > decided/50 || decided+shed+expired != 8000 {
-			t.Errorf("of 8000 checks, 4000 of which could be answered: %d decided, %d shed, %d expired, %d failed", decided, shed, expired, c.take(Failed)+c.take(Unsent))
+			t.Errorf("of 8000 checks, 4000 of which could be answered: %d decided, %d shed, %d expired, %d failed; want at least 3600 decided, few expired, none failed", decided, shed, expired, c.take(Failed)+c.take(Unsent))
 		}
 		// The load falls to half of what the member can do, while the queue is as long as it may be.
 		c.steady(within, time.Second/4000, time.Second)
@@ -113,10 +113,10 @@ func TestOverloadShedsWhatCannotBeAnsweredInTime(t *testing.T) {
 			c.wg.Wait()
 		}
 		if n := c.take(Decided); n != 3000 {
-			t.Errorf("%d of 3000 decided, %d shed, %d expired", n, c.take(Shed), c.take(Expired))
+			t.Errorf("%d of 3000 decided, %d shed, %d expired; want all decided", n, c.take(Shed), c.take(Expired))
 		}
 		if s := x.client.Stats(); s.Failed.Load() != 0 || s.CircuitOpened.Load() != 0 || s.Retries.Load() != 0 {
-			t.Errorf("%d failed, %d times down, %d retries", s.Failed.Load(), s.CircuitOpened.Load(), s.Retries.Load())
+			t.Errorf("%d failed, circuit opened %d times, %d retries; want none", s.Failed.Load(), s.CircuitOpened.Load(), s.Retries.Load())
 		}
 		x.close()
 	})
@@ -139,7 +139,7 @@ func TestBurstsAreNotShed(t *testing.T) {
 			call.Wait()
 			for i := range call.Checks {
 				if call.Checks[i].Code != Decided {
-					t.Errorf("check %d of a large request: code %d", i, call.Checks[i].Code)
+					t.Errorf("check %d of a large request: code %d, want Decided", i, call.Checks[i].Code)
 				}
 			}
 			call.Release()
@@ -169,13 +169,13 @@ func TestBurstsAreNotShed(t *testing.T) {
 		}
 		c.wg.Wait()
 		if n := c.take(Decided); n != 300*64+6*75 || x.client.Stats().Shed.Load() != 0 {
-			t.Errorf("%d decided, %d shed", n, x.client.Stats().Shed.Load())
+			t.Errorf("%d decided, %d shed; want all decided", n, x.client.Stats().Shed.Load())
 		}
 		x.close()
 	})
 }
 
-// A member that is far away is not slow: it gets batches as large as what gathers.
+// A distant member is not treated as slow: it gets batches of everything that has accumulated.
 func TestADistantMemberGetsLargeBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSlow(40*time.Millisecond, time.Microsecond)
@@ -194,9 +194,9 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 			}
 			c.wg.Wait()
 		}
-		// Each lane takes at most one batch of a burst.
+		// Each stream takes at most one batch of a burst.
 		if n := x.client.Stats().Batches.Load() - before; n > 5*checkStreams || c.take(Decided) != 45000 {
-			t.Errorf("%d batches for 5 times 3000 checks", n)
+			t.Errorf("%d batches for 5 times 3000 checks, want at most one per stream and burst", n)
 		}
 		x.close()
 	})
@@ -210,7 +210,7 @@ func TestPace(t *testing.T) {
 		t.Helper()
 		p.observe(took, entries, full, false)
 		if p.maxEntries != maxSize || p.maxChecks != per {
-			t.Errorf("%s: at most %d entries and %d checks, not %d and %d", what, p.maxEntries, p.maxChecks, maxSize, per)
+			t.Errorf("%s: at most %d entries and %d checks, want %d and %d", what, p.maxEntries, p.maxChecks, maxSize, per)
 		}
 	}
 	step("the first", quick, 10, false, 512, 512)
@@ -238,7 +238,7 @@ func TestPace(t *testing.T) {
 	late := func(what string, ahead int, deadline int64, want bool) {
 		t.Helper()
 		if got := p.tooLate(ahead, deadline); got != want {
-			t.Errorf("%s: %v", what, got)
+			t.Errorf("%s: tooLate() = %v, want the opposite", what, got)
 		}
 	}
 	late("nothing is known", 1e6, 0, false)
@@ -269,10 +269,10 @@ func TestPace(t *testing.T) {
 	late("after a small one, which was all there was", 64, 119*ms, false)
 	p = (pacer{maxEntries: frame.MaxEntries})
 	if p.tooLate(1e6, 0) {
-		t.Error("a lane without a pace sheds")
+		t.Error("a disabled pacer sheds")
 	}
 	p.observe(100*ms, 9, true, false)
 	if p.maxEntries != frame.MaxEntries {
-		t.Error("a lane without a pace has one")
+		t.Error("a disabled pacer limits the batch size")
 	}
 }

@@ -106,7 +106,9 @@ func (s *stream) send() ([]byte, Code, error) {
 		if stillResponds && now >= until && now < b.latest && try < maxTries {
 			// The member is alive and may have decided the batch. Failing over to another member
 			// would count its hits twice.
-			began, s.limit, s.timedOut = now, s.timeLimit(), true
+			began = now
+			s.limit = s.timeLimit()
+			s.timedOut = true
 			continue
 		}
 		timeIsOver := try == maxTries || now >= until

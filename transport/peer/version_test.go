@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// speaks returns what a build says that speaks these versions.
+// speaks returns the WireVersions of a build that supports these versions.
 func speaks(oldest, newest uint8) uint8 { return newest | (newest-oldest)<<newestBits }
 
 func TestMembersUseTheNewestCommonVersion(t *testing.T) {
@@ -40,11 +40,11 @@ func TestMembersUseTheNewestCommonVersion(t *testing.T) {
 // The byte has room for 31 versions. One build can speak eight of them.
 func TestVersionsFitIntoTheirByte(t *testing.T) {
 	if oldest, newest := versionRange(WireVersions); oldest != oldestWire || newest != newestWire {
-		t.Errorf("this build speaks %d to %d and says %d to %d", oldestWire, newestWire, oldest, newest)
+		t.Errorf("this build supports %d to %d, but advertises %d to %d", oldestWire, newestWire, oldest, newest)
 	}
 	for versions := range 256 {
 		if _, err := CommonWireVersion(WireVersions, uint8(versions)); err == nil && uint8(versions) != 0 && versions&31 == 0 {
-			t.Errorf("%#x names no version, and is let in", versions)
+			t.Errorf("%#x names no version, but is accepted", versions)
 		}
 	}
 }

@@ -23,10 +23,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// still allows or denies every check without a look at it.
-type still struct{ denies bool }
+// A fixedChecker allows or denies without looking at the checks.
+type fixedChecker struct{ denies bool }
 
-func (s still) Check(r *transport.Request) {
+func (s fixedChecker) Check(r *transport.Request) {
 	if cap(r.Decisions) < len(r.Checks) {
 		r.Decisions = make([]transport.Decision, len(r.Checks))
 	}
@@ -56,7 +56,7 @@ rules:
 	if problems.Err() {
 		b.Fatal(problems)
 	}
-	for _, s := range []still{{false}, {true}} {
+	for _, s := range []fixedChecker{{false}, {true}} {
 		c := door.Config{Checker: s, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
 		for name, ask := range doors(b, c) {
 			b.Run(name+map[bool]string{false: "/allowed", true: "/denied"}[s.denies], func(b *testing.B) {

@@ -19,7 +19,7 @@ import (
 // 192.0.2.1`, and reads `yes` or `no`.
 type lineDoor struct{ gate admission.Gate }
 
-// serve answers the clients of a listener, as many as have a part of the share.
+// serve serves the clients of a listener, as many as the connection budget allows.
 func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
 	clients := budget.Listen(l, connections)
 	for {

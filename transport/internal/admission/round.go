@@ -61,7 +61,10 @@ func (r *Round) Reset() {
 	clear(r.Checks)
 	clear(r.peekPlans)
 	clear(r.refunds.Checks)
-	r.Checks, r.groups, r.peekPlans, r.refunds.Checks = r.Checks[:0], r.groups[:0], r.peekPlans[:0], r.refunds.Checks[:0]
+	r.Checks = r.Checks[:0]
+	r.groups = r.groups[:0]
+	r.peekPlans = r.peekPlans[:0]
+	r.refunds.Checks = r.refunds.Checks[:0]
 	r.batch.Checks = nil
 	r.batch.Decisions = nil
 	r.Waits = false
@@ -94,7 +97,8 @@ func (r *Round) Decide(c transport.Checker) {
 	if n == 0 {
 		return
 	}
-	from, begun, next := 0, 0, 0 // the next batch begins with Checks[from] and groups[begun]
+	from, begun := 0, 0 // the next batch starts with Checks[from] and groups[begun]
+	next := 0           // the next group
 	whole := len(r.groups) == 1 && r.groups[0] == group{0, n}
 	for i := 0; i < n && len(r.groups) > 0 && !whole; {
 		g, grouped := group{i, i + 1}, next < len(r.groups) && r.groups[next].from == i

@@ -12,7 +12,7 @@ func TestSums(t *testing.T) {
 	}
 	upTo, all, seconds := h.Sums()
 	if upTo[0.001] != 1 || upTo[0.025] != 3 || upTo[30] != 4 || all != 5 || seconds != 60.072 {
-		t.Errorf("%v, %d in all, %v s", upTo, all, seconds)
+		t.Errorf("Sums() = %v, %d, %v; want 1, 3 and 4 up to 1ms, 25ms and 30s, 5, 60.072", upTo, all, seconds)
 	}
 	for _, c := range []struct {
 		most  time.Duration

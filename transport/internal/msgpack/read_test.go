@@ -85,7 +85,7 @@ func FuzzReader(f *testing.F) {
 		} {
 			r := Reader{B: b}
 			if n := one(&r); n > len(b) || (r.Err != nil && len(r.B) > 0) || (r.Err == nil && len(r.B) >= len(b)) {
-				t.Fatalf("%x: %d, %d bytes left, %v", b, n, len(r.B), r.Err)
+				t.Fatalf("%x: %d, %d bytes left, %v; want progress within the input, or an error", b, n, len(r.B), r.Err)
 			}
 		}
 	})

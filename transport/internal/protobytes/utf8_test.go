@@ -33,7 +33,7 @@ func request(text string) *auth.CheckRequest {
 	}}
 }
 
-// A message is read whole, with its texts as they came.
+// A message is decoded completely, with its strings unchanged.
 func TestTextsAreReadAsTheyCome(t *testing.T) {
 	for _, text := range []string{"~~", "", "é"} {
 		got := new(auth.CheckRequest)
@@ -49,7 +49,7 @@ func TestTextsAreReadAsTheyCome(t *testing.T) {
 	}
 }
 
-// Messages that lie in each other without end are left out.
+// Messages beyond maxDepth are skipped.
 func TestDeepMessage(t *testing.T) {
 	v := structpb.NewStringValue("~~")
 	for range 500 {

@@ -23,7 +23,9 @@ func Direct(c net.Conn) net.Conn {
 		return c
 	}
 	q := &directConn{tcp: tcp{t}, raw: raw}
-	q.in.try, q.out.try, q.turn = q.in.read, q.out.write, q.writeThenRead
+	q.in.try = q.in.read
+	q.out.try = q.out.write
+	q.turn = q.writeThenRead
 	return q
 }
 
@@ -99,7 +101,8 @@ func (q *directConn) exchange(out, in []byte, wrote func()) (n int, sent bool, e
 	q.out.begin(out)
 	q.written, q.wrote = false, wrote
 	err = q.raw.Read(q.turn)
-	q.in.b, q.out.b, q.wrote = nil, nil, nil
+	q.in.b, q.out.b = nil, nil
+	q.wrote = nil
 	if !q.written {
 		// The deadline has passed, the write failed, or the send buffer is full. Write handles all
 		// three.
@@ -164,7 +167,11 @@ func (t *transfer) do(op string, wait func(func(uintptr) bool) error, b []byte, 
 	return t.result(op, err, c)
 }
 
-func (t *transfer) begin(b []byte) { t.b, t.n, t.err = b, 0, 0 }
+func (t *transfer) begin(b []byte) {
+	t.b = b
+	t.n = 0
+	t.err = 0
+}
 
 // result returns the result of a transfer that has ended. err is the error of the wait.
 func (t *transfer) result(op string, err error, c net.Conn) (int, error) {

@@ -4,9 +4,9 @@ package socket
 
 import "testing"
 
-func TestATCPConnectionIsQuick(t *testing.T) {
+func TestATCPConnectionIsDirect(t *testing.T) {
 	x, _ := pair(t)
 	if _, ok := Direct(x).(*directConn); !ok {
-		t.Errorf("%T", Direct(x))
+		t.Errorf("Direct() returned a %T, want a *directConn", Direct(x))
 	}
 }

@@ -64,7 +64,7 @@ func TestAllArrives(t *testing.T) {
 		t.Error(err)
 	}
 	if n, err := b.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-		t.Errorf("read after the end: %d, %v", n, err)
+		t.Errorf("read after the end: %d, %v; want 0, EOF", n, err)
 	}
 }
 
@@ -80,11 +80,11 @@ func TestErrors(t *testing.T) {
 		c := Direct(x)
 		c.SetReadDeadline(time.Now().Add(5 * time.Millisecond))
 		if _, err := c.Read(buf); !timeout(err) {
-			t.Error(err)
+			t.Errorf("error = %v, want a timeout", err)
 		}
 		c.SetReadDeadline(time.Unix(1, 0))
 		if _, err := c.Read(buf); !timeout(err) {
-			t.Error(err)
+			t.Errorf("error = %v, want a timeout", err)
 		}
 	})
 	t.Run("write deadline", func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestErrors(t *testing.T) {
 		unread := make([]byte, 64<<20)
 		n, err := c.Write(unread)
 		if !timeout(err) || n == 0 || n == 64<<20 {
-			t.Error(n, err)
+			t.Errorf("Write() = %d, %v; want a partial write and a timeout", n, err)
 		}
 	})
 	t.Run("closed while it is read", func(t *testing.T) {
@@ -110,10 +110,10 @@ func TestErrors(t *testing.T) {
 		}()
 		c.Close()
 		if err := <-read; !errors.Is(err, net.ErrClosed) {
-			t.Error(err)
+			t.Errorf("error = %v, want net.ErrClosed", err)
 		}
 		if _, err := c.Write(buf); !errors.Is(err, net.ErrClosed) {
-			t.Error(err)
+			t.Errorf("error = %v, want net.ErrClosed", err)
 		}
 	})
 	t.Run("reset", func(t *testing.T) {
@@ -123,30 +123,30 @@ func TestErrors(t *testing.T) {
 		y.Close()
 		_, err := c.Read(buf)
 		if !errors.Is(err, syscall.ECONNRESET) {
-			t.Error(err)
+			t.Errorf("error = %v, want ECONNRESET", err)
 		}
 		var op *net.OpError
 		if !errors.As(err, &op) || op.Op != "read" || op.Addr.String() != y.LocalAddr().String() {
-			t.Errorf("%#v", err)
+			t.Errorf("error = %#v, want a *net.OpError for the read", err)
 		}
 		if _, err := c.Write(buf); !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
-			t.Error(err)
+			t.Errorf("error = %v, want EPIPE or ECONNRESET", err)
 		}
 	})
 	t.Run("nothing", func(t *testing.T) {
 		x, _ := pair(t)
 		c := Direct(x)
 		if n, err := c.Read(nil); n != 0 || err != nil {
-			t.Error(n, err)
+			t.Errorf("Read(nil) = %d, %v; want 0, nil", n, err)
 		}
 		if n, err := c.Write(nil); n != 0 || err != nil {
-			t.Error(n, err)
+			t.Errorf("Write(nil) = %d, %v; want 0, nil", n, err)
 		}
 	})
 }
 
 // Connections other than TCP stay as they are. A direct one has no methods that bypass Read and Write.
-func TestWhich(t *testing.T) {
+func TestDirectWrapsOnlyTCP(t *testing.T) {
 	p, _ := net.Pipe()
 	if Direct(p) != p {
 		t.Error("a pipe was wrapped")
@@ -167,7 +167,7 @@ func TestTransfersAllocateNothing(t *testing.T) {
 		a.Write(buf)
 		b.Read(buf)
 	}); n > 0 {
-		t.Errorf("%v allocations a message", n)
+		t.Errorf("%v allocations per message, want 0", n)
 	}
 }
 

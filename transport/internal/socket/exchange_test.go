@@ -60,10 +60,10 @@ func TestReadEachMissesNothing(t *testing.T) {
 			return true
 		})
 		if !bytes.Equal(got, sent) {
-			t.Fatalf("seed %d: %d of %d bytes, then %v", seed, len(got), len(sent), err)
+			t.Fatalf("seed %d: %d of %d bytes, then %v; want all bytes in order", seed, len(got), len(sent), err)
 		}
 		if err != io.EOF && !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("seed %d: it ended with %v", seed, err)
+			t.Fatalf("seed %d: it ended with %v, want EOF or a timeout", seed, err)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestReadEachEnds(t *testing.T) {
 		}
 		x.Write([]byte("b")) // and can be read from as before
 		if n, err := Direct(y).Read(b); n != 1 || b[0] != 'b' || err != nil {
-			t.Error(n, err)
+			t.Errorf("Read() = %d, %v; want 1, nil", n, err)
 		}
 	})
 	t.Run("by a deadline that was set meanwhile", func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestReadEachEnds(t *testing.T) {
 			return true
 		})
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Error(err)
+			t.Errorf("error = %v, want a timeout", err)
 		}
 	})
 	t.Run("by Close", func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestReadEachEnds(t *testing.T) {
 		<-came
 		c.Close()
 		if err := <-ended; !errors.Is(err, net.ErrClosed) {
-			t.Error(err)
+			t.Errorf("error = %v, want net.ErrClosed", err)
 		}
 	})
 	t.Run("by a reset", func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestReadEachEnds(t *testing.T) {
 			return true
 		})
 		if !errors.Is(err, syscall.ECONNRESET) {
-			t.Error(err)
+			t.Errorf("error = %v, want ECONNRESET", err)
 		}
 	})
 }
@@ -149,7 +149,7 @@ func TestExchange(t *testing.T) {
 		wrote := 0
 		n, sent, err := Exchange(a, make([]byte, size), in, func() { wrote++ })
 		if n != 3 || !sent || err != nil || string(in[:3]) != "yes" || wrote != 1 {
-			t.Fatalf("%d bytes: %d, %v, %v, %q, written %d times", size, n, sent, err, in[:n], wrote)
+			t.Fatalf("%d bytes: %d, %v, %v, %q, written %d times; want the reply and one call of wrote", size, n, sent, err, in[:n], wrote)
 		}
 	}
 	if n, sent, err := Exchange(a, []byte("x"), in, nil); n != 0 || !sent || err == nil {
@@ -168,7 +168,7 @@ func TestExchangeAfterADeadline(t *testing.T) {
 	c.SetReadDeadline(time.Unix(1, 0))
 	in := make([]byte, 1)
 	if n, sent, err := Exchange(c, []byte("x"), in, nil); n != 0 || !sent || !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error(n, sent, err)
+		t.Errorf("Exchange() = %d, %v, %v; want 0, true and a timeout", n, sent, err)
 	}
 	if n, err := y.Read(in); n != 1 || err != nil {
 		t.Error("it was not written:", n, err)
@@ -191,7 +191,7 @@ func TestExchangesAllocateNothing(t *testing.T) {
 	out, in := make([]byte, 100), make([]byte, 100)
 	wrote := func() {}
 	if n := testing.AllocsPerRun(100, func() { Exchange(a, out, in, wrote) }); n > 0 {
-		t.Errorf("%v allocations an exchange", n)
+		t.Errorf("%v allocations per exchange, want 0", n)
 	}
 	x.Close()
 }

@@ -85,10 +85,10 @@ func TestBytesGoBothWaysAndTakeTheirTime(t *testing.T) {
 		began := time.Now()
 		a, b, _ := connect(t, n)
 		if took := time.Since(began); took != 20*time.Millisecond {
-			t.Errorf("connected after %v", took)
+			t.Errorf("connected after %v, want 20ms", took)
 		}
 		if a.RemoteAddr().String() != "b:1" || b.LocalAddr().String() != "b:1" || a.LocalAddr().String() != b.RemoteAddr().String() {
-			t.Errorf("addresses %v → %v, %v → %v", a.LocalAddr(), a.RemoteAddr(), b.LocalAddr(), b.RemoteAddr())
+			t.Errorf("addresses %v → %v, %v → %v; want matching ends", a.LocalAddr(), a.RemoteAddr(), b.LocalAddr(), b.RemoteAddr())
 		}
 		send(t, a, "one")
 		expect(t, "before it arrives", hears(b, 10*time.Millisecond-1), "nothing")
@@ -100,7 +100,7 @@ func TestBytesGoBothWaysAndTakeTheirTime(t *testing.T) {
 		expect(t, "sent before the end", hears(b, time.Second), "last")
 		expect(t, "the end", hears(b, time.Second), "end")
 		if _, err := a.Read(nil); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("read after close: %v", err)
+			t.Errorf("read after close: %v, want net.ErrClosed", err)
 		}
 	})
 }
@@ -132,12 +132,12 @@ func TestAStreamStaysInOrderAndIsBounded(t *testing.T) {
 		time.Sleep(time.Second)
 		n.mu.Lock()
 		if under := a.(*conn).out.size; under != Buffer {
-			t.Errorf("%d bytes under way to a reader that does not read", under)
+			t.Errorf("%d bytes in flight to a reader that does not read, want Buffer", under)
 		}
 		n.mu.Unlock()
 		got, err := io.ReadAll(b)
 		if err != nil || !bytes.Equal(got, sent) {
-			t.Errorf("%d of %d bytes, equal %v, %v", len(got), len(sent), bytes.Equal(got, sent), err)
+			t.Errorf("%d of %d bytes, equal %v, %v; want all bytes in order", len(got), len(sent), bytes.Equal(got, sent), err)
 		}
 		<-written
 	})
@@ -148,7 +148,7 @@ func TestDialsAreRefusedOrHeardByNobody(t *testing.T) {
 		n := newNet(1)
 		l := listen(t, n, "b:1")
 		if _, err := n.Listen("b:1"); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Errorf("listen twice: %v", err)
+			t.Errorf("listen twice: %v, want EADDRINUSE", err)
 		}
 		dial := func(addr string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -163,43 +163,43 @@ func TestDialsAreRefusedOrHeardByNobody(t *testing.T) {
 			t.Error(err)
 		}
 		if err := dial("b:2"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("nobody listens: %v", err)
+			t.Errorf("nobody listens: %v, want ECONNREFUSED", err)
 		}
 		for _, oneWay := range []func(){func() { n.CutOneWay("a", "b") }, func() { n.CutOneWay("b", "a") }, func() { n.Cut("a", "b") }} {
 			oneWay()
 			began := time.Now()
 			if err := dial("b:1"); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
-				t.Errorf("over a cut link: %v after %v", err, time.Since(began))
+				t.Errorf("over a cut link: %v after %v; want a timeout after 1s", err, time.Since(began))
 			}
 			if err := dial("c:1"); !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("over another link: %v", err)
+				t.Errorf("over another link: %v, want ECONNREFUSED", err)
 			}
 			time.AfterFunc(500*time.Millisecond, n.Heal)
 			if err := dial("b:1"); err != nil {
-				t.Errorf("over a link that heals meanwhile: %v", err)
+				t.Errorf("over a link that heals meanwhile: %v, want success", err)
 			}
 		}
 		n.SetDelay(10*time.Millisecond, 10*time.Millisecond)
 		time.AfterFunc(15*time.Millisecond, func() { n.CutOneWay("b", "a") })
 		if err := dial("b:1"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("cut while the answer was under way: %v", err)
+			t.Errorf("cut while the answer was under way: %v, want a timeout", err)
 		}
 		n.Heal()
 		n.SetDelay(0, 0)
 		n.Crash("b")
 		if err := dial("b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("after a crash: %v", err)
+			t.Errorf("after a crash: %v, want ECONNREFUSED", err)
 		}
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("accept after a crash: %v", err)
+			t.Errorf("accept after a crash: %v, want net.ErrClosed", err)
 		}
 		n.Vanish("b")
 		if err := dial("b:1"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("after it vanished: %v", err)
+			t.Errorf("after it vanished: %v, want a timeout", err)
 		}
 		listen(t, n, "b:1")
 		if err := dial("b:1"); err != nil {
-			t.Errorf("once it is back: %v", err)
+			t.Errorf("once it is back: %v, want success", err)
 		}
 	})
 }
@@ -248,7 +248,7 @@ func TestACutConnectionIsLateOrDead(t *testing.T) {
 			expect(t, "on a connection that was quiet", hears(heard, time.Second), "x")
 		}
 		if late < 8 || dead < 8 {
-			t.Errorf("%d late, %d dead", late, dead)
+			t.Errorf("%d late, %d dead; want at least 8 of each", late, dead)
 		}
 	})
 }
@@ -279,7 +279,7 @@ func TestHowConnectionsEnd(t *testing.T) {
 		a.Close()
 		expect(t, "closed with something unread", hears(b, time.Second), "reset")
 		if _, err := b.Write([]byte("x")); !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("write after a reset: %v", err)
+			t.Errorf("write after a reset: %v, want EPIPE", err)
 		}
 
 		a, b, l = connect(t, n)
@@ -299,7 +299,7 @@ func TestHowConnectionsEnd(t *testing.T) {
 		n.Crash("b")
 		expect(t, "crashed", hears(a, time.Second), "end")
 		if _, err := b.Write([]byte("x")); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("write of the crashed: %v", err)
+			t.Errorf("write of the crashed: %v, want net.ErrClosed", err)
 		}
 
 		a, _, _ = connect(t, n)
@@ -328,13 +328,13 @@ func TestAPausedHostIsLateAndLosesNothing(t *testing.T) {
 			accepted <- c
 		}()
 		if _, err := n.Dialer("a")(t.Context(), "b:1"); err != nil {
-			t.Errorf("dial of a paused host: %v", err)
+			t.Errorf("dial of a paused host: %v, want success", err)
 		}
 		began := time.Now()
 		time.AfterFunc(time.Second, func() { n.Resume("b") })
 		send(t, b, "y")
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("a paused host wrote after %v", took)
+			t.Errorf("a paused host wrote after %v, want 1s", took)
 		}
 		expect(t, "resumed", hears(b, time.Second), "x")
 		<-accepted
@@ -390,7 +390,7 @@ func TestFaultsAtRandom(t *testing.T) {
 					got := make([]byte, len(text))
 					k, err := io.ReadFull(c, got)
 					if !bytes.HasPrefix(text, got[:k]) {
-						t.Errorf("sent %q, heard %q", text, got[:k])
+						t.Errorf("sent %q, heard %q; want a prefix", text, got[:k])
 					}
 					if err == nil {
 						mu.Lock()

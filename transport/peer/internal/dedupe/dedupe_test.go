@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 )
 
-// remember plays a batch that is decided at once. It returns the status, or the remembered answer.
+// remember simulates a batch that is decided immediately. It returns the status, or the cached
+// response.
 func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
 	l, again, st := m.Begin(&frame.Header{Name: []byte(name), SenderStart: start, Stream: stream, Sequence: sequence}, now, nil)
 	switch {
@@ -24,7 +25,7 @@ func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64
 	return string(again)
 }
 
-func TestWhatIsRememberedOfASender(t *testing.T) {
+func TestWhatIsCachedOfASender(t *testing.T) {
 	cachedBytes := new(atomic.Int64)
 	m := NewCache(cachedBytes)
 	now := time.Now()
@@ -34,15 +35,15 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	step := func(what, name string, start uint64, stream uint8, sequence uint64, answer, expect string) {
 		t.Helper()
 		if got := remember(m, name, start, stream, sequence, now, answer); got != expect {
-			t.Errorf("%s: %s, not %s", what, got, expect)
+			t.Errorf("%s: %s, want %s", what, got, expect)
 		}
 	}
 	step("the first", "a", 5, 0, 1, "one", "decided")
 	step("again", "a", 5, 0, 1, "two", "one")
-	step("another lane", "a", 5, 1, 1, "three", "decided")
+	step("another stream", "a", 5, 1, 1, "three", "decided")
 	step("the next", "a", 5, 0, 2, "four", "decided")
 	step("an older one", "a", 5, 0, 1, "five", stale)
-	step("the other lane again", "a", 5, 1, 1, "six", "three")
+	step("the other stream again", "a", 5, 1, 1, "six", "three")
 	step("with a gap", "a", 5, 0, 9, "seven", "decided")
 	step("in the gap", "a", 5, 0, 8, "eight", stale)
 	step("an earlier start", "a", 4, 0, 10, "nine", superseded)
@@ -66,11 +67,11 @@ func TestWhatIsRememberedOfASender(t *testing.T) {
 	step("one has been idle long enough", "late", 1, 0, 1, "x", "decided")
 	step("not this one", "b", 1, 0, 3, "", stale)
 	if len(m.senders) != maxSenders {
-		t.Errorf("%d senders", len(m.senders))
+		t.Errorf("%d senders, want maxSenders", len(m.senders))
 	}
 }
 
-func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
+func TestCachedBytesAreBoundedAndCounted(t *testing.T) {
 	cachedBytes := new(atomic.Int64)
 	m := NewCache(cachedBytes)
 	m.maxBytes = 1000
@@ -80,31 +81,31 @@ func TestRememberedBytesAreBoundedAndCounted(t *testing.T) {
 		remember(m, fmt.Sprint(i), 1, 0, 1, now, x)
 	}
 	if n := cachedBytes.Load(); n != 1000 {
-		t.Errorf("%d bytes", n)
+		t.Errorf("%d bytes, want 1000", n)
 	}
 	if got := remember(m, "3", 1, 0, 1, now, ""); got != x {
-		t.Errorf("what fitted: %s", got)
+		t.Errorf("a response that fit: got %s, want it cached", got)
 	}
 	if got := remember(m, "15", 1, 0, 1, now, ""); got != fmt.Sprint("refused ", frame.StatusStale) {
-		t.Errorf("what did not fit: %s", got)
+		t.Errorf("a response that did not fit: got %s, want StatusStale", got)
 	}
 	if got := remember(m, "3", 1, 0, 2, now, "z"); got != "decided" || remember(m, "3", 1, 0, 2, now, "") != "z" {
-		t.Errorf("in the place of an older one: %s", got)
+		t.Errorf("replacing an older response: got %s, want it decided and cached", got)
 	}
 	for i := range 20 {
 		remember(m, fmt.Sprint(i), 2, 1, 1, now, x)
 	}
 	if n := cachedBytes.Load(); n != 1000 {
-		t.Errorf("%d bytes after all have started again", n)
+		t.Errorf("%d bytes after all have started again, want 1000", n)
 	}
 	remember(m, "0", 2, 1, 2, now.Add(2*responseTTL), x)
 	if n := cachedBytes.Load(); n != 100 {
-		t.Errorf("%d bytes after all but one were idle", n)
+		t.Errorf("%d bytes after all but one were idle, want 100", n)
 	}
 }
 
-// A later batch of a lane does not wait for an earlier one that is still being decided. The answer
-// to the later one is remembered.
+// A later batch of a stream does not wait for an earlier one that is still being decided. The response
+// to the later one is cached.
 func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewCache(new(atomic.Int64))
@@ -113,7 +114,7 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 		}
 		l, _, _ := begin(1)
 		if l == nil {
-			t.Fatal("not fresh")
+			t.Fatal("batch 1 is not treated as new")
 		}
 		refused := make(chan bool)
 		go func() {
@@ -122,7 +123,7 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 		}()
 		synctest.Wait()
 		if l, _, _ := begin(2); l == nil {
-			t.Fatal("not fresh")
+			t.Fatal("batch 2 is not treated as new")
 		}
 		m.Finish(l, 2, []byte("two"))
 		m.Finish(l, 1, []byte("one"))
@@ -130,7 +131,7 @@ func TestALaterBatchOvertakesAStuckOne(t *testing.T) {
 			t.Error("a batch that was overtaken was answered")
 		}
 		if _, again, st := begin(2); st != frame.StatusOK || string(again) != "two" {
-			t.Errorf("%q", again)
+			t.Errorf("cached response = %q, want two", again)
 		}
 	})
 }

@@ -66,7 +66,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if h.Stream != 1 || h.Cluster != 3 || h.SenderStart != 100 || h.ReceiverStart != 200 || h.Sequence != 5 || string(h.Name) != "n0" {
-			t.Fatalf("%+v", h)
+			t.Fatalf("header = %+v, want the one that was written", h)
 		}
 		want := Entry{Request: *a, Times: 1, TimeLeft: 1234 * time.Millisecond}
 		if !reflect.DeepEqual(got[0], want) {
@@ -75,7 +75,7 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 	}
 }
 
-func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
+func TestAResponseArrivesAsItWasSent(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 9))
 	state := func() bucket.State {
 		return bucket.State{Limit: r.Uint32(), Remaining: r.Uint32(), Current: r.Uint64(), Reset: time.Duration(r.IntN(1e9)) * time.Microsecond, Retry: time.Duration(r.IntN(1e9)) * time.Microsecond}
@@ -114,14 +114,14 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 		}
 		b := AppendResult(nil, &e, &a)
 		if maxSize := longestResult(limits, e.AllStates); len(b) > maxSize {
-			t.Fatalf("%d bytes, at most %d", len(b), maxSize)
+			t.Fatalf("%d bytes, want at most %d", len(b), maxSize)
 		}
 		var got Result
 		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
 		got.Lease = Lease{5, 5, 5} // of the entry before
 		rest, err := ReadResult(b, Expected{limits, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
 		if err != nil || len(rest) != 0 {
-			t.Fatalf("%v, %d bytes left of %+v", err, len(rest), a)
+			t.Fatalf("%v, %d bytes left of %+v; want no error and 0", err, len(rest), a)
 		}
 		if !reflect.DeepEqual(got, a) {
 			t.Fatalf("got %+v\nwant %+v", got, a)
@@ -129,9 +129,9 @@ func TestAnAnswerArrivesAsItWasSent(t *testing.T) {
 	}
 }
 
-// Impossible answers of a decider do not reach the wire. The sender would drop the whole batch for
+// Impossible responses of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
-func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
+func TestAnImpossibleResponseIsMadeHarmless(t *testing.T) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1)}, Times: 1}
 	for _, a := range []Result{
 		{},
@@ -143,11 +143,11 @@ func TestAnImpossibleAnswerIsMadeHarmless(t *testing.T) {
 		var got Result
 		rest, err := ReadResult(AppendResult(nil, &e, &a), Expected{1, 1, false, 0}, &got, new(string))
 		if err != nil || len(rest) != 0 {
-			t.Errorf("%+v: %v", a, err)
+			t.Errorf("%+v: %v, want a sanitized result", a, err)
 		}
 	}
 	if got := micros(1); got != 1 {
-		t.Errorf("a nanosecond became %d µs: that is early", got)
+		t.Errorf("micros(1ns) = %d, want 1", got)
 	}
 }
 
@@ -184,26 +184,26 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"good", func(a *Request) {}, as, nil},
 		{"token bucket", func(a *Request) { a.Limits[0] = token }, as, nil},
 		{"month", func(a *Request) { a.Limits[0] = month }, as, nil},
-		{"folded", func(a *Request) {}, bytesAt(head+4, 255), nil},
+		{"merged", func(a *Request) {}, bytesAt(head+4, 255), nil},
 		{"magic", func(a *Request) {}, bytesAt(0, 'G', 'E', 'T'), errMagic},
 		{"an earlier version", func(a *Request) {}, bytesAt(3, 1), errMagic},
 		{"a later version", func(a *Request) {}, bytesAt(3, 3), errMagic},
 		{"flags of the batch", func(a *Request) {}, bytesAt(4, 1), errFlags},
-		{"lane", func(a *Request) {}, bytesAt(5, MaxStreams), errStream},
+		{"stream", func(a *Request) {}, bytesAt(5, MaxStreams), errStream},
 		{"no entries", func(a *Request) {}, bytesAt(6, 0), errEntries},
 		{"too many entries", func(a *Request) {}, bytesAt(6, 1, 16), errEntries},
 		{"more entries than bytes", func(a *Request) {}, bytesAt(6, 2), errShort},
 		{"no name", func(a *Request) {}, bytesAt(40, 0), errName},
 		{"long name", func(a *Request) {}, bytesAt(40, 65), errName},
-		{"no wants", func(a *Request) {}, bytesAt(head+2, 0), errLimits},
-		{"too many wants", func(a *Request) {}, bytesAt(head+2, 129), errLimits},
-		{"more wants than bytes", func(a *Request) {}, bytesAt(head+2, 2), errShort},
+		{"no limits", func(a *Request) {}, bytesAt(head+2, 0), errLimits},
+		{"too many limits", func(a *Request) {}, bytesAt(head+2, 129), errLimits},
+		{"more limits than bytes", func(a *Request) {}, bytesAt(head+2, 2), errShort},
 		{"flags of an entry", func(a *Request) {}, bytesAt(head+3, 64), errFlags},
-		{"to be relayed, in another lane", func(a *Request) { a.Relay = true }, as, errRelayStream},
-		{"not to be relayed, in that lane", func(a *Request) {}, bytesAt(5, RelayStream), errRelayStream},
+		{"to be relayed, in another stream", func(a *Request) { a.Relay = true }, as, errRelayStream},
+		{"not to be relayed, in that stream", func(a *Request) {}, bytesAt(5, RelayStream), errRelayStream},
 		{"to be relayed", func(a *Request) { a.Relay = true }, bytesAt(5, RelayStream), nil},
-		{"flags of a want", func(a *Request) {}, bytesAt(head+EntrySize+17, 128), errFlags},
-		{"what a want may refund", func(a *Request) {}, bytesAt(head+EntrySize+17, 96), errFlags},
+		{"flags of a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, 128), errFlags},
+		{"what a limit may refund", func(a *Request) {}, bytesAt(head+EntrySize+17, 96), errFlags},
 		{"what else a limit has, without a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagExtension), errExtension},
 		{"a lockout", func(a *Request) { a.Limits[0].Limit.Lockout = lockout }, as, nil},
 		{"an empty lockout", func(a *Request) { a.Limits[0].Limit.Lockout = lockout }, bytesAt(head+EntrySize+LimitSize, 0, 0, 0, 0, 0, 0), errExtension},
@@ -214,20 +214,20 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"different values", func(a *Request) { a.Limits[0].Limit.Unit, a.Limits[0].Value = bucket.Values, 7 }, as, nil},
 		{"too many different values", func(a *Request) { a.Limits[0].Limit.Unit, a.Limits[0].Limit.Count = bucket.Values, 1001 }, as, errUnit},
 		{"requests", func(a *Request) { a.Limits[0].Limit.Unit = bucket.Requests }, as, nil},
-		{"places", func(a *Request) { a.Limits[0].Limit.Unit = bucket.Places }, as, nil},
-		{"too many places", func(a *Request) { a.Limits[0].Limit.Unit, a.Limits[0].Limit.Count = bucket.Places, 1001 }, as, errUnit},
+		{"permits", func(a *Request) { a.Limits[0].Limit.Unit = bucket.Places }, as, nil},
+		{"too many permits", func(a *Request) { a.Limits[0].Limit.Unit, a.Limits[0].Limit.Count = bucket.Places, 1001 }, as, errUnit},
 		{"a job", func(a *Request) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, as, nil},
 		{"no job", func(a *Request) {}, bytesAt(head+entryOp, byte(bucket.Once)), errJob},
 		{"an unknown operation", func(a *Request) { a.Job.ID = 5 }, bytesAt(head+entryOp, 99), errJob},
-		{"folded jobs", func(a *Request) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, bytesAt(head+4, 2), errJob},
-		{"a job that gives back", func(a *Request) { a.Job, a.Hits = table.Job{Op: bucket.Reserve, ID: 5}, -1 }, as, errJob},
-		{"to borrow for a job", func(a *Request) { a.Job, a.LeaseWanted = table.Job{Op: bucket.Once, ID: 5}, 1 }, as, errLeaseWanted},
-		{"to borrow", func(a *Request) { a.LeaseWanted = 100 }, as, nil},
-		{"to borrow most", func(a *Request) { a.LeaseWanted = 1<<32 - 1 }, as, nil},
-		{"to borrow more", func(a *Request) {}, bytesAt(head+entryLease, maxLeaseByte+1), errLeaseWanted},
-		{"to borrow for a peek", func(a *Request) { a.LeaseWanted, a.Hits = 1, 0 }, as, errLeaseWanted},
-		{"to borrow for giving back", func(a *Request) { a.LeaseWanted, a.Hits = 1, -1 }, as, errLeaseWanted},
-		{"to borrow through another", func(a *Request) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, RelayStream), errLeaseWanted},
+		{"merged jobs", func(a *Request) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, bytesAt(head+4, 2), errJob},
+		{"a job that refunds", func(a *Request) { a.Job, a.Hits = table.Job{Op: bucket.Reserve, ID: 5}, -1 }, as, errJob},
+		{"a lease for a job", func(a *Request) { a.Job, a.LeaseWanted = table.Job{Op: bucket.Once, ID: 5}, 1 }, as, errLeaseWanted},
+		{"a lease", func(a *Request) { a.LeaseWanted = 100 }, as, nil},
+		{"a lease most", func(a *Request) { a.LeaseWanted = 1<<32 - 1 }, as, nil},
+		{"a lease more", func(a *Request) {}, bytesAt(head+entryLease, maxLeaseByte+1), errLeaseWanted},
+		{"a lease for a peek", func(a *Request) { a.LeaseWanted, a.Hits = 1, 0 }, as, errLeaseWanted},
+		{"a lease for a refund", func(a *Request) { a.LeaseWanted, a.Hits = 1, -1 }, as, errLeaseWanted},
+		{"a relayed lease request", func(a *Request) { a.LeaseWanted, a.Relay = 1, true }, bytesAt(5, RelayStream), errLeaseWanted},
 		{"to return", func(a *Request) { a.Hits, a.Receipt, a.ReturnsLease = -1, 5, true }, as, nil},
 		{"to return by spending", func(a *Request) { a.ReturnsLease = true }, as, errLeaseReturn},
 		{"to return without a receipt", func(a *Request) { a.Hits, a.ReturnsLease = -1, true }, as, errLeaseReturn},
@@ -242,8 +242,8 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"receipt", func(a *Request) { a.Receipt = 1 }, as, errReceipt},
 		{"no times", func(a *Request) {}, bytesAt(head+4, 0), errTimes},
 		{"too many times", func(a *Request) {}, bytesAt(head+4, 1, 0, 1), errTimes},
-		{"folded peek", func(a *Request) { a.Hits = 0 }, bytesAt(head+4, 2), errTimes},
-		{"folded states", func(a *Request) { a.AllStates = true }, bytesAt(head+4, 2), errTimes},
+		{"merged peek", func(a *Request) { a.Hits = 0 }, bytesAt(head+4, 2), errTimes},
+		{"merged states", func(a *Request) { a.AllStates = true }, bytesAt(head+4, 2), errTimes},
 		{"algorithm", func(a *Request) { a.Limits[0].Limit.Algorithm = 4 }, as, errAlgorithm},
 		{"count", func(a *Request) { a.Limits[0].Limit.Count = 0 }, as, errCount},
 		{"burst below count", func(a *Request) { a.Limits[0] = token; a.Limits[0].Limit.Burst = 9 }, as, nil},
@@ -254,12 +254,12 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"sliding month", func(a *Request) { a.Limits[0] = month; a.Limits[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
 	} {
 		if _, _, err := readBatch(x.wire(payload(x.ask))); err != x.err {
-			t.Errorf("%s: %v, not %v", x.what, err, x.err)
+			t.Errorf("%s: %v, want %v", x.what, err, x.err)
 		}
 	}
 }
 
-// longestResult returns the most bytes that the answer to an entry takes.
+// longestResult returns the most bytes that the response to an entry takes.
 func longestResult(limits int, each bool) int {
 	n := resultSize + MaxName + leaseSize + 2*OutcomeSize
 	if each {
@@ -268,17 +268,17 @@ func longestResult(limits int, each bool) int {
 	return n
 }
 
-func TestNoAnswerIsTooLong(t *testing.T) {
+func TestNoResponseIsTooLong(t *testing.T) {
 	for limits := 1; limits <= bucket.MaxWants; limits++ {
 		entries := min(MaxEntries, MaxBatch/(EntrySize+limits*LimitSize))
 		if n := ResponseHeaderSize + entries*longestResult(limits, true); n > MaxResponse {
-			t.Errorf("%d entries of %d wants have an answer of %d bytes", entries, limits, n)
+			t.Errorf("%d entries of %d limits have a response of %d bytes, want at most MaxResponse", entries, limits, n)
 		}
 	}
 }
 
 // This breaks a good answer at one place at a time.
-func TestEachRuleOfAnAnswer(t *testing.T) {
+func TestEachRuleOfAResponse(t *testing.T) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
 	good := func() []byte {
 		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
@@ -334,11 +334,11 @@ func TestEachRuleOfAnAnswer(t *testing.T) {
 			if err == nil {
 				rest, err = ReadResult(rest, Expected{2, 1, true, 256}, &got, new(string))
 				if err == nil && len(rest) != 0 {
-					err = ErrTrailing // as the lane says
+					err = ErrTrailing // as the stream says
 				}
 			}
 			if (cut == 0 && err != x.err) || (cut == 1 && err == nil) {
-				t.Errorf("%s, %d cut off: %v, not %v", x.what, cut, err, x.err)
+				t.Errorf("%s, %d cut off: %v, want %v", x.what, cut, err, x.err)
 			}
 		}
 	}
@@ -364,7 +364,7 @@ func FuzzBatch(f *testing.F) {
 				err = ValidateBatch(rest, &h, partitions, &e, &limits)
 			}
 		}); n > allocationLimit(0) {
-			t.Fatalf("%d bytes allocated", n)
+			t.Fatalf("%d bytes allocated, want at most allocationLimit", n)
 		}
 		if err != nil {
 			return
@@ -387,7 +387,7 @@ func FuzzBatch(f *testing.F) {
 	})
 }
 
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}, Times: 3}
 	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
 	body := AppendResponseHeader(nil, &ResponseHeader{Status: StatusOK, Count: 1, ReceiverStart: 1, SenderStart: 2, Sequence: 3})
@@ -416,11 +416,11 @@ func FuzzAnswer(f *testing.F) {
 				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
 				rest, err = ReadResult(rest, x, &ans, &lastHolder)
 				if err == nil && (ans.Granted > x.Times || ans.Allowed.By >= x.Limits || ans.Denied.By >= x.Limits || ans.Lease.Hits > x.LeaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
-					t.Fatalf("%+v", ans)
+					t.Fatalf("result = %+v, want it within what was expected", ans)
 				}
 			}
 		}); n > allocationLimit(len(b)) {
-			t.Fatalf("%d bytes allocated", n)
+			t.Fatalf("%d bytes allocated, want at most allocationLimit", n)
 		}
 	})
 }

@@ -13,7 +13,7 @@ func TestLeaseWantedIsRoundedUpOnTheWire(t *testing.T) {
 		{MaxLease - 1, MaxLease}, {MaxLease, MaxLease}, {MaxLease + 1, MaxLease}, {1<<32 - 1, MaxLease},
 	} {
 		if got := leaseHits(leaseByte(x.wish)); got != x.asked {
-			t.Errorf("a wish for %d became one for %d, not %d", x.wish, got, x.asked)
+			t.Errorf("LeaseWanted %d arrived as %d, want %d", x.wish, got, x.asked)
 		}
 	}
 }
@@ -22,11 +22,11 @@ func TestLeaseWantedIsRoundedUpOnTheWire(t *testing.T) {
 func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 	second := Lease{8, MaxLeaseTTL, 5}
 	for _, x := range []struct {
-		what     string
-		code     Code
-		borrow   uint32
-		hasLease Lease
-		arrives  Lease
+		what    string
+		code    Code
+		wanted  uint32
+		granted Lease
+		arrives Lease
 	}{
 		{"as asked", Decided, 8, Lease{8, 150 * time.Millisecond, 5}, Lease{8, 150 * time.Millisecond, 5}},
 		{"less than asked", Decided, 8, Lease{1, time.Microsecond, 0}, Lease{1, time.Microsecond, 0}},
@@ -40,12 +40,12 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		{"rounded down", Decided, 8, Lease{8, 1999, 5}, Lease{8, time.Microsecond, 5}},
 		{"no hits", Decided, 8, Lease{0, MaxLeaseTTL, 5}, Lease{}},
 	} {
-		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.borrow}, Times: 1}
+		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.wanted}, Times: 1}
 		got := Result{Lease: Lease{7, 7, 7}}
-		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.hasLease})
-		rest, err := ReadResult(b, Expected{1, 1, false, x.borrow}, &got, new(string))
+		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.granted})
+		rest, err := ReadResult(b, Expected{1, 1, false, x.wanted}, &got, new(string))
 		if err != nil || len(rest) != 0 || got.Lease != x.arrives {
-			t.Errorf("%s: %v, %+v", x.what, err, got.Lease)
+			t.Errorf("%s: %v, %+v; want no error and the table's lease", x.what, err, got.Lease)
 		}
 	}
 }

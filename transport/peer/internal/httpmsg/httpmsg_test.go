@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A pipe reads the same from an answer as net/http does.
+// ParseResponseHead agrees with net/http.
 func FuzzReply(f *testing.F) {
 	f.Add(BeginMessage(nil, StatusLineOK, nil))
 	f.Add([]byte("HTTP/1.1 403 Forbidden\r\nConnection: close\r\ncontent-length: 12\r\n\r\n"))
@@ -23,7 +23,7 @@ func FuzzReply(f *testing.F) {
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(b[:at+len(HeadEnd)])), nil)
 		if err != nil {
-			return // it minds more than is of interest here
+			return // net/http is stricter about fields that do not matter here
 		}
 		if resp.StatusCode != code || (code == 200 && resp.ContentLength != int64(h.Length)) {
 			t.Fatalf("%q: %+v, net/http: %d, %d bytes", b, h, resp.StatusCode, resp.ContentLength)

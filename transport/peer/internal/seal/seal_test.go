@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A sealed message is read by members alone, as what it was sent for, and only as it was sent.
+// A sealed message opens only with the secret, in its own domain, and unmodified.
 func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	secret, next := []byte("secret"), []byte("next")
 	auth := NewAuth(secret, nil)
@@ -18,7 +18,7 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	}
 	sealed := message()
 	if len(sealed) != len(payload)+Overhead || bytes.Contains(sealed, payload[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
-		t.Errorf("%d bytes, %q", len(sealed), sealed)
+		t.Errorf("%d bytes, %q; want Overhead more bytes, no plaintext and a fresh nonce", len(sealed), sealed)
 	}
 	open := func(a *Auth, d Domain, answers, body []byte) bool {
 		got, _, ok := a.Open(d, answers, bytes.Clone(body))
@@ -26,7 +26,7 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	}
 	both := NewAuth(next, secret)
 	if !open(auth, BatchResponse, nonce, sealed) || !open(both, BatchResponse, nonce, sealed) || both.Second() != 1 {
-		t.Error("a member cannot read it")
+		t.Error("cannot open the message with its secret")
 	}
 	for what, ok := range map[string]bool{
 		"another secret":        open(NewAuth(next, nil), BatchResponse, nonce, sealed),
@@ -77,8 +77,7 @@ func TestTwoSecretsAreAccepted(t *testing.T) {
 	}
 }
 
-// This measures what protecting and opening a message costs: of a single check, of 33, and of a
-// packet of mail.
+// This measures sealing and opening a batch of one check, a batch of 33, and a control packet.
 func BenchmarkSeal(b *testing.B) {
 	auth := NewAuth([]byte("secret"), nil)
 	for _, size := range []int{104, 2100, 64 << 10} {
