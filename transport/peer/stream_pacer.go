@@ -109,7 +109,7 @@ func (p *pacer) learn(each int64) {
 	}
 }
 
-// idle is called when the lane has nothing to send.
+// idle is called when the stream has nothing to send.
 func (p *pacer) idle() { p.lastTwo = [2]int64{} }
 
 // tooLate reports whether a check would complete after its deadline. ahead is the number of checks

@@ -27,7 +27,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Hostile frames. They are made by hand after transport/peer/batchframe.go and query.go, and not
+// Hostile frames. They are made by hand after transport/peer/internal/frame and query.go, and not
 // with its writers: what must be refused is what its writers cannot write. A good batch among them
 // shows that the others are bad for the reason that they mean to be. With a secret most carry a
 // good MAC, for behind that the decoders begin.
