@@ -24,7 +24,7 @@ type Explanation struct {
 	Way string `json:"way"`
 	// what this node has of the partition: none, held, copy, frozen, returning
 	State string `json:"state"`
-	// this node stalled, and asks the others whether it is still the holder
+	// this node stalled, and is confirming with the others that it is still the holder
 	Unsure    bool   `json:"unsure,omitempty"`
 	Replica   string `json:"backup"`               // the replica, as far as this node knows; "": there is none yet
 	Pending   bool   `json:"pending,omitempty"`    // this node is the holder, and its replica is incomplete

@@ -204,7 +204,7 @@ func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
 		return
 	}
 	if n.queue.checkFailed(f.partition, f.silentEpoch) && f.silentEpoch != 0 {
-		// The loop has asked the other members, and the route still leads to the same holder. So
+		// The loop has queried the other members, and the route still leads to the same holder. So
 		// the holder is alive: try it again.
 		if rt := n.routes[f.partition].Load(); rt.kind == hold.RouteForward && rt.epoch >= f.silentEpoch {
 			f.silentEpoch, f.successorSilent = 0, false

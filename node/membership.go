@@ -98,7 +98,7 @@ func (lp *loop) viewChanged(r *ring.Ring) hold.ViewChanged {
 			e.Left[m.Name] = m.StartID
 		case m.Live():
 			p := hold.Peer{Name: m.Name, StartID: m.StartID, Leaving: m.Leaving, Serving: m.Serving, Zone: m.Zone}
-			// A restarted member may have sent messages before gossip tells of the restart.
+			// A restarted member may have sent messages before gossip reports the restart.
 			if l := lp.contacts.get(m.Name).link.Load(); l != nil {
 				p.StartID = max(p.StartID, l.StartID)
 			}

@@ -173,7 +173,7 @@ func (l *ledger) spansFault(e *simEntry) bool {
 type balance struct {
 	most     int64 // what the limit allows
 	admitted int64 // hits that callers got, without those that they refunded
-	// removed is how many of them crashes may have lost. excused also has hits that a paused node
+	// mayBeLost is how many of them crashes may have lost. excused also has hits that a paused node
 	// could not tell the others. With splits, admitted may be up to most × sides + excused.
 	removed, excused int64
 	// extra is how many hits may be counted beyond admitted: answers were lost, or two holders got

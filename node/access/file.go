@@ -46,7 +46,7 @@ func readFile(path string) (map[hash]owner, error) {
 		return nil, err
 	}
 	defer f.Close()
-	// Windows saves texts with a byte order mark, or in UTF-16.
+	// Windows saves text with a byte order mark, or in UTF-16.
 	text, err := io.ReadAll(io.LimitReader(transform.NewReader(f, utf.BOMOverride(transform.Nop)), maxFile+1))
 	if err != nil {
 		return nil, err

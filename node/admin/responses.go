@@ -89,7 +89,7 @@ type Forgotten struct {
 // Usage is the whole cluster's usage in the last minute.
 type Usage struct {
 	usage.Report
-	Nodes   int      `json:"nodes"`             // nodes that have answered
+	Nodes   int      `json:"nodes"`             // nodes that responded
 	Missing []string `json:"missing,omitempty"` // members that have not
 	// Conditions has the condition of each node, by name. It lacks nodes that have not responded,
 	// and those of older releases.
@@ -130,7 +130,7 @@ type Network struct {
 type Condition struct {
 	// Coming is how many partitions this node has yet to take over. 0: no move is in progress.
 	Coming int `json:"coming"`
-	// Move is a sentence about the move under way, or else about the last one. "": there was none.
+	// Move is a sentence about the move in progress, or else about the last one. "": there was none.
 	Move   string  `json:"move,omitempty"`
 	Faults []Fault `json:"faults"`
 	// Copies is the replication status. It is omitted by older releases.
@@ -179,7 +179,7 @@ type ChangeResult struct {
 	// Reached is how many callers of the last minute the key matches. It is nil if that is unknown,
 	// because no rule counts by the key.
 	Reached *int     `json:"reached,omitempty"`
-	Missed  []string `json:"missed"`          // nodes that did not answer
+	Missed  []string `json:"missed"`          // nodes that did not respond
 	Older   []string `json:"older,omitempty"` // nodes of a release that is too old
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
 }
@@ -194,7 +194,7 @@ type Reset struct {
 // Revoked is the response to a revocation of portal links.
 type Revoked struct {
 	Key    string   `json:"key"`
-	Missed []string `json:"missed"`          // nodes that did not answer
+	Missed []string `json:"missed"`          // nodes that did not respond
 	Older  []string `json:"older,omitempty"` // nodes of a release that is too old
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect
 }
@@ -216,7 +216,7 @@ type PolicyFile struct {
 // Pushed is the response to a push or its removal.
 type Pushed struct {
 	Push   int64    `json:"push"`            // its number
-	Missed []string `json:"missed"`          // nodes that did not answer
+	Missed []string `json:"missed"`          // nodes that did not respond
 	Older  []string `json:"older,omitempty"` // sent only by older releases
 	Newer  string   `json:"newer,omitempty"` // a concurrent push by another operator, which is now active
 	Note   string   `json:"note,omitempty"`  // what the operator may not expect

@@ -87,7 +87,7 @@ func (d Difference) String() string {
 const (
 	// queryEvery is the time between two queries to a member that has not responded.
 	queryEvery = time.Second
-	// maxPoliciesWait is how long a member may take to answer. After that, its policies count as none.
+	// maxPoliciesWait is how long a member may take to respond. After that, its policies count as none.
 	maxPoliciesWait = 5 * time.Second
 	// keepPoliciesFor is how long the policies of a dead member count. Most likely it restarts.
 	keepPoliciesFor = 5 * time.Minute

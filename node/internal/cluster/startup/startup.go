@@ -62,7 +62,7 @@ type Decider struct {
 
 	hasOthers  condtimer.Timer // other members are in view
 	agreed     condtimer.Timer // and all rings agree
-	silent     condtimer.Timer // there are none, and no seed answers
+	silent     condtimer.Timer // there are none, and no seed responds
 	silentDNS  condtimer.Timer // the same, and DNS works
 	MayBeAlone bool            // the last decision was Alone
 }
