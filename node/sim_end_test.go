@@ -211,7 +211,7 @@ func (s *sim) report(k *simKey, b balance, wrong []string) {
 	}
 	for _, w := range wrong {
 		s.errorf("%s of %s (%s, partition %d); may be forgotten %d, over %d, counted besides %d, refilled %d, sides %d",
-			w, k.limit.Text, k.name, k.partition, b.removed, b.excused, b.extra, b.refilled, s.ledger.sides)
+			w, k.limit.Text, k.name, k.partition, b.mayBeLost, b.excused, b.extra, b.refilled, s.ledger.sides)
 	}
 }
 

@@ -175,7 +175,7 @@ type balance struct {
 	admitted int64 // hits that callers got, without those that they refunded
 	// mayBeLost is how many of them crashes may have lost. excused also has hits that a paused node
 	// could not tell the others. With splits, admitted may be up to most × sides + excused.
-	removed, excused int64
+	mayBeLost, excused int64
 	// extra is how many hits may be counted beyond admitted: answers were lost, or two holders got
 	// the same hit.
 	extra int64
@@ -256,7 +256,7 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 func (s *balance) excuse(f simFault, hits int64) {
 	s.excused += hits
 	if !f.comesBack {
-		s.removed += hits
+		s.mayBeLost += hits
 	}
 }
 
@@ -293,7 +293,7 @@ func (s *balance) judge(counted, sides int64) (wrong []string) {
 		}
 	}
 	complain(s.admitted > s.most*sides+s.excused+s.refilled, "OVER: %d admitted", s.admitted)
-	complain(counted >= 0 && counted < s.admitted-s.removed-s.refilled, "LOST: %d counted, %d admitted", counted, s.admitted)
+	complain(counted >= 0 && counted < s.admitted-s.mayBeLost-s.refilled, "LOST: %d counted, %d admitted", counted, s.admitted)
 	complain(counted > s.admitted+s.extra, "TWICE: %d counted, %d admitted", counted, s.admitted)
 	return wrong
 }
