@@ -17,10 +17,11 @@ import "time"
 type Heartbeat struct {
 	noPartition
 	Pace Pace
-	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds another
-	// sum has missed an announcement.
+	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds
+	// another sum has missed an announcement.
 	HoldsChecksum uint64
-	// OverridesChecksum is a sum of what operators have said, as far as the sender knows. Node writes and reads it.
+	// OverridesChecksum is a sum of what operators have said, as far as the sender knows. Node
+	// writes and reads it.
 	OverridesChecksum uint64
 }
 
@@ -36,12 +37,13 @@ const (
 const (
 	// slowFactor is how many times rarer a slow member sends an Alive.
 	slowFactor = 5
-	// slowAnnouncements is how often a member says that it will be slow before it is, in case a message is lost.
+	// slowAnnouncements is how often a member says that it will be slow before it is, in case a
+	// message is lost.
 	slowAnnouncements = 3
 )
 
-// NextHeartbeat returns what to tell all members now, or nil if the next message is not due. Node asks with
-// each tick.
+// NextHeartbeat returns what to tell all members now, or nil if the next message is not due. Node
+// asks with each tick.
 func (m *Machine) NextHeartbeat(now time.Duration) *Heartbeat {
 	if now+m.timers.Tick/2 < m.nextHeartbeatAt {
 		return nil
@@ -83,8 +85,8 @@ func (m *Machine) slack(member *peer) time.Duration {
 	return 0
 }
 
-// HeartbeatSlack returns how much longer than usual no answer may come from other members, because this node
-// says so rarely that it is there.
+// HeartbeatSlack returns how much longer than usual no answer may come from other members, because
+// this node says so rarely that it is there.
 func (m *Machine) HeartbeatSlack() time.Duration {
 	if m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < acceptingFor*m.timers.CheckTimeout) {
 		return (slowFactor - 1) * m.timers.CheckTimeout

@@ -1,15 +1,15 @@
 package hold
 
-// Members tell each other who holds what.
+// Announcements tell the other members who holds a partition.
 
-// maxAnnouncements is about how many announcements a node sends in one go. To post them takes some
+// maxAnnouncements is a soft limit on the announcements of one step. Queueing that many takes a few
 // milliseconds.
 const maxAnnouncements = 8 << 10
 
-// announceAll announces what this node holds to the members that may have missed something: all
-// that it has got during a member's silence. Members of the release before compare nothing. So they
-// hear of everything, and with everySecond also if they were not silent. If many members come at
-// once to a node that holds much, some of them wait for the next ticks.
+// announceAll sends each member that was silent the holds that this node acquired during the
+// silence. An unlisted member (Peer.Unlisted) compares no checksums, so it gets all holds, and with
+// everySecond it gets them even if it was not silent. If many members return at once to a node that
+// holds many partitions, some wait for later ticks.
 func (m *Machine) announceAll(everySecond bool) {
 	sent := 0
 	for _, name := range m.peerNames {
@@ -19,7 +19,8 @@ func (m *Machine) announceAll(everySecond bool) {
 			continue
 		}
 		member.needsAnnouncements = false
-		since := member.silentSince - acceptingFor*m.timers.CheckTimeout // what was sent last may not have arrived
+		// the last messages before the silence may be lost
+		since := member.silentSince - acceptingFor*m.timers.CheckTimeout
 		for i := range m.partitions {
 			if p := &m.partitions[i]; m.mayHold && p.holding() && (member.Unlisted || p.heldSince >= since) {
 				m.announceTo(i, []string{name})
@@ -43,8 +44,8 @@ func (m *Machine) announceTo(i int, names []string) {
 	}
 }
 
-// onHolderQuery answers for the partitions that this node holds, and for those whose holder cannot
-// answer itself.
+// onHolderQuery announces the partitions that this node holds, and those whose holder is gone and
+// cannot reply itself.
 func (m *Machine) onHolderQuery(from Peer) {
 	for i := range m.partitions {
 		if p := &m.partitions[i]; p.holding() || (p.hold.Known() && m.isGone(p.hold)) {
@@ -53,7 +54,7 @@ func (m *Machine) onHolderQuery(from Peer) {
 	}
 }
 
-// onHolderInfo learns who holds a partition. If the sender believes in an older hold, it gets the
+// onHolderInfo records the announced replica. If the sender's hold is outdated, the sender gets the
 // newer one.
 func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 	i := info.Partition()

@@ -7,67 +7,67 @@ import (
 	"time"
 )
 
-// The holder sends what changed in its partitions to one or two other members each, the replicas.
-// If the holder crashes, a replica claims the partition. A new replica first gets all lines. The
-// older copies stay until the new ones are complete.
+// The holder replicates the changes of each partition to one or two other members. If the holder
+// crashes, a replica claims the partition. A new replica starts with a full sync. The previous
+// replicas keep their entries until the new ones are complete.
 //
 // # Two replicas
 //
-// The table marks lines as changed, and an export takes the marks away. So one export goes to both
-// replicas, and this must always hold:
+// The table marks changed entries as dirty, and an export clears the marks. One export therefore
+// serves both replicas, and this invariant must hold:
 //
-//	What a replica lacks is marked in the table, or is under way to it.
+//	Every change that a replica lacks is dirty in the table, or in flight to that replica.
 //
-// Three things keep it true:
+// Three rules maintain it:
 //
-//   - Changes wait until both replicas can get them. If one of them is late with an answer, the
-//     other one gets the changes alone.
-//   - Lines that only one replica was sent count as changed again: when it has stored them, or
-//     before the other one gets later changes (repay).
-//   - A whole copy for one replica takes away no marks if the other one follows the changes
-//     (Copy.Beside).
+//   - Changes wait until both replicas can receive them. If one replica's reply is late, the other
+//     gets the changes alone.
+//   - Entries that were sent to only one replica become dirty again: when that replica has stored
+//     them, or before the other one gets later changes (markDirtyForOthers).
+//   - A full sync for one replica leaves the dirty marks if the other one is receiving changes
+//     (ReplicaUpdate.KeepDirty).
 
-// MaxReplicas is the most members that have a copy of a partition for a crash.
+// MaxReplicas is the highest number of replicas of a partition.
 const MaxReplicas = 2
 
-// A replication is the holder's view of its replica.
+// A replication is the holder's state for one replica of one partition.
 type replication struct {
 	to          string // the replica
 	startID     uint64
 	member      *peer   // the same member; its start ID may be a later one
-	complete    bool    // the replica has acknowledged a whole copy
+	complete    bool    // the replica has acknowledged a full sync
 	acked       Version // the replica has at least this version; valid if complete
-	batchNumber uint64  // number of the Copies under way that has lines of this partition; 0: none has
-	batchIndex  int     // of these lines in its list
-	// behindSince is since when the replica does not have all changes. It stays if another member
-	// becomes the replica. 0: this one has them.
+	batchNumber uint64  // number of the batch in flight that includes this partition; 0: none
+	batchIndex  int     // index of the partition in that batch
+	// behindSince is when the replica fell behind, or 0 if it has all changes. It carries over when
+	// another member becomes the replica.
 	behindSince time.Duration
 }
 
 const (
-	// The holder waits ackPatience × Timers.AckTimeout for the answer to a Copies, and
-	// ackPatienceWhole × Timers.AckTimeout if it has whole copies.
+	// The holder waits ackTimeouts × Timers.AckTimeout for the reply to a batch, and
+	// fullSyncAckTimeouts × Timers.AckTimeout if the batch has full syncs.
 	ackTimeouts         = 3
 	fullSyncAckTimeouts = 10
-	// After maxMissedAcks missing answers in a row, another member becomes the replica. This one is
-	// avoided for Timers.RefusedPause, and for twice as long each time, at most maxDoublings times:
-	// each new try costs time in which no other member gets the changes.
+	// After maxMissedAcks consecutive timeouts, another member becomes the replica. The slow one is
+	// avoided for Timers.RefusedPause. That time doubles up to maxDoublings times, because during
+	// each retry no other member gets the changes.
 	maxMissedAcks = 2
 	maxDoublings  = 3
 )
 
-// lastChangesFor is how long a deaf node goes on sending what has changed.
+// lastChangesFor is how long a deaf node keeps sending its changes.
 const lastChangesFor = 10 // Timers.AckTimeout
 
-// replicateAll sends changes to the replicas.
+// replicateAll sends the changes of all partitions to their replicas.
 func (m *Machine) replicateAll(e ReplicationDue) {
 	if !m.mayHold {
 		return
 	}
 	m.replicatedAt = m.now
 	m.expireBatches()
-	// Not all changes may fit into a message. So each time another partition is the first, and all
-	// get their turn.
+	// A batch may not have capacity for all changes. Starting at a different partition each time
+	// keeps any of them from starving.
 	m.replicateFrom = (m.replicateFrom + 997) % len(m.partitions)
 	for k := range m.partitions {
 		i := (m.replicateFrom + k) % len(m.partitions)
@@ -82,8 +82,8 @@ func (m *Machine) replicateAll(e ReplicationDue) {
 	m.sendBatches()
 }
 
-// replicate sends the replicas what they lack, up to the count of changes seq. If other members should
-// be replicas, these get everything.
+// replicate sends the replicas the changes up to sequence number seq. A member that has just become
+// a replica gets a full sync.
 func (m *Machine) replicate(i int, seq uint64) {
 	p := &m.partitions[i]
 	to := m.replicasFor(i)
@@ -115,7 +115,7 @@ func (m *Machine) replicate(i int, seq uint64) {
 	}
 }
 
-// setReplicas makes these members the replicas, and keeps what it knows of those that are already.
+// setReplicas makes the named members the replicas. Existing replicas keep their state.
 func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	p := &m.partitions[i]
 	is := func(rep *replication, name string) bool { return rep.to == name && rep.startID == m.startIDOf(name) }
@@ -150,8 +150,8 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	}
 }
 
-// mustWait reports whether changes must wait, because a replica has yet to answer the last Copies.
-// If its answer is late, they need not.
+// mustWait reports whether changes must wait for a replica's reply to the last batch. They do not
+// wait for a reply that is late.
 func (m *Machine) mustWait(p *partition) bool {
 	for _, rep := range p.replicas {
 		if to := &rep.member.sender; rep.complete && to.sent != nil && to.startID == rep.startID && m.now-to.sentAt <= m.timers.AckTimeout {
@@ -164,11 +164,11 @@ func (m *Machine) mustWait(p *partition) bool {
 	return false
 }
 
-// markDirtyForOthers marks the lines under way to a replica as changed again if another replica has not been
-// sent them.
+// markDirtyForOthers marks the entries in flight to a replica as dirty again if another replica was
+// not sent them.
 func (m *Machine) markDirtyForOthers(rep *replication) {
 	x := rep.updateInFlight()
-	if x == nil || x.KeepDirty { // then they are marked still
+	if x == nil || x.KeepDirty { // they are still dirty
 		return
 	}
 	for _, o := range m.partitions[x.PartitionID].replicas {
@@ -179,8 +179,8 @@ func (m *Machine) markDirtyForOthers(rep *replication) {
 	}
 }
 
-// misses reports whether the replica neither has the changes up to seq nor will get them with the
-// lines under way. One that waits for its whole copy misses nothing.
+// misses reports whether the replica lacks changes up to seq that the update in flight will not
+// bring. A replica that waits for its full sync misses nothing.
 func (rep *replication) misses(seq uint64) bool {
 	if x := rep.updateInFlight(); x != nil {
 		return x.Seq < seq
@@ -188,15 +188,15 @@ func (rep *replication) misses(seq uint64) bool {
 	return rep.complete && rep.acked.Seq < seq
 }
 
-// hasAll reports whether the replica has all changes up to this count.
+// hasAll reports whether the replica has all changes up to seq.
 func (rep *replication) hasAll(seq uint64) bool { return rep.complete && rep.acked.Seq >= seq }
 
-// staysHere reports whether this node is the partition's home, so that nothing has to be handed over.
+// staysHere reports whether this node is the partition's home, so that no handoff is due.
 func (m *Machine) staysHere(i int) bool { return m.home(i) == m.self.Name && !m.leaving }
 
-// sendLastChanges sends the latest changes to the replicas, though this node is deaf and cannot
-// hear an acknowledgement. The others will claim the partition. Then the replicas have all that was
-// spent here.
+// sendLastChanges replicates the latest changes although this node is deaf and receives no
+// acknowledgements. The other members will claim the partition, and the replicas then have all hits
+// that were spent here.
 func (m *Machine) sendLastChanges(i int, seq uint64) {
 	for _, rep := range m.partitions[i].replicas {
 		if !rep.hasAll(seq) && rep.startID == rep.member.StartID {
@@ -205,7 +205,7 @@ func (m *Machine) sendLastChanges(i int, seq uint64) {
 	}
 }
 
-// cancelUpdate gives up the lines under way. They count as changed again.
+// cancelUpdate abandons the update in flight. Its entries become dirty again.
 func (m *Machine) cancelUpdate(rep *replication) {
 	if x := rep.updateInFlight(); x != nil && !x.KeepDirty && m.ruleEnabled(RuleResendUnacknowledged) {
 		m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
@@ -213,7 +213,7 @@ func (m *Machine) cancelUpdate(rep *replication) {
 	rep.batchNumber = 0
 }
 
-// requireFullSync has all replicas get a whole copy.
+// requireFullSync schedules a full sync for all replicas.
 func (m *Machine) requireFullSync(i int) {
 	for _, rep := range m.partitions[i].replicas {
 		rep.complete = false
@@ -221,8 +221,8 @@ func (m *Machine) requireFullSync(i int) {
 	}
 }
 
-// dropAllReplicas deletes the copies of a node that keeps no backups. A copy that served a handoff is
-// old soon, and after a crash a claimer would take it for the newest.
+// dropAllReplicas deletes the replicas of a node with Config.NoReplicas. A replica that served a
+// handoff soon becomes stale, and after a crash a claimer would treat it as current.
 func (m *Machine) dropAllReplicas(i int) {
 	p := &m.partitions[i]
 	for _, rep := range p.replicas {
@@ -237,8 +237,8 @@ func (m *Machine) dropAllReplicas(i int) {
 	}
 }
 
-// dropStaleReplicas deletes the older copies, except those of members that have the current copy
-// again. replica has the changes up to seq.
+// dropStaleReplicas tells the previous replicas to delete their entries, unless they are replicas
+// again. The member replica has the changes up to seq.
 func (m *Machine) dropStaleReplicas(i int, seq uint64, replica string) {
 	p := &m.partitions[i]
 	for _, o := range p.staleReplicas {
@@ -249,16 +249,18 @@ func (m *Machine) dropStaleReplicas(i int, seq uint64, replica string) {
 	p.staleReplicas = nil
 }
 
-// updateAcknowledged notes that the replica has this version.
+// updateAcknowledged records that the replica has stored version v.
 func (m *Machine) updateAcknowledged(i int, rep *replication, v Version) {
 	p := &m.partitions[i]
 	rep.acked = v
 	rep.complete = true
 	rep.behindSince = 0
 	first := p.replicas[slices.IndexFunc(p.replicas, func(rep *replication) bool { return rep.complete })]
-	drop := len(p.staleReplicas) > 0 && len(p.replicas) >= m.requiredReplicas() && !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
+	allComplete := !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return !rep.complete })
+	drop := len(p.staleReplicas) > 0 && len(p.replicas) >= m.requiredReplicas() && allComplete
 	if p.replica != first.to || drop {
-		// Announce the new replica before the older copies go: a claimer must always find one.
+		// Announce the new replica before the stale ones are dropped, so that a claimer always
+		// finds one.
 		p.replica = first.to
 		if m.ruleEnabled(RuleAnnounceReplica) {
 			m.announce(i)
@@ -272,17 +274,17 @@ func (m *Machine) updateAcknowledged(i int, rep *replication, v Version) {
 	}
 }
 
-// updateRefused handles the replica's refusal to store what was sent. known is the highest hold that the
+// updateRefused handles a replica's refusal to store an update. known is the highest hold that the
 // replica knows.
 func (m *Machine) updateRefused(i int, rep *replication, known Hold, why StoreResult) {
 	m.cancelUpdate(rep)
 	switch {
 	case why == StoreNoBase:
 		rep.complete = false
-	// else it makes room when it hears that it will hold the partition
+		// A future holder is exempt: it evicts entries once it learns that it will hold the partition.
 	case why == StoreNoCapacity && !m.leaving && m.home(i) != rep.to:
 		rep.member.fullUntil = m.now + 5*m.timers.RefusedPause
-	// else another member holds the partition
+		// A refusal that names a higher hold is not the member's fault.
 	case why != StoreSuperseded || known.Compare(m.partitions[i].hold) <= 0:
 		m.avoid(rep.member, m.timers.RefusedPause/5)
 	}

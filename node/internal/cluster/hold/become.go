@@ -1,9 +1,9 @@
 package hold
 
-// A partition changes its state here, and nowhere else. Each function sets everything that the new
-// state needs, and ends what only the old one did.
+// All state transitions of a partition are in this file. Each function sets everything that the new
+// state needs, and cleans up after the old one.
 
-// exitState ends the present state, and the round of this node.
+// exitState cleans up the current state, and ends this node's round.
 func (m *Machine) exitState(i int) *partition {
 	p := &m.partitions[i]
 	if p.claim != nil {
@@ -20,7 +20,7 @@ func (m *Machine) exitState(i int) *partition {
 	return p
 }
 
-// becomeHolder makes this node the holder. start says why, and what node needs to know.
+// becomeHolder makes this node the holder. It completes the effect start and emits it.
 func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 	p := m.exitState(i)
 	if h != p.hold {
@@ -41,7 +41,7 @@ func (m *Machine) becomeHolder(i int, h Hold, x holder, start StartHolding) {
 	m.emit(start)
 }
 
-// becomeFrozen stops all spending until the receiver of a handoff has answered.
+// becomeFrozen stops all spending until the receiver of a handoff has replied.
 func (m *Machine) becomeFrozen(i int, x *pendingHandoff) {
 	p := &m.partitions[i]
 	p.state = StateFrozen
@@ -55,7 +55,7 @@ func (m *Machine) becomeFrozen(i int, x *pendingHandoff) {
 	}
 }
 
-// becomeThawed goes on deciding after a handoff that the receiver has not taken.
+// becomeThawed resumes deciding after the receiver has refused a handoff.
 func (m *Machine) becomeThawed(i int) {
 	p := &m.partitions[i]
 	m.emit(Unacknowledged{Partition: i, Handoff: p.handoff.msg})
@@ -67,7 +67,7 @@ func (m *Machine) becomeThawed(i int) {
 	}
 }
 
-// becomeReplica keeps lines for the case that the holder crashes.
+// becomeReplica keeps the partition's entries in case the holder crashes.
 func (m *Machine) becomeReplica(i int, x replicaState) {
 	p := &m.partitions[i]
 	if p.state != StateReplica {
@@ -76,12 +76,12 @@ func (m *Machine) becomeReplica(i int, x replicaState) {
 	p.state, p.replicaState = StateReplica, x
 }
 
-// becomeReturning returns the lines of this node to the new holder.
+// becomeReturning starts to return this node's entries to the new holder.
 func (m *Machine) becomeReturning(i int) {
 	p := &m.partitions[i]
 	x := p.replicaState
 	if x.version == (Version{}) { // this node was the holder
-		x.version = Version{Epoch: 1} // older than the next holder's lines, newer than nothing
+		x.version = Version{Epoch: 1} // older than the next holder's entries, newer than none
 	}
 	m.exitState(i)
 	p.state, p.replicaState = StateReturning, x

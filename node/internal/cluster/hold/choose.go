@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// Which members to choose: for a round, for a copy, and to claim a partition.
+// Selection of members: the voters of a round, the replicas of a partition, and its successor.
 
-// votersFor returns the members to ask in a round: all that gossip lists, those heard lately, the
+// votersFor returns the voters of a round: the members that gossip lists, those heard recently, the
 // target, and the replica.
 func (m *Machine) votersFor(target Hold, replica string) []string {
 	var list []string
 	for _, name := range m.peerNames {
 		member := m.peers[name]
-		if member.StartID > m.gone[name] && (member.inGossip || (member.heardAt > 0 && m.now-member.heardAt < heardRecentlyTicks*m.timers.Tick)) {
+		heard := member.heardAt > 0 && m.now-member.heardAt < heardRecentlyTicks*m.timers.Tick
+		if member.StartID > m.gone[name] && (member.inGossip || heard) {
 			list = append(list, name)
 		}
 	}
@@ -29,13 +30,13 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 	return list
 }
 
-// mayAsk reports whether name is another member that has neither said goodbye nor been given up.
+// mayAsk reports whether name is another member that has neither left nor been removed.
 func (m *Machine) mayAsk(name string) bool {
 	return name != "" && name != m.self.Name && m.gone[name] < max(m.startIDOf(name), 1)
 }
 
-// replicasFor returns the members that should have copies of a partition that this node holds, at
-// most Config.Copies. The list is valid until the next call.
+// replicasFor returns the members that should replicate a partition that this node holds, at most
+// Config.Replicas. The list is valid until the next call.
 func (m *Machine) replicasFor(i int) []string {
 	to := m.replicaNames[:0]
 	first := m.firstReplicaFor(i)
@@ -47,7 +48,7 @@ func (m *Machine) replicasFor(i int) []string {
 		return to
 	}
 	may := func(name string) bool { return name != first && m.mayKeepReplica(name) }
-	firstHas, second := false, "" // whether the first one has a complete copy, and another member that has one
+	firstHas, second := false, "" // whether the first replica is complete; another complete replica
 	for _, rep := range m.partitions[i].replicas {
 		switch {
 		case !rep.complete || rep.startID != m.startIDOf(rep.to):
@@ -57,7 +58,7 @@ func (m *Machine) replicasFor(i int) []string {
 			second = rep.to
 		}
 	}
-	// A complete copy is kept current until the first one is complete, or the partition is handed over.
+	// A complete replica stays current until the first one is complete, or the partition is handed off.
 	if (second == "" && !m.leaving) || (firstHas && m.staysHere(i)) {
 		second = m.bestReplicaFor(i, may)
 	}
@@ -67,7 +68,7 @@ func (m *Machine) replicasFor(i int) []string {
 	return to
 }
 
-// firstReplicaFor returns the first of them.
+// firstReplicaFor returns the member that should be the first replica, or "" for none.
 func (m *Machine) firstReplicaFor(i int) string {
 	home := m.home(i)
 	if m.cfg.NoReplicas && home == m.self.Name && !m.leaving {
@@ -78,12 +79,12 @@ func (m *Machine) firstReplicaFor(i int) string {
 	}
 	may := m.mayKeepReplica
 	if m.leaving {
-		may = m.mayReceive // also with a full table: the member will hold the partition, and makes room for it
+		may = m.mayReceive // even with a full table: it will be the holder, and evicts entries for that
 	}
 	return m.bestReplicaFor(i, may)
 }
 
-// bestReplicaFor returns the member that should have a copy, among those that may allows, "" for none.
+// bestReplicaFor returns the best replica among the members that may accepts, or "" for none.
 // Members in other zones come first.
 func (m *Machine) bestReplicaFor(i int, may func(string) bool) string {
 	if m.otherZones {
@@ -95,8 +96,8 @@ func (m *Machine) bestReplicaFor(i int, may func(string) bool) string {
 	return m.firstChoice(i, may)
 }
 
-// firstChoice returns the first successor of a partition that may allows, or else any other member,
-// "" for none.
+// firstChoice returns the first successor of a partition that may accepts, or else any other such
+// member, or "" for none.
 func (m *Machine) firstChoice(i int, may func(string) bool) string {
 	for _, name := range m.successors(i) {
 		if name != m.self.Name && may(name) {
@@ -106,22 +107,22 @@ func (m *Machine) firstChoice(i int, may func(string) bool) string {
 	return rendezvous(i, m.eligible(), may)
 }
 
-// mayReceive reports whether a member may be sent a copy that prepares a handoff.
+// mayReceive reports whether a member may be sent the replica that prepares a handoff.
 func (m *Machine) mayReceive(name string) bool {
 	return m.canHold(name) && m.peers[name].avoidUntil <= m.now
 }
 
-// mayKeepReplica reports whether a member may be sent a copy for a crash. A member whose table is
-// full may not.
+// mayKeepReplica reports whether a member may be sent a replica for failover. A member whose table
+// is full may not.
 func (m *Machine) mayKeepReplica(name string) bool {
 	return m.mayReceive(name) && m.peers[name].fullUntil <= m.now
 }
 
 // successor returns the member that should claim a partition if its holder is silent. It may be
-// this node. The replica comes first, because then nobody has to be nominated. Next come the home
-// and its successors. A member that starts or leaves cannot claim, though it may be in the ring. If
-// none of them can, successor chooses one that can; all nodes that see the same members choose the
-// same one.
+// this node. The replica comes first, because that saves a nomination. Next come the home and its
+// successors on the ring. A member that is starting or leaving cannot claim, although it may be in
+// the ring. If none of them can, rendezvous hashing picks one, so that all nodes with the same view
+// agree.
 func (m *Machine) successor(i int) string {
 	p := &m.partitions[i]
 	can := func(name string) bool {
@@ -139,9 +140,9 @@ func (m *Machine) successor(i int) string {
 	return cmp.Or(rendezvous(i, []string{m.self.Name, rendezvous(i, m.eligible(), can)}, can), m.self.Name)
 }
 
-// eligible returns the other members that can hold partitions. It looks for them once for each event
-// and once for its effects: to ask each member about each partition would take longer than a tick
-// while a cluster of 300 starts.
+// eligible returns the other members that can hold partitions. The list is computed once for each
+// event and once for its effects. Testing each member for each partition would take longer than a
+// tick while a cluster of 300 starts.
 func (m *Machine) eligible() []string {
 	if !m.ableKnown {
 		m.ableKnown, m.ableNames = true, m.ableNames[:0]
@@ -154,10 +155,10 @@ func (m *Machine) eligible() []string {
 	return m.ableNames
 }
 
-// rendezvous returns one of the names that may allows, "" for none. Each partition has its own order of
-// names (rendezvous hashing, Thaler and Ravishankar 1998).
+// rendezvous returns one of the names that may accepts, or "" for none. Each partition ranks the
+// names differently (rendezvous hashing, Thaler and Ravishankar 1998).
 func rendezvous(i int, names []string, may func(string) bool) string {
-	best, most := "", uint64(0)
+	best, bestHash := "", uint64(0)
 	for _, name := range names {
 		if !may(name) {
 			continue
@@ -168,8 +169,8 @@ func rendezvous(i int, names []string, may func(string) bool) string {
 		}
 		h ^= h >> 29
 		h *= 0xbf58476d1ce4e5b9
-		if best == "" || h > most {
-			best, most = name, h
+		if best == "" || h > bestHash {
+			best, bestHash = name, h
 		}
 	}
 	return best

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// A claim is how a partition gets a new holder when the old one does not answer. The claimer asks
-// all members at once. This is one round. README.md has the order in which the replies count.
+// A claim gives a partition a new holder when the old one does not respond. In each round, the
+// claimer polls all members at once. README.md lists the precedence of their replies.
 
-// A claim is a round that this node has begun.
+// A claim is a round that this node has started.
 type claim struct {
 	round  uint64 // number of the round
 	target Hold   // the hold that this node would replace
@@ -18,14 +18,14 @@ type claim struct {
 	voters []voter
 }
 
-// A voter is a member that was asked in a round.
+// A voter is a member that was polled in a round.
 type voter struct {
 	name      string
-	silent    bool        // nobody listens there, so no reply will come
+	silent    bool        // it refuses connections, so no reply will come
 	reply     *ClaimReply // nil: it has not replied
 	roundTrip time.Duration
-	// the voter was busy with another claimer, which may have given way by then; 0: do not ask
-	// again
+	// askAgainAt is when to repeat the request, or 0 for never. It is set if the voter was busy
+	// with another claimer, which may have yielded by then.
 	askAgainAt time.Duration
 	askedAgain bool // at most once in a round
 }
@@ -39,7 +39,7 @@ func (c *claim) voter(name string) *voter {
 	return nil
 }
 
-// newClaim returns a round that begins now, with its voters.
+// newClaim returns a round that starts now, with its voters.
 func (m *Machine) newClaim(target Hold, replica string) *claim {
 	m.lastNumber++
 	c := &claim{round: m.lastNumber, target: target, sentAt: m.now}
@@ -51,22 +51,22 @@ func (m *Machine) newClaim(target Hold, replica string) *claim {
 	return c
 }
 
-// markSilent notes that a member will not answer.
+// markSilent records that a member will not reply.
 func (c *claim) markSilent(name string) {
 	if v := c.voter(name); v != nil && v.reply == nil {
 		v.silent = true
 	}
 }
 
-// checkFailed begins a round, because a check could not get to the holder. Node repeats the event
-// until somebody decides.
+// checkFailed starts a round, because a check could not reach the holder. Package node repeats the
+// event until the check is decided.
 func (m *Machine) checkFailed(e CheckFailed) {
 	if e.Partition < 0 || e.Partition >= len(m.partitions) {
 		return
 	}
 	p := &m.partitions[e.Partition]
 	if m.relayTo(p.hold) != "" && e.Epoch >= p.hold.Epoch {
-		// it does not reach the holder any more. The check goes to the successor next
+		// The relay has lost the holder. The check goes to the successor next.
 		m.relayThrough(p.hold.Holder, "")
 		p.foundHold = Hold{}
 		return
@@ -80,14 +80,14 @@ func (m *Machine) checkFailed(e CheckFailed) {
 	}
 }
 
-// startClaim begins a round, if this node may begin one now.
+// startClaim starts a round, if this node may start one now.
 func (m *Machine) startClaim(i int) {
 	p := &m.partitions[i]
 	if p.claim != nil || !m.mayHold || (p.state == StateHeld && !p.needsRound) {
 		return
 	}
 	if m.deaf {
-		p.nextClaimAt = m.now + m.timers.ClaimRetry // no answer would arrive
+		p.nextClaimAt = m.now + m.timers.ClaimRetry // no reply would arrive
 		return
 	}
 	if p.promise.until > m.now && m.ruleEnabled(RulePromise) {
@@ -97,7 +97,8 @@ func (m *Machine) startClaim(i int) {
 	if m.now < p.nextClaimAt {
 		return
 	}
-	if !p.holding() && p.hold.Known() && p.foundHold == p.hold && p.foundUntil > m.now && !m.hasEnded(p.hold) && m.ruleEnabled(RuleTrustFoundHolder) {
+	trusted := !p.holding() && p.hold.Known() && p.foundHold == p.hold && p.foundUntil > m.now
+	if trusted && !m.hasEnded(p.hold) && m.ruleEnabled(RuleTrustFoundHolder) {
 		return
 	}
 	target := p.hold
@@ -116,7 +117,7 @@ func (m *Machine) startClaim(i int) {
 	m.endRoundIfSettled(i)
 }
 
-// requestClaim asks a voter of the round that is under way.
+// requestClaim sends the current round's request to a voter.
 func (m *Machine) requestClaim(i int, name string) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -127,13 +128,13 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	i := reply.Partition()
 	p := &m.partitions[i]
 	c := p.claim
-	// also if it comes too late for its round
+	// This counts even if the reply is too late for its round.
 	p.unheld = p.unheld || (!reply.Hold.Known() && m.peers[from.Name].Serving)
 	if c == nil || c.round != reply.Round {
 		if reply.Verdict == VerdictHold && from.Name == p.hold.Holder && from.StartID == p.hold.StartID {
-			// The round ended early, because a voter said that it reaches the holder. Now the
-			// holder's own reply shows that this node reaches it too. So no relay is needed. It
-			// could also do harm: two members that relay through each other get no answer.
+			// The round ended early, because a voter reported that it reaches the holder. The
+			// holder's own reply shows that this node reaches it too, so no relay is needed. A
+			// relay could also do harm: two members that relay through each other get no response.
 			m.relayThrough(from.Name, "")
 		}
 		return
@@ -146,10 +147,10 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		return
 	}
 	v.reply, v.roundTrip = reply, m.now-c.sentAt
-	early := v.roundTrip < m.timers.RoundTimeout/2 // there is still time to ask somebody else
+	early := v.roundTrip < m.timers.RoundTimeout/2 // there is still time for another request
 	if early && reply.Verdict == VerdictBusy && reply.Claimer != "" && reply.Claimer != from.Name && !v.askedAgain {
-		// The other claimer may give way to this node. Then the voter is free, and can promise in
-		// this same round.
+		// The other claimer may yield to this node. The voter is then free to promise in this same
+		// round.
 		v.askAgainAt = m.now + m.timers.Tick/4
 	}
 	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.mayAsk(reply.Replica) {
@@ -159,8 +160,8 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	m.endRoundIfSettled(i)
 }
 
-// runClaimTimers ends a round that took too long. It also asks a voter again whose other claimer
-// has given way.
+// runClaimTimers ends a round that has timed out. It also repeats the request to a voter whose
+// other claimer has yielded.
 func (m *Machine) runClaimTimers(i int) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -170,7 +171,7 @@ func (m *Machine) runClaimTimers(i int) {
 			continue
 		}
 		v.askAgainAt, v.askedAgain = 0, true
-		// If the other claimer has not answered, it may have given way, and probe the holder.
+		// If the other claimer has not replied, it may have yielded and be probing the holder.
 		if by := c.voter(v.reply.Claimer); by != nil && (by.reply == nil || by.reply.Verdict == VerdictPromise) {
 			v.reply = nil
 			m.requestClaim(i, v.name)
@@ -183,7 +184,7 @@ func (m *Machine) runClaimTimers(i int) {
 	m.endRoundIfSettled(i)
 }
 
-// endRoundIfSettled ends the round at the first reply that settles it, or when nobody else will reply.
+// endRoundIfSettled ends the round at the first decisive reply, or when no more replies can come.
 func (m *Machine) endRoundIfSettled(i int) {
 	c := m.partitions[i].claim
 	if c == nil {
@@ -199,12 +200,13 @@ func (m *Machine) endRoundIfSettled(i int) {
 
 // awaitsReplies reports whether a reply may still come.
 func (m *Machine) awaitsReplies(c *claim) bool {
-	return slices.ContainsFunc(c.voters, func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }) || m.mayStillReply(c)
+	pending := func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }
+	return slices.ContainsFunc(c.voters, pending) || m.mayStillReply(c)
 }
 
-// summarizeReplies returns what the replies to a round say, taken together: the highest hold of another
-// member, whether its holder itself replied, a member that reaches the target of the claim, and
-// whether another member claims the partition.
+// summarizeReplies combines the replies to a round. It returns the highest hold of another member,
+// whether its holder replied itself, a member that reaches the target of the claim, and whether
+// another member is claiming the partition.
 func (m *Machine) summarizeReplies(c *claim) (found Hold, fromHolder bool, relay string, busy bool) {
 	for _, v := range c.voters {
 		if v.reply == nil {
@@ -225,7 +227,7 @@ func (m *Machine) summarizeReplies(c *claim) (found Hold, fromHolder bool, relay
 	return found, fromHolder, relay, busy
 }
 
-// endRound acts on what the round has found: a holder, a way to reach it, another claimer, or nobody.
+// endRound acts on what the round has found: a holder, a relay to it, another claimer, or nobody.
 func (m *Machine) endRound(i int) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -234,9 +236,11 @@ func (m *Machine) endRound(i int) {
 	switch {
 	case found.Known() && !found.less(c.target):
 		m.endClaim(i)
+		// Without the holder's own reply, this node may be unable to reach it. The next round,
+		// against this hold, will find a relay.
 		if fromHolder {
 			p.foundHold, p.foundUntil = found, m.now+m.timers.TrustHolder
-		} // else this node may not reach the holder. The next round, against this hold, will find a relay
+		}
 		m.learnHold(i, found)
 	case relay != "" && p.handoff != nil:
 		// The receiver decides under the hold that this node offered. That proves that the handoff
@@ -261,13 +265,13 @@ func (m *Machine) endRound(i int) {
 	m.markRouteChanged(i)
 }
 
-// retryClaim ends a round. The next one may begin after a pause.
+// retryClaim ends a round. The next one may start after the pause.
 func (m *Machine) retryClaim(i int, pause time.Duration) {
 	m.endClaim(i)
 	m.partitions[i].nextClaimAt = m.now + pause
 }
 
-// jitter returns a random time, so that members do not try again at the same moments.
+// jitter returns a random duration below d, so that members do not retry in lockstep.
 func (m *Machine) jitter(d time.Duration) time.Duration {
 	return time.Duration(m.rand.Int64N(int64(d)))
 }

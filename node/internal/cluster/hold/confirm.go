@@ -1,22 +1,21 @@
 package hold
 
-// A node that was paused must not decide before it knows whether others have claimed its
-// partitions. It asks each member once, about all of them:
+// A node that was paused must not decide until it knows whether others have claimed its partitions.
+// It sends each member one Confirm that lists all of them:
 //
-//	unsure ──Confirm to all──▶ nobody knows more ───────────────▶ held, as before
-//	  ▲                   └──▶ a member knows more of a partition ──▶ a round for this one (claim.go)
+//	unsure ──Confirm to all──▶ no member disputes ───────────────▶ held, as before
+//	  ▲                   └──▶ a member disputes a partition ──▶ a round for that one (claim.go)
 //	  └──nobody replies in time──┘
 //
-// A round for each partition would find the same, with thousands of questions and a new epoch that
-// all must hear of. Nodes that have too little processor time are paused again and again, and so
-// much work for each pause would starve them for ever.
+// A round for each partition would have the same result, but cost thousands of requests and a new
+// epoch that all members must learn. A node that is short of CPU pauses repeatedly, and that much
+// work for each pause would starve it permanently.
 //
-// No promise is needed. The node is there: whoever claims one of its partitions from now on asks
-// it, or asks a member that reaches it.
+// No promise is needed, because the node is running again. Any later claimer polls it, or polls a
+// member that reaches it.
 
-// confirm asks all members about the partitions of which this node is unsure, unless the question
-// is under way. Members of the release before do not understand it. Then there is a round for each
-// partition.
+// confirm sends a Confirm for the partitions of which this node is unsure, unless one is in flight.
+// If gossip does not list the current run of a voter, it starts a round for each partition instead.
 func (m *Machine) confirm() {
 	if m.confirming != nil || m.deaf || m.now < m.confirmAt {
 		return
@@ -47,13 +46,13 @@ func (m *Machine) confirm() {
 	}
 }
 
-// requireRound has a round find out who holds a partition of which this node is unsure.
+// requireRound has a round determine the holder of a partition of which this node is unsure.
 func (m *Machine) requireRound(i int) {
 	m.partitions[i].needsRound = true
 	m.startBackgroundClaim(i)
 }
 
-// onConfirm tells a member that was paused in which of its partitions it may no longer decide.
+// onConfirm tells a member that was paused which of its holds are disputed.
 func (m *Machine) onConfirm(from Peer, msg *Confirm) {
 	reply := &Confirmed{Round: msg.Round}
 	for _, x := range msg.Holds {
@@ -64,15 +63,16 @@ func (m *Machine) onConfirm(from Peer, msg *Confirm) {
 	m.send(from.Name, reply)
 }
 
-// disputes reports whether another member has the partition, or may get it, though the holder of h
-// is there.
+// disputes reports whether another member holds the partition or may acquire it, although the
+// holder of h is running.
 func (m *Machine) disputes(i int, h Hold) bool {
 	m.learnHold(i, h)
 	p := &m.partitions[i]
 	if p.claim != nil && p.claim.target.StartID == h.StartID {
 		m.endClaim(i) // the target is alive
 	}
-	return p.hold != h || p.floor > h.Epoch || p.claim != nil || (p.promise.until > m.now && p.promise.claimer.StartID != h.StartID)
+	promisedToOther := p.promise.until > m.now && p.promise.claimer.StartID != h.StartID
+	return p.hold != h || p.floor > h.Epoch || p.claim != nil || promisedToOther
 }
 
 func (m *Machine) onConfirmed(from Peer, msg *Confirmed) {
@@ -91,7 +91,7 @@ func (m *Machine) onConfirmed(from Peer, msg *Confirmed) {
 	m.endConfirmIfSettled()
 }
 
-// endConfirmIfSettled ends the question when nobody else will reply, or after the time of a round.
+// endConfirmIfSettled ends the Confirm when no more replies can come, or after the round timeout.
 func (m *Machine) endConfirmIfSettled() {
 	c := m.confirming
 	if c == nil {

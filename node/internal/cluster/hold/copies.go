@@ -2,25 +2,26 @@ package hold
 
 import "time"
 
-// The holder's side of Copies: what changed in all partitions with the same replica goes there in
-// one message, every 50 ms. One answer acknowledges it. Only one Copies is under way to a member.
-// Until it is answered, later changes stay in the table, marked as changed. So a slow member costs
-// the holder no memory, and the next message has each line once, as it is then.
+// The holder's side of replication. Every 50 ms, the changes of all partitions with the same
+// replica are sent to it in one ReplicaBatch, and one reply acknowledges them. At most one batch is
+// in flight to a member. Until the reply arrives, later changes stay dirty in the table. A slow
+// member therefore costs the holder no memory, and the next batch has each entry once, with its
+// latest value.
 
-// batchSender is what the holder knows of the copies at one member.
+// A batchSender is the holder's replication state for one member.
 type batchSender struct {
-	sent         *ReplicaBatch // waits for its answer; nil: nothing does
+	sent         *ReplicaBatch // in flight; nil: none
 	startID      uint64        // of the member that it was sent to
 	sentAt       time.Duration
-	missed       int             // answers that did not come, in a row
-	next         *ReplicaBatch   // backupDue fills it; nil: it has nothing for this member yet
-	spare        *ReplicaBatch   // was answered; its memory is used again
-	fullSyncs    []ReplicaUpdate // the whole copies in the latest message. They come behind all changes
-	maxFullSyncs int             // how many of them fit into a message; 0: not known yet
+	missed       int             // consecutive timeouts
+	next         *ReplicaBatch   // replicateAll is filling it; nil: nothing for this member yet
+	spare        *ReplicaBatch   // acknowledged; its memory is reused
+	fullSyncs    []ReplicaUpdate // the full syncs of the latest batch, which follow all changes
+	maxFullSyncs int             // how many of them fit into a batch; 0: not known yet
 }
 
-// updateInFlight returns what was sent to the replica and is not acknowledged; nil: nothing, or the
-// message had no room for it.
+// updateInFlight returns the unacknowledged update to the replica. It returns nil if there is none,
+// or if the update did not fit into its batch.
 func (rep *replication) updateInFlight() *ReplicaUpdate {
 	if c := rep.member.sender.sent; c != nil && c.Number == rep.batchNumber && rep.batchIndex < c.Sent {
 		return &c.List[rep.batchIndex]
@@ -28,21 +29,21 @@ func (rep *replication) updateInFlight() *ReplicaUpdate {
 	return nil
 }
 
-// inFlight reports whether the replica has yet to answer a message about the partition.
+// inFlight reports whether a batch that includes the partition awaits the replica's reply.
 func (rep *replication) inFlight() bool { return rep.batchNumber != 0 }
 
-// missesAcks reports whether the replica did not answer in time when it was last sent lines.
+// missesAcks reports whether the last batch to the replica timed out.
 func (rep *replication) missesAcks() bool {
 	to := &rep.member.sender
 	return to.missed > 0 && to.startID == rep.startID
 }
 
-// addUpdate adds a partition to the next Copies for its replica. If that member has yet to answer the
-// last one, the partition waits. So does a whole copy if the message has enough of them.
+// addUpdate adds a partition to the next batch for its replica. The partition waits if a batch to
+// that member is in flight, or if it needs a full sync and the batch has enough of those.
 func (m *Machine) addUpdate(i int, rep *replication) {
 	to := &rep.member.sender
 	if to.startID != rep.startID {
-		m.abandonBatch(rep.member) // it went to an earlier start of this member
+		m.abandonBatch(rep.member) // it was sent to an earlier run of this member
 	}
 	if to.sent != nil {
 		return
@@ -72,8 +73,8 @@ func (m *Machine) addUpdate(i int, rep *replication) {
 	rep.batchNumber = to.next.Number
 }
 
-// otherReplicaGetsChanges reports whether another replica of the partition than rep gets its changes. If both
-// need a whole copy, the first one counts.
+// otherReplicaGetsChanges reports whether a replica other than rep is receiving the partition's
+// changes. If both need a full sync, the first one counts as receiving them.
 func (m *Machine) otherReplicaGetsChanges(i int, rep *replication) bool {
 	for k, o := range m.partitions[i].replicas {
 		if o != rep && (o.complete || (k == 0 && o.inFlight())) {
@@ -83,7 +84,7 @@ func (m *Machine) otherReplicaGetsChanges(i int, rep *replication) bool {
 	return false
 }
 
-// sendBatches sends what backupDue has collected.
+// sendBatches sends the batches that replicateAll has filled.
 func (m *Machine) sendBatches() {
 	for _, member := range m.collecting {
 		to := &member.sender
@@ -102,7 +103,7 @@ func (m *Machine) sendBatches() {
 	m.collecting = m.collecting[:0]
 }
 
-// replicationIn returns the replication that waits for the answer to this Copies, or nil.
+// replicationIn returns the replication of partition p that awaits the reply to this batch, or nil.
 func (m *Machine) replicationIn(c *ReplicaBatch, p PartitionID) *replication {
 	for _, rep := range m.partitions[p].replicas {
 		if rep.batchNumber == c.Number {
@@ -112,7 +113,7 @@ func (m *Machine) replicationIn(c *ReplicaBatch, p PartitionID) *replication {
 	return nil
 }
 
-// onReplicaBatchReply handles the answer to a Copies. A late one changes nothing.
+// onReplicaBatchReply handles the reply to a batch. A late reply acknowledges nothing.
 func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
 	member := m.peers[from.Name]
 	to := &member.sender
@@ -129,8 +130,8 @@ func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
 	if !inTime {
 		return
 	}
-	// also if it refuses everything: there may be nothing else to send, and handoffs wait for an
-	// answer
+	// Reset the count even if everything was refused: there may be nothing else to send, and
+	// handoffs wait while it is not 0.
 	to.missed = 0
 	to.measure(c)
 	m.emit(BatchAcknowledged{c})
@@ -152,25 +153,25 @@ func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
 	}
 }
 
-// expireBatches gives up each Copies that was not answered in time. A deaf node hears no answers. So
-// it gives up all of them, and does not count them as missed.
+// expireBatches abandons the batches that have timed out. A deaf node receives no replies, so it
+// abandons all of them without counting a timeout.
 func (m *Machine) expireBatches() {
 	for _, name := range m.peerNames {
 		member := m.peers[name]
 		to := &member.sender
-		patience := time.Duration(ackTimeouts)
+		timeouts := time.Duration(ackTimeouts)
 		if len(to.fullSyncs) > 0 && !m.silentSince(name, to.sentAt) {
-			patience = fullSyncAckTimeouts
+			timeouts = fullSyncAckTimeouts
 		}
 		if m.deaf {
 			m.abandonBatch(member)
-		} else if m.now-to.sentAt > patience*m.timers.AckTimeout {
+		} else if m.now-to.sentAt > timeouts*m.timers.AckTimeout {
 			m.batchTimedOut(member)
 		}
 	}
 }
 
-// batchTimedOut handles an answer that did not come.
+// batchTimedOut abandons the batch in flight, and backs off from a member that keeps timing out.
 func (m *Machine) batchTimedOut(member *peer) {
 	to := &member.sender
 	if to.sent == nil {
@@ -183,7 +184,7 @@ func (m *Machine) batchTimedOut(member *peer) {
 	}
 }
 
-// abandonBatch gives up the Copies under way to a member, if there is one. Its lines count as changed
+// abandonBatch abandons the batch in flight to a member, if there is one. Its entries become dirty
 // again.
 func (m *Machine) abandonBatch(member *peer) {
 	c := member.sender.sent
@@ -195,5 +196,5 @@ func (m *Machine) abandonBatch(member *peer) {
 			m.cancelUpdate(rep)
 		}
 	}
-	member.sender.sent = nil // and no spare one: it may still wait to be written
+	member.sender.sent = nil // not reused as spare: it may still be queued in the outbox
 }

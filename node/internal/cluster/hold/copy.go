@@ -2,9 +2,10 @@ package hold
 
 import "cmp"
 
-// The replica's side of a backup: this node keeps a copy of a partition that another member holds.
+// The replica's side of replication: this node stores the entries of a partition that another
+// member holds.
 
-// onReplicaBatch stores lines of many partitions, and answers which ones it does not store.
+// onReplicaBatch stores a batch, and replies with the updates that it refuses.
 func (m *Machine) onReplicaBatch(from Peer, c *ReplicaBatch) {
 	reply := &ReplicaBatchReply{Number: c.Number}
 	for k := range c.List {
@@ -17,16 +18,20 @@ func (m *Machine) onReplicaBatch(from Peer, c *ReplicaBatch) {
 	m.send(from.Name, reply)
 }
 
-// ExtendsReplica reports whether the machine will store these changes for sure, if it gets them now:
-// this node has the copy that they change. from and startID name the sender.
+// ExtendsReplica reports whether the machine is certain to store an incremental update if it
+// receives it now, because this node has the update's base version. from and startID identify the
+// sender.
 func (m *Machine) ExtendsReplica(from string, startID uint64, c *ReplicaUpdate) bool {
 	p := &m.partitions[c.PartitionID]
-	return m.mayHold && !m.hasQuit && !c.IsFull() && p.state == StateReplica && p.hold == Hold{c.Epoch, startID, from} &&
-		p.hasVersion(Version{c.BaseEpoch, startID, c.BaseSeq}) && p.version.Compare(Version{c.Epoch, startID, c.Seq}) < 0
+	if !m.mayHold || m.hasQuit || c.IsFull() || p.state != StateReplica {
+		return false
+	}
+	base, next := Version{c.BaseEpoch, startID, c.BaseSeq}, Version{c.Epoch, startID, c.Seq}
+	return p.hold == Hold{c.Epoch, startID, from} && p.hasVersion(base) && p.version.Compare(next) < 0
 }
 
-// acceptUpdate decides what becomes of lines from the partition's holder. number is that of their
-// message. With StoreOK and Copy.Ignored, this node has them already.
+// acceptUpdate decides whether to store an update from the partition's holder. number is that of
+// its batch. StoreOK with ReplicaUpdate.Ignored means that this node already has the entries.
 func (m *Machine) acceptUpdate(from Peer, x *ReplicaUpdate, number uint64) StoreResult {
 	i := x.Partition()
 	p := &m.partitions[i]
@@ -39,7 +44,7 @@ func (m *Machine) acceptUpdate(from Peer, x *ReplicaUpdate, number uint64) Store
 	switch {
 	case h.less(p.hold), p.state != StateNone && p.state != StateReplica:
 		return StoreSuperseded
-	case v.Compare(p.version) <= 0: // the lines came twice, or late
+	case v.Compare(p.version) <= 0: // a duplicate, or late
 		p.fromBatch = max(p.fromBatch, number)
 		return StoreOK
 	case !x.IsFull() && m.ruleEnabled(RuleFullSyncFirst) && !p.hasVersion(Version{x.BaseEpoch, from.StartID, x.BaseSeq}):
@@ -53,8 +58,8 @@ func (m *Machine) acceptUpdate(from Peer, x *ReplicaUpdate, number uint64) Store
 	return StoreOK
 }
 
-// onDropReplica deletes a copy that the holder no longer needs. A leaving node keeps it for its last
-// snapshot.
+// onDropReplica deletes a replica that the holder no longer needs. A leaving node keeps it for its
+// final snapshot.
 func (m *Machine) onDropReplica(msg *DropReplica) {
 	i := msg.Partition()
 	p := &m.partitions[i]
@@ -66,9 +71,11 @@ func (m *Machine) onDropReplica(msg *DropReplica) {
 		return
 	}
 	if p.version.StartID == msg.Hold.StartID && p.fromBatch > msg.LastBatch {
-		return // the DropCopy is late: this node has got the copy again since
+		return // the message is late: this node has become a replica again since
 	}
-	if (p.state == StateReplica || p.state == StateNone) && msg.Hold.Compare(p.hold) >= 0 && p.version.Compare(Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}) <= 0 {
+	hasRole := p.state != StateReplica && p.state != StateNone
+	replacement := Version{msg.Hold.Epoch, msg.Hold.StartID, msg.Seq}
+	if !hasRole && msg.Hold.Compare(p.hold) >= 0 && p.version.Compare(replacement) <= 0 {
 		if p.state == StateReplica {
 			m.emit(ClearEntries{i})
 		}
@@ -76,19 +83,20 @@ func (m *Machine) onDropReplica(msg *DropReplica) {
 	}
 }
 
-// orphanLifetime is how long a copy stays after its holder has handed the partition over.
+// orphanLifetime is how long a replica is kept after its holder has handed the partition off.
 const orphanLifetime = 10 // Timers.AnnounceEvery
 
-// markOrphaned notes that nobody may need this node's copy any more. A holder with two replicas
-// hands the partition over to one of them or to a third member. The next holder may choose other
-// replicas, and does not know of this copy. replica is the one that it announces.
+// markOrphaned records that this node's replica may be unneeded. A holder with two replicas hands
+// the partition off to one of them or to a third member. The next holder may choose other replicas,
+// and does not know of this one. replica is the member that it announces.
 func (m *Machine) markOrphaned(p *partition, replica string) {
-	if p.state == StateReplica && !p.hasOwnEntries && p.version.Epoch != p.hold.Epoch && replica != "" && replica != m.self.Name {
+	replaced := replica != "" && replica != m.self.Name
+	if p.state == StateReplica && !p.hasOwnEntries && p.version.Epoch != p.hold.Epoch && replaced {
 		p.orphanedAt = cmp.Or(p.orphanedAt, m.now)
 	}
 }
 
-// dropOrphaned deletes such a copy after a time, unless the holder has sent a new one.
+// dropOrphaned deletes an orphaned replica after orphanLifetime, unless the holder has updated it.
 func (m *Machine) dropOrphaned(i int) {
 	if p := &m.partitions[i]; p.orphanedAt != 0 && m.now-p.orphanedAt >= orphanLifetime*m.timers.AnnounceEvery && !m.leaving {
 		m.emit(ClearEntries{i})
@@ -96,7 +104,7 @@ func (m *Machine) dropOrphaned(i int) {
 	}
 }
 
-// clearEntries clears all partitions. This node goes on holding its own.
+// clearEntries clears all partitions. This node keeps its holds.
 func (m *Machine) clearEntries() {
 	for i := range m.partitions {
 		m.requireFullSync(i)

@@ -2,17 +2,17 @@ package hold
 
 import "time"
 
-// The configured timers leave the network 15 ms for a request and its reply. Between zones and
-// regions that is not enough, so the machine extends them by the round-trip time that the node
-// measures. A cluster in one data centre keeps the configured timers.
+// The configured timers allow 15 ms for a request and its reply. That is not enough between zones
+// and regions, so the machine extends them by the round-trip time that the node measures. A cluster
+// in one data center keeps the configured timers.
 
 const (
-	// exchangeTrips is how many round trips a request and its reply can take. Each of the two
-	// travels for half a round trip, and may first wait a whole one for the packet ahead of it.
+	// exchangeTrips is how many round trips a request and its reply can take. Each takes half a
+	// round trip, and may first wait a whole one for the packet ahead of it.
 	exchangeTrips = 3
 
-	// Bulk work goes in steps of one round trip. So that it finishes in time, a step gets larger by
-	// its normal size for each windowStep of round-trip time, up to maxWindow times that size.
+	// Bulk transfers proceed in steps of one round trip. To finish in time, a step grows by its
+	// normal size for each windowStep of round-trip time, up to maxWindow times that size.
 	windowStep = 5 * time.Millisecond
 	maxWindow  = 8
 )
@@ -57,14 +57,14 @@ func (m *Machine) Timers() Timers { return m.timers }
 // window returns the factor by which the limits on bulk work in flight are raised.
 func (m *Machine) window() int { return min(max(int(m.roundTrip/windowStep), 1), maxWindow) }
 
-// usualReplicationLag returns how long a change may wait for its acknowledgement while all is well: for
-// the next BackupDue, for the reply to the Copies before it, and for its own.
+// usualReplicationLag returns how long a change may wait for its acknowledgement in a healthy
+// cluster: for the next ReplicationDue, for the reply to the previous batch, and for its own reply.
 func (m *Machine) usualReplicationLag() time.Duration {
 	return m.timers.ReplicateEvery + 2*exchangeTrips*m.roundTrip
 }
 
-// lastContact returns when a packet last went to or came from the member, or 0 if none has.
-// The time that this node was paused does not count as silence.
+// lastContact returns when the member last sent or accepted a packet, or 0 if it never has. The
+// time that this node was paused does not count as silence.
 func (m *Machine) lastContact(member *peer) time.Duration {
 	at := max(member.packetArrivedAt, member.packetAcceptedAt)
 	if at == 0 {
@@ -85,8 +85,9 @@ func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duratio
 	return askedAt + m.timers.ProbeTimeout
 }
 
-// timedOut reports whether a round or a Confirm has waited long enough. The extra time for distance
-// is only for voters that show signs of life, so a dead member does not delay a failover by all of it.
+// timedOut reports whether a round or a Confirm has waited long enough. The extra time for latency
+// is only for voters that are still in contact, so that a dead member does not delay a failover by
+// all of it.
 func (m *Machine) timedOut(c *claim) bool {
 	age := m.now - c.sentAt
 	if age >= m.timers.RoundTimeout {

@@ -6,14 +6,15 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// An Effect is something that node must do. Node carries effects out in order, and none of them can
-// fail: the machine learns in an event's fields what is possible before it decides. Send comes by
-// the thousand, so it is a pointer.
+// An Effect is something that package node must do. Effects are executed in order, and none can
+// fail, because an event's fields tell the machine beforehand what is possible. Send is a pointer,
+// because a step can emit thousands.
 type Effect interface{ effect() }
 
-// Send sends a message to a member. Copies, Handoff and Return need lines: node reads them from the
-// table when it sends the message, and writes their Seq into the message. The machine keeps the
-// message and reads Seq from there. Node sends a repeated Handoff with the same lines as before.
+// Send sends a message to a member. ReplicaBatch, Handoff and Return need entries: package node
+// exports them from the table when it sends the message, and writes their Seq into it. The machine
+// keeps the message and reads Seq from there. A repeated Handoff is sent with the same entries as
+// before.
 type Send struct {
 	To      string
 	Message Message
@@ -21,20 +22,20 @@ type Send struct {
 
 // StartHolding makes this node the holder: it decides the partition's checks from now on.
 //
-// With ResumeHistory, node goes on writing into the existing history of that name, after it has
-// merged the lines that came with a Handoff. Without it, node begins a new history, and what the
-// copy has counts beside it.
+// With ResumeGeneration, package node merges the entries of the Handoff, if any, and continues the
+// existing generation of that name. Otherwise it starts a new generation, and the replicated
+// entries count in addition to it.
 type StartHolding struct {
 	Partition        int
 	Hold             Hold
 	Generation       table.GenerationName
 	ResumeGeneration bool
-	Seq              uint64   // the partition's count of changes goes on from here
-	Handoff          *Handoff // has the last lines of a handoff; nil after a claim
+	Seq              uint64   // the partition's sequence number continues from here
+	Handoff          *Handoff // has the final changes of a handoff; nil after a claim
 	Reason           Reason
 	Previous         Hold // the hold that this one replaces
-	// ClaimedAgo says how long ago a part of the lines was claimed, 0 for never. Until a window has
-	// passed since then, answers may miss some hits.
+	// ClaimedAgo is the time since the partition was last claimed, or 0 if it never was. Until a
+	// window has passed since then, decisions may miss some hits.
 	ClaimedAgo time.Duration
 }
 
@@ -42,10 +43,10 @@ type StartHolding struct {
 type Reason uint8
 
 const (
-	ReasonInitial               Reason = iota // as far as anybody knows, nobody ever held it
-	ReasonHandedOver                          // the last holder handed it over
-	ReasonClaimedWithReplica                  // the last holder was silent; a copy had what it spent
-	ReasonClaimedWithoutReplica               // the last holder was silent, and nobody had a copy
+	ReasonInitial               Reason = iota // it has no known earlier holder
+	ReasonHandedOver                          // the last holder handed it off
+	ReasonClaimedWithReplica                  // the last holder was silent, and a replica had its counters
+	ReasonClaimedWithoutReplica               // the last holder was silent, and no member had a replica
 	ReasonResumed                             // this node held it before a pause, and nobody has claimed it since
 )
 
@@ -56,50 +57,50 @@ func (w Reason) String() string { return reasonNames[w] }
 // Freeze stops all spending in the partition. StartHolding, Thaw or StopHolding ends the freeze.
 type Freeze struct{ Partition int }
 
-// Thaw ends a freeze because the handoff was refused. This node decides as before.
+// Thaw ends a freeze because the handoff was refused. This node resumes deciding.
 type Thaw struct{ Partition int }
 
-// StopHolding ends this node's hold. The lines stay in the table, as a copy or to be returned to
-// the new holder.
+// StopHolding ends this node's hold. The entries stay in the table, as a replica or to be returned
+// to the new holder.
 type StopHolding struct {
 	Partition int
 	NewHold   Hold // of the next holder; this node's own hold if it quits
-	// HandedOver says that this node handed the partition over. Otherwise another member has
-	// claimed it.
+	// HandedOver is true after a handoff, and false if another member has claimed the partition.
 	HandedOver bool
 }
 
-// StoreBatch stores the lines of the Copies that the machine is handling, except those with
-// Copy.Ignored. A whole copy replaces what is there. Changes are added to it.
+// StoreBatch stores the updates of the batch that the machine is handling, except those with
+// ReplicaUpdate.Ignored. A full sync replaces the partition's entries, and an incremental update is
+// applied to them.
 type StoreBatch struct{ Batch *ReplicaBatch }
 
-// BatchAcknowledged says that another member has what was sent in this Copies.
+// BatchAcknowledged reports that the replica has replied to this batch.
 type BatchAcknowledged struct{ Batch *ReplicaBatch }
 
-// MergeReturn merges the lines of the message that the machine is handling into a partition that
-// this node holds, history by history.
+// MergeReturn merges the entries of the Return that the machine is handling into a partition that
+// this node holds, generation by generation.
 type MergeReturn struct {
 	Partition int
 	Return    *Return
 }
 
-// ClearEntries deletes all lines of the partition.
+// ClearEntries deletes all entries of the partition.
 type ClearEntries struct{ Partition int }
 
-// RouteChanged says that Machine.Route may return another route for the partition.
+// RouteChanged reports that Machine.Route may return a different route for the partition.
 type RouteChanged struct{ Partition int }
 
-// Unacknowledged says that lines that were sent last may be lost. Node sends them again with the
-// next ones.
+// Unacknowledged reports that sent entries may be lost. Package node marks them as dirty, so that
+// they are sent again.
 type Unacknowledged struct {
 	Partition int
-	Batch     *ReplicaBatch // has the lines, under this index of its list; nil: they are in Handoff
+	Batch     *ReplicaBatch // has the entries at List[Index]; nil: they are in Handoff
 	Index     int
 	Handoff   *Handoff
 }
 
-// WasPaused says that this node was paused. Node drops all connections, because what waits in them
-// is old.
+// WasPaused reports that this node was paused. Package node drops all connections, because the data
+// buffered in them is stale.
 type WasPaused struct{ For time.Duration }
 
 func (*Send) effect()             {}

@@ -1,18 +1,18 @@
 package hold
 
-// Every change of hands raises the epoch of a partition. Three rules choose the next epoch:
+// Every change of holder raises the epoch of a partition. Three rules choose the next epoch:
 //
-//   - Claims take odd epochs, handoffs take even ones. The sender of a handoff may hear "the
-//     receiver holds the partition under epoch 4". Because 4 is even, this proves that the handoff
-//     arrived. A claim by the same receiver, from an older copy, would have an odd epoch.
-//   - A node that began alone claims epoch 1.
-//   - All other first claims take epoch 3.
+//   - Claims use odd epochs, and handoffs use even ones. The sender of a handoff may learn that the
+//     receiver holds the partition under epoch 4. Because 4 is even, this proves that the handoff
+//     arrived. A claim by the same receiver, from an older replica, would have an odd epoch.
+//   - A node that started alone claims epoch 1.
+//   - All other first claims use epoch 3.
 //
-// The last two rules are for a node that could call none of its seeds and began alone, as one side
-// of a split. The cluster that it could not call may still exist, and may hold every partition.
-// When they meet, the cluster's holds are higher, however young the start ID of the lone node is.
-// The lone node steps down and returns what it has spent. Two lone nodes that meet compare start
-// IDs, like all holds of one epoch.
+// The last two rules are for a node that reached none of its seeds and started alone, as one side
+// of a network partition. The cluster may still exist, and may hold every partition. When the two
+// meet, the cluster's holds are higher, however recent the lone node's start ID is. The lone node
+// steps down and returns what it has spent. Two lone nodes that meet compare start IDs, as all
+// holds of one epoch do.
 
 const (
 	aloneEpoch = 1

@@ -5,30 +5,30 @@ type Event interface{ event() }
 
 // Tick comes every Timers.Tick. If the last tick is older than Timers.MaxTickAge, the node was paused.
 type Tick struct {
-	Idle bool // for some seconds nobody has asked this node for anything
+	Idle bool // this node has received no request for a few seconds
 }
 
-// RunTimers lets the machine do what became due since the last event. Node sends it while
+// RunTimers lets the machine do what became due since the last event. Package node sends it while
 // Machine.HasTimers is true.
 type RunTimers struct{}
 
-// ViewChanged says which members are there, and where the ring places the partitions now.
+// ViewChanged reports the current members, and where the ring places the partitions.
 type ViewChanged struct {
 	// Home returns the home of a partition.
 	Home func(partition int) string
-	// Successors returns the members that should have copies of a partition while its home holds
-	// it. "" means nobody.
+	// Successors returns the members that should replicate a partition while its home holds it. ""
+	// means none.
 	Successors func(partition int) [2]string
 	// Zone is the zone of this node.
 	Zone string
 	// Members are the members that gossip lists as alive, without this node, sorted by name.
 	Members []Peer
-	// Left has the start IDs of members that said goodbye, by name.
+	// Left has the start IDs of members that left gracefully, by name.
 	Left map[string]uint64
-	// MayHold says that this node may hold partitions: it has started and is not closed. It stays
+	// MayHold is true if this node may hold partitions: it has started and is not closed. It stays
 	// true while the node leaves.
 	MayHold bool
-	// Alone says that this node could call none of its seeds and began alone: see epoch.go.
+	// Alone is true if this node reached none of its seeds and started alone: see aloneEpoch.
 	Alone bool
 }
 
@@ -39,65 +39,66 @@ type Peer struct {
 	Leaving bool // it is in no ring any more
 	Serving bool // it has started, and may hold partitions
 	// Unlisted: this run is known only from its messages, because gossip does not list it yet. The two
-	// nodes exchange pings instead of Alive and Confirm, and announce all holds once a second.
+	// nodes exchange pings instead of Heartbeat and Confirm, and announce all holds once a second.
 	Unlisted bool
 	Zone     string
 }
 
-// Received is a message from another member. The machine drops messages from an earlier start of
-// that member. It does not keep the Received after Step, so node may use its memory again.
+// Received is a message from another member. The machine drops messages from an earlier run of that
+// member. It does not keep the Received after Step, so the caller may reuse it.
 type Received struct {
 	From    string
 	StartID uint64 // of the sender
 	Message Message
-	// EntriesFit says that node can store the lines that came with the message. For a Copies, each
-	// Copy.NoRoom says it.
+	// EntriesFit is true if the table has capacity for the message's entries. A ReplicaBatch uses
+	// ReplicaUpdate.NoCapacity instead.
 	EntriesFit bool
 }
 
-// Unreachable says that nobody listens at the member's address. This start of the member will not
-// answer what it was sent.
+// Unreachable reports that nothing listens at the member's address. This run of the member will not
+// reply to what it was sent.
 type Unreachable struct {
 	Name    string
 	StartID uint64
 }
 
-// CheckFailed says that this node could not get a check to the holder. Node sends it again until
-// somebody decides the check.
+// CheckFailed reports that this node could not deliver a check to the holder. Package node repeats
+// it until the check is decided.
 type CheckFailed struct {
 	Partition int
-	// of the holder that was asked, directly or through another member; 0: there was nobody to ask
+	// Epoch is that of the holder that was tried, directly or through a relay; 0: there was none.
 	Epoch uint64
 }
 
-// RelayFound says that another member reaches a holder, and this node does not.
+// RelayFound reports that another member reaches a holder that this node does not.
 type RelayFound struct{ Holder, Through string }
 
-// ReplicationDue comes every Timers.BackupEvery. The machine then sends changes to the replicas.
+// ReplicationDue comes every Timers.ReplicateEvery. The machine then sends changes to the replicas.
 type ReplicationDue struct {
-	// Seq returns the partition's count of changes.
+	// Seq returns the partition's sequence number, which counts its changes.
 	Seq func(partition int) uint64
 }
 
-// Restored says that a snapshot on disk had lines of this partition, in this version. They are in
-// the table now.
+// Restored reports that this version of a partition was loaded from a snapshot into the table.
 type Restored struct {
 	Partition int
 	Version   Version
 }
 
-// HashKeyChanged says that the lines of this node are of no use, because it has taken over another hash key.
+// HashKeyChanged reports that this node has adopted another hash key, which invalidates all its
+// entries.
 type HashKeyChanged struct{}
 
-// Leave tells the machine to hand over everything that this node holds.
+// Leave tells the machine to hand off everything that this node holds.
 type Leave struct{}
 
-// Quit says that this node says goodbye now. Others may claim at once what it still holds. So this
-// node stops deciding, asking and answering. Checks go to the member that will claim the partition.
+// Quit reports that this node is announcing its departure. Others may immediately claim what it
+// still holds, so it stops deciding, claiming and replying. Checks go to the member that will claim
+// the partition.
 type Quit struct{}
 
-// Forget says that an operator gave the member up. It will not answer any more, and others may
-// claim what it held.
+// Forget reports that an operator has removed the member. It will not reply any more, and others
+// may claim what it held.
 type Forget struct{ Name string }
 
 func (Tick) event()           {}

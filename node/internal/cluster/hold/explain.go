@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// What people, metrics and snapshots want to know of a machine.
+// Read-only views of a machine, for explain, metrics and snapshots.
 
 // An Explanation is what the machine knows of one partition.
 type Explanation struct {
 	Hold            Hold
 	State           State
-	Unsure          bool   // this node must ask the others before it decides
-	Replica         string // has the complete copy; "" if nobody does, or nobody is known to
+	Unsure          bool   // this node must confirm its hold before it decides
+	Replica         string // has a complete replica; "" if no member is known to
 	Floor           uint64
 	ClaimedAt       time.Duration // see Route
 	UnderReplicated bool          // see Counts
@@ -22,14 +22,17 @@ type Explanation struct {
 // Explain returns what the machine knows of a partition.
 func (m *Machine) Explain(i int) Explanation {
 	p := &m.partitions[i]
-	return Explanation{Hold: p.hold, State: p.state, Unsure: p.unsure, Replica: p.replica, Floor: p.floor, ClaimedAt: p.claimedAt, UnderReplicated: m.isUnderReplicated(p, m.requiredReplicas())}
+	return Explanation{
+		Hold: p.hold, State: p.state, Unsure: p.unsure, Replica: p.replica, Floor: p.floor, ClaimedAt: p.claimedAt,
+		UnderReplicated: m.isUnderReplicated(p, m.requiredReplicas()),
+	}
 }
 
-// Hold returns the newest known hold of a partition, and what this node has of it.
+// Hold returns the newest known hold of a partition, and its state on this node.
 func (m *Machine) Hold(i int) (Hold, State) { return m.partitions[i].hold, m.partitions[i].state }
 
-// ReplicaVersion returns the version of this node's lines of a partition, for a snapshot; zero if it
-// has none. For a partition that this node holds, Seq is 0: only node knows the count of changes.
+// ReplicaVersion returns the version of this node's entries of a partition, for a snapshot, or zero
+// if it has none. For a partition that this node holds, Seq is 0, because only the table knows it.
 func (m *Machine) ReplicaVersion(i int) Version {
 	if p := &m.partitions[i]; p.holding() {
 		return Version{Epoch: p.hold.Epoch, StartID: p.hold.StartID}
@@ -37,14 +40,13 @@ func (m *Machine) ReplicaVersion(i int) Version {
 	return m.partitions[i].version
 }
 
-// Counts says how many partitions are in which state on this node.
+// Counts has the number of partitions in each state on this node.
 type Counts struct {
 	Held, Replicas, Frozen, Returning int
 	Unsure                            int
-	// UnderReplicated is how many partitions have counts that fewer other members have than should,
-	// as far as this node knows. While a member is gone, this may also be a partition that the
-	// member held, or one whose copy it had. What was spent since the last BackupDue or two does
-	// not count.
+	// UnderReplicated is the number of partitions with fewer complete replicas than required, as
+	// far as this node knows. While a member is gone, it includes the partitions that the member
+	// held or replicated. The usual replication lag does not count.
 	UnderReplicated int
 	HomeNotHeld     int // this node is the home, but does not hold it
 }
@@ -52,7 +54,7 @@ type Counts struct {
 // Counts counts all partitions.
 func (m *Machine) Counts() Counts {
 	var c Counts
-	copies := m.requiredReplicas()
+	required := m.requiredReplicas()
 	for i := range m.partitions {
 		p := &m.partitions[i]
 		switch p.state {
@@ -68,7 +70,7 @@ func (m *Machine) Counts() Counts {
 		if p.unsure {
 			c.Unsure++
 		}
-		if m.isUnderReplicated(p, copies) {
+		if m.isUnderReplicated(p, required) {
 			c.UnderReplicated++
 		}
 		if m.homeNotHeld(i) {
@@ -78,8 +80,8 @@ func (m *Machine) Counts() Counts {
 	return c
 }
 
-// Unheld counts the partitions for which nobody decides, as far as this node knows: it knows no holder,
-// or one that is gone, or is itself the holder and unsure.
+// Unheld counts the partitions for which no member decides, as far as this node knows: it knows no
+// holder, or one that is gone, or is itself the holder and unsure.
 func (m *Machine) Unheld() (n int) {
 	for i := range m.partitions {
 		p := &m.partitions[i]
@@ -92,7 +94,8 @@ func (m *Machine) Unheld() (n int) {
 	return n
 }
 
-// IncomingByHolder counts the partitions of Counts.HomeNotHeld by holder. "": this node knows none.
+// IncomingByHolder counts the partitions of Counts.HomeNotHeld by holder. The key "" means that the
+// holder is unknown.
 func (m *Machine) IncomingByHolder() map[string]int {
 	coming := map[string]int{}
 	for i := range m.partitions {
@@ -108,9 +111,8 @@ func (m *Machine) homeNotHeld(i int) bool {
 	return !m.leaving && m.partitions[i].state != StateHeld && m.home(i) == m.self.Name
 }
 
-// ReplicationLag returns how many partitions have changes that no replica has, and for how long the
-// oldest change has waited. seq returns the present count of changes of a partition, as in
-// BackupDue.
+// ReplicationLag returns how many partitions have changes that no replica has, and the age of the
+// oldest such change. seq returns a partition's current sequence number, as in ReplicationDue.
 func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int, oldest time.Duration) {
 	if len(m.peerNames) == 0 {
 		return 0, 0
@@ -125,19 +127,20 @@ func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int
 	return partitions, oldest
 }
 
-// requiredReplicas returns how many other members should have the lines of a partition that this node
-// holds. There are no more copies than members for them.
-func (m *Machine) requiredReplicas() (copies int) {
+// requiredReplicas returns how many replicas a partition that this node holds should have. The
+// number of eligible members limits it.
+func (m *Machine) requiredReplicas() int {
+	count := 0
 	for _, name := range m.peerNames {
-		if m.canHold(name) && copies < m.cfg.Replicas {
-			copies++
+		if m.canHold(name) && count < m.cfg.Replicas {
+			count++
 		}
 	}
-	return max(copies, 1)
+	return max(count, 1)
 }
 
-// isUnderReplicated reports whether fewer other members than should are known to have this node's counts
-// of the partition.
+// isUnderReplicated reports whether fewer than due other members are known to have this node's
+// counters of the partition.
 func (m *Machine) isUnderReplicated(p *partition, due int) bool {
 	if m.cfg.NoReplicas || len(m.peerNames) == 0 {
 		return false
@@ -145,7 +148,8 @@ func (m *Machine) isUnderReplicated(p *partition, due int) bool {
 	switch p.state {
 	case StateHeld, StateFrozen:
 		for _, rep := range p.replicas {
-			if late := rep.behindSince != 0 && m.now-rep.behindSince > m.usualReplicationLag(); rep.complete && !late && m.hears(rep.to, rep.startID) {
+			late := rep.behindSince != 0 && m.now-rep.behindSince > m.usualReplicationLag()
+			if rep.complete && !late && m.hears(rep.to, rep.startID) {
 				due--
 			}
 		}

@@ -2,23 +2,23 @@ package hold
 
 import "time"
 
-// A holder hands a partition over when its home is another member. First the receiver gets a
-// complete copy, as any replica does. Then the holder freezes the partition and sends the last
-// changes together with the hold. The freeze lasts one round trip.
+// A holder hands a partition off when its home is another member. The receiver first becomes a
+// complete replica. Then the holder freezes the partition, and sends the final changes together
+// with the hold. The freeze lasts one round trip.
 
-// A pendingHandoff is a Handoff without an answer so far. The partition is frozen.
+// A pendingHandoff is a Handoff that awaits its reply. The partition is frozen.
 type pendingHandoff struct {
 	msg       *Handoff // to the holder of msg.Hold
 	startedAt time.Duration
-	sentAt    time.Duration // the last time
+	sentAt    time.Duration // of the latest attempt
 }
 
-// maxHandoffs limits the handoffs under way, and so the number of frozen partitions. Machine.window
+// maxHandoffs limits the handoffs in flight, and so the number of frozen partitions. Machine.window
 // raises it.
 const maxHandoffs = 64
 
-// handOver begins a handoff, if all is ready: the home has the complete copy, nothing is on its way
-// there, and what this node lent of the partition is back.
+// handOver starts a handoff if the home is a complete replica, no batch is in flight to it, and all
+// leases of the partition have been returned.
 func (m *Machine) handOver(i int) {
 	p := &m.partitions[i]
 	p.handoffDue = false
@@ -31,7 +31,7 @@ func (m *Machine) handOver(i int) {
 	}
 	to := m.home(i)
 	if m.leaving {
-		to = rep.to // the home, or another member if the home cannot take it: see replicaFor
+		to = rep.to // the home, or another member if the home cannot take it: see firstReplicaFor
 	}
 	if to != rep.to || rep.startID != m.startIDOf(to) || !m.mayReceive(to) || m.now < p.refusedUntil {
 		return
@@ -46,14 +46,14 @@ func (m *Machine) handOver(i int) {
 		Generation: p.generation, Base: rep.acked, Leaving: m.leaving, ClaimedAgo: m.claimedAgo(p),
 	}
 	for _, o := range p.replicas[1:] {
-		m.markDirtyForOthers(o) // the receiver may lack these lines
+		m.markDirtyForOthers(o) // the receiver may lack these entries
 	}
 	m.becomeFrozen(i, &pendingHandoff{msg: msg, startedAt: m.now, sentAt: m.now})
 	m.send(to, msg)
 }
 
-// runHandoffTimers repeats a Handoff, and begins a claim if no answer comes. The sender never
-// simply goes on deciding: the receiver may have got the Handoff, and decide.
+// runHandoffTimers repeats a Handoff, and starts a claim if no reply comes. The sender must not
+// simply resume, because the receiver may have the Handoff and be deciding.
 func (m *Machine) runHandoffTimers(i int) {
 	p := &m.partitions[i]
 	pending := p.handoff
@@ -76,7 +76,7 @@ func (m *Machine) runHandoffTimers(i int) {
 func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 	i := msg.Partition()
 	p := &m.partitions[i]
-	if p.hold == msg.Hold && p.holding() { // the Handoff came twice
+	if p.hold == msg.Hold && p.holding() { // a duplicate
 		m.send(from.Name, &HandoffReply{PartitionID(i), msg.Hold, true, StoreOK, p.hold, p.floor})
 		return
 	}
@@ -86,11 +86,11 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 	}
 	h := msg.Hold
 	if sender := m.peers[from.Name]; msg.Leaving && !sender.Leaving && sender.StartID == from.StartID {
-		// Gossip may tell of the leave later. Until then the ring still names the sender as home,
-		// and it must not get the partition back: it may be gone before it refuses.
+		// Gossip may report the leave later. Until then the ring still names the sender as home. It
+		// must not get the partition back, because it may exit before it refuses.
 		sender.Leaving = true
 	}
-	// The sender keeps its lines, so it is the first replica.
+	// The sender keeps its entries, so it is the first replica.
 	x := holder{generation: msg.Generation, staleReplicas: []string{from.Name}, replicas: []*replication{{
 		to: from.Name, startID: from.StartID, member: m.peers[from.Name], complete: true, acked: Version{h.Epoch, h.StartID, msg.Seq},
 	}}}
@@ -108,12 +108,13 @@ func (m *Machine) checkHandoff(msg *Handoff, fits bool) StoreResult {
 	i := msg.Partition()
 	p := &m.partitions[i]
 	h := msg.Hold
+	epochTaken := h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)
 	switch {
 	case m.leaving, h.StartID != m.self.StartID, p.hold.Compare(h) >= 0, p.holding(), p.state == StateReturning:
 		return StoreSuperseded
 	case !msg.Leaving && m.home(i) != m.self.Name && m.ruleEnabled(RuleHomeAgrees):
 		return StoreSuperseded
-	case m.ruleEnabled(RuleEpochFloor) && (h.Epoch < p.floor || p.promise.epoch == h.Epoch || (p.claim != nil && p.claim.epoch == h.Epoch)):
+	case m.ruleEnabled(RuleEpochFloor) && epochTaken:
 		return StoreNotReady
 	case !p.hasVersion(msg.Base):
 		return StoreNoBase
@@ -123,7 +124,7 @@ func (m *Machine) checkHandoff(msg *Handoff, fits bool) StoreResult {
 	return StoreOK
 }
 
-// refuseHandoff refuses a Handoff for good. The higher floor also refuses every repetition of it.
+// refuseHandoff refuses a Handoff permanently: the raised floor also refuses every retry of it.
 func (m *Machine) refuseHandoff(from Peer, msg *Handoff, result StoreResult) {
 	p := &m.partitions[msg.Partition()]
 	p.floor = max(p.floor, msg.Hold.Epoch+1)
@@ -135,16 +136,15 @@ func (m *Machine) onHandoffReply(from Peer, reply *HandoffReply) {
 	p := &m.partitions[i]
 	pending := p.handoff
 	if pending == nil || pending.msg.Hold != reply.Offered || reply.OK || from.StartID != reply.Offered.StartID {
-		return // learnHold has ended a handoff that was taken
+		return // learnHold has completed a handoff that was accepted
 	}
 	if p.claim != nil {
 		m.endClaim(i)
 	}
 	p.floor = max(p.floor, pending.msg.Hold.Epoch, reply.Floor)
 	if reply.Result == StoreNotReady {
-		// Only the epoch was too low: rounds that found nothing have raised the receiver's floor.
-		// While a link is down there is such a round every second. So try again at once, before the
-		// next one.
+		// Only the epoch was too low, because inconclusive rounds have raised the receiver's floor.
+		// While a link is down there is such a round every second, so retry before the next one.
 		p.refusedUntil = m.now + m.timers.Tick
 	} else {
 		p.refusedUntil = m.now + m.timers.RefusedPause
@@ -155,7 +155,7 @@ func (m *Machine) onHandoffReply(from Peer, reply *HandoffReply) {
 	m.becomeThawed(i)
 }
 
-// completeHandoff ends a handoff that the receiver has taken.
+// completeHandoff ends a handoff that the receiver has accepted.
 func (m *Machine) completeHandoff(i int) {
 	p := &m.partitions[i]
 	msg := p.handoff.msg

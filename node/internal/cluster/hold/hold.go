@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// A Hold says that a member holds a partition since an epoch. A higher hold is newer: it replaced
-// the lower one. A hold never changes once a member has installed it.
+// A Hold records that a member holds a partition under an epoch. A higher hold supersedes a lower
+// one. A hold never changes once a member has installed it.
 type Hold struct {
 	Epoch   uint64
 	StartID uint64 // of the holder's process
@@ -31,11 +31,11 @@ func (h Hold) String() string {
 	return fmt.Sprintf("%d by %s", h.Epoch, h.Holder)
 }
 
-// A Version says how new a copy of a partition is. Copies made under a higher hold are newer. Under
-// one hold, the copy with more changes is newer. The zero Version means "no copy".
+// A Version orders the replicas of a partition. A replica made under a higher hold is newer. Under
+// one hold, the higher sequence number is newer. The zero Version means "no replica".
 type Version struct {
-	Epoch, StartID uint64 // of the hold under which the copy was made
-	Seq            uint64 // the holder's count of changes; the next holder goes on counting from it
+	Epoch, StartID uint64 // of the hold under which the replica was made
+	Seq            uint64 // the holder's count of changes; the next holder continues from it
 }
 
 // Compare orders versions. The higher one is newer.
@@ -43,14 +43,14 @@ func (v Version) Compare(o Version) int {
 	return cmp.Or(cmp.Compare(v.Epoch, o.Epoch), cmp.Compare(v.StartID, o.StartID), cmp.Compare(v.Seq, o.Seq))
 }
 
-// A State is what a node has of a partition. The package page shows how one state follows another.
+// A State is a node's role for a partition. README.md shows the transitions.
 type State uint8
 
 const (
-	StateNone      State = iota // no lines
+	StateNone      State = iota // no entries
 	StateHeld                   // this node decides, unless it is unsure
-	StateReplica                // a copy, for the case that the holder crashes
-	StateFrozen                 // a handoff is under way: nobody decides
+	StateReplica                // a replica, in case the holder crashes
+	StateFrozen                 // a handoff is in flight, and no member decides
 	StateReturning              // another member holds the partition; this node still has to return what it spent
 )
 

@@ -2,9 +2,9 @@ package hold
 
 import "time"
 
-// What this node does when it learns that it may be wrong about who holds a partition.
+// What this node does when it learns that its knowledge of the holder may be outdated.
 
-// learnHold takes note that another member has installed the hold h. If h is newer than this node's
+// learnHold records that another member has installed the hold h. If h is newer than this node's
 // own hold, this node stops deciding at once and returns what it has spent.
 func (m *Machine) learnHold(i int, h Hold) {
 	p := &m.partitions[i]
@@ -38,15 +38,15 @@ func (m *Machine) learnHold(i int, h Hold) {
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
 	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !asked)):
-		// The new holder may lack lines that this node has. Either these lines were spent or
-		// restored here, and at most an earlier holder got them. Or this node was the replica, and
-		// the new holder claimed without asking it.
+		// The new holder may lack entries that this node has. Either they were spent or restored
+		// here, and at most an earlier holder got them. Or this node was the replica, and the new
+		// holder claimed without polling it.
 		m.becomeReturning(i)
 	}
 }
 
-// restored takes lines from a snapshot for a copy. No holder sends changes to this copy, so the
-// first member that holds the partition must get it.
+// restored treats the entries from a snapshot as a replica. No holder updates this replica, so it
+// must be returned to the partition's first holder.
 func (m *Machine) restored(e Restored) {
 	p := &m.partitions[e.Partition]
 	if p.state == StateNone && !p.hold.Known() {
@@ -55,9 +55,8 @@ func (m *Machine) restored(e Restored) {
 	}
 }
 
-// paused handles the end of a pause: this node was stopped for longer than Timers.MaxTickAge. A
-// starting node has no hold that another member could have claimed, and nobody hands it one. So it
-// goes on with its connections.
+// paused handles the end of a stall longer than Timers.MaxTickAge. A starting node has no hold that
+// another member could have claimed, and receives no handoff, so it keeps its connections.
 func (m *Machine) paused(late time.Duration) {
 	m.lastPauseAt = m.now
 	if !m.mayHold {
@@ -67,9 +66,9 @@ func (m *Machine) paused(late time.Duration) {
 	m.becomeUnsure()
 }
 
-// becomeUnsure is for a node that may have missed that others claimed its partitions: it was
-// paused, or it is deaf. It decides nothing until it has asked the others. Rounds and probes from
-// before are void.
+// becomeUnsure is for a node that was paused or is deaf, and so may have missed claims of its
+// partitions. It decides nothing until the other members have confirmed its holds. Earlier rounds
+// and probes are void.
 func (m *Machine) becomeUnsure() {
 	for _, name := range m.peerNames {
 		m.abandonBatch(m.peers[name])

@@ -9,19 +9,18 @@ import (
 // A Config has the settings of a Machine. Name, StartID, Partitions and Timers are required.
 type Config struct {
 	Name       string // of this node
-	StartID    uint64 // of this process; a later start of the same name has a higher one
+	StartID    uint64 // of this process; a later run of the same name has a higher one
 	Partitions int
 	Timers     Timers
 	Rand       *rand.Rand    // spreads retries; nil: seeded with StartID
-	LeaseTerm  time.Duration // longest time for which this node lends hits; 0: it lends none
-	NoReplicas bool          // make copies for handoffs only: a crash forgets what was spent
-	Replicas   int           // how many other members have a copy for a crash: 1 or MaxCopies; 0: 1
-	Disabled   Rules         // rules to leave out, for tests
+	LeaseTerm  time.Duration // longest term of the leases that this node grants; 0: it grants none
+	NoReplicas bool          // replicate only for handoffs: a crash loses the counters
+	Replicas   int           // replicas per partition: 1 or MaxReplicas; 0: 1
+	Disabled   Rules         // rules to turn off, for tests
 }
 
-// A Machine knows who holds each partition, as far as one node can know. It is not safe for
-// concurrent use: node steps it from one goroutine. Its clock is the time that Step is given,
-// counted from any fixed moment.
+// A Machine is one node's knowledge of who holds each partition. It is not safe for concurrent use.
+// Its clock is the time passed to Step, counted from any fixed moment.
 type Machine struct {
 	cfg        Config
 	timers     Timers        // cfg.Timers, extended for roundTrip
@@ -37,7 +36,8 @@ type Machine struct {
 	replicatedAt   time.Duration // last BackupDue
 	announceAt     time.Duration // next announceAll to members of the release before
 	lastActivityAt time.Duration // when an event came that may have changed more than the time
-	lastNumber     uint64        // numbers rounds, probes, backups and returns, so that a late answer is recognised
+	// numbers rounds, probes, backups and returns, so that a late answer is recognised
+	lastNumber uint64
 
 	// What the last ViewChanged said. See there.
 	home       func(int) string
@@ -100,12 +100,12 @@ func New(cfg Config) *Machine {
 	}
 }
 
-// Step handles one event at the time now. It returns what node must do, in order. The effects are
+// Step handles one event at the time now, and returns the effects to execute, in order. They are
 // valid until the next Step.
 //
-// Step looks at the age of the last tick before it handles any event. If the tick is too old, this
-// node was paused. A message that waited in a buffer during the pause is as dangerous as a late
-// check: see the "paused node" section of README.md.
+// Step checks the age of the last tick before it handles any event. If the tick is too old, this
+// node was paused. A message that was buffered during the pause is as dangerous as a late check:
+// see "A paused node" in README.md.
 func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	m.now = max(m.now, now)
 	m.effects = m.effects[:0]
@@ -122,7 +122,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 		m.paused(late)
 		m.lastTick = m.now
 		if _, message := e.(*Received); message {
-			e = nil // it may have waited during the pause, like all that is still in its connection
+			e = nil // it may have been buffered during the pause, like the rest of its connection
 		}
 	}
 	if !isRoutine(e) {
@@ -185,7 +185,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	return m.effects
 }
 
-// isRoutine reports whether an event comes again and again, also if nothing happens.
+// isRoutine reports whether an event is periodic, and occurs even in an idle cluster.
 func isRoutine(e Event) bool {
 	switch e := e.(type) {
 	case Tick, ReplicationDue:
@@ -197,10 +197,11 @@ func isRoutine(e Event) bool {
 	return false
 }
 
-// IsQuiescent reports whether nothing has happened for a while, and no answer is due. Then it is enough
-// to look at all partitions once a second.
+// IsQuiescent reports whether nothing has happened for a while and no batch is in flight. Scanning
+// all partitions once a second is then enough.
 func (m *Machine) IsQuiescent() bool {
-	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, func(name string) bool { return m.peers[name].sender.sent != nil })
+	awaitsReply := func(name string) bool { return m.peers[name].sender.sent != nil }
+	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, awaitsReply)
 }
 
 func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }
@@ -212,8 +213,8 @@ func (m *Machine) send(to string, msg Message) {
 	}
 }
 
-// onMessage passes a message to its handler. While this node starts, it only answers claims and
-// probes, and refuses what it is given.
+// onMessage dispatches a message to its handler. A starting node only replies to claims, probes and
+// Confirms, and refuses replicas and handoffs.
 func (m *Machine) onMessage(e *Received) {
 	if !m.heardFrom(e.From, e.StartID) {
 		return
@@ -275,18 +276,17 @@ func (m *Machine) onMessage(e *Received) {
 	}
 }
 
-// installedHold returns the hold that a message states as a fact: a member has installed it. The zero
-// Hold: it states none. So each message is judged by the sender's start (heardFrom) and by its hold
-// here, before its handler sees it. Three kinds are missing:
+// installedHold returns the hold that a message reports as installed, or the zero Hold. Each
+// message is thus screened by its sender's run (heardFrom) and by its hold before its handler runs.
+// Three kinds are missing:
 //
 //   - A Handoff only offers a hold.
-//   - What a ClaimReply says counts when its round ends.
-//   - A Copies has a hold for each partition (takeCopy), and a CopiesReply too.
+//   - A ClaimReply counts when its round ends.
+//   - A ReplicaBatch and its reply have a hold for each partition (acceptUpdate).
 func (m *Machine) installedHold(msg Message) Hold {
 	switch msg := msg.(type) {
 	case *ClaimRequest:
-		// The target may be only an offer of the claimer. And this node knows best what it holds
-		// itself.
+		// The target may be only the claimer's offer. And this node knows best what it holds itself.
 		if (!msg.InFlight || !m.ruleEnabled(RuleInFlightIsNoFact)) && msg.Target.StartID != m.self.StartID {
 			return msg.Target
 		}
@@ -309,7 +309,7 @@ func (m *Machine) installedHold(msg Message) Hold {
 	return Hold{}
 }
 
-// quit gives up every partition, because this node says goodbye now.
+// quit gives up every partition, because this node is announcing its departure.
 func (m *Machine) quit() {
 	m.hasQuit, m.leaving = true, true
 	for i := range m.partitions {
@@ -317,7 +317,7 @@ func (m *Machine) quit() {
 		if p.holding() {
 			m.emit(StopHolding{i, p.hold, false})
 		}
-		p.claim, p.promise = nil, promise{} // nobody is told any more
+		p.claim, p.promise = nil, promise{} // no Release is sent any more
 		m.becomeNone(i)
 	}
 	clear(m.timersNeeded)

@@ -7,21 +7,21 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A partition is what the machine knows of one partition. What only one state needs is in the
-// struct of that state. It is zero in all others: the become… functions (become.go) see to that.
+// A partition is the machine's state for one partition. Fields that only one state needs are in the
+// struct of that state, which transition.go zeroes in all other states.
 type partition struct {
 	state        State
-	routeChanged bool // the partition is in Machine.routesNoted
+	routeChanged bool // the partition is in Machine.changedRoutes
 
-	hold Hold // the highest hold known to be installed; it never gets lower
+	hold Hold // the highest hold known to be installed; it never decreases
 	// floor is the highest epoch seen in any message. It is never below hold.Epoch. A handoff below
 	// it is refused, and a claim must go above it.
 	floor   uint64
-	replica string // the member that has the holder's complete copy, as far as this node knows
-	unheld  bool   // a serving member has said that it knows no holder
+	replica string // the holder's complete replica, as far as this node knows
+	unheld  bool   // a serving member has replied that it knows no holder
 
 	holder        // StateHeld, StateFrozen
-	replicaState  // StateCopy, StateReturning
+	replicaState  // StateReplica, StateReturning
 	pendingReturn // StateReturning
 
 	// This node as a voter (vote.go).
@@ -31,50 +31,53 @@ type partition struct {
 	// This node as a claimer (claim.go).
 	claim       *claim        // this node's round, nil if there is none
 	nextClaimAt time.Duration // no new round before
-	// rounds in a row that were won, but without a word from a member that may have the newest copy
+	// silentRounds counts consecutive rounds that were won without a reply from a member that may
+	// have the newest replica.
 	silentRounds int
-	// A round found the holder foundHold alive. No new round begins against it until foundUntil.
+	// A round found the holder of foundHold alive. No new round starts against it until foundUntil.
 	foundHold  Hold
 	foundUntil time.Duration
 }
 
-// A holder is what a node knows of a partition that it holds.
+// A holder is the state of a partition that this node holds.
 type holder struct {
-	unsure     bool                 // it must ask the others before it decides: it was paused or deaf
+	unsure     bool                 // it was paused or deaf, and must confirm its hold before it decides
 	needsRound bool                 // it is unsure, and a Confirm is not enough
-	generation table.GenerationName // that it writes into
+	generation table.GenerationName // that new hits are counted in
 	heldSince  time.Duration        // when this node got the hold
-	// when a part of the lines was last claimed, 0: never. Some hits may be missing since then
+	// claimedAt is when the partition was last claimed, or 0 for never. Hits from before may be
+	// missing.
 	claimedAt     time.Duration
-	replicas      []*replication // at most Config.Copies. The first one gets the partition if it is handed over
-	staleReplicas []string       // members with older copies, kept until the replicas have everything
+	replicas      []*replication // at most Config.Replicas; the first one receives a handoff
+	staleReplicas []string       // previous replicas, kept until the current ones are complete
 
-	mayLease         bool            // the partition is to stay here, so this node may lend hits of it
-	leasesReturnedAt time.Duration   // no handoff before: what this node lent is not back yet
+	mayLease         bool            // the partition is to stay here, so this node may grant leases
+	leasesReturnedAt time.Duration   // no handoff before: leases are outstanding
 	refusedUntil     time.Duration   // no handoff before: the last one was refused
-	handoffDue       bool            // the handoff is ready, and waits only for other handoffs or for loans
+	handoffDue       bool            // the handoff is ready, and waits only for other handoffs or for leases
 	handoff          *pendingHandoff // not nil exactly in StateFrozen
 }
 
-// A replicaState says which lines of another holder this node has.
+// A replicaState describes the entries that this node has of a partition that it does not hold.
 type replicaState struct {
 	version       Version
-	fromBatch     uint64        // number of the Copies that the copy is from; 0: from none
-	hasOwnEntries bool          // it has lines that were spent or restored here; the next holder must get them too
-	orphanedAt    time.Duration // when this node heard that the next holder has another replica; 0: it has not
+	fromBatch     uint64        // number of the batch that last updated them; 0: none
+	hasOwnEntries bool          // some were spent or restored here, so the next holder must get them
+	orphanedAt    time.Duration // when this node learned that the next holder has another replica; 0: it has not
 }
 
-// holding reports whether this node has the hold of the partition. It may still be unsure, or hand
-// the partition over.
+// holding reports whether this node has the hold of the partition. It may still be unsure, or be
+// handing the partition off.
 func (p *partition) holding() bool { return p.state == StateHeld || p.state == StateFrozen }
 
-// hasVersion reports whether this node's copy includes the version base, so that changes since then
-// can be added.
+// hasVersion reports whether this node's replica includes the version base, so that later changes
+// can be applied.
 func (p *partition) hasVersion(base Version) bool {
-	return p.state == StateReplica && p.version.Epoch == base.Epoch && p.version.StartID == base.StartID && p.version.Seq >= base.Seq
+	v := p.version
+	return p.state == StateReplica && v.Epoch == base.Epoch && v.StartID == base.StartID && v.Seq >= base.Seq
 }
 
-// markRouteChanged has Step emit RouteChanged for the partition.
+// markRouteChanged makes Step emit RouteChanged for the partition.
 func (m *Machine) markRouteChanged(i int) {
 	m.holdsChanged = true
 	if p := &m.partitions[i]; !p.routeChanged {
@@ -86,13 +89,13 @@ func (m *Machine) markRouteChanged(i int) {
 // needTimers has runTimers look at the partition until nothing in it waits for a time.
 func (m *Machine) needTimers(i int) { m.timersNeeded[i/64] |= 1 << (i % 64) }
 
-// needsTimers reports whether something in the partition waits for a time.
+// needsTimers reports whether the partition has a pending timeout or retry.
 func (p *partition) needsTimers() bool {
 	return p.claim != nil || p.promise.probe != 0 || p.handoff != nil || p.handoffDue || p.unsure || p.state == StateReturning
 }
 
-// HasTimers reports whether something may have to happen before the next tick. While it does, node
-// sends a RunTimers event every 2 ms.
+// HasTimers reports whether something may become due before the next tick. While it does, package
+// node sends a RunTimers event every 2 ms.
 func (m *Machine) HasTimers() bool {
 	for _, set := range m.timersNeeded {
 		if set != 0 {

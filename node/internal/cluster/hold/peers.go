@@ -11,42 +11,41 @@ type peer struct {
 	inGossip bool          // gossip lists it as alive
 	heardAt  time.Duration // when its last message came, 0: never
 
-	packetArrivedAt    time.Duration // when its last packet arrived here: see reach.go
-	needsAnnouncements bool          // its last packet came after a silence: see PacketArrived
+	packetArrivedAt    time.Duration // when its last packet arrived here: see liveness.go
+	needsAnnouncements bool          // its last packet ended a silence: see PacketArrived
 	silentSince        time.Duration // when the last message before that silence came
 	packetAcceptedAt   time.Duration // when it last accepted a packet from this node
-	pace               Pace          // as its last Alive said
-	checksumDiff       uint64        // between what that said of its holds, and what this node knew of them; 0: none
-	queriedAt          time.Duration // when this node last asked it what it holds; 0: never
+	pace               Pace          // from its last heartbeat
+	checksumDiff       uint64        // its checksum of holds minus this node's, at its last heartbeat
+	queriedAt          time.Duration // when this node last sent it a HolderQuery; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
 	replacedAt time.Duration
 	// unreachedSince is when a round first found that nobody reaches the member though its packets
 	// arrive; 0: it was reached since.
 	unreachedSince time.Duration
 
-	// Checks for this member go through the member relay, because it reaches this one and this node
-	// does not. "": there is none. See reach.go.
+	// relay is the member that forwards checks to this one, because this node cannot reach it
+	// directly; "": none. See route.go.
 	relay      string
 	relaySince time.Duration
 
-	avoidUntil time.Duration // no backups and handoffs before
-	// fullUntil: the member's table was full. Until then it gets no copies for a crash, only what
-	// will be handed over.
+	avoidUntil time.Duration // no replication and no handoffs before
+	// The member's table was full. Until fullUntil it gets only replicas that prepare a handoff.
 	fullUntil time.Duration
 
-	sender batchSender // the copies for a crash that this member has
+	sender batchSender
 }
 
-// heardRecentlyTicks is how many ticks a member is still asked in rounds after its last message,
-// though gossip does not list it. Gossip may learn of a new or returned member seconds later.
-const heardRecentlyTicks = 100 // ticks
+// heardRecentlyTicks is how long after its last message a member that gossip does not list is still
+// polled in rounds. Gossip may learn of a new or returning member seconds later.
+const heardRecentlyTicks = 100
 
 func (m *Machine) heardRecently(member *peer) bool {
 	at := max(member.heardAt, member.packetArrivedAt)
 	return at > 0 && m.now-at < heardRecentlyTicks*m.timers.Tick
 }
 
-// markReturned notes that a member is new, or back after a long silence.
+// markReturned records that a member is new, or back after a long silence.
 func (m *Machine) markReturned(member *peer) {
 	member.avoidUntil = 0
 	if i, ok := slices.BinarySearch(m.peerNames, member.Name); !ok && member.StartID > m.gone[member.Name] {
@@ -54,12 +53,12 @@ func (m *Machine) markReturned(member *peer) {
 	}
 }
 
-// avoid sends no backups and handoffs to a member for a time.
+// avoid suspends replication and handoffs to a member for the duration d.
 func (m *Machine) avoid(member *peer, d time.Duration) {
 	member.avoidUntil = max(member.avoidUntil, m.now+d)
 }
 
-// peer returns what is known of a member, also if it is the first time that this node hears of it.
+// getOrAdd returns the state of a member, and creates it for an unknown one.
 func (m *Machine) peer(name string) *peer {
 	member := m.peers[name]
 	if member == nil {
@@ -92,13 +91,13 @@ func (m *Machine) viewChanged(e ViewChanged) {
 			member.pace = PaceBusy
 		}
 		if seen.StartID >= member.StartID {
-			// A Handoff may have told of the leave before gossip does.
+			// A Handoff may have reported the leave before gossip does.
 			seen.Leaving = seen.Leaving || (seen.StartID == member.StartID && member.Leaving)
 			member.Peer = seen
 		}
 		member.inGossip = true
 		if _, gone := e.Left[seen.Name]; !gone && m.gone[seen.Name] == seen.StartID {
-			delete(m.gone, seen.Name) // an operator gave it up, but it is back after a split
+			delete(m.gone, seen.Name) // an operator removed it, but it is back after a network partition
 		}
 	}
 	for name, start := range e.Left {
@@ -125,8 +124,8 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	m.rebalance()
 }
 
-// heardFrom takes note of a message's sender. It returns false if the message is from an earlier
-// start of that member.
+// heardFrom records the sender of a message. It returns false if the message is from an earlier run
+// of that member.
 func (m *Machine) heardFrom(name string, start uint64) bool {
 	if name == m.self.Name || name == "" {
 		return false
@@ -136,12 +135,11 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		return false
 	}
 	if start <= m.gone[name] {
-		return true // a message from before its goodbye
+		return true // sent before it left
 	}
 	if start > member.StartID {
-		// The member was started again, and gossip does not know yet. What the earlier start held
-		// can be claimed.
-		// until gossip says of which release it is
+		// The member has restarted, and gossip does not know yet. What its earlier run held can be
+		// claimed.
 		member.Peer = Peer{Name: name, StartID: start, Serving: member.Serving, Unlisted: true}
 		member.fullUntil = 0
 		member.relay = ""
@@ -173,14 +171,14 @@ func (m *Machine) isListed(name string) bool {
 	return name == m.self.Name || (member != nil && member.inGossip && member.StartID > m.gone[name])
 }
 
-// canHold reports whether a member may be given copies and holds.
+// canHold reports whether a member may be given replicas and holds.
 func (m *Machine) canHold(name string) bool {
 	member := m.peers[name]
 	return member != nil && member.inGossip && member.Serving && !member.Leaving && member.StartID > m.gone[name]
 }
 
-// hasEnded reports whether the holder's process has certainly ended: it said goodbye, or a later
-// start of it is known.
+// hasEnded reports whether the holder's process has certainly ended: it has left, or a later run of
+// it is known.
 func (m *Machine) hasEnded(h Hold) bool {
 	if !m.ruleEnabled(RuleStartID) {
 		return m.gone[h.Holder] >= h.StartID && h.Known()
@@ -194,7 +192,7 @@ func (m *Machine) hasEnded(h Hold) bool {
 // isGone reports whether the holder's process has ended, or gossip does not list it.
 func (m *Machine) isGone(h Hold) bool { return m.hasEnded(h) || !m.isListed(h.Holder) }
 
-// unreachable gives up everything that waits for an answer from this member.
+// unreachable abandons everything that awaits a reply from this member.
 func (m *Machine) unreachable(e Unreachable) {
 	if e.StartID != 0 && e.StartID < m.startIDOf(e.Name) {
 		return
@@ -231,7 +229,7 @@ func (m *Machine) unreachable(e Unreachable) {
 	}
 }
 
-// forget gives a member up, because an operator says that it will not come back.
+// forget removes a member that an operator has declared permanently gone.
 func (m *Machine) forget(name string) {
 	if member := m.peers[name]; member != nil && !member.inGossip {
 		m.gone[name] = max(m.gone[name], member.StartID)

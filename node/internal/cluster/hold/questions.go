@@ -19,8 +19,8 @@ const (
 	maxRequests = 12 << 10
 )
 
-// startBackgroundClaim begins a round that can wait, if not too many are under way. It is tried again with
-// the next timers, or the next rebalance.
+// startBackgroundClaim begins a round that can wait, if not too many are under way. It is tried
+// again with the next timers, or the next rebalance.
 func (m *Machine) startBackgroundClaim(i int) {
 	if m.rounds > 0 && m.rounds*len(m.peerNames) >= m.requestsAllowed {
 		m.rebalanceAt = min(m.rebalanceAt, m.now+m.timers.Tick)

@@ -1,10 +1,10 @@
 package hold
 
-// Which partitions should change hands because members came or went? The ring names the home of
-// each partition. A holder hands its partition over to the home, at most maxHandoffs at a time
-// (handoff.go). If the holder is gone, the home or the successor claims the partition.
+// Rebalancing moves partitions after members join or leave. A holder hands its partitions off to
+// their homes, at most maxHandoffs at a time (handoff.go). If the holder is gone, the home or the
+// successor claims the partition.
 
-// rebalance hands over what should be held elsewhere, and claims partitions whose holder is gone.
+// rebalance hands off what should be held elsewhere, and claims partitions whose holder is gone.
 func (m *Machine) rebalance() {
 	if !m.mayHold || m.hasQuit {
 		return
@@ -25,9 +25,9 @@ func (m *Machine) rebalance() {
 		case p.hold.StartID == m.self.StartID:
 			m.startBackgroundClaim(i) // this node does not hold the partition, though others think so
 		case m.isGone(p.hold), m.isBeingReplaced(p.hold):
-			// Both may claim, in case one of them sees other members than the rest. If both began
-			// at the same moments, each would take promises that the other one needs, for ever: so
-			// the home mostly waits.
+			// Both may claim, in case one of them has a different view. If both always started at
+			// the same moment, each would take promises that the other needs, in a livelock. So the
+			// home mostly waits.
 			if m.successor(i) == m.self.Name || (m.home(i) == m.self.Name && m.rand.IntN(4) == 0) {
 				m.startBackgroundClaim(i)
 			}
@@ -36,11 +36,11 @@ func (m *Machine) rebalance() {
 }
 
 // longSilence is how long a member must be silent, in Timers.CheckTimeout, before the claim of one
-// of its partitions leads to the claim of all, and before rounds stop waiting for its copies. After
-// a shorter stall it is likely to be back soon.
+// of its partitions leads to the claim of all, and before rounds stop waiting for its replicas.
+// After a shorter stall it is likely to be back soon.
 const longSilence = 5
 
-// recordTakeover notes that a hold follows another one.
+// recordTakeover records when a claim has replaced a member's hold.
 func (m *Machine) recordTakeover(old, next Hold) {
 	claimed := next.Epoch%2 == 1 && next.Holder != old.Holder
 	if member := m.peers[old.Holder]; claimed && member != nil && member.StartID == old.StartID {
@@ -65,8 +65,8 @@ func (m *Machine) isLongSilent(member *peer) bool {
 	return last != 0 && m.now-last >= longSilence*m.timers.CheckTimeout+m.slack(member)
 }
 
-// MayQuit reports whether a leaving node is done. It has handed over everything, or nobody can take
-// it. And it has got back what it lent, so that the last snapshot has this too.
+// MayQuit reports whether a leaving node is done: it has handed off everything, or no member can
+// take it. Its leases must also have been returned, so that the final snapshot includes them.
 func (m *Machine) MayQuit() bool {
 	if m.now < m.mayQuitAt && len(m.peerNames) > 0 {
 		return false

@@ -177,7 +177,8 @@ func TestNoReplicas(t *testing.T) {
 	if effects := b.do(due); len(effects) > 0 {
 		t.Errorf("and again: %q", effects)
 	}
-	b.from("c", &hold.ReplicaBatchReply{Number: lastSent[*hold.ReplicaBatch](b, "c").Number}) // late: b is the home again
+	// late: b is the home again
+	b.from("c", &hold.ReplicaBatchReply{Number: lastSent[*hold.ReplicaBatch](b, "c").Number})
 	b.handOverToC(due)
 	if _, s := b.m.Hold(0); s != hold.StateFrozen {
 		t.Errorf("%v, not frozen for a handoff", s)

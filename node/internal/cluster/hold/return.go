@@ -2,17 +2,16 @@ package hold
 
 import "time"
 
-// A node that stops holding a partition because another member claimed it has spent hits that the
-// new holder does not know. It returns its lines to the new holder. Lines are merged history by
-// history, so nothing counts twice.
+// A node that loses a partition to a claim has spent hits that the new holder does not know of. It
+// returns its entries to the new holder. They are merged generation by generation, so no hit counts
+// twice.
 
-// A pendingReturn is the state of returning lines to the new holder. The node repeats the Return
-// until the holder has merged it.
+// A pendingReturn is the state of a return. The node repeats the Return until the holder has merged it.
 type pendingReturn struct {
-	to     string // the member with a Return under way; "": none is
+	to     string // the member with a Return in flight; "": none
 	number uint64
 	nextAt time.Duration // do not send again before
-	wait   time.Duration // between the last two; it doubles each time
+	wait   time.Duration // the backoff, which doubles with each attempt
 }
 
 // maxReturnsPerMember limits the whole copies and returns under way to one member. More would only
@@ -23,7 +22,7 @@ const maxReturnsPerMember = 32
 // lines of a partition, and node collects them before it does anything else.
 const maxReturnsPerStep = 32
 
-// sendReturn sends the lines to the holder, if it is time to send them again.
+// sendReturn sends the entries to the holder, if an attempt is due.
 func (m *Machine) sendReturn(i int) {
 	p := &m.partitions[i]
 	pending := &p.pendingReturn
@@ -44,7 +43,7 @@ func (m *Machine) sendReturn(i int) {
 	m.send(p.hold.Holder, &Return{PartitionID: PartitionID(i), Hold: p.hold, Number: pending.number})
 }
 
-// stopReturn ends the transfer that is under way. The next one may begin at once.
+// stopReturn ends the transfer in flight. The next one may start at once.
 func (m *Machine) stopReturn(p *partition) {
 	if p.pendingReturn.to != "" {
 		m.bulkTransfers[p.pendingReturn.to]--
@@ -60,7 +59,7 @@ func (m *Machine) onReturn(from Peer, msg *Return, fits bool) {
 	ok := p.state == StateHeld && !p.unsure && fits
 	if ok {
 		m.emit(MergeReturn{i, msg})
-		m.requireFullSync(i) // the merged lines do not count as changes
+		m.requireFullSync(i) // the merged entries are not marked as dirty
 		p.staleReplicas = appendUnique(p.staleReplicas, from.Name)
 	}
 	m.send(from.Name, &ReturnReply{PartitionID(i), msg.Number, ok, p.hold})
@@ -73,14 +72,14 @@ func (m *Machine) onReturnReply(from Peer, reply *ReturnReply) {
 		return
 	}
 	if !reply.OK {
-		return // the lines are sent again
+		return // the Return is repeated
 	}
 	if !m.ruleEnabled(RuleKeepReturnedEntries) {
 		m.becomeNone(i)
 		m.emit(ClearEntries{i})
 		return
 	}
-	// The lines stay here as a copy until the holder sends a DropCopy. If it crashes before, they
-	// are not lost.
+	// The entries stay here as a replica until the holder sends a DropReplica, so they survive a
+	// crash of the holder.
 	m.becomeReplica(i, replicaState{version: Version{Epoch: 1}, hasOwnEntries: true})
 }

@@ -6,23 +6,24 @@ import "time"
 type Route struct {
 	Kind RouteKind
 	Hold Hold // the highest known hold
-	// To is the member to ask. WayForward: the holder. WayThrough: a member that reaches the
-	// holder. WayFailover: the member that will claim the partition, which may be this node.
+	// To is the member to send checks to: the holder (RouteForward), a member that reaches it
+	// (RouteRelay), or the member that will claim the partition (RouteFailover), which may be this
+	// node.
 	To        string
-	Successor string        // WayForward: the member that claims if the holder is silent; it may be this node
-	ClaimedAt time.Duration // WayHere: when a part of the lines was claimed, 0 for never
-	MayLease  bool          // WayHere: this node may lend hits
+	Successor string        // RouteForward: the member that claims if the holder is silent; may be this node
+	ClaimedAt time.Duration // RouteLocal: when the partition was last claimed, 0 for never
+	MayLease  bool          // RouteLocal: this node may grant leases
 }
 
 // A RouteKind is what a node does with a check.
 type RouteKind uint8
 
 const (
-	RouteWait     RouteKind = iota // nobody decides now; try again in a moment
-	RouteLocal                     // decide here
-	RouteForward                   // ask the holder
-	RouteRelay                     // ask the holder through another member
-	RouteFailover                  // there is no holder; tell the member that will claim the partition
+	RouteWait     RouteKind = iota // no member decides now; retry shortly
+	RouteLocal                     // decide on this node
+	RouteForward                   // forward to the holder
+	RouteRelay                     // forward to the holder through another member
+	RouteFailover                  // there is no holder; notify the member that will claim the partition
 )
 
 var routeKindNames = [...]string{"wait", "here", "forward", "through", "failover"}
@@ -32,10 +33,10 @@ func (w RouteKind) String() string { return routeKindNames[w] }
 // Route returns the route of a partition's checks. It changes only when a Step returns RouteChanged.
 func (m *Machine) Route(i int) Route {
 	p := &m.partitions[i]
-	r := Route{Hold: p.hold} // Way is WayWait, unless a case below sets it
+	r := Route{Hold: p.hold} // Kind is RouteWait, unless a case below sets it
 	switch {
 	case !m.mayHold || m.deaf:
-		// A node that is starting or deaf decides nothing. Another member answers its checks.
+		// A node that is starting or deaf decides nothing. Another member handles its checks.
 		if to := m.relayFor(i); to != "" && !m.hasQuit {
 			r.Kind, r.To = RouteRelay, to
 		}
@@ -51,7 +52,7 @@ func (m *Machine) Route(i int) Route {
 		if r.To != m.self.Name {
 			r.Kind = RouteFailover
 		}
-	// others think that this node holds the partition; rebalance begins a round
+		// Others believe that this node holds the partition. rebalance starts a round.
 	case p.hold.StartID == m.self.StartID:
 	case m.hasEnded(p.hold):
 		r.Kind, r.To = RouteFailover, m.successor(i)

@@ -41,8 +41,8 @@ var ruleNames = []struct {
 	{"reach is no promise", hold.RuleReachIsNoPromise},
 }
 
-// ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and how many
-// of its seeds are enough.
+// ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and
+// how many of its seeds are enough.
 var ruleWitnesses = []struct {
 	rule, class string
 	seeds       uint64

@@ -7,11 +7,11 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A round is won when nobody holds the partition and nobody reaches its last holder. Then the
-// member with the newest copy becomes the holder.
+// A round is won when no voter holds the partition or reaches its last holder. The member with the
+// newest replica then becomes the holder.
 
-// winRound makes this node the holder if its copy is the newest. Else it nominates the member that
-// has the newest one.
+// winRound makes this node the holder if its replica is the newest. Otherwise it nominates the
+// member that has the newest one.
 func (m *Machine) winRound(i int) {
 	p := &m.partitions[i]
 	c := p.claim
@@ -31,9 +31,9 @@ func (m *Machine) winRound(i int) {
 			}
 		}
 	}
-	// A leaving node asks only to find a relay. It would have to give the partition away again, so
-	// another member claims it. If all leave, the snapshot of its last holder counts, and not what
-	// this node could begin without it.
+	// A leaving node starts a round only to find a relay. It would have to hand the partition off
+	// again, so it lets another member claim. If all members leave, the last holder's snapshot must
+	// count, and not a generation that this node starts without it.
 	if !m.mayWinDespiteSilence(p, c) || (m.leaving && !p.holding()) {
 		m.retryClaim(i, m.timers.ClaimRetry)
 		return
@@ -57,21 +57,21 @@ func (m *Machine) winRound(i int) {
 	m.startHolding(i, epoch, replicas)
 }
 
-// A member that may have the newest copy gets so many rounds to answer before its copy counts as
-// lost. On an overloaded machine it is more likely slow than gone.
+// A member that may have the newest replica gets this many rounds to reply before its replica
+// counts as lost. On an overloaded machine it is more likely slow than gone.
 const (
 	// maxSilentRounds is for a member that may have crashed with the holder. A check then waits for
 	// half a second.
 	maxSilentRounds = 2
-	// maxSlowRounds is for a member that is probably alive: it was heard lately, or the whole
+	// maxSlowRounds is for a member that is probably alive: it was heard recently, or the whole
 	// cluster is starting and all nodes are busy.
 	maxSlowRounds = 5
 )
 
-// awaitReplica reports whether to ask again instead of claiming without the newest copy. That is so
-// while a member that may have it has neither replied nor refused: the announced replica, or any
-// member if nobody knows a holder. The second replica is not announced, so it may be any member
-// too.
+// awaitReplica reports whether to repeat the round instead of claiming without the newest replica.
+// That is the case while a member that may have it has neither replied nor refused the connection:
+// the announced replica, or any member if no holder is known. The second replica is not announced,
+// so it may also be any member.
 func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 	if !m.ruleEnabled(RuleAnnounceReplica) {
 		return false
@@ -86,7 +86,7 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 		member := m.peers[v.name]
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
-		// it has had more time than the rounds would give it
+		// It has been silent for longer than the rounds would wait.
 		case !begins && member != nil && m.isLongSilent(member):
 		case begins, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
@@ -103,21 +103,22 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 	return p.silentRounds < rounds
 }
 
-// foundCurrentReplica reports whether this node or a voter has a copy that was made under the hold
-// that the round would replace.
+// foundCurrentReplica reports whether this node or a voter has a replica that was made under the
+// hold that the round would replace.
 func foundCurrentReplica(p *partition, c *claim) bool {
 	current := func(v Version) bool { return v.Epoch == c.target.Epoch && v.StartID == c.target.StartID }
-	return current(p.version) || slices.ContainsFunc(c.voters, func(v voter) bool { return v.reply != nil && current(v.reply.Version) })
+	hasCurrent := func(v voter) bool { return v.reply != nil && current(v.reply.Version) }
+	return current(p.version) || slices.ContainsFunc(c.voters, hasCurrent)
 }
 
-// onNominate makes this node the holder, in place of a claimer that has an older copy. The promises
-// that the claimer got protect this node too, as long as they last. So this node must know how old
-// the oldest promise can be. It was made after the claimer sent its requests. This node made its
-// own promise at madeAt, and its request was on its way for at most
+// onNominate makes this node the holder instead of a claimer that has an older replica. The
+// claimer's promises protect this node too while they last, so this node must bound the age of the
+// oldest one. That was made after the claimer sent its requests. This node made its own promise at
+// madeAt, and its request was in transit for at most
 //
-//	RoundTrip − (answeredAt − madeAt)
+//	RoundTrip − (repliedAt − madeAt)
 //
-// which is the whole exchange less the time that this node took to answer.
+// which is the whole exchange minus the time that this node took to reply.
 func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	i := msg.Partition()
 	p := &m.partitions[i]
@@ -125,8 +126,9 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	if q.claimer.StartID != from.StartID || q.epoch != msg.PromisedEpoch || msg.Target.less(p.hold) || msg.Epoch < p.floor {
 		return
 	}
-	onWay := max(msg.RoundTrip-(q.repliedAt-q.madeAt), 0)
-	if m.now-q.madeAt+onWay > m.timers.MaxClaimAge || (p.state != StateReplica && p.state != StateReturning) || p.claim != nil {
+	inTransit := max(msg.RoundTrip-(q.repliedAt-q.madeAt), 0)
+	hasEntries := p.state == StateReplica || p.state == StateReturning
+	if m.now-q.madeAt+inTransit > m.timers.MaxClaimAge || !hasEntries || p.claim != nil {
 		return
 	}
 	p.promise = promise{}
@@ -140,15 +142,15 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 	h := Hold{epoch, m.self.StartID, m.self.Name}
 	p.claim = nil // it is won, so the voters keep their promises
 	if p.state == StateHeld {
-		// This node was unsure. The history continues, so the replica's copy is still good.
+		// This node was unsure. The generation continues, so the replicas are still valid.
 		x := p.holder
 		x.unsure = false
 		x.needsRound = false
 		x.mayLease = false
 		x.leasesReturnedAt = 0
 		for _, rep := range x.replicas[min(1, len(x.replicas)):] {
-			// it gets the new epoch with a change, or it would take its copy for an old one: see
-			// noteLeftOver
+			// Force an update with the new epoch, or the replica would consider itself orphaned:
+			// see markOrphaned.
 			rep.acked.Seq = 0
 		}
 		for _, o := range replicas {
@@ -158,7 +160,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 	} else {
 		reason := ReasonClaimedWithReplica
 		switch {
-		// nor does any voter know of a holder, or the round would not be won
+		// No voter knows a holder either, or the round would not have been won.
 		case p.state == StateNone && !p.hold.Known():
 			reason = ReasonInitial
 		case p.state == StateNone:

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Timers are how long nodes wait for each other. They belong together: Check has the inequalities
-// between them. Scale all of them with Patience, and change none alone. The values in brackets are
+// Timers are the timeouts and intervals of the protocol. They depend on each other: Check lists the
+// inequalities. Scale all of them with Patience, and change none alone. The values in brackets are
 // those of Patience(1).
 //
 // Another node takes over the partitions of a dead node after CheckTimeout + RoundTimeout, 230 ms.
@@ -14,31 +14,31 @@ import (
 // apart: see ForRoundTrip.
 type Timers struct {
 	Tick       time.Duration // [20 ms] between two ticks
-	MaxTickAge time.Duration // [80 ms] a node with an older tick was paused: it asks before it decides again
+	MaxTickAge time.Duration // [80 ms] a node with an older tick was paused, and must confirm its holds
 
-	CheckTimeout time.Duration // [100 ms] a check waits this long for the holder; members are pinged as often
+	CheckTimeout time.Duration // [100 ms] a check waits this long for the holder; also the heartbeat interval
 	CircuitOpen  time.Duration // [300 ms] after a failure, a member gets no checks for this long
-	// [1 s] checks go through another member for this long before the direct way is tried
+	// [1 s] checks use a relay for this long before the direct route is tried again
 	RelayTime time.Duration
 
 	ProbeTimeout time.Duration // [100 ms] a voter waits this long for the target of a claim
 	RoundTimeout time.Duration // [130 ms] a claimer waits this long for the voters
-	MaxClaimAge  time.Duration // [200 ms] a round that began longer ago cannot be won
+	MaxClaimAge  time.Duration // [200 ms] an older round cannot be won
 	PromiseTime  time.Duration // [300 ms] a voter's promise lasts this long
 	ClaimRetry   time.Duration // [60 ms] longest pause before a claimer tries again after VerdictBusy
 	TrustHolder  time.Duration // [300 ms] after a round found the holder, no round against it for this long
 
-	HandoffTimeout time.Duration // [130 ms] after this long without an answer, the sender of a Handoff claims
-	HandoffResend  time.Duration // [40 ms] between two sendings of the same Handoff
+	HandoffTimeout time.Duration // [130 ms] after this long without a reply, the sender of a Handoff claims
+	HandoffResend  time.Duration // [40 ms] between retries of a Handoff
 	// [1 s] a member that refused a handoff is not offered the partition for this long
 	RefusedPause   time.Duration
-	RebalanceEvery time.Duration // [100 ms] between two searches for partitions to hand over or claim
+	RebalanceEvery time.Duration // [100 ms] between scans for partitions to hand off or claim
 
-	ReplicateEvery time.Duration // [50 ms] between two copies for a crash (BackupDue events)
-	// [100 ms] unit of the time that the holder waits for acknowledgements: see ackPatience
+	ReplicateEvery time.Duration // [50 ms] between ReplicationDue events
+	// [100 ms] unit of the time that the holder waits for acknowledgements: see ackTimeouts
 	AckTimeout      time.Duration
 	AnnounceEvery   time.Duration // [1 s] between two announcements of what a member holds
-	LeaseReturnTime time.Duration // [125 ms] after a loan ended, its unused hits are back within this time
+	LeaseReturnTime time.Duration // [125 ms] the unused hits of an expired lease are returned within this time
 }
 
 // Patience returns the timers scaled by a factor. Use more than 1 for machines that stall for
@@ -47,13 +47,16 @@ type Timers struct {
 func Patience(factor float64) Timers {
 	ms := func(n float64) time.Duration { return time.Duration(n * factor * float64(time.Millisecond)) }
 	return Timers{
-		Tick: ms(20), MaxTickAge: ms(80), CheckTimeout: ms(100), ProbeTimeout: ms(100), RoundTimeout: ms(130), MaxClaimAge: ms(200), PromiseTime: ms(300),
-		HandoffTimeout: ms(130), HandoffResend: ms(40), CircuitOpen: ms(300), TrustHolder: ms(300), RelayTime: ms(1000), RefusedPause: ms(1000), ClaimRetry: ms(60),
-		RebalanceEvery: ms(100), ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LeaseReturnTime: ms(125),
+		Tick: ms(20), MaxTickAge: ms(80),
+		CheckTimeout: ms(100), CircuitOpen: ms(300), RelayTime: ms(1000),
+		ProbeTimeout: ms(100), RoundTimeout: ms(130), MaxClaimAge: ms(200),
+		PromiseTime: ms(300), ClaimRetry: ms(60), TrustHolder: ms(300),
+		HandoffTimeout: ms(130), HandoffResend: ms(40), RefusedPause: ms(1000), RebalanceEvery: ms(100),
+		ReplicateEvery: ms(50), AckTimeout: ms(100), AnnounceEvery: ms(1000), LeaseReturnTime: ms(125),
 	}
 }
 
-// roundTrip is what the network and the scheduler may take of an inequality at Patience(1).
+// roundTrip is the allowance for the network and the scheduler in each inequality, at Patience(1).
 const roundTrip = 15 * time.Millisecond
 
 // networkAllowance returns roundTrip, scaled like the timers.

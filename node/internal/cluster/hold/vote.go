@@ -2,9 +2,8 @@ package hold
 
 import "time"
 
-// How a member answers another member's claim. A reply of VerdictPromise binds the voter: for
-// Timers.PromiseTime it neither claims the partition nor promises it to anybody else. So two
-// claimers cannot win at once.
+// The voter's side of a claim. VerdictPromise binds the voter: for Timers.PromiseTime it neither
+// claims the partition nor promises it to another claimer. So two claimers cannot both win.
 
 // A promise binds this node to one claimer. The zero promise binds it to nobody.
 type promise struct {
@@ -12,18 +11,18 @@ type promise struct {
 	request     *ClaimRequest // nil: this node has nominated the claimer
 	epoch       uint64        // that the claimer wants
 	floorBefore uint64        // this node's floor before the request, for the reply
-	// number of the Probe that must end before the request is answered; 0: it was answered
+	// probe is the ID of the Probe that must end before the reply; 0: the reply was sent.
 	probe     uint64
 	madeAt    time.Duration // when the request came
 	repliedAt time.Duration // later than madeAt if this node probed the target first
 	until     time.Duration
 }
 
-// A released names a round whose Release has overtaken its ClaimRequest. A promise to it would make
-// all others wait.
+// A released identifies a round whose Release has overtaken its ClaimRequest. A promise to that
+// round would make all other claimers wait.
 type released struct{ startID, epoch uint64 }
 
-// onClaimRequest answers a claimer: at once, or after it has probed the target.
+// onClaimRequest replies to a claimer, at once or after probing the target.
 func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	i := req.Partition()
 	p := &m.partitions[i]
@@ -48,7 +47,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	// Does another member claim the partition, or this node itself?
 	if c := p.claim; c != nil {
 		if c.target.StartID == from.StartID {
-			m.endClaim(i) // the target of this node's round is alive: it asks itself
+			m.endClaim(i) // the target of this node's round is alive: it sent the request
 		} else if m.ruleEnabled(RulePromise) {
 			if m.self.Name < from.Name {
 				reply(VerdictBusy, m.self.Name)
@@ -67,9 +66,13 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	}
 
 	// Promise the partition to the claimer. But first find out whether this node reaches the target.
-	p.promise = promise{claimer: from, request: req, epoch: req.Epoch, floorBefore: floor, madeAt: m.now, repliedAt: m.now, until: m.now + m.timers.PromiseTime}
+	p.promise = promise{
+		claimer: from, request: req, epoch: req.Epoch, floorBefore: floor,
+		madeAt: m.now, repliedAt: m.now, until: m.now + m.timers.PromiseTime,
+	}
 	p.floor = max(p.floor, req.Epoch)
-	if !target.Known() || ownHold || target.Holder == from.Name || target.Holder == m.self.Name || m.hasEnded(target) || !m.ruleEnabled(RuleProbeTarget) {
+	targetIsInvolved := ownHold || target.Holder == from.Name || target.Holder == m.self.Name
+	if !target.Known() || targetIsInvolved || m.hasEnded(target) || !m.ruleEnabled(RuleProbeTarget) {
 		reply(VerdictPromise, "")
 		return
 	}
@@ -85,16 +88,19 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 
 func (m *Machine) replyToClaim(i int, to Peer, req *ClaimRequest, v Verdict, floor uint64, by string) {
 	p := &m.partitions[i]
-	reply := &ClaimReply{PartitionID: PartitionID(i), Round: req.Round, Verdict: v, Hold: p.hold, Floor: floor, Claimer: by, Replica: p.replica}
+	reply := &ClaimReply{
+		PartitionID: PartitionID(i), Round: req.Round, Verdict: v,
+		Hold: p.hold, Floor: floor, Claimer: by, Replica: p.replica,
+	}
 	if !p.holding() {
 		reply.Version = p.version
 	}
 	m.send(to.Name, reply)
 }
 
-// reportNewerReplica tells the claimer that has this node's promise of a copy that came after the
-// promise. The holder lives, but the claimer does not reach it. Without this, the claimer could
-// begin with an older copy.
+// reportNewerReplica tells the claimer that has this node's promise about an update that arrived
+// after the promise. The holder is alive, but the claimer does not reach it. Without this, the
+// claimer could start from an older replica.
 func (m *Machine) reportNewerReplica(i int) {
 	p := &m.partitions[i]
 	if q := &p.promise; q.until > m.now && q.probe == 0 && q.request != nil {
@@ -102,7 +108,7 @@ func (m *Machine) reportNewerReplica(i int) {
 	}
 }
 
-// endProbe answers the ClaimRequest that waited for the probe. denied is the target, if it has
+// endProbe replies to the ClaimRequest that waited for the probe. denied is the target, if it has
 // replied that it does not decide.
 func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	p := &m.partitions[i]
@@ -113,8 +119,8 @@ func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	}
 	m.replyToClaim(i, q.claimer, q.request, v, q.floorBefore, denied)
 	if v != VerdictPromise && m.ruleEnabled(RuleReachIsNoPromise) {
-		// Otherwise tellNewerCopy would send a promise, and the claimer would win with it if this
-		// reply is lost.
+		// Otherwise reportNewerReplica would send a promise, and the claimer would win with it if
+		// this reply is lost.
 		p.promise = promise{}
 	}
 }
@@ -140,7 +146,7 @@ func (m *Machine) onProbeReply(from Peer, reply *ProbeReply) {
 	}
 	switch target := p.promise.request.Target; {
 	case from.StartID != target.StartID:
-		m.endProbe(i, VerdictPromise, "") // another start of the member replied, so the target has ended
+		m.endProbe(i, VerdictPromise, "") // another run of the member replied, so the target has ended
 	case reply.Decides:
 		m.endProbe(i, VerdictReach, "")
 	case target.less(reply.Hold):

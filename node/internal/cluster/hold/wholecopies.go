@@ -2,42 +2,41 @@ package hold
 
 import "cmp"
 
-// How many whole copies go into one Copies?
+// Full syncs per batch are limited for two reasons.
 //
-// A new member needs hundreds of them, and Handoffs come in between. It stores a message in one go,
-// and handles no other mail meanwhile. Nobody decides in a partition until its Handoff has been
-// handled. So a partition is frozen for as long as the longest message takes: 10 ms and more for a
-// mebibyte of lines. On a busy machine the member's tick was late too. Then it took itself for
-// paused, and all its partitions were frozen.
+// A new member needs hundreds of full syncs, and receives Handoffs in between. It stores a batch in
+// one step and handles no other control message meanwhile. A partition stays frozen until its
+// Handoff is handled, so the freeze lasts as long as the largest batch takes: 10 ms or more per MiB
+// of entries. On a busy machine this also delays the member's tick. It then considers itself
+// paused, and freezes all its partitions. Even smaller batches would slow down a join, because each
+// one costs a round trip.
 //
-// So a message has only a few whole copies. With even fewer, a join would take longer, because
-// between two messages there is a round trip.
-//
-// Empty copies are small, but not free: once a member has a whole copy, the holder announces this
-// to all members. The first node of 300 holds all partitions, and would announce 4,000 copies to
-// each of them in one go.
+// Empty partitions are small but not free, because the holder announces each complete replica to
+// all members. The first node of 300 holds all partitions, and would send 4,000 announcements to
+// each member in one step.
 
 const (
-	// fullSyncBytes is how many bytes of whole copies a message should have: about 4000 lines.
-	// One partition may have more.
+	// fullSyncBytes is the target size of the full syncs in a batch: about 4,000 entries. A single
+	// partition may exceed it.
 	fullSyncBytes = 128 << 10
-	// initialFullSyncs is how many whole copies a message has while the holder does not know their
-	// size.
+	// initialFullSyncs is the number of full syncs in a batch until the holder knows their size.
 	initialFullSyncs = 16
 )
 
-// Sized are the Lines of a Copies that tell how large they are.
+// Sized is implemented by the Entries of a ReplicaBatch that can report their size.
 type Sized interface {
-	// Bytes returns the lines of Copies.List[k].
+	// Bytes returns the encoded entries of ReplicaBatch.List[k].
 	Bytes(k int) []byte
 }
 
-// fullSyncLimit returns how many whole copies the next message to a member may have.
+// fullSyncLimit returns how many full syncs the next batch to a member may have.
 func (m *Machine) fullSyncLimit(to *batchSender) int {
-	return min(cmp.Or(to.maxFullSyncs, initialFullSyncs)*m.window(), max(maxAnnouncements/max(len(m.peerNames), 1), 1))
+	bySize := cmp.Or(to.maxFullSyncs, initialFullSyncs) * m.window()
+	byAnnouncements := max(maxAnnouncements/max(len(m.peerNames), 1), 1)
+	return min(bySize, byAnnouncements)
 }
 
-// measure learns from a message how large whole copies are.
+// measure derives maxFullSyncs from the size of the full syncs in a batch.
 func (to *batchSender) measure(c *ReplicaBatch) {
 	entries, ok := c.Entries.(Sized)
 	n, size := 0, 0

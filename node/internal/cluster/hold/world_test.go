@@ -13,10 +13,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A simulation is a cluster of real Machines with one clock. Everything around a machine is as simple as
-// possible: lines, gates, ticks, connections, the way of a check, gossip. All faults come from one
-// seed, so a run can be replayed step by step. The world knows all hits that were spent and
-// admitted, and compares them with the promises at the end: see judge.
+// A simulation is a cluster of real Machines with one clock. Everything around a machine is as
+// simple as possible: lines, gates, ticks, connections, the way of a check, gossip. All faults come
+// from one seed, so a run can be replayed step by step. The world knows all hits that were spent
+// and admitted, and compares them with the promises at the end: see judge.
 type simulation struct {
 	seed     uint64
 	class    string
