@@ -69,3 +69,45 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 		m.markRouteChanged(i) // the replica is also the successor
 	}
 }
+
+// onHeartbeat compares what the sender holds with what this node believes that it holds. If they differ
+// twice in the same way, no announcement is on its way any more: this node has missed one.
+func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
+	member := m.peers[from.Name]
+	member.pace = msg.Pace
+	if m.holdsChanged {
+		return
+	}
+	difference := msg.HoldsChecksum - m.holds[from.StartID]
+	if difference != 0 && difference == member.checksumDiff && m.now-member.queriedAt >= m.timers.AnnounceEvery {
+		member.queriedAt = m.now
+		m.send(from.Name, &HolderQuery{})
+		for i := range m.partitions { // the error may be the sender's
+			if m.partitions[i].hold.StartID == from.StartID {
+				m.announceTo(i, []string{from.Name})
+			}
+		}
+	}
+	member.checksumDiff = difference
+}
+
+// addUpHolds brings Machine.holds up to date.
+func (m *Machine) addUpHolds() {
+	if !m.holdsChanged {
+		return
+	}
+	m.holdsChanged = false
+	clear(m.holds)
+	for i := range m.partitions {
+		if p := &m.partitions[i]; p.hold.Known() && (p.hold.StartID != m.self.StartID || p.holding()) {
+			m.holds[p.hold.StartID] += holdHash(i, p.hold.Epoch)
+		}
+	}
+}
+
+// holdHash returns a hash of a partition and the epoch of its hold. All members must agree on it.
+func holdHash(i int, epoch uint64) uint64 {
+	h := (epoch<<16 | uint64(i)) * 0x9e3779b97f4a7c15
+	h = (h ^ h>>32) * 0xbf58476d1ce4e5b9
+	return h ^ h>>29
+}

@@ -237,3 +237,23 @@ func (m *Machine) forget(name string) {
 		m.rebalance()
 	}
 }
+
+// mayAsk reports whether name is another member that has neither left nor been removed.
+func (m *Machine) mayAsk(name string) bool {
+	return name != "" && name != m.self.Name && m.gone[name] < max(m.startIDOf(name), 1)
+}
+
+// eligible returns the other members that can hold partitions. The list is computed once for each
+// event and once for its effects. Testing each member for each partition would take longer than a
+// tick while a cluster of 300 starts.
+func (m *Machine) eligible() []string {
+	if !m.ableKnown {
+		m.ableKnown, m.ableNames = true, m.ableNames[:0]
+		for _, name := range m.peerNames {
+			if m.canHold(name) {
+				m.ableNames = append(m.ableNames, name)
+			}
+		}
+	}
+	return m.ableNames
+}

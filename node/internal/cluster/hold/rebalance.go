@@ -35,11 +35,6 @@ func (m *Machine) rebalance() {
 	}
 }
 
-// longSilence is how long a member must be silent, in Timers.CheckTimeout, before the claim of one
-// of its partitions leads to the claim of all, and before rounds stop waiting for its replicas.
-// After a shorter stall it is likely to be back soon.
-const longSilence = 5
-
 // recordTakeover records when a claim has replaced a member's hold.
 func (m *Machine) recordTakeover(old, next Hold) {
 	claimed := next.Epoch%2 == 1 && next.Holder != old.Holder
@@ -57,12 +52,6 @@ func (m *Machine) isBeingReplaced(h Hold) bool {
 		return false
 	}
 	return member.replacedAt > m.lastContact(member) && m.isLongSilent(member)
-}
-
-// isLongSilent reports whether a member that was heard before has been silent for longSilence.
-func (m *Machine) isLongSilent(member *peer) bool {
-	last := m.lastContact(member)
-	return last != 0 && m.now-last >= longSilence*m.timers.CheckTimeout+m.slack(member)
 }
 
 // MayQuit reports whether a leaving node is done: it has handed off everything, or no member can

@@ -30,11 +30,6 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 	return list
 }
 
-// mayAsk reports whether name is another member that has neither left nor been removed.
-func (m *Machine) mayAsk(name string) bool {
-	return name != "" && name != m.self.Name && m.gone[name] < max(m.startIDOf(name), 1)
-}
-
 // replicasFor returns the members that should replicate a partition that this node holds, at most
 // Config.Replicas. The list is valid until the next call.
 func (m *Machine) replicasFor(i int) []string {
@@ -138,21 +133,6 @@ func (m *Machine) successor(i int) string {
 		}
 	}
 	return cmp.Or(rendezvous(i, []string{m.self.Name, rendezvous(i, m.eligible(), can)}, can), m.self.Name)
-}
-
-// eligible returns the other members that can hold partitions. The list is computed once for each
-// event and once for its effects. Testing each member for each partition would take longer than a
-// tick while a cluster of 300 starts.
-func (m *Machine) eligible() []string {
-	if !m.ableKnown {
-		m.ableKnown, m.ableNames = true, m.ableNames[:0]
-		for _, name := range m.peerNames {
-			if m.canHold(name) {
-				m.ableNames = append(m.ableNames, name)
-			}
-		}
-	}
-	return m.ableNames
 }
 
 // rendezvous returns one of the names that may accepts, or "" for none. Each partition ranks the

@@ -63,16 +63,6 @@ func (m *Machine) usualReplicationLag() time.Duration {
 	return m.timers.ReplicateEvery + 2*exchangeTrips*m.roundTrip
 }
 
-// lastContact returns when the member last sent or accepted a packet, or 0 if it never has. The
-// time that this node was paused does not count as silence.
-func (m *Machine) lastContact(member *peer) time.Duration {
-	at := max(member.packetArrivedAt, member.packetAcceptedAt)
-	if at == 0 {
-		return 0
-	}
-	return max(at, m.lastPauseAt)
-}
-
 // probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
 // probes too: if the member has missed one, its time runs from when that one was due.
 func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
