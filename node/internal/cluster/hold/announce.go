@@ -12,8 +12,8 @@ const maxAnnouncements = 8 << 10
 // holds many partitions, some wait for later ticks.
 func (m *Machine) announceAll(everySecond bool) {
 	sent := 0
-	for _, name := range m.peerNames {
-		member := m.peers[name]
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
 		member.needsAnnouncements = member.needsAnnouncements || (everySecond && member.Unlisted)
 		if !member.needsAnnouncements || sent >= maxAnnouncements {
 			continue
@@ -32,8 +32,8 @@ func (m *Machine) announceAll(everySecond bool) {
 
 // announce tells all members who holds a partition.
 func (m *Machine) announce(i int) {
-	m.holdsChanged = true
-	m.announceTo(i, m.peerNames)
+	m.checksums.invalidate()
+	m.announceTo(i, m.peers.names)
 }
 
 func (m *Machine) announceTo(i int, names []string) {
@@ -70,15 +70,15 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 	}
 }
 
-// onHeartbeat compares what the sender holds with what this node believes that it holds. If they differ
-// twice in the same way, no announcement is on its way any more: this node has missed one.
+// onHeartbeat compares the sender's checksum of its holds with this node's. If the same difference
+// appears twice, no announcement is still in transit, so one was lost.
 func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
-	member := m.peers[from.Name]
+	member := m.peers.byName[from.Name]
 	member.pace = msg.Pace
-	if m.holdsChanged {
+	if m.checksums.stale {
 		return
 	}
-	difference := msg.HoldsChecksum - m.holds[from.StartID]
+	difference := msg.HoldsChecksum - m.checksums.byRun[from.StartID]
 	if difference != 0 && difference == member.checksumDiff && m.now-member.queriedAt >= m.timers.AnnounceEvery {
 		member.queriedAt = m.now
 		m.send(from.Name, &HolderQuery{})
@@ -91,21 +91,30 @@ func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
 	member.checksumDiff = difference
 }
 
-// addUpHolds brings Machine.holds up to date.
-func (m *Machine) addUpHolds() {
-	if !m.holdsChanged {
+// holdChecksums has the sum of holdHash over each member's holds, as this node knows them. A change
+// only marks the sums as stale, so they are computed at most once per heartbeat.
+type holdChecksums struct {
+	byRun map[uint64]uint64 // by start ID
+	stale bool
+}
+
+func (c *holdChecksums) invalidate() { c.stale = true }
+
+// update recomputes stale sums. For the run self, only partitions that it still holds count.
+func (c *holdChecksums) update(partitions []partition, self uint64) {
+	if !c.stale {
 		return
 	}
-	m.holdsChanged = false
-	clear(m.holds)
-	for i := range m.partitions {
-		if p := &m.partitions[i]; p.hold.Known() && (p.hold.StartID != m.self.StartID || p.holding()) {
-			m.holds[p.hold.StartID] += holdHash(i, p.hold.Epoch)
+	c.stale = false
+	clear(c.byRun)
+	for i := range partitions {
+		if p := &partitions[i]; p.hold.Known() && (p.hold.StartID != self || p.holding()) {
+			c.byRun[p.hold.StartID] += holdHash(i, p.hold.Epoch)
 		}
 	}
 }
 
-// holdHash returns a hash of a partition and the epoch of its hold. All members must agree on it.
+// holdHash returns a hash of a partition and the epoch of its hold. All releases must agree on it.
 func holdHash(i int, epoch uint64) uint64 {
 	h := (epoch<<16 | uint64(i)) * 0x9e3779b97f4a7c15
 	h = (h ^ h>>32) * 0xbf58476d1ce4e5b9

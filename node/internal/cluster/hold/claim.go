@@ -108,8 +108,8 @@ func (m *Machine) startClaim(i int) {
 	c := m.newClaim(target, p.replica)
 	c.epoch = m.epochToClaim(max(p.floor, p.hold.Epoch, target.Epoch))
 	p.claim, p.floor = c, c.epoch
-	m.rounds++
-	m.needTimers(i)
+	m.roundLimiter.rounds++
+	m.timersNeeded.add(i)
 	m.markRouteChanged(i)
 	for _, v := range c.voters {
 		m.requestClaim(i, v.name)
@@ -129,7 +129,7 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	p := &m.partitions[i]
 	c := p.claim
 	// This counts even if the reply is too late for its round.
-	p.unheld = p.unheld || (!reply.Hold.Known() && m.peers[from.Name].Serving)
+	p.unheld = p.unheld || (!reply.Hold.Known() && m.peers.byName[from.Name].Serving)
 	if c == nil || c.round != reply.Round {
 		if reply.Verdict == VerdictHold && from.Name == p.hold.Holder && from.StartID == p.hold.StartID {
 			// The round ended early, because a voter reported that it reaches the holder. The
@@ -153,7 +153,7 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		// round.
 		v.askAgainAt = m.now + m.timers.Tick/4
 	}
-	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.mayAsk(reply.Replica) {
+	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.peers.mayAsk(reply.Replica) {
 		c.voters = append(c.voters, voter{name: reply.Replica})
 		m.requestClaim(i, reply.Replica)
 	}
@@ -250,7 +250,7 @@ func (m *Machine) endRound(i int) {
 		m.learnHold(i, h)
 	case relay != "" && !p.holding():
 		m.endClaim(i)
-		if member := m.peers[c.target.Holder]; member != nil {
+		if member := m.peers.byName[c.target.Holder]; member != nil {
 			member.unreachedSince = 0
 		}
 		m.relayThrough(c.target.Holder, relay)

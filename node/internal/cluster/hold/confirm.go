@@ -24,7 +24,7 @@ func (m *Machine) confirm() {
 	msg := &Confirm{Round: c.round}
 	rounds := len(c.voters) == 0
 	for k := range c.voters {
-		member := m.peers[c.voters[k].name]
+		member := m.peers.byName[c.voters[k].name]
 		rounds = rounds || member.Unlisted || !member.inGossip
 	}
 	for i := range m.partitions {

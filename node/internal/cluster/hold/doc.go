@@ -24,7 +24,7 @@
 //	a planned handoff                            rebalance.go, handoff.go
 //	replication                                  replicate.go, replica_send.go, replica_receive.go
 //	losing a partition to a newer hold           stepdown.go, return.go
-//	members: known, selected, reachable          peers.go, selection.go, liveness.go
+//	members: known, selected, reachable          peers.go, peertable.go, selection.go, liveness.go
 //	heartbeats and announcements                 heartbeat.go, announce.go
 //	timers, and how latency extends them         timers.go, latency.go
 //	state for metrics, explain and snapshots     inspect.go

@@ -33,12 +33,12 @@ func (m *Machine) handOver(i int) {
 	if m.leaving {
 		to = rep.to // the home, or another member if the home cannot take it: see firstReplicaFor
 	}
-	if to != rep.to || rep.startID != m.startIDOf(to) || !m.mayReceive(to) || m.now < p.refusedUntil {
+	if to != rep.to || rep.startID != m.peers.startIDOf(to) || !m.mayReceive(to) || m.now < p.refusedUntil {
 		return
 	}
 	if m.now < p.leasesReturnedAt || m.handoffs >= maxHandoffs*m.window() {
 		p.handoffDue = true
-		m.needTimers(i)
+		m.timersNeeded.add(i)
 		return
 	}
 	msg := &Handoff{
@@ -85,14 +85,14 @@ func (m *Machine) onHandoff(from Peer, msg *Handoff, fits bool) {
 		return
 	}
 	h := msg.Hold
-	if sender := m.peers[from.Name]; msg.Leaving && !sender.Leaving && sender.StartID == from.StartID {
+	if sender := m.peers.byName[from.Name]; msg.Leaving && !sender.Leaving && sender.StartID == from.StartID {
 		// Gossip may report the leave later. Until then the ring still names the sender as home. It
 		// must not get the partition back, because it may exit before it refuses.
 		sender.Leaving = true
 	}
 	// The sender keeps its entries, so it is the first replica.
 	x := holder{generation: msg.Generation, staleReplicas: []string{from.Name}, replicas: []*replication{{
-		to: from.Name, startID: from.StartID, member: m.peers[from.Name], complete: true, acked: Version{h.Epoch, h.StartID, msg.Seq},
+		to: from.Name, startID: from.StartID, member: m.peers.byName[from.Name], complete: true, acked: Version{h.Epoch, h.StartID, msg.Seq},
 	}}}
 	if msg.ClaimedAgo > 0 {
 		x.claimedAt = max(m.now-msg.ClaimedAgo, 1)

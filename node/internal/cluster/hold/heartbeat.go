@@ -2,79 +2,105 @@ package hold
 
 import "time"
 
-// Every member tells all others that it is there, once per Timers.CheckTimeout (reach.go has the
-// reasons). Between idle members nothing else is sent. So the message also has what is worth
-// comparing, and says when the next one comes:
+// Every member sends all others a heartbeat once per Timers.CheckTimeout (liveness.go has the
+// reasons). Idle members exchange nothing else, so the heartbeat also carries checksums to compare,
+// and announces the sender's pace:
 //
-//	PaceBusy ──no checks come──▶ PaceIdle ──all others are idle too──▶ PaceSlow: only each slowPings-th message is sent
-//	    ▲                            │                                    │
-//	    └──────checks come───────────┴────────────────────────────────────┘
+//	PaceBusy ──no checks arrive──▶ PaceIdle ──all others are idle too──▶ PaceSlow: slowFactor times the interval
+//	    ▲                             │                                     │
+//	    └───────checks arrive─────────┴─────────────────────────────────────┘
 //
-// A slow member is heard less often, so its silence proves something later. slack says by how much.
-// Nobody has to wait for that while checks come: the first one ends the slow pace of all members.
+// The silence of a slow member takes longer to prove anything: see slack. That does not delay a
+// failover under load, because the first check ends the slow pace of all members.
 
-// An Heartbeat says that its sender is there.
+// A Heartbeat shows that its sender is running.
 type Heartbeat struct {
 	noPartition
 	Pace Pace
-	// HoldsChecksum is the sum of holdHash for all partitions that the sender holds. Whoever finds
-	// another sum has missed an announcement.
+	// HoldsChecksum is the sum of holdHash over the sender's holds. A receiver that computes a
+	// different sum has missed an announcement.
 	HoldsChecksum uint64
-	// OverridesChecksum is a sum of what operators have said, as far as the sender knows. Node
+	// OverridesChecksum covers the overrides and blocks that the sender knows. Only package node
 	// writes and reads it.
 	OverridesChecksum uint64
 }
 
-// A Pace says how often a member sends an Alive.
+// A Pace determines how often a member sends a Heartbeat.
 type Pace uint8
 
 const (
-	PaceBusy Pace = iota // checks come to the member
-	PaceIdle             // no checks come, but another member is busy
-	PaceSlow             // no checks come to any member
+	PaceBusy Pace = iota // the member receives checks
+	PaceIdle             // it receives none, but another member is busy
+	PaceSlow             // no member receives checks
 )
 
 const (
-	// slowFactor is how many times rarer a slow member sends an Alive.
+	// slowFactor multiplies the heartbeat interval at PaceSlow.
 	slowFactor = 5
-	// slowAnnouncements is how often a member says that it will be slow before it is, in case a
-	// message is lost.
+	// slowAnnouncements is how many heartbeats announce PaceSlow before the interval grows, in case
+	// one is lost.
 	slowAnnouncements = 3
 )
 
-// NextHeartbeat returns what to tell all members now, or nil if the next message is not due. Node
-// asks with each tick.
-func (m *Machine) NextHeartbeat(now time.Duration) *Heartbeat {
-	if now+m.timers.Tick/2 < m.nextHeartbeatAt {
-		return nil
-	}
-	pause := m.timers.CheckTimeout
-	if m.pace == PaceSlow && now-m.paceSince > slowAnnouncements*pause {
-		pause *= slowFactor
-	}
-	m.nextHeartbeatAt = max(m.nextHeartbeatAt, now-m.timers.Tick) + pause
-	m.addUpHolds()
-	return &Heartbeat{Pace: m.pace, HoldsChecksum: m.holds[m.self.StartID]}
+// A pacer schedules this node's heartbeats. It slows down only after it has announced that, and
+// speeds up at once.
+type pacer struct {
+	pace        Pace
+	since       time.Duration // when pace was set
+	slowEndedAt time.Duration // when PaceSlow last ended; 0: never
+	nextAt      time.Duration // when the next heartbeat is due
 }
 
-// choosePace runs with each tick.
+// due reports whether a heartbeat is due, and if so schedules the next one.
+func (p *pacer) due(now time.Duration, t *Timers) bool {
+	if now+t.Tick/2 < p.nextAt {
+		return false
+	}
+	interval := t.CheckTimeout
+	if p.pace == PaceSlow && now-p.since > slowAnnouncements*interval {
+		interval *= slowFactor
+	}
+	p.nextAt = max(p.nextAt, now-t.Tick) + interval
+	return true
+}
+
+func (p *pacer) set(now time.Duration, pace Pace) {
+	if pace == p.pace {
+		return
+	}
+	if p.pace == PaceSlow {
+		p.slowEndedAt, p.nextAt = now, now // the others must learn at once that checks arrive
+	}
+	p.pace, p.since = pace, now
+}
+
+// wasSlowWithin reports whether the pace is slow, or was less than d ago.
+func (p *pacer) wasSlowWithin(now, d time.Duration) bool {
+	return p.pace == PaceSlow || (p.slowEndedAt > 0 && now-p.slowEndedAt < d)
+}
+
+// NextHeartbeat returns the heartbeat to send to all members now, or nil if none is due. Package
+// node calls it on each tick.
+func (m *Machine) NextHeartbeat(now time.Duration) *Heartbeat {
+	if !m.pacer.due(now, &m.timers) {
+		return nil
+	}
+	m.checksums.update(m.partitions, m.self.StartID)
+	return &Heartbeat{Pace: m.pacer.pace, HoldsChecksum: m.checksums.byRun[m.self.StartID]}
+}
+
+// choosePace runs on each tick.
 func (m *Machine) choosePace(idle bool) {
 	pace := PaceBusy
 	if idle && m.mayHold && !m.leaving && !m.deaf {
 		pace = PaceSlow
-		for _, name := range m.peerNames {
-			if member := m.peers[name]; member.inGossip && (member.pace == PaceBusy || member.Unlisted) {
+		for _, name := range m.peers.names {
+			if member := m.peers.byName[name]; member.inGossip && (member.pace == PaceBusy || member.Unlisted) {
 				pace = PaceIdle
 			}
 		}
 	}
-	if pace == m.pace {
-		return
-	}
-	if m.pace == PaceSlow {
-		m.slowEndedAt, m.nextHeartbeatAt = m.now, m.now // the others hear at once that checks come
-	}
-	m.pace, m.paceSince = pace, m.now
+	m.pacer.set(m.now, pace)
 }
 
 // slack returns how much longer than usual a member may be silent.
@@ -85,10 +111,10 @@ func (m *Machine) slack(member *peer) time.Duration {
 	return 0
 }
 
-// HeartbeatSlack returns how much longer than usual no answer may come from other members, because
-// this node says so rarely that it is there.
+// HeartbeatSlack returns how much longer than usual the other members may go without acknowledging
+// a packet, because this node's heartbeats are slow.
 func (m *Machine) HeartbeatSlack() time.Duration {
-	if m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < acceptingFor*m.timers.CheckTimeout) {
+	if m.pacer.wasSlowWithin(m.now, acceptingFor*m.timers.CheckTimeout) {
 		return (slowFactor - 1) * m.timers.CheckTimeout
 	}
 	return 0

@@ -114,7 +114,7 @@ func (m *Machine) homeNotHeld(i int) bool {
 // ReplicationLag returns how many partitions have changes that no replica has, and the age of the
 // oldest such change. seq returns a partition's current sequence number, as in ReplicationDue.
 func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int, oldest time.Duration) {
-	if len(m.peerNames) == 0 {
+	if len(m.peers.names) == 0 {
 		return 0, 0
 	}
 	for i := range m.partitions {
@@ -131,8 +131,8 @@ func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int
 // number of eligible members limits it.
 func (m *Machine) requiredReplicas() int {
 	count := 0
-	for _, name := range m.peerNames {
-		if m.canHold(name) && count < m.cfg.Replicas {
+	for _, name := range m.peers.names {
+		if m.peers.canHold(name) && count < m.cfg.Replicas {
 			count++
 		}
 	}
@@ -142,7 +142,7 @@ func (m *Machine) requiredReplicas() int {
 // isUnderReplicated reports whether fewer than due other members are known to have this node's
 // counters of the partition.
 func (m *Machine) isUnderReplicated(p *partition, due int) bool {
-	if m.cfg.NoReplicas || len(m.peerNames) == 0 {
+	if m.cfg.NoReplicas || len(m.peers.names) == 0 {
 		return false
 	}
 	switch p.state {

@@ -66,7 +66,7 @@ func (m *Machine) usualReplicationLag() time.Duration {
 // probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
 // probes too: if the member has missed one, its time runs from when that one was due.
 func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
-	if member := m.peers[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
+	if member := m.peers.byName[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
 		if last := m.lastContact(member); last != 0 {
 			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
 			askedAt = min(askedAt, heartbeatDue)
@@ -95,7 +95,7 @@ func (m *Machine) timedOut(c *claim) bool {
 		if v.reply != nil || restarted {
 			continue
 		}
-		if member := m.peers[v.name]; member != nil && m.lastContact(member) > c.sentAt {
+		if member := m.peers.byName[v.name]; member != nil && m.lastContact(member) > c.sentAt {
 			return false
 		}
 		if m.now < m.probeDeadline(v.name, c.sentAt) {

@@ -33,7 +33,7 @@ func (m *Machine) deafHolderStopsAfter() time.Duration {
 	t := &m.timers
 	after := deafAfter*t.CheckTimeout + t.MaxTickAge + t.Tick + m.roundTrip/2
 	slack := (slowFactor - 1) * t.CheckTimeout
-	if m.pace == PaceSlow || (m.slowEndedAt > 0 && m.now-m.slowEndedAt < after+2*slack) {
+	if m.pacer.wasSlowWithin(m.now, after+2*slack) {
 		after += slack
 	}
 	return after
@@ -45,9 +45,9 @@ func (m *Machine) deafHolderStopsAfter() time.Duration {
 // was suspended with all its clocks does not know that it was silent. So on the next tick, this
 // node announces to it the holds acquired since then.
 func (m *Machine) PacketArrived(name string, now time.Duration) {
-	if member := m.peers[name]; member != nil {
+	if member := m.peers.byName[name]; member != nil {
 		if !m.heardRecently(member) {
-			m.markReturned(member)
+			m.peers.markReturned(member)
 		}
 		if !member.needsAnnouncements && now-member.packetArrivedAt >= acceptingFor*m.timers.CheckTimeout+m.slack(member) {
 			member.needsAnnouncements, member.silentSince = true, member.heardAt
@@ -58,7 +58,7 @@ func (m *Machine) PacketArrived(name string, now time.Duration) {
 
 // PacketAccepted records that a member has accepted a packet from this node.
 func (m *Machine) PacketAccepted(name string, now time.Duration) {
-	if member := m.peers[name]; member != nil {
+	if member := m.peers.byName[name]; member != nil {
 		member.packetAcceptedAt = max(member.packetAcceptedAt, now)
 	}
 }
@@ -66,7 +66,7 @@ func (m *Machine) PacketAccepted(name string, now time.Duration) {
 // ConnectionsClosed records that a member has closed its connections to this node. This
 // distinguishes a process that died from one that is unreachable.
 func (m *Machine) ConnectionsClosed(name string, start uint64) {
-	if member := m.peers[name]; member != nil && member.StartID == start {
+	if member := m.peers.byName[name]; member != nil && member.StartID == start {
 		member.packetArrivedAt = 0
 	}
 }
@@ -76,8 +76,8 @@ func (m *Machine) Deaf() bool { return m.deaf }
 
 // hears reports whether packets from this run of a member arrive.
 func (m *Machine) hears(name string, start uint64) bool {
-	member := m.peers[name]
-	if member == nil || member.StartID != start || start <= m.gone[name] || member.packetArrivedAt <= 0 {
+	member := m.peers.byName[name]
+	if member == nil || member.StartID != start || start <= m.peers.gone[name] || member.packetArrivedAt <= 0 {
 		return false
 	}
 	return m.now-member.packetArrivedAt < deafAfter*m.timers.CheckTimeout+m.slack(member)
@@ -90,16 +90,16 @@ func (m *Machine) acceptsPackets(member *peer) bool {
 
 func (m *Machine) isDeaf() bool {
 	accepted := false
-	for _, name := range m.peerNames {
-		member := m.peers[name]
-		if !m.canHold(name) {
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
+		if !m.peers.canHold(name) {
 			continue
 		}
 		// During a pause this node could not hear anybody. And a member with slow heartbeats speeds
 		// up once it learns that this node is busy.
 		heardAt := max(member.packetArrivedAt, m.lastPauseAt)
 		timeout := deafAfter * m.timers.CheckTimeout
-		mayBeSlow := m.pace == PaceSlow || m.now-max(heardAt, m.slowEndedAt) < timeout
+		mayBeSlow := m.pacer.pace == PaceSlow || m.now-max(heardAt, m.pacer.slowEndedAt) < timeout
 		if m.now-heardAt < timeout+m.slack(member) && mayBeSlow {
 			return false
 		}
@@ -135,8 +135,8 @@ func (m *Machine) forEachRequiredVoter(c *claim, f func(member *peer)) {
 	}
 	for k := range c.voters {
 		v := &c.voters[k]
-		member := m.peers[v.name]
-		if member == nil || v.reply != nil || m.gone[v.name] >= member.StartID {
+		member := m.peers.byName[v.name]
+		if member == nil || v.reply != nil || m.peers.gone[v.name] >= member.StartID {
 			continue
 		}
 		isHolder := v.name == c.target.Holder && member.StartID == c.target.StartID
@@ -174,7 +174,7 @@ func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
 // and no serving member has replied that it knows none.
 func (m *Machine) mayBeHeld(p *partition, c *claim) bool {
 	return !c.target.Known() && !p.unheld && slices.ContainsFunc(c.voters, func(v voter) bool {
-		return !v.silent && m.isListed(v.name) && m.peers[v.name].Serving
+		return !v.silent && m.peers.isListed(v.name) && m.peers.byName[v.name].Serving
 	})
 }
 

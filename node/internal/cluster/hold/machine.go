@@ -22,67 +22,54 @@ type Config struct {
 // A Machine is one node's knowledge of who holds each partition. It is not safe for concurrent use.
 // Its clock is the time passed to Step, counted from any fixed moment.
 type Machine struct {
-	cfg        Config
-	timers     Timers        // cfg.Timers, extended for roundTrip
-	roundTrip  time.Duration // to the farthest member: see distance.go
-	self       Peer
-	rand       *rand.Rand
-	partitions []partition
+	cfg       Config
+	timers    Timers        // cfg.Timers, extended for roundTrip
+	roundTrip time.Duration // to the farthest member: see latency.go
+	self      Peer
+	rand      *rand.Rand
 
-	now            time.Duration // time of the present Step; it never goes back
-	started        bool          // the first Step has come
+	partitions    []partition
+	timersNeeded  partitionSet // partitions that runTimers visits, until needsTimers is false
+	peers         peerTable
+	pacer         pacer
+	checksums     holdChecksums
+	roundLimiter  roundLimiter
+	returnLimiter returnLimiter
+
+	now            time.Duration // time of the current Step; it never decreases
+	started        bool          // Step was called before
 	lastTick       time.Duration
 	rebalanceAt    time.Duration // next rebalance
-	replicatedAt   time.Duration // last BackupDue
-	announceAt     time.Duration // next announceAll to members of the release before
-	lastActivityAt time.Duration // when an event came that may have changed more than the time
-	// numbers rounds, probes, backups and returns, so that a late answer is recognised
+	announceAt     time.Duration // next announcement to unlisted members
+	lastActivityAt time.Duration // last event that was not routine
+	// numbers rounds, probes, batches and returns, so that late replies are recognized
 	lastNumber uint64
 
-	// What the last ViewChanged said. See there.
+	// From the last ViewChanged.
 	home       func(int) string
 	successors func(int) [2]string
 	mayHold    bool
 	otherZones bool // a member is in another zone than this node
 
 	leaving     bool
-	mayQuitAt   time.Duration // while leaving: everything that this node lent is back by then
-	hasQuit     bool          // it said goodbye, and takes part in nothing any more
-	deaf        bool          // others accept this node's packets, but none of theirs arrives: see reach.go
+	mayQuitAt   time.Duration // while leaving: all leases are returned by then
+	hasQuit     bool          // it has announced its departure, and no longer takes part
+	deaf        bool          // others accept this node's packets, but none of theirs arrives: see liveness.go
 	deafSince   time.Duration
-	alone       bool          // it began alone and has met nobody yet: see epoch.go
-	lastPauseAt time.Duration // when this node last noticed a pause
+	alone       bool          // it started alone and has met no member yet: see aloneEpoch
+	lastPauseAt time.Duration // when this node last detected a pause
 
-	// See alive.go.
-	pace            Pace
-	paceSince       time.Duration
-	slowEndedAt     time.Duration     // when this node was last slow; 0: never
-	nextHeartbeatAt time.Duration     // when the next Alive is due
-	holds           map[uint64]uint64 // by start ID, the sum of holdHash for what each member holds
-	holdsChanged    bool              // holds is to be added up again
+	confirming *claim        // the Confirm in flight; nil: none
+	confirmAt  time.Duration // no new Confirm before
+	handoffs   int           // number of partitions with a pendingHandoff; see maxHandoffs
 
-	peers     map[string]*peer
-	peerNames []string // sorted names of the peers that are not gone; a map has no order that a seed could repeat
-	ableNames []string // those that can hold partitions; valid if ableKnown. Call able
-	ableKnown bool
-	gone      map[string]uint64 // by name, the last start that said goodbye or was given up
+	replicatedAt  time.Duration       // last ReplicationDue
+	replicateFrom int                 // the partition that it started with
+	collecting    []*peer             // members whose next batch replicateAll is filling
+	replicaNames  [MaxReplicas]string // backs the result of replicasFor
 
-	rounds          int            // number of partitions with a claim, at least since the last runTimers
-	requestsAllowed int            // to be under way: see questions.go
-	confirming      *claim         // the Confirm that is under way; nil: there is none
-	confirmAt       time.Duration  // no other one before
-	handoffs        int            // number of partitions with a pendingHandoff; at most maxHandoffs
-	bulkTransfers   map[string]int // returns under way, by member; at most maxBulkTransfers each
-	returnsSent     int            // in the present Step; at most maxReturnsAtOnce
-	collecting      []*peer        // members with a Copies that backupDue fills
-	replicateFrom   int            // the partition that the last BackupDue began with
-	replicaNames    [MaxReplicas]string
-
-	timersNeeded []uint64 // one bit per partition: something in it waits for a time
-
-	effects       []Effect // of the present Step
-	changedRoutes []int    // partitions for which the present Step will emit RouteChanged
-
+	effects       []Effect // of the current Step
+	changedRoutes []int    // partitions for which the current Step will emit RouteChanged
 }
 
 // New returns the machine of a node that holds nothing yet.
@@ -91,12 +78,19 @@ func New(cfg Config) *Machine {
 		cfg.Rand = rand.New(rand.NewPCG(cfg.StartID, uint64(len(cfg.Name))))
 	}
 	cfg.Replicas = max(cfg.Replicas, 1)
-	words := (cfg.Partitions + 63) / 64 // for one bit per partition
 	return &Machine{
-		cfg: cfg, timers: cfg.Timers, rand: cfg.Rand, self: Peer{Name: cfg.Name, StartID: cfg.StartID},
-		partitions: make([]partition, cfg.Partitions), timersNeeded: make([]uint64, words),
-		home: func(int) string { return "" }, successors: func(int) [2]string { return [2]string{} },
-		peers: map[string]*peer{}, gone: map[string]uint64{}, holds: map[uint64]uint64{}, bulkTransfers: map[string]int{}, requestsAllowed: minRequests,
+		cfg:           cfg,
+		timers:        cfg.Timers,
+		self:          Peer{Name: cfg.Name, StartID: cfg.StartID},
+		rand:          cfg.Rand,
+		partitions:    make([]partition, cfg.Partitions),
+		timersNeeded:  newPartitionSet(cfg.Partitions),
+		peers:         newPeerTable(cfg.Name),
+		checksums:     holdChecksums{byRun: map[uint64]uint64{}},
+		roundLimiter:  roundLimiter{requestsAllowed: minRequests},
+		returnLimiter: returnLimiter{inFlight: map[string]int{}},
+		home:          func(int) string { return "" },
+		successors:    func(int) [2]string { return [2]string{} },
 	}
 }
 
@@ -110,8 +104,8 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	m.now = max(m.now, now)
 	m.effects = m.effects[:0]
 	m.changedRoutes = m.changedRoutes[:0]
-	m.ableKnown = false
-	m.returnsSent = 0
+	m.peers.invalidateEligible()
+	m.returnLimiter.sentInStep = 0
 	if _, view := e.(ViewChanged); m.hasQuit && !view {
 		return m.effects
 	}
@@ -177,7 +171,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	case Forget:
 		m.forget(e.Name)
 	}
-	m.ableKnown = false
+	m.peers.invalidateEligible()
 	for _, i := range m.changedRoutes {
 		m.partitions[i].routeChanged = false
 		m.emit(RouteChanged{i})
@@ -200,8 +194,8 @@ func isRoutine(e Event) bool {
 // IsQuiescent reports whether nothing has happened for a while and no batch is in flight. Scanning
 // all partitions once a second is then enough.
 func (m *Machine) IsQuiescent() bool {
-	awaitsReply := func(name string) bool { return m.peers[name].sender.sent != nil }
-	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peerNames, awaitsReply)
+	awaitsReply := func(name string) bool { return m.peers.byName[name].sender.sent != nil }
+	return m.now-m.lastActivityAt > m.timers.AnnounceEvery && !slices.ContainsFunc(m.peers.names, awaitsReply)
 }
 
 func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }

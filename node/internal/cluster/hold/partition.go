@@ -79,15 +79,12 @@ func (p *partition) hasVersion(base Version) bool {
 
 // markRouteChanged makes Step emit RouteChanged for the partition.
 func (m *Machine) markRouteChanged(i int) {
-	m.holdsChanged = true
+	m.checksums.invalidate()
 	if p := &m.partitions[i]; !p.routeChanged {
 		p.routeChanged = true
 		m.changedRoutes = append(m.changedRoutes, i)
 	}
 }
-
-// needTimers has runTimers look at the partition until nothing in it waits for a time.
-func (m *Machine) needTimers(i int) { m.timersNeeded[i/64] |= 1 << (i % 64) }
 
 // needsTimers reports whether the partition has a pending timeout or retry.
 func (p *partition) needsTimers() bool {
@@ -96,32 +93,22 @@ func (p *partition) needsTimers() bool {
 
 // HasTimers reports whether something may become due before the next tick. While it does, package
 // node sends a RunTimers event every 2 ms.
-func (m *Machine) HasTimers() bool {
-	for _, set := range m.timersNeeded {
-		if set != 0 {
-			return true
-		}
-	}
-	return false
-}
+func (m *Machine) HasTimers() bool { return !m.timersNeeded.isEmpty() }
 
 // runTimers does what is due in all partitions.
 func (m *Machine) runTimers() {
 	m.endConfirmIfSettled()
 	rounds := 0
-	for w := range m.timersNeeded {
-		for set := m.timersNeeded[w]; set != 0; set &= set - 1 {
-			i := w*64 + bits.TrailingZeros64(set)
-			m.runTimersOf(i)
-			if m.partitions[i].claim != nil {
-				rounds++
-			}
-			if !m.partitions[i].needsTimers() {
-				m.timersNeeded[w] &^= 1 << (i % 64)
-			}
+	for i := range m.timersNeeded.all {
+		m.runTimersOf(i)
+		if m.partitions[i].claim != nil {
+			rounds++
+		}
+		if !m.partitions[i].needsTimers() {
+			m.timersNeeded.remove(i)
 		}
 	}
-	m.rounds = rounds
+	m.roundLimiter.rounds = rounds
 }
 
 func (m *Machine) runTimersOf(i int) {
@@ -146,5 +133,34 @@ func (m *Machine) runTimersOf(i int) {
 	}
 	if p.state == StateReturning {
 		m.sendReturn(i)
+	}
+}
+
+// A partitionSet is a bit set of partitions.
+type partitionSet []uint64
+
+func newPartitionSet(partitions int) partitionSet { return make(partitionSet, (partitions+63)/64) }
+
+func (s partitionSet) add(i int)    { s[i/64] |= 1 << (i % 64) }
+func (s partitionSet) remove(i int) { s[i/64] &^= 1 << (i % 64) }
+
+func (s partitionSet) isEmpty() bool {
+	for _, word := range s {
+		if word != 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// all yields the partitions in ascending order. The set may change meanwhile: each word of 64
+// partitions is read once, when the iteration reaches it.
+func (s partitionSet) all(yield func(int) bool) {
+	for w := range s {
+		for word := s[w]; word != 0; word &= word - 1 {
+			if !yield(w*64 + bits.TrailingZeros64(word)) {
+				return
+			}
+		}
 	}
 }

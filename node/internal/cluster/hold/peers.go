@@ -1,9 +1,6 @@
 package hold
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // A peer is what the machine knows of another member.
 type peer struct {
@@ -45,33 +42,9 @@ func (m *Machine) heardRecently(member *peer) bool {
 	return at > 0 && m.now-at < heardRecentlyTicks*m.timers.Tick
 }
 
-// markReturned records that a member is new, or back after a long silence.
-func (m *Machine) markReturned(member *peer) {
-	member.avoidUntil = 0
-	if i, ok := slices.BinarySearch(m.peerNames, member.Name); !ok && member.StartID > m.gone[member.Name] {
-		m.peerNames = slices.Insert(m.peerNames, i, member.Name)
-	}
-}
-
 // avoid suspends replication and handoffs to a member for the duration d.
 func (m *Machine) avoid(member *peer, d time.Duration) {
 	member.avoidUntil = max(member.avoidUntil, m.now+d)
-}
-
-// getOrAdd returns the state of a member, and creates it for an unknown one.
-func (m *Machine) peer(name string) *peer {
-	member := m.peers[name]
-	if member == nil {
-		member = &peer{Peer: Peer{Name: name}}
-		m.peers[name] = member
-	}
-	return member
-}
-
-// silentSince reports whether nothing was heard from a member since t.
-func (m *Machine) silentSince(name string, t time.Duration) bool {
-	member := m.peers[name]
-	return member == nil || member.heardAt <= t
 }
 
 func (m *Machine) viewChanged(e ViewChanged) {
@@ -81,12 +54,12 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	m.mayHold = e.MayHold
 	m.self.Zone = e.Zone
 	m.otherZones = false
-	for _, member := range m.peers {
+	for _, member := range m.peers.byName {
 		member.inGossip = false
 	}
 	for _, seen := range e.Members {
 		m.otherZones = m.otherZones || seen.Zone != e.Zone
-		member := m.peer(seen.Name)
+		member := m.peers.getOrAdd(seen.Name)
 		if seen.StartID > member.StartID {
 			member.pace = PaceBusy
 		}
@@ -96,23 +69,17 @@ func (m *Machine) viewChanged(e ViewChanged) {
 			member.Peer = seen
 		}
 		member.inGossip = true
-		if _, gone := e.Left[seen.Name]; !gone && m.gone[seen.Name] == seen.StartID {
-			delete(m.gone, seen.Name) // an operator removed it, but it is back after a network partition
+		if _, gone := e.Left[seen.Name]; !gone && m.peers.gone[seen.Name] == seen.StartID {
+			delete(m.peers.gone, seen.Name) // an operator removed it, but it is back after a network partition
 		}
 	}
 	for name, start := range e.Left {
-		m.gone[name] = max(m.gone[name], start)
+		m.peers.gone[name] = max(m.peers.gone[name], start)
 	}
-	m.peerNames = m.peerNames[:0]
-	for name, member := range m.peers {
-		if member.StartID > m.gone[name] && (member.inGossip || m.heardRecently(member)) {
-			m.peerNames = append(m.peerNames, name)
-		}
-	}
-	slices.Sort(m.peerNames)
-	m.alone = (m.alone || (first && e.Alone)) && len(m.peerNames) == 0
-	for _, name := range m.peerNames {
-		if member := m.peers[name]; m.mayHold && !m.hasQuit && member.queriedAt == 0 {
+	m.peers.rebuildNames(m.heardRecently)
+	m.alone = (m.alone || (first && e.Alone)) && len(m.peers.names) == 0
+	for _, name := range m.peers.names {
+		if member := m.peers.byName[name]; m.mayHold && !m.hasQuit && member.queriedAt == 0 {
 			member.queriedAt = max(m.now, 1)
 			m.send(name, &HolderQuery{})
 		}
@@ -130,11 +97,11 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 	if name == m.self.Name || name == "" {
 		return false
 	}
-	member := m.peer(name)
+	member := m.peers.getOrAdd(name)
 	if start < member.StartID && m.ruleEnabled(RuleStartID) {
 		return false
 	}
-	if start <= m.gone[name] {
+	if start <= m.peers.gone[name] {
 		return true // sent before it left
 	}
 	if start > member.StartID {
@@ -151,50 +118,30 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 		}
 	}
 	if !m.heardRecently(member) {
-		m.markReturned(member)
+		m.peers.markReturned(member)
 	}
 	member.heardAt = m.now + 1
 	return true
-}
-
-// startIDOf returns a member's start ID, 0 if it is unknown.
-func (m *Machine) startIDOf(name string) uint64 {
-	if member := m.peers[name]; member != nil {
-		return member.StartID
-	}
-	return 0
-}
-
-// isListed reports whether gossip lists the member.
-func (m *Machine) isListed(name string) bool {
-	member := m.peers[name]
-	return name == m.self.Name || (member != nil && member.inGossip && member.StartID > m.gone[name])
-}
-
-// canHold reports whether a member may be given replicas and holds.
-func (m *Machine) canHold(name string) bool {
-	member := m.peers[name]
-	return member != nil && member.inGossip && member.Serving && !member.Leaving && member.StartID > m.gone[name]
 }
 
 // hasEnded reports whether the holder's process has certainly ended: it has left, or a later run of
 // it is known.
 func (m *Machine) hasEnded(h Hold) bool {
 	if !m.ruleEnabled(RuleStartID) {
-		return m.gone[h.Holder] >= h.StartID && h.Known()
+		return m.peers.gone[h.Holder] >= h.StartID && h.Known()
 	}
 	if h.Holder == m.self.Name {
 		return h.StartID < m.self.StartID
 	}
-	return h.Known() && (m.startIDOf(h.Holder) > h.StartID || m.gone[h.Holder] >= h.StartID)
+	return h.Known() && (m.peers.startIDOf(h.Holder) > h.StartID || m.peers.gone[h.Holder] >= h.StartID)
 }
 
 // isGone reports whether the holder's process has ended, or gossip does not list it.
-func (m *Machine) isGone(h Hold) bool { return m.hasEnded(h) || !m.isListed(h.Holder) }
+func (m *Machine) isGone(h Hold) bool { return m.hasEnded(h) || !m.peers.isListed(h.Holder) }
 
 // unreachable abandons everything that awaits a reply from this member.
 func (m *Machine) unreachable(e Unreachable) {
-	if e.StartID != 0 && e.StartID < m.startIDOf(e.Name) {
+	if e.StartID != 0 && e.StartID < m.peers.startIDOf(e.Name) {
 		return
 	}
 	for i := range m.partitions {
@@ -209,7 +156,7 @@ func (m *Machine) unreachable(e Unreachable) {
 		if p.promise.probe != 0 && p.promise.request.Target.Holder == e.Name {
 			m.endProbe(i, VerdictPromise, "")
 		}
-		if p.handoff != nil && p.handoff.msg.Hold.Holder == e.Name && p.handoff.msg.Hold.StartID == m.startIDOf(e.Name) {
+		if p.handoff != nil && p.handoff.msg.Hold.Holder == e.Name && p.handoff.msg.Hold.StartID == m.peers.startIDOf(e.Name) {
 			p.handoff.startedAt = m.now - m.timers.HandoffTimeout - 1
 			m.runHandoffTimers(i)
 		}
@@ -218,11 +165,11 @@ func (m *Machine) unreachable(e Unreachable) {
 		m.confirming.markSilent(e.Name)
 		m.endConfirmIfSettled()
 	}
-	if member := m.peers[e.Name]; member != nil {
+	if member := m.peers.byName[e.Name]; member != nil {
 		m.batchTimedOut(member)
 	}
-	for _, name := range m.peerNames {
-		member := m.peers[name]
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
 		if member.relay == e.Name {
 			m.relayThrough(name, "")
 		}
@@ -231,29 +178,7 @@ func (m *Machine) unreachable(e Unreachable) {
 
 // forget removes a member that an operator has declared permanently gone.
 func (m *Machine) forget(name string) {
-	if member := m.peers[name]; member != nil && !member.inGossip {
-		m.gone[name] = max(m.gone[name], member.StartID)
-		m.peerNames = slices.DeleteFunc(m.peerNames, func(n string) bool { return n == name })
+	if m.peers.remove(name) {
 		m.rebalance()
 	}
-}
-
-// mayAsk reports whether name is another member that has neither left nor been removed.
-func (m *Machine) mayAsk(name string) bool {
-	return name != "" && name != m.self.Name && m.gone[name] < max(m.startIDOf(name), 1)
-}
-
-// eligible returns the other members that can hold partitions. The list is computed once for each
-// event and once for its effects. Testing each member for each partition would take longer than a
-// tick while a cluster of 300 starts.
-func (m *Machine) eligible() []string {
-	if !m.ableKnown {
-		m.ableKnown, m.ableNames = true, m.ableNames[:0]
-		for _, name := range m.peerNames {
-			if m.canHold(name) {
-				m.ableNames = append(m.ableNames, name)
-			}
-		}
-	}
-	return m.ableNames
 }

@@ -38,7 +38,7 @@ func (m *Machine) rebalance() {
 // recordTakeover records when a claim has replaced a member's hold.
 func (m *Machine) recordTakeover(old, next Hold) {
 	claimed := next.Epoch%2 == 1 && next.Holder != old.Holder
-	if member := m.peers[old.Holder]; claimed && member != nil && member.StartID == old.StartID {
+	if member := m.peers.byName[old.Holder]; claimed && member != nil && member.StartID == old.StartID {
 		member.replacedAt = m.now
 	}
 }
@@ -47,7 +47,7 @@ func (m *Machine) recordTakeover(old, next Hold) {
 // silent ever since. Gossip takes seconds longer to find it dead. Until then, the first check of each
 // of its other partitions would wait for a round, and their counters would have no replica.
 func (m *Machine) isBeingReplaced(h Hold) bool {
-	member := m.peers[h.Holder]
+	member := m.peers.byName[h.Holder]
 	if member == nil || member.replacedAt == 0 {
 		return false
 	}
@@ -57,12 +57,12 @@ func (m *Machine) isBeingReplaced(h Hold) bool {
 // MayQuit reports whether a leaving node is done: it has handed off everything, or no member can
 // take it. Its leases must also have been returned, so that the final snapshot includes them.
 func (m *Machine) MayQuit() bool {
-	if m.now < m.mayQuitAt && len(m.peerNames) > 0 {
+	if m.now < m.mayQuitAt && len(m.peers.names) > 0 {
 		return false
 	}
 	for i := range m.partitions {
 		if p := &m.partitions[i]; p.holding() || p.state == StateReturning {
-			return len(m.eligible()) == 0
+			return len(m.peers.eligible()) == 0
 		}
 	}
 	return true

@@ -118,7 +118,7 @@ func (m *Machine) replicationIn(c *ReplicaBatch, p PartitionID) *replication {
 
 // onReplicaBatchReply handles the reply to a batch. A late reply acknowledges nothing.
 func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
-	member := m.peers[from.Name]
+	member := m.peers.byName[from.Name]
 	to := &member.sender
 	c := to.sent
 	inTime := c != nil && c.Number == reply.Number && to.startID == from.StartID
@@ -159,11 +159,11 @@ func (m *Machine) onReplicaBatchReply(from Peer, reply *ReplicaBatchReply) {
 // expireBatches abandons the batches that have timed out. A deaf node receives no replies, so it
 // abandons all of them without counting a timeout.
 func (m *Machine) expireBatches() {
-	for _, name := range m.peerNames {
-		member := m.peers[name]
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
 		to := &member.sender
 		timeouts := time.Duration(ackTimeouts)
-		if len(to.fullSyncs) > 0 && !m.silentSince(name, to.sentAt) {
+		if len(to.fullSyncs) > 0 && !m.peers.silentSince(name, to.sentAt) {
 			timeouts = fullSyncAckTimeouts
 		}
 		if m.deaf {
@@ -232,7 +232,7 @@ type Sized interface {
 // fullSyncLimit returns how many full syncs the next batch to a member may have.
 func (m *Machine) fullSyncLimit(to *batchSender) int {
 	bySize := cmp.Or(to.maxFullSyncs, initialFullSyncs) * m.window()
-	byAnnouncements := max(maxAnnouncements/max(len(m.peerNames), 1), 1)
+	byAnnouncements := max(maxAnnouncements/max(len(m.peers.names), 1), 1)
 	return min(bySize, byAnnouncements)
 }
 

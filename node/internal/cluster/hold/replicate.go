@@ -118,7 +118,9 @@ func (m *Machine) replicate(i int, seq uint64) {
 // setReplicas makes the named members the replicas. Existing replicas keep their state.
 func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	p := &m.partitions[i]
-	is := func(rep *replication, name string) bool { return rep.to == name && rep.startID == m.startIDOf(name) }
+	is := func(rep *replication, name string) bool {
+		return rep.to == name && rep.startID == m.peers.startIDOf(name)
+	}
 	if slices.EqualFunc(p.replicas, names, is) {
 		return
 	}
@@ -132,7 +134,7 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 			p.replicas = append(p.replicas, old[k])
 			continue
 		}
-		rep := &replication{to: name, startID: m.startIDOf(name), member: m.peers[name], behindSince: behindSince}
+		rep := &replication{to: name, startID: m.peers.startIDOf(name), member: m.peers.byName[name], behindSince: behindSince}
 		if !m.ruleEnabled(RuleFullSyncFirst) {
 			rep.complete, rep.acked = true, Version{p.hold.Epoch, p.hold.StartID, seq}
 		}

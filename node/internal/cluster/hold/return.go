@@ -14,28 +14,45 @@ type pendingReturn struct {
 	wait   time.Duration // the backoff, which doubles with each attempt
 }
 
-// maxReturnsPerMember limits the whole copies and returns under way to one member. More would only
-// wait in queues, on both sides.
-const maxReturnsPerMember = 32
+const (
+	// maxReturnsPerMember limits the returns in flight to one member. More would only wait in
+	// queues, on both sides.
+	maxReturnsPerMember = 32
+	// maxReturnsPerStep limits the returns that one Step sends to all members together. Each has
+	// all entries of a partition, and package node exports them before it does anything else.
+	maxReturnsPerStep = 32
+)
 
-// maxReturnsPerStep limits the returns that one Step sends to all members together. Each has all
-// lines of a partition, and node collects them before it does anything else.
-const maxReturnsPerStep = 32
+// A returnLimiter enforces both limits. Each successful acquire needs one release.
+type returnLimiter struct {
+	inFlight   map[string]int // by member
+	sentInStep int
+}
+
+// acquire reports whether a Return may be sent to the member now. window raises maxReturnsPerMember.
+func (l *returnLimiter) acquire(to string, window int) bool {
+	if l.inFlight[to] >= maxReturnsPerMember*window || l.sentInStep >= maxReturnsPerStep {
+		return false
+	}
+	l.inFlight[to]++
+	l.sentInStep++
+	return true
+}
+
+func (l *returnLimiter) release(to string) { l.inFlight[to]-- }
 
 // sendReturn sends the entries to the holder, if an attempt is due.
 func (m *Machine) sendReturn(i int) {
 	p := &m.partitions[i]
 	pending := &p.pendingReturn
-	m.needTimers(i)
+	m.timersNeeded.add(i)
 	if m.now < pending.nextAt || p.hold.StartID == m.self.StartID {
 		return
 	}
 	m.stopReturn(p)
-	if m.bulkTransfers[p.hold.Holder] >= maxReturnsPerMember*m.window() || m.returnsSent >= maxReturnsPerStep {
+	if !m.returnLimiter.acquire(p.hold.Holder, m.window()) {
 		return
 	}
-	m.bulkTransfers[p.hold.Holder]++
-	m.returnsSent++
 	m.lastNumber++
 	pending.to, pending.number = p.hold.Holder, m.lastNumber
 	pending.wait = min(max(2*pending.wait, m.timers.AckTimeout), 20*m.timers.AckTimeout)
@@ -46,7 +63,7 @@ func (m *Machine) sendReturn(i int) {
 // stopReturn ends the transfer in flight. The next one may start at once.
 func (m *Machine) stopReturn(p *partition) {
 	if p.pendingReturn.to != "" {
-		m.bulkTransfers[p.pendingReturn.to]--
+		m.returnLimiter.release(p.pendingReturn.to)
 		p.pendingReturn.to = ""
 	}
 	p.pendingReturn.nextAt = 0

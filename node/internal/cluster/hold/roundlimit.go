@@ -1,49 +1,62 @@
 package hold
 
-// A round asks every member, and a node may have to begin one for each partition that it holds. On
-// machines without enough processor time this ends in a storm: nodes reply too late, so all ask
-// again, and have even less time to reply. So a node asks as much as the others can answer. After a
-// late reply it has one round at a time, until one has its replies in time.
+// A roundLimiter is congestion control for claims. A round polls every member, and a node may need
+// one for each partition that it holds. On machines that are short of CPU this causes a retry
+// storm: replies are late, so all nodes retry, and have even less time to reply. After a late
+// reply, the limiter therefore allows one round at a time, until a round gets its replies in time.
 //
-// This holds for rounds that can wait. A check that finds no holder begins its round at once.
+// It applies only to rounds that can wait. A check that finds no holder starts its round at once.
+type roundLimiter struct {
+	rounds          int // partitions with a claim; may include rounds that ended since the last runTimers
+	requestsAllowed int // limit on the ClaimRequests in flight
+}
 
 const (
-	// minRequests is how many questions may be under way after replies came in time: one packet
-	// for each member in a large cluster, and most partitions in a small one. Each further reply
-	// allows one more.
+	// minRequests is the limit after timely replies: one packet for each member in a large cluster,
+	// and most partitions in a small one. Each further reply raises it by one.
 	minRequests = 256
-	// maxRequests is how many may be under way at all. A node that was paused asks about each
-	// partition that it holds. In a cluster of 40, one with all partitions would ask 160,000
-	// questions at once. That takes longer than MaxTickAge, so it would take itself for paused
-	// again, for ever. So many take half a tick.
+	// maxRequests caps the limit. In a cluster of 40, a paused node with all partitions would send
+	// 160,000 requests at once. That takes longer than MaxTickAge, so it would consider itself
+	// paused again, indefinitely. maxRequests take half a tick.
 	maxRequests = 12 << 10
 )
 
-// startBackgroundClaim begins a round that can wait, if not too many are under way. It is tried
-// again with the next timers, or the next rebalance.
+// allows reports whether another round may start in a cluster with this many other members.
+func (l *roundLimiter) allows(members int) bool {
+	return l.rounds == 0 || l.rounds*members < l.requestsAllowed
+}
+
+func (l *roundLimiter) backOff() { l.requestsAllowed = 0 }
+
+func (l *roundLimiter) grow(replies int) {
+	l.requestsAllowed = min(max(l.requestsAllowed, minRequests)+replies, maxRequests)
+}
+
+// startBackgroundClaim starts a round that can wait, if the limiter allows it. Otherwise the next
+// runTimers or rebalance tries again.
 func (m *Machine) startBackgroundClaim(i int) {
-	if m.rounds > 0 && m.rounds*len(m.peerNames) >= m.requestsAllowed {
+	if !m.roundLimiter.allows(len(m.peers.names)) {
 		m.rebalanceAt = min(m.rebalanceAt, m.now+m.timers.Tick)
 		return
 	}
 	m.startClaim(i)
 }
 
-// adjustRoundLimit learns from a round that ends how much this node may ask.
+// adjustRoundLimit feeds the outcome of a round that is ending into the limiter.
 func (m *Machine) adjustRoundLimit(c *claim) {
 	if m.now-c.sentAt >= m.timers.RoundTimeout && m.hasSlowVoter(c) {
-		m.requestsAllowed = 0
+		m.roundLimiter.backOff()
 	} else {
-		m.requestsAllowed = min(max(m.requestsAllowed, minRequests)+len(c.voters), maxRequests)
+		m.roundLimiter.grow(len(c.voters))
 	}
 }
 
-// hasSlowVoter reports whether a voter of the round is there, and has not replied. The silence of
-// the claim's target proves nothing.
+// hasSlowVoter reports whether a voter is in contact but has not replied. The silence of the
+// claim's target proves nothing.
 func (m *Machine) hasSlowVoter(c *claim) bool {
 	for k := range c.voters {
 		v := &c.voters[k]
-		if v.reply == nil && !v.silent && v.name != c.target.Holder && m.hears(v.name, m.startIDOf(v.name)) {
+		if v.reply == nil && !v.silent && v.name != c.target.Holder && m.hears(v.name, m.peers.startIDOf(v.name)) {
 			return true
 		}
 	}

@@ -59,14 +59,15 @@ func (m *Machine) Route(i int) Route {
 	case m.relayTo(p.hold) != "":
 		r.Kind, r.To = RouteRelay, m.relayTo(p.hold)
 	default:
-		r.Kind, r.To, r.Successor = RouteForward, p.hold.Holder, m.successor(i)
+		r.Kind, r.To = RouteForward, p.hold.Holder
+		r.Successor = m.successor(i)
 	}
 	return r
 }
 
 // ReachesMembers reports whether a serving member accepts what this node sends. It is also true if
 // no other member serves.
-func (m *Machine) ReachesMembers() bool { return len(m.eligible()) == 0 || m.HasRelay() }
+func (m *Machine) ReachesMembers() bool { return len(m.peers.eligible()) == 0 || m.HasRelay() }
 
 // HasRelay reports whether another member can handle this node's checks.
 func (m *Machine) HasRelay() bool { return m.relayFor(0) != "" }
@@ -74,7 +75,7 @@ func (m *Machine) HasRelay() bool { return m.relayFor(0) != "" }
 // relayFor returns a serving member that accepts this node's packets, and so can handle its checks,
 // or "" if there is none.
 func (m *Machine) relayFor(i int) string {
-	return rendezvous(i, m.eligible(), func(name string) bool { return m.acceptsPackets(m.peers[name]) })
+	return rendezvous(i, m.peers.eligible(), func(name string) bool { return m.acceptsPackets(m.peers.byName[name]) })
 }
 
 // relayThrough routes the checks for the member name through the member by, which can reach it. An
@@ -83,7 +84,7 @@ func (m *Machine) relayThrough(name, by string) {
 	if by == name || by == m.self.Name || name == m.self.Name {
 		return
 	}
-	member := m.peer(name) // it may have just joined, and not be listed by gossip yet
+	member := m.peers.getOrAdd(name) // it may have just joined, and not be listed by gossip yet
 	was := member.relay
 	member.relay, member.relaySince = by, m.now
 	if by == was {
@@ -99,7 +100,7 @@ func (m *Machine) relayThrough(name, by string) {
 // relayTo returns the member through which this node reaches the holder, "" if it reaches the
 // holder itself.
 func (m *Machine) relayTo(h Hold) string {
-	if member := m.peers[h.Holder]; member != nil {
+	if member := m.peers.byName[h.Holder]; member != nil {
 		return member.relay
 	}
 	return ""
@@ -108,13 +109,13 @@ func (m *Machine) relayTo(h Hold) string {
 // endRelays returns to the direct route after Timers.RelayTime, or as soon as the member accepts
 // packets from this node.
 func (m *Machine) endRelays() {
-	for _, name := range m.peerNames {
-		member := m.peers[name]
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
 		if member.relay == "" {
 			continue
 		}
 		expired := m.now-member.relaySince >= m.timers.RelayTime
-		if expired || member.packetAcceptedAt > member.relaySince || !m.isListed(member.relay) {
+		if expired || member.packetAcceptedAt > member.relaySince || !m.peers.isListed(member.relay) {
 			m.relayThrough(name, "")
 		}
 	}

@@ -11,15 +11,15 @@ import (
 // target, and the replica.
 func (m *Machine) votersFor(target Hold, replica string) []string {
 	var list []string
-	for _, name := range m.peerNames {
-		member := m.peers[name]
+	for _, name := range m.peers.names {
+		member := m.peers.byName[name]
 		heard := member.heardAt > 0 && m.now-member.heardAt < heardRecentlyTicks*m.timers.Tick
-		if member.StartID > m.gone[name] && (member.inGossip || heard) {
+		if member.StartID > m.peers.gone[name] && (member.inGossip || heard) {
 			list = append(list, name)
 		}
 	}
 	add := func(name string) {
-		if m.mayAsk(name) && !slices.Contains(list, name) {
+		if m.peers.mayAsk(name) && !slices.Contains(list, name) {
 			list = append(list, name)
 		}
 	}
@@ -46,7 +46,7 @@ func (m *Machine) replicasFor(i int) []string {
 	firstHas, second := false, "" // whether the first replica is complete; another complete replica
 	for _, rep := range m.partitions[i].replicas {
 		switch {
-		case !rep.complete || rep.startID != m.startIDOf(rep.to):
+		case !rep.complete || rep.startID != m.peers.startIDOf(rep.to):
 		case rep.to == first:
 			firstHas = true
 		case may(rep.to):
@@ -83,7 +83,7 @@ func (m *Machine) firstReplicaFor(i int) string {
 // Members in other zones come first.
 func (m *Machine) bestReplicaFor(i int, may func(string) bool) string {
 	if m.otherZones {
-		elsewhere := func(name string) bool { return may(name) && m.peers[name].Zone != m.self.Zone }
+		elsewhere := func(name string) bool { return may(name) && m.peers.byName[name].Zone != m.self.Zone }
 		if name := m.firstChoice(i, elsewhere); name != "" {
 			return name
 		}
@@ -99,18 +99,18 @@ func (m *Machine) firstChoice(i int, may func(string) bool) string {
 			return name
 		}
 	}
-	return rendezvous(i, m.eligible(), may)
+	return rendezvous(i, m.peers.eligible(), may)
 }
 
 // mayReceive reports whether a member may be sent the replica that prepares a handoff.
 func (m *Machine) mayReceive(name string) bool {
-	return m.canHold(name) && m.peers[name].avoidUntil <= m.now
+	return m.peers.canHold(name) && m.peers.byName[name].avoidUntil <= m.now
 }
 
 // mayKeepReplica reports whether a member may be sent a replica for failover. A member whose table
 // is full may not.
 func (m *Machine) mayKeepReplica(name string) bool {
-	return m.mayReceive(name) && m.peers[name].fullUntil <= m.now
+	return m.mayReceive(name) && m.peers.byName[name].fullUntil <= m.now
 }
 
 // successor returns the member that should claim a partition if its holder is silent. It may be
@@ -121,7 +121,7 @@ func (m *Machine) mayKeepReplica(name string) bool {
 func (m *Machine) successor(i int) string {
 	p := &m.partitions[i]
 	can := func(name string) bool {
-		return name != p.hold.Holder && ((name == m.self.Name && m.mayHold && !m.leaving) || m.canHold(name))
+		return name != p.hold.Holder && ((name == m.self.Name && m.mayHold && !m.leaving) || m.peers.canHold(name))
 	}
 	if can(p.replica) && m.ruleEnabled(RuleAnnounceReplica) {
 		return p.replica
@@ -132,7 +132,7 @@ func (m *Machine) successor(i int) string {
 			return name
 		}
 	}
-	return cmp.Or(rendezvous(i, []string{m.self.Name, rendezvous(i, m.eligible(), can)}, can), m.self.Name)
+	return cmp.Or(rendezvous(i, []string{m.self.Name, rendezvous(i, m.peers.eligible(), can)}, can), m.self.Name)
 }
 
 // rendezvous returns one of the names that may accepts, or "" for none. Each partition ranks the

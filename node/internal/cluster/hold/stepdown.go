@@ -70,16 +70,17 @@ func (m *Machine) paused(late time.Duration) {
 // partitions. It decides nothing until the other members have confirmed its holds. Earlier rounds
 // and probes are void.
 func (m *Machine) becomeUnsure() {
-	for _, name := range m.peerNames {
-		m.abandonBatch(m.peers[name])
+	for _, name := range m.peers.names {
+		m.abandonBatch(m.peers.byName[name])
 	}
-	m.rounds = 0
+	m.roundLimiter.rounds = 0
 	m.confirming = nil
 	m.confirmAt = 0
 	for i := range m.partitions {
 		p := &m.partitions[i]
 		if p.claim != nil {
-			p.claim, m.requestsAllowed = nil, 0 // the replies took all the time that this node had
+			p.claim = nil
+			m.roundLimiter.backOff() // handling the replies may have caused the pause
 			m.markRouteChanged(i)
 		}
 		p.promise.probe = 0 // the round's time is over
@@ -90,7 +91,7 @@ func (m *Machine) becomeUnsure() {
 			p.unsure = true
 			p.needsRound = false
 			p.nextClaimAt = 0
-			m.needTimers(i)
+			m.timersNeeded.add(i)
 			m.markRouteChanged(i)
 			if p.state == StateFrozen {
 				m.requireRound(i) // the receiver of the handoff may have the partition

@@ -51,7 +51,7 @@ func (m *Machine) winRound(i int) {
 			RoundTrip: best.roundTrip, StaleReplicas: replicas,
 		})
 		p.claim, p.floor = nil, max(p.floor, epoch)
-		p.promise = promise{claimer: Peer{Name: best.name, StartID: m.startIDOf(best.name)}, epoch: epoch, until: m.now + m.timers.PromiseTime}
+		p.promise = promise{claimer: Peer{Name: best.name, StartID: m.peers.startIDOf(best.name)}, epoch: epoch, until: m.now + m.timers.PromiseTime}
 		return
 	}
 	m.startHolding(i, epoch, replicas)
@@ -83,14 +83,14 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 		if v.reply != nil || v.silent || v.name == c.target.Holder {
 			continue
 		}
-		member := m.peers[v.name]
+		member := m.peers.byName[v.name]
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
 		// It has been silent for longer than the rounds would wait.
 		case !begins && member != nil && m.isLongSilent(member):
 		case begins, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
-		case seeksSecond && m.hears(v.name, m.startIDOf(v.name)):
+		case seeksSecond && m.hears(v.name, m.peers.startIDOf(v.name)):
 			rounds = maxSlowRounds
 		case seeksSecond, v.name == p.replica:
 			rounds = max(rounds, maxSilentRounds)

@@ -48,7 +48,7 @@ func (m *Machine) becomeFrozen(i int, x *pendingHandoff) {
 	p.handoff = x
 	p.handoffDue = false
 	m.handoffs++
-	m.needTimers(i)
+	m.timersNeeded.add(i)
 	m.markRouteChanged(i)
 	if m.ruleEnabled(RuleFreeze) {
 		m.emit(Freeze{i})

@@ -82,7 +82,7 @@ func (m *Machine) onClaimRequest(from Peer, req *ClaimRequest) {
 	}
 	m.lastNumber++
 	p.promise.probe = m.lastNumber
-	m.needTimers(i)
+	m.timersNeeded.add(i)
 	m.send(target.Holder, &Probe{PartitionID(i), m.lastNumber, target, req.Epoch})
 }
 
