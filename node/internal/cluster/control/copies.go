@@ -8,21 +8,21 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// The message that brings lines of many partitions to a replica, and its answer. A node gets dozens
-// of them a second, with thousands of lines. So each one uses the memory of an earlier one, and its
-// lines stay bytes until the loop stores them.
+// The encoding of ReplicaBatch and its reply. A node receives dozens of batches a second, with
+// thousands of entries. So each reuses the memory of an earlier one, and its entries stay encoded
+// until the loop stores them.
 
 const (
-	// minUpdateSize and leastRefusal are the least numbers of bytes that an entry of the two lists takes.
+	// minUpdateSize and minRefusalSize are the smallest encoded sizes of an element of the two lists.
 	minUpdateSize  = 2 + 5
 	minRefusalSize = 2 + 1 + 8 + 1 + 1
-	// maxPooledBatch is the capacity, in bytes, up to which the memory of a Copies is kept.
+	// maxPooledBatch is the largest capacity, in bytes, of a batch that is reused.
 	maxPooledBatch = 2 << 20
 )
 
 func batchFields(f *visitor, x *hold.ReplicaBatch) {
-	lines := PackedIn(x)
-	at, n := uint64(lines.At()), uint64(x.Sent)
+	packed := PackedIn(x)
+	at, n := uint64(packed.At()), uint64(x.Sent)
 	f.number(&x.Number)
 	f.number(&at)
 	f.number(&n)
@@ -33,7 +33,7 @@ func batchFields(f *visitor, x *hold.ReplicaBatch) {
 		}
 		x.Sent = int(n)
 		x.List = append(x.List[:0], make([]hold.ReplicaUpdate, n)...)
-		lines.Reset(bucket.Instant(at))
+		packed.Reset(bucket.Instant(at))
 	}
 	for k := range x.List[:x.Sent] {
 		c := &x.List[k]
@@ -44,7 +44,7 @@ func batchFields(f *visitor, x *hold.ReplicaBatch) {
 		f.number(&c.Seq)
 		var b []byte
 		if f.mode != reading {
-			b = lines.Bytes(k)
+			b = packed.Bytes(k)
 		}
 		size := uint64(len(b))
 		f.number(&size)
@@ -52,9 +52,9 @@ func batchFields(f *visitor, x *hold.ReplicaBatch) {
 		case writing:
 			f.b = append(f.b, b...)
 		case reading:
-			lines.AddBytes(f.next(size))
+			packed.AddBytes(f.next(size))
 		}
-		f.size += int(min(size, uint64(lines.Size())))
+		f.size += int(min(size, uint64(packed.Size())))
 	}
 }
 
@@ -67,14 +67,14 @@ func batchReplyFields(f *visitor, x *hold.ReplicaBatchReply) {
 	})
 }
 
-// PackedIn returns the lines of a Copies.
+// PackedIn returns the entries of a batch.
 func PackedIn(x *hold.ReplicaBatch) *table.Packed { return x.Entries.(*table.Packed) }
 
-// batchPool has messages whose memory the next packets use.
+// batchPool has batches whose memory can be reused.
 var batchPool = sync.Pool{New: func() any { return &hold.ReplicaBatch{Entries: new(table.Packed)} }}
 
-// RecycleBatch gives the memory of a message to the next packets. The caller must not use the
-// message any more.
+// RecycleBatch makes the memory of a batch available to later packets. The caller must not use the
+// batch any more.
 func (in *Inbox) RecycleBatch(x *hold.ReplicaBatch) {
 	if PackedIn(x).Capacity() <= maxPooledBatch {
 		batchPool.Put(x)

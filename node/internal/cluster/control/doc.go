@@ -1,43 +1,43 @@
-// Package control carries the messages between the state machines of nodes (package hold). A node
-// has one Outbox for each other member, and one Inbox.
+// Package control encodes and queues the control messages between the state machines of nodes
+// (package hold). A node has one Outbox for each other member, and one Inbox.
 //
-//	this node's machine ─▶ Outbox.Put ─▶ Outbox.NextPacket ─▶ peer.Pipe ══▶ peer.Server ─▶ Inbox.Deliver ─▶ Inbox.Take ─▶ the other machine
+//	this node's machine ─▶ Outbox.Put ─▶ Outbox.NextPacket ─▶ peer.Client ══▶ peer.Server ─▶ Inbox.Deliver ─▶ Inbox.Take ─▶ the other machine
 //
-// # One way
+// # One-way messages
 //
-// A message goes one way. An answer is another message. A machine that needs an answer asks again
-// when none comes. So no goroutine waits for mail. Mail may be lost, late, doubled or out of order,
-// and the machines are made for that.
+// A reply is a separate message, and a machine that needs one repeats its request. So no goroutine
+// waits for a reply. Messages may be lost, delayed, duplicated or reordered, and the machines
+// tolerate that.
 //
-// Messages gather while a packet is under way, and go together in the next one. So many small
-// messages cost few packets: a holder that is asked says of each of its partitions that it holds
-// it. A message that says anew what a waiting one says takes its place.
+// Messages accumulate while a packet is in flight, and are batched into the next one. So thousands
+// of small messages, such as a holder's announcements of all its partitions, cost few packets. A
+// message that supersedes a queued one replaces it.
 //
-// # Two lanes
+// # Two streams
 //
-// Copies and returns go in the bulk lane, all other messages in the urgent lane. Each lane has a
-// connection of its own, so a ClaimRequest does not wait behind a hundred megabytes of lines. There
-// is no order between the lanes. A Handoff may overtake the Copies that it builds on. Its receiver
-// then refuses it, and the sender sends it again.
+// Replica batches and returns use the bulk stream, and all other messages the urgent stream. Each
+// stream has its own connection, so a ClaimRequest does not wait behind 100 MB of entries. There is
+// no ordering between the streams. A Handoff may overtake the ReplicaBatch that it builds on. Its
+// receiver then refuses it, and the sender retries.
 //
 // # Limits
 //
-// The bytes that wait are bounded: for each member on the way out, for all members together on the
-// way in, and for each lane. Mail beyond the limit is refused and counted. The inbox checks a
-// packet before it keeps anything of it: each length against the bytes that are left, and each
-// partition, code, flag and name against what is possible. A packet with one unreadable message is
-// refused as a whole.
+// Queued bytes are bounded for each stream: outbound for each member, inbound for all members
+// together. Messages beyond the limit are dropped and counted. The inbox validates a packet before
+// it keeps any of it: each length against the remaining bytes, and each partition, code, flag and
+// name against its range. A packet with one unreadable message is rejected as a whole.
 //
 // # Adding a message
 //
-// Each kind of message has one codec, which has its name and the list of its fields. The same list
-// writes, reads and measures a message. To add a message, give it a number in kind.go and a codec
-// in messages.go, and add it to the samples in the test of its family. Members of earlier releases
-// cannot read a packet with a new kind: see the versions in transport/peer.
+// Each kind of message has one codec, with its name and the list of its fields. The same list
+// encodes, decodes and measures a message. To add a message, give it a number in kind.go and a
+// codec in messages.go. Add it to the samples in the test of its family, and record its bytes in
+// testdata/released.txt. Members of earlier releases cannot read a packet with a new kind: see the
+// versions in transport/peer.
 //
 // # What it does not do
 //
-// It has no goroutine and no socket. Package transport/peer carries the packets, names their sender
-// and checks them against the cluster's secret. It does not know what messages mean, does not drop
-// old ones, and repeats none.
+// It has no goroutine and no socket. Package transport/peer sends the packets, identifies their
+// sender and authenticates them with the cluster's secret. This package does not interpret
+// messages, expire them or retry them.
 package control

@@ -11,18 +11,18 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// visitor goes through the fields of messages in their order on the wire. It writes them, reads
-// them, or only adds up their size. So the list of the fields exists once for each message
-// (messages.go), and the form of a field exists once for each type.
+// A visitor walks the fields of messages in wire order. It encodes them, decodes them, or only adds
+// up their size. So each message has one list of fields (messages.go), and each type has one
+// encoding.
 //
-// A method changes the field only where it reads: the same message may be written for several
+// A method modifies a field only when decoding, because the same message may be encoded for several
 // members at once.
 type visitor struct {
 	mode mode
 	b    []byte // writing: the packet so far; reading: what has not been read
-	size int    // an upper bound on the bytes of the message's fields so far. They take about as much in memory
+	size int    // upper bound on the message's encoded size so far, and about its size in memory
 
-	err        error // reading: the first error. All that is read after it is zero
+	err        error // reading: the first error; all later fields read as zero
 	partitions int   // reading: partitions of messages are below this number
 
 	names []string        // reading: the names that this packet has defined
@@ -58,8 +58,8 @@ func (f *visitor) fail(err error) {
 // zeros is what next returns after an error. Nobody writes to it.
 var zeros [8]byte
 
-// next returns the next n bytes to read. They belong to the packet. If there are fewer, it returns
-// at most 8 zeros.
+// next returns the next n bytes to read. They alias the packet. If there are fewer, it returns at
+// most 8 zeros.
 func (f *visitor) next(n uint64) []byte {
 	if n > uint64(len(f.b)) {
 		f.fail(errShort)
@@ -111,7 +111,7 @@ func (f *visitor) number(v *uint64) {
 	}
 }
 
-// duration is for nanoseconds. There are none below 0.
+// duration visits a non-negative number of nanoseconds.
 func (f *visitor) duration(v *time.Duration) {
 	n := uint64(max(*v, 0))
 	f.number(&n)
@@ -122,7 +122,7 @@ func (f *visitor) duration(v *time.Duration) {
 	}
 }
 
-// bits is for a byte that may have only the known bits.
+// bits visits a byte in which only the known bits may be set.
 func (f *visitor) bits(v *byte, known byte) {
 	f.size++
 	switch f.mode {
@@ -147,7 +147,7 @@ func (f *visitor) flag(v *bool) {
 	}
 }
 
-// code is for a field that has a value from least to most.
+// code visits an enumeration with values from lowest to highest.
 func code[T ~uint8](f *visitor, v *T, lowest, highest T) {
 	f.size++
 	switch f.mode {
@@ -161,8 +161,8 @@ func code[T ~uint8](f *visitor, v *T, lowest, highest T) {
 	}
 }
 
-// name is for a member's name. It has at most peer.MaxName bytes: package members lets no longer
-// one in.
+// name visits a member's name. It has at most peer.MaxName bytes, because package members admits no
+// longer one.
 func (f *visitor) name(v *string) {
 	switch f.mode {
 	case writing:
@@ -219,7 +219,7 @@ func (f *visitor) version(v *hold.Version) {
 	f.number(&v.Seq)
 }
 
-// nameList is for a list of names. Those beyond the limit are left out.
+// nameList visits a list of names. Those beyond the limit are omitted.
 func (f *visitor) nameList(v *[]string, limit int) {
 	n := uint64(min(len(*v), limit))
 	f.number(&n)
@@ -238,13 +238,13 @@ func (f *visitor) nameList(v *[]string, limit int) {
 	}
 }
 
-// partitionList is for a list with at most one entry for each partition. An entry takes at least so many
-// bytes.
-func partitionList[T any](f *visitor, v *[]T, lowest int, entry func(*T)) {
+// partitionList visits a list with at most one element for each partition. An encoded element takes
+// at least minSize bytes.
+func partitionList[T any](f *visitor, v *[]T, minSize int, entry func(*T)) {
 	n := uint64(len(*v))
 	f.number(&n)
 	if f.mode == reading && n > 0 {
-		if n > uint64(f.partitions) || n > uint64(len(f.b)/lowest) {
+		if n > uint64(f.partitions) || n > uint64(len(f.b)/minSize) {
 			f.fail(errList)
 			return
 		}
@@ -255,16 +255,16 @@ func partitionList[T any](f *visitor, v *[]T, lowest int, entry func(*T)) {
 	}
 }
 
-// The bits of the byte before lines.
+// The bits of the byte before an export.
 const (
-	flagEntries = 1 // there are lines
+	flagEntries = 1 // an export follows
 	flagOther   = 2 // the message's own flag
 )
 
-// export is for the lines of a message. The byte before them also has room for a flag of the message
-// itself; other is nil if it has none.
+// export visits the entries of a message. The byte before them also has a bit for a flag of the
+// message itself; other is nil if it has none.
 func (f *visitor) export(v *hold.Entries, other *bool) {
-	lines := asExport(*v)
+	export := asExport(*v)
 	known, flags := byte(flagEntries), byte(0)
 	if other != nil {
 		known |= flagOther
@@ -272,13 +272,13 @@ func (f *visitor) export(v *hold.Entries, other *bool) {
 			flags = flagOther
 		}
 	}
-	if lines != nil {
+	if export != nil {
 		flags |= flagEntries
 	}
 	f.bits(&flags, known)
 	switch {
-	case f.mode == writing && lines != nil:
-		f.b = table.AppendExport(f.b, lines)
+	case f.mode == writing && export != nil:
+		f.b = table.AppendExport(f.b, export)
 	case f.mode == reading:
 		if other != nil {
 			*other = flags&flagOther != 0
@@ -287,19 +287,19 @@ func (f *visitor) export(v *hold.Entries, other *bool) {
 			break
 		}
 		var err error
-		lines, f.b, err = table.ReadExport(f.b)
+		export, f.b, err = table.ReadExport(f.b)
 		if err != nil {
 			f.fail(err)
 			return
 		}
-		*v = lines
+		*v = export
 	}
-	if lines != nil {
-		f.size += 64 + 24*len(lines.Retired) + 64*len(lines.Generations) + 64*lines.Len()
+	if export != nil {
+		f.size += 64 + 24*len(export.Retired) + 64*len(export.Generations) + 64*export.Len()
 	}
 }
 
 func asExport(v hold.Entries) *table.Export {
-	lines, _ := v.(*table.Export)
-	return lines
+	export, _ := v.(*table.Export)
+	return export
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// ErrInboxFull is wrapped by the error of Deliver if too much mail waits for the node's loop.
-var ErrInboxFull = errors.New("mail: inbox is full")
+// ErrInboxFull is wrapped by the error of Deliver if too many messages are queued for the node's loop.
+var ErrInboxFull = errors.New("control: inbox is full")
 
 const (
-	// maxInboxBytes bounds the mail that waits for the loop in each lane, in bytes, from all members
-	// together. All members may answer one HolderQuery about every partition at once.
+	// maxInboxBytes limits the queued bytes of each stream, from all members together. All members
+	// may reply to one HolderQuery for every partition at once.
 	maxInboxBytes = 64 << 20
 
-	// takeItems and takeBytes bound what one Take returns, so that the loop looks at its clock in
+	// takeItems and takeBytes limit what one Take returns, so that the loop checks its clock in
 	// between.
 	takeItems = 256
 	takeBytes = 256 << 10
@@ -29,32 +29,32 @@ type Delivery struct {
 	From    string // the sender's name
 	StartID uint64 // the sender's start ID
 	Message hold.Message
-	size    int64 // about what it takes in memory
+	size    int64 // approximate size in memory
 }
 
-// An Inbox brings the mail of many connections to one loop. Any goroutine may call Deliver and
-// Ready. Only the loop may call Take, RecycleCopies and Clear.
+// An Inbox passes the messages of many connections to one loop. Any goroutine may call Deliver and
+// Ready. Only the loop may call Take, RecycleBatch and Clear.
 type Inbox struct {
 	partitions int
 	stats      *Stats
-	ready      chan struct{} // has room for one: full if the loop is to call Take
-	// bytes has, by lane, the size in memory of the messages that wait or are being read. A message
-	// is charged when it is read, and not when its packet is queued. So many connections together
-	// cannot fill the memory before one packet is queued.
+	ready      chan struct{} // buffers one signal: the loop should call Take
+	// bytes has, by stream, the size in memory of the messages that are queued or being decoded. A
+	// message is charged when it is decoded, not when its packet is queued, so that many
+	// connections together cannot exhaust memory before one packet is queued.
 	bytes [2]atomic.Int64
 
 	mu      sync.Mutex    // protects arrived
-	arrived [2][]Delivery // by lane
+	arrived [2][]Delivery // by stream
 
-	// The following belong to the loop, which takes all that has arrived in a lane at once, and
-	// handles it piece by piece.
+	// The following belong to the loop, which takes all that has arrived on a stream at once, and
+	// handles it in chunks.
 
-	streams [2][]Delivery // what is left of it
-	memory  [2][]Delivery // all of it
+	streams [2][]Delivery // the part that is not handled yet
+	memory  [2][]Delivery // the whole slice, for reuse
 	taken   []Delivery    // what the last Take returned
 }
 
-// deliveryPool has memory for the messages of a packet, by lane.
+// deliveryPool has slices for the messages of a packet, by stream.
 var deliveryPool = sync.Pool{New: func() any { return new([2][]Delivery) }}
 
 // NewInbox returns an empty inbox. Its messages are about partitions below the given number.
@@ -62,8 +62,8 @@ func NewInbox(partitions int, stats *Stats) *Inbox {
 	return &Inbox{partitions: partitions, stats: stats, ready: make(chan struct{}, 1)}
 }
 
-// Deliver reads a packet of a member and queues all its messages. On an error it queues none of
-// them. It works in the caller's goroutine, and keeps nothing of the packet. The error wraps
+// Deliver decodes a member's packet and queues all its messages, or none of them on an error. It
+// runs on the caller's goroutine, and keeps no reference to the packet. The error wraps
 // ErrUnreadable or ErrInboxFull.
 func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 	arrived := deliveryPool.Get().(*[2][]Delivery)
@@ -71,7 +71,7 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 		arrived[0], arrived[1] = reuse(arrived[0]), reuse(arrived[1])
 		deliveryPool.Put(arrived)
 	}()
-	var charged [2]int64 // for them, by lane
+	var charged [2]int64 // by stream
 	var t kindCounts
 	err := readPacket(packet, in.partitions, func(kind Kind, m hold.Message, fields int) error {
 		stream, size := kind.stream(), int64(itemSize+fields)
@@ -104,7 +104,7 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 	return nil
 }
 
-// Ready returns a channel that brings a value when the loop is to call Take.
+// Ready returns a channel that signals when the loop should call Take.
 func (in *Inbox) Ready() <-chan struct{} { return in.ready }
 
 func (in *Inbox) wake() {
@@ -114,11 +114,11 @@ func (in *Inbox) wake() {
 	}
 }
 
-// Take returns some of the mail that waits: urgent mail if there is any, else bulk mail, or nil.
-// The order within a lane is that of arrival. Ready brings another value if there is more. The
-// result is valid until the next call.
+// Take returns some of the queued messages: urgent ones if there are any, else bulk ones, or nil.
+// Within a stream they are in order of arrival. Ready signals again if there are more. The result
+// is valid until the next call.
 func (in *Inbox) Take() []Delivery {
-	clear(in.taken) // so that messages that were handled need no memory while others wait behind them
+	clear(in.taken) // release handled messages while others are still queued behind them
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for stream := range in.streams {
@@ -150,8 +150,7 @@ func (in *Inbox) Take() []Delivery {
 	return in.taken
 }
 
-// Clear drops all mail that waits. A node that was stopped for a while does so, because its mail is
-// old.
+// Clear drops all queued messages. A node that was paused calls it, because they are stale.
 func (in *Inbox) Clear() {
 	in.mu.Lock()
 	defer in.mu.Unlock()

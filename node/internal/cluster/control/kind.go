@@ -8,8 +8,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// A Kind is the number that a message has in a packet. A number is never used again for another
-// message.
+// A Kind is the number of a message type in a packet. A number is never reused for another type.
 type Kind uint8
 
 // The kinds of messages. messages.go has their names and fields.
@@ -42,9 +41,9 @@ const (
 	KindCount
 )
 
-// A codec is everything that this package knows of one kind of message.
+// A codec describes one kind of message.
 type codec struct {
-	name   string // the word for the kind in logs and metrics
+	name   string // the kind's label in logs and metrics
 	make   func() hold.Message
 	fields func(f *visitor, m hold.Message)
 }
@@ -85,12 +84,12 @@ func (k Kind) isValid() bool { return k < KindCount && codecs[k].make != nil }
 func KindOf(m hold.Message) Kind {
 	k := kinds[reflect.TypeOf(m)]
 	if k == 0 {
-		panic(fmt.Sprintf("mail: no kind of message for %T", m))
+		panic(fmt.Sprintf("control: no kind of message for %T", m))
 	}
 	return k
 }
 
-// String returns the word for the kind in logs and metrics.
+// String returns the kind's label in logs and metrics.
 func (k Kind) String() string {
 	if !k.isValid() {
 		return fmt.Sprintf("kind %d", uint8(k))
@@ -98,8 +97,8 @@ func (k Kind) String() string {
 	return codecs[k].name
 }
 
-// stream returns the lane of a kind. What may be long and can wait goes in bulk. A Handoff is urgent,
-// though it has lines: nobody decides in its partition until it has arrived.
+// stream returns the stream of a kind. Messages that may be large and can wait are bulk. A Handoff
+// is urgent although it has entries, because its partition is frozen until it arrives.
 func (k Kind) stream() peer.ControlStream {
 	if k == KindReplicaBatch || k == KindReturn {
 		return peer.ControlBulk
@@ -107,12 +106,16 @@ func (k Kind) stream() peer.ControlStream {
 	return peer.ControlUrgent
 }
 
-// onlyLatest reports whether only the latest message of the kind needs to be sent, for each
-// partition that such messages are about. The sender has given an older Copies up, and sends its
-// lines again.
+// onlyLatest reports whether a message of this kind supersedes a queued one about the same
+// partition. The sender of a ReplicaBatch has abandoned the older batch, and sends its entries
+// again.
 func (k Kind) onlyLatest() bool {
-	return k == KindHolderInfo || k == KindReplicaBatch || k == KindHeartbeat || k == KindPing || k == KindHolderQuery || k == KindConfirm || k == KindConfirmed
+	switch k {
+	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed:
+		return true
+	}
+	return false
 }
 
-// StreamOf returns the lane that a message goes in.
+// StreamOf returns the stream that a message is sent on.
 func StreamOf(m hold.Message) peer.ControlStream { return KindOf(m).stream() }

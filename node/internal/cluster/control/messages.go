@@ -13,7 +13,7 @@ type Ping struct{}
 // Partition returns 0: a Ping is about no partition.
 func (Ping) Partition() int { return 0 }
 
-// A Forget says that a member has given up a start of another one: it will not come back.
+// A Forget reports that a member has removed a run of another one, which will not come back.
 type Forget struct {
 	Name    string
 	StartID uint64
@@ -22,15 +22,14 @@ type Forget struct {
 // Partition returns 0: a Forget is about no partition.
 func (Forget) Partition() int { return 0 }
 
-// maxStaleReplicas bounds the members that a Nominate names. They have copies of one partition: two
-// or three members, and more only after many failures in a row. A member that is left out keeps its
-// copy until the next DropCopy.
+// maxStaleReplicas limits the members that a Nominate names. They are the replicas of one
+// partition: two or three members, and more only after many consecutive failures. A member that is
+// omitted keeps its replica until the next DropReplica.
 const maxStaleReplicas = 256
 
 // codecs has the name and the fields of each kind.
 var codecs = [KindCount]codec{
-	// A claim: a member whose holder does not answer asks the others whether it may take the
-	// partition over.
+	// A claim: a member polls the others before it takes over from a silent holder.
 	KindClaimRequest: newCodec("ask", func(f *visitor, x *hold.ClaimRequest) {
 		f.partition(&x.PartitionID)
 		f.fixed(&x.Round)
@@ -74,7 +73,7 @@ var codecs = [KindCount]codec{
 		f.hold(&x.Hold)
 	}),
 
-	// A member that was paused asks what has become of its partitions.
+	// A member that was paused confirms its holds.
 	KindConfirm: newCodec("confirm", func(f *visitor, x *hold.Confirm) {
 		f.fixed(&x.Round)
 		partitionList(f, &x.Holds, 3, func(x *hold.ConfirmedHold) {
@@ -95,7 +94,7 @@ var codecs = [KindCount]codec{
 	}),
 	KindHolderQuery: newCodec("who", func(*visitor, *hold.HolderQuery) {}),
 
-	// A partition moves: its holder hands it over, or brings what was spent to the member that has
+	// A partition moves: its holder hands it off, or returns what it spent to the member that has
 	// claimed it meanwhile.
 	KindHandoff: newCodec("flip", func(f *visitor, x *hold.Handoff) {
 		f.partition(&x.PartitionID)
@@ -129,7 +128,7 @@ var codecs = [KindCount]codec{
 		f.hold(&x.Hold)
 	}),
 
-	// Copies for a crash.
+	// Replication.
 	KindReplicaBatch:      newCodec("copies", batchFields),
 	KindReplicaBatchReply: newCodec("copies-reply", batchReplyFields),
 	KindDropReplica: newCodec("drop", func(f *visitor, x *hold.DropReplica) {
@@ -156,7 +155,8 @@ var codecs = [KindCount]codec{
 	}),
 }
 
-// EntriesIn returns the lines of a Handoff or Return; nil if it has none, and for all other messages.
+// EntriesIn returns the entries of a Handoff or Return. It returns nil if there are none, and for
+// all other messages.
 func EntriesIn(m hold.Message) *table.Export {
 	switch m := m.(type) {
 	case *hold.Handoff:

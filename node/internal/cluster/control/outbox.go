@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// urgentPacket and bulkPacket bound what is gathered into one packet, in bytes. An urgent
-	// packet is short, so that the next one is not late. A message that is longer than the limit
-	// goes alone. The longest is a hold.Copies. It has a little more than 5 MiB at most, and
-	// peer.MaxMail is 8 MiB.
+	// urgentPacket and bulkPacket limit the size of one packet, in bytes. An urgent packet is
+	// small, so that it does not delay the next one. A message that exceeds the limit is sent
+	// alone. The largest is a hold.ReplicaBatch, with a little over 5 MiB at most, and package peer
+	// accepts 8 MiB.
 	urgentPacket = 1 << 20
 	bulkPacket   = 4 << 20
-	// maxPackets bounds the mail that waits for one member in a lane, in packets: about 80,000
-	// urgent messages, twenty for each partition, or a million lines.
+	// maxPackets limits what is queued for one member on a stream, in packets: about 80,000 urgent
+	// messages, which is twenty for each partition, or a million entries.
 	maxPackets = 16
 
-	// itemSize is about what a message takes in memory beside its lines and names.
+	// itemSize is about what a message takes in memory, apart from its entries and names.
 	itemSize = 160
 )
 
@@ -29,19 +29,19 @@ func packetSize(stream peer.ControlStream) int {
 	return urgentPacket
 }
 
-// An Outbox has the mail that waits for one member. Many goroutines may use it. Its zero value is
-// of no use: see NewOutbox.
+// An Outbox queues the messages for one member. It is safe for concurrent use. Create it with
+// NewOutbox.
 type Outbox struct {
 	stats   *Stats
-	streams [2]outQueue // by peer.MailLane
+	streams [2]outQueue // by stream
 }
 
-// An outQueue is the mail that waits in one lane.
+// An outQueue has the queued messages of one stream.
 type outQueue struct {
 	mu      sync.Mutex        // protects following fields
 	waiting []outMessage      // the oldest first
 	taken   int               // how many were taken before: waiting[0] has this number
-	bytes   int               // the sum of size + itemSize of the messages that wait
+	bytes   int               // the sum of size + itemSize of the queued messages
 	latest  map[dedupeKey]int // the numbers of those with Kind.onlyLatest
 }
 
@@ -52,7 +52,7 @@ type outMessage struct {
 	kind Kind
 }
 
-// A dedupeKey is what only one message that waits is about, if the kind says so.
+// A dedupeKey identifies messages that supersede each other: see Kind.onlyLatest.
 type dedupeKey struct {
 	kind      Kind
 	partition int
@@ -61,17 +61,16 @@ type dedupeKey struct {
 // NewOutbox returns an empty outbox.
 func NewOutbox(stats *Stats) *Outbox { return &Outbox{stats: stats} }
 
-// Put queues a message, which must be a pointer. Neither the message nor its lines may be changed
-// from now on. The same message may go into many outboxes.
+// Put queues a message, which must be a pointer. Neither the message nor its entries may be
+// modified afterwards. The same message may be put into many outboxes.
 //
-// Messages of one lane are sent in the order of the calls, with one exception. A message that says
-// anew what an older one says, which still waits, takes its place (Kind.onlyLatest).
+// The messages of one stream are sent in the order of the calls, except that a message replaces a
+// queued one that it supersedes (Kind.onlyLatest).
 //
-// Put returns false if too much waits for this member. The message is dropped then, and the machine
-// sends again what matters. Where the lines were changes, the caller must mark them as changed
-// again.
+// Put drops the message and returns false if the queue is full. The machine then retries what
+// matters. If the message had changed entries, the caller must mark them as dirty again.
 //
-// After Put, tell the pipe that there is mail in LaneOf(m).
+// After Put, notify the peer's client that StreamOf(m) has messages.
 func (o *Outbox) Put(m hold.Message) bool {
 	kind := KindOf(m)
 	l, size := &o.streams[kind.stream()], sizeOf(kind, m)
@@ -102,16 +101,16 @@ func (o *Outbox) Put(m hold.Message) bool {
 	return true
 }
 
-// isOlder reports whether a message must not take the place of another one of its kind: they may be
-// put in another order than they were made in.
+// isOlder reports whether a message must not replace a queued one of its kind. Messages may be put
+// in a different order than they were created in.
 func isOlder(m, than hold.Message) bool {
 	info, ok := m.(*hold.HolderInfo)
 	return ok && info.Hold.Compare(than.(*hold.HolderInfo).Hold) < 0
 }
 
-// NextPacket appends to dst a packet of the oldest messages in a lane. It appends nothing if no
-// message waits. Only one goroutine at a time may call it for one lane: it is made for
-// peer.PipeConfig.NextMail. The messages count as sent. If the packet is lost, they are lost.
+// NextPacket appends to dst a packet with the oldest messages of a stream, or nothing if none is
+// queued. It is the callback of the peer's client, and only one goroutine at a time may call it for
+// a stream. The messages count as sent, and are lost if the packet is.
 func (o *Outbox) NextPacket(stream peer.ControlStream, dst []byte) []byte {
 	l := &o.streams[stream]
 	messages := l.take(packetSize(stream))
@@ -133,8 +132,8 @@ func (o *Outbox) NextPacket(stream peer.ControlStream, dst []byte) []byte {
 	return dst
 }
 
-// take takes the oldest messages: as many as fit into a packet of most bytes, and at least one.
-// They are written afterwards without the lock, so that Put does not wait for it.
+// take removes the oldest messages: as many as fit into maxBytes, and at least one. They are
+// encoded afterwards without the lock, so that Put does not wait for that.
 func (l *outQueue) take(maxBytes int) []outMessage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,17 +151,16 @@ func (l *outQueue) take(maxBytes int) []outMessage {
 	messages := l.waiting[:n]
 	l.waiting = l.waiting[n:]
 	if len(l.waiting) == 0 {
-		l.waiting = nil // NextPacket gives the memory back
+		l.waiting = nil // NextPacket recycles the memory
 	}
 	return messages
 }
 
-// maxReusedQueue is the capacity, in elements, up to which the memory of a queue is used again: two for
-// each partition.
+// maxReusedQueue is the largest capacity, in elements, of a queue that is reused: two for each
+// partition.
 const maxReusedQueue = 8192
 
-// reuse returns an empty slice with the memory of a slice whose elements are no longer needed. A
-// crowd's memory goes.
+// reuse clears a slice and returns it empty. It releases one that has grown large in a burst.
 func reuse[T any](s []T) []T {
 	clear(s)
 	if cap(s) > maxReusedQueue {
@@ -171,7 +169,7 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-// Clear drops all mail that waits.
+// Clear drops all queued messages.
 func (o *Outbox) Clear() {
 	for i := range o.streams {
 		l := &o.streams[i]

@@ -8,18 +8,19 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A packet is a version byte, and then messages up to its end. A message is its kind (1 byte) and
-// its fields (messages.go):
+// A packet is a version byte followed by messages. A message is its kind (1 byte) and its fields
+// (messages.go):
 //
 //	start IDs, rounds       8 bytes, little-endian
 //	partitions              2 bytes, little-endian
 //	epochs, counts, times   varints
-//	lines                   as package bucket writes them, behind a byte of flags that says whether there are any
-//	names                   1 byte: 0 for no name; n for the n-th name that this packet has defined; or 255, the length (1 byte) and the bytes.
-//	                        That defines the next name, up to 254
+//	entries                 a byte of flags, then the export as package table encodes it, if any
+//	names                   1 byte: 0 for no name, or n for the n-th name that this packet has
+//	                        defined. 255 is followed by the length (1 byte) and the bytes, and
+//	                        defines the next name, up to 254
 //
-// A packet has few names and many messages. That is why it is not MessagePack, which queries use
-// (package peer): a known name takes one byte here.
+// A packet has few names and many messages, and a known name takes one byte. That is why it is not
+// MessagePack, which queries use (package peer).
 const (
 	packetVersion = 1
 
@@ -27,8 +28,8 @@ const (
 	maxNames = newName - 1
 )
 
-// ErrUnreadable is wrapped by the error of a packet that cannot be read. Its text goes back to the
-// sender, which looks for it (package node): a node of another release must find the same words.
+// ErrUnreadable is wrapped by the error for a packet that cannot be decoded. Its text is sent back
+// to the sender, which matches it (package node), so it must be the same in all releases.
 var ErrUnreadable = errors.New("mail: cannot read packet")
 
 var (
@@ -36,11 +37,11 @@ var (
 	errKind    = errors.New("unknown message type")
 )
 
-// visitorPool has the memory of earlier packets. After a pause, a node writes and reads thousands
+// visitorPool avoids an allocation per message. After a pause, a node encodes and decodes thousands
 // of messages at once.
 var visitorPool = sync.Pool{New: func() any { return &visitor{index: map[string]byte{}} }}
 
-// withVisitor calls use with fields that begin at the given bytes.
+// withVisitor calls use with a visitor that starts at the given bytes.
 func withVisitor(how mode, b []byte, use func(f *visitor)) {
 	f := visitorPool.Get().(*visitor)
 	f.mode = how
@@ -76,9 +77,9 @@ func sizeOf(kind Kind, m hold.Message) (size int) {
 	return size
 }
 
-// readPacket reads a packet and calls take with each message and the size of its fields, until one
-// call fails. The messages belong to take: nothing in them points into the packet. Their partitions
-// are below the given number.
+// readPacket decodes a packet and calls take with each message and the size of its fields, until a
+// call fails. take owns the messages: nothing in them aliases the packet. Their partitions are
+// below the given number.
 func readPacket(b []byte, partitions int, take func(kind Kind, m hold.Message, size int) error) (err error) {
 	if len(b) == 0 || b[0] != packetVersion {
 		return fmt.Errorf("%w: %w; check that all members run the same release", ErrUnreadable, errVersion)

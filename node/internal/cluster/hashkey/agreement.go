@@ -7,16 +7,15 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// An Agreement has the hash key of this node, and replaces it while that forgets nothing, or the
-// least. Its methods may be called from any goroutine, and do not block.
+// An Agreement has this node's hash key, and replaces it when that loses no counters, or the
+// fewest. It is safe for concurrent use, and its methods do not block.
 //
-//	Derived, Stored ──Begin──► DerivedAlone, StoredAlone ──Confirm──► InForce
-//	     └──────────┴──Hear: the claim of a member beats this one──────┘
+//	Derived, Stored ──Begin──► DerivedAlone, StoredAlone ──Confirm──► Active
+//	     └──────────┴──Observe: a member's proposal outranks this one──┘
 //
-// Nodes that began while they could not reach the others may have another key. When they meet, one
-// side takes the key of the other, and what it has counted is forgotten. All nodes choose the same
-// key, in whatever order they hear of each other, because each takes the highest claim
-// ([Claim.beats]).
+// Nodes that started while they could not reach the others may have a different key. When they
+// meet, one side adopts the other's key and loses its counters. All nodes choose the same key in
+// whatever order they meet, because each adopts the highest proposal ([Proposal.outranks]).
 type Agreement struct {
 	startID uint64
 
@@ -28,14 +27,14 @@ type Agreement struct {
 // A Choice is the key that a node should use now.
 type Choice struct {
 	Hasher table.Hasher
-	// Key is the key, if nodes may store it and tell it to others. Public: it is the public
-	// constant, or an operator has it in a file.
+	// Key is the key, if nodes may store and gossip it. It is Public for the public constant, and
+	// for a key that an operator has in a file.
 	Key Key
-	// Agreed: the nodes find the key by themselves.
+	// Agreed is true if the nodes negotiate the key, and false if it is configured.
 	Agreed bool
 }
 
-// IsExposed reports whether everybody knows the key, though the cluster has a secret.
+// IsExposed reports whether the key is the public constant although the cluster has a secret.
 func (c Choice) IsExposed() bool { return c.Agreed && c.Key == Public }
 
 // Fixed returns an Agreement that always has this hasher. Nodes with another one are refused.
@@ -48,12 +47,12 @@ func FromSecret(secret []byte, startID uint64) *Agreement {
 	return newAgreement(Derived, 0, Derive(secret), startID)
 }
 
-// FromPublic returns the Agreement of a node that begins with the public constant, because no other
+// FromPublic returns the Agreement of a node that starts with the public constant, because no other
 // node has its secret.
 func FromPublic(startID uint64) *Agreement { return newAgreement(Derived, 0, Public, startID) }
 
-// FromData returns the Agreement of a node that has counts from before, and the key under which
-// they were stored at this time.
+// FromData returns the Agreement of a node that has restored counters, which were stored under the
+// key k at the given time.
 func FromData(k Key, stored time.Time, startID uint64) *Agreement {
 	return newAgreement(Stored, uint64(max(stored.UnixMicro(), 0)), k, startID)
 }
@@ -63,18 +62,26 @@ func newAgreement(s Priority, rank uint64, k Key, startID uint64) *Agreement {
 	return &Agreement{startID: startID, hasher: h, own: Proposal{Priority: s, Rank: rank, Key: k, Fingerprint: h.Fingerprint()}}
 }
 
-// Current returns the key to use, and what this node says about it.
+// Current returns the key to use, and the proposal that this node gossips.
 func (a *Agreement) Current() (Choice, Proposal) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return Choice{a.hasher, a.own.Key, a.own.Priority != Configured}, a.own
 }
 
-// Choice returns the first part of Now, and Claim the second.
-func (a *Agreement) Choice() Choice     { choice, _ := a.Current(); return choice }
-func (a *Agreement) Proposal() Proposal { _, proposal := a.Current(); return proposal }
+// Choice returns the key to use.
+func (a *Agreement) Choice() Choice {
+	choice, _ := a.Current()
+	return choice
+}
 
-// ConflictsWith reports whether this node and one with that claim can never have the same key.
+// Proposal returns the proposal that this node gossips.
+func (a *Agreement) Proposal() Proposal {
+	_, proposal := a.Current()
+	return proposal
+}
+
+// ConflictsWith reports whether this node and one with that proposal can never have the same key.
 func (a *Agreement) ConflictsWith(c Proposal) bool {
 	own := a.Proposal()
 	if own.Fingerprint == c.Fingerprint {
@@ -83,7 +90,8 @@ func (a *Agreement) ConflictsWith(c Proposal) bool {
 	return own.Priority == Configured || c.Priority == Configured
 }
 
-// Observe takes in the claim of a live member. It reports whether this node's own claim has changed.
+// Observe merges the proposal of a live member. It reports whether this node's own proposal has
+// changed.
 func (a *Agreement) Observe(c Proposal) (changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -97,8 +105,8 @@ func (a *Agreement) Observe(c Proposal) (changed bool) {
 	return true
 }
 
-// Begin says that this node is about to decide under the key of h. It returns false if another key
-// has taken the place of that of h: then the node must take over the new one first.
+// Begin records that this node is about to decide under the key of h. It returns false if another
+// key has replaced that one, and the node must adopt the new key first.
 func (a *Agreement) Begin(h table.Hasher) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -112,11 +120,11 @@ func (a *Agreement) Begin(h table.Hasher) bool {
 func (a *Agreement) beginLocked() {
 	if !a.own.Priority.decides() {
 		a.own.Priority++
-		a.own.Rank = ^a.startID // the older one of two keeps its key, because it has counted more
+		a.own.Rank = ^a.startID // of two nodes, the older one keeps its key, because it has counted more
 	}
 }
 
-// Confirm says that this node and another one decide under the key of h.
+// Confirm records that this node and another one decide under the key of h.
 func (a *Agreement) Confirm(h table.Hasher) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,14 +1,13 @@
-// Package hashkey lets all nodes of a cluster find the same hash key, without a file that names one.
+// Package hashkey lets the nodes of a cluster agree on a hash key without a configured one.
 //
-// The hash key decides which partition and which lines a caller's key has. So all nodes need the
-// same one, and it must not change while the cluster lives: its counts could not be found. Callers
-// must not know it.
+// The hash key maps a caller's key to its partition and its entries. So all nodes need the same
+// one, and it must not change during the life of the cluster, or its counters could not be found.
+// Callers must not know it.
 //
-// Nodes that start together for the first time have not talked yet. So each derives the key from
-// the cluster's secret ([Derive]). But a cluster may have another key: its secret has changed since
-// it began, or it began with a release that used a public constant. So nodes tell each other their
-// keys with their gossip, which the secret encrypts, and an [Agreement] says which key a node
-// takes.
+// Nodes that start together for the first time have not communicated yet, so each derives the key
+// from the cluster's secret ([Derive]). But a cluster may have a different key: its secret was
+// rotated, or it started with a release that used a public constant. So nodes gossip their keys,
+// encrypted with the secret, and an [Agreement] determines which key a node adopts.
 package hashkey
 
 import (
@@ -18,14 +17,14 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A Key is a hash key that nodes find by themselves. The zero Key stands for the public constant.
+// A Key is a hash key that nodes negotiate. The zero Key stands for the public constant.
 type Key [16]byte
 
-// Public is the public constant. Clusters without a secret have it, and clusters that began with
-// the first release.
+// Public is the public constant. Clusters without a secret use it, and so do clusters that started
+// with the first release.
 var Public = Key{}
 
-// Derive returns the hash key of a cluster that begins with this secret.
+// Derive returns the hash key of a cluster that starts with this secret.
 func Derive(secret []byte) Key {
 	b, err := hkdf.Key(sha256.New, secret, nil, "stint hash key, version 1", len(Key{}))
 	if err != nil {

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// The advertised address is the one that the others are told. A node that is bound to a wildcard
-// has to choose one. It takes the address from which this machine calls the seeds, because the
-// seeds can reply to it. If no seed can be looked up yet, the node guesses, and logs the guess.
+// The advertise address is the one that gossip tells the other members. A node that is bound to a
+// wildcard has to choose one. It takes the source address of its route to the seeds, because the
+// seeds can reply to that. If no seed resolves yet, the node guesses, and logs the guess.
 
-// seedLookupTimeout limits the look-ups of all seeds for this purpose. The node does not gossip before they
-// end.
+// seedLookupTimeout limits the DNS lookups of all seeds for this purpose. The node does not gossip
+// before they end.
 const seedLookupTimeout = 500 * time.Millisecond
 
-// findAdvertiseAddr returns the address that the others are told.
+// findAdvertiseAddr returns the configured advertise address, or chooses one.
 func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 	if text := m.cfg.AdvertiseAddr; text != "" {
 		a, err := hostAddr(text)
@@ -47,8 +47,8 @@ func (m *Members) findAdvertiseAddr() (netip.Addr, error) {
 	return a, nil
 }
 
-// chooseAdvertiseAddr returns the address for a node that is bound to a wildcard, and the reason for the
-// log. The sources are the addresses from which this machine calls the seeds, in the order of the
+// chooseAdvertiseAddr returns the address for a node that is bound to a wildcard, and the reason
+// for the log. sources are the source addresses of the routes to the seeds, in the order of the
 // seeds.
 func chooseAdvertiseAddr(bind netip.Addr, sources []netip.Addr, local []localAddr) (a netip.Addr, why string) {
 	fits := func(a netip.Addr) bool { return a.Is4() || bind.Is6() }
@@ -77,7 +77,7 @@ func chooseAdvertiseAddr(bind netip.Addr, sources []netip.Addr, local []localAdd
 	return a, why
 }
 
-// seedSources returns the addresses from which this machine calls the seeds, in the order of the seeds.
+// seedSources returns the source addresses of the routes to the seeds, in the order of the seeds.
 func (m *Members) seedSources() (sources []netip.Addr) {
 	ctx, cancel := context.WithTimeout(m.ctx, seedLookupTimeout)
 	defer cancel()
@@ -95,7 +95,7 @@ func (m *Members) seedSources() (sources []netip.Addr) {
 	return sources
 }
 
-// sourceAddr returns the address from which this machine would call another one, or no address. It
+// sourceAddr returns the source address of this host's route to an address, or the zero Addr. It
 // connects a UDP socket, which sends no packet.
 func sourceAddr(to netip.AddrPort) netip.Addr {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(to))
@@ -106,8 +106,8 @@ func sourceAddr(to netip.AddrPort) netip.Addr {
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap().WithZone("")
 }
 
-// checkGuessedAddr warns if this node has guessed its address, and a seed that can be looked up now shows
-// that the guess was wrong. Memberlist cannot change the address of a running node.
+// checkGuessedAddr warns if this node has guessed its address, and a seed that resolves now shows
+// that the guess was wrong. memberlist cannot change the address of a running node.
 func (m *Members) checkGuessedAddr(s *seed, addrs []netip.AddrPort) {
 	if !m.addrGuessed {
 		return
@@ -185,7 +185,7 @@ func uplinks(table string) []string {
 	return names
 }
 
-// lookupTimeout limits one look-up of a host name.
+// lookupTimeout limits one DNS lookup.
 const lookupTimeout = 2 * time.Second
 
 // hostAddr returns the address of a host name or IP address. It prefers IPv4.

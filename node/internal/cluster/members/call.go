@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// maxJoins limits the calls under way. A call without an answer takes Timing.Dial. So 100 missing
-// members are called within 14 s, even if none answers.
+// maxJoins limits concurrent join attempts. An attempt without a response takes Timing.Dial, so 100
+// missing members are tried within 14 s even if none responds.
 const maxJoins = 16
 
-// admissionPollInterval is the pause before this node asks again whether the other side has let it in.
+// admissionPollInterval is the pause before this node checks again whether the other side has
+// admitted it.
 const admissionPollInterval = 10 * time.Millisecond
 
-// joinLoop calls the seeds at once, and then the seeds and all missing members at intervals, as
-// long as this node runs. Memberlist itself forgets a member that was dead for half a minute, and
-// never calls it again.
+// joinLoop joins the seeds at once, and then retries the seeds and all missing members at intervals
+// for as long as this node runs. memberlist itself forgets a member that was dead for 30 s, and
+// never contacts it again.
 func (m *Members) joinLoop() {
 	for {
-		// This comes before the calls: a node that learns of a rival by its first calls may learn a
-		// moment later that it was let in.
+		// Resolve the conflict before the joins: a node that learns of a rival from its first joins
+		// may learn a moment later that it was admitted.
 		if m.resolveNameConflict() {
-			return // another member has this node's name, so none will let this node in
+			return // another member has this node's name, so none will admit this node
 		}
 		m.joinMissing()
 		pause := m.cfg.Timing.FirstRejoin
@@ -34,17 +35,17 @@ func (m *Members) joinLoop() {
 	}
 }
 
-// joinMissing starts a call to each seed and member that is missing. It returns when all seeds are
-// looked up. Until another member has let this node in, it also calls the live ones. Otherwise the
-// node could wait a minute to learn that it is ignored: memberlist ignores a new node without a
-// word if its name belongs to another member, or to the node's own last run at another address.
+// joinMissing starts a join attempt for each missing seed and member. It returns when all seeds are
+// resolved. Until another member has admitted this node, it also joins the live ones. Otherwise the
+// node could wait a minute to learn that it is ignored: memberlist silently ignores a new node
+// whose name belongs to another member, or to the node's own last run at another address.
 func (m *Members) joinMissing() {
-	callAll := !m.Admitted()
-	missing := func(a netip.AddrPort) bool { return m.isOther(a) && (callAll || m.table.memberAt(a) == "") }
+	liveToo := !m.Admitted()
+	missing := func(a netip.AddrPort) bool { return m.isOther(a) && (liveToo || m.table.memberAt(a) == "") }
 	if m.isOther(m.addr) {
 		m.wg.Go(m.probeOwnAddr)
 	}
-	for _, a := range m.table.toRejoin(callAll) {
+	for _, a := range m.table.toRejoin(liveToo) {
 		if m.isOther(a) {
 			m.join(a)
 		}
@@ -64,7 +65,7 @@ func (m *Members) joinMissing() {
 	lookups.Wait()
 }
 
-// join calls one address on a new goroutine, unless a call to it is under way.
+// join exchanges the full state with one address on a new goroutine, unless an attempt is in progress.
 func (m *Members) join(a netip.AddrPort) {
 	trace := &joinTrace{}
 	if _, busy := m.joins.LoadOrStore(a, trace); busy {
@@ -79,14 +80,14 @@ func (m *Members) join(a netip.AddrPort) {
 		}
 		defer func() { <-m.joinSlots }()
 		_, err := m.ml.Join([]string{a.String()})
-		// The other side answers before it has read this node's own list. So only its next answer
-		// shows whether it has let this node in, or the one after that, if it still knew this
-		// node's last run.
+		// The other side responds before it has read this node's member list. So only its next
+		// response shows whether it has admitted this node, or the one after that if it still knew
+		// this node's last run.
 		for try := 0; err == nil && try < 3 && !m.Admitted() && m.sleep(admissionPollInterval); try++ {
 			_, err = m.ml.Join([]string{a.String()})
 		}
-		// A missing member may be behind a seed as well, so the seeds learn the outcome whatever
-		// the reason for the call was.
+		// A missing member may also be behind a seed, so the outcome is recorded for the seeds
+		// whatever the reason for the attempt was.
 		if m.ctx.Err() == nil {
 			m.recordJoin(a, m.joinOutcome(a, trace, err))
 		}

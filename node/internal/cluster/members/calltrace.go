@@ -15,29 +15,29 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// httpProbeTimeout is how long an HTTP server may take to refuse what is no HTTP.
+// httpProbeTimeout is how long an HTTP server may take to reject a request that is not HTTP.
 const httpProbeTimeout = 500 * time.Millisecond
 
-// A joinTrace records what happened on the connection of one call. Memberlist returns the error of
-// a call only as text, so the cause is recorded here, below memberlist. A callTrace needs no lock,
+// A joinTrace records what happened on the connection of one join attempt. memberlist returns the
+// error only as text, so the cause is recorded here, below memberlist. A joinTrace needs no lock,
 // because memberlist dials, writes and reads on the goroutine that called Join.
 type joinTrace struct {
 	dialErr   error // nil: the connection was opened
 	responded bool  // the other side sent at least one byte
-	firstByte byte  // of the answer, if answered
+	firstByte byte  // of the response, if there is one
 }
 
-// A tracingTransport fills in the callTrace of each call that Members.call makes.
+// A tracingTransport fills in the joinTrace of each attempt that Members.join makes.
 type tracingTransport struct {
 	memberlist.NodeAwareTransport
-	joins *sync.Map // Members.calls
+	joins *sync.Map // Members.joins
 }
 
 func (w tracingTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	conn, err := w.NodeAwareTransport.DialAddressTimeout(a, timeout)
 	to, _ := netip.ParseAddrPort(a.Addr)
 	call, ok := w.joins.Load(to)
-	if a.Name != "" || !ok { // only Join calls an address without a name
+	if a.Name != "" || !ok { // only Join dials an address without a name
 		return conn, err
 	}
 	t := call.(*joinTrace)
@@ -62,9 +62,8 @@ func (h *tracedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close first finds out whether a port that has said nothing speaks HTTP. Such a server waits for
-// the end of a head, which no gossip has. A member of the cluster ignores what comes after a
-// message.
+// Close first tests whether a port that has not responded speaks HTTP. Such a server waits for the
+// end of the request header, which gossip never sends. A member ignores the bytes after a message.
 func (h *tracedConn) Close() error {
 	if !h.trace.responded && h.SetDeadline(time.Now().Add(httpProbeTimeout)) == nil {
 		if _, err := io.WriteString(h.Conn, "\r\n\r\n"); err == nil {
@@ -74,7 +73,7 @@ func (h *tracedConn) Close() error {
 	return h.Conn.Close()
 }
 
-// joinOutcome returns the outcome of a call that ended with err.
+// joinOutcome returns the outcome of a join attempt that ended with err.
 func (m *Members) joinOutcome(a netip.AddrPort, t *joinTrace, err error) Seed {
 	var errno syscall.Errno
 	switch {
@@ -103,19 +102,20 @@ func (m *Members) joinOutcome(a netip.AddrPort, t *joinTrace, err error) Seed {
 	return outcome(SeedNotAdmitted, "%s sent an unrecognized response: run the same release of stint on both nodes", a)
 }
 
-// refusalPrefix begins the errors with which this node keeps another one out.
+// refusalPrefix starts the errors with which this node rejects another one.
 const refusalPrefix = "kept out, "
 
-// refusal returns such an error. Memberlist passes it on as text, so the text has the state too.
+// refusal returns such an error. memberlist passes it on as text, so the text includes the state.
 func refusal(state SeedState, format string, args ...any) error {
 	return fmt.Errorf("%s%s: %s", refusalPrefix, state, fmt.Sprintf(format, args...))
 }
 
-// readRefusal returns the cause, if a call to this address ended because this node keeps the other
-// side out.
+// readRefusal returns the cause, if a join with this address failed because this node rejects the
+// other side.
 func readRefusal(a netip.AddrPort, err error) (Seed, bool) {
 	_, text, _ := strings.Cut(err.Error(), a.String()+": ")
-	text, ok := strings.CutPrefix(text, refusalPrefix) // what the other side says has other words before it
+	// an error from the other side has other text before the prefix
+	text, ok := strings.CutPrefix(text, refusalPrefix)
 	state, why, _ := strings.Cut(strings.TrimSpace(text), ": ")
 	return Seed{State: SeedState(slices.Index(seedStateNames[:], state)), Why: why}, ok
 }

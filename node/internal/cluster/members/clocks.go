@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Clocks. Some windows are whole minutes, days or months. Such a window ends by the clock of the
-// node that counts it. That clock runs on from the wall clock as it was when the node started, even
-// if the wall clock is corrected later. So each member tells both of its clocks in its replies to
-// probes, and each member finds out how far its own clocks differ from the others.
+// Clock skew detection. Calendar windows end by the clock of the node that counts them. That clock
+// advances monotonically from the wall clock at the node's start, even if the wall clock is
+// corrected later. So each member reports both clocks in its probe replies, and each member
+// computes its own skew from the others.
 
-// clockWarnAt is the smallest difference that is logged. A smaller one may come from a busy machine
-// that reads a reply late.
+// clockWarnAt is the smallest skew that is logged. A smaller one may come from a busy machine that
+// reads a reply late.
 const clockWarnAt = time.Second
 
 // A probeReply is the payload of a member's reply to a probe. Later builds may append fields.
@@ -36,7 +36,7 @@ func decodeProbeReply(b []byte) (a probeReply, ok bool) {
 	return a, err == nil && a.Version == probeReplyVersion
 }
 
-// A clockOffset says how far a member's clocks are ahead of this node's wall clock.
+// A clockOffset is how far a member's clocks are ahead of this node's wall clock.
 type clockOffset struct{ wall, windows time.Duration }
 
 func closerToZero(a, b time.Duration) time.Duration {
@@ -77,7 +77,8 @@ func (m *Members) recordClocks(name string, a probeReply, took time.Duration) {
 	if max(wall.Abs(), windows.Abs()) >= clockWarnAt {
 		names := slices.Sorted(maps.Keys(all))
 		m.warn("own clock", "local clock is skewed",
-			"members", strings.Join(names[:min(len(names), 5)], " "), "clock_ahead", roundTenths(wall), "windows_ahead", roundTenths(windows), "do", do)
+			"members", strings.Join(names[:min(len(names), 5)], " "),
+			"clock_ahead", roundTenths(wall), "windows_ahead", roundTenths(windows), "do", do)
 	} else if o := all[name]; max(o.wall.Abs(), o.windows.Abs()) >= clockWarnAt {
 		m.warn(name, "peer clock is skewed",
 			"member", name, "clock_ahead", roundTenths(o.wall), "windows_ahead", roundTenths(o.windows), "do", do)
@@ -93,7 +94,7 @@ func timeAhead(there, here int64) time.Duration {
 
 func roundTenths(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }
 
-// addClocks records a measurement of a member's clocks. Only the last two stay.
+// addClocks records a measurement of a member's clocks. Only the last two are kept.
 func (t *table) addClocks(name string, o clockOffset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// A Config describes this node, and names the members that it calls first. Name, StartID and
-// BindAddr are required; a Transport replaces BindAddr.
+// A Config describes this node and its seeds. Name, StartID and BindAddr are required; a Transport
+// replaces BindAddr.
 type Config struct {
 	// Name is unique in the cluster. It has 1 to 64 letters, digits, dots, dashes and underscores,
 	// and begins with a letter or a digit.
@@ -29,15 +29,15 @@ type Config struct {
 	// UDP and TCP.
 	BindAddr string
 	BindPort uint16 // 0: any free port
-	// AdvertiseAddr is the address at which the other members reach this node, for gossip, requests
-	// between members and checks. Default: BindAddr; if that is a wildcard, the address from which
-	// this machine calls the seeds (advertise.go).
+	// AdvertiseAddr is the address at which the other members reach this node, for gossip, peer
+	// requests and checks. Default: BindAddr; if that is a wildcard, the source address of the
+	// route to the seeds (advertise.go).
 	AdvertiseAddr string
 	// PeerPort and DataPort are this node's ports for requests between members and for checks.
 	// Gossip passes them on.
 	PeerPort, DataPort uint16
 
-	// Seeds are the members to call first, at most 64, each as HOST:GOSSIP-PORT. This node may be
+	// Seeds are the members to join first, at most 64, each as HOST:GOSSIP-PORT. This node may be
 	// one of them. A host name stands for all of its addresses.
 	Seeds []string
 	// Secret encrypts and authenticates gossip. All members need the same one. If it is empty,
@@ -45,38 +45,38 @@ type Config struct {
 	// Members.SetSecrets.
 	Secret, AcceptSecret []byte
 
-	// Constants are the values that decide where a key lives, as words of the form name=value. A
-	// node with others is refused.
+	// Constants are the values that determine where a key is placed, as words of the form
+	// name=value. A node with different ones is rejected.
 	Constants string
-	// HashKey is this node's hash key. Gossip takes over another one if the members have it.
+	// HashKey is this node's hash key. It changes if gossip shows that the cluster has another one.
 	// Default: the public constant.
 	HashKey *hashkey.Agreement
-	Version string // of this program, shown to people; cut to 64 bytes
+	Version string // of this program, for display; truncated to 64 bytes
 	// Patience is the factor of this node's timers; 0: unknown. Members with different factors are
-	// let in, and the others report the difference.
+	// admitted, and the difference is reported.
 	Patience float64
-	// Zone is where this node is: a data centre, or a rack. "": unknown. The copies for a crash go
-	// to other zones. See ValidZone.
+	// Zone is this node's failure domain, such as a data center or a rack; "": unknown. Replicas
+	// are placed in other zones. See ValidZone.
 	Zone string
 	// TZData is the release of the tz database that this node uses, such as 2026f.
 	TZData string
-	// Wire has the versions of the requests between members that this node speaks
-	// (peer.WireVersions); 0: unknown. A node with no version in common is refused.
+	// Wire has the peer protocol versions that this node supports (peer.WireVersions); 0: unknown.
+	// A node with no version in common is rejected.
 	Wire uint8
 
-	// Streams bounds the streams that others open, and Messages the memory for long messages that
-	// arrive over them. Default: no bound.
+	// Streams limits inbound TCP streams, and Messages the memory for large messages that arrive
+	// over them. Default: no limit.
 	Streams, Messages *budget.Share
 
 	// Clock is the clock by which this node counts windows, in µs since 1970. The members compare
 	// it. Default: the wall clock.
 	Clock func() int64
 
-	// Log must not block: memberlist's callbacks log, and while one blocks, no member is found
-	// dead. Default: none.
+	// Log must not block: memberlist's callbacks log, and failure detection stops while one blocks.
+	// Default: none.
 	Log       *slog.Logger
 	Timing    Timing
-	Transport memberlist.NodeAwareTransport // default: UDP and TCP sockets. Tests use a network in memory (MemNet)
+	Transport memberlist.NodeAwareTransport // default: UDP and TCP sockets; tests use gossipnet.MemNet
 
 	// Only tests set these. The defaults are this machine's resolver, its routes and its wall clock.
 	resolve func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -109,7 +109,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// maxSeeds limits the goroutines that look up and call seeds.
+// maxSeeds limits the goroutines that resolve and join seeds.
 const maxSeeds = 64
 
 func (c *Config) validate() error {
@@ -170,24 +170,22 @@ func (m *Members) memberlistConfig(t memberlist.NodeAwareTransport) *memberlist.
 		c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
 	}
 	c.ProbeInterval, c.ProbeTimeout = m.cfg.Timing.ProbeInterval, m.cfg.Timing.ProbeTimeout
-	// a suspect is dead after this many probe intervals, in clusters above 10 members times log10
-	// of their number
+	// A suspect is declared dead after this many probe intervals. Above 10 members, that is
+	// multiplied by log10 of their number.
 	c.SuspicionMult = 8
-	// By default a suspect gets six times as long until other members suspect it too. After several
-	// crashes at once nobody is left who could, and nodes with these names at new addresses would
-	// be kept out for half a minute. Clusters of three never waited for that.
+	// By default a suspect gets six times as long until other members confirm the suspicion. After
+	// several simultaneous crashes no member may be left to confirm it, and nodes with these names
+	// at new addresses would be rejected for 30 s. Clusters of three never wait for confirmation.
 	c.SuspicionMaxTimeoutMult = 1
 	// By default a node probes up to eight times less often while its probes fail, and so the last
 	// of several crashed members would be noticed late.
 	c.AwarenessMaxMultiplier = 1
 	c.GossipInterval = m.cfg.Timing.GossipInterval
-	// nearly all packets are too small to gain by it, and it took a twentieth of an idle node's
-	// processor time
+	// Nearly all packets are too small to benefit, and compression costs 5% of an idle node's CPU time.
 	c.EnableCompression = false
-	// Each packet with news goes to three random members. With memberlist's default of 4, one
-	// change of metadata in 300 did not reach a member of a cluster of five. It learned of the
-	// change half a minute later, from the full exchange, and until then gave a new member no
-	// partitions.
+	// Each gossip packet goes to three random members. With memberlist's default of 4, one metadata
+	// change in 300 misses a member of a cluster of five. That member learns of the change 30 s
+	// later, from the full state exchange, and until then gives a new member no partitions.
 	c.RetransmitMult = 8
 	c.PushPullInterval = m.cfg.Timing.PushPull
 	c.TCPTimeout = m.cfg.Timing.Dial

@@ -14,8 +14,8 @@ import (
 	peers "github.com/stint-limiter/stint/transport/peer"
 )
 
-// A delegate has the callbacks of memberlist. Memberlist makes most of them under its own lock. So
-// they write into the table, signal a goroutine and return. They never block or call memberlist.
+// A delegate implements memberlist's callbacks. memberlist makes most of them under its own lock,
+// so they only write to the table and signal a goroutine. They never block or call memberlist.
 type delegate struct{ *Members }
 
 // NotifyJoin reports a new member, a dead one that is back, and at the start this node itself.
@@ -40,7 +40,7 @@ func (d delegate) memberSeen(n *memberlist.Node) {
 	signal(d.memberJoined)
 }
 
-// NotifyLeave reports a member that left or died. Memberlist does not say which.
+// NotifyLeave reports a member that left or died. memberlist does not distinguish the two.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if n.Name == d.cfg.Name {
 		return
@@ -49,39 +49,40 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	signal(d.tableChanged)
 }
 
-// NotifyAlive gets each message that a member is alive, even an old or repeated one. If it returns
-// an error, memberlist ignores the message.
+// NotifyAlive receives each alive message, even a stale or duplicate one. If it returns an error,
+// memberlist ignores the message.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.cfg.Name {
-		// The message is about this run or an earlier run of this node. Memberlist must see it, to
-		// answer with a higher incarnation. If the address is another one, memberlist calls
+		// The message is about this run or an earlier run of this node. memberlist must see it, to
+		// refute it with a higher incarnation. If the address differs, memberlist calls
 		// NotifyConflict.
 		return nil
 	}
 	return d.admit(n)
 }
 
-// NotifyMerge gets all members that the other side of a call knows. Both sides call it. If it
-// returns an error, this side takes nothing over.
+// NotifyMerge receives all members that the other side of a join knows. It runs on both sides. If
+// it returns an error, this side merges nothing.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	var refused error
 	for _, n := range nodes {
 		addr := hostPort(n.Addr, n.Port)
-		there := n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect
+		live := n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect
 		m, err := decodeMeta(n.Meta)
 		switch {
-		case n.Name == d.cfg.Name && there && addr != d.addr:
+		case n.Name == d.cfg.Name && live && addr != d.addr:
 			d.table.setRival(rival{addr: addr, startID: m.startID, established: m.established()}, time.Now())
-			refused = refusal(SeedNameTaken, "the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
+			refused = refusal(SeedNameTaken,
+				"the cluster already has a member %s at %s; this node is admitted a few seconds after that member stops", n.Name, addr)
 		case n.Name == d.cfg.Name: // this run of the node, or an earlier one
 			d.checkOwnRun(m.startID)
-			if there && m.startID == d.cfg.StartID {
+			if live && m.startID == d.cfg.StartID {
 				d.table.listed.Store(true)
 				signal(d.tableChanged)
 			}
-		case there && err == nil && refused == nil:
-			// NotifyAlive refuses members with unreadable metadata. Here one of them would keep all
-			// others out.
+		case live && err == nil && refused == nil:
+			// NotifyAlive rejects members with unreadable metadata. Here, one of them would fail
+			// the merge for all others.
 			refused = d.admit(n)
 		}
 	}
@@ -89,7 +90,7 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 }
 
 // admit returns an error if the node must not be a member. A member must agree with this node on
-// everything that decides where a key lives.
+// everything that determines where a key is placed.
 func (d delegate) admit(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	_, wireErr := peers.CommonWireVersion(d.cfg.Wire, m.wire)
@@ -127,7 +128,7 @@ func (m *Members) refuse(r Refusal) {
 	}
 }
 
-// explainConstants says which constants have different values here and there.
+// explainConstants describes which constants differ between this node and the other.
 func explainConstants(here, there string) string {
 	values := func(text string) map[string]string {
 		all := map[string]string{}
@@ -152,9 +153,9 @@ func explainConstants(here, there string) string {
 	return "the ring constants differ: " + strings.Join(parts, ", ") + "; run the same release of stint on both nodes"
 }
 
-// NotifyConflict reports that a live member's name has appeared at a second address. Memberlist
-// keeps the first address. Mostly the member has crashed and is back elsewhere. If it lives, the
-// newcomer stops with an error (rival.go).
+// NotifyConflict reports that a live member's name has appeared at a second address. memberlist
+// keeps the first address. Usually the member has crashed and restarted elsewhere. If it is still
+// alive, the new node stops with an error (nameconflict.go).
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	m, err := decodeMeta(other.Meta)
 	addr := hostPort(other.Addr, other.Port)
@@ -169,8 +170,8 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 		"hint", "it is admitted once that member is gone")
 }
 
-// probeUnanswered marks a member as suspect. Memberlist calls it when a direct probe got no answer,
-// to learn whether it should not try TCP. Memberlist reports such a probe in no other way.
+// probeUnanswered marks a member as suspect. memberlist calls it after a failed direct probe, to
+// ask whether to skip the TCP fallback. It reports such a probe in no other way.
 func (d delegate) probeUnanswered(name string) (disable bool) {
 	if d.table.setResponsive(name, false) {
 		signal(d.tableChanged)
@@ -201,14 +202,14 @@ func (d delegate) AckPayload() []byte {
 // NodeMeta returns this node's metadata whenever memberlist announces this node.
 func (d delegate) NodeMeta(int) []byte { return d.selfMeta() }
 
-// NotifyMsg gets the messages that a member sends when it greets or leaves.
+// NotifyMsg receives greetings and leave messages.
 func (d delegate) NotifyMsg(b []byte) {
 	if !d.handleGreeting(b) {
 		d.handleEndedRuns(b)
 	}
 }
 
-// LocalState and MergeRemoteState write and read what members add to an exchange of their full state.
+// LocalState and MergeRemoteState write and read what members add to a full state exchange.
 func (d delegate) LocalState(bool) []byte            { return encodeEndedRuns(d.table.endedRuns()) }
 func (d delegate) MergeRemoteState(b []byte, _ bool) { d.handleEndedRuns(b) }
 

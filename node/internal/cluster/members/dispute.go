@@ -6,10 +6,10 @@ import "net/netip"
 // advertise the address of Docker's bridge, and a pod that gets the address of one that has just
 // crashed.
 //
-// Only one of the two members answers at the address by its name. So the second one to advertise an
-// address is disputed: views leave it out until it answers there. If it does, the first one no
-// longer answers, and gossip soon finds it dead. A member that advertises this node's own address
-// is disputed, too.
+// Only one of the two members responds to its name at that address. So the second one to advertise
+// an address is disputed: views omit it until it responds there. If it does, the first one no
+// longer responds, and gossip soon declares it dead. A member that advertises this node's own
+// address is disputed too.
 
 // memberAt returns the name of the live member with this address, or "". Members with a disputed
 // address do not count.

@@ -1,49 +1,48 @@
-// Package members knows which nodes are in the cluster: their names, addresses, start IDs and
-// states. Members tell each other by gossip. The package wraps hashicorp/memberlist. Only tests see
-// its types.
+// Package members tracks cluster membership by gossip: the names, addresses, start IDs and states
+// of the nodes. It wraps hashicorp/memberlist, whose types only tests see.
 //
-// [New] starts gossip. [Members.View] returns the current [View], a snapshot that never changes.
+// [New] starts gossip. [Members.View] returns the current [View], an immutable snapshot.
 //
-// # What memberlist does not do
+// # What it adds to memberlist
 //
-//   - Restarts. Memberlist does not notice a node that crashes and is back within a second. So each
+//   - Restarts. memberlist does not notice a node that crashes and is back within a second. So each
 //     run of a node has a start ID. A known name with a new start ID counts as a crash and a join.
-//   - Long splits. Memberlist forgets a dead member after 30 s, and a longer split would never
-//     heal. So this node keeps calling its seeds and all dead members (call.go).
-//   - Goodbyes. Memberlist reports a member that left and a member that crashed in the same way. So
-//     a node that leaves tells every member first, and the members tell each other (goodbye.go).
-//   - Suspects. Memberlist does not report them. Here a member is suspect from a direct probe that
-//     it did not answer until one that it answers.
-//   - Causes. Memberlist describes a failed call in a line of text. A [Seed] has the cause, and
-//     says what an operator can do.
-//   - Closed ports. A node that joins opens the connection itself, so joining does not prove that
-//     the others can reach it. So some members greet each new member by UDP and TCP (greet.go).
-//     [View.NoGossip] says that nothing arrived.
-//   - Clocks. Members compare their clocks in the replies to probes ([Members.ClockOff]).
+//   - Long network partitions. memberlist forgets a dead member after 30 s, so a longer partition
+//     would never heal. This node keeps trying to join its seeds and all dead members (join.go).
+//   - Graceful leaves. memberlist reports a leave and a crash in the same way. So a leaving node
+//     first notifies every member, and the members tell each other (leave.go).
+//   - Suspects. memberlist does not report them. Here a member is suspect from a failed direct probe
+//     until the next successful one.
+//   - Diagnosis. memberlist describes a failed join in a line of text. A [Seed] has the cause, and
+//     what an operator can do about it.
+//   - Closed ports. A joining node opens the connection itself, which does not prove that the others
+//     can reach it. So some members greet each new member by UDP and TCP (greet.go).
+//     [View.NoGossip] reports that nothing arrived.
+//   - Clock skew. Members compare their clocks in probe replies ([Members.ClockSkew]).
+//   - Limits on untrusted input, in package gossipnet.
 //
-// # Which nodes are kept out
+// # Which nodes are rejected
 //
-//   - A node with other ring constants would place keys elsewhere. Both sides refuse each other,
-//     and say what differs.
-//   - The same is true of a node with another hash key, if neither of the two can change its own
+//   - A node with different ring constants would place keys elsewhere. Both sides reject each other,
+//     and report what differs.
+//   - The same applies to a node with a different hash key, if one of the two keys is configured
 //     (package hashkey).
-//   - If two live nodes have one name, one of them must stop ([Members.Fatal], rival.go).
-//   - If two members advertise one address, the one that answers there stays (dispute.go).
+//   - If two live nodes have the same name, one must stop ([Members.Fatal], nameconflict.go).
+//   - If two members advertise the same address, the one that responds there stays (addrconflict.go).
 //
 // # How callbacks become views
 //
-// Memberlist calls back under its own lock. A callback that blocks stops the failure detection, and
-// one that asks memberlist something deadlocks. So a callback only writes into the table and
-// signals a goroutine, which publishes a new View:
+// memberlist calls back under its own lock. A callback that blocks stops failure detection, and one
+// that calls memberlist deadlocks. So a callback only writes to the table and signals a goroutine,
+// which publishes a new View:
 //
 //	memberlist ──▶ delegate ──▶ table ──▶ viewLoop ──▶ View, Changed
 //
-// Nothing reads memberlist's own structures, because it changes their fields without a lock that
-// others could take.
+// Nothing reads memberlist's own structures, because it modifies them under a private lock.
 //
 // # What the package does not do
 //
-// It knows no partitions and does not decide which member holds one. Gossip carries no counts. The
-// package reports only failures of gossip: package node notices earlier that a member does not
-// answer requests.
+// It knows no partitions and does not decide which member holds one. Gossip carries no counters.
+// The package reports only failures of gossip: package node detects sooner that a member does not
+// respond to requests.
 package members

@@ -8,16 +8,15 @@ import (
 	"time"
 )
 
-// Goodbyes. Memberlist knows whether a member left or crashed, but reports both as NotifyLeave. So
-// a node that leaves first sends a message to every member, each on its own connection, and only
-// then lets memberlist leave. Some members may not get the message. So members also tell each other
-// in every exchange of state which runs have ended.
+// Graceful leaves. memberlist knows whether a member left or crashed, but reports both as
+// NotifyLeave. So a leaving node first sends every member a leave message, each on its own
+// connection, and only then lets memberlist leave. Some members may miss that message, so every
+// full state exchange also lists the runs that have ended.
 //
-// A flag in the metadata would not be enough. Memberlist's news that a member leaves replaces all
-// older news about this member that still waits to be sent. So a member that did not have the flag
-// by then would never get it.
+// A flag in the metadata would not be enough. memberlist's leave broadcast replaces all queued
+// broadcasts about that member, so a member that did not have the flag by then would never get it.
 
-// An endedRun is a run of a node that said goodbye, or that is dead and forgotten.
+// An endedRun is a run of a node that left gracefully, or that is dead and was removed (Forgotten).
 type endedRun struct {
 	name      string
 	startID   uint64
@@ -26,24 +25,24 @@ type endedRun struct {
 
 const (
 	endedRunsVersion = 2
-	// forgottenBit is a bit in the byte with the length of the name, which is at most 64.
+	// forgottenBit is set in the byte with the length of the name, which is at most 64.
 	forgottenBit = 0x80
-	// maxEndedRuns limits the runs in one message. If a table has more, each message has others of
-	// them.
+	// maxEndedRuns limits the runs in one message. If a table has more, each message has a
+	// different sample.
 	maxEndedRuns = maxGone
 )
 
 // encodeEndedRuns writes the version, and then for each run the start ID, the length of the name
-// with the mark, and the name. That is at most 7,301 bytes.
+// with forgottenBit, and the name. That is at most 7,301 bytes.
 func encodeEndedRuns(list []endedRun) []byte {
 	b := []byte{endedRunsVersion}
 	for _, run := range list[:min(len(list), maxEndedRuns)] {
 		b = binary.BigEndian.AppendUint64(b, run.startID)
-		mark := byte(0)
+		flags := byte(0)
 		if run.forgotten {
-			mark = forgottenBit
+			flags = forgottenBit
 		}
-		b = append(b, byte(len(run.name))|mark)
+		b = append(b, byte(len(run.name))|flags)
 		b = append(b, run.name...)
 	}
 	return b
@@ -88,13 +87,13 @@ func (m *Members) handleEndedRuns(b []byte) {
 	}
 }
 
-// announceLeave tells the other members that this node leaves, and then lets memberlist leave.
+// announceLeave sends the leave message to the other members, and then lets memberlist leave.
 //
-// Memberlist may fail to send its own message. The sequence: it makes the message with incarnation 5.
-// Before it records the message, news arrives that this node is dead, and memberlist refutes that
-// with incarnation 6. Now 5 is too old, nothing is sent, and Leave waits in vain. So the wait is no
-// longer than sending takes. If all members got the goodbye, the failure does not matter: they know
-// that this node left, and will notice that it answers no probes.
+// memberlist may fail to send its own broadcast, because of a race. It creates the broadcast with
+// incarnation 5. Before it queues it, a report arrives that this node is dead, and memberlist
+// refutes that with incarnation 6. Now 5 is stale, nothing is sent, and Leave waits until its
+// timeout. So the wait is no longer than sending takes. If all members got the leave message, the
+// failure does not matter: they know that this node left, and will notice that its probes fail.
 func (m *Members) announceLeave(timeout time.Duration) error {
 	start := time.Now()
 	missed := m.sendToAll(encodeEndedRuns([]endedRun{{name: m.cfg.Name, startID: m.cfg.StartID}}), timeout/2)
@@ -103,11 +102,12 @@ func (m *Members) announceLeave(timeout time.Duration) error {
 	if missed == 0 {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("left the cluster, but %d members were not notified and may treat it as a crash at first", missed), err)
+	missedErr := fmt.Errorf("left the cluster, but %d members were not notified and may treat it as a crash at first", missed)
+	return errors.Join(missedErr, err)
 }
 
-// leaveIntervals is how many gossip intervals memberlist gets to send its message to some members.
-// It needs two to four.
+// leaveIntervals is how many gossip intervals memberlist gets to send its broadcast to some
+// members. It needs two to four.
 const leaveIntervals = 10
 
 // sendToAll sends a message to every live member. It returns how many did not get it within the
@@ -137,13 +137,14 @@ func (m *Members) sendToAll(msg []byte, timeout time.Duration) (missed int) {
 	return missed
 }
 
-// setEnded records that a run said goodbye or is forgotten. It reports whether that changes the
-// state of a member.
+// setEnded records that a run has left or was removed. It reports whether that changes the state of
+// a member.
 //
-// A goodbye may arrive before this node has learned of the run. An example: n2 starts, and only n1
-// learns of it. n2 leaves, and tells n0 directly. Then n1's gossip tells n0 that n2 is alive, and
-// later that it is gone, and n0 would take it for dead. So the goodbye of an unknown run is kept in
-// earlyGoodbyes. If an earlier run of the same node is gone, the unknown run replaces it at once.
+// A leave message may arrive before this node has learned of the run. For example, n2 starts, and
+// only n1 learns of it. n2 leaves, and notifies n0 directly. Then n1's gossip tells n0 that n2 is
+// alive, and later that it is gone, so n0 would consider it dead. The leave of an unknown run is
+// therefore kept in earlyLeaves. If an earlier run of the same node is gone, the unknown run
+// replaces it at once.
 func (t *table) setEnded(run endedRun) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,11 +153,11 @@ func (t *table) setEnded(run endedRun) bool {
 	switch {
 	case run.name == t.self:
 		return false
-	case run.forgotten: // only a dead run is
+	case run.forgotten: // only a dead run can be removed
 		if p == nil || p.state != Dead || p.meta.startID != run.startID {
 			return false
 		}
-		t.departures++ // it stays as long as one that leaves now, so that the others hear of it
+		t.departures++ // keep it as long as a run that leaves now, so that the others learn of it
 		p.state, p.departure = Forgotten, t.departures
 		return true
 	case !known && p != nil && p.gone:
@@ -173,8 +174,8 @@ func (t *table) setEnded(run endedRun) bool {
 	return true
 }
 
-// endedRuns returns all runs that said goodbye or are forgotten, and those that have a later start
-// ID than the live run of their node (laterstart.go).
+// endedRuns returns all runs that have left or were removed, and those that have a later start ID
+// than the live run of their node (startid.go).
 func (t *table) endedRuns() []endedRun {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -202,16 +203,17 @@ func (t *table) liveAddrs() map[string]netip.AddrPort {
 	return all
 }
 
-// Forgetting. The members keep calling a member that died without a goodbye, and it may be on the
-// other side of a split. An operator who knows that it will not come back tells one node. The
-// members tell each other, as with goodbyes.
+// Removing a member. The members keep trying to rejoin a member that died without leaving, because
+// it may be on the other side of a network partition. An operator who knows that it will not come
+// back tells one node, and the members tell each other as they do for leaves.
 //
-// The operator may be wrong. So a node forgets only a member that is dead for it. And a forgotten
-// member may come back, even with the same start ID: after a split, the other side still calls this
-// one.
+// The operator may be wrong. So a node removes only a member that it considers dead. And a removed
+// member may come back, even with the same start ID: after a network partition, the other side
+// still tries to rejoin this one.
 
-// Forget records that a dead member will not come back, so that it is no longer called. It reports
-// false if nothing changed: the member is live, has left, is forgotten already, or is unknown.
+// Forget records that a dead member will not come back, which stops the attempts to rejoin it. It
+// returns false if nothing changed: the member is live, has left, was already removed, or is
+// unknown.
 func (m *Members) Forget(name string) bool {
 	known, _ := m.View().Get(name)
 	if !m.table.setEnded(endedRun{name, known.StartID, true}) {

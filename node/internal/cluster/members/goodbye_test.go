@@ -97,7 +97,7 @@ func TestLeaveInTime(t *testing.T) {
 }
 
 // Several nodes are restarted at once. One of them hears of another's next run, and then gossip
-// that its last run has left. Memberlist applies that to the next run, until this one objects. So
+// that its last run has left. memberlist applies that to the next run, until this one objects. So
 // what a member lists as left has said no goodbye.
 func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
 	simulate(t, func(w *simulation) {

@@ -12,14 +12,14 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Greetings show whether the members can reach a new member. That it joined does not show it,
-// because it opened the connection itself. So some members greet it at the address that it
-// advertises: with a ping by UDP and a message by TCP.
+// Greetings test whether the members can reach a new member. Its join does not prove that, because
+// it opened the connection itself. So some members greet it at its advertise address, with a ping
+// by UDP and a message by TCP.
 //
 //   - Until one of them arrives, the new member's View has NoGossip.
 //   - If only one of them arrives, a port is closed, and both sides log which.
 //
-// A probe of another member counts as a greeting too.
+// A probe by another member also counts as a greeting.
 
 const (
 	// greetersPerMember is how many members greet each new member.
@@ -31,7 +31,7 @@ const (
 	// greetWarnAfter is how long greetings fail before this node logs a warning.
 	greetWarnAfter = 5 * time.Second
 	// disputeWarnAfter is the same for a member that neither UDP nor TCP reaches. It must be
-	// shorter than the time after which gossip finds the member dead.
+	// shorter than the time that gossip takes to declare the member dead.
 	disputeWarnAfter = 2 * time.Second
 )
 
@@ -73,8 +73,8 @@ func (m *Members) greet(name string, to run) {
 		if m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetHello, to.startID)) == nil {
 			tcp = true
 		}
-		there, disputed := m.table.isLive(name, to)
-		if !there || (udp && tcp) || m.ctx.Err() != nil {
+		live, disputed := m.table.isLive(name, to)
+		if !live || (udp && tcp) || m.ctx.Err() != nil {
 			return
 		}
 		failing := time.Since(began)
@@ -89,7 +89,7 @@ func (m *Members) greet(name string, to run) {
 		case udp && !tcp:
 			m.ml.SendBestEffort(asNode(name, to.addr), m.greetingMessage(greetNoTCP, to.startID))
 			m.warnPortClosed("TCP", name, to.addr)
-		// if no UDP reaches this node, the reply may be lost, and not the ping
+			// If no UDP reaches this node, it may be the reply that is lost, and not the ping.
 		case tcp && !udp && m.heardUDP.Load():
 			m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetNoUDP, to.startID))
 			m.warnPortClosed("UDP", name, to.addr)
@@ -103,8 +103,8 @@ func (m *Members) greet(name string, to run) {
 	}
 }
 
-// ping reports whether the member with this name answers at this address. If the node closes, ping
-// returns at once, though memberlist still waits for the reply.
+// ping reports whether the member with this name responds at this address. If the node closes, ping
+// returns at once, although memberlist still waits for the reply.
 func (m *Members) ping(name string, addr netip.AddrPort) bool {
 	done := make(chan error, 1)
 	go func() {
@@ -125,14 +125,15 @@ func (m *Members) warnPortClosed(port, name string, addr netip.AddrPort) {
 		"hint", "check the address, and that the port is open for both TCP and UDP")
 }
 
-// refuseDisputed shows in the view that a member is left out, because another one answers at the
+// refuseDisputed shows in the view that a member is omitted, because another one responds at the
 // address that it advertises.
 func (m *Members) refuseDisputed(name string, addr netip.AddrPort) {
-	r := Refusal{Name: name, Addr: addr.String(), Why: fmt.Sprintf("it advertises %s, which is the address of %s: give it its own address with --advertise", addr, cmp.Or(m.table.memberAt(addr), m.cfg.Name))}
-	m.refuse(r)
+	owner := cmp.Or(m.table.memberAt(addr), m.cfg.Name)
+	why := fmt.Sprintf("it advertises %s, which is the address of %s: give it its own address with --advertise", addr, owner)
+	m.refuse(Refusal{Name: name, Addr: addr.String(), Why: why})
 }
 
-// The messages of greetings. Older builds ignore them.
+// The version and the kinds of greeting messages.
 const (
 	greetVersion = 3 // the first byte; differs from endedRunsVersion
 	greetHello   = 1 // the greeting by TCP
@@ -152,10 +153,13 @@ func (m *Members) handleGreeting(b []byte) bool {
 	if len(b) == 0 || b[0] != greetVersion {
 		return false
 	}
-	if len(b) < 10 || binary.BigEndian.Uint64(b[2:]) != m.cfg.StartID || !validName(string(b[10:])) || string(b[10:]) == m.cfg.Name {
+	if len(b) < 10 || binary.BigEndian.Uint64(b[2:]) != m.cfg.StartID {
 		return true
 	}
 	from := string(b[10:])
+	if !validName(from) || from == m.cfg.Name {
+		return true
+	}
 	warnClosed := func(port string) {
 		if _, known := m.View().Get(from); !known {
 			return // the message may be forged
@@ -174,7 +178,7 @@ func (m *Members) handleGreeting(b []byte) bool {
 	return true
 }
 
-// heard notes that gossip of another member has arrived at this node's address.
+// heard records that gossip of another member has arrived at this node's address.
 func (m *Members) heard(by *atomic.Bool) {
 	if !by.Swap(true) {
 		signal(m.tableChanged)
@@ -187,8 +191,8 @@ type run struct {
 	startID uint64
 }
 
-// toGreet returns the new members that this node greets, by name, and each one once. This node
-// greets its share of the new members, and every member with a disputed address.
+// toGreet returns the new members that this node should greet, by name, and each of them only once.
+// They are the ones for which it is a greeter, and every member with a disputed address.
 func (t *table) toGreet() map[string]run {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -205,8 +209,8 @@ func (t *table) toGreet() map[string]run {
 	return due
 }
 
-// isLive reports whether a run of a member is still there, and whether its address is disputed.
-func (t *table) isLive(name string, r run) (there, disputed bool) {
+// isLive reports whether a run of a member is still live, and whether its address is disputed.
+func (t *table) isLive(name string, r run) (live, disputed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[name]

@@ -21,7 +21,7 @@ type recentLogs struct {
 	last map[string]time.Time
 }
 
-// seenRecently reports whether the entry was logged within repeatAfter. If not, it notes that the
+// seenRecently reports whether the entry was logged within repeatAfter. If not, it records that the
 // entry is logged now.
 func (r *recentLogs) seenRecently(key string, now time.Time) bool {
 	r.mu.Lock()
@@ -36,7 +36,7 @@ func (r *recentLogs) seenRecently(key string, now time.Time) bool {
 	return false
 }
 
-// logOnce logs a text. The same text with the same key is logged once a minute.
+// logOnce logs a message at most once a minute for each key.
 func (m *Members) logOnce(level slog.Level, key, text string, args ...any) {
 	if !m.recentLogs.seenRecently(text+key, time.Now()) {
 		m.cfg.Log.Log(context.Background(), level, text, args...)
@@ -59,7 +59,7 @@ func (w memberlistLog) Write(b []byte) (int, error) {
 		level, text = "", level
 	}
 	text = strings.TrimPrefix(text, "memberlist: ")
-	// This node has logged its refusals itself, and NotifyConflict tells of conflicts.
+	// This node has logged its refusals itself, and NotifyConflict reports conflicts.
 	if level == "[ERR" && !strings.Contains(text, refusalPrefix) && !strings.HasPrefix(text, "Conflicting address") {
 		w.warn(lineKind(text), "gossip error", "what", text)
 	} else {

@@ -14,47 +14,47 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Members is this node's membership in the cluster. Its methods may be called from any goroutine.
+// Members is this node's membership in the cluster. It is safe for concurrent use.
 //
-//	New ──▶ no member let this node in yet ──▶ Seeded ──▶ Leave (says goodbye) or Close (looks like a crash)
+//	New ──▶ not admitted yet ──▶ Admitted ──▶ Leave (graceful) or Close (looks like a crash)
 type Members struct {
 	cfg Config // with defaults; never changes
 
 	// These are set in New and never change.
 	bindAddr    netip.Addr     // the node listens here; may be a wildcard
-	addr        netip.AddrPort // the gossip address that the others are told; never a wildcard
-	addrGuessed bool           // addr is not configured, and no seed could be looked up to find it
+	addr        netip.AddrPort // the advertise address; never a wildcard
+	addrGuessed bool           // addr is not configured, and no seed resolved in time to find it
 	localAddrs  []localAddr    // all addresses of this machine; nil with Config.Transport
 	seeds       []*seed        // as in Config.Seeds, in the same order
-	joinSlots   chan struct{}  // has one element for each call under way; its capacity is maxCalls
+	joinSlots   chan struct{}  // semaphore for join attempts; its capacity is maxJoins
 
 	ml      *memberlist.Memberlist
 	keyring *memberlist.Keyring // nil: the cluster has no secret
 	table   *table              // what memberlist's callbacks reported
-	joins   sync.Map            // those to seeds and missing members under way: netip.AddrPort → *callTrace
-	seedsMu sync.Mutex          // protects what changes of seeds; taken before mu
+	joins   sync.Map            // join attempts in progress: netip.AddrPort → *joinTrace
+	seedsMu sync.Mutex          // protects the mutable fields of seeds; taken before mu
 
 	recentLogs recentLogs // what logOnce has logged
 
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
-	// respondsAtOwnAddr: this node has called addr and answered itself, though addr is no address of
-	// this machine (NAT).
+	// respondsAtOwnAddr is true if a ping to addr has reached this node itself, although addr is
+	// not an address of this machine (NAT).
 	respondsAtOwnAddr atomic.Bool
 
 	heardUDP, heardTCP atomic.Bool // gossip of other members has arrived at addr by this protocol (greet.go)
 
-	// Each of these channels has room for one signal, which may stand for several events.
+	// Each of these channels buffers one signal, which may stand for several events.
 	viewChanged  chan struct{} // to the reader of Changed
 	tableChanged chan struct{} // to viewLoop
 	memberJoined chan struct{} // to greetLoop
 	selfChanged  chan struct{} // to selfLoop
-	fatal        chan error    // has room for one error
+	fatal        chan error    // buffers one error
 
 	mu   sync.Mutex // protects self
-	self meta       // what this node says about itself; selfLoop passes it on to memberlist
+	self meta       // this node's metadata; selfLoop passes it on to memberlist
 
-	ctx       context.Context // done once Close has begun; ends all goroutines, calls and streams
+	ctx       context.Context // done once Close has begun; ends all goroutines, joins and streams
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup // all goroutines
 	leaveOnce sync.Once
@@ -62,18 +62,22 @@ type Members struct {
 	closeOnce sync.Once
 }
 
-// New begins to listen and calls the seeds in the background. It fails if the Config is bad or the
-// port is taken.
+// New starts to listen, and joins the seeds in the background. It fails if the Config is invalid or
+// the port is in use.
 func New(cfg Config) (*Members, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
 	m := &Members{
-		cfg: cfg, table: newTable(cfg.Name),
-		viewChanged: make(chan struct{}, 1), tableChanged: make(chan struct{}, 1), memberJoined: make(chan struct{}, 1), selfChanged: make(chan struct{}, 1),
-		fatal:     make(chan error, 1),
-		joinSlots: make(chan struct{}, maxJoins),
+		cfg:          cfg,
+		table:        newTable(cfg.Name),
+		viewChanged:  make(chan struct{}, 1),
+		tableChanged: make(chan struct{}, 1),
+		memberJoined: make(chan struct{}, 1),
+		selfChanged:  make(chan struct{}, 1),
+		fatal:        make(chan error, 1),
+		joinSlots:    make(chan struct{}, maxJoins),
 		self: meta{
 			Local:   Local{Unreached: true}, // until SetLocal says otherwise
 			startID: cfg.StartID, peerPort: cfg.PeerPort, dataPort: cfg.DataPort,
@@ -106,7 +110,7 @@ func New(cfg Config) (*Members, error) {
 	return m, nil
 }
 
-// start finds out the address that the others are told, and starts memberlist.
+// start determines the advertise address, and starts memberlist.
 func (m *Members) start(t memberlist.NodeAwareTransport) error {
 	for _, text := range m.cfg.Seeds {
 		s, err := m.newSeed(text)
@@ -158,7 +162,8 @@ func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 			return newSockets(m.ctx, t, validator{m.keyring}, m.cfg.Streams, m.cfg.Messages), nil
 		}
 	}
-	return nil, fmt.Errorf("cannot bind gossip to %s: %w; if another node runs there, use a different --port", netip.AddrPortFrom(m.bindAddr, m.cfg.BindPort), err)
+	return nil, fmt.Errorf("cannot bind gossip to %s: %w; if another node runs there, use a different --port",
+		netip.AddrPortFrom(m.bindAddr, m.cfg.BindPort), err)
 }
 
 // View returns the current view. It never blocks.
@@ -168,27 +173,27 @@ func (m *Members) View() *View { return m.view.Load() }
 // Only one goroutine may read it.
 func (m *Members) Changed() <-chan struct{} { return m.viewChanged }
 
-// Fatal returns at most one error: another member has this node's name, so this node cannot be a
-// member. The caller should report the error and stop the node. After a *LaterStartError it should
-// start the node again.
+// Fatal delivers at most one error, after which this node cannot be a member. If another member has
+// this node's name, the caller should report the error and stop the node. After a *LaterStartError
+// it should restart the node.
 func (m *Members) Fatal() <-chan error { return m.fatal }
 
-// Addr returns the gossip address that the others are told.
+// Addr returns the gossip address that this node advertises.
 func (m *Members) Addr() netip.AddrPort { return m.addr }
 
 // Alone returns View.Alone.
 func (m *Members) Alone() bool { return m.View().Alone }
 
-// Admitted reports whether another member has let this node in since it started. Until then a view
-// shows only this node: it has reached no member yet, or the members keep it out.
+// Admitted reports whether another member has admitted this node since it started. Until then a
+// view shows only this node: it has reached no member yet, or the members reject it.
 func (m *Members) Admitted() bool { return m.table.joined() }
 
-// Close stops at once, without a goodbye. The other members see a crash.
+// Close stops at once, without a leave message. The other members see a crash.
 func (m *Members) Close() error {
 	var err error
 	m.closeOnce.Do(func() {
 		m.cancel()
-		// Memberlist must stop first: it closes the transport, and so ends the calls that the
+		// memberlist must stop first: it closes the transport, which ends the joins that the
 		// goroutines wait for.
 		if err = m.ml.Shutdown(); err != nil {
 			err = fmt.Errorf("cannot stop gossip: %w", err)
@@ -198,10 +203,10 @@ func (m *Members) Close() error {
 	return err
 }
 
-// Leave says goodbye to the other members and closes. That takes some gossip intervals, and at most
-// the timeout. If there is no other member, it is quick. After an error some members may not have
-// got the goodbye: they see a crash until another member tells them. The membership is closed in
-// any case.
+// Leave notifies the other members and closes. That takes a few gossip intervals, and at most the
+// timeout. Without other members it is quick. After an error, some members may have missed the
+// leave message, and see a crash until another member tells them. The membership is closed in any
+// case.
 func (m *Members) Leave(timeout time.Duration) error {
 	m.leaveOnce.Do(func() {
 		if m.ctx.Err() == nil {
@@ -245,16 +250,17 @@ func (m *Members) publish() {
 	next := &View{Self: m.cfg.Name, HashKey: choice}
 	next.Members, next.Refused = m.table.snapshot(self, claim)
 	m.describeSeeds(next)
-	next.NoGossip = !m.heardUDP.Load() && !m.heardTCP.Load() && slices.ContainsFunc(next.Members, func(o Member) bool { return o.Name != next.Self && o.Live() })
+	isLivePeer := func(o Member) bool { return o.Name != next.Self && o.Live() }
+	next.NoGossip = !m.heardUDP.Load() && !m.heardTCP.Load() && slices.ContainsFunc(next.Members, isLivePeer)
 	if old := m.view.Load(); old != nil {
-		if slices.Equal(old.Members, next.Members) && slices.Equal(old.Refused, next.Refused) && slices.Equal(old.Seeds, next.Seeds) && old.OtherSeeds == next.OtherSeeds && old.Alone == next.Alone && old.NoGossip == next.NoGossip && old.HashKey == next.HashKey {
+		if old.equal(next) {
 			return
 		}
 		next.Seq = old.Seq + 1
 	}
 	m.view.Store(next)
 	signal(m.viewChanged)
-	signal(m.selfChanged) // if another member has let this node in, it no longer says that it began alone
+	signal(m.selfChanged) // once this node is admitted, it stops gossiping BeganAlone
 }
 
 // signal never blocks: if the channel has a signal already, that one stands for both.
@@ -271,7 +277,7 @@ func hostPort(ip []byte, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(a.Unmap(), port)
 }
 
-// asNode returns a member as memberlist wants to have it.
+// asNode converts a member to memberlist's type.
 func asNode(name string, addr netip.AddrPort) *memberlist.Node {
 	return &memberlist.Node{Name: name, Addr: addr.Addr().AsSlice(), Port: addr.Port()}
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// MemNet is a gossip network in memory, for tests. It uses no sockets, so it works under
-// testing/synctest, and a test can cut links. The zero value is ready.
+// MemNet is an in-memory gossip network for tests. It uses no sockets, so it works under
+// testing/synctest, and a test can break links. The zero value is ready to use.
 type MemNet struct {
 	mu    sync.Mutex
 	hosts map[netip.AddrPort]*memHost
 	link  func(from, to netip.AddrPort, tcp bool) bool // reports whether a link works; nil: all do
 }
 
-// Link sets which links work, for each direction; nil: all do. On a link that does not work,
-// packets get lost and calls time out. Streams that are already open go on.
+// Link sets which links work, for each direction; nil: all do. On a broken link, packets are lost
+// and dials time out. Open streams continue.
 func (n *MemNet) Link(works func(from, to netip.AddrPort) bool) {
 	if works == nil {
 		n.Ports(nil)
@@ -32,7 +32,7 @@ func (n *MemNet) Link(works func(from, to netip.AddrPort) bool) {
 	n.Ports(func(from, to netip.AddrPort, _ bool) bool { return works(from, to) })
 }
 
-// Ports is like Link, but can tell packets and streams apart.
+// Ports is like Link, but distinguishes packets from streams.
 func (n *MemNet) Ports(works func(from, to netip.AddrPort, tcp bool) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

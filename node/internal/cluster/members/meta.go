@@ -10,9 +10,9 @@ import (
 
 // A meta is the metadata that a member gossips about itself, beside its name and address.
 //
-// The format is a metaHead, two short texts, a metaTail and the zone. Zero always means unknown.
-// Later builds may append fields, and a reader ignores what it does not know. If old nodes must not
-// ignore a change, the change needs a new version number.
+// The format is a metaHeader, two short strings, a metaTrailer, the zone and the tzdata release.
+// Zero always means unknown. Later releases may append fields, and a reader ignores what it does
+// not know. A change that old nodes must not ignore needs a new version number.
 type meta struct {
 	startID            uint64
 	peerPort, dataPort uint16 // for requests from members, and for checks
@@ -52,26 +52,27 @@ const MaxZone = 32
 
 const (
 	metaVersion = 1
-	// The texts are limited so that the metadata stays far below 512 bytes. Memberlist panics on more.
+	// The strings are limited so that the metadata stays well below 512 bytes. memberlist panics on
+	// more.
 	maxConstants = 160
 	maxVersion   = 64
 	maxTZData    = 5
-	// maxPad limits the zeros at the end. They make the metadata of most members differ in length,
-	// because memberlist's queue of outgoing news may lose one of two messages with the same
+	// maxPad limits the zero padding at the end. It gives the metadata of most members different
+	// lengths, because memberlist's broadcast queue may lose one of two messages of the same
 	// length:
 	//
-	//   - The queue numbers messages, and starts again at the first number whenever it is empty. It
-	//     is also empty for a moment while the last message is taken out and put back.
+	//   - The queue numbers messages, and restarts the numbering whenever it is empty. It is also
+	//     briefly empty while the last message is taken out and put back.
 	//   - So two messages of one length may get the same number, and one replaces the other before
-	//     it was ever sent.
-	//   - The members then learn of the lost change, such as a new ring ID, only half a minute
-	//     later, from the full exchange.
+	//     it is sent.
+	//   - The members then learn of the lost change, such as a new ring ID, only 30 s later, from
+	//     the full state exchange.
 	maxPad = 127
 )
 
 var errMeta = errors.New("its metadata is truncated or not from Stint")
 
-// encode cuts texts that are too long.
+// encode truncates strings that are too long.
 func (m meta) encode() []byte {
 	flags := uint8(0)
 	for i, is := range m.flags() {
@@ -79,10 +80,12 @@ func (m meta) encode() []byte {
 			flags |= 1 << i
 		}
 	}
-	b, _ := binary.Append(nil, binary.BigEndian, metaHeader{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint})
+	header := metaHeader{metaVersion, m.startID, m.peerPort, m.dataPort, flags, m.RingID, m.hashKey.Fingerprint}
+	b, _ := binary.Append(nil, binary.BigEndian, header)
 	b = appendText(b, m.constants, maxConstants)
 	b = appendText(b, m.version, maxVersion)
-	b, _ = binary.Append(b, binary.BigEndian, metaTrailer{m.patience, m.wire, m.Policies, m.hashKey.Priority, m.hashKey.Rank, m.hashKey.Key})
+	trailer := metaTrailer{m.patience, m.wire, m.Policies, m.hashKey.Priority, m.hashKey.Rank, m.hashKey.Key}
+	b, _ = binary.Append(b, binary.BigEndian, trailer)
 	b = appendText(b, m.zone, MaxZone)
 	b = appendText(b, m.tzdata, maxTZData)
 	return append(b, make([]byte, m.pad())...)
@@ -110,7 +113,8 @@ func decodeMeta(b []byte) (meta, error) {
 		return meta{}, errMeta
 	}
 	m := meta{
-		startID: head.StartID, peerPort: head.PeerPort, dataPort: head.DataPort, constants: constants, version: version, patience: tail.Patience, wire: tail.Wire,
+		startID: head.StartID, peerPort: head.PeerPort, dataPort: head.DataPort,
+		constants: constants, version: version, patience: tail.Patience, wire: tail.Wire,
 		Local:   Local{RingID: head.RingID, Policies: tail.Policies},
 		hashKey: hashkey.FromGossip(tail.KeyStanding, tail.KeyRank, tail.Key, head.KeyFingerprint),
 	}
@@ -127,7 +131,7 @@ func decodeMeta(b []byte) (meta, error) {
 	return m, nil
 }
 
-// appendText appends the length of a text and at most so many of its bytes.
+// appendText appends a length-prefixed string, truncated to limit bytes.
 func appendText(b []byte, s string, limit int) []byte {
 	s = s[:min(len(s), limit)]
 	return append(append(b, byte(len(s))), s...)

@@ -45,7 +45,7 @@ func TestEncodeMeta(t *testing.T) {
 	})
 }
 
-// Memberlist panics on more than 512 bytes. Some bytes stay free for later builds.
+// memberlist panics on more than 512 bytes. Some bytes stay free for later builds.
 func TestMetaIsSmall(t *testing.T) {
 	long := strings.Repeat("x", 1000)
 	m := meta{startID: math.MaxUint64, constants: long, version: long, zone: long, tzdata: long}

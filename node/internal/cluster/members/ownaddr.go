@@ -8,7 +8,7 @@ import (
 // isOwnAddr reports whether this node advertises this address, or listens there.
 func (m *Members) isOwnAddr(a netip.AddrPort) bool { return a == m.addr || m.listensAt(a) }
 
-// isOther reports whether a call to this address would reach another node, if any. It may, even if
+// isOther reports whether a connection to this address could reach another node. It can even if
 // this node advertises the address: an operator may have copied the address from another member's
 // settings.
 func (m *Members) isOther(a netip.AddrPort) bool {
@@ -32,8 +32,8 @@ func (m *Members) listensAt(a netip.AddrPort) bool {
 	return m.bindAddr.IsLoopback() && m.cfg.Transport == nil && ip.Is6() && ip.IsLoopback()
 }
 
-// probeOwnAddr sets answersOwnAddr if the address that this node advertises is no address of this
-// machine, but leads back to it. That is so behind a NAT that lets a node call itself.
+// probeOwnAddr sets respondsAtOwnAddr if the advertise address is not an address of this machine,
+// but leads back to it, as with hairpin NAT.
 func (m *Members) probeOwnAddr() {
 	if m.ping(m.cfg.Name, m.addr) {
 		m.respondsAtOwnAddr.Store(true)

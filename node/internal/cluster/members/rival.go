@@ -10,38 +10,37 @@ import (
 // A rival is another node with this node's name, at another address. Exactly one of the two should
 // stop:
 //
-//   - A settled node never stops. A node is settled if another member let it in, or if it serves. A
-//     node that serves only because it reached no member (Local.BeganAlone) is not settled, because
-//     there may be two of those.
-//   - If neither is settled, the one with the higher start ID stops at once. So exactly one stops
-//     if they call each other.
-//   - Often only one of them learns of the other. Example: both call n0, and n0 lets one in and
-//     ignores the other. So a node with a rival keeps pinging it, and stops if the rival is still
-//     there after rivalGiveUpAfter.
-//   - The rival may be this node's own last run at another address, which the others have not found
-//     dead yet. It answers no ping, and this node waits until the others find it dead.
+//   - An established node never stops. A node is established if another member has admitted it, or
+//     if it is serving. A node that serves only because it reached no member (Local.BeganAlone) is
+//     not established, because there may be two of those.
+//   - If neither is established, the one with the higher start ID stops at once. So exactly one
+//     stops if they join each other.
+//   - Often only one of them learns of the other. For example, both join n0, which admits one and
+//     ignores the other. So a node keeps pinging its rival, and stops if the rival still responds
+//     after rivalGiveUpAfter.
+//   - The rival may be this node's own last run at another address, which the others have not
+//     declared dead yet. It responds to no ping, and this node waits until it is declared dead.
 type rival struct {
 	addr        netip.AddrPort
 	startID     uint64
-	established bool // as far as its gossip says
-	// firstSeen and lastSeen are when a member reported the rival, or when it answered a ping.
+	established bool // according to its metadata
+	// firstSeen and lastSeen are when a member reported the rival, or when it responded to a ping.
 	firstSeen, lastSeen time.Time
 }
 
 const (
-	// rivalExpiry: a rival that no member has reported and that has answered no ping for so
-	// long is gone.
+	// A rival is gone if no member has reported it, and it has responded to no ping, for rivalExpiry.
 	rivalExpiry = 15 * time.Second
 	// rivalGiveUpAfter is how long a node with the lower start ID waits for its rival to stop.
 	rivalGiveUpAfter = 10 * time.Second
-	// silentRivalGiveUpAfter is how long this node waits if the rival does not answer it but the others
-	// report the rival as alive. Gossip finds a crashed member in less, so after this time the
-	// rival is alive.
+	// silentRivalGiveUpAfter is how long this node waits if the rival does not respond but the
+	// others report it as alive. Gossip detects a crash sooner, so after this time the rival must
+	// be alive.
 	silentRivalGiveUpAfter = 45 * time.Second
 )
 
-// setRival records that a member reported this rival, or that the rival answered a ping. It returns
-// what is known of it now.
+// setRival records that a member reported this rival, or that the rival responded to a ping. It
+// returns the updated record.
 func (t *table) setRival(r rival, now time.Time) rival {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,26 +63,26 @@ func (t *table) currentRival(now time.Time) (rival, bool) {
 	return *t.rival, true
 }
 
-// resolveNameConflict pings the rival, if there is one, and reports whether this node has to stop. If so,
-// the error is sent to Fatal.
+// resolveNameConflict pings the rival, if there is one, and reports whether this node has to stop.
+// If so, the error is sent to Fatal.
 func (m *Members) resolveNameConflict() bool {
 	r, ok := m.table.currentRival(time.Now())
 	if !ok {
 		return false
 	}
-	answers := m.ping(m.cfg.Name, r.addr)
-	if answers {
+	responds := m.ping(m.cfg.Name, r.addr)
+	if responds {
 		r = m.table.setRival(r, time.Now())
 	}
 	knownFor := r.lastSeen.Sub(r.firstSeen)
 	if m.established() {
-		if answers {
+		if responds {
 			m.logOnce(slog.LevelError, r.addr.String(), "duplicate node name", "name", m.cfg.Name, "addr", r.addr,
 				"hint", "the other node should exit; give it a different --name")
 		}
 		return false
 	}
-	mustStop := answers && (r.established || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
+	mustStop := responds && (r.established || r.startID < m.cfg.StartID || knownFor >= rivalGiveUpAfter)
 	if !mustStop && knownFor < silentRivalGiveUpAfter {
 		return false
 	}
@@ -91,8 +90,8 @@ func (m *Members) resolveNameConflict() bool {
 	case m.fatal <- fmt.Errorf("the name %q is in use by the member at %s: give this node a different --name", m.cfg.Name, r.addr):
 	default:
 	}
-	// The node may take a while to stop. It must no longer answer pings to its name, so that the
-	// rival can stay.
+	// The node may take a while to stop. It must stop responding to pings now, so that the rival
+	// can stay.
 	go m.Close()
 	return true
 }

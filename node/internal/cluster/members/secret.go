@@ -42,7 +42,7 @@ func (m *Members) SetSecrets(secret, accept []byte) error {
 	}
 	keys := gossipKeys(secret, accept)
 	var errs []error
-	// The new keys come before the old ones go, so that no message in between is refused.
+	// Add the new keys before removing the old ones, so that no message in between is rejected.
 	for _, k := range keys {
 		errs = append(errs, m.keyring.AddKey(k))
 	}

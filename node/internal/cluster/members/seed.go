@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A seed is one entry of Config.Seeds, with its addresses and the outcomes of calling them.
+// A seed is one entry of Config.Seeds, with its addresses and the outcomes of joining them.
 type seed struct {
 	text  string // the entry
 	host  string // an IP address or a host name
@@ -20,9 +20,9 @@ type seed struct {
 
 	// Members.seedsMu protects the following fields.
 	addrs         []netip.AddrPort        // nil: not known yet; empty: DNS has none
-	outcomes      map[netip.AddrPort]Seed // of the last call to each address that the seed has ever had
-	lookupFailure Seed                    // of the last look-up; zero if that gave addresses
-	silentSince   time.Time               // when calls began to fail; zero: the last one succeeded
+	outcomes      map[netip.AddrPort]Seed // of the last join attempt, for each address that the seed has ever had
+	lookupFailure Seed                    // of the last DNS lookup; zero if that returned addresses
+	silentSince   time.Time               // when joins began to fail; zero: the last one succeeded
 }
 
 func (m *Members) newSeed(text string) (*seed, error) {
@@ -53,8 +53,8 @@ func (s *seed) setAddrs(ips ...netip.Addr) {
 	}
 }
 
-// lookUp returns the addresses of a seed. It asks DNS unless the known addresses are enough: they
-// never change, or none of them is missing. If DNS fails, the last known addresses stay.
+// lookUp returns the addresses of a seed. It queries DNS unless the known addresses suffice: they
+// never change, or none of them is missing. If DNS fails, it keeps the last known addresses.
 func (m *Members) lookUp(ctx context.Context, s *seed, missing func(netip.AddrPort) bool) []netip.AddrPort {
 	m.seedsMu.Lock()
 	addrs := s.addrs
@@ -92,7 +92,7 @@ func explainLookup(host string, err error) Seed {
 
 const headlessHint = "A Kubernetes headless Service lists only ready pods unless it sets publishNotReadyAddresses: true"
 
-// describeSeeds sets what a view says of the seeds.
+// describeSeeds fills in the fields of a view that concern seeds.
 func (m *Members) describeSeeds(v *View) {
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()
@@ -131,17 +131,19 @@ func (m *Members) seedState(s *seed) Seed {
 		now = outcome(SeedNoName, "the name %q resolves only to this node. %s", s.host, headlessHint)
 	}
 	if other, addr, ok := m.table.memberAtOwnAddr(); ok && now.State == SeedAdmitted {
-		now = outcome(SeedAddrTaken, "%s responds, but %s advertises %s, which is this node's address: give each node its own address with --advertise", s.text, other, addr)
+		now = outcome(SeedAddrTaken,
+			"%s responds, but %s advertises %s, which is this node's address: give each node its own address with --advertise",
+			s.text, other, addr)
 	}
 	now.Name = s.text
 	return now
 }
 
-// seedWarnAfter is how long calls to a seed fail before a settled node logs a warning. While a node
-// starts, package node logs what it waits for.
+// seedWarnAfter is how long joins through a seed fail before an established node logs a warning.
+// While a node starts, package node logs what it waits for.
 const seedWarnAfter = 8 * time.Second
 
-// recordJoin records the outcome of a call for the seeds that have this address.
+// recordJoin records the outcome of a join attempt for the seeds that have this address.
 func (m *Members) recordJoin(a netip.AddrPort, o Seed) {
 	m.seedsMu.Lock()
 	defer m.seedsMu.Unlock()

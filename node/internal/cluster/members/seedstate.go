@@ -2,28 +2,29 @@ package members
 
 import "fmt"
 
-// A SeedState says what happened when this node called a seed. If a seed has several addresses, the
-// highest state counts.
+// A SeedState is the outcome of this node's attempt to join a seed. If a seed has several
+// addresses, the highest state counts.
 type SeedState uint8
 
 const (
-	SeedUntried SeedState = iota // not called yet
+	SeedUntried SeedState = iota // not tried yet
 	SeedSelf                     // this node itself
 	SeedNoName                   // the name has no address, or none but this node's own
 	SeedNoDNS                    // DNS fails, so it is not known whether the name has an address
 	SeedDown                     // the connection is refused
-	SeedSilent                   // no answer in time
+	SeedSilent                   // no response in time
 
-	// From here on a program answers at the address. All but SeedLetIn say why the node is not let in.
+	// In the following states a program responds at the address. All but SeedAdmitted are reasons
+	// why the node is not admitted.
 
 	SeedForeign     // not a member's gossip port
 	SeedSecret      // the secrets differ
 	SeedConstants   // the ring constants differ
 	SeedHashKey     // the hash keys differ
-	SeedAddrTaken   // another member answers at the address that this node advertises
+	SeedAddrTaken   // another member responds at the address that this node advertises
 	SeedNameTaken   // another member has this node's name
 	SeedNotAdmitted // any other reason
-	SeedAdmitted    // it let this node in
+	SeedAdmitted    // it admitted this node
 	seedStateCount  = iota
 )
 
@@ -35,19 +36,19 @@ var seedStateNames = [seedStateCount]string{
 // String returns the state in one word, for logs.
 func (s SeedState) String() string { return seedStateNames[s] }
 
-// Responded reports whether a program answered the call. If so, this node must not begin to serve
-// alone: there may be a cluster. Either the cluster lets the node in, or an operator has to correct
-// a setting.
+// Responded reports whether a program responded at the seed's address. If so, this node must not
+// start serving alone, because there may be a cluster. Either the cluster admits the node, or an
+// operator has to correct a setting.
 func (s SeedState) Responded() bool { return s >= SeedForeign }
 
-// A Seed is one entry of Config.Seeds and the outcome of the last call to it.
+// A Seed is one entry of Config.Seeds and the outcome of the last attempt to join it.
 type Seed struct {
 	Name  string // as in Config.Seeds; "" while the outcome is only that of one address
 	State SeedState
 	Why   string // for an operator: the address, what happened, and what to do
 }
 
-// outcome returns the result of one call or look-up.
+// outcome returns the result of one join attempt or DNS lookup.
 func outcome(state SeedState, format string, args ...any) Seed {
 	return Seed{State: state, Why: fmt.Sprintf(format, args...)}
 }

@@ -2,19 +2,19 @@ package members
 
 import "time"
 
-// Local has what this node tells the other members about itself and what may change while it runs.
+// Local is the part of this node's metadata that may change while it runs.
 type Local struct {
 	Serving bool   // it may hold partitions
-	Leaving bool   // it hands its partitions over, so the others leave it out of the ring
+	Leaving bool   // it is handing off its partitions, so the others leave it out of the ring
 	RingID  uint64 // of the ring that it uses
 	// Unreached: messages from the other members do not reach this node, so they leave it out of
 	// the ring.
 	Unreached bool
-	// BeganAlone: this node began to serve without having met another member, as one side of a
-	// split. The caller need not reset it: once another member has let this node in, the package no
-	// longer gossips it.
+	// BeganAlone: this node started serving without having met another member, as one side of a
+	// network partition. The caller need not reset it: the package stops gossiping it once another
+	// member has admitted this node.
 	BeganAlone bool
-	// Policies is the digest of the policies in force; 0: this node has none.
+	// Policies is the digest of the active policies; 0: this node has none.
 	Policies uint64
 }
 
@@ -23,13 +23,13 @@ func (l *Local) flags() [4]*bool {
 	return [...]*bool{&l.Serving, &l.Leaving, &l.Unreached, &l.BeganAlone}
 }
 
-// established reports whether a node keeps its name if there is a rival: it serves, and did not begin
-// alone.
+// established reports whether a node keeps its name if there is a rival: it is serving, and did not
+// start alone.
 func (l Local) established() bool { return l.Serving && !l.BeganAlone }
 
-// SetLocal changes what this node says about itself. This node's own view has it after
-// Timing.Debounce, and gossip carries it to the others. If changes follow each other quickly, only
-// the last one is sent. SetLocal does not block.
+// SetLocal changes this node's metadata. This node's own view has it after Timing.Debounce, and
+// gossip carries it to the others. Of changes in quick succession, only the last one is sent.
+// SetLocal does not block.
 func (m *Members) SetLocal(l Local) {
 	m.mu.Lock()
 	m.self.Local = l
@@ -55,15 +55,15 @@ const selfUpdatePause = 50 * time.Millisecond
 // selfLoop passes changed metadata to memberlist. It has its own goroutine because memberlist's
 // update blocks.
 //
-// Memberlist may drop an update silently, so selfLoop checks whether the update took effect, and
-// repeats it if not. The sequence: the update takes incarnation 5. Before it gets the lock, news
+// memberlist may drop an update silently, so selfLoop checks whether the update took effect, and
+// repeats it if not. The race: the update takes incarnation 5. Before it gets the lock, a report
 // arrives that this node is dead, and memberlist refutes that with incarnation 6. Then memberlist
 // drops the update, because 5 is older than 6.
 func (m *Members) selfLoop() {
 	for m.sleep(selfUpdatePause) {
 		if string(m.selfMeta()) != *m.applied.Load() {
-			// With a short timeout UpdateNode does not wait until the update was sent. It takes
-			// effect here at once all the same.
+			// With a short timeout, UpdateNode does not wait for the broadcast. The update still
+			// takes effect locally at once.
 			m.ml.UpdateNode(time.Millisecond)
 			continue
 		}

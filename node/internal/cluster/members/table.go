@@ -14,10 +14,10 @@ import (
 const (
 	// maxMembers is the largest number of members in a ring. The next one is refused.
 	maxMembers = 1000
-	// maxGone limits how many members that left or are forgotten stay in the table. People see them.
+	// maxGone limits how many members that left or were removed stay in the table, for display.
 	maxGone = 100
-	// maxDead is the same for dead members. They count as missing until they are back or forgotten,
-	// and only one in the table can be forgotten.
+	// maxDead is the same for dead members. They count as missing until they are back or removed,
+	// and only one that is in the table can be removed.
 	maxDead = maxMembers
 	// maxRefused limits the refusals that a view shows.
 	maxRefused = 16
@@ -30,39 +30,40 @@ type table struct {
 	isOwnAddr func(netip.AddrPort) bool // reports whether an address is this node's; set once
 
 	mu sync.Mutex // protects the following fields
-	// all other members by name: live ones, and the last that have gone (maxGone, maxDead)
+	// peers has all other members by name: the live ones, and the most recently gone (maxGone,
+	// maxDead).
 	peers      map[string]*peer
 	live       int       // peers that are not gone
-	departures uint64    // how many times a member has gone or was forgotten; numbers peer.departure
+	departures uint64    // how many times a member has gone or was removed; numbers peer.departure
 	refusals   []Refusal // the last ones, the oldest first, at most maxRefused
 
 	listed atomic.Bool // another node's list of members had this run of this node; see joined
 	rival  *rival      // another node with this node's name; nil: none is known
 
-	// earlyLeaves has the start ID of each run that said goodbye before this node had learned of
-	// it, by name; at most maxGone.
+	// earlyLeaves has, by name, the start ID of each run that left before this node had learned of
+	// it; at most maxGone.
 	earlyLeaves map[string]uint64
 }
 
-// A peer is what this node knows about another member. If the member comes back with a new start
-// ID, the fields begin anew.
+// A peer is what this node knows about another member. The fields are reset if the member comes
+// back with a new start ID.
 type peer struct {
 	addr netip.AddrPort // for gossip
-	meta meta           // what the member says about itself
+	meta meta           // as the member gossips it
 
 	state     State
-	gone      bool   // memberlist reported that it is gone; one that said goodbye may still be there
-	departure uint64 // table.departures when it went, or was forgotten; the lowest is removed first
+	gone      bool   // memberlist reported that it is gone; one that sent a leave message may not be yet
+	departure uint64 // table.departures when it went or was removed; the lowest is evicted first
 	wentAt    time.Time
-	// the highest start ID that it had before; above the present one if a member with its name was
-	// started twice
+	// latestStart is the highest start ID of its earlier runs. It exceeds the current one if a
+	// member with its name was started twice.
 	latestStart uint64
 
-	// another member or this node has the same address, and the member has not answered there yet
-	// (dispute.go)
+	// addrDisputed: another member or this node has the same address, and the member has not
+	// responded there yet (addrconflict.go).
 	addrDisputed bool
 	clocks       []clockOffset // the last two measurements
-	noUDP        bool          // it is suspect, but answers over TCP (udp.go)
+	noUDP        bool          // it is suspect, but responds over TCP (udpcheck.go)
 	greeted      bool          // this node greets it, or leaves that to others (greet.go)
 }
 
@@ -76,13 +77,18 @@ func (p *peer) member(name string) Member {
 		Name: name, StartID: p.meta.startID,
 		Addr: p.addr.String(), PeerAddr: at(p.meta.peerPort), DataAddr: at(p.meta.dataPort),
 		State: state, NoUDP: noUDP,
-		Serving: p.meta.Serving, Leaving: p.meta.Leaving, Unreached: p.meta.Unreached, RingID: p.meta.RingID, Policies: p.meta.Policies,
-		Version: p.meta.version, Patience: float64(p.meta.patience) / 1000, Wire: p.meta.wire, Zone: p.meta.zone, TZData: p.meta.tzdata,
+		Serving: p.meta.Serving, Leaving: p.meta.Leaving, Unreached: p.meta.Unreached,
+		RingID: p.meta.RingID, Policies: p.meta.Policies,
+		Version: p.meta.version, Patience: float64(p.meta.patience) / 1000, Wire: p.meta.wire,
+		Zone: p.meta.zone, TZData: p.meta.tzdata,
 	}
 }
 
 func newTable(self string) *table {
-	return &table{self: self, isOwnAddr: func(netip.AddrPort) bool { return false }, peers: map[string]*peer{}, earlyLeaves: map[string]uint64{}}
+	return &table{
+		self: self, isOwnAddr: func(netip.AddrPort) bool { return false },
+		peers: map[string]*peer{}, earlyLeaves: map[string]uint64{},
+	}
 }
 
 // setLive records that a member is live, with this address and metadata.
@@ -108,7 +114,7 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 	*p = peer{addr: addr, addrDisputed: disputed, meta: m, latestStart: max(was.latestStart, was.meta.startID)}
 	if sameRun {
 		p.clocks, p.noUDP = was.clocks, was.noUDP
-		if was.state == Suspect || was.state == Left { // it will not take its goodbye back
+		if was.state == Suspect || was.state == Left { // a leave is final
 			p.state = was.state
 		}
 	}
@@ -121,7 +127,7 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 	}
 }
 
-// setGone records that a member is gone. Without a goodbye it counts as dead.
+// setGone records that a member is gone. Without a leave message it counts as dead.
 func (t *table) setGone(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,7 +137,9 @@ func (t *table) setGone(name string) {
 	}
 	t.live--
 	t.departures++
-	p.gone, p.departure, p.wentAt = true, t.departures, time.Now()
+	p.gone = true
+	p.departure = t.departures
+	p.wentAt = time.Now()
 	if p.state != Left {
 		p.state = Dead
 	}
@@ -139,8 +147,8 @@ func (t *table) setGone(name string) {
 	t.keepLastLocked(maxGone, Left, Forgotten)
 }
 
-// keepLastLocked keeps so many of the members that have gone and have one of these states. It
-// removes those that went first.
+// keepLastLocked keeps the limit most recently gone members that have one of these states, and
+// evicts the rest.
 func (t *table) keepLastLocked(limit int, states ...State) {
 	var names []string
 	for name, p := range t.peers {
@@ -154,20 +162,25 @@ func (t *table) keepLastLocked(limit int, states ...State) {
 	}
 }
 
-// setResponsive records whether a member answered a direct probe. It reports whether that changed
-// anything: a member that does not answer is suspect, and the address of one that answers is not
-// disputed.
-func (t *table) setResponsive(name string, answers bool) (changed bool) {
+// setResponsive records whether a member responded to a direct probe, and reports whether that
+// changed anything. A member that does not respond is suspect, and the address of one that responds
+// is not disputed.
+func (t *table) setResponsive(name string, responds bool) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p, state := t.peers[name], Suspect
-	if answers {
+	if responds {
 		state = Alive
 	}
-	if p == nil || !p.state.live() || (p.state == state && !(answers && p.addrDisputed)) {
+	if p == nil || !p.state.live() {
 		return false
 	}
-	p.state, p.addrDisputed = state, p.addrDisputed && !answers
+	endsDispute := responds && p.addrDisputed
+	if p.state == state && !endsDispute {
+		return false
+	}
+	p.state = state
+	p.addrDisputed = p.addrDisputed && !responds
 	p.noUDP = false
 	return true
 }
@@ -186,9 +199,9 @@ func (t *table) addRefusal(r Refusal) bool {
 	return true
 }
 
-// joined reports whether another member has let this node in. The node must also have learned of
-// another member, because the list that has this node may be its own: it can call itself at an
-// address that it does not know as its own.
+// joined reports whether another member has admitted this node. The node must also know another
+// member, because the list that has this node may be its own: it can join itself at an address that
+// it does not recognize as its own.
 func (t *table) joined() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -197,7 +210,7 @@ func (t *table) joined() bool {
 
 func (t *table) joinedLocked() bool { return len(t.peers) > 0 && t.listed.Load() }
 
-// full reports whether a new live member with this name would be one too many.
+// full reports whether a new live member with this name would exceed maxMembers.
 func (t *table) full(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -205,12 +218,12 @@ func (t *table) full(name string) bool {
 	return (p == nil || p.gone) && t.live+1 >= maxMembers // with this node
 }
 
-// snapshot returns the members and refusals for a view. Until another member has let this node in,
-// it returns only self: a node that sees nobody waits to be let in. One whose name is taken never
-// is, so it does not begin to serve beside the member that has the name.
+// snapshot returns the members and refusals for a view. Until another member has admitted this
+// node, it returns only self, and a node that sees no member waits to be admitted. One whose name
+// is in use never is, so it does not start serving beside the member that has the name.
 //
-// Members with another hash key are left out, unless they decide nothing yet and are about to take
-// this node's.
+// Members with a different hash key are omitted, unless they decide nothing yet and are about to
+// adopt this node's key.
 func (t *table) snapshot(self Member, hashKey hashkey.Proposal) ([]Member, []Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -228,21 +241,21 @@ func (t *table) snapshot(self Member, hashKey hashkey.Proposal) ([]Member, []Ref
 }
 
 const (
-	// Members that died in the last callAllFor are all called. Of the others, most never come back.
-	// After a split one call is enough: gossip then brings back the others that it had cut off. So
-	// only callOld of them are called at a time, by chance.
+	// All members that died within rejoinAllFor are retried. Most of the others never come back,
+	// and after a network partition one successful join is enough, because gossip brings back the
+	// rest. So only a random sample of rejoinSampleSize is retried at a time.
 	rejoinAllFor     = time.Minute
 	rejoinSampleSize = 3
 )
 
-// toRejoin returns the addresses of dead members to call now, and those of live members if liveToo
-// says so. Members that left or were forgotten are not called.
+// toRejoin returns the addresses of the dead members to retry now, and with liveToo those of the
+// live members. Members that left or were removed are not retried.
 func (t *table) toRejoin(liveToo bool) []netip.AddrPort {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var list []netip.AddrPort
 	old := 0
-	for _, p := range t.peers { // in an order of chance
+	for _, p := range t.peers { // in random order
 		if p.addrDisputed || (p.state != Dead && !(liveToo && p.state.live())) {
 			continue
 		}

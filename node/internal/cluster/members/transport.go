@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// sockets is memberlist's own transport for UDP and TCP, with three changes. Outbound calls end
-// with the context, so that Close does not wait for a member that does not answer. Inbound streams
-// are limited (inbound.go). All messages are checked (unfold.go).
+// sockets is memberlist's own transport for UDP and TCP, with three changes. Outbound connections
+// close with the context, so that shutdown does not wait for a member that does not respond.
+// Inbound streams are limited (inbound.go). All messages are validated (validate.go).
 type sockets struct {
 	*memberlist.NetTransport
 	validator
@@ -25,18 +25,22 @@ type sockets struct {
 	wg      sync.WaitGroup
 }
 
-// newSockets returns the transport. The shares are those of Config.Streams and Config.Messages.
+// newSockets wraps memberlist's transport. keyring is nil if the cluster has no secret. streams and
+// messages are the budgets for inbound connections and for the memory of large messages.
 //
-// The listeners end only after somebody has taken what they have. So Shutdown needs both
-// goroutines, also if memberlist does not read. The context must end before Shutdown.
+// memberlist's listeners end only after their channels have been drained. So Shutdown needs both
+// goroutines, even if memberlist does not read. The context must end before Shutdown.
 func newSockets(ctx context.Context, t *memberlist.NetTransport, u validator, streams, messages *budget.Share) *sockets {
-	s := &sockets{NetTransport: t, validator: u, ctx: ctx, streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{})}
+	s := &sockets{
+		NetTransport: t, validator: u, ctx: ctx,
+		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{}),
+	}
 	s.wg.Go(func() {
 		for {
 			select {
 			case p := <-t.PacketCh():
 				if s.checkPacket(p.Buf) != nil {
-					continue // no member sends it
+					continue // no member sends such a packet
 				}
 				select {
 				case s.packets <- p:
@@ -98,7 +102,7 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	return closeWith(s.ctx, &checkedStream{Conn: conn, validator: s.validator}), nil
 }
 
-// closeWith returns the connection, which now closes when the context ends.
+// closeWith wraps a connection so that it closes when the context ends.
 func closeWith(ctx context.Context, c net.Conn) net.Conn {
 	return &boundConn{c, context.AfterFunc(ctx, func() { c.Close() })}
 }

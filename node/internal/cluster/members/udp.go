@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// News travels by UDP. If a firewall passes only TCP, memberlist keeps the members alive with probes
-// over TCP, but they hear of each other's changes only with the full exchange, twice a minute. So
-// this node looks into each member that has missed a probe:
+// Gossip is sent by UDP. If a firewall passes only TCP, memberlist keeps the members alive with TCP
+// probes, but they learn of each other's changes only from the full state exchange, twice a minute.
+// So this node tests each member that has missed a probe:
 //
-//   - If it answers a ping, a packet was lost, and the member is no longer suspect.
-//   - If it misses several pings but answers a full exchange over TCP, UDP is blocked. The view says
-//     so, and such exchanges go on in place of gossip.
+//   - If it responds to a ping, a packet was lost, and the member is no longer suspect.
+//   - If it misses several pings but completes a state exchange over TCP, UDP is blocked. The view
+//     reports that, and such exchanges continue in place of gossip.
 
 const (
-	// udpCheckEvery is the pause between two checks. Each is of one member.
+	// udpCheckEvery is the pause between two tests, each of one member.
 	udpCheckEvery = 500 * time.Millisecond
 	// udpPings is how many pings in a row a member must miss.
 	udpPings = 3
@@ -32,7 +32,7 @@ func (m *Members) udpLoop() {
 }
 
 func (m *Members) checkUDP(name string, r run) {
-	answersPing := func(tries int) bool {
+	respondsToPing := func(tries int) bool {
 		for range tries {
 			if m.ping(name, r.addr) {
 				if m.table.setResponsive(name, true) {
@@ -43,12 +43,12 @@ func (m *Members) checkUDP(name string, r run) {
 		}
 		return m.ctx.Err() != nil
 	}
-	if answersPing(udpPings - 1) {
+	if respondsToPing(udpPings - 1) {
 		return
 	}
 	_, err := m.ml.Join([]string{r.addr.String()})
-	// The last ping comes after the exchange: a member that was stalled until now answers both.
-	if err == nil && answersPing(1) {
+	// The last ping comes after the exchange: a member that was stalled until now responds to both.
+	if err == nil && respondsToPing(1) {
 		return
 	}
 	if m.table.setNoUDP(name, r, err == nil) {
@@ -80,7 +80,8 @@ func (t *table) nextSuspect(after string) (name string, r run) {
 	return name, run{t.peers[name].addr, t.peers[name].meta.startID}
 }
 
-// setNoUDP records whether a run of a suspect member answers over TCP. It reports whether that is news.
+// setNoUDP records whether a run of a suspect member responds over TCP. It reports whether that is
+// a change.
 func (t *table) setNoUDP(name string, r run, noUDP bool) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,35 +17,35 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Memberlist takes memory for what a message says of itself, before the bytes are there: for as
-// many members as the head of an exchange of state names, for the length of a message, and up to 40
-// MiB for what it inflates. So 60 bytes could take 100 MB. An unfolder reads these numbers first.
-// It stands between memberlist and the sockets, for what others send and for what they answer.
+// memberlist allocates by the lengths in a header before it reads the body: for the number of
+// members in a state exchange, for the length of a message, and up to 40 MiB for decompression. So
+// 60 bytes could allocate 100 MB. A validator checks these lengths first. It sits between
+// memberlist and the sockets, for both requests and responses.
 
 const (
-	// maxStates bounds the members in an exchange of state, dead ones included. Clusters have up to
+	// maxStates limits the members in a state exchange, dead ones included. Clusters have up to
 	// 1000 members.
 	maxStates = 4096
 	// maxUserData bounds what Stint adds to an exchange, and its own messages. Each has 7,301 bytes
 	// at most.
 	maxUserData = 64 << 10
-	// maxPacket bounds an inflated packet. Nodes write packets of up to 1400 bytes, and then
-	// compress them.
+	// maxPacket limits a decompressed packet. Nodes write packets of up to 1400 bytes before
+	// compression.
 	maxPacket = 64 << 10
-	// maxMessageHeader is more than the type of a message and its numbers take.
+	// maxMessageHeader is larger than a message's type and header.
 	maxMessageHeader = 64
 
 	gossipLabel = "stint" // gossip of other programs built on memberlist is dropped
 	labelHeader = "\xf4\x05" + gossipLabel
 )
 
-// The first bytes of memberlist's messages.
+// memberlist's message types, which are the first byte of a message.
 const (
 	pushPullType = 6
 	compoundType = 7
 	userType     = 8
 	compressType = 9
-	// encryptedType is also the first byte of an encrypted answer.
+	// encryptedType is also the first byte of an encrypted response.
 	encryptedType = 10
 	crcType       = 12
 )
@@ -71,7 +71,7 @@ type checkedStream struct {
 }
 
 func (c *checkedStream) Read(b []byte) (int, error) {
-	// what was silent may still answer
+	// A peer that timed out may still respond.
 	if c.message == nil && (c.err == nil || errors.Is(c.err, os.ErrDeadlineExceeded)) {
 		c.message, c.err = c.checkStream(c.Conn)
 	}
@@ -83,13 +83,14 @@ func (c *checkedStream) Read(b []byte) (int, error) {
 	return 0, c.err
 }
 
-// checkStream returns the message of a stream. A compressed message is inflated while memberlist reads
-// it. With an error it returns the label and the first byte. So memberlist answers a caller that
-// has another secret, and the caller sees that it was answered.
+// checkStream validates the message of a stream and returns it. A compressed message is
+// decompressed while memberlist reads it. On an error it returns the label and the first byte, so
+// that memberlist responds to a peer with a different secret, and the peer can tell that from
+// silence.
 func (u validator) checkStream(from io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(&limitedReader{from, maxStream})
 	label, _ := in.Peek(len(labelHeader))
-	if string(label) != labelHeader { // an answer has none, and memberlist drops messages with another one
+	if string(label) != labelHeader { // a response has none, and memberlist drops messages with another one
 		label = nil
 	}
 	in.Discard(len(label))
@@ -111,7 +112,7 @@ func (u validator) checkStream(from io.Reader) (io.Reader, error) {
 	return io.MultiReader(strings.NewReader(labelHeader[:len(label)]), message), err
 }
 
-// checkEncrypted checks what an encrypted message has inside, and returns it as it came.
+// checkEncrypted validates the plaintext of an encrypted message, and returns the message unchanged.
 func (u validator) checkEncrypted(in *bufio.Reader) (io.Reader, error) {
 	head := make([]byte, 5)
 	if _, err := io.ReadFull(in, head); err != nil {
@@ -136,7 +137,7 @@ func (u validator) checkEncrypted(in *bufio.Reader) (io.Reader, error) {
 	return io.MultiReader(bytes.NewReader(head), bytes.NewReader(body)), err
 }
 
-// decrypt decrypts what memberlist has encrypted: a version, a nonce and the text.
+// decrypt reads memberlist's encryption format: a version, a nonce and the ciphertext.
 func (u validator) decrypt(b, data []byte) ([]byte, error) {
 	const version, nonce = 1, 12
 	if len(b) <= 1+nonce || b[0] != version {
@@ -158,8 +159,7 @@ func (u validator) decrypt(b, data []byte) ([]byte, error) {
 	return nil, errDecrypt
 }
 
-// checkPlaintext returns a message that is not compressed any more, and whose head claims nothing that
-// cannot be.
+// checkPlaintext decompresses a message if needed, and validates the lengths in its header.
 func checkPlaintext(in *bufio.Reader) (io.Reader, error) {
 	first, err := in.Peek(1)
 	if err != nil {
@@ -175,37 +175,37 @@ func checkPlaintext(in *bufio.Reader) (io.Reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		if first[0] == compressType { // memberlist would inflate it once more
+		if first[0] == compressType { // memberlist would decompress it again
 			return nil, errCompression
 		}
 	}
 	if first[0] != pushPullType && first[0] != userType {
 		return in, nil
 	}
-	// Where the message is shorter, Peek returns all of it. An error comes again when memberlist reads.
+	// If the message is shorter, Peek returns all of it. An error recurs when memberlist reads.
 	head, _ := in.Peek(maxMessageHeader)
 	return in, checkHeader(head[1:])
 }
 
-// compressHeader is the beginning of a compressed message: its type, and the map {Algo: 0, Buf:
-// bytes} up to the bytes.
+// compressHeader is the start of a compressed message: its type, and the map {Algo: 0, Buf: bytes}
+// up to the bytes.
 const compressHeader = "\x09\x82\xa4Algo\x00\xa3Buf"
 
-// decompress returns a reader of what a compressed message inflates to.
+// decompress returns a reader of the content of a compressed message.
 func decompress(in *bufio.Reader) (io.Reader, error) {
 	head := make([]byte, len(compressHeader))
 	if _, err := io.ReadFull(in, head); err != nil || string(head) != compressHeader {
 		return nil, errCompression
 	}
-	n, err := msgpack.NewDecoder(in).DecodeBytesLen() // it reads no byte too many from a bufio.Reader
+	n, err := msgpack.NewDecoder(in).DecodeBytesLen() // it does not read ahead on a bufio.Reader
 	if err != nil || n < 0 {
 		return nil, errCompression
 	}
 	return lzw.NewReader(io.LimitReader(in, int64(n)), lzw.LSB, 8), nil
 }
 
-// checkHeader checks the map with which a message says how many members, and how many bytes it
-// brings. b may go on behind it.
+// checkHeader validates the map that declares a message's number of members and bytes. b may
+// continue after it.
 func checkHeader(b []byte) error {
 	d := msgpack.NewDecoder(bytes.NewReader(b))
 	fields, err := d.DecodeMapLen()
@@ -230,7 +230,7 @@ func checkHeader(b []byte) error {
 	return err
 }
 
-// readKey reads a short text, or returns "". A longer one takes no memory.
+// readKey reads a short string, or returns "". It does not allocate for a longer one.
 func readKey(d *msgpack.Decoder) string {
 	var b [16]byte
 	n, err := d.DecodeBytesLen()
@@ -240,7 +240,8 @@ func readKey(d *msgpack.Decoder) string {
 	return string(b[:n])
 }
 
-// checkPacket checks a packet. Those that this node cannot open are left to memberlist, which drops them.
+// checkPacket validates a UDP packet. Those that this node cannot decrypt are left to memberlist,
+// which drops them.
 func (u validator) checkPacket(b []byte) error {
 	b = bytes.TrimPrefix(b, []byte(labelHeader))
 	if u.keyring != nil {
@@ -269,7 +270,7 @@ func (u validator) checkPacket(b []byte) error {
 	return nil
 }
 
-// hasNestedCompression reports whether something in a message is compressed once more, which no member does.
+// hasNestedCompression reports whether a message contains a compressed one. No member sends that.
 func hasNestedCompression(b []byte) bool {
 	if len(b) == 0 || b[0] != compoundType {
 		return len(b) > 0 && b[0] == compressType
@@ -287,7 +288,7 @@ func hasNestedCompression(b []byte) bool {
 	return false
 }
 
-// A limitedReader reader fails after so many bytes.
+// A limitedReader fails once it has read left bytes.
 type limitedReader struct {
 	io.Reader
 	left int

@@ -7,17 +7,18 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 )
 
-// A State says what gossip knows about a member.
+// A State is the status of a member according to gossip.
 type State uint8
 
 const (
 	Alive State = iota
-	// it did not answer this node's last direct probe; it is dead in some seconds, unless it
-	// answers a member
+	// Suspect: it failed this node's last direct probe. It is declared dead within seconds, unless
+	// it responds to a member.
 	Suspect
-	Left // it said goodbye
-	Dead // it stopped answering without a goodbye
-	// it is dead, and given up, by an operator or because its process has ended: no member calls it
+	Left // it left gracefully
+	Dead // it stopped responding without leaving
+	// Forgotten: it is dead and was removed, by an operator or because its process has ended. No
+	// member tries to rejoin it.
 	Forgotten
 )
 
@@ -34,17 +35,16 @@ type Member struct {
 	Addr, PeerAddr, DataAddr string
 	State                    State
 	Serving                  bool    // it may hold partitions; a node that is still starting may not
-	Leaving                  bool    // it hands its partitions over, and will say goodbye
+	Leaving                  bool    // it is handing off its partitions, and will then leave
 	RingID                   uint64  // of the ring that it uses; members with the same ring have the same ID
 	Version                  string  // of its program
 	Patience                 float64 // the factor of its timers, to a thousandth; 0: unknown
-	Zone                     string  // where it is; "": unknown
+	Zone                     string  // its failure domain; "": unknown
 	TZData                   string  // the release of its tz database; "": unknown
-	// messages from the other members do not reach it, or have not yet: it belongs in no ring
+	// Unreached: messages from the other members do not reach it, or have not yet. It is in no ring.
 	Unreached bool
 	NoUDP     bool // gossip reaches it over TCP, but not over UDP
-	// the versions of requests between members that it speaks, for peer.CommonWireVersion; 0:
-	// unknown
+	// Wire has the peer protocol versions that it supports, for peer.CommonWireVersion; 0: unknown.
 	Wire     uint8
 	Policies uint64 // the digest of its policies; 0: none or unknown
 }
@@ -60,13 +60,12 @@ type Refusal struct {
 	Why        string
 }
 
-// A View is the membership at one moment. It never changes, so any goroutine may read it without a
-// lock.
+// A View is the membership at one moment. It is immutable, so any goroutine may read it without a lock.
 type View struct {
 	Seq  uint64 // one more than that of the view before
 	Self string // the name of this node
-	// sorted by name; this node, the live members, the dead ones, and the last 100 that left or are
-	// forgotten
+	// Members has this node, the live members, the dead ones, and the last 100 that left or were
+	// removed, sorted by name.
 	Members []Member
 	Refused []Refusal // the last 16 refusals, the oldest first
 	Seeds   []Seed    // the state of each seed, in the order of Config.Seeds
@@ -74,17 +73,23 @@ type View struct {
 	// configuration, without this node's own. 0: at least one seed never had an address, so the
 	// number is unknown.
 	OtherSeeds int
-	// Alone: this node has no other node to call. It has no seeds, or each seed is an address of
-	// this node. A host name in DNS never counts as this node alone, because each of two pods that
-	// start together may find only itself in DNS.
+	// Alone: this node has no other node to join. It has no seeds, or each seed is an address of
+	// this node. A DNS name never makes a node alone, because each of two pods that start together
+	// may find only itself in DNS.
 	Alone bool
 	// NoGossip: there are other live members, but none of their gossip has arrived at this node's
 	// address. The members greet a new node within a moment. If nothing arrives, the address is
 	// wrong or the ports are closed.
 	NoGossip bool
 	// HashKey is the hash key that this node should use now. All other members in the view have it,
-	// or take it before they decide.
+	// or adopt it before they decide.
 	HashKey hashkey.Choice
+}
+
+// equal reports whether two views differ at most in Seq.
+func (v *View) equal(o *View) bool {
+	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
+		v.OtherSeeds == o.OtherSeeds && v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 
 // Get returns the member with this name.
@@ -124,7 +129,7 @@ func (v *View) OtherTimeZones() []Member {
 	return list
 }
 
-// CountLive returns how many members are there, this node among them.
+// CountLive returns the number of live members, including this node.
 func (v *View) CountLive() (n int) {
 	for _, m := range v.Members {
 		if m.Live() {
