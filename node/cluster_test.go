@@ -20,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -40,7 +41,7 @@ type testNetwork struct {
 	coldStart bool
 
 	// Both are nil on loopback.
-	gossip *members.MemNet
+	gossip *gossipnet.MemNet
 	peers  *peernet.Net
 
 	hosts byte // how many addresses the simulated network has given out
@@ -87,7 +88,7 @@ func onSimulatedNetwork(t *testing.T, f func(t *testing.T, nw *testNetwork)) {
 		nw := &testNetwork{
 			timers: hold.Patience(1),
 			timing: fastGossip,
-			gossip: new(members.MemNet),
+			gossip: new(gossipnet.MemNet),
 			peers:  peernet.New(rand.New(rand.NewPCG(1, 1))),
 		}
 		nw.peers.SetDelay(simDelay, simDelay)

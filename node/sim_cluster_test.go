@@ -17,13 +17,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
-// A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over members.MemNet,
+// A sim is a cluster of whole nodes in one synctest bubble. It has real gossip over gossipnet.MemNet,
 // and real peer clients and servers over peernet, in simulated time. A seed decides what happens to
 // it, and when. But synctest does not control the order of goroutines. So a seed repeats the
 // schedule, and often the result, but not each detail.
@@ -35,7 +36,7 @@ type sim struct {
 	begin time.Time
 	trace simTrace
 
-	gossip members.MemNet
+	gossip gossipnet.MemNet
 	peers  *peernet.Net
 	secret string       // of the next nodes that start
 	hasher table.Hasher // of the cluster that began with the first secret

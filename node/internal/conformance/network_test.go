@@ -9,14 +9,14 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/transport/peer/peernet"
 )
 
 // A network is an in-memory network without latency, so a request takes no simulated time.
 type network struct {
 	streams *peernet.Net
-	gossip  members.MemNet
+	gossip  gossipnet.MemNet
 }
 
 func newNetwork() *network {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
@@ -161,7 +162,7 @@ func (m *Members) memberlistConfig(t memberlist.NodeAwareTransport) *memberlist.
 	d := delegate{m}
 	c := memberlist.DefaultLANConfig()
 	c.Name = m.cfg.Name
-	c.Label = gossipLabel
+	c.Label = gossipnet.Label
 	c.Transport = tracingTransport{t, &m.joins}
 	c.BindAddr, c.BindPort = m.bindAddr.String(), int(m.addr.Port())
 	c.AdvertiseAddr, c.AdvertisePort = m.addr.Addr().String(), int(m.addr.Port())

@@ -1,12 +1,14 @@
 package members
 
 import (
-	"bytes"
-	"errors"
+	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"testing"
+	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet/gossiptest"
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
@@ -29,30 +31,36 @@ func TestInboundStreamsAreLimited(t *testing.T) {
 	}
 }
 
-func TestInboundBytesAreLimited(t *testing.T) {
-	for _, x := range []struct {
-		memory int64
-		limit  int
-		err    error
-	}{{1 << 30, maxStream, errStreamTooLong}, {0, freeStream, errMemoryBudget}} {
-		memory := budget.NewShare("gossip", "messages", x.memory, nil)
-		here, there := net.Pipe()
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			there.Write(bytes.Repeat([]byte{1}, maxStream+1))
-		}()
-		in := &inbound{Conn: here, messages: memory}
-		b, err := io.ReadAll(&limitedReader{in, maxStream})
-		if len(b) > x.limit || len(b) < x.limit-4096 || !errors.Is(err, x.err) {
-			t.Errorf("a stream of %d bytes brought %d and then %v, want %d and %v", maxStream+1, len(b), err, x.limit, x.err)
-		}
-		for range 2 { // memberlist may close a stream twice
-			in.Close()
-		}
-		if used := memory.Stats().Used; used != 0 {
-			t.Errorf("%d bytes are used by a closed stream", used)
-		}
-		<-done
+// A node takes no memory for what the streams of strangers claim, and goes on serving members, with
+// and without a secret.
+func TestOversizedHeadersAllocateNothing(t *testing.T) {
+	for _, secret := range []string{"", "a secret"} {
+		t.Run(fmt.Sprintf("secret=%q", secret), func(t *testing.T) {
+			m := onLoopback(t, "n0", 1, func(c *Config) { c.Secret = []byte(secret) })
+			message := gossiptest.WithLabel(gossiptest.Compress(gossiptest.StateHeader(1<<20, 20<<20)))
+			if secret != "" {
+				message = gossiptest.WithLabel(gossiptest.Encrypt(t, gossipKey([]byte(secret)), gossiptest.Compress(gossiptest.StateHeader(1<<20, 20<<20))))
+			}
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			for range 20 {
+				c, err := net.Dial("tcp", m.Addr().String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				c.Write(message)
+				c.SetReadDeadline(time.Now().Add(patience))
+				if _, err := io.ReadAll(c); err != nil { // the node closes the connection
+					t.Error(err)
+				}
+				c.Close()
+			}
+			runtime.ReadMemStats(&after)
+			if took := after.TotalAlloc - before.TotalAlloc; took > 32<<20 {
+				t.Errorf("20 streams of %d bytes took %d MiB", len(message), took>>20)
+			}
+			n1 := onLoopback(t, "n1", 2, func(c *Config) { c.Secret = []byte(secret) }, m)
+			await(t, n1, patience, func(v *View) bool { return live(v) == 2 })
+		})
 	}
 }

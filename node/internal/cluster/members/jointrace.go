@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 )
 
 // httpProbeTimeout is how long an HTTP server may take to reject a request that is not HTTP.
@@ -96,7 +98,7 @@ func (m *Members) joinOutcome(a netip.AddrPort, t *joinTrace, err error) Seed {
 		o.Why = a.String() + " responds, but " + o.Why
 		return o
 	}
-	if len(m.cfg.Secret) > 0 || t.firstByte == encryptedType {
+	if len(m.cfg.Secret) > 0 || t.firstByte == gossipnet.EncryptedType {
 		return outcome(SeedSecret, "%s uses a different secret: give all nodes the same --secret-file", a)
 	}
 	return outcome(SeedNotAdmitted, "%s sent an unrecognized response: run the same release of stint on both nodes", a)

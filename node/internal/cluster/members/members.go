@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 )
 
 // Members is this node's membership in the cluster. It is safe for concurrent use.
@@ -159,7 +161,7 @@ func (m *Members) listen() (memberlist.NodeAwareTransport, error) {
 		})
 		if err == nil {
 			m.addr = netip.AddrPortFrom(m.bindAddr, uint16(t.GetAutoBindPort()))
-			return newSockets(m.ctx, t, validator{m.keyring}, m.cfg.Streams, m.cfg.Messages), nil
+			return gossipnet.NewSockets(m.ctx, t, m.keyring, m.cfg.Streams, m.cfg.Messages), nil
 		}
 	}
 	return nil, fmt.Errorf("cannot bind gossip to %s: %w; if another node runs there, use a different --port",

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -22,7 +24,7 @@ const testConstants = "partitions=4093 factor=100 load=1.1 hash=xxh3 library=con
 // over MemNet and in fake time.
 type simulation struct {
 	*testing.T
-	net   MemNet
+	net   gossipnet.MemNet
 	runs  uint64
 	stops []func()
 	log   logBuffer

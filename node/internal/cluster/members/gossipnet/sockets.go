@@ -1,4 +1,4 @@
-package members
+package gossipnet
 
 import (
 	"context"
@@ -25,12 +25,15 @@ type sockets struct {
 	wg      sync.WaitGroup
 }
 
-// newSockets wraps memberlist's transport. keyring is nil if the cluster has no secret. streams and
+// NewSockets wraps memberlist's transport. keyring is nil if the cluster has no secret. streams and
 // messages are the budgets for inbound connections and for the memory of large messages.
 //
 // memberlist's listeners end only after their channels have been drained. So Shutdown needs both
 // goroutines, even if memberlist does not read. The context must end before Shutdown.
-func newSockets(ctx context.Context, t *memberlist.NetTransport, u validator, streams, messages *budget.Share) *sockets {
+func NewSockets(
+	ctx context.Context, t *memberlist.NetTransport, keyring *memberlist.Keyring, streams, messages *budget.Share,
+) memberlist.NodeAwareTransport {
+	u := validator{keyring}
 	s := &sockets{
 		NetTransport: t, validator: u, ctx: ctx,
 		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), done: make(chan struct{}),

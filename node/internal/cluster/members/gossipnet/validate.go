@@ -1,4 +1,4 @@
-package members
+package gossipnet
 
 import (
 	"bufio"
@@ -35,8 +35,9 @@ const (
 	// maxMessageHeader is larger than a message's type and header.
 	maxMessageHeader = 64
 
-	gossipLabel = "stint" // gossip of other programs built on memberlist is dropped
-	labelHeader = "\xf4\x05" + gossipLabel
+	// Label marks the gossip of Stint. That of other programs built on memberlist is dropped.
+	Label       = "stint"
+	labelHeader = "\xf4\x05" + Label
 )
 
 // memberlist's message types, which are the first byte of a message.
@@ -45,8 +46,8 @@ const (
 	compoundType = 7
 	userType     = 8
 	compressType = 9
-	// encryptedType is also the first byte of an encrypted response.
-	encryptedType = 10
+	// EncryptedType is also the first byte of an encrypted response.
+	EncryptedType = 10
 	crcType       = 12
 )
 
@@ -103,7 +104,7 @@ func (u validator) checkStream(from io.Reader) (io.Reader, error) {
 	switch {
 	case u.keyring == nil:
 		message, err = checkPlaintext(in)
-	case mark[0] == encryptedType:
+	case mark[0] == EncryptedType:
 		message, err = u.checkEncrypted(in)
 	}
 	if err != nil {
@@ -126,7 +127,7 @@ func (u validator) checkEncrypted(in *bufio.Reader) (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := u.decrypt(body, append(head[:5:5], gossipLabel...))
+	plain, err := u.decrypt(body, append(head[:5:5], Label...))
 	if err != nil {
 		return nil, err
 	}
@@ -245,7 +246,7 @@ func readKey(d *msgpack.Decoder) string {
 func (u validator) checkPacket(b []byte) error {
 	b = bytes.TrimPrefix(b, []byte(labelHeader))
 	if u.keyring != nil {
-		plain, err := u.decrypt(b, []byte(gossipLabel))
+		plain, err := u.decrypt(b, []byte(Label))
 		if err != nil {
 			return nil
 		}
