@@ -2,6 +2,6 @@
 
 package hold_test
 
-// ordinarySeeds is how many seeds of each class TestSimulation runs.
+// defaultSeeds is how many seeds of each class TestSimulation runs.
 // All classes together take a few seconds.
-const ordinarySeeds = 10
+const defaultSeeds = 10

@@ -2,6 +2,6 @@
 
 package hold_test
 
-// ordinarySeeds is how many seeds of each class TestSimulation runs.
-// The race detector makes worlds ten times slower, and a machine has no goroutines.
-const ordinarySeeds = 2
+// defaultSeeds is how many seeds of each class TestSimulation runs.
+// The race detector makes simulations ten times slower, and a machine has no goroutines.
+const defaultSeeds = 2
