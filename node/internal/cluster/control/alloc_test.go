@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// After a pause, a node asks about all its partitions at once. If each message took memory, the
-// node would be late again, and ask again. (With the race detector, sync.Pool drops values at
+// After a pause, a node sends messages for all its partitions at once. If each one allocated, the
+// node would stall again and repeat them. (With the race detector, sync.Pool drops values at
 // random.)
 func TestMailForAllPartitionsTakesNoNewMemory(t *testing.T) {
 	all, o := allHolds(), NewOutbox(new(Stats))
@@ -20,6 +20,6 @@ func TestMailForAllPartitionsTakesNoNewMemory(t *testing.T) {
 		}
 		buf = o.NextPacket(peer.ControlUrgent, buf[:0])
 	}); n > 100 {
-		t.Errorf("%d messages took memory %v times", len(all), n)
+		t.Errorf("%d messages made %v allocations, want at most 100", len(all), n)
 	}
 }

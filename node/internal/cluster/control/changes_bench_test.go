@@ -10,8 +10,8 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// This carries changes of partitions from one table to another, as copies for a crash do every 50
-// ms, in one message. It does not measure the spending, the state machines and the network.
+// BenchmarkChanges replicates the changes of many partitions from one table to another in one
+// batch, as a node does every 50 ms. It excludes spending, the state machines and the network.
 func BenchmarkChanges(b *testing.B) {
 	const held = 1364
 	// of each partition; the larger tables do not fit into a cache
@@ -74,7 +74,7 @@ func BenchmarkChanges(b *testing.B) {
 				got := in.Take()[0].Message.(*hold.ReplicaBatch)
 				for k := range got.List {
 					if !PackedIn(got).Apply(k, to.Partition(k), got.List[k].Seq, now+1000) {
-						b.Fatal("changes of one history take the general way")
+						b.Fatal("the changes of one generation took the slow path, want the fast one")
 					}
 				}
 				in.RecycleBatch(got)

@@ -22,7 +22,7 @@ func deliver(t *testing.T, in *Inbox, from peer.Member, messages ...hold.Message
 	if err := in.Deliver(from, packet); err != nil {
 		t.Fatal(err)
 	}
-	clear(packet) // it is the connection's again
+	clear(packet) // the connection reuses it
 }
 
 func kicked(in *Inbox) bool {
@@ -34,7 +34,7 @@ func kicked(in *Inbox) bool {
 	}
 }
 
-// drain takes all mail that waits, as the loop does.
+// drain takes all queued messages, as the loop does.
 func drain(in *Inbox) (items []Delivery) {
 	for kicked(in) {
 		items = append(items, in.Take()...)
@@ -53,7 +53,7 @@ func TestADeliveryNamesItsSender(t *testing.T) {
 	stats := new(Stats)
 	in := NewInbox(partitions, stats)
 	if kicked(in) || in.Take() != nil {
-		t.Fatal("there is mail already")
+		t.Fatal("a new inbox has messages, want none")
 	}
 	returned := &hold.Return{PartitionID: 5, Entries: linesOfN(2)}
 	deliver(t, in, n1, &hold.HolderQuery{}, returned)
@@ -66,10 +66,10 @@ func TestADeliveryNamesItsSender(t *testing.T) {
 		}
 	}
 	if in.Take() != nil {
-		t.Error("something came twice")
+		t.Error("a message was delivered twice")
 	}
 	if stats.In[KindHolderQuery].Load() != 1 || stats.In[KindReturn].Load() != 1 {
-		t.Error("not counted")
+		t.Error("Stats.In does not count the delivered messages")
 	}
 }
 
@@ -79,7 +79,7 @@ func TestUrgentMailComesFirst(t *testing.T) {
 		deliver(t, in, n1, &hold.Return{PartitionID: 1, Entries: linesOfN(10_000)})
 	}
 	if items := in.Take(); len(items) != 1 || KindOf(items[0].Message) != KindReturn {
-		t.Fatalf("%d items: long ones come one by one", len(items))
+		t.Fatalf("Take() returned %d items, want large messages one by one", len(items))
 	}
 	deliver(t, in, n1, &hold.Release{PartitionID: 1})
 	deliver(t, in, n1, &hold.Release{PartitionID: 2})
@@ -100,7 +100,7 @@ func TestTakeReturnsALotInPieces(t *testing.T) {
 	for kicked(in) {
 		items := in.Take()
 		if len(items) > takeItems {
-			t.Fatalf("%d at once", len(items))
+			t.Fatalf("Take() returned %d items, want at most %d", len(items), takeItems)
 		}
 		got = append(got, messagesOf(items)...)
 	}
@@ -115,13 +115,13 @@ func TestABadPacketIsRefusedWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kicked(in) || in.Take() != nil {
-		t.Fatal("a part of it was delivered")
+		t.Fatal("part of a bad packet was delivered, want none of it")
 	}
 	if stats.Bad.Load() != 1 || stats.In[KindHolderQuery].Load() != 0 {
-		t.Error("counted wrongly")
+		t.Error("Stats does not count the packet as bad and undelivered")
 	}
 	empty(t, in)
-	// Nothing that is left of the bad packet shows in the next one.
+	// No part of the bad packet appears in the next one.
 	deliver(t, in, n1, &hold.Release{PartitionID: 2})
 	same(t, messagesOf(drain(in)), &hold.Release{PartitionID: 2})
 }
@@ -153,7 +153,8 @@ func TestAFullInboxRefuses(t *testing.T) {
 		if !errors.Is(err, ErrInboxFull) || stats.InboxFull.Load() != 1 || n < 10 {
 			t.Fatalf("lane %d: %v after %d", stream, err, n)
 		}
-		// A full lane does not fill the other one. It takes mail again when the loop has taken some.
+		// A full stream does not fill the other one. It takes messages again when the loop has
+		// taken some.
 		other := bulk
 		if stream == peer.ControlBulk {
 			other = urgent
@@ -169,12 +170,12 @@ func TestAFullInboxRefuses(t *testing.T) {
 		in.Clear()
 		empty(t, in)
 		if in.Take() != nil {
-			t.Fatal("it was not cleared")
+			t.Fatal("messages remain after Clear, want none")
 		}
 	}
 }
 
-// A packet that is refused because it is too large leaves room for the next one.
+// A packet that is refused for its size uses no capacity.
 func TestARefusedPacketTakesNoRoom(t *testing.T) {
 	in := NewInbox(partitions, new(Stats))
 	var many []hold.Message

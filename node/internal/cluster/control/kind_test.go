@@ -16,10 +16,10 @@ import (
 // A testMessage is what the tests know of one kind of message.
 type testMessage struct {
 	kind Kind
-	// released are messages whose bytes the first release has written to testdata/released.txt,
-	// under these names.
+	// released are messages whose bytes a release has written to testdata/released.txt, under these
+	// names.
 	released map[string]hold.Message
-	// random makes a message of the kind, complete with its lines.
+	// random makes a message of the kind, complete with its entries.
 	random func(r random, p hold.PartitionID) hold.Message
 }
 
@@ -42,8 +42,8 @@ func releasedExport() *table.Export {
 		}}}}
 }
 
-// A cluster is upgraded node by node, so old and new nodes must read each other's packets. Each
-// message has the very bytes that the first release wrote for it.
+// In a rolling upgrade, old and new nodes must read each other's packets. Each message must have
+// exactly the bytes that a release wrote for it.
 func TestMessagesMatchRecordedBytes(t *testing.T) {
 	packets := releasedPackets(t)
 	for _, x := range testMessages {
@@ -56,17 +56,17 @@ func TestMessagesMatchRecordedBytes(t *testing.T) {
 				t.Errorf("%s:\ngot  %x\nwant %x", name, packet, packets[name])
 			}
 			if got, err := read(packet); err != nil || !reflect.DeepEqual(got, []hold.Message{m}) {
-				t.Errorf("%s: read as %+v, %v", name, got, err)
+				t.Errorf("%s: read() = %+v, %v; want %+v", name, got, err, m)
 			}
 			delete(packets, name)
 		}
 	}
 	if len(packets) > 0 {
-		t.Errorf("no message is made for %v", packets)
+		t.Errorf("no test message for the recorded packets %v", packets)
 	}
 }
 
-// releasedPackets returns the packets of the first release, by name.
+// releasedPackets returns the recorded packets, by name.
 func releasedPackets(t *testing.T) map[string][]byte {
 	text, err := os.ReadFile("testdata/released.txt")
 	if err != nil {
@@ -104,7 +104,7 @@ func TestEachKindIsComplete(t *testing.T) {
 func TestOnlyPointersToMessagesHaveAKind(t *testing.T) {
 	defer func() {
 		if recover() == nil {
-			t.Error("a message by value was taken")
+			t.Error("KindOf accepted a message by value, want a panic")
 		}
 	}()
 	KindOf(hold.HolderQuery{})

@@ -5,7 +5,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A Ping is a heartbeat without content. It replaces hold.Alive for a member that has restarted,
+// A Ping is a heartbeat without content. It replaces hold.Heartbeat for a member that has restarted,
 // until gossip lists the new run. Package node handles Ping and Forget itself: the state machine
 // never sees them.
 type Ping struct{}

@@ -11,12 +11,12 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// sent returns the messages of the lane's next packet.
+// sent returns the messages of the stream's next packet.
 func sent(t *testing.T, o *Outbox, stream peer.ControlStream) []hold.Message {
 	t.Helper()
 	b := o.NextPacket(stream, []byte("head"))
 	if string(b[:4]) != "head" {
-		t.Fatal("what was there is gone")
+		t.Fatal("NextPacket overwrote dst, want it to append")
 	}
 	if len(b) == 4 {
 		return nil
@@ -32,7 +32,7 @@ func put(t *testing.T, o *Outbox, messages ...hold.Message) {
 	t.Helper()
 	for _, m := range messages {
 		if !o.Put(m) {
-			t.Fatalf("no room for %+v", m)
+			t.Fatalf("Put(%+v) = false, want true", m)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func TestANewerHolderInfoReplacesAnOlderOne(t *testing.T) {
 	same(t, sent(t, o, peer.ControlUrgent), holds(8, 1), holds(7, 1))
 }
 
-// When a packet has taken the first messages, the others still have their places.
+// After a packet has taken the first messages, the others can still be replaced.
 func TestAHolderInfoIsReplacedBehindAFullPacket(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	var all []hold.Message
@@ -139,7 +139,7 @@ func TestAHolderInfoIsReplacedBehindAFullPacket(t *testing.T) {
 		all = all[len(got):]
 	}
 	if o.streams[peer.ControlUrgent].waiting != nil {
-		t.Error("an empty lane keeps the memory of a crowd")
+		t.Error("an empty queue keeps the memory of a burst, want it released")
 	}
 }
 
@@ -189,10 +189,10 @@ func TestAPacketIsBounded(t *testing.T) {
 		packets++
 	}
 	if packets < 2 {
-		t.Fatal("this tested nothing")
+		t.Fatal("the messages did not span several packets, so the test proves nothing")
 	}
 
-	// A message that is longer than a packet should be goes alone, and in its order.
+	// A message that exceeds the packet size is sent alone, and in order.
 	short, long := &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 2}}, &hold.Handoff{PartitionID: 1, Hold: hold.Hold{Epoch: 3}}
 	long.Entries = linesOfN(1 << 15)
 	put(t, o, short, long, short)
@@ -220,7 +220,7 @@ func TestAFullOutboxRefuses(t *testing.T) {
 		if n < most/70_000 || stats.Full[KindOf(m)].Load() != 1 {
 			t.Fatalf("refused after %d", n)
 		}
-		// The other lane has room, and this one again when a packet has gone.
+		// The other stream has capacity, and so does this one after a packet has been sent.
 		other := hold.Message(&hold.Return{})
 		if stream == peer.ControlBulk {
 			other = &hold.HolderQuery{}
@@ -231,7 +231,7 @@ func TestAFullOutboxRefuses(t *testing.T) {
 			put(t, o, m)
 		}
 		if o.Put(m) {
-			t.Fatal("more room than was made")
+			t.Fatal("Put accepted more than the sent packet freed")
 		}
 		o.Clear()
 		for range n {
@@ -252,7 +252,7 @@ func TestBytesAreCountedOnce(t *testing.T) {
 	}
 	o.NextPacket(peer.ControlUrgent, nil)
 	if n := o.streams[peer.ControlUrgent].bytes; n != 0 {
-		t.Fatalf("%d bytes in an empty outbox", n)
+		t.Fatalf("an empty outbox counts %d bytes, want 0", n)
 	}
 }
 
@@ -320,8 +320,8 @@ func TestManyGoroutines(t *testing.T) {
 	}
 }
 
-// A holder sends a Copies when it has given up the one before. Where that one still waits, a member
-// that takes no mail costs no more memory.
+// A holder sends a batch after it has abandoned the previous one. If that is still queued, the new
+// one replaces it, so a stalled member costs no more memory.
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
 	copies := func(number uint64, lines int) *hold.ReplicaBatch {

@@ -21,11 +21,11 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 			for range 2000 {
 				m := r.message(kind)
 				if KindOf(m) != kind {
-					t.Fatalf("%T is of kind %v", m, KindOf(m))
+					t.Fatalf("KindOf(%T) = %v, want %v", m, KindOf(m), kind)
 				}
 				packet := packetOf(m)
 				if most := 1 + sizeOf(kind, m); len(packet) > most {
-					t.Fatalf("%d bytes, believed to be at most %d: %+v", len(packet), most, m)
+					t.Fatalf("the packet has %d bytes, want at most %d: %+v", len(packet), most, m)
 				}
 				got, err := read(packet)
 				if err != nil || !reflect.DeepEqual(got, []hold.Message{m}) {
@@ -37,7 +37,7 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 }
 
 func TestAPacketOfManyMessagesArrivesInOrder(t *testing.T) {
-	// What is kept of one packet for the next must not show in that.
+	// Reused memory must not leak from one packet into the next.
 	for seed := range uint64(200) {
 		r := newRandom(seed)
 		var sent []hold.Message
@@ -48,7 +48,7 @@ func TestAPacketOfManyMessagesArrivesInOrder(t *testing.T) {
 		got, err := read(packet)
 		clear(packet) // nothing may point into it
 		if err != nil || !reflect.DeepEqual(got, sent) {
-			t.Fatalf("seed %d: %v", seed, err)
+			t.Fatalf("seed %d: read() differs from the sent messages, error %v", seed, err)
 		}
 	}
 }
@@ -64,11 +64,11 @@ func TestAPacketThatIsCutIsRefused(t *testing.T) {
 			for n := begin + 1; n < len(packet); n++ {
 				_, err := read(packet[:n])
 				if !errors.Is(err, ErrUnreadable) || !strings.Contains(err.Error(), fmt.Sprintf("message %v at byte %d of %d", kind, begin, n)) {
-					t.Fatalf("%v cut to %d of %d bytes: %v", kind, n, len(packet), err)
+					t.Fatalf("%v truncated to %d of %d bytes: read() = %v, want ErrUnreadable with the offset", kind, n, len(packet), err)
 				}
 			}
 			if _, err := read(append(packet, 0)); !errors.Is(err, errKind) {
-				t.Fatalf("%v with a byte behind it: %v", kind, err)
+				t.Fatalf("%v with a trailing byte: read() = %v, want %v", kind, err, errKind)
 			}
 		}
 	}
@@ -130,18 +130,18 @@ func TestTheLimitsThemselvesAreGood(t *testing.T) {
 		m.StaleReplicas[i] = fmt.Sprintf("%064d", i)
 	}
 	if got, err := read(packetOf(m)); err != nil || !reflect.DeepEqual(got[0], m) {
-		t.Fatal(got, err)
+		t.Fatalf("read() = %v, %v; want %v", got, err, m)
 	}
 	cut := *m
 	cut.StaleReplicas = append(m.StaleReplicas, "one more")
 	if got, err := read(packetOf(&cut)); err != nil || !reflect.DeepEqual(got[0], m) {
-		t.Fatal("what is too much is left out", got, err)
+		t.Fatalf("read() = %v, %v; want the list truncated to its limit", got, err)
 	}
 }
 
 func TestAHolderInfoOfEachPartitionIsSmall(t *testing.T) {
 	if n := len(packetOf(allHolds()...)); n > 100_000 {
-		t.Fatalf("%d bytes", n)
+		t.Fatalf("the packet has %d bytes, want at most 100,000", n)
 	}
 }
 
@@ -154,7 +154,7 @@ func allHolds() []hold.Message {
 	return all
 }
 
-// The lines of one partition always fit into a packet.
+// The entries of one partition always fit into a packet.
 func TestALongestReturnFitsAPacket(t *testing.T) {
 	m := &hold.Return{Hold: hold.Hold{Epoch: 1<<64 - 1, Holder: strings.Repeat("x", peer.MaxName)}}
 	lines := &table.Export{}
@@ -163,7 +163,7 @@ func TestALongestReturnFitsAPacket(t *testing.T) {
 	}
 	m.Entries = lines
 	if n := len(packetOf(m)); n > peer.MaxPacket {
-		t.Fatalf("%d bytes", n)
+		t.Fatalf("the packet has %d bytes, more than package peer accepts", n)
 	}
 }
 
@@ -183,7 +183,7 @@ func FuzzRead(f *testing.F) {
 		}
 		for _, m := range got {
 			if p := m.Partition(); p < 0 || p >= partitions {
-				t.Fatalf("%T of partition %d", m, p)
+				t.Fatalf("%T has partition %d, want one below %d", m, p, partitions)
 			}
 		}
 		again, err := read(packetOf(got...))

@@ -76,7 +76,7 @@ func (r random) history(records int) table.GenerationExport {
 
 func (r random) partition() hold.PartitionID { return hold.PartitionID(r.IntN(partitions)) }
 
-// message makes a message of a kind, complete with its lines.
+// message makes a message of a kind, complete with its entries.
 func (r random) message(kind Kind) hold.Message {
 	for _, x := range testMessages {
 		if x.kind == kind {

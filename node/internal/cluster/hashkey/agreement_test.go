@@ -18,7 +18,7 @@ var (
 func TestDerive(t *testing.T) {
 	// Nodes of all releases must derive the same key.
 	if k := fmt.Sprintf("%x", Derive(secret)); k != "c9eee1ef116523695b8181711ef34bf8" {
-		t.Errorf("%s", k)
+		t.Errorf("Derive() = %s, want the recorded key", k)
 	}
 	k := Derive(secret)
 	if k != Derive(secret) || k == Derive(newer) || k == Public || k.Hasher() == Public.Hasher() {
@@ -29,7 +29,7 @@ func TestDerive(t *testing.T) {
 	}
 }
 
-// meet lets two nodes hear of each other until neither changes its mind, as gossip does.
+// meet lets two nodes observe each other until neither changes its proposal, as gossip does.
 func meet(a, b *Agreement) {
 	for a.Observe(b.Proposal()) || b.Observe(a.Proposal()) {
 	}
@@ -80,7 +80,7 @@ func TestMeeting(t *testing.T) {
 	}
 }
 
-// TestAllAgree has nodes that start with any keys, and hear of each other in any order.
+// TestAllAgree has nodes that start with any keys, and observe each other in any order.
 func TestAllAgree(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -121,7 +121,7 @@ func TestAllAgree(t *testing.T) {
 			keys[n.Choice().Hasher] += fmt.Sprintf(" %d:%+v", i, n.Proposal())
 		}
 		if len(keys) != 1 {
-			t.Fatalf("seed %d: %v", seed, keys)
+			t.Fatalf("seed %d: keys = %v, want one for all nodes", seed, keys)
 		}
 	}
 }

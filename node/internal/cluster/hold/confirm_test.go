@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Nodes with too little processor time are paused again and again. A pause costs one question to
-// each member. Nobody has to hear of a new epoch.
+// A node that is short of CPU pauses repeatedly. A pause must cost only one request to each member,
+// and no new epoch.
 func TestPauseCostsOneRequestPerMember(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
@@ -35,7 +35,7 @@ func TestPauseCostsOneRequestPerMember(t *testing.T) {
 		}
 	}
 	if sent != others || m.Counts().Unsure != 4093 {
-		t.Errorf("after a pause it sends %d messages, and is unsure of %d partitions", sent, m.Counts().Unsure)
+		t.Errorf("after a pause: %d messages, %d unsure partitions; want %d and 4093", sent, m.Counts().Unsure, others)
 	}
 	sent = 0
 	for _, peer := range view.Members {
@@ -46,11 +46,11 @@ func TestPauseCostsOneRequestPerMember(t *testing.T) {
 		}
 	}
 	if after, _ := m.Hold(0); sent != 0 || m.Counts().Unsure != 0 || after != before {
-		t.Errorf("after the replies it sends %d messages, is unsure of %d partitions, and holds the first one as %v, not %v", sent, m.Counts().Unsure, after, before)
+		t.Errorf("after the replies: %d messages, %d unsure partitions, hold %v; want 0, 0, %v", sent, m.Counts().Unsure, after, before)
 	}
 }
 
-// A node that has said goodbye ticks no longer. That is no pause.
+// A node that has quit gets no more ticks. That is not a pause.
 func TestNodeThatHasQuitWasNotPaused(t *testing.T) {
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 3, Timers: hold.Patience(1)})
 	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
@@ -59,7 +59,7 @@ func TestNodeThatHasQuitWasNotPaused(t *testing.T) {
 	}
 	for _, e := range m.Step(time.Hour+time.Second, view) {
 		if p, ok := e.(hold.WasPaused); ok {
-			t.Errorf("it was paused for %v", p.For)
+			t.Errorf("Step() emitted WasPaused{%v} after Quit, want none", p.For)
 		}
 	}
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A replicator is the machine of member b, with eight partitions. If b is their home, it holds them, a
-// is the replica of all, and c is the next choice. The test plays a and c.
+// A replicator is the machine of member b, with eight partitions. If b is their home, it holds
+// them, a is the replica of all, and c is the next choice. The test plays a and c.
 type replicator struct {
 	t    *testing.T
 	m    *hold.Machine
 	now  time.Duration
 	seq  [8]uint64
-	lost []int // partitions whose lines count as changed again, in the last step
+	lost []int // partitions whose entries became dirty again in the last step
 }
 
 func newReplicator(t *testing.T, home string) *replicator {
@@ -58,7 +58,7 @@ func (x *replicator) change(partitions ...int) {
 
 func (x *replicator) count(partition int) uint64 { return x.seq[partition] }
 
-// due lets 50 ms pass, and returns the copies that are sent then, and to which member.
+// due advances the time by 50 ms, and returns the batch that is sent then, and its receiver.
 func (x *replicator) due() (c *hold.ReplicaBatch, to string) {
 	x.t.Helper()
 	for range 5 {
@@ -69,7 +69,7 @@ func (x *replicator) due() (c *hold.ReplicaBatch, to string) {
 	for _, s := range sent {
 		m, ok := s.Message.(*hold.ReplicaBatch)
 		if !ok || c != nil {
-			x.t.Fatalf("sends %T to %s", s.Message, s.To)
+			x.t.Fatalf("sent %T to %s, want at most one batch", s.Message, s.To)
 		}
 		c, to = m, s.To
 		for k := range c.List {
@@ -79,8 +79,8 @@ func (x *replicator) due() (c *hold.ReplicaBatch, to string) {
 	return c, to
 }
 
-// expect checks what is sent: "a 3 0w" is the changes of partition 3 and the whole of partition 0,
-// to member a. Each message begins with another partition, so their order is not compared.
+// expect checks the next batch: "a 3 0w" is the changes of partition 3 and a full sync of partition
+// 0, to member a. Each batch starts with a different partition, so the order is not compared.
 func (x *replicator) expect(want string) *hold.ReplicaBatch {
 	x.t.Helper()
 	c, got := x.due()
@@ -90,7 +90,7 @@ func (x *replicator) expect(want string) *hold.ReplicaBatch {
 			if y.IsFull() {
 				fullSyncs = append(fullSyncs, fmt.Sprint(" ", y.PartitionID, "w"))
 			} else if changes = append(changes, fmt.Sprint(" ", y.PartitionID)); len(fullSyncs) > 0 {
-				x.t.Errorf("changes of partition %d behind a whole copy", y.PartitionID)
+				x.t.Errorf("the changes of partition %d follow a full sync, want them first", y.PartitionID)
 			}
 		}
 		slices.Sort(changes)
@@ -109,7 +109,7 @@ func (x *replicator) stored(name string, c *hold.ReplicaBatch, refused ...hold.R
 
 const allFull = "a 0w 1w 2w 3w 4w 5w 6w 7w"
 
-// settled returns a copier whose replica has everything.
+// settled returns a replicator whose replica is up to date.
 func settled(t *testing.T) *replicator {
 	x := newReplicator(t, "b")
 	x.stored("a", x.expect(allFull))
@@ -126,20 +126,20 @@ func TestBatchHasOnlyChangedPartitions(t *testing.T) {
 	x.stored("a", c)
 	c = x.expect("a 3 6")
 	if k := slices.IndexFunc(c.List, func(y hold.ReplicaUpdate) bool { return y.PartitionID == 6 }); c.List[k].BaseSeq != 1 || c.List[k].Seq != 2 {
-		t.Errorf("changes since %d to %d", c.List[k].BaseSeq, c.List[k].Seq)
+		t.Errorf("the update covers %d to %d, want 1 to 2", c.List[k].BaseSeq, c.List[k].Seq)
 	}
 	x.stored("a", c)
 	x.expect("")
 }
 
-// After a split the home may refuse all that it is sent, because it holds these partitions itself.
-// It has answered all the same, so it gets the others.
+// After a network partition the home may refuse a whole batch, because it holds those partitions
+// itself. It has still replied, so it gets the other partitions.
 func TestHomeThatRefusesABatchGetsOtherHandoffs(t *testing.T) {
 	x := settled(t)
 	x.change(1)
 	x.expect("a 1")
 	var c *hold.ReplicaBatch
-	for c == nil { // the answer does not come
+	for c == nil { // the reply does not come
 		c, _ = x.due()
 	}
 	x.stored("a", c, hold.RefusedUpdate{PartitionID: 1, Hold: hold.Hold{Epoch: 9, StartID: 1, Holder: "a"}, Result: hold.StoreSuperseded})
@@ -154,8 +154,7 @@ func TestHomeThatRefusesABatchGetsOtherHandoffs(t *testing.T) {
 	}
 }
 
-// Not all changes have room in a message. Still no partition waits for ever, though all change all
-// the time.
+// Not all changes fit into a batch. No partition may starve, even if all change constantly.
 func TestUpdatesThatDidNotFitAreSentLater(t *testing.T) {
 	x := settled(t)
 	sent := map[hold.PartitionID]int{}
@@ -170,7 +169,7 @@ func TestUpdatesThatDidNotFitAreSentLater(t *testing.T) {
 	}
 	for p := range hold.PartitionID(5) {
 		if sent[p] < 5 {
-			t.Errorf("changes of partition %d were sent %d times", p, sent[p])
+			t.Errorf("the changes of partition %d were sent %d times, want at least 5", p, sent[p])
 		}
 	}
 	x.change(0, 1, 2, 3, 4)
@@ -186,13 +185,13 @@ func TestRefusedUpdateCausesFullSync(t *testing.T) {
 	x.change(1, 2, 3)
 	x.stored("a", x.expect("a 1 2 3"), hold.RefusedUpdate{PartitionID: 2, Result: hold.StoreNoBase})
 	if !slices.Equal(x.lost, []int{2}) {
-		t.Errorf("%v count as changed again", x.lost)
+		t.Errorf("dirty again: %v, want [2]", x.lost)
 	}
 	x.stored("a", x.expect("a 2w"))
 	x.expect("")
 }
 
-// Changes that no member has room for count as waiting, from the first one on.
+// Changes that no member has capacity for count as lag, from the first one on.
 func TestRefusedUpdatesCountAsLag(t *testing.T) {
 	x := settled(t)
 	x.change(1)
@@ -206,11 +205,11 @@ func TestRefusedUpdatesCountAsLag(t *testing.T) {
 		}
 	}
 	if behind, lag := x.m.ReplicationLag(x.count); behind != 1 || lag < x.now-began-100*ms {
-		t.Errorf("%d partitions lack changes, for %v of %v", behind, lag, x.now-began)
+		t.Errorf("ReplicationLag() = %d, %v; want 1 and about %v", behind, lag, x.now-began)
 	}
 }
 
-// A message without an answer is lost: all its lines count as changed again. A late answer changes
+// A batch without a reply is lost, and all its entries become dirty again. A late reply changes
 // nothing.
 func TestLostBatch(t *testing.T) {
 	x := settled(t)
@@ -219,27 +218,27 @@ func TestLostBatch(t *testing.T) {
 	for len(x.lost) == 0 {
 		x.now += 10 * ms
 		if x.now > time.Hour+2*time.Second {
-			t.Fatal("never given up")
+			t.Fatal("the batch was not abandoned within 2 s")
 		}
 		x.step(hold.Tick{})
 		x.step(hold.ReplicationDue{Seq: x.count})
 	}
 	slices.Sort(x.lost)
 	if !slices.Equal(x.lost, []int{1, 2}) {
-		t.Fatalf("%v count as changed again", x.lost)
+		t.Fatalf("dirty again: %v, want [1 2]", x.lost)
 	}
 	if behind, lag := x.m.ReplicationLag(x.count); behind != 2 || lag < 300*ms {
-		t.Errorf("%d partitions lack changes, for %v", behind, lag)
+		t.Errorf("ReplicationLag() = %d, %v; want 2 and at least 300ms", behind, lag)
 	}
-	x.change(1, 2) // that is what node does with such lines
+	x.change(1, 2) // as package node does for Unacknowledged
 	x.stored("a", c)
 	if behind, _ := x.m.ReplicationLag(x.count); behind != 2 {
-		t.Errorf("%d partitions lack changes after a late answer", behind)
+		t.Errorf("%d partitions lag after a late reply, want 2", behind)
 	}
 }
 
-// A member that takes copies too late twice in a row is replaced. Meanwhile the holder has one
-// message for it, and no more.
+// A replica that times out twice in a row is replaced. Meanwhile the holder keeps only one batch
+// for it.
 func TestSlowReplicaIsReplaced(t *testing.T) {
 	x := settled(t)
 	messages := 0
@@ -248,7 +247,7 @@ func TestSlowReplicaIsReplaced(t *testing.T) {
 		c, to := x.due()
 		if to == "c" {
 			if messages > 2 || !c.List[0].IsFull() {
-				t.Errorf("%d messages to the slow member, then %+v", messages, c.List)
+				t.Errorf("%d batches to the slow member, then %+v; want at most 2, then a full sync", messages, c.List)
 			}
 			return
 		}
@@ -259,10 +258,10 @@ func TestSlowReplicaIsReplaced(t *testing.T) {
 			x.change(p)
 		}
 	}
-	t.Fatalf("not replaced, after %d messages", messages)
+	t.Fatalf("the slow replica was not replaced after %d batches", messages)
 }
 
-// A replica stores changes only to what it has, and answers for all partitions at once.
+// A replica stores changes only on top of their base, and replies once for all partitions.
 func TestReplicaRepliesOncePerBatch(t *testing.T) {
 	x := newReplicator(t, "a")
 	whole := func(p int, seq uint64) hold.ReplicaUpdate {
@@ -285,7 +284,7 @@ func TestReplicaRepliesOncePerBatch(t *testing.T) {
 		sent := x.from("a", c)
 		reply, ok := sent[len(sent)-1].Message.(*hold.ReplicaBatchReply)
 		if !ok || reply.Number != 4 {
-			t.Fatalf("answers %+v", sent)
+			t.Fatalf("sent %+v, want a reply to batch 4", sent)
 		}
 		refused := []string{}
 		for _, r := range reply.Refused {
@@ -296,50 +295,50 @@ func TestReplicaRepliesOncePerBatch(t *testing.T) {
 		}
 		for k := range c.List {
 			if c.List[k].Ignored != step.ignored[k] {
-				t.Errorf("%+v: ignored %v", c.List[k], c.List[k].Ignored)
+				t.Errorf("%+v: Ignored = %v, want %v", c.List[k], c.List[k].Ignored, step.ignored[k])
 			}
 		}
 	}
 }
 
-// sized are the lines of a Copies in which each partition takes this many bytes.
+// sized stands for the entries of a batch in which each partition takes this many bytes.
 type sized int
 
 func (s sized) Bytes(int) []byte { return make([]byte, s) }
 
-// A member stores a message in one go, and lets Handoffs wait. So it gets few whole copies at a
-// time, and each partition gets its turn.
+// A member stores a batch in one step, while Handoffs wait. So it gets few full syncs at a time,
+// and each partition gets its turn.
 func TestLargeFullSyncsAreSpreadOverBatches(t *testing.T) {
 	x := newReplicator(t, "b")
 	c := x.expect(allFull) // nobody knows yet how large they are
 	c.Entries = sized(50_000)
 	x.stored("a", c)
 	x.step(hold.HashKeyChanged{})
-	replicaState := map[hold.PartitionID]bool{}
+	copied := map[hold.PartitionID]bool{}
 	for i := range 5 {
 		c, _ := x.due()
 		var refused []hold.RefusedUpdate
 		if len(c.List) != 2 {
-			t.Fatalf("message %d has %d copies", i, len(c.List))
+			t.Fatalf("batch %d has %d updates, want 2", i, len(c.List))
 		}
 		c.Entries = sized(50_000)
 		if i == 1 { // these two come again
 			refused = []hold.RefusedUpdate{{PartitionID: c.List[0].PartitionID, Result: hold.StoreNoBase}, {PartitionID: c.List[1].PartitionID, Result: hold.StoreNoBase}}
 		}
 		for _, y := range c.List {
-			replicaState[y.PartitionID] = replicaState[y.PartitionID] || (y.IsFull() && i != 1)
+			copied[y.PartitionID] = copied[y.PartitionID] || (y.IsFull() && i != 1)
 		}
 		x.stored("a", c, refused...)
 	}
 	for p := range hold.PartitionID(8) {
-		if !replicaState[p] {
-			t.Errorf("partition %d has no copy", p)
+		if !copied[p] {
+			t.Errorf("partition %d got no full sync", p)
 		}
 	}
 	x.expect("")
 }
 
-// A member did not answer, and was started again. The new start is handed its partitions.
+// A member that timed out has restarted. Its new run gets handoffs.
 func TestRestartedMemberIsNotLate(t *testing.T) {
 	x := settled(t)
 	x.change(1)
@@ -360,11 +359,11 @@ func TestRestartedMemberIsNotLate(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("it has a copy of everything, and is handed nothing: %+v", x.m.Explain(0))
+	t.Errorf("no Handoff to a complete replica, want one: %+v", x.m.Explain(0))
 }
 
-// The first node of a large cluster holds all partitions, and all members hear of each new copy.
-// The loop must not stand still meanwhile.
+// The first node of a large cluster holds all partitions, and announces each new replica to all
+// members. The loop must not stall meanwhile.
 func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 	const parts, members = 4093, 300
 	m, now := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)}), time.Hour
@@ -375,7 +374,7 @@ func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("m", 100+i), StartID: uint64(100 + i), Serving: true})
 	}
 	m.Step(now, view)
-	replicaState := 0
+	copied := 0
 	for range 1000 {
 		now += 10 * ms
 		m.Step(now, hold.Tick{})
@@ -392,13 +391,13 @@ func TestFullSyncsAreLimitedInLargeCluster(t *testing.T) {
 				c.List[k].Seq = 1
 			}
 			c.Entries = sized(0)
-			replicaState += len(c.List)
+			copied += len(c.List)
 			if n := len(m.Step(now, &hold.Received{From: "m100", StartID: 100, Message: &hold.ReplicaBatchReply{Number: c.Number}})); n > 10_000 {
-				t.Fatalf("an answer for %d partitions has %d effects", len(c.List), n)
+				t.Fatalf("the reply for %d partitions has %d effects, want at most 10,000", len(c.List), n)
 			}
 		}
 	}
-	if replicaState != parts {
-		t.Errorf("%d of %d partitions have a copy", replicaState, parts)
+	if copied != parts {
+		t.Errorf("%d partitions were replicated, want %d", copied, parts)
 	}
 }

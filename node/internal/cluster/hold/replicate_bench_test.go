@@ -7,8 +7,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// BenchmarkReplication measures the work of two machines for changes of one partition: the holder sends
-// them, the replica stores and acknowledges them, and the holder handles the acknowledgement.
+// BenchmarkReplication measures the work of two machines for the changes of one partition: the
+// holder sends them, the replica stores and acknowledges them, and the holder handles the
+// acknowledgement.
 func BenchmarkReplication(b *testing.B) {
 	const parts = 1364
 	now := time.Hour
@@ -57,12 +58,12 @@ func BenchmarkReplication(b *testing.B) {
 		}
 		return sent
 	}
-	for replicaState := 0; replicaState < parts; { // first the whole copies, a few at a time
+	for copied := 0; copied < parts; { // first the full syncs, a few at a time
 		n := round()
 		if n == 0 {
-			b.Fatal("nothing is sent")
+			b.Fatal("no batch was sent, want full syncs")
 		}
-		replicaState += n
+		copied += n
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -72,7 +73,7 @@ func BenchmarkReplication(b *testing.B) {
 	}
 }
 
-// BenchmarkQuiet measures a BackupDue while nothing changes.
+// BenchmarkQuiet measures a ReplicationDue while nothing changes.
 func BenchmarkQuiet(b *testing.B) {
 	const parts = 4093
 	m := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)})
@@ -101,7 +102,7 @@ func BenchmarkQuiet(b *testing.B) {
 	}
 	for b.Loop() {
 		if n := len(m.Step(time.Hour, due)); n > 0 {
-			b.Fatal(n)
+			b.Fatalf("Step() returned %d effects, want none", n)
 		}
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// These tests play the members that may keep the copy of b's partition.
+// These tests play the members that may replicate b's partition.
 
-// Changes must go to the member that has the lines they change. Members lose, refuse and
-// acknowledge copies at random here, so another member may become the replica at any moment.
+// Changes must go to the member that has their base. Members lose, refuse and acknowledge batches
+// at random here, so another member may become the replica at any moment.
 func TestChangesGoToTheReplica(t *testing.T) {
 	changes, moves := 0, 0
 	for seed := range uint64(300) {
@@ -39,11 +39,11 @@ func TestChangesGoToTheReplica(t *testing.T) {
 				if !k.List[0].IsFull() {
 					changes++
 					if s.To != replica {
-						t.Fatalf("seed %d: changes go to %s, but %q has the copy", seed, s.To, replica)
+						t.Fatalf("seed %d: changes go to %s, want the replica %q", seed, s.To, replica)
 					}
 				}
 				switch r.IntN(8) {
-				case 0: // the answer gets lost
+				case 0: // the reply is lost
 				case 1:
 					b.from(s.To, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: hold.Hold{}, Result: hold.StoreNotReady}}})
 				default:
@@ -57,7 +57,7 @@ func TestChangesGoToTheReplica(t *testing.T) {
 		}
 	}
 	if changes < 1000 || moves < 300 {
-		t.Errorf("only %d changes were sent, and the copy moved %d times", changes, moves)
+		t.Errorf("%d updates and %d changes of replica, want at least 1000 and 300", changes, moves)
 	}
 }
 
@@ -101,14 +101,14 @@ func TestLateMemberIsAvoided(t *testing.T) {
 	}
 	for i := range avoided[1:] {
 		if avoided[i+1] < avoided[i]*3/2 {
-			t.Errorf("avoided for %v", avoided)
+			t.Errorf("avoided for %v, want each time at least 1.5 times the last", avoided)
 			break
 		}
 	}
 }
 
-// A member with a full table gets no copies for a crash. But it gets the partitions that it is the
-// home of, at once, and makes room for them.
+// A member with a full table gets no replicas for failover. But it gets the partitions that it is
+// the home of at once, and evicts entries for them.
 func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	b := newFixture(t)
 	b.bringTo("held")
@@ -127,13 +127,13 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	}
 	full, k := copyTo()
 	if full == "" {
-		t.Fatal("no copy was sent")
+		t.Fatal("no batch was sent, want one")
 	}
 	b.from(full, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoCapacity}}})
 	for range 5 {
 		other, k := copyTo()
 		if other == full {
-			t.Fatalf("%s is full, but was sent a copy again", full)
+			t.Fatalf("%s is full and was sent another batch, want none", full)
 		}
 		if k != nil {
 			b.from(other, &hold.ReplicaBatchReply{Number: k.Number})
@@ -143,14 +143,14 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	b.view()
 	to, k := copyTo()
 	if to != full || !k.List[0].IsFull() {
-		t.Fatalf("the home is %s, but the lines went to %q", full, to)
+		t.Fatalf("want a full sync to the home %s, got a batch to %q", full, to)
 	}
 	b.from(full, &hold.ReplicaBatchReply{Number: k.Number})
 	lastSent[*hold.Handoff](b, full)
 }
 
-// A machine without backups makes copies only for handoffs, and deletes those that are no longer
-// needed.
+// A machine with NoReplicas replicates only for handoffs, and drops the replicas that it no longer
+// needs.
 func TestNoReplicas(t *testing.T) {
 	b := newFixture(t)
 	b.m = hold.New(hold.Config{Name: "b", StartID: 2, Partitions: 1, Timers: hold.Patience(1), Disabled: hold.RuleFirstEpoch, NoReplicas: true})
@@ -159,33 +159,33 @@ func TestNoReplicas(t *testing.T) {
 	b.bringTo("held")
 	due := hold.ReplicationDue{Seq: func(int) uint64 { return 5 }}
 	if effects := b.do(due); len(effects) > 0 || b.m.Counts().UnderReplicated != 0 {
-		t.Errorf("at home: %q, %d pending", effects, b.m.Counts().UnderReplicated)
+		t.Errorf("at the home: %q, %d under-replicated; want nothing", effects, b.m.Counts().UnderReplicated)
 	}
 	b.home = "c"
 	b.view()
 	if effects := b.do(due); !slices.Contains(effects, "c: copy, whole") {
-		t.Errorf("home is c: %q", effects)
+		t.Errorf("with the home c: %q, want a full sync to c", effects)
 	}
 	b.home = "b"
 	b.view()
 	if effects := b.do(due); !slices.Contains(effects, "c: drop copy") {
-		t.Errorf("home is b again: %q", effects)
+		t.Errorf("at the home again: %q, want a DropReplica to c", effects)
 	}
 	if msg := lastSent[*hold.DropReplica](b, "c"); msg.Replica != "" || msg.Hold != heldBy("b", 1) {
-		t.Errorf("%+v", msg)
+		t.Errorf("DropReplica = %+v, want b's hold and no replica", msg)
 	}
 	if effects := b.do(due); len(effects) > 0 {
-		t.Errorf("and again: %q", effects)
+		t.Errorf("after the drop: %q, want no effects", effects)
 	}
 	// late: b is the home again
 	b.from("c", &hold.ReplicaBatchReply{Number: lastSent[*hold.ReplicaBatch](b, "c").Number})
 	b.handOverToC(due)
 	if _, s := b.m.Hold(0); s != hold.StateFrozen {
-		t.Errorf("%v, not frozen for a handoff", s)
+		t.Errorf("state = %v, want frozen", s)
 	}
 }
 
-// handOverToC makes c the home, and lets it store the copy.
+// handOverToC makes c the home, and lets it acknowledge its full sync.
 func (b *fixture) handOverToC(due hold.ReplicationDue) {
 	b.home = "c"
 	b.view()

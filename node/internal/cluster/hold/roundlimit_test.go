@@ -9,9 +9,9 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A node that holds everything in a cluster of 100 was paused. The others are of the release
-// before, so there is a round for each partition. It asks about its partitions in portions: if one
-// step took as long as a pause, the node would be paused for ever.
+// A node that holds everything in a cluster of 100 was paused. The others are unlisted, so each
+// partition needs a round. The node must spread them out: if one step took as long as a pause, it
+// would stay paused forever.
 func TestClaimRequestsAreLimitedPerStep(t *testing.T) {
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
 	now := time.Hour
@@ -19,7 +19,7 @@ func TestClaimRequestsAreLimitedPerStep(t *testing.T) {
 	m.Step(now, hold.Tick{})
 	m.Step(now, view)
 	if held := m.Counts().Held; held != 4093 {
-		t.Fatalf("alone, it holds %d partitions", held)
+		t.Fatalf("alone, it holds %d partitions, want 4093", held)
 	}
 	for i := range 99 {
 		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Unlisted: true})
@@ -34,12 +34,12 @@ func TestClaimRequestsAreLimitedPerStep(t *testing.T) {
 		}
 	}
 	if asked == 0 || asked > 13_000 {
-		t.Errorf("it asked %d questions in one step", asked)
+		t.Errorf("%d requests in one step, want 1 to 13,000", asked)
 	}
 }
 
-// All members are starved: they say that they are there, and reply to nothing. A node that was
-// paused asks less and less. As soon as they reply, it soon holds all of its partitions again.
+// All members are starved of CPU: they send heartbeats, but reply to nothing. A node that was
+// paused backs off. Once they reply, it soon holds all its partitions again.
 func TestClaimRequestsBackOff(t *testing.T) {
 	const others = 23
 	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
@@ -87,11 +87,11 @@ func TestClaimRequestsBackOff(t *testing.T) {
 	}
 	run(time.Second)
 	if most, n := 5_000, run(10*time.Second); n == 0 || n > most {
-		t.Errorf("while nobody replies, it asks %d questions in 10 s; at most %d are fine", n, most)
+		t.Errorf("%d requests in 10 s without replies, want 1 to %d", n, most)
 	}
 	reply = true
 	run(2 * time.Second)
 	if unsure := m.Counts().Unsure; unsure > 0 {
-		t.Errorf("2 s after the others reply again, it is unsure of %d partitions", unsure)
+		t.Errorf("%d unsure partitions 2 s after the replies resume, want 0", unsure)
 	}
 }

@@ -26,7 +26,7 @@ func mustBreak(rule, class string) bool {
 }
 
 // TestRulesMatrix prints which classes of fault schedules break without which rule. TESTING.md has
-// its table. It fails if a class that is listed in shown does not break.
+// its table. It fails if a class that is listed in ruleWitnesses does not break.
 func TestRulesMatrix(t *testing.T) {
 	for _, r := range ruleNames {
 		if *rulesOnly != "" && !slices.Contains(strings.Split(*rulesOnly, ","), r.name) {

@@ -74,7 +74,7 @@ func TestRules(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%d seeds of %s pass without it", x.seeds, x.class)
+			t.Errorf("%d seeds of %s pass without the rule, want a failure", x.seeds, x.class)
 		})
 	}
 	files, err := filepath.Glob("testdata/scenarios/*.txt")

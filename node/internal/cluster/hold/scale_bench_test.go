@@ -9,7 +9,7 @@ import (
 )
 
 // What events cost the loop of a node in large clusters. Nothing else of the node runs meanwhile.
-// Package node charges these times to nodes in fake time (node/sim_large_test.go).
+// Package node charges these times to nodes in simulated time (node/sim_large_test.go).
 func BenchmarkCluster(b *testing.B) {
 	for _, members := range []int{24, 100, 300, 1000} {
 		const parts = 4093

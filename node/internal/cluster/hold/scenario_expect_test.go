@@ -23,35 +23,35 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 				}
 			}
 			if got := strings.Join(holders, " "); got != want {
-				p.failf("%q holds, not %q", got, want)
+				p.failf("holders = %q, want %q", got, want)
 			}
 		}
 	case "state":
 		return func(p *play) {
 			if _, s := p.nodes[words[1]].machine.Hold(0); s.String() != words[2] {
-				p.failf("%s is %v, not %s", words[1], s, words[2])
+				p.failf("the state of %s is %v, want %s", words[1], s, words[2])
 			}
 		}
 	case "route":
 		return func(p *play) {
 			r := p.nodes[words[1]].machine.Route(0)
 			if got := strings.TrimSpace(r.Kind.String() + " " + r.To); got != strings.Join(words[2:], " ") {
-				p.failf("the route at %s is %q", words[1], got)
+				p.failf("the route at %s is %q, want %q", words[1], got, words[2:])
 			}
 		}
 	case "replica":
 		return func(p *play) {
 			for _, n := range p.simulation.alive() {
 				if n.holds(0) && n.machine.Explain(0).Replica != words[1] {
-					p.failf("%s has the replica %q, not %s", n.name, n.machine.Explain(0).Replica, words[1])
+					p.failf("%s has the replica %q, want %s", n.name, n.machine.Explain(0).Replica, words[1])
 				}
 			}
 		}
-	case "has": // has NAME N: the node's lines count N hits
+	case "has": // has NAME N: the node's entries count N hits
 		n := num(3)
 		return func(p *play) {
 			if got := p.nodes[words[1]].partitions[0].entries.total(0); got != n {
-				p.failf("%s counts %d, not %d", words[1], got, n)
+				p.failf("%s counts %d, want %d", words[1], got, n)
 			}
 		}
 	case "admitted", "failed", "longest", "holds", "lost", "requests":
@@ -68,7 +68,7 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 		return func(p *play) {
 			got := p.count(words[0])
 			if got < least || got > most {
-				p.failf("%s: %d, not %d to %d", words[0], got, least, most)
+				p.failf("%s = %d, want %d to %d", words[0], got, least, most)
 			}
 		}
 	case "one":
@@ -89,15 +89,15 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 		n := num(3)
 		return func(p *play) {
 			if got := p.claims[reasons[i]]; got != n {
-				p.failf("%d times %s, not %d", got, words[1], n)
+				p.failf("%d times %s, want %d", got, words[1], n)
 			}
 		}
 	}
-	t.Fatalf("line %d: %v is nothing to expect", line+1, words)
+	t.Fatalf("line %d: unknown expectation %v", line+1, words)
 	return nil
 }
 
-// count returns a number that the world keeps.
+// count returns a number that the simulation keeps.
 func (p *play) count(what string) int {
 	switch what {
 	case "admitted":

@@ -71,7 +71,7 @@ type scenario struct {
 	rtt         time.Duration // between all members; 0: a message takes 1 ms
 	shows       []string      // rules that the scenario fails without
 	off         hold.Rules    // rules that it is always played without
-	unlisted    bool          // the members are of the release before
+	unlisted    bool          // all members are hold.Peer.Unlisted
 	steps       []scenarioStep
 }
 

@@ -6,8 +6,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A check is a caller's question. It finds its way to the holder as in package node, but in a
-// simpler form.
+// A check is a caller's request. It is routed to the holder as in package node, but in a simpler form.
 type check struct {
 	id                uint64
 	node              *node
@@ -17,14 +16,14 @@ type check struct {
 	hint              string // the member that is said to hold the partition
 	moves             int
 	holder            string        // the member that was asked last
-	silent            uint64        // epoch of the holder that did not answer
+	silent            uint64        // epoch of the holder that did not respond
 	silentAt          time.Duration // when it did not
 	failoverAt        time.Duration // when the successor was first told of the failure; 0: not yet
-	successorSilent   bool          // the successor does not answer either, or does nothing
+	successorSilent   bool          // the successor does not respond either, or does nothing
 	done              func(verdict)
 }
 
-// A verdict is the answer to a check.
+// A verdict is the outcome of a check.
 type verdict uint8
 
 const (
@@ -39,7 +38,7 @@ type ask struct {
 	check          uint64
 	partition, key int
 	epoch          uint64
-	failed         bool // the holder with this epoch did not answer
+	failed         bool // the holder with this epoch did not respond
 	through        bool // the other node is to ask the holder, and pass the answer on
 	to             process
 	sent           time.Duration
@@ -60,7 +59,7 @@ const (
 	wait code = iota
 	decided
 	moved
-	broken // the relay got no answer from the holder
+	broken // the relay got no response from the holder
 )
 
 const (
@@ -182,7 +181,7 @@ func (n *node) try(c *check) {
 
 func (n *node) later(c *check) { n.after(n.w.between(5*ms, 10*ms), func() { n.try(c) }) }
 
-// failover tells the successor that the holder did not answer. If the successor is silent too, it
+// failover tells the successor that the holder did not respond. If the successor is silent too, it
 // tells this node's machine.
 func (n *node) failover(c *check, to string) {
 	if to != "" && to != n.name && !c.successorSilent {

@@ -7,14 +7,14 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A class is a kind of fault schedule, with the promises that hold for it. TESTING.md describes the
-// classes.
+// A class is a kind of fault schedule, with the guarantees that hold for it. TESTING.md describes
+// the classes.
 type class struct {
 	name string
-	// promises of this kind
+	// its guarantees
 	oneDecider  bool          // two nodes never decide at the same time
 	allAnswered bool          // every check is answered
-	longestWait time.Duration // no check waits longer; 0: no promise
+	longestWait time.Duration // no check waits longer; 0: no guarantee
 	plan        func(w *simulation, at time.Duration)
 }
 
@@ -56,7 +56,7 @@ var classes = []class{
 		w.later(at, func() { w.crash(w.holder(0), pick(w, 0*ms, 200*ms)) })
 		w.later(at+pick(w, 400*ms, 1500*ms, 12*time.Second)+w.between(0, 800*ms), func() { w.crash(w.holder(0), pick(w, 0*ms, 200*ms)) })
 	}},
-	{"atonce", true, true, 600 * ms, func(w *simulation, at time.Duration) { // with two copies
+	{"atonce", true, true, 600 * ms, func(w *simulation, at time.Duration) { // with two replicas
 		w.later(at, w.crashWithReplica)
 	}},
 	{"pause1", true, true, 300 * ms, func(w *simulation, at time.Duration) {
@@ -168,8 +168,7 @@ func init() {
 	classes = append(classes, class{"idle", true, false, 1600 * ms, (*simulation).whileIdle})
 }
 
-// whileIdle has the faults of another class happen while the nodes are slow to say that they are
-// there, or end to be so.
+// whileIdle injects the faults of another class while heartbeats are slow, or are speeding up again.
 func (w *simulation) whileIdle(at time.Duration) {
 	name := pick(w, "crash", "crash_rst", "restart", "pause1", "suspend", "link", "oneway", "closed", "split", "join_kill")
 	w.idleFor = pick(w, 100*ms, 700*ms, 2*time.Second, time.Hour)
@@ -205,12 +204,12 @@ func (w *simulation) mix(at time.Duration) {
 	w.later(at+11500*ms, func() {})
 }
 
-// plan creates the world of a class and a seed, and schedules its faults.
+// plan creates the simulation of a class and a seed, and schedules its faults.
 func plan(c class, seed uint64, off hold.Rules) *simulation { return planAt(distance{}, c, seed, off) }
 
 // planAt is plan for members that are some distance apart.
 func planAt(d distance, c class, seed uint64, off hold.Rules) *simulation {
-	probe := newSimulation(seed, c.name, off, nil, nil, 0).rng // decides how large the world is
+	probe := newSimulation(seed, c.name, off, nil, nil, 0).rng // decides how large the simulation is
 	n := 3 + max(0, probe.IntN(4)-1)
 	if c.name == "link_leave" {
 		n = max(n, 4)
@@ -238,7 +237,7 @@ func planAt(d distance, c class, seed uint64, off hold.Rules) *simulation {
 	return w
 }
 
-// later schedules a fault. The world ends some seconds after the last one.
+// later schedules a fault. The simulation ends some seconds after the last one.
 func (w *simulation) later(t time.Duration, do func()) {
 	w.at(t, do)
 	w.lastFault = max(w.lastFault, t)

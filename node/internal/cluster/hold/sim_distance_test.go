@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A distance describes the network between all members. The zero value is one data centre.
+// A distance describes the network between all members. The zero value is one data center.
 type distance struct {
 	name     string
 	rtt      time.Duration // the shortest round trip; jitter adds up to a tenth
@@ -24,7 +24,7 @@ var distances = []distance{
 	{name: "150ms", rtt: 150 * ms, patience: 4},
 }
 
-// resendTrips is how many round trips later a pipe delivers a packet that was lost.
+// resendTrips is how many round trips later a lost packet is delivered.
 const resendTrips = 3
 
 // setDistance must be called before begin.
@@ -37,7 +37,7 @@ func (w *simulation) setDistance(d distance) {
 	w.net.minDelay, w.net.maxDelay = d.rtt/2, d.rtt/2+d.rtt/20
 }
 
-// sendControl is send for a machine's message. A pipe has one packet of mail in flight, so the message
+// sendControl is send for a machine's message. A stream has one packet in flight, so the message
 // first waits for up to a round trip.
 func (t *network) sendControl(from *node, to string, start uint64, deliver func(d *node), gone func()) {
 	if t.w.distance.rtt == 0 {
@@ -52,8 +52,8 @@ func (w *simulation) scaled(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * cmp.Or(w.distance.patience, 1))
 }
 
-// longerWait returns what a promise about a wait in one data centre becomes at this distance. Every
-// 100 ms of it stand for a step of the protocol, which takes up to four round trips longer.
+// longerWait scales a bound on waiting in one data center to this distance. Every 100 ms of it
+// stand for a step of the protocol, which takes up to four round trips longer.
 func (w *simulation) longerWait(d time.Duration) time.Duration {
 	steps := float64(d) / float64(100*ms)
 	wait := w.scaled(d) + time.Duration(steps*4*float64(w.distance.rtt))
@@ -67,7 +67,7 @@ func (w *simulation) longerWait(d time.Duration) time.Duration {
 func (w *simulation) replicationLag() time.Duration {
 	lag := w.timers.ReplicateEvery + 5*ms
 	if w.distance.rtt > 0 {
-		// A change waits for the reply to the Copies before it, and then travels itself.
+		// A change waits for the reply to the previous batch, and is then sent itself.
 		lag += 5 * w.distance.rtt
 	}
 	if w.distance.loss > 0 {

@@ -9,9 +9,9 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// entries are a node's counts of one partition: for each history, the hits on each key. They are a
-// simple form of package bucket: no window ends, nothing is full, and a newer copy of a history
-// replaces an older one.
+// entries are a node's counters of one partition: for each generation, the hits on each key. They
+// model package table: no window ends, nothing is full, and a newer export of a generation replaces
+// an older one.
 type entries struct {
 	own   table.GenerationName
 	past  map[table.GenerationName]*past
@@ -24,20 +24,21 @@ type past struct {
 	n   [2]int // by key
 }
 
-// changed says which keys of the node's own history have changed, and whether other histories have.
+// changed says which keys of the node's own generation have changed, and whether other generations
+// have.
 type changed struct {
 	keys   [2]bool
 	others bool
 }
 
-// exported are lines that travel with a message.
+// exported are the entries in a message.
 type exported struct {
 	seq  uint64
 	past []exportedGeneration // sorted by name
 }
 
-// exportedBatch are the lines of a Copies, by the index of its list. They are so large that a
-// message has few whole ones.
+// exportedBatch has the entries of a batch, by the index of its list. They are so large that a
+// batch has few full syncs.
 type exportedBatch []*exported
 
 func (exportedBatch) Bytes(int) []byte { return largeCopy[:] }
@@ -152,13 +153,13 @@ func (l *entries) unacknowledged(x *exported) {
 
 func (l *entries) clear() { *l = *newEntries() }
 
-// replace replaces all lines by a whole copy.
+// replace applies a full sync.
 func (l *entries) replace(x *exported) {
 	l.clear()
 	l.apply(x)
 }
 
-// apply adds changes to a copy.
+// apply applies an incremental update.
 func (l *entries) apply(x *exported) {
 	for _, h := range x.past {
 		g := l.past[h.name]
@@ -179,7 +180,7 @@ func (l *entries) apply(x *exported) {
 	l.seq = max(l.seq, x.seq)
 }
 
-// absorb merges returned lines into those of the holder. It returns what is wrong, "" if nothing is.
+// absorb merges returned entries into those of the holder. It returns what is wrong, "" if nothing is.
 func (l *entries) absorb(x *exported) (wrong string) {
 	for _, h := range x.past {
 		g := l.past[h.name]
@@ -189,7 +190,7 @@ func (l *entries) absorb(x *exported) (wrong string) {
 		case h.seq <= g.seq:
 			continue
 		case h.name == l.own:
-			return fmt.Sprintf("history %v is written here, and a newer copy of it is returned: %v", h.name, x)
+			return fmt.Sprintf("generation %v is written here, but a newer version of it is returned: %v", h.name, x)
 		default:
 			g.seq, g.n = h.seq, h.n
 		}

@@ -8,15 +8,15 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// fault notes that a fault happens now.
+// fault records that a fault happens now.
 func (w *simulation) fault(format string, args ...any) {
 	w.wasSplit()
 	w.faults = append(w.faults, w.now)
 	w.tracef("FAULT %s", fmt.Sprintf(format, args...))
 }
 
-// excuse notes what a crash (forGood) or a pause of a node may cost: the hits that were spent there
-// and that no other node has or has acknowledged. All other hits must be found again.
+// excuse records what a crash (forGood) or a pause of a node may cost: the hits that were spent
+// there and that no other node has or has acknowledged. All other hits must survive.
 func (w *simulation) excuse(n *node, forGood bool) {
 	for p := range w.parts {
 		_, s := n.machine.Hold(p)
@@ -47,7 +47,7 @@ func (w *simulation) excuse(n *node, forGood bool) {
 	}
 }
 
-// nobodyHas reports whether the partition has no holder and no former holder. Then only copies are
+// nobodyHas reports whether the partition has no holder and no former holder. Then only replicas are
 // left.
 func (w *simulation) nobodyHas(p int) bool {
 	for _, n := range w.alive() {
@@ -72,8 +72,8 @@ func (w *simulation) crash(name string, back time.Duration) {
 	}
 }
 
-// crashWithReplica kills a holder and the member with its first copy. That may forget what was
-// spent since the last copies went out, and no more.
+// crashWithReplica kills a holder and its first replica. That may lose what was spent since the
+// last batch, and no more.
 func (w *simulation) crashWithReplica() {
 	holder, late := w.holder(0), w.now-w.replicationLag()
 	replica := w.nodes[holder].machine.Explain(0).Replica
@@ -87,7 +87,7 @@ func (w *simulation) crashWithReplica() {
 			}
 		}
 		if lost > recent {
-			w.violationf("two crashes at once forget %d hits, and %d were spent since the last copies", lost, recent)
+			w.violationf("two simultaneous crashes lost %d hits, want at most the %d since the last batch", lost, recent)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// send sends an ask to a member. It gives up after CheckTimeout. Then all asks to this member fail
-// at once for a while.
+// send forwards a check to a member, and gives up after CheckTimeout. The circuit then opens: all
+// requests to this member fail at once for a while.
 func (n *node) send(to string, a *ask, done func(*reply)) {
 	w := n.w
 	a.to = process{to, n.pipes[to]}
@@ -38,20 +38,20 @@ func (n *node) send(to string, a *ask, done func(*reply)) {
 	}
 	n.after(w.timers.CheckTimeout+w.distance.rtt, func() {
 		if w.distance.rtt > 0 && n.repliedAt[a.to] > sent+w.distance.rtt+w.timers.CheckTimeout/10 {
-			n.after(w.timers.CheckTimeout, fail) // as a pipe does, it waits on for a member that is heard
+			n.after(w.timers.CheckTimeout, fail) // like a peer client, it waits longer for a member that is heard
 		} else {
 			fail()
 		}
 	})
 }
 
-// memberAnswered notes that a member has answered, so asks may go there again.
+// memberAnswered records that a member has responded, which closes its circuit.
 func (n *node) memberAnswered(r process) {
 	delete(n.circuit, r)
 	n.repliedAt[r] = n.w.now
 }
 
-// failAllRequests fails all asks under way, because the connections were dropped.
+// failAllRequests fails all requests in flight, because the connections were dropped.
 func (n *node) failAllRequests() {
 	for _, id := range slices.Sorted(maps.Keys(n.requests)) {
 		if a := n.requests[id]; a != nil {
@@ -61,7 +61,7 @@ func (n *node) failAllRequests() {
 	}
 }
 
-// onRequest answers an ask from another node.
+// onRequest handles a check that another node has forwarded.
 func (n *node) onRequest(a *ask, from string, start uint64) {
 	w := n.w
 	back := func(r reply) {
@@ -131,7 +131,7 @@ func (n *node) take(id uint64, partition, key int) verdict {
 	h, state := n.machine.Hold(partition)
 	p := &n.partitions[partition]
 	if state == hold.StateHeld && p.accessState != open {
-		w.violationf("%s%d is to decide for partition %d and its gate is not open", n.name, n.start, partition)
+		w.violationf("%s%d decides for partition %d, which is not open", n.name, n.start, partition)
 	}
 	if top := w.highestDecided[partition]; h.Compare(top) > 0 {
 		w.highestDecided[partition] = h

@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// Gossip in a world is as late and as wrong as SWIM. A node learns of a join after up to 1.5 s, of
+// Gossip in a simulation is as late and as wrong as SWIM. A node learns of a join after up to 1.5 s, of
 // a death after 4 to 9 s, and of a return after a cut up to 5 s later. Nodes learn at different
 // times. A quick restart does not look like a death. Gossip never says who holds what.
 const gossipEvery = 200 * ms
@@ -70,7 +70,7 @@ func (w *simulation) gossip() {
 	w.after(gossipEvery, w.gossip)
 }
 
-// meet notes that gossip lists this start of a member. From now on messages go there.
+// meet records that gossip lists this start of a member. From now on messages go there.
 func (n *node) meet(name string, start uint64) {
 	n.met[name] = true
 	n.meetStart(name, start)
@@ -198,7 +198,7 @@ func (n *node) spread(what func(*seen)) {
 	}
 }
 
-// leave stops a node in order: it hands over, says goodbye and ends.
+// leave stops a node in order: it hands over, announces its leave and ends.
 func (w *simulation) leave(name string) {
 	n := w.nodes[name]
 	staying := slices.DeleteFunc(w.alive(), func(n *node) bool { return n.leaving })

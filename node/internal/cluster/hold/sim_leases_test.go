@@ -6,12 +6,12 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// leaseTerm is how long nodes lend hits: as long as in package lease.
+// leaseTerm is the term of a lease, as in package lease.
 const leaseTerm = 200 * ms
 
-// grantLease grants a loan together with an allowed ask, if the route allows lending. The term counts
-// from when the ask was sent. After it, with the borrower's next tick, the unused hits come back.
-// They must find the hold that granted the loan.
+// grantLease grants a lease with an allowed request, if the route permits. The term starts when the
+// request was sent. On the lessee's first tick after it, the unused hits are returned. They must
+// reach the hold that granted the lease.
 func (n *node) grantLease(a *ask, from string, start uint64, r hold.Route) {
 	w := n.w
 	if !r.MayLease || a.through {
@@ -26,16 +26,16 @@ func (n *node) grantLease(a *ask, from string, start uint64, r hold.Route) {
 		w.net.send(x, n.name, n.start, func(d *node) {
 			if h, s := d.machine.Hold(a.partition); h != r.Hold || s != hold.StateHeld {
 				w.lateReturns = append(w.lateReturns, h)
-				w.tracef("!! the rest of a loan under %v comes to %s, which is %v under %v", r.Hold, d.name, s, h)
+				w.tracef("!! a lease under %v is returned to %s, which is %v under %v", r.Hold, d.name, s, h)
 			}
 		}, func() { w.lateReturns = append(w.lateReturns, r.Hold) })
 	})
 }
 
-// noLostLeases are the classes in which no node dies, pauses or is cut off. No loan may be lost there.
+// noLostLeases are the classes in which no node dies, pauses or is cut off. No lease may be lost there.
 var noLostLeases = map[string]bool{"calm": true, "delay": true, "join": true, "leave": true, "roll": true, "full": true}
 
-// leaseTermOf returns how long the nodes of a class lend hits.
+// leaseTermOf returns the lease term of a class.
 func leaseTermOf(class string) time.Duration {
 	if class == "scenario" {
 		return 0 // scenarios decide when a handoff happens, so nothing may delay it

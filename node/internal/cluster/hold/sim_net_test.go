@@ -144,7 +144,7 @@ func (n *node) couldKnowBetter(partition int) bool {
 	return false
 }
 
-// post sends a machine's message, with its lines.
+// post sends a machine's message, with its entries.
 func (n *node) post(to string, m hold.Message) {
 	w := n.w
 	kind := reflect.TypeOf(m).Elem().Name()
@@ -174,14 +174,14 @@ func (n *node) post(to string, m hold.Message) {
 	}, refused)
 }
 
-// packetFrom notes that a packet from a member has arrived.
+// packetFrom records that a packet from a member has arrived.
 func (n *node) packetFrom(from string) {
 	n.heardPacket = true
 	n.machine.PacketArrived(from, n.w.now+n.clockOffset)
 }
 
-// ping tells every member that this node is there, as package node does. It uses none of the
-// world's random numbers, so that scenarios keep their timing.
+// ping sends heartbeats, as package node does. It uses no random numbers unless packets are lost,
+// so that scenarios keep their timing.
 func (n *node) ping() {
 	w := n.w
 	n.after(w.timers.CheckTimeout, n.ping)
@@ -210,7 +210,7 @@ func (n *node) ping() {
 	}
 }
 
-// received returns a message as one member gets it. Some of its lines find no room there.
+// received returns a batch as one member gets it. Some of its updates find the table full.
 func (w *simulation) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	list := slices.Clone(c.List[:c.Sent])
 	for k := range list {
@@ -219,7 +219,7 @@ func (w *simulation) received(c *hold.ReplicaBatch) *hold.ReplicaBatch {
 	return &hold.ReplicaBatch{Number: c.Number, List: list, Sent: len(list), Entries: c.Entries}
 }
 
-// withEntries adds the present lines to a message that needs them and has none. It returns a copy of
+// withEntries adds the present entries to a message that needs them and has none. It returns a copy of
 // the message, so that sender and receiver share nothing.
 func (n *node) withEntries(m hold.Message) hold.Message {
 	l := n.partitions[m.Partition()].entries

@@ -10,18 +10,18 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// A node is one start of a member: a machine, and the simplest possible node around it.
+// A node is one run of a member: a machine, and the simplest possible node around it.
 type node struct {
 	w           *simulation
 	name        string
 	start       uint64
 	machine     *hold.Machine
-	clockOffset time.Duration // its clock is ahead of the world's by this
+	clockOffset time.Duration // its clock is ahead of the simulation's by this
 	partitions  []partition
 
 	alive, paused bool
 	starting      bool // it may not hold partitions yet
-	joined        bool // a member has answered it
+	joined        bool // a member has responded it
 	alone         bool // it began alone
 	heardPacket   bool // a packet from another member has arrived
 	leaving, gone bool
@@ -34,10 +34,10 @@ type node struct {
 	timersSet     bool
 	backlog       []waiting // what came during the pause
 
-	rank        map[string]float64 // order of its own ring; nil: the ring of the world
+	rank        map[string]float64 // order of its own ring; nil: the ring of the simulation
 	view        map[string]*seen
 	met         map[string]bool   // members that it has met and that said no goodbye
-	goodbyes    map[string]uint64 // start IDs that said goodbye
+	goodbyes    map[string]uint64 // start IDs that left
 	pipes       map[string]uint64 // by member, the start that it sends messages to
 	connections map[string]int    // by member, the number of the present connection
 
@@ -65,10 +65,10 @@ type partition struct {
 	entries     *entries
 	frozenAt    time.Duration
 	decisions   map[uint64]bool   // by ask, what this node decided, for asks that come twice
-	sent        map[uint64][2]int // by Seq of a backup, the hits that it included
+	sent        map[uint64][2]int // by Seq of an update, the hits that it included
 	considered
 	acked  map[process][2]int // the hits that each replica has acknowledged
-	shared *exported          // the changes that this BackupDue has exported. Another replica gets the same
+	shared *exported          // the changes that this ReplicationDue has exported. Another replica gets the same
 }
 
 type accessState uint8
@@ -186,7 +186,7 @@ func isTimer(e hold.Event) bool {
 	return false
 }
 
-// applyEffect carries out an effect.
+// applyEffect executes an effect.
 func (n *node) applyEffect(x hold.Effect, e hold.Event) {
 	w := n.w
 	switch x := x.(type) {
@@ -208,7 +208,7 @@ func (n *node) applyEffect(x hold.Effect, e hold.Event) {
 			p.entries.apply(x.Handoff.Entries.(*exported))
 		}
 		if x.ResumeGeneration && p.entries.past[x.Generation] == nil {
-			w.violationf("%s goes on with history %v and does not have it", n.name, x.Generation)
+			w.violationf("%s resumes generation %v, which it does not have", n.name, x.Generation)
 		}
 		p.entries.setGeneration(x.Generation)
 		p.entries.seq = max(p.entries.seq, x.Seq)

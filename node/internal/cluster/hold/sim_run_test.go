@@ -20,7 +20,7 @@ var (
 	simTrace = flag.Bool("sim.trace", false, "print each step")
 )
 
-// TestSimulation runs some seeds of every class of faults, and compares the results with the promises.
+// TestSimulation runs some seeds of every class of faults, and verifies the guarantees.
 func TestSimulation(t *testing.T) {
 	seeds := *simSeeds
 	if seeds == 0 {
@@ -77,7 +77,7 @@ func runClass(t *testing.T, d distance, c class, seeds int) {
 		longest.Round(ms), claims, freeze.Round(ms), generations, fmt.Sprint(time.Since(began).Round(ms)))
 }
 
-// Each of these runs once broke a promise.
+// Each of these seeds once violated a guarantee.
 func TestSimulationRegressions(t *testing.T) {
 	for _, x := range []struct {
 		class string

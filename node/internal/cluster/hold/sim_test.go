@@ -14,9 +14,9 @@ import (
 )
 
 // A simulation is a cluster of real Machines with one clock. Everything around a machine is as
-// simple as possible: lines, gates, ticks, connections, the way of a check, gossip. All faults come
-// from one seed, so a run can be replayed step by step. The world knows all hits that were spent
-// and admitted, and compares them with the promises at the end: see judge.
+// simple as possible: entries, ticks, connections, the path of a check, gossip. All faults come
+// from one seed, so a run can be replayed step by step. The simulation knows all hits that were
+// spent and admitted, and checks the guarantees at the end: see verify.
 type simulation struct {
 	seed     uint64
 	class    string
@@ -41,26 +41,25 @@ type simulation struct {
 
 	parts, keys     int
 	limit           [2]int // by key: one has a high limit, one is soon at its limit
-	refuses         bool   // connections to a dead node are refused; otherwise they get no answer
+	refuses         bool   // connections to a dead node are refused; otherwise they get no response
 	restartsNoticed bool   // a node that was restarted refuses messages to its former start
 
-	replicas    int                // Config.Copies of all nodes
+	replicas    int                // Config.Replicas of all nodes
 	spentAt     [2][]time.Duration // by key: when its hits were spent
-	spent       hitCounts          // hits that were taken from lines, on any node
+	spent       hitCounts          // hits that were taken from entries, on any node
 	admitted    hitCounts          // hits whose caller got the answer in time
 	excusedOver hitCounts          // hits that crashes and pauses allow to be admitted again
-	excusedLost hitCounts          // hits that crashes allow to be forgotten
+	excusedLost hitCounts          // hits that crashes allow to be lost
 	sides       int                // the number of sides that a split may have
 	faults      []time.Duration
 	lastFault   time.Duration // time of the last fault
 
-	// all members are of the release before: they announce every second what they hold
+	// unlisted makes all members hold.Peer.Unlisted: they announce their holds every second.
 	unlisted bool
-	// nodes believe for so long that nobody asks them, and then for as long the truth; 0: always
-	// the truth
+	// Nodes alternate between reporting Tick.Idle and being busy, each for idleFor; 0: always busy.
 	idleFor           time.Duration
 	quiet             bool    // callers have stopped
-	fullRate          float64 // share of the lines that find no room
+	fullRate          float64 // share of the transfers that find the table full
 	scripted          bool    // a scenario decides the order of the ring, and what gossip says
 	agreeOnStart      bool    // nodes that start together agree within a second
 	withoutSeed       bool    // starting nodes do not wait for a seed
@@ -74,7 +73,7 @@ type simulation struct {
 	violations        []string      // what must never happen, whatever the faults
 	failedWhilePaused int           // checks that failed at a paused node
 	leases            int
-	lateReturns       []hold.Hold // holds of loans whose unused hits came back too late
+	lateReturns       []hold.Hold // holds of leases whose unused hits came back too late
 	generations       int
 	claims            map[hold.Reason]int
 	longestFreeze     time.Duration // the longest freeze
@@ -150,7 +149,7 @@ func (w *simulation) alive() []*node {
 	return slices.DeleteFunc(w.all(), func(n *node) bool { return !n.alive })
 }
 
-// run runs the world until that time.
+// run runs the simulation until that time.
 func (w *simulation) run(until time.Duration) {
 	for len(w.queue) > 0 && w.queue[0].at <= until {
 		x := heap.Pop(&w.queue).(queued)

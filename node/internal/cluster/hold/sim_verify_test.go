@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 )
 
-// verify runs a world to its end, and returns the broken promises.
+// verify runs a simulation to its end, and returns the violated guarantees.
 func verify(c class, w *simulation) (bad []string) {
 	for end := time.Duration(-1); end < w.lastFault; {
 		end = w.lastFault
@@ -61,7 +61,7 @@ func verify(c class, w *simulation) (bad []string) {
 			say("AWAY %s holds what is home at %s", h.name, home)
 		}
 		if len(w.alive()) > 1 && h.machine.Explain(p).UnderReplicated {
-			say("BACKUP of %s is not whole", h.name)
+			say("UNDERREPLICATED at %s", h.name)
 		}
 		for key := range w.keys {
 			count, best := h.partitions[p].entries.total(key), 0
@@ -71,7 +71,7 @@ func verify(c class, w *simulation) (bad []string) {
 				}
 			}
 			if best < count && len(w.alive()) > 1 {
-				say("COPY of partition %d key %d has %d of %d", p, key, best, count)
+				say("REPLICA of partition %d key %d has %d of %d", p, key, best, count)
 			}
 			spent := w.spent[p][key]
 			admitted := w.admitted[p][key]
@@ -95,7 +95,7 @@ func verify(c class, w *simulation) (bad []string) {
 		say("FAILED %d checks", w.failures)
 	}
 	if noLostLeases[c.name] && len(w.lateReturns) > 0 {
-		say("RESTS %d of %d loans came back in vain", len(w.lateReturns), w.leases)
+		say("LEASES %d of %d were returned too late", len(w.lateReturns), w.leases)
 	}
 	if c.longestWait > 0 && w.longestWait > w.longerWait(c.longestWait) {
 		say("SLOW %v", w.longestWait)

@@ -184,7 +184,7 @@ func TestBeganAfterSeveralRounds(t *testing.T) {
 		b.from("a", &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, "a").Round, Verdict: hold.VerdictPromise})
 		got := b.from("c", &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, "c").Round, Verdict: verdict, Claimer: "d"})
 		if verdict == hold.VerdictPromise && !slices.Contains(got, "start holding 5 by b, began") {
-			t.Errorf("%q", got)
+			t.Errorf("effects = %q, want a first hold with epoch 5", got)
 		}
 	}
 }
@@ -211,12 +211,12 @@ func TestTheHomeMostlyWaitsForTheReplica(t *testing.T) {
 		}
 	}
 	if len(rounds) < 5 || len(rounds) > 25 {
-		t.Errorf("b began %d rounds at 100 moments", len(rounds))
+		t.Errorf("b started %d rounds in 100 scans, want 5 to 25", len(rounds))
 	}
 }
 
-// Member c has claimed the partition from b, and is gone before b has returned its lines. Nobody
-// has a copy. So b, the home, claims the partition back, also if no check comes.
+// Member c has claimed the partition from b, and is gone before b has returned its entries. There
+// is no replica. So b, the home, claims the partition back even if no check comes.
 func TestReturnToAHolderThatIsGone(t *testing.T) {
 	b := newFixture(t)
 	b.bringTo("returning")
@@ -225,6 +225,6 @@ func TestReturnToAHolderThatIsGone(t *testing.T) {
 	b.from("a", &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, "a").Round, Verdict: hold.VerdictPromise})
 	b.wait(1000 * ms) // for a reply by c
 	if _, state := b.m.Hold(0); state != hold.StateHeld {
-		t.Errorf("the partition is %v", state)
+		t.Errorf("state = %v, want held", state)
 	}
 }

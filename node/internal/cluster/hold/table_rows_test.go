@@ -2,7 +2,7 @@ package hold_test
 
 import "github.com/stint-limiter/stint/node/internal/cluster/hold"
 
-// The rows of the state table: learning of holds and pauses, copies, handoffs. table_rounds_test.go
+// The rows of the state table: learning of holds and pauses, replicas, handoffs. table_rounds_test.go
 // has the rounds.
 
 func nothing(b *fixture) []string { return nil }

@@ -127,7 +127,7 @@ func (b *fixture) bringTo(state string) {
 		want = "held"
 	}
 	if _, s := b.m.Hold(0); s.String() != want {
-		b.t.Fatalf("the machine is %v, not %s", s, want)
+		b.t.Fatalf("state = %v, want %s", s, want)
 	}
 	b.sent = b.sent[:len(b.sent):len(b.sent)]
 }
@@ -251,7 +251,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// generationOf returns the history that begins with a hold.
+// generationOf returns the generation that begins with a hold.
 func generationOf(h hold.Hold) table.GenerationName {
 	return table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}
 }

@@ -30,11 +30,11 @@ func TestCheckNamesWhatIsBroken(t *testing.T) {
 		timers := Patience(1)
 		*c.field(&timers) = c.edge
 		if err := timers.Check(); err != nil {
-			t.Errorf("%s, at its edge: %v", c.what, err)
+			t.Errorf("%s, at its limit: Check() = %v, want nil", c.what, err)
 		}
 		*c.field(&timers) += c.beyond
 		if err := timers.Check(); err == nil || !strings.Contains(err.Error(), `"`+c.what) {
-			t.Errorf("%s, broken: %v", c.what, err)
+			t.Errorf("%s, beyond its limit: Check() = %v, want an error that names it", c.what, err)
 		}
 	}
 }

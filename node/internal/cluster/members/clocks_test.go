@@ -34,10 +34,10 @@ func TestClockOff(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				near := func(a, b time.Duration) bool { return (a - b).Abs() < 10*time.Millisecond }
 				if wall, windows := m.ClockSkew(); !near(wall, c.wall) || !near(windows, c.windows) {
-					t.Errorf("n9 is off by %v and %v, and says %v and %v", c.wall, c.windows, wall, windows)
+					t.Errorf("want a skew of %v and %v at n9, got %v and %v", c.wall, c.windows, wall, windows)
 				}
 				if wall, windows := all[0].ClockSkew(); !near(wall, 0) || !near(windows, 0) {
-					t.Errorf("n0 is right, and says that it is off by %v and %v", wall, windows)
+					t.Errorf("ClockSkew() = %v, %v at n0; want none", wall, windows)
 				}
 				log := w.log.String()
 				own, member := strings.Count(log, "local clock is skewed"), strings.Count(log, "peer clock is skewed")
@@ -52,11 +52,11 @@ func TestClockOff(t *testing.T) {
 func TestDecodeProbeReply(t *testing.T) {
 	a := probeReply{probeReplyVersion, 7, 8, math.MaxInt64}
 	if got, ok := decodeProbeReply(append(a.encode(), 1, 2, 3)); !ok || got != a {
-		t.Errorf("read %v, %v", got, ok)
+		t.Errorf("decodeProbeReply() = %v, %v; want the encoded reply", got, ok)
 	}
 	for _, b := range [][]byte{nil, {probeReplyVersion}, a.encode()[:24], append([]byte{9}, a.encode()[1:]...)} {
 		if _, ok := decodeProbeReply(b); ok {
-			t.Errorf("read %q", b)
+			t.Errorf("decodeProbeReply(%q) succeeded, want a failure", b)
 		}
 	}
 	for _, there := range []int64{math.MinInt64, math.MaxInt64} {

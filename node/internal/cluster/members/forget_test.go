@@ -11,7 +11,7 @@ func TestForget(t *testing.T) {
 		all := w.cluster(4)
 		for _, name := range []string{"n3", "n0", "n9"} {
 			if all[0].Forget(name) {
-				t.Errorf("%s was forgotten, but it is live or unknown", name)
+				t.Errorf("Forget(%s) = true for a live or unknown member, want false", name)
 			}
 		}
 		all[3].Close()
@@ -24,7 +24,7 @@ func TestForget(t *testing.T) {
 		}
 		await(t, all[0], time.Second, hasState("n3", Forgotten))
 		for _, m := range all[1:3] {
-			await(t, m, 2*time.Minute, hasState("n3", Forgotten)) // the next exchange of state says so
+			await(t, m, 2*time.Minute, hasState("n3", Forgotten)) // the next state exchange says so
 		}
 		for _, m := range all[:3] {
 			if lost := m.table.toRejoin(true); len(lost) != 2 {
@@ -37,22 +37,22 @@ func TestForget(t *testing.T) {
 		if got := changed(before, all[1].View()); got != "n3" {
 			t.Errorf("n1 sees changes of %q, want of n3 alone", got)
 		}
-		// The next run of n3 is a normal member, and can say goodbye.
+		// The next run of n3 is a normal member, and can leave.
 		again := w.start("n3", 3, nil, 0)
-		// if gossip misses n2, the next exchange of state tells it
+		// if gossip misses n2, the next state exchange tells it
 		await(t, all[2], time.Minute, hasState("n3", Alive))
 		if err := again.Leave(time.Second); err != nil {
 			t.Error(err)
 		}
 		await(t, all[0], time.Second, hasState("n3", Left))
 		if all[0].Forget("n3") {
-			t.Error("n3 said goodbye and was forgotten")
+			t.Error("Forget() = true for a member that left, want false")
 		}
 	})
 }
 
-// An operator may forget a member that is only on the other side of a split. After the split it
-// comes back with the same start ID, because its side still calls this one.
+// An operator may remove a member that is only on the other side of a network partition. Afterwards
+// it comes back with the same start ID, because its side still tries to rejoin this one.
 func TestForgottenMemberComesBack(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
@@ -62,7 +62,7 @@ func TestForgottenMemberComesBack(t *testing.T) {
 			await(t, m, time.Minute, hasState("n3", Dead))
 		}
 		if !all[0].Forget("n3") {
-			t.Error("not forgotten")
+			t.Error("Forget() = false for a dead member, want true")
 		}
 		time.Sleep(time.Minute) // longer than memberlist remembers
 		w.net.Link(nil)
@@ -95,6 +95,6 @@ func TestForgetOnlyADeadRun(t *testing.T) {
 		t.Errorf("the others are told %v", got)
 	}
 	if !tab.setEnded(endedRun{"a", 7, false}) || tab.peers["a"].state != Left {
-		t.Error("a late goodbye was ignored")
+		t.Error("a late leave message was ignored, want it to change the state")
 	}
 }

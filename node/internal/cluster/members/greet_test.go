@@ -65,7 +65,7 @@ func TestGreetings(t *testing.T) {
 	}
 }
 
-// A node that advertises a wrong address can join, because it calls the others. But their gossip
+// A node that advertises a wrong address can join, because it dials the others. But their gossip
 // does not reach it.
 func TestWrongAddress(t *testing.T) {
 	simulate(t, func(w *simulation) {
@@ -74,15 +74,15 @@ func TestWrongAddress(t *testing.T) {
 		await(t, m, 5*time.Second, func(v *View) bool { return live(v) == 3 })
 		time.Sleep(10 * time.Second)
 		if !m.View().NoGossip {
-			t.Error("its view does not say NoGossip")
+			t.Error("NoGossip = false, want true")
 		}
 		if !strings.Contains(w.log.String(), "no gossip received from peers") {
-			t.Error("it logs no warning")
+			t.Error("no warning was logged, want one")
 		}
 	})
 }
 
-// If two members advertise one address, the one that answers there stays, even if it came second.
+// If two members advertise one address, the one that responds there stays, even if it came second.
 func TestOneAddressForTwo(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(2)
@@ -147,7 +147,7 @@ func TestSomeMembersGreet(t *testing.T) {
 		}
 	}
 	if len(turns) < 75 {
-		t.Errorf("%d members did 150 greetings", len(turns))
+		t.Errorf("%d members did all 150 greetings, want them spread over more", len(turns))
 	}
 }
 

@@ -64,7 +64,7 @@ func TestNewcomersTakeTheHashKey(t *testing.T) {
 	})
 }
 
-// A node that could not call its cluster begins with the key of its own secret.
+// A node that could not reach its cluster starts with the key of its own secret.
 func TestOneThatBeganAloneTakesTheHashKey(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		lone := w.start("n2", 2, fromSecret("two"), 0)

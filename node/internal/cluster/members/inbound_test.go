@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-// A stranger's silent stream ends when its place is needed, and members get in.
+// An untrusted client's idle stream is closed when its connection slot is needed, so members can
+// still join.
 func TestInboundStreamsAreLimited(t *testing.T) {
 	streams := budget.NewShare("gossip", "connections", 2, nil)
 	m := onLoopback(t, "n0", 1, func(c *Config) { c.Streams, c.Timing.Dial = streams, patience })
@@ -31,8 +32,8 @@ func TestInboundStreamsAreLimited(t *testing.T) {
 	}
 }
 
-// A node takes no memory for what the streams of strangers claim, and goes on serving members, with
-// and without a secret.
+// A node takes no memory for what the streams of untrusted clients claim, and goes on serving
+// members, with and without a secret.
 func TestOversizedHeadersAllocateNothing(t *testing.T) {
 	for _, secret := range []string{"", "a secret"} {
 		t.Run(fmt.Sprintf("secret=%q", secret), func(t *testing.T) {

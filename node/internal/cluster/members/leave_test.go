@@ -28,18 +28,18 @@ func TestLeave(t *testing.T) {
 		if got := changed(before, all[0].View()); got != "n2" {
 			t.Errorf("n0 sees changes of %q, want of n2 alone", got)
 		}
-		// The others do not call n2 again, and its state stays Left.
+		// The others do not try to rejoin n2, and its state stays Left.
 		time.Sleep(2 * time.Minute)
 		for _, m := range all[:2] {
 			if got, _ := m.View().Get("n2"); got.State != Left {
-				t.Errorf("n2 is %v two minutes after its goodbye", got.State)
+				t.Errorf("n2 is %v two minutes after it left, want left", got.State)
 			}
 			if lost := m.table.toRejoin(false); len(lost) > 0 {
-				t.Errorf("%v is called after its goodbye", lost)
+				t.Errorf("toRejoin() = %v after the leave, want none", lost)
 			}
 		}
 		if err := all[2].Leave(time.Second); err != nil {
-			t.Errorf("leaving again: %v", err)
+			t.Errorf("second Leave() = %v, want nil", err)
 		}
 		again := w.start("n2", 2, nil, 0)
 		await(t, all[1], 5*time.Second, hasState("n2", Alive))
@@ -60,8 +60,8 @@ func TestLeaveAloneIsQuick(t *testing.T) {
 	})
 }
 
-// The node that leaves cannot reach one member. That member first takes it for dead, and then
-// learns of the goodbye from another.
+// The leaving node cannot reach one member. That member first considers it dead, and then learns of
+// the leave from another.
 func TestGoodbyeThroughAnotherMember(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
@@ -70,7 +70,7 @@ func TestGoodbyeThroughAnotherMember(t *testing.T) {
 		})
 		began := time.Now()
 		if err := all[3].Leave(10 * time.Second); err == nil || !strings.Contains(err.Error(), "1 members") {
-			t.Errorf("n3 could not reach n1 and says %v", err)
+			t.Errorf("Leave() = %v without reaching n1, want an error about 1 member", err)
 		}
 		if took := time.Since(began); took > 6*time.Second {
 			t.Errorf("leaving took %v", took)
@@ -87,7 +87,7 @@ func TestLeaveInTime(t *testing.T) {
 		w.net.Link(func(from, to netip.AddrPort) bool { return false })
 		began := time.Now()
 		if err := all[2].Leave(time.Second); err == nil {
-			t.Error("no member got the goodbye, and Leave returned no error")
+			t.Error("Leave() = nil although no member was notified, want an error")
 		}
 		if took := time.Since(began); took > 1100*time.Millisecond {
 			t.Errorf("leaving took %v of a second", took)
@@ -96,9 +96,9 @@ func TestLeaveInTime(t *testing.T) {
 	})
 }
 
-// Several nodes are restarted at once. One of them hears of another's next run, and then gossip
-// that its last run has left. memberlist applies that to the next run, until this one objects. So
-// what a member lists as left has said no goodbye.
+// Several nodes restart at once. One of them learns of another's next run, and then gets gossip
+// that its last run has left. memberlist applies that to the next run, until that refutes it. So a
+// run that memberlist reports as left need not have left.
 func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
@@ -113,8 +113,8 @@ func TestTheLastRunsGoodbyeIsNotTheNextOnes(t *testing.T) {
 	})
 }
 
-// A goodbye may arrive after the member was found dead. Then the member counts as left. A goodbye
-// of another run changes nothing.
+// A leave message may arrive after the member was declared dead. The member then counts as left.
+// The leave of another run changes nothing.
 func TestLateGoodbye(t *testing.T) {
 	tab := newTable("me")
 	tab.setLive("a", at(1), meta{startID: 7})
@@ -156,7 +156,7 @@ func TestEncodeEndedRuns(t *testing.T) {
 	}
 	b := encodeEndedRuns(list)
 	if _, err := decodeEndedRuns(append(b, b[1:]...)); err == nil {
-		t.Error("more goodbyes than there may be were read")
+		t.Error("decodeEndedRuns accepted more than maxEndedRuns, want an error")
 	}
 }
 
@@ -177,8 +177,8 @@ func FuzzByes(f *testing.F) {
 	})
 }
 
-// A goodbye may arrive before this node has learned of the run. It is kept until then. A goodbye of
-// an earlier run is ignored.
+// A leave message may arrive before this node has learned of the run, and is kept until then. That
+// of an earlier run is ignored.
 func TestGoodbyeOfAnUnknownRun(t *testing.T) {
 	addr := netip.MustParseAddrPort("192.0.2.1:7072")
 	tb := newTable("n0")

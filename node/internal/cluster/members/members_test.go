@@ -13,11 +13,11 @@ func TestJoin(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		first := w.start("n0", 0, nil, 0)
 		if first.Admitted() || !first.Alone() {
-			t.Errorf("a node whose only seed is itself: seeded %v, alone %v", first.Admitted(), first.Alone())
+			t.Errorf("with itself as the only seed: Admitted() = %v, Alone() = %v; want false, true", first.Admitted(), first.Alone())
 		}
 		second := w.start("n1", 1, nil, 0)
 		if second.Alone() {
-			t.Error("a node with another seed says that it is alone")
+			t.Error("Alone() = true with another seed, want false")
 		}
 		for _, m := range []*Members{first, second} {
 			v := await(t, m, 3*time.Second, func(v *View) bool { return live(v) == 2 })
@@ -29,7 +29,7 @@ func TestJoin(t *testing.T) {
 				t.Errorf("%s sees %v, want %v", v.Self, v.Members, want)
 			}
 			if !m.Admitted() {
-				t.Errorf("%s sees another member and is not seeded", v.Self)
+				t.Errorf("%s sees another member, but Admitted() = false", v.Self)
 			}
 		}
 	})
@@ -41,7 +41,7 @@ func TestSeedComesLater(t *testing.T) {
 		m := w.start("n1", 1, nil, 0)
 		time.Sleep(time.Minute)
 		if m.Admitted() {
-			t.Error("no member is up, and the node says that it is seeded")
+			t.Error("Admitted() = true while no member is up, want false")
 		}
 		if s := m.View().Seeds; len(s) != 1 || s[0].State != SeedDown {
 			t.Errorf("no node listens at the seed, and the view says %v", s)
@@ -51,8 +51,8 @@ func TestSeedComesLater(t *testing.T) {
 	})
 }
 
-// A node that serves alone because it reached no member calls its seeds every second. The first
-// node of a cluster calls them only every 5 s.
+// A node that serves alone because it reached no member retries its seeds every second. The first
+// node of a cluster retries them only every 5 s.
 func TestAloneCallsOften(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		simulate(t, func(w *simulation) {
@@ -151,8 +151,8 @@ func TestRestartElsewhere(t *testing.T) {
 	})
 }
 
-// After a split of minutes each side has found the other dead, and memberlist has forgotten it. The
-// calls of this package heal the split.
+// After a network partition of minutes, each side has declared the other dead, and memberlist has
+// forgotten it. This package's join attempts heal the partition.
 func TestHealAfterSplit(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(4)
@@ -169,7 +169,7 @@ func TestHealAfterSplit(t *testing.T) {
 	})
 }
 
-// A split also heals if neither side has a seed on the other side.
+// A network partition also heals if neither side has a seed on the other side.
 func TestHealWithoutSeeds(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		a := w.start("a", 0, nil)
@@ -224,7 +224,7 @@ func TestSetLocalWhileAccused(t *testing.T) {
 	})
 }
 
-// While nothing changes, the members send only probes and a few exchanges of state.
+// While nothing changes, the members send only probes and a few state exchange.
 func TestQuiet(t *testing.T) {
 	simulate(t, func(w *simulation) {
 		all := w.cluster(3)
@@ -239,7 +239,7 @@ func TestQuiet(t *testing.T) {
 			t.Errorf("%d packets in a minute in which nothing changed", n)
 		}
 		if all[1].View().Seq != seq {
-			t.Error("a new view without a change")
+			t.Error("a view was published without a change, want none")
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestEncodeMeta(t *testing.T) {
 		// Later builds may append fields.
 		for _, b := range [][]byte{b, append(b, 1, 2, 3)} {
 			if got, err := decodeMeta(b); err != nil || got != m {
-				t.Fatalf("%+v came back as %+v, %v", m, got, err)
+				t.Fatalf("want %+v, decoded %+v, %v", m, got, err)
 			}
 		}
 		for n := range len(b) - m.pad() - 2 - len(m.zone) {
@@ -53,7 +53,7 @@ func TestMetaIsSmall(t *testing.T) {
 		m.startID--
 	}
 	if n := len(m.encode()); n > memberlist.MetaMaxSize-50 {
-		t.Errorf("the largest metadata has %d bytes", n)
+		t.Errorf("the largest metadata has %d bytes, want at most %d", n, memberlist.MetaMaxSize-50)
 	}
 	if _, err := decodeMeta(m.encode()); err != nil {
 		t.Error(err)
@@ -82,7 +82,7 @@ func TestMetaStays(t *testing.T) {
 		"0000000a" + "0b" + "0000000000000005" + "03" + "0000000000000006" + "07000000000000000000000000000008" + "017a" +
 		"0174" // cdada140 ends after the zone, and ignores what follows
 	if got := fmt.Sprintf("%x", m.encode()); got != want+strings.Repeat("00", m.pad()) {
-		t.Errorf("the metadata is now\n%s, and was\n%s", got, want)
+		t.Errorf("encode() =\n%s, want\n%s and padding", got, want)
 	}
 }
 
@@ -115,10 +115,10 @@ func FuzzMeta(f *testing.F) {
 			return
 		}
 		if len(m.constants) > maxConstants || len(m.version) > maxVersion || !printable(m.constants+m.version) {
-			t.Errorf("read %+v", m)
+			t.Errorf("decodeMeta() = %+v, want short printable strings", m)
 		}
 		if again, err := decodeMeta(m.encode()); err != nil || again != m {
-			t.Errorf("%+v came back as %+v, %v", m, again, err)
+			t.Errorf("want %+v, decoded %+v, %v", m, again, err)
 		}
 	})
 }

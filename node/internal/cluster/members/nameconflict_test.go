@@ -21,7 +21,7 @@ func TestNameIsTaken(t *testing.T) {
 				t.Errorf("the error is %q, want %q", err, want)
 			}
 		case <-time.After(5 * time.Second):
-			t.Fatal("a second n1 was let in")
+			t.Fatal("the second n1 did not stop, want a fatal error")
 		}
 		time.Sleep(time.Minute)
 		for _, m := range all {
@@ -31,7 +31,7 @@ func TestNameIsTaken(t *testing.T) {
 			}
 			select {
 			case err := <-m.Fatal():
-				t.Errorf("a settled member has to stop: %v", err)
+				t.Errorf("an established member got the fatal error %v, want none", err)
 			default:
 			}
 		}
@@ -47,10 +47,10 @@ func TestNameIsTakenByAnEarlierOne(t *testing.T) {
 		select {
 		case <-late.Fatal():
 		case <-time.After(20 * time.Second):
-			t.Error("a second n1 was let in")
+			t.Error("the second n1 did not stop, want a fatal error")
 		}
 		if late.Admitted() || len(late.View().Members) != 1 {
-			t.Error("no member let the second n1 in, and it says that it is seeded")
+			t.Error("Admitted() = true for the second n1, want false")
 		}
 		for _, m := range all {
 			if n, _ := m.View().Get("n1"); n.Addr != at(1).String() || len(m.Fatal()) > 0 {
@@ -68,7 +68,7 @@ func TestNamesakesAlone(t *testing.T) {
 		case <-b.Fatal():
 			b.Close()
 		case <-time.After(5 * time.Second):
-			t.Error("two n1 live side by side")
+			t.Error("both n1 keep running, want one to stop")
 		}
 		time.Sleep(time.Minute)
 		if len(a.Fatal()) > 0 {
@@ -88,17 +88,17 @@ func TestNamesakesThatServeAlone(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if a.established() || b.established() {
-			t.Error("a node that serves alone counts as settled")
+			t.Error("established() = true for a node that serves alone, want false")
 		}
 		w.net.Link(nil)
 		select {
 		case <-b.Fatal():
 		case <-time.After(6 * time.Second): // calls that began before may hang for two
-			t.Error("two n1 serve side by side")
+			t.Error("both n1 keep serving, want one to stop")
 		}
 		time.Sleep(2 * time.Minute)
 		if len(a.Fatal()) > 0 {
-			t.Error("both n1 have to stop")
+			t.Error("both n1 stop, want only one")
 		}
 	})
 }
@@ -116,7 +116,7 @@ func TestServingAloneGivesWay(t *testing.T) {
 		select {
 		case <-b.Fatal():
 		case <-time.After(time.Minute):
-			t.Error("two n1 serve side by side")
+			t.Error("both n1 keep serving, want the lone one to stop")
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 				gone := 0
 				time.Sleep(500 * time.Millisecond)
 				if a.Admitted() && b.Admitted() {
-					t.Error("both say that they are seeded")
+					t.Error("both n1 are admitted, want at most one")
 				}
 				late := time.After(time.Minute)
 				for gone == 0 {
@@ -143,7 +143,7 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 					case err = <-b.Fatal():
 						loser = b
 					case <-late:
-						t.Fatal("two n1 live side by side")
+						t.Fatal("both n1 keep running, want one to stop")
 					}
 					gone++
 					loser.Close()
@@ -151,7 +151,7 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 				}
 				time.Sleep(2 * time.Minute)
 				if len(a.Fatal())+len(b.Fatal()) > 0 {
-					t.Error("both n1 gave way")
+					t.Error("both n1 stop, want only one")
 				}
 				if live(n0.View()) != 2 {
 					t.Errorf("n0 sees %v, want one n1", n0.View().Members)
@@ -161,7 +161,7 @@ func TestNameIsTakenTwiceAtOnce(t *testing.T) {
 	}
 }
 
-// Nodes that come back under their names at new addresses are let in as soon after several crashes
+// Nodes that come back under their names at new addresses are admitted as soon after several crashes
 // at once as after one. From eight nodes on, memberlist waits for members that confirm a suspicion.
 func TestCrashedNodesComeBackElsewhere(t *testing.T) {
 	for _, nodes := range []int{4, 9} {

@@ -24,7 +24,7 @@ func TestOtherConstants(t *testing.T) {
 			other := w.start("n9", 9, c.change, 0)
 			time.Sleep(time.Minute)
 			if live(all[0].View()) != 2 || live(all[1].View()) != 2 || live(other.View()) != 1 || other.Admitted() {
-				t.Errorf("n9 was let in: %v", all[0].View().Members)
+				t.Errorf("n9 was admitted, want it rejected: %v", all[0].View().Members)
 			}
 			refused := all[0].View().Refused
 			if len(refused) != 1 || refused[0].Name != "n9" || refused[0].Addr != at(9).String() || !strings.Contains(refused[0].Why, c.why) {
@@ -54,8 +54,8 @@ func TestSecret(t *testing.T) {
 	})
 }
 
-// A cluster's secret is changed node by node. No member loses another, and in the end only the new
-// secret lets a node in.
+// A cluster's secret is rotated node by node. No member loses another, and in the end only the new
+// secret admits a node.
 func TestTheSecretIsChanged(t *testing.T) {
 	old, next := []byte("the old secret"), []byte("the new secret")
 	secret := func(s []byte) func(*Config) { return func(c *Config) { c.Secret = s } }
@@ -85,7 +85,7 @@ func TestTheSecretIsChanged(t *testing.T) {
 		late, later := w.start("d", 3, secret(old), 0), w.start("e", 4, secret(next), 0)
 		await(t, later, 20*time.Second, func(v *View) bool { return live(v) == 4 })
 		if late.Admitted() {
-			t.Error("the old secret still lets a node in")
+			t.Error("a node with the old secret was admitted, want it rejected")
 		}
 		if err := all[0].SetSecrets(nil, nil); err == nil {
 			t.Error("a node lost its secret while it ran")
@@ -168,7 +168,7 @@ func TestFull(t *testing.T) {
 	}
 	n := &memberlist.Node{Name: "late", Addr: []byte{10, 9, 9, 9}, Port: 1, Meta: good.encode()}
 	if err := d.NotifyAlive(n); err == nil {
-		t.Error("member 1001 was let in")
+		t.Error("member 1001 was admitted, want it rejected")
 	}
 	d.table.setGone("m7")
 	if err := d.NotifyAlive(n); err != nil {
@@ -176,8 +176,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// Members that have no version of the requests between members in common refuse each other, and
-// both say why.
+// Members that have no peer protocol version in common reject each other, and both report why.
 func TestWire(t *testing.T) {
 	speaks := func(oldest, newest uint8) uint8 { return newest | (newest-oldest)<<5 } // see peer.WireVersions
 	for _, c := range []struct {

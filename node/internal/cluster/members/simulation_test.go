@@ -20,8 +20,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testConstants = "partitions=4093 factor=100 load=1.1 hash=xxh3 library=consistent-1.0.0"
 
-// A simulation is a cluster in one synctest bubble. It runs the real memberlist with its real timers,
-// over MemNet and in fake time.
+// A simulation is a cluster in one synctest bubble. It runs the real memberlist with its real
+// timers, over gossipnet.MemNet and in simulated time.
 type simulation struct {
 	*testing.T
 	net   gossipnet.MemNet
@@ -40,7 +40,7 @@ func simulate(t *testing.T, f func(w *simulation)) {
 			for _, stop := range w.stops {
 				stop()
 			}
-			// lets memberlist's last probes end: after this function fake time stands still
+			// Let memberlist's last probes end: simulated time stops after this function.
 			time.Sleep(time.Minute)
 		}()
 		f(w)

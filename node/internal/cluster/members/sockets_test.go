@@ -52,7 +52,7 @@ func TestSockets(t *testing.T) {
 	// A port that is taken.
 	_, err := New(Config{Name: "n3", StartID: 9, BindAddr: "127.0.0.1", BindPort: n0.Addr().Port()})
 	if err == nil || !strings.Contains(err.Error(), "a different --port") {
-		t.Errorf("a second node on one port: %v", err)
+		t.Errorf("New() on a port in use = %v, want an error that suggests --port", err)
 	}
 
 	// A quick restart at the same port.
@@ -73,7 +73,7 @@ func TestSockets(t *testing.T) {
 	})
 	await(t, n1, patience, func(v *View) bool { m, _ := v.Get("n2"); return m.StartID == 5 && m.State == Alive })
 	if n2.Alone() {
-		t.Error("n2 has another seed and says that it is alone")
+		t.Error("Alone() = true with another seed, want false")
 	}
 }
 

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// A node whose clock has gone back since its last run learns of that run, whether it said goodbye
-// or crashed, and however long ago. Then it starts again with a later start ID, and is a member for
-// good. Time is fake in a world, so the test waits for none of it.
+// A node whose clock has moved backward since its last run learns of that run, whether it left or
+// crashed, and however long ago. It then restarts with a later start ID, and stays a member.
 func TestClockWentBackBeforeTheStart(t *testing.T) {
 	for _, goodbye := range []bool{true, false} {
 		for _, away := range []time.Duration{time.Second, 10 * time.Minute} {

@@ -50,7 +50,7 @@ func TestNextRunIsNotSuspect(t *testing.T) {
 	}
 	tab.setLive("a", at(1), meta{startID: 8})
 	if tab.peers["a"].state != Alive {
-		t.Error("the next run is suspect from the start")
+		t.Error("the next run is suspect from the start, want alive")
 	}
 }
 
