@@ -16,13 +16,12 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// This file has a shell complete values. What stands for a value in the help says what it is: KEY,
-// FILE, `allow|deny`.
+// This file implements shell completion of values. The placeholder in the help (KEY, FILE, `allow|deny`) determines what is offered.
 
-// completeWithin is how long a person who presses Tab waits for a node.
+// completionTimeout is how long a completion waits for a node.
 const completeWithin = 500 * time.Millisecond
 
-// completeArguments has a shell complete the arguments of a command.
+// completeArguments registers completion for a command's arguments.
 func completeArguments(cmd *cobra.Command) {
 	if len(cmd.ValidArgs) > 0 {
 		return // cobra completes these
@@ -36,28 +35,28 @@ func completeArguments(cmd *cobra.Command) {
 	}
 }
 
-// completing says that a shell asks for values.
+// completing is true if the shell started this process to request completions.
 var completing = len(os.Args) > 1 && os.Args[1] == cobra.ShellCompRequestCmd
 
-// completeFlag has a shell complete the values of a flag.
+// completeFlag registers completion for a flag's values.
 func completeFlag(cmd *cobra.Command, f *pflag.Flag) {
 	help := cli.HelpOf(f)
 	value := help.Value
 	if completing {
-		f.Usage = help.Text // which the shell shows as it is
+		f.Usage = help.Text // the shell shows it verbatim
 	}
 	if value == "NAME" && (f.Name == "rule" || f.Name == "policy") {
 		value = f.Name
 	}
 	if value == "" || (value == "FILE" && f.Name != "policy") || value == "DIR" {
-		return // the shell completes names of files
+		return // the shell completes file names
 	}
 	_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return valuesFor(cmd, value)
-	}) // fails only if there is one already
+	}) // fails only if a function is already registered
 }
 
-// valuesFor returns the values that a word of the help stands for.
+// valuesFor returns the completions for a placeholder.
 func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellCompDirective) {
 	switch word = strings.Trim(word, "[].…"); {
 	case word == "LOG":
@@ -95,10 +94,9 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 	return slices.Compact(values), cobra.ShellCompDirectiveNoFileComp
 }
 
-// askToComplete asks the node that the command would ask. If the node does not answer at once,
-// there is nothing to complete.
+// queryForCompletion queries the node that the command would call. If the node does not respond promptly, there are no completions.
 func askToComplete(cmd *cobra.Command, page string, answer any) {
-	// which reads settings, the token and the files for TLS
+	// PersistentPreRunE loads the settings, the token and the TLS files.
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {
 		return
 	}

@@ -46,7 +46,7 @@ func init() {
 	cobra.AddTemplateFunc("flagGroups", flagGroups)
 }
 
-// makeReadable prepares a command and all below it. Their flags must be complete.
+// prepareHelp sets up help and completion for a command and its descendants. All their flags must be defined by now.
 func makeReadable(cmd *cobra.Command) {
 	cmd.SetUsageTemplate(usageTemplate)
 	cli.Each(cmd, func(c *cobra.Command) {

@@ -58,7 +58,7 @@ and the environment over the file.`,
   # In another terminal, watch the busiest keys
   stint top`,
 	}
-	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // as `stint version` has it
+	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // same format as `stint version`
 	root.SetFlagErrorFunc(cli.FlagError)
 	root.PersistentFlags().String("config", "", "`FILE` Read settings from this YAML file. Its keys are the names of flags.")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
@@ -66,7 +66,7 @@ and the environment over the file.`,
 			hangup.Stop()
 		}
 		if err := cli.Settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
-			return err // the command asks no node
+			return err // the command calls no node
 		}
 		return ask.ReadCredentials()
 	}
@@ -95,9 +95,7 @@ func newVersion() *cobra.Command {
 	}
 }
 
-// ownVersion returns the version of this program. `make build` sets it with a linker flag. `go
-// build` and `go install` do not, so then it is the version of the module. In a clone, Go makes
-// that of the commit.
+// ownVersion returns the program's version. `make build` sets it with a linker flag. `go build` and `go install` do not, so it falls back to the module version, which Go derives from the commit in a clone.
 func ownVersion() string {
 	if info, ok := debug.ReadBuildInfo(); version == "dev" && ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
 		return info.Main.Version

@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// With the tag pages this is another program. It writes what packages of Stint have besides the
-// binary: the manual pages, and the completions for each shell.
+// With the build tag pages, the program only generates the man pages and shell completions for the release packages.
 //
 //	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) go run -tags pages ./cmd/stint DIR
 func init() {
@@ -45,15 +44,15 @@ func writePages(dir string) error {
 		root.GenFishCompletionFile(filepath.Join(dir, "stint.fish"), true))
 }
 
-// manualPage makes a page for man of what a command's --help says.
+// manualPage turns a command's --help into a man page.
 func manualPage(c *cobra.Command, name, date string) string {
 	var help strings.Builder
 	c.SetOut(&help)
-	_ = c.Help() // a strings.Builder takes everything
+	_ = c.Help() // writing to a strings.Builder cannot fail
 	return fmt.Sprintf(".TH %s 1 %s \"Stint %s\" Stint\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.in 0\n.nf\n%s\n.fi\n", strings.ToUpper(name), date, ownVersion(), name, roff(c.Short), roff(help.String()))
 }
 
-// roff writes a text so that man shows it as it is.
+// roff escapes text so that man shows it verbatim.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n.", "\n\\&.", "\n'", "\n\\&'").Replace(text)
 	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "'") {

@@ -1,5 +1,4 @@
-// Package ask is the one way in which a command asks a node: the flags that name the node, the
-// token and TLS, and errors that say what to do. A process asks one node.
+// Package nodeapi is the HTTP client that commands use to call a node. It defines the flags for the address, token and TLS, and returns errors that say what to do. A process calls only one node.
 package ask
 
 import (
@@ -21,15 +20,14 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// How long a node may take, and how much it may answer. A push waits for members that do not answer.
+// Timeouts and the size limit of a response. LongWait covers pushes, which wait for unresponsive members.
 const (
 	ShortWait = 5 * time.Second
 	LongWait  = 20 * time.Second
-	maxAnswer = 256 << 20 // 100,000 records of some hundred bytes fit
+	maxAnswer = 256 << 20 // enough for 100,000 records of a few hundred bytes
 )
 
-// JSON sends a question to a page of the node, and reads the answer. Either may be nil. It also
-// returns the answer as it came.
+// JSON sends request as JSON and decodes the reply into response. Either may be nil. It also returns the raw response body.
 func JSON(wait time.Duration, method, path string, question, answer any) ([]byte, error) {
 	status, text, err := Page(wait, method, path, question)
 	if err == nil && status != http.StatusOK {
@@ -44,7 +42,7 @@ func JSON(wait time.Duration, method, path string, question, answer any) ([]byte
 	return text, nil
 }
 
-// Print asks for a page and prints it: as it came, or as write does it.
+// Print gets a path and prints the response: raw with --json, otherwise formatted by write.
 func Print[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
 	var answer T
 	text, err := JSON(wait, http.MethodGet, path, nil, &answer)
@@ -57,14 +55,13 @@ func Print[T any](wait time.Duration, path string, w io.Writer, write func(*T, i
 	return write(&answer, w)
 }
 
-// PrintJSON prints an answer as it came.
+// PrintJSON prints a raw response.
 func PrintJSON(w io.Writer, text []byte) error {
 	_, err := fmt.Fprintf(w, "%s\n", bytes.TrimSpace(text))
 	return err
 }
 
-// Page asks a node once, and returns whatever it answers. If a node on this machine wants TLS, Page
-// uses it. So `stint health` needs no other flags when a node gets a certificate.
+// Send sends one request and returns the response, whatever its status. If a node on loopback requires TLS, Send retries with it, so `stint health` needs no new flags when a node gets a certificate.
 func Page(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
 	var body []byte
 	if question != nil {
@@ -84,7 +81,7 @@ func Page(wait time.Duration, method, path string, question any) (status int, an
 		}
 		req.Header.Set("Content-Type", "application/json")
 		if asked.token != "" {
-			// a header that Go does not send on to another host
+			// Go does not forward this header when it is redirected to another host.
 			req.Header.Set("Authorization", "Bearer "+asked.token)
 		}
 		resp, err := client.Do(req)
@@ -104,15 +101,13 @@ func Page(wait time.Duration, method, path string, question any) (status int, an
 	}
 }
 
-// wantsTLS reports whether a node did not read a request because it speaks TLS. Go's HTTP server,
-// which admin is, says so in a text. The port for checks has a status for it.
+// requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin port (net/http) says so in the body, and the check port with a status.
 func wantsTLS(status int, answer []byte) bool {
 	return status == http.StatusUpgradeRequired ||
 		(status == http.StatusBadRequest && bytes.HasPrefix(answer, []byte("Client sent an HTTP request to an HTTPS server.")))
 }
 
-// nodeURL returns the beginning of a node's URLs. The address is HOST, HOST:PORT or a URL. Without
-// a port it is that of admin.
+// nodeURL returns a node's base URL. addr is HOST, HOST:PORT or a URL. The port defaults to the admin port.
 func nodeURL(addr string) string {
 	addr = cli.WithPort(strings.TrimSuffix(addr, "/"), server.DefaultPort+server.AdminOffset)
 	switch {
@@ -124,12 +119,12 @@ func nodeURL(addr string) string {
 	return "http://" + addr
 }
 
-// Unavailable returns the error of a node that could not be asked.
+// Unavailable returns an error with the exit code for an unreachable node.
 func Unavailable(format string, args ...any) error {
 	return exit.Unavailable.With(fmt.Errorf(format, args...))
 }
 
-// refusal says what an answer means that is no 200.
+// statusError converts a response other than 200 to an error.
 func refusal(path string, status int, answer []byte) error {
 	page := nodeURL(asked.address) + path
 	var problem struct{ Detail string }
@@ -142,7 +137,7 @@ func refusal(path string, status int, answer []byte) error {
 		return Unavailable("request to %s: %d %s", page, status, http.StatusText(status))
 	}
 	switch err := errors.New(problem.Detail); status {
-	case http.StatusBadRequest: // the node was asked, and said what is wrong with the question
+	case http.StatusBadRequest: // the node explains what is wrong with the request
 		return exit.Use.With(err)
 	case http.StatusConflict:
 		return exit.Failed.With(err)
@@ -153,11 +148,11 @@ func refusal(path string, status int, answer []byte) error {
 	}
 }
 
-// noAnswer says why a node could not be asked, and what to do.
+// connectionError explains why a request got no response, and what to do.
 func noAnswer(page *url.URL, wait time.Duration, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {
-		err = outer.Err // without the address, which is said below
+		err = outer.Err // drop the URL, which the message below includes
 	}
 	hint := ""
 	var unknown x509.UnknownAuthorityError

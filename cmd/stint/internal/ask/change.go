@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
-// What the commands share that change something on all nodes: orders and pushes.
+// Helpers for the commands that change the whole cluster: overrides, blocks, resets and pushes.
 
 // ChangeFlags adds the flags of a command that changes something on all nodes.
 func ChangeFlags(cmd *cobra.Command, reason, author *string) {
@@ -21,13 +21,12 @@ func ChangeFlags(cmd *cobra.Command, reason, author *string) {
 	cmd.Flags().StringVar(author, "author", "", "`NAME` Record this name as the author of the change. (default: the token's name, or else your user name)")
 }
 
-// AuthorOr returns the name of the operator for the log: that of --author, or of this system's
-// user. With a token it may be "". The node then takes the token's name.
+// AuthorOr returns the author to record: the value of --author, or else the current user. With a token it may return "", and the node records the token's name.
 func AuthorOr(given string) string {
 	if given != "" || asked.token != "" {
 		return given
 	}
-	if name := os.Getenv("SUDO_USER"); name != "" { // colleagues want to know the person behind root
+	if name := os.Getenv("SUDO_USER"); name != "" { // record the person, not root
 		return name
 	}
 	if u, err := user.Current(); err == nil {
@@ -36,8 +35,7 @@ func AuthorOr(given string) string {
 	return ""
 }
 
-// WriteNotes says what the operator may not expect of an order or a push, and names the nodes that
-// do not follow yet.
+// WriteNotes prints the node's note about a change, and lists the nodes that have not applied it.
 func WriteNotes(w io.Writer, note string, missed, older []string) {
 	if note != "" {
 		fmt.Fprintf(w, "note: %s\n", show.Plain(note))

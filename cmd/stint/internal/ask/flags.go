@@ -16,12 +16,10 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// asked is the node that this process asks, as the flags of its command say, and what it shows to
-// the node. The node's own file with all tokens is another one than that of --token-from:
-// --token-file of `stint serve`.
+// target is the node that this process calls, and the credentials for it, as set by flags. --token-from holds one token. It is not the --token-file of `stint serve`, which lists all.
 var asked struct {
 	address       string // HOST:PORT, or a URL
-	asJSON        bool   // print the answer as it came
+	asJSON        bool   // print the raw response
 	tokenFrom     string
 	token         string // "": none
 	ca, cert, key string
@@ -60,13 +58,13 @@ func credentialFlags(f *pflag.FlagSet) {
 	f.StringVar(&asked.key, "tls-key", "", "`FILE` Read the client certificate's private key from this file. (default: the --tls-cert file)")
 }
 
-// AsJSON reports whether the command is to print the node's answer as it came.
+// AsJSON reports whether --json is set.
 func AsJSON() bool { return asked.asJSON }
 
-// At names the node to ask, for a command without --admin.
+// SetAddress sets the node to call, for a command without --admin.
 func At(address string) { asked.address = address }
 
-// ReadCredentials reads the token, and the files for TLS. It comes before the first question.
+// ReadCredentials reads the token and the TLS files. Call it before the first request.
 func ReadCredentials() (err error) {
 	asked.token, err = readToken()
 	if err != nil {
@@ -75,7 +73,7 @@ func ReadCredentials() (err error) {
 	return settleTLS()
 }
 
-// maxToken is more than any token has, in bytes.
+// maxToken is an upper bound on the size of a token, in bytes.
 const maxToken = 4 << 10
 
 // readToken returns the token to send, or "" if there is none.
@@ -94,10 +92,10 @@ func readToken() (string, error) {
 	return token, nil
 }
 
-// toNodes carries the requests of commands. settleTLS sets it.
+// roundTripper sends all requests. configureTLS sets it.
 var toNodes http.RoundTripper
 
-// A nodeTransport checks the certificates of nodes on other machines.
+// A nodeTransport uses a separate TLS configuration for nodes on loopback.
 type nodeTransport struct{ far, near *http.Transport }
 
 func (t *nodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -107,7 +105,7 @@ func (t *nodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return t.far.RoundTrip(req)
 }
 
-// settleTLS reads the files of the TLS flags.
+// configureTLS builds roundTripper from the TLS flags.
 func settleTLS() error {
 	far := http.DefaultTransport.(*http.Transport).Clone()
 	far.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -138,7 +136,7 @@ func settleTLS() error {
 		}
 	}
 	near := far.Clone()
-	// whoever can answer on this machine's loopback could do so without TLS too
+	// Skipping verification loses nothing: a process that can listen on loopback could also impersonate the node without TLS.
 	near.TLSClientConfig.InsecureSkipVerify = asked.ca == ""
 	toNodes = &nodeTransport{far, near}
 	return nil

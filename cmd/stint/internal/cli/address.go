@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// WithPort returns an address with a port. HOST alone gets the usual one, and a URL stays as it is.
+// WithPort adds defaultPort to an address that has no port. A URL is returned unchanged.
 func WithPort(addr string, usual int) string {
 	if _, _, err := net.SplitHostPort(addr); err == nil || strings.Contains(addr, "://") {
 		return addr
@@ -14,7 +14,7 @@ func WithPort(addr string, usual int) string {
 	return net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(usual))
 }
 
-// IsLoopback reports whether a host is this machine, without asking DNS.
+// IsLoopback reports whether host is a loopback address or localhost. It does no DNS lookup.
 func IsLoopback(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

@@ -1,3 +1,2 @@
-// Package cli has what all commands of stint share: it gives flags their values from the
-// environment and the settings file, says what is mistyped, and reads the files that flags name.
+// Package cli holds what all stint commands share. It sets flags from the environment and the configuration file, reports typos, and reads the files that flags name.
 package cli

@@ -9,11 +9,10 @@ import (
 	"strings"
 )
 
-// maxFile is more bytes than any file has that a flag names: settings, tokens, certificates,
-// secrets, headers.
+// maxFile limits the size of a file that a flag names: settings, tokens, certificates, secrets or headers.
 const maxFile = 16 << 20
 
-// ReadFile reads a file that a flag names. what begins its errors.
+// ReadFile reads a file that a flag names. Errors are prefixed with what.
 func ReadFile(what, path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -35,8 +34,7 @@ func ReadAll(what string, from io.Reader) ([]byte, error) {
 	return text, nil
 }
 
-// TextOrFile returns the text that a flag has, or for @FILE that of the file. @- is standard input.
-// It returns nil for nothing.
+// TextOrFile returns a flag's value, or the contents of the file if the value is @FILE. @- is standard input. It returns nil for an empty value.
 func TextOrFile(flag, value string) ([]byte, error) {
 	path, inFile := strings.CutPrefix(value, "@")
 	switch {
@@ -50,7 +48,7 @@ func TextOrFile(flag, value string) ([]byte, error) {
 	return ReadFile(flag, path)
 }
 
-// WriteNew writes a file. It never replaces one.
+// WriteNew creates a file. It fails if the file exists.
 func WriteNew(path, text string, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {

@@ -9,11 +9,10 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// leastSecret is the least length of a secret, in bytes.
+// minSecret is the minimum length of a secret, in bytes.
 const leastSecret = 16
 
-// AcceptSecretFlag names a file that may be empty. So it can wait for the day on which the secret
-// is changed.
+// AcceptSecretFlag names a file that may be empty, so that the flag can stay set between secret rotations.
 const AcceptSecretFlag = "accept-secret-file"
 
 // ReadKey reads a secret from a file, without the white space around it. It returns nil if there is
@@ -36,8 +35,7 @@ func ReadKey(flag, path string) ([]byte, error) {
 	return b, nil
 }
 
-// asText returns a text without the byte order mark and the UTF-16 of Windows, so that it is the
-// same key however an editor has saved it. A key of random bytes stays as it is.
+// decodeText removes a byte order mark and converts UTF-16, so that a key is the same however an editor saved it. A binary key is returned unchanged.
 func asText(b []byte) []byte {
 	text := policy.UTF8(b)
 	if bytes.ContainsFunc(bytes.TrimSpace(text), func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) {

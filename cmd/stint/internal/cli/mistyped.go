@@ -11,12 +11,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Settings with a wrong name or a wrong value. A flag or a key of the settings file that nobody
-// knows ends the command. A variable does not, because other programs may have variables that begin
-// with STINT_ too. A node logs it.
+// This file reports settings with a wrong name or value. An unknown flag or configuration key is an error. An unknown environment variable is only logged, because other programs may also use the prefix STINT_.
 
-// FlagError says what is wrong with a flag, in the words that Settle has for variables and for the
-// settings file.
+// FlagError rewrites a flag parsing error to match the errors of ApplySettings.
 func FlagError(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	var unknown *pflag.NotExistError
@@ -30,13 +27,13 @@ func FlagError(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// A StrayVariable looks like a setting of the command that runs, and is none.
+// An UnknownVariable is an environment variable that looks like a setting but is not one.
 type StrayVariable struct{ Name, Hint string }
 
-// StrayVariables has those of this process. Settle sets it, before a node has its log.
+// UnknownVariables lists those of this process. ApplySettings sets it before a node has a logger.
 var StrayVariables []StrayVariable
 
-// findStray returns the variables among name=value pairs that look like settings and are none.
+// findUnknownVariables returns the unknown variables among name=value pairs.
 func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
 	known := allFlagNames(cmd.Root())
 	for _, variable := range environ {
@@ -54,15 +51,13 @@ func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
 // stint, such as STINT_ADMIN_PORT_7073_TCP_ADDR.
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)(_|$)|_PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?$`)
 
-// flagOf returns the flag that a variable would stand for, and whether it has the form of a
-// setting's variable.
+// flagOf returns the flag name that corresponds to a variable, and whether the variable has the prefix STINT_.
 func flagOf(variable string) (flag string, ours bool) {
 	name, ours := strings.CutPrefix(variable, "STINT_")
 	return strings.ToLower(strings.ReplaceAll(name, "_", "-")), ours
 }
 
-// allFlagNames returns the flags of a command and of those below it. Several commands may have the
-// same environment.
+// allFlagNames returns the flags of a command and its descendants. Several commands may share one environment.
 func allFlagNames(cmd *cobra.Command) map[string]bool {
 	all := map[string]bool{}
 	Each(cmd, func(c *cobra.Command) {
@@ -71,8 +66,7 @@ func allFlagNames(cmd *cobra.Command) map[string]bool {
 	return all
 }
 
-// didYouMean returns "; did you mean --port?", or "" if no flag of the command is near. Cobra finds
-// near names of commands, so the flags pose as such.
+// didYouMean returns "; did you mean --port?", or "" if the command has no similar flag. Cobra only suggests commands, so each flag is registered as a temporary command.
 func didYouMean(written func(flag string) string, name string, cmd *cobra.Command) string {
 	all := cobra.Command{SuggestionsMinimumDistance: 2}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -14,9 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Settle gives a value to the flags that were not on the command line: from the environment, or
-// else from the settings file. It ignores empty variables, because a compose file passes them on
-// for settings that it leaves open. The defaults of a node are in node/server/config.go.
+// ApplySettings sets the flags that were not on the command line from the environment, or else from the configuration file. It ignores empty variables, because a Compose file passes unset settings that way. A node's defaults are in node/server/config.go.
 func Settle(cmd *cobra.Command) error {
 	fromFile := map[string]setting{}
 	path := cmd.Flag("config").Value.String()
@@ -30,7 +28,7 @@ func Settle(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	var failed error // the first mistake
+	var failed error // the first error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		s, given := fromFile[f.Name]
 		delete(fromFile, f.Name)
@@ -56,7 +54,7 @@ func Settle(cmd *cobra.Command) error {
 		}
 		f.Changed = given
 	})
-	// Several commands may use the same file, so a setting of another command is no mistake.
+	// Several commands may share the file, so a setting of another command is not an error.
 	known := allFlagNames(cmd.Root())
 	for name, s := range fromFile {
 		if !known[name] {
@@ -68,8 +66,7 @@ func Settle(cmd *cobra.Command) error {
 	return failed
 }
 
-// wanted returns an error that names the values a flag takes. The errors of package strconv name
-// functions instead.
+// valueError returns an error that names the values a flag accepts. The errors of package strconv name functions instead.
 func wanted(f *pflag.Flag, err error) error {
 	values, known := map[string]string{
 		"bool": "true or false", "int": "an integer", "int64": "an integer", "uint": "a non-negative integer",

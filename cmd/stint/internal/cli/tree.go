@@ -33,7 +33,7 @@ func AddCommands(parent *cobra.Command, title string, commands ...*cobra.Command
 	}
 }
 
-// Each calls do for a command and for all below it.
+// Each calls do for a command and all its descendants.
 func Each(cmd *cobra.Command, do func(*cobra.Command)) {
 	do(cmd)
 	for _, c := range cmd.Commands() {

@@ -1,4 +1,4 @@
-// Package exit has the exit codes of stint, and the errors that carry one.
+// Package exit defines stint's exit codes, and errors that carry one.
 package exit
 
 import "errors"
@@ -6,20 +6,19 @@ import "errors"
 // A Code is the exit status of the process.
 type Code int
 
-// A denied check is not an error, but scripts want to know.
+// A denied check is not an error, but has a nonzero code so that scripts can test for it.
 const (
 	OK          Code = 0
 	Denied      Code = 1 // the check was denied
 	Failed      Code = 1 // a policy has errors, or the node did not start, or is not ready
-	Use         Code = 2 // wrong use
-	Unavailable Code = 3 // the node could not be asked
+	Use         Code = 2 // usage error
+	Unavailable Code = 3 // the node is unreachable or refused the request
 )
 
-// With returns an error that ends the process with this code. With nil it is silent: the command
-// has said already what there is to say.
+// With returns an error that exits the process with this code. If err is nil, nothing is printed, because the command has already reported the problem.
 func (c Code) With(err error) error { return &Error{c, err} }
 
-// Of returns how an error ends the process. One without a code of its own is wrong use.
+// Of returns the exit code and message for an error. An error without a code is a usage error.
 func Of(err error) *Error {
 	if err == nil {
 		return &Error{Code: OK}

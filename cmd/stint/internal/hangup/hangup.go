@@ -1,8 +1,6 @@
-// Package hangup takes SIGHUP from the first moments of the process on, else it would end a node
-// that starts.
+// Package hangup catches SIGHUP as early as possible, so that the signal cannot kill a node that is still starting.
 //
-// It is a package of its own because Go initializes packages one after the other, and this one,
-// which needs few others, comes before most.
+// It is a separate package with few imports, so that Go initializes it before most others.
 package hangup
 
 import (
@@ -11,11 +9,10 @@ import (
 	"syscall"
 )
 
-// C gets the signal. One that comes during the start waits until the node serves, and then has it
-// read its files again.
+// C receives the signal. A signal during startup stays buffered, and triggers a reload once the node is serving.
 var C = make(chan os.Signal, 1)
 
 func init() { signal.Notify(C, syscall.SIGHUP) }
 
-// Stop gives the signal its usual effect back, for commands that run no node.
+// Stop restores the signal's default behavior, for commands that run no node.
 func Stop() { signal.Stop(C) }

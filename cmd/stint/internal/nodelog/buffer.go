@@ -11,12 +11,10 @@ import (
 	"time"
 )
 
-// A log that nobody reads must not hold up a node: a terminal after Ctrl-S, a log shipper that
-// stands still, a full disk. So log lines go through a Buffer. A goroutine of its own writes them.
-// Where it cannot keep up, lines are dropped and counted; once it goes on, the log says how many.
+// A blocked log must not stall a node, whether the cause is Ctrl-S in a terminal, a stalled log collector or a full disk. So lines go through a Buffer, and a separate goroutine writes them. If it falls behind, lines are dropped, and their number is logged once it recovers.
 
 const (
-	// maxLogLines and maxLogBytes bound what waits to be written.
+	// maxLogLines and maxLogBytes bound the queue.
 	maxLogLines = 4096
 	maxLogBytes = 1 << 20
 )
@@ -24,18 +22,17 @@ const (
 // A Buffer is an io.Writer that never blocks and never fails. Each Write is one line.
 type Buffer struct {
 	to      io.Writer
-	notice  func(dropped uint64) []byte // makes the line that tells of dropped ones
+	notice  func(dropped uint64) []byte // formats the line that reports dropped lines
 	lines   chan []byte
 	waiting atomic.Int64  // bytes in lines
-	dropped atomic.Uint64 // lines, in all
+	dropped atomic.Uint64 // total lines dropped
 
 	once sync.Once
-	end  chan struct{} // closed: write what waits, and end
-	done chan struct{} // closed once that is written
+	end  chan struct{} // closed to flush the queue and stop
+	done chan struct{} // closed after the flush
 }
 
-// newLogBuffer starts to write to a writer. From now on a closed pipe is an error of a write and
-// does not end the process.
+// newLogBuffer starts the goroutine that writes the lines. It ignores SIGPIPE, so that a closed pipe fails the write instead of killing the process.
 func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
 	signal.Ignore(syscall.SIGPIPE)
 	b := &Buffer{to: to, notice: notice, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
@@ -43,12 +40,12 @@ func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
 	return b
 }
 
-// Write takes a line, or drops it.
+// Write queues a line, or drops it if the queue is full.
 func (b *Buffer) Write(line []byte) (int, error) {
 	size := int64(len(line))
 	if b.waiting.Add(size) <= maxLogBytes {
 		select {
-		case b.lines <- bytes.Clone(line): // the caller uses its memory again
+		case b.lines <- bytes.Clone(line): // the caller reuses line
 			return len(line), nil
 		default:
 		}
@@ -58,7 +55,7 @@ func (b *Buffer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Dropped returns how many lines nobody will read.
+// Dropped returns the number of lines that were dropped or could not be written.
 func (b *Buffer) Dropped() uint64 { return b.dropped.Load() }
 
 func (b *Buffer) run() {
@@ -83,8 +80,7 @@ func (b *Buffer) run() {
 				return
 			}
 		}
-		// The line that was dropped last came after all that waited then, so this is a little
-		// early. It says how many are missing, not where.
+		// The report precedes lines that were queued before the drop. So it says how many lines are missing, not where.
 		tell()
 		b.waiting.Add(-int64(len(line)))
 		if _, err := b.to.Write(line); err != nil {
@@ -93,7 +89,7 @@ func (b *Buffer) run() {
 	}
 }
 
-// Close writes what waits, for a bounded time.
+// Close flushes the queue, and gives up after timeout.
 func (b *Buffer) Close(within time.Duration) error {
 	b.once.Do(func() { close(b.end) })
 	select {

@@ -1,5 +1,4 @@
-// Package nodelog makes the log of a node. It never holds the node up (buffer.go), and trouble that
-// lasts does not flood it (quota.go).
+// Package nodelog creates a node's logger. It never blocks the node (buffer.go), and it rate limits repeated warnings (quota.go).
 package nodelog
 
 import (
@@ -13,10 +12,10 @@ import (
 	"golang.org/x/term"
 )
 
-// LastLines is how long a node that ends waits for its last log lines to be written.
+// FlushTimeout is how long an exiting node waits for its last log lines to be written.
 const LastLines = 300 * time.Millisecond
 
-// New returns the log of a node that goes on when nobody reads the log.
+// New returns a non-blocking logger that writes to w, and its buffer.
 func New(w *os.File, format, level string) (*slog.Logger, *Buffer, error) {
 	if format == "auto" {
 		format = "json"

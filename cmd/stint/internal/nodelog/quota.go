@@ -7,20 +7,16 @@ import (
 	"time"
 )
 
-// Trouble that lasts, such as a node without free file descriptors, repeats its log lines again and
-// again. They would hide all others and fill the disk. So the log has only a few warnings and
-// errors a minute with the same message. The last of them says so, and the next one after that
-// minute says how many were left out.
+// A persistent problem, such as running out of file descriptors, repeats the same message, which would hide other lines and fill the disk. So warnings and errors are limited per message and minute. The last allowed line announces the suppression, and the first line of the next minute reports how many were suppressed.
 
 const (
-	// sameMost is how many warnings and errors a minute have the same message. It is enough for one
-	// line for each node of a usual cluster.
+	// maxRepeats is the number of warnings and errors per minute with the same message. It allows one line per node of a typical cluster.
 	sameMost = 20
-	// sameMessages bounds the messages that are counted.
+	// maxMessages bounds the number of distinct messages that are tracked.
 	sameMessages = 1000
 )
 
-// A quotaHandler passes on what the quota allows.
+// A quotaHandler drops the records that exceed the quota.
 type quotaHandler struct {
 	slog.Handler
 	quota *logQuota
@@ -46,19 +42,19 @@ func (h quotaHandler) WithGroup(name string) slog.Handler {
 	return quotaHandler{h.Handler.WithGroup(name), h.quota}
 }
 
-// A logQuota counts the lines of each message. The zero value has seen none.
+// A logQuota counts the lines of each message. The zero value is ready to use.
 type logQuota struct {
 	mu   sync.Mutex // protects seen
 	seen map[string]*sameLines
 }
 
-// sameLines are the lines of one message in the minute that began with the first.
+// A messageWindow counts the lines of one message in the minute since the first.
 type sameLines struct {
 	began time.Time
 	count int
 }
 
-// take reports whether a line may be written, and what it has to say of others that are left out.
+// take reports whether a line may be written, and returns attributes that describe suppressed lines.
 func (q *logQuota) take(message string, now time.Time) (write bool, more []slog.Attr) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

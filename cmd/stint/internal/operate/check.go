@@ -75,7 +75,7 @@ Exit status:
 	return cmd
 }
 
-// printDecision prints a decision for a person.
+// printDecision prints a decision in human-readable form.
 func printDecision(w io.Writer, d *wire.Decision) {
 	word := "denied "
 	if d.Allowed {
@@ -96,7 +96,7 @@ func printDecision(w io.Writer, d *wire.Decision) {
 	fmt.Fprint(w, jobText(d))
 }
 
-// jobFlags adds flags that say which work a check is for, and what it does with its hits.
+// jobFlags adds the flags that identify a job and select the operation.
 func jobFlags(cmd *cobra.Command, check *wire.Check) {
 	cli.AddFlags(cmd.Flags(), "Job", func(f *pflag.FlagSet) {
 		f.StringVar(&check.ID, "id", "", "`ID` Identify the job. Checks with the same ID are counted once, so retries are safe.")
@@ -108,7 +108,7 @@ func jobFlags(cmd *cobra.Command, check *wire.Check) {
 	cmd.MarkFlagsMutuallyExclusive("charge", "reserve", "settle", "renew")
 }
 
-// jobText says what an answer tells of the work, or "".
+// jobText describes the state of the job in a decision, or returns "".
 func jobText(d *wire.Decision) string {
 	switch {
 	case d.Repeat && !d.Allowed:

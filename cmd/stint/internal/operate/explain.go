@@ -39,7 +39,7 @@ Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several 
 	return cmd
 }
 
-// next says how a request under a limit would be answered now.
+// nextDecision describes the decision that the next request would get under a limit.
 func next(l *node.LimitState) string {
 	text, wait := "allowed", (time.Duration(l.RetryMS) * time.Millisecond).Round(time.Second/10)
 	switch {
@@ -101,5 +101,5 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 	return nil
 }
 
-// ruleName returns the name of a rule, with that of its policy before it if it has one.
+// ruleName returns a rule's name, prefixed with its policy's name if there is one.
 func ruleName(policy, rule string) string { return strings.TrimPrefix(policy+"/"+rule, "/") }

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// How often --wait asks. For --settled all nodes are asked.
+// Polling intervals of --wait. --settled polls less often, because it queries all nodes.
 const (
 	healthPoll  = 200 * time.Millisecond
 	settledPoll = time.Second
@@ -86,8 +86,7 @@ Exit status:
 	return cmd
 }
 
-// waitForHealth asks until there is no error or the time is over, at least once. It returns the
-// last reason, and writes each new one while it waits.
+// waitForHealth polls at least once, until the check passes or the time is up. It returns the last error, and prints each new one while it waits.
 func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
 	deadline := time.Now().Add(wait)
 	shown := ""
@@ -104,7 +103,7 @@ func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Durat
 	}
 }
 
-// askHealth asks a health page once. Its error is the page's text where the node has answered.
+// queryHealth requests a health endpoint once. If the node is unhealthy, the error has its reasons.
 func askHealth(page string, timeout time.Duration) (warnings []string, err error) {
 	status, text, err := ask.Page(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
 	if err != nil {
@@ -120,7 +119,7 @@ func askHealth(page string, timeout time.Duration) (warnings []string, err error
 	return nil, errors.New(cmp.Or(strings.Join(lines, "; "), http.StatusText(status)))
 }
 
-// askSettled asks a node once whether each count is on two nodes. Its error has the reasons if not.
+// querySettled checks once whether every counter is replicated. If not, the error has the reasons.
 func askSettled(time.Duration) error {
 	var top admin.Usage
 	_, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top)

@@ -31,7 +31,7 @@ func newMembers() *cobra.Command {
 				return err
 			}
 			var top admin.Usage
-			// an older release is without this page
+			// An older release does not have this route.
 			if _, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil {
 				writeConditions(&top, cmd.OutOrStdout())
 			}
@@ -43,7 +43,7 @@ func newMembers() *cobra.Command {
 	return cmd
 }
 
-// writeMembers writes a table of the members, and a line for each thing that is not as it should be.
+// writeMembers writes a table of the members, followed by one line per problem.
 func writeMembers(v *admin.Members, w io.Writer) error {
 	zones := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.Zone != "" })
 	distant := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.RoundTrip >= shownRoundTrip })
@@ -91,8 +91,7 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 	return nil
 }
 
-// writeDisagreements writes in what live members disagree with the node that was asked. It has a
-// line for each metric behind the alert StintNodesDisagree, but Misread, which is said above.
+// writeDisagreements reports how live members disagree with the queried node. It covers each metric behind the alert StintNodesDisagree except Misread, which writeMembers reports.
 func writeDisagreements(v *admin.Members, w io.Writer) {
 	patience := 0.0
 	for _, m := range v.Members {
@@ -113,9 +112,7 @@ func writeDisagreements(v *admin.Members, w io.Writer) {
 	}
 }
 
-// writeConditions says whether the next node may be taken away by force. It writes a line for each
-// node to which partitions move, and for each kind of fault that lasts, or has happened since a
-// node's start.
+// writeConditions reports whether a node can safely be killed. It also writes a line for each node that is receiving partitions, and for each kind of fault that is active or has occurred since a node started.
 func writeConditions(c *admin.Usage, w io.Writer) {
 	if c.Unsettled != nil && len(c.Unsettled) == 0 {
 		fmt.Fprintln(w, "settled: every counter is replicated")
@@ -150,7 +147,7 @@ func roundTrip(m admin.Member) string {
 	return fmt.Sprintf("%.1f ms", float64(m.RoundTrip)/1000)
 }
 
-// whereFrom says where a member's policies are from.
+// policySource says where a member's policies come from.
 func whereFrom(p *admin.MemberPolicies) string {
 	switch {
 	case p == nil || p.Running == nil:
@@ -161,8 +158,7 @@ func whereFrom(p *admin.MemberPolicies) string {
 	return fmt.Sprint("push ", p.Push)
 }
 
-// whichPolicies returns how many policies a member has and the beginning of their digest, "2
-// 5f3a91c2", with a * if they are not those of the node that was asked.
+// policySummary returns the number of a member's policies and a prefix of their digest, such as "2 5f3a91c2". A * marks policies that differ from those of the queried node.
 func whichPolicies(p *admin.MemberPolicies) string {
 	if p == nil {
 		return "?"
@@ -191,7 +187,7 @@ A member that is alive, or was until a few seconds ago, cannot be removed. A rem
 			for _, name := range args {
 				_, err := ask.JSON(ask.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
 				if exit.Of(err).Code == exit.Failed {
-					return exit.Use.With(err) // a member that is there is the wrong one to name
+					return exit.Use.With(err) // naming a live member is a usage error
 				}
 				if err != nil {
 					return err

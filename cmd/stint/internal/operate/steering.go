@@ -20,16 +20,15 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// Commands that steer a cluster through any of its nodes.
+// This file has the commands for overrides, blocks and resets. They work through any node.
 
-// An order is what they send to a node's admin. See docs/overrides.md.
+// A change is the request that these commands send to the admin API. See docs/overrides.md.
 type order struct {
 	admin.ChangeRequest
 	lasting string
 }
 
-// command makes a command that sends the order for KEY, or for KEY and LIMITs. done says what holds
-// then, with a place for the key as the node writes it.
+// command sets up cmd to send the change for KEY, or for KEY and LIMITs. done is the format of the confirmation, with %s for the key as the node writes it.
 func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	withLimits := strings.HasSuffix(cmd.Use, " LIMIT...")
@@ -48,14 +47,14 @@ func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Co
 	return cmd
 }
 
-// forRules adds the flags of an order that may be for some rules alone.
+// withRuleFlags adds the flags that restrict a change to some rules.
 func (o *order) forRules(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&o.Policy, "policy", "", "`NAME` Apply only to the rules of this policy.")
 	cmd.Flags().StringVar(&o.Rule, "rule", "", "`NAME` Apply only to this rule.")
 	return cmd
 }
 
-// forATime adds the flag of an order that may end by itself.
+// withExpiryFlag adds --for.
 func (o *order) forATime(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&o.lasting, "for", "", "`DURATION` Expire after this time, such as 30m, 24h or 7d. (default: no expiry)")
 	return cmd
@@ -126,7 +125,7 @@ func newOverrideList() *cobra.Command {
 
 // listRecords prints all pages as one list. An older release sends all records on the first page.
 func listRecords(w io.Writer) error {
-	records := []json.RawMessage{} // as they came, with the fields of later releases
+	records := []json.RawMessage{} // kept raw, to preserve the fields of newer releases
 	for after := ""; ; {
 		var page struct {
 			Records []json.RawMessage
@@ -223,7 +222,7 @@ func newReset() *cobra.Command {
 	return cmd
 }
 
-// ask sends the order, and reads the node's answer.
+// call sends the change and decodes the node's response.
 func (o *order) ask(method, path string, answer any) error {
 	if o.lasting != "" {
 		d, err := admin.ParseDuration(o.lasting)
@@ -243,7 +242,7 @@ func (o *order) ask(method, path string, answer any) error {
 	return err
 }
 
-// send sends the order, and says what holds now.
+// send sends the change and prints a confirmation.
 func (o *order) send(w io.Writer, method, path, done string) error {
 	var said struct {
 		admin.ChangeResult
@@ -268,7 +267,7 @@ func (o *order) send(w io.Writer, method, path, done string) error {
 	return nil
 }
 
-// reach says whom an order has reached.
+// describeMatches says how many recent callers a change matches.
 func reach(callers int) string {
 	switch callers {
 	case 0:

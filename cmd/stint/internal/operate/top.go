@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// topEvery is how often the live table is drawn anew.
+// refreshInterval is how often the live table is redrawn.
 const topEvery = 2 * time.Second
 
 func newTop() *cobra.Command {
@@ -81,7 +81,7 @@ A key has one row for each rule that counts it. The totals in the first line are
 	return cmd
 }
 
-// live draws again and again, from the screen's first line on, until a signal comes.
+// redrawUntilSignal clears the screen and calls draw periodically, until SIGINT or SIGTERM.
 func live(w io.Writer, draw func() error) error {
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGINT, syscall.SIGTERM)
@@ -109,7 +109,7 @@ var topOrders = map[string]func(a, b admin.Entry) int{
 	"near": func(a, b admin.Entry) int { return cmp.Compare(left(&a), left(&b)) },
 }
 
-// left is the part of the limit that is left; 2 if it is not known.
+// remainingFraction returns the fraction of the limit that remains, or 2 if it is unknown, so that such entries sort last.
 func left(e *admin.Entry) float64 {
 	if e.Limit == 0 {
 		return 2

@@ -22,7 +22,7 @@ import (
 const (
 	// usageTimeout is how long all nodes may take to read their history.
 	usageTimeout = 30 * time.Second
-	// tableRows is how many keys the table has of each period, unless the caller says otherwise.
+	// tableRows is the default number of keys per period in the table.
 	tableRows = 20
 )
 
@@ -99,7 +99,7 @@ func newUsage() *cobra.Command {
 	return cmd
 }
 
-// A usageTable shows a history.
+// A usageTable formats a usage report.
 type usageTable struct {
 	*admin.History
 	byRule, denied, attributes bool
@@ -138,7 +138,7 @@ func (u *usageTable) write(w io.Writer) error {
 	return nil
 }
 
-// writeNotes says what is missing in the counts.
+// writeNotes reports what the counts are missing.
 func (u *usageTable) writeNotes(w io.Writer) {
 	if len(u.Absent) > 0 {
 		fmt.Fprintf(w, "nodes not included: %s\n", some(u.Absent))
@@ -164,7 +164,7 @@ func (u *usageTable) writeNotes(w io.Writer) {
 	}
 }
 
-// some names the first of many.
+// abbreviate joins the first few names, and counts the rest.
 func some(names []string) string {
 	const most = 10
 	if len(names) > most {

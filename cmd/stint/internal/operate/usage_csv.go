@@ -13,9 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// forSpreadsheet returns a table with a row for each key and rule. A row without a key has all keys
-// together that have none, so the hits of all rows are those that the nodes have counted. A gap in a
-// time without usage gets an empty row, so that it cannot be overlooked.
+// csvTable returns a table with a row for each key and rule. A row with an empty key sums the unlisted keys, so that the rows add up to the total hits. A gap in a period without usage gets an empty row, so that it cannot be overlooked.
 func (u *usageTable) forSpreadsheet() *show.Table {
 	ofKeys := func(heading string) string { return show.If(!u.byRule, heading) }
 	headings := []string{"from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
@@ -55,7 +53,7 @@ func (u *usageTable) forSpreadsheet() *show.Table {
 	return t
 }
 
-// endOf returns when the period ends that begins at from.
+// endOf returns the end of the period that starts at from.
 func (u *usageTable) endOf(from time.Time) time.Time {
 	lengths := map[string]time.Duration{"minute": time.Minute, "hour": time.Hour, "day": 24 * time.Hour}
 	switch u.Per {

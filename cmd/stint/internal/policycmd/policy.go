@@ -88,7 +88,7 @@ Exit status:
 	return cmd
 }
 
-// verdict fails if there are errors, and where the operator is strict also if there are warnings.
+// verdict fails if there are errors or, with strict, warnings.
 func verdict(problems policy.Problems, strict bool) error {
 	if problems.Err() || (strict && problems.Count(policy.Warning) > 0) {
 		return exit.Failed.With(nil)
@@ -106,7 +106,7 @@ func readPolicies(paths []string) (files []policy.File, policies []*policy.Polic
 	return files, policies, append(unread, problems...), nil
 }
 
-// readPolicyFiles reads files without a check; - is standard input.
+// readPolicyFiles reads files without validating them; - is standard input.
 func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problems, err error) {
 	if !slices.Contains(paths, "-") {
 		files, unread = policy.ReadFiles(paths...)
@@ -122,8 +122,7 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 	return policy.WithTables([]policy.File{{Name: "stdin", Src: policy.UTF8(src)}}), nil, nil
 }
 
-// onePolicy reads the policy that a command is about; its mistakes go to standard error. inClear:
-// secrets may still stand in clear in the file.
+// loadPolicy reads and validates one policy, and prints its errors to standard error. With plaintextSecrets, the file may contain secret values that are not hashed yet.
 func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
 	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
 	if err != nil {

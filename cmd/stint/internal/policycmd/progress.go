@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
-// A progress shows on standard error how far a long command has come: in one line on a terminal,
-// else in a new line now and then.
+// A progress reports the progress of a long command on standard error. It rewrites one line on a terminal, and otherwise prints a new line periodically.
 type progress struct {
 	w        io.Writer
 	every    time.Duration
@@ -44,8 +43,7 @@ func (p *progress) count() {
 	p.say(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
 }
 
-// say shows a text, on a terminal in the place of the last one. It does nothing in a command that
-// is done before there is any progress to show.
+// print shows text, replacing the previous text on a terminal. It does nothing until the first progress is due, so that short runs stay quiet.
 func (p *progress) say(text string) {
 	switch {
 	case !p.shown:

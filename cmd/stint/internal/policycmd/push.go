@@ -63,8 +63,7 @@ Exit status:
 	return cmd
 }
 
-// readPush reads and checks files, and returns the names of their policies. It writes mistakes and
-// warnings as `stint policy check` does.
+// readPush reads and validates files, and returns the names of their policies. It prints errors and warnings as `stint policy check` does.
 func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err error) {
 	files, policies, problems, err := readPolicies(paths)
 	if err != nil {
@@ -95,8 +94,7 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 	return names, nil
 }
 
-// sendPush sends a push or its removal, and says what holds now. done may have a place for the
-// number of the push.
+// sendPush sends or removes a push, and prints the confirmation done. A %d in done stands for the number of the push.
 func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
@@ -157,12 +155,12 @@ func writePush(l *admin.LastPush, w io.Writer) {
 	}
 	fmt.Fprintln(w, what)
 	if l.Since == 0 {
-		return // nobody has pushed any
+		return // nothing was ever pushed
 	}
 	fmt.Fprintf(w, "since %s, by %s%s\n", show.Moment(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
 }
 
-// savePush writes the files into a directory. It replaces none.
+// savePush writes the files into a directory. It overwrites no file.
 func savePush(l *admin.LastPush, w io.Writer, dir string) error {
 	if l.Push == 0 {
 		return exit.Failed.With(errors.New("no files written: there are no pushed policies"))

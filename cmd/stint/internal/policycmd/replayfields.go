@@ -11,20 +11,19 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
 )
 
-// logFields turns lines of a log into requests, and notes what the policy reads and the log does
-// not have.
+// logFields converts log lines to requests, and records what the policy reads but the log lacks.
 type logFields struct {
 	sources    []policy.Source
 	attributes map[string]string // by attribute: the field of the log
 	headers    map[string]string // by canonical name of the header: the field of the log
 	parts      map[string]string // by accesslog.Parts: the field of the log
-	host       string            // of the requests whose line does not name it
-	readsHost  bool              // rules are for hosts
-	delays     bool              // rules let requests wait
+	host       string            // default for lines without a host
+	readsHost  bool              // some rule matches on the host
+	delays     bool              // some rule queues requests
 	ofClient   []string          // headers in which trusted proxies name the client
 	found      map[string]bool   // fields of --map, and headers, that a line had
-	asked      map[string]int    // headers that the policy wanted to read, and how often they were absent
-	namesakes  map[string]bool   // attributes without --map for which a line has a field of this name
+	asked      map[string]int    // for each header that the policy read, how often it was absent
+	namesakes  map[string]bool   // unmapped attributes for which a line has a field of the same name
 
 	lines   int
 	limited int // lines with status 429
@@ -90,7 +89,7 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 			value, ok := e.Field(field)
 			f.found[field] = f.found[field] || ok
 			if name == "ip" && policy.IsAddressList(value) {
-				f.lists++ // a node refuses it, because callers write the beginning of such a list
+				f.lists++ // a node rejects a list, because clients can spoof its first entries
 			} else if ok {
 				r.Attributes[name] = value
 			}
@@ -99,8 +98,7 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 	return r
 }
 
-// linesForNamesakes is how many lines are searched for fields with the names of attributes. What is
-// rare does not matter.
+// linesForFieldSearch is how many lines are searched for fields named like attributes. Rare fields do not matter.
 const linesForNamesakes = 1000
 
 func (f *logFields) findNamesakes() {
@@ -129,7 +127,7 @@ func (f *logFields) header(name string) []string {
 	return values
 }
 
-// missing says what the policy reads and no line has.
+// missing returns notes on what the policy reads but no line has.
 func (f *logFields) missing() (out notes) {
 	known := map[string]bool{}
 	for i, s := range f.sources {
@@ -168,8 +166,7 @@ func (f *logFields) missing() (out notes) {
 	return out
 }
 
-// absent returns the sources of an attribute that no line had. If there was one of its headers, the
-// others are probably not in use. A body is in no log.
+// absent returns the sources of an attribute that no line had. If one of its headers appeared, the others are probably unused. Logs never contain bodies.
 func (f *logFields) absent(attribute string) []string {
 	var bodies, all []string
 	found := false

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/replay"
 )
 
-// replayed is the result of `policy replay`.
+// A replayResult is the result of `policy replay`.
 type replayed struct {
 	*replay.Report
 	fields    *logFields
@@ -33,7 +33,7 @@ func (r *replayed) write(w io.Writer) error {
 		callers := fmt.Sprint(of.Callers)
 		for _, l := range of.Limits {
 			t.Row(name, l.Limit, requests, l.Denied, share(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
-			name, requests, callers = "", "", "" // of the rule's other limits
+			name, requests, callers = "", "", "" // shown only in a rule's first row
 		}
 	}
 	if err := t.Write(w); err != nil {
@@ -63,7 +63,7 @@ func (r *replayed) writeNotes(w io.Writer) {
 	r.unread.write(w)
 }
 
-// notes says what the figures do not hold.
+// notes returns the caveats of the report.
 func (r *replayed) notes() []string {
 	out := r.fields.missing()
 	out.addIf(r.Uncounted > 0, "%s not counted: exempt, or no rule matches", show.Several(r.Uncounted, "request"))
@@ -88,7 +88,7 @@ func (n *notes) addIf(so bool, format string, args ...any) {
 	}
 }
 
-// object is the report with all notes, for --json.
+// jsonReport returns the report with all notes, for --json.
 func (r *replayed) object() any {
 	return struct {
 		*replay.Report
@@ -118,7 +118,7 @@ func share(part, of uint64) string {
 	return fmt.Sprintf("%.2g%%", percent)
 }
 
-// unread has the lines that could not be read, by reason.
+// parseFailures groups the lines that could not be parsed by reason.
 type unread []unreadLines
 
 type unreadLines struct {

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// tryFlags are the made-up request of `policy try` and its relations, in curl's words.
+// tryFlags describe the simulated request of `policy try`, `explain` and `key`. They are named after curl's flags.
 type tryFlags struct {
 	n           int
 	every       time.Duration
@@ -29,7 +29,7 @@ type tryFlags struct {
 	descriptors []string
 	domain      string
 
-	answer        int // the status; 0: the API has not answered
+	answer        int // HTTP status; 0 if the backend does not respond
 	answerHeaders []string
 	answerData    string
 }
@@ -51,8 +51,7 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 
 const hashKeyUsage = "`FILE` Hash secret attributes with the cluster's hash key in this file."
 
-// args wants FILE, and then the request: at least `least` arguments in all. With --descriptor there
-// is no URL.
+// args validates the arguments: FILE and the request, at least minArgs in all. With --descriptor there is no URL.
 func (f *tryFlags) args(least int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(f.descriptors) == 0 {
@@ -65,7 +64,7 @@ func (f *tryFlags) args(least int) cobra.PositionalArgs {
 	}
 }
 
-// described makes the request of --descriptor.
+// descriptorOptions builds the request from --descriptor.
 func (f *tryFlags) described() (policy.TryOptions, error) {
 	o := policy.TryOptions{N: f.n, Every: f.every, Now: f.at}
 	if len(f.descriptors) > 1 {
@@ -82,7 +81,7 @@ func (f *tryFlags) described() (policy.TryOptions, error) {
 	return o, nil
 }
 
-// options makes the request of the flags and METHOD URL.
+// options builds the request from the flags and METHOD URL.
 func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	if len(f.descriptors) > 0 {
 		return f.described()
@@ -127,7 +126,7 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	return o, nil
 }
 
-// apiAnswer returns the answer of the API that the flags describe, or nil.
+// backendResponse returns the backend response that the flags describe, or nil.
 func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
 	switch {
 	case f.answer == 0 && (f.answerData != "" || len(f.answerHeaders) > 0):
@@ -145,8 +144,7 @@ func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
 	return &policy.TryAnswer{Status: f.answer, Header: header, Body: body}, err
 }
 
-// headersOf reads the values of a flag: 'Name: value', or @FILE with a header on each line. No
-// message has a header of a file: it may be a secret.
+// headersOf parses the values of a flag: 'Name: value', or @FILE with one header per line. Errors never quote a header from a file, because it may be a secret.
 func headersOf(flag string, values []string) (http.Header, error) {
 	headers := http.Header{}
 	for _, value := range values {
@@ -239,7 +237,7 @@ func newPolicyKey() *cobra.Command {
 	return cmd
 }
 
-// run does one of the policy's own commands to the request of the flags.
+// run loads the policy and calls do with the request that the flags describe.
 func (f *tryFlags) run(cmd *cobra.Command, args []string, inClear bool, do func(*policy.Policy, policy.TryOptions, io.Writer) error) error {
 	if args[0] == "-" && slices.Contains(f.headers, "@-") {
 		return errors.New("the policy and -H @- cannot both be read from standard input; use a file for one of them")

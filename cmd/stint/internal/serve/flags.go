@@ -161,7 +161,7 @@ func (f *serveFlags) reportingFlags(fl *pflag.FlagSet) {
 			"such as https://limits.example.com, and must be the same on every node.")
 }
 
-// reads returns a function for a flag whose text parse reads.
+// parseInto returns a flag function that stores the result of parse.
 func reads[T any](to *T, parse func(string) (T, error)) func(string) error {
 	return func(text string) (err error) {
 		*to, err = parse(text)

@@ -42,7 +42,7 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 			if len(p.Backends) == 0 {
 				return errors.New("missing the backend URL; for example: stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080")
 			}
-			// others may have pushed policies to all nodes
+			// With --join or --data, the node may get pushed policies instead.
 			if len(f.Policies) == 0 && len(f.Join) == 0 && f.Data == "" {
 				return errors.New("missing --policy, so nothing would be limited; create a policy with: stint policy init > api.yaml")
 			}

@@ -18,7 +18,7 @@ func (f *serveFlags) readSecrets() (secret, accept []byte, err error) {
 	return secret, accept, err
 }
 
-// reloadSecrets reads the files again. If one cannot be used, the old secrets stay in force.
+// reloadSecrets rereads the files. If one is invalid, the previous secrets stay active.
 func (f *serveFlags) reloadSecrets(s *server.Server) {
 	secret, accept, err := f.readSecrets()
 	if err == nil {
@@ -28,11 +28,10 @@ func (f *serveFlags) reloadSecrets(s *server.Server) {
 		f.Log.Error("secrets not reloaded", "error", err, "hint", "the previous secrets stay active; fix the file and send SIGHUP again")
 		return
 	}
-	f.Secret, f.AcceptSecret = secret, accept // the node may have to start again
+	f.Secret, f.AcceptSecret = secret, accept // in case the node restarts
 }
 
-// readSecret reads the secret in the file that a flag names. It warns if every user of the machine
-// may read the file.
+// readSecret reads the secret in the file that a flag names. It warns if the file is world-readable.
 func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
 	b, err := cli.ReadKey(flag, path)
 	if b != nil {
@@ -43,7 +42,7 @@ func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
 
 func (f *serveFlags) warnOfReaders(flag, path string) {
 	info, err := os.Stat(path)
-	// Windows does not say
+	// Windows has no such permission bits.
 	if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" {
 		f.Log.Warn("secret file is world-readable", "setting", "--"+flag, "file", path, "hint", "chmod o-r "+path)
 	}

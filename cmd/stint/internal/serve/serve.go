@@ -1,5 +1,4 @@
-// Package serve has the commands that run a node, `stint serve` and `stint proxy`: their flags, the
-// start, signals and the stop. Package server has the node.
+// Package serve implements `stint serve` and `stint proxy`: their flags, startup, signals and shutdown. The node itself is in package server.
 package serve
 
 import (
@@ -64,7 +63,7 @@ secret. If a file is invalid, its previous version stays active.`,
 	return cmd
 }
 
-// wantTimes refuses times of 0 and less. The node would take 0 for its default.
+// requirePositive rejects durations that are not positive. The node would treat 0 as its default.
 func wantTimes(fl *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		if d, err := fl.GetDuration(name); err != nil || d <= 0 {
@@ -112,8 +111,7 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	}
 }
 
-// start starts the node. The start may take long if a disk does not answer. Then a signal ends it,
-// and start returns neither a server nor an error.
+// start starts the node. Startup can hang on an unresponsive disk. A signal then aborts it, and start returns neither a server nor an error.
 func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 	type result struct {
 		server *server.Server
@@ -139,11 +137,10 @@ func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 	return r.server, startError(r.err)
 }
 
-// lastMoments is how long a start may still take after a signal.
+// startupGrace is how long startup may continue after a signal.
 const lastMoments = time.Second
 
-// startError gives an error its exit code. It prints the mistakes in policies as `stint policy
-// check` does.
+// startError attaches the exit code to an error. It prints policy errors as `stint policy check` does.
 func startError(err error) error {
 	var p *server.PolicyError
 	switch {
@@ -158,9 +155,7 @@ func startError(err error) error {
 	return exit.Failed.With(err)
 }
 
-// settleBind opens the ports for nodes if --checks-bind opens that for callers, --bind says nothing
-// (given is false), and other nodes are to come: this one has a secret, or joins some on other
-// machines. So the image has one command for both, and a node that is alone has only callers.
+// resolveBind binds the peer and gossip ports to all interfaces if --checks-bind does so for checks, --bind is not given, and other nodes are expected: the node has a secret, or joins members on other hosts. So the container image has one command for both cases, and a standalone node exposes only its client ports.
 func (f *serveFlags) settleBind(given bool) {
 	elsewhere := func(join string) bool {
 		host, _, err := net.SplitHostPort(join)
@@ -179,8 +174,7 @@ func (f *serveFlags) settleBind(given bool) {
 	f.alone = len(f.Join) == 0 && !others
 }
 
-// settle reads the files with secrets, and turns flags into settings of the node. It refuses 0
-// where the node would use its default instead.
+// completeConfig reads the secret files and converts flags to the node's configuration. It rejects 0 where the node would silently use its default.
 func (f *serveFlags) settle() (err error) {
 	if f.Port == 0 {
 		return errors.New("--port 0: want a fixed port, because the node also uses the next five")

@@ -17,21 +17,16 @@ import (
 )
 
 const (
-	// usualDrain is the default of --drain. It is less if --leave-timeout is short.
+	// defaultDrain is the default of --drain. A short --leave-timeout reduces it.
 	usualDrain = 5 * time.Second
-	// The drain takes at most one part in drainPart of --leave-timeout. The rest is for handing
-	// over the counts.
+	// The drain takes at most --leave-timeout / drainDivisor. The rest is for the handoff of counters.
 	drainPart = 2
 )
 
-// The system gives a signal to the first thread of a process. If that thread waited for a disk that
-// does not answer, SIGTERM would have no effect. So the first thread only runs the main goroutine,
-// and other threads do all work.
+// The kernel delivers a signal to the main thread. If that thread were blocked on an unresponsive disk, SIGTERM would have no effect. So the main thread is reserved for the main goroutine, and other threads do all the work.
 func init() { runtime.LockOSThread() }
 
-// runUntilStopped waits for the end of a node that runs: a signal, or a failure that the node
-// cannot recover from. Then it stops the node. SIGHUP reloads the policies and the cluster's
-// secrets. An error that wraps server.ErrStartAgain says that the node has to be started again.
+// runUntilStopped waits for a signal or a fatal error, and then stops the node. SIGHUP reloads the policies and the cluster secrets. An error that wraps server.ErrStartAgain means that the node must be restarted.
 func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error {
 	var drain time.Duration
 	var cause error
@@ -69,8 +64,7 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 	return nil
 }
 
-// settleDrain checks --drain. If the operator has not set it (given is false), settleDrain makes it
-// fit into --leave-timeout.
+// resolveDrain validates --drain. If the flag is not given, it picks a value that fits --leave-timeout.
 func (f *serveFlags) settleDrain(given bool) error {
 	most := f.LeaveTimeout / drainPart
 	switch {
@@ -85,9 +79,7 @@ func (f *serveFlags) settleDrain(given bool) error {
 	return nil
 }
 
-// drainAfter returns how long to drain after a signal. Ctrl-C comes from a person who waits. At a
-// terminal no load balancer sends callers there, and a node that is alone has nobody to send them
-// to.
+// drainAfter returns how long to drain after a signal. Ctrl-C comes from a person who is waiting, so it skips the drain on a terminal, where there is no load balancer, and on a standalone node, whose traffic has nowhere else to go.
 func (f *serveFlags) drainAfter(sig os.Signal, alone bool) time.Duration {
 	if sig == syscall.SIGINT && (alone || term.IsTerminal(int(os.Stdin.Fd())) || term.IsTerminal(int(os.Stderr.Fd()))) {
 		return 0

@@ -8,11 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Texts come from strangers: keys, names of nodes, messages. This file makes them harmless for a
-// terminal and for a spreadsheet.
+// Keys, node names and messages are untrusted input. This file escapes them for terminals and spreadsheets.
 
-// Plain returns a text as it is, or quoted if it has characters that move the cursor or end a line
-// or a column of a table.
+// Plain returns s, quoted if it has characters that could move the cursor or break a table.
 func Plain(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)
@@ -20,8 +18,7 @@ func Plain(s string) string {
 	return s
 }
 
-// Visible returns a text of some lines without characters that move the cursor or change the
-// terminal otherwise.
+// Visible replaces the control characters in multi-line text, except newlines and tabs.
 func Visible(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' || unicode.IsPrint(r) {
@@ -31,13 +28,13 @@ func Visible(s string) string {
 	}, s)
 }
 
-// cell returns a text that no spreadsheet takes for a formula, wherever it begins a new cell.
+// cell escapes text against formula injection, wherever a spreadsheet splits cells.
 //
-//   - Characters that cannot be printed, the semicolon and the percent sign are written as in URLs:
-//     %09. Some spreadsheets begin a new cell at a tab or a semicolon.
-//   - A text that begins as a formula gets a ' in front, and so does one that begins with '.
+//   - Unprintable characters, the semicolon and the percent sign are percent-encoded, such as %09.
+//     Some spreadsheets start a new cell at a tab or a semicolon.
+//   - Text that starts like a formula, or with ', is prefixed with '.
 //
-// To get the text back, drop a ' in front, and then decode it as a URL.
+// To recover the text, remove a leading ' and percent-decode the rest.
 func cell(text string) string {
 	var out strings.Builder
 	for len(text) > 0 {

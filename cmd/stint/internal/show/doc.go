@@ -1,3 +1,2 @@
-// Package show writes what commands tell a person: tables for a terminal or a spreadsheet, times,
-// and texts of strangers made harmless.
+// Package show formats the output of commands: tables for terminals and CSV, times, and escaped untrusted text.
 package show

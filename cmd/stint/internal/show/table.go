@@ -12,7 +12,7 @@ import (
 	"golang.org/x/term"
 )
 
-// A Table is written for a person or for a spreadsheet.
+// A Table can be written as aligned text or as CSV.
 type Table struct {
 	headings []string
 	rows     [][]string
@@ -54,10 +54,10 @@ func (t *Table) WriteCSV(w io.Writer) error {
 	return csv.NewWriter(w).WriteAll(t.rows)
 }
 
-// columnGap is the space between columns, and before those that stand below others.
+// columnGap is the space between columns, and the indent of wrapped rows.
 const columnGap = 2
 
-// Write writes the table for a person.
+// Write writes the table as aligned text.
 func (t *Table) Write(w io.Writer) error {
 	width := 0
 	if stdout := int(os.Stdout.Fd()); term.IsTerminal(stdout) {
@@ -66,9 +66,7 @@ func (t *Table) Write(w io.Writer) error {
 	return t.writeIn(width, w)
 }
 
-// writeIn writes the table for a terminal of this width; 0: there is none. If the table is wider,
-// its widest columns stand on lines of their own above the others. So a long key is not broken, and
-// can be copied.
+// writeIn writes the table for a terminal of the given width, or 0 for no limit. If the table is wider, its widest columns go on separate lines above the others, so that a long key stays in one piece and can be copied.
 func (t *Table) writeIn(terminal int, w io.Writer) error {
 	widths := make([]int, len(t.rows[0]))
 	for _, row := range t.rows {
@@ -79,13 +77,16 @@ func (t *Table) writeIn(terminal int, w io.Writer) error {
 	}
 	alone := tooWide(widths, terminal)
 	var out strings.Builder
-	above := make([]string, len(widths)) // what stands above the last row
+	above := make([]string, len(widths)) // the last value printed on a separate line, by column
 	for _, row := range t.rows {
 		line, changed := If(len(alone) > 0, strings.Repeat(" ", columnGap)), false
 		for i, cell := range row {
 			if !slices.Contains(alone, i) {
 				line += fmt.Sprintf("%-*s", widths[i], cell)
-			} else if changed = changed || cell != above[i]; changed {
+				continue
+			}
+			changed = changed || cell != above[i]
+			if changed {
 				out.WriteString(cell + "\n")
 				above[i] = cell
 			}
@@ -96,7 +97,7 @@ func (t *Table) writeIn(terminal int, w io.Writer) error {
 	return err
 }
 
-// tooWide returns the columns that have to stand alone, so that the others fit.
+// tooWide returns the columns that must go on separate lines for the others to fit.
 func tooWide(widths []int, terminal int) (alone []int) {
 	total, left := -columnGap, slices.Clone(widths) // there is no gap behind the last column
 	for _, w := range widths {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// If returns a text, or "" where it does not hold.
+// If returns text if the condition is true, and "" otherwise.
 func If(holds bool, text string) string {
 	if holds {
 		return text
@@ -13,7 +13,7 @@ func If(holds bool, text string) string {
 	return ""
 }
 
-// Several returns a number with its noun, such as `2 lines`.
+// Plural returns a number with its noun, such as `2 lines`.
 func Several(n uint64, noun string) string {
 	return fmt.Sprint(n, " ", noun, If(n != 1, "s"))
 }
@@ -21,7 +21,7 @@ func Several(n uint64, noun string) string {
 // MinuteLayout is how a time is written, to the minute.
 const MinuteLayout = "2006-01-02 15:04"
 
-// Since returns the time of a day, or the day if that is another one. It is UTC.
+// Since formats a Unix time in milliseconds, in UTC: the time of day if it is within the last 12 hours, and otherwise the date.
 func Since(ms int64) string {
 	switch t := time.UnixMilli(ms).UTC(); {
 	case ms == 0:
@@ -33,5 +33,5 @@ func Since(ms int64) string {
 	}
 }
 
-// Moment returns a time of a node's answer.
+// Timestamp formats a Unix time in milliseconds, to the minute.
 func Moment(ms int64) string { return time.UnixMilli(ms).UTC().Format(MinuteLayout + " UTC") }
