@@ -13,10 +13,10 @@ import (
 )
 
 func clusterCommand(ctx context.Context, f *flag.FlagSet, args []string) {
-	port := f.Int("port", 0, "the first node's `port`; the others are 10 higher each (0: free ones)")
+	port := f.Int("port", 0, "`port` of the first node; each further node adds 10 (0: any free ports)")
 	stint := stintFlag(f)
 	policy := f.String("policy", "", "a policy `file` for all nodes")
-	processors := f.Int("processors", 0, "GOMAXPROCS of each node, for several that share a machine (0: as many as it has)")
+	processors := f.Int("processors", 0, "GOMAXPROCS of each node (0: all cores)")
 	nodes := 3
 	if len(args) > 0 {
 		if n, err := strconv.Atoi(args[0]); err == nil {

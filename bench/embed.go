@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// mostEmbedKeys keys have 8 digits at most, and take a GB or so in a limiter.
+	// With maxEmbedKeys, a key has at most 8 digits, and a limiter takes about 1 GB.
 	mostEmbedKeys   = 10_000_000
 	mostEmbedRounds = 10_000
 )
@@ -52,8 +52,7 @@ func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	fmt.Printf("%s\n\n%s", report.ThisMachine(ctx), benchstat(ctx, "-row", "/keys,/gomaxprocs", "-col", "/limiter", figures.Name()))
 }
 
-// benchstat compares benchmarks: ~ stands where a difference may be noise. Its version is pinned
-// beside those of the linters.
+// benchstat compares benchmark results; ~ marks a difference that may be noise. Its version is pinned with those of the linters.
 func benchstat(ctx context.Context, args ...string) string {
 	tools := filepath.Join(try.Get(proc.ModuleRoot(ctx)), ".ci", "tools.mod")
 	return try.Get(proc.Go(ctx, "", nil, append([]string{"tool", "-modfile=" + tools, "benchstat"}, args...)...))

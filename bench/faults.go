@@ -24,14 +24,14 @@ type faultOptions struct {
 }
 
 func (o *faultOptions) flags(f *flag.FlagSet) {
-	f.StringVar(&o.only, "only", "", "`scenarios` to run, NAME,…; split stands for split-15 and all others that begin so (default: all)")
-	f.BoolVar(&o.list, "list", false, "say what scenarios there are, and run none")
-	f.IntVar(&o.runs, "runs", 3, "how often to run each; another node is hit in every run")
-	f.IntVar(&o.of.Keys, "keys", 200, "`keys` to ask for")
-	f.IntVar(&o.of.Callers, "callers", 32, "`callers` that ask one check after another")
-	f.Int64Var(&o.of.Rate, "rate", 1000, "`checks` a second, but where a scenario asks as fast as it can")
-	f.BoolVar(&o.of.Quick, "quick", false, "shorter pauses and splits, and one run unless --runs says otherwise")
-	f.StringVar(&o.json, "json", "", "`file` to write all figures to")
+	f.StringVar(&o.only, "only", "", "`scenarios` to run, NAME,…; a prefix such as split selects split-15 and the like (default: all)")
+	f.BoolVar(&o.list, "list", false, "list the scenarios and exit")
+	f.IntVar(&o.runs, "runs", 3, "number of runs of each scenario; each run targets a different node")
+	f.IntVar(&o.of.Keys, "keys", 200, "number of `keys`")
+	f.IntVar(&o.of.Callers, "callers", 32, "number of concurrent `callers`")
+	f.Int64Var(&o.of.Rate, "rate", 1000, "`checks` per second, except in scenarios with maximum load")
+	f.BoolVar(&o.of.Quick, "quick", false, "shorten pauses and network partitions, and default to one run")
+	f.StringVar(&o.json, "json", "", "write the results to this `file`")
 	f.StringVar(&o.binary, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
 	f.StringVar(&o.old, "old", "", "the `binary` that upgrades begin with (default: build commit "+proc.Released+" from this clone)")
 	f.StringVar(&o.more, "flags", "", "further `flags` for every node, such as '--patience 2'")
@@ -72,8 +72,7 @@ type faultsReport struct {
 	Rows []*fault.Row `json:"rows"`
 }
 
-// faultsCommand runs the scenarios, one row each and run, and prints the table. It is an error when
-// a row has failed.
+// faultsCommand runs the scenarios and prints a row for each run. It fails if any row does.
 func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &faultOptions{}
 	o.flags(f)
@@ -112,8 +111,7 @@ func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	}
 }
 
-// runAll runs each scenario so many times, all of them once before any a second time. Runs of one
-// scenario stand together in the rows.
+// runAll runs all scenarios once, then all again, and so on. The rows are grouped by scenario.
 func (o *faultOptions) runAll(ctx context.Context, chosen []fault.Scenario) []*fault.Row {
 	var planned time.Duration
 	for _, s := range chosen {

@@ -16,15 +16,14 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// loadCommand loads servers that already run. The servers' processor time is not known here, so it
-// is not shown.
+// loadCommand sends load to servers that are already running. Their CPU time is unknown, so it is not shown.
 func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
 	o.flagsOf(f, "callers", "arrivals", "seed", "json")
 	o.rounds = 1
-	addrs := f.String("addr", "127.0.0.1:7070", "addresses to ask in turn, separated by commas: all nodes of one cluster")
-	text := f.String("workload", "uniform", "what to ask; see help")
-	f.DurationVar(&o.duration, "duration", 10*time.Second, "how long")
+	addrs := f.String("addr", "127.0.0.1:7070", "comma-separated addresses of the cluster's nodes, which are called in turn")
+	text := f.String("workload", "uniform", "workload to send; see help")
+	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of the load")
 	parse(f, args, 0)
 	o.check(f)
 	it := parseItem(*text)
@@ -46,12 +45,12 @@ func newWorkload(name string, batch, callers int, seed uint64) *load.Workload {
 const (
 	usageCallers = 64
 	usagePrefix  = "user="
-	// usageMost keeps the whole load within the minute that /v1/top is about.
+	// maxUsageDuration keeps the whole load within the minute that /v1/top covers.
 	usageMost = 40 * time.Second
 )
 
 func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
-	keys := f.Int("keys", 1_000_000, "how many `keys`, of which a few are asked for much more often than most")
+	keys := f.Int("keys", 1_000_000, "number of `keys`, with a Zipf distribution")
 	nodes := f.Int("nodes", 3, "how many `nodes`")
 	duration := f.Duration("duration", 20*time.Second, "how long, 40s at most")
 	stint := stintFlag(f)
@@ -88,11 +87,11 @@ func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		wrong += said.compare(page.name, s)
 	}
 	if wrong > 0 {
-		try.To(errors.New("FAILED: the nodes say something else than was sent"))
+		try.To(errors.New("FAILED: the reported usage differs from what was sent"))
 	}
 }
 
-// A usageList is what a page says of the busiest keys, and of all others.
+// A usageList is a report of the busiest keys, with a bound on all others.
 type usageList struct {
 	Entries []struct {
 		Key                          string
@@ -103,8 +102,7 @@ type usageList struct {
 	UnseenHits uint64 `json:"unseen_hits"`
 }
 
-// compare prints what the list says beside what was sent. It returns of how many keys it says
-// something wrong.
+// compare prints the list beside what was sent, and returns the number of keys that it gets wrong.
 func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 	sent := func(key uint32) (allowed, denied, hits uint64) {
 		asked, admitted := s.Account.Of(key)
@@ -116,7 +114,7 @@ func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 	listed := map[uint32]bool{}
 	for i, e := range said.Entries {
 		k, err := strconv.ParseUint(strings.TrimPrefix(e.Key, usagePrefix), 10, 32)
-		if err != nil || k >= uint64(s.Workload.Keys) { // nobody has sent it
+		if err != nil || k >= uint64(s.Workload.Keys) { // never sent
 			wrong++
 			continue
 		}
@@ -129,7 +127,7 @@ func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 			table.Add(e.Key, e.Allowed, allowed, e.Denied, denied, e.Hits, hits, fmt.Sprintf("%d, %d hits", e.Error, e.HitsError))
 		}
 	}
-	var missing uint64 // the most requests of a key without an entry
+	var missing uint64 // the highest request count of an unlisted key
 	for k := range uint32(s.Workload.Keys) {
 		if allowed, denied, hits := sent(k); !listed[k] {
 			missing = max(missing, allowed+denied)

@@ -1,36 +1,31 @@
-// Bench measures Stint, beside others, on the machine it runs on: `go run ./bench help` lists its
-// commands.
+// Bench compares Stint with other rate limiters on the local machine. `go run ./bench help` lists its commands.
 //
-// Each command has its own file. The parts are packages: proc starts and ends processes, load asks
-// and keeps account, report shows, fault does to a cluster what can happen to one, embed compares
-// limiters inside one program.
+// Package proc manages processes, load generates and verifies load, report prints results, fault injects faults into a cluster, and embed compares in-process limiters.
 //
-// How it measures, and why:
+// Method:
 //
-//   - Each server is a process of its own. This process generates the load. The cost of a check is
-//     the processor time of all nodes, as the kernel counts it, divided by the number of checks
-//     that they answered. The rate of checks alone would not show it: on a small machine it depends
-//     on the generator as much as on the server.
+//   - Each server is a separate process, and this process generates the load. The cost of a check is
+//     the CPU time of all nodes, as the kernel counts it, divided by the checks that they decided.
+//     Throughput alone would not show it: on a small machine it depends as much on the generator.
 //
 //   - Servers take turns within a round, and rounds repeat: echo, Redis, Stint, echo, Redis, Stint.
-//     Other programs may slow the machine down for some minutes. So a ratio compares two
-//     measurements that are only seconds apart.
+//     Other programs may slow the machine down for minutes, so a ratio compares two measurements
+//     that are only seconds apart.
 //
-//   - The echo shows the least that a check can cost. It has the same HTTP server, decodes the same
-//     request in the usual way, and always gives the same answer. What Stint costs more is the
-//     price of rate limiting.
+//   - The echo is the baseline. It has the same HTTP server, decodes the same request in the usual
+//     way, and returns a constant response. What Stint costs beyond that is the cost of rate limiting.
 //
-//   - Clusters of several kinds (nodes, backups, leases) run one after another, because idle
-//     clusters would take processor time. Each takes turns with an echo. Only compare their ratios
-//     to the echo, and not their figures.
+//   - Cluster variants (nodes, replication, leases) run one after another, because idle clusters
+//     would take CPU time. Each takes turns with an echo. Compare only their ratios to the echo, not
+//     their absolute numbers.
 //
-//   - Each workload compares the hits that were admitted with those that the limits allow. If there
-//     are too many or too few, the row says FAILED, and the exit status is 1.
+//   - Each workload compares the admitted hits with those that the limits allow. If there are too
+//     many or too few, the row says FAILED, and the exit status is 1.
 //
 //   - With --rtt or --loss each node has a network namespace, and a relay delays and drops the
 //     packets between them.
 //
-// It does not use several machines, and does not judge whether a figure is good.
+// It uses only one machine, and does not judge whether a result is good.
 package main
 
 import (
@@ -49,41 +44,40 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A command can follow `go run ./bench`. Its steps fail as package try has it.
+// A command is a subcommand of `go run ./bench`. It reports errors through package try.
 type command struct {
 	name, args, about string
 	run               func(ctx context.Context, f *flag.FlagSet, args []string)
 }
 
-// commands is a function and not a variable, because the command help is in the list and prints it.
+// commands is a function because help refers to the list, so a variable would be an initialization cycle.
 func commands() []command {
 	return []command{
-		{"run", "[flags]", "start the echo, rivals and a cluster, load them in turn, print the table", runCommand},
-		{"doors", "[flags]", "single checks through each of Stint's doors, and requests through proxies", doorsCommand},
-		{"faults", "[--only NAME,…] [flags]", "kill, stop, cut off and restart nodes under load, print what it has cost", faultsCommand},
-		{"handoff", "[--lines N] [flags]", "fill a cluster with lines, have a node join and leave, print how long that took and froze", handoffCommand},
-		{"memory", "[--keys N] [flags]", "fill a node with keys, print bytes a line and how long it stood still", memoryCommand},
-		{"refusals", "[flags]", "send compressed, huge and unfinished bodies from refused callers, print their cost and what others get", refusalsCommand},
-		{"embed", "[--keys N] [flags]", "compare Stint inside a program with go-chi/httprate, sethvargo/go-limiter and a map of x/time/rate", embedCommand},
-		{"compare", "OLD.json NEW.json", "what has changed between the figures of two runs, and is it more than noise", compareCommand},
-		{"show", "[--plots DIR] FILE.json", "print the tables of an earlier run again, and draw its plots", showCommand},
-		{"usage", "[--keys N] [flags]", "load a cluster, hold what stint top and stint usage say against what was sent", usageCommand},
-		{"load", "--addr HOST:PORT,… [flags]", "load servers that already run", loadCommand},
-		{"cluster", "[N] [flags]", "start N (3) stint processes and keep them until Ctrl-C", clusterCommand},
-		{"demo", "[flags]", "start three nodes, show that they count together, keep them until Ctrl-C", demoCommand},
-		{"echo", "[--addr HOST:PORT]", "be the echo: decode a check, always say yes", echoCommand},
-		{"backend", "[--addr HOST:PORT]", "be a small API behind the proxies that are measured", backendCommand},
-		{"reverseproxy", "[--backend URL]", "be Go's own reverse proxy, without limits", reverseProxyCommand},
-		{"help", "", "this", func(context.Context, *flag.FlagSet, []string) { printHelp(os.Stdout) }},
+		{"run", "[flags]", "benchmark a cluster against the echo and other rate limiters", runCommand},
+		{"doors", "[flags]", "benchmark each integration, and requests through proxies", doorsCommand},
+		{"faults", "[--only NAME,…] [flags]", "kill, pause, isolate and restart nodes under load, and report the cost", faultsCommand},
+		{"handoff", "[--lines N] [flags]", "measure the handoff of counters when a node joins and leaves", handoffCommand},
+		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
+		{"refusals", "[flags]", "measure the cost of hostile request bodies from denied callers", refusalsCommand},
+		{"embed", "[--keys N] [flags]", "compare embedded Stint with httprate, go-limiter and x/time/rate", embedCommand},
+		{"compare", "OLD.json NEW.json", "compare the results of two runs with benchstat", compareCommand},
+		{"show", "[--plots DIR] FILE.json", "print the tables of an earlier run, and draw its plots", showCommand},
+		{"usage", "[--keys N] [flags]", "compare stint top and stint usage with the load that was sent", usageCommand},
+		{"load", "--addr HOST:PORT,… [flags]", "send load to running servers", loadCommand},
+		{"cluster", "[N] [flags]", "run N nodes (default 3) until Ctrl-C", clusterCommand},
+		{"demo", "[flags]", "run three nodes until Ctrl-C, and show that they share counters", demoCommand},
+		{"echo", "[--addr HOST:PORT]", "run the echo, which decodes checks and always allows them", echoCommand},
+		{"backend", "[--addr HOST:PORT]", "run a small API as the backend of the measured proxies", backendCommand},
+		{"reverseproxy", "[--backend URL]", "run Go's standard reverse proxy, without limits", reverseProxyCommand},
+		{"help", "", "print this help", func(context.Context, *flag.FlagSet, []string) { printHelp(os.Stdout) }},
 	}
 }
 
-// errUsage is for commands and flags that do not exist: exit status 2.
+// errUsage marks a usage error, which has exit status 2.
 var errUsage = errors.New("see: go run ./bench help")
 
 func main() {
-	// The first Ctrl-C ends the work, and with it, by defer, all processes; a second one ends this
-	// process at once, and the kernel ends the rest.
+	// The first Ctrl-C cancels the work, and deferred calls stop all child processes. A second one exits immediately, and the kernel kills the children.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	err := dispatch(ctx, os.Args[1:])
@@ -125,7 +119,7 @@ func printHelp(w io.Writer) {
 	fmt.Fprint(w, load.Help())
 }
 
-// parse reads a command's flags. After them, at most `most` arguments may follow.
+// parse parses a command's flags, which at most maxArgs arguments may follow.
 func parse(f *flag.FlagSet, args []string, most int) {
 	f.SetOutput(os.Stderr)
 	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
@@ -136,7 +130,7 @@ func parse(f *flag.FlagSet, args []string, most int) {
 	refuse(f.NArg() > most, "%q is one too many", f.Arg(most))
 }
 
-// refuse ends a command that was called in a wrong way.
+// usageErrorIf ends the command with a usage error if wrong is true.
 func refuse(wrong bool, format string, args ...any) {
 	if wrong {
 		try.To(fmt.Errorf("%s; %w", fmt.Sprintf(format, args...), errUsage))
@@ -151,8 +145,7 @@ func stintFlag(f *flag.FlagSet) *string {
 	return f.String("stint", "", proc.StintUsage)
 }
 
-// begin returns a group of processes for a command, and the binary of stint: the one that was
-// named, or one that it builds.
+// setUp returns a process group for a command, and the stint binary: the named one, or a new build.
 func begin(ctx context.Context, named string) (g *proc.Group, binary string) {
 	g = try.Get(proc.NewGroup())
 	binary, err := proc.Stint(ctx, g.Dir, named)

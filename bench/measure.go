@@ -22,8 +22,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// warm is how long a server gets load before the first measured round of a workload. In this time
-// connections open, keys are seen for the first time, and pools fill.
+// warmUpTime is how long a server gets load before the first measured round of a workload, so that connections open, keys are created and pools fill.
 const warm = 500 * time.Millisecond
 
 // A measurement runs a plan against groups of servers, one group after another.
@@ -47,8 +46,7 @@ func newMeasurement(ctx context.Context, o *options, command string, planned tim
 	}
 }
 
-// A contest is one server under one workload. Its session stays open over all rounds. So it keeps
-// its connections, its keys and its account of admitted hits.
+// A trial is one server under one workload. Its session stays open across rounds, so it keeps its connections, keys and account.
 type contest struct {
 	*server
 	session *load.Session
@@ -86,7 +84,7 @@ func (m *measurement) group(ctx context.Context, x group) {
 		defer s.target.Close()
 		m.lab.servers = append(m.lab.servers, s)
 	}
-	if len(m.lab.servers) == 0 || (x.name != "" && len(m.lab.servers) == 1) { // an echo alone says nothing
+	if len(m.lab.servers) == 0 || (x.name != "" && len(m.lab.servers) == 1) { // an echo alone has nothing to compare with
 		return
 	}
 	for _, it := range x.plan {
@@ -94,9 +92,7 @@ func (m *measurement) group(ctx context.Context, x group) {
 	}
 }
 
-// skip reports whether a server is left out because of an error, and notes why: the others are
-// still measured. Any error of Stint and of the echo ends the run, unless they are unable to do
-// what is asked.
+// skip reports whether an error makes the run leave out a server, and records why. An error of Stint or the echo ends the run, unless it is load.Unsupported.
 func (m *measurement) skip(ctx context.Context, server, what string, err error) bool {
 	try.To(ctx.Err())
 	var unable load.Unable
@@ -126,8 +122,7 @@ func (m *measurement) item(ctx context.Context, it item) {
 	var contests []*contest
 	for i, s := range m.lab.servers {
 		m.progress.Step(warm, "%s: warming %s", name, s.name)
-		// Servers may lead to the same cluster, so each has keys of its own, which are of the same
-		// length.
+		// Servers may share a cluster, so each gets its own keys, all of the same length.
 		session, err := load.NewSession(s.target, w, fmt.Sprintf("%s/%s/%c/", m.run, it.text, 'a'+i), m.o.callers)
 		if err == nil {
 			defer session.Close()
@@ -171,10 +166,7 @@ func rowOf(contests []*contest, name string) *report.Row {
 	return nil
 }
 
-// round runs one measured round of one server. It reads the processor time right before the first
-// request and right after the last answer, so the time covers exactly the requests that are
-// counted. It reads the number of allocations before and after that, and subtracts those that the
-// reading itself causes (server.scrape).
+// round runs one measured round of one server. It reads the CPU time just before the first request and just after the last response, so that it covers exactly the counted requests. It reads the allocations outside that period, and subtracts those of the scrape itself (server.scrape).
 func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	allocated := c.metrics(ctx)[mallocs]
 	before := c.cpu()
@@ -209,7 +201,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	}
 }
 
-// count brings some keys to their limit, and compares what was admitted with what was due.
+// verify exhausts some keys, and compares the admitted hits with those due.
 func (c *contest) count(ctx context.Context) {
 	c.session.Finish(ctx)
 	v := c.session.Verdict()

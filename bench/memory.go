@@ -21,12 +21,11 @@ import (
 const (
 	// With maxMemoryKeys keys, this process and the node fit into 24 GiB.
 	maxMemoryKeys = 50_000_000
-	// A probe sends probeRate checks a second, so it notices a pause of a millisecond. It has
-	// probeCallers callers, so it can send the next check on time even if answers are late.
+	// A probe sends probeRate checks per second, so it detects a stall of a millisecond. Its probeCallers callers let it send on time even if responses are late.
 	probeRate, probeCallers = 1000, 32
 	// maxStep limits the length of a step, because a probe allocates a queue for all checks of a step.
 	maxStep = 10 * time.Minute
-	// So many callers fill and load the node, so many keys at a time.
+	// The number of callers that fill and load the node, and their batch size.
 	memoryCallers, memoryBatch = 8, 100
 )
 
@@ -40,11 +39,10 @@ type memoryOptions struct {
 func (o *memoryOptions) flags(f *flag.FlagSet) {
 	f.IntVar(&o.keys, "keys", 5_000_000, "how many `keys` to fill the node with")
 	f.StringVar(&o.stintFlags, "stint-flags", "", "further `flags` for the node")
-	// Less than a node can do. If all cores were busy, the probes would measure how long they wait
-	// for a core, not for the node.
+	// The default is below a node's capacity. If all cores were busy, the probes would measure the wait for a core, not for the node.
 	f.Float64Var(&o.rate, "rate", 100_000, "keys a second to fill and load it with, 100 a request")
-	f.DurationVar(&o.rest, "rest", 10*time.Second, "how long to leave the full node alone, but for the probes")
-	f.DurationVar(&o.load, "load", 10*time.Second, "how long to load it then")
+	f.DurationVar(&o.rest, "rest", 10*time.Second, "how long the full node gets only probes")
+	f.DurationVar(&o.load, "load", 10*time.Second, "how long the full node gets load afterward")
 }
 
 func (o *memoryOptions) check() {
@@ -59,7 +57,7 @@ func memoryCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &memoryOptions{}
 	o.flags(f)
 	stint := stintFlag(f)
-	file := f.String("json", "", "write the figures to this `file` (default out/memory-TIME.json)")
+	file := f.String("json", "", "write the results to this `file` (default out/memory-TIME.json)")
 	parse(f, args, 0)
 	o.check()
 	g, binary := begin(ctx, *stint)
@@ -69,17 +67,16 @@ func memoryCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	show(rep, cmp.Or(*file, usualFile("memory", rep)))
 }
 
-// A filling is the state of one measurement.
+// A memoryRun is the state of one measurement.
 type filling struct {
 	node     *server
-	probes   [2]*load.Session // of the node, and of the echo. Each asks for one key again and again.
+	probes   [2]*load.Session // for the node and the echo; each checks one key repeatedly
 	failed   error            // the first check of a probe that failed
 	progress *report.Progress
 	m        *report.Memory
 }
 
-// measure starts one node and an echo, fills the node, leaves it alone, loads it, and looks at it
-// in each step.
+// measure starts a node and an echo. It fills the node, lets it idle and loads it, and records each step.
 func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memory {
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
@@ -120,8 +117,7 @@ func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memo
 	return fl.m
 }
 
-// bad says what is wrong if hits were counted wrongly, a check failed, or the node has fewer lines
-// than keys.
+// problem describes miscounted hits, failed checks or missing counters, or returns "".
 func (fl *filling) bad(v load.Verdict) string {
 	switch filled := fl.m.Steps[1]; {
 	case !v.Exact():
@@ -136,8 +132,7 @@ func (fl *filling) bad(v load.Verdict) string {
 	return ""
 }
 
-// step calls do while the probes send their checks. Then it records the latencies, and the node's
-// memory and lines. do returns how many checks a second it sent; 0: none.
+// step calls do while the probes run. Then it records the latencies, and the node's memory and counters. do returns its rate of checks per second, or 0.
 //
 // A probe's check is due each millisecond, and its latency counts from that time, even if it is
 // sent later. So a pause of the server or of the machine shows in the latency of every check that
@@ -165,7 +160,7 @@ func (fl *filling) step(ctx context.Context, name string, takes time.Duration, d
 }
 
 func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
-	lines := f.Int("lines", 5_000_000, "how many `keys` to spend on first, each a line and its copy")
+	lines := f.Int("lines", 5_000_000, "number of `keys` to create first, each with one counter and its replica")
 	nodes := f.Int("nodes", 3, "`nodes` that there are before another joins")
 	stint := stintFlag(f)
 	parse(f, args, 0)
@@ -216,12 +211,11 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 type handoff struct {
 	*proc.Cluster
 	table report.Table
-	// seen has the last metrics of each node, by its name, also of one that has ended since.
+	// seen has the latest metrics of each node by name, including nodes that have exited.
 	seen map[string]map[string]float64
 }
 
-// step does something, and adds a line: how long it took, and what the nodes have handed over
-// meanwhile.
+// step calls do, and adds a row with its duration and what the nodes handed off meanwhile.
 func (h *handoff) step(ctx context.Context, what string, do func()) {
 	h.look(ctx, h.Running()...)
 	before, began := h.totals(), time.Now()
@@ -239,7 +233,7 @@ func (h *handoff) copied(ctx context.Context) {
 	defer cancel()
 	try.To(proc.Until(ctx, func() error {
 		if n := h.Sum(ctx)["stint_backup_pending"]; n > 0 {
-			return fmt.Errorf("%.0f partitions have no whole copy yet", n)
+			return fmt.Errorf("%.0f partitions have no complete replica yet", n)
 		}
 		return nil
 	}))

@@ -8,15 +8,13 @@ import (
 )
 
 const (
-	// defaultPlan is what `run` measures: every workload one check at a time, the two where batches
-	// matter, and an open loop at a half and at four fifths of the first row's rate. At a half
-	// queues are short, and latency is the server's own.
+	// defaultPlan is what `run` measures: every workload with single checks, the two where batches matter, and open loops at 50% and 80% of the first row's rate. At 50%, queues are short and the latency is the server's own.
 	defaultPlan = "uniform,zipf,hot,over,mixed,uniform/100,hot/100,uniform@50%,uniform@80%"
 
-	// fullPlan is that of `run --all`: besides, other batch sizes and numbers of keys, for the curves.
+	// fullPlan is for `run --all`. It adds batch sizes and numbers of keys for the plots.
 	fullPlan = defaultPlan + ",uniform/10,uniform/1000,over/100,mixed/100,hot@50%,uniform:1k/100,uniform:10k/100,uniform:1m/100"
 
-	// variantPlan is what `run` measures of other clusters than the first.
+	// variantPlan is what `run` measures on each cluster after the first.
 	variantPlan = "uniform,hot,mixed,uniform/100,uniform@50%"
 )
 
@@ -36,8 +34,7 @@ type loadID struct {
 
 func (it item) open() bool { return it.percent > 0 || it.rate > 0 }
 
-// parsePlan reads a list of items. The names of workloads are looked at later, by load.NewWorkload.
-// An item in open loop at a percentage needs the same workload in closed loop before it.
+// parsePlan parses a list of items. load.NewWorkload validates the names later. An open loop at a percentage must follow the closed loop of the same workload.
 func parsePlan(text string) (plan []item) {
 	for t := range strings.SplitSeq(text, ",") {
 		it := parseItem(strings.TrimSpace(t))
@@ -78,11 +75,10 @@ type variant struct {
 	off   [len(switches)]bool
 }
 
-// String names what is not as usual, "" if all is.
+// String lists the non-default settings, or returns "".
 func (v variant) String() string { return strings.Join(v.unlike(variant{nodes: v.nodes}), ", ") }
 
-// args are the flags of its nodes. What is on by default is not said, so that older binaries can be
-// measured too.
+// args returns the nodes' flags. Defaults are omitted, so that older binaries can be measured too.
 func (v variant) args() []string {
 	var a []string
 	for i, off := range v.off {
@@ -93,7 +89,7 @@ func (v variant) args() []string {
 	return a
 }
 
-// unlike says in what v is not like another.
+// diff lists how v differs from other.
 func (v variant) unlike(other variant) []string {
 	var s []string
 	if v.nodes != other.nodes {
@@ -107,9 +103,7 @@ func (v variant) unlike(other variant) []string {
 	return s
 }
 
-// A group is those servers that are measured in turn: the rivals and one cluster. All groups have
-// an echo of their own, to which they are compared, so that it does not matter at which minute of
-// the run each had its turn, and no idle cluster takes processor time from another.
+// A group is a set of servers that are measured in turn: the competitors and one cluster. Each group is compared with its own echo, so it does not matter when it runs, and no idle cluster takes CPU time from another.
 type group struct {
 	name    string // "" is the first
 	servers []string
@@ -117,9 +111,7 @@ type group struct {
 	plan    []item
 }
 
-// groups returns the first group, with all servers and the whole plan, and one more for each
-// further value of --nodes, --backups and --leases, in which one thing is different from the first;
-// with --cross, one for each combination.
+// groups returns the first group, with all servers and the whole plan, and one group for each further value of --nodes, --backups and --leases. With --cross there is one for each combination.
 func (o *options) groups() []group {
 	variants, other := o.variants(), parsePlan(o.others)
 	groups := []group{{servers: strings.Split(o.servers, ","), variant: variants[0], plan: parsePlan(o.workloads)}}

@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// redis starts the system's redis-server, in memory only: no snapshots, no log of writes.
+// redis starts the system's redis-server without persistence.
 func (l *lab) redis() *server {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
@@ -54,8 +54,7 @@ func (l *lab) redisInOneZone(path string) *server {
 // in November 2026.
 const ratelimitVersion = "v1.4.1-0.20260122083618-3fb702589d36"
 
-// ratelimit starts envoyproxy/ratelimit over the Redis that runs already; the processor time of
-// both counts.
+// ratelimit starts envoyproxy/ratelimit on the running Redis. The CPU time of both counts.
 func (l *lab) ratelimit() *server {
 	redis := l.find("redis")
 	if redis == nil {
@@ -67,7 +66,7 @@ func (l *lab) ratelimit() *server {
 	root := filepath.Join(l.Dir, "ratelimit")
 	try.To(os.MkdirAll(filepath.Join(root, "config"), 0o755))
 	try.To(os.WriteFile(filepath.Join(root, "config", "bench.yaml"), load.RatelimitConfig(), 0o644))
-	base := try.Get(proc.FreePort()) // the first of a family
+	base := try.Get(proc.FreePort()) // the first of a range
 	addr := proc.Loopback(base)
 	s := l.serve(addr, &load.Ratelimit, proc.Spec{Name: "ratelimit", Path: binary, Env: []string{
 		"HOST=127.0.0.1", "GRPC_HOST=127.0.0.1", "DEBUG_HOST=127.0.0.1",
@@ -81,8 +80,7 @@ func (l *lab) ratelimit() *server {
 
 func ratelimitBinary() string { return cached("ratelimit-"+ratelimitVersion, "service_cmd") }
 
-// cached returns the path of a rival's binary in the user's cache directory, or in the temporary
-// one if there is none.
+// cached returns the path of a competitor's binary in the user's cache directory, or in the temporary directory if there is none.
 func cached(dir, name string) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -91,8 +89,7 @@ func cached(dir, name string) string {
 	return filepath.Join(cache, "stint-bench", dir, name)
 }
 
-// buildOnce runs the go command in dir, unless the binary is there. `go install` puts it beside the
-// others of its directory.
+// buildOnce runs the go command in dir, unless the binary exists. `go install` writes to the binary's directory.
 func (l *lab) buildOnce(binary, dir string, args ...string) {
 	if _, err := os.Stat(binary); err == nil {
 		return
@@ -106,9 +103,7 @@ func (l *lab) buildOnce(binary, dir string, args ...string) {
 // gubernatorVersion is that of .ci/gubernator/go.mod.
 const gubernatorVersion = "v2.13.0"
 
-// gubernator starts a cluster of gubernator, which is asked by its own protocol. With --gubernator
-// it returns the one that listens there: that is nobody's child, so its processor time is not
-// known.
+// gubernator starts a gubernator cluster. With --gubernator it uses the one at that address, whose CPU time is unknown.
 func (l *lab) gubernator() *server {
 	s := &server{nodes: 1, counts: true}
 	addrs := []string{l.o.gubernator}
@@ -136,10 +131,9 @@ func (l *lab) gubernator() *server {
 	return s
 }
 
-// The proxies stand before a small API. The processor time of the API does not count, so what is
-// shown is the proxy's, and that of the nodes which it asks.
+// The proxies run in front of a small API. Its CPU time is excluded, so a row shows that of the proxy and of the nodes that it calls.
 
-// backend starts the API, which is also asked without a proxy.
+// backend starts the API, which is also measured without a proxy.
 func (l *lab) backend() *server {
 	s := l.self("backend", &load.API, nil)
 	s.procs = nil
@@ -168,7 +162,7 @@ func (l *lab) caddy() *server {
 	})
 }
 
-// stintProxy starts a cluster of `stint proxy` before the API.
+// stintProxy starts a cluster of `stint proxy` in front of the API.
 func (l *lab) stintProxy() *server {
 	listen := map[string]string{} // by the node's name
 	var addrs []string
@@ -184,9 +178,7 @@ func (l *lab) stintProxy() *server {
 	return s
 }
 
-// nginx starts nginx before the API, with the configuration of docs/integrations/nginx.md. It asks
-// the nodes of the cluster whose doors are open. It keeps its connections to the API only if it is
-// told to.
+// nginx starts nginx in front of the API, with the configuration of docs/integrations/nginx.md. It calls the group's shared cluster. With keepalive, it reuses its connections to the API.
 func (l *lab) nginx(name string, keeps bool) *server {
 	s, api := l.shared(), l.api()
 	p, addr, err := l.StartNginx(l.ctx, name, api, s.cluster.Checks(), func(site string) string {

@@ -30,20 +30,22 @@ type options struct {
 }
 
 func (o *options) flags(f *flag.FlagSet) {
-	f.DurationVar(&o.duration, "duration", 2*time.Second, "length of one measured stretch")
+	f.DurationVar(&o.duration, "duration", 2*time.Second, "length of one measured interval")
 	f.IntVar(&o.rounds, "rounds", 5, "how often each workload is measured on each server, in turn")
 	f.StringVar(&o.workloads, "workloads", defaultPlan, "what to measure; see help")
 	f.StringVar(&o.others, "variant-workloads", variantPlan, "what to measure of the clusters after the first")
-	f.StringVar(&o.servers, "servers", "echo,redis,stint", "whom to measure, in this order: echo, echoes (one for each node), redis, ratelimit, gubernator, stint, stint-tls (its callers speak TLS), stint-two-copies; "+
-		"Stint's other doors: stint-auth, stint-resp, stint-gubernator, stint-rls, stint-ext-authz; requests through a proxy: backend (without one), reverseproxy, caddy, stint-proxy, stint-nginx, stint-nginx-keepalive")
-	f.IntVar(&o.callers, "callers", 64, "callers at the same time")
-	f.IntVar(&o.port, "port", 0, "the first node's `port`; the others are 10 higher each (0: free ones)")
+	f.StringVar(&o.servers, "servers", "echo,redis,stint",
+		"servers to measure, in order: echo, echoes (one per node), redis, ratelimit, gubernator, stint, stint-tls, stint-two-copies; "+
+			"Stint's other integrations: stint-auth, stint-resp, stint-gubernator, stint-rls, stint-ext-authz; "+
+			"proxies: backend (no proxy), reverseproxy, caddy, stint-proxy, stint-nginx, stint-nginx-keepalive")
+	f.IntVar(&o.callers, "callers", 64, "number of concurrent callers")
+	f.IntVar(&o.port, "port", 0, "`port` of the first node; each further node adds 10 (0: any free ports)")
 	f.StringVar(&o.arrivals, "arrivals", "poisson", "open loop: poisson or constant")
-	f.Uint64Var(&o.seed, "seed", 1, "of keys and arrivals")
-	f.StringVar(&o.json, "json", "", "write the figures to this `file` (default out/bench-TIME.json)")
+	f.Uint64Var(&o.seed, "seed", 1, "random seed for keys and arrivals")
+	f.StringVar(&o.json, "json", "", "write the results to this `file` (default out/bench-TIME.json)")
 	f.StringVar(&o.plots, "plots", "", "draw plots into this `directory`")
 	f.BoolVar(&o.keep, "keep-logs", false, "leave the servers' logs in place")
-	f.BoolVar(&o.quick, "quick", false, "one round of half-second stretches: does it work at all? The figures mean little")
+	f.BoolVar(&o.quick, "quick", false, "smoke test with one round of half-second intervals; the results are not meaningful")
 	f.BoolVar(&o.all, "all", false, "the whole matrix: all servers, batch sizes, numbers of keys, 3, 1 and 5 nodes, backups and leases on and off, memory (half an hour)")
 
 	f.StringVar(&o.stint, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
@@ -54,9 +56,9 @@ func (o *options) flags(f *flag.FlagSet) {
 	}
 	o.distance.Flags(f)
 	f.BoolVar(&o.cross, "cross", false, "each combination of --nodes, --backups and --leases, not one change at a time")
-	f.IntVar(&o.processors, "processors", 0, "GOMAXPROCS of each node, and of each of the echoes, that share a machine (0: as many as it has)")
-	f.StringVar(&o.gubernator, "gubernator", "", "`HOST:PORT` for gRPC of a gubernator that runs already, to ask it and start none")
-	f.IntVar(&o.memory, "memory", 0, "in the end, fill a node with so many `keys`, as the command memory does (0: don't)")
+	f.IntVar(&o.processors, "processors", 0, "GOMAXPROCS of each node and of each of the echoes (0: all cores)")
+	f.StringVar(&o.gubernator, "gubernator", "", "use the gubernator with this gRPC `HOST:PORT` instead of starting one")
+	f.IntVar(&o.memory, "memory", 0, "also run the memory command with this many `keys` (0: skip it)")
 }
 
 func (o *options) check(f *flag.FlagSet) {
@@ -95,7 +97,7 @@ func (o *options) flagsOf(f *flag.FlagSet, names ...string) {
 	}
 }
 
-// unsaid sets flags that were not given.
+// setDefaults sets the flags that were not given.
 func unsaid(f *flag.FlagSet, values map[string]string) {
 	f.Visit(func(f *flag.Flag) { delete(values, f.Name) })
 	for name, value := range values {
@@ -119,7 +121,7 @@ func (o *options) run(ctx context.Context, command string, groups []group) {
 	stint := o.memory > 0
 	for _, g := range groups {
 		for _, it := range g.plan {
-			newWorkload(it.name, it.batch, o.callers, o.seed) // a wrong name should not be found after minutes
+			newWorkload(it.name, it.batch, o.callers, o.seed) // reject a wrong name now, not after minutes
 		}
 		planned += time.Duration(len(g.plan)*len(g.servers)) * (warm + time.Duration(o.rounds)*o.duration)
 		stint = stint || slices.ContainsFunc(g.servers, func(s string) bool { return strings.HasPrefix(s, "stint") })
@@ -143,7 +145,7 @@ func (o *options) run(ctx context.Context, command string, groups []group) {
 			m.rep.Memory = append(m.rep.Memory, memory.measure(ctx, o.stint))
 		}
 	})
-	if len(m.rep.Rows) > 0 { // what was measured until a failure is shown all the same
+	if len(m.rep.Rows) > 0 { // show partial results after a failure
 		wrong := try.Catch(func() { show(m.rep, cmp.Or(o.json, usualFile("bench", m.rep))) })
 		draw(m.rep, o.plots)
 		err = cmp.Or(err, wrong)
@@ -185,9 +187,7 @@ func readReports(f *flag.FlagSet, args []string, files int) (all []*report.Repor
 	return all
 }
 
-// show prints the report of a run, and writes its JSON to a file, if one is named. It fails if a
-// count of Stint is not what was due. A rival's wrong count is shown; it is not a failure of this
-// run.
+// show prints a report, and writes it as JSON if a file is named. It fails if Stint miscounted. A competitor's wrong count is shown, but is not a failure.
 func show(rep *report.Report, file string) {
 	try.To(rep.Print(os.Stdout))
 	if file != "" {
@@ -202,7 +202,7 @@ func show(rep *report.Report, file string) {
 	}
 }
 
-// usualFile is where figures go if no file was named.
+// defaultFile returns the path for the results if no file was named.
 func usualFile(kind string, rep *report.Report) string {
 	return filepath.Join("out", kind+"-"+rep.Started.UTC().Format("20060102-150405")+".json")
 }

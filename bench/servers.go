@@ -26,17 +26,17 @@ type server struct {
 	nodes   int
 	variant string
 	target  load.Target
-	procs   []*proc.Process // whose processor time counts; none: not ours, and not known
+	procs   []*proc.Process // their CPU time is measured; empty for an external server
 	addr    string          // where it listens, if it is one process
-	counts  bool            // it counts, so admitted and due can be compared
+	counts  bool            // it enforces limits, so admitted and due hits can be compared
 	cluster *proc.Cluster   // Stint's
 
-	gomaxprocs int // of each of its processes; 0: as their runtimes find it
+	gomaxprocs int // of each process; 0 is the runtime's default
 
-	scrape float64 // allocations of one look at all nodes' metrics
+	scrape float64 // allocations caused by one scrape of all nodes' metrics
 }
 
-// A lab starts the servers of one group.
+// A testbed starts the servers of one group.
 type lab struct {
 	*proc.Group
 	ctx     context.Context
@@ -49,7 +49,7 @@ type lab struct {
 // distantServers can be measured with --rtt and --loss. The echo stays on loopback.
 var distantServers = []string{"echo", "redis", "stint", "stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz"}
 
-// start starts the named server. It fails with load.Unable where that cannot be had.
+// start starts the named server. It fails with load.Unsupported if the server is not available.
 func (l *lab) start(name string) *server {
 	if _, ok := doors[name]; ok {
 		return l.door(name)
@@ -104,8 +104,7 @@ func (l *lab) open(speaks *load.Protocol, addrs ...string) load.Target {
 	return try.Get(speaks.Open(l.o.callers, addrs...))
 }
 
-// runsOn is the environment of a Go process that is to use no more processors at once; 0: as many
-// as its runtime finds.
+// maxProcsEnv returns the environment that sets GOMAXPROCS, or nil for 0.
 func runsOn(processors int) []string {
 	if processors == 0 {
 		return nil
@@ -113,8 +112,7 @@ func runsOn(processors int) []string {
 	return []string{"GOMAXPROCS=" + strconv.Itoa(processors)}
 }
 
-// echoes starts as many echoes as there are nodes, to be asked in turn: what it costs to answer
-// from several processes, before any of them asks another.
+// echoes starts one echo per node, to be called in turn. It shows the cost of serving from several processes without any forwarding.
 func (l *lab) echoes() *server {
 	all := &server{nodes: l.of.variant.nodes, gomaxprocs: l.o.processors}
 	var addrs []string
@@ -150,8 +148,7 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 	return s
 }
 
-// needs fails with load.Unable if the binary lacks a flag, for --stint may name a released one
-// (proc.Released).
+// requireFlag fails with load.Unsupported if the binary lacks a flag, since --stint may name an older release.
 func (l *lab) needs(flag string) {
 	help := strings.Fields(string(try.Get(exec.CommandContext(l.ctx, l.o.stint, "serve", "--help").CombinedOutput())))
 	if !slices.Contains(help, flag) {
@@ -162,7 +159,7 @@ func (l *lab) needs(flag string) {
 // mallocs is the metric of how many objects a node has allocated.
 const mallocs = "go_memstats_mallocs_total"
 
-// metrics returns the sums of the nodes' metrics, none of other servers.
+// metrics returns the summed metrics of Stint's nodes, or nil for other servers.
 func (s *server) metrics(ctx context.Context) map[string]float64 {
 	if s.cluster == nil {
 		return nil
@@ -170,8 +167,7 @@ func (s *server) metrics(ctx context.Context) map[string]float64 {
 	return s.cluster.Sum(ctx)
 }
 
-// cpu returns the processor time that the server's processes have used so far. A process that has
-// ended is an error: whatever was measured since is worth nothing.
+// cpu returns the CPU time of the server's processes so far. It fails if a process has exited, because that invalidates the measurement.
 func (s *server) cpu() (sum time.Duration) {
 	for _, p := range s.procs {
 		if !p.Running() {
@@ -183,7 +179,7 @@ func (s *server) cpu() (sum time.Duration) {
 }
 
 const (
-	// doorServers are Stint's doors, each beside the rival that speaks the same protocol.
+	// doorServers are Stint's doors, and the competitors that speak the same protocols.
 	doorServers = "echo,redis,gubernator,stint,stint-auth,stint-resp,stint-gubernator,stint-rls,stint-ext-authz"
 	// proxyServers have the same API behind them.
 	proxyServers = "backend,reverseproxy,caddy,stint-proxy,stint-nginx,stint-nginx-keepalive"
@@ -197,8 +193,8 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
 	o.flagsOf(f, "rounds", "callers", "port", "seed", "json", "keep-logs", "quick", "stint", "stint-flags", "nodes")
 	o.servers = doorServers
-	f.DurationVar(&o.duration, "duration", time.Second, "length of one measured stretch")
-	f.StringVar(&o.workloads, "workloads", "uniform", "what to measure through the doors; see help")
+	f.DurationVar(&o.duration, "duration", time.Second, "length of one measured interval")
+	f.StringVar(&o.workloads, "workloads", "uniform", "what to measure through each integration; see help")
 	parse(f, args, 0)
 	o.check(f)
 	o.run(ctx, typed(f, args), []group{
@@ -207,10 +203,9 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	})
 }
 
-// A door is a way to ask Stint's nodes. All doors of a run are open on the same cluster, so no idle
-// cluster takes processor time from another.
+// A door is a way to call Stint's nodes. All doors of a run share one cluster, so no idle cluster takes CPU time from another.
 type door struct {
-	flag   string // that opens it, beside --policy
+	flag   string // enables the door, in addition to --policy
 	at     func(*proc.Node) string
 	speaks *load.Protocol
 }

@@ -19,9 +19,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// The echo is a server that always says yes. It shows what a check costs at least: any program that
-// uses fasthttp and msgpack in the usual way has this cost. So it decodes an echoRequest by
-// reflection, as most programs do.
+// The echo is a server that allows every check. It shows the minimum cost of a check for any program that uses fasthttp and msgpack in the usual way, so it decodes an echoRequest by reflection.
 //
 // The decoder trusts the lengths in a request and allocates as much. So the echo must only listen
 // on loopback.
@@ -46,7 +44,7 @@ var echoDecision = try.Get(msgpack.Marshal(&struct {
 	Via       string `msgpack:"via"`
 }{true, 100_000, 99_999, 3_599_000, 0, "100000/1h", "holder"}))
 
-// echo answers every check of the request with the same decision.
+// echo returns the same decision for every check of a request.
 func echo(ctx *fasthttp.RequestCtx) {
 	var r echoRequest
 	if err := msgpack.Unmarshal(ctx.PostBody(), &r); err != nil || len(r.Checks) == 0 {
@@ -75,8 +73,7 @@ func echoCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	serveUntil(ctx, *addr, echo)
 }
 
-// backendCommand is the command `bench backend`: a small API, which stands behind the proxies that
-// are measured.
+// backendCommand runs a small API as the backend of the measured proxies.
 func backendCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	addr := f.String("addr", "127.0.0.1:7061", "listen at this `address`")
 	parse(f, args, 0)
@@ -107,7 +104,7 @@ func reverseProxyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	u, err := url.Parse(*to)
 	refuse(err != nil, "--backend %s: %v", *to, err)
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	// by default it keeps two, and opens connections all the time
+	// The default of two idle connections would cause constant reconnects.
 	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, 1024
 	s := &http.Server{Addr: *addr, Handler: &httputil.ReverseProxy{Transport: transport, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(u)

@@ -1,4 +1,4 @@
-// Package certs makes certificates for tests and measurements: an authority, and what it signs.
+// Package certs creates a CA and certificates for tests and benchmarks.
 package certs
 
 import (
@@ -24,7 +24,7 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// New makes an authority. Its certificate is NAME.pem in the directory.
+// New creates a CA, and writes its certificate to NAME.pem in dir.
 func New(dir, name string) (*Authority, error) {
 	a := &Authority{dir: dir}
 	return a, a.issue(a, name, &x509.Certificate{IsCA: true, KeyUsage: x509.KeyUsageCertSign, NotAfter: time.Now().Add(24 * time.Hour)})
@@ -39,8 +39,7 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-// Sign makes a certificate for a caller, or for a server on this machine or at other addresses,
-// which ends at a time. It writes NAME.pem and NAME.key, in the place of older ones.
+// Sign issues a certificate that expires at end. It is valid for a client, and for a server on loopback or at the other addresses. It overwrites NAME.pem and NAME.key.
 func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, key string, err error) {
 	err = a.issue(&Authority{}, name, &x509.Certificate{
 		NotAfter: end, DNSNames: []string{"localhost"}, IPAddresses: append(others, net.IPv4(127, 0, 0, 1), net.IPv6loopback),
@@ -49,7 +48,7 @@ func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, ke
 	return a.file(name, ".pem"), a.file(name, ".key"), err
 }
 
-// issue gives `to` a key and a certificate. An authority signs its own.
+// issue generates a key and a certificate for `to`. A CA signs its own.
 func (a *Authority) issue(to *Authority, name string, c *x509.Certificate) (err error) {
 	defer try.Return(&err)
 	c.SerialNumber, c.Subject = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: name}

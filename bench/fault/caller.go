@@ -14,13 +14,13 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A caller asks one check after another. It is for one goroutine.
+// A caller sends checks sequentially. It is not safe for concurrent use.
 type caller struct {
 	load  *Load
 	rand  *rand.Rand
 	conns map[*target]*load.Conn
-	node  int  // the node that the caller asked last
-	brief bool // see Load.Brief
+	node  int  // the node that got the last check
+	brief bool // see Load.UseShortConnections
 }
 
 func (c *caller) run(ctx context.Context) {
@@ -36,13 +36,12 @@ func (c *caller) run(ctx context.Context) {
 		}
 		c.load.gate.RUnlock()
 		if k == nil {
-			load.Sleep(ctx, 5*time.Millisecond) // the story may bring a node back
+			load.Sleep(ctx, 5*time.Millisecond) // the scenario may bring a node back
 		}
 	}
 }
 
-// choose returns one of the keys in use, the next node, and whether its connection ends with this
-// check. A nil key: there is nothing to ask now.
+// choose returns a random key in use, the next node, and whether to close the connection after this check. The key is nil if there is nothing to send.
 func (c *caller) choose() (k *Key, to *target, last bool) {
 	l := c.load
 	l.mu.Lock()
@@ -54,7 +53,7 @@ func (c *caller) choose() (k *Key, to *target, last bool) {
 	return l.inUse[c.rand.IntN(len(l.inUse))], l.up[c.node%len(l.up)], l.brief && c.brief
 }
 
-// exchange sends a check and records the answer. The zero decision was not made.
+// exchange sends a check and records the response. The decision is zero if the check failed.
 func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Record, wire.Decision) {
 	l, conn := c.load, c.conns[to]
 	if conn == nil {
@@ -79,8 +78,7 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	return r, d
 }
 
-// request returns a request for a check; last: the connection ends after it. A proxy gets the
-// request that the check is about, and asks the nodes for one hit.
+// request encodes a check. With last, the connection is closed afterward. A proxy gets the API request that the check describes, which costs one hit.
 func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 	if to.proxy {
 		return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: stint\r\nX-Caller: %s\r\nConnection: close\r\n\r\n", check.Attributes["path"], check.Attributes["caller"])
@@ -97,8 +95,7 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 		wire.Path, connection, len(body), body)
 }
 
-// read reads a node's answer to one check, or what became of a request that a proxy has asked
-// about. One that passed without a limit on it was not counted.
+// parseDecision reads a node's response to one check, or infers the decision from a proxied response. A proxied request that passed without rate limit headers was not counted, which is an error.
 func read(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	status, body := answer.StatusCode(), answer.Body()
 	if proxied {
@@ -115,26 +112,25 @@ func read(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	return said.Decisions[0], nil
 }
 
-// exhaust asks for one key, beginning at the i-th node. A cluster whose nodes deny now and then
-// only would be asked for ever, so there is an end to it: the account then says what was admitted.
+// exhaust spends the rest of a key's limit, starting at node i. The number of checks is bounded, because a faulty cluster might never deny consistently. The account then shows what was admitted.
 func (c *caller) exhaust(ctx context.Context, k *Key, up []*target, i int) {
-	denials := 0 // in a row; nodes are asked in turn, so that many are all nodes, twice
+	denials := 0 // consecutive; nodes are called in turn, so the loop ends when each has denied twice
 	hits := uint32(1)
 	for asked := 0; denials < 2*len(up) && asked < 50+4*len(up) && ctx.Err() == nil; asked++ {
 		r, d := c.exchange(k, k.check(hits), up[(i+asked)%len(up)], false)
 		switch {
 		case r.Said == load.Failed:
 			hits = 1
-			load.Sleep(ctx, 50*time.Millisecond) // a node that cannot answer now may be able to in a moment
+			load.Sleep(ctx, 50*time.Millisecond) // the node may recover shortly
 		case r.Said == load.Denied && hits > 1:
-			hits /= 2 // less is left than the last answer has said
+			hits /= 2 // less remains than the last response said
 		case r.Said == load.Denied:
 			denials++
 		default:
 			denials = 0
 			hits = 1
 			if left := min(d.Remaining, uint64(k.Count)); left > 2 {
-				hits = uint32(left - 2) // and the last two one by one
+				hits = uint32(left - 2) // the last two hits are sent one by one
 			}
 		}
 	}

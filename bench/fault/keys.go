@@ -12,30 +12,27 @@ type Key struct {
 	Name  string
 	Count uint32
 	Limit string // as it is sent
-	// At is its place among all keys of a load; see Load.NewKeys.
+	// Index is the key's position among all keys of the load; see Load.NewKeys.
 	At int
 
-	memory   *memory // nil: its limit has a COUNT
-	byPolicy bool    // its limit is in the policy of policyFor, and does not go with each request
+	memory   *memory // nil for a plain count limit
+	byPolicy bool    // the limit is in the policy of policyFor instead of in each check
 }
 
 const (
-	few = 10 // a COUNT that keeps the time of each hit; it is reached in the first seconds
-	// Two that are never reached under load alone; the lines of the one count in bytes, of the
-	// other in more.
+	few = 10 // a COUNT small enough to store the time of each hit; reached in the first seconds
+	// The load alone never reaches these two. The first is stored in byte-sized counts, the second in wider ones.
 	many, most = 5_000, 70_000
-	// lent is the least COUNT of a limit whose hits are lent.
+	// minLeasedCount is the smallest COUNT for which nodes grant leases.
 	lent = 1_000
 )
 
-// algorithms are what follows COUNT. The windows outlast any scenario: those aligned to the epoch
-// end every 360 days, and a token bucket of the largest COUNT gets a hit back in seven minutes.
+// algorithms are the suffixes that follow COUNT. Their windows outlast every scenario: fixed windows end every 360 days, and a token bucket with the largest COUNT refills one hit in seven minutes.
 var algorithms = [...]string{"/1h", "/360d fixed_window", "/366d token_bucket"}
 
 const kinds = 12
 
-// newKeys returns n keys whose names begin with prefix. A quarter of them reach their limit at
-// once, a quarter at about the hits that the caller names, and half not before Finish.
+// newKeys returns n keys whose names start with prefix. A quarter reach their limit immediately, a quarter after mid hits, and half only in Finish.
 func newKeys(prefix string, n int, mid uint32, at int) []*Key {
 	counts := [...]uint32{few, max(mid, few+1), many, most}
 	var keys []*Key
@@ -57,10 +54,10 @@ func policyFor(mid uint32) string {
 	return b.String()
 }
 
-// path is where the policy limits a caller as this key is limited.
+// path returns the path for which the policy has this key's limit.
 func (k *Key) path() string { return fmt.Sprintf("/%d", k.At%kinds) }
 
-// counted is the key as nodes write it: a policy puts the attribute before the caller.
+// storedName returns the key as nodes write it. A policy prefixes the attribute's name.
 func (k *Key) counted() string {
 	if k.byPolicy {
 		return fmt.Sprintf("caller=%q", k.Name)
@@ -68,7 +65,7 @@ func (k *Key) counted() string {
 	return k.Name
 }
 
-// check is what a caller asks for to spend so many hits.
+// check returns a check for the given number of hits.
 func (k *Key) check(hits uint32) wire.Check {
 	c := wire.Check{Key: k.Name, Limits: []string{k.Limit}, Hits: new(int64(hits))}
 	if k.byPolicy {

@@ -13,17 +13,15 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// usualWait is how long a node may take for one check, unless it is told otherwise. One that takes
-// patient times as long is gone.
+// defaultWait is the default timeout of a check. A node that takes giveUpFactor times as long is considered gone.
 const (
 	usualWait = time.Second
 	patient   = 4
 )
 
-// A Load asks all nodes that are up for all keys in use, and records every answer. Its methods are
-// for the one goroutine that tells the story; the callers are its own.
+// A Load sends checks for the keys in use to all nodes that are up, and records every response. Only the goroutine that runs the scenario may call its methods. The callers run in their own goroutines.
 type Load struct {
-	// Wait is how long a node may take for one check. It is set before the load begins.
+	// Wait is the timeout of a check. Set it before the load starts.
 	Wait time.Duration
 
 	zero    time.Time
@@ -35,29 +33,27 @@ type Load struct {
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
 	paused  bool
-	gate    sync.RWMutex // held for reading by each caller while it asks, for writing while the load is paused
+	gate    sync.RWMutex // read-locked by each caller during a check, write-locked while the load is paused
 
 	mu sync.Mutex
 	// protects following fields
-	up      []*target // the callers ask these nodes
-	inUse   []*Key    // for these keys
-	brief   bool      // every second caller makes a connection for each check
+	up      []*target // the nodes that get checks
+	inUse   []*Key    // the keys that are checked
+	brief   bool      // every second caller opens a connection for each check
 	records []Record  // read while the load is paused or closed
 }
 
-// A target is a node to ask, from one start to the next: connections to what it was before are of
-// no use.
+// A target is one run of a node. A restart creates a new target, because the old connections are useless.
 type target struct {
 	name string
 	addr string
-	at   uint8 // its place among the targets
-	side int   // of a split
-	// proxy: it is none of the nodes, but asks them about each request. Keys are those of a policy
-	// then.
+	at   uint8 // position in Load.targets
+	side int   // side of a network partition
+	// proxy marks a proxy that calls the nodes for each request. Its keys come from a policy.
 	proxy bool
 }
 
-// A lapse is a time in which a node could not answer: from is when it was killed or stopped.
+// An outage is a period in which a node could not respond, starting when it was killed or stopped.
 type lapse struct {
 	to         uint8
 	from, till time.Duration
@@ -65,14 +61,13 @@ type lapse struct {
 
 const forever = time.Duration(1<<63 - 1)
 
-// NewLoad returns a load of so many callers at so many checks a second in all; 0 is as fast as they
-// can. It is paused.
+// NewLoad returns a paused load with the given number of callers and total rate. A rate of 0 is unlimited.
 func NewLoad(callers int, perSecond int64) *Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{zero: time.Now(), stop: stop, Wait: usualWait, pace: rate.NewLimiter(0, 1)}
 	l.Rate(perSecond)
 	l.Pause()
-	for i := range callers + 1 { // the last caller is the story's own: see Finish
+	for i := range callers + 1 { // the extra caller is for Finish
 		c := &caller{load: l, rand: rand.New(rand.NewPCG(uint64(i), 1)), conns: map[*target]*load.Conn{}, node: i, brief: i%2 == 1}
 		l.callers = append(l.callers, c)
 		if i < callers {
@@ -82,7 +77,7 @@ func NewLoad(callers int, perSecond int64) *Load {
 	return l
 }
 
-// Close ends the load, waits for its last answers and closes its connections. It may be called twice.
+// Close stops the load, waits for the last responses and closes the connections. It may be called twice.
 func (l *Load) Close() {
 	l.stop()
 	l.Resume()
@@ -94,10 +89,10 @@ func (l *Load) Close() {
 	}
 }
 
-// Now is the time since the load was made, by which all is recorded.
+// Now returns the time since the load was created. All records use this clock.
 func (l *Load) Now() time.Duration { return time.Since(l.zero) }
 
-// NewKeys makes n more keys; see newKeys. They are asked for once they are in use.
+// NewKeys adds n keys; see newKeys. They get checks once they are passed to Use.
 func (l *Load) NewKeys(prefix string, n int, mid uint32) []*Key {
 	keys := newKeys(prefix, n, mid, len(l.keys))
 	l.keys = append(l.keys, keys...)
@@ -110,14 +105,14 @@ func (l *Load) Use(keys []*Key) {
 	l.inUse = keys
 }
 
-// Brief has half of the callers make a connection for each check.
+// UseShortConnections makes half of the callers open a connection for each check.
 func (l *Load) Brief() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.brief = true
 }
 
-// Rate changes how many checks a second there are in all; 0 is as many as callers can.
+// Rate sets the total number of checks per second. 0 is unlimited.
 func (l *Load) Rate(perSecond int64) {
 	l.pace.SetLimit(rate.Limit(perSecond))
 	if perSecond == 0 {
@@ -125,7 +120,7 @@ func (l *Load) Rate(perSecond int64) {
 	}
 }
 
-// Pause waits until every check that is under way is answered, and lets none begin.
+// Pause waits for the checks in flight, and blocks new ones.
 func (l *Load) Pause() {
 	if !l.paused {
 		l.gate.Lock()
@@ -140,7 +135,7 @@ func (l *Load) Resume() {
 	}
 }
 
-// Up has the callers ask this node, too, which has just started.
+// Up adds a node that has just started to the load.
 func (l *Load) Up(name, addr string) *target {
 	t := &target{name: name, addr: addr, at: uint8(len(l.targets))}
 	l.targets = append(l.targets, t)
@@ -148,8 +143,7 @@ func (l *Load) Up(name, addr string) *target {
 	return t
 }
 
-// Back has the callers ask this node again, over the connections that they have: it was stopped,
-// and runs on.
+// Back sends checks to a node again, over the existing connections. Use it when a paused node resumes.
 func (l *Load) Back(name string) {
 	l.Avoid(name)
 	t := l.target(name)
@@ -163,27 +157,25 @@ func (l *Load) Back(name string) {
 	l.up = append(l.up, t)
 }
 
-// Avoid has the callers ask this node no more. What is on its way to it is to be answered.
+// Avoid stops sending checks to a node. The node must still respond to those in flight.
 func (l *Load) Avoid(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.up = slices.DeleteFunc(l.up, func(t *target) bool { return t.name == name })
 }
 
-// Lose has the callers ask this node no more, and says that from now on it can answer nothing: it
-// is about to be killed or stopped.
+// Lose stops sending checks to a node that is about to be killed or paused, and excuses its failures from now on.
 func (l *Load) Lose(name string) {
 	l.Avoid(name)
 	l.Excuse(name, l.Now(), forever)
 }
 
-// Excuse says that between two moments this node may fail to answer: it has only begun. Hits that
-// it admits are counted all the same.
+// Excuse allows a node to fail checks during a period, such as its startup. Hits that it admits are still counted.
 func (l *Load) Excuse(name string, from, till time.Duration) {
 	l.lapses = append(l.lapses, lapse{to: l.target(name).at, from: from, till: till})
 }
 
-// target returns the node as it was started last.
+// target returns the latest run of a node.
 func (l *Load) target(name string) *target {
 	for _, t := range slices.Backward(l.targets) {
 		if t.name == name {
@@ -193,14 +185,13 @@ func (l *Load) target(name string) *target {
 	return nil
 }
 
-// Finish asks for every key until all nodes that are up deny it, twice, and records that, too. Most
-// of what is left of a large COUNT is taken in one check. The load is paused and stays so.
+// Finish sends and records checks for every key until each node that is up has denied it twice. Most of a large remainder is spent in one check. The load must be paused, and stays paused.
 func (l *Load) Finish(ctx context.Context, keys []*Key) error {
 	if len(l.up) == 0 {
 		return errors.New("ask for the last hits: no node is up")
 	}
 	for i, k := range keys {
-		if k.memory == nil { // else each answer was judged already
+		if k.memory == nil { // a modeled key is verified with each response
 			l.callers[len(l.callers)-1].exhaust(ctx, k, l.up, i)
 		}
 	}

@@ -12,20 +12,17 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Some limits remember more than a count: lockouts, the values that came, and that an answer has
-// forgiven the hits before it. One caller at a time asks for a key of such a limit, so what each
-// answer must be follows from those before it.
+// Stateful limits store more than a count: lockouts, distinct values, and hits that a response has cleared. Only one caller at a time checks such a key, so a model can predict each decision from the previous ones.
 
-// A remembered is what nodes may know of a key. The zero one is a key that nobody has asked for.
+// A limitState is a state that the nodes may hold for a key. The zero value is an unused key.
 type remembered struct {
-	// of a lockout, offences; of different values, one bit each; of hits that can be forgiven, how
-	// many
+	// n counts violations for a lockout, is a bit set for distinct values, and counts hits otherwise.
 	n         int
-	hit, last time.Duration // when the latest hit was admitted, and when the latest offence was
-	forgave   bool          // hits were forgiven since the cluster was split
+	hit, last time.Duration // times of the latest admitted hit and the latest violation
+	forgave   bool          // hits were cleared since the network partition began
 }
 
-// An ask is a check for such a key.
+// A modelCheck is a check for such a key.
 type ask struct {
 	hits  int64
 	value int
@@ -37,17 +34,16 @@ const (
 	passes  saying = iota
 	waits          // denied for some seconds
 	isOut          // denied for much longer
-	unheard        // there was no answer: it may have been counted, or not
+	unheard        // no response: the check may or may not have been counted
 )
 
-// A memoryKind is a kind of limit, with a model of it.
+// A limitModel is a kind of stateful limit, with its reference model.
 type memoryKind struct {
 	name, limit string
 	next        func(r *rand.Rand) ask
-	// decide returns the answer to a check at a time, and what is remembered after it.
+	// decide returns the outcome of a check at a given time, and the state after it.
 	decide func(m remembered, a ask, now time.Duration) (saying, remembered)
-	// merge returns what may be remembered when the two sides of a split meet, that with the holder
-	// first.
+	// merge returns the possible states after a network partition heals.
 	merge func(holder, other remembered) []remembered
 }
 
@@ -104,8 +100,7 @@ var memoryKinds = [...]*memoryKind{
 			}
 			return passes, remembered{n: m.n + 1, forgave: m.forgave}
 		},
-		// The other side adds what it has admitted since the split. If it has forgiven hits, these
-		// may be what the holder knows.
+		// The other side adds what it admitted during the network partition. If it cleared hits, that may also clear the holder's.
 		merge: func(a, b remembered) (all []remembered) {
 			if b.forgave {
 				return []remembered{{n: b.n}, {n: a.n + b.n}}
@@ -119,26 +114,24 @@ var memoryKinds = [...]*memoryKind{
 }
 
 const (
-	// forgive is the number of hits that takes back all that were spent, as `outcomes: { clear: 200
-	// }` does.
+	// clearAll is the number of hits that refunds everything spent, as `outcomes: { clear: 200 }` does.
 	forgive = -(1<<32 - 1)
-	// stale is how long a node may still answer from a denial that it has heard, though the hits
-	// were forgiven or their count is on the other side of a split.
+	// staleDenial is how long a node may still use a cached denial after the hits were cleared, or their counter ended up on the other side of a network partition.
 	stale = 1200 * time.Millisecond
-	// early is by how much sooner a node may count a hit than the check began: it rounds times.
+	// timeRounding is how much earlier than the start of a check a node may count its hit, because nodes round times.
 	early = 100 * time.Millisecond
 )
 
-// A memory is what the harness knows of a key that has such a limit.
+// A keyModel tracks the possible states of one key with a stateful limit.
 type memory struct {
 	*memoryKind
-	begins time.Duration // nobody asks for it before
-	asking sync.Mutex    // held by the caller that asks for it; protects the following fields
+	begins time.Duration // the key gets no checks before this time
+	asking sync.Mutex    // held during a check; protects the following fields
 
-	// may has all that nodes may remember, on each side of a split. Without a split it is the first.
+	// possible has the possible states on each side of a network partition. Without one, only side 0 is used.
 	may     [2][]remembered
 	holder  int          // the side that had the holder
-	past    []pastMemory // what they remembered before
+	past    []pastMemory // earlier states, to which a crash may revert
 	account memoryAccount
 }
 
@@ -147,19 +140,18 @@ type pastMemory struct {
 	till time.Duration
 }
 
-// A memoryAccount says how the answers compare with the model.
+// A modelAccount compares the decisions with the model.
 type memoryAccount struct {
-	answers, due uint64 // due is how many had to be admitted
-	over, under  uint64 // admitted, or denied for too short, that was due to be denied; and the other way round
-	example      string // the first wrong answer
+	answers, due uint64 // due counts the checks that had to be admitted
+	over, under  uint64 // decisions that were more lenient, and stricter, than the model
+	example      string // the first wrong decision
 }
 
 func newMemory(kind *memoryKind, begins time.Duration) *memory {
 	return &memory{memoryKind: kind, begins: begins, may: [2][]remembered{{{}}, nil}}
 }
 
-// heard compares an answer with the model, and keeps what may be remembered after it. The node
-// decided at some time between two.
+// observe compares a decision with the model, and updates the possible states. The node decided at some time between from and till.
 func (m *memory) heard(side int, a ask, from, till time.Duration, got saying) {
 	var fits, all, before []remembered
 	least, most := isOut, passes
@@ -220,8 +212,7 @@ func appendNew(list []remembered, m remembered) []remembered {
 	return append(list, m)
 }
 
-// loses says that what was remembered since a moment may be forgotten. It reports whether that is
-// anything.
+// allowLoss makes the states since a given time possible again, because a crash may lose the later changes. It reports whether that added any state.
 func (m *memory) loses(since time.Duration) bool {
 	before := len(m.may[0])
 	for _, was := range m.past {
@@ -232,8 +223,7 @@ func (m *memory) loses(since time.Duration) bool {
 	return len(m.may[0]) > before
 }
 
-// parts says that there are two sides from now on. Side `of` has the key's holder, and the other
-// one may have its copy.
+// split starts a network partition. Side `of` has the key's holder, and the other side may have its replica.
 func (m *memory) parts(of int, copied bool) {
 	known := slices.Clone(m.may[0])
 	for i := range known {
@@ -246,7 +236,7 @@ func (m *memory) parts(of int, copied bool) {
 	}
 }
 
-// meets says that the two sides are one again.
+// heal ends the network partition.
 func (m *memory) meets() {
 	var all []remembered
 	for _, a := range m.may[m.holder] {
@@ -259,11 +249,11 @@ func (m *memory) meets() {
 	m.may = [2][]remembered{all, nil}
 }
 
-// recall asks a node for a key whose limit remembers more than a count.
+// checkModeled sends one check for a key with a stateful limit, and verifies the decision.
 func (c *caller) recall(k *Key, to *target) {
 	m := k.memory
 	if !m.asking.TryLock() {
-		return // another caller does
+		return // another caller is checking it
 	}
 	defer m.asking.Unlock()
 	if c.load.Now() < m.begins {
@@ -287,8 +277,7 @@ func (c *caller) recall(k *Key, to *target) {
 	m.heard(to.side, a, r.Start, r.End, got)
 }
 
-// NewMemories makes n keys whose limits remember more than a count, of each kind as many. They come
-// into use one after the other.
+// NewModeledKeys adds n keys with stateful limits, equally many of each kind. They come into use one after another.
 func (l *Load) NewMemories(prefix string, n int, within time.Duration) []*Key {
 	for i := range n {
 		m := newMemory(memoryKinds[i%len(memoryKinds)], l.Now()+within*time.Duration(i)/time.Duration(n))

@@ -19,16 +19,11 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A Net is a number of hosts, each a network namespace with one address, on a switch, which is a
-// namespace with a bridge in it. This process has an address there, too, and reaches all. Any way
-// from a host to another can be cut.
+// A Net is a set of hosts on a switch. Each host is a network namespace with one address, and the switch is a namespace with a bridge. This process has an address on the switch and reaches every host. Each direction between two hosts can be cut.
 //
-// A way is cut by the host at its end, which drops what comes. The sender hears nothing of that, as
-// with a switch that has failed. If it dropped packets itself, the kernel would tell the program
-// that sends them.
+// A cut is made at the receiver, which drops the packets. The sender gets no error, as with a failed switch. If the sender dropped them, its kernel would report that to the program.
 //
-// Names are of this process: stint-PID-…; those of a process that is gone are taken away by the
-// next one's NewNet. It is for one goroutine.
+// Namespaces are named stint-PID-…, and NewNet removes those of dead processes. A Net is not safe for concurrent use.
 type Net struct {
 	Hosts []Host
 
@@ -38,7 +33,7 @@ type Net struct {
 	relay  *relay // nil: there is no distance between the hosts
 }
 
-// made is how many networks this process has made.
+// netCount is the number of networks that this process has created.
 var made atomic.Int64
 
 type Host struct {
@@ -48,20 +43,18 @@ type Host struct {
 	wall Firewall
 }
 
-// A Firewall is what a host lets in and out: rules of nft, such as `tcp dport 7071 drop`. It never
-// stands between the host and this process, so the load and the admin pages reach every node.
+// A Firewall has a host's nft rules, such as `tcp dport 7071 drop`. It never applies to this process, so the load and admin requests reach every node.
 type Firewall struct {
 	In, Out []string
 }
 
-// ErrNoNet says why there can be no namespaces here.
+// ErrNoNet means that network namespaces are not available.
 var ErrNoNet = errors.New("no network namespaces here")
 
-// hostPort is the first port of every node: it is alone.
+// hostPort is the base port of every node, since each has its own host.
 const hostPort = 7070
 
-// NewNet makes a switch and so many hosts. Its error wraps ErrNoNet where this machine, or this
-// user, has no namespaces.
+// NewNet creates a switch and the given number of hosts. The error wraps ErrNoNet if this machine or user cannot create namespaces.
 func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	for program, in := range map[string]string{"ip": "iproute2", "nft": "nftables"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -78,11 +71,10 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 		}
 	}()
 	defer try.Return(&err)
-	// what processes that were killed have left behind
+	// Remove what killed processes left behind.
 	_ = sweep(ctx, func(pid, _ int) bool { return syscall.Kill(pid, 0) != nil })
 	n.subnet = try.Get(freeSubnet(n.pid + 256*n.number))
-	// The switch is in a namespace of its own, where no firewall of this machine looks at what
-	// crosses a bridge.
+	// The switch has its own namespace, so that the machine's firewall does not filter bridged traffic.
 	if err := sh(ctx, `
 		ip netns add %[1]s
 		ip -n %[1]s link add br0 type bridge
@@ -115,14 +107,13 @@ func (n *Net) Places() (places []proc.Place) {
 	return places
 }
 
-// Cut cuts the ways from each of the hosts to each of the others, both named by their numbers; not
-// the ways back.
+// Cut drops the packets from some hosts to others, but not in the opposite direction.
 func (n *Net) Cut(ctx context.Context, from, to []int) error {
 	n.deafen(to, from)
 	return n.fitAll(ctx)
 }
 
-// deafen has some hosts drop what comes from others.
+// dropFrom makes some hosts drop the packets from others.
 func (n *Net) deafen(some, others []int) {
 	for _, a := range some {
 		for _, b := range others {
@@ -137,7 +128,7 @@ func (n *Net) CutBoth(ctx context.Context, some, others []int) error {
 	return n.Cut(ctx, some, others)
 }
 
-// Heal lets everything pass again.
+// Heal removes all firewall rules.
 func (n *Net) Heal(ctx context.Context) error {
 	for i := range n.Hosts {
 		n.Hosts[i].wall = Firewall{}
@@ -145,20 +136,18 @@ func (n *Net) Heal(ctx context.Context) error {
 	return n.fitAll(ctx)
 }
 
-// Fit puts a firewall on a host in place of the one that it has. The zero Firewall lets everything
-// pass.
+// SetFirewall replaces a host's firewall. The zero Firewall passes everything.
 func (n *Net) Fit(ctx context.Context, host int, f Firewall) error {
 	n.Hosts[host].wall = f
 	return n.fit(ctx, host)
 }
 
-// fitAll does it to all hosts at the same time, so that a split is one moment, as near as can be.
+// applyAllRules updates all hosts concurrently, so that a network partition starts as abruptly as possible.
 func (n *Net) fitAll(ctx context.Context) error {
 	return together(len(n.Hosts), func(i int) error { return n.fit(ctx, i) })
 }
 
-// fit tells a host what it has to drop. In one transaction: no packet meets half of it. The first
-// line is there because only a table that exists can be deleted.
+// applyRules installs a host's rules in one transaction, so no packet sees half of them. The table is added first because only an existing table can be deleted.
 func (n *Net) fit(ctx context.Context, host int) error {
 	h := &n.Hosts[host]
 	if err := sh(ctx, `ip netns exec %s nft -f - <<'END'
@@ -178,25 +167,24 @@ func (n *Net) AddAddress(ctx context.Context, host int, address string) error {
 	return sh(ctx, "ip -n %s address add %s/24 dev eth0", n.Hosts[host].Namespace, address)
 }
 
-// Nobody is an address on the hosts' switch that no host has.
+// UnusedAddress returns an address on the switch that no host has.
 func (n *Net) Nobody() string { return n.subnet + ".200" }
 
-// Close takes all of it away. Processes in it have to be gone; it may be called twice.
+// Close removes the network. Its processes must have exited. It may be called twice.
 func (n *Net) Close() error {
-	// Not with a context: this is what has to be done when it has ended.
+	// Cleanup must run even after the caller's context is done.
 	ctx := context.Background()
 	if n.relay != nil {
 		n.relay.stop()
 		n.relay = nil
 	}
-	// Links go with the namespace that they end in, but some time after; the next Net wants the
-	// name at once. There may be no such link yet.
+	// The kernel removes a link some time after its namespace, but the next Net may need the name immediately. The link may not exist yet.
 	_ = sh(ctx, "ip link delete %s", n.uplink())
 	n.Hosts = nil
 	return sweep(ctx, func(pid, number int) bool { return pid == n.pid && number == n.number })
 }
 
-// sweep takes away the namespaces of some networks.
+// sweep deletes the namespaces of the selected networks.
 func sweep(ctx context.Context, of func(pid, number int) bool) (err error) {
 	names, _ := filepath.Glob("/run/netns/stint-*")
 	for _, name := range names {

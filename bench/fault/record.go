@@ -9,27 +9,25 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// A Record is one check. Times are the load's; see Load.Now.
+// A Record is the result of one check. Times are on the clock of Load.Now.
 type Record struct {
 	Start, End time.Duration
-	Key        uint32 // its place among the keys
+	Key        uint32 // index into Load.keys
 	Hits       uint32
-	Node       uint8 // who was asked: its place among the targets
+	Node       uint8 // index into Load.targets
 	Said       load.Reply
 	Via        uint8  // an index into load.Vias
-	Why        string // there is no answer
+	Why        string // why there was no response
 }
 
-// These methods look at what was recorded. The load is paused or closed.
+// These methods read the records. The load must be paused or closed.
 
-// excused reports whether a check was at a node that could not answer: if it has failed, or was
-// slow, that is why.
+// excused reports whether a check overlapped an outage of its node, which explains a failure or a slow response.
 func (l *Load) excused(c Record) bool {
 	return slices.ContainsFunc(l.lapses, func(x lapse) bool { return x.to == c.Node && c.Start < x.till && x.from < c.End })
 }
 
-// InFlight counts the checks that had been sent and not been answered at some moment between two: a
-// signal takes a moment to arrive.
+// InFlight counts the checks that were in flight at any time in a period. It takes a period because a signal does not arrive instantly.
 func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
 		if c.Start <= till && from < c.End {
@@ -39,8 +37,7 @@ func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 	return n
 }
 
-// AdmittedOn counts the hits on some keys that were admitted in answers that came between two
-// moments, or not yet.
+// AdmittedOn counts the hits on some keys that were admitted by checks overlapping a period.
 func (l *Load) AdmittedOn(keys map[int]bool, from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
 		if c.Said == load.Admitted && keys[int(c.Key)] && from <= c.End && c.Start <= till {
@@ -50,7 +47,7 @@ func (l *Load) AdmittedOn(keys map[int]bool, from, till time.Duration) (n uint64
 	return n
 }
 
-// Median returns the median of what the checks took that one node was asked between two moments.
+// Median returns the median latency of the checks sent to one node during a period.
 func (l *Load) Median(node uint8, from, till time.Duration) time.Duration {
 	took := []time.Duration{}
 	for _, c := range l.records {
@@ -86,27 +83,25 @@ func (l *Load) OverAt(keys []*Key, at time.Duration) uint64 {
 	return over
 }
 
-// An Account says what was admitted on some keys, all of which were asked for until they denied,
-// and what was due.
+// An Account compares the admitted hits of exhausted keys with their limits.
 type Account struct {
 	Asked    uint64 `json:"checks"`
 	Admitted uint64 `json:"admitted"`
 	Due      uint64 `json:"due"`   // Σ COUNT
-	Over     uint64 `json:"over"`  // hits beyond COUNT, over the keys that had any
-	Under    uint64 `json:"under"` // hits missing to COUNT, but for checks that failed
-	// MostOver is the most hits that one key has over, as so many times its COUNT.
+	Over     uint64 `json:"over"`  // hits beyond COUNT, summed over keys
+	Under    uint64 `json:"under"` // hits short of COUNT, excluding failed checks
+	// MaxOver is the largest excess of one key, as a multiple of its COUNT.
 	MostOver float64 `json:"most_over"`
-	// MostUnder is how many of them one key misses, MostUnderLent the same of the keys whose hits
-	// nodes lend each other.
+	// MaxUnder is the largest shortfall of one key without leases, and MaxUnderLeased that of one key with leases.
 	MostUnder     uint64 `json:"most_under"`
 	MostUnderLent uint64 `json:"most_under_lent"`
 
-	Failed uint64 `json:"failed"` // checks, but for the lost ones
-	// checks without an answer on their way to a node that was killed or stopped
+	Failed uint64 `json:"failed"` // checks, excluding lost ones
+	// Lost counts the checks in flight to a node that was killed or paused.
 	Lost    uint64        `json:"lost"`
-	Slowest time.Duration `json:"slowest_ns"` // but for checks at a node that was stopped
+	Slowest time.Duration `json:"slowest_ns"` // excluding checks at a paused node
 
-	// Examples has keys with wrong counts, the first failures and the slowest check, in words.
+	// Examples describes keys with wrong counts, the first failures and the slowest check.
 	Examples []string `json:"examples,omitempty"`
 }
 
@@ -134,7 +129,7 @@ func (l *Load) Account(keys []*Key) Account {
 			s.admitted += uint64(c.Hits)
 			a.Admitted += uint64(c.Hits)
 		case c.Said == load.Failed:
-			s.doubt += uint64(c.Hits) // it may have been spent, and nobody knows
+			s.doubt += uint64(c.Hits) // it may or may not have been counted
 			if excused {
 				a.Lost++
 			} else {
@@ -184,8 +179,7 @@ func (l *Load) Account(keys []*Key) Account {
 	return a
 }
 
-// addMemory adds a key whose limit remembers more than a count. All its answers were judged when
-// they came.
+// addModeled adds a key with a stateful limit. Its decisions were verified as they arrived.
 func (a *Account) addMemory(k *Key) {
 	m := &k.memory.account
 	a.Due += m.due

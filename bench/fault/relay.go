@@ -32,7 +32,7 @@ type delayedPacket struct {
 }
 
 const (
-	// stopCheckEvery is how long an idle relay sleeps before it looks whether it is to stop.
+	// stopCheckEvery is how often an idle relay checks whether it should stop.
 	stopCheckEvery = 50 * time.Millisecond
 	// relayNice keeps busy nodes from delaying the relay, which stands for a wire.
 	relayNice = -15
@@ -43,7 +43,7 @@ const (
 
 func startRelay(ends []relayEnd, d Distance) *relay {
 	r := &relay{ends: ends, distance: d, stopped: make(chan struct{})}
-	// The relay sleeps in the kernel. Its processor must not be missing to the load meanwhile.
+	// The relay blocks in the kernel, and must not take a processor from the load meanwhile.
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
 	go r.run()
 	return r

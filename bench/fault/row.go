@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bench/report"
 )
 
-// bounds returns the bounds at the beginning. The story may change them.
+// bounds returns the initial bounds. The scenario may change them.
 func (c *Scenario) bounds() Bounds {
 	b := Bounds{Under: 1}
 	if c.loses {
@@ -24,10 +24,9 @@ type Row struct {
 	Nodes    int    `json:"nodes"`
 	Account
 	Bounds Bounds `json:"bounds"`
-	// Stalls is how often nodes have noticed that they stood still. If the story has stopped none
-	// of them, the machine was too busy.
+	// Stalls is the number of stalls that nodes detected. If the scenario paused no node, the machine was overloaded.
 	Stalls int `json:"stalls,omitempty"`
-	// Also has the other things that the scenario has checked, and found good.
+	// Also lists the scenario's other checks that passed.
 	Also []string `json:"also,omitempty"`
 	// Why says what is wrong. A row without it has passed, or was skipped.
 	Why     []string `json:"why,omitempty"`
@@ -35,8 +34,7 @@ type Row struct {
 	Logs    string   `json:"logs,omitempty"`
 }
 
-// Bounds are the largest values that a row may have. Scenario.bounds has those at the beginning:
-// Under is 1, Lent may be onLoan, and the others are 0.
+// Bounds are the largest values that a row may have. Initially Under is 1, Leased is 0 or maxLeased, and the others are 0.
 type Bounds struct {
 	// Over is how many hits may be admitted beyond the limits, on all keys together.
 	Over uint64 `json:"over"`
@@ -44,23 +42,18 @@ type Bounds struct {
 	// multiple of the key's COUNT.
 	OverLimits uint64 `json:"over_limits,omitempty"`
 	Failed     uint64 `json:"failed"`
-	// Unjudged says that Failed does not count, because no node was there to answer.
+	// Unjudged means that Failed is ignored, because no node was there to respond.
 	Unjudged bool `json:"failed_unjudged,omitempty"`
 	// Under is how many hits less than its limit a key may admit. When the holder changes, a hit
 	// may count twice.
 	Under uint64 `json:"under_per_key"`
-	// Lent is added to Under for a key whose hits are lent, if a node dies, is paused or is cut
-	// off. The unused hits of its loans may then be lost, because only the hold that has granted a
-	// loan takes them back. It is 0 if members only join and leave: a partition waits for its loans
-	// before it moves.
+	// Leased is added to Under for a key with leases if a node dies, is paused or is cut off. Unused leased hits may then be lost, because only the hold that granted a lease takes it back. It is 0 if members only join and leave, because a partition waits for its leases before it moves.
 	Lent uint64 `json:"lent_per_key,omitempty"`
 	// Slowest is the longest time of a check. 0: no bound.
 	Slowest time.Duration `json:"slowest_ns,omitempty"`
 }
 
-// onLoan is how many lent hits of one key may be lost. A loan is as large as what a node hands out
-// in 200 ms: 8 hits of a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a
-// loan, and a partition may change its holder twice.
+// maxLeased is how many leased hits of one key may be lost. A lease covers what a node admits in 200 ms: 8 hits for a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a lease, and a partition may change its holder twice.
 const onLoan = 64
 
 func (r *Row) Wrong() bool                     { return len(r.Why) > 0 }
@@ -72,7 +65,7 @@ func (r *Row) failIf(wrong bool, format string, args ...any) {
 	}
 }
 
-// note adds a finding to the row. If it does not hold, the row has failed.
+// check records a finding in the row. If it does not hold, the row fails.
 func (r *Row) note(holds bool, format string, args ...any) {
 	if holds {
 		r.Also = append(r.Also, fmt.Sprintf(format, args...))
@@ -91,7 +84,7 @@ func (r *Row) judge() {
 	r.failIf(b.Slowest > 0 && a.Slowest > b.Slowest, "slowest %v", a.Slowest.Round(time.Millisecond))
 }
 
-// Verdict is ok, or what is wrong, or why there is none.
+// Verdict returns "ok", or why the row failed or was skipped.
 func (r *Row) Verdict() string {
 	switch {
 	case r.Wrong():
@@ -102,7 +95,7 @@ func (r *Row) Verdict() string {
 	return "ok"
 }
 
-// Print writes the rows as a table, and below it, for each that has failed, examples.
+// Print writes the rows as a table, followed by examples for each failed row.
 func Print(w io.Writer, rows []*Row) error {
 	var table report.Table
 	table.Add("scenario", "run", "admitted", "due", "over", "under", "failed", "lost", "slowest", "also", "verdict")
@@ -110,13 +103,13 @@ func Print(w io.Writer, rows []*Row) error {
 	for _, r := range rows {
 		also, verdict := strings.Join(r.Also, ", "), r.Verdict()
 		if r.Wrong() {
-			verdict = "FAILED" // why stands below
+			verdict = "FAILED" // the reasons follow the table
 			fmt.Fprintf(&why, "\n%s, run %d: %s\n", r.Scenario, r.Run, strings.Join(r.Why, "; "))
 			for _, e := range r.Examples {
 				fmt.Fprintf(&why, "  %s\n", e)
 			}
 			if r.Stalls > 0 {
-				fmt.Fprintf(&why, "  nodes stood still %d times; if the story stops none, the machine was too busy\n", r.Stalls)
+				fmt.Fprintf(&why, "  nodes stalled %d times; if the scenario pauses none, the machine was too busy\n", r.Stalls)
 			}
 			if r.Logs != "" {
 				fmt.Fprintf(&why, "  logs in %s\n", r.Logs)

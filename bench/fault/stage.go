@@ -19,23 +19,22 @@ import (
 // Options are the same for all scenarios of a run.
 type Options struct {
 	Binary string // the path of stint
-	// the path of the older build, see proc.Released; "": there is none, and the scenarios that
-	// need it are skipped
+	// Old is the path of the older build (see proc.Released). If it is empty, scenarios that need it are skipped.
 	Old     string
 	Keys    int
 	Callers int
-	Rate    int64    // checks per second; some scenarios ask as fast as they can instead
+	Rate    int64    // checks per second; some scenarios use an unlimited rate instead
 	Flags   []string // further flags of `stint serve`
-	Quick   bool     // shorter pauses and splits
+	Quick   bool     // shorter pauses and network partitions
 	Keep    bool     // keep the logs of a row that has failed
-	Run     int      // the number of the run, from 0; each run does its harm to another node
+	Run     int      // the number of the run, from 0; each run targets a different node
 	// Distance is between all nodes. With one, every scenario runs in network namespaces.
 	Distance Distance
-	// Step is called with a few words on what happens now. It may be nil.
+	// Step is called with a short description of each step. It may be nil.
 	Step func(what string)
 }
 
-// Of returns how long something takes in this run.
+// Of returns the duration of a Span in this run.
 func (o Options) Of(p Span) time.Duration {
 	if o.Quick {
 		return p.Quick
@@ -45,8 +44,7 @@ func (o Options) Of(p Span) time.Duration {
 
 var patienceFlag = regexp.MustCompile(`--patience[ =]([\d.]+)`)
 
-// patience returns the nodes' --patience, at least 1. The load waits longer for answers by the same
-// factor.
+// patience returns the nodes' --patience, at least 1. The load's timeout is scaled by the same factor.
 func (o Options) patience() float64 {
 	p := 0.0
 	if m := patienceFlag.FindStringSubmatch(strings.Join(o.Flags, " ")); m != nil {
@@ -55,8 +53,7 @@ func (o Options) patience() float64 {
 	return max(p, 1)
 }
 
-// Run starts a cluster, runs the story with it, and returns the result. It only returns an error if
-// ctx has ended. All other errors are in the row.
+// Run starts a cluster, runs the scenario and returns its row. It returns an error only if ctx is done. All other errors are in the row.
 func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	if o.Step == nil {
 		o.Step = func(string) {}
@@ -80,8 +77,7 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	return s.row, ctx.Err()
 }
 
-// A Stage has all that a story works with: the cluster, the load, the network and the row. Only one
-// goroutine may use it.
+// A Harness holds what a scenario works with: the cluster, the load, the network and the row. It is not safe for concurrent use.
 type Stage struct {
 	Options
 	Net  *Net
@@ -94,20 +90,20 @@ type Stage struct {
 	row     *Row
 	flags   []string // of each node; see Scenario.Flags
 	mode    string   // the value of --on-split in this run, if the scenario has Modes
-	// byPolicy says that the nodes have the policy of policyFor, and that the load asks by it.
+	// byPolicy is true if the nodes have the policy of policyFor, and the load's checks use it.
 	byPolicy bool
-	hook     *webhook // nil: the scenario is not steered
-	// undecided says that no node can decide at the end, so play does not ask for the last hits.
+	hook     *webhook // nil unless the scenario has overrides and webhook events
+	// undecided is true if no node can decide at the end, so the remaining hits are not spent.
 	undecided bool
 	mid       uint32 // the COUNT that keys reach during the scenario
-	// stalls has how often each process had stood still when it was last asked.
+	// stalls has the last seen number of stalls of each process, by PID.
 	stalls  map[int]int
 	crashes []crash
 	// after has functions that run at the end, when the row has the account of the load.
 	after []func()
 }
 
-// maxJoining is how many nodes a story may add.
+// maxJoining is how many nodes a scenario may add.
 const maxJoining = 2
 
 var modes = [...]string{"full", "share", "deny"}
@@ -115,9 +111,7 @@ var modes = [...]string{"full", "share", "deny"}
 // longestWait is the longest timeout_ms that a node accepts.
 const longestWait = 10 * time.Second
 
-// play starts the cluster and the load, and runs the story. Then it spends what is left of all
-// keys, and judges the row. If the story has failed, the row still shows what was counted before.
-// What was started ends in the opposite order.
+// execute starts the cluster and the load, and runs the scenario. Then it exhausts all keys and judges the row. If the scenario fails, the row still shows what was counted until then. Cleanup runs in reverse order.
 func (s *Stage) play(c Scenario) {
 	if c.Old && s.Old == "" {
 		try.To(proc.ErrNoRelease)
@@ -157,7 +151,7 @@ func (s *Stage) play(c Scenario) {
 	s.cluster = try.Get(s.group.StartCluster(s.ctx, config))
 	s.Load = NewLoad(s.Callers, s.Rate)
 	defer s.Load.Close()
-	defer s.cluster.Kill() // nothing is measured any more, so no caller has to wait for an answer
+	defer s.cluster.Kill() // measuring is over, so callers need not wait for responses
 	s.Load.Wait = min(time.Duration(s.patience()*float64(usualWait)), longestWait)
 	for _, n := range s.cluster.Nodes {
 		s.Load.Up(n.Name, n.Checks())
@@ -188,7 +182,7 @@ func (s *Stage) play(c Scenario) {
 	try.To(err)
 }
 
-// later has f look at the records when the row has the account of the load.
+// later defers f until the row has the account of the load.
 func (s *Stage) later(f func()) { s.after = append(s.after, f) }
 
 // flagsOf returns the flags of one node.
@@ -207,7 +201,7 @@ func (s *Stage) withPolicy(more string) {
 	s.byPolicy, s.flags = true, append(s.flags, "--policy", file)
 }
 
-// newKeys makes as many keys as the options say, which nobody has asked for yet.
+// newKeys creates Options.Keys unused keys.
 func (s *Stage) newKeys(name string) []*Key {
 	keys := s.Load.NewKeys(fmt.Sprintf("%s/%d/", name, s.Run), s.Options.Keys, s.mid)
 	for _, k := range keys {

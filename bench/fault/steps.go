@@ -16,30 +16,27 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// These steps of a story stop, start and kill nodes. kill, stop and leave tell the load first, so
-// that it sends the node no more checks.
+// This file has the steps that scenarios are made of. kill, stop and leave first tell the load, so that it sends the node no more checks.
 
 func (s *Stage) sleep(d time.Duration) {
 	load.Sleep(s.ctx, d)
 	try.To(s.ctx.Err())
 }
 
-// rest waits for so many seconds, in a quick run for fewer.
+// rest sleeps for the given number of seconds in a full or a quick run.
 func (s *Stage) rest(full, quick float64) { s.sleep(s.Of(span(full, quick))) }
 
-// node returns the i-th of the nodes that the story began with. Each run counts from another node.
+// node returns the i-th initial node, rotated by the number of the run.
 func (s *Stage) node(i int) *proc.Node { return s.cluster.Nodes[(i+s.Run)%s.row.Nodes] }
 
-// begin loads the cluster until the keys of few hits deny, and all copies are whole.
+// warmUp loads the cluster until the keys with small limits deny and all replicas are complete.
 func (s *Stage) begin() {
 	s.Step("under load")
 	s.sleep(3 * time.Second)
 	s.settle()
 }
 
-// idle pauses the load until the replicas have all that was admitted. That takes half a second,
-// unless a node has stood still: such a node drops the copies that waited for it, and they come
-// again up to a second later. The load stays paused.
+// idle pauses the load until the replicas have every admitted hit. That takes half a second, unless a node has stalled: it then drops its queued replication, which is resent up to a second later. The load stays paused.
 func (s *Stage) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
@@ -97,8 +94,7 @@ func (s *Stage) leave(nodes ...*proc.Node) {
 	}
 }
 
-// restart starts a node again that has ended. Call serve after it: the load only asks nodes that
-// are ready.
+// restart starts a node that has exited. Call serve afterward to add it to the load.
 func (s *Stage) restart(n *proc.Node) {
 	s.Step("starting " + n.Name)
 	try.To(s.cluster.Restart(n))
@@ -114,8 +110,7 @@ func (s *Stage) serve(nodes ...*proc.Node) time.Duration {
 	return time.Since(from)
 }
 
-// finish pauses the load, and then spends what is left of all keys. It first waits until no hits
-// are on loan, because the holder denies these, and the account would miss them.
+// finish pauses the load and exhausts all keys. It first waits for leases to be returned, because the holder denies leased hits and the account would miss them.
 func (s *Stage) finish() {
 	s.Step("until all keys deny")
 	s.Load.Pause()
@@ -123,7 +118,7 @@ func (s *Stage) finish() {
 	try.To(s.Load.Finish(s.ctx, s.Keys))
 }
 
-// fresh has the row be about new keys, which nobody has asked for yet. The old ones are only told of.
+// useFreshKeys switches the load and the row to unused keys. The old keys are reported but not judged.
 func (s *Stage) fresh() {
 	old := s.Keys
 	s.Keys = s.newKeys("fresh")
@@ -138,8 +133,7 @@ func (s *Stage) agree() {
 	try.To(s.cluster.Agree(s.ctx))
 }
 
-// within calls f until it succeeds or the time is over. It returns the last error of f, and ends
-// the story if the run is over.
+// within polls f until it succeeds or d has passed, and returns its last error. It ends the scenario if the run is canceled.
 func (s *Stage) within(d time.Duration, f func() error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, d)
 	defer cancel()
@@ -148,7 +142,7 @@ func (s *Stage) within(d time.Duration, f func() error) error {
 	return err
 }
 
-// These functions read what nodes say on their admin ports: who holds a key, and the metrics.
+// These functions query the admin ports for the holders of keys and for metrics.
 
 type explanation struct {
 	Holder string
@@ -167,7 +161,7 @@ func (s *Stage) explain(n *proc.Node) ([]explanation, error) {
 	return all, nil
 }
 
-// together calls f for each of n at the same time, and joins the errors.
+// inParallel calls f for 0 to n-1 concurrently, and joins the errors.
 func together(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
@@ -198,8 +192,7 @@ func (s *Stage) agreeOnHolders(epochs bool) error {
 	return nil
 }
 
-// soon waits until f succeeds, and notes what holds then, and how long it took since a moment. The
-// row has failed if that was longer than `most`.
+// expectWithin polls f until it succeeds, and records how long that took after since. The row fails if it took longer than limit.
 func (s *Stage) soon(what string, since, most time.Duration, f func() error) error {
 	s.Step("until " + what)
 	err := s.within(since+most+5*time.Second-s.Load.Now(), f)
@@ -212,13 +205,12 @@ func (s *Stage) soon(what string, since, most time.Duration, f func() error) err
 	return err
 }
 
-// holders waits until all nodes name the same holder for each key.
+// awaitHolders waits until all nodes name the same holder for each key.
 func (s *Stage) holders(since, most time.Duration) {
 	s.soon("one holder each", since, most, func() error { return s.agreeOnHolders(true) })
 }
 
-// held returns the places (Key.At) of the keys that the node `by` holds. It asks the node `says`
-// for them.
+// held returns the indexes of the keys that the node `by` holds, according to the node `source`.
 func (s *Stage) held(by, says *proc.Node) map[int]bool {
 	held := map[int]bool{}
 	for i, e := range try.Get(s.explain(says)) {
@@ -229,16 +221,15 @@ func (s *Stage) held(by, says *proc.Node) map[int]bool {
 	return held
 }
 
-// settle waits until each key has one holder, and each replica has a complete copy. If this takes
-// too long, the row has failed, but the story still goes on.
+// settle waits until each key has one holder and all replicas are complete. If that takes too long, the row fails but the scenario continues.
 func (s *Stage) settle() {
-	s.Step("until copies are whole")
+	s.Step("until replicas are complete")
 	if err := s.within(15*time.Second, func() error {
 		if err := s.agreeOnHolders(false); err != nil {
 			return err
 		}
 		if n := s.cluster.Sum(s.ctx)["stint_backup_pending"]; n > 0 {
-			return fmt.Errorf("%.0f copies are not whole", n)
+			return fmt.Errorf("%.0f replicas are incomplete", n)
 		}
 		return nil
 	}); err != nil {
@@ -246,8 +237,7 @@ func (s *Stage) settle() {
 	}
 }
 
-// missNobody waits until no node misses a member. Before that, nodes act as one side of a split,
-// and grant less with on_split share or deny.
+// awaitAllMembers waits until no node misses a member. Until then, nodes act as one side of a network partition, and admit less with on_split share or deny.
 func (s *Stage) missNobody() {
 	s.Step("until nobody is missing")
 	try.To(s.within(proc.StartTimeout, func() error {
@@ -256,8 +246,7 @@ func (s *Stage) missNobody() {
 			if err != nil {
 				return err
 			}
-			// the number of members that the node hears, and the number of all; they are equal if
-			// it misses none
+			// The metric has the number of reachable members and the number of all members. They are equal if none is missing.
 			values := map[float64]bool{}
 			for name, v := range metrics {
 				if strings.HasPrefix(name, "stint_split_members{") {

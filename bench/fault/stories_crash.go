@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Members that crash. What they had admitted and not yet backed up is lost, and that is nothing
-// after an idle moment.
+// Members that crash. Hits that were admitted but not yet replicated are lost. After a short idle period there are none.
 
 func killIdle(s *Stage) {
 	s.begin()
@@ -54,10 +53,7 @@ func quickRestart(s *Stage) {
 	s.rest(3, 2)
 }
 
-// unacknowledged returns how far back what a holder had admitted may be in no backup: changed lines
-// go every 50 ms, and their acknowledgement takes a moment. A higher --patience makes both longer.
-// So does distance: a change waits for the acknowledgement of the message before it. Nobody outside
-// can see it more closely.
+// unacknowledged returns the longest time for which an admitted hit may be in no replica. Changes are sent every 50 ms, and the acknowledgement takes a moment. A higher --patience lengthens both. So does distance, because a change waits for the acknowledgement of the previous message. It cannot be observed more precisely from outside.
 func (s *Stage) unacknowledged() time.Duration {
 	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
 }
@@ -83,7 +79,7 @@ func killLoad(s *Stage, nodes ...*proc.Node) {
 
 func joinKill(s *Stage) {
 	s.begin()
-	// The victim has copies of most keys, and loses some of that to the newcomer.
+	// The victim has the most replicas, and loses some of them to the new node.
 	victim := s.most(try.Get(s.explain(s.node(0))), func(e explanation) string { return e.Backup })
 	took := s.serve(try.Get(s.cluster.Add()))
 	s.row.note(took <= 5*time.Second, "ready after %s", seconds(took))
@@ -106,7 +102,7 @@ func twoKills(s *Stage) {
 	s.kill(first)
 	s.rest(60, 15)
 	s.agree()
-	// Who has most of what the first one held.
+	// Find the node that took over most of the first one's keys.
 	var inherited []explanation
 	for i, e := range try.Get(s.explain(s.node(0))) {
 		if before[i].Holder == first.Name {
@@ -120,7 +116,7 @@ func twoKills(s *Stage) {
 	s.sleep(2 * time.Second)
 }
 
-// most returns the node that runs and is named most often.
+// mostNamed returns the running node that is named most often.
 func (s *Stage) most(all []explanation, name func(explanation) string) *proc.Node {
 	count := map[string]int{}
 	for _, e := range all {
@@ -136,16 +132,15 @@ func (s *Stage) most(all []explanation, name func(explanation) string) *proc.Nod
 	return best
 }
 
-// Members that stand still and go on as if nothing had been: SIGSTOP, a virtual machine that is
-// moved, a machine that starves.
+// Members that stall and then continue unaware, as after SIGSTOP, a VM migration or CPU starvation.
 
-// stumble has nodes find themselves stopped with batches under way.
+// briefPauses pauses nodes while they have batches in flight.
 func stumble(s *Stage) {
 	s.begin()
 	stops := 0
 	for ends := s.Load.Now() + s.Of(span(20, 6)); s.Load.Now() < ends; stops++ {
 		n := s.node(stops % 3)
-		try.To(n.Pause()) // callers go on asking it, and wait
+		try.To(n.Pause()) // callers keep sending, and wait
 		s.sleep(time.Duration(90+stops*37%101) * time.Millisecond)
 		try.To(n.Resume())
 		s.sleep(100 * time.Millisecond)
@@ -159,7 +154,7 @@ func pause(s *Stage, d time.Duration) {
 	s.begin()
 	n := s.node(1)
 	held := s.held(n, s.node(2))
-	s.Step(fmt.Sprintf("%s stands still for %v", n.Name, d))
+	s.Step(fmt.Sprintf("%s is paused for %v", n.Name, d))
 	from, till := s.stop(n)
 	s.sleep(d)
 	back := s.Load.Now()
@@ -167,9 +162,7 @@ func pause(s *Stage, d time.Duration) {
 	s.Load.Back(n.Name) // callers do not know of the pause
 	s.row.Bounds.Failed = 3
 	s.later(func() {
-		// What it admits in its last moments, and has not copied yet, comes back with it; but until
-		// then another decides, without it: COUNT 10, 9 spent and copied; the tenth at n1, which
-		// stops 20 ms later; n0 claims with 9, and admits a tenth.
+		// Hits that the node admitted but had not replicated return with it, but meanwhile another node decides without them. For example, with COUNT 10 and 9 hits replicated, n1 admits the tenth and stalls 20 ms later. Then n0 claims the partition with 9, and admits another.
 		flying, late := s.Load.InFlight(from, till), s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Over = flying + late
 		s.row.Bounds.Under = max(1, flying)

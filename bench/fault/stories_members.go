@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Members that come and go as operators have them do. Nothing is lost and nothing fails.
+// Planned membership changes. No hit may be lost and no check may fail.
 
 func calm(s *Stage) {
 	s.row.Bounds.Under = 0
@@ -48,7 +48,7 @@ func (s *Stage) restartAll(stop, ready func(n *proc.Node)) {
 }
 
 func data(s *Stage) {
-	s.row.Bounds.Unjudged = true // while nobody is there
+	s.row.Bounds.Unjudged = true // no node runs for a while
 	s.rest(5, 3)
 	s.Load.Pause()
 	s.leave(s.cluster.Nodes...)
@@ -61,11 +61,9 @@ func data(s *Stage) {
 	s.rest(3, 1)
 }
 
-// Deploys while callers go on asking the node that stops, as they do behind load balancers: those
-// hear late that it is not ready, or never look.
+// Deploys in which callers keep sending to the stopping node, as behind a load balancer that notices late, or never, that the node is not ready.
 
-// hearing is how long after SIGTERM a load balancer still sends callers to a node: it looks at
-// /readyz now and then.
+// probeDelay is how long after SIGTERM a load balancer that polls /readyz still sends traffic to a node.
 const hearing = 2 * time.Second
 
 func rollingLate(s *Stage) {
@@ -79,8 +77,7 @@ func rollingLate(s *Stage) {
 	}, func(n *proc.Node) { s.serve(n) })
 }
 
-// nginxRate is how many requests a second go to nginx at most: each is three connections, whose
-// ports cannot be used again at once.
+// nginxRate limits the requests per second to nginx. Each takes three connections, whose ports cannot be reused immediately.
 const nginxRate = 300
 
 var nginxKeeps = regexp.MustCompile(` *keepalive .*\n`)
@@ -106,7 +103,7 @@ func rollingNginx(s *Stage) {
 			try.To(s.within(proc.StartTimeout, func() error { return n.Ready(s.ctx) }))
 		})
 	})
-	// The last hits go to the nodes: nginx asks for one at a time.
+	// The remaining hits go directly to the nodes, because nginx spends only one at a time.
 	s.Load.Pause()
 	s.Load.Avoid("nginx")
 	for _, n := range s.cluster.Running() {

@@ -10,19 +10,15 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Limits that remember more than a count, under each kind of fault: lockouts that grow, different
-// values, and hits that are forgiven. In these rows, due is how many checks had to be admitted,
-// over is how many passed that had to be denied, and under is how many were denied that had to
-// pass.
+// Stateful limits under each kind of fault: escalating lockouts, distinct values and cleared hits. In these rows, due counts the checks that had to be admitted, over those wrongly admitted, and under those wrongly denied.
 
-// errCountsOnly is why an older build of stint cannot play these scenarios.
+// errCountsOnly means that an older build cannot run these scenarios.
 var errCountsOnly = errors.New("this build of stint knows no such limits")
 
-// comesIntoUse is how long it takes until all keys are asked for. So at the fault some are new, and
-// others locked out for long.
+// rampUp is how long it takes until all keys are in use. So at the time of the fault, some are new and others have long lockouts.
 const comesIntoUse = 8 * time.Second
 
-// newMemories makes the keys of these scenarios, unless the nodes do not know their limits.
+// newModeledKeys creates the keys of these scenarios. It fails if the nodes do not support their limits.
 func (s *Stage) newMemories(name string) {
 	for _, kind := range memoryKinds {
 		if _, err := proc.Check(s.ctx, s.cluster.Nodes[0].Checks(), wire.Check{Key: "known", Limits: []string{kind.limit}, Hits: new(int64)}); err != nil {
@@ -50,7 +46,7 @@ func memoryKill(s *Stage) {
 	s.rest(4, 3)
 	n := s.node(1)
 	held := s.held(n, s.node(2))
-	s.Load.Pause() // so that no check is under way, of which nobody would know whether it was counted
+	s.Load.Pause() // a check in flight would have an unknown outcome
 	at, _ := s.kill(n)
 	lost := s.unacknowledged()
 	forgotten := 0
@@ -100,14 +96,13 @@ func memorySplit(s *Stage) {
 		if has != of {
 			copied++
 		} else {
-			// the other side has nothing of this key, but may have heard a denial
+			// The other side has no state for this key, but may have cached a denial.
 			k.memory.begins = s.Load.Now() + stale
 		}
 	}
 	s.Load.target(name).side = 1
 	s.Step("two sides")
-	// hits that are given back just now: a node whose question has no answer does not ask again,
-	// because they could count twice
+	// Refunds in flight may fail. A node does not resend one that got no response, because it could count twice.
 	s.row.Bounds.Failed = 3
 	s.Load.Resume()
 	s.rest(12, 9)

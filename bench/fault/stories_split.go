@@ -10,14 +10,14 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Links between two members that fail, while all others see both.
+// A link between two members fails, while all others reach both.
 
 func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
 	s.begin()
 	a, b := s.Run%3, (s.Run+1)%3
 	s.Step(fmt.Sprintf("n%d cannot reach n%d", a, b))
 	try.To(cut(s.ctx, []int{a}, []int{b}))
-	// Membership is looked at all the while. That a member is suspected for a moment changes no ring.
+	// Poll the membership throughout. Briefly suspecting a member must not change the ring.
 	rings := map[string]bool{}
 	for end := s.Load.Now() + s.Of(span(15, 6)); s.Load.Now() < end; {
 		s.sleep(250 * time.Millisecond)
@@ -31,8 +31,7 @@ func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
 	s.sleep(2 * time.Second)
 }
 
-// Clusters that fall into two: two nodes here, three there. Both sides go on, each with the whole
-// limit (full) or with its share; when they meet, what both have admitted is added up.
+// Network partitions into two and three nodes. Both sides continue, each with the full limit or with its share. When the partition heals, the counts of both sides are added.
 
 func split(s *Stage, d time.Duration, share bool) {
 	s.begin()
@@ -70,16 +69,12 @@ func split(s *Stage, d time.Duration, share bool) {
 	s.sleep(3 * time.Second)
 }
 
-// In these scenarios a node starts, and no member that it should join (its seeds) answers. The node
-// says so, and answers checks at once by failure_mode. After 15 s it begins alone, as one side of a
-// split.
+// In these scenarios a node starts, and none of its --join members (its seeds) responds. The node reports that, and decides checks immediately by failure_mode. After 15 s it starts alone, as one side of a network partition.
 
 const (
-	// aloneAfter is when a node must have begun alone: it calls its seeds for 15 s, and then needs
-	// some time to become ready.
+	// aloneAfter is when a node must have started alone: it tries its seeds for 15 s, and then needs some time to become ready.
 	aloneAfter = 15*time.Second + reached
-	// atOnce is the longest median time that callers may wait for an answer from a node that cannot
-	// decide. It is far below the second that a check may take.
+	// maxUndecidedLatency bounds the median latency at a node that cannot decide. It is far below the timeout of a check.
 	atOnce = 50 * time.Millisecond
 )
 
@@ -186,8 +181,7 @@ func oneName(s *Stage) {
 	s.sleep(5 * time.Second)
 }
 
-// startAlone starts a node that reaches none of its seeds, and sends it checks at once. The node
-// must name the address of its seed on its page and in its log.
+// startAlone starts a node that reaches none of its seeds, and sends it checks immediately. The node must name its seed's address in /readyz and in its log.
 func (s *Stage) startAlone(n *proc.Node, seed string) {
 	s.restart(n)
 	try.To(n.Listening(s.ctx, n.Checks()))
@@ -201,9 +195,7 @@ func (s *Stage) startAlone(n *proc.Node, seed string) {
 	})
 }
 
-// beginsAlone waits until a node is ready though no seed has answered it. started is when the node
-// started, by the clock of the load. The load excuses the checks that the node did not answer
-// before.
+// awaitReadyAlone waits until a node is ready although no seed has responded. started is its start time on the load's clock. Checks that failed until then are excused.
 func (s *Stage) beginsAlone(n *proc.Node, started time.Duration) {
 	if err := s.soon("ready alone", started, aloneAfter, func() error { return n.Ready(s.ctx) }); err != nil {
 		s.undecided = len(s.cluster.Running()) == 1

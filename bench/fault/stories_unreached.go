@@ -11,26 +11,23 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Newcomers that reach the others while the others do not reach them: a wrong --advertise, a
-// firewall. All keys are spent before; the newcomer is asked like every node, and may grant none of
-// them again.
+// A new node reaches the others, but they cannot reach it, because of a wrong --advertise or a firewall. All keys are exhausted beforehand. The new node gets checks like any other, and must not admit those hits again.
 
-// A hindrance is why nobody reaches a newcomer.
+// An obstacle is the reason why a new node is unreachable.
 type hindrance struct {
 	name, about string
-	nodes       int // that serve; 0: three
+	nodes       int // initial nodes; 0 means three
 	wall        Firewall
-	// astray: it advertises an address that nobody has.
+	// wrongAdvertise is true if the node advertises an address that no host has.
 	astray bool
-	port   int // that nobody reaches, as its distance from the first of the family; 0: it is all of them
-	// halfway: messages reach the newcomer all the same, so it may become ready, and only has to warn.
+	port   int // offset of the blocked port from the base port; 0 means all ports
+	// partial is true if messages still reach the node, so it may become ready and only has to warn.
 	halfway bool
-	// mute: the newcomer does not reach the others' peers' ports either, so it can only say that it
-	// cannot decide.
+	// outbound is true if the node cannot reach the others' peer ports, so it can only report that it cannot decide.
 	mute bool
 }
 
-// Ports of a family, as their distance from the first.
+// Offsets of ports from a node's base port.
 const peers, gossip = 1, 2
 
 func hindrances() []hindrance {
@@ -52,9 +49,9 @@ func hindrances() []hindrance {
 }
 
 const (
-	// settling is how long a newcomer may fail to answer: until it has heard of a member that decides.
+	// joinGrace is how long a new node may fail checks, until it learns of a member that decides.
 	settling = 2 * time.Second
-	// reached is how soon a node is ready once it can be reached.
+	// readyWithin is how soon a node must be ready once it is reachable.
 	reached = 10 * time.Second
 )
 
@@ -82,7 +79,7 @@ func unreached(s *Stage, h hindrance) {
 	try.To(n.Listening(s.ctx, n.Checks()))
 	s.Load.Up(n.Name, n.Checks())
 	s.Load.Excuse(n.Name, s.Load.Now(), s.Load.Now()+settling)
-	// The row is about as many keys again, which nobody has asked for yet.
+	// The row also covers an equal number of unused keys.
 	fresh := s.newKeys("fresh")
 	s.Keys = append(s.Keys, fresh...)
 	s.Load.Use(s.Keys)
@@ -98,8 +95,7 @@ func unreached(s *Stage, h hindrance) {
 	s.rest(3, 2)
 }
 
-// closedLater closes the peers' port of a member that serves. What it held is decided by others
-// soon, and it lets go.
+// closedLater blocks the peer port of a serving member. It must release its partitions, and the others must take them over soon.
 func closedLater(s *Stage) {
 	s.begin()
 	host := (1 + s.Run) % s.row.Nodes
@@ -112,17 +108,16 @@ func closedLater(s *Stage) {
 	s.sleep(3 * time.Second)
 }
 
-// An outsider is a node that the others do not reach, or that does not reach them.
+// An isolatedNode is unreachable for the others, or cannot reach them.
 type outsider struct {
 	*proc.Node
-	says  string // what its page and its log name
+	says  string // what /readyz and the log must name
 	cause string // the label of stint_not_ready; "" is any
-	// halfway: see hindrance
+	// partial: see obstacle.
 	halfway bool
 }
 
-// outside looks at such a node for a while. After grace it is not ready; in the end it has said
-// why: on its page, in its log and by a metric.
+// watchIsolated polls an isolated node for d. It must not be ready after grace, and must report why in /readyz, in its log and in a metric.
 func (s *Stage) outside(o outsider, grace, d time.Duration) {
 	from := s.Load.Now()
 	ready, page := time.Duration(-1), ""
@@ -130,7 +125,7 @@ func (s *Stage) outside(o outsider, grace, d time.Duration) {
 		s.sleep(100 * time.Millisecond)
 		status, body, err := proc.Page(s.ctx, "http://"+o.Admin()+"/readyz")
 		switch now := s.Load.Now() - from; {
-		case err != nil: // a moment after the start
+		case err != nil: // just after the start
 		case status != http.StatusOK:
 			page = string(body)
 		case ready < 0 && now > grace:
@@ -150,26 +145,25 @@ func (s *Stage) outside(o outsider, grace, d time.Duration) {
 	s.row.failIf(o.cause != "" && try.Get(o.Metrics(s.ctx))[why] != 1, "no %s in its metrics", why)
 }
 
-// whole notes whether the nodes that serve grant the whole of some keys while another is outside:
-// who is no member takes no share of a limit.
+// checkFullLimits checks that the serving nodes admit the full limit of some keys while another node is isolated. A node that is not a member gets no share of a limit.
 func (s *Stage) whole(outside *proc.Node, keys []*Key) {
 	s.Load.Avoid(outside.Name)
 	s.finish()
 	by := s.Load.Now()
 	s.later(func() {
 		_, n := s.Load.MissedBy(keys, by)
-		most := uint64(len(keys)) // a hit a key may count twice
+		most := uint64(len(keys)) // one hit per key may count twice
 		s.row.failIf(n > most, "%d hits of new keys were denied by nodes that serve, as if the newcomer were a member that is missing", n)
 	})
 	s.Load.Back(outside.Name)
 	s.Load.Resume()
 }
 
-// becomesReady waits for a node that can be reached now.
+// becomesReady waits for a node that has just become reachable.
 func (s *Stage) becomesReady(n *proc.Node) {
-	if n.Ready(s.ctx) != nil { // else it is as it was before
+	if n.Ready(s.ctx) != nil { // otherwise it was ready all along
 		if err := s.soon("ready again", s.Load.Now(), reached, func() error { return n.Ready(s.ctx) }); err != nil {
-			s.Load.Avoid(n.Name) // it would be asked for the last hits, too
+			s.Load.Avoid(n.Name) // keep it out of Finish
 			return
 		}
 	}

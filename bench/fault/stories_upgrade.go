@@ -21,9 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Clusters of two builds: the released one (proc.Released) and the one under test. Operators
-// replace one node after the other, and have both for as long as that takes, or go back. Each state
-// of the mixture is looked at until every copy is whole.
+// Clusters with two builds: the released one (proc.Released) and the one under test. A rolling upgrade or a rollback runs both for a while. Each intermediate state is held until all replicas are complete.
 
 func upgrade(s *Stage) {
 	s.steer()
@@ -46,7 +44,7 @@ func (s *Stage) replaceAll(binary string) {
 	}
 }
 
-// replace has a node leave, and come back as another build, under load.
+// replace restarts a node with another build, under load.
 func (s *Stage) replace(n *proc.Node, binary string) {
 	s.leave(n)
 	n.Binary = binary
@@ -59,7 +57,7 @@ func (s *Stage) replace(n *proc.Node, binary string) {
 	s.settle()
 }
 
-// killMixed kills a node whose copies the other build has, both ways.
+// killMixed kills one node of each build, whose replicas the other build has.
 func killMixed(s *Stage) {
 	s.begin()
 	s.replace(s.node(0), s.Binary)
@@ -74,11 +72,9 @@ func killMixed(s *Stage) {
 	s.sleep(time.Second)
 }
 
-// What operators say besides limits: an override, a block, notices and secrets. The story looks
-// whether all nodes go on obeying it.
+// State other than counters: an override, a block, webhook events and secrets. The scenario checks that it stays active on all nodes.
 
-// steered prepares nodes whose webhook hears of each key that was denied, and which have a secret,
-// each in files of its own.
+// prepareOperatorState gives the nodes a webhook for denied keys, and each its own secret files.
 func steered(s *Stage) {
 	s.hook = newWebhook()
 	s.later(s.noticed)
@@ -89,12 +85,12 @@ func steered(s *Stage) {
 	s.flags = append(s.flags, "--notify-private", "--secret-file", "DIR.secret", "--accept-secret-file", "DIR.accept")
 }
 
-// A webhook counts the notices that it gets.
+// A webhook counts the events that it receives.
 type webhook struct {
 	*httptest.Server
 
 	mu      sync.Mutex
-	notices map[string]int // how often each came, by its key
+	notices map[string]int // count by key
 }
 
 func newWebhook() *webhook {
@@ -114,7 +110,7 @@ func (w *webhook) take(rw http.ResponseWriter, r *http.Request) {
 	w.notices[notice.Data.Key]++
 }
 
-// told returns an error unless there was one notice of each key.
+// verify returns an error unless there was exactly one event for each key.
 func (w *webhook) told(keys []*Key) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,7 +122,7 @@ func (w *webhook) told(keys []*Key) error {
 	return nil
 }
 
-// noticed waits until the webhook has heard once of each key: all were spent.
+// awaitEvents waits until the webhook has one event for each key, since all keys are exhausted.
 func (s *Stage) noticed() {
 	if err := s.within(15*time.Second, func() error { return s.hook.told(s.Keys) }); err != nil {
 		s.row.fail("%v", err)
@@ -136,13 +132,13 @@ func (s *Stage) noticed() {
 }
 
 const (
-	favoured = "favoured" // has steeredLimit instead of the policy's
+	favoured = "favoured" // has overrideLimit instead of the policy's limit
 	banned   = "banned"
 
 	steeredLimit = 17
 )
 
-// steer gives one caller another limit, and blocks one.
+// setOverrides overrides one caller's limit, and blocks another caller.
 func (s *Stage) steer() {
 	admin := "http://" + s.node(0).Admin()
 	limits := []string{fmt.Sprint(steeredLimit, "/1h")}
@@ -150,15 +146,14 @@ func (s *Stage) steer() {
 	try.To(proc.Call(s.ctx, http.MethodPut, admin+"/v1/blocks", map[string]any{"key": "caller=" + banned}, nil))
 }
 
-// obeyed notes in the row if a node does not do what was said in steer, or does not understand the
-// others.
+// checkOverrides fails the row if a node does not enforce what setOverrides set, or cannot parse the others' messages.
 func (s *Stage) obeyed() {
 	of := func(caller string) map[string]string {
 		return map[string]string{"method": "GET", "path": "/0", "caller": caller}
 	}
 	for _, n := range s.cluster.Running() {
 		said, err := proc.Check(s.ctx, n.Checks(), wire.Check{Attributes: of(favoured), Hits: new(int64)}, wire.Check{Attributes: of(banned)})
-		s.row.failIf(err != nil || said[0].Limit != steeredLimit || said[1].Allowed, "%s does not obey operators: %+v, %v", n.Name, said, err)
+		s.row.failIf(err != nil || said[0].Limit != steeredLimit || said[1].Allowed, "%s does not enforce the override and the block: %+v, %v", n.Name, said, err)
 		for _, odd := range []string{"understand", "unknown kind", "is incompatible", "unknown message type"} {
 			s.row.failIf(strings.Contains(n.Tail(200), odd), "the log of %s has %q", n.Name, odd)
 		}
@@ -176,8 +171,7 @@ func (s *Stage) writeSecrets(node, sends, accepts string) {
 	try.To(errors.Join(os.WriteFile(data+".secret", []byte(sends), 0o600), os.WriteFile(data+".accept", []byte(accepts), 0o600)))
 }
 
-// changeSecret changes the cluster's secret as docs/operating.md says, and then restarts a node,
-// which joins with the new one.
+// rotateSecret rotates the cluster secret as docs/operating.md describes. Then it restarts a node, which must join with the new secret.
 func (s *Stage) changeSecret() {
 	for i, round := range []struct{ what, sends, accepts string }{
 		{"accept the new secret", firstSecret, nextSecret},

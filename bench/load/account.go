@@ -10,33 +10,30 @@ import (
 type Reply uint8
 
 const (
-	// Failed: no answer, or `unavailable`, or `full`: nobody has decided. It counts as neither
-	// admitted nor denied.
+	// Failed means no response, `unavailable` or `full`. It counts as neither admitted nor denied.
 	Failed Reply = iota
 	Denied
 	Admitted
 )
 
-// An Account has what was asked and what was said for every key. Callers add to it at the same time.
+// An Account counts the requested, admitted and failed hits of every key. Add is safe for concurrent use.
 type Account struct {
 	terms []Terms // of key k: terms[k % len(terms)]
 	keys  []entry
-	// finished is what Finish has found: Bulk, Lent, and what limits beside the one that denies
-	// have counted wrong.
+	// finished holds what Finish found: Bulk, Leased, and the errors of secondary limits.
 	finished Verdict
 }
 
 type entry struct{ asked, admitted, failed atomic.Uint64 }
 
-// NewAccount returns an empty account of so many keys, of which key k is asked for under terms[k %
-// len(terms)].
+// NewAccount returns an empty account. Key k is checked with terms[k % len(terms)].
 func NewAccount(keys int, terms []Terms) *Account {
 	return &Account{terms: terms, keys: make([]entry, keys)}
 }
 
 func (a *Account) termsOf(key uint32) *Terms { return &a.terms[int(key)%len(a.terms)] }
 
-// Add enters the reply to a check of so many hits.
+// Add records the reply to a check.
 func (a *Account) Add(key uint32, hits uint64, r Reply) {
 	e := &a.keys[key]
 	e.asked.Add(hits)
@@ -63,33 +60,26 @@ func (a *Account) missing(key uint32) uint64 {
 type Verdict struct {
 	Asked    uint64 `json:"asked"`
 	Admitted uint64 `json:"admitted"`
-	// Due is what one bucket on one machine would have admitted: Σ min(asked, COUNT). A check that
-	// failed may have been spent unseen, so where some did, admitted may be less by as many, and
-	// not more.
+	// Due is what a single counter would have admitted: Σ min(requested, COUNT). A failed check may still have been counted, so Admitted may be lower by that much, but never higher.
 	Due    uint64 `json:"due"`
 	Failed uint64 `json:"failed"`
-	// Bulk is the part of Admitted, and so of Due, that Finish has spent in few checks of many
-	// hits: a thousand million may be one check.
+	// Bulk is the part of Admitted and Due that Finish spent in a few large checks. One check may have a billion hits.
 	Bulk  uint64 `json:"bulk"`
-	Over  uint64 `json:"over"`  // hits admitted beyond what was due, over the keys that had any
-	Under uint64 `json:"under"` // hits denied that were due, what failed aside
-	// Lent is the part of Admitted that was denied at first, while another node had it on loan, and
-	// admitted when it was asked for again after all loans had come back. It is 0 where no answer
-	// came from a lease.
+	Over  uint64 `json:"over"`  // hits admitted beyond what was due, summed over keys
+	Under uint64 `json:"under"` // hits that were due but denied, excluding failed checks
+	// Leased is the part of Admitted that was first denied while it was leased to another node, and admitted on retry after all leases were returned. It is 0 if no decision came from a lease.
 	Lent uint64 `json:"denied_while_lent"`
-	// Lost are hits that were lent and neither handed out nor taken back, by the nodes' own
-	// account. They stay spent, so Under may be as much.
+	// Lost counts the leased hits that, by the nodes' metrics, were neither used nor returned. They stay spent, so Under may be as large.
 	Lost uint64 `json:"lost_on_loan"`
 	Bad  string `json:"bad,omitempty"`
-	// Refill: the server gives hits back evenly through the hour (GCRA), so that Due is a lower
-	// bound and Over is counted from what may have come back in the time since the first check.
+	// Refill is true if the server refills evenly over the hour (GCRA). Due is then a lower bound, and Over allows for the refill since the first check.
 	Refill bool `json:"refill,omitempty"`
 }
 
-// Exact reports whether admitted is what was due, but for what was lost on loan.
+// Exact reports whether the admitted hits equal those due, except for lost leases.
 func (v Verdict) Exact() bool { return v.Over == 0 && v.Under <= v.Lost }
 
-// wrong enters hits that were counted wrong. The first words stay.
+// addError records miscounted hits. Only the first description is kept.
 func (v *Verdict) wrong(over, under uint64, format string, args ...any) {
 	v.Over += over
 	v.Under += under
@@ -98,9 +88,7 @@ func (v *Verdict) wrong(over, under uint64, format string, args ...any) {
 	}
 }
 
-// Verdict compares. It is for when no check is under way. The account has been open for so long;
-// refills says that the server gives back hits of every limit evenly through the hour, whatever its
-// algorithm.
+// Verdict compares admitted with due hits. No check may be in flight. open is the age of the account. refills is true if the server refills every limit evenly over the hour, whatever its algorithm.
 func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	v := a.finished
 	v.Refill = refills
@@ -127,13 +115,10 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	return v
 }
 
-// Lending is how long after the last check every hit that was lent has come back, and every denial
-// that was cached meanwhile is forgotten: a loan lasts up to 200 ms and a denial up to a second.
+// LeaseExpiry is how long after the last check all leases are returned and all cached denials have expired. A lease lasts up to 200 ms, and a cached denial up to a second.
 const Lending = 1500 * time.Millisecond
 
-// Finish brings up to 100 of the keys to their limit, unmeasured, so that in every workload some
-// show whether it holds: all that is left has to be admitted, and nothing after. It does nothing
-// where the target cannot ask for many hits at once.
+// Finish exhausts up to 100 keys, outside the measurement, so that every workload tests the limit: the whole remainder must be admitted, and nothing more. It does nothing if the target cannot spend many hits in one check.
 func (s *Session) Finish(ctx context.Context) {
 	if !s.spends {
 		return
@@ -151,10 +136,7 @@ func (s *Session) Finish(ctx context.Context) {
 	}
 }
 
-// settle waits until all loans have come back, and then asks once more for what was denied though
-// it was due: now it has to be admitted. Hits on loan to a node are spent, and another node denies
-// what they would have allowed. Where nothing was lent nothing excuses that, and nothing is asked
-// again.
+// retryAfterLeases waits for all leases to be returned, and retries the hits that were due but denied. They must be admitted now. Leased hits count as spent, so other nodes may have denied them. Without leases there is no such excuse, and nothing is retried.
 func (s *Session) settle(ctx context.Context) {
 	if lent := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Lends && s.seen == (Shares{})); !lent {
 		return
@@ -167,7 +149,7 @@ func (s *Session) settle(ctx context.Context) {
 	}
 }
 
-// spend asks for hits that are in the account already. It returns how many were admitted.
+// spend requests hits that the account already has as requested. It returns how many were admitted.
 func (s *Session) spend(key uint32, hits uint64) uint64 {
 	admitted, failed := s.take(key, s.Workload.TermsOf(key), hits)
 	s.Account.keys[key].admitted.Add(admitted)
@@ -175,13 +157,12 @@ func (s *Session) spend(key uint32, hits uint64) uint64 {
 	return admitted
 }
 
-// take asks for so many hits of a key in one check, and, where there are less, for as many of them
-// as there are: by halves. It returns how many were admitted, and how many may have been.
+// take requests hits in one check, and halves the size after each denial to get as many as remain. It returns how many were admitted, and how many have an unknown outcome.
 func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint64) {
 	var reply [1]Reply
 	for step := hits; step > 0 && hits > 0; {
 		step = min(step, hits)
-		// then it is Failed
+		// On an error, the reply is Failed.
 		_ = s.callers[0].Ask([]uint32{key}, &Terms{Limits: t.Limits, Hits: uint32(step), limits: t.limits}, reply[:], new(Shares))
 		switch reply[0] {
 		case Admitted:
@@ -196,17 +177,14 @@ func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint
 	return admitted, 0
 }
 
-// beside looks at the limits beside the one that denies: all or nothing, so each has counted what
-// was admitted and not a hit of what was denied. Exactly what is left of it must be admitted, and
-// nothing after. Hits of the key that are missing already are missing here too, and not counted
-// again.
+// checkSecondaryLimits verifies the limits other than the one that denies. A check is all or nothing, so each must have counted exactly the admitted hits: its remainder must be admitted, and nothing more. Hits that the key is already missing are not reported again.
 func (s *Session) beside(ctx context.Context, k uint32) {
 	t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
 	for i, l := range t.limits[1:] {
 		alone, left := newTerms(1, t.Limits[1+i]), uint64(l.Count)-e.admitted.Load()
 		admitted, failed := s.take(k, &alone, left)
 		if failed+e.failed.Load() > 0 || ctx.Err() != nil {
-			return // nobody knows whether that was spent
+			return // the outcome is unknown
 		}
 		more, _ := s.take(k, &alone, 1)
 		under := left - min(left, admitted+s.Account.missing(k))

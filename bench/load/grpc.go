@@ -20,8 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// dialGRPC is for protocols over gRPC. All callers share one connection to each address, as clients
-// of gRPC do.
+// dialGRPC dials a gRPC protocol. All callers share one connection per address, as gRPC clients do.
 func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error) {
 	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(asIs{})))
 	if err != nil {
@@ -39,12 +38,13 @@ func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error
 	return open, c.Close, nil
 }
 
-// asIs is a codec for messages that are encoded already.
+// rawCodec is a codec for messages that are already encoded.
 type asIs struct{}
 
 func (asIs) Name() string { return "proto" }
 
-func (asIs) Marshal(m any) ([]byte, error) { return slices.Clone(m.([]byte)), nil } // it may still be written when the call has ended
+// Marshal copies the message, because gRPC may still be writing it after the call has returned.
+func (asIs) Marshal(m any) ([]byte, error) { return slices.Clone(m.([]byte)), nil }
 
 func (asIs) Unmarshal(b []byte, m any) error {
 	answer := m.(*[]byte)
@@ -52,12 +52,9 @@ func (asIs) Unmarshal(b []byte, m any) error {
 	return nil
 }
 
-// Of two messages of protobuf, one behind the other, the lists are joined. So a request of several
-// checks is the requests of each.
+// Concatenating protobuf messages joins their repeated fields. So a batch is the concatenation of single-check requests.
 
-// ExtAuthz asks whether a request may pass, as Envoy's filter ext_authz does. RLS asks as its
-// filter ratelimit does. The limits are in [Policy], and for envoyproxy/ratelimit in
-// [RatelimitConfig].
+// ExtAuthz and RLS are the protocols of Envoy's ext_authz and ratelimit filters. The limits are in [Policy], and for envoyproxy/ratelimit in [RatelimitConfig].
 var (
 	ExtAuthz = Protocol{
 		name: "ext_authz", path: auth.Authorization_Check_FullMethodName, most: 1, plain: true, dial: dialGRPC, read: readCheck,
@@ -84,14 +81,14 @@ var (
 	}
 )
 
-// Ratelimit is RLS for envoyproxy/ratelimit, which takes as many checks as it gets.
+// Ratelimit is RLS for envoyproxy/ratelimit, which does not limit the batch size.
 var Ratelimit = func() Protocol {
 	p := RLS
 	p.most = Native.most
 	return p
 }()
 
-// undecided is in the metadata of an answer if no node of Stint could decide.
+// undecided appears in the metadata of a response if no node could decide.
 var undecided = []byte("unavailable")
 
 func replyOf(answer []byte, allowed bool) Reply {
@@ -122,8 +119,7 @@ func readStatuses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	return nil
 }
 
-// RatelimitConfig returns the configuration that envoyproxy/ratelimit needs for all workloads that
-// it can be asked for. Its limits are per day, as windows of an hour may end during a run.
+// RatelimitConfig returns the envoyproxy/ratelimit configuration for all workloads that it supports. Its limits are per day, because an hourly window may end during a run.
 func RatelimitConfig() []byte {
 	var b strings.Builder
 	b.WriteString("domain: bench\ndescriptors:\n  - key: method\n    descriptors:\n")
@@ -136,8 +132,7 @@ func RatelimitConfig() []byte {
 	return []byte(b.String())
 }
 
-// Gubernator is gubernator's own protocol, which Stint speaks too. It gives all hits back at once,
-// an hour after a key's first check, so nothing comes back during a run.
+// Gubernator is gubernator's protocol, which Stint also serves. Its window resets an hour after a key's first check, so nothing refills during a run.
 var Gubernator = Protocol{
 	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", most: 1000, plain: true, spends: true, dial: dialGRPC, read: readResponses,
 	check: func(key string, t Terms) []byte {
@@ -152,8 +147,7 @@ var Gubernator = Protocol{
 	},
 }
 
-// readResponses looks at the field `responses` 1, and in each at `status` 1, which is 1 over the
-// limit. An item that was not decided has an `error` 5, or `metadata` 6 that says `via`.
+// readResponses reads `responses` (field 1), and in each the `status` (1), where 1 means over the limit. An undecided item has an `error` (5), or `metadata` (6) with the key `via`.
 func readResponses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	n := 0
 	for _, one := range fields(answer) {
@@ -178,8 +172,7 @@ func readResponses(_ int, answer []byte, replies []Reply, _ *Shares) error {
 	return nil
 }
 
-// fields goes through the fields of a message of protobuf: their numbers, and their texts, or
-// numbers as they are encoded. It ends where the message is no longer one.
+// fields iterates over the fields of a protobuf message, yielding each number and raw value. It stops at malformed input.
 func fields(b []byte) iter.Seq2[protowire.Number, []byte] {
 	return func(yield func(protowire.Number, []byte) bool) {
 		for len(b) > 0 {

@@ -16,23 +16,21 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// maxAnswer is the longest body that is read: 1000 decisions are about 100 KiB.
+// maxResponse limits the size of a response body. 1000 decisions take about 100 KiB.
 const maxAnswer = 4 << 20
 
-// A Conn is one connection of HTTP/1.1, for one goroutine. The first request opens it, and so does
-// the next one after a failure. Nothing is sent twice: that would be a hit more. It is not
-// fasthttp's client, which keeps a pool under a lock: that costs half as much as what is measured.
+// A Conn is an HTTP/1.1 connection for one goroutine. It connects on the first request, and again after a failure. It never retries, because that could count a hit twice. fasthttp's client is not used, because its locked pool costs half as much as the server that is measured.
 type Conn struct {
 	Addr string
 	TLS  *tls.Config   // nil: none
-	Wait time.Duration // for the connection, and for each answer
+	Wait time.Duration // timeout of the connection, and of each response
 
 	c      net.Conn
 	r      *bufio.Reader
 	answer fasthttp.Response
 }
 
-// Exchange sends a request and returns its answer, which is valid until the next one.
+// Exchange sends a request and returns the response, which is valid until the next call.
 func (c *Conn) Exchange(request []byte) (*fasthttp.Response, error) {
 	if c.c == nil {
 		nc, err := net.DialTimeout("tcp", c.Addr, c.Wait)
@@ -40,7 +38,7 @@ func (c *Conn) Exchange(request []byte) (*fasthttp.Response, error) {
 			return nil, err
 		}
 		if c.TLS != nil {
-			nc = tls.Client(nc, c.TLS) // it shakes hands with the first request
+			nc = tls.Client(nc, c.TLS) // the handshake happens on the first write
 		}
 		c.c, c.r = nc, bufio.NewReaderSize(nc, 32<<10)
 	}
@@ -52,7 +50,7 @@ func (c *Conn) Exchange(request []byte) (*fasthttp.Response, error) {
 		err = c.answer.ReadLimitBody(c.r, maxAnswer)
 	}
 	if err != nil {
-		c.Close() // whatever comes on it now belongs to no request
+		c.Close() // a late response would be mistaken for the next request's
 		return nil, err
 	}
 	if c.answer.ConnectionClose() {
@@ -70,14 +68,14 @@ func (c *Conn) Close() {
 
 const timeout = 5 * time.Second
 
-// dialHTTP is for protocols over HTTP. Each caller has a connection of its own to each address.
+// dialHTTP dials an HTTP protocol. Each caller has its own connection to each address.
 func dialHTTP(p *Protocol, _ int, addr string) (func() link, func() error, error) {
 	head := "POST " + p.path + " HTTP/1.1\r\nHost: " + addr + "\r\nContent-Type: application/msgpack\r\nContent-Length: "
 	open := func() link {
 		c := &Conn{Addr: addr, TLS: p.TLS, Wait: timeout}
 		var out []byte
 		return &byteLink{Protocol: p, close: c.Close, exchange: func(request []byte) (int, []byte, error) {
-			if p.path != "" { // else the request is whole
+			if p.path != "" { // otherwise the request already has its headers
 				out = strconv.AppendInt(append(out[:0], head...), int64(len(request)), 10)
 				out = append(append(out, "\r\n\r\n"...), request...)
 				request = out
@@ -92,7 +90,7 @@ func dialHTTP(p *Protocol, _ int, addr string) (func() link, func() error, error
 	return open, func() error { return nil }, nil
 }
 
-// Native is Stint's POST /v1/check, which the echo answers too.
+// Native is Stint's POST /v1/check, which the echo also serves.
 var Native = Protocol{name: "Stint", path: "/v1/check", most: 1000, spends: true, dial: dialHTTP, read: readDecisions,
 	begin: func(checks int) []byte {
 		var b bytes.Buffer
@@ -109,7 +107,7 @@ var Native = Protocol{name: "Stint", path: "/v1/check", most: 1000, spends: true
 	},
 }
 
-// must returns what was encoded. Texts and numbers always can be.
+// must panics on an encoding error, which cannot happen for strings and numbers.
 func must(b []byte, err error) []byte {
 	if err != nil {
 		panic(err)
@@ -117,15 +115,15 @@ func must(b []byte, err error) []byte {
 	return b
 }
 
-// Vias are the words that an answer may have for `via`; the last stands for any other.
+// Vias lists the values of `via` in a decision. The last stands for any other value.
 var Vias = [...]string{"holder", "lease", "denied-cache", "claimed", "full", "unavailable", "other"}
 
 const viaLease, viaDeniedCache, viaFull, viaUnavailable = 1, 2, 4, 5
 
-// Shares counts decisions by their place in Vias.
+// ViaCounts counts decisions by their index in Vias.
 type Shares [len(Vias)]uint64
 
-// Judge returns what a decision says, and the place of its `via` in Vias.
+// Classify returns the Reply for a decision, and the index of its `via` in Vias.
 func Judge(allowed bool, via []byte) (r Reply, at uint8) {
 	for int(at) < len(Vias)-1 && Vias[at] != string(via) {
 		at++
@@ -139,12 +137,10 @@ func Judge(allowed bool, via []byte) (r Reply, at uint8) {
 	return Denied, at
 }
 
-// The names of two fields of a decision, as msgpack has them.
+// The MessagePack encodings of two field names.
 var allowedField, viaField = []byte("\xa7allowed"), []byte("\xa3via")
 
-// readDecisions finds `allowed` and `via` of each decision by the encoded names of the fields. No
-// value has these bytes in it: what Stint sends is numbers, names from fixed lists, and the limit's
-// text. To decode a whole answer would cost more than the server takes for it.
+// readDecisions finds `allowed` and `via` of each decision by searching for the encoded field names. No value contains these bytes, since Stint sends only numbers, fixed names and the limit's text. Decoding the whole response would cost more than the server spends on it.
 func readDecisions(status int, body []byte, replies []Reply, via *Shares) error {
 	if status != http.StatusOK {
 		return fmt.Errorf("status %d: %.200s", status, body)
@@ -167,9 +163,7 @@ func readDecisions(status int, body []byte, replies []Reply, via *Shares) error 
 	return nil
 }
 
-// Auth asks as a proxy does, such as nginx with auth_request. API sends the request itself, to a
-// proxy. The limits are in [Policy]: the header X-Api-Key has the key, and the path says which
-// limit applies.
+// Auth calls /v1/auth, as nginx does with auth_request. API sends the API request itself, to a proxy. The limits are in [Policy]: X-Api-Key has the key, and the path selects the limit.
 var (
 	Auth = Protocol{name: "/v1/auth", most: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
 		return get("/v1/auth?deny_status=403", key, "X-Original-Method: GET\r\nX-Original-URI: "+t.path()+"\r\nX-Forwarded-Host: api.example.com\r\nX-Forwarded-For: 203.0.113.9\r\n")

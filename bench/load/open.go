@@ -14,22 +14,20 @@ import (
 // Arrivals say when requests are due. They do not depend on the server.
 type Arrivals struct {
 	Rate    float64 // requests per second, > 0
-	Poisson bool    // gaps as chance has them, with 1/Rate as their mean; else all are 1/Rate
+	Poisson bool    // exponentially distributed gaps with mean 1/Rate, instead of constant ones
 	Seed    uint64
 
-	// Sleep waits for about so long; nil is preciseSleep. A test in fake time passes time.Sleep.
+	// Sleep replaces preciseSleep if it is not nil. A test in simulated time passes time.Sleep.
 	Sleep func(time.Duration)
 }
 
-// preciseSleep ends within some microseconds of its time. Go's own timers wait in epoll, whose
-// grain is a millisecond when nothing else happens: too coarse for requests that are due every 30
-// µs. It may end early.
+// preciseSleep is accurate to a few microseconds, but may return early. Go's timers wait in epoll, whose resolution is a millisecond on an idle process. That is too coarse for a request every 30 µs.
 func preciseSleep(d time.Duration) {
 	t := unix.NsecToTimeval(d.Nanoseconds())
 	unix.Select(0, nil, nil, nil, &t)
 }
 
-// Sleep waits for so long, or until ctx ends.
+// Sleep waits for d, or until ctx is done.
 func Sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -52,23 +50,15 @@ func (a Arrivals) gaps() func() time.Duration {
 	}
 }
 
-// drain is how long after the last arrival callers may go on with what was due and not sent.
+// drain is how long after the last arrival callers may keep sending overdue requests.
 const drain = 5 * time.Second
 
-// Open runs an open loop for d, or until ctx ends. Requests become due at the moments that arrivals
-// say; the callers take them in that order, and each request's latency runs from the moment it was
-// due. The callers bound how many are under way: if all of them wait for answers, what is due
-// meanwhile is late, and its latency says so.
+// Open runs an open loop for d, or until ctx is done. Callers take requests in the order in which they are due, and latency is measured from the due time. If all callers are waiting for responses, further requests are late, and their latency shows it.
 //
-// The sequence: one goroutine, the clock, sleeps until the next arrival and puts its moment into a
-// queue that has room for all of the stretch, so that it never waits for a caller; a caller takes a
-// moment, sends, and enters the time from that moment to the answer. When the stretch is over the
-// clock closes the queue, and the callers go on until it is empty, or until drain has passed; what
-// is left then was never sent and is counted.
+// One goroutine sleeps until each arrival and queues its due time. The queue has capacity for the whole interval, so it never blocks. At the end that goroutine closes the queue, and callers continue until it is empty or drain has passed. The rest is counted as unsent.
 func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Stretch {
 	late := newLatency()
-	// Poisson arrivals may be more than Rate × d: by six times the standard deviation practically
-	// never.
+	// Poisson arrivals may exceed Rate × d, but practically never by six standard deviations.
 	mean := a.Rate * d.Seconds()
 	queue := make(chan time.Time, int(mean+6*math.Sqrt(mean))+16)
 	start := time.Now()
@@ -94,7 +84,7 @@ func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Stretch
 	return t
 }
 
-// send puts the moments from start to end into the queue, each when it has come.
+// send queues each due time between start and end when it arrives.
 func (a Arrivals) send(ctx context.Context, start, end time.Time, queue chan<- time.Time, late func(by time.Duration)) {
 	sleep := a.Sleep
 	if sleep == nil {

@@ -10,13 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Redis is asked through redis_rate. Throttle asks Stint's nodes for CL.THROTTLE. Both refill:
-// redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
+// Redis calls Redis through redis_rate. Throttle sends CL.THROTTLE to Stint. Both refill: redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
 var (
 	Redis = Protocol{name: "Redis", most: 1000, plain: true, refills: true, dial: redisCommand{
 		prepare: func(c *redis.Client) {
-			// A server that has not seen redis_rate's script refuses it in a pipeline. This check
-			// brings it there. If it fails, so do all others, and say why.
+			// Load redis_rate's script, because a pipeline fails if the server does not have it yet. If this check fails, so do the later ones, which report the error.
 			_, _ = redis_rate.NewLimiter(c).Allow(context.Background(), "script", redis_rate.PerHour(1))
 		},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
@@ -34,7 +32,7 @@ var (
 		prepare: func(*redis.Client) {},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
 			const hour = 3600
-			// as many hits at once as come back in an hour
+			// The burst equals the hourly refill.
 			p.Do(context.Background(), "CL.THROTTLE", key, count-1, count, hour, hits)
 		},
 		read: func(n []any) Reply {
@@ -49,8 +47,7 @@ var (
 	}.dial}
 )
 
-// later has redis_rate run its script in a pipeline. redis_rate reads an answer at once, so it gets
-// one that nobody looks at: admitted, remaining, retry and reset.
+// pipelined makes redis_rate run its script in a pipeline. redis_rate parses the result immediately, so it gets a dummy: admitted, remaining, retry and reset.
 type later struct{ redis.Pipeliner }
 
 func (l later) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
@@ -58,18 +55,16 @@ func (l later) EvalSha(ctx context.Context, sha string, keys []string, args ...a
 	return redis.NewCmdResult([]any{int64(0), int64(0), "0", "0"}, nil)
 }
 
-// A redisCommand asks for a check through go-redis, as a Go program would ask: a command for each
-// check, and those of one request in a pipeline. It costs the generator more than HTTP does, so
-// look at the server's time per check before its rate.
+// A redisCommand sends checks through go-redis, as a Go program would: one command per check, and one pipeline per request. That costs the generator more than HTTP does, so compare the server's CPU time per check rather than its rate.
 type redisCommand struct {
 	prepare func(c *redis.Client)
 	// add adds the command for a check to a pipeline.
 	add func(p redis.Pipeliner, key string, count, hits uint32)
-	// read reads its answer.
+	// read parses the command's reply.
 	read func(answer []any) Reply
 }
 
-// dial returns links that share a pool, which has a connection for each caller.
+// dial returns connections that share a pool with one socket per caller.
 func (r redisCommand) dial(_ *Protocol, callers int, addr string) (func() link, func() error, error) {
 	c := redis.NewClient(&redis.Options{
 		Addr: addr, PoolSize: callers, MinIdleConns: callers, DisableIdentity: true, ReadTimeout: timeout, WriteTimeout: timeout,
@@ -102,4 +97,4 @@ func (l *redisLink) ask(f *form, keys []uint32, replies []Reply, _ *Shares) erro
 	return err
 }
 
-func (*redisLink) Close() {} // the others go on
+func (*redisLink) Close() {} // the pool is shared

@@ -1,34 +1,20 @@
-// Package load asks rate limiters many questions and keeps account of the answers.
+// Package load generates load for rate limiters and verifies their decisions.
 //
-// A [Workload] says which keys are asked for, under which limit, how many to a request. A [Session]
-// is one workload against one server: its callers with their connections, and an [Account] of what
-// was asked and admitted for every key, from the first check to the last. It is driven in
-// stretches:
+// A [Workload] defines the keys, their limits and the batch size. A [Session] runs one workload against one server. It has the callers, their connections, and an [Account] of the requested and admitted hits of every key. It runs in intervals of two kinds:
 //
-//   - closed loop ([Session.Closed]): every caller sends its next request when it has the answer to
-//     the last. It finds the most that the server does, and is kind to a server that stalls: while
-//     it stalls nobody asks;
-//   - open loop ([Session.Open]): requests are due at moments that do not depend on the server, and
-//     a request's latency runs from the moment it was due, not from when a caller was free to send
-//     it. So a stall of a second is seen by all that were due in it, and there is no coordinated
-//     omission.
+//   - Closed loop ([Session.Closed]): each caller sends its next request when it has the previous
+//     response. This finds the maximum throughput, but hides stalls, during which nothing is sent.
+//   - Open loop ([Session.Open]): requests are due at times that do not depend on the server, and
+//     latency is measured from the due time. So a stall shows in every request that was due during
+//     it, and there is no coordinated omission.
 //
-// At the end [Session.Finish] brings some keys to their limit, so that every workload shows whether
-// the limit holds, and [Account.Verdict] compares admitted with due, both ways: a limiter that
-// admits too little fails too. All limits here are per hour and more, so nothing that was spent
-// comes back during a run, and due is a plain minimum. Where a key has several limits, those that
-// do not deny are looked at in the end: a denied check must have spent nothing in them.
+// At the end, [Session.Finish] exhausts some keys, so that every workload tests the limit. [Account.Verdict] compares admitted with due hits in both directions: admitting too few also fails. All windows are an hour or longer, so nothing refills during a run, and the hits due are a plain minimum. If a key has several limits, a denied check must have spent nothing in any of them.
 //
-// Servers differ in their [Protocol], which opens connections to them: its own ones for HTTP, and
-// those of Go clients for gRPC and Redis.
+// Each server has a [Protocol]. HTTP uses this package's own connections, and gRPC and Redis use their Go clients.
 //
-// The generator must cost less than what it measures. A protocol's own library encodes a request
-// once, and then only the digits of its keys change; answers are scanned for two fields; a
-// connection of HTTP belongs to one caller, so there is no pool and no lock. Callers share those of
-// gRPC, as its clients do. What the generator costs all the same is measured and printed beside the
-// server's.
+// The generator must cost less than the server. A request is encoded once, and then only the digits of its keys change. Responses are scanned for two fields. Each HTTP connection belongs to one caller, so there is no pool or lock; gRPC connections are shared, as usual. The generator's remaining cost is measured and printed beside the server's.
 //
-// What it does not do: other hosts' clocks. Load is for loopback and for networks that you own.
+// The package uses no other host's clock. Send load only to loopback and to networks that you own.
 package load
 
 import (
@@ -43,23 +29,21 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// A Session is one workload against one server, from its first check to the verdict. Connections
-// and the account last as long as the session; stretches come one after another.
+// A Session runs one workload against one server. Its connections and account persist across its intervals.
 type Session struct {
 	Workload *Workload
 	Account  *Account
-	// Lends says that the server's nodes lend each other hits. It is for servers whose answers do
-	// not say where they come from.
+	// Leases is true if the server uses leases. It is needed for protocols whose responses have no `via`.
 	Lends bool
 
 	opened  time.Time
 	refills bool // see Target
 	spends  bool
 	callers []*caller
-	seen    Shares // of all stretches that have ended
+	seen    Shares // of all finished intervals
 }
 
-// A caller is one of the session's callers and what it has seen in the present stretch.
+// A caller is a Caller with its results in the current interval.
 type caller struct {
 	Caller
 	cursor  cursor
@@ -68,8 +52,7 @@ type caller struct {
 	Stretch
 }
 
-// NewSession opens so many callers. Prefix begins every key; it must be new, for the account begins
-// empty.
+// NewSession opens the callers. prefix starts every key. It must be unused, because the account starts empty.
 func NewSession(t Target, w *Workload, prefix string, callers int) (*Session, error) {
 	s := &Session{Workload: w, Account: NewAccount(w.Keys, w.Terms), opened: time.Now(), refills: t.Refills(), spends: t.Spends()}
 	for i := range callers {
@@ -91,7 +74,7 @@ func (s *Session) Close() {
 	}
 }
 
-// Verdict compares what was admitted with what was due so far. It is for between stretches.
+// Verdict compares the admitted hits with those due so far. Call it between intervals.
 func (s *Session) Verdict() Verdict { return s.Account.Verdict(time.Since(s.opened), s.refills) }
 
 type Stretch struct {
@@ -100,15 +83,12 @@ type Stretch struct {
 	Checks   uint64
 	Admitted uint64
 	Failed   uint64 // checks
-	Err      error  // the first of those that failed without an answer
+	Err      error  // the first error of a request without a response
 	Via      Shares
 	Latency  *hdrhistogram.Histogram // of requests, in ns
-	// Late, in open loop, is by how much the generator itself was behind when it handed a request
-	// to its callers, in ns. It is part of Latency and not the server's doing.
+	// Late is how far the generator itself lagged in an open loop, in ns. It is part of Latency, but not caused by the server.
 	Late *hdrhistogram.Histogram
-	// Unsent, in open loop, is how many requests were due and never sent, because every caller
-	// still waited for an answer. They are in Latency with the time that they had waited, and their
-	// checks in Failed.
+	// Unsent counts the requests of an open loop that were due but never sent, because all callers were busy. Their waiting time is in Latency, and their checks are in Failed.
 	Unsent uint64
 }
 
@@ -128,7 +108,7 @@ func record(h *hdrhistogram.Histogram, d time.Duration) {
 	h.RecordValue(int64(min(max(d, 0), time.Minute)))
 }
 
-// stretch has each caller do its part, and adds up what they have seen.
+// runInterval runs part on every caller concurrently, and sums their results.
 func (s *Session) stretch(part func(c *caller)) Stretch {
 	start := time.Now()
 	var wg sync.WaitGroup
@@ -155,9 +135,7 @@ func (s *Session) stretch(part func(c *caller)) Stretch {
 	return t
 }
 
-// Closed runs a closed loop for d, or until ctx ends: every caller sends its next request when it
-// has its answer. Every caller sends at least one request, even if a busy machine starts it after d
-// has passed.
+// Closed runs a closed loop for d, or until ctx is done. Every caller sends at least one request, even if a busy machine starts it after d has passed.
 func (s *Session) Closed(ctx context.Context, d time.Duration) Stretch {
 	end := time.Now().Add(d)
 	return s.stretch(func(c *caller) {
@@ -193,9 +171,7 @@ func (c *caller) askFor(a *Account) {
 	}
 }
 
-// Warm runs a closed loop until the workload is what its name says: connections are open, keys were
-// seen (each one, where their number was asked for), and callers that are to be far over their
-// limit are. It takes d, and for callers that are slow to get over up to ten times d.
+// Warm runs a closed loop until the workload is in its steady state: connections are open, keys are known (all of them, if Workload.Fill is set), and keys that should be far over their limit are. It takes d, or up to ten times d if keys are slow to exceed their limit.
 func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	if s.Workload.Fill {
 		if t := s.Fill(ctx, 0, nil); t.Failed > 0 {
@@ -213,9 +189,7 @@ func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// Fill asks for every key once, in their order, so many a second if rate is not 0, else as fast as
-// all callers can; the last request goes on with the first keys. Every hundred requests it says how
-// many keys were asked for, unless say is nil; several goroutines may call it.
+// Fill checks every key once, in order, at rate keys per second, or at full speed if rate is 0. The last batch wraps around to the first keys. If progress is not nil, it is called concurrently, every hundred requests, with the number of keys so far.
 func (s *Session) Fill(ctx context.Context, rate float64, say func(keys int)) Stretch {
 	start := time.Now()
 	var next atomic.Int64
@@ -242,7 +216,7 @@ func (s *Session) Fill(ctx context.Context, rate float64, say func(keys int)) St
 	})
 }
 
-// errUndecided stands for the error that there is not where every check was answered.
+// errUndecided is reported if checks failed although every request got a response.
 var errUndecided = errors.New("all were answered as unavailable or full")
 
 func (s *Session) allOver() bool {

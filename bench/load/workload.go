@@ -13,9 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Terms are what a key is asked for under: its limits, and the hits of each check. The first limit
-// denies first. The others have room for more than its COUNT, so none of them ever denies; what
-// they have counted is looked at when all is over.
+// Terms are a key's limits and the hits of each check. The first limit denies first. The others are larger and never deny; Finish verifies their counts.
 type Terms struct {
 	Limits []string
 	Hits   uint32
@@ -28,7 +26,7 @@ func newTerms(hits uint32, limits ...string) Terms {
 	for _, text := range limits {
 		l, err := bucket.Parse(text)
 		if err != nil {
-			panic(err) // it stands below
+			panic(err) // the limits are constants in this file
 		}
 		t.limits = append(t.limits, l)
 	}
@@ -38,13 +36,10 @@ func newTerms(hits uint32, limits ...string) Terms {
 // Count is the COUNT of the limit that denies first.
 func (t *Terms) Count() uint32 { return t.limits[0].Count }
 
-// due is how many of the hits that were asked for one bucket on one machine would have admitted: as
-// many whole checks as COUNT has room for. It does not depend on the order, as all checks on a key
-// have the same hits, or a multiple of them that fits.
+// due returns how many of the requested hits a single counter would admit: as many whole checks as fit in COUNT. The order does not matter, because all checks of a key have the same hits, or a multiple that fits.
 func (t *Terms) due(asked uint64) uint64 { return min(asked, uint64(t.Count()/t.Hits*t.Hits)) }
 
-// back is how many hits a token bucket may have given back in the time since the first check.
-// Nothing else comes back while a run lasts.
+// refilled returns how many hits a token bucket may have refilled since the first check. No other algorithm refills during a run.
 func (t *Terms) back(since time.Duration) uint64 {
 	l := t.limits[0]
 	if l.Algorithm != bucket.TokenBucket {
@@ -53,39 +48,33 @@ func (t *Terms) back(since time.Duration) uint64 {
 	return uint64(float64(l.Count) * float64(since.Milliseconds()) / float64(l.Window))
 }
 
-// Keys is how many keys a workload is spread over, where it is spread and nothing else was said.
+// Keys is the default number of keys of a workload.
 const Keys = 100_000
 
-// maxKeys is as many as the digits of a key can tell apart.
+// maxKeys is the number of keys that fit in the placeholder's digits.
 const maxKeys = 100_000_000
 
-// A Workload says which keys are asked for, and under which limits. It is made once and read by all
-// callers.
+// A Workload defines the keys and their limits. It is immutable, and shared by all callers.
 type Workload struct {
 	Name  string
 	Batch int     // checks of one request
 	Keys  int     // how many distinct keys there are, numbered from 0
-	Terms []Terms // key k is asked for under Terms[k % len(Terms)]
+	Terms []Terms // key k is checked with Terms[k % len(Terms)]
 	About string  // one line for help
-	// Fill: the number of keys was asked for by name, so each has its line before anything is measured.
+	// Fill is true if the name specifies the number of keys. Every key then gets a counter before the measurement.
 	Fill bool
 
-	// seq has the keys in the order in which they are asked for; every caller starts at another
-	// place of it and goes round. Drawing beforehand costs the generator nothing while it measures.
-	// nil: every caller has one key, its own.
+	// seq is the order of the keys. Each caller starts at a different position and wraps around. It is precomputed, so that drawing keys costs nothing during the measurement. If it is nil, each caller has one key of its own.
 	seq []uint32
 }
 
-// seqLen is a compromise: long enough that 100,000 keys come 5 times each, short enough to stay in
-// a cache. More keys have more.
+// seqLen is long enough for 100,000 keys to occur 5 times each, and short enough to stay in the CPU cache. Workloads with more keys get a longer sequence.
 const seqLen = 1 << 19
 
-// The workloads by name. Counts are chosen so that what is measured is what the name says: spread
-// keys are mostly admitted, zipf's head runs into its limit and its tail does not, the hot key
-// never runs out before Finish, and who is far over is so after the first moment.
+// workloads lists the workloads. The limits are chosen so that uniform keys are mostly admitted, the head of zipf reaches its limit and the tail does not, the hot key lasts until Finish, and the keys of over are denied almost immediately.
 var workloads = []Workload{
 	{Name: "uniform", Keys: Keys, Terms: []Terms{newTerms(1, "100000/1h")}, About: "every key is as likely as any other"},
-	{Name: "zipf", Keys: Keys, Terms: []Terms{newTerms(1, "1000/1h")}, About: "key k is asked for in proportion to 1/(k+1)^1.1: a few keys run over, most do not"},
+	{Name: "zipf", Keys: Keys, Terms: []Terms{newTerms(1, "1000/1h")}, About: "key k is checked in proportion to 1/(k+1)^1.1: only a few keys exceed their limit"},
 	{Name: "hot", Keys: Keys, Terms: []Terms{newTerms(1, "1000000000/1h")}, About: "90 % of the checks are for one key that is not over"},
 	{Name: "over", Keys: 0, Terms: []Terms{newTerms(1, "100/1h")}, About: "every caller has one key, and is far over its limit"},
 	{Name: "mixed", Keys: Keys, About: "keys as in zipf; all algorithms, up to 3 limits a key and 5 hits a check", Terms: []Terms{
@@ -106,9 +95,7 @@ func Help() string {
 	return b.String()
 }
 
-// NewWorkload returns the named workload with batch checks to a request, for so many callers. A
-// name may say how many keys there are, uniform:1000000 or uniform:1m. The same seed gives the same
-// keys in the same order.
+// NewWorkload returns the named workload with batch checks per request. The name may include the number of keys, as in uniform:1000000 or uniform:1m. The same seed gives the same sequence of keys.
 func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error) {
 	base, number, numbered := strings.Cut(name, ":")
 	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.Name == base })
@@ -164,8 +151,7 @@ func draw(name string, keys int, r *rand.Rand) []uint32 {
 
 func (w *Workload) TermsOf(key uint32) *Terms { return &w.Terms[int(key)%len(w.Terms)] }
 
-// Plain reports whether every check is one hit under one limit of Count per hour: all that some
-// servers know.
+// Plain reports whether every check is one hit under one hourly limit, which is all that some servers support.
 func (w *Workload) Plain() bool {
 	return len(w.Terms) == 1 && len(w.Terms[0].Limits) == 1 && w.Terms[0].Hits == 1
 }
@@ -192,8 +178,7 @@ func (c *cursor) next(keys []uint32) {
 	}
 }
 
-// sample returns up to 100 keys that Finish brings to their limit: most of them are those that are
-// asked for most, which have low numbers.
+// sample returns up to 100 keys for Finish to exhaust. It favors low numbers, which get the most checks.
 func (w *Workload) sample() []uint32 {
 	s := make([]uint32, min(w.Keys, 100))
 	for i := range s {

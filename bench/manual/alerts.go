@@ -1,7 +1,6 @@
 package manual
 
-// AlertFaults says which alerts fire for a fault. The manual has it as a table. TestAlerts makes
-// the faults, and fails if another alert fires.
+// AlertFaults lists the alerts that fire for each fault. The manual shows it as a table. TestAlerts injects the faults, and fails if any other alert fires.
 var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces between them
 	{"nodes join, leave and restart", ""},
 	{"a node is killed", "StintDown"},

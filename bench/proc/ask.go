@@ -18,14 +18,13 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// StartTimeout is how long a process has to become ready, a cluster to agree.
+// StartTimeout is how long a process may take to become ready, or a cluster to agree.
 const StartTimeout = 20 * time.Second
 
-// client keeps no connection: a node that is stopped must not wait for one, nor a leak test see
-// one. It takes any certificate, because it only asks nodes that this process has started.
+// client keeps no idle connections, which would delay a node's shutdown and show up in leak tests. It skips certificate verification, because it only calls nodes that this process started.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
-// Get fetches a page of the admin port; a status other than 200 is an error that quotes the answer.
+// Get fetches an admin URL. A status other than 200 is an error that quotes the response.
 func Get(ctx context.Context, url string) ([]byte, error) {
 	status, b, err := Page(ctx, url)
 	if err == nil && status != http.StatusOK {
@@ -34,15 +33,14 @@ func Get(ctx context.Context, url string) ([]byte, error) {
 	return b, err
 }
 
-// Page fetches a page of the admin port with its status, whatever that is, in 2 s.
+// Page fetches an admin URL within 2 s, and returns any status.
 func Page(ctx context.Context, url string) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	return exchange(ctx, http.MethodGet, url, nil)
 }
 
-// Call sends JSON to a node, and reads the JSON of its answer. Nil: there is none, or nobody reads
-// it. Any status but 200 is an error.
+// Call sends in as JSON and decodes the response into out, unless out is nil. A status other than 200 is an error.
 func Call(ctx context.Context, method, url string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -63,7 +61,7 @@ func Call(ctx context.Context, method, url string, in, out any) error {
 	return nil
 }
 
-// Check asks the node at an address to decide checks.
+// Check sends checks to the node at an address.
 func Check(ctx context.Context, node string, checks ...wire.Check) ([]wire.Decision, error) {
 	var answer wire.Answer
 	err := Call(ctx, http.MethodPost, "http://"+node+wire.Path, wire.Request{Checks: checks, Timeout: 9000}, &answer)
@@ -84,7 +82,7 @@ func exchange(ctx context.Context, method, url string, body []byte) (status int,
 	return resp.StatusCode, answer, err
 }
 
-// Metrics returns the values on a node's page of metrics, by their names with the labels.
+// Metrics returns a node's metrics, keyed by name with labels.
 func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	page, err := Get(ctx, n.AdminURL()+"/metrics")
 	values := map[string]float64{}
@@ -97,8 +95,7 @@ func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	return values, err
 }
 
-// Sum adds up the metrics of all running nodes. It leaves out nodes that do not answer: they may be
-// paused, or about to end.
+// Sum adds up the metrics of all running nodes. It skips nodes that do not respond, since they may be paused or exiting.
 func (cl *Cluster) Sum(ctx context.Context) map[string]float64 {
 	sum := map[string]float64{}
 	for _, n := range cl.Running() {
@@ -120,7 +117,7 @@ func (n *Node) View(ctx context.Context) (v View, err error) {
 	return v, err
 }
 
-// Ready asks the node once whether it is ready; nil is yes.
+// Ready probes the node once, and returns nil if it is ready.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.Process != nil && !n.Running() {
 		return fatal{fmt.Errorf("%s has ended (%v)", n.Name, n.Err())}
@@ -129,8 +126,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	return err
 }
 
-// Agree waits, at most StartTimeout, until every node that runs is ready, and all show the same
-// ring and exactly themselves alive. A node that ends meanwhile is an error at once.
+// Agree waits up to StartTimeout until all running nodes are ready, have the same ring, and see exactly the running nodes as alive. It fails immediately if a node exits.
 func (cl *Cluster) Agree(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -176,7 +172,7 @@ func (g *Group) Serve(ctx context.Context, s Spec, addr string) (*Process, error
 func (p *Process) Listening(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
-	again := false // another program that looks for free ports (FreePorts) may listen there for a moment
+	again := false // FreePorts in another process may listen there briefly, so connect twice
 	err := Until(ctx, func() error {
 		if !p.Running() {
 			return fatal{fmt.Errorf("it has ended (%v)", p.Err())}
@@ -199,11 +195,10 @@ func (p *Process) Listening(ctx context.Context, addr string) error {
 	return nil
 }
 
-// fatal is an error that waiting does not mend.
+// fatal is an error that retrying cannot fix.
 type fatal struct{ error }
 
-// Until calls f every 20 ms until it succeeds, fails for good, or ctx ends; then it returns the
-// last thing f said. There is no signal to wait for: it is about other programs.
+// Until polls f every 20 ms until it succeeds, fails permanently or ctx is done, and returns f's last error. It polls because other processes offer no signal to wait for.
 func Until(ctx context.Context, f func() error) error {
 	t := time.NewTicker(20 * time.Millisecond)
 	defer t.Stop()

@@ -18,8 +18,7 @@ import (
 // Command is the package of the stint binary.
 const Command = "github.com/stint-limiter/stint/cmd/stint"
 
-// BuildStint builds the stint of the module around the working directory into a directory, which
-// has to outlive every use. It returns the binary's absolute path.
+// BuildStint builds stint from the current module into dir, which must outlive every use. It returns the binary's absolute path.
 func BuildStint(ctx context.Context, dir string) (path string, err error) {
 	defer try.Return(&err)
 	path = try.Get(filepath.Abs(filepath.Join(dir, "stint")))
@@ -46,10 +45,10 @@ func BuildShared(ctx context.Context) (string, error) {
 	return BuildStint(ctx, dir)
 }
 
-// StintUsage describes a flag for what Stint takes.
+// StintUsage is the help text of a flag that names the binary.
 const StintUsage = "the stint `binary` (default: build ./cmd/stint)"
 
-// Stint returns the binary to start: the one that was named, else one that it builds into a directory.
+// Stint returns the named binary, or builds one into dir.
 func Stint(ctx context.Context, dir, named string) (string, error) {
 	if named == "" {
 		return BuildStint(ctx, dir)
@@ -64,7 +63,7 @@ func Stint(ctx context.Context, dir, named string) (string, error) {
 // returns what the command has printed.
 func Go(ctx context.Context, dir string, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	// Static, as `make build` has it: the binary also runs in a container that holds nothing else.
+	// Build statically, as `make build` does, so that the binary also runs in an empty container.
 	cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), []string{"CGO_ENABLED=0"}, env)
 	var said strings.Builder
 	cmd.Stderr = &said
@@ -84,15 +83,12 @@ func ModuleRoot(ctx context.Context) (string, error) {
 	return filepath.Dir(mod), nil
 }
 
-// Released is the commit whose nodes a cluster may still have: they and the nodes of today
-// understand each other, and one can be replaced by the other under load.
+// Released is the commit of the latest release. Its nodes must interoperate with current ones, and each must be replaceable by the other under load.
 const Released = "cdada140"
 
 var ErrNoRelease = errors.New("no released build here")
 
-// BuildReleased builds the stint of Released below dir, from this clone's history, and returns the
-// binary's path. Its error wraps ErrNoRelease where there is no git, or the clone lacks the commit,
-// as a shallow one does.
+// BuildReleased builds Released from this clone's history into dir, and returns the binary's path. The error wraps ErrNoRelease if git or the commit is missing, as in a shallow clone.
 func BuildReleased(ctx context.Context, dir string) (out string, err error) {
 	defer try.Return(&err)
 	root, dir := try.Get(ModuleRoot(ctx)), try.Get(filepath.Abs(dir))

@@ -18,29 +18,26 @@ import (
 type ClusterConfig struct {
 	Binary string   // stint's; see BuildStint
 	Nodes  int      // 1 and more
-	Port   int      // the first node's family; the next ones are 10 higher each. 0: free ones
+	Port   int      // base port of the first node; each further node adds 10. 0 picks free ports
 	Proxy  bool     // the nodes are `stint proxy`; Args and ArgsOf say where to listen, and for which API
 	Args   []string // further flags, for every node
 	Env    []string
-	TLS    bool // Args give the nodes a certificate, so admin is asked over TLS
+	TLS    bool // Args give the nodes a certificate, so the admin port needs TLS
 
 	// ArgsOf returns further flags for one node. It may be nil.
 	ArgsOf func(name string) []string
-	// Places says where each node lives, in order, those that are added later too. Without it all
-	// are on loopback.
+	// Hosts has the host of each node in order, including nodes that are added later. Without it all are on loopback.
 	Places []Place
 }
 
-// A Place is a host of its own for a node: an address that this process reaches, and the words
-// before the command that bring it there, such as `ip netns exec NAME`.
+// A Host is a separate host for a node: an address that this process reaches, and a command prefix that runs a program there, such as `ip netns exec NAME`.
 type Place struct {
 	Host   string
-	Port   int // of checks; nobody else is there, so nobody looks whether it is free
+	Port   int // base port; assumed to be free
 	Prefix []string
 }
 
-// A Cluster is a number of stint nodes on loopback. It is for one goroutine; the processes in it
-// are not.
+// A Cluster is a set of stint nodes. It is not safe for concurrent use, but its processes are.
 type Cluster struct {
 	Nodes []*Node
 
@@ -53,14 +50,13 @@ type Node struct {
 	*Process
 	Name string
 	Host string
-	Port int // of checks; the family follows
+	Port int // the check port; the other ports follow it
 
-	// Binary and Args are this node's alone, from its next start on: another build, and further
-	// flags, which win over the cluster's.
+	// Binary and Args override the cluster's build and flags for this node, from its next start.
 	Binary string // "": the cluster's
 	Args   []string
 
-	prefix []string // see Place
+	prefix []string // see Host
 	tls    bool
 }
 
@@ -73,7 +69,7 @@ func (n *Node) Admin() string  { return n.at(3) }
 func (n *Node) GRPC() string   { return n.at(4) }
 func (n *Node) RESP() string   { return n.at(5) }
 
-// AdminURL returns the beginning of the URLs of the node's admin pages.
+// AdminURL returns the base URL of the node's admin API.
 func (n *Node) AdminURL() string {
 	if n.tls {
 		return "https://" + n.Admin()
@@ -83,9 +79,7 @@ func (n *Node) AdminURL() string {
 
 func (n *Node) at(offset int) string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port+offset)) }
 
-// StartCluster starts c.Nodes nodes called n0, n1 and so on, the first with --first, and waits
-// until they are a cluster (see Agree). On an error what was started is ended again, and the ends
-// of the logs are in the error.
+// StartCluster starts c.Nodes nodes named n0, n1 and so on, the first with --first, and waits until they agree (see Agree). On failure it stops them, and the error includes the tails of their logs.
 func (g *Group) StartCluster(ctx context.Context, c ClusterConfig) (*Cluster, error) {
 	if c.Nodes < 1 {
 		return nil, fmt.Errorf("start a cluster of %d nodes: it takes at least one", c.Nodes)
@@ -148,8 +142,7 @@ func (cl *Cluster) Add(flags ...string) (*Node, error) {
 	return n, nil
 }
 
-// Restart starts a node that has ended again under its name and ports, without waiting for it. It
-// never is --first: the others are there.
+// Restart starts an exited node again with the same name and ports, without waiting for it. It never passes --first, because the cluster exists.
 func (cl *Cluster) Restart(n *Node) error {
 	if n.Running() {
 		return fmt.Errorf("restart %s: it still runs", n.Name)
@@ -163,7 +156,7 @@ func (cl *Cluster) start(n *Node, first bool) (err error) {
 		args[0] = "proxy"
 	}
 	if cl.c.Places != nil {
-		args = append(args, "--admin-bind", n.Host) // whoever asks is elsewhere
+		args = append(args, "--admin-bind", n.Host) // this process is on another host
 	}
 	if first {
 		args = append(args, "--first")
@@ -213,7 +206,7 @@ func (cl *Cluster) Tails(n int) (all string) {
 	return all
 }
 
-// Keep waits for ctx to end, or for a node to, which is an error.
+// Keep blocks until ctx is done. It returns an error if a node exits first.
 func (cl *Cluster) Keep(ctx context.Context) error {
 	ended := make(chan *Node, len(cl.Nodes))
 	for _, n := range cl.Nodes {
@@ -246,22 +239,18 @@ func (cl *Cluster) Stop() error {
 }
 
 const (
-	// family is how many ports a node has: checks, peers, gossip, admin, gRPC, RESP.
+	// portsPerNode is the size of a node's port range: checks, peers, gossip, admin, gRPC, RESP.
 	family = 6
-	// firstPort and families are the range of FreePorts: 12000 to 32000, below the ports that the
-	// kernel gives to clients. So no outgoing connection takes one.
+	// FreePorts uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing connection takes one.
 	firstPort, families = 12000, 2000
 )
 
-// tried counts the families that were tried. None comes again before all others have, so tests that
-// run at the same time never get the same one, although a node listens only some time later.
+// tried counts the port ranges that were tried. None repeats before all others have been tried, so parallel tests never get the same range, although a node listens only later.
 var tried atomic.Uint32
 
-func init() { tried.Store(rand.Uint32N(families)) } // other programs begin elsewhere
+func init() { tried.Store(rand.Uint32N(families)) } // other processes start elsewhere
 
-// reservations maps a base port to a socket on the family's last, unused port. Packages of tests run
-// as separate processes. The socket keeps the others away from a family whose node has not started
-// yet, or is restarting. It stays open until this process ends.
+// reservations maps a base port to a socket on the last, unused port of its range. Test packages run as separate processes. The socket keeps them away from a range whose node has not started yet, or is restarting. It stays open until this process exits.
 var reservations sync.Map
 
 func reserve(base int) bool {
@@ -276,8 +265,7 @@ func reserve(base int) bool {
 	return true
 }
 
-// FreePorts returns n base ports, each the first of a family of six that nobody listens on, over
-// TCP and UDP, on loopback. Another program may take one meanwhile, so start soon.
+// FreePorts returns n base ports, each the first of six that are free for TCP and UDP on loopback. Another program may still take one, so use them soon.
 func FreePorts(n int) (bases []int, err error) {
 	for range families {
 		if len(bases) == n {
@@ -300,7 +288,7 @@ func FreeAddr() (string, error) {
 	return Loopback(port), err
 }
 
-// PortsFree reports whether StartCluster could start so many nodes from this port on.
+// PortsFree reports whether StartCluster could start the given number of nodes from this port.
 func PortsFree(first, nodes int) bool {
 	for i := range nodes {
 		if !familyFree(first + 10*i) {

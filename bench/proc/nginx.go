@@ -14,12 +14,9 @@ import (
 
 var ErrNoNginx = errors.New("no nginx on the PATH (Debian: apt install nginx)")
 
-// StartNginx starts nginx before the API at an address, with the configuration of
-// docs/integrations/nginx.md, and returns the address that it listens at. It asks these nodes. edit
-// may change the configuration.
+// StartNginx starts nginx in front of api with the configuration of docs/integrations/nginx.md, which edit may change. nginx calls the given nodes. StartNginx returns the address that nginx listens on.
 //
-// nginx is one process, so that its processor time is easy to read. What it takes for a request
-// does not depend on that.
+// nginx runs as a single process, so that its CPU time is easy to read. That does not change its cost per request.
 func (g *Group) StartNginx(ctx context.Context, name, api string, nodes []string, edit func(site string) string) (p *Process, addr string, err error) {
 	defer try.Return(&err)
 	path, err := exec.LookPath("nginx")

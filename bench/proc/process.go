@@ -1,18 +1,10 @@
-// Package proc starts the programs that a measurement or a test from outside needs, and is sure to
-// end them.
+// Package proc starts the processes of benchmarks and end-to-end tests, and makes sure that they exit.
 //
-// A [Group] owns processes. Each is a child that is ended by its own pid, never by a name: by
-// [Process.Stop] (SIGTERM, wait, then SIGKILL) or [Process.Kill], at the latest by [Group.Close],
-// which also takes away the group's directory. On Linux a child dies with its parent too, so that a
-// panic or a kill -9 of the harness leaves nothing behind. Children are in process groups of their
-// own: Ctrl-C reaches the harness alone, and the harness decides who goes in which order.
+// A [Group] owns processes. Each is stopped by its PID, never by name: by [Process.Stop] (SIGTERM, then SIGKILL), by [Process.Kill], or at the latest by [Group.Close], which also removes the group's directory. On Linux a child also dies with its parent, so a panic or SIGKILL of the harness leaves nothing behind. Children have their own process groups, so Ctrl-C reaches only the harness, which decides the order of shutdown.
 //
-// A [Cluster] is a number of stint nodes on loopback with port families that were free a moment
-// ago. It is ready when every node says so and all of them show the same ring and the same members.
+// A [Cluster] is a set of stint nodes on free loopback ports. It is ready when all nodes are ready and have the same ring and members.
 //
-// Nothing here knows of testing.T: the commands of bench and the tests of cmd/stint use it alike.
-// Output of a process goes to a file in the group's directory; an error about a process quotes the
-// end of it.
+// The package does not depend on testing.T, so commands and tests can both use it. A process's output goes to a file in the group's directory, and errors quote its tail.
 package proc
 
 import (
@@ -31,13 +23,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// StopTimeout is how long a process has after SIGTERM before it is killed: `stint serve` takes 10 s
-// to leave at most.
+// StopTimeout is how long after SIGTERM a process is killed. `stint serve` takes at most 10 s to leave.
 const StopTimeout = 12 * time.Second
 
-// Nodes of a harness have no load balancer before them, so they need not go on answering after
-// SIGTERM: each test and measurement would end seconds later. Every child inherits the variable.
-// `--drain 5s` wins over it, and so does a variable that is set already.
+// These nodes have no load balancer, so draining would only make every test seconds slower. All children inherit the variable. `--drain 5s` or an existing value overrides it.
 func init() {
 	if os.Getenv("STINT_DRAIN") == "" {
 		os.Setenv("STINT_DRAIN", "0")
@@ -46,7 +35,7 @@ func init() {
 
 // A Group owns processes and a directory for their logs. Its methods may be called from any goroutine.
 type Group struct {
-	// Dir is where logs and built binaries are. Close takes it away unless Keep is set.
+	// Dir holds logs and built binaries. Close removes it unless Keep is set.
 	Dir string
 	// Keep leaves Dir where it is, for reading the logs of a failure.
 	Keep bool
@@ -79,8 +68,7 @@ func (g *Group) Close() error {
 	return err
 }
 
-// stopAll ends processes, the last one first. All are told at once and waited for after: three
-// nodes that leave take as long as one.
+// stopAll stops processes in reverse order. It signals all of them before waiting, so that they shut down in parallel.
 func stopAll(procs []*Process) (err error) {
 	for i := len(procs) - 1; i >= 0; i-- {
 		procs[i].terminate()
@@ -105,7 +93,7 @@ type Process struct {
 	Log  string // the file that has its standard output and error
 
 	cmd  *exec.Cmd
-	told sync.Once     // to end
+	told sync.Once     // sends SIGTERM
 	done chan struct{} // closed when it has ended and was waited for
 	err  error         // how it ended; read after done
 }
@@ -167,9 +155,7 @@ func (p *Process) Err() error {
 	return p.err
 }
 
-// Stop sends SIGTERM, waits up to timeout, and kills what is left then. It returns an error where
-// the process had to be killed or ended with a status other than 0; a process that has ended before
-// is no error, however it ended.
+// Stop sends SIGTERM, and SIGKILL after timeout. It returns an error if the process had to be killed or exited with a nonzero status. A process that had already exited is never an error.
 func (p *Process) Stop(timeout time.Duration) error {
 	if !p.Running() {
 		return nil
@@ -182,7 +168,7 @@ func (p *Process) Stop(timeout time.Duration) error {
 		return fmt.Errorf("stop %s: still there %v after SIGTERM, killed; its log ends\n%s", p.Name, timeout, p.Tail(10))
 	}
 	if w, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && w.Signaled() && w.Signal() == syscall.SIGTERM {
-		return nil // a program that handles no signal has ended as it was told
+		return nil // the default action of SIGTERM is a clean stop
 	}
 	if p.err != nil {
 		return fmt.Errorf("stop %s: %w; its log ends\n%s", p.Name, p.err, p.Tail(10))
@@ -190,8 +176,7 @@ func (p *Process) Stop(timeout time.Duration) error {
 	return nil
 }
 
-// terminate tells the process to end, once, for many take a second SIGTERM as haste, and lets it
-// run if it is paused, for it could not hear otherwise.
+// terminate sends SIGTERM only once, because many programs treat a second one as a forced exit. It also resumes a paused process, so that it can handle the signal.
 func (p *Process) terminate() {
 	p.told.Do(func() { p.signal(syscall.SIGTERM) })
 	p.signal(syscall.SIGCONT)
@@ -205,8 +190,7 @@ func (p *Process) Kill() {
 func (p *Process) Pause() error  { return p.signal(syscall.SIGSTOP) }
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
 
-// signal cannot hit a stranger whose process has the same id by now: os.Process knows when it was
-// waited for.
+// signal cannot hit another process that reused the PID, because os.Process knows whether it was waited for.
 func (p *Process) signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("send %v to %s: %w", s, p.Name, err)
@@ -214,9 +198,7 @@ func (p *Process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// CPU returns the processor time, user and system, that the process and all of its threads, the
-// ended ones too, have used since its start. Its grain is 10 ms: measure over stretches of a second
-// and more. It needs Linux.
+// CPU returns the user and system CPU time of the process since its start, including exited threads. The resolution is 10 ms, so measure for a second or more. It needs Linux.
 func (p *Process) CPU() (time.Duration, error) {
 	stat, err := p.stat()
 	return time.Duration(stat.CPUTime() * float64(time.Second)), err

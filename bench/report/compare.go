@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// figures are those that are compared between two runs. They are ratios to the echo of the same
-// round, so that two machines, or two days of one, can be compared; allocations are plain numbers.
+// comparedStats are the values that are compared between two runs. Except for allocations, they are ratios to the echo of the same round, so that runs on different machines or days are comparable.
 var figures = []struct {
 	unit string
 	open bool // only in open loop
@@ -19,8 +18,7 @@ var figures = []struct {
 	{"allocations/check", false, func(r Round) float64 { return r.Allocs }},
 }
 
-// Benchmarks returns the figures as Go writes those of its benchmarks, with a line for each round,
-// so that benchstat can compare two runs.
+// Benchmarks returns the results in Go's benchmark format, one line per round, for benchstat.
 func (r *Report) Benchmarks() []byte {
 	var b bytes.Buffer
 	line := func(load, server, values string) {
@@ -46,7 +44,7 @@ func (r *Report) Benchmarks() []byte {
 	return b.Bytes()
 }
 
-// item returns the row's load as a plan has it, and its group before it.
+// item returns the row's workload in plan syntax, prefixed with its group.
 func (x *Row) item() string {
 	text := textIf(x.Group != "", "%s/", x.Group) + x.Workload + textIf(x.Batch > 1, "/%d", x.Batch)
 	if x.Share > 0 {

@@ -6,23 +6,21 @@ import (
 	"strings"
 )
 
-// A Memory is what a node's lines have cost, and how long it stood still meanwhile.
+// A Memory reports the memory that a node's counters take, and the node's stalls.
 type Memory struct {
 	Keys    int     `json:"keys"`
 	Limit   string  `json:"limit"`
 	Nodes   int     `json:"nodes"`
 	Variant string  `json:"variant,omitempty"`
-	Seconds float64 `json:"fill_seconds"` // to ask for each key once
+	Seconds float64 `json:"fill_seconds"` // to check each key once
 	// Steps are in their order: before, filled, at rest, under load.
 	Steps []MemoryStep `json:"steps"`
-	// BytesPerLine is the growth of RSS from before until at rest, over the lines that have come.
+	// BytesPerCounter is the growth of RSS from before until at rest, divided by the new counters.
 	BytesPerLine float64 `json:"bytes_per_line"`
 	Bad          string  `json:"bad,omitempty"`
 }
 
-// A MemoryStep is one step of it. The stalls are latencies of single checks, one due each
-// millisecond, at the node and at an echo beside it, in µs: where the echo's are as long, it was
-// the machine and not the node that stood still.
+// A MemoryStep is one step of the measurement. Stalls show in the latencies, in µs, of one check per millisecond at the node and at an echo. If the echo's are as high, the machine stalled, not the node.
 type MemoryStep struct {
 	Name  string  `json:"name"`
 	Lines float64 `json:"lines"`     // as the node counts them
@@ -37,7 +35,7 @@ type MemoryStep struct {
 var memoryColumns = columns("", "", "lines", "RSS|MiB", "checks/s", "probe p50|ms", "p99|ms", "p99.9|ms", "longest|ms",
 	"echo p50|ms", "p99|ms", "p99.9|ms", "longest|ms", "longest GC|ms")
 
-// Sum fills in BytesPerLine.
+// Sum fills in BytesPerCounter.
 func (m *Memory) Sum() {
 	before, after := m.Steps[0], m.Steps[2]
 	m.BytesPerLine = over(float64(after.RSS)-float64(before.RSS), after.Lines-before.Lines)

@@ -26,7 +26,7 @@ func SlowPercent(h *hdrhistogram.Histogram) float64 {
 
 var network = columns("workload", "server", "p99 of redis|×", fmt.Sprintf("over %d ms|%%", SlowAfter.Milliseconds()), "between zones|bytes/check", "")
 
-// networkTable writes the figures that matter with --rtt and --loss, if the run had them.
+// networkTable writes the results that matter with --rtt and --loss, if the run had them.
 func (r *Report) networkTable(b *strings.Builder) {
 	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(x *Row) bool { return x.Median.Bytes == 0 })
 	if len(rows) == 0 {

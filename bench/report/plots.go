@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// WritePlots draws what the report has figures for into a directory, and returns the names of the
-// pictures.
+// WritePlots draws the plots for which the report has data into dir, and returns their file names.
 func (r *Report) WritePlots(dir string) (names []string, err error) {
 	defer try.Return(&err)
 	try.To(os.MkdirAll(dir, 0o755))
@@ -71,17 +70,17 @@ func (r *Report) pictures() map[string]*picture {
 	return all
 }
 
-// A picture has a figure for each series at each place.
+// A plot has a value for each series and x-axis label.
 type picture struct {
 	title    string
-	lines    bool // the places are steps of one thing, so the figures of a series are a line
-	compares bool // one series alone says nothing
+	lines    bool // the labels are ordered, so each series is drawn as a line
+	compares bool // the plot needs at least two series
 	series   []string
 	places   []string
 	values   map[[2]string]float64
 }
 
-// add adds a figure, unless it is not known.
+// add adds a value, unless it is unknown (0).
 func (p *picture) add(series, place string, value float64) {
 	if value == 0 {
 		return

@@ -1,15 +1,10 @@
-// Package report holds what a run of bench has measured and shows it: a table for people, JSON for
-// programs, a line of progress meanwhile.
+// Package report holds the results of a benchmark run, and formats them as tables, JSON and plots.
 //
-// Figures of a row are medians over its rounds. A ratio to the echo is made within each round
-// first, whose two stretches lie seconds apart, and the median is taken of the ratios: on a machine
-// that others use too, a ratio of medians would compare a quiet minute with a loud one. Percentiles
-// of latency are of all rounds together.
+// A row's statistics are medians over its rounds. A ratio to the echo is computed within each round, whose measurements are seconds apart, and the median is taken of those ratios. On a shared machine, a ratio of medians could compare a quiet minute with a busy one. Latency percentiles cover all rounds.
 //
-// [Report.Benchmarks] writes the rounds for benchstat, which compares two runs. [Report.WritePlots]
-// draws pictures.
+// [Report.Benchmarks] formats the rounds for benchstat, which compares two runs. [Report.WritePlots] draws plots.
 //
-// What it does not do: judge whether a figure is good.
+// The package does not judge whether a result is good.
 package report
 
 import (
@@ -53,14 +48,13 @@ func New(ctx context.Context, command string, callers int, seed uint64) *Report 
 }
 
 type Row struct {
-	// Group names what all rows measured in turn with this one have in common, "" for the run's
-	// first group. Each group has an echo of its own.
+	// Group names the rows that were measured in turn, and is "" for the first group. Each group has its own echo.
 	Group    string  `json:"group,omitempty"`
 	Workload string  `json:"workload"`          // uniform
 	Keys     int     `json:"keys"`              //
 	Batch    int     `json:"checks_a_request"`  //
 	Open     float64 `json:"offered,omitempty"` // open loop: requests due per second; 0 is a closed loop
-	// open loop: what Open is of Stint's rate in closed loop, in %; 0: Open was asked for
+	// Share is Open as a percentage of Stint's closed-loop rate, or 0 if Open was given directly.
 	Share   float64 `json:"share,omitempty"`
 	Server  string  `json:"server"` // echo, redis, stint
 	Nodes   int     `json:"nodes"`
@@ -74,10 +68,9 @@ type Row struct {
 	// Verdict is nil for a server that counts nothing.
 	Verdict *load.Verdict `json:"verdict,omitempty"`
 	Median  Figures       `json:"median"`
-	// Wakes is how often a node found that it had been stopped, or starved, for longer than its
-	// timers allow.
+	// Wakes is how often a node detected a stall longer than its timers allow.
 	Wakes uint64 `json:"wakes,omitempty"`
-	// Error is the first check that got no answer at all.
+	// Error is the error of the first check that got no response.
 	Error string `json:"error,omitempty"`
 }
 
@@ -94,9 +87,9 @@ type Round struct {
 	Via  map[string]uint64 `json:"via,omitempty"`
 }
 
-// Figures are those of one round, or the medians of all. One that is 0 is not known.
+// Stats are the statistics of one round, or the medians of all rounds. 0 means unknown.
 type Figures struct {
-	Rate   float64 `json:"checks_per_second"` // answered ones
+	Rate   float64 `json:"checks_per_second"` // excluding failed checks
 	CPU    float64 `json:"server_us_per_check,omitempty"`
 	OwnCPU float64 `json:"generator_us_per_check"`
 	Allocs float64 `json:"allocations_per_check,omitempty"` // of all nodes
@@ -131,8 +124,7 @@ func NewLatency(h *hdrhistogram.Histogram) Latency {
 	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max())}
 }
 
-// NewRound makes a round of a stretch and the processor time that the servers and the generator
-// used in it.
+// NewRound builds a round from an interval and the CPU time that the servers and the generator used in it.
 func NewRound(s load.Stretch, servers, own time.Duration) Round {
 	r := Round{
 		Seconds: s.Elapsed.Seconds(), Requests: s.Requests, Checks: s.Checks, Admitted: s.Admitted, Unsent: s.Unsent,
@@ -180,7 +172,7 @@ func (r *Row) round(i int) *Round {
 	return &r.Rounds[i]
 }
 
-// known returns a figure of each round that has it.
+// known returns a statistic of each round that has it.
 func (r *Row) known(f func(Round) float64) []float64 {
 	var v []float64
 	for _, x := range r.Rounds {
@@ -191,7 +183,7 @@ func (r *Row) known(f func(Round) float64) []float64 {
 	return v
 }
 
-// over divides; the ratio to 0 is not known, which is 0.
+// divide returns a / b, or 0 (unknown) if b is 0.
 func over(a, b float64) float64 {
 	if b == 0 {
 		return 0
@@ -199,8 +191,7 @@ func over(a, b float64) float64 {
 	return a / b
 }
 
-// median returns the middle of v, the mean of the two middle ones where their number is even, 0 of
-// none.
+// median returns the median of v, or 0 if v is empty.
 func median(v []float64) float64 {
 	if len(v) == 0 {
 		return 0
@@ -209,7 +200,7 @@ func median(v []float64) float64 {
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
-// shares returns what part of all checks came from where, by its word.
+// shares returns the fraction of the checks for each value of `via`.
 func (r *Row) shares() map[string]float64 {
 	n, sum := map[string]float64{}, 0.0
 	for _, x := range r.Rounds {

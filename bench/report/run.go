@@ -16,27 +16,25 @@ import (
 	"golang.org/x/term"
 )
 
-// A Progress says what is running, and how long it still takes from the present step on. On a
-// terminal it is one line that is written over; elsewhere, a line per step. Any goroutine may call
-// Say.
+// A Progress shows the current step and the estimated time left. It rewrites one line on a terminal, and otherwise prints a line per step. Any goroutine may call Say.
 type Progress struct {
 	w          io.Writer
 	terminal   bool
 	left, step time.Duration // planned for this step and all after it, and for this step
 }
 
-// NewProgress returns a progress over work planned to take so long, shown on f.
+// NewProgress returns a Progress on f for work with the planned duration.
 func NewProgress(f *os.File, planned time.Duration) *Progress {
 	return &Progress{w: f, terminal: term.IsTerminal(int(f.Fd())), left: planned}
 }
 
-// Step begins a step that is planned to take so long.
+// Step starts a step with the planned duration d.
 func (p *Progress) Step(d time.Duration, format string, args ...any) {
 	p.left, p.step = max(p.left-p.step, 0), d
 	p.Say(format, args...)
 }
 
-// Say says what is happening in the present step.
+// Say updates the description of the current step.
 func (p *Progress) Say(format string, args ...any) {
 	left := int(p.left.Round(time.Second).Seconds())
 	line := fmt.Sprintf("%s (%d:%02d left)", fmt.Sprintf(format, args...), left/60, left%60)
@@ -54,7 +52,7 @@ func (p *Progress) Close() {
 	}
 }
 
-// A Machine says where figures come from. Without it they say nothing.
+// A Machine describes where results were measured.
 type Machine struct {
 	Cores  int    `json:"cores"`
 	CPU    string `json:"cpu"`
@@ -62,12 +60,11 @@ type Machine struct {
 	OS     string `json:"os"`
 	Go     string `json:"go"`
 	Commit string `json:"commit"`
-	// Load is the load average of the minute before the run: above a tenth of a core, others were
-	// at work too.
+	// Load is the one-minute load average before the run. Above 0.1, other programs were running too.
 	Load string `json:"load_before"`
 }
 
-// ThisMachine looks at the machine and at the checkout. What it cannot find stays empty.
+// ThisMachine describes this machine and checkout. Unknown fields stay empty.
 func ThisMachine(ctx context.Context) Machine {
 	m := Machine{Cores: runtime.NumCPU(), Go: runtime.Version(), OS: runtime.GOOS + "/" + runtime.GOARCH, Commit: commit(ctx)}
 	var name unix.Utsname
@@ -91,8 +88,7 @@ func (m Machine) String() string {
 		m.Cores, known(m.CPU), m.OS, known(m.Kernel), m.Go, known(m.Commit), known(m.Load))
 }
 
-// commit asks git, for `go run` stamps nothing into what it builds. -dirty means that files differ
-// from the commit.
+// commit calls git, because `go run` embeds no VCS information. -dirty marks uncommitted changes.
 func commit(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

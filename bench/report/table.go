@@ -32,7 +32,7 @@ func columns(all ...string) Table {
 	return head
 }
 
-// Heading says when and where the figures were measured, and with which command.
+// Heading says when, where and with which command the results were measured.
 func (r *Report) Heading() string {
 	return fmt.Sprintf("%s  %s\n%s\n", r.Started.Format(time.RFC3339), r.Command, r.Machine)
 }
@@ -88,7 +88,7 @@ func (x *Row) name() string {
 	return n + textIf(x.Share > 0, " (%g %%)", x.Share)
 }
 
-// textIf returns a text, or "" where it does not hold.
+// textIf returns the formatted text if the condition is true, and "" otherwise.
 func textIf(holds bool, format string, args ...any) string {
 	if holds {
 		return fmt.Sprintf(format, args...)
@@ -114,7 +114,7 @@ func (x *Row) costCells() []string {
 	}
 }
 
-// via says where the answers came from, most first; those of less than half a percent are left out.
+// via lists the sources of the decisions, most frequent first. It omits those below half a percent.
 func (x *Row) via() string {
 	n := x.shares()
 	var s []string
@@ -132,8 +132,7 @@ func (x *Row) latencyCells() []string {
 	if v == nil {
 		return append(c, "–", "–", thousands(x.Median.Failed), "")
 	}
-	// Without what Finish has spent in bulk, which would hide the checks behind a number with
-	// twelve digits.
+	// Leave out what Finish spent in bulk, which would bury the checks in a twelve-digit number.
 	due, judged := textIf(v.Refill, "≥ ")+thousands(v.Due-min(v.Due, v.Bulk)), ""
 	switch {
 	case v.Over > 0:
@@ -188,8 +187,7 @@ func (t *Table) Add(cells ...any) {
 	*t = append(*t, line)
 }
 
-// Align returns the lines in columns two spaces apart: numbers to the right, and the named columns
-// to the left, because they are texts.
+// Align formats the table with columns two spaces apart. The listed columns are left-aligned, and the others right-aligned.
 func (t Table) Align(texts ...int) string {
 	width := map[int]int{}
 	for _, l := range t {
@@ -240,21 +238,20 @@ func ms(us float64) string { return number(us / 1e3) }
 
 // What the table of proxies compares with.
 const (
-	noProxy    = "backend"      // the API, asked directly
+	noProxy    = "backend"      // the API, called directly
 	bareProxy  = "reverseproxy" // Go's own proxy, without limits
 	caddy      = "caddy"        // also without limits
-	nginxProxy = "stint-nginx"  // nginx, which asks a node
+	nginxProxy = "stint-nginx"  // nginx, which calls a node
 )
 
 var proxies = columns("requests to an API", "through", "CPU|µs/request", "of nginx with Stint|×", "adds at p50|ms", "of a bare proxy|×", "")
 
-// proxied reports whether the row's requests went through a proxy to the API that was also asked
-// directly.
+// proxied reports whether the row's requests went through a proxy to an API that was also measured directly.
 func (r *Report) proxied(x *Row) bool {
 	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" || strings.HasPrefix(x.Server, nginxProxy)) && r.beside(x, noProxy) != nil
 }
 
-// beside returns the row of another server that had its turns with x.
+// sibling returns the row of another server that took turns with x.
 func (r *Report) beside(x *Row, server string) *Row {
 	for _, y := range r.Rows {
 		if y.Server == server && y.Group == x.Group && y.Workload == x.Workload && y.Batch == x.Batch && y.Open == x.Open {
@@ -264,8 +261,7 @@ func (r *Report) beside(x *Row, server string) *Row {
 	return nil
 }
 
-// proxyCells compares round by round, and returns the medians. In a closed loop the callers
-// themselves fill the queues, so latency says nothing there.
+// proxyCells compares round by round, and returns the medians. It omits latency for a closed loop, where the callers themselves fill the queues.
 func (r *Report) proxyCells(x *Row) []string {
 	direct := r.beside(x, noProxy)
 	bare := r.beside(x, bareProxy)

@@ -1,29 +1,26 @@
-// Package try lets the steps of a command, or of a story, fail as those of a test do: the first one
-// that fails ends it. What has to be done all the same is deferred. So such a function reads as a
-// list of its steps.
+// Package try lets the steps of a command or a fault scenario fail as those of a test do: the first failure ends the function, and deferred cleanup still runs. So the function reads as a list of steps.
 //
-// It is for programs that run once. A library returns its errors: a function whose steps fail so
-// begins with defer [Return].
+// It is meant for programs that run once. A library function that uses it defers [Return], to return an ordinary error.
 package try
 
 import "errors"
 
 type failed struct{ error }
 
-// To goes on if a step has not failed.
+// To aborts the function if err is not nil.
 func To(err error) {
 	if err != nil {
 		panic(failed{err})
 	}
 }
 
-// Get returns what a step has found.
+// Get returns a step's result, or aborts the function if err is not nil.
 func Get[T any](found T, err error) T {
 	To(err)
 	return found
 }
 
-// Return is for defer: the function returns the error of the step that has ended it.
+// Return, when deferred, stores the error of the failed step in *err.
 func Return(err *error) {
 	switch r := recover().(type) {
 	case nil:
@@ -34,15 +31,14 @@ func Return(err *error) {
 	}
 }
 
-// Catch calls f, and returns the error of the step that has ended it.
+// Catch calls f, and returns the error of its failed step, if any.
 func Catch(f func()) (err error) {
 	defer Return(&err)
 	f()
 	return nil
 }
 
-// Finally is for defer: it does what has to be done whether a step has failed or not. Its error
-// does not hide that of the step.
+// Finally, when deferred, runs a cleanup whether or not a step failed. Its error is joined with the step's.
 func Finally(f func() error) {
 	r := recover()
 	err := f()
