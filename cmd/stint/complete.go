@@ -19,7 +19,7 @@ import (
 // This file implements shell completion of values. The placeholder in the help (KEY, FILE, `allow|deny`) determines what is offered.
 
 // completionTimeout is how long a completion waits for a node.
-const completeWithin = 500 * time.Millisecond
+const completionTimeout = 500 * time.Millisecond
 
 // completeArguments registers completion for a command's arguments.
 func completeArguments(cmd *cobra.Command) {
@@ -69,13 +69,13 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 		values = strings.Split((access.Check | access.Read | access.Steer | access.Admin).String(), ",")
 	case word == "KEY":
 		var top admin.Usage
-		askToComplete(cmd, "/v1/top", &top)
+		queryForCompletion(cmd, "/v1/top", &top)
 		for _, e := range top.Entries {
 			values = append(values, e.Key)
 		}
 	case word == "rule", word == "policy":
 		var usage admin.History
-		askToComplete(cmd, "/v1/usage?by=rule&since=7d", &usage)
+		queryForCompletion(cmd, "/v1/usage?by=rule&since=7d", &usage)
 		for _, p := range usage.Periods {
 			for _, e := range p.Entries {
 				values = append(values, map[string]string{"rule": e.Rule.Rule, "policy": e.Policy}[word])
@@ -83,7 +83,7 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 		}
 	case word == "NAME" && cmd.Name() == "forget":
 		var members admin.Members
-		askToComplete(cmd, "/v1/members", &members)
+		queryForCompletion(cmd, "/v1/members", &members)
 		for _, m := range members.Members {
 			if m.State == "dead" {
 				values = append(values, m.Name)
@@ -95,10 +95,10 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 }
 
 // queryForCompletion queries the node that the command would call. If the node does not respond promptly, there are no completions.
-func askToComplete(cmd *cobra.Command, page string, answer any) {
+func queryForCompletion(cmd *cobra.Command, page string, answer any) {
 	// PersistentPreRunE loads the settings, the token and the TLS files.
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {
 		return
 	}
-	_, _ = ask.JSON(completeWithin, http.MethodGet, page, nil, answer)
+	_, _ = ask.JSON(completionTimeout, http.MethodGet, page, nil, answer)
 }

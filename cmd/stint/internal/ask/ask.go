@@ -22,16 +22,16 @@ import (
 
 // Timeouts and the size limit of a response. LongWait covers pushes, which wait for unresponsive members.
 const (
-	ShortWait = 5 * time.Second
-	LongWait  = 20 * time.Second
-	maxAnswer = 256 << 20 // enough for 100,000 records of a few hundred bytes
+	ShortWait   = 5 * time.Second
+	LongWait    = 20 * time.Second
+	maxResponse = 256 << 20 // enough for 100,000 records of a few hundred bytes
 )
 
 // JSON sends request as JSON and decodes the reply into response. Either may be nil. It also returns the raw response body.
-func JSON(wait time.Duration, method, path string, question, answer any) ([]byte, error) {
-	status, text, err := Page(wait, method, path, question)
+func JSON(wait time.Duration, method, path string, request, answer any) ([]byte, error) {
+	status, text, err := Send(wait, method, path, request)
 	if err == nil && status != http.StatusOK {
-		err = refusal(path, status, text)
+		err = statusError(path, status, text)
 	}
 	if err != nil || answer == nil {
 		return text, err
@@ -49,7 +49,7 @@ func Print[T any](wait time.Duration, path string, w io.Writer, write func(*T, i
 	switch {
 	case err != nil:
 		return err
-	case asked.asJSON:
+	case target.asJSON:
 		return PrintJSON(w, text)
 	}
 	return write(&answer, w)
@@ -62,47 +62,47 @@ func PrintJSON(w io.Writer, text []byte) error {
 }
 
 // Send sends one request and returns the response, whatever its status. If a node on loopback requires TLS, Send retries with it, so `stint health` needs no new flags when a node gets a certificate.
-func Page(wait time.Duration, method, path string, question any) (status int, answer []byte, err error) {
+func Send(wait time.Duration, method, path string, request any) (status int, answer []byte, err error) {
 	var body []byte
-	if question != nil {
+	if request != nil {
 		var text bytes.Buffer
 		encoder := json.NewEncoder(&text)
 		encoder.SetEscapeHTML(false) // six bytes for each & could take a push over the body limit
-		if err := encoder.Encode(question); err != nil {
+		if err := encoder.Encode(request); err != nil {
 			return 0, nil, err
 		}
 		body = bytes.TrimSpace(text.Bytes())
 	}
-	client := http.Client{Timeout: wait, Transport: toNodes}
-	for page := nodeURL(asked.address) + path; ; page = "https" + strings.TrimPrefix(page, "http") {
+	client := http.Client{Timeout: wait, Transport: roundTripper}
+	for page := nodeURL(target.address) + path; ; page = "https" + strings.TrimPrefix(page, "http") {
 		req, err := http.NewRequest(method, page, bytes.NewReader(body))
 		if err != nil {
 			return 0, nil, err
 		}
 		req.Header.Set("Content-Type", "application/json")
-		if asked.token != "" {
+		if target.token != "" {
 			// Go does not forward this header when it is redirected to another host.
-			req.Header.Set("Authorization", "Bearer "+asked.token)
+			req.Header.Set("Authorization", "Bearer "+target.token)
 		}
 		resp, err := client.Do(req)
 		if err != nil {
-			return 0, nil, noAnswer(req.URL, wait, err)
+			return 0, nil, connectionError(req.URL, wait, err)
 		}
-		answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+		answer, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 		resp.Body.Close()
 		switch {
 		case err != nil:
-			return 0, nil, noAnswer(req.URL, wait, err)
-		case resp.Request.URL.Scheme != "http" || !wantsTLS(resp.StatusCode, answer):
+			return 0, nil, connectionError(req.URL, wait, err)
+		case resp.Request.URL.Scheme != "http" || !requiresTLS(resp.StatusCode, answer):
 			return resp.StatusCode, answer, nil
 		case !cli.IsLoopback(req.URL.Hostname()):
-			return 0, nil, noAnswer(req.URL, wait, errors.New("the node requires TLS; prefix its address with https://"))
+			return 0, nil, connectionError(req.URL, wait, errors.New("the node requires TLS; prefix its address with https://"))
 		}
 	}
 }
 
 // requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin port (net/http) says so in the body, and the check port with a status.
-func wantsTLS(status int, answer []byte) bool {
+func requiresTLS(status int, answer []byte) bool {
 	return status == http.StatusUpgradeRequired ||
 		(status == http.StatusBadRequest && bytes.HasPrefix(answer, []byte("Client sent an HTTP request to an HTTPS server.")))
 }
@@ -113,7 +113,7 @@ func nodeURL(addr string) string {
 	switch {
 	case strings.Contains(addr, "://"):
 		return addr
-	case asked.ca != "" || asked.cert != "":
+	case target.ca != "" || target.cert != "":
 		return "https://" + addr
 	}
 	return "http://" + addr
@@ -125,8 +125,8 @@ func Unavailable(format string, args ...any) error {
 }
 
 // statusError converts a response other than 200 to an error.
-func refusal(path string, status int, answer []byte) error {
-	page := nodeURL(asked.address) + path
+func statusError(path string, status int, answer []byte) error {
+	page := nodeURL(target.address) + path
 	var problem struct{ Detail string }
 	switch {
 	case status == http.StatusNotFound && path == wire.Path:
@@ -149,7 +149,7 @@ func refusal(path string, status int, answer []byte) error {
 }
 
 // connectionError explains why a request got no response, and what to do.
-func noAnswer(page *url.URL, wait time.Duration, err error) error {
+func connectionError(page *url.URL, wait time.Duration, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {
 		err = outer.Err // drop the URL, which the message below includes

@@ -23,7 +23,7 @@ func ChangeFlags(cmd *cobra.Command, reason, author *string) {
 
 // AuthorOr returns the author to record: the value of --author, or else the current user. With a token it may return "", and the node records the token's name.
 func AuthorOr(given string) string {
-	if given != "" || asked.token != "" {
+	if given != "" || target.token != "" {
 		return given
 	}
 	if name := os.Getenv("SUDO_USER"); name != "" { // record the person, not root

@@ -17,7 +17,7 @@ import (
 )
 
 // target is the node that this process calls, and the credentials for it, as set by flags. --token-from holds one token. It is not the --token-file of `stint serve`, which lists all.
-var asked struct {
+var target struct {
 	address       string // HOST:PORT, or a URL
 	asJSON        bool   // print the raw response
 	tokenFrom     string
@@ -31,7 +31,7 @@ const connectionGroup = "Connection"
 // AdminFlags adds the flags of a command that calls a node's admin port.
 func AdminFlags(cmd *cobra.Command) {
 	cli.AddFlags(cmd.Flags(), connectionGroup, func(f *pflag.FlagSet) {
-		f.StringVar(&asked.address, "admin", "127.0.0.1:7073", "`HOST:PORT` Connect to this admin port. Any node of the cluster works.")
+		f.StringVar(&target.address, "admin", "127.0.0.1:7073", "`HOST:PORT` Connect to this admin port. Any node of the cluster works.")
 		credentialFlags(f)
 	})
 }
@@ -46,31 +46,31 @@ func CheckFlags(cmd *cobra.Command, addr *string) {
 
 // JSONFlag adds --json. more continues the sentence of its help.
 func JSONFlag(cmd *cobra.Command, more string) {
-	cmd.Flags().BoolVar(&asked.asJSON, "json", false, "Print the node's JSON response"+more+".")
+	cmd.Flags().BoolVar(&target.asJSON, "json", false, "Print the node's JSON response"+more+".")
 }
 
 // credentialFlags adds the flags for the token and TLS.
 func credentialFlags(f *pflag.FlagSet) {
-	f.StringVar(&asked.tokenFrom, "token-from", "", "`FILE` Authenticate with the token in this file. (default: the STINT_TOKEN environment variable)")
-	f.StringVar(&asked.ca, "tls-ca", "",
+	f.StringVar(&target.tokenFrom, "token-from", "", "`FILE` Authenticate with the token in this file. (default: the STINT_TOKEN environment variable)")
+	f.StringVar(&target.ca, "tls-ca", "",
 		"`FILE` Verify the node's certificate with the CAs in this file. (default: the system's CAs, and no verification on loopback)")
-	f.StringVar(&asked.cert, "tls-cert", "", "`FILE` Present this client certificate to a node that requires mTLS.")
-	f.StringVar(&asked.key, "tls-key", "", "`FILE` Read the client certificate's private key from this file. (default: the --tls-cert file)")
+	f.StringVar(&target.cert, "tls-cert", "", "`FILE` Present this client certificate to a node that requires mTLS.")
+	f.StringVar(&target.key, "tls-key", "", "`FILE` Read the client certificate's private key from this file. (default: the --tls-cert file)")
 }
 
 // AsJSON reports whether --json is set.
-func AsJSON() bool { return asked.asJSON }
+func AsJSON() bool { return target.asJSON }
 
 // SetAddress sets the node to call, for a command without --admin.
-func At(address string) { asked.address = address }
+func SetAddress(address string) { target.address = address }
 
 // ReadCredentials reads the token and the TLS files. Call it before the first request.
 func ReadCredentials() (err error) {
-	asked.token, err = readToken()
+	target.token, err = readToken()
 	if err != nil {
 		return err
 	}
-	return settleTLS()
+	return configureTLS()
 }
 
 // maxToken is an upper bound on the size of a token, in bytes.
@@ -78,66 +78,66 @@ const maxToken = 4 << 10
 
 // readToken returns the token to send, or "" if there is none.
 func readToken() (string, error) {
-	if asked.tokenFrom == "" {
+	if target.tokenFrom == "" {
 		return strings.TrimSpace(os.Getenv("STINT_TOKEN")), nil
 	}
-	text, err := cli.ReadFile("--token-from", asked.tokenFrom)
+	text, err := cli.ReadFile("--token-from", target.tokenFrom)
 	if err != nil {
 		return "", err
 	}
 	token := strings.TrimSpace(string(text))
 	if token == "" || len(token) > maxToken || strings.ContainsAny(token, " \t\r\n") {
-		return "", fmt.Errorf("--token-from %s: want a file that contains only a token, not the nodes' --token-file", asked.tokenFrom)
+		return "", fmt.Errorf("--token-from %s: want a file that contains only a token, not the nodes' --token-file", target.tokenFrom)
 	}
 	return token, nil
 }
 
 // roundTripper sends all requests. configureTLS sets it.
-var toNodes http.RoundTripper
+var roundTripper http.RoundTripper
 
 // A nodeTransport uses a separate TLS configuration for nodes on loopback.
-type nodeTransport struct{ far, near *http.Transport }
+type nodeTransport struct{ remote, loopback *http.Transport }
 
 func (t *nodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if cli.IsLoopback(req.URL.Hostname()) {
-		return t.near.RoundTrip(req)
+		return t.loopback.RoundTrip(req)
 	}
-	return t.far.RoundTrip(req)
+	return t.remote.RoundTrip(req)
 }
 
 // configureTLS builds roundTripper from the TLS flags.
-func settleTLS() error {
-	far := http.DefaultTransport.(*http.Transport).Clone()
-	far.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
-	if asked.cert != "" {
-		key := cmp.Or(asked.key, asked.cert)
-		cert, err := cli.ReadFile("--tls-cert", asked.cert)
+func configureTLS() error {
+	remote := http.DefaultTransport.(*http.Transport).Clone()
+	remote.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
+	if target.cert != "" {
+		key := cmp.Or(target.key, target.cert)
+		cert, err := cli.ReadFile("--tls-cert", target.cert)
 		if err != nil {
 			return err
 		}
-		ofKey, err := cli.ReadFile("--tls-key", key)
+		keyPEM, err := cli.ReadFile("--tls-key", key)
 		if err != nil {
 			return err
 		}
-		pair, err := httpserver.KeyPair(httpserver.KeyFile{Path: asked.cert, Text: cert}, httpserver.KeyFile{Path: key, Text: ofKey})
+		pair, err := httpserver.KeyPair(httpserver.KeyFile{Path: target.cert, Text: cert}, httpserver.KeyFile{Path: key, Text: keyPEM})
 		if err != nil {
-			return fmt.Errorf("--tls-cert %s with --tls-key %s: %w", asked.cert, key, err)
+			return fmt.Errorf("--tls-cert %s with --tls-key %s: %w", target.cert, key, err)
 		}
-		far.TLSClientConfig.Certificates = []tls.Certificate{pair}
+		remote.TLSClientConfig.Certificates = []tls.Certificate{pair}
 	}
-	if asked.ca != "" {
-		text, err := cli.ReadFile("--tls-ca", asked.ca)
+	if target.ca != "" {
+		text, err := cli.ReadFile("--tls-ca", target.ca)
 		if err != nil {
 			return err
 		}
-		far.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !far.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return fmt.Errorf("--tls-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)", asked.ca)
+		remote.TLSClientConfig.RootCAs = x509.NewCertPool()
+		if !remote.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return fmt.Errorf("--tls-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)", target.ca)
 		}
 	}
-	near := far.Clone()
+	loopback := remote.Clone()
 	// Skipping verification loses nothing: a process that can listen on loopback could also impersonate the node without TLS.
-	near.TLSClientConfig.InsecureSkipVerify = asked.ca == ""
-	toNodes = &nodeTransport{far, near}
+	loopback.TLSClientConfig.InsecureSkipVerify = target.ca == ""
+	roundTripper = &nodeTransport{remote, loopback}
 	return nil
 }

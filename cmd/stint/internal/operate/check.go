@@ -48,7 +48,7 @@ Exit status:
 				check.Hits = &hits
 			}
 			question := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
-			ask.At(cli.WithPort(addr, server.DefaultPort))
+			ask.SetAddress(cli.WithPort(addr, server.DefaultPort))
 			var answer wire.Answer
 			text, err := ask.JSON(timeout+time.Second, http.MethodPost, wire.Path, question, &answer)
 			switch {

@@ -105,7 +105,7 @@ func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Durat
 
 // queryHealth requests a health endpoint once. If the node is unhealthy, the error has its reasons.
 func askHealth(page string, timeout time.Duration) (warnings []string, err error) {
-	status, text, err := ask.Page(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
+	status, text, err := ask.Send(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
 	if err != nil {
 		return nil, err
 	}
