@@ -95,10 +95,10 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 }
 
 // queryForCompletion queries the node that the command would call. If the node does not respond promptly, there are no completions.
-func queryForCompletion(cmd *cobra.Command, page string, answer any) {
+func queryForCompletion(cmd *cobra.Command, page string, response any) {
 	// PersistentPreRunE loads the settings, the token and the TLS files.
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {
 		return
 	}
-	_, _ = ask.JSON(completionTimeout, http.MethodGet, page, nil, answer)
+	_, _ = ask.JSON(completionTimeout, http.MethodGet, page, nil, response)
 }

@@ -28,15 +28,15 @@ const (
 )
 
 // JSON sends request as JSON and decodes the reply into response. Either may be nil. It also returns the raw response body.
-func JSON(wait time.Duration, method, path string, request, answer any) ([]byte, error) {
+func JSON(wait time.Duration, method, path string, request, response any) ([]byte, error) {
 	status, text, err := Send(wait, method, path, request)
 	if err == nil && status != http.StatusOK {
 		err = statusError(path, status, text)
 	}
-	if err != nil || answer == nil {
+	if err != nil || response == nil {
 		return text, err
 	}
-	if err := json.Unmarshal(text, answer); err != nil {
+	if err := json.Unmarshal(text, response); err != nil {
 		return nil, Unavailable("cannot parse the node's response: %w", err)
 	}
 	return text, nil
@@ -44,15 +44,15 @@ func JSON(wait time.Duration, method, path string, request, answer any) ([]byte,
 
 // Print gets a path and prints the response: raw with --json, otherwise formatted by write.
 func Print[T any](wait time.Duration, path string, w io.Writer, write func(*T, io.Writer) error) error {
-	var answer T
-	text, err := JSON(wait, http.MethodGet, path, nil, &answer)
+	var response T
+	text, err := JSON(wait, http.MethodGet, path, nil, &response)
 	switch {
 	case err != nil:
 		return err
 	case target.asJSON:
 		return PrintJSON(w, text)
 	}
-	return write(&answer, w)
+	return write(&response, w)
 }
 
 // PrintJSON prints a raw response.
@@ -62,7 +62,7 @@ func PrintJSON(w io.Writer, text []byte) error {
 }
 
 // Send sends one request and returns the response, whatever its status. If a node on loopback requires TLS, Send retries with it, so `stint health` needs no new flags when a node gets a certificate.
-func Send(wait time.Duration, method, path string, request any) (status int, answer []byte, err error) {
+func Send(wait time.Duration, method, path string, request any) (status int, response []byte, err error) {
 	var body []byte
 	if request != nil {
 		var text bytes.Buffer
@@ -88,13 +88,13 @@ func Send(wait time.Duration, method, path string, request any) (status int, ans
 		if err != nil {
 			return 0, nil, connectionError(req.URL, wait, err)
 		}
-		answer, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+		response, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 		resp.Body.Close()
 		switch {
 		case err != nil:
 			return 0, nil, connectionError(req.URL, wait, err)
-		case resp.Request.URL.Scheme != "http" || !requiresTLS(resp.StatusCode, answer):
-			return resp.StatusCode, answer, nil
+		case resp.Request.URL.Scheme != "http" || !requiresTLS(resp.StatusCode, response):
+			return resp.StatusCode, response, nil
 		case !cli.IsLoopback(req.URL.Hostname()):
 			return 0, nil, connectionError(req.URL, wait, errors.New("the node requires TLS; prefix its address with https://"))
 		}
@@ -102,9 +102,9 @@ func Send(wait time.Duration, method, path string, request any) (status int, ans
 }
 
 // requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin port (net/http) says so in the body, and the check port with a status.
-func requiresTLS(status int, answer []byte) bool {
+func requiresTLS(status int, response []byte) bool {
 	return status == http.StatusUpgradeRequired ||
-		(status == http.StatusBadRequest && bytes.HasPrefix(answer, []byte("Client sent an HTTP request to an HTTPS server.")))
+		(status == http.StatusBadRequest && bytes.HasPrefix(response, []byte("Client sent an HTTP request to an HTTPS server.")))
 }
 
 // nodeURL returns a node's base URL. addr is HOST, HOST:PORT or a URL. The port defaults to the admin port.
@@ -125,7 +125,7 @@ func Unavailable(format string, args ...any) error {
 }
 
 // statusError converts a response other than 200 to an error.
-func statusError(path string, status int, answer []byte) error {
+func statusError(path string, status int, response []byte) error {
 	page := nodeURL(target.address) + path
 	var problem struct{ Detail string }
 	switch {
@@ -133,7 +133,7 @@ func statusError(path string, status int, answer []byte) error {
 		return Unavailable("request to %s: 404 Not Found (is this a node's check port? The default is %d)", page, server.DefaultPort)
 	case status == http.StatusNotFound:
 		return Unavailable("request to %s: 404 Not Found (is this a node's admin port, which is --port + 3? If the node runs an older release, point --admin at a newer one)", page)
-	case json.Unmarshal(answer, &problem) != nil || problem.Detail == "":
+	case json.Unmarshal(response, &problem) != nil || problem.Detail == "":
 		return Unavailable("request to %s: %d %s", page, status, http.StatusText(status))
 	}
 	switch err := errors.New(problem.Detail); status {

@@ -47,21 +47,21 @@ Exit status:
 			if cmd.Flags().Changed("hits") {
 				check.Hits = &hits
 			}
-			question := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
+			request := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
 			ask.SetAddress(cli.WithPort(addr, server.DefaultPort))
-			var answer wire.Answer
-			text, err := ask.JSON(timeout+time.Second, http.MethodPost, wire.Path, question, &answer)
+			var response wire.Answer
+			text, err := ask.JSON(timeout+time.Second, http.MethodPost, wire.Path, request, &response)
 			switch {
 			case err != nil:
 				return err
-			case len(answer.Decisions) != 1:
+			case len(response.Decisions) != 1:
 				return ask.Unavailable("cannot parse the node's response: %.200q", text)
 			case ask.AsJSON():
 				err = ask.PrintJSON(cmd.OutOrStdout(), text)
 			default:
-				printDecision(cmd.OutOrStdout(), &answer.Decisions[0])
+				printDecision(cmd.OutOrStdout(), &response.Decisions[0])
 			}
-			if err == nil && !answer.Decisions[0].Allowed {
+			if err == nil && !response.Decisions[0].Allowed {
 				err = exit.Denied.With(nil)
 			}
 			return err

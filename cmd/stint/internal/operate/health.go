@@ -60,13 +60,13 @@ Exit status:
 			}
 			var warnings []string
 			once := func(timeout time.Duration) (err error) {
-				warnings, err = askHealth(page, timeout)
+				warnings, err = queryHealth(page, timeout)
 				return err
 			}
 			if settled {
 				word = "settled"
 				poll = settledPoll
-				once = askSettled
+				once = querySettled
 			}
 			if err := waitForHealth(once, wait, poll, os.Stderr); err != nil {
 				return exit.Failed.With(fmt.Errorf("not %s: %w", word, err))
@@ -104,7 +104,7 @@ func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Durat
 }
 
 // queryHealth requests a health endpoint once. If the node is unhealthy, the error has its reasons.
-func askHealth(page string, timeout time.Duration) (warnings []string, err error) {
+func queryHealth(page string, timeout time.Duration) (warnings []string, err error) {
 	status, text, err := ask.Send(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func askHealth(page string, timeout time.Duration) (warnings []string, err error
 }
 
 // querySettled checks once whether every counter is replicated. If not, the error has the reasons.
-func askSettled(time.Duration) error {
+func querySettled(time.Duration) error {
 	var top admin.Usage
 	_, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top)
 	switch {

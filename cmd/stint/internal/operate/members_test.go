@@ -9,7 +9,7 @@ import (
 )
 
 func TestMembersTable(t *testing.T) {
-	for _, c := range []struct{ what, answer, want string }{
+	for _, c := range []struct{ what, response, want string }{
 		{"all agree", `{"ring":"52065a2e","members":[
 			{"name":"n0","state":"alive","partitions":2047,"checks":"127.0.0.1:7070","version":"v1.4.0","policies":{"digest":"5f3a91c20d3f0011","count":2,"push":3}},
 			{"name":"n1","state":"alive","partitions":2046,"checks":"127.0.0.1:7170","version":"v1.4.0","policies":{"digest":"5f3a91c20d3f0011","count":2,"push":3}}]}`, `
@@ -63,7 +63,7 @@ refused to admit "n\x1b[2J" at 10.0.0.9:7072: "clock is \x1b]0;x\a there"
 	} {
 		var v admin.Members
 		var b strings.Builder
-		if err := json.Unmarshal([]byte(c.answer), &v); err != nil {
+		if err := json.Unmarshal([]byte(c.response), &v); err != nil {
 			t.Fatal(err)
 		}
 		if err := writeMembers(&v, &b); err != nil || b.String() != c.want[1:] {
@@ -88,18 +88,18 @@ n0, now: The API has 1 backend down: a:1.
 `; b.String() != want {
 		t.Errorf("%swant\n%s", b.String(), want)
 	}
-	for answer, want := range map[string]string{
+	for response, want := range map[string]string{
 		`{"unsettled":[]}`:                     "settled: every counter is replicated\n",
 		`{"unsettled":["n1 does not answer"]}`: "not settled, do not kill any node: n1 does not answer\n",
 	} {
 		var c admin.Usage
 		var b strings.Builder
-		if err := json.Unmarshal([]byte(answer), &c); err != nil {
+		if err := json.Unmarshal([]byte(response), &c); err != nil {
 			t.Fatal(err)
 		}
 		writeConditions(&c, &b)
 		if b.String() != want {
-			t.Errorf("%s: %q, want %q", answer, b.String(), want)
+			t.Errorf("%s: %q, want %q", response, b.String(), want)
 		}
 	}
 }

@@ -48,12 +48,12 @@ Exit status:
 			slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting up to 8 seconds for the webhooks") })
 			defer slow.Stop()
 			var all admin.WebhookTests
-			answer, err := ask.JSON(ask.LongWait, http.MethodPost, "/v1/notify/test", nil, &all)
+			response, err := ask.JSON(ask.LongWait, http.MethodPost, "/v1/notify/test", nil, &all)
 			switch {
 			case err != nil:
 				return err
 			case ask.AsJSON():
-				err = ask.PrintJSON(cmd.OutOrStdout(), answer)
+				err = ask.PrintJSON(cmd.OutOrStdout(), response)
 			case len(all.Tests) > 0:
 				err = writeNotifyTests(cmd.OutOrStdout(), all.Tests)
 			}

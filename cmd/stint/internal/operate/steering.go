@@ -223,7 +223,7 @@ func newReset() *cobra.Command {
 }
 
 // call sends the change and decodes the node's response.
-func (o *order) ask(method, path string, answer any) error {
+func (o *order) ask(method, path string, response any) error {
 	if o.lasting != "" {
 		d, err := admin.ParseDuration(o.lasting)
 		if err != nil || d < time.Millisecond || d > admin.MaxFor {
@@ -232,7 +232,7 @@ func (o *order) ask(method, path string, answer any) error {
 		o.ForMS = d.Milliseconds()
 	}
 	o.Author, o.Groups = ask.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
-	_, err := ask.JSON(ask.LongWait, method, path, &o.ChangeRequest, answer)
+	_, err := ask.JSON(ask.LongWait, method, path, &o.ChangeRequest, response)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
 		return exit.Use.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
 	}
@@ -244,26 +244,26 @@ func (o *order) ask(method, path string, answer any) error {
 
 // send sends the change and prints a confirmation.
 func (o *order) send(w io.Writer, method, path, done string) error {
-	var said struct {
+	var response struct {
 		admin.ChangeResult
 		Key string // of a reset
 	}
-	if err := o.ask(method, path, &said); err != nil {
+	if err := o.ask(method, path, &response); err != nil {
 		return err
 	}
-	for _, r := range said.Records[min(len(said.Records), 1):] {
-		said.Record.Key += " and " + r.Key
+	for _, r := range response.Records[min(len(response.Records), 1):] {
+		response.Record.Key += " and " + r.Key
 	}
-	if len(said.Records) > 1 {
+	if len(response.Records) > 1 {
 		done = strings.Replace(strings.Replace(done, "%s is", "%s are", 1), "%s has", "%s have", 1)
 	}
-	fmt.Fprintf(w, done, show.Plain(cmp.Or(said.Record.Key, said.Key, o.Key)))
+	fmt.Fprintf(w, done, show.Plain(cmp.Or(response.Record.Key, response.Key, o.Key)))
 	fmt.Fprint(w, show.If(o.lasting != "", " for "+o.lasting))
-	if said.Reached != nil && (method != http.MethodDelete || *said.Reached > 0) {
-		fmt.Fprint(w, reach(*said.Reached))
+	if response.Reached != nil && (method != http.MethodDelete || *response.Reached > 0) {
+		fmt.Fprint(w, reach(*response.Reached))
 	}
 	fmt.Fprintln(w)
-	ask.WriteNotes(w, said.Note, said.Missed, said.Older)
+	ask.WriteNotes(w, response.Note, response.Missed, response.Older)
 	return nil
 }
 

@@ -98,15 +98,15 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
-	var said admin.Pushed
-	if _, err := ask.JSON(ask.LongWait, method, "/v1/policies", p, &said); err != nil {
+	var response admin.Pushed
+	if _, err := ask.JSON(ask.LongWait, method, "/v1/policies", p, &response); err != nil {
 		return err
 	}
-	if said.Newer != "" {
-		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. Now active: %s", show.Plain(said.Newer)))
+	if response.Newer != "" {
+		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. Now active: %s", show.Plain(response.Newer)))
 	}
-	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(said.Push), 1))
-	ask.WriteNotes(w, said.Note, said.Missed, said.Older)
+	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
+	ask.WriteNotes(w, response.Note, response.Missed, response.Older)
 	return nil
 }
 
@@ -122,12 +122,12 @@ func newPolicyPushed() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var last admin.LastPush
-			answer, err := ask.JSON(ask.LongWait, http.MethodGet, "/v1/policies", nil, &last)
+			response, err := ask.JSON(ask.LongWait, http.MethodGet, "/v1/policies", nil, &last)
 			w := cmd.OutOrStdout()
 			switch {
 			case err != nil:
 			case ask.AsJSON():
-				err = ask.PrintJSON(w, answer)
+				err = ask.PrintJSON(w, response)
 				w = cmd.ErrOrStderr() // standard output has only JSON
 			default:
 				writePush(&last, w)

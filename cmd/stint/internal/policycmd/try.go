@@ -29,9 +29,9 @@ type tryFlags struct {
 	descriptors []string
 	domain      string
 
-	answer        int // HTTP status; 0 if the backend does not respond
-	answerHeaders []string
-	answerData    string
+	response        int // HTTP status; 0 if the backend does not respond
+	responseHeaders []string
+	responseData    string
 }
 
 func (f *tryFlags) register(cmd *cobra.Command) {
@@ -70,7 +70,7 @@ func (f *tryFlags) described() (policy.TryOptions, error) {
 	if len(f.descriptors) > 1 {
 		return o, errors.New("--descriptor can be given only once, because a rule matches one descriptor; try each separately")
 	}
-	if f.from != "" || len(f.headers) > 0 || f.data != "" || f.answer != 0 || len(f.answerHeaders) > 0 || f.answerData != "" {
+	if f.from != "" || len(f.headers) > 0 || f.data != "" || f.response != 0 || len(f.responseHeaders) > 0 || f.responseData != "" {
 		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, because Envoy's rate limit filter sends only the descriptor")
 	}
 	var err error
@@ -112,7 +112,7 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	if err != nil {
 		return o, err
 	}
-	o.Answer, err = f.apiAnswer()
+	o.Answer, err = f.backendResponse()
 	if err != nil {
 		return o, err
 	}
@@ -127,21 +127,21 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 }
 
 // backendResponse returns the backend response that the flags describe, or nil.
-func (f *tryFlags) apiAnswer() (*policy.TryAnswer, error) {
+func (f *tryFlags) backendResponse() (*policy.TryAnswer, error) {
 	switch {
-	case f.answer == 0 && (f.answerData != "" || len(f.answerHeaders) > 0):
+	case f.response == 0 && (f.responseData != "" || len(f.responseHeaders) > 0):
 		return nil, errors.New("--answer-header and --answer-data require --answer STATUS")
-	case f.answer == 0:
+	case f.response == 0:
 		return nil, nil
-	case f.answer < 200 || f.answer > 599:
-		return nil, fmt.Errorf("--answer %d: want an HTTP status from 200 to 599", f.answer)
+	case f.response < 200 || f.response > 599:
+		return nil, fmt.Errorf("--answer %d: want an HTTP status from 200 to 599", f.response)
 	}
-	header, err := headersOf("--answer-header", f.answerHeaders)
+	header, err := headersOf("--answer-header", f.responseHeaders)
 	if err != nil {
 		return nil, err
 	}
-	body, err := cli.TextOrFile("--answer-data", f.answerData)
-	return &policy.TryAnswer{Status: f.answer, Header: header, Body: body}, err
+	body, err := cli.TextOrFile("--answer-data", f.responseData)
+	return &policy.TryAnswer{Status: f.response, Header: header, Body: body}, err
 }
 
 // headersOf parses the values of a flag: 'Name: value', or @FILE with one header per line. Errors never quote a header from a file, because it may be a secret.
@@ -195,9 +195,9 @@ To simulate a call from Envoy's rate limit filter, use --descriptor instead of a
 	cmd.Flags().DurationVar(&f.every, "every", 0, "`DURATION` Space the requests this far apart in simulated time. (default: all at once)")
 	f.register(cmd)
 	cli.AddFlags(cmd.Flags(), "Backend response", func(fl *pflag.FlagSet) {
-		fl.IntVar(&f.answer, "answer", 0, "`STATUS` Simulate a backend response with this status after each request. (default: all requests stay in flight)")
-		fl.StringArrayVar(&f.answerHeaders, "answer-header", nil, "`'Name: value'` Add a header to the backend response. Repeatable.")
-		fl.StringVar(&f.answerData, "answer-data", "", "`BODY` Use this body, or the contents of @FILE, in the backend response.")
+		fl.IntVar(&f.response, "answer", 0, "`STATUS` Simulate a backend response with this status after each request. (default: all requests stay in flight)")
+		fl.StringArrayVar(&f.responseHeaders, "answer-header", nil, "`'Name: value'` Add a header to the backend response. Repeatable.")
+		fl.StringVar(&f.responseData, "answer-data", "", "`BODY` Use this body, or the contents of @FILE, in the backend response.")
 	})
 	return cmd
 }
