@@ -65,7 +65,7 @@ and the environment over the file.`,
 		if cmd.Flags().Lookup("leave-timeout") == nil { // the command runs no node
 			hangup.Stop()
 		}
-		if err := cli.Settle(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
+		if err := cli.ApplySettings(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
 			return err // the command calls no node
 		}
 		return ask.ReadCredentials()

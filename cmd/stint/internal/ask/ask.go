@@ -138,7 +138,7 @@ func statusError(path string, status int, response []byte) error {
 	}
 	switch err := errors.New(problem.Detail); status {
 	case http.StatusBadRequest: // the node explains what is wrong with the request
-		return exit.Use.With(err)
+		return exit.Usage.With(err)
 	case http.StatusConflict:
 		return exit.Failed.With(err)
 	case http.StatusUnauthorized:

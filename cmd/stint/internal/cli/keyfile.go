@@ -10,7 +10,7 @@ import (
 )
 
 // minSecret is the minimum length of a secret, in bytes.
-const leastSecret = 16
+const minSecret = 16
 
 // AcceptSecretFlag names a file that may be empty, so that the flag can stay set between secret rotations.
 const AcceptSecretFlag = "accept-secret-file"
@@ -25,18 +25,18 @@ func ReadKey(flag, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b = bytes.TrimSpace(asText(b))
+	b = bytes.TrimSpace(decodeText(b))
 	if len(b) == 0 && flag == AcceptSecretFlag {
 		return nil, nil
 	}
-	if len(b) < leastSecret {
-		return nil, fmt.Errorf("--%s %s: %d bytes; want at least %d (generate a secret with: head -c 32 /dev/urandom | base64)", flag, path, len(b), leastSecret)
+	if len(b) < minSecret {
+		return nil, fmt.Errorf("--%s %s: %d bytes; want at least %d (generate a secret with: head -c 32 /dev/urandom | base64)", flag, path, len(b), minSecret)
 	}
 	return b, nil
 }
 
 // decodeText removes a byte order mark and converts UTF-16, so that a key is the same however an editor saved it. A binary key is returned unchanged.
-func asText(b []byte) []byte {
+func decodeText(b []byte) []byte {
 	text := policy.UTF8(b)
 	if bytes.ContainsFunc(bytes.TrimSpace(text), func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) {
 		return b

@@ -20,7 +20,7 @@ func FlagError(cmd *cobra.Command, err error) error {
 	switch {
 	case errors.As(err, &value):
 		f := value.GetFlag()
-		return fmt.Errorf("--%s %q: %w", f.Name, value.GetValue(), wanted(f, errors.Unwrap(err)))
+		return fmt.Errorf("--%s %q: %w", f.Name, value.GetValue(), valueError(f, errors.Unwrap(err)))
 	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
 		return fmt.Errorf("%w (%s --help lists them)%s", err, cmd.CommandPath(), didYouMean(func(flag string) string { return "--" + flag }, unknown.GetSpecifiedName(), cmd))
 	}
@@ -28,13 +28,13 @@ func FlagError(cmd *cobra.Command, err error) error {
 }
 
 // An UnknownVariable is an environment variable that looks like a setting but is not one.
-type StrayVariable struct{ Name, Hint string }
+type UnknownVariable struct{ Name, Hint string }
 
 // UnknownVariables lists those of this process. ApplySettings sets it before a node has a logger.
-var StrayVariables []StrayVariable
+var UnknownVariables []UnknownVariable
 
 // findUnknownVariables returns the unknown variables among name=value pairs.
-func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
+func findUnknownVariables(cmd *cobra.Command, environ []string) (unknown []UnknownVariable) {
 	known := allFlagNames(cmd.Root())
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -42,9 +42,9 @@ func findStray(cmd *cobra.Command, environ []string) (stray []StrayVariable) {
 		if !ours || value == "" || flag == "token" || known[flag] || serviceLink.MatchString(name) {
 			continue
 		}
-		stray = append(stray, StrayVariable{name, didYouMean(envName, flag, cmd)})
+		unknown = append(unknown, UnknownVariable{name, didYouMean(envName, flag, cmd)})
 	}
-	return stray
+	return unknown
 }
 
 // serviceLink matches the variables that Kubernetes sets for each Service whose name begins with

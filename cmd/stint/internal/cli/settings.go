@@ -15,7 +15,7 @@ import (
 )
 
 // ApplySettings sets the flags that were not on the command line from the environment, or else from the configuration file. It ignores empty variables, because a Compose file passes unset settings that way. A node's defaults are in node/server/config.go.
-func Settle(cmd *cobra.Command) error {
+func ApplySettings(cmd *cobra.Command) error {
 	fromFile := map[string]setting{}
 	path := cmd.Flag("config").Value.String()
 	if !cmd.Flag("config").Changed {
@@ -49,7 +49,7 @@ func Settle(cmd *cobra.Command) error {
 		}
 		for _, v := range s.values {
 			if err := f.Value.Set(v); err != nil {
-				failed = cmp.Or(failed, fmt.Errorf("%s%q: %w", from, v, wanted(f, err)))
+				failed = cmp.Or(failed, fmt.Errorf("%s%q: %w", from, v, valueError(f, err)))
 			}
 		}
 		f.Changed = given
@@ -62,12 +62,12 @@ func Settle(cmd *cobra.Command) error {
 			failed = cmp.Or(failed, fmt.Errorf("%s:%d: unknown setting %q (stint serve --help lists them)%s", path, s.line, name, near))
 		}
 	}
-	StrayVariables = findStray(cmd, os.Environ())
+	UnknownVariables = findUnknownVariables(cmd, os.Environ())
 	return failed
 }
 
 // valueError returns an error that names the values a flag accepts. The errors of package strconv name functions instead.
-func wanted(f *pflag.Flag, err error) error {
+func valueError(f *pflag.Flag, err error) error {
 	values, known := map[string]string{
 		"bool": "true or false", "int": "an integer", "int64": "an integer", "uint": "a non-negative integer",
 		"float64": "a number, such as 1.5", "duration": "a duration, such as 10s",

@@ -11,7 +11,7 @@ const (
 	OK          Code = 0
 	Denied      Code = 1 // the check was denied
 	Failed      Code = 1 // a policy has errors, or the node did not start, or is not ready
-	Use         Code = 2 // usage error
+	Usage       Code = 2 // usage error
 	Unavailable Code = 3 // the node is unreachable or refused the request
 )
 
@@ -23,7 +23,7 @@ func Of(err error) *Error {
 	if err == nil {
 		return &Error{Code: OK}
 	}
-	e := &Error{Use, err}
+	e := &Error{Usage, err}
 	errors.As(err, &e)
 	return e
 }

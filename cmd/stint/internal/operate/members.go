@@ -187,7 +187,7 @@ A member that is alive, or was until a few seconds ago, cannot be removed. A rem
 			for _, name := range args {
 				_, err := ask.JSON(ask.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
 				if exit.Of(err).Code == exit.Failed {
-					return exit.Use.With(err) // naming a live member is a usage error
+					return exit.Usage.With(err) // naming a live member is a usage error
 				}
 				if err != nil {
 					return err

@@ -234,10 +234,10 @@ func (o *order) ask(method, path string, response any) error {
 	o.Author, o.Groups = ask.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	_, err := ask.JSON(ask.LongWait, method, path, &o.ChangeRequest, response)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
-		return exit.Use.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
+		return exit.Usage.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
 	}
 	if err != nil && o.KeepOthers && strings.Contains(err.Error(), `unknown field "keep_others"`) {
-		return exit.Use.With(errors.New("this node's release does not support --keep-others; point --admin at a newer node, or upgrade this one"))
+		return exit.Usage.With(errors.New("this node's release does not support --keep-others; point --admin at a newer node, or upgrade this one"))
 	}
 	return err
 }

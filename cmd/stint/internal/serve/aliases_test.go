@@ -31,7 +31,7 @@ func resolve(t *testing.T, from sources) (*serveFlags, error) {
 	if err := cmd.ParseFlags(strings.Fields("--config stint.yaml " + from.flags)); err != nil {
 		t.Fatal(err)
 	}
-	if err := cli.Settle(cmd); err != nil {
+	if err := cli.ApplySettings(cmd); err != nil {
 		t.Fatal(err)
 	}
 	return &f, f.resolveAliases(cmd.Flags())

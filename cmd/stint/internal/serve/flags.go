@@ -22,7 +22,7 @@ type serveFlags struct {
 	aliases                      aliasFlags
 	leases                       bool
 	drain                        time.Duration
-	alone                        bool // see settleBind
+	standalone                   bool // see settleBind
 	logFormat, logLevel          string
 }
 
@@ -115,14 +115,14 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 	fl.Func("failure-mode",
 		"`allow|deny` Fail open (allow) or fail closed (deny) when no node can decide a check. A rule can override this. (default: allow)",
-		reads(&f.FailureMode, transport.ParseMode))
+		parseInto(&f.FailureMode, transport.ParseMode))
 	fl.Func("on-split",
 		"`full|share|deny` During a network partition, let each side allow the full limit (full) or its share of the limit (share). "+
 			"With deny, only the majority side decides, and --failure-mode applies on the others. A rule can override this. (default: full)",
-		reads(&f.OnSplit, transport.ParseOnSplit))
+		parseInto(&f.OnSplit, transport.ParseOnSplit))
 	fl.Func("on-full",
 		"`allow|deny` Allow or deny a new key when memory is full and no counter can be evicted, because all of them are denying requests. (default: allow)",
-		reads(&f.OnFull, transport.ParseMode))
+		parseInto(&f.OnFull, transport.ParseMode))
 	fl.Float64Var(&f.Patience, "patience", 1,
 		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts that stall, or by 1 for every 40 ms of round-trip time. "+
 			"It must be the same on every node.")
@@ -135,13 +135,13 @@ func (f *serveFlags) resourceFlags(fl *pflag.FlagSet) {
 	fl.Func("max-body",
 		"`SIZE` Read request bodies up to this size when a policy uses fields of the body. Each port reserves memory for at least one such body. "+
 			fmt.Sprintf("(default: %dMB)", policy.DefaultMaxBody>>20),
-		reads(&f.MaxBody, parseSize))
+		parseInto(&f.MaxBody, parseSize))
 	fl.BoolVar(&f.leases, "leases", true,
 		"Lease quota for hot keys to the nodes that receive their checks, and cache denials. With --leases=false, every check goes to the key's holder.")
 }
 
 func (f *serveFlags) shutdownFlags(fl *pflag.FlagSet) {
-	fl.DurationVar(&f.drain, "drain", usualDrain,
+	fl.DurationVar(&f.drain, "drain", defaultDrain,
 		"`DURATION` Keep serving for this long after SIGTERM, while load balancers remove the node. It can be at most half of --leave-timeout.")
 	fl.DurationVar(&f.LeaveTimeout, "leave-timeout", server.DefaultLeaveTimeout,
 		"`DURATION` Exit within this time after SIGTERM. It covers the drain, requests in flight and the handoff of counters.")
@@ -162,7 +162,7 @@ func (f *serveFlags) reportingFlags(fl *pflag.FlagSet) {
 }
 
 // parseInto returns a flag function that stores the result of parse.
-func reads[T any](to *T, parse func(string) (T, error)) func(string) error {
+func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 	return func(text string) (err error) {
 		*to, err = parse(text)
 		return err

@@ -46,7 +46,7 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 			if len(f.Policies) == 0 && len(f.Join) == 0 && f.Data == "" {
 				return errors.New("missing --policy, so nothing would be limited; create a policy with: stint policy init > api.yaml")
 			}
-			if err := wantTimes(cmd.Flags(), "connect-timeout", "answer-timeout", "client-timeout"); err != nil {
+			if err := requirePositive(cmd.Flags(), "connect-timeout", "answer-timeout", "client-timeout"); err != nil {
 				return err
 			}
 			f.Proxy = &p

@@ -35,12 +35,12 @@ func (f *serveFlags) reloadSecrets(s *server.Server) {
 func (f *serveFlags) readSecret(flag, path string) ([]byte, error) {
 	b, err := cli.ReadKey(flag, path)
 	if b != nil {
-		f.warnOfReaders(flag, path)
+		f.warnIfWorldReadable(flag, path)
 	}
 	return b, err
 }
 
-func (f *serveFlags) warnOfReaders(flag, path string) {
+func (f *serveFlags) warnIfWorldReadable(flag, path string) {
 	info, err := os.Stat(path)
 	// Windows has no such permission bits.
 	if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" {

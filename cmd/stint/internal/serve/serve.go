@@ -55,7 +55,7 @@ secret. If a file is invalid, its previous version stays active.`,
   stint serve --name n1 --port 7170 --join 127.0.0.1:7072,127.0.0.1:7172`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			f.settleBind(cmd.Flags().Changed("bind"))
+			f.resolveBind(cmd.Flags().Changed("bind"))
 			return f.serve(cmd.Flags())
 		},
 	}
@@ -64,7 +64,7 @@ secret. If a file is invalid, its previous version stays active.`,
 }
 
 // requirePositive rejects durations that are not positive. The node would treat 0 as its default.
-func wantTimes(fl *pflag.FlagSet, names ...string) error {
+func requirePositive(fl *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		if d, err := fl.GetDuration(name); err != nil || d <= 0 {
 			return fmt.Errorf("--%s %v: want more than 0", name, d)
@@ -75,7 +75,7 @@ func wantTimes(fl *pflag.FlagSet, names ...string) error {
 
 // serve starts a node, and runs it until a signal comes (stop.go).
 func (f *serveFlags) serve(fl *pflag.FlagSet) error {
-	if err := errors.Join(wantTimes(fl, "join-wait", "idle-timeout", "leave-timeout"), f.settleDrain(fl.Changed("drain"))); err != nil {
+	if err := errors.Join(requirePositive(fl, "join-wait", "idle-timeout", "leave-timeout"), f.resolveDrain(fl.Changed("drain"))); err != nil {
 		return err
 	}
 	if err := f.resolveAliases(fl); err != nil {
@@ -89,10 +89,10 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	f.Log = log
 	f.LogDropped = lines.Dropped
 	f.OwnsProcess = true
-	for _, v := range cli.StrayVariables {
+	for _, v := range cli.UnknownVariables {
 		log.Warn("ignoring unknown environment variable", "variable", v.Name, "hint", "stint serve --help lists the settings"+v.Hint)
 	}
-	if err := f.settle(); err != nil {
+	if err := f.completeConfig(); err != nil {
 		return err
 	}
 	end := make(chan os.Signal, 1)
@@ -129,7 +129,7 @@ func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 		select {
 		case r = <-started:
 			end <- sig // the node is up, so runUntilStopped handles the signal
-		case <-time.After(lastMoments):
+		case <-time.After(startupGrace):
 			f.Log.Info("stopped during startup")
 			return nil, nil
 		}
@@ -138,7 +138,7 @@ func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 }
 
 // startupGrace is how long startup may continue after a signal.
-const lastMoments = time.Second
+const startupGrace = time.Second
 
 // startError attaches the exit code to an error. It prints policy errors as `stint policy check` does.
 func startError(err error) error {
@@ -156,7 +156,7 @@ func startError(err error) error {
 }
 
 // resolveBind binds the peer and gossip ports to all interfaces if --checks-bind does so for checks, --bind is not given, and other nodes are expected: the node has a secret, or joins members on other hosts. So the container image has one command for both cases, and a standalone node exposes only its client ports.
-func (f *serveFlags) settleBind(given bool) {
+func (f *serveFlags) resolveBind(given bool) {
 	elsewhere := func(join string) bool {
 		host, _, err := net.SplitHostPort(join)
 		if err != nil {
@@ -171,11 +171,11 @@ func (f *serveFlags) settleBind(given bool) {
 	if others {
 		f.Bind = f.ChecksBind
 	}
-	f.alone = len(f.Join) == 0 && !others
+	f.standalone = len(f.Join) == 0 && !others
 }
 
 // completeConfig reads the secret files and converts flags to the node's configuration. It rejects 0 where the node would silently use its default.
-func (f *serveFlags) settle() (err error) {
+func (f *serveFlags) completeConfig() (err error) {
 	if f.Port == 0 {
 		return errors.New("--port 0: want a fixed port, because the node also uses the next five")
 	}
@@ -192,7 +192,7 @@ func (f *serveFlags) settle() (err error) {
 		return err
 	}
 	if f.TLSCert != "" {
-		f.warnOfReaders("tls-key", cmp.Or(f.TLSKey, f.TLSCert))
+		f.warnIfWorldReadable("tls-key", cmp.Or(f.TLSKey, f.TLSCert))
 	}
 	f.HashKey, err = f.readSecret("hash-key-file", f.hashKeyFile)
 	f.NoLeases = !f.leases

@@ -32,7 +32,7 @@ func (f *serveFlags) logStart(s *server.Server) {
 		ports = append(ports, "grpc", addr(host, f.Port+server.GRPCOffset))
 	}
 	f.Log.With("version", f.Version, "name", s.Name()).With(ports...).Info("node started", "policies", policies, "join", f.Join, "tzdata", bucket.TimeZoneVersion())
-	if f.alone {
+	if f.standalone {
 		f.Log.Info("running standalone", "hint", "the peer and gossip ports listen on loopback; set --secret-file or --join to let other nodes join")
 	}
 	if hint := f.dashboardHint(detectContainer(os.Getenv, fileExists)); hint != "" {

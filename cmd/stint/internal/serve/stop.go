@@ -18,9 +18,9 @@ import (
 
 const (
 	// defaultDrain is the default of --drain. A short --leave-timeout reduces it.
-	usualDrain = 5 * time.Second
+	defaultDrain = 5 * time.Second
 	// The drain takes at most --leave-timeout / drainDivisor. The rest is for the handoff of counters.
-	drainPart = 2
+	drainDivisor = 2
 )
 
 // The kernel delivers a signal to the main thread. If that thread were blocked on an unresponsive disk, SIGTERM would have no effect. So the main thread is reserved for the main goroutine, and other threads do all the work.
@@ -65,23 +65,23 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 }
 
 // resolveDrain validates --drain. If the flag is not given, it picks a value that fits --leave-timeout.
-func (f *serveFlags) settleDrain(given bool) error {
-	most := f.LeaveTimeout / drainPart
+func (f *serveFlags) resolveDrain(given bool) error {
+	maxDrain := f.LeaveTimeout / drainDivisor
 	switch {
 	case !given:
-		f.drain = min(usualDrain, most)
+		f.drain = min(defaultDrain, maxDrain)
 	case f.drain < 0:
 		return fmt.Errorf("--drain %v: want 0 or more", f.drain)
-	case f.drain > most:
+	case f.drain > maxDrain:
 		return fmt.Errorf("--drain %v: want at most half of --leave-timeout %v, to leave time for the handoff of counters; lower it, or set --leave-timeout %v",
-			f.drain, f.LeaveTimeout, f.drain*drainPart)
+			f.drain, f.LeaveTimeout, f.drain*drainDivisor)
 	}
 	return nil
 }
 
 // drainAfter returns how long to drain after a signal. Ctrl-C comes from a person who is waiting, so it skips the drain on a terminal, where there is no load balancer, and on a standalone node, whose traffic has nowhere else to go.
-func (f *serveFlags) drainAfter(sig os.Signal, alone bool) time.Duration {
-	if sig == syscall.SIGINT && (alone || term.IsTerminal(int(os.Stdin.Fd())) || term.IsTerminal(int(os.Stderr.Fd()))) {
+func (f *serveFlags) drainAfter(sig os.Signal, standalone bool) time.Duration {
+	if sig == syscall.SIGINT && (standalone || term.IsTerminal(int(os.Stdin.Fd())) || term.IsTerminal(int(os.Stderr.Fd()))) {
 		return 0
 	}
 	return f.drain

@@ -26,7 +26,7 @@ func TestSettleDrain(t *testing.T) {
 		{leave: 10 * s, drain: -s, given: true, want: -1},
 	} {
 		f := serveFlags{Config: server.Config{LeaveTimeout: x.leave}, drain: x.drain}
-		err := f.settleDrain(x.given)
+		err := f.resolveDrain(x.given)
 		if x.want < 0 {
 			if err == nil || !strings.Contains(err.Error(), "--drain") {
 				t.Errorf("%+v: %v, want a refusal", x, err)
