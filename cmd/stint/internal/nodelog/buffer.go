@@ -21,11 +21,11 @@ const (
 
 // A Buffer is an io.Writer that never blocks and never fails. Each Write is one line.
 type Buffer struct {
-	to      io.Writer
-	notice  func(dropped uint64) []byte // formats the line that reports dropped lines
-	lines   chan []byte
-	waiting atomic.Int64  // bytes in lines
-	dropped atomic.Uint64 // total lines dropped
+	to          io.Writer
+	dropReport  func(dropped uint64) []byte // formats the line that reports dropped lines
+	lines       chan []byte
+	queuedBytes atomic.Int64  // bytes in lines
+	dropped     atomic.Uint64 // total lines dropped
 
 	once sync.Once
 	end  chan struct{} // closed to flush the queue and stop
@@ -33,9 +33,9 @@ type Buffer struct {
 }
 
 // newLogBuffer starts the goroutine that writes the lines. It ignores SIGPIPE, so that a closed pipe fails the write instead of killing the process.
-func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
+func newLogBuffer(to io.Writer, dropReport func(dropped uint64) []byte) *Buffer {
 	signal.Ignore(syscall.SIGPIPE)
-	b := &Buffer{to: to, notice: notice, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
+	b := &Buffer{to: to, dropReport: dropReport, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
 	go b.run()
 	return b
 }
@@ -43,14 +43,14 @@ func newLogBuffer(to io.Writer, notice func(dropped uint64) []byte) *Buffer {
 // Write queues a line, or drops it if the queue is full.
 func (b *Buffer) Write(line []byte) (int, error) {
 	size := int64(len(line))
-	if b.waiting.Add(size) <= maxLogBytes {
+	if b.queuedBytes.Add(size) <= maxLogBytes {
 		select {
 		case b.lines <- bytes.Clone(line): // the caller reuses line
 			return len(line), nil
 		default:
 		}
 	}
-	b.waiting.Add(-size)
+	b.queuedBytes.Add(-size)
 	b.dropped.Add(1)
 	return len(line), nil
 }
@@ -60,11 +60,11 @@ func (b *Buffer) Dropped() uint64 { return b.dropped.Load() }
 
 func (b *Buffer) run() {
 	defer close(b.done)
-	told := uint64(0)
-	tell := func() {
-		if n := b.dropped.Load(); n != told {
-			if _, err := b.to.Write(b.notice(n - told)); err == nil {
-				told = n
+	reported := uint64(0)
+	reportDrops := func() {
+		if n := b.dropped.Load(); n != reported {
+			if _, err := b.to.Write(b.dropReport(n - reported)); err == nil {
+				reported = n
 			}
 		}
 	}
@@ -76,13 +76,13 @@ func (b *Buffer) run() {
 			select {
 			case line = <-b.lines:
 			default:
-				tell()
+				reportDrops()
 				return
 			}
 		}
 		// The report precedes lines that were queued before the drop. So it says how many lines are missing, not where.
-		tell()
-		b.waiting.Add(-int64(len(line)))
+		reportDrops()
+		b.queuedBytes.Add(-int64(len(line)))
 		if _, err := b.to.Write(line); err != nil {
 			b.dropped.Add(1)
 		}
@@ -90,12 +90,12 @@ func (b *Buffer) run() {
 }
 
 // Close flushes the queue, and gives up after timeout.
-func (b *Buffer) Close(within time.Duration) error {
+func (b *Buffer) Close(timeout time.Duration) error {
 	b.once.Do(func() { close(b.end) })
 	select {
 	case <-b.done:
 		return nil
-	case <-time.After(within):
-		return fmt.Errorf("%d log lines were not written within %v", len(b.lines), within)
+	case <-time.After(timeout):
+		return fmt.Errorf("%d log lines were not written within %v", len(b.lines), timeout)
 	}
 }

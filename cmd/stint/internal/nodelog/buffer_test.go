@@ -56,15 +56,15 @@ func TestLogBufferNeverWaits(t *testing.T) {
 		t.Errorf("%d lines were written and %d dropped, of %d", n, dropped, lines)
 	}
 	// Lines may have been dropped before and after the writer got stuck: then there are two notices.
-	told := uint64(0)
+	reported := uint64(0)
 	for line := range strings.Lines(got) {
 		var n uint64
 		if _, err := fmt.Sscanf(line, "%d lines dropped\n", &n); err == nil {
-			told += n
+			reported += n
 		}
 	}
-	if told != dropped {
-		t.Errorf("the log tells of %d dropped lines, and there were %d", told, dropped)
+	if reported != dropped {
+		t.Errorf("the log tells of %d dropped lines, and there were %d", reported, dropped)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // FlushTimeout is how long an exiting node waits for its last log lines to be written.
-const LastLines = 300 * time.Millisecond
+const FlushTimeout = 300 * time.Millisecond
 
 // New returns a non-blocking logger that writes to w, and its buffer.
 func New(w *os.File, format, level string) (*slog.Logger, *Buffer, error) {
@@ -23,14 +23,14 @@ func New(w *os.File, format, level string) (*slog.Logger, *Buffer, error) {
 			format = "text"
 		}
 	}
-	notice := func(dropped uint64) []byte {
+	dropReport := func(dropped uint64) []byte {
 		var line bytes.Buffer
 		if log, err := newLog(&line, format, "warn"); err == nil {
 			log.Warn("log lines dropped", "lines", dropped, "hint", "standard error was blocked or closed; check the log collector")
 		}
 		return line.Bytes()
 	}
-	lines := newLogBuffer(w, notice)
+	lines := newLogBuffer(w, dropReport)
 	log, err := newLog(lines, format, level)
 	if err != nil {
 		return nil, lines, err

@@ -38,9 +38,9 @@ func TestLogDoesNotRepeatItselfForEver(t *testing.T) {
 		}
 		return out.String()
 	}
-	for i := range 3 * sameMost {
+	for i := range 3 * maxRepeats {
 		line := write(slog.LevelError, "no free files", time.Duration(i)*time.Second/2)
-		if written := line != ""; written != (i < sameMost) || strings.Contains(line, "suppressed until 03:01:00 UTC") != (i == sameMost-1) {
+		if written := line != ""; written != (i < maxRepeats) || strings.Contains(line, "suppressed until 03:01:00 UTC") != (i == maxRepeats-1) {
 			t.Errorf("line %d: %s", i, line)
 		}
 		if write(slog.LevelInfo, "denied", 0) == "" {

@@ -11,9 +11,9 @@ import (
 
 const (
 	// maxRepeats is the number of warnings and errors per minute with the same message. It allows one line per node of a typical cluster.
-	sameMost = 20
+	maxRepeats = 20
 	// maxMessages bounds the number of distinct messages that are tracked.
-	sameMessages = 1000
+	maxMessages = 1000
 )
 
 // A quotaHandler drops the records that exceed the quota.
@@ -45,11 +45,11 @@ func (h quotaHandler) WithGroup(name string) slog.Handler {
 // A logQuota counts the lines of each message. The zero value is ready to use.
 type logQuota struct {
 	mu   sync.Mutex // protects seen
-	seen map[string]*sameLines
+	seen map[string]*messageWindow
 }
 
 // A messageWindow counts the lines of one message in the minute since the first.
-type sameLines struct {
+type messageWindow struct {
 	began time.Time
 	count int
 }
@@ -60,21 +60,21 @@ func (q *logQuota) take(message string, now time.Time) (write bool, more []slog.
 	defer q.mu.Unlock()
 	s := q.seen[message]
 	if s == nil {
-		if q.seen == nil || len(q.seen) >= sameMessages {
-			q.seen = map[string]*sameLines{}
+		if q.seen == nil || len(q.seen) >= maxMessages {
+			q.seen = map[string]*messageWindow{}
 		}
-		s = &sameLines{began: now}
+		s = &messageWindow{began: now}
 		q.seen[message] = s
 	}
 	if now.Sub(s.began) >= time.Minute {
-		if left := s.count - sameMost; left > 0 {
+		if left := s.count - maxRepeats; left > 0 {
 			more = append(more, slog.Int("left_out_before", left))
 		}
 		s.began, s.count = now, 0
 	}
 	s.count++
-	if s.count == sameMost {
+	if s.count == maxRepeats {
 		more = append(more, slog.String("and_now", "this message is suppressed until "+s.began.Add(time.Minute).UTC().Format(time.TimeOnly)+" UTC"))
 	}
-	return s.count <= sameMost, more
+	return s.count <= maxRepeats, more
 }

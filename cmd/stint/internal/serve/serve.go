@@ -85,7 +85,7 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	defer lines.Close(nodelog.LastLines)
+	defer lines.Close(nodelog.FlushTimeout)
 	f.Log = log
 	f.LogDropped = lines.Dropped
 	f.OwnsProcess = true
