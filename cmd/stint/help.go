@@ -47,7 +47,7 @@ func init() {
 }
 
 // prepareHelp sets up help and completion for a command and its descendants. All their flags must be defined by now.
-func makeReadable(cmd *cobra.Command) {
+func prepareHelp(cmd *cobra.Command) {
 	cmd.SetUsageTemplate(usageTemplate)
 	cli.Each(cmd, func(c *cobra.Command) {
 		c.Long = reflow(c.Long)

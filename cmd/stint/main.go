@@ -79,7 +79,7 @@ and the environment over the file.`,
 	cli.AddCommands(root, other, newVersion())
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
-	makeReadable(root)
+	prepareHelp(root)
 	return root
 }
 

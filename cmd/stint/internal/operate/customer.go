@@ -25,7 +25,7 @@ func newCustomer() *cobra.Command {
 }
 
 func newCustomerLink() *cobra.Command {
-	var o order
+	var o change
 	cmd := o.command(&cobra.Command{
 		Use:     "link KEY",
 		Short:   "Create a link to a customer's page",
@@ -35,20 +35,20 @@ func newCustomerLink() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.Key = args[0]
 		var made admin.PortalLink
-		if err := o.ask(http.MethodPut, "/v1/links", &made); err != nil {
+		if err := o.call(http.MethodPut, "/v1/links", &made); err != nil {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), made.URL)
-		fmt.Fprintf(cmd.ErrOrStderr(), "the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n", show.Plain(made.Key), show.Moment(made.Until))
+		fmt.Fprintf(cmd.ErrOrStderr(), "the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n", show.Plain(made.Key), show.Timestamp(made.Until))
 		ask.WriteNotes(cmd.ErrOrStderr(), made.Note, nil, nil)
 		return nil
 	}
-	cmd.Flags().StringVar(&o.lasting, "for", "30d", "`DURATION` Expire the link after this time, such as 24h or 90d. The maximum is 400d.")
+	cmd.Flags().StringVar(&o.duration, "for", "30d", "`DURATION` Expire the link after this time, such as 24h or 90d. The maximum is 400d.")
 	return cmd
 }
 
 func newCustomerRevoke() *cobra.Command {
-	return new(order).command(&cobra.Command{
+	return new(change).command(&cobra.Command{
 		Use:     "revoke KEY",
 		Short:   "Revoke all links to a customer's page",
 		Example: `  stint customer revoke user=42`,

@@ -40,7 +40,7 @@ Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several 
 }
 
 // nextDecision describes the decision that the next request would get under a limit.
-func next(l *node.LimitState) string {
+func nextDecision(l *node.LimitState) string {
 	text, wait := "allowed", (time.Duration(l.RetryMS) * time.Millisecond).Round(time.Second/10)
 	switch {
 	case l.Via == "unavailable":
@@ -69,7 +69,7 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		}
 		rules := strings.Trim(o.Policy+"/"+o.Rule, "/")
 		what += show.If(rules != "", " for "+rules)
-		what += show.If(o.Expires > 0, " until "+show.Moment(o.Expires))
+		what += show.If(o.Expires > 0, " until "+show.Timestamp(o.Expires))
 		what += show.If(o.Author != "", ", by "+o.Author)
 		what += show.If(o.Reason != "", ": "+o.Reason)
 		fmt.Fprintln(w, show.Plain(o.Key+" "+what))
@@ -90,7 +90,7 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if l.DependsOn != "" {
 			limit, left = "at most "+limit, "at most "+left
 		}
-		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), limit, spent, left, next(&l))
+		t.Row(cmp.Or(l.Key, e.Key), ruleName(l.Policy, l.Rule), limit, spent, left, nextDecision(&l))
 	}
 	if err := t.Write(w); err != nil {
 		return err

@@ -49,7 +49,7 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 	distant := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.RoundTrip >= shownRoundTrip })
 	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "SOURCE", show.If(zones, "ZONE"), show.If(distant, "RTT"))
 	for _, m := range v.Members {
-		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, whichPolicies(m.Policies), whereFrom(m.Policies), m.Zone, roundTrip(m))
+		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, policySummary(m.Policies), policySource(m.Policies), m.Zone, roundTrip(m))
 	}
 	if err := t.Write(w); err != nil {
 		return err
@@ -148,7 +148,7 @@ func roundTrip(m admin.Member) string {
 }
 
 // policySource says where a member's policies come from.
-func whereFrom(p *admin.MemberPolicies) string {
+func policySource(p *admin.MemberPolicies) string {
 	switch {
 	case p == nil || p.Running == nil:
 		return "?"
@@ -159,7 +159,7 @@ func whereFrom(p *admin.MemberPolicies) string {
 }
 
 // policySummary returns the number of a member's policies and a prefix of their digest, such as "2 5f3a91c2". A * marks policies that differ from those of the queried node.
-func whichPolicies(p *admin.MemberPolicies) string {
+func policySummary(p *admin.MemberPolicies) string {
 	if p == nil {
 		return "?"
 	}

@@ -23,13 +23,13 @@ import (
 // This file has the commands for overrides, blocks and resets. They work through any node.
 
 // A change is the request that these commands send to the admin API. See docs/overrides.md.
-type order struct {
+type change struct {
 	admin.ChangeRequest
-	lasting string
+	duration string
 }
 
 // command sets up cmd to send the change for KEY, or for KEY and LIMITs. done is the format of the confirmation, with %s for the key as the node writes it.
-func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Command {
+func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	withLimits := strings.HasSuffix(cmd.Use, " LIMIT...")
 	if withLimits {
@@ -48,15 +48,15 @@ func (o *order) command(cmd *cobra.Command, method, path, done string) *cobra.Co
 }
 
 // withRuleFlags adds the flags that restrict a change to some rules.
-func (o *order) forRules(cmd *cobra.Command) *cobra.Command {
+func (o *change) withRuleFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&o.Policy, "policy", "", "`NAME` Apply only to the rules of this policy.")
 	cmd.Flags().StringVar(&o.Rule, "rule", "", "`NAME` Apply only to this rule.")
 	return cmd
 }
 
 // withExpiryFlag adds --for.
-func (o *order) forATime(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVar(&o.lasting, "for", "", "`DURATION` Expire after this time, such as 30m, 24h or 7d. (default: no expiry)")
+func (o *change) withExpiryFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().StringVar(&o.duration, "for", "", "`DURATION` Expire after this time, such as 30m, 24h or 7d. (default: no expiry)")
 	return cmd
 }
 
@@ -80,8 +80,8 @@ func newOverride() *cobra.Command {
 }
 
 func newOverrideSet() *cobra.Command {
-	var o order
-	cmd := o.forATime(o.forRules(o.command(&cobra.Command{
+	var o change
+	cmd := o.withExpiryFlag(o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
 		Long:  `Override the limits of a key. The new limits replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override applies to every rule that counts by the key.` + keyHelp,
@@ -99,8 +99,8 @@ func newOverrideSet() *cobra.Command {
 }
 
 func newOverrideRemove() *cobra.Command {
-	var o order
-	return o.forRules(o.command(&cobra.Command{
+	var o change
+	return o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "remove KEY",
 		Short: "Remove an override, restoring the policy's limits",
 		Example: `  stint override remove user=42
@@ -175,7 +175,7 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 			limits = "blocked"
 		}
 		if r.Expires > 0 {
-			until = show.Moment(r.Expires)
+			until = show.Timestamp(r.Expires)
 		}
 		t.Row(r.Key, limits, rules, until, r.Author, r.Reason)
 	}
@@ -183,8 +183,8 @@ func writeRecords(list *admin.Records, w io.Writer) error {
 }
 
 func newBlock() *cobra.Command {
-	var o order
-	return o.forATime(o.command(&cobra.Command{
+	var o change
+	return o.withExpiryFlag(o.command(&cobra.Command{
 		Use:   "block KEY",
 		Short: "Deny all requests from a key",
 		Long:  `Deny all requests from a key, including exempt requests and checks that send their own limits. KEY can be any attribute of a policy, whether or not a rule counts by it. The block reaches all nodes within a second. Blocked requests are not counted against limits. "stint override list" shows the active blocks.` + keyHelp,
@@ -196,7 +196,7 @@ func newBlock() *cobra.Command {
 }
 
 func newUnblock() *cobra.Command {
-	var o order
+	var o change
 	cmd := o.command(&cobra.Command{
 		Use:     "unblock KEY",
 		Short:   "Remove a block or end a lockout",
@@ -208,8 +208,8 @@ func newUnblock() *cobra.Command {
 }
 
 func newReset() *cobra.Command {
-	var o order
-	cmd := o.forRules(o.command(&cobra.Command{
+	var o change
+	cmd := o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "reset KEY",
 		Short: "Reset a key's counters",
 		Long:  `Reset the counters of a key, so that its full quota is available immediately. Without --rule, this applies to every rule that counts by the key.` + keyHelp,
@@ -223,11 +223,11 @@ func newReset() *cobra.Command {
 }
 
 // call sends the change and decodes the node's response.
-func (o *order) ask(method, path string, response any) error {
-	if o.lasting != "" {
-		d, err := admin.ParseDuration(o.lasting)
+func (o *change) call(method, path string, response any) error {
+	if o.duration != "" {
+		d, err := admin.ParseDuration(o.duration)
 		if err != nil || d < time.Millisecond || d > admin.MaxFor {
-			return fmt.Errorf("--for %q: want a duration such as 30m, 24h or 7d, at most 3650d", o.lasting)
+			return fmt.Errorf("--for %q: want a duration such as 30m, 24h or 7d, at most 3650d", o.duration)
 		}
 		o.ForMS = d.Milliseconds()
 	}
@@ -243,12 +243,12 @@ func (o *order) ask(method, path string, response any) error {
 }
 
 // send sends the change and prints a confirmation.
-func (o *order) send(w io.Writer, method, path, done string) error {
+func (o *change) send(w io.Writer, method, path, done string) error {
 	var response struct {
 		admin.ChangeResult
 		Key string // of a reset
 	}
-	if err := o.ask(method, path, &response); err != nil {
+	if err := o.call(method, path, &response); err != nil {
 		return err
 	}
 	for _, r := range response.Records[min(len(response.Records), 1):] {
@@ -258,9 +258,9 @@ func (o *order) send(w io.Writer, method, path, done string) error {
 		done = strings.Replace(strings.Replace(done, "%s is", "%s are", 1), "%s has", "%s have", 1)
 	}
 	fmt.Fprintf(w, done, show.Plain(cmp.Or(response.Record.Key, response.Key, o.Key)))
-	fmt.Fprint(w, show.If(o.lasting != "", " for "+o.lasting))
+	fmt.Fprint(w, show.If(o.duration != "", " for "+o.duration))
 	if response.Reached != nil && (method != http.MethodDelete || *response.Reached > 0) {
-		fmt.Fprint(w, reach(*response.Reached))
+		fmt.Fprint(w, describeMatches(*response.Reached))
 	}
 	fmt.Fprintln(w)
 	ask.WriteNotes(w, response.Note, response.Missed, response.Older)
@@ -268,7 +268,7 @@ func (o *order) send(w io.Writer, method, path, done string) error {
 }
 
 // describeMatches says how many recent callers a change matches.
-func reach(callers int) string {
+func describeMatches(callers int) string {
 	switch callers {
 	case 0:
 		return "\nno matching caller was seen in the last minute"

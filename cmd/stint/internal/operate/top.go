@@ -21,7 +21,7 @@ import (
 )
 
 // refreshInterval is how often the live table is redrawn.
-const topEvery = 2 * time.Second
+const refreshInterval = 2 * time.Second
 
 func newTop() *cobra.Command {
 	var by, policy, rule string
@@ -67,7 +67,7 @@ A key has one row for each rule that counts it. The totals in the first line are
 			if ask.AsJSON() || once || !term.IsTerminal(int(os.Stdout.Fd())) {
 				return draw()
 			}
-			return live(w, draw)
+			return redrawUntilSignal(w, draw)
 		},
 	}
 	f := cmd.Flags()
@@ -82,11 +82,11 @@ A key has one row for each rule that counts it. The totals in the first line are
 }
 
 // redrawUntilSignal clears the screen and calls draw periodically, until SIGINT or SIGTERM.
-func live(w io.Writer, draw func() error) error {
+func redrawUntilSignal(w io.Writer, draw func() error) error {
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(end)
-	tick := time.NewTicker(topEvery)
+	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for {
 		fmt.Fprint(w, "\x1b[H\x1b[2J")
@@ -106,11 +106,11 @@ var topOrders = map[string]func(a, b admin.Entry) int{
 	"denied": func(a, b admin.Entry) int {
 		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.WouldDeny, a.WouldDeny))
 	},
-	"near": func(a, b admin.Entry) int { return cmp.Compare(left(&a), left(&b)) },
+	"near": func(a, b admin.Entry) int { return cmp.Compare(remainingFraction(&a), remainingFraction(&b)) },
 }
 
 // remainingFraction returns the fraction of the limit that remains, or 2 if it is unknown, so that such entries sort last.
-func left(e *admin.Entry) float64 {
+func remainingFraction(e *admin.Entry) float64 {
 	if e.Limit == 0 {
 		return 2
 	}
@@ -127,7 +127,7 @@ func writeTop(u *admin.Usage, w io.Writer, rows int) error {
 		return fmt.Sprintf("%.0f", r)
 	}
 	fmt.Fprintf(w, "last %.0f s, %s, total of all rules: %s allowed and %s denied per second\n\n",
-		seconds, show.Several(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
+		seconds, show.Plural(uint64(u.Nodes), "node"), rate(u.Allowed), rate(u.Denied))
 	t := show.NewTable("KEY", "RULE", "REQUESTS/S", "DENIED/S", "REMAINING", "SINCE")
 	for _, e := range u.Entries[:min(len(u.Entries), rows)] {
 		left := "?"

@@ -68,7 +68,7 @@ func newUsage() *cobra.Command {
 				err = ask.PrintJSON(cmd.OutOrStdout(), text)
 			case asCSV:
 				u.writeNotes(cmd.ErrOrStderr())
-				err = u.forSpreadsheet().WriteCSV(cmd.OutOrStdout())
+				err = u.csvTable().WriteCSV(cmd.OutOrStdout())
 			default:
 				err = u.write(cmd.OutOrStdout())
 			}
@@ -106,7 +106,7 @@ type usageTable struct {
 }
 
 func (u *usageTable) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s to %s UTC, %s\n\n", u.From.Format(show.MinuteLayout), u.To.Format(show.MinuteLayout), show.Several(uint64(u.Nodes), "node"))
+	fmt.Fprintf(w, "%s to %s UTC, %s\n\n", u.From.Format(show.MinuteLayout), u.To.Format(show.MinuteLayout), show.Plural(uint64(u.Nodes), "node"))
 	t := show.NewTable(strings.ToUpper(u.Per), show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", show.If(!u.byRule, "ERROR"),
 		show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
 	var unseen, unseenHits, unlisted int64
@@ -141,13 +141,13 @@ func (u *usageTable) write(w io.Writer) error {
 // writeNotes reports what the counts are missing.
 func (u *usageTable) writeNotes(w io.Writer) {
 	if len(u.Absent) > 0 {
-		fmt.Fprintf(w, "nodes not included: %s\n", some(u.Absent))
+		fmt.Fprintf(w, "nodes not included: %s\n", abbreviate(u.Absent))
 	}
-	const mostGaps = 20
-	for _, gap := range u.Gaps[:min(len(u.Gaps), mostGaps)] {
+	const maxGaps = 20
+	for _, gap := range u.Gaps[:min(len(u.Gaps), maxGaps)] {
 		fmt.Fprintf(w, "incomplete: %s: %s\n", describeGap(gap), show.Plain(gap.Reason))
 	}
-	if more := len(u.Gaps) - mostGaps; more > 0 {
+	if more := len(u.Gaps) - maxGaps; more > 0 {
 		fmt.Fprintf(w, "incomplete: %d more gaps; --json lists all\n", more)
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Failed)) {
@@ -160,15 +160,15 @@ func (u *usageTable) writeNotes(w io.Writer) {
 		fmt.Fprintf(w, "the history begins at %s UTC\n", u.Begins.Format(show.MinuteLayout))
 	}
 	if len(u.InMemory) > 0 {
-		fmt.Fprintf(w, "history is not persisted on %s, and is lost if all nodes stop. Set --data to keep it\n", some(u.InMemory))
+		fmt.Fprintf(w, "history is not persisted on %s, and is lost if all nodes stop. Set --data to keep it\n", abbreviate(u.InMemory))
 	}
 }
 
 // abbreviate joins the first few names, and counts the rest.
-func some(names []string) string {
-	const most = 10
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+func abbreviate(names []string) string {
+	const maxNames = 10
+	if len(names) > maxNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), len(names)-maxNames)
 	}
 	return strings.Join(names, ", ")
 }

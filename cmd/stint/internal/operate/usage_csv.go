@@ -14,7 +14,7 @@ import (
 )
 
 // csvTable returns a table with a row for each key and rule. A row with an empty key sums the unlisted keys, so that the rows add up to the total hits. A gap in a period without usage gets an empty row, so that it cannot be overlooked.
-func (u *usageTable) forSpreadsheet() *show.Table {
+func (u *usageTable) csvTable() *show.Table {
 	ofKeys := func(heading string) string { return show.If(!u.byRule, heading) }
 	headings := []string{"from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
 		ofKeys("error"), ofKeys("hits_error"), ofKeys("unseen"), ofKeys("unseen_hits"), ofKeys("would_deny"), ofKeys("since"), "missing"}
@@ -76,7 +76,7 @@ func (u *usageTable) missing(overlaps func(admin.HistoryGap) bool) string {
 			gaps = append(gaps, describeGap(gap))
 		}
 	}
-	return some(gaps)
+	return abbreviate(gaps)
 }
 
 func describeGap(gap admin.HistoryGap) string {
@@ -94,8 +94,8 @@ func (u *usageTable) attributeNames() []string {
 			maps.Copy(names, attributesOf(e.Key))
 		}
 	}
-	const mostColumns = 100 // programs can send keys with any names
-	return slices.Sorted(maps.Keys(names))[:min(len(names), mostColumns)]
+	const maxColumns = 100 // programs can send keys with any names
+	return slices.Sorted(maps.Keys(names))[:min(len(names), maxColumns)]
 }
 
 // attributesOf splits a key such as user="a,b",org=7. A key of another form has no attributes.

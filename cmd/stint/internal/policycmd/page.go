@@ -16,7 +16,7 @@ func newPolicyPage() *cobra.Command {
   stint policy page api.yaml --html > rate-limits.html`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := onePolicy(args[0], "", false)
+			p, err := loadPolicy(args[0], "", false)
 			if err != nil {
 				return err
 			}

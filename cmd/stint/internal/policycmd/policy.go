@@ -123,7 +123,7 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 }
 
 // loadPolicy reads and validates one policy, and prints its errors to standard error. With plaintextSecrets, the file may contain secret values that are not hashed yet.
-func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
+func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy, error) {
 	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func onePolicy(path, hashKeyFile string, inClear bool) (*policy.Policy, error) {
 		return nil, err
 	}
 	var p *policy.Policy
-	if inClear && len(files) > 0 {
+	if plaintextSecrets && len(files) > 0 {
 		p, problems = policy.ParseFilesInClear(files[0], hashKey, files[1:]...)
 	} else if len(files) > 0 {
 		var all []*policy.Policy

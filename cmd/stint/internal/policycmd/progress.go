@@ -40,11 +40,11 @@ func (p *progress) count() {
 	}
 	p.next, p.shown = time.Now().Add(p.every), true
 	done := fmt.Sprintf(", %d%%", min(100*p.read/max(p.size, 1), 99))
-	p.say(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
+	p.print(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
 }
 
 // print shows text, replacing the previous text on a terminal. It does nothing until the first progress is due, so that short runs stay quiet.
-func (p *progress) say(text string) {
+func (p *progress) print(text string) {
 	switch {
 	case !p.shown:
 	case p.live:

@@ -157,7 +157,7 @@ func writePush(l *admin.LastPush, w io.Writer) {
 	if l.Since == 0 {
 		return // nothing was ever pushed
 	}
-	fmt.Fprintf(w, "since %s, by %s%s\n", show.Moment(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
+	fmt.Fprintf(w, "since %s, by %s%s\n", show.Timestamp(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
 }
 
 // savePush writes the files into a directory. It overwrites no file.

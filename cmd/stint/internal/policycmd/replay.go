@@ -75,7 +75,7 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 	if err != nil {
 		return err
 	}
-	p, err := onePolicy(file, f.hashKeyFile, false)
+	p, err := loadPolicy(file, f.hashKeyFile, false)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
-		return e.Encode(out.object())
+		return e.Encode(out.jsonReport())
 	case f.asCSV:
 		out.writeNotes(cmd.ErrOrStderr())
 		return out.writeCSV(w)
@@ -119,8 +119,8 @@ func isYAML(path string) bool {
 }
 
 // replay replays all logs.
-func (f *replayFlags) replay(run *replay.Replay, in *accesslog.Merged, fields *logFields, shown *progress) (*replayed, error) {
-	out := &replayed{fields: fields}
+func (f *replayFlags) replay(run *replay.Replay, in *accesslog.Merged, fields *logFields, shown *progress) (*replayResult, error) {
+	out := &replayResult{fields: fields}
 	for {
 		entry, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -139,10 +139,10 @@ func (f *replayFlags) replay(run *replay.Replay, in *accesslog.Merged, fields *l
 		}
 		shown.count()
 	}
-	shown.say("computing proposed limits")
+	shown.print("computing proposed limits")
 	out.Report = run.Report(f.percentile, int(f.top))
-	shown.say("")
-	out.setBack, out.setBackBy = in.SetBack()
+	shown.print("")
+	out.backwardJumps, out.backwardTotal = in.SetBack()
 	return out, nil
 }
 

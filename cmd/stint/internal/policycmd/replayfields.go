@@ -13,17 +13,17 @@ import (
 
 // logFields converts log lines to requests, and records what the policy reads but the log lacks.
 type logFields struct {
-	sources    []policy.Source
-	attributes map[string]string // by attribute: the field of the log
-	headers    map[string]string // by canonical name of the header: the field of the log
-	parts      map[string]string // by accesslog.Parts: the field of the log
-	host       string            // default for lines without a host
-	readsHost  bool              // some rule matches on the host
-	delays     bool              // some rule queues requests
-	ofClient   []string          // headers in which trusted proxies name the client
-	found      map[string]bool   // fields of --map, and headers, that a line had
-	asked      map[string]int    // for each header that the policy read, how often it was absent
-	namesakes  map[string]bool   // unmapped attributes for which a line has a field of the same name
+	sources        []policy.Source
+	attributes     map[string]string // by attribute: the field of the log
+	headers        map[string]string // by canonical name of the header: the field of the log
+	parts          map[string]string // by accesslog.Parts: the field of the log
+	host           string            // default for lines without a host
+	readsHost      bool              // some rule matches on the host
+	delays         bool              // some rule queues requests
+	clientHeaders  []string          // headers in which trusted proxies name the client
+	found          map[string]bool   // fields of --map, and headers, that a line had
+	absentHeaders  map[string]int    // for each header that the policy read, how often it was absent
+	sameNameFields map[string]bool   // unmapped attributes for which a line has a field of the same name
 
 	lines   int
 	limited int // lines with status 429
@@ -34,7 +34,7 @@ type logFields struct {
 
 // newLogFields reads the values of --map.
 func newLogFields(p *policy.Policy, mapped []string, host string) (*logFields, error) {
-	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), delays: p.Delays(), ofClient: p.ClientHeaders(), host: host, attributes: map[string]string{}, headers: map[string]string{}, parts: map[string]string{}, found: map[string]bool{}, asked: map[string]int{}, namesakes: map[string]bool{}}
+	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), delays: p.Delays(), clientHeaders: p.ClientHeaders(), host: host, attributes: map[string]string{}, headers: map[string]string{}, parts: map[string]string{}, found: map[string]bool{}, absentHeaders: map[string]int{}, sameNameFields: map[string]bool{}}
 	names := []string{"ip"}
 	for _, s := range f.sources {
 		if !slices.Contains(names, s.Attribute) {
@@ -80,8 +80,8 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 	}
 	r.Host = cmp.Or(r.Host, f.host)
 	f.found["Host"] = f.found["Host"] || r.Host != ""
-	if f.lines <= linesForNamesakes {
-		f.findNamesakes()
+	if f.lines <= linesForFieldSearch {
+		f.findSameNameFields()
 	}
 	if len(f.attributes) > 0 {
 		r.Attributes = make(map[string]string, len(f.attributes))
@@ -99,15 +99,15 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 }
 
 // linesForFieldSearch is how many lines are searched for fields named like attributes. Rare fields do not matter.
-const linesForNamesakes = 1000
+const linesForFieldSearch = 1000
 
-func (f *logFields) findNamesakes() {
+func (f *logFields) findSameNameFields() {
 	for _, s := range f.sources {
-		if _, mapped := f.attributes[s.Attribute]; mapped || f.namesakes[s.Attribute] {
+		if _, mapped := f.attributes[s.Attribute]; mapped || f.sameNameFields[s.Attribute] {
 			continue
 		}
 		if _, ok := f.entry.Field(s.Attribute); ok {
-			f.namesakes[s.Attribute] = true
+			f.sameNameFields[s.Attribute] = true
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (f *logFields) header(name string) []string {
 		values, f.found[field] = []string{value}, true
 	}
 	if values == nil {
-		f.asked[name]++
+		f.absentHeaders[name]++
 	} else if !f.found[name] {
 		f.found[name] = true
 	}
@@ -142,16 +142,16 @@ func (f *logFields) missing() (out notes) {
 			then = "Without it, requests have the policy's default cost"
 		}
 		repair := fmt.Sprintf("If another field has it, add --map %s=FIELD", s.Attribute)
-		if f.namesakes[s.Attribute] {
+		if f.sameNameFields[s.Attribute] {
 			repair = fmt.Sprintf("If the field %s has it, add --map %s=%s", s.Attribute, s.Attribute, s.Attribute)
 		}
 		out.addIf(!mapped && len(absent) > 0, "no line has %s (%s). %s. %s", s.Attribute, strings.Join(absent, ", "), then, repair)
 	}
 	out.addIf(f.readsHost && !f.found["Host"], "no line has the request's host, so rules that match on a host counted nothing. "+
 		"If all requests went to one host, add --host NAME; if another field has it, add --map Host=FIELD")
-	for name, times := range f.asked {
+	for name, times := range f.absentHeaders {
 		// Health checks and the like come from inside, and have no such header.
-		often := slices.Contains(f.ofClient, name) && !known[name] && !f.found[name] && times > f.lines/100 && f.lists == 0
+		often := slices.Contains(f.clientHeaders, name) && !known[name] && !f.found[name] && times > f.lines/100 && f.lists == 0
 		out.addIf(often, "%d requests came through trusted proxies, but no line has %s, "+
 			"so all callers behind a proxy were counted as one. If another field has the client address, add --map ip=FIELD", times, name)
 	}

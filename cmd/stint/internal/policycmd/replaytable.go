@@ -14,25 +14,25 @@ import (
 )
 
 // A replayResult is the result of `policy replay`.
-type replayed struct {
+type replayResult struct {
 	*replay.Report
-	fields    *logFields
-	unread    unread
-	setBack   int
-	setBackBy time.Duration
+	fields        *logFields
+	unread        parseFailures
+	backwardJumps int
+	backwardTotal time.Duration
 }
 
 const secondLayout = "2006-01-02 15:04:05"
 
-func (r *replayed) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Several(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, share(r.Denied, r.Requests))
+func (r *replayResult) write(w io.Writer) error {
+	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Plural(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, percentage(r.Denied, r.Requests))
 	t := show.NewTable("RULE", "LIMIT", "REQUESTS", "DENIED", "% DENIED", "CALLERS", "CALLERS DENIED", fmt.Sprintf("PROPOSED (P%v)", r.Percentile))
 	for _, of := range r.Rules {
 		name := of.Rule + show.If(of.Shadow, " (shadow)")
 		requests := fmt.Sprint(of.Requests)
 		callers := fmt.Sprint(of.Callers)
 		for _, l := range of.Limits {
-			t.Row(name, l.Limit, requests, l.Denied, share(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
+			t.Row(name, l.Limit, requests, l.Denied, percentage(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
 			name, requests, callers = "", "", "" // shown only in a rule's first row
 		}
 	}
@@ -53,7 +53,7 @@ func (r *replayed) write(w io.Writer) error {
 	return nil
 }
 
-func (r *replayed) writeNotes(w io.Writer) {
+func (r *replayResult) writeNotes(w io.Writer) {
 	if notes := r.notes(); len(notes) > 0 {
 		fmt.Fprintln(w)
 		for _, n := range notes {
@@ -64,16 +64,16 @@ func (r *replayed) writeNotes(w io.Writer) {
 }
 
 // notes returns the caveats of the report.
-func (r *replayed) notes() []string {
+func (r *replayResult) notes() []string {
 	out := r.fields.missing()
-	out.addIf(r.Uncounted > 0, "%s not counted: exempt, or no rule matches", show.Several(r.Uncounted, "request"))
-	out.addIf(r.fields.limited > 0, "%s got a 429, so a rate limit was already active. The logs may include retries that it caused", show.Several(uint64(r.fields.limited), "request"))
+	out.addIf(r.Uncounted > 0, "%s not counted: exempt, or no rule matches", show.Plural(r.Uncounted, "request"))
+	out.addIf(r.fields.limited > 0, "%s got a 429, so a rate limit was already active. The logs may include retries that it caused", show.Plural(uint64(r.fields.limited), "request"))
 	for _, of := range r.Rules {
 		out.addIf(len(of.NotTried) > 0, "rule %s: %s was skipped, because the replay does not know how long each request ran", of.Rule, strings.Join(of.NotTried, ", "))
 	}
 	out.addIf(r.fields.delays && r.Denied > 0, "a rule has a delay: requests that would have been queued are counted as denied")
-	out.addIf(r.TooMuch > 0, "%s exceeded the maximum number of keys or limits per request, so some rules were skipped", show.Several(r.TooMuch, "request"))
-	out.addIf(r.setBack > 0, "timestamps in the logs go backward %d times, by %v in total. The replay continued from the later time", r.setBack, r.setBackBy.Round(time.Second))
+	out.addIf(r.TooMuch > 0, "%s exceeded the maximum number of keys or limits per request, so some rules were skipped", show.Plural(r.TooMuch, "request"))
+	out.addIf(r.backwardJumps > 0, "timestamps in the logs go backward %d times, by %v in total. The replay continued from the later time", r.backwardJumps, r.backwardTotal.Round(time.Second))
 	out.addIf(r.Sample > 1, "too many callers to track: caller counts and proposed limits are estimated from a sample of 1 in %d", r.Sample)
 	out.addIf(r.Forgotten > 0, "%d counters were evicted, because more than %d were live. Some denials may be missing", r.Forgotten, replay.MaxLines)
 	return out
@@ -82,14 +82,14 @@ func (r *replayed) notes() []string {
 // notes are sentences about a replay.
 type notes []string
 
-func (n *notes) addIf(so bool, format string, args ...any) {
-	if so {
+func (n *notes) addIf(condition bool, format string, args ...any) {
+	if condition {
 		*n = append(*n, fmt.Sprintf(format, args...))
 	}
 }
 
 // jsonReport returns the report with all notes, for --json.
-func (r *replayed) object() any {
+func (r *replayResult) jsonReport() any {
 	return struct {
 		*replay.Report
 		Notes  []string      `json:"notes"`
@@ -97,7 +97,7 @@ func (r *replayed) object() any {
 	}{r.Report, append([]string{}, r.notes()...), append([]unreadLines{}, r.unread...)}
 }
 
-func (r *replayed) writeCSV(w io.Writer) error {
+func (r *replayResult) writeCSV(w io.Writer) error {
 	t := show.NewTable("rule", "limit", "requests", "denied", "callers", "denied_callers", "percentile", "proposed")
 	for _, of := range r.Rules {
 		for _, l := range of.Limits {
@@ -107,7 +107,7 @@ func (r *replayed) writeCSV(w io.Writer) error {
 	return t.WriteCSV(w)
 }
 
-func share(part, of uint64) string {
+func percentage(part, of uint64) string {
 	percent := 100 * float64(part) / float64(max(of, 1))
 	switch {
 	case percent > 10:
@@ -119,7 +119,7 @@ func share(part, of uint64) string {
 }
 
 // parseFailures groups the lines that could not be parsed by reason.
-type unread []unreadLines
+type parseFailures []unreadLines
 
 type unreadLines struct {
 	Reason   string   `json:"reason"`
@@ -129,7 +129,7 @@ type unreadLines struct {
 
 const maxExamples = 3
 
-func (all *unread) add(u *accesslog.Unread) {
+func (all *parseFailures) add(u *accesslog.Unread) {
 	i := slices.IndexFunc(*all, func(l unreadLines) bool { return l.Reason == u.Reason.Error() })
 	if i < 0 {
 		i = len(*all)
@@ -142,9 +142,9 @@ func (all *unread) add(u *accesslog.Unread) {
 	}
 }
 
-func (all unread) write(w io.Writer) {
+func (all parseFailures) write(w io.Writer) {
 	for _, l := range all {
-		fmt.Fprintf(w, "\nnot parsed: %s: %s\n", show.Several(uint64(l.Lines), "line"), l.Reason)
+		fmt.Fprintf(w, "\nnot parsed: %s: %s\n", show.Plural(uint64(l.Lines), "line"), l.Reason)
 		for _, e := range l.Examples {
 			fmt.Fprintf(w, "  %s\n", show.Plain(e))
 		}

@@ -52,10 +52,10 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 const hashKeyUsage = "`FILE` Hash secret attributes with the cluster's hash key in this file."
 
 // args validates the arguments: FILE and the request, at least minArgs in all. With --descriptor there is no URL.
-func (f *tryFlags) args(least int) cobra.PositionalArgs {
+func (f *tryFlags) args(minArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(f.descriptors) == 0 {
-			return cobra.RangeArgs(least, 3)(cmd, args)
+			return cobra.RangeArgs(minArgs, 3)(cmd, args)
 		}
 		if len(args) > 1 {
 			return fmt.Errorf("%s: a URL cannot be combined with --descriptor", strings.Join(args[1:], " "))
@@ -65,7 +65,7 @@ func (f *tryFlags) args(least int) cobra.PositionalArgs {
 }
 
 // descriptorOptions builds the request from --descriptor.
-func (f *tryFlags) described() (policy.TryOptions, error) {
+func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 	o := policy.TryOptions{N: f.n, Every: f.every, Now: f.at}
 	if len(f.descriptors) > 1 {
 		return o, errors.New("--descriptor can be given only once, because a rule matches one descriptor; try each separately")
@@ -84,7 +84,7 @@ func (f *tryFlags) described() (policy.TryOptions, error) {
 // options builds the request from the flags and METHOD URL.
 func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	if len(f.descriptors) > 0 {
-		return f.described()
+		return f.descriptorOptions()
 	}
 	if f.domain != "" {
 		return policy.TryOptions{}, errors.New("--domain requires --descriptor")
@@ -238,7 +238,7 @@ func newPolicyKey() *cobra.Command {
 }
 
 // run loads the policy and calls do with the request that the flags describe.
-func (f *tryFlags) run(cmd *cobra.Command, args []string, inClear bool, do func(*policy.Policy, policy.TryOptions, io.Writer) error) error {
+func (f *tryFlags) run(cmd *cobra.Command, args []string, plaintextSecrets bool, do func(*policy.Policy, policy.TryOptions, io.Writer) error) error {
 	if args[0] == "-" && slices.Contains(f.headers, "@-") {
 		return errors.New("the policy and -H @- cannot both be read from standard input; use a file for one of them")
 	}
@@ -246,7 +246,7 @@ func (f *tryFlags) run(cmd *cobra.Command, args []string, inClear bool, do func(
 	if err != nil {
 		return err
 	}
-	p, err := onePolicy(args[0], f.hashKeyFile, inClear)
+	p, err := loadPolicy(args[0], f.hashKeyFile, plaintextSecrets)
 	if err != nil {
 		return err
 	}

@@ -6,15 +6,15 @@ import (
 )
 
 // If returns text if the condition is true, and "" otherwise.
-func If(holds bool, text string) string {
-	if holds {
+func If(condition bool, text string) string {
+	if condition {
 		return text
 	}
 	return ""
 }
 
 // Plural returns a number with its noun, such as `2 lines`.
-func Several(n uint64, noun string) string {
+func Plural(n uint64, noun string) string {
 	return fmt.Sprint(n, " ", noun, If(n != 1, "s"))
 }
 
@@ -34,4 +34,4 @@ func Since(ms int64) string {
 }
 
 // Timestamp formats a Unix time in milliseconds, to the minute.
-func Moment(ms int64) string { return time.UnixMilli(ms).UTC().Format(MinuteLayout + " UTC") }
+func Timestamp(ms int64) string { return time.UnixMilli(ms).UTC().Format(MinuteLayout + " UTC") }
