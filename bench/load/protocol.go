@@ -8,54 +8,47 @@ import (
 	"time"
 )
 
-// A Caller sends one request after another. It is for one goroutine.
+// A Caller sends requests sequentially. It is not safe for concurrent use.
 type Caller interface {
-	// Ask asks for each key, as many as the workload's batch, under its terms, and fills in the
-	// replies. Other terms are for one key, if the target Spends. It returns an error where there
-	// was no answer; replies then are Failed. A caller goes on after an error.
+	// Check sends a batch of checks, each with its key's terms, and fills in the replies. If the target Spends, other may replace the terms of a single key. Without a response it returns an error, and the replies are Failed. The Caller stays usable after an error.
 	Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error
 	Close()
 }
 
-// A Target is a server, or several that are asked in turn.
+// A Target is a server, or several that are called in turn.
 type Target interface {
-	// Caller returns the i-th caller of a workload; keys begin with prefix. The error is Unable
-	// where the server does not know what the workload asks for.
+	// Caller returns the i-th caller of a workload, whose keys start with prefix. The error is Unsupported if the server cannot run the workload.
 	Caller(i int, w *Workload, prefix string) (Caller, error)
-	// Refills says that the server gives hits back evenly through the hour, whatever the limit says.
+	// Refills reports whether the server refills evenly over the hour, whatever the limit's algorithm.
 	Refills() bool
-	// Spends says that a check can be of many hits, under limits that need not be the key's own.
+	// Spends reports whether a check can have many hits, and limits other than the key's own.
 	Spends() bool
 	Close()
 }
 
-// Unable is why a server is skipped, which is no failure: it is not there, or does not know what a
-// workload is about.
+// Unsupported is the reason to skip a server: it is not installed, or cannot run a workload. It is not a failure.
 type Unable string
 
 func (u Unable) Error() string { return string(u) }
 
-// A Protocol is how a server is asked: how checks are written, how they get there, and how answers
-// are read.
+// A Protocol defines how checks are encoded and sent, and how responses are read.
 type Protocol struct {
 	name string
 	path string // of a POST, or the full name of a method of gRPC; "": each check is a whole request
 	most int    // checks in a request
-	// plain: a check is one hit under one limit per hour.
+	// plain is true if the protocol supports only one hit under one hourly limit.
 	plain bool
 	// spends and refills: see Target.
 	spends, refills bool
-	// TLS is for callers that speak TLS, over HTTP. nil: they do not.
+	// TLS enables TLS for HTTP protocols if it is not nil.
 	TLS *tls.Config
-	// dial returns what opens a link of each caller to an address, and what ends all that these
-	// links share.
+	// dial returns a function that opens a caller's connection to addr, and one that closes what those connections share.
 	dial func(p *Protocol, callers int, addr string) (open func() link, end func() error, err error)
-	// begin returns what a request of so many checks has before them. It may be nil.
+	// begin returns the bytes that precede the checks of a request. It may be nil.
 	begin func(checks int) []byte
-	// check encodes one check. In the key is blank, where its digits are to be. It may be nil for
-	// links that need no bytes.
+	// check encodes one check, whose key contains the placeholder. It is nil if the connection does its own encoding.
 	check func(key string, t Terms) []byte
-	// read fills in the replies of an answer with this status of HTTP.
+	// read fills in the replies from a response and its HTTP status.
 	read func(status int, answer []byte, replies []Reply, via *Shares) error
 }
 
@@ -66,7 +59,7 @@ type Servers struct {
 	end  []func() error
 }
 
-// Open returns the servers at some addresses, which so many callers ask in turn. Close it after use.
+// Open returns a target for the servers at addrs, which the callers call in turn. Close it after use.
 func (p *Protocol) Open(callers int, addrs ...string) (*Servers, error) {
 	s := &Servers{Protocol: p}
 	for _, a := range addrs {
@@ -103,7 +96,7 @@ func (s *Servers) Caller(i int, w *Workload, prefix string) (Caller, error) {
 	return c, nil
 }
 
-// can returns an error that is Unable where the protocol cannot ask what the workload asks.
+// supports returns an Unsupported error if the protocol cannot express the workload.
 func (p *Protocol) can(w *Workload) error {
 	switch {
 	case p.plain && !w.Plain():
@@ -114,10 +107,10 @@ func (p *Protocol) can(w *Workload) error {
 	return nil
 }
 
-// blank stands for the digits of a key until they are known. Nothing else in a request has it.
+// placeholder stands for the digits of a key. It occurs nowhere else in a request.
 const blank = "~~~~~~~~"
 
-// A form is a request in which the digits of the keys are to be filled in.
+// A template is an encoded request in which only the digits of the keys are missing.
 type form struct {
 	prefix string // of the keys
 	terms  []Terms
@@ -156,18 +149,17 @@ func (f *form) fill(b []byte, keys []uint32) []byte {
 	return b
 }
 
-// A link leads to one address. It is for one goroutine.
+// A checkConn is one caller's connection to one address.
 type link interface {
-	// ask sends a request for some keys, and fills in the replies. They are Failed where there was
-	// no answer.
+	// send sends a request for some keys and fills in the replies. They are Failed if there was no response.
 	ask(f *form, keys []uint32, replies []Reply, via *Shares) error
 	Close()
 }
 
-// A byteLink is a link whose requests and answers are bytes.
+// A byteConn is a checkConn that exchanges encoded messages.
 type byteLink struct {
 	*Protocol
-	// exchange sends a request. The answer is valid until the next one.
+	// exchange sends a request. The response is valid until the next call.
 	exchange func(request []byte) (status int, answer []byte, err error)
 	close    func()
 	request  []byte
@@ -187,7 +179,7 @@ func (l *byteLink) ask(f *form, keys []uint32, replies []Reply, via *Shares) err
 	return err
 }
 
-// A linkCaller sends its requests over the links in turn.
+// A roundRobinCaller uses its connections in turn.
 type linkCaller struct {
 	*Protocol
 	checks *form
@@ -195,8 +187,7 @@ type linkCaller struct {
 	next   int
 }
 
-// pause is how long a caller rests after an error, so that a server that is gone is not dialed in a
-// tight loop.
+// errorBackoff keeps a caller from dialing a dead server in a tight loop.
 const pause = 5 * time.Millisecond
 
 func (c *linkCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error {
