@@ -38,14 +38,14 @@ func (l *lab) redis() *server {
 // they are for Stint, so all but those of the first host reach it across the distance.
 func (l *lab) redisInOneZone(path string) *server {
 	const port = "6379"
-	place := l.net.Places()[0]
-	words := append(place.Prefix, path, "--port", port, "--bind", place.Host, l.net.Afar(),
+	place := l.net.ClusterHosts()[0]
+	words := append(place.Prefix, path, "--port", port, "--bind", place.Host, l.net.RemoteAddress(),
 		"--protected-mode", "no", "--save", "", "--appendonly", "no", "--daemonize", "no")
 	near := net.JoinHostPort(place.Host, port)
 	p := try.Get(l.Serve(l.ctx, proc.Spec{Name: "redis", Path: words[0], Args: words[1:]}, near))
 	addrs := []string{near}
 	for range len(l.net.Hosts) - 1 {
-		addrs = append(addrs, net.JoinHostPort(l.net.Afar(), port))
+		addrs = append(addrs, net.JoinHostPort(l.net.RemoteAddress(), port))
 	}
 	return &server{nodes: 1, target: l.open(&load.Redis, addrs...), procs: []*proc.Process{p}, addr: near, counts: true}
 }

@@ -131,7 +131,7 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, runsOn(l.o.processors)
 	c.Args = slices.Concat(v.args(), strings.Fields(l.o.stintFlags), c.Args)
 	if l.net != nil {
-		c.Places = l.net.Places()
+		c.Places = l.net.ClusterHosts()
 	}
 	cl := try.Get(l.StartCluster(l.ctx, c))
 	s := &server{

@@ -16,11 +16,11 @@ import (
 
 // A caller sends checks sequentially. It is not safe for concurrent use.
 type caller struct {
-	load  *Load
-	rand  *rand.Rand
-	conns map[*target]*load.Conn
-	node  int  // the node that got the last check
-	brief bool // see Load.UseShortConnections
+	load       *Load
+	rand       *rand.Rand
+	conns      map[*target]*load.Conn
+	node       int  // the node that got the last check
+	shortConns bool // see Load.UseShortConnections
 }
 
 func (c *caller) run(ctx context.Context) {
@@ -50,27 +50,27 @@ func (c *caller) choose() (k *Key, to *target, last bool) {
 		return nil, nil, false
 	}
 	c.node++
-	return l.inUse[c.rand.IntN(len(l.inUse))], l.up[c.node%len(l.up)], l.brief && c.brief
+	return l.inUse[c.rand.IntN(len(l.inUse))], l.up[c.node%len(l.up)], l.shortConns && c.shortConns
 }
 
 // exchange sends a check and records the response. The decision is zero if the check failed.
 func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Record, wire.Decision) {
 	l, conn := c.load, c.conns[to]
 	if conn == nil {
-		conn = &load.Conn{Addr: to.addr, Wait: patient * l.Wait}
+		conn = &load.Conn{Addr: to.addr, Wait: giveUpFactor * l.Wait}
 		c.conns[to] = conn
 	}
 	request := l.request(check, to, last)
-	r := Record{Key: uint32(k.At), Hits: uint32(max(*check.Hits, 0)), Node: to.at, Start: l.Now()}
+	r := Record{Key: uint32(k.Index), Hits: uint32(max(*check.Hits, 0)), Node: to.index, Start: l.Now()}
 	answer, err := conn.Exchange(request)
 	r.End = l.Now()
 	var d wire.Decision
 	if err == nil {
-		d, err = read(answer, to.proxy)
+		d, err = parseDecision(answer, to.proxy)
 	}
-	r.Said, r.Via = load.Judge(d.Allowed, []byte(d.Via))
+	r.Reply, r.Via = load.Judge(d.Allowed, []byte(d.Via))
 	if err != nil {
-		r.Said, r.Why = load.Failed, err.Error()
+		r.Reply, r.Why = load.Failed, err.Error()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -96,35 +96,35 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 }
 
 // parseDecision reads a node's response to one check, or infers the decision from a proxied response. A proxied request that passed without rate limit headers was not counted, which is an error.
-func read(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
+func parseDecision(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	status, body := answer.StatusCode(), answer.Body()
 	if proxied {
-		counted := len(answer.Header.Peek("X-RateLimit-Limit")) > 0
-		if status == http.StatusTooManyRequests || (status == http.StatusOK && counted) {
+		storedName := len(answer.Header.Peek("X-RateLimit-Limit")) > 0
+		if status == http.StatusTooManyRequests || (status == http.StatusOK && storedName) {
 			return wire.Decision{Allowed: status == http.StatusOK, Via: "proxy"}, nil
 		}
-		return wire.Decision{}, fmt.Errorf("the proxy answers %d, and has counted the request: %v", status, counted)
+		return wire.Decision{}, fmt.Errorf("the proxy answers %d, and has counted the request: %v", status, storedName)
 	}
-	var said wire.Answer
-	if err := json.Unmarshal(body, &said); err != nil || len(said.Decisions) != 1 || said.Decisions[0].Via == "" {
+	var decoded wire.Answer
+	if err := json.Unmarshal(body, &decoded); err != nil || len(decoded.Decisions) != 1 || decoded.Decisions[0].Via == "" {
 		return wire.Decision{}, fmt.Errorf("status %d: %.200q is not one decision", status, body)
 	}
-	return said.Decisions[0], nil
+	return decoded.Decisions[0], nil
 }
 
 // exhaust spends the rest of a key's limit, starting at node i. The number of checks is bounded, because a faulty cluster might never deny consistently. The account then shows what was admitted.
 func (c *caller) exhaust(ctx context.Context, k *Key, up []*target, i int) {
 	denials := 0 // consecutive; nodes are called in turn, so the loop ends when each has denied twice
 	hits := uint32(1)
-	for asked := 0; denials < 2*len(up) && asked < 50+4*len(up) && ctx.Err() == nil; asked++ {
-		r, d := c.exchange(k, k.check(hits), up[(i+asked)%len(up)], false)
+	for sent := 0; denials < 2*len(up) && sent < 50+4*len(up) && ctx.Err() == nil; sent++ {
+		r, d := c.exchange(k, k.check(hits), up[(i+sent)%len(up)], false)
 		switch {
-		case r.Said == load.Failed:
+		case r.Reply == load.Failed:
 			hits = 1
 			load.Sleep(ctx, 50*time.Millisecond) // the node may recover shortly
-		case r.Said == load.Denied && hits > 1:
+		case r.Reply == load.Denied && hits > 1:
 			hits /= 2 // less remains than the last response said
-		case r.Said == load.Denied:
+		case r.Reply == load.Denied:
 			denials++
 		default:
 			denials = 0

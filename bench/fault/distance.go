@@ -65,7 +65,7 @@ func (n *Net) Separate(ctx context.Context, d Distance) (err error) {
 	}
 	for i, h := range n.Hosts {
 		if i == 0 {
-			open(h.IP, n.Afar())
+			open(h.IP, n.RemoteAddress())
 		} else {
 			open(h.IP)
 		}
@@ -85,13 +85,13 @@ func (n *Net) Separate(ctx context.Context, d Distance) (err error) {
 		ip link set %[1]s txqueuelen 10000 up
 		ip route add %[3]s/32 dev %[1]s src %[2]s
 		ip -n %[4]s address add %[3]s/32 dev far0
-		ip -n %[4]s route add %[2]s/32 dev far0 src %[3]s`, device, caller, n.Afar(), n.Hosts[0].Namespace))
+		ip -n %[4]s route add %[2]s/32 dev far0 src %[3]s`, device, caller, n.RemoteAddress(), n.Hosts[0].Namespace))
 	n.relay = startRelay(ends, d)
 	return nil
 }
 
 // RemoteAddress is a second address of the first host. After Separate, this process reaches it across the distance, as a caller in another zone would.
-func (n *Net) Afar() string { return n.subnet + ".252" }
+func (n *Net) RemoteAddress() string { return n.subnet + ".252" }
 
 // Crossed returns how many bytes of IP packets have crossed the distance. The Net may be nil.
 func (n *Net) Crossed() uint64 {

@@ -35,16 +35,16 @@ func TestSeparate(t *testing.T) {
 	t.Run("latency", func(t *testing.T) {
 		const rtt = 400 * time.Millisecond
 		n := separated(t, Distance{RTT: rtt})
-		if refused(n.Afar(), rtt/2) {
+		if refused(n.RemoteAddress(), rtt/2) {
 			t.Error("the far address responded within half a round trip")
 		}
-		if !refused(n.Afar(), time.Minute) || n.Crossed() == 0 {
+		if !refused(n.RemoteAddress(), time.Minute) || n.Crossed() == 0 {
 			t.Errorf("the far address did not respond through the relay, which carried %d bytes", n.Crossed())
 		}
 	})
 	t.Run("loss", func(t *testing.T) {
 		n := separated(t, Distance{Loss: 100})
-		if refused(n.Afar(), 200*time.Millisecond) {
+		if refused(n.RemoteAddress(), 200*time.Millisecond) {
 			t.Error("the far address responded although all packets are lost")
 		}
 		if !refused(n.Hosts[0].IP, time.Minute) {

@@ -13,7 +13,7 @@ type Key struct {
 	Count uint32
 	Limit string // as it is sent
 	// Index is the key's position among all keys of the load; see Load.NewKeys.
-	At int
+	Index int
 
 	memory   *memory // nil for a plain count limit
 	byPolicy bool    // the limit is in the policy of policyFor instead of in each check
@@ -22,7 +22,7 @@ type Key struct {
 const (
 	few = 10 // a COUNT small enough to store the time of each hit; reached in the first seconds
 	// The load alone never reaches these two. The first is stored in byte-sized counts, the second in wider ones.
-	many, most = 5_000, 70_000
+	many, huge = 5_000, 70_000
 	// minLeasedCount is the smallest COUNT for which nodes grant leases.
 	lent = 1_000
 )
@@ -34,10 +34,10 @@ const kinds = 12
 
 // newKeys returns n keys whose names start with prefix. A quarter reach their limit immediately, a quarter after mid hits, and half only in Finish.
 func newKeys(prefix string, n int, mid uint32, at int) []*Key {
-	counts := [...]uint32{few, max(mid, few+1), many, most}
+	counts := [...]uint32{few, max(mid, few+1), many, huge}
 	var keys []*Key
 	for i := range n {
-		k := &Key{Name: prefix + strconv.Itoa(i), Count: counts[i%len(counts)], At: at + i}
+		k := &Key{Name: prefix + strconv.Itoa(i), Count: counts[i%len(counts)], Index: at + i}
 		k.Limit = strconv.FormatUint(uint64(k.Count), 10) + algorithms[i%len(algorithms)]
 		keys = append(keys, k)
 	}
@@ -55,10 +55,10 @@ func policyFor(mid uint32) string {
 }
 
 // path returns the path for which the policy has this key's limit.
-func (k *Key) path() string { return fmt.Sprintf("/%d", k.At%kinds) }
+func (k *Key) path() string { return fmt.Sprintf("/%d", k.Index%kinds) }
 
 // storedName returns the key as nodes write it. A policy prefixes the attribute's name.
-func (k *Key) counted() string {
+func (k *Key) storedName() string {
 	if k.byPolicy {
 		return fmt.Sprintf("caller=%q", k.Name)
 	}

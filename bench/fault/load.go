@@ -15,8 +15,8 @@ import (
 
 // defaultWait is the default timeout of a check. A node that takes giveUpFactor times as long is considered gone.
 const (
-	usualWait = time.Second
-	patient   = 4
+	defaultWait  = time.Second
+	giveUpFactor = 4
 )
 
 // A Load sends checks for the keys in use to all nodes that are up, and records every response. Only the goroutine that runs the scenario may call its methods. The callers run in their own goroutines.
@@ -28,7 +28,7 @@ type Load struct {
 	targets []*target
 	keys    []*Key
 	callers []*caller
-	lapses  []lapse
+	outages []outage
 	pace    *rate.Limiter // of all callers together
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
@@ -37,24 +37,24 @@ type Load struct {
 
 	mu sync.Mutex
 	// protects following fields
-	up      []*target // the nodes that get checks
-	inUse   []*Key    // the keys that are checked
-	brief   bool      // every second caller opens a connection for each check
-	records []Record  // read while the load is paused or closed
+	up         []*target // the nodes that get checks
+	inUse      []*Key    // the keys that are checked
+	shortConns bool      // every second caller opens a connection for each check
+	records    []Record  // read while the load is paused or closed
 }
 
 // A target is one run of a node. A restart creates a new target, because the old connections are useless.
 type target struct {
-	name string
-	addr string
-	at   uint8 // position in Load.targets
-	side int   // side of a network partition
+	name  string
+	addr  string
+	index uint8 // position in Load.targets
+	side  int   // side of a network partition
 	// proxy marks a proxy that calls the nodes for each request. Its keys come from a policy.
 	proxy bool
 }
 
 // An outage is a period in which a node could not respond, starting when it was killed or stopped.
-type lapse struct {
+type outage struct {
 	to         uint8
 	from, till time.Duration
 }
@@ -64,11 +64,11 @@ const forever = time.Duration(1<<63 - 1)
 // NewLoad returns a paused load with the given number of callers and total rate. A rate of 0 is unlimited.
 func NewLoad(callers int, perSecond int64) *Load {
 	ctx, stop := context.WithCancel(context.Background())
-	l := &Load{zero: time.Now(), stop: stop, Wait: usualWait, pace: rate.NewLimiter(0, 1)}
+	l := &Load{zero: time.Now(), stop: stop, Wait: defaultWait, pace: rate.NewLimiter(0, 1)}
 	l.Rate(perSecond)
 	l.Pause()
 	for i := range callers + 1 { // the extra caller is for Finish
-		c := &caller{load: l, rand: rand.New(rand.NewPCG(uint64(i), 1)), conns: map[*target]*load.Conn{}, node: i, brief: i%2 == 1}
+		c := &caller{load: l, rand: rand.New(rand.NewPCG(uint64(i), 1)), conns: map[*target]*load.Conn{}, node: i, shortConns: i%2 == 1}
 		l.callers = append(l.callers, c)
 		if i < callers {
 			l.wg.Go(func() { c.run(ctx) })
@@ -106,10 +106,10 @@ func (l *Load) Use(keys []*Key) {
 }
 
 // UseShortConnections makes half of the callers open a connection for each check.
-func (l *Load) Brief() {
+func (l *Load) UseShortConnections() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.brief = true
+	l.shortConns = true
 }
 
 // Rate sets the total number of checks per second. 0 is unlimited.
@@ -137,7 +137,7 @@ func (l *Load) Resume() {
 
 // Up adds a node that has just started to the load.
 func (l *Load) Up(name, addr string) *target {
-	t := &target{name: name, addr: addr, at: uint8(len(l.targets))}
+	t := &target{name: name, addr: addr, index: uint8(len(l.targets))}
 	l.targets = append(l.targets, t)
 	l.Back(name)
 	return t
@@ -147,9 +147,9 @@ func (l *Load) Up(name, addr string) *target {
 func (l *Load) Back(name string) {
 	l.Avoid(name)
 	t := l.target(name)
-	for i := range l.lapses {
-		if l.lapses[i].to == t.at && l.lapses[i].till == forever {
-			l.lapses[i].till = l.Now()
+	for i := range l.outages {
+		if l.outages[i].to == t.index && l.outages[i].till == forever {
+			l.outages[i].till = l.Now()
 		}
 	}
 	l.mu.Lock()
@@ -172,7 +172,7 @@ func (l *Load) Lose(name string) {
 
 // Excuse allows a node to fail checks during a period, such as its startup. Hits that it admits are still counted.
 func (l *Load) Excuse(name string, from, till time.Duration) {
-	l.lapses = append(l.lapses, lapse{to: l.target(name).at, from: from, till: till})
+	l.outages = append(l.outages, outage{to: l.target(name).index, from: from, till: till})
 }
 
 // target returns the latest run of a node.

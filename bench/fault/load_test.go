@@ -118,7 +118,7 @@ func TestWhatWasOnItsWayToADeadNodeIsLost(t *testing.T) {
 	close(goOn)
 	<-f.ready
 	l.Pause()
-	at := l.lapses[0].from
+	at := l.outages[0].from
 	a := finish(t, l, keys)
 	if a.Lost == 0 || a.Lost > 4 || a.Failed != 0 || a.Over != 0 || a.Under != 0 {
 		t.Errorf("got %+v", a)

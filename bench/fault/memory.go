@@ -267,7 +267,7 @@ func (c *caller) recall(k *Key, to *target) {
 	r, d := c.exchange(k, check, to, false)
 	got := passes
 	switch {
-	case r.Said == load.Failed:
+	case r.Reply == load.Failed:
 		got = unheard
 	case !d.Allowed && d.RetryMS > (2*firstOut).Milliseconds():
 		got = isOut
@@ -281,7 +281,7 @@ func (c *caller) recall(k *Key, to *target) {
 func (l *Load) NewMemories(prefix string, n int, within time.Duration) []*Key {
 	for i := range n {
 		m := newMemory(memoryKinds[i%len(memoryKinds)], l.Now()+within*time.Duration(i)/time.Duration(n))
-		l.keys = append(l.keys, &Key{Name: fmt.Sprint(prefix, i), Limit: m.limit, At: len(l.keys), memory: m})
+		l.keys = append(l.keys, &Key{Name: fmt.Sprint(prefix, i), Limit: m.limit, Index: len(l.keys), memory: m})
 	}
 	return l.keys[len(l.keys)-n:]
 }

@@ -15,8 +15,8 @@ type product struct {
 	before remembered // the last change
 }
 
-// play has a caller ask for a key for some seconds.
-func play(m *memory, r *rand.Rand, side int, p *product, from, till time.Duration) {
+// execute has a caller ask for a key for some seconds.
+func execute(m *memory, r *rand.Rand, side int, p *product, from, till time.Duration) {
 	for now := from; now < till; now += 200 * ms {
 		if now < m.begins {
 			continue
@@ -33,7 +33,7 @@ func play(m *memory, r *rand.Rand, side int, p *product, from, till time.Duratio
 // rowOf is the row of a scenario that has this one key.
 func rowOf(m *memory) *Row {
 	k := &Key{Name: "k", memory: m}
-	l := &Load{keys: []*Key{k}, records: []Record{{Said: load.Denied}}}
+	l := &Load{keys: []*Key{k}, records: []Record{{Reply: load.Denied}}}
 	row := &Row{Account: l.Account(l.keys)}
 	row.judge()
 	return row
@@ -45,12 +45,12 @@ func TestForgettingNodesFail(t *testing.T) {
 		for seed := range uint64(50) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			m, p := newMemory(kind, 0), &product{}
-			play(m, r, 0, p, time.Second, 20*time.Second)
+			execute(m, r, 0, p, time.Second, 20*time.Second)
 			if row := rowOf(m); row.Wrong() || row.Due == 0 {
 				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
 			}
 			p.remembered = remembered{}
-			play(m, r, 0, p, 20*time.Second, 40*time.Second)
+			execute(m, r, 0, p, 20*time.Second, 40*time.Second)
 			if row := rowOf(m); row.Wrong() && strings.Contains(row.Examples[0], kind.limit) {
 				red++
 			}
@@ -69,12 +69,12 @@ func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 2))
 			m, p := newMemory(kind, 0), &product{}
 			at := time.Second + time.Duration(r.IntN(9000))*ms
-			play(m, r, 0, p, time.Second, at)
+			execute(m, r, 0, p, time.Second, at)
 			if m.loses(at - 210*ms) { // the last check, at most
 				lost++
 				p.remembered = p.before
 			}
-			play(m, r, 0, p, at, 30*time.Second)
+			execute(m, r, 0, p, at, 30*time.Second)
 			if row := rowOf(m); row.Wrong() {
 				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
 			}
@@ -92,21 +92,21 @@ func TestSidesRemember(t *testing.T) {
 		for seed := range uint64(100) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			m, p := newMemory(kind, 0), &product{}
-			play(m, r, 0, p, time.Second, 8*time.Second)
+			execute(m, r, 0, p, time.Second, 8*time.Second)
 			other := *p
 			if seed%2 == 0 {
 				other = product{}
 			}
 			m.parts(0, seed%2 == 1)
-			play(m, r, 0, p, 8*time.Second, 16*time.Second)
-			play(m, r, 1, &other, 16*time.Second, 24*time.Second)
+			execute(m, r, 0, p, 8*time.Second, 16*time.Second)
+			execute(m, r, 1, &other, 16*time.Second, 24*time.Second)
 			both := m.merge(p.remembered, other.remembered)
 			m.meets()
 			p.remembered = both[len(both)-1]
 			if seed%4 > 1 {
 				p.remembered = remembered{} // the heal has cost them all
 			}
-			play(m, r, 0, p, 24*time.Second, 40*time.Second)
+			execute(m, r, 0, p, 24*time.Second, 40*time.Second)
 			row := rowOf(m)
 			if row.Wrong() && seed%4 <= 1 {
 				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)

@@ -34,13 +34,13 @@ type Net struct {
 }
 
 // netCount is the number of networks that this process has created.
-var made atomic.Int64
+var netCount atomic.Int64
 
 type Host struct {
 	Namespace string
 	IP        string
 
-	wall Firewall
+	firewall Firewall
 }
 
 // A Firewall has a host's nft rules, such as `tcp dport 7071 drop`. It never applies to this process, so the load and admin requests reach every node.
@@ -64,7 +64,7 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	if os.Geteuid() != 0 {
 		return nil, fmt.Errorf("%w: that takes root", ErrNoNet)
 	}
-	n := &Net{pid: os.Getpid(), number: int(made.Add(1))}
+	n := &Net{pid: os.Getpid(), number: int(netCount.Add(1))}
 	defer func() {
 		if err != nil {
 			n.Close()
@@ -83,7 +83,7 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 		ip -n %[1]s link set root master br0 up
 		ip -n %[1]s link set %[2]s netns %[3]d
 		ip address add %[4]s/24 dev %[2]s
-		ip link set %[2]s up`, n.name("switch"), n.uplink(), n.pid, n.harness()); err != nil {
+		ip link set %[2]s up`, n.name("switch"), n.uplink(), n.pid, n.harnessIP()); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoNet, err)
 	}
 	for i := range hosts {
@@ -100,55 +100,55 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	return n, nil
 }
 
-func (n *Net) Places() (places []proc.Place) {
+func (n *Net) ClusterHosts() (hosts []proc.Place) {
 	for _, h := range n.Hosts {
-		places = append(places, proc.Place{Host: h.IP, Port: hostPort, Prefix: []string{"ip", "netns", "exec", h.Namespace}})
+		hosts = append(hosts, proc.Place{Host: h.IP, Port: hostPort, Prefix: []string{"ip", "netns", "exec", h.Namespace}})
 	}
-	return places
+	return hosts
 }
 
 // Cut drops the packets from some hosts to others, but not in the opposite direction.
 func (n *Net) Cut(ctx context.Context, from, to []int) error {
-	n.deafen(to, from)
-	return n.fitAll(ctx)
+	n.dropFrom(to, from)
+	return n.applyAllRules(ctx)
 }
 
 // dropFrom makes some hosts drop the packets from others.
-func (n *Net) deafen(some, others []int) {
+func (n *Net) dropFrom(some, others []int) {
 	for _, a := range some {
 		for _, b := range others {
-			n.Hosts[a].wall.In = append(n.Hosts[a].wall.In, "ip saddr "+n.Hosts[b].IP+" drop")
+			n.Hosts[a].firewall.In = append(n.Hosts[a].firewall.In, "ip saddr "+n.Hosts[b].IP+" drop")
 		}
 	}
 }
 
 // CutBoth cuts all links between some hosts and others.
 func (n *Net) CutBoth(ctx context.Context, some, others []int) error {
-	n.deafen(some, others)
+	n.dropFrom(some, others)
 	return n.Cut(ctx, some, others)
 }
 
 // Heal removes all firewall rules.
 func (n *Net) Heal(ctx context.Context) error {
 	for i := range n.Hosts {
-		n.Hosts[i].wall = Firewall{}
+		n.Hosts[i].firewall = Firewall{}
 	}
-	return n.fitAll(ctx)
+	return n.applyAllRules(ctx)
 }
 
 // SetFirewall replaces a host's firewall. The zero Firewall passes everything.
-func (n *Net) Fit(ctx context.Context, host int, f Firewall) error {
-	n.Hosts[host].wall = f
-	return n.fit(ctx, host)
+func (n *Net) SetFirewall(ctx context.Context, host int, f Firewall) error {
+	n.Hosts[host].firewall = f
+	return n.applyRules(ctx, host)
 }
 
 // applyAllRules updates all hosts concurrently, so that a network partition starts as abruptly as possible.
-func (n *Net) fitAll(ctx context.Context) error {
-	return together(len(n.Hosts), func(i int) error { return n.fit(ctx, i) })
+func (n *Net) applyAllRules(ctx context.Context) error {
+	return inParallel(len(n.Hosts), func(i int) error { return n.applyRules(ctx, i) })
 }
 
 // applyRules installs a host's rules in one transaction, so no packet sees half of them. The table is added first because only an existing table can be deleted.
-func (n *Net) fit(ctx context.Context, host int) error {
+func (n *Net) applyRules(ctx context.Context, host int) error {
 	h := &n.Hosts[host]
 	if err := sh(ctx, `ip netns exec %s nft -f - <<'END'
 		add table ip stint
@@ -157,7 +157,7 @@ func (n *Net) fit(ctx context.Context, host int) error {
 			chain in { type filter hook input priority 0; ip saddr %[2]s accept; %[3]s; }
 			chain out { type filter hook output priority 0; ip daddr %[2]s accept; %[4]s; }
 		}
-END`, h.Namespace, n.harness(), strings.Join(h.wall.In, ";"), strings.Join(h.wall.Out, ";")); err != nil {
+END`, h.Namespace, n.harnessIP(), strings.Join(h.firewall.In, ";"), strings.Join(h.firewall.Out, ";")); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoNet, err)
 	}
 	return nil
@@ -168,7 +168,7 @@ func (n *Net) AddAddress(ctx context.Context, host int, address string) error {
 }
 
 // UnusedAddress returns an address on the switch that no host has.
-func (n *Net) Nobody() string { return n.subnet + ".200" }
+func (n *Net) UnusedAddress() string { return n.subnet + ".200" }
 
 // Close removes the network. Its processes must have exited. It may be called twice.
 func (n *Net) Close() error {
@@ -196,7 +196,7 @@ func sweep(ctx context.Context, of func(pid, number int) bool) (err error) {
 	return err
 }
 
-func (n *Net) harness() string         { return n.subnet + ".254" }
+func (n *Net) harnessIP() string       { return n.subnet + ".254" }
 func (n *Net) name(what string) string { return fmt.Sprintf("stint-%d-%d-%s", n.pid, n.number, what) }
 
 // uplink is this process's end of its link to the switch. Names of links have at most 15 bytes.

@@ -37,7 +37,7 @@ func TestNetCutsOneWay(t *testing.T) {
 	}
 	defer g.Close()
 	var addr []string
-	for _, p := range n.Places() {
+	for _, p := range n.ClusterHosts() {
 		a := p.Host + ":" + strconv.Itoa(p.Port)
 		addr = append(addr, a)
 		c, err := g.Start(proc.Spec{Name: p.Host, Path: p.Prefix[0], Args: append(p.Prefix[1:], os.Args[0], "host", a)})
@@ -103,7 +103,7 @@ func TestNetCutsOneWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("healed again", 2, 0, true)
-	err = n.Fit(t.Context(), 1, Firewall{In: []string{"ip saddr " + n.Hosts[0].IP + " udp dport 7070 drop"}})
+	err = n.SetFirewall(t.Context(), 1, Firewall{In: []string{"ip saddr " + n.Hosts[0].IP + " udp dport 7070 drop"}})
 	if errors.Is(err, ErrNoNet) {
 		prereq.Missing(t, "%v", err)
 	}
@@ -112,7 +112,7 @@ func TestNetCutsOneWay(t *testing.T) {
 	}
 	expect("behind a firewall", 0, 1, false)
 	expect("behind a firewall", 1, 0, true)
-	if err := n.Fit(t.Context(), 1, Firewall{}); err != nil {
+	if err := n.SetFirewall(t.Context(), 1, Firewall{}); err != nil {
 		t.Fatal(err)
 	}
 	expect("without it", 0, 1, true)

@@ -15,7 +15,7 @@ type Record struct {
 	Key        uint32 // index into Load.keys
 	Hits       uint32
 	Node       uint8 // index into Load.targets
-	Said       load.Reply
+	Reply      load.Reply
 	Via        uint8  // an index into load.Vias
 	Why        string // why there was no response
 }
@@ -24,7 +24,7 @@ type Record struct {
 
 // excused reports whether a check overlapped an outage of its node, which explains a failure or a slow response.
 func (l *Load) excused(c Record) bool {
-	return slices.ContainsFunc(l.lapses, func(x lapse) bool { return x.to == c.Node && c.Start < x.till && x.from < c.End })
+	return slices.ContainsFunc(l.outages, func(x outage) bool { return x.to == c.Node && c.Start < x.till && x.from < c.End })
 }
 
 // InFlight counts the checks that were in flight at any time in a period. It takes a period because a signal does not arrive instantly.
@@ -40,7 +40,7 @@ func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 // AdmittedOn counts the hits on some keys that were admitted by checks overlapping a period.
 func (l *Load) AdmittedOn(keys map[int]bool, from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
-		if c.Said == load.Admitted && keys[int(c.Key)] && from <= c.End && c.Start <= till {
+		if c.Reply == load.Admitted && keys[int(c.Key)] && from <= c.End && c.Start <= till {
 			n += uint64(c.Hits)
 		}
 	}
@@ -66,14 +66,14 @@ func (l *Load) Median(node uint8, from, till time.Duration) time.Duration {
 func (l *Load) MissedBy(keys []*Key, at time.Duration) (over, under uint64) {
 	admitted := make([]uint64, len(l.keys))
 	for _, c := range l.records {
-		if c.Said == load.Admitted && c.End <= at {
+		if c.Reply == load.Admitted && c.End <= at {
 			admitted[c.Key] += uint64(c.Hits)
 		}
 	}
 	for _, k := range keys {
 		count := uint64(k.Count)
-		over += max(admitted[k.At], count) - count
-		under += count - min(admitted[k.At], count)
+		over += max(admitted[k.Index], count) - count
+		under += count - min(admitted[k.Index], count)
 	}
 	return over, under
 }
@@ -111,7 +111,7 @@ func (l *Load) Account(keys []*Key) Account {
 	type sum struct{ asked, admitted, doubt uint64 }
 	mine := make([]*sum, len(l.keys))
 	for _, k := range keys {
-		mine[k.At] = &sum{}
+		mine[k.Index] = &sum{}
 		a.Due += uint64(k.Count)
 	}
 	slowest := ""
@@ -125,10 +125,10 @@ func (l *Load) Account(keys []*Key) Account {
 		s.asked += uint64(c.Hits)
 		excused := l.excused(c)
 		switch {
-		case c.Said == load.Admitted:
+		case c.Reply == load.Admitted:
 			s.admitted += uint64(c.Hits)
 			a.Admitted += uint64(c.Hits)
-		case c.Said == load.Failed:
+		case c.Reply == load.Failed:
 			s.doubt += uint64(c.Hits) // it may or may not have been counted
 			if excused {
 				a.Lost++
@@ -150,7 +150,7 @@ func (l *Load) Account(keys []*Key) Account {
 			a.addMemory(k)
 			continue
 		}
-		s, due := mine[k.At], uint64(k.Count)
+		s, due := mine[k.Index], uint64(k.Count)
 		least := due - min(due, s.doubt)
 		if least <= s.admitted && s.admitted <= due {
 			continue

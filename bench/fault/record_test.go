@@ -10,7 +10,7 @@ import (
 const ms = time.Millisecond
 
 func TestLapses(t *testing.T) {
-	l := &Load{lapses: []lapse{{to: 1, from: 100 * ms, till: 200 * ms}, {to: 2, from: 50 * ms, till: forever}}}
+	l := &Load{outages: []outage{{to: 1, from: 100 * ms, till: 200 * ms}, {to: 2, from: 50 * ms, till: forever}}}
 	for _, x := range []struct {
 		node       uint8
 		start, end time.Duration
@@ -27,8 +27,8 @@ func TestLapses(t *testing.T) {
 
 func TestSlowestIsOfNodesThatCouldAnswer(t *testing.T) {
 	keys := newKeys("k", 2, 5, 0)
-	l := &Load{keys: keys, targets: []*target{{name: "n0"}, {name: "n1"}}, lapses: []lapse{{to: 1, from: 0, till: forever}}, records: []Record{
-		{Start: 0, End: 900 * ms, Node: 1, Said: load.Denied}, {Start: 0, End: 300 * ms, Said: load.Denied, Key: 1}, {Start: 0, End: 200 * ms, Said: load.Failed},
+	l := &Load{keys: keys, targets: []*target{{name: "n0"}, {name: "n1"}}, outages: []outage{{to: 1, from: 0, till: forever}}, records: []Record{
+		{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1}, {Start: 0, End: 200 * ms, Reply: load.Failed},
 	}}
 	if a := l.Account(keys); a.Slowest != 300*ms || a.Failed != 1 || a.Asked != 3 {
 		t.Errorf("got %+v", a)
@@ -42,7 +42,7 @@ func TestMoments(t *testing.T) {
 	keys := newKeys("k", 1, 5, 0)
 	l := &Load{keys: keys}
 	for i := range 14 { // one each 10 ms, answered after 15
-		l.records = append(l.records, Record{Start: time.Duration(i) * 10 * ms, End: time.Duration(i)*10*ms + 15*ms, Hits: 1, Said: load.Admitted})
+		l.records = append(l.records, Record{Start: time.Duration(i) * 10 * ms, End: time.Duration(i)*10*ms + 15*ms, Hits: 1, Reply: load.Admitted})
 	}
 	if got := l.OverAt(keys, 105*ms); got != 0 {
 		t.Errorf("%d over when ten were answered", got)

@@ -12,7 +12,7 @@ import (
 // bounds returns the initial bounds. The scenario may change them.
 func (c *Scenario) bounds() Bounds {
 	b := Bounds{Under: 1}
-	if c.loses {
+	if c.losesLeases {
 		b.Lent = onLoan
 	}
 	return b
@@ -66,7 +66,7 @@ func (r *Row) failIf(wrong bool, format string, args ...any) {
 }
 
 // check records a finding in the row. If it does not hold, the row fails.
-func (r *Row) note(holds bool, format string, args ...any) {
+func (r *Row) check(holds bool, format string, args ...any) {
 	if holds {
 		r.Also = append(r.Also, fmt.Sprintf(format, args...))
 	} else {

@@ -46,10 +46,10 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 
 func TestPrint(t *testing.T) {
 	good := &Row{Scenario: "calm", Run: 1, Account: Account{Asked: 9, Admitted: 10, Due: 10, Slowest: 5 * time.Millisecond}}
-	good.note(true, "ready after 1.0 s")
+	good.check(true, "ready after 1.0 s")
 	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4, Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}, Stalls: 7}
 	bad.judge()
-	bad.note(false, "not ready")
+	bad.check(false, "not ready")
 	skipped := &Row{Scenario: "link", Run: 1, Skipped: "no root"}
 	split := &Row{Scenario: "split", Run: 1, Account: Account{Asked: 9, Over: 7, MostOver: 0.5}, Bounds: Bounds{OverLimits: 1}}
 	var b bytes.Buffer
@@ -84,7 +84,7 @@ func TestCallersAreAsPatientAsNodes(t *testing.T) {
 func TestEveryScenarioIsOneOfAKind(t *testing.T) {
 	names := map[string]bool{}
 	for _, s := range Scenarios() {
-		if names[s.Name] || s.About == "" || s.Nodes < 1 || s.story == nil || s.Lasts.Full < s.Lasts.Quick || s.Lasts.Quick <= 0 {
+		if names[s.Name] || s.About == "" || s.Nodes < 1 || s.run == nil || s.Lasts.Full < s.Lasts.Quick || s.Lasts.Quick <= 0 {
 			t.Errorf("%+v", s)
 		}
 		names[s.Name] = true

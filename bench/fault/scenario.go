@@ -39,19 +39,19 @@ type Scenario struct {
 	// Old is true if the scenario needs Options.Old, the older build. With fromOld, the initial nodes run that build.
 	Old, fromOld bool
 	// prepare adds flags and creates the files that they name, before the nodes start. It may be nil.
-	prepare func(s *Stage)
+	prepare func(s *Harness)
 	// stateful is true if the keys have stateful limits (model.go).
-	remembers bool
+	stateful bool
 	// checksUsage is true if the usage report is compared with the load at the end (usage.go).
-	bills bool
+	checksUsage bool
 	// Lasts is the approximate duration of the scenario.
 	Lasts Span
 	// middle is the time under load after which some keys reach their limit. Zero means half of Lasts.
 	middle Span
 	// losesLeases is true if a node dies, is paused or is cut off, so that leased hits may be lost.
-	loses bool
+	losesLeases bool
 	// run injects the faults and records findings in the row. A failed step ends it, as t.Fatal ends a test.
-	story func(s *Stage)
+	run func(s *Harness)
 }
 
 // A Span is a duration with one value for a full run and one for a quick run.
@@ -76,93 +76,93 @@ func Scenarios() (all []Scenario) {
 		all = append(all, c)
 	}
 	add("calm", "no fault, as a baseline for the harness itself",
-		Scenario{Nodes: 3, Lasts: span(10, 5), bills: true, story: calm})
+		Scenario{Nodes: 3, Lasts: span(10, 5), checksUsage: true, run: calm})
 
 	// Planned membership changes (scenarios_members.go).
 	add("join-leave", "a fourth and a fifth node join together, then leave together; each is ready within 5 s",
-		Scenario{Nodes: 3, Lasts: span(25, 15), bills: true, story: joinLeave})
+		Scenario{Nodes: 3, Lasts: span(25, 15), checksUsage: true, run: joinLeave})
 	add("rolling", "all nodes are restarted, one after the other",
-		Scenario{Nodes: 3, Lasts: span(35, 25), bills: true, story: rolling})
+		Scenario{Nodes: 3, Lasts: span(35, 25), checksUsage: true, run: rolling})
 	add("replace", "two of three machines are replaced by new ones, one after the other",
-		Scenario{Nodes: 3, Lasts: span(30, 20), bills: true, story: replace})
+		Scenario{Nodes: 3, Lasts: span(30, 20), checksUsage: true, run: replace})
 	add("data", "the whole cluster is stopped by SIGTERM and restarted, with --data",
-		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, Lasts: span(30, 20), bills: true, story: data})
+		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, Lasts: span(30, 20), checksUsage: true, run: data})
 	drains := []string{"--drain", "5s"} // the default, which the harness shortens elsewhere
 	add("rolling-late", "a rolling restart that callers notice 2 s late; half of them open a connection for each check",
-		Scenario{Nodes: 3, Flags: drains, Lasts: span(50, 40), story: rollingLate})
+		Scenario{Nodes: 3, Flags: drains, Lasts: span(50, 40), run: rollingLate})
 	add("rolling-nginx", "the same behind nginx (docs/integrations/nginx.md), with new connections to nginx and, in every second run, to the nodes",
-		Scenario{Nodes: 3, Flags: drains, Lasts: span(55, 45), prepare: func(s *Stage) { s.withPolicy("") }, story: rollingNginx})
+		Scenario{Nodes: 3, Flags: drains, Lasts: span(55, 45), prepare: func(s *Harness) { s.withPolicy("") }, run: rollingNginx})
 
 	// Clusters with two builds (scenarios_upgrade.go).
 	add("upgrade", "a rolling upgrade of three nodes from the released build, with overrides, a block and webhook events; then the cluster secret is rotated",
-		Scenario{Nodes: 3, Old: true, fromOld: true, Lasts: span(90, 55), prepare: steered, story: upgrade})
+		Scenario{Nodes: 3, Old: true, fromOld: true, Lasts: span(90, 55), prepare: prepareOperatorState, run: upgrade})
 	add("rollback", "three nodes of this build are replaced, one after the other, by nodes of the released one",
-		Scenario{Nodes: 3, Old: true, Lasts: span(75, 50), story: func(s *Stage) { s.replaceAll(s.Old) }})
+		Scenario{Nodes: 3, Old: true, Lasts: span(75, 50), run: func(s *Harness) { s.replaceAll(s.Old) }})
 	add("upgrade-kill", "two of four nodes are upgraded, then one of this build is killed, and one of the released build",
-		Scenario{Nodes: 4, Old: true, fromOld: true, loses: true, Lasts: span(60, 50), story: killMixed})
+		Scenario{Nodes: 4, Old: true, fromOld: true, losesLeases: true, Lasts: span(60, 50), run: killMixed})
 	add("upgrade-data", "the whole cluster of the released build is stopped by SIGTERM and restarted as this build, with --data",
-		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25), bills: true, story: upgradeData})
+		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25), checksUsage: true, run: upgradeData})
 
 	// Nodes that are unreachable, or that reach no member (scenarios_unreachable.go, scenarios_partition.go).
-	for _, h := range hindrances() {
+	for _, h := range obstacles() {
 		add("unreached-"+h.name, "a node joins, and "+h.about,
-			Scenario{Nodes: cmp.Or(h.nodes, 3), Cuts: true, Modes: true, Lasts: span(35, 25), story: func(s *Stage) { unreached(s, h) }})
+			Scenario{Nodes: cmp.Or(h.nodes, 3), Cuts: true, Modes: true, Lasts: span(35, 25), run: func(s *Harness) { unreached(s, h) }})
 	}
 	add("unreached-member", "the peer port of one of three members is blocked for a while",
-		Scenario{Nodes: 3, Cuts: true, Modes: true, loses: true, Lasts: span(45, 35), story: closedLater})
+		Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: span(45, 35), run: closedLater})
 	for _, p := range []Span{span(5, 5), span(60, 30)} {
 		add("seeds-away-"+p.name(), fmt.Sprintf("one of three is killed, and started again while it reaches none of the others for %v", p.Full),
-			Scenario{Nodes: 3, Cuts: true, Modes: true, loses: true, Lasts: p.plus(35 * time.Second), middle: middle(p), story: func(s *Stage) { seedsAway(s, s.Of(p)) }})
+			Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: p.plus(35 * time.Second), middle: middle(p), run: func(s *Harness) { seedsAway(s, s.Of(p)) }})
 	}
 	add("one-name", "two nodes with the same name start alone and then meet; one exits or stays unready",
-		Scenario{Nodes: 1, Cuts: true, Modes: true, loses: true, Lasts: span(50, 45), story: oneName})
+		Scenario{Nodes: 1, Cuts: true, Modes: true, losesLeases: true, Lasts: span(50, 45), run: oneName})
 	add("seeds-away-for-ever", "both of two are killed, and one is started again",
-		Scenario{Nodes: 2, Modes: true, loses: true, Lasts: span(35, 30), story: seedsGone})
+		Scenario{Nodes: 2, Modes: true, losesLeases: true, Lasts: span(35, 30), run: seedsGone})
 
 	// Stateful limits (scenarios_stateful.go).
 	add("memory-kill", "lockouts, distinct values and cleared hits survive kill -9 of one of three, except for its last 100 ms",
-		Scenario{Nodes: 3, remembers: true, loses: true, Lasts: span(30, 25), story: memoryKill})
+		Scenario{Nodes: 3, stateful: true, losesLeases: true, Lasts: span(30, 25), run: memoryKill})
 	add("memory-join", "they move with their keys when a fourth node joins, and when it leaves",
-		Scenario{Nodes: 3, remembers: true, Lasts: span(30, 25), story: memoryJoin})
+		Scenario{Nodes: 3, stateful: true, Lasts: span(30, 25), run: memoryJoin})
 	add("memory-split", "a 1/2 network partition with on_split full: each side enforces what it knows, and the states merge afterward",
-		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "full"}, remembers: true, loses: true, Lasts: span(40, 35), story: memorySplit})
+		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "full"}, stateful: true, losesLeases: true, Lasts: span(40, 35), run: memorySplit})
 
 	// Members that crash (scenarios_crash.go).
 	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms, plus eight round trips",
-		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), bills: true, story: killIdle})
+		Scenario{Nodes: 4, losesLeases: true, Lasts: span(25, 20), checksUsage: true, run: killIdle})
 	add("lose-machine", "the machine of one of three goes dark, so no connection is refused; all its keys have a new holder within 2 s",
-		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(25, 20), story: loseMachine})
+		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(25, 20), run: loseMachine})
 	add("quick-restart", "the same, and it is started again within 200 ms",
-		Scenario{Nodes: 4, loses: true, Lasts: span(20, 15), bills: true, story: quickRestart})
+		Scenario{Nodes: 4, losesLeases: true, Lasts: span(20, 15), checksUsage: true, run: quickRestart})
 	add("lose-disk", "kill -9 of one of three with --data, which starts again with an empty disk",
-		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, loses: true, Lasts: span(30, 25), bills: true, story: loseDisk})
+		Scenario{Nodes: 3, Flags: []string{"--data", "DIR"}, losesLeases: true, Lasts: span(30, 25), checksUsage: true, run: loseDisk})
 	add("kill-load", "kill -9 of one of four under maximum load",
-		Scenario{Nodes: 4, loses: true, Lasts: span(25, 20), story: func(s *Stage) { killLoad(s, s.node(1)) }})
+		Scenario{Nodes: 4, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.node(1)) }})
 	add("lose-zone", "the same of the two nodes of a zone at once, out of five",
-		Scenario{Nodes: 5, Flags: []string{"--zone", "ZONE"}, loses: true, Lasts: span(25, 20), story: func(s *Stage) { killLoad(s, s.cluster.Nodes[1], s.cluster.Nodes[3]) }})
+		Scenario{Nodes: 5, Flags: []string{"--zone", "ZONE"}, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.cluster.Nodes[1], s.cluster.Nodes[3]) }})
 	add("lose-two", "the same of any two of four, with two replicas",
-		Scenario{Nodes: 4, Flags: []string{"--copies", "2"}, loses: true, Lasts: span(25, 20), story: func(s *Stage) { killLoad(s, s.node(1), s.node(2)) }})
+		Scenario{Nodes: 4, Flags: []string{"--copies", "2"}, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.node(1), s.node(2)) }})
 	add("join-kill", "a fifth node joins, then the one that had the most replicas is killed",
-		Scenario{Nodes: 4, loses: true, Lasts: span(30, 25), story: joinKill})
+		Scenario{Nodes: 4, losesLeases: true, Lasts: span(30, 25), run: joinKill})
 	add("two-kills", "a node is killed, and a minute later the one that has taken over from it, while all keys deny",
-		Scenario{Nodes: 4, loses: true, Lasts: span(100, 35), story: twoKills})
+		Scenario{Nodes: 4, losesLeases: true, Lasts: span(100, 35), run: twoKills})
 
 	// Failed links, stalled members and network partitions (scenarios_partition.go, scenarios_crash.go).
 	add("link", "the link between two of three is cut; the ring does not change",
-		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(30, 20), story: func(s *Stage) { link(s, s.Net.CutBoth) }})
+		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(30, 20), run: func(s *Harness) { link(s, s.Net.CutBoth) }})
 	add("link-one-way", "the same, in one direction only",
-		Scenario{Nodes: 3, Cuts: true, loses: true, Lasts: span(30, 20), story: func(s *Stage) { link(s, s.Net.Cut) }})
+		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(30, 20), run: func(s *Harness) { link(s, s.Net.Cut) }})
 	for _, p := range []Span{span(1, 1), span(12, 6), span(90, 15)} {
 		add("pause-"+p.name(), fmt.Sprintf("one of three is stopped for %v and goes on; one holder each within 5 s", p.Full),
-			Scenario{Nodes: 3, loses: true, Lasts: p.plus(15 * time.Second), story: func(s *Stage) { pause(s, s.Of(p)) }})
+			Scenario{Nodes: 3, losesLeases: true, Lasts: p.plus(15 * time.Second), run: func(s *Harness) { pause(s, s.Of(p)) }})
 	}
 	add("stumble", "each node in turn is paused for 90 to 190 ms, too short for a failover; a hit counts once",
-		Scenario{Nodes: 3, loses: true, Lasts: span(30, 12), story: stumble})
+		Scenario{Nodes: 3, losesLeases: true, Lasts: span(30, 12), run: briefPauses})
 	for _, p := range []Span{span(15, 8), span(90, 15)} {
-		c := Scenario{Nodes: 5, Cuts: true, loses: true, Lasts: p.plus(30 * time.Second), middle: middle(p)}
-		c.Flags, c.story = []string{"--on-split", "full"}, func(s *Stage) { split(s, s.Of(p), false) }
+		c := Scenario{Nodes: 5, Cuts: true, losesLeases: true, Lasts: p.plus(30 * time.Second), middle: middle(p)}
+		c.Flags, c.run = []string{"--on-split", "full"}, func(s *Harness) { split(s, s.Of(p), false) }
 		add("split-"+p.name(), fmt.Sprintf("five nodes are split 2/3 for %v, on_split full; one ring within 15 s after", p.Full), c)
-		c.Flags, c.story = []string{"--on-split", "share"}, func(s *Stage) { split(s, s.Of(p), true) }
+		c.Flags, c.run = []string{"--on-split", "share"}, func(s *Harness) { split(s, s.Of(p), true) }
 		add("split-"+p.name()+"-share", "the same, on_split share, for windows that begin 1 s after the cut", c)
 	}
 	return all

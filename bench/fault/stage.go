@@ -58,8 +58,8 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	if o.Step == nil {
 		o.Step = func(string) {}
 	}
-	s := &Stage{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()}, stalls: map[int]int{}}
-	err := try.Catch(func() { s.play(c) })
+	s := &Harness{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()}, stalls: map[int]int{}}
+	err := try.Catch(func() { s.execute(c) })
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, ErrNoNet), errors.Is(err, proc.ErrNoRelease), errors.Is(err, proc.ErrNoNginx), errors.Is(err, errCountsOnly):
@@ -78,7 +78,7 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 }
 
 // A Harness holds what a scenario works with: the cluster, the load, the network and the row. It is not safe for concurrent use.
-type Stage struct {
+type Harness struct {
 	Options
 	Net  *Net
 	Load *Load
@@ -112,7 +112,7 @@ var modes = [...]string{"full", "share", "deny"}
 const longestWait = 10 * time.Second
 
 // execute starts the cluster and the load, and runs the scenario. Then it exhausts all keys and judges the row. If the scenario fails, the row still shows what was counted until then. Cleanup runs in reverse order.
-func (s *Stage) play(c Scenario) {
+func (s *Harness) execute(c Scenario) {
 	if c.Old && s.Old == "" {
 		try.To(proc.ErrNoRelease)
 	}
@@ -125,7 +125,7 @@ func (s *Stage) play(c Scenario) {
 		s.Net = try.Get(NewNet(s.ctx, c.Nodes+maxJoining))
 		defer try.Finally(s.Net.Close)
 		try.To(s.Net.Separate(s.ctx, s.Distance))
-		config.Places = s.Net.Places()
+		config.Places = s.Net.ClusterHosts()
 	}
 	s.group = try.Get(proc.NewGroup())
 	s.group.Keep = s.Keep
@@ -137,7 +137,7 @@ func (s *Stage) play(c Scenario) {
 	if c.Modes {
 		s.mode = modes[s.Run%len(modes)]
 		s.flags = append(s.flags, "--on-split", s.mode)
-		s.row.note(true, "%s", s.mode)
+		s.row.check(true, "%s", s.mode)
 	}
 	if c.prepare != nil {
 		c.prepare(s)
@@ -152,11 +152,11 @@ func (s *Stage) play(c Scenario) {
 	s.Load = NewLoad(s.Callers, s.Rate)
 	defer s.Load.Close()
 	defer s.cluster.Kill() // measuring is over, so callers need not wait for responses
-	s.Load.Wait = min(time.Duration(s.patience()*float64(usualWait)), longestWait)
+	s.Load.Wait = min(time.Duration(s.patience()*float64(defaultWait)), longestWait)
 	for _, n := range s.cluster.Nodes {
 		s.Load.Up(n.Name, n.Checks())
 	}
-	if c.remembers {
+	if c.stateful {
 		s.newMemories(c.Name)
 	} else {
 		s.Keys = s.newKeys(c.Name)
@@ -164,7 +164,7 @@ func (s *Stage) play(c Scenario) {
 	s.Load.Use(s.Keys)
 	s.Load.Resume()
 
-	err := try.Catch(func() { c.story(s) })
+	err := try.Catch(func() { c.run(s) })
 	try.To(s.ctx.Err())
 	s.Load.Pause()
 	if !s.undecided {
@@ -175,7 +175,7 @@ func (s *Stage) play(c Scenario) {
 	for _, f := range s.after {
 		f()
 	}
-	if c.bills && err == nil {
+	if c.checksUsage && err == nil {
 		err = try.Catch(s.compareUsage)
 	}
 	s.row.judge()
@@ -183,10 +183,10 @@ func (s *Stage) play(c Scenario) {
 }
 
 // later defers f until the row has the account of the load.
-func (s *Stage) later(f func()) { s.after = append(s.after, f) }
+func (s *Harness) later(f func()) { s.after = append(s.after, f) }
 
 // flagsOf returns the flags of one node.
-func (s *Stage) flagsOf(node string) (own []string) {
+func (s *Harness) flagsOf(node string) (own []string) {
 	zone := "zone" + strconv.Itoa(int(node[len(node)-1])%2)
 	for _, flag := range s.flags {
 		own = append(own, strings.NewReplacer("DIR", filepath.Join(s.group.Dir, node+"-data"), "ZONE", zone).Replace(flag))
@@ -195,14 +195,14 @@ func (s *Stage) flagsOf(node string) (own []string) {
 }
 
 // withPolicy gives the nodes the policy of policyFor, and what the scenario adds to it.
-func (s *Stage) withPolicy(more string) {
+func (s *Harness) withPolicy(more string) {
 	file := filepath.Join(s.group.Dir, "policy.yaml")
 	try.To(os.WriteFile(file, []byte(policyFor(s.mid)+more), 0o600))
 	s.byPolicy, s.flags = true, append(s.flags, "--policy", file)
 }
 
 // newKeys creates Options.Keys unused keys.
-func (s *Stage) newKeys(name string) []*Key {
+func (s *Harness) newKeys(name string) []*Key {
 	keys := s.Load.NewKeys(fmt.Sprintf("%s/%d/", name, s.Run), s.Options.Keys, s.mid)
 	for _, k := range keys {
 		k.byPolicy = s.byPolicy

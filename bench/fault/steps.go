@@ -18,26 +18,26 @@ import (
 
 // This file has the steps that scenarios are made of. kill, stop and leave first tell the load, so that it sends the node no more checks.
 
-func (s *Stage) sleep(d time.Duration) {
+func (s *Harness) sleep(d time.Duration) {
 	load.Sleep(s.ctx, d)
 	try.To(s.ctx.Err())
 }
 
 // rest sleeps for the given number of seconds in a full or a quick run.
-func (s *Stage) rest(full, quick float64) { s.sleep(s.Of(span(full, quick))) }
+func (s *Harness) rest(full, quick float64) { s.sleep(s.Of(span(full, quick))) }
 
 // node returns the i-th initial node, rotated by the number of the run.
-func (s *Stage) node(i int) *proc.Node { return s.cluster.Nodes[(i+s.Run)%s.row.Nodes] }
+func (s *Harness) node(i int) *proc.Node { return s.cluster.Nodes[(i+s.Run)%s.row.Nodes] }
 
 // warmUp loads the cluster until the keys with small limits deny and all replicas are complete.
-func (s *Stage) begin() {
+func (s *Harness) warmUp() {
 	s.Step("under load")
 	s.sleep(3 * time.Second)
 	s.settle()
 }
 
 // idle pauses the load until the replicas have every admitted hit. That takes half a second, unless a node has stalled: it then drops its queued replication, which is resent up to a second later. The load stays paused.
-func (s *Stage) idle() {
+func (s *Harness) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
 	for range 5 {
@@ -49,7 +49,7 @@ func (s *Stage) idle() {
 }
 
 // countStalls brings Row.Stalls up to date, and returns it.
-func (s *Stage) countStalls() int {
+func (s *Harness) countStalls() int {
 	for _, n := range s.cluster.Running() {
 		if metrics, err := n.Metrics(s.ctx); err == nil {
 			stalls := int(metrics["stint_wakes_total"])
@@ -61,13 +61,13 @@ func (s *Stage) countStalls() int {
 }
 
 // kill ends nodes as a crash does, all at once. They died between the two returned times.
-func (s *Stage) kill(nodes ...*proc.Node) (from, till time.Duration) {
+func (s *Harness) kill(nodes ...*proc.Node) (from, till time.Duration) {
 	for _, n := range nodes {
 		s.Step("kill -9 " + n.Name)
 		s.Load.Lose(n.Name)
 	}
 	from = s.Load.Now()
-	together(len(nodes), func(i int) error { nodes[i].Kill(); return nil })
+	inParallel(len(nodes), func(i int) error { nodes[i].Kill(); return nil })
 	for _, n := range nodes {
 		s.crashes = append(s.crashes, crash{n.Name, s.Load.Now()})
 	}
@@ -75,7 +75,7 @@ func (s *Stage) kill(nodes ...*proc.Node) (from, till time.Duration) {
 }
 
 // stop suspends a node (SIGSTOP). The node stopped between the two returned times.
-func (s *Stage) stop(n *proc.Node) (from, till time.Duration) {
+func (s *Harness) stop(n *proc.Node) (from, till time.Duration) {
 	s.Load.Lose(n.Name)
 	from = s.Load.Now()
 	try.To(n.Pause())
@@ -84,24 +84,24 @@ func (s *Stage) stop(n *proc.Node) (from, till time.Duration) {
 
 // leave stops nodes with SIGTERM, all at once, and waits until they have ended. The row has failed
 // if a node had to be killed or ended with an error.
-func (s *Stage) leave(nodes ...*proc.Node) {
+func (s *Harness) leave(nodes ...*proc.Node) {
 	s.Step("until " + nodes[0].Name + " has left")
 	for _, n := range nodes {
 		s.Load.Avoid(n.Name)
 	}
-	if err := together(len(nodes), func(i int) error { return nodes[i].Stop(proc.StopTimeout) }); err != nil {
+	if err := inParallel(len(nodes), func(i int) error { return nodes[i].Stop(proc.StopTimeout) }); err != nil {
 		s.row.fail("it does not end well: %v", err)
 	}
 }
 
 // restart starts a node that has exited. Call serve afterward to add it to the load.
-func (s *Stage) restart(n *proc.Node) {
+func (s *Harness) restart(n *proc.Node) {
 	s.Step("starting " + n.Name)
 	try.To(s.cluster.Restart(n))
 }
 
 // serve waits until nodes are ready, and adds each to the load. It returns how long that took.
-func (s *Stage) serve(nodes ...*proc.Node) time.Duration {
+func (s *Harness) serve(nodes ...*proc.Node) time.Duration {
 	from := time.Now()
 	for _, n := range nodes {
 		try.To(s.within(proc.StartTimeout, func() error { return n.Ready(s.ctx) }))
@@ -111,7 +111,7 @@ func (s *Stage) serve(nodes ...*proc.Node) time.Duration {
 }
 
 // finish pauses the load and exhausts all keys. It first waits for leases to be returned, because the holder denies leased hits and the account would miss them.
-func (s *Stage) finish() {
+func (s *Harness) finish() {
 	s.Step("until all keys deny")
 	s.Load.Pause()
 	s.sleep(load.Lending)
@@ -119,22 +119,22 @@ func (s *Stage) finish() {
 }
 
 // useFreshKeys switches the load and the row to unused keys. The old keys are reported but not judged.
-func (s *Stage) fresh() {
+func (s *Harness) useFreshKeys() {
 	old := s.Keys
 	s.Keys = s.newKeys("fresh")
 	s.Load.Use(s.Keys)
-	s.later(func() { s.row.note(true, "%d over on keys from before the cut", s.Load.OverAt(old, forever)) })
+	s.later(func() { s.row.check(true, "%d over on keys from before the cut", s.Load.OverAt(old, forever)) })
 }
 
 // agree waits until all running nodes have the same ring, and each of them sees exactly the running
 // nodes as alive.
-func (s *Stage) agree() {
+func (s *Harness) agree() {
 	s.Step("until all nodes agree")
 	try.To(s.cluster.Agree(s.ctx))
 }
 
 // within polls f until it succeeds or d has passed, and returns its last error. It ends the scenario if the run is canceled.
-func (s *Stage) within(d time.Duration, f func() error) error {
+func (s *Harness) within(d time.Duration, f func() error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, d)
 	defer cancel()
 	err := proc.Until(ctx, f)
@@ -151,10 +151,10 @@ type explanation struct {
 }
 
 // explain asks a node for the holder and the replica of each key.
-func (s *Stage) explain(n *proc.Node) ([]explanation, error) {
+func (s *Harness) explain(n *proc.Node) ([]explanation, error) {
 	all := make([]explanation, len(s.Keys))
 	for i := range s.Keys {
-		if err := proc.Call(s.ctx, http.MethodGet, n.AdminURL()+"/v1/explain?usage=false&key="+url.QueryEscape(s.Keys[i].counted()), nil, &all[i]); err != nil {
+		if err := proc.Call(s.ctx, http.MethodGet, n.AdminURL()+"/v1/explain?usage=false&key="+url.QueryEscape(s.Keys[i].storedName()), nil, &all[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -162,7 +162,7 @@ func (s *Stage) explain(n *proc.Node) ([]explanation, error) {
 }
 
 // inParallel calls f for 0 to n-1 concurrently, and joins the errors.
-func together(n int, f func(i int) error) error {
+func inParallel(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
 	for i := range n {
@@ -174,10 +174,10 @@ func together(n int, f func(i int) error) error {
 
 // agreeOnHolders returns an error if two nodes name different holders for a key. With epochs, they
 // must name the same epoch too.
-func (s *Stage) agreeOnHolders(epochs bool) error {
+func (s *Harness) agreeOnHolders(epochs bool) error {
 	nodes := s.cluster.Running()
 	views := make([][]explanation, len(nodes))
-	if err := together(len(nodes), func(i int) (err error) { views[i], err = s.explain(nodes[i]); return err }); err != nil {
+	if err := inParallel(len(nodes), func(i int) (err error) { views[i], err = s.explain(nodes[i]); return err }); err != nil {
 		return err
 	}
 	for k := range s.Keys {
@@ -193,36 +193,36 @@ func (s *Stage) agreeOnHolders(epochs bool) error {
 }
 
 // expectWithin polls f until it succeeds, and records how long that took after since. The row fails if it took longer than limit.
-func (s *Stage) soon(what string, since, most time.Duration, f func() error) error {
+func (s *Harness) expectWithin(what string, since, limit time.Duration, f func() error) error {
 	s.Step("until " + what)
-	err := s.within(since+most+5*time.Second-s.Load.Now(), f)
+	err := s.within(since+limit+5*time.Second-s.Load.Now(), f)
 	took := s.Load.Now() - since
 	if err != nil {
 		s.row.fail("not %s after %s: %v", what, seconds(took), err)
 	} else {
-		s.row.note(took <= most, "%s after %s", what, seconds(took))
+		s.row.check(took <= limit, "%s after %s", what, seconds(took))
 	}
 	return err
 }
 
 // awaitHolders waits until all nodes name the same holder for each key.
-func (s *Stage) holders(since, most time.Duration) {
-	s.soon("one holder each", since, most, func() error { return s.agreeOnHolders(true) })
+func (s *Harness) awaitHolders(since, limit time.Duration) {
+	s.expectWithin("one holder each", since, limit, func() error { return s.agreeOnHolders(true) })
 }
 
 // held returns the indexes of the keys that the node `by` holds, according to the node `source`.
-func (s *Stage) held(by, says *proc.Node) map[int]bool {
+func (s *Harness) held(by, source *proc.Node) map[int]bool {
 	held := map[int]bool{}
-	for i, e := range try.Get(s.explain(says)) {
+	for i, e := range try.Get(s.explain(source)) {
 		if e.Holder == by.Name {
-			held[s.Keys[i].At] = true
+			held[s.Keys[i].Index] = true
 		}
 	}
 	return held
 }
 
 // settle waits until each key has one holder and all replicas are complete. If that takes too long, the row fails but the scenario continues.
-func (s *Stage) settle() {
+func (s *Harness) settle() {
 	s.Step("until replicas are complete")
 	if err := s.within(15*time.Second, func() error {
 		if err := s.agreeOnHolders(false); err != nil {
@@ -238,7 +238,7 @@ func (s *Stage) settle() {
 }
 
 // awaitAllMembers waits until no node misses a member. Until then, nodes act as one side of a network partition, and admit less with on_split share or deny.
-func (s *Stage) missNobody() {
+func (s *Harness) awaitAllMembers() {
 	s.Step("until nobody is missing")
 	try.To(s.within(proc.StartTimeout, func() error {
 		for _, n := range s.cluster.Running() {

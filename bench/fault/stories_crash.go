@@ -11,8 +11,8 @@ import (
 
 // Members that crash. Hits that were admitted but not yet replicated are lost. After a short idle period there are none.
 
-func killIdle(s *Stage) {
-	s.begin()
+func killIdle(s *Harness) {
+	s.warmUp()
 	s.idle()
 	s.kill(s.node(1))
 	s.row.Bounds.Slowest = 300*time.Millisecond + 8*s.Distance.RTT
@@ -21,15 +21,15 @@ func killIdle(s *Stage) {
 	s.sleep(time.Second)
 }
 
-func loseMachine(s *Stage) {
-	s.begin()
+func loseMachine(s *Harness) {
+	s.warmUp()
 	s.idle()
 	host := (1 + s.Run) % s.row.Nodes
 	lost, others := s.cluster.Nodes[host], []int{(host + 1) % 3, (host + 2) % 3}
 	try.To(s.Net.CutBoth(s.ctx, []int{host}, others))
 	at, _ := s.kill(lost)
 	s.Load.Resume()
-	s.soon("taken over", at, 2*time.Second, func() error {
+	s.expectWithin("taken over", at, 2*time.Second, func() error {
 		if held := s.held(lost, s.cluster.Nodes[others[0]]); len(held) > 0 {
 			return fmt.Errorf("%s still holds %d keys", lost.Name, len(held))
 		}
@@ -39,27 +39,27 @@ func loseMachine(s *Stage) {
 	s.sleep(time.Second)
 }
 
-func quickRestart(s *Stage) {
-	s.begin()
+func quickRestart(s *Harness) {
+	s.warmUp()
 	s.idle()
 	n := s.node(1)
 	at, _ := s.kill(n)
 	s.restart(n)
 	gone := s.Load.Now() - at
-	s.row.note(gone <= 200*time.Millisecond, "started after %v", gone.Round(time.Millisecond))
+	s.row.check(gone <= 200*time.Millisecond, "started after %v", gone.Round(time.Millisecond))
 	s.Load.Resume()
-	s.row.note(true, "ready after %s", seconds(s.serve(n)))
+	s.row.check(true, "ready after %s", seconds(s.serve(n)))
 	s.agree()
 	s.rest(3, 2)
 }
 
 // unacknowledged returns the longest time for which an admitted hit may be in no replica. Changes are sent every 50 ms, and the acknowledgement takes a moment. A higher --patience lengthens both. So does distance, because a change waits for the acknowledgement of the previous message. It cannot be observed more precisely from outside.
-func (s *Stage) unacknowledged() time.Duration {
+func (s *Harness) unacknowledged() time.Duration {
 	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
 }
 
-func killLoad(s *Stage, nodes ...*proc.Node) {
-	s.begin()
+func killLoad(s *Harness, nodes ...*proc.Node) {
+	s.warmUp()
 	held := map[int]bool{}
 	for _, n := range nodes {
 		maps.Copy(held, s.held(n, n))
@@ -72,17 +72,17 @@ func killLoad(s *Stage, nodes ...*proc.Node) {
 	s.later(func() {
 		s.row.Bounds.Over = s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Under = max(1, s.Load.InFlight(from, till))
-		s.row.note(true, "%d keys held there; over is bounded by what was admitted on them in the last %v", len(held), s.unacknowledged())
+		s.row.check(true, "%d keys held there; over is bounded by what was admitted on them in the last %v", len(held), s.unacknowledged())
 	})
 	s.agree()
 }
 
-func joinKill(s *Stage) {
-	s.begin()
+func joinKill(s *Harness) {
+	s.warmUp()
 	// The victim has the most replicas, and loses some of them to the new node.
-	victim := s.most(try.Get(s.explain(s.node(0))), func(e explanation) string { return e.Backup })
+	victim := s.mostNamed(try.Get(s.explain(s.node(0))), func(e explanation) string { return e.Backup })
 	took := s.serve(try.Get(s.cluster.Add()))
-	s.row.note(took <= 5*time.Second, "ready after %s", seconds(took))
+	s.row.check(took <= 5*time.Second, "ready after %s", seconds(took))
 	s.agree()
 	s.settle()
 	s.idle()
@@ -92,8 +92,8 @@ func joinKill(s *Stage) {
 	s.sleep(2 * time.Second)
 }
 
-func twoKills(s *Stage) {
-	s.begin()
+func twoKills(s *Harness) {
+	s.warmUp()
 	s.finish()
 	s.settle()
 	first := s.node(1)
@@ -109,15 +109,15 @@ func twoKills(s *Stage) {
 			inherited = append(inherited, e)
 		}
 	}
-	second := s.most(inherited, func(e explanation) string { return e.Holder })
-	s.row.note(len(inherited) > 0, "%d keys of %s, then of %s", len(inherited), first.Name, second.Name)
+	second := s.mostNamed(inherited, func(e explanation) string { return e.Holder })
+	s.row.check(len(inherited) > 0, "%d keys of %s, then of %s", len(inherited), first.Name, second.Name)
 	s.kill(second)
 	s.agree()
 	s.sleep(2 * time.Second)
 }
 
 // mostNamed returns the running node that is named most often.
-func (s *Stage) most(all []explanation, name func(explanation) string) *proc.Node {
+func (s *Harness) mostNamed(all []explanation, name func(explanation) string) *proc.Node {
 	count := map[string]int{}
 	for _, e := range all {
 		count[name(e)]++
@@ -135,8 +135,8 @@ func (s *Stage) most(all []explanation, name func(explanation) string) *proc.Nod
 // Members that stall and then continue unaware, as after SIGSTOP, a VM migration or CPU starvation.
 
 // briefPauses pauses nodes while they have batches in flight.
-func stumble(s *Stage) {
-	s.begin()
+func briefPauses(s *Harness) {
+	s.warmUp()
 	stops := 0
 	for ends := s.Load.Now() + s.Of(span(20, 6)); s.Load.Now() < ends; stops++ {
 		n := s.node(stops % 3)
@@ -146,12 +146,12 @@ func stumble(s *Stage) {
 		s.sleep(100 * time.Millisecond)
 	}
 	s.row.Bounds.Under = 0
-	s.row.note(true, "%d stops", stops)
+	s.row.check(true, "%d stops", stops)
 	s.sleep(2 * time.Second)
 }
 
-func pause(s *Stage, d time.Duration) {
-	s.begin()
+func pause(s *Harness, d time.Duration) {
+	s.warmUp()
 	n := s.node(1)
 	held := s.held(n, s.node(2))
 	s.Step(fmt.Sprintf("%s is paused for %v", n.Name, d))
@@ -166,9 +166,9 @@ func pause(s *Stage, d time.Duration) {
 		flying, late := s.Load.InFlight(from, till), s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Over = flying + late
 		s.row.Bounds.Under = max(1, flying)
-		s.row.note(true, "%d in flight, %d admitted on its %d keys in its last %v", flying, late, len(held), s.unacknowledged())
+		s.row.check(true, "%d in flight, %d admitted on its %d keys in its last %v", flying, late, len(held), s.unacknowledged())
 	})
-	s.holders(back, 5*time.Second)
+	s.awaitHolders(back, 5*time.Second)
 	s.agree()
 	s.sleep(2 * time.Second)
 }

@@ -13,16 +13,16 @@ import (
 
 // Planned membership changes. No hit may be lost and no check may fail.
 
-func calm(s *Stage) {
+func calm(s *Harness) {
 	s.row.Bounds.Under = 0
 	s.rest(5, 2)
 }
 
-func joinLeave(s *Stage) {
+func joinLeave(s *Harness) {
 	s.rest(3, 2)
 	a, b := try.Get(s.cluster.Add()), try.Get(s.cluster.Add())
 	took := s.serve(a, b)
-	s.row.note(took <= 5*time.Second, "ready after %s", seconds(took))
+	s.row.check(took <= 5*time.Second, "ready after %s", seconds(took))
 	s.agree()
 	s.rest(4, 2)
 	s.leave(a, b)
@@ -30,12 +30,12 @@ func joinLeave(s *Stage) {
 	s.rest(3, 1)
 }
 
-func rolling(s *Stage) {
+func rolling(s *Harness) {
 	s.restartAll(func(n *proc.Node) { s.leave(n) }, func(n *proc.Node) { s.serve(n) })
 }
 
 // restartAll restarts one node after the other. stop ends a node, and ready waits until it is back.
-func (s *Stage) restartAll(stop, ready func(n *proc.Node)) {
+func (s *Harness) restartAll(stop, ready func(n *proc.Node)) {
 	s.sleep(2 * time.Second)
 	for i := range s.row.Nodes {
 		n := s.node(i)
@@ -47,7 +47,7 @@ func (s *Stage) restartAll(stop, ready func(n *proc.Node)) {
 	}
 }
 
-func data(s *Stage) {
+func data(s *Harness) {
 	s.row.Bounds.Unjudged = true // no node runs for a while
 	s.rest(5, 3)
 	s.Load.Pause()
@@ -55,7 +55,7 @@ func data(s *Stage) {
 	for _, n := range s.cluster.Nodes {
 		s.restart(n)
 	}
-	s.row.note(true, "ready again after %s", seconds(s.serve(s.cluster.Nodes...)))
+	s.row.check(true, "ready again after %s", seconds(s.serve(s.cluster.Nodes...)))
 	s.agree()
 	s.Load.Resume()
 	s.rest(3, 1)
@@ -64,14 +64,14 @@ func data(s *Stage) {
 // Deploys in which callers keep sending to the stopping node, as behind a load balancer that notices late, or never, that the node is not ready.
 
 // probeDelay is how long after SIGTERM a load balancer that polls /readyz still sends traffic to a node.
-const hearing = 2 * time.Second
+const probeDelay = 2 * time.Second
 
-func rollingLate(s *Stage) {
-	s.Load.Brief()
+func rollingLate(s *Harness) {
+	s.Load.UseShortConnections()
 	s.restartAll(func(n *proc.Node) {
 		stopped := make(chan error, 1)
 		go func() { stopped <- n.Stop(proc.StopTimeout) }()
-		s.sleep(hearing)
+		s.sleep(probeDelay)
 		s.Load.Avoid(n.Name)
 		try.To(<-stopped)
 	}, func(n *proc.Node) { s.serve(n) })
@@ -82,7 +82,7 @@ const nginxRate = 300
 
 var nginxKeeps = regexp.MustCompile(` *keepalive .*\n`)
 
-func rollingNginx(s *Stage) {
+func rollingNginx(s *Harness) {
 	s.Load.Pause() // until nginx is there
 	app := try.Get(proc.FreeAddr())
 	nginx, addr, err := s.group.StartNginx(s.ctx, "nginx", app, s.cluster.Checks(), func(site string) string {
@@ -110,7 +110,7 @@ func rollingNginx(s *Stage) {
 		s.Load.Up(n.Name, n.Checks())
 	}
 	if log, e := os.ReadFile(nginx.Log); e == nil {
-		s.row.note(true, "nginx was refused %d times, and asked another node", strings.Count(string(log), "Connection refused"))
+		s.row.check(true, "nginx was refused %d times, and asked another node", strings.Count(string(log), "Connection refused"))
 	}
 	try.To(err)
 }

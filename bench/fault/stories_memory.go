@@ -19,7 +19,7 @@ var errCountsOnly = errors.New("this build of stint knows no such limits")
 const comesIntoUse = 8 * time.Second
 
 // newModeledKeys creates the keys of these scenarios. It fails if the nodes do not support their limits.
-func (s *Stage) newMemories(name string) {
+func (s *Harness) newMemories(name string) {
 	for _, kind := range memoryKinds {
 		if _, err := proc.Check(s.ctx, s.cluster.Nodes[0].Checks(), wire.Check{Key: "known", Limits: []string{kind.limit}, Hits: new(int64)}); err != nil {
 			try.To(s.ctx.Err())
@@ -36,13 +36,13 @@ func (s *Stage) newMemories(name string) {
 					wrong += k.memory.account.over + k.memory.account.under
 				}
 			}
-			s.row.note(wrong == 0 && answers > 0, "%s: %d of %d answers right", kind.name, answers-wrong, answers)
+			s.row.check(wrong == 0 && answers > 0, "%s: %d of %d answers right", kind.name, answers-wrong, answers)
 		}
 	})
 }
 
-func memoryKill(s *Stage) {
-	s.begin()
+func memoryKill(s *Harness) {
+	s.warmUp()
 	s.rest(4, 3)
 	n := s.node(1)
 	held := s.held(n, s.node(2))
@@ -51,31 +51,31 @@ func memoryKill(s *Stage) {
 	lost := s.unacknowledged()
 	forgotten := 0
 	for _, k := range s.Keys {
-		if held[k.At] && k.memory.loses(at-lost) {
+		if held[k.Index] && k.memory.loses(at-lost) {
 			forgotten++
 		}
 	}
-	s.row.note(len(held) > 0, "%d keys held there, %d of them changed in the last %v", len(held), forgotten, lost)
+	s.row.check(len(held) > 0, "%d keys held there, %d of them changed in the last %v", len(held), forgotten, lost)
 	s.Load.Resume()
 	s.agree()
 	s.rest(14, 10)
 }
 
-func memoryJoin(s *Stage) {
-	s.begin()
+func memoryJoin(s *Harness) {
+	s.warmUp()
 	n := try.Get(s.cluster.Add())
 	s.serve(n)
 	s.agree()
 	s.rest(5, 4)
 	s.settle()
-	s.row.note(true, "%d keys moved there", len(s.held(n, n)))
+	s.row.check(true, "%d keys moved there", len(s.held(n, n)))
 	s.leave(n)
 	s.agree()
 	s.rest(10, 7)
 }
 
-func memorySplit(s *Stage) {
-	s.begin()
+func memorySplit(s *Harness) {
+	s.warmUp()
 	s.rest(4, 3)
 	alone := s.Run % 3
 	others := []int{(alone + 1) % 3, (alone + 2) % 3}
@@ -110,13 +110,13 @@ func memorySplit(s *Stage) {
 	healed := s.Load.Now()
 	try.To(s.Net.Heal(s.ctx))
 	s.agree()
-	s.holders(healed, 15*time.Second)
+	s.awaitHolders(healed, 15*time.Second)
 	s.settle()
 	for _, k := range s.Keys {
 		k.memory.meets()
 	}
 	s.Load.target(name).side = 0
-	s.row.note(copied > 0, "both sides knew %d of %d keys", copied, len(s.Keys))
+	s.row.check(copied > 0, "both sides knew %d of %d keys", copied, len(s.Keys))
 	s.Load.Resume()
 	s.rest(10, 8)
 }

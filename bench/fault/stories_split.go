@@ -12,8 +12,8 @@ import (
 
 // A link between two members fails, while all others reach both.
 
-func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
-	s.begin()
+func link(s *Harness, cut func(ctx context.Context, from, to []int) error) {
+	s.warmUp()
 	a, b := s.Run%3, (s.Run+1)%3
 	s.Step(fmt.Sprintf("n%d cannot reach n%d", a, b))
 	try.To(cut(s.ctx, []int{a}, []int{b}))
@@ -25,7 +25,7 @@ func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
 			rings[try.Get(n.View(s.ctx)).Ring] = true
 		}
 	}
-	s.row.note(len(rings) == 1, "%d ring throughout", len(rings))
+	s.row.check(len(rings) == 1, "%d ring throughout", len(rings))
 	try.To(s.Net.Heal(s.ctx))
 	s.agree()
 	s.sleep(2 * time.Second)
@@ -33,8 +33,8 @@ func link(s *Stage, cut func(ctx context.Context, from, to []int) error) {
 
 // Network partitions into two and three nodes. Both sides continue, each with the full limit or with its share. When the partition heals, the counts of both sides are added.
 
-func split(s *Stage, d time.Duration, share bool) {
-	s.begin()
+func split(s *Harness, d time.Duration, share bool) {
+	s.warmUp()
 	// n0, which the others have joined, is on another side in every second run.
 	two, three := []int{0, 1}, []int{2, 3, 4}
 	if s.Run%2 == 1 {
@@ -46,7 +46,7 @@ func split(s *Stage, d time.Duration, share bool) {
 	cut := s.Load.Now()
 	if share {
 		s.sleep(time.Second)
-		s.fresh()
+		s.useFreshKeys()
 	}
 	s.sleep(d - (s.Load.Now() - cut))
 	healed := s.Load.Now()
@@ -54,8 +54,8 @@ func split(s *Stage, d time.Duration, share bool) {
 	const within = 15 * time.Second
 	s.agree()
 	took := s.Load.Now() - healed
-	s.row.note(took <= within, "one ring after %s", seconds(took))
-	s.holders(healed, within)
+	s.row.check(took <= within, "one ring after %s", seconds(took))
+	s.awaitHolders(healed, within)
 	merged := s.Load.Now()
 	s.later(func() { s.row.Bounds.Under = max(1, s.Load.InFlight(cutting, cut)) })
 	if !share {
@@ -63,7 +63,7 @@ func split(s *Stage, d time.Duration, share bool) {
 		keys := s.Keys
 		s.later(func() {
 			now := s.Load.OverAt(keys, forever)
-			s.row.note(now == s.Load.OverAt(keys, merged), "%d over at the heal, %d when merged, %d in the end", s.Load.OverAt(keys, healed), s.Load.OverAt(keys, merged), now)
+			s.row.check(now == s.Load.OverAt(keys, merged), "%d over at the heal, %d when merged, %d in the end", s.Load.OverAt(keys, healed), s.Load.OverAt(keys, merged), now)
 		})
 	}
 	s.sleep(3 * time.Second)
@@ -73,15 +73,15 @@ func split(s *Stage, d time.Duration, share bool) {
 
 const (
 	// aloneAfter is when a node must have started alone: it tries its seeds for 15 s, and then needs some time to become ready.
-	aloneAfter = 15*time.Second + reached
+	aloneAfter = 15*time.Second + readyWithin
 	// maxUndecidedLatency bounds the median latency at a node that cannot decide. It is far below the timeout of a check.
-	atOnce = 50 * time.Millisecond
+	maxUndecidedLatency = 50 * time.Millisecond
 )
 
 // seedsAway kills one of three nodes, cuts its links, and starts it again. After d it heals the
 // links. Then all nodes must agree on one ring.
-func seedsAway(s *Stage, d time.Duration) {
-	s.begin()
+func seedsAway(s *Harness, d time.Duration) {
+	s.warmUp()
 	s.idle()
 	host := (1 + s.Run) % s.row.Nodes
 	n, others := s.cluster.Nodes[host], []int{(host + 1) % 3, (host + 2) % 3}
@@ -90,12 +90,12 @@ func seedsAway(s *Stage, d time.Duration) {
 	s.Load.Resume()
 	if s.mode == "share" {
 		s.sleep(time.Second)
-		s.fresh()
+		s.useFreshKeys()
 	}
 	began := s.Load.Now()
 	s.startAlone(n, s.Net.Hosts[others[0]].IP)
 	if d > aloneAfter {
-		s.beginsAlone(n, began)
+		s.awaitReadyAlone(n, began)
 		if s.mode == "full" {
 			s.row.Bounds.OverLimits = 1
 		}
@@ -104,8 +104,8 @@ func seedsAway(s *Stage, d time.Duration) {
 	healed := s.Load.Now()
 	try.To(s.Net.Heal(s.ctx))
 	s.agree()
-	s.row.note(true, "one ring %s after healing", seconds(s.Load.Now()-healed))
-	s.missNobody()
+	s.row.check(true, "one ring %s after healing", seconds(s.Load.Now()-healed))
+	s.awaitAllMembers()
 	if d <= aloneAfter || s.mode == "deny" {
 		s.Load.Excuse(n.Name, began, s.Load.Now()+time.Second) // until now the node could not decide
 	}
@@ -113,17 +113,17 @@ func seedsAway(s *Stage, d time.Duration) {
 }
 
 // seedsGone kills both nodes of a cluster, and starts only one of them again.
-func seedsGone(s *Stage) {
+func seedsGone(s *Harness) {
 	s.sleep(time.Second)
 	s.Load.Pause()
 	n, other := s.node(0), s.node(1)
 	s.kill(n)
 	s.kill(other)
-	s.fresh() // the counts are gone with both nodes, so the load uses new keys
+	s.useFreshKeys() // the counts are gone with both nodes, so the load uses new keys
 	s.Load.Resume()
 	began := s.Load.Now()
 	s.startAlone(n, other.Gossip())
-	s.beginsAlone(n, began)
+	s.awaitReadyAlone(n, began)
 	// The node reaches one of two members: itself. That is no majority. So with `share` it grants
 	// half of each limit, and with `deny` nothing.
 	for _, k := range s.Keys {
@@ -137,7 +137,7 @@ func seedsGone(s *Stage) {
 
 // oneName starts a second node with the name of the first one, while the two cannot reach each
 // other. When they can, one of them must end or stop being ready.
-func oneName(s *Stage) {
+func oneName(s *Harness) {
 	s.sleep(time.Second)
 	s.finish()
 	try.To(s.Net.CutBoth(s.ctx, []int{0}, []int{1}))
@@ -146,7 +146,7 @@ func oneName(s *Stage) {
 	try.To(other.Listening(s.ctx, other.Checks()))
 	s.Load.Up(other.Name, other.Checks())
 	s.Load.Resume()
-	s.beginsAlone(other, began)
+	s.awaitReadyAlone(other, began)
 	if s.mode != "deny" {
 		s.row.Bounds.OverLimits = 1 // each side may grant the whole limit
 	}
@@ -172,32 +172,32 @@ func oneName(s *Stage) {
 	if s.mode == "deny" {
 		s.Load.Excuse(other.Name, began, met) // it reached only half of the cluster, so it could not decide
 	}
-	s.row.note(true, "%s ended %s after they met", loser.Name, seconds(met-healed))
+	s.row.check(true, "%s ended %s after they met", loser.Name, seconds(met-healed))
 	keys := s.Keys
 	s.later(func() {
 		late := s.Load.OverAt(keys, forever) - s.Load.OverAt(keys, met+time.Second)
-		s.row.note(late == 0, "%d over later", late)
+		s.row.check(late == 0, "%d over later", late)
 	})
 	s.sleep(5 * time.Second)
 }
 
 // startAlone starts a node that reaches none of its seeds, and sends it checks immediately. The node must name its seed's address in /readyz and in its log.
-func (s *Stage) startAlone(n *proc.Node, seed string) {
+func (s *Harness) startAlone(n *proc.Node, seed string) {
 	s.restart(n)
 	try.To(n.Listening(s.ctx, n.Checks()))
 	s.Load.Up(n.Name, n.Checks())
 	from := s.Load.Now()
-	s.outside(outsider{Node: n, says: seed, cause: "seeds"}, 0, 4*time.Second)
+	s.watchIsolated(isolatedNode{Node: n, mentions: seed, cause: "seeds"}, 0, 4*time.Second)
 	till := s.Load.Now()
 	s.later(func() {
-		wait := s.Load.Median(s.Load.target(n.Name).at, from, till)
-		s.row.note(wait <= atOnce, "it answers after %v while it waits", wait.Round(100*time.Microsecond))
+		wait := s.Load.Median(s.Load.target(n.Name).index, from, till)
+		s.row.check(wait <= maxUndecidedLatency, "it answers after %v while it waits", wait.Round(100*time.Microsecond))
 	})
 }
 
 // awaitReadyAlone waits until a node is ready although no seed has responded. started is its start time on the load's clock. Checks that failed until then are excused.
-func (s *Stage) beginsAlone(n *proc.Node, started time.Duration) {
-	if err := s.soon("ready alone", started, aloneAfter, func() error { return n.Ready(s.ctx) }); err != nil {
+func (s *Harness) awaitReadyAlone(n *proc.Node, started time.Duration) {
+	if err := s.expectWithin("ready alone", started, aloneAfter, func() error { return n.Ready(s.ctx) }); err != nil {
 		s.undecided = len(s.cluster.Running()) == 1
 		try.To(err)
 	}

@@ -14,81 +14,81 @@ import (
 // A new node reaches the others, but they cannot reach it, because of a wrong --advertise or a firewall. All keys are exhausted beforehand. The new node gets checks like any other, and must not admit those hits again.
 
 // An obstacle is the reason why a new node is unreachable.
-type hindrance struct {
+type obstacle struct {
 	name, about string
 	nodes       int // initial nodes; 0 means three
-	wall        Firewall
+	firewall    Firewall
 	// wrongAdvertise is true if the node advertises an address that no host has.
-	astray bool
-	port   int // offset of the blocked port from the base port; 0 means all ports
+	wrongAdvertise bool
+	port           int // offset of the blocked port from the base port; 0 means all ports
 	// partial is true if messages still reach the node, so it may become ready and only has to warn.
-	halfway bool
+	partial bool
 	// outbound is true if the node cannot reach the others' peer ports, so it can only report that it cannot decide.
-	mute bool
+	outbound bool
 }
 
 // Offsets of ports from a node's base port.
 const peers, gossip = 1, 2
 
-func hindrances() []hindrance {
+func obstacles() []obstacle {
 	in := func(rules ...string) Firewall { return Firewall{In: rules} }
-	return []hindrance{
-		{name: "address", about: "--advertise names an address that nobody has", astray: true},
-		{name: "peers", about: "its firewall drops what comes to the peers' port", wall: in("tcp dport 7071 drop"), port: peers},
-		{name: "refused", about: "its firewall refuses connections to the peers' port", wall: in("tcp dport 7071 reject with tcp reset"), port: peers},
-		{name: "alone", about: "the same as unreached-peers, of a cluster of one", nodes: 1, wall: in("tcp dport 7071 drop"), port: peers},
-		{name: "gossip", about: "its firewall drops what comes to the gossip port", wall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
-		{name: "gossip-tcp", about: "the same for TCP alone; it may become ready", wall: in("tcp dport 7072 drop"), port: gossip, halfway: true},
-		{name: "gossip-udp", about: "the same for UDP alone; it may become ready", wall: in("udp dport 7072 drop"), port: gossip, halfway: true},
-		{name: "late", about: "its firewall lets in only what answers it, for 10 s", wall: in("ct state established,related accept", "drop")},
+	return []obstacle{
+		{name: "address", about: "--advertise names an address that nobody has", wrongAdvertise: true},
+		{name: "peers", about: "its firewall drops what comes to the peers' port", firewall: in("tcp dport 7071 drop"), port: peers},
+		{name: "refused", about: "its firewall refuses connections to the peers' port", firewall: in("tcp dport 7071 reject with tcp reset"), port: peers},
+		{name: "alone", about: "the same as unreached-peers, of a cluster of one", nodes: 1, firewall: in("tcp dport 7071 drop"), port: peers},
+		{name: "gossip", about: "its firewall drops what comes to the gossip port", firewall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
+		{name: "gossip-tcp", about: "the same for TCP alone; it may become ready", firewall: in("tcp dport 7072 drop"), port: gossip, partial: true},
+		{name: "gossip-udp", about: "the same for UDP alone; it may become ready", firewall: in("udp dport 7072 drop"), port: gossip, partial: true},
+		{name: "late", about: "its firewall lets in only what answers it, for 10 s", firewall: in("ct state established,related accept", "drop")},
 		{
-			name: "outgoing", about: "it reaches no peers' port, though the others reach its own", wall: Firewall{Out: []string{"tcp dport 7071 drop"}},
-			port: peers, mute: true,
+			name: "outgoing", about: "it reaches no peers' port, though the others reach its own", firewall: Firewall{Out: []string{"tcp dport 7071 drop"}},
+			port: peers, outbound: true,
 		},
 	}
 }
 
 const (
 	// joinGrace is how long a new node may fail checks, until it learns of a member that decides.
-	settling = 2 * time.Second
+	joinGrace = 2 * time.Second
 	// readyWithin is how soon a node must be ready once it is reachable.
-	reached = 10 * time.Second
+	readyWithin = 10 * time.Second
 )
 
-func unreached(s *Stage, h hindrance) {
+func unreached(s *Harness, h obstacle) {
 	s.sleep(2 * time.Second)
 	s.finish()
 	host := s.row.Nodes
-	try.To(s.Net.Fit(s.ctx, host, h.wall))
+	try.To(s.Net.SetFirewall(s.ctx, host, h.firewall))
 	at := s.Net.Hosts[host].IP
 	var flags []string
-	if h.astray {
-		at = s.Net.Nobody()
+	if h.wrongAdvertise {
+		at = s.Net.UnusedAddress()
 		flags = []string{"--bind", "0.0.0.0", "--advertise", at}
 	}
 	port := ":" + strconv.Itoa(hostPort+h.port)
-	o := outsider{says: at, cause: "unreachable", halfway: h.halfway}
+	o := isolatedNode{mentions: at, cause: "unreachable", partial: h.partial}
 	switch {
-	case h.mute: // it may name any of the others
-		o.says, o.cause = port, ""
+	case h.outbound: // it may name any of the others
+		o.mentions, o.cause = port, ""
 		s.row.Bounds.Unjudged = true
 	case h.port != 0:
-		o.says += port
+		o.mentions += port
 	}
 	n := try.Get(s.cluster.Add(flags...))
 	try.To(n.Listening(s.ctx, n.Checks()))
 	s.Load.Up(n.Name, n.Checks())
-	s.Load.Excuse(n.Name, s.Load.Now(), s.Load.Now()+settling)
+	s.Load.Excuse(n.Name, s.Load.Now(), s.Load.Now()+joinGrace)
 	// The row also covers an equal number of unused keys.
 	fresh := s.newKeys("fresh")
 	s.Keys = append(s.Keys, fresh...)
 	s.Load.Use(s.Keys)
 	s.Load.Resume()
 	o.Node = n
-	s.outside(o, 0, s.Of(span(12, 10)))
-	s.whole(n, fresh)
-	try.To(s.Net.Fit(s.ctx, host, Firewall{}))
-	if h.astray {
+	s.watchIsolated(o, 0, s.Of(span(12, 10)))
+	s.checkFullLimits(n, fresh)
+	try.To(s.Net.SetFirewall(s.ctx, host, Firewall{}))
+	if h.wrongAdvertise {
 		try.To(s.Net.AddAddress(s.ctx, host, at))
 	}
 	s.becomesReady(n)
@@ -96,29 +96,29 @@ func unreached(s *Stage, h hindrance) {
 }
 
 // closedLater blocks the peer port of a serving member. It must release its partitions, and the others must take them over soon.
-func closedLater(s *Stage) {
-	s.begin()
+func closedLater(s *Harness) {
+	s.warmUp()
 	host := (1 + s.Run) % s.row.Nodes
 	n := s.cluster.Nodes[host]
 	s.Step("nobody reaches " + n.Name)
-	try.To(s.Net.Fit(s.ctx, host, Firewall{In: []string{"tcp dport 7071 drop"}}))
-	s.outside(outsider{Node: n, says: n.Peers(), cause: "unreachable"}, reached, s.Of(span(20, 15)))
-	try.To(s.Net.Fit(s.ctx, host, Firewall{}))
+	try.To(s.Net.SetFirewall(s.ctx, host, Firewall{In: []string{"tcp dport 7071 drop"}}))
+	s.watchIsolated(isolatedNode{Node: n, mentions: n.Peers(), cause: "unreachable"}, readyWithin, s.Of(span(20, 15)))
+	try.To(s.Net.SetFirewall(s.ctx, host, Firewall{}))
 	s.becomesReady(n)
 	s.sleep(3 * time.Second)
 }
 
 // An isolatedNode is unreachable for the others, or cannot reach them.
-type outsider struct {
+type isolatedNode struct {
 	*proc.Node
-	says  string // what /readyz and the log must name
-	cause string // the label of stint_not_ready; "" is any
+	mentions string // what /readyz and the log must name
+	cause    string // the label of stint_not_ready; "" is any
 	// partial: see obstacle.
-	halfway bool
+	partial bool
 }
 
 // watchIsolated polls an isolated node for d. It must not be ready after grace, and must report why in /readyz, in its log and in a metric.
-func (s *Stage) outside(o outsider, grace, d time.Duration) {
+func (s *Harness) watchIsolated(o isolatedNode, grace, d time.Duration) {
 	from := s.Load.Now()
 	ready, page := time.Duration(-1), ""
 	for s.Load.Now()-from < d {
@@ -132,21 +132,21 @@ func (s *Stage) outside(o outsider, grace, d time.Duration) {
 			ready = now
 		}
 	}
-	s.row.failIf(!warned(o.Node, o.says), "no warning in its log names %s", o.says)
-	if o.halfway {
+	s.row.failIf(!warned(o.Node, o.mentions), "no warning in its log names %s", o.mentions)
+	if o.partial {
 		return
 	}
 	if ready >= 0 {
 		s.row.fail("ready after %s, though it is cut off", seconds(ready))
 		return
 	}
-	s.row.failIf(!strings.Contains(page, o.says), "/readyz does not name %s: %.300q", o.says, page)
+	s.row.failIf(!strings.Contains(page, o.mentions), "/readyz does not name %s: %.300q", o.mentions, page)
 	why := `stint_not_ready{cause="` + o.cause + `"}`
 	s.row.failIf(o.cause != "" && try.Get(o.Metrics(s.ctx))[why] != 1, "no %s in its metrics", why)
 }
 
 // checkFullLimits checks that the serving nodes admit the full limit of some keys while another node is isolated. A node that is not a member gets no share of a limit.
-func (s *Stage) whole(outside *proc.Node, keys []*Key) {
+func (s *Harness) checkFullLimits(outside *proc.Node, keys []*Key) {
 	s.Load.Avoid(outside.Name)
 	s.finish()
 	by := s.Load.Now()
@@ -160,9 +160,9 @@ func (s *Stage) whole(outside *proc.Node, keys []*Key) {
 }
 
 // becomesReady waits for a node that has just become reachable.
-func (s *Stage) becomesReady(n *proc.Node) {
+func (s *Harness) becomesReady(n *proc.Node) {
 	if n.Ready(s.ctx) != nil { // otherwise it was ready all along
-		if err := s.soon("ready again", s.Load.Now(), reached, func() error { return n.Ready(s.ctx) }); err != nil {
+		if err := s.expectWithin("ready again", s.Load.Now(), readyWithin, func() error { return n.Ready(s.ctx) }); err != nil {
 			s.Load.Avoid(n.Name) // keep it out of Finish
 			return
 		}

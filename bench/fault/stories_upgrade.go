@@ -23,20 +23,20 @@ import (
 
 // Clusters with two builds: the released one (proc.Released) and the one under test. A rolling upgrade or a rollback runs both for a while. Each intermediate state is held until all replicas are complete.
 
-func upgrade(s *Stage) {
-	s.steer()
+func upgrade(s *Harness) {
+	s.setOverrides()
 	s.replaceAll(s.Binary)
-	s.changeSecret()
+	s.rotateSecret()
 }
 
-func upgradeData(s *Stage) {
+func upgradeData(s *Harness) {
 	for _, n := range s.cluster.Nodes {
 		n.Binary = s.Binary
 	}
 	data(s)
 }
 
-func (s *Stage) replaceAll(binary string) {
+func (s *Harness) replaceAll(binary string) {
 	s.sleep(2 * time.Second)
 	for i := range s.row.Nodes {
 		s.replace(s.node(i), binary)
@@ -45,21 +45,21 @@ func (s *Stage) replaceAll(binary string) {
 }
 
 // replace restarts a node with another build, under load.
-func (s *Stage) replace(n *proc.Node, binary string) {
+func (s *Harness) replace(n *proc.Node, binary string) {
 	s.leave(n)
 	n.Binary = binary
 	s.restart(n)
 	s.serve(n)
 	s.agree()
 	if s.hook != nil {
-		s.obeyed()
+		s.checkOverrides()
 	}
 	s.settle()
 }
 
 // killMixed kills one node of each build, whose replicas the other build has.
-func killMixed(s *Stage) {
-	s.begin()
+func killMixed(s *Harness) {
+	s.warmUp()
 	s.replace(s.node(0), s.Binary)
 	s.replace(s.node(1), s.Binary)
 	for _, i := range []int{0, 2} {
@@ -75,9 +75,9 @@ func killMixed(s *Stage) {
 // State other than counters: an override, a block, webhook events and secrets. The scenario checks that it stays active on all nodes.
 
 // prepareOperatorState gives the nodes a webhook for denied keys, and each its own secret files.
-func steered(s *Stage) {
+func prepareOperatorState(s *Harness) {
 	s.hook = newWebhook()
-	s.later(s.noticed)
+	s.later(s.awaitEvents)
 	s.withPolicy(fmt.Sprintf("notify: [{ url: %q, at: [denied] }]\n", s.hook.URL))
 	for i := range s.row.Nodes {
 		s.writeSecrets("n"+strconv.Itoa(i), firstSecret, "")
@@ -89,33 +89,33 @@ func steered(s *Stage) {
 type webhook struct {
 	*httptest.Server
 
-	mu      sync.Mutex
-	notices map[string]int // count by key
+	mu     sync.Mutex
+	events map[string]int // count by key
 }
 
 func newWebhook() *webhook {
-	w := &webhook{notices: map[string]int{}}
+	w := &webhook{events: map[string]int{}}
 	w.Server = httptest.NewServer(http.HandlerFunc(w.take))
 	return w
 }
 
 func (w *webhook) take(rw http.ResponseWriter, r *http.Request) {
-	var notice struct{ Data struct{ Key string } }
-	if err := json.NewDecoder(io.LimitReader(r.Body, 1<<20)).Decode(&notice); err != nil {
+	var event struct{ Data struct{ Key string } }
+	if err := json.NewDecoder(io.LimitReader(r.Body, 1<<20)).Decode(&event); err != nil {
 		http.Error(rw, err.Error(), http.StatusBadRequest)
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.notices[notice.Data.Key]++
+	w.events[event.Data.Key]++
 }
 
 // verify returns an error unless there was exactly one event for each key.
-func (w *webhook) told(keys []*Key) error {
+func (w *webhook) verify(keys []*Key) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, k := range keys {
-		if n := w.notices[k.counted()]; n != 1 {
+		if n := w.events[k.storedName()]; n != 1 {
 			return fmt.Errorf("%d notices that %s was denied", n, k.Name)
 		}
 	}
@@ -123,37 +123,37 @@ func (w *webhook) told(keys []*Key) error {
 }
 
 // awaitEvents waits until the webhook has one event for each key, since all keys are exhausted.
-func (s *Stage) noticed() {
-	if err := s.within(15*time.Second, func() error { return s.hook.told(s.Keys) }); err != nil {
+func (s *Harness) awaitEvents() {
+	if err := s.within(15*time.Second, func() error { return s.hook.verify(s.Keys) }); err != nil {
 		s.row.fail("%v", err)
 		return
 	}
-	s.row.note(true, "overrides, a block and %d notices in force", len(s.Keys))
+	s.row.check(true, "overrides, a block and %d notices in force", len(s.Keys))
 }
 
 const (
 	favoured = "favoured" // has overrideLimit instead of the policy's limit
 	banned   = "banned"
 
-	steeredLimit = 17
+	overrideLimit = 17
 )
 
 // setOverrides overrides one caller's limit, and blocks another caller.
-func (s *Stage) steer() {
+func (s *Harness) setOverrides() {
 	admin := "http://" + s.node(0).Admin()
-	limits := []string{fmt.Sprint(steeredLimit, "/1h")}
+	limits := []string{fmt.Sprint(overrideLimit, "/1h")}
 	try.To(proc.Call(s.ctx, http.MethodPut, admin+"/v1/overrides", map[string]any{"key": "caller=" + favoured, "limits": limits}, nil))
 	try.To(proc.Call(s.ctx, http.MethodPut, admin+"/v1/blocks", map[string]any{"key": "caller=" + banned}, nil))
 }
 
 // checkOverrides fails the row if a node does not enforce what setOverrides set, or cannot parse the others' messages.
-func (s *Stage) obeyed() {
+func (s *Harness) checkOverrides() {
 	of := func(caller string) map[string]string {
 		return map[string]string{"method": "GET", "path": "/0", "caller": caller}
 	}
 	for _, n := range s.cluster.Running() {
-		said, err := proc.Check(s.ctx, n.Checks(), wire.Check{Attributes: of(favoured), Hits: new(int64)}, wire.Check{Attributes: of(banned)})
-		s.row.failIf(err != nil || said[0].Limit != steeredLimit || said[1].Allowed, "%s does not enforce the override and the block: %+v, %v", n.Name, said, err)
+		decisions, err := proc.Check(s.ctx, n.Checks(), wire.Check{Attributes: of(favoured), Hits: new(int64)}, wire.Check{Attributes: of(banned)})
+		s.row.failIf(err != nil || decisions[0].Limit != overrideLimit || decisions[1].Allowed, "%s does not enforce the override and the block: %+v, %v", n.Name, decisions, err)
 		for _, odd := range []string{"understand", "unknown kind", "is incompatible", "unknown message type"} {
 			s.row.failIf(strings.Contains(n.Tail(200), odd), "the log of %s has %q", n.Name, odd)
 		}
@@ -166,13 +166,13 @@ const (
 )
 
 // writeSecrets writes the secret that a node sends with, and the one that it accepts too.
-func (s *Stage) writeSecrets(node, sends, accepts string) {
+func (s *Harness) writeSecrets(node, sends, accepts string) {
 	data := filepath.Join(s.group.Dir, node+"-data")
 	try.To(errors.Join(os.WriteFile(data+".secret", []byte(sends), 0o600), os.WriteFile(data+".accept", []byte(accepts), 0o600)))
 }
 
 // rotateSecret rotates the cluster secret as docs/operating.md describes. Then it restarts a node, which must join with the new secret.
-func (s *Stage) changeSecret() {
+func (s *Harness) rotateSecret() {
 	for i, round := range []struct{ what, sends, accepts string }{
 		{"accept the new secret", firstSecret, nextSecret},
 		{"send with the new secret", nextSecret, firstSecret},

@@ -24,16 +24,16 @@ const unreplicatedUsage = 6 * time.Second
 
 // compareUsage compares the usage report with the hits that the load was allowed. The report must be
 // exact and complete, except that it must name each crash, and may lack what came just before it.
-func (s *Stage) compareUsage() {
+func (s *Harness) compareUsage() {
 	var allowed, unknown, mayBeLost int64
 	for _, r := range s.Load.records {
 		isLate := func(c crash) bool {
 			return s.Load.targets[r.Node].name == c.node && r.Start <= c.at && r.End > c.at-unreplicatedUsage
 		}
 		switch {
-		case r.Said == load.Failed:
+		case r.Reply == load.Failed:
 			unknown += int64(r.Hits)
-		case r.Said == load.Admitted:
+		case r.Reply == load.Admitted:
 			allowed += int64(r.Hits)
 			if slices.ContainsFunc(s.crashes, isLate) {
 				mayBeLost += int64(r.Hits)
@@ -60,10 +60,10 @@ func (s *Stage) compareUsage() {
 	}
 	slices.Sort(crashed)
 	isRight := allowed-mayBeLost <= billed && billed <= allowed+unknown
-	s.row.note(isRight && slices.Equal(slices.Compact(named), crashed), "usage has %d of %d hits, gaps %v", billed, allowed, named)
+	s.row.check(isRight && slices.Equal(slices.Compact(named), crashed), "usage has %d of %d hits, gaps %v", billed, allowed, named)
 }
 
-func replace(s *Stage) {
+func replace(s *Harness) {
 	s.rest(6, 3)
 	for i := range maxJoining {
 		s.serve(try.Get(s.cluster.Add()))
@@ -74,8 +74,8 @@ func replace(s *Stage) {
 	}
 }
 
-func loseDisk(s *Stage) {
-	s.begin()
+func loseDisk(s *Harness) {
+	s.warmUp()
 	s.sleep(unreplicatedUsage) // so that there is more to lose than the bound
 	s.idle()
 	n := s.node(1)

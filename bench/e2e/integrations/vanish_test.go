@@ -87,7 +87,7 @@ func TestMachinesThatVanish(t *testing.T) {
 		if strings.HasPrefix(kind.url, "https") {
 			args = append(args, "--backend-ca", authority.CA())
 		}
-		places := hosts.Places()[firstProxy : secondProxy+1]
+		places := hosts.ClusterHosts()[firstProxy : secondProxy+1]
 		for i := range places {
 			places[i].Port = port
 		}

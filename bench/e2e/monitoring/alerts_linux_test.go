@@ -60,7 +60,7 @@ var alertTrials = map[string]func(*watched){
 	"a firewall blocks the peer port": func(w *watched) {
 		links := w.startApart(3)
 		w.watch(givenUp)
-		w.must(links.Fit(w.Context(), 2, fault.Firewall{In: []string{"tcp dport 7071 drop"}}))
+		w.must(links.SetFirewall(w.Context(), 2, fault.Firewall{In: []string{"tcp dport 7071 drop"}}))
 	},
 	"a node has the wrong cluster secret": func(w *watched) {
 		w.start(1, "--secret-file", kit.TempFile(w.T, "secret", strings.Repeat("secret", 9)))
@@ -212,7 +212,7 @@ func (w *watched) startApart(nodes int, flags ...string) *fault.Net {
 	}
 	w.must(err)
 	w.Cleanup(func() { links.Close() })
-	w.config.Places = links.Places()
+	w.config.Places = links.ClusterHosts()
 	w.start(nodes, flags...)
 	return links
 }
