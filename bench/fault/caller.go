@@ -29,8 +29,8 @@ func (c *caller) run(ctx context.Context) {
 		k, to, last := c.choose()
 		switch {
 		case k == nil || ctx.Err() != nil:
-		case k.memory != nil:
-			c.recall(k, to)
+		case k.model != nil:
+			c.checkModeled(k, to)
 		default:
 			c.exchange(k, k.check(1), to, last)
 		}

@@ -15,8 +15,8 @@ type Key struct {
 	// Index is the key's position among all keys of the load; see Load.NewKeys.
 	Index int
 
-	memory   *memory // nil for a plain count limit
-	byPolicy bool    // the limit is in the policy of policyFor instead of in each check
+	model    *keyModel // nil for a plain count limit
+	byPolicy bool      // the limit is in the policy of policyFor instead of in each check
 }
 
 const (

@@ -191,7 +191,7 @@ func (l *Load) Finish(ctx context.Context, keys []*Key) error {
 		return errors.New("ask for the last hits: no node is up")
 	}
 	for i, k := range keys {
-		if k.memory == nil { // a modeled key is verified with each response
+		if k.model == nil { // a modeled key is verified with each response
 			l.callers[len(l.callers)-1].exhaust(ctx, k, l.up, i)
 		}
 	}

@@ -11,28 +11,28 @@ import (
 
 // A product answers as the model says, but may have forgotten something.
 type product struct {
-	remembered
-	before remembered // the last change
+	limitState
+	before limitState // the last change
 }
 
 // execute has a caller ask for a key for some seconds.
-func execute(m *memory, r *rand.Rand, side int, p *product, from, till time.Duration) {
+func execute(m *keyModel, r *rand.Rand, side int, p *product, from, till time.Duration) {
 	for now := from; now < till; now += 200 * ms {
 		if now < m.begins {
 			continue
 		}
 		a := m.next(r)
-		said, then := m.decide(p.remembered, a, now+time.Duration(r.IntN(20))*ms)
-		if then != p.remembered {
-			p.before, p.remembered = p.remembered, then
+		said, then := m.decide(p.limitState, a, now+time.Duration(r.IntN(20))*ms)
+		if then != p.limitState {
+			p.before, p.limitState = p.limitState, then
 		}
-		m.heard(side, a, now, now+20*ms, said)
+		m.observe(side, a, now, now+20*ms, said)
 	}
 }
 
 // rowOf is the row of a scenario that has this one key.
-func rowOf(m *memory) *Row {
-	k := &Key{Name: "k", memory: m}
+func rowOf(m *keyModel) *Row {
+	k := &Key{Name: "k", model: m}
 	l := &Load{keys: []*Key{k}, records: []Record{{Reply: load.Denied}}}
 	row := &Row{Account: l.Account(l.keys)}
 	row.judge()
@@ -40,16 +40,16 @@ func rowOf(m *memory) *Row {
 }
 
 func TestForgettingNodesFail(t *testing.T) {
-	for _, kind := range memoryKinds {
+	for _, kind := range limitModels {
 		red := 0
 		for seed := range uint64(50) {
 			r := rand.New(rand.NewPCG(seed, 1))
-			m, p := newMemory(kind, 0), &product{}
+			m, p := newKeyModel(kind, 0), &product{}
 			execute(m, r, 0, p, time.Second, 20*time.Second)
 			if row := rowOf(m); row.Wrong() || row.Due == 0 {
 				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
 			}
-			p.remembered = remembered{}
+			p.limitState = limitState{}
 			execute(m, r, 0, p, 20*time.Second, 40*time.Second)
 			if row := rowOf(m); row.Wrong() && strings.Contains(row.Examples[0], kind.limit) {
 				red++
@@ -63,16 +63,16 @@ func TestForgettingNodesFail(t *testing.T) {
 
 // A crash may cost the changes of the last moments, and no others.
 func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
-	for _, kind := range memoryKinds {
+	for _, kind := range limitModels {
 		lost := 0
 		for seed := range uint64(200) {
 			r := rand.New(rand.NewPCG(seed, 2))
-			m, p := newMemory(kind, 0), &product{}
+			m, p := newKeyModel(kind, 0), &product{}
 			at := time.Second + time.Duration(r.IntN(9000))*ms
 			execute(m, r, 0, p, time.Second, at)
-			if m.loses(at - 210*ms) { // the last check, at most
+			if m.allowLoss(at - 210*ms) { // the last check, at most
 				lost++
-				p.remembered = p.before
+				p.limitState = p.before
 			}
 			execute(m, r, 0, p, at, 30*time.Second)
 			if row := rowOf(m); row.Wrong() {
@@ -87,24 +87,24 @@ func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
 
 // Each side of a split knows what it knew, and both together know all of it.
 func TestSidesRemember(t *testing.T) {
-	for _, kind := range memoryKinds {
+	for _, kind := range limitModels {
 		red := 0
 		for seed := range uint64(100) {
 			r := rand.New(rand.NewPCG(seed, 3))
-			m, p := newMemory(kind, 0), &product{}
+			m, p := newKeyModel(kind, 0), &product{}
 			execute(m, r, 0, p, time.Second, 8*time.Second)
 			other := *p
 			if seed%2 == 0 {
 				other = product{}
 			}
-			m.parts(0, seed%2 == 1)
+			m.split(0, seed%2 == 1)
 			execute(m, r, 0, p, 8*time.Second, 16*time.Second)
 			execute(m, r, 1, &other, 16*time.Second, 24*time.Second)
-			both := m.merge(p.remembered, other.remembered)
-			m.meets()
-			p.remembered = both[len(both)-1]
+			both := m.merge(p.limitState, other.limitState)
+			m.heal()
+			p.limitState = both[len(both)-1]
 			if seed%4 > 1 {
-				p.remembered = remembered{} // the heal has cost them all
+				p.limitState = limitState{} // the heal has cost them all
 			}
 			execute(m, r, 0, p, 24*time.Second, 40*time.Second)
 			row := rowOf(m)

@@ -146,16 +146,16 @@ func (l *Load) Account(keys []*Key) Account {
 		}
 	}
 	for _, k := range keys {
-		if k.memory != nil {
-			a.addMemory(k)
+		if k.model != nil {
+			a.addModeled(k)
 			continue
 		}
 		s, due := mine[k.Index], uint64(k.Count)
-		least := due - min(due, s.doubt)
-		if least <= s.admitted && s.admitted <= due {
+		minDue := due - min(due, s.doubt)
+		if minDue <= s.admitted && s.admitted <= due {
 			continue
 		}
-		over, under := max(s.admitted, due)-due, least-min(s.admitted, least)
+		over, under := max(s.admitted, due)-due, minDue-min(s.admitted, minDue)
 		a.Over += over
 		a.Under += under
 		a.MostOver = max(a.MostOver, float64(over)/float64(max(due, 1)))
@@ -180,8 +180,8 @@ func (l *Load) Account(keys []*Key) Account {
 }
 
 // addModeled adds a key with a stateful limit. Its decisions were verified as they arrived.
-func (a *Account) addMemory(k *Key) {
-	m := &k.memory.account
+func (a *Account) addModeled(k *Key) {
+	m := &k.model.account
 	a.Due += m.due
 	a.Over += m.over
 	a.Under += m.under

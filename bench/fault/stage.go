@@ -157,7 +157,7 @@ func (s *Harness) execute(c Scenario) {
 		s.Load.Up(n.Name, n.Checks())
 	}
 	if c.stateful {
-		s.newMemories(c.Name)
+		s.newModeledKeys(c.Name)
 	} else {
 		s.Keys = s.newKeys(c.Name)
 	}

@@ -16,24 +16,24 @@ import (
 var errCountsOnly = errors.New("this build of stint knows no such limits")
 
 // rampUp is how long it takes until all keys are in use. So at the time of the fault, some are new and others have long lockouts.
-const comesIntoUse = 8 * time.Second
+const rampUp = 8 * time.Second
 
 // newModeledKeys creates the keys of these scenarios. It fails if the nodes do not support their limits.
-func (s *Harness) newMemories(name string) {
-	for _, kind := range memoryKinds {
+func (s *Harness) newModeledKeys(name string) {
+	for _, kind := range limitModels {
 		if _, err := proc.Check(s.ctx, s.cluster.Nodes[0].Checks(), wire.Check{Key: "known", Limits: []string{kind.limit}, Hits: new(int64)}); err != nil {
 			try.To(s.ctx.Err())
 			try.To(fmt.Errorf("%w: %v", errCountsOnly, err))
 		}
 	}
-	s.Keys = s.Load.NewMemories(fmt.Sprintf("%s/%d/", name, s.Run), s.Options.Keys, comesIntoUse)
+	s.Keys = s.Load.NewModeledKeys(fmt.Sprintf("%s/%d/", name, s.Run), s.Options.Keys, rampUp)
 	s.later(func() {
-		for _, kind := range memoryKinds {
+		for _, kind := range limitModels {
 			var answers, wrong uint64
 			for _, k := range s.Keys {
-				if k.memory.memoryKind == kind {
-					answers += k.memory.account.answers
-					wrong += k.memory.account.over + k.memory.account.under
+				if k.model.limitModel == kind {
+					answers += k.model.account.answers
+					wrong += k.model.account.over + k.model.account.under
 				}
 			}
 			s.row.check(wrong == 0 && answers > 0, "%s: %d of %d answers right", kind.name, answers-wrong, answers)
@@ -51,7 +51,7 @@ func memoryKill(s *Harness) {
 	lost := s.unacknowledged()
 	forgotten := 0
 	for _, k := range s.Keys {
-		if held[k.Index] && k.memory.loses(at-lost) {
+		if held[k.Index] && k.model.allowLoss(at-lost) {
 			forgotten++
 		}
 	}
@@ -92,12 +92,12 @@ func memorySplit(s *Harness) {
 	copied := 0
 	for i, k := range s.Keys {
 		of, has := side(where[i].Holder), side(where[i].Backup)
-		k.memory.parts(of, has != of)
+		k.model.split(of, has != of)
 		if has != of {
 			copied++
 		} else {
 			// The other side has no state for this key, but may have cached a denial.
-			k.memory.begins = s.Load.Now() + stale
+			k.model.begins = s.Load.Now() + staleDenial
 		}
 	}
 	s.Load.target(name).side = 1
@@ -113,7 +113,7 @@ func memorySplit(s *Harness) {
 	s.awaitHolders(healed, 15*time.Second)
 	s.settle()
 	for _, k := range s.Keys {
-		k.memory.meets()
+		k.model.heal()
 	}
 	s.Load.target(name).side = 0
 	s.row.check(copied > 0, "both sides knew %d of %d keys", copied, len(s.Keys))
