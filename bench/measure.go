@@ -126,7 +126,7 @@ func (m *measurement) item(ctx context.Context, it item) {
 		session, err := load.NewSession(s.target, w, fmt.Sprintf("%s/%s/%c/", m.run, it.text, 'a'+i), m.o.callers)
 		if err == nil {
 			defer session.Close()
-			session.Lends = s.cluster != nil && s.nodes > 1
+			session.Leases = s.cluster != nil && s.nodes > 1
 			contests = append(contests, &contest{server: s, session: session, before: s.metrics(ctx), row: &report.Row{
 				Group: m.lab.of.name, Workload: it.name, Keys: w.Keys, Batch: it.batch, Open: offered, Share: it.percent,
 				Server: s.name, Nodes: s.nodes, Procs: s.gomaxprocs, Variant: s.variant,
@@ -207,8 +207,8 @@ func (c *contest) count(ctx context.Context) {
 	v := c.session.Verdict()
 	now := c.metrics(ctx)
 	since := func(name string) float64 { return now[name] - c.before[name] }
-	loans := func(what string) float64 { return since(`stint_loan_hits_total{what="` + what + `"}`) }
-	v.Lost = uint64(max(loans("lent")-loans("took_back")-loans("spent"), 0))
+	leaseHits := func(what string) float64 { return since(`stint_loan_hits_total{what="` + what + `"}`) }
+	v.Lost = uint64(max(leaseHits("lent")-leaseHits("took_back")-leaseHits("spent"), 0))
 	c.row.Verdict = &v
 	c.row.Wakes = uint64(max(since("stint_wakes_total"), 0))
 }

@@ -24,7 +24,7 @@ const (
 	// The load alone never reaches these two. The first is stored in byte-sized counts, the second in wider ones.
 	many, huge = 5_000, 70_000
 	// minLeasedCount is the smallest COUNT for which nodes grant leases.
-	lent = 1_000
+	minLeasedCount = 1_000
 )
 
 // algorithms are the suffixes that follow COUNT. Their windows outlast every scenario: fixed windows end every 360 days, and a token bucket with the largest COUNT refills one hit in seven minutes.

@@ -24,7 +24,7 @@ func TestForgottenHitsAreOver(t *testing.T) {
 	f.spent[keys[0].Name] = 0 // of ten, which all were spent
 	f.spent[keys[3].Name] -= 2
 	a := finish(t, l, keys)
-	if a.Over != few+2 || a.Under != 0 || a.MostOver != 1 || a.Admitted != a.Due+few+2 {
+	if a.Over != few+2 || a.Under != 0 || a.MaxOver != 1 || a.Admitted != a.Due+few+2 {
 		t.Errorf("got %+v", a)
 	}
 	if !strings.Contains(a.Examples[0], "k0, 10/1h: 20 admitted") {
@@ -37,7 +37,7 @@ func TestDoubledHitsAreUnder(t *testing.T) {
 	l, keys := f.run(t, 4)
 	f.spent[keys[2].Name] += 2
 	f.spent[keys[6].Name]++
-	if a := finish(t, l, keys); a.Over != 0 || a.Under != 3 || max(a.MostUnder, a.MostUnderLent) != 2 {
+	if a := finish(t, l, keys); a.Over != 0 || a.Under != 3 || max(a.MaxUnder, a.MaxUnderLeased) != 2 {
 		t.Errorf("got %+v", a)
 	}
 }
@@ -48,7 +48,7 @@ func TestNodesThatEachCountAreOver(t *testing.T) {
 	other := newFake(t, 1)
 	l.Up("n2", other.addr(0))
 	// Nearly all: there is an end to asking.
-	if a := finish(t, l, keys); a.Over < a.Due*9/10 || a.Over > a.Due || a.Under != 0 || a.MostOver != 1 {
+	if a := finish(t, l, keys); a.Over < a.Due*9/10 || a.Over > a.Due || a.Under != 0 || a.MaxOver != 1 {
 		t.Errorf("got %+v", a)
 	}
 }

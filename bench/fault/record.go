@@ -91,10 +91,10 @@ type Account struct {
 	Over     uint64 `json:"over"`  // hits beyond COUNT, summed over keys
 	Under    uint64 `json:"under"` // hits short of COUNT, excluding failed checks
 	// MaxOver is the largest excess of one key, as a multiple of its COUNT.
-	MostOver float64 `json:"most_over"`
+	MaxOver float64 `json:"most_over"`
 	// MaxUnder is the largest shortfall of one key without leases, and MaxUnderLeased that of one key with leases.
-	MostUnder     uint64 `json:"most_under"`
-	MostUnderLent uint64 `json:"most_under_lent"`
+	MaxUnder       uint64 `json:"most_under"`
+	MaxUnderLeased uint64 `json:"most_under_lent"`
 
 	Failed uint64 `json:"failed"` // checks, excluding lost ones
 	// Lost counts the checks in flight to a node that was killed or paused.
@@ -158,11 +158,11 @@ func (l *Load) Account(keys []*Key) Account {
 		over, under := max(s.admitted, due)-due, minDue-min(s.admitted, minDue)
 		a.Over += over
 		a.Under += under
-		a.MostOver = max(a.MostOver, float64(over)/float64(max(due, 1)))
-		if k.Count >= lent {
-			a.MostUnderLent = max(a.MostUnderLent, under)
+		a.MaxOver = max(a.MaxOver, float64(over)/float64(max(due, 1)))
+		if k.Count >= minLeasedCount {
+			a.MaxUnderLeased = max(a.MaxUnderLeased, under)
 		} else {
-			a.MostUnder = max(a.MostUnder, under)
+			a.MaxUnder = max(a.MaxUnder, under)
 		}
 		if len(a.Examples) < 3 {
 			a.Examples = append(a.Examples, fmt.Sprintf("%s, %s: %d admitted of %d asked, %d in doubt", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
@@ -185,7 +185,7 @@ func (a *Account) addModeled(k *Key) {
 	a.Due += m.due
 	a.Over += m.over
 	a.Under += m.under
-	a.MostUnder = max(a.MostUnder, m.under)
+	a.MaxUnder = max(a.MaxUnder, m.under)
 	if m.example != "" && len(a.Examples) < 3 {
 		a.Examples = append(a.Examples, k.Name+", "+m.example)
 	}

@@ -13,7 +13,7 @@ import (
 func (c *Scenario) bounds() Bounds {
 	b := Bounds{Under: 1}
 	if c.losesLeases {
-		b.Lent = onLoan
+		b.Leased = maxLeased
 	}
 	return b
 }
@@ -48,13 +48,13 @@ type Bounds struct {
 	// may count twice.
 	Under uint64 `json:"under_per_key"`
 	// Leased is added to Under for a key with leases if a node dies, is paused or is cut off. Unused leased hits may then be lost, because only the hold that granted a lease takes it back. It is 0 if members only join and leave, because a partition waits for its leases before it moves.
-	Lent uint64 `json:"lent_per_key,omitempty"`
+	Leased uint64 `json:"lent_per_key,omitempty"`
 	// Slowest is the longest time of a check. 0: no bound.
 	Slowest time.Duration `json:"slowest_ns,omitempty"`
 }
 
 // maxLeased is how many leased hits of one key may be lost. A lease covers what a node admits in 200 ms: 8 hits for a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a lease, and a partition may change its holder twice.
-const onLoan = 64
+const maxLeased = 64
 
 func (r *Row) Wrong() bool                     { return len(r.Why) > 0 }
 func (r *Row) fail(format string, args ...any) { r.Why = append(r.Why, fmt.Sprintf(format, args...)) }
@@ -77,9 +77,9 @@ func (r *Row) check(holds bool, format string, args ...any) {
 func (r *Row) judge() {
 	a, b := &r.Account, &r.Bounds
 	r.failIf(a.Asked == 0, "nothing was asked")
-	r.failIf(b.OverLimits > 0 && a.MostOver > float64(b.OverLimits), "a key is over by %.2f times its limit", a.MostOver)
+	r.failIf(b.OverLimits > 0 && a.MaxOver > float64(b.OverLimits), "a key is over by %.2f times its limit", a.MaxOver)
 	r.failIf(b.OverLimits == 0 && a.Over > b.Over, "%d over", a.Over)
-	r.failIf(a.MostUnder > b.Under || a.MostUnderLent > b.Under+b.Lent, "%d under", a.Under)
+	r.failIf(a.MaxUnder > b.Under || a.MaxUnderLeased > b.Under+b.Leased, "%d under", a.Under)
 	r.failIf(a.Failed > b.Failed && !b.Unjudged, "%d failed", a.Failed)
 	r.failIf(b.Slowest > 0 && a.Slowest > b.Slowest, "slowest %v", a.Slowest.Round(time.Millisecond))
 }
@@ -121,7 +121,7 @@ func Print(w io.Writer, rows []*Row) error {
 		}
 		over := bounded(r.Over, r.Bounds.Over)
 		if r.Bounds.OverLimits > 0 {
-			over = fmt.Sprintf("%d, %.1f × limit ≤ %d", r.Over, r.MostOver, r.Bounds.OverLimits)
+			over = fmt.Sprintf("%d, %.1f × limit ≤ %d", r.Over, r.MaxOver, r.Bounds.OverLimits)
 		}
 		table.Add(r.Scenario, r.Run, r.Admitted, r.Due, over, r.Under, bounded(r.Failed, r.Bounds.Failed), r.Lost,
 			fmt.Sprintf("%.0f ms", r.Slowest.Seconds()*1e3), also, verdict)

@@ -17,13 +17,13 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 	}{
 		{"exact", Account{}, Bounds{}, ""},
 		{"over", Account{Over: 3}, Bounds{Over: 2}, "3 over"},
-		{"over within", Account{Over: 3, MostOver: 3}, Bounds{Over: 3}, ""},
-		{"over, by limits", Account{Over: 300, MostOver: 1}, Bounds{OverLimits: 1}, ""},
-		{"over, by limits, on one key", Account{Over: 11, MostOver: 1.1}, Bounds{OverLimits: 1}, "1.10 times"},
-		{"under on one key", Account{Under: 5, MostUnder: 2}, Bounds{Under: 1}, "5 under"},
-		{"under on many", Account{Under: 5, MostUnder: 1}, Bounds{Under: 1}, ""},
-		{"under on a key that is lent", Account{Under: 5, MostUnderLent: 2}, Bounds{Under: 1}, "5 under"},
-		{"under within what was on loan", Account{Under: 5, MostUnderLent: 5}, Bounds{Under: 1, Lent: 4}, ""},
+		{"over within", Account{Over: 3, MaxOver: 3}, Bounds{Over: 3}, ""},
+		{"over, by limits", Account{Over: 300, MaxOver: 1}, Bounds{OverLimits: 1}, ""},
+		{"over, by limits, on one key", Account{Over: 11, MaxOver: 1.1}, Bounds{OverLimits: 1}, "1.10 times"},
+		{"under on one key", Account{Under: 5, MaxUnder: 2}, Bounds{Under: 1}, "5 under"},
+		{"under on many", Account{Under: 5, MaxUnder: 1}, Bounds{Under: 1}, ""},
+		{"under on a key that is lent", Account{Under: 5, MaxUnderLeased: 2}, Bounds{Under: 1}, "5 under"},
+		{"under within what was on loan", Account{Under: 5, MaxUnderLeased: 5}, Bounds{Under: 1, Leased: 4}, ""},
 		{"failed", Account{Failed: 4}, Bounds{Failed: 3}, "4 failed"},
 		{"failed, not judged", Account{Failed: 4}, Bounds{Unjudged: true}, ""},
 		{"lost", Account{Lost: 4}, Bounds{}, ""},
@@ -51,7 +51,7 @@ func TestPrint(t *testing.T) {
 	bad.judge()
 	bad.check(false, "not ready")
 	skipped := &Row{Scenario: "link", Run: 1, Skipped: "no root"}
-	split := &Row{Scenario: "split", Run: 1, Account: Account{Asked: 9, Over: 7, MostOver: 0.5}, Bounds: Bounds{OverLimits: 1}}
+	split := &Row{Scenario: "split", Run: 1, Account: Account{Asked: 9, Over: 7, MaxOver: 0.5}, Bounds: Bounds{OverLimits: 1}}
 	var b bytes.Buffer
 	if err := Print(&b, []*Row{good, bad, skipped, split}); err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func TestNothingOnLoanIsLostInOrder(t *testing.T) {
 	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")
-		if b := s.bounds(); b.Under != 1 || (b.Lent == 0) != nobodyGoes {
+		if b := s.bounds(); b.Under != 1 || (b.Leased == 0) != nobodyGoes {
 			t.Errorf("%s: %+v", s.Name, b)
 		}
 	}

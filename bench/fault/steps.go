@@ -114,7 +114,7 @@ func (s *Harness) serve(nodes ...*proc.Node) time.Duration {
 func (s *Harness) finish() {
 	s.Step("until all keys deny")
 	s.Load.Pause()
-	s.sleep(load.Lending)
+	s.sleep(load.LeaseExpiry)
 	try.To(s.Load.Finish(s.ctx, s.Keys))
 }
 

@@ -68,7 +68,7 @@ type Verdict struct {
 	Over  uint64 `json:"over"`  // hits admitted beyond what was due, summed over keys
 	Under uint64 `json:"under"` // hits that were due but denied, excluding failed checks
 	// Leased is the part of Admitted that was first denied while it was leased to another node, and admitted on retry after all leases were returned. It is 0 if no decision came from a lease.
-	Lent uint64 `json:"denied_while_lent"`
+	Leased uint64 `json:"denied_while_lent"`
 	// Lost counts the leased hits that, by the nodes' metrics, were neither used nor returned. They stay spent, so Under may be as large.
 	Lost uint64 `json:"lost_on_loan"`
 	Bad  string `json:"bad,omitempty"`
@@ -116,7 +116,7 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 }
 
 // LeaseExpiry is how long after the last check all leases are returned and all cached denials have expired. A lease lasts up to 200 ms, and a cached denial up to a second.
-const Lending = 1500 * time.Millisecond
+const LeaseExpiry = 1500 * time.Millisecond
 
 // Finish exhausts up to 100 keys, outside the measurement, so that every workload tests the limit: the whole remainder must be admitted, and nothing more. It does nothing if the target cannot spend many hits in one check.
 func (s *Session) Finish(ctx context.Context) {
@@ -138,13 +138,13 @@ func (s *Session) Finish(ctx context.Context) {
 
 // retryAfterLeases waits for all leases to be returned, and retries the hits that were due but denied. They must be admitted now. Leased hits count as spent, so other nodes may have denied them. Without leases there is no such excuse, and nothing is retried.
 func (s *Session) settle(ctx context.Context) {
-	if lent := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Lends && s.seen == (Shares{})); !lent {
+	if leased := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Leases && s.seen == (Shares{})); !leased {
 		return
 	}
-	Sleep(ctx, Lending)
+	Sleep(ctx, LeaseExpiry)
 	for k := range s.Account.keys {
 		if n := s.Account.missing(uint32(k)); n > 0 && ctx.Err() == nil {
-			s.Account.finished.Lent += s.spend(uint32(k), n)
+			s.Account.finished.Leased += s.spend(uint32(k), n)
 		}
 	}
 }

@@ -12,7 +12,7 @@ type fakeLimiter struct {
 	extra   uint64              // admits so many hits more a key
 	denyAll bool                // admits nothing
 	burns   bool                // a denied check spends its hits in the limits that had room
-	lent    uint64              // so many hits of each key are out on loan until loans
+	leased  uint64              // so many hits of each key are out on loan until loans
 	loans   time.Time           //
 	fail    func(n int) bool    // the n-th request of all gets no answer
 	before  func(caller, n int) // called before every request, n of this caller
@@ -51,7 +51,7 @@ func (f *fakeLimiter) take(key uint32, hits uint64, limits []string) Reply {
 			panic(err)
 		}
 		if time.Now().Before(f.loans) {
-			count -= f.lent
+			count -= f.leased
 		}
 		id := fmt.Sprint(key, " ", l)
 		if f.spent[id]+hits > count+f.extra {
@@ -94,7 +94,7 @@ func (c *fakeCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shar
 	for i, k := range keys {
 		t := f.w.TermsOf(k)
 		replies[i] = f.take(k, uint64(t.Hits), t.Limits)
-		if f.lent > 0 {
+		if f.leased > 0 {
 			via[viaLease]++
 		} else {
 			via[0]++

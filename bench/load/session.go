@@ -34,7 +34,7 @@ type Session struct {
 	Workload *Workload
 	Account  *Account
 	// Leases is true if the server uses leases. It is needed for protocols whose responses have no `via`.
-	Lends bool
+	Leases bool
 
 	opened  time.Time
 	refills bool // see Target

@@ -117,18 +117,18 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 // shown.
 func TestFinishWaitsForLoans(t *testing.T) {
 	for _, c := range []struct {
-		name        string
-		back        time.Duration // after the stretch
-		lent, under bool
+		name          string
+		back          time.Duration // after the stretch
+		leased, under bool
 	}{{"back in time", 200 * time.Millisecond, true, false}, {"never", time.Hour, false, true}} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fakeLimiter{lent: 20, before: func(int, int) { time.Sleep(time.Millisecond) }}
+			f := &fakeLimiter{leased: 20, before: func(int, int) { time.Sleep(time.Millisecond) }}
 			s := session(t, f, "over", 1, 4)
 			f.loans = time.Now().Add(time.Second + c.back)
 			s.Closed(t.Context(), time.Second) // a thousand checks of each key, of which 80 are admitted
 			s.Finish(t.Context())
 			v := s.Verdict()
-			if v.Over > 0 || (v.Lent > 0) != c.lent || (v.Under > 0) != c.under {
+			if v.Over > 0 || (v.Leased > 0) != c.leased || (v.Under > 0) != c.under {
 				t.Errorf("%s: %+v", c.name, v)
 			}
 		})
@@ -143,7 +143,7 @@ func TestDeniedWithoutALoanIsNotAskedAgain(t *testing.T) {
 		s.Closed(t.Context(), 100*time.Millisecond)
 		f.denyAll = false
 		s.Finish(t.Context())
-		if v := s.Verdict(); v.Under == 0 || v.Lent != 0 {
+		if v := s.Verdict(); v.Under == 0 || v.Leased != 0 {
 			t.Errorf("%+v", v)
 		}
 	})
@@ -186,7 +186,7 @@ func TestFillAtARate(t *testing.T) {
 func TestFinishFindsHowManyAreLost(t *testing.T) {
 	for _, lost := range []uint64{5, 1000, 999_999_000} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fakeLimiter{lent: lost, loans: time.Now().Add(24 * time.Hour), before: func(int, int) { time.Sleep(time.Millisecond) }}
+			f := &fakeLimiter{leased: lost, loans: time.Now().Add(24 * time.Hour), before: func(int, int) { time.Sleep(time.Millisecond) }}
 			s := session(t, f, "hot:1", 1, 4)
 			s.Closed(t.Context(), 100*time.Millisecond)
 			s.Finish(t.Context())
@@ -200,11 +200,11 @@ func TestFinishFindsHowManyAreLost(t *testing.T) {
 // What Finish spends in bulk waits for loans first: it is not the callers who were denied it.
 func TestFinishSpendsWhenLoansAreBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeLimiter{lent: 1000, loans: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}
+		f := &fakeLimiter{leased: 1000, loans: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}
 		s := session(t, f, "hot:1", 1, 4)
 		s.Closed(t.Context(), 100*time.Millisecond)
 		s.Finish(t.Context())
-		if v := s.Verdict(); !v.Exact() || v.Lent != 0 {
+		if v := s.Verdict(); !v.Exact() || v.Leased != 0 {
 			t.Errorf("%+v", v)
 		}
 	})

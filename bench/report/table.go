@@ -157,7 +157,7 @@ func (r *Report) notes() string {
 		v, claimed := cmp.Or(x.Verdict, &load.Verdict{}), x.shares()["claimed"]
 		late := median(x.known(func(r Round) float64 { return r.Late }))
 		sayIf(v.Bad != "", "%s", v.Bad)
-		sayIf(v.Lent > 0, "%s hits were denied while another node had them on loan, and admitted when asked for again", thousands(v.Lent))
+		sayIf(v.Leased > 0, "%s hits were denied while another node had them on loan, and admitted when asked for again", thousands(v.Leased))
 		sayIf(claimed > 0 || x.Wakes > 0,
 			"nodes were starved for longer than their timers allow, %d times, and %.1f %% of the answers were claimed: then a hit may count twice", x.Wakes, 100*claimed)
 		sayIf(late > 0, "the generator itself was late by %s ms at p99, which is in the latency", ms(late))
