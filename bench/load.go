@@ -76,15 +76,15 @@ func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	fmt.Printf("%d checks in %.0f s, %d admitted, %d failed. Memory of a node: %s before, %s after\n\n", t.Checks, t.Elapsed.Seconds(), t.Admitted, t.Failed, before, memory())
 	wrong := 0
 	for _, page := range []struct{ name, path string }{{"STINT TOP", "/v1/top"}, {"STINT USAGE", "/v1/usage?since=1h"}} {
-		var said struct {
+		var reported struct {
 			usageList
 			Periods []usageList
 		}
-		try.To(proc.Call(ctx, http.MethodGet, "http://"+cl.Nodes[len(cl.Nodes)-1].Admin()+page.path, nil, &said))
-		if len(said.Periods) > 0 {
-			said.usageList = said.Periods[0]
+		try.To(proc.Call(ctx, http.MethodGet, "http://"+cl.Nodes[len(cl.Nodes)-1].Admin()+page.path, nil, &reported))
+		if len(reported.Periods) > 0 {
+			reported.usageList = reported.Periods[0]
 		}
-		wrong += said.compare(page.name, s)
+		wrong += reported.compare(page.name, s)
 	}
 	if wrong > 0 {
 		try.To(errors.New("FAILED: the reported usage differs from what was sent"))
@@ -103,7 +103,7 @@ type usageList struct {
 }
 
 // compare prints the list beside what was sent, and returns the number of keys that it gets wrong.
-func (said *usageList) compare(name string, s *load.Session) (wrong int) {
+func (reported *usageList) compare(name string, s *load.Session) (wrong int) {
 	sent := func(key uint32) (allowed, denied, hits uint64) {
 		asked, admitted := s.Account.Of(key)
 		each := uint64(s.Workload.TermsOf(key).Hits)
@@ -112,7 +112,7 @@ func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 	var table report.Table
 	table.Add(name, "allowed", "sent", "denied", "sent", "hits", "sent", "error")
 	listed := map[uint32]bool{}
-	for i, e := range said.Entries {
+	for i, e := range reported.Entries {
 		k, err := strconv.ParseUint(strings.TrimPrefix(e.Key, usagePrefix), 10, 32)
 		if err != nil || k >= uint64(s.Workload.Keys) { // never sent
 			wrong++
@@ -123,7 +123,7 @@ func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 		if e.Allowed > allowed || e.Denied > denied || e.Hits > hits || e.Allowed+e.Denied+e.Error < allowed+denied || e.Hits+e.HitsError < hits {
 			wrong++
 		}
-		if i < 5 || i == len(said.Entries)-1 {
+		if i < 5 || i == len(reported.Entries)-1 {
 			table.Add(e.Key, e.Allowed, allowed, e.Denied, denied, e.Hits, hits, fmt.Sprintf("%d, %d hits", e.Error, e.HitsError))
 		}
 	}
@@ -131,12 +131,12 @@ func (said *usageList) compare(name string, s *load.Session) (wrong int) {
 	for k := range uint32(s.Workload.Keys) {
 		if allowed, denied, hits := sent(k); !listed[k] {
 			missing = max(missing, allowed+denied)
-			if allowed+denied > said.Unseen || hits > said.UnseenHits {
+			if allowed+denied > reported.Unseen || hits > reported.UnseenHits {
 				wrong++
 			}
 		}
 	}
 	fmt.Print(table.Align(0))
-	fmt.Printf("%d keys are listed. Any other one had at most %d requests, it says, and really %d. Beyond the stated error: %d keys\n\n", len(said.Entries), said.Unseen, missing, wrong)
+	fmt.Printf("%d keys are listed. Any other one had at most %d requests, it says, and really %d. Beyond the stated error: %d keys\n\n", len(reported.Entries), reported.Unseen, missing, wrong)
 	return wrong
 }

@@ -77,10 +77,10 @@ func echoCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 func backendCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	addr := f.String("addr", "127.0.0.1:7061", "listen at this `address`")
 	parse(f, args, 0)
-	answer := []byte(`{"items":[{"id":1,"name":"one"},{"id":2,"name":"two"},{"id":3,"name":"three"}],"next":null}` + "\n")
+	response := []byte(`{"items":[{"id":1,"name":"one"},{"id":2,"name":"two"},{"id":3,"name":"three"}],"next":null}` + "\n")
 	serveUntil(ctx, *addr, func(ctx *fasthttp.RequestCtx) {
 		ctx.SetContentType("application/json")
-		ctx.Response.SetBodyRaw(answer)
+		ctx.Response.SetBodyRaw(response)
 	})
 }
 

@@ -62,11 +62,11 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	}
 	request := l.request(check, to, last)
 	r := Record{Key: uint32(k.Index), Hits: uint32(max(*check.Hits, 0)), Node: to.index, Start: l.Now()}
-	answer, err := conn.Exchange(request)
+	response, err := conn.Exchange(request)
 	r.End = l.Now()
 	var d wire.Decision
 	if err == nil {
-		d, err = parseDecision(answer, to.proxy)
+		d, err = parseDecision(response, to.proxy)
 	}
 	r.Reply, r.Via = load.Judge(d.Allowed, []byte(d.Via))
 	if err != nil {
@@ -96,10 +96,10 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 }
 
 // parseDecision reads a node's response to one check, or infers the decision from a proxied response. A proxied request that passed without rate limit headers was not counted, which is an error.
-func parseDecision(answer *fasthttp.Response, proxied bool) (wire.Decision, error) {
-	status, body := answer.StatusCode(), answer.Body()
+func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, error) {
+	status, body := response.StatusCode(), response.Body()
 	if proxied {
-		storedName := len(answer.Header.Peek("X-RateLimit-Limit")) > 0
+		storedName := len(response.Header.Peek("X-RateLimit-Limit")) > 0
 		if status == http.StatusTooManyRequests || (status == http.StatusOK && storedName) {
 			return wire.Decision{Allowed: status == http.StatusOK, Via: "proxy"}, nil
 		}

@@ -142,9 +142,9 @@ type pastState struct {
 
 // A modelAccount compares the decisions with the model.
 type modelAccount struct {
-	answers, due uint64 // due counts the checks that had to be admitted
-	over, under  uint64 // decisions that were more lenient, and stricter, than the model
-	example      string // the first wrong decision
+	decisions, due uint64 // due counts the checks that had to be admitted
+	over, under    uint64 // decisions that were more lenient, and stricter, than the model
+	example        string // the first wrong decision
 }
 
 func newKeyModel(kind *limitModel, begins time.Duration) *keyModel {
@@ -176,7 +176,7 @@ func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got
 		m.possible[side] = fits
 		return
 	}
-	m.account.answers++
+	m.account.decisions++
 	if a.hits > 0 && mildest == allowed && (got == allowed || strictest == allowed) {
 		m.account.due++
 	}

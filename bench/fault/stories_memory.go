@@ -29,14 +29,14 @@ func (s *Harness) newModeledKeys(name string) {
 	s.Keys = s.Load.NewModeledKeys(fmt.Sprintf("%s/%d/", name, s.Run), s.Options.Keys, rampUp)
 	s.later(func() {
 		for _, kind := range limitModels {
-			var answers, wrong uint64
+			var decisions, wrong uint64
 			for _, k := range s.Keys {
 				if k.model.limitModel == kind {
-					answers += k.model.account.answers
+					decisions += k.model.account.decisions
 					wrong += k.model.account.over + k.model.account.under
 				}
 			}
-			s.row.check(wrong == 0 && answers > 0, "%s: %d of %d answers right", kind.name, answers-wrong, answers)
+			s.row.check(wrong == 0 && decisions > 0, "%s: %d of %d answers right", kind.name, decisions-wrong, decisions)
 		}
 	})
 }

@@ -27,12 +27,12 @@ func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error
 		return nil, nil, err
 	}
 	open := func() link {
-		var answer []byte
+		var response []byte
 		return &byteLink{Protocol: p, close: func() {}, exchange: func(request []byte) (int, []byte, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
-			err := c.Invoke(ctx, p.path, request, &answer)
-			return http.StatusOK, answer, err
+			err := c.Invoke(ctx, p.path, request, &response)
+			return http.StatusOK, response, err
 		}}
 	}
 	return open, c.Close, nil
@@ -47,8 +47,8 @@ func (asIs) Name() string { return "proto" }
 func (asIs) Marshal(m any) ([]byte, error) { return slices.Clone(m.([]byte)), nil }
 
 func (asIs) Unmarshal(b []byte, m any) error {
-	answer := m.(*[]byte)
-	*answer = append((*answer)[:0], b...)
+	response := m.(*[]byte)
+	*response = append((*response)[:0], b...)
 	return nil
 }
 
@@ -91,9 +91,9 @@ var Ratelimit = func() Protocol {
 // undecided appears in the metadata of a response if no node could decide.
 var undecided = []byte("unavailable")
 
-func replyOf(answer []byte, allowed bool) Reply {
+func replyOf(response []byte, allowed bool) Reply {
 	switch {
-	case bytes.Contains(answer, undecided):
+	case bytes.Contains(response, undecided):
 		return Failed
 	case allowed:
 		return Admitted
@@ -101,20 +101,20 @@ func replyOf(answer []byte, allowed bool) Reply {
 	return Denied
 }
 
-func readCheck(_ int, answer []byte, replies []Reply, _ *Shares) error {
+func readCheck(_ int, response []byte, replies []Reply, _ *Shares) error {
 	var r auth.CheckResponse
-	err := proto.Unmarshal(answer, &r)
-	replies[0] = replyOf(answer, r.GetStatus().GetCode() == 0)
+	err := proto.Unmarshal(response, &r)
+	replies[0] = replyOf(response, r.GetStatus().GetCode() == 0)
 	return err
 }
 
-func readStatuses(_ int, answer []byte, replies []Reply, _ *Shares) error {
+func readStatuses(_ int, response []byte, replies []Reply, _ *Shares) error {
 	var r rls.RateLimitResponse
-	if err := proto.Unmarshal(answer, &r); err != nil || len(r.Statuses) != len(replies) {
+	if err := proto.Unmarshal(response, &r); err != nil || len(r.Statuses) != len(replies) {
 		return errors.Join(fmt.Errorf("%d decisions for %d checks", len(r.Statuses), len(replies)), err)
 	}
 	for i, s := range r.Statuses {
-		replies[i] = replyOf(answer, s.Code == rls.RateLimitResponse_OK)
+		replies[i] = replyOf(response, s.Code == rls.RateLimitResponse_OK)
 	}
 	return nil
 }
@@ -148,9 +148,9 @@ var Gubernator = Protocol{
 }
 
 // readResponses reads `responses` (field 1), and in each the `status` (1), where 1 means over the limit. An undecided item has an `error` (5), or `metadata` (6) with the key `via`.
-func readResponses(_ int, answer []byte, replies []Reply, _ *Shares) error {
+func readResponses(_ int, response []byte, replies []Reply, _ *Shares) error {
 	n := 0
-	for _, one := range fields(answer) {
+	for _, one := range fields(response) {
 		n++
 		if n > len(replies) {
 			break

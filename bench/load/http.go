@@ -17,7 +17,7 @@ import (
 )
 
 // maxResponse limits the size of a response body. 1000 decisions take about 100 KiB.
-const maxAnswer = 4 << 20
+const maxResponse = 4 << 20
 
 // A Conn is an HTTP/1.1 connection for one goroutine. It connects on the first request, and again after a failure. It never retries, because that could count a hit twice. fasthttp's client is not used, because its locked pool costs half as much as the server that is measured.
 type Conn struct {
@@ -25,9 +25,9 @@ type Conn struct {
 	TLS  *tls.Config   // nil: none
 	Wait time.Duration // timeout of the connection, and of each response
 
-	c      net.Conn
-	r      *bufio.Reader
-	answer fasthttp.Response
+	c        net.Conn
+	r        *bufio.Reader
+	response fasthttp.Response
 }
 
 // Exchange sends a request and returns the response, which is valid until the next call.
@@ -47,16 +47,16 @@ func (c *Conn) Exchange(request []byte) (*fasthttp.Response, error) {
 		_, err = c.c.Write(request)
 	}
 	if err == nil {
-		err = c.answer.ReadLimitBody(c.r, maxAnswer)
+		err = c.response.ReadLimitBody(c.r, maxResponse)
 	}
 	if err != nil {
 		c.Close() // a late response would be mistaken for the next request's
 		return nil, err
 	}
-	if c.answer.ConnectionClose() {
+	if c.response.ConnectionClose() {
 		c.Close()
 	}
-	return &c.answer, nil
+	return &c.response, nil
 }
 
 func (c *Conn) Close() {
@@ -80,11 +80,11 @@ func dialHTTP(p *Protocol, _ int, addr string) (func() link, func() error, error
 				out = append(append(out, "\r\n\r\n"...), request...)
 				request = out
 			}
-			answer, err := c.Exchange(request)
+			response, err := c.Exchange(request)
 			if err != nil {
 				return 0, nil, fmt.Errorf("%s: %w", addr, err)
 			}
-			return answer.StatusCode(), answer.Body(), nil
+			return response.StatusCode(), response.Body(), nil
 		}}
 	}
 	return open, func() error { return nil }, nil

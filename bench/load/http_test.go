@@ -12,7 +12,7 @@ import (
 )
 
 // serve answers each request on loopback with what answer returns for it, counted from 0, "" hangs up.
-func serve(t *testing.T, answer func(n int) string) (addr string) {
+func serve(t *testing.T, response func(n int) string) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -39,7 +39,7 @@ func serve(t *testing.T, answer func(n int) string) (addr string) {
 						return
 					}
 					mu.Lock()
-					a := answer(n)
+					a := response(n)
 					n++
 					mu.Unlock()
 					if a == "" {
@@ -116,9 +116,9 @@ func TestCallerFollowsConnectionClose(t *testing.T) {
 	caller := Conn{Addr: addr, Wait: timeout}
 	defer caller.Close()
 	for range 3 {
-		answer, err := caller.Exchange([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"))
-		if err != nil || !bytes.Equal(answer.Body(), good) {
-			t.Errorf("got %v, %v", answer, err)
+		response, err := caller.Exchange([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"))
+		if err != nil || !bytes.Equal(response.Body(), good) {
+			t.Errorf("got %v, %v", response, err)
 		}
 		if caller.c != nil {
 			t.Error("the connection that was to be closed is kept")

@@ -49,7 +49,7 @@ type Protocol struct {
 	// check encodes one check, whose key contains the placeholder. It is nil if the connection does its own encoding.
 	check func(key string, t Terms) []byte
 	// read fills in the replies from a response and its HTTP status.
-	read func(status int, answer []byte, replies []Reply, via *Shares) error
+	read func(status int, response []byte, replies []Reply, via *Shares) error
 }
 
 // Servers are a [Target] that speaks a protocol.
@@ -160,7 +160,7 @@ type link interface {
 type byteLink struct {
 	*Protocol
 	// exchange sends a request. The response is valid until the next call.
-	exchange func(request []byte) (status int, answer []byte, err error)
+	exchange func(request []byte) (status int, response []byte, err error)
 	close    func()
 	request  []byte
 }
@@ -169,9 +169,9 @@ func (l *byteLink) Close() { l.close() }
 
 func (l *byteLink) ask(f *form, keys []uint32, replies []Reply, via *Shares) error {
 	l.request = f.fill(l.request[:0], keys)
-	status, answer, err := l.exchange(l.request)
+	status, response, err := l.exchange(l.request)
 	if err == nil {
-		err = l.read(status, answer, replies, via)
+		err = l.read(status, response, replies, via)
 	}
 	if err != nil {
 		clear(replies) // Failed

@@ -21,8 +21,8 @@ var (
 			limit := redis_rate.Limit{Rate: int(count), Burst: int(count), Period: time.Hour}
 			redis_rate.NewLimiter(later{p}).AllowN(context.Background(), key, limit, int(hits))
 		},
-		read: func(answer []any) Reply {
-			if len(answer) > 0 && answer[0] != int64(0) {
+		read: func(response []any) Reply {
+			if len(response) > 0 && response[0] != int64(0) {
 				return Admitted
 			}
 			return Denied
@@ -61,7 +61,7 @@ type redisCommand struct {
 	// add adds the command for a check to a pipeline.
 	add func(p redis.Pipeliner, key string, count, hits uint32)
 	// read parses the command's reply.
-	read func(answer []any) Reply
+	read func(response []any) Reply
 }
 
 // dial returns connections that share a pool with one socket per caller.
@@ -90,8 +90,8 @@ func (l *redisLink) ask(f *form, keys []uint32, replies []Reply, _ *Shares) erro
 		return errors.Join(err, errors.New("not an answer for each check"))
 	}
 	for i, command := range commands {
-		if answer, e := command.(*redis.Cmd).Slice(); e == nil { // each command has its own error
-			replies[i] = l.read(answer)
+		if response, e := command.(*redis.Cmd).Slice(); e == nil { // each command has its own error
+			replies[i] = l.read(response)
 		}
 	}
 	return err

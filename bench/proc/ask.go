@@ -44,11 +44,11 @@ func Page(ctx context.Context, url string) (status int, body []byte, err error) 
 func Call(ctx context.Context, method, url string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
-	question, err := json.Marshal(in)
+	request, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	status, b, err := exchange(ctx, method, url, question)
+	status, b, err := exchange(ctx, method, url, request)
 	if err == nil && status != http.StatusOK {
 		err = errors.New(http.StatusText(status))
 	}
@@ -63,23 +63,23 @@ func Call(ctx context.Context, method, url string, in, out any) error {
 
 // Check sends checks to the node at an address.
 func Check(ctx context.Context, node string, checks ...wire.Check) ([]wire.Decision, error) {
-	var answer wire.Answer
-	err := Call(ctx, http.MethodPost, "http://"+node+wire.Path, wire.Request{Checks: checks, Timeout: 9000}, &answer)
-	if err == nil && len(answer.Decisions) != len(checks) {
-		err = fmt.Errorf("%s: %d decisions for %d checks", node, len(answer.Decisions), len(checks))
+	var response wire.Answer
+	err := Call(ctx, http.MethodPost, "http://"+node+wire.Path, wire.Request{Checks: checks, Timeout: 9000}, &response)
+	if err == nil && len(response.Decisions) != len(checks) {
+		err = fmt.Errorf("%s: %d decisions for %d checks", node, len(response.Decisions), len(checks))
 	}
-	return answer.Decisions, err
+	return response.Decisions, err
 }
 
-func exchange(ctx context.Context, method, url string, body []byte) (status int, answer []byte, err error) {
+func exchange(ctx context.Context, method, url string, body []byte) (status int, response []byte, err error) {
 	defer try.Return(&err)
 	req := try.Get(http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body)))
 	req.Header.Set("Content-Type", "application/json")
 	resp := try.Get(client.Do(req))
 	defer resp.Body.Close()
 	const most = 16 << 20 // the usage of a thousand keys for a day
-	answer, err = io.ReadAll(io.LimitReader(resp.Body, most))
-	return resp.StatusCode, answer, err
+	response, err = io.ReadAll(io.LimitReader(resp.Body, most))
+	return resp.StatusCode, response, err
 }
 
 // Metrics returns a node's metrics, keyed by name with labels.

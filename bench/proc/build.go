@@ -65,11 +65,11 @@ func Go(ctx context.Context, dir string, env []string, args ...string) (string, 
 	cmd := exec.CommandContext(ctx, "go", args...)
 	// Build statically, as `make build` does, so that the binary also runs in an empty container.
 	cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), []string{"CGO_ENABLED=0"}, env)
-	var said strings.Builder
-	cmd.Stderr = &said
+	var output strings.Builder
+	cmd.Stderr = &output
 	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("go %s: %w\n%s%s", strings.Join(args, " "), err, out, said.String())
+		err = fmt.Errorf("go %s: %w\n%s%s", strings.Join(args, " "), err, out, output.String())
 	}
 	return string(out), err
 }
@@ -98,8 +98,8 @@ func BuildReleased(ctx context.Context, dir string) (out string, err error) {
 		{"clone", "--quiet", "--shared", "--no-checkout", root, src},
 		{"-C", src, "checkout", "--quiet", "--detach", Released},
 	} {
-		if said, err := exec.CommandContext(ctx, "git", args...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%w: git %s: %w: %s", ErrNoRelease, strings.Join(args, " "), err, said)
+		if output, err := exec.CommandContext(ctx, "git", args...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%w: git %s: %w: %s", ErrNoRelease, strings.Join(args, " "), err, output)
 		}
 	}
 	try.Get(Go(ctx, src, nil, "build", "-o", out, Command))
