@@ -95,7 +95,7 @@ func (m *measurement) group(ctx context.Context, x group) {
 // skip reports whether an error makes the run leave out a server, and records why. An error of Stint or the echo ends the run, unless it is load.Unsupported.
 func (m *measurement) skip(ctx context.Context, server, what string, err error) bool {
 	try.To(ctx.Err())
-	var unable load.Unable
+	var unable load.Unsupported
 	rival := !strings.HasPrefix(server, "stint") && !strings.HasPrefix(server, "echo")
 	if errors.As(err, &unable) || (err != nil && rival && !errors.Is(err, errUsage)) {
 		m.rep.Skipped[what] = err.Error()
@@ -172,7 +172,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 	before := c.cpu()
 	own := ownCPU()
 	crossed := m.lab.net.Crossed()
-	var s load.Stretch
+	var s load.Interval
 	if a.Rate > 0 {
 		s = c.session.Open(ctx, m.o.duration, a)
 	} else {

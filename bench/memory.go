@@ -142,7 +142,7 @@ func (fl *filling) step(ctx context.Context, name string, takes time.Duration, d
 	probing, stop := context.WithCancel(ctx)
 	defer stop()
 	var wg sync.WaitGroup
-	var of [2]load.Stretch
+	var of [2]load.Interval
 	for i, p := range fl.probes {
 		wg.Go(func() { of[i] = p.Open(probing, maxStep, load.Arrivals{Rate: probeRate}) })
 	}

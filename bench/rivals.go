@@ -20,7 +20,7 @@ import (
 func (l *lab) redis() *server {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
-		try.To(load.Unable("no redis-server on the PATH (Debian: apt install redis-server)"))
+		try.To(load.Unsupported("no redis-server on the PATH (Debian: apt install redis-server)"))
 	}
 	if l.net != nil {
 		return l.redisInOneZone(path)
@@ -58,7 +58,7 @@ const ratelimitVersion = "v1.4.1-0.20260122083618-3fb702589d36"
 func (l *lab) ratelimit() *server {
 	redis := l.find("redis")
 	if redis == nil {
-		try.To(load.Unable("it needs the redis of this run: --servers echo,redis,ratelimit,stint"))
+		try.To(load.Unsupported("it needs the redis of this run: --servers echo,redis,ratelimit,stint"))
 	}
 	binary := ratelimitBinary()
 	l.buildOnce(binary, os.TempDir(), // in no module
@@ -96,7 +96,7 @@ func (l *lab) buildOnce(binary, dir string, args ...string) {
 	}
 	fmt.Fprintln(os.Stderr, "building once, for some minutes,", binary)
 	if _, err := proc.Go(l.ctx, dir, []string{"GOBIN=" + filepath.Dir(binary)}, args...); err != nil {
-		try.To(load.Unable(err.Error()))
+		try.To(load.Unsupported(err.Error()))
 	}
 }
 
@@ -110,7 +110,7 @@ func (l *lab) gubernator() *server {
 	if l.o.gubernator != "" {
 		c, err := net.DialTimeout("tcp", l.o.gubernator, 2*time.Second)
 		if err != nil {
-			try.To(load.Unable(err.Error()))
+			try.To(load.Unsupported(err.Error()))
 		}
 		c.Close()
 	} else {
@@ -151,7 +151,7 @@ func (l *lab) api() string {
 func (l *lab) caddy() *server {
 	path, err := exec.LookPath("caddy")
 	if err != nil {
-		try.To(load.Unable("no caddy on the PATH (Debian: apt install caddy)"))
+		try.To(load.Unsupported("no caddy on the PATH (Debian: apt install caddy)"))
 	}
 	addr, file := try.Get(proc.FreeAddr()), filepath.Join(l.Dir, "Caddyfile")
 	host, port, _ := net.SplitHostPort(addr)
@@ -188,7 +188,7 @@ func (l *lab) nginx(name string, keeps bool) *server {
 		return site
 	})
 	if errors.Is(err, proc.ErrNoNginx) {
-		err = load.Unable(err.Error())
+		err = load.Unsupported(err.Error())
 	}
 	try.To(err)
 	s.target, s.procs = l.open(&load.API, addr), append([]*proc.Process{p}, s.procs...)

@@ -166,7 +166,7 @@ func TestRivalsThatAreNotThereAreSkipped(t *testing.T) {
 	l := newLab(t)
 	l.o.gubernator = "127.0.0.1:1"
 	for _, name := range []string{"ratelimit", "gubernator"} { // without Redis, and where nobody listens
-		var absent load.Unable
+		var absent load.Unsupported
 		if err := try.Catch(func() { l.start(name) }); !errors.As(err, &absent) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -187,7 +187,7 @@ func newLab(t *testing.T) *lab {
 // started returns a server, and skips the test where this machine does not have it.
 func started(t *testing.T, l *lab, name string) (s *server) {
 	t.Helper()
-	var absent load.Unable
+	var absent load.Unsupported
 	if err := try.Catch(func() { s = l.start(name) }); errors.As(err, &absent) {
 		prereq.Missing(t, "%v", absent)
 	} else if err != nil {

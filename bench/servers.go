@@ -152,7 +152,7 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 func (l *lab) needs(flag string) {
 	help := strings.Fields(string(try.Get(exec.CommandContext(l.ctx, l.o.stint, "serve", "--help").CombinedOutput())))
 	if !slices.Contains(help, flag) {
-		try.To(load.Unable("this stint serve has no " + flag))
+		try.To(load.Unsupported("this stint serve has no " + flag))
 	}
 }
 

@@ -68,7 +68,7 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	if err == nil {
 		d, err = parseDecision(response, to.proxy)
 	}
-	r.Reply, r.Via = load.Judge(d.Allowed, []byte(d.Via))
+	r.Reply, r.Via = load.Classify(d.Allowed, []byte(d.Via))
 	if err != nil {
 		r.Reply, r.Why = load.Failed, err.Error()
 	}

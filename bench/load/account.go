@@ -80,7 +80,7 @@ type Verdict struct {
 func (v Verdict) Exact() bool { return v.Over == 0 && v.Under <= v.Lost }
 
 // addError records miscounted hits. Only the first description is kept.
-func (v *Verdict) wrong(over, under uint64, format string, args ...any) {
+func (v *Verdict) addError(over, under uint64, format string, args ...any) {
 	v.Over += over
 	v.Under += under
 	if over+under > 0 && v.Bad == "" {
@@ -94,21 +94,21 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	v.Refill = refills
 	for k := range a.keys {
 		e, t := &a.keys[k], a.termsOf(uint32(k))
-		back := t.back(open)
+		refilled := t.refilled(open)
 		if refills {
-			back = uint64(float64(t.Count())*open.Hours()) + 1
+			refilled = uint64(float64(t.Count())*open.Hours()) + 1
 		}
 		asked := e.asked.Load()
 		admitted := e.admitted.Load()
 		failed := e.failed.Load()
 		due := t.due(asked)
-		most, least := min(asked, due+back), due-min(due, failed)
+		maxDue, minDue := min(asked, due+refilled), due-min(due, failed)
 		v.Asked += asked
 		v.Admitted += admitted
 		v.Failed += failed
 		v.Due += due
-		if admitted > most || admitted < least {
-			v.wrong(max(admitted, most)-most, least-min(admitted, least),
+		if admitted > maxDue || admitted < minDue {
+			v.addError(max(admitted, maxDue)-maxDue, minDue-min(admitted, minDue),
 				"key %d: %d asked, %d failed, %d admitted of %d due", k, asked, failed, admitted, due)
 		}
 	}
@@ -123,7 +123,7 @@ func (s *Session) Finish(ctx context.Context) {
 	if !s.spends {
 		return
 	}
-	s.settle(ctx)
+	s.retryAfterLeases(ctx)
 	for _, k := range s.Workload.sample() {
 		t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
 		for _, hits := range []uint64{t.due(1<<40) - t.due(e.asked.Load()), uint64(t.Hits)} {
@@ -132,13 +132,13 @@ func (s *Session) Finish(ctx context.Context) {
 				s.Account.finished.Bulk += s.spend(k, hits)
 			}
 		}
-		s.beside(ctx, k)
+		s.checkSecondaryLimits(ctx, k)
 	}
 }
 
 // retryAfterLeases waits for all leases to be returned, and retries the hits that were due but denied. They must be admitted now. Leased hits count as spent, so other nodes may have denied them. Without leases there is no such excuse, and nothing is retried.
-func (s *Session) settle(ctx context.Context) {
-	if leased := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Leases && s.seen == (Shares{})); !leased {
+func (s *Session) retryAfterLeases(ctx context.Context) {
+	if leased := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Leases && s.seen == (ViaCounts{})); !leased {
 		return
 	}
 	Sleep(ctx, LeaseExpiry)
@@ -163,7 +163,7 @@ func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint
 	for step := hits; step > 0 && hits > 0; {
 		step = min(step, hits)
 		// On an error, the reply is Failed.
-		_ = s.callers[0].Ask([]uint32{key}, &Terms{Limits: t.Limits, Hits: uint32(step), limits: t.limits}, reply[:], new(Shares))
+		_ = s.callers[0].Check([]uint32{key}, &Terms{Limits: t.Limits, Hits: uint32(step), limits: t.limits}, reply[:], new(ViaCounts))
 		switch reply[0] {
 		case Admitted:
 			admitted += step
@@ -178,7 +178,7 @@ func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint
 }
 
 // checkSecondaryLimits verifies the limits other than the one that denies. A check is all or nothing, so each must have counted exactly the admitted hits: its remainder must be admitted, and nothing more. Hits that the key is already missing are not reported again.
-func (s *Session) beside(ctx context.Context, k uint32) {
+func (s *Session) checkSecondaryLimits(ctx context.Context, k uint32) {
 	t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
 	for i, l := range t.limits[1:] {
 		alone, left := newTerms(1, t.Limits[1+i]), uint64(l.Count)-e.admitted.Load()
@@ -188,7 +188,7 @@ func (s *Session) beside(ctx context.Context, k uint32) {
 		}
 		more, _ := s.take(k, &alone, 1)
 		under := left - min(left, admitted+s.Account.missing(k))
-		s.Account.finished.wrong(more, under,
+		s.Account.finished.addError(more, under,
 			"key %d: %d hits were admitted under %v, and then %d of %d under %s alone", k, e.admitted.Load(), t.Limits, admitted+more, left, l)
 	}
 }

@@ -73,7 +73,7 @@ type fakeCaller struct {
 	i, n int
 }
 
-func (c *fakeCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error {
+func (c *fakeCaller) Check(keys []uint32, other *Terms, replies []Reply, via *ViaCounts) error {
 	f := c.f
 	if other != nil { // from Finish
 		f.mu.Lock()

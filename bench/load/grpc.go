@@ -21,14 +21,14 @@ import (
 )
 
 // dialGRPC dials a gRPC protocol. All callers share one connection per address, as gRPC clients do.
-func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error) {
-	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(asIs{})))
+func dialGRPC(p *Protocol, _ int, addr string) (func() checkConn, func() error, error) {
+	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(rawCodec{})))
 	if err != nil {
 		return nil, nil, err
 	}
-	open := func() link {
+	open := func() checkConn {
 		var response []byte
-		return &byteLink{Protocol: p, close: func() {}, exchange: func(request []byte) (int, []byte, error) {
+		return &byteConn{Protocol: p, close: func() {}, exchange: func(request []byte) (int, []byte, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			err := c.Invoke(ctx, p.path, request, &response)
@@ -39,14 +39,14 @@ func dialGRPC(p *Protocol, _ int, addr string) (func() link, func() error, error
 }
 
 // rawCodec is a codec for messages that are already encoded.
-type asIs struct{}
+type rawCodec struct{}
 
-func (asIs) Name() string { return "proto" }
+func (rawCodec) Name() string { return "proto" }
 
 // Marshal copies the message, because gRPC may still be writing it after the call has returned.
-func (asIs) Marshal(m any) ([]byte, error) { return slices.Clone(m.([]byte)), nil }
+func (rawCodec) Marshal(m any) ([]byte, error) { return slices.Clone(m.([]byte)), nil }
 
-func (asIs) Unmarshal(b []byte, m any) error {
+func (rawCodec) Unmarshal(b []byte, m any) error {
 	response := m.(*[]byte)
 	*response = append((*response)[:0], b...)
 	return nil
@@ -57,7 +57,7 @@ func (asIs) Unmarshal(b []byte, m any) error {
 // ExtAuthz and RLS are the protocols of Envoy's ext_authz and ratelimit filters. The limits are in [Policy], and for envoyproxy/ratelimit in [RatelimitConfig].
 var (
 	ExtAuthz = Protocol{
-		name: "ext_authz", path: auth.Authorization_Check_FullMethodName, most: 1, plain: true, dial: dialGRPC, read: readCheck,
+		name: "ext_authz", path: auth.Authorization_Check_FullMethodName, maxBatch: 1, plain: true, dial: dialGRPC, read: readCheck,
 		check: func(key string, t Terms) []byte {
 			return must(proto.Marshal(&auth.CheckRequest{Attributes: &auth.AttributeContext{
 				Source: &auth.AttributeContext_Peer{Address: &core.Address{Address: &core.Address_SocketAddress{SocketAddress: &core.SocketAddress{
@@ -72,7 +72,7 @@ var (
 	}
 	RLS = Protocol{
 		name: "Envoy's rate limit service", path: rls.RateLimitService_ShouldRateLimit_FullMethodName,
-		most: 100, plain: true, spends: true, dial: dialGRPC, read: readStatuses,
+		maxBatch: 100, plain: true, spends: true, dial: dialGRPC, read: readStatuses,
 		check: func(key string, t Terms) []byte {
 			return must(proto.Marshal(&rls.RateLimitRequest{Domain: "bench", HitsAddend: t.Hits, Descriptors: []*ratelimit.RateLimitDescriptor{{
 				Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: "method", Value: "GET"}, {Key: "path", Value: t.path()}, {Key: "api-key", Value: key}},
@@ -84,7 +84,7 @@ var (
 // Ratelimit is RLS for envoyproxy/ratelimit, which does not limit the batch size.
 var Ratelimit = func() Protocol {
 	p := RLS
-	p.most = Native.most
+	p.maxBatch = Native.maxBatch
 	return p
 }()
 
@@ -101,14 +101,14 @@ func replyOf(response []byte, allowed bool) Reply {
 	return Denied
 }
 
-func readCheck(_ int, response []byte, replies []Reply, _ *Shares) error {
+func readCheck(_ int, response []byte, replies []Reply, _ *ViaCounts) error {
 	var r auth.CheckResponse
 	err := proto.Unmarshal(response, &r)
 	replies[0] = replyOf(response, r.GetStatus().GetCode() == 0)
 	return err
 }
 
-func readStatuses(_ int, response []byte, replies []Reply, _ *Shares) error {
+func readStatuses(_ int, response []byte, replies []Reply, _ *ViaCounts) error {
 	var r rls.RateLimitResponse
 	if err := proto.Unmarshal(response, &r); err != nil || len(r.Statuses) != len(replies) {
 		return errors.Join(fmt.Errorf("%d decisions for %d checks", len(r.Statuses), len(replies)), err)
@@ -134,7 +134,7 @@ func RatelimitConfig() []byte {
 
 // Gubernator is gubernator's protocol, which Stint also serves. Its window resets an hour after a key's first check, so nothing refills during a run.
 var Gubernator = Protocol{
-	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", most: 1000, plain: true, spends: true, dial: dialGRPC, read: readResponses,
+	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", maxBatch: 1000, plain: true, spends: true, dial: dialGRPC, read: readResponses,
 	check: func(key string, t Terms) []byte {
 		var b []byte
 		for i, text := range []string{"bench", key} { // name 1, unique_key 2
@@ -148,7 +148,7 @@ var Gubernator = Protocol{
 }
 
 // readResponses reads `responses` (field 1), and in each the `status` (1), where 1 means over the limit. An undecided item has an `error` (5), or `metadata` (6) with the key `via`.
-func readResponses(_ int, response []byte, replies []Reply, _ *Shares) error {
+func readResponses(_ int, response []byte, replies []Reply, _ *ViaCounts) error {
 	n := 0
 	for _, one := range fields(response) {
 		n++

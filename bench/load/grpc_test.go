@@ -39,7 +39,7 @@ func TestGRPCIsCountedRight(t *testing.T) {
 		}
 		for n := 0; n < 150; n += batch {
 			for _, c := range session.callers {
-				c.ask(session.Account)
+				c.sendNext(session.Account)
 				if c.Err != nil {
 					t.Fatalf("batches of %d: %v", batch, c.Err)
 				}
@@ -48,7 +48,7 @@ func TestGRPCIsCountedRight(t *testing.T) {
 		for _, hits := range []uint32{7, 1_000_000_000} {
 			var r [1]Reply
 			terms := newTerms(hits, w.Terms[0].Limits...)
-			if err := session.callers[0].Ask([]uint32{0}, &terms, r[:], new(Shares)); r[0] != Denied || err != nil {
+			if err := session.callers[0].Check([]uint32{0}, &terms, r[:], new(ViaCounts)); r[0] != Denied || err != nil {
 				t.Errorf("%d hits beyond the limit: %v, %v", hits, r, err)
 			}
 		}
@@ -64,7 +64,7 @@ func TestGRPCIsCountedRight(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end()
-	if _, _, err := open().(*byteLink).exchange(nil); err == nil || !strings.Contains(err.Error(), "unknown method Nothing") {
+	if _, _, err := open().(*byteConn).exchange(nil); err == nil || !strings.Contains(err.Error(), "unknown method Nothing") {
 		t.Errorf("an unknown method: %v", err)
 	}
 }

@@ -69,12 +69,12 @@ func (c *Conn) Close() {
 const timeout = 5 * time.Second
 
 // dialHTTP dials an HTTP protocol. Each caller has its own connection to each address.
-func dialHTTP(p *Protocol, _ int, addr string) (func() link, func() error, error) {
+func dialHTTP(p *Protocol, _ int, addr string) (func() checkConn, func() error, error) {
 	head := "POST " + p.path + " HTTP/1.1\r\nHost: " + addr + "\r\nContent-Type: application/msgpack\r\nContent-Length: "
-	open := func() link {
+	open := func() checkConn {
 		c := &Conn{Addr: addr, TLS: p.TLS, Wait: timeout}
 		var out []byte
-		return &byteLink{Protocol: p, close: c.Close, exchange: func(request []byte) (int, []byte, error) {
+		return &byteConn{Protocol: p, close: c.Close, exchange: func(request []byte) (int, []byte, error) {
 			if p.path != "" { // otherwise the request already has its headers
 				out = strconv.AppendInt(append(out[:0], head...), int64(len(request)), 10)
 				out = append(append(out, "\r\n\r\n"...), request...)
@@ -91,7 +91,7 @@ func dialHTTP(p *Protocol, _ int, addr string) (func() link, func() error, error
 }
 
 // Native is Stint's POST /v1/check, which the echo also serves.
-var Native = Protocol{name: "Stint", path: "/v1/check", most: 1000, spends: true, dial: dialHTTP, read: readDecisions,
+var Native = Protocol{name: "Stint", path: "/v1/check", maxBatch: 1000, spends: true, dial: dialHTTP, read: readDecisions,
 	begin: func(checks int) []byte {
 		var b bytes.Buffer
 		e := msgpack.NewEncoder(&b)
@@ -121,10 +121,10 @@ var Vias = [...]string{"holder", "lease", "denied-cache", "claimed", "full", "un
 const viaLease, viaDeniedCache, viaFull, viaUnavailable = 1, 2, 4, 5
 
 // ViaCounts counts decisions by their index in Vias.
-type Shares [len(Vias)]uint64
+type ViaCounts [len(Vias)]uint64
 
 // Classify returns the Reply for a decision, and the index of its `via` in Vias.
-func Judge(allowed bool, via []byte) (r Reply, at uint8) {
+func Classify(allowed bool, via []byte) (r Reply, at uint8) {
 	for int(at) < len(Vias)-1 && Vias[at] != string(via) {
 		at++
 	}
@@ -141,7 +141,7 @@ func Judge(allowed bool, via []byte) (r Reply, at uint8) {
 var allowedField, viaField = []byte("\xa7allowed"), []byte("\xa3via")
 
 // readDecisions finds `allowed` and `via` of each decision by searching for the encoded field names. No value contains these bytes, since Stint sends only numbers, fixed names and the limit's text. Decoding the whole response would cost more than the server spends on it.
-func readDecisions(status int, body []byte, replies []Reply, via *Shares) error {
+func readDecisions(status int, body []byte, replies []Reply, via *ViaCounts) error {
 	if status != http.StatusOK {
 		return fmt.Errorf("status %d: %.200s", status, body)
 	}
@@ -152,7 +152,7 @@ func readDecisions(status int, body []byte, replies []Reply, via *Shares) error 
 			return fmt.Errorf("%d decisions for %d checks", i, len(replies))
 		}
 		end := 1 + int(word[0]&0x1f)
-		reply, at := Judge(allowed[0] == 0xc3, word[1:end]) // 0xc3 is true
+		reply, at := Classify(allowed[0] == 0xc3, word[1:end]) // 0xc3 is true
 		replies[i] = reply
 		via[at]++
 		body = word[end:]
@@ -165,10 +165,10 @@ func readDecisions(status int, body []byte, replies []Reply, via *Shares) error 
 
 // Auth calls /v1/auth, as nginx does with auth_request. API sends the API request itself, to a proxy. The limits are in [Policy]: X-Api-Key has the key, and the path selects the limit.
 var (
-	Auth = Protocol{name: "/v1/auth", most: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
+	Auth = Protocol{name: "/v1/auth", maxBatch: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
 		return get("/v1/auth?deny_status=403", key, "X-Original-Method: GET\r\nX-Original-URI: "+t.path()+"\r\nX-Forwarded-Host: api.example.com\r\nX-Forwarded-For: 203.0.113.9\r\n")
 	}}
-	API = Protocol{name: "an API", most: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
+	API = Protocol{name: "an API", maxBatch: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
 		return get(t.path(), key, "")
 	}}
 )
@@ -178,7 +178,7 @@ func get(path, key, more string) []byte {
 }
 
 // readStatus reads whether the request is allowed. nginx understands only 403 as a denial.
-func readStatus(status int, body []byte, replies []Reply, _ *Shares) error {
+func readStatus(status int, body []byte, replies []Reply, _ *ViaCounts) error {
 	switch status {
 	case http.StatusOK:
 		replies[0] = Admitted

@@ -96,8 +96,8 @@ func TestCallerGoesOnAfterErrors(t *testing.T) {
 		caller := callerOf(t, 0, w, addr)
 		for n := range 4 {
 			var r [1]Reply
-			var via Shares
-			err := caller.Ask([]uint32{1}, nil, r[:], &via)
+			var via ViaCounts
+			err := caller.Check([]uint32{1}, nil, r[:], &via)
 			if n == 1 {
 				if err == nil || !strings.Contains(err.Error(), c.says) || r[0] != Failed {
 					t.Errorf("%s: got %v and reply %d, want %q", c.name, err, r[0], c.says)
@@ -143,7 +143,7 @@ func TestCallersAskAllNodesInTurn(t *testing.T) {
 	for i := range 4 {
 		caller := callerOf(t, i, w, addrs...)
 		for range 3 {
-			caller.Ask([]uint32{1}, nil, make([]Reply, 1), new(Shares))
+			caller.Check([]uint32{1}, nil, make([]Reply, 1), new(ViaCounts))
 		}
 		caller.Close()
 	}

@@ -56,7 +56,7 @@ const drain = 5 * time.Second
 // Open runs an open loop for d, or until ctx is done. Callers take requests in the order in which they are due, and latency is measured from the due time. If all callers are waiting for responses, further requests are late, and their latency shows it.
 //
 // One goroutine sleeps until each arrival and queues its due time. The queue has capacity for the whole interval, so it never blocks. At the end that goroutine closes the queue, and callers continue until it is empty or drain has passed. The rest is counted as unsent.
-func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Stretch {
+func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Interval {
 	late := newLatency()
 	// Poisson arrivals may exceed Rate × d, but practically never by six standard deviations.
 	mean := a.Rate * d.Seconds()
@@ -67,12 +67,12 @@ func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Stretch
 		defer close(queue)
 		a.send(ctx, start, start.Add(d), queue, func(by time.Duration) { record(late, by) })
 	})
-	t := s.stretch(func(c *caller) {
+	t := s.runInterval(func(c *caller) {
 		for due := range queue {
 			if time.Since(start) > d+drain || ctx.Err() != nil {
 				c.Unsent++
 			} else {
-				c.ask(s.Account)
+				c.sendNext(s.Account)
 			}
 			record(c.Latency, time.Since(due))
 		}

@@ -11,7 +11,7 @@ import (
 // A Caller sends requests sequentially. It is not safe for concurrent use.
 type Caller interface {
 	// Check sends a batch of checks, each with its key's terms, and fills in the replies. If the target Spends, other may replace the terms of a single key. Without a response it returns an error, and the replies are Failed. The Caller stays usable after an error.
-	Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error
+	Check(keys []uint32, other *Terms, replies []Reply, via *ViaCounts) error
 	Close()
 }
 
@@ -27,15 +27,15 @@ type Target interface {
 }
 
 // Unsupported is the reason to skip a server: it is not installed, or cannot run a workload. It is not a failure.
-type Unable string
+type Unsupported string
 
-func (u Unable) Error() string { return string(u) }
+func (u Unsupported) Error() string { return string(u) }
 
 // A Protocol defines how checks are encoded and sent, and how responses are read.
 type Protocol struct {
-	name string
-	path string // of a POST, or the full name of a method of gRPC; "": each check is a whole request
-	most int    // checks in a request
+	name     string
+	path     string // of a POST, or the full name of a method of gRPC; "": each check is a whole request
+	maxBatch int    // checks in a request
 	// plain is true if the protocol supports only one hit under one hourly limit.
 	plain bool
 	// spends and refills: see Target.
@@ -43,19 +43,19 @@ type Protocol struct {
 	// TLS enables TLS for HTTP protocols if it is not nil.
 	TLS *tls.Config
 	// dial returns a function that opens a caller's connection to addr, and one that closes what those connections share.
-	dial func(p *Protocol, callers int, addr string) (open func() link, end func() error, err error)
+	dial func(p *Protocol, callers int, addr string) (open func() checkConn, end func() error, err error)
 	// begin returns the bytes that precede the checks of a request. It may be nil.
 	begin func(checks int) []byte
 	// check encodes one check, whose key contains the placeholder. It is nil if the connection does its own encoding.
 	check func(key string, t Terms) []byte
 	// read fills in the replies from a response and its HTTP status.
-	read func(status int, response []byte, replies []Reply, via *Shares) error
+	read func(status int, response []byte, replies []Reply, via *ViaCounts) error
 }
 
 // Servers are a [Target] that speaks a protocol.
 type Servers struct {
 	*Protocol
-	open []func() link // for each address
+	open []func() checkConn // for each address
 	end  []func() error
 }
 
@@ -86,32 +86,32 @@ func (s *Servers) Refills() bool { return s.refills }
 func (s *Servers) Spends() bool  { return s.spends }
 
 func (s *Servers) Caller(i int, w *Workload, prefix string) (Caller, error) {
-	if err := s.can(w); err != nil {
+	if err := s.supports(w); err != nil {
 		return nil, err
 	}
-	c := &linkCaller{Protocol: s.Protocol, checks: s.form(prefix, w.Batch, w.Terms...), next: i % len(s.open)}
+	c := &roundRobinCaller{Protocol: s.Protocol, checks: s.template(prefix, w.Batch, w.Terms...), next: i % len(s.open)}
 	for _, open := range s.open {
-		c.links = append(c.links, open())
+		c.conns = append(c.conns, open())
 	}
 	return c, nil
 }
 
 // supports returns an Unsupported error if the protocol cannot express the workload.
-func (p *Protocol) can(w *Workload) error {
+func (p *Protocol) supports(w *Workload) error {
 	switch {
 	case p.plain && !w.Plain():
-		return Unable(fmt.Sprintf("%s: %s has no several limits and algorithms in one check", w.Name, p.name))
-	case w.Batch > p.most:
-		return Unable(fmt.Sprintf("%s: a request of %s has at most %d checks", w.Name, p.name, p.most))
+		return Unsupported(fmt.Sprintf("%s: %s has no several limits and algorithms in one check", w.Name, p.name))
+	case w.Batch > p.maxBatch:
+		return Unsupported(fmt.Sprintf("%s: a request of %s has at most %d checks", w.Name, p.name, p.maxBatch))
 	}
 	return nil
 }
 
 // placeholder stands for the digits of a key. It occurs nowhere else in a request.
-const blank = "~~~~~~~~"
+const placeholder = "~~~~~~~~"
 
 // A template is an encoded request in which only the digits of the keys are missing.
-type form struct {
+type template struct {
 	prefix string // of the keys
 	terms  []Terms
 	begin  []byte
@@ -120,8 +120,8 @@ type form struct {
 
 type part struct{ before, after []byte }
 
-func (p *Protocol) form(prefix string, checks int, terms ...Terms) *form {
-	f := &form{prefix: prefix, terms: terms}
+func (p *Protocol) template(prefix string, checks int, terms ...Terms) *template {
+	f := &template{prefix: prefix, terms: terms}
 	if p.begin != nil {
 		f.begin = p.begin(checks)
 	}
@@ -129,19 +129,19 @@ func (p *Protocol) form(prefix string, checks int, terms ...Terms) *form {
 		if p.check == nil {
 			break
 		}
-		before, after, _ := bytes.Cut(p.check(prefix+blank, t), []byte(blank))
+		before, after, _ := bytes.Cut(p.check(prefix+placeholder, t), []byte(placeholder))
 		f.parts = append(f.parts, part{before, after})
 	}
 	return f
 }
 
 // fill appends the request for these keys.
-func (f *form) fill(b []byte, keys []uint32) []byte {
+func (f *template) fill(b []byte, keys []uint32) []byte {
 	b = append(b, f.begin...)
 	for _, k := range keys {
 		p := &f.parts[int(k)%len(f.parts)]
-		b = append(append(b, p.before...), blank...)
-		for i := len(b) - 1; i >= len(b)-len(blank); i, k = i-1, k/10 {
+		b = append(append(b, p.before...), placeholder...)
+		for i := len(b) - 1; i >= len(b)-len(placeholder); i, k = i-1, k/10 {
 			b[i] = byte('0' + k%10)
 		}
 		b = append(b, p.after...)
@@ -150,14 +150,14 @@ func (f *form) fill(b []byte, keys []uint32) []byte {
 }
 
 // A checkConn is one caller's connection to one address.
-type link interface {
+type checkConn interface {
 	// send sends a request for some keys and fills in the replies. They are Failed if there was no response.
-	ask(f *form, keys []uint32, replies []Reply, via *Shares) error
+	send(f *template, keys []uint32, replies []Reply, via *ViaCounts) error
 	Close()
 }
 
 // A byteConn is a checkConn that exchanges encoded messages.
-type byteLink struct {
+type byteConn struct {
 	*Protocol
 	// exchange sends a request. The response is valid until the next call.
 	exchange func(request []byte) (status int, response []byte, err error)
@@ -165,9 +165,9 @@ type byteLink struct {
 	request  []byte
 }
 
-func (l *byteLink) Close() { l.close() }
+func (l *byteConn) Close() { l.close() }
 
-func (l *byteLink) ask(f *form, keys []uint32, replies []Reply, via *Shares) error {
+func (l *byteConn) send(f *template, keys []uint32, replies []Reply, via *ViaCounts) error {
 	l.request = f.fill(l.request[:0], keys)
 	status, response, err := l.exchange(l.request)
 	if err == nil {
@@ -180,35 +180,35 @@ func (l *byteLink) ask(f *form, keys []uint32, replies []Reply, via *Shares) err
 }
 
 // A roundRobinCaller uses its connections in turn.
-type linkCaller struct {
+type roundRobinCaller struct {
 	*Protocol
-	checks *form
-	links  []link
+	checks *template
+	conns  []checkConn
 	next   int
 }
 
 // errorBackoff keeps a caller from dialing a dead server in a tight loop.
-const pause = 5 * time.Millisecond
+const errorBackoff = 5 * time.Millisecond
 
-func (c *linkCaller) Ask(keys []uint32, other *Terms, replies []Reply, via *Shares) error {
+func (c *roundRobinCaller) Check(keys []uint32, other *Terms, replies []Reply, via *ViaCounts) error {
 	f := c.checks
 	if other != nil {
-		f = c.form(f.prefix, 1, *other)
+		f = c.template(f.prefix, 1, *other)
 	}
-	l := c.links[c.next]
+	l := c.conns[c.next]
 	c.next++
-	if c.next == len(c.links) {
+	if c.next == len(c.conns) {
 		c.next = 0
 	}
-	if err := l.ask(f, keys, replies, via); err != nil {
-		time.Sleep(pause)
+	if err := l.send(f, keys, replies, via); err != nil {
+		time.Sleep(errorBackoff)
 		return fmt.Errorf("ask %s: %w", c.name, err)
 	}
 	return nil
 }
 
-func (c *linkCaller) Close() {
-	for _, l := range c.links {
+func (c *roundRobinCaller) Close() {
+	for _, l := range c.conns {
 		l.Close()
 	}
 }

@@ -26,7 +26,7 @@ func TestRequestsHaveTheirKeysAndTerms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := Native.form("a/", 3, w.Terms...)
+	f := Native.template("a/", 3, w.Terms...)
 	for _, keys := range [][]uint32{{0, 1, 2}, {4, 4, 99_999}, {3, 0, 12_345_679}} {
 		var want []check
 		for _, k := range keys {
@@ -47,13 +47,13 @@ func TestRequestsHaveTheirKeysAndTerms(t *testing.T) {
 func TestRequestsOfAnAPI(t *testing.T) {
 	terms := newTerms(1, "100/1h")
 	for path, p := range map[string]*Protocol{"/v1/auth?deny_status=403": &Auth, "/limits/100": &API} {
-		r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(p.form("a/", 1, terms).fill(nil, []uint32{7}))))
+		r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(p.template("a/", 1, terms).fill(nil, []uint32{7}))))
 		if err != nil || r.URL.String() != path || r.Header.Get("X-Api-Key") != "a/00000007" {
 			t.Errorf("%s: %v, %+v", path, err, r)
 		}
 	}
 	var q rls.RateLimitRequest
-	if err := proto.Unmarshal(RLS.form("a/", 2, newTerms(5, "100/1h")).fill(nil, []uint32{7, 8}), &q); err != nil || q.Domain != "bench" || q.HitsAddend != 5 || len(q.Descriptors) != 2 {
+	if err := proto.Unmarshal(RLS.template("a/", 2, newTerms(5, "100/1h")).fill(nil, []uint32{7, 8}), &q); err != nil || q.Domain != "bench" || q.HitsAddend != 5 || len(q.Descriptors) != 2 {
 		t.Errorf("%v, %+v", err, &q)
 	} else if e := q.Descriptors[1].Entries; e[1].Value != "/limits/100" || e[2].Value != "a/00000008" {
 		t.Errorf("%+v", e)
@@ -67,17 +67,17 @@ func TestRequestsOfAnAPI(t *testing.T) {
 
 func TestUnable(t *testing.T) {
 	for _, c := range []struct {
-		p     *Protocol
-		name  string
-		batch int
-		can   bool
+		p        *Protocol
+		name     string
+		batch    int
+		supports bool
 	}{{&Native, "mixed", 1000, true}, {&Gubernator, "mixed", 1, false}, {&Gubernator, "hot", 1000, true}, {&API, "hot", 2, false}, {&RLS, "hot", 101, false}, {&Ratelimit, "hot", 1000, true}} {
 		w, err := NewWorkload(c.name, c.batch, 1, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, unable := c.p.can(w).(Unable); unable == c.can {
-			t.Errorf("%+v: %v", c, c.p.can(w))
+		if _, unable := c.p.supports(w).(Unsupported); unable == c.supports {
+			t.Errorf("%+v: %v", c, c.p.supports(w))
 		}
 	}
 }
@@ -106,12 +106,12 @@ func TestReadDecisions(t *testing.T) {
 		decision{true, 1, "1/1m", "by-telephone", 0},
 	)
 	replies := make([]Reply, 5)
-	var via Shares
+	var via ViaCounts
 	err := readDecisions(200, body, replies, &via)
 	if want := []Reply{Admitted, Denied, Failed, Failed, Admitted}; err != nil || !reflect.DeepEqual(replies, want) {
 		t.Errorf("got %v, %v; want %v", err, replies, want)
 	}
-	if want := (Shares{1, 0, 1, 0, 1, 1, 1}); via != want {
+	if want := (ViaCounts{1, 0, 1, 0, 1, 1, 1}); via != want {
 		t.Errorf("via %v, want %v", via, want)
 	}
 	for n, part := range map[int][]byte{4: body, 6: body, 5: body[:len(body)-20]} {
@@ -127,9 +127,9 @@ func TestReadDecisions(t *testing.T) {
 func TestAskingAllocatesNothing(t *testing.T) {
 	body := encoded(t, decision{true, 10, "10/1h", "holder", 0}, decision{false, 10, "10/1h", "lease", 5})
 	replies, keys := make([]Reply, 2), []uint32{1, 2}
-	var via Shares
+	var via ViaCounts
 	w, _ := NewWorkload("mixed", 2, 1, 1)
-	f := Native.form("p/", 2, w.Terms...)
+	f := Native.template("p/", 2, w.Terms...)
 	b := f.fill(nil, keys)
 	if n := testing.AllocsPerRun(100, func() {
 		b = f.fill(b[:0], keys)
@@ -149,7 +149,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte("\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, p := range []*Protocol{&Native, &Gubernator, &RLS, &ExtAuthz} {
-			_ = p.read(200, b, make([]Reply, 1), new(Shares)) // whatever it says
+			_ = p.read(200, b, make([]Reply, 1), new(ViaCounts)) // whatever it says
 		}
 	})
 }

@@ -12,14 +12,14 @@ import (
 
 // Redis calls Redis through redis_rate. Throttle sends CL.THROTTLE to Stint. Both refill: redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
 var (
-	Redis = Protocol{name: "Redis", most: 1000, plain: true, refills: true, dial: redisCommand{
+	Redis = Protocol{name: "Redis", maxBatch: 1000, plain: true, refills: true, dial: redisCommand{
 		prepare: func(c *redis.Client) {
 			// Load redis_rate's script, because a pipeline fails if the server does not have it yet. If this check fails, so do the later ones, which report the error.
 			_, _ = redis_rate.NewLimiter(c).Allow(context.Background(), "script", redis_rate.PerHour(1))
 		},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
 			limit := redis_rate.Limit{Rate: int(count), Burst: int(count), Period: time.Hour}
-			redis_rate.NewLimiter(later{p}).AllowN(context.Background(), key, limit, int(hits))
+			redis_rate.NewLimiter(pipelined{p}).AllowN(context.Background(), key, limit, int(hits))
 		},
 		read: func(response []any) Reply {
 			if len(response) > 0 && response[0] != int64(0) {
@@ -28,7 +28,7 @@ var (
 			return Denied
 		},
 	}.dial}
-	Throttle = Protocol{name: "CL.THROTTLE", most: 1000, plain: true, refills: true, spends: true, dial: redisCommand{
+	Throttle = Protocol{name: "CL.THROTTLE", maxBatch: 1000, plain: true, refills: true, spends: true, dial: redisCommand{
 		prepare: func(*redis.Client) {},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
 			const hour = 3600
@@ -48,9 +48,9 @@ var (
 )
 
 // pipelined makes redis_rate run its script in a pipeline. redis_rate parses the result immediately, so it gets a dummy: admitted, remaining, retry and reset.
-type later struct{ redis.Pipeliner }
+type pipelined struct{ redis.Pipeliner }
 
-func (l later) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
+func (l pipelined) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
 	l.Pipeliner.EvalSha(ctx, sha, keys, args...)
 	return redis.NewCmdResult([]any{int64(0), int64(0), "0", "0"}, nil)
 }
@@ -65,20 +65,20 @@ type redisCommand struct {
 }
 
 // dial returns connections that share a pool with one socket per caller.
-func (r redisCommand) dial(_ *Protocol, callers int, addr string) (func() link, func() error, error) {
+func (r redisCommand) dial(_ *Protocol, callers int, addr string) (func() checkConn, func() error, error) {
 	c := redis.NewClient(&redis.Options{
 		Addr: addr, PoolSize: callers, MinIdleConns: callers, DisableIdentity: true, ReadTimeout: timeout, WriteTimeout: timeout,
 	})
 	r.prepare(c)
-	return func() link { return &redisLink{r, c} }, c.Close, nil
+	return func() checkConn { return &redisConn{r, c} }, c.Close, nil
 }
 
-type redisLink struct {
+type redisConn struct {
 	redisCommand
 	client *redis.Client
 }
 
-func (l *redisLink) ask(f *form, keys []uint32, replies []Reply, _ *Shares) error {
+func (l *redisConn) send(f *template, keys []uint32, replies []Reply, _ *ViaCounts) error {
 	clear(replies) // Failed
 	p := l.client.Pipeline()
 	for _, k := range keys {
@@ -97,4 +97,4 @@ func (l *redisLink) ask(f *form, keys []uint32, replies []Reply, _ *Shares) erro
 	return err
 }
 
-func (*redisLink) Close() {} // the pool is shared
+func (*redisConn) Close() {} // the pool is shared

@@ -40,7 +40,7 @@ type Session struct {
 	refills bool // see Target
 	spends  bool
 	callers []*caller
-	seen    Shares // of all finished intervals
+	seen    ViaCounts // of all finished intervals
 }
 
 // A caller is a Caller with its results in the current interval.
@@ -49,7 +49,7 @@ type caller struct {
 	cursor  cursor
 	keys    []uint32
 	replies []Reply
-	Stretch
+	Interval
 }
 
 // NewSession opens the callers. prefix starts every key. It must be unused, because the account starts empty.
@@ -62,7 +62,7 @@ func NewSession(t Target, w *Workload, prefix string, callers int) (*Session, er
 			return nil, fmt.Errorf("open caller %d: %w", i, err)
 		}
 		s.callers = append(s.callers, &caller{
-			Caller: c, cursor: w.cursor(i, callers), keys: make([]uint32, w.Batch), replies: make([]Reply, w.Batch), Stretch: Stretch{Latency: newLatency()},
+			Caller: c, cursor: w.cursor(i, callers), keys: make([]uint32, w.Batch), replies: make([]Reply, w.Batch), Interval: Interval{Latency: newLatency()},
 		})
 	}
 	return s, nil
@@ -77,14 +77,14 @@ func (s *Session) Close() {
 // Verdict compares the admitted hits with those due so far. Call it between intervals.
 func (s *Session) Verdict() Verdict { return s.Account.Verdict(time.Since(s.opened), s.refills) }
 
-type Stretch struct {
+type Interval struct {
 	Elapsed  time.Duration
 	Requests uint64
 	Checks   uint64
 	Admitted uint64
 	Failed   uint64 // checks
 	Err      error  // the first error of a request without a response
-	Via      Shares
+	Via      ViaCounts
 	Latency  *hdrhistogram.Histogram // of requests, in ns
 	// Late is how far the generator itself lagged in an open loop, in ns. It is part of Latency, but not caused by the server.
 	Late *hdrhistogram.Histogram
@@ -92,7 +92,7 @@ type Stretch struct {
 	Unsent uint64
 }
 
-func (s Stretch) Rate() float64 {
+func (s Interval) Rate() float64 {
 	if s.Elapsed <= 0 {
 		return 0
 	}
@@ -109,16 +109,16 @@ func record(h *hdrhistogram.Histogram, d time.Duration) {
 }
 
 // runInterval runs part on every caller concurrently, and sums their results.
-func (s *Session) stretch(part func(c *caller)) Stretch {
+func (s *Session) runInterval(part func(c *caller)) Interval {
 	start := time.Now()
 	var wg sync.WaitGroup
 	for _, c := range s.callers {
 		c.Latency.Reset()
-		c.Stretch = Stretch{Latency: c.Latency}
+		c.Interval = Interval{Latency: c.Latency}
 		wg.Go(func() { part(c) })
 	}
 	wg.Wait()
-	t := Stretch{Elapsed: time.Since(start), Latency: newLatency()}
+	t := Interval{Elapsed: time.Since(start), Latency: newLatency()}
 	for _, c := range s.callers {
 		t.Requests += c.Requests
 		t.Checks += c.Checks
@@ -136,11 +136,11 @@ func (s *Session) stretch(part func(c *caller)) Stretch {
 }
 
 // Closed runs a closed loop for d, or until ctx is done. Every caller sends at least one request, even if a busy machine starts it after d has passed.
-func (s *Session) Closed(ctx context.Context, d time.Duration) Stretch {
+func (s *Session) Closed(ctx context.Context, d time.Duration) Interval {
 	end := time.Now().Add(d)
-	return s.stretch(func(c *caller) {
+	return s.runInterval(func(c *caller) {
 		for t := time.Now(); ctx.Err() == nil; {
-			c.ask(s.Account)
+			c.sendNext(s.Account)
 			now := time.Now()
 			record(c.Latency, now.Sub(t))
 			if !now.Before(end) {
@@ -151,13 +151,13 @@ func (s *Session) Closed(ctx context.Context, d time.Duration) Stretch {
 	})
 }
 
-func (c *caller) ask(a *Account) {
+func (c *caller) sendNext(a *Account) {
 	c.cursor.next(c.keys)
-	c.askFor(a)
+	c.send(a)
 }
 
-func (c *caller) askFor(a *Account) {
-	c.Err = cmp.Or(c.Err, c.Ask(c.keys, nil, c.replies, &c.Via))
+func (c *caller) send(a *Account) {
+	c.Err = cmp.Or(c.Err, c.Check(c.keys, nil, c.replies, &c.Via))
 	c.Requests++
 	c.Checks += uint64(len(c.keys))
 	for i, k := range c.keys {
@@ -190,10 +190,10 @@ func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 }
 
 // Fill checks every key once, in order, at rate keys per second, or at full speed if rate is 0. The last batch wraps around to the first keys. If progress is not nil, it is called concurrently, every hundred requests, with the number of keys so far.
-func (s *Session) Fill(ctx context.Context, rate float64, say func(keys int)) Stretch {
+func (s *Session) Fill(ctx context.Context, rate float64, progress func(keys int)) Interval {
 	start := time.Now()
 	var next atomic.Int64
-	return s.stretch(func(c *caller) {
+	return s.runInterval(func(c *caller) {
 		for ctx.Err() == nil {
 			n := int(next.Add(1))
 			first := (n - 1) * len(c.keys)
@@ -207,10 +207,10 @@ func (s *Session) Fill(ctx context.Context, rate float64, say func(keys int)) St
 				time.Sleep(time.Until(start.Add(time.Duration(float64(first) / rate * 1e9))))
 			}
 			sent := time.Now()
-			c.askFor(s.Account)
+			c.send(s.Account)
 			record(c.Latency, time.Since(sent))
-			if say != nil && n%100 == 0 {
-				say(first + len(c.keys))
+			if progress != nil && n%100 == 0 {
+				progress(first + len(c.keys))
 			}
 		}
 	})

@@ -118,13 +118,13 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 func TestFinishWaitsForLoans(t *testing.T) {
 	for _, c := range []struct {
 		name          string
-		back          time.Duration // after the stretch
+		refilled      time.Duration // after the stretch
 		leased, under bool
 	}{{"back in time", 200 * time.Millisecond, true, false}, {"never", time.Hour, false, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeLimiter{leased: 20, before: func(int, int) { time.Sleep(time.Millisecond) }}
 			s := session(t, f, "over", 1, 4)
-			f.loans = time.Now().Add(time.Second + c.back)
+			f.loans = time.Now().Add(time.Second + c.refilled)
 			s.Closed(t.Context(), time.Second) // a thousand checks of each key, of which 80 are admitted
 			s.Finish(t.Context())
 			v := s.Verdict()

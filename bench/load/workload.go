@@ -40,7 +40,7 @@ func (t *Terms) Count() uint32 { return t.limits[0].Count }
 func (t *Terms) due(asked uint64) uint64 { return min(asked, uint64(t.Count()/t.Hits*t.Hits)) }
 
 // refilled returns how many hits a token bucket may have refilled since the first check. No other algorithm refills during a run.
-func (t *Terms) back(since time.Duration) uint64 {
+func (t *Terms) refilled(since time.Duration) uint64 {
 	l := t.limits[0]
 	if l.Algorithm != bucket.TokenBucket {
 		return 0
@@ -102,9 +102,9 @@ func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error
 	if i < 0 {
 		return nil, fmt.Errorf("no workload is called %q; there are\n%s", base, Help())
 	}
-	const most = 1000 // checks of a request; transport.MaxChecks
-	if batch < 1 || batch > most || callers < 1 {
-		return nil, fmt.Errorf("workload %s with %d checks a request and %d callers: want 1 to %d checks, and a caller", name, batch, callers, most)
+	const maxBatch = 1000 // checks of a request; transport.MaxChecks
+	if batch < 1 || batch > maxBatch || callers < 1 {
+		return nil, fmt.Errorf("workload %s with %d checks a request and %d callers: want 1 to %d checks, and a caller", name, batch, callers, maxBatch)
 	}
 	w := workloads[i]
 	w.Batch, w.Fill = batch, numbered

@@ -125,7 +125,7 @@ func NewLatency(h *hdrhistogram.Histogram) Latency {
 }
 
 // NewRound builds a round from an interval and the CPU time that the servers and the generator used in it.
-func NewRound(s load.Stretch, servers, own time.Duration) Round {
+func NewRound(s load.Interval, servers, own time.Duration) Round {
 	r := Round{
 		Seconds: s.Elapsed.Seconds(), Requests: s.Requests, Checks: s.Checks, Admitted: s.Admitted, Unsent: s.Unsent,
 		P50: us(s.Latency.ValueAtQuantile(50)), P99: us(s.Latency.ValueAtQuantile(99)), Figures: Figures{Rate: s.Rate(), Failed: s.Failed},

@@ -108,8 +108,8 @@ func TestMedian(t *testing.T) {
 func TestNewRound(t *testing.T) {
 	h := hdrhistogram.New(1000, int64(time.Minute), 3)
 	h.RecordValue(int64(2 * time.Millisecond))
-	r := NewRound(load.Stretch{
-		Elapsed: 2 * time.Second, Requests: 11, Checks: 1100, Admitted: 600, Failed: 100, Latency: h, Via: load.Shares{0: 900, 5: 100},
+	r := NewRound(load.Interval{
+		Elapsed: 2 * time.Second, Requests: 11, Checks: 1100, Admitted: 600, Failed: 100, Latency: h, Via: load.ViaCounts{0: 900, 5: 100},
 	}, 20*time.Millisecond, 5*time.Millisecond)
 	if r.Rate != 500 || r.CPU != 20 || r.OwnCPU != 5 || r.P99 < 1990 || r.P99 > 2010 {
 		t.Errorf("got %+v: failed checks must not count as work", r)
@@ -117,7 +117,7 @@ func TestNewRound(t *testing.T) {
 	if len(r.Via) != 2 || r.Via["holder"] != 900 || r.Via["unavailable"] != 100 {
 		t.Errorf("via %v", r.Via)
 	}
-	if r := NewRound(load.Stretch{Latency: h}, time.Second, time.Second); r.Rate != 0 || r.CPU != 0 {
+	if r := NewRound(load.Interval{Latency: h}, time.Second, time.Second); r.Rate != 0 || r.CPU != 0 {
 		t.Errorf("a round without checks: %+v", r)
 	}
 }
