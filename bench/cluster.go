@@ -24,10 +24,10 @@ func clusterCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		}
 	}
 	parse(f, args, 0)
-	refuse(*processors < 0, "--processors %d: at least 0", *processors)
-	g, binary := begin(ctx, *stint)
+	usageErrorIf(*processors < 0, "--processors %d: at least 0", *processors)
+	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
-	config := proc.ClusterConfig{Binary: binary, Nodes: nodes, Port: *port, Env: runsOn(*processors)}
+	config := proc.ClusterConfig{Binary: binary, Nodes: nodes, Port: *port, Env: maxProcsEnv(*processors)}
 	if *policy != "" {
 		config.Args = []string{"--policy", try.Get(filepath.Abs(*policy))}
 	}

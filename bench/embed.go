@@ -21,8 +21,8 @@ import (
 
 const (
 	// With maxEmbedKeys, a key has at most 8 digits, and a limiter takes about 1 GB.
-	mostEmbedKeys   = 10_000_000
-	mostEmbedRounds = 10_000
+	maxEmbedKeys   = 10_000_000
+	maxEmbedRounds = 10_000
 )
 
 // embedCommand runs the benchmarks of package embed, and has benchstat compare the limiters with
@@ -31,25 +31,25 @@ func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	keys := f.Int("keys", 1_000_000, "how many `keys` the limiters have")
 	rounds := f.Int("rounds", 10, "how many `turns` each limiter has under each load")
 	parse(f, args, 0)
-	refuse(*keys < 1 || *keys > mostEmbedKeys, "--keys is from 1 to %d", mostEmbedKeys)
-	refuse(*rounds < 1 || *rounds > mostEmbedRounds, "--rounds is from 1 to %d", mostEmbedRounds)
+	usageErrorIf(*keys < 1 || *keys > maxEmbedKeys, "--keys is from 1 to %d", maxEmbedKeys)
+	usageErrorIf(*rounds < 1 || *rounds > maxEmbedRounds, "--rounds is from 1 to %d", maxEmbedRounds)
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
 	binary := filepath.Join(g.Dir, "embed.test")
 	try.Get(proc.Go(ctx, "", nil, "test", "-c", "-o", binary, "github.com/stint-limiter/stint/bench/embed"))
-	figures := try.Get(os.Create(filepath.Join(g.Dir, "figures")))
-	defer figures.Close()
+	results := try.Get(os.Create(filepath.Join(g.Dir, "figures")))
+	defer results.Close()
 	// Each limiter gets a process of its own, because its memory is the growth of the resident set.
 	// In a shared process, what an earlier limiter releases late would count against a later one.
 	for _, limiter := range embed.Limiters {
 		cmd := exec.CommandContext(ctx, binary, "-test.run=^$", "-test.bench=Hit/^limiter="+regexp.QuoteMeta(limiter)+"$",
 			"-test.benchtime=100000x", "-test.count", strconv.Itoa(*rounds),
 			"-test.cpu", fmt.Sprintf("1,%d", runtime.GOMAXPROCS(0)), "-keys", strconv.Itoa(*keys))
-		cmd.Stdout, cmd.Stderr = io.MultiWriter(figures, os.Stderr), os.Stderr
+		cmd.Stdout, cmd.Stderr = io.MultiWriter(results, os.Stderr), os.Stderr
 		err := cmd.Run()
 		try.To(cmp.Or(ctx.Err(), err))
 	}
-	fmt.Printf("%s\n\n%s", report.ThisMachine(ctx), benchstat(ctx, "-row", "/keys,/gomaxprocs", "-col", "/limiter", figures.Name()))
+	fmt.Printf("%s\n\n%s", report.ThisMachine(ctx), benchstat(ctx, "-row", "/keys,/gomaxprocs", "-col", "/limiter", results.Name()))
 }
 
 // benchstat compares benchmark results; ~ marks a difference that may be noise. Its version is pinned with those of the linters.

@@ -49,7 +49,7 @@ func (o *faultOptions) chosen() (some []fault.Scenario) {
 		if !slices.ContainsFunc(all, named) {
 			named = func(s fault.Scenario) bool { return strings.HasPrefix(s.Name, name+"-") }
 		}
-		refuse(!slices.ContainsFunc(all, named), "--only %q: there is no such scenario, see --list", name)
+		usageErrorIf(!slices.ContainsFunc(all, named), "--only %q: there is no such scenario, see --list", name)
 		some = slices.Concat(some, slices.DeleteFunc(slices.Clone(all), func(s fault.Scenario) bool { return !named(s) }))
 	}
 	return some
@@ -57,14 +57,14 @@ func (o *faultOptions) chosen() (some []fault.Scenario) {
 
 func (o *faultOptions) check(f *flag.FlagSet) {
 	if o.of.Quick {
-		unsaid(f, map[string]string{"runs": "1"})
+		setDefaults(f, map[string]string{"runs": "1"})
 	}
 	o.of.Flags = strings.Fields(o.more)
 	err := o.of.Distance.Check()
-	refuse(err != nil, "%v", err)
-	refuse(o.runs < 1 || o.of.Keys < 1, "--runs and --keys are at least 1")
-	refuse(o.of.Callers < 1 || o.of.Callers > 1000, "--callers %d: 1 to 1000", o.of.Callers)
-	refuse(o.of.Rate < 1 || o.of.Rate > 1_000_000, "--rate %d: 1 to 1000000", o.of.Rate)
+	usageErrorIf(err != nil, "%v", err)
+	usageErrorIf(o.runs < 1 || o.of.Keys < 1, "--runs and --keys are at least 1")
+	usageErrorIf(o.of.Callers < 1 || o.of.Callers > 1000, "--callers %d: 1 to 1000", o.of.Callers)
+	usageErrorIf(o.of.Rate < 1 || o.of.Rate > 1_000_000, "--rate %d: 1 to 1000000", o.of.Rate)
 }
 
 type faultsReport struct {
@@ -85,7 +85,7 @@ func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 		}
 		return
 	}
-	g, binary := begin(ctx, o.binary) // each scenario has a group of its own
+	g, binary := setUp(ctx, o.binary) // each scenario has a group of its own
 	defer try.Finally(g.Close)
 	o.of.Binary = binary
 	if o.old != "" {
@@ -99,7 +99,7 @@ func faultsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 			try.To(err)
 		}
 	}
-	rep := &faultsReport{Report: report.New(ctx, typed(f, args), o.of.Callers, 0)}
+	rep := &faultsReport{Report: report.New(ctx, commandLine(f, args), o.of.Callers, 0)}
 	rep.Rows = o.runAll(ctx, chosen)
 	fmt.Println(rep.Heading())
 	try.To(fault.Print(os.Stdout, rep.Rows))

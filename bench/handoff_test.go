@@ -9,7 +9,7 @@ func TestTotalsHaveNodesThatHaveEnded(t *testing.T) {
 		"gone": {`stint_partitions_opened_total{why="handed"}`: 3, "stint_handoff_seconds_total": 0.5, "stint_longest_freeze_seconds": 0.25, "stint_lines_sent_total": 70},
 		"here": {`stint_partitions_opened_total{why="handed"}`: 2, "stint_longest_freeze_seconds": 0.125},
 	}}
-	h.look(t.Context())
+	h.poll(t.Context())
 	if got, want := h.totals(), (totals{5, 0.5, 0.25, 70}); got != want {
 		t.Errorf("%v, want %v", got, want)
 	}

@@ -27,10 +27,10 @@ func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	parse(f, args, 0)
 	o.check(f)
 	it := parseItem(*text)
-	refuse(it.percent > 0, "--workload %s: the closed loop's rate is not known here; say requests per second, %s@2000", it.text, it.name)
+	usageErrorIf(it.percent > 0, "--workload %s: the closed loop's rate is not known here; say requests per second, %s@2000", it.text, it.name)
 	list := strings.Split(*addrs, ",")
-	m := newMeasurement(ctx, o, typed(f, args), warm+o.duration)
-	m.lab = &lab{ctx: ctx, o: o, servers: []*server{{name: "stint", nodes: len(list), target: try.Get(load.Native.Open(o.callers, list...)), counts: true}}}
+	m := newMeasurement(ctx, o, commandLine(f, args), warmUpTime+o.duration)
+	m.testbed = &testbed{ctx: ctx, o: o, servers: []*server{{name: "stint", nodes: len(list), target: try.Get(load.Native.Open(o.callers, list...)), counts: true}}}
 	m.item(ctx, it)
 	m.progress.Close()
 	show(m.rep, o.json)
@@ -38,7 +38,7 @@ func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 
 func newWorkload(name string, batch, callers int, seed uint64) *load.Workload {
 	w, err := load.NewWorkload(name, batch, callers, seed)
-	refuse(err != nil, "%v", err)
+	usageErrorIf(err != nil, "%v", err)
 	return w
 }
 
@@ -46,7 +46,7 @@ const (
 	usageCallers = 64
 	usagePrefix  = "user="
 	// maxUsageDuration keeps the whole load within the minute that /v1/top covers.
-	usageMost = 40 * time.Second
+	maxUsageDuration = 40 * time.Second
 )
 
 func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
@@ -55,9 +55,9 @@ func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	duration := f.Duration("duration", 20*time.Second, "how long, 40s at most")
 	stint := stintFlag(f)
 	parse(f, args, 0)
-	refuse(*duration <= 0 || *duration > usageMost || *nodes < 1, "--duration is at most %v, --nodes at least 1", usageMost)
+	usageErrorIf(*duration <= 0 || *duration > maxUsageDuration || *nodes < 1, "--duration is at most %v, --nodes at least 1", maxUsageDuration)
 	w := newWorkload("mixed:"+strconv.Itoa(*keys), 1, usageCallers, 1)
-	g, binary := begin(ctx, *stint)
+	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
 	cl := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: *nodes, Args: []string{"--data", g.Dir}}))
 	s := try.Get(load.NewSession(try.Get(load.Native.Open(usageCallers, cl.Checks()...)), w, usagePrefix, usageCallers))

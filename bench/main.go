@@ -120,24 +120,24 @@ func printHelp(w io.Writer) {
 }
 
 // parse parses a command's flags, which at most maxArgs arguments may follow.
-func parse(f *flag.FlagSet, args []string, most int) {
+func parse(f *flag.FlagSet, args []string, maxArgs int) {
 	f.SetOutput(os.Stderr)
 	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
 		try.To(err)
 	} else {
-		refuse(err != nil, "%v", err)
+		usageErrorIf(err != nil, "%v", err)
 	}
-	refuse(f.NArg() > most, "%q is one too many", f.Arg(most))
+	usageErrorIf(f.NArg() > maxArgs, "%q is one too many", f.Arg(maxArgs))
 }
 
 // usageErrorIf ends the command with a usage error if wrong is true.
-func refuse(wrong bool, format string, args ...any) {
+func usageErrorIf(wrong bool, format string, args ...any) {
 	if wrong {
 		try.To(fmt.Errorf("%s; %w", fmt.Sprintf(format, args...), errUsage))
 	}
 }
 
-func typed(f *flag.FlagSet, args []string) string {
+func commandLine(f *flag.FlagSet, args []string) string {
 	return strings.Join(append([]string{"bench", f.Name()}, args...), " ")
 }
 
@@ -146,7 +146,7 @@ func stintFlag(f *flag.FlagSet) *string {
 }
 
 // setUp returns a process group for a command, and the stint binary: the named one, or a new build.
-func begin(ctx context.Context, named string) (g *proc.Group, binary string) {
+func setUp(ctx context.Context, named string) (g *proc.Group, binary string) {
 	g = try.Get(proc.NewGroup())
 	binary, err := proc.Stint(ctx, g.Dir, named)
 	if err != nil {

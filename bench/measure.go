@@ -23,7 +23,7 @@ import (
 )
 
 // warmUpTime is how long a server gets load before the first measured round of a workload, so that connections open, keys are created and pools fill.
-const warm = 500 * time.Millisecond
+const warmUpTime = 500 * time.Millisecond
 
 // A measurement runs a plan against groups of servers, one group after another.
 type measurement struct {
@@ -32,8 +32,8 @@ type measurement struct {
 	run      string // begins every key, so that runs have different keys
 	progress *report.Progress
 
-	prefix string // the group's name, if it has one
-	lab    *lab
+	prefix  string // the group's name, if it has one
+	testbed *testbed
 	// requests per second in closed loop, by workload: of Stint, or of the group's first server if
 	// Stint is not in it
 	closed map[loadID]float64
@@ -47,7 +47,7 @@ func newMeasurement(ctx context.Context, o *options, command string, planned tim
 }
 
 // A trial is one server under one workload. Its session stays open across rounds, so it keeps its connections, keys and account.
-type contest struct {
+type trial struct {
 	*server
 	session *load.Session
 	row     *report.Row
@@ -73,18 +73,18 @@ func (m *measurement) group(ctx context.Context, x group) {
 	if x.name != "" {
 		m.prefix = x.name + ": "
 	}
-	m.lab = &lab{Group: g, ctx: ctx, o: m.o, of: x, net: hosts}
+	m.testbed = &testbed{Group: g, ctx: ctx, o: m.o, of: x, net: hosts}
 	clear(m.closed)
 	m.progress.Say("starting %s", strings.Join(x.servers, ", "))
 	for _, name := range x.servers {
 		var s *server
-		if m.skip(ctx, name, m.prefix+name, try.Catch(func() { s = m.lab.start(name) })) {
+		if m.skip(ctx, name, m.prefix+name, try.Catch(func() { s = m.testbed.start(name) })) {
 			continue
 		}
 		defer s.target.Close()
-		m.lab.servers = append(m.lab.servers, s)
+		m.testbed.servers = append(m.testbed.servers, s)
 	}
-	if len(m.lab.servers) == 0 || (x.name != "" && len(m.lab.servers) == 1) { // an echo alone has nothing to compare with
+	if len(m.testbed.servers) == 0 || (x.name != "" && len(m.testbed.servers) == 1) { // an echo alone has nothing to compare with
 		return
 	}
 	for _, it := range x.plan {
@@ -96,8 +96,8 @@ func (m *measurement) group(ctx context.Context, x group) {
 func (m *measurement) skip(ctx context.Context, server, what string, err error) bool {
 	try.To(ctx.Err())
 	var unable load.Unsupported
-	rival := !strings.HasPrefix(server, "stint") && !strings.HasPrefix(server, "echo")
-	if errors.As(err, &unable) || (err != nil && rival && !errors.Is(err, errUsage)) {
+	competitor := !strings.HasPrefix(server, "stint") && !strings.HasPrefix(server, "echo")
+	if errors.As(err, &unable) || (err != nil && competitor && !errors.Is(err, errUsage)) {
 		m.rep.Skipped[what] = err.Error()
 		return true
 	}
@@ -119,59 +119,59 @@ func (m *measurement) item(ctx context.Context, it item) {
 	}
 	name := m.prefix + it.text
 	w := newWorkload(it.name, it.batch, m.o.callers, m.o.seed)
-	var contests []*contest
-	for i, s := range m.lab.servers {
-		m.progress.Step(warm, "%s: warming %s", name, s.name)
+	var trials []*trial
+	for i, s := range m.testbed.servers {
+		m.progress.Step(warmUpTime, "%s: warming %s", name, s.name)
 		// Servers may share a cluster, so each gets its own keys, all of the same length.
 		session, err := load.NewSession(s.target, w, fmt.Sprintf("%s/%s/%c/", m.run, it.text, 'a'+i), m.o.callers)
 		if err == nil {
 			defer session.Close()
 			session.Leases = s.cluster != nil && s.nodes > 1
-			contests = append(contests, &contest{server: s, session: session, before: s.metrics(ctx), row: &report.Row{
-				Group: m.lab.of.name, Workload: it.name, Keys: w.Keys, Batch: it.batch, Open: offered, Share: it.percent,
+			trials = append(trials, &trial{server: s, session: session, before: s.metrics(ctx), row: &report.Row{
+				Group: m.testbed.of.name, Workload: it.name, Keys: w.Keys, Batch: it.batch, Open: offered, Share: it.percent,
 				Server: s.name, Nodes: s.nodes, Procs: s.gomaxprocs, Variant: s.variant,
 			}})
-			err = session.Warm(ctx, warm/2)
+			err = session.Warm(ctx, warmUpTime/2)
 		}
 		if m.skip(ctx, s.name, s.name+", "+it.text, err) {
-			contests = slices.DeleteFunc(contests, func(c *contest) bool { return c.server == s })
+			trials = slices.DeleteFunc(trials, func(c *trial) bool { return c.server == s })
 		}
 	}
 	for round := range m.o.rounds {
-		for _, c := range contests {
+		for _, c := range trials {
 			m.progress.Step(m.o.duration, "%s: round %d of %d, %s", name, round+1, m.o.rounds, c.name)
 			m.round(ctx, c, load.Arrivals{Rate: offered, Poisson: m.o.arrivals == "poisson", Seed: m.o.seed + uint64(round)})
 		}
 	}
-	for _, c := range contests {
+	for _, c := range trials {
 		if c.counts {
 			m.progress.Say("%s: counting, %s", name, c.name)
-			c.count(ctx)
+			c.verify(ctx)
 		}
 		try.To(ctx.Err())
 		c.row.Latency = report.NewLatency(c.latency)
 		c.row.Slow = report.SlowPercent(c.latency)
-		c.row.Sum(rowOf(contests, "echo"), rowOf(contests, "redis"))
+		c.row.Sum(rowOf(trials, "echo"), rowOf(trials, "redis"))
 		m.rep.Rows = append(m.rep.Rows, c.row)
 	}
-	if !it.open() && len(contests) > 0 {
-		m.closed[it.loadID] = cmp.Or(rowOf(contests, "stint"), contests[0].row).Median.Rate / float64(it.batch)
+	if !it.open() && len(trials) > 0 {
+		m.closed[it.loadID] = cmp.Or(rowOf(trials, "stint"), trials[0].row).Median.Rate / float64(it.batch)
 	}
 }
 
-func rowOf(contests []*contest, name string) *report.Row {
-	if i := slices.IndexFunc(contests, func(c *contest) bool { return c.name == name }); i >= 0 {
-		return contests[i].row
+func rowOf(trials []*trial, name string) *report.Row {
+	if i := slices.IndexFunc(trials, func(c *trial) bool { return c.name == name }); i >= 0 {
+		return trials[i].row
 	}
 	return nil
 }
 
 // round runs one measured round of one server. It reads the CPU time just before the first request and just after the last response, so that it covers exactly the counted requests. It reads the allocations outside that period, and subtracts those of the scrape itself (server.scrape).
-func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
+func (m *measurement) round(ctx context.Context, c *trial, a load.Arrivals) {
 	allocated := c.metrics(ctx)[mallocs]
 	before := c.cpu()
 	own := ownCPU()
-	crossed := m.lab.net.Crossed()
+	crossed := m.testbed.net.Crossed()
 	var s load.Interval
 	if a.Rate > 0 {
 		s = c.session.Open(ctx, m.o.duration, a)
@@ -179,7 +179,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 		s = c.session.Closed(ctx, m.o.duration)
 	}
 	own = ownCPU() - own
-	crossed = m.lab.net.Crossed() - crossed
+	crossed = m.testbed.net.Crossed() - crossed
 	took := c.cpu() - before
 	allocated = c.metrics(ctx)[mallocs] - allocated - c.scrape
 	try.To(ctx.Err())
@@ -202,7 +202,7 @@ func (m *measurement) round(ctx context.Context, c *contest, a load.Arrivals) {
 }
 
 // verify exhausts some keys, and compares the admitted hits with those due.
-func (c *contest) count(ctx context.Context) {
+func (c *trial) verify(ctx context.Context) {
 	c.session.Finish(ctx)
 	v := c.session.Verdict()
 	now := c.metrics(ctx)

@@ -46,11 +46,11 @@ func (o *memoryOptions) flags(f *flag.FlagSet) {
 }
 
 func (o *memoryOptions) check() {
-	refuse(o.keys < 1000 || o.keys > maxMemoryKeys, "--keys %d: from 1000 to %d", o.keys, maxMemoryKeys)
-	refuse(!(o.rate >= 1000) || o.rate > 10_000_000, "--rate %v: from 1000 to 10000000", o.rate)
-	refuse(float64(o.keys)/o.rate > maxStep.Seconds()-10, "--keys %d at --rate %v takes longer than %v", o.keys, o.rate, maxStep)
-	refuse(max(o.rest, o.load) >= maxStep, "--rest and --load are less than %v", maxStep)
-	refuse(min(o.rest, o.load) < 100*time.Millisecond, "--rest and --load are at least 100ms")
+	usageErrorIf(o.keys < 1000 || o.keys > maxMemoryKeys, "--keys %d: from 1000 to %d", o.keys, maxMemoryKeys)
+	usageErrorIf(!(o.rate >= 1000) || o.rate > 10_000_000, "--rate %v: from 1000 to 10000000", o.rate)
+	usageErrorIf(float64(o.keys)/o.rate > maxStep.Seconds()-10, "--keys %d at --rate %v takes longer than %v", o.keys, o.rate, maxStep)
+	usageErrorIf(max(o.rest, o.load) >= maxStep, "--rest and --load are less than %v", maxStep)
+	usageErrorIf(min(o.rest, o.load) < 100*time.Millisecond, "--rest and --load are at least 100ms")
 }
 
 func memoryCommand(ctx context.Context, f *flag.FlagSet, args []string) {
@@ -60,15 +60,15 @@ func memoryCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	file := f.String("json", "", "write the results to this `file` (default out/memory-TIME.json)")
 	parse(f, args, 0)
 	o.check()
-	g, binary := begin(ctx, *stint)
+	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
-	rep := report.New(ctx, typed(f, args), memoryCallers, 0)
+	rep := report.New(ctx, commandLine(f, args), memoryCallers, 0)
 	rep.Memory = append(rep.Memory, o.measure(ctx, binary))
-	show(rep, cmp.Or(*file, usualFile("memory", rep)))
+	show(rep, cmp.Or(*file, defaultFile("memory", rep)))
 }
 
 // A memoryRun is the state of one measurement.
-type filling struct {
+type memoryRun struct {
 	node     *server
 	probes   [2]*load.Session // for the node and the echo; each checks one key repeatedly
 	failed   error            // the first check of a probe that failed
@@ -80,14 +80,14 @@ type filling struct {
 func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memory {
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
-	l := &lab{Group: g, ctx: ctx, o: &options{stint: binary, stintFlags: o.stintFlags}, of: group{variant: variant{nodes: 1}}}
+	l := &testbed{Group: g, ctx: ctx, o: &options{stint: binary, stintFlags: o.stintFlags}, of: group{variant: variant{nodes: 1}}}
 	node, echo := l.cluster(proc.ClusterConfig{Args: []string{"--max-lines", strconv.Itoa(o.keys + o.keys/8 + 10_000)}}), l.start("echo")
 	w := newWorkload("uniform:"+strconv.Itoa(o.keys), memoryBatch, memoryCallers, 1)
 	run := strconv.FormatUint(rand.Uint64(), 36)
 	filler := try.Get(load.NewSession(node.target, w, run+"/", memoryCallers))
 	defer filler.Close()
 	fills := time.Duration(float64(o.keys) / o.rate * 1e9)
-	fl := &filling{
+	fl := &memoryRun{
 		node: node, m: &report.Memory{Keys: o.keys, Limit: w.Terms[0].Limits[0], Nodes: 1, Variant: o.stintFlags},
 		progress: report.NewProgress(os.Stderr, o.rest/2+fills+o.rest+o.load),
 	}
@@ -110,7 +110,7 @@ func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memo
 	fl.step(ctx, "at rest", o.rest, rest(o.rest))
 	fl.step(ctx, "under load", o.load, func() float64 { return filler.Open(ctx, o.load, load.Arrivals{Rate: o.rate / memoryBatch}).Rate() })
 	fl.m.Sum()
-	fl.m.Bad = fl.bad(filler.Verdict())
+	fl.m.Bad = fl.problem(filler.Verdict())
 	if fl.m.Bad != "" {
 		fmt.Fprintf(os.Stderr, "the node's log ends\n%s", node.cluster.Tails(20))
 	}
@@ -118,7 +118,7 @@ func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memo
 }
 
 // problem describes miscounted hits, failed checks or missing counters, or returns "".
-func (fl *filling) bad(v load.Verdict) string {
+func (fl *memoryRun) problem(v load.Verdict) string {
 	switch filled := fl.m.Steps[1]; {
 	case !v.Exact():
 		return fmt.Sprintf("%d hits over, %d under: %s", v.Over, v.Under, v.Bad)
@@ -137,7 +137,7 @@ func (fl *filling) bad(v load.Verdict) string {
 // A probe's check is due each millisecond, and its latency counts from that time, even if it is
 // sent later. So a pause of the server or of the machine shows in the latency of every check that
 // was due during the pause.
-func (fl *filling) step(ctx context.Context, name string, takes time.Duration, do func() float64) {
+func (fl *memoryRun) step(ctx context.Context, name string, takes time.Duration, do func() float64) {
 	fl.progress.Step(takes, "memory: %s", name)
 	probing, stop := context.WithCancel(ctx)
 	defer stop()
@@ -166,7 +166,7 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	parse(f, args, 0)
 	const callers, batch = 8, 1000
 	w := newWorkload(fmt.Sprintf("uniform:%d", *lines), batch, callers, 1)
-	g, binary := begin(ctx, *stint)
+	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
 	cl := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: *nodes, Args: []string{"--max-lines", strconv.Itoa(3**lines + 1000)}}))
 	s := try.Get(load.NewSession(try.Get(load.Native.Open(callers, cl.Checks()...)), w, "h/", callers))
@@ -184,13 +184,13 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 			try.To(errors.Join(fmt.Errorf("%d of %d checks failed; is the machine busy?", t.Failed, t.Checks), t.Err))
 		}
 	})
-	h.step(ctx, "until all is copied", func() { h.copied(ctx) })
+	h.step(ctx, "until all is copied", func() { h.awaitReplicas(ctx) })
 	var joined *proc.Node
 	h.step(ctx, "a node joins, until it is ready", func() {
 		joined = try.Get(cl.Add())
 		try.To(proc.Until(ctx, func() error { return joined.Ready(ctx) }))
 	})
-	h.copied(ctx)
+	h.awaitReplicas(ctx)
 	h.step(ctx, "it leaves (SIGTERM)", func() {
 		ended := make(chan error, 1)
 		go func() { ended <- joined.Stop(2 * time.Minute) }()
@@ -201,7 +201,7 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 				return
 			// only the node itself knows how long its partitions were frozen
 			case <-time.After(50 * time.Millisecond):
-				h.look(ctx, joined)
+				h.poll(ctx, joined)
 			}
 		}
 	})
@@ -217,18 +217,18 @@ type handoff struct {
 
 // step calls do, and adds a row with its duration and what the nodes handed off meanwhile.
 func (h *handoff) step(ctx context.Context, what string, do func()) {
-	h.look(ctx, h.Running()...)
+	h.poll(ctx, h.Running()...)
 	before, began := h.totals(), time.Now()
 	do()
 	took := time.Since(began)
-	h.look(ctx, h.Running()...)
+	h.poll(ctx, h.Running()...)
 	now := h.totals()
 	moved := now.handed - before.handed
 	h.table.Add(what, fmt.Sprintf("%.1f s", took.Seconds()), moved, fmt.Sprintf("%.2f ms", 1000*(now.frozen-before.frozen)/max(moved, 1)),
 		fmt.Sprintf("%.1f ms", 1000*now.longest), uint64(now.lines-before.lines))
 }
 
-func (h *handoff) copied(ctx context.Context) {
+func (h *handoff) awaitReplicas(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	try.To(proc.Until(ctx, func() error {
@@ -239,7 +239,7 @@ func (h *handoff) copied(ctx context.Context) {
 	}))
 }
 
-func (h *handoff) look(ctx context.Context, nodes ...*proc.Node) {
+func (h *handoff) poll(ctx context.Context, nodes ...*proc.Node) {
 	for _, n := range nodes {
 		if metrics, err := n.Metrics(ctx); err == nil {
 			h.seen[n.Name] = metrics

@@ -38,7 +38,7 @@ func (it item) open() bool { return it.percent > 0 || it.rate > 0 }
 func parsePlan(text string) (plan []item) {
 	for t := range strings.SplitSeq(text, ",") {
 		it := parseItem(strings.TrimSpace(t))
-		refuse(it.percent > 0 && !slices.ContainsFunc(plan, func(p item) bool { return p.loadID == it.loadID && !p.open() }),
+		usageErrorIf(it.percent > 0 && !slices.ContainsFunc(plan, func(p item) bool { return p.loadID == it.loadID && !p.open() }),
 			"workload %q is at a share of a rate: the same without @ has to come before it", it.text)
 		plan = append(plan, it)
 	}
@@ -50,7 +50,7 @@ var itemText = regexp.MustCompile(`^([^/@]*)(?:/(\d+))?(?:@([\d.]+)(%?))?$`)
 func parseItem(text string) item {
 	it := item{text: text, loadID: loadID{batch: 1}}
 	m := itemText.FindStringSubmatch(text)
-	refuse(m == nil, "workload %q: want NAME[:KEYS][/CHECKS A REQUEST][@OPEN LOOP], such as hot/100@50%%", text)
+	usageErrorIf(m == nil, "workload %q: want NAME[:KEYS][/CHECKS A REQUEST][@OPEN LOOP], such as hot/100@50%%", text)
 	it.name = m[1]
 	if m[2] != "" {
 		it.batch, _ = strconv.Atoi(m[2])
@@ -61,7 +61,7 @@ func parseItem(text string) item {
 	} else {
 		it.percent = rate
 	}
-	refuse(it.batch < 1 || it.batch > 1000 || (m[3] != "" && rate <= 0) || it.percent > 200 || it.rate > 10_000_000,
+	usageErrorIf(it.batch < 1 || it.batch > 1000 || (m[3] != "" && rate <= 0) || it.percent > 200 || it.rate > 10_000_000,
 		"workload %q: a request has 1 to 1000 checks, and an open loop up to 200%% or 10000000 requests a second", text)
 	return it
 }
@@ -76,7 +76,7 @@ type variant struct {
 }
 
 // String lists the non-default settings, or returns "".
-func (v variant) String() string { return strings.Join(v.unlike(variant{nodes: v.nodes}), ", ") }
+func (v variant) String() string { return strings.Join(v.diff(variant{nodes: v.nodes}), ", ") }
 
 // args returns the nodes' flags. Defaults are omitted, so that older binaries can be measured too.
 func (v variant) args() []string {
@@ -90,7 +90,7 @@ func (v variant) args() []string {
 }
 
 // diff lists how v differs from other.
-func (v variant) unlike(other variant) []string {
+func (v variant) diff(other variant) []string {
 	var s []string
 	if v.nodes != other.nodes {
 		s = append(s, strings.TrimSuffix(strconv.Itoa(v.nodes)+" nodes", map[bool]string{true: "s"}[v.nodes == 1]))
@@ -116,7 +116,7 @@ func (o *options) groups() []group {
 	variants, other := o.variants(), parsePlan(o.others)
 	groups := []group{{servers: strings.Split(o.servers, ","), variant: variants[0], plan: parsePlan(o.workloads)}}
 	for _, v := range variants[1:] {
-		groups = append(groups, group{name: strings.Join(v.unlike(variants[0]), ", "), servers: []string{"echo", "stint"}, variant: v, plan: other})
+		groups = append(groups, group{name: strings.Join(v.diff(variants[0]), ", "), servers: []string{"echo", "stint"}, variant: v, plan: other})
 	}
 	return groups
 }
@@ -125,14 +125,14 @@ func (o *options) variants() (some []variant) {
 	var all []variant
 	for t := range strings.SplitSeq(o.nodes, ",") {
 		n, err := strconv.Atoi(t)
-		refuse(err != nil || n < 1 || n > 20, "--nodes %q: want numbers from 1 to 20, such as 3 or 3,1,5", o.nodes)
+		usageErrorIf(err != nil || n < 1 || n > 20, "--nodes %q: want numbers from 1 to 20, such as 3 or 3,1,5", o.nodes)
 		all = append(all, variant{nodes: n})
 	}
 	for i, name := range switches {
 		var more []variant
 		for _, v := range all {
 			for t := range strings.SplitSeq(o.switches[i], ",") {
-				refuse(t != "on" && t != "off", "--%s %q: on, off, or both with the one to begin with first, such as on,off", name, o.switches[i])
+				usageErrorIf(t != "on" && t != "off", "--%s %q: on, off, or both with the one to begin with first, such as on,off", name, o.switches[i])
 				v.off[i] = t == "off"
 				more = append(more, v)
 			}
@@ -140,7 +140,7 @@ func (o *options) variants() (some []variant) {
 		all = more
 	}
 	for _, v := range all {
-		if !slices.Contains(some, v) && (o.cross || len(v.unlike(all[0])) < 2) {
+		if !slices.Contains(some, v) && (o.cross || len(v.diff(all[0])) < 2) {
 			some = append(some, v)
 		}
 	}

@@ -24,9 +24,9 @@ func refusalsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	turn := f.Duration("turn", time.Second, "how long to measure each kind of request in a round")
 	rounds := f.Int("rounds", 3, "how many `turns` each kind of request has")
 	parse(f, args, 0)
-	refuse(min(*flood, *turn) < 100*time.Millisecond, "--flood and --turn are at least 100ms")
-	refuse(*rounds < 1, "--rounds is at least 1")
-	g, binary := begin(ctx, *stint)
+	usageErrorIf(min(*flood, *turn) < 100*time.Millisecond, "--flood and --turn are at least 100ms")
+	usageErrorIf(*rounds < 1, "--rounds is at least 1")
+	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
 
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

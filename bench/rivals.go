@@ -17,7 +17,7 @@ import (
 )
 
 // redis starts the system's redis-server without persistence.
-func (l *lab) redis() *server {
+func (l *testbed) redis() *server {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
 		try.To(load.Unsupported("no redis-server on the PATH (Debian: apt install redis-server)"))
@@ -36,7 +36,7 @@ func (l *lab) redis() *server {
 
 // redisInOneZone starts Redis on the host of the first node. Callers are spread over the hosts as
 // they are for Stint, so all but those of the first host reach it across the distance.
-func (l *lab) redisInOneZone(path string) *server {
+func (l *testbed) redisInOneZone(path string) *server {
 	const port = "6379"
 	place := l.net.ClusterHosts()[0]
 	words := append(place.Prefix, path, "--port", port, "--bind", place.Host, l.net.RemoteAddress(),
@@ -55,7 +55,7 @@ func (l *lab) redisInOneZone(path string) *server {
 const ratelimitVersion = "v1.4.1-0.20260122083618-3fb702589d36"
 
 // ratelimit starts envoyproxy/ratelimit on the running Redis. The CPU time of both counts.
-func (l *lab) ratelimit() *server {
+func (l *testbed) ratelimit() *server {
 	redis := l.find("redis")
 	if redis == nil {
 		try.To(load.Unsupported("it needs the redis of this run: --servers echo,redis,ratelimit,stint"))
@@ -90,7 +90,7 @@ func cached(dir, name string) string {
 }
 
 // buildOnce runs the go command in dir, unless the binary exists. `go install` writes to the binary's directory.
-func (l *lab) buildOnce(binary, dir string, args ...string) {
+func (l *testbed) buildOnce(binary, dir string, args ...string) {
 	if _, err := os.Stat(binary); err == nil {
 		return
 	}
@@ -104,7 +104,7 @@ func (l *lab) buildOnce(binary, dir string, args ...string) {
 const gubernatorVersion = "v2.13.0"
 
 // gubernator starts a gubernator cluster. With --gubernator it uses the one at that address, whose CPU time is unknown.
-func (l *lab) gubernator() *server {
+func (l *testbed) gubernator() *server {
 	s := &server{nodes: 1, counts: true}
 	addrs := []string{l.o.gubernator}
 	if l.o.gubernator != "" {
@@ -134,21 +134,21 @@ func (l *lab) gubernator() *server {
 // The proxies run in front of a small API. Its CPU time is excluded, so a row shows that of the proxy and of the nodes that it calls.
 
 // backend starts the API, which is also measured without a proxy.
-func (l *lab) backend() *server {
+func (l *testbed) backend() *server {
 	s := l.self("backend", &load.API, nil)
 	s.procs = nil
 	return s
 }
 
 // api returns the address of the API that runs already, or of one that it starts.
-func (l *lab) api() string {
+func (l *testbed) api() string {
 	if s := l.find("backend"); s != nil {
 		return s.addr
 	}
 	return l.backend().addr
 }
 
-func (l *lab) caddy() *server {
+func (l *testbed) caddy() *server {
 	path, err := exec.LookPath("caddy")
 	if err != nil {
 		try.To(load.Unsupported("no caddy on the PATH (Debian: apt install caddy)"))
@@ -163,7 +163,7 @@ func (l *lab) caddy() *server {
 }
 
 // stintProxy starts a cluster of `stint proxy` in front of the API.
-func (l *lab) stintProxy() *server {
+func (l *testbed) stintProxy() *server {
 	listen := map[string]string{} // by the node's name
 	var addrs []string
 	for i := range l.of.variant.nodes {
@@ -179,10 +179,10 @@ func (l *lab) stintProxy() *server {
 }
 
 // nginx starts nginx in front of the API, with the configuration of docs/integrations/nginx.md. It calls the group's shared cluster. With keepalive, it reuses its connections to the API.
-func (l *lab) nginx(name string, keeps bool) *server {
+func (l *testbed) nginx(name string, keepalive bool) *server {
 	s, api := l.shared(), l.api()
 	p, addr, err := l.StartNginx(l.ctx, name, api, s.cluster.Checks(), func(site string) string {
-		if keeps {
+		if keepalive {
 			site = "upstream api { server " + api + "; keepalive 64; }\n" + strings.ReplaceAll(site, "proxy_pass http://"+api+";", "proxy_pass http://api;")
 		}
 		return site

@@ -63,29 +63,29 @@ func (o *options) flags(f *flag.FlagSet) {
 
 func (o *options) check(f *flag.FlagSet) {
 	if o.all {
-		unsaid(f, map[string]string{
+		setDefaults(f, map[string]string{
 			"servers": "echo,echoes,redis,ratelimit,stint", "workloads": fullPlan, "nodes": "3,1,5", "backups": "on,off", "leases": "on,off", "memory": "5000000",
 		})
 	}
 	if o.quick {
-		unsaid(f, map[string]string{"duration": "500ms", "rounds": "1"})
+		setDefaults(f, map[string]string{"duration": "500ms", "rounds": "1"})
 	}
 	if o.gubernator != "" && !slices.Contains(strings.Split(o.servers, ","), "gubernator") {
-		unsaid(f, map[string]string{"servers": strings.Replace(o.servers, ",stint", ",gubernator,stint", 1)})
+		setDefaults(f, map[string]string{"servers": strings.Replace(o.servers, ",stint", ",gubernator,stint", 1)})
 	}
-	refuse(o.duration < 100*time.Millisecond, "--duration %v: processor time is counted in steps of 10 ms, so at least 100ms", o.duration)
+	usageErrorIf(o.duration < 100*time.Millisecond, "--duration %v: processor time is counted in steps of 10 ms, so at least 100ms", o.duration)
 	err := o.distance.Check()
-	refuse(err != nil, "%v", err)
+	usageErrorIf(err != nil, "%v", err)
 	if !o.distance.IsZero() {
 		for name := range strings.SplitSeq(o.servers, ",") {
-			refuse(!slices.Contains(distantServers, name), "--servers %s: with --rtt or --loss, choose from %s", name, strings.Join(distantServers, ", "))
+			usageErrorIf(!slices.Contains(distantServers, name), "--servers %s: with --rtt or --loss, choose from %s", name, strings.Join(distantServers, ", "))
 		}
 	}
-	refuse(o.rounds < 1 || o.callers < 1, "--rounds and --callers are at least 1")
-	refuse(o.callers > 10_000, "--callers %d: at most 10000, each has a connection to every node", o.callers)
-	refuse(o.arrivals != "poisson" && o.arrivals != "constant", "--arrivals %q: poisson or constant", o.arrivals)
-	refuse(o.processors < 0, "--processors %d: at least 0", o.processors)
-	refuse(o.memory < 0 || o.memory > maxMemoryKeys, "--memory %d: from 0 to %d keys", o.memory, maxMemoryKeys)
+	usageErrorIf(o.rounds < 1 || o.callers < 1, "--rounds and --callers are at least 1")
+	usageErrorIf(o.callers > 10_000, "--callers %d: at most 10000, each has a connection to every node", o.callers)
+	usageErrorIf(o.arrivals != "poisson" && o.arrivals != "constant", "--arrivals %q: poisson or constant", o.arrivals)
+	usageErrorIf(o.processors < 0, "--processors %d: at least 0", o.processors)
+	usageErrorIf(o.memory < 0 || o.memory > maxMemoryKeys, "--memory %d: from 0 to %d keys", o.memory, maxMemoryKeys)
 }
 
 // flagsOf gives another command some of run's flags.
@@ -98,7 +98,7 @@ func (o *options) flagsOf(f *flag.FlagSet, names ...string) {
 }
 
 // setDefaults sets the flags that were not given.
-func unsaid(f *flag.FlagSet, values map[string]string) {
+func setDefaults(f *flag.FlagSet, values map[string]string) {
 	f.Visit(func(f *flag.Flag) { delete(values, f.Name) })
 	for name, value := range values {
 		if x := f.Lookup(name); x != nil {
@@ -112,7 +112,7 @@ func runCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o.flags(f)
 	parse(f, args, 0)
 	o.check(f)
-	o.run(ctx, typed(f, args), o.groups())
+	o.run(ctx, commandLine(f, args), o.groups())
 }
 
 // run measures the groups one after another. command is what was typed.
@@ -123,11 +123,11 @@ func (o *options) run(ctx context.Context, command string, groups []group) {
 		for _, it := range g.plan {
 			newWorkload(it.name, it.batch, o.callers, o.seed) // reject a wrong name now, not after minutes
 		}
-		planned += time.Duration(len(g.plan)*len(g.servers)) * (warm + time.Duration(o.rounds)*o.duration)
+		planned += time.Duration(len(g.plan)*len(g.servers)) * (warmUpTime + time.Duration(o.rounds)*o.duration)
 		stint = stint || slices.ContainsFunc(g.servers, func(s string) bool { return strings.HasPrefix(s, "stint") })
 	}
 	if stint {
-		g, binary := begin(ctx, o.stint)
+		g, binary := setUp(ctx, o.stint)
 		defer try.Finally(g.Close)
 		o.stint = binary
 	}
@@ -146,7 +146,7 @@ func (o *options) run(ctx context.Context, command string, groups []group) {
 		}
 	})
 	if len(m.rep.Rows) > 0 { // show partial results after a failure
-		wrong := try.Catch(func() { show(m.rep, cmp.Or(o.json, usualFile("bench", m.rep))) })
+		wrong := try.Catch(func() { show(m.rep, cmp.Or(o.json, defaultFile("bench", m.rep))) })
 		draw(m.rep, o.plots)
 		err = cmp.Or(err, wrong)
 	}
@@ -180,7 +180,7 @@ func showCommand(_ context.Context, f *flag.FlagSet, args []string) {
 
 func readReports(f *flag.FlagSet, args []string, files int) (all []*report.Report) {
 	parse(f, args, files)
-	refuse(f.NArg() != files, "%s takes %d files that bench run has written, not %d", f.Name(), files, f.NArg())
+	usageErrorIf(f.NArg() != files, "%s takes %d files that bench run has written, not %d", f.Name(), files, f.NArg())
 	for _, name := range f.Args() {
 		all = append(all, try.Get(report.ReadFile(name)))
 	}
@@ -203,7 +203,7 @@ func show(rep *report.Report, file string) {
 }
 
 // defaultFile returns the path for the results if no file was named.
-func usualFile(kind string, rep *report.Report) string {
+func defaultFile(kind string, rep *report.Report) string {
 	return filepath.Join("out", kind+"-"+rep.Started.UTC().Format("20060102-150405")+".json")
 }
 

@@ -174,18 +174,18 @@ func TestRivalsThatAreNotThereAreSkipped(t *testing.T) {
 }
 
 // newLab returns a lab for servers that end with the test.
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *testbed {
 	t.Helper()
 	g, err := proc.NewGroup()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { g.Close() })
-	return &lab{Group: g, ctx: t.Context(), o: &options{callers: 4}, of: group{variant: variant{nodes: 1}}}
+	return &testbed{Group: g, ctx: t.Context(), o: &options{callers: 4}, of: group{variant: variant{nodes: 1}}}
 }
 
 // started returns a server, and skips the test where this machine does not have it.
-func started(t *testing.T, l *lab, name string) (s *server) {
+func started(t *testing.T, l *testbed, name string) (s *server) {
 	t.Helper()
 	var absent load.Unsupported
 	if err := try.Catch(func() { s = l.start(name) }); errors.As(err, &absent) {

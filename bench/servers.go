@@ -37,7 +37,7 @@ type server struct {
 }
 
 // A testbed starts the servers of one group.
-type lab struct {
+type testbed struct {
 	*proc.Group
 	ctx     context.Context
 	o       *options
@@ -50,7 +50,7 @@ type lab struct {
 var distantServers = []string{"echo", "redis", "stint", "stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz"}
 
 // start starts the named server. It fails with load.Unsupported if the server is not available.
-func (l *lab) start(name string) *server {
+func (l *testbed) start(name string) *server {
 	if _, ok := doors[name]; ok {
 		return l.door(name)
 	}
@@ -62,7 +62,7 @@ func (l *lab) start(name string) *server {
 		"gubernator": l.gubernator,
 		"stint-tls":  l.withTLS,
 		"stint-two-copies": func() *server {
-			l.needs("--replicas")
+			l.requireFlag("--replicas")
 			return l.cluster(proc.ClusterConfig{Args: []string{"--replicas", "2"}})
 		},
 
@@ -73,13 +73,13 @@ func (l *lab) start(name string) *server {
 		"stint-nginx":           func() *server { return l.nginx("stint-nginx", false) },
 		"stint-nginx-keepalive": func() *server { return l.nginx("stint-nginx-keepalive", true) },
 	}
-	refuse(starts[name] == nil, "no server is called %q; run -h lists them", name)
+	usageErrorIf(starts[name] == nil, "no server is called %q; run -h lists them", name)
 	s := starts[name]()
 	s.name = name
 	return s
 }
 
-func (l *lab) find(name string) *server {
+func (l *testbed) find(name string) *server {
 	if i := slices.IndexFunc(l.servers, func(s *server) bool { return s.name == name }); i >= 0 {
 		return l.servers[i]
 	}
@@ -87,25 +87,25 @@ func (l *lab) find(name string) *server {
 }
 
 // serve starts a program that listens at addr.
-func (l *lab) serve(addr string, speaks *load.Protocol, program proc.Spec) *server {
+func (l *testbed) serve(addr string, protocol *load.Protocol, program proc.Spec) *server {
 	p := try.Get(l.Serve(l.ctx, program, addr))
-	return &server{nodes: 1, target: l.open(speaks, addr), procs: []*proc.Process{p}, addr: addr}
+	return &server{nodes: 1, target: l.open(protocol, addr), procs: []*proc.Process{p}, addr: addr}
 }
 
-func (l *lab) self(command string, speaks *load.Protocol, env []string, args ...string) *server {
+func (l *testbed) self(command string, protocol *load.Protocol, env []string, args ...string) *server {
 	addr := try.Get(proc.FreeAddr())
-	return l.serve(addr, speaks, proc.Spec{
+	return l.serve(addr, protocol, proc.Spec{
 		Name: command, Path: try.Get(os.Executable()), Args: append([]string{command, "--addr", addr}, args...), Env: env,
 	})
 }
 
 // open returns servers as a target of the callers.
-func (l *lab) open(speaks *load.Protocol, addrs ...string) load.Target {
-	return try.Get(speaks.Open(l.o.callers, addrs...))
+func (l *testbed) open(protocol *load.Protocol, addrs ...string) load.Target {
+	return try.Get(protocol.Open(l.o.callers, addrs...))
 }
 
 // maxProcsEnv returns the environment that sets GOMAXPROCS, or nil for 0.
-func runsOn(processors int) []string {
+func maxProcsEnv(processors int) []string {
 	if processors == 0 {
 		return nil
 	}
@@ -113,11 +113,11 @@ func runsOn(processors int) []string {
 }
 
 // echoes starts one echo per node, to be called in turn. It shows the cost of serving from several processes without any forwarding.
-func (l *lab) echoes() *server {
+func (l *testbed) echoes() *server {
 	all := &server{nodes: l.of.variant.nodes, gomaxprocs: l.o.processors}
 	var addrs []string
 	for range all.nodes {
-		one := l.self("echo", &load.Native, runsOn(all.gomaxprocs))
+		one := l.self("echo", &load.Native, maxProcsEnv(all.gomaxprocs))
 		all.procs, addrs = append(all.procs, one.procs...), append(addrs, one.addr)
 	}
 	all.target = l.open(&load.Native, addrs...)
@@ -126,12 +126,12 @@ func (l *lab) echoes() *server {
 
 // cluster starts the cluster that c describes, with the flags of the variant and those of
 // --stint-flags besides.
-func (l *lab) cluster(c proc.ClusterConfig) *server {
+func (l *testbed) cluster(c proc.ClusterConfig) *server {
 	v := l.of.variant
-	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, runsOn(l.o.processors)
+	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, maxProcsEnv(l.o.processors)
 	c.Args = slices.Concat(v.args(), strings.Fields(l.o.stintFlags), c.Args)
 	if l.net != nil {
-		c.Places = l.net.ClusterHosts()
+		c.Hosts = l.net.ClusterHosts()
 	}
 	cl := try.Get(l.StartCluster(l.ctx, c))
 	s := &server{
@@ -149,7 +149,7 @@ func (l *lab) cluster(c proc.ClusterConfig) *server {
 }
 
 // requireFlag fails with load.Unsupported if the binary lacks a flag, since --stint may name an older release.
-func (l *lab) needs(flag string) {
+func (l *testbed) requireFlag(flag string) {
 	help := strings.Fields(string(try.Get(exec.CommandContext(l.ctx, l.o.stint, "serve", "--help").CombinedOutput())))
 	if !slices.Contains(help, flag) {
 		try.To(load.Unsupported("this stint serve has no " + flag))
@@ -197,7 +197,7 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	f.StringVar(&o.workloads, "workloads", "uniform", "what to measure through each integration; see help")
 	parse(f, args, 0)
 	o.check(f)
-	o.run(ctx, typed(f, args), []group{
+	o.run(ctx, commandLine(f, args), []group{
 		o.groups()[0],
 		{name: "proxies, 1 node", servers: strings.Split(proxyServers, ","), variant: variant{nodes: 1}, plan: parsePlan(proxyPlan)},
 	})
@@ -205,9 +205,9 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 
 // A door is a way to call Stint's nodes. All doors of a run share one cluster, so no idle cluster takes CPU time from another.
 type door struct {
-	flag   string // enables the door, in addition to --policy
-	at     func(*proc.Node) string
-	speaks *load.Protocol
+	flag     string // enables the door, in addition to --policy
+	at       func(*proc.Node) string
+	protocol *load.Protocol
 }
 
 var doors = map[string]door{
@@ -219,20 +219,20 @@ var doors = map[string]door{
 	"stint-rls":        {"--grpc", (*proc.Node).GRPC, &load.RLS},
 }
 
-func (l *lab) door(name string) *server {
+func (l *testbed) door(name string) *server {
 	s := l.shared()
 	s.name = name
 	var addrs []string
 	for _, n := range s.cluster.Nodes {
 		addrs = append(addrs, doors[name].at(n))
 	}
-	s.target = l.open(doors[name].speaks, addrs...)
+	s.target = l.open(doors[name].protocol, addrs...)
 	return s
 }
 
 // shared returns a copy of the first server that a door leads to. If there is none yet it starts
 // the cluster, with the doors of all servers of the group.
-func (l *lab) shared() *server {
+func (l *testbed) shared() *server {
 	for _, s := range l.servers {
 		if _, ok := doors[s.name]; ok {
 			other := *s
@@ -252,19 +252,19 @@ func (l *lab) shared() *server {
 }
 
 // policy writes the policy that requests are counted by, and returns the flag that names it.
-func (l *lab) policy() string {
+func (l *testbed) policy() string {
 	file := filepath.Join(l.Dir, "bench.yaml")
 	try.To(os.WriteFile(file, []byte(load.Policy()), 0o600))
 	return "--policy=" + file
 }
 
-func (l *lab) withTLS() *server {
+func (l *testbed) withTLS() *server {
 	authority := try.Get(certs.New(l.Dir, "ca"))
 	cert, key, err := authority.Sign("node", time.Now().Add(24*time.Hour))
 	try.To(err)
 	s := l.cluster(proc.ClusterConfig{TLS: true, Args: []string{"--tls-cert", cert, "--tls-key", key}})
-	speaks := load.Native
-	speaks.TLS = &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}
-	s.target = l.open(&speaks, s.cluster.Checks()...)
+	protocol := load.Native
+	protocol.TLS = &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}
+	s.target = l.open(&protocol, s.cluster.Checks()...)
 	return s
 }

@@ -67,7 +67,7 @@ func echoCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	addr := f.String("addr", "127.0.0.1:7060", "listen at this loopback address")
 	parse(f, args, 0)
 	host, _, err := net.SplitHostPort(*addr)
-	refuse(err != nil || !net.ParseIP(host).IsLoopback(),
+	usageErrorIf(err != nil || !net.ParseIP(host).IsLoopback(),
 		"listen at %s: the echo trusts what it is sent, so it takes a loopback address such as 127.0.0.1:7060", *addr)
 	fmt.Fprintln(os.Stderr, "echo listens at", *addr)
 	serveUntil(ctx, *addr, echo)
@@ -102,7 +102,7 @@ func reverseProxyCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	to := f.String("backend", "http://127.0.0.1:7061", "pass requests on to this `URL`")
 	parse(f, args, 0)
 	u, err := url.Parse(*to)
-	refuse(err != nil, "--backend %s: %v", *to, err)
+	usageErrorIf(err != nil, "--backend %s: %v", *to, err)
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	// The default of two idle connections would cause constant reconnects.
 	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, 1024

@@ -100,9 +100,9 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	return n, nil
 }
 
-func (n *Net) ClusterHosts() (hosts []proc.Place) {
+func (n *Net) ClusterHosts() (hosts []proc.Host) {
 	for _, h := range n.Hosts {
-		hosts = append(hosts, proc.Place{Host: h.IP, Port: hostPort, Prefix: []string{"ip", "netns", "exec", h.Namespace}})
+		hosts = append(hosts, proc.Host{Host: h.IP, Port: hostPort, Prefix: []string{"ip", "netns", "exec", h.Namespace}})
 	}
 	return hosts
 }

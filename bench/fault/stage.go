@@ -125,7 +125,7 @@ func (s *Harness) execute(c Scenario) {
 		s.Net = try.Get(NewNet(s.ctx, c.Nodes+maxJoining))
 		defer try.Finally(s.Net.Close)
 		try.To(s.Net.Separate(s.ctx, s.Distance))
-		config.Places = s.Net.ClusterHosts()
+		config.Hosts = s.Net.ClusterHosts()
 	}
 	s.group = try.Get(proc.NewGroup())
 	s.group.Keep = s.Keep

@@ -77,8 +77,8 @@ func exchange(ctx context.Context, method, url string, body []byte) (status int,
 	req.Header.Set("Content-Type", "application/json")
 	resp := try.Get(client.Do(req))
 	defer resp.Body.Close()
-	const most = 16 << 20 // the usage of a thousand keys for a day
-	response, err = io.ReadAll(io.LimitReader(resp.Body, most))
+	const maxResponse = 16 << 20 // the usage of a thousand keys for a day
+	response, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	return resp.StatusCode, response, err
 }
 

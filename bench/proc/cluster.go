@@ -27,11 +27,11 @@ type ClusterConfig struct {
 	// ArgsOf returns further flags for one node. It may be nil.
 	ArgsOf func(name string) []string
 	// Hosts has the host of each node in order, including nodes that are added later. Without it all are on loopback.
-	Places []Place
+	Hosts []Host
 }
 
 // A Host is a separate host for a node: an address that this process reaches, and a command prefix that runs a program there, such as `ip netns exec NAME`.
-type Place struct {
+type Host struct {
 	Host   string
 	Port   int // base port; assumed to be free
 	Prefix []string
@@ -105,17 +105,17 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 	at := len(cl.Nodes)
 	n := &Node{Name: "n" + strconv.Itoa(at), Host: "127.0.0.1", tls: cl.c.TLS}
 	switch {
-	case at < len(cl.c.Places):
-		p := cl.c.Places[at]
+	case at < len(cl.c.Hosts):
+		p := cl.c.Hosts[at]
 		n.Host = p.Host
 		n.Port = p.Port
 		n.prefix = p.Prefix
-	case cl.c.Places != nil:
-		return nil, fmt.Errorf("place %s: there are %d places", n.Name, len(cl.c.Places))
+	case cl.c.Hosts != nil:
+		return nil, fmt.Errorf("place %s: there are %d places", n.Name, len(cl.c.Hosts))
 	case cl.c.Port != 0 && at < cl.c.Nodes:
 		n.Port = cl.c.Port + 10*at
-		if !familyFree(n.Port) {
-			return nil, fmt.Errorf("start a node on port %d: somebody listens on one of %[1]d to %d; choose another --port", n.Port, n.Port+family-1)
+		if !rangeFree(n.Port) {
+			return nil, fmt.Errorf("start a node on port %d: somebody listens on one of %[1]d to %d; choose another --port", n.Port, n.Port+portsPerNode-1)
 		}
 	default:
 		n.Port, err = FreePort()
@@ -155,7 +155,7 @@ func (cl *Cluster) start(n *Node, first bool) (err error) {
 	if cl.c.Proxy {
 		args[0] = "proxy"
 	}
-	if cl.c.Places != nil {
+	if cl.c.Hosts != nil {
 		args = append(args, "--admin-bind", n.Host) // this process is on another host
 	}
 	if first {
@@ -240,15 +240,15 @@ func (cl *Cluster) Stop() error {
 
 const (
 	// portsPerNode is the size of a node's port range: checks, peers, gossip, admin, gRPC, RESP.
-	family = 6
+	portsPerNode = 6
 	// FreePorts uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing connection takes one.
-	firstPort, families = 12000, 2000
+	firstPort, portRanges = 12000, 2000
 )
 
 // tried counts the port ranges that were tried. None repeats before all others have been tried, so parallel tests never get the same range, although a node listens only later.
 var tried atomic.Uint32
 
-func init() { tried.Store(rand.Uint32N(families)) } // other processes start elsewhere
+func init() { tried.Store(rand.Uint32N(portRanges)) } // other processes start elsewhere
 
 // reservations maps a base port to a socket on the last, unused port of its range. Test packages run as separate processes. The socket keeps them away from a range whose node has not started yet, or is restarting. It stays open until this process exits.
 var reservations sync.Map
@@ -267,15 +267,15 @@ func reserve(base int) bool {
 
 // FreePorts returns n base ports, each the first of six that are free for TCP and UDP on loopback. Another program may still take one, so use them soon.
 func FreePorts(n int) (bases []int, err error) {
-	for range families {
+	for range portRanges {
 		if len(bases) == n {
 			return bases, nil
 		}
-		if base := firstPort + 10*int(tried.Add(1)%families); reserve(base) && familyFree(base) {
+		if base := firstPort + 10*int(tried.Add(1)%portRanges); reserve(base) && rangeFree(base) {
 			bases = append(bases, base)
 		}
 	}
-	return nil, fmt.Errorf("find %d free families of %d ports on loopback from %d: found %d", n, family, firstPort, len(bases))
+	return nil, fmt.Errorf("find %d free families of %d ports on loopback from %d: found %d", n, portsPerNode, firstPort, len(bases))
 }
 
 func FreePort() (port int, err error) {
@@ -291,16 +291,16 @@ func FreeAddr() (string, error) {
 // PortsFree reports whether StartCluster could start the given number of nodes from this port.
 func PortsFree(first, nodes int) bool {
 	for i := range nodes {
-		if !familyFree(first + 10*i) {
+		if !rangeFree(first + 10*i) {
 			return false
 		}
 	}
 	return true
 }
 
-func familyFree(base int) bool {
+func rangeFree(base int) bool {
 	return try.Catch(func() {
-		for port := base; port < base+family; port++ {
+		for port := base; port < base+portsPerNode; port++ {
 			try.Get(net.Listen("tcp", Loopback(port))).Close()
 			try.Get(net.ListenPacket("udp", Loopback(port))).Close()
 		}

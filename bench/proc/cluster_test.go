@@ -154,7 +154,7 @@ func TestClusterInPlaces(t *testing.T) {
 	g := group(t)
 	cl, err := g.StartCluster(t.Context(), ClusterConfig{
 		Binary: os.Args[0], Nodes: 2, ArgsOf: func(name string) []string { return []string{"--data", "/x/" + name} },
-		Places: []Place{{Host: "127.0.0.1", Port: ports[0], Prefix: []string{"env", "PLACE=1"}}, {Host: "127.0.0.1", Port: ports[1]}, {Host: "127.0.0.1", Port: ports[2]}},
+		Hosts: []Host{{Host: "127.0.0.1", Port: ports[0], Prefix: []string{"env", "PLACE=1"}}, {Host: "127.0.0.1", Port: ports[1]}, {Host: "127.0.0.1", Port: ports[2]}},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -92,10 +92,10 @@ type Process struct {
 	Name string
 	Log  string // the file that has its standard output and error
 
-	cmd  *exec.Cmd
-	told sync.Once     // sends SIGTERM
-	done chan struct{} // closed when it has ended and was waited for
-	err  error         // how it ended; read after done
+	cmd      *exec.Cmd
+	termOnce sync.Once     // sends SIGTERM
+	done     chan struct{} // closed when it has ended and was waited for
+	err      error         // how it ended; read after done
 }
 
 // Start starts a process that the group owns from then on.
@@ -178,7 +178,7 @@ func (p *Process) Stop(timeout time.Duration) error {
 
 // terminate sends SIGTERM only once, because many programs treat a second one as a forced exit. It also resumes a paused process, so that it can handle the signal.
 func (p *Process) terminate() {
-	p.told.Do(func() { p.signal(syscall.SIGTERM) })
+	p.termOnce.Do(func() { p.signal(syscall.SIGTERM) })
 	p.signal(syscall.SIGCONT)
 }
 

@@ -184,7 +184,7 @@ func TestFreePorts(t *testing.T) {
 	}
 	for i, a := range p {
 		for _, b := range p[:i] {
-			if a-b < family && b-a < family {
+			if a-b < portsPerNode && b-a < portsPerNode {
 				t.Errorf("families of %d and %d overlap", a, b)
 			}
 		}

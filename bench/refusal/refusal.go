@@ -32,7 +32,7 @@ rules:
 const (
 	Blocked   = "192.0.2.1"
 	OverLimit = "192.0.2.2"
-	stranger  = "192.0.2.3"
+	newcomer  = "192.0.2.3"
 )
 
 // A Body is the body of a login.
@@ -136,7 +136,7 @@ func Flood(ctx context.Context, through Integration, duration time.Duration) Res
 	}
 	paddings := []int{0, 10 << 10}
 	if through.seesClients {
-		hostile(2, stranger, Body{text: huge.text, unfinished: true})
+		hostile(2, newcomer, Body{text: huge.text, unfinished: true})
 	}
 	if through.deniesUnread {
 		paddings = append(paddings, 100<<10)

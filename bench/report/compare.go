@@ -7,7 +7,7 @@ import (
 )
 
 // comparedStats are the values that are compared between two runs. Except for allocations, they are ratios to the echo of the same round, so that runs on different machines or days are comparable.
-var figures = []struct {
+var comparedStats = []struct {
 	unit string
 	open bool // only in open loop
 	of   func(Round) float64
@@ -29,7 +29,7 @@ func (r *Report) Benchmarks() []byte {
 	for _, x := range r.Rows {
 		for _, round := range x.Rounds {
 			values := ""
-			for _, f := range figures {
+			for _, f := range comparedStats {
 				if v := f.of(round); v != 0 && (x.Open > 0 || !f.open) && (x.Server != "echo" || f.unit == "allocations/check") {
 					values += fmt.Sprintf(" %g %s", v, f.unit)
 				}
@@ -39,7 +39,7 @@ func (r *Report) Benchmarks() []byte {
 	}
 	b.WriteString("Unit bytes/line assume=exact\n")
 	for _, m := range r.Memory {
-		line(fmt.Sprintf("%d keys under %s", m.Keys, m.Limit), strings.TrimSpace("stint "+m.Variant), fmt.Sprintf(" %g bytes/line", m.BytesPerLine))
+		line(fmt.Sprintf("%d keys under %s", m.Keys, m.Limit), strings.TrimSpace("stint "+m.Variant), fmt.Sprintf(" %g bytes/line", m.BytesPerCounter))
 	}
 	return b.Bytes()
 }

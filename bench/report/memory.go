@@ -16,8 +16,8 @@ type Memory struct {
 	// Steps are in their order: before, filled, at rest, under load.
 	Steps []MemoryStep `json:"steps"`
 	// BytesPerCounter is the growth of RSS from before until at rest, divided by the new counters.
-	BytesPerLine float64 `json:"bytes_per_line"`
-	Bad          string  `json:"bad,omitempty"`
+	BytesPerCounter float64 `json:"bytes_per_line"`
+	Bad             string  `json:"bad,omitempty"`
 }
 
 // A MemoryStep is one step of the measurement. Stalls show in the latencies, in µs, of one check per millisecond at the node and at an echo. If the echo's are as high, the machine stalled, not the node.
@@ -38,13 +38,13 @@ var memoryColumns = columns("", "", "lines", "RSS|MiB", "checks/s", "probe p50|m
 // Sum fills in BytesPerCounter.
 func (m *Memory) Sum() {
 	before, after := m.Steps[0], m.Steps[2]
-	m.BytesPerLine = over(float64(after.RSS)-float64(before.RSS), after.Lines-before.Lines)
+	m.BytesPerCounter = divide(float64(after.RSS)-float64(before.RSS), after.Lines-before.Lines)
 }
 
 func (m *Memory) print(b *strings.Builder) {
 	node := "1 node" + textIf(m.Variant != "", ", %s", m.Variant)
 	fmt.Fprintf(b, "\nMemory: %s, %s keys under %s, each asked for once in %.1f s: %s bytes of RSS a line\n",
-		node, thousands(uint64(m.Keys)), m.Limit, m.Seconds, number(m.BytesPerLine))
+		node, thousands(uint64(m.Keys)), m.Limit, m.Seconds, number(m.BytesPerCounter))
 	lines := slices.Clone(memoryColumns)
 	for _, s := range m.Steps {
 		rate := "–"

@@ -18,8 +18,8 @@ import (
 func (r *Report) WritePlots(dir string) (names []string, err error) {
 	defer try.Return(&err)
 	try.To(os.MkdirAll(dir, 0o755))
-	for name, p := range r.pictures() {
-		if (len(p.places) < 2 && p.lines) || (len(p.series) < 2 && p.compares) {
+	for name, p := range r.plots() {
+		if (len(p.labels) < 2 && p.lines) || (len(p.series) < 2 && p.compares) {
 			continue // there is nothing to see
 		}
 		names = append(names, name+".svg")
@@ -29,9 +29,9 @@ func (r *Report) WritePlots(dir string) (names []string, err error) {
 	return names, nil
 }
 
-func (r *Report) pictures() map[string]*picture {
-	all := map[string]*picture{}
-	of := func(name string, p picture) *picture {
+func (r *Report) plots() map[string]*plot {
+	all := map[string]*plot{}
+	of := func(name string, p plot) *plot {
 		if all[name] == nil {
 			p.values = map[[2]string]float64{}
 			all[name] = &p
@@ -45,25 +45,25 @@ func (r *Report) pictures() map[string]*picture {
 		m := x.Median
 		if first && closed && !numbered {
 			size, batch := textIf(x.Batch > 1, "-%d", x.Batch), textIf(x.Batch > 1, ", %d a request", x.Batch)
-			of("throughput"+size, picture{title: "Checks per second" + batch}).add(x.Server, x.Workload, m.Rate)
-			of("cpu"+size, picture{title: "µs of all server processes per check" + batch}).add(x.Server, x.Workload, m.CPU)
+			of("throughput"+size, plot{title: "Checks per second" + batch}).add(x.Server, x.Workload, m.Rate)
+			of("cpu"+size, plot{title: "µs of all server processes per check" + batch}).add(x.Server, x.Workload, m.CPU)
 		}
 		if x.Server == "stint" && closed && !numbered {
-			of("variants", picture{title: "Stint's processor time per check, × of the echo", compares: true}).add(x.server(), x.name(), m.CPUOf)
+			of("variants", plot{title: "Stint's processor time per check, × of the echo", compares: true}).add(x.server(), x.name(), m.CPUOf)
 			if x.Variant == "" {
-				of("cost-nodes", picture{title: "The same by nodes", lines: true}).add(x.name(), strconv.Itoa(x.Nodes), m.CPUOf)
+				of("cost-nodes", plot{title: "The same by nodes", lines: true}).add(x.name(), strconv.Itoa(x.Nodes), m.CPUOf)
 			}
 		}
 		if first && closed && x.Workload == "uniform" {
-			of("cost-batch", picture{title: "µs per check, by checks a request", lines: true}).add(x.Server, strconv.Itoa(x.Batch), m.CPU)
+			of("cost-batch", plot{title: "µs per check, by checks a request", lines: true}).add(x.Server, strconv.Itoa(x.Batch), m.CPU)
 		}
 		if first && closed && workload == "uniform" && x.Batch == 100 {
-			of("cost-keys", picture{title: "µs per check, by keys, 100 a request", lines: true}).add(x.Server, strconv.Itoa(x.Keys), m.CPU)
+			of("cost-keys", plot{title: "µs per check, by keys, 100 a request", lines: true}).add(x.Server, strconv.Itoa(x.Keys), m.CPU)
 		}
 		if first && !closed {
 			name := fmt.Sprintf("latency-%s-%d-%g", strings.ReplaceAll(x.Workload, ":", "-"), x.Batch, cmp.Or(x.Share, x.Open))
 			for at, us := range map[string]float64{"p50": x.Latency.P50, "p90": x.Latency.P90, "p99": x.Latency.P99, "p99.9": x.Latency.P999} {
-				of(name, picture{title: "ms since a request was due: " + x.name(), lines: true}).add(x.Server, at, us/1e3)
+				of(name, plot{title: "ms since a request was due: " + x.name(), lines: true}).add(x.Server, at, us/1e3)
 			}
 		}
 	}
@@ -71,40 +71,40 @@ func (r *Report) pictures() map[string]*picture {
 }
 
 // A plot has a value for each series and x-axis label.
-type picture struct {
+type plot struct {
 	title    string
 	lines    bool // the labels are ordered, so each series is drawn as a line
 	compares bool // the plot needs at least two series
 	series   []string
-	places   []string
+	labels   []string
 	values   map[[2]string]float64
 }
 
 // add adds a value, unless it is unknown (0).
-func (p *picture) add(series, place string, value float64) {
+func (p *plot) add(series, label string, value float64) {
 	if value == 0 {
 		return
 	}
 	if !slices.Contains(p.series, series) {
 		p.series = append(p.series, series)
 	}
-	if !slices.Contains(p.places, place) {
-		p.places = append(p.places, place)
+	if !slices.Contains(p.labels, label) {
+		p.labels = append(p.labels, label)
 	}
-	p.values[[2]string{series, place}] = value
+	p.values[[2]string{series, label}] = value
 }
 
-func (p *picture) svg() ([]byte, error) {
+func (p *plot) svg() ([]byte, error) {
 	render := charts.BarRender
 	if p.lines {
 		render = charts.LineRender
 		// As numbers: 9 is before 10.
-		slices.SortFunc(p.places, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
+		slices.SortFunc(p.labels, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
 	}
 	var values [][]float64
 	for _, s := range p.series {
 		var line []float64
-		for _, at := range p.places {
+		for _, at := range p.labels {
 			v, ok := p.values[[2]string{s, at}]
 			if !ok {
 				v = charts.GetNullValue()
@@ -115,7 +115,7 @@ func (p *picture) svg() ([]byte, error) {
 	}
 	painter, err := render(values, charts.SVGOutputOptionFunc(), charts.DimensionsOptionFunc(1000, 500), charts.TitleTextOptionFunc(p.title),
 		charts.LegendOptionFunc(charts.LegendOption{SeriesNames: p.series, Offset: charts.OffsetStr{Top: "30"}}),
-		charts.XAxisLabelsOptionFunc(p.places), charts.YAxisOptionFunc(charts.YAxisOption{Min: new(float64)}), charts.SeriesShowLabel(true))
+		charts.XAxisLabelsOptionFunc(p.labels), charts.YAxisOptionFunc(charts.YAxisOption{Min: new(float64)}), charts.SeriesShowLabel(true))
 	if err != nil {
 		return nil, fmt.Errorf("draw %q: %w", p.title, err)
 	}

@@ -16,8 +16,8 @@ func TestPlots(t *testing.T) {
 		{Workload: "uniform:1m", Keys: 1_000_000, Batch: 100, Server: "stint", Nodes: 3},
 		{Group: "1 node", Workload: "uniform", Keys: 100_000, Batch: 1, Server: "stint", Nodes: 1},
 	} {
-		x.Rounds = []Round{{Figures: Figures{Rate: 1000, CPU: 2}}}
-		x.Sum(&Row{Rounds: []Round{{Figures: Figures{Rate: 2000, CPU: 1}}}}, nil)
+		x.Rounds = []Round{{Stats: Stats{Rate: 1000, CPU: 2}}}
+		x.Sum(&Row{Rounds: []Round{{Stats: Stats{Rate: 2000, CPU: 1}}}}, nil)
 		r.Rows = append(r.Rows, &x)
 	}
 	dir := filepath.Join(t.TempDir(), "plots")

@@ -8,7 +8,7 @@ import (
 // The table compares round by round. In the second round the machine is half as fast.
 func TestProxiesAreComparedWithinARound(t *testing.T) {
 	row := func(server string, open, cpu, p50 float64) *Row {
-		x := &Row{Workload: "uniform", Batch: 1, Open: open, Server: server, Nodes: 1, Rounds: []Round{{Figures: Figures{CPU: cpu}, P50: p50}, {Figures: Figures{CPU: 2 * cpu}, P50: 2 * p50}}}
+		x := &Row{Workload: "uniform", Batch: 1, Open: open, Server: server, Nodes: 1, Rounds: []Round{{Stats: Stats{CPU: cpu}, P50: p50}, {Stats: Stats{CPU: 2 * cpu}, P50: 2 * p50}}}
 		x.Sum(nil, nil)
 		return x
 	}

@@ -67,7 +67,7 @@ type Row struct {
 	Slow float64 `json:"slow_percent,omitempty"`
 	// Verdict is nil for a server that counts nothing.
 	Verdict *load.Verdict `json:"verdict,omitempty"`
-	Median  Figures       `json:"median"`
+	Median  Stats         `json:"median"`
 	// Wakes is how often a node detected a stall longer than its timers allow.
 	Wakes uint64 `json:"wakes,omitempty"`
 	// Error is the error of the first check that got no response.
@@ -80,7 +80,7 @@ type Round struct {
 	Checks   uint64  `json:"checks"`
 	Admitted uint64  `json:"admitted"` // checks
 	Unsent   uint64  `json:"unsent,omitempty"`
-	Figures
+	Stats
 	P50  float64           `json:"p50_us,omitempty"`
 	P99  float64           `json:"p99_us"`
 	Late float64           `json:"generator_late_p99_us,omitempty"`
@@ -88,7 +88,7 @@ type Round struct {
 }
 
 // Stats are the statistics of one round, or the medians of all rounds. 0 means unknown.
-type Figures struct {
+type Stats struct {
 	Rate   float64 `json:"checks_per_second"` // excluding failed checks
 	CPU    float64 `json:"server_us_per_check,omitempty"`
 	OwnCPU float64 `json:"generator_us_per_check"`
@@ -106,7 +106,7 @@ type Figures struct {
 	Failed uint64 `json:"failed"` // checks, of all rounds together
 }
 
-func (f *Figures) each() []*float64 {
+func (f *Stats) each() []*float64 {
 	return []*float64{&f.Rate, &f.CPU, &f.OwnCPU, &f.Allocs, &f.RateOf, &f.CPUOf, &f.P99Of, &f.RateRedis, &f.P99Redis, &f.Bytes}
 }
 
@@ -128,7 +128,7 @@ func NewLatency(h *hdrhistogram.Histogram) Latency {
 func NewRound(s load.Interval, servers, own time.Duration) Round {
 	r := Round{
 		Seconds: s.Elapsed.Seconds(), Requests: s.Requests, Checks: s.Checks, Admitted: s.Admitted, Unsent: s.Unsent,
-		P50: us(s.Latency.ValueAtQuantile(50)), P99: us(s.Latency.ValueAtQuantile(99)), Figures: Figures{Rate: s.Rate(), Failed: s.Failed},
+		P50: us(s.Latency.ValueAtQuantile(50)), P99: us(s.Latency.ValueAtQuantile(99)), Stats: Stats{Rate: s.Rate(), Failed: s.Failed},
 		Via: map[string]uint64{},
 	}
 	if n := float64(s.Checks - s.Failed); n > 0 {
@@ -153,10 +153,10 @@ func (r *Row) Sum(echo, redis *Row) {
 	for i := range r.Rounds {
 		x := &r.Rounds[i]
 		if e := echo.round(i); e != nil {
-			x.RateOf, x.CPUOf, x.P99Of = over(x.Rate, e.Rate), over(x.CPU, e.CPU), over(x.P99, e.P99)
+			x.RateOf, x.CPUOf, x.P99Of = divide(x.Rate, e.Rate), divide(x.CPU, e.CPU), divide(x.P99, e.P99)
 		}
 		if e := redis.round(i); e != nil {
-			x.RateRedis, x.P99Redis = over(x.Rate, e.Rate), over(x.P99, e.P99)
+			x.RateRedis, x.P99Redis = divide(x.Rate, e.Rate), divide(x.P99, e.P99)
 		}
 		r.Median.Failed += x.Failed
 	}
@@ -184,7 +184,7 @@ func (r *Row) known(f func(Round) float64) []float64 {
 }
 
 // divide returns a / b, or 0 (unknown) if b is 0.
-func over(a, b float64) float64 {
+func divide(a, b float64) float64 {
 	if b == 0 {
 		return 0
 	}

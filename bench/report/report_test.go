@@ -19,7 +19,7 @@ import (
 var update = flag.Bool("update", false, "write the golden files")
 
 func round(rate, cpu, own, p99 float64) Round {
-	return Round{Figures: Figures{Rate: rate, CPU: cpu, OwnCPU: own}, P99: p99}
+	return Round{Stats: Stats{Rate: rate, CPU: cpu, OwnCPU: own}, P99: p99}
 }
 
 func example() *Report {
@@ -34,18 +34,18 @@ func example() *Report {
 		Rounds: []Round{round(24_000, 12, 25, 2500), round(16_000, 24, 26, 5000)}}
 	stint := &Row{Workload: "uniform", Keys: 100_000, Batch: 1, Server: "stint", Nodes: 3, Procs: 1, Latency: Latency{900, 1500, 3500, 16_000, 20_000},
 		Rounds: []Round{
-			{Figures: Figures{Rate: 48_000, CPU: 16.5, OwnCPU: 14, Allocs: 0.5}, P99: 3500, Via: map[string]uint64{"holder": 600, "lease": 397}},
-			{Figures: Figures{Rate: 24_000, CPU: 33, OwnCPU: 28, Allocs: 0.3}, P99: 7000, Via: map[string]uint64{"holder": 300, "lease": 697, "claimed": 6}}},
+			{Stats: Stats{Rate: 48_000, CPU: 16.5, OwnCPU: 14, Allocs: 0.5}, P99: 3500, Via: map[string]uint64{"holder": 600, "lease": 397}},
+			{Stats: Stats{Rate: 24_000, CPU: 33, OwnCPU: 28, Allocs: 0.3}, P99: 7000, Via: map[string]uint64{"holder": 300, "lease": 697, "claimed": 6}}},
 		Verdict: &load.Verdict{Asked: 1_300_000, Admitted: 1_001_234_567, Due: 1_001_234_567, Bulk: 1_000_000_000, Leased: 1234}}
 	stint.Wakes = 2
 	for _, x := range []*Row{echo, redis, stint} {
 		x.Sum(echo, redis)
 	}
 	wrong := &Row{Workload: "hot:1m", Keys: 1_000_000, Batch: 100, Server: "stint", Nodes: 3, Latency: Latency{9000, 9500, 35_000, 160_000, 200_000},
-		Rounds:  []Round{{Figures: Figures{Rate: 1_048_000, CPU: 0.84, OwnCPU: 0.2, Failed: 3}}},
+		Rounds:  []Round{{Stats: Stats{Rate: 1_048_000, CPU: 0.84, OwnCPU: 0.2, Failed: 3}}},
 		Verdict: &load.Verdict{Admitted: 1001, Due: 1000, Failed: 3, Over: 1, Bad: "key 0: 9000 asked, 3 failed, 1001 admitted of 1000 due"}, Error: "ask 127.0.0.1:1: EOF"}
 	open := &Row{Workload: "uniform", Keys: 100_000, Batch: 1, Open: 24_000, Share: 50, Server: "redis", Nodes: 1, Latency: Latency{50, 70, 90, 100, 200},
-		Rounds: []Round{{Figures: Figures{Rate: 24_000, CPU: 229, OwnCPU: 30}, Late: 12}}, Verdict: &load.Verdict{Admitted: 5, Due: 5, Refill: true}}
+		Rounds: []Round{{Stats: Stats{Rate: 24_000, CPU: 229, OwnCPU: 30}, Late: 12}}, Verdict: &load.Verdict{Admitted: 5, Due: 5, Refill: true}}
 	alone := &Row{Group: "backups off", Workload: "uniform", Keys: 100_000, Batch: 1, Server: "stint", Nodes: 3, Variant: "backups off",
 		Latency: Latency{900, 1500, 3500, 16_000, 20_000}, Rounds: []Round{round(50_000, 15, 14, 3400)}, Verdict: &load.Verdict{Admitted: 7, Due: 7}}
 	for _, x := range []*Row{wrong, open, alone} {
@@ -146,8 +146,8 @@ func TestFile(t *testing.T) {
 }
 
 func TestBytesPerLine(t *testing.T) {
-	if m := example().Memory[0]; m.BytesPerLine != 86 {
-		t.Errorf("%v bytes a line", m.BytesPerLine)
+	if m := example().Memory[0]; m.BytesPerCounter != 86 {
+		t.Errorf("%v bytes a line", m.BytesPerCounter)
 	}
 }
 

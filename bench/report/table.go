@@ -248,11 +248,11 @@ var proxies = columns("requests to an API", "through", "CPU|µs/request", "of ng
 
 // proxied reports whether the row's requests went through a proxy to an API that was also measured directly.
 func (r *Report) proxied(x *Row) bool {
-	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" || strings.HasPrefix(x.Server, nginxProxy)) && r.beside(x, noProxy) != nil
+	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" || strings.HasPrefix(x.Server, nginxProxy)) && r.sibling(x, noProxy) != nil
 }
 
 // sibling returns the row of another server that took turns with x.
-func (r *Report) beside(x *Row, server string) *Row {
+func (r *Report) sibling(x *Row, server string) *Row {
 	for _, y := range r.Rows {
 		if y.Server == server && y.Group == x.Group && y.Workload == x.Workload && y.Batch == x.Batch && y.Open == x.Open {
 			return y
@@ -263,13 +263,13 @@ func (r *Report) beside(x *Row, server string) *Row {
 
 // proxyCells compares round by round, and returns the medians. It omits latency for a closed loop, where the callers themselves fill the queues.
 func (r *Report) proxyCells(x *Row) []string {
-	direct := r.beside(x, noProxy)
-	bare := r.beside(x, bareProxy)
-	nginx := r.beside(x, nginxProxy)
+	direct := r.sibling(x, noProxy)
+	bare := r.sibling(x, bareProxy)
+	nginx := r.sibling(x, nginxProxy)
 	var cpu, adds, of []float64
 	for i, round := range x.Rounds {
 		if n := nginx.round(i); n != nil {
-			cpu = append(cpu, over(round.CPU, n.CPU))
+			cpu = append(cpu, divide(round.CPU, n.CPU))
 		}
 		d := direct.round(i)
 		if x.Open == 0 || d == nil || d.P50 == 0 {

@@ -24,13 +24,13 @@ func TestRollingRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Hosts of their own, so that all nodes have the same ports, as in the pages.
-	var places []proc.Place
+	var places []proc.Host
 	for i := range 3 {
-		places = append(places, proc.Place{Host: fmt.Sprint("127.0.0.", i+1), Port: base})
+		places = append(places, proc.Host{Host: fmt.Sprint("127.0.0.", i+1), Port: base})
 	}
 	g := kit.NewGroup(t)
 	cl, err := g.StartCluster(context.Background(), proc.ClusterConfig{
-		Binary: kit.Binary, Nodes: len(places), Places: places, Args: []string{"--patience", "5", "--drain", "3s", "--policy", kit.TempFile(t, "rolling.yaml", rollingPolicy)},
+		Binary: kit.Binary, Nodes: len(places), Hosts: places, Args: []string{"--patience", "5", "--drain", "3s", "--policy", kit.TempFile(t, "rolling.yaml", rollingPolicy)},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -91,7 +91,7 @@ func TestMachinesThatVanish(t *testing.T) {
 		for i := range places {
 			places[i].Port = port
 		}
-		cluster, err := g.StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 2, Proxy: true, Places: places, Args: args})
+		cluster, err := g.StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 2, Proxy: true, Hosts: places, Args: args})
 		if err != nil {
 			t.Fatal(err)
 		}

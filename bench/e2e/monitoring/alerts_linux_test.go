@@ -212,7 +212,7 @@ func (w *watched) startApart(nodes int, flags ...string) *fault.Net {
 	}
 	w.must(err)
 	w.Cleanup(func() { links.Close() })
-	w.config.Places = links.ClusterHosts()
+	w.config.Hosts = links.ClusterHosts()
 	w.start(nodes, flags...)
 	return links
 }

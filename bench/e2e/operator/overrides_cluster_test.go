@@ -109,7 +109,7 @@ func TestSteeringAfterASplit(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Places: net.ClusterHosts(), Args: []string{"--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy)}})
+	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Hosts: net.ClusterHosts(), Args: []string{"--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy)}})
 	if err != nil {
 		t.Fatal(err)
 	}
