@@ -13,8 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bench/report"
 )
 
-// Each door and each proxy starts and admits exactly what is due, and the table of proxies has all
-// of them.
+// Every door and proxy starts and admits exactly what is due, and the proxy table lists them.
 func TestDoorsAndProxiesCount(t *testing.T) {
 	dir := t.TempDir()
 	binary, err := proc.BuildShared(t.Context())
@@ -37,16 +36,16 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 		return skipped && (name == "caddy" || strings.HasPrefix(name, "stint-nginx"))
 	})
 	if len(rep.Rows) != len(servers) {
-		t.Fatalf("%d rows of %d, skipped: %v", len(rep.Rows), len(servers), rep.Skipped)
+		t.Fatalf("got %d rows, want %d; skipped: %v", len(rep.Rows), len(servers), rep.Skipped)
 	}
 	for i, r := range rep.Rows {
-		// on a busy machine they answer before a node has decided
+		// On a busy machine, these time out before a node has decided.
 		hasty := r.Server == "stint-rls" || r.Server == "stint-ext-authz"
 		if r.Server != servers[i] || r.Median.Rate == 0 || (r.Median.Failed > 0 && !hasty) {
-			t.Errorf("%s: %+v, %s", servers[i], r.Median, r.Error)
+			t.Errorf("%s: got %+v, error %q; want a nonzero rate and no failures", servers[i], r.Median, r.Error)
 		}
 		if counts := strings.HasPrefix(r.Server, "stint"); counts != (r.Verdict != nil) {
-			t.Errorf("%s: verdict %+v", r.Server, r.Verdict)
+			t.Errorf("%s: verdict = %+v, want one only for Stint", r.Server, r.Verdict)
 		} else if counts && (!r.Verdict.Exact() || r.Verdict.Admitted+r.Verdict.Failed < 400 || r.Verdict.Admitted > 404 || r.Verdict.Asked <= r.Verdict.Due) {
 			t.Errorf("%s: %+v, want 4 keys of 100", r.Server, r.Verdict)
 		}

@@ -21,8 +21,7 @@ func TestFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "x.json")
-	// A machine that runs tests may be busy with other things: patience is for that, and nothing is
-	// said of how quick a failover is.
+	// The test machine may be busy, so raise the patience and do not judge the speed of a failover.
 	err = dispatch(t.Context(), []string{"faults", "--stint", binary, "--quick", "--flags", "--patience 3", "--json", file,
 		"--only", "join-leave,kill-idle,pause-1,unreached-member"})
 	b, e := os.ReadFile(file)
@@ -34,7 +33,7 @@ func TestFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(rep.Rows) != 4 {
-		t.Errorf("%d rows", len(rep.Rows))
+		t.Errorf("got %d rows, want 4", len(rep.Rows))
 	}
 	for _, r := range rep.Rows {
 		slow := func(why string) bool { return strings.HasPrefix(why, "slowest") }

@@ -2,8 +2,7 @@ package main
 
 import "testing"
 
-// A node that has left cannot be asked any more, but it alone knows how long its partitions were
-// frozen.
+// A node that has left cannot be queried, but only it knew how long its partitions were frozen.
 func TestTotalsHaveNodesThatHaveEnded(t *testing.T) {
 	h := &handoff{seen: map[string]map[string]float64{
 		"gone": {`stint_partitions_opened_total{why="handed"}`: 3, "stint_handoff_seconds_total": 0.5, "stint_longest_freeze_seconds": 0.25, "stint_lines_sent_total": 70},

@@ -37,12 +37,12 @@ func TestEcho(t *testing.T) {
 		}
 		status, answer := ask(q)
 		if err := msgpack.Unmarshal(answer, &said); status != 200 || err != nil || len(said.Decisions) != n || !said.Decisions[n-1].Allowed || said.Decisions[0].Via != "holder" {
-			t.Errorf("%d checks: status %d, %v, %+v", n, status, err, said)
+			t.Errorf("%d checks: status %d, %v, %+v; want 200, and each allowed by the holder", n, status, err, said)
 		}
 	}
 	for _, bad := range []string{"", "\x80", "{}", "\x81\xa6checks\xc3"} {
 		if status, _ := ask([]byte(bad)); status != 400 {
-			t.Errorf("%q: status %d", bad, status)
+			t.Errorf("%q: status %d, want 400", bad, status)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestEcho(t *testing.T) {
 func TestPlan(t *testing.T) {
 	plan := parsePlan(defaultPlan)
 	if len(plan) != 9 {
-		t.Fatalf("%d items", len(plan))
+		t.Fatalf("the plan has %d items, want 9", len(plan))
 	}
 	for _, text := range []string{fullPlan, variantPlan} {
 		for _, it := range parsePlan(text) {
@@ -63,7 +63,7 @@ func TestPlan(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if it := parseItem("hot/100@2000"); it != (item{text: "hot/100@2000", loadID: loadID{"hot", 100}, rate: 2000}) {
-		t.Errorf("got %+v", it)
+		t.Errorf("parseItem() = %+v, want hot with batches of 100 at rate 2000", it)
 	}
 	for bad, says := range map[string]string{
 		"uniform/0": "1 to 1000", "uniform/1001": "1 to 1000", "uniform/x": "want NAME", "uniform@": "want NAME", "uniform@0": "an open loop", "uniform@1.2.3": "an open loop",
@@ -84,11 +84,11 @@ func TestUsage(t *testing.T) {
 		"load --workload uniform@50%", "load --callers 0", "faults --runs 0", "faults --only clam", "faults --rate 0", "faults --callers 0", "echo --addr 0.0.0.0:7060", "cluster 3 4",
 	} {
 		if err := dispatch(t.Context(), strings.Fields(args)); !errors.Is(err, errUsage) {
-			t.Errorf("bench %s: got %v", args, err)
+			t.Errorf("bench %s = %v, want a usage error", args, err)
 		}
 	}
 	if err := dispatch(t.Context(), []string{"run", "-h"}); !errors.Is(err, flag.ErrHelp) {
-		t.Errorf("-h: %v", err)
+		t.Errorf("bench run -h = %v, want flag.ErrHelp", err)
 	}
 	var b bytes.Buffer
 	printHelp(&b)
@@ -120,7 +120,7 @@ func TestGroups(t *testing.T) {
 		for i, g := range o.groups() {
 			got = append(got, g.name)
 			if (len(g.servers) == 3) != (i == 0) || (len(g.plan) == 9) != (i == 0) {
-				t.Errorf("%s: group %d: %+v", c.flags, i, g)
+				t.Errorf("%s: group %d = %+v, want all servers and the whole plan only in the first", c.flags, i, g)
 			}
 		}
 		if !slices.Equal(got, c.want) {
@@ -128,7 +128,7 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	if got := (variant{3, [2]bool{true, true}}).args(); !slices.Equal(got, []string{"--backups=false", "--leases=false"}) {
-		t.Errorf("got %v", got)
+		t.Errorf("args() = %v, want --backups=false --leases=false", got)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestQuickIsForWhatWasNotSaid(t *testing.T) {
 	}
 	o.check(f)
 	if o.rounds != 2 || o.duration != 500*time.Millisecond {
-		t.Errorf("%+v", o)
+		t.Errorf("options = %+v, want 2 rounds of 500ms", o)
 	}
 }
 
@@ -184,23 +184,23 @@ func TestFaultsAreChosen(t *testing.T) {
 	}
 	o.check(f)
 	if o.runs != 1 || len(o.of.Flags) != 2 {
-		t.Errorf("%+v", o)
+		t.Errorf("options = %+v, want 1 run and 2 flags", o)
 	}
 	if some := o.chosen(); len(some) != 2 || some[0].Name != "rolling" {
-		t.Errorf("%+v", some)
+		t.Errorf("chosen() = %+v, want 2 scenarios, starting with rolling", some)
 	}
 	o = &faultOptions{only: "split,pause-1"}
 	if some := o.chosen(); len(some) != 5 || some[3].Name != "split-90-share" || some[4].Name != "pause-1" {
-		t.Errorf("%+v", some)
+		t.Errorf("chosen() = %+v, want the 4 split scenarios and pause-1", some)
 	}
 	o = &faultOptions{}
 	if all := o.chosen(); len(all) != len(fault.Scenarios()) {
-		t.Errorf("%+v", all)
+		t.Errorf("chosen() = %+v, want all scenarios", all)
 	}
 	f = new(flag.FlagSet)
 	o.flags(f)
 	o.check(f)
 	if o.runs != 3 {
-		t.Errorf("%+v", o)
+		t.Errorf("options = %+v, want 3 runs", o)
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// run starts its own program, as the echo and more; here that is the test binary.
+// `run` starts its own executable as the echo and the backends. Here that is the test binary.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && slices.Contains([]string{"echo", "backend", "reverseproxy"}, os.Args[1]) {
 		main()
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// A whole run, with the echo alone: processes, stretches, table, file.
+// A whole run with only the echo: processes, intervals, table and file.
 func TestRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.json")
 	bench(t, "run --servers echo --workloads uniform/10,uniform/10@50% --duration 100ms --rounds 2 --callers 4 --json "+file)
@@ -45,17 +45,16 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(rep.Rows) != 2 || rep.Rows[0].Open != 0 || rep.Rows[1].Open == 0 {
-		t.Fatalf("got %s", b)
+		t.Fatalf("report = %s, want one closed-loop row and one open-loop row", b)
 	}
 	for _, r := range rep.Rows {
 		if len(r.Rounds) != 2 || r.Median.Rate == 0 || r.Median.RateOf != 1 || r.Median.Failed != 0 || r.Latency.P50 == 0 || r.Verdict != nil {
-			t.Errorf("got %+v", r)
+			t.Errorf("row = %+v, want 2 rounds with a rate and latencies, no failures and no verdict", r)
 		}
 	}
 }
 
-// The same with real nodes: counts, ways of answers, allocations, memory, plots, and a comparison
-// of the run with itself.
+// The same with real nodes: counts, sources of decisions, allocations, memory, plots, and a comparison of the run with itself.
 func TestRunWithNodes(t *testing.T) {
 	dir := t.TempDir()
 	binary, err := proc.BuildShared(t.Context())
@@ -70,30 +69,30 @@ func TestRunWithNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(rep.Rows) != 8 || len(rep.Skipped) != 0 {
-		t.Fatalf("%d rows, skipped: %v", len(rep.Rows), rep.Skipped)
+		t.Fatalf("got %d rows, skipped %v; want 8 and none", len(rep.Rows), rep.Skipped)
 	}
 	for i, r := range rep.Rows {
 		if (r.Group == "1 node") != (i >= 4) || r.Median.Rate == 0 {
-			t.Errorf("row %d: %+v", i, r)
+			t.Errorf("row %d = %+v, want a nonzero rate, and the group \"1 node\" from row 4 on", i, r)
 		}
 		if r.Server != "stint" {
 			continue
 		}
 		if v := r.Verdict; v == nil || !v.Exact() || v.Failed > 0 || v.Admitted == 0 || v.Asked <= v.Due {
-			t.Errorf("%s%s: %+v", r.Workload, r.Group, v)
+			t.Errorf("%s%s: verdict = %+v, want exact counts, some denials and no failures", r.Workload, r.Group, v)
 		}
 		if r.Median.Allocs == 0 || len(r.Rounds[0].Via) == 0 {
-			t.Errorf("%s%s: %+v", r.Workload, r.Group, r.Rounds)
+			t.Errorf("%s%s: rounds = %+v, want allocations and via", r.Workload, r.Group, r.Rounds)
 		}
 	}
 	if svg, err := os.ReadFile(filepath.Join(plots, "throughput.svg")); err != nil || !bytes.Contains(svg, []byte("stint")) {
-		t.Errorf("%v, %s", err, svg)
+		t.Errorf("throughput.svg = %s, %v; want a plot with stint", svg, err)
 	}
 	if out := bench(t, "compare "+file+" "+file); !strings.Contains(out, "CPU/echo") || !strings.Contains(out, "~") {
-		t.Errorf("compared with itself:\n%s", out)
+		t.Errorf("compare of a run with itself, want CPU/echo and ~:\n%s", out)
 	}
 	if out := bench(t, "show "+file); !strings.Contains(out, "– 1 node –") {
-		t.Errorf("shown:\n%s", out)
+		t.Errorf("show lacks the group \"1 node\":\n%s", out)
 	}
 
 	bench(t, "memory --stint-flags=--patience=20 --keys 20000 --rest 100ms --load 100ms --json "+file+" --stint "+binary)
@@ -103,7 +102,7 @@ func TestRunWithNodes(t *testing.T) {
 	}
 	m := rep.Memory[0]
 	if len(m.Steps) != 4 || m.Bad != "" || m.Steps[1].Lines < 20_000 || m.Steps[2].Node.Max == 0 || m.Steps[2].Echo.Max == 0 || m.Steps[3].Rate == 0 {
-		t.Errorf("%+v", m)
+		t.Errorf("memory = %+v, want 4 steps with counters, latencies and a rate", m)
 	}
 }
 
@@ -129,8 +128,7 @@ func bench(t *testing.T, line string) string {
 	return string(b)
 }
 
-// askOver has four callers ask for a key each, until they have asked for twice as much as the 100
-// hits of each key. On a busy machine that takes a while.
+// askOver has four callers check one key each, until each has requested twice its limit of 100. That takes a while on a busy machine.
 func askOver(t *testing.T, target load.Target, batch int) (v load.Verdict) {
 	t.Helper()
 	w, err := load.NewWorkload("over", batch, 4, 1)
@@ -168,12 +166,12 @@ func TestRivalsThatAreNotThereAreSkipped(t *testing.T) {
 	for _, name := range []string{"ratelimit", "gubernator"} { // without Redis, and where nobody listens
 		var absent load.Unsupported
 		if err := try.Catch(func() { l.start(name) }); !errors.As(err, &absent) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("start(%s) = %v, want load.Unsupported", name, err)
 		}
 	}
 }
 
-// newLab returns a lab for servers that end with the test.
+// newLab returns a testbed whose servers stop when the test ends.
 func newLab(t *testing.T) *testbed {
 	t.Helper()
 	g, err := proc.NewGroup()
@@ -201,6 +199,6 @@ func TestInterruptedRunEndsItsProcesses(t *testing.T) {
 	defer cancel()
 	err := dispatch(ctx, strings.Fields("run --servers echo --workloads uniform --duration 1h --json "+filepath.Join(t.TempDir(), "x.json")))
 	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
+		t.Errorf("interrupted run = %v, want context.DeadlineExceeded", err)
 	}
 }

@@ -20,9 +20,7 @@ const keyBytes = 16
 
 func key(i int) string { return fmt.Sprintf("account:%08d", i) }
 
-// keys returns so many keys, one behind the other in memory, in an order of chance. A loop that
-// reads them in turn has each key in the processor's cache before it needs it, as a program has the
-// key of a request that it has just read.
+// keys returns n keys in random order, contiguous in memory. Reading them sequentially keeps each in the CPU cache, like the key of a request that was just parsed.
 func keys(n int) string {
 	var all strings.Builder
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
@@ -31,7 +29,7 @@ func keys(n int) string {
 	return all.String()
 }
 
-// BenchmarkHit takes one hit after another: of one key, of 10,000 and of all, in an order of chance.
+// BenchmarkHit takes hits in random order from one key, from 10,000 keys and from all keys.
 func BenchmarkHit(b *testing.B) {
 	first := true
 	for _, name := range Limiters {
@@ -66,9 +64,7 @@ func BenchmarkHit(b *testing.B) {
 	}
 }
 
-// filled returns a limiter from which one hit of each key was taken, and how many bytes of memory
-// that takes for one key. The keys come in their order, each in memory of its own, as requests
-// bring them.
+// filled returns a limiter with one hit on each key, and its memory per key in bytes. Each key is allocated separately, as it would be by a request.
 func filled(t testing.TB, create func(keys int) (*limiter, error), n int) (*limiter, float64) {
 	t.Helper()
 	before := resident()
@@ -91,7 +87,7 @@ func filled(t testing.TB, create func(keys int) (*limiter, error), n int) (*limi
 	return x, float64(resident()-before) / float64(n)
 }
 
-// resident returns how much memory this process has, without garbage. 0: this system does not say.
+// resident returns the resident memory of this process without garbage, or 0 if it is unknown.
 func resident() int {
 	debug.FreeOSMemory()
 	status, _ := os.ReadFile("/proc/self/status")
@@ -101,7 +97,7 @@ func resident() int {
 	return n << 10
 }
 
-// Every limiter counts each key by itself, and has room for many hits.
+// Every limiter counts each key separately, and admits many hits.
 func TestLimitersCount(t *testing.T) {
 	for _, name := range Limiters {
 		x, _ := filled(t, makers[name], 1000)

@@ -19,18 +19,18 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// All limiters have the same limit, which no load reaches: to deny costs less than to admit.
+// All limiters have the same limit. No load reaches it, because a denial is cheaper than an admission.
 const (
 	limitCount  = 1_000_000_000
 	limitWindow = time.Hour
 	limitText   = "1000000000/1h"
 )
 
-// A limiter is what a program asks before it serves a request.
+// A limiter is what a program calls before it serves a request.
 type limiter struct {
 	// take spends one hit of a key, and returns whether it was admitted. Many goroutines may call it.
 	take func(key string) bool
-	// before takes a hit of the window before. Nil: the limiter keeps nothing of that window.
+	// before takes a hit in the previous window. It is nil if the limiter does not keep that window.
 	before func(key string) bool
 	close  func()
 }
@@ -44,7 +44,7 @@ var makers = map[string]func(keys int) (*limiter, error){
 	"stint-Server.Allow": newServer,
 }
 
-// newTable returns Stint's table alone: what it takes to hash a key, to find its line and to count.
+// newTable returns Stint's table alone: the cost of hashing a key, finding its entry and counting.
 func newTable(keys int) (*limiter, error) {
 	limit, err := bucket.Parse(limitText)
 	if err != nil {
@@ -86,7 +86,7 @@ func newServer(keys int) (*limiter, error) {
 	return &limiter{take: take, close: func() { _ = s.Close() }}, nil
 }
 
-// newHTTPRate returns the local counter of go-chi/httprate, asked as its RateLimiter asks it.
+// newHTTPRate returns the local counter of go-chi/httprate, called as its RateLimiter calls it.
 func newHTTPRate(int) (*limiter, error) {
 	c := httprate.NewLocalLimitCounter(limitWindow)
 	c.Config(limitCount, limitWindow)

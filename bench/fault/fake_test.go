@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A fakeCluster is a number of servers that count together, in a map. What goes wrong is said by wrong.
+// A fakeCluster is a set of servers that share one map of counters. Set wrong to inject faults.
 type fakeCluster struct {
 	nodes []*httptest.Server
 
@@ -20,10 +20,9 @@ type fakeCluster struct {
 	// protects following fields
 	spent map[string]uint64
 	asked int
-	after int           // so many checks, then closes enough
-	ready chan struct{} // closed after so many checks
-	// wrong, where it is set, returns the via of the answer to a check; "" is to close the
-	// connection without one.
+	after int           // number of checks after which ready is closed
+	ready chan struct{} // closed after that many checks
+	// wrong, if set, returns the via of a check's decision. "" closes the connection without a response.
 	wrong func(node int, key string) string
 }
 
@@ -65,7 +64,7 @@ func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 		d.Via = f.wrong(node, c.Key)
 	}
 	if d.Via != "holder" {
-		d.Allowed = true // as failure_mode allow has it
+		d.Allowed = true // as with failure_mode allow
 		return d, d.Via != ""
 	}
 	text, _, _ := strings.Cut(c.Limits[0], "/")
@@ -80,8 +79,7 @@ func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	return d, true
 }
 
-// run loads all nodes until they were asked often enough, and pauses the load. The load is closed
-// at the end.
+// run loads all nodes until ready is closed, and pauses the load. The load is closed when the test ends.
 func (f *fakeCluster) run(t *testing.T, callers int) (*Load, []*Key) {
 	t.Helper()
 	l := NewLoad(callers, 0)
@@ -97,7 +95,7 @@ func (f *fakeCluster) run(t *testing.T, callers int) (*Load, []*Key) {
 	return l, keys
 }
 
-// finish asks for the last hits and returns the account.
+// finish exhausts the keys and returns the account.
 func finish(t *testing.T, l *Load, keys []*Key) Account {
 	t.Helper()
 	if err := l.Finish(t.Context(), keys); err != nil {

@@ -11,10 +11,10 @@ func TestACalmClusterIsExact(t *testing.T) {
 	l, keys := f.run(t, 4)
 	a := finish(t, l, keys)
 	if a.Over != 0 || a.Under != 0 || a.Failed != 0 || a.Lost != 0 || a.Admitted != a.Due || a.Due != 5*(10+30+5000+70000) {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want exactly the due hits and no failures", a)
 	}
 	if a.Slowest <= 0 || a.Asked < uint64(f.after) {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want a slowest check and at least %d checks", a, f.after)
 	}
 }
 
@@ -25,10 +25,10 @@ func TestForgottenHitsAreOver(t *testing.T) {
 	f.spent[keys[3].Name] -= 2
 	a := finish(t, l, keys)
 	if a.Over != few+2 || a.Under != 0 || a.MaxOver != 1 || a.Admitted != a.Due+few+2 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want %d over and none under", a, few+2)
 	}
 	if !strings.Contains(a.Examples[0], "k0, 10/1h: 20 admitted") {
-		t.Errorf("got %q", a.Examples)
+		t.Errorf("examples = %q, want k0 with 20 admitted first", a.Examples)
 	}
 }
 
@@ -38,7 +38,7 @@ func TestDoubledHitsAreUnder(t *testing.T) {
 	f.spent[keys[2].Name] += 2
 	f.spent[keys[6].Name]++
 	if a := finish(t, l, keys); a.Over != 0 || a.Under != 3 || max(a.MaxUnder, a.MaxUnderLeased) != 2 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want 3 under, at most 2 on one key, and none over", a)
 	}
 }
 
@@ -47,9 +47,9 @@ func TestNodesThatEachCountAreOver(t *testing.T) {
 	l, keys := f.run(t, 4)
 	other := newFake(t, 1)
 	l.Up("n2", other.addr(0))
-	// Nearly all: there is an end to asking.
+	// Not quite all, because Finish sends a bounded number of checks.
 	if a := finish(t, l, keys); a.Over < a.Due*9/10 || a.Over > a.Due || a.Under != 0 || a.MaxOver != 1 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want over to be 90%% to 100%% of due", a)
 	}
 }
 
@@ -67,15 +67,15 @@ func TestUndecidedIsFailedAndNeverAdmitted(t *testing.T) {
 		l, keys := f.run(t, 4)
 		a := finish(t, l, keys)
 		if a.Failed != 5 || a.Lost != 0 || a.Over != 0 || a.Under != 0 || a.Admitted != a.Due {
-			t.Errorf("%q: got %+v", via, a)
+			t.Errorf("via %q: account = %+v, want 5 failed and exact counts", via, a)
 		}
 		if len(a.Examples) < 2 || !strings.Contains(a.Examples[0], words) {
-			t.Errorf("%q: got %q", via, a.Examples)
+			t.Errorf("via %q: examples = %q, want the first to contain %q", via, a.Examples, words)
 		}
 	}
 }
 
-// Nothing is asked twice: a hit whose answer did not come may have been spent, and is in doubt.
+// Checks are not retried, so a hit without a response may or may not have been counted.
 func TestSpentUnseenExcusesTooFew(t *testing.T) {
 	f := newFake(t, 2)
 	n := 0
@@ -89,7 +89,7 @@ func TestSpentUnseenExcusesTooFew(t *testing.T) {
 	}
 	l, keys := f.run(t, 4)
 	if a := finish(t, l, keys); a.Failed != 3 || a.Under != 0 || a.Over != 0 || a.Admitted != a.Due-3 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want 3 failed, 3 fewer admitted than due, and none under", a)
 	}
 }
 
@@ -121,10 +121,10 @@ func TestWhatWasOnItsWayToADeadNodeIsLost(t *testing.T) {
 	at := l.outages[0].from
 	a := finish(t, l, keys)
 	if a.Lost == 0 || a.Lost > 4 || a.Failed != 0 || a.Over != 0 || a.Under != 0 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want 1 to 4 lost, and none failed, over or under", a)
 	}
 	if n := l.InFlight(at, at); n < a.Lost {
-		t.Errorf("%d in flight, %d lost", n, a.Lost)
+		t.Errorf("InFlight() = %d, want at least the %d lost", n, a.Lost)
 	}
 	late := 0
 	for _, r := range l.records {
@@ -156,7 +156,7 @@ func TestANodeThatHasOnlyBegunIsExcused(t *testing.T) {
 	<-f.ready
 	l.Pause()
 	if a := finish(t, l, keys); a.Lost == 0 || a.Lost > 50 || a.Failed != 0 || a.Admitted != a.Due {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want 1 to 50 lost and none failed", a)
 	}
 }
 
@@ -173,11 +173,11 @@ func TestANodeThatLeavesIsNotExcused(t *testing.T) {
 	asked := len(l.records)
 	a := finish(t, l, keys)
 	if f.asked < 200 || a.Lost != 0 || a.Failed > 1 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v after %d checks, want none lost and at most 1 failed after 200", a, f.asked)
 	}
 	for _, r := range l.records[asked:] {
 		if r.Node == 1 {
-			t.Fatal("a node that was to be avoided was asked")
+			t.Fatal("the avoided node got a check")
 		}
 	}
 }
@@ -200,6 +200,6 @@ func TestANodeThatComesBackIsAskedOverNewConnections(t *testing.T) {
 		}
 	}
 	if a := l.Account(keys); a.Failed != 0 || a.Lost != 0 || asked < 100 || len(l.records) <= before {
-		t.Errorf("%d asked at it, %+v", asked, a)
+		t.Errorf("the restarted node got %d checks, account = %+v; want at least 100, and none failed or lost", asked, a)
 	}
 }

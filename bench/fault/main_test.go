@@ -13,8 +13,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The hosts of a Net are tried with this test binary, which says on HTTP what datagrams it has
-// heard, and sends some.
+// The test binary also runs on the hosts of a Net. There it sends datagrams, and reports over HTTP those that it received.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "host" {
 		beHost(os.Args[2])

@@ -9,13 +9,13 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// A product answers as the model says, but may have forgotten something.
+// A product decides as the model does, but may have lost state.
 type product struct {
 	limitState
 	before limitState // the last change
 }
 
-// execute has a caller ask for a key for some seconds.
+// execute checks a key for some seconds.
 func execute(m *keyModel, r *rand.Rand, side int, p *product, from, till time.Duration) {
 	for now := from; now < till; now += 200 * ms {
 		if now < m.begins {
@@ -47,7 +47,7 @@ func TestForgettingNodesFail(t *testing.T) {
 			m, p := newKeyModel(kind, 0), &product{}
 			execute(m, r, 0, p, time.Second, 20*time.Second)
 			if row := rowOf(m); row.Wrong() || row.Due == 0 {
-				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
+				t.Fatalf("%s, seed %d: verdict %s %q, want ok with hits due", kind.name, seed, row.Verdict(), row.Examples)
 			}
 			p.limitState = limitState{}
 			execute(m, r, 0, p, 20*time.Second, 40*time.Second)
@@ -55,8 +55,8 @@ func TestForgettingNodesFail(t *testing.T) {
 				red++
 			}
 		}
-		if red < 5 { // a key that is forgiven soon after shows no loss
-			t.Errorf("%s: nodes that forget pass %d of 50 times", kind.name, 50-red)
+		if red < 5 { // a key that is cleared soon afterward shows no loss
+			t.Errorf("%s: nodes that lose state passed %d of 50 times, want at most 45", kind.name, 50-red)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
 			}
 			execute(m, r, 0, p, at, 30*time.Second)
 			if row := rowOf(m); row.Wrong() {
-				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
+				t.Fatalf("%s, seed %d: verdict %s %q, want ok", kind.name, seed, row.Verdict(), row.Examples)
 			}
 		}
 		if lost == 0 {
@@ -85,7 +85,7 @@ func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
 	}
 }
 
-// Each side of a split knows what it knew, and both together know all of it.
+// Each side of a network partition keeps its state, and the heal merges both.
 func TestSidesRemember(t *testing.T) {
 	for _, kind := range limitModels {
 		red := 0
@@ -109,13 +109,13 @@ func TestSidesRemember(t *testing.T) {
 			execute(m, r, 0, p, 24*time.Second, 40*time.Second)
 			row := rowOf(m)
 			if row.Wrong() && seed%4 <= 1 {
-				t.Fatalf("%s, seed %d: %s %q", kind.name, seed, row.Verdict(), row.Examples)
+				t.Fatalf("%s, seed %d: verdict %s %q, want ok", kind.name, seed, row.Verdict(), row.Examples)
 			} else if row.Wrong() {
 				red++
 			}
 		}
 		if red < 5 {
-			t.Errorf("%s: sides that forget pass %d of 50 times", kind.name, 50-red)
+			t.Errorf("%s: sides that lose state passed %d of 50 times, want at most 45", kind.name, 50-red)
 		}
 	}
 }

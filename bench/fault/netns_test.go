@@ -50,14 +50,13 @@ func TestNetCutsOneWay(t *testing.T) {
 	}
 	send := func(from, to int, what string) {
 		if got := page(t, "http://"+addr[from]+"/send?to="+addr[to]+"&what="+what); got != "<nil>" {
-			t.Errorf("%d sends to %d and is told %s", from, to, got) // no sender hears of a cut
+			t.Errorf("send from %d to %d = %s, want no error even across a cut", from, to, got)
 		}
 	}
 	heard := func(at int, what string) bool {
 		return page(t, "http://"+addr[at]+"/heard?what="+what) == "true"
 	}
-	// hears reports whether what one host sends arrives at another. That it does not can only be
-	// waited for; what a third host has sent after it and has arrived is a sign.
+	// hears reports whether a datagram from one host arrives at another. A later datagram from a third host that has arrived is taken as evidence that it will not.
 	sent := 0
 	hears := func(from, to int) bool {
 		sent++
@@ -118,7 +117,7 @@ func TestNetCutsOneWay(t *testing.T) {
 	expect("without it", 0, 1, true)
 }
 
-// A process can have several at once, and one that ends takes nothing of the others along.
+// A process can have several networks, and closing one leaves the others intact.
 func TestNetBesideNet(t *testing.T) {
 	var nets []*Net
 	for range 2 {

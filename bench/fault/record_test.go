@@ -20,7 +20,7 @@ func TestLapses(t *testing.T) {
 		{1, 200 * ms, 300 * ms, false}, {1, 50 * ms, 300 * ms, true}, {0, 110 * ms, 120 * ms, false}, {2, 10 * ms, time.Hour, true},
 	} {
 		if got := l.excused(Record{Node: x.node, Start: x.start, End: x.end}); got != x.want {
-			t.Errorf("%+v: %v", x, got)
+			t.Errorf("excused(%+v) = %v, want %v", x, got, x.want)
 		}
 	}
 }
@@ -31,42 +31,42 @@ func TestSlowestIsOfNodesThatCouldAnswer(t *testing.T) {
 		{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1}, {Start: 0, End: 200 * ms, Reply: load.Failed},
 	}}
 	if a := l.Account(keys); a.Slowest != 300*ms || a.Failed != 1 || a.Asked != 3 {
-		t.Errorf("got %+v", a)
+		t.Errorf("account = %+v, want 3 checks, 1 failed, slowest 300ms", a)
 	}
 	if a := l.Account(keys[:1]); a.Slowest != 200*ms || a.Due != few || a.Asked != 2 {
-		t.Errorf("of one key: %+v", a)
+		t.Errorf("account of one key = %+v, want 2 checks, slowest 200ms", a)
 	}
 }
 
 func TestMoments(t *testing.T) {
 	keys := newKeys("k", 1, 5, 0)
 	l := &Load{keys: keys}
-	for i := range 14 { // one each 10 ms, answered after 15
+	for i := range 14 { // one every 10 ms, each taking 15 ms
 		l.records = append(l.records, Record{Start: time.Duration(i) * 10 * ms, End: time.Duration(i)*10*ms + 15*ms, Hits: 1, Reply: load.Admitted})
 	}
 	if got := l.OverAt(keys, 105*ms); got != 0 {
-		t.Errorf("%d over when ten were answered", got)
+		t.Errorf("OverAt() after 10 responses = %d, want 0", got)
 	}
 	if got := l.OverAt(keys, 125*ms); got != 2 {
-		t.Errorf("%d over when twelve were answered", got)
+		t.Errorf("OverAt() after 12 responses = %d, want 2", got)
 	}
 	if _, got := l.MissedBy(keys, 55*ms); got != few-5 {
-		t.Errorf("%d missing when five were answered", got)
+		t.Errorf("MissedBy() after 5 responses = %d under, want %d", got, few-5)
 	}
 	if _, got := l.MissedBy(keys, forever); got != 0 {
-		t.Errorf("%d missing in the end", got)
+		t.Errorf("MissedBy() at the end = %d under, want 0", got)
 	}
 	if got := l.OverAt(keys, forever); got != 4 {
-		t.Errorf("%d over in the end", got)
+		t.Errorf("OverAt() at the end = %d, want 4", got)
 	}
 	if got := l.InFlight(52*ms, 61*ms); got != 3 { // since 40, 50 and 60
-		t.Errorf("%d in flight", got)
+		t.Errorf("InFlight() = %d, want 3", got)
 	}
-	// Answered after 50, or asked before 100 and answered later.
+	// The checks that overlap the period from 50 to 100 ms.
 	if got := l.AdmittedOn(map[int]bool{0: true}, 50*ms, 100*ms); got != 7 {
-		t.Errorf("%d admitted", got)
+		t.Errorf("AdmittedOn() = %d, want 7", got)
 	}
 	if got := l.AdmittedOn(map[int]bool{1: true}, 0, forever); got != 0 {
-		t.Errorf("%d admitted on another key", got)
+		t.Errorf("AdmittedOn(another key) = %d, want 0", got)
 	}
 }

@@ -34,13 +34,13 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 		r := &Row{Account: x.a, Bounds: x.b}
 		r.judge()
 		if r.Wrong() != (x.says != "") || !strings.Contains(r.Verdict(), x.says) {
-			t.Errorf("%s: %s", x.name, r.Verdict())
+			t.Errorf("%s: Verdict() = %q, want the failure %q", x.name, r.Verdict(), x.says)
 		}
 	}
 	r := &Row{}
 	r.judge()
 	if !r.Wrong() {
-		t.Error("a row that has asked nothing has passed")
+		t.Error("a row without checks passed, want a failure")
 	}
 }
 
@@ -85,19 +85,19 @@ func TestEveryScenarioIsOneOfAKind(t *testing.T) {
 	names := map[string]bool{}
 	for _, s := range Scenarios() {
 		if names[s.Name] || s.About == "" || s.Nodes < 1 || s.run == nil || s.Lasts.Full < s.Lasts.Quick || s.Lasts.Quick <= 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("scenario %+v: want a unique name, a description, nodes, steps and durations", s)
 		}
 		names[s.Name] = true
 	}
 }
 
-// Who only comes and goes in order costs nobody a hit that was lent.
+// Planned membership changes must not lose leased hits.
 func TestNothingOnLoanIsLostInOrder(t *testing.T) {
 	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")
 		if b := s.bounds(); b.Under != 1 || (b.Leased == 0) != nobodyGoes {
-			t.Errorf("%s: %+v", s.Name, b)
+			t.Errorf("%s: bounds() = %+v, want Under 1, and Leased 0 exactly if all changes are planned", s.Name, b)
 		}
 	}
 }

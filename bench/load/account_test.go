@@ -58,7 +58,7 @@ func TestVerdictOfChecksOfSeveralHits(t *testing.T) {
 			a.Add(0, 3, r)
 		}
 		if v := a.Verdict(time.Hour, false); v.Over != uint64(c.over) || v.Under != uint64(c.under) {
-			t.Errorf("%+v: %+v", c, v)
+			t.Errorf("case %+v: Verdict() = %+v, want %d over and %d under", c, v, c.over, c.under)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestVerdictOfWhatWasLost(t *testing.T) {
 		exact bool
 	}{{Verdict{Under: 5, Lost: 5}, true}, {Verdict{Under: 6, Lost: 5}, false}, {Verdict{Over: 1, Lost: 5}, false}} {
 		if c.v.Exact() != c.exact {
-			t.Errorf("%+v", c.v)
+			t.Errorf("Exact() of %+v = %v, want %v", c.v, !c.exact, c.exact)
 		}
 	}
 }

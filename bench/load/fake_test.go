@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A fakeLimiter is a target in memory that counts exactly, but for what a test breaks.
+// A fakeLimiter is an in-memory target that counts exactly, unless a test injects a fault.
 type fakeLimiter struct {
-	extra   uint64              // admits so many hits more a key
+	extra   uint64              // extra hits admitted per key
 	denyAll bool                // admits nothing
-	burns   bool                // a denied check spends its hits in the limits that had room
-	leased  uint64              // so many hits of each key are out on loan until loans
+	burns   bool                // a denied check spends its hits in the limits that had capacity
+	leased  uint64              // hits of each key that are leased out, until loans
 	loans   time.Time           //
-	fail    func(n int) bool    // the n-th request of all gets no answer
+	fail    func(n int) bool    // whether the n-th request gets no response
 	before  func(caller, n int) // called before every request, n of this caller
 	made    func(keys []uint32) // called with every request
 	mu      sync.Mutex          // protects following fields
@@ -38,7 +38,7 @@ func (f *fakeLimiter) Caller(i int, w *Workload, _ string) (Caller, error) {
 	return &fakeCaller{f: f, i: i}, nil
 }
 
-// take knows of limits only their COUNT: windows are longer than any test.
+// take uses only the COUNT of limits, because the windows outlast every test.
 func (f *fakeLimiter) take(key uint32, hits uint64, limits []string) Reply {
 	verdict := Admitted
 	if f.denyAll {
@@ -102,7 +102,7 @@ func (c *fakeCaller) Check(keys []uint32, other *Terms, replies []Reply, via *Vi
 	}
 	if f.fail != nil && f.fail(f.asked) {
 		for i := range replies {
-			replies[i] = Failed // spent all the same: the answer was lost
+			replies[i] = Failed // counted, but the response was lost
 		}
 		return errors.New("no answer")
 	}

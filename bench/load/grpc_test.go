@@ -11,7 +11,7 @@ import (
 	door "github.com/stint-limiter/stint/transport/gubernator"
 )
 
-// The whole way of a session through a real gRPC server, in messages short and long.
+// A whole session against a real gRPC server, with small and large messages.
 func TestGRPCIsCountedRight(t *testing.T) {
 	counter := doortest.New()
 	counter.SkipBatches = true
@@ -49,12 +49,12 @@ func TestGRPCIsCountedRight(t *testing.T) {
 			var r [1]Reply
 			terms := newTerms(hits, w.Terms[0].Limits...)
 			if err := session.callers[0].Check([]uint32{0}, &terms, r[:], new(ViaCounts)); r[0] != Denied || err != nil {
-				t.Errorf("%d hits beyond the limit: %v, %v", hits, r, err)
+				t.Errorf("Check() of %d hits beyond the limit = %v, %v; want a denial", hits, r, err)
 			}
 		}
 		session.Close()
 		if v := session.Verdict(); !v.Exact() || v.Admitted != 200 || v.Failed != 0 {
-			t.Errorf("batches of %d: %+v", batch, v)
+			t.Errorf("batches of %d: Verdict() = %+v, want exactly 200 admitted", batch, v)
 		}
 	}
 	nothing := Gubernator
@@ -65,12 +65,12 @@ func TestGRPCIsCountedRight(t *testing.T) {
 	}
 	defer end()
 	if _, _, err := open().(*byteConn).exchange(nil); err == nil || !strings.Contains(err.Error(), "unknown method Nothing") {
-		t.Errorf("an unknown method: %v", err)
+		t.Errorf("exchange() = %v, want an unknown method error", err)
 	}
 }
 
 func TestTooFewStatusesAreNamed(t *testing.T) {
 	if err := readStatuses(0, nil, make([]Reply, 2), nil); err == nil || err.Error() != "0 decisions for 2 checks" {
-		t.Errorf("%v", err)
+		t.Errorf("readStatuses() = %v, want \"0 decisions for 2 checks\"", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// serve answers each request on loopback with what answer returns for it, counted from 0, "" hangs up.
+// serve responds to the n-th request, counted from 0, with response(n). "" closes the connection.
 func serve(t *testing.T, response func(n int) string) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -103,7 +103,7 @@ func TestCallerGoesOnAfterErrors(t *testing.T) {
 					t.Errorf("%s: got %v and reply %d, want %q", c.name, err, r[0], c.says)
 				}
 			} else if err != nil || r[0] != Admitted || via[0] != 1 {
-				t.Errorf("%s: request %d: %v, reply %d, via %v", c.name, n, err, r[0], via)
+				t.Errorf("%s: request %d: error %v, reply %d, via %v; want it admitted by the holder", c.name, n, err, r[0], via)
 			}
 		}
 		caller.Close()
@@ -118,10 +118,10 @@ func TestCallerFollowsConnectionClose(t *testing.T) {
 	for range 3 {
 		response, err := caller.Exchange([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"))
 		if err != nil || !bytes.Equal(response.Body(), good) {
-			t.Errorf("got %v, %v", response, err)
+			t.Errorf("Exchange() = %v, %v; want the body %q", response, err, good)
 		}
 		if caller.c != nil {
-			t.Error("the connection that was to be closed is kept")
+			t.Error("the connection is still open after Connection: close")
 		}
 	}
 }

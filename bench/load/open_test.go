@@ -20,7 +20,7 @@ func above(h *hdrhistogram.Histogram, d time.Duration) (n int64) {
 	return n
 }
 
-// stalling returns a limiter that answers in 1 ms, but stands still in the second second.
+// stalling returns a limiter that responds in 1 ms, but stalls during the second second.
 func stalling(start time.Time) *fakeLimiter {
 	return &fakeLimiter{before: func(int, int) {
 		time.Sleep(time.Millisecond)
@@ -63,7 +63,7 @@ func TestOpenLoopSeesAStall(t *testing.T) {
 }
 
 func TestClosedLoopDoesNot(t *testing.T) {
-	// Not a virtue, but what a reader of the table has to know, and the reason for the open loop.
+	// A closed loop hides the stall, which is the reason for the open loop.
 	synctest.Test(t, func(t *testing.T) {
 		s := session(t, stalling(time.Now()), "uniform", 1, 4)
 		got := s.Closed(t.Context(), 3*time.Second)
@@ -71,7 +71,7 @@ func TestClosedLoopDoesNot(t *testing.T) {
 			t.Errorf("%d requests took more than 500 ms, want one a caller", n)
 		}
 		if got.Elapsed < 3*time.Second || got.Elapsed > 3*time.Second+10*time.Millisecond {
-			t.Errorf("it took %v", got.Elapsed)
+			t.Errorf("Elapsed = %v, want 3s", got.Elapsed)
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestOpenLoopCountsWhatItCouldNotSend(t *testing.T) {
 			t.Errorf("%d sent and %d unsent, want 2 and the rest of about 99", got.Requests, got.Unsent)
 		}
 		if got.Failed != got.Unsent*10 || got.Latency.TotalCount() != int64(got.Requests+got.Unsent) {
-			t.Errorf("%d checks failed and %d latencies, of %d unsent", got.Failed, got.Latency.TotalCount(), got.Unsent)
+			t.Errorf("%d unsent requests gave %d failed checks and %d latencies; want 10 checks and a latency for each", got.Unsent, got.Failed, got.Latency.TotalCount())
 		}
 	})
 }
@@ -97,7 +97,7 @@ func TestOpenLoopEndsWithItsContext(t *testing.T) {
 		s := session(t, &fakeLimiter{}, "uniform", 1, 2)
 		got := s.Open(ctx, time.Hour, Arrivals{Rate: 10, Sleep: time.Sleep})
 		if got.Elapsed > 2*time.Second {
-			t.Errorf("it took %v after a second", got.Elapsed)
+			t.Errorf("Elapsed = %v with a context of 1s, want at most 2s", got.Elapsed)
 		}
 	})
 }

@@ -49,14 +49,14 @@ func TestRequestsOfAnAPI(t *testing.T) {
 	for path, p := range map[string]*Protocol{"/v1/auth?deny_status=403": &Auth, "/limits/100": &API} {
 		r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(p.template("a/", 1, terms).fill(nil, []uint32{7}))))
 		if err != nil || r.URL.String() != path || r.Header.Get("X-Api-Key") != "a/00000007" {
-			t.Errorf("%s: %v, %+v", path, err, r)
+			t.Errorf("request = %+v, %v; want %s with the key a/00000007", r, err, path)
 		}
 	}
 	var q rls.RateLimitRequest
 	if err := proto.Unmarshal(RLS.template("a/", 2, newTerms(5, "100/1h")).fill(nil, []uint32{7, 8}), &q); err != nil || q.Domain != "bench" || q.HitsAddend != 5 || len(q.Descriptors) != 2 {
-		t.Errorf("%v, %+v", err, &q)
+		t.Errorf("request = %+v, %v; want the domain bench, 5 hits and 2 descriptors", &q, err)
 	} else if e := q.Descriptors[1].Entries; e[1].Value != "/limits/100" || e[2].Value != "a/00000008" {
-		t.Errorf("%+v", e)
+		t.Errorf("second descriptor = %+v, want /limits/100 and a/00000008", e)
 	}
 	for _, w := range workloads {
 		if w.Plain() && (!strings.Contains(Policy(), w.Terms[0].path()+",") || !strings.Contains(string(RatelimitConfig()), fmt.Sprintf(": %d}", w.Terms[0].Count()))) {
@@ -77,7 +77,7 @@ func TestUnable(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, unable := c.p.supports(w).(Unsupported); unable == c.supports {
-			t.Errorf("%+v: %v", c, c.p.supports(w))
+			t.Errorf("case %+v: supports() = %v, want supported = %v", c, c.p.supports(w), c.supports)
 		}
 	}
 }
@@ -116,11 +116,11 @@ func TestReadDecisions(t *testing.T) {
 	}
 	for n, part := range map[int][]byte{4: body, 6: body, 5: body[:len(body)-20]} {
 		if readDecisions(200, part, make([]Reply, n), &via) == nil {
-			t.Errorf("%d bytes were taken for %d decisions", len(part), n)
+			t.Errorf("readDecisions() accepted %d bytes as %d decisions, want an error", len(part), n)
 		}
 	}
 	if readDecisions(503, body, replies, &via) == nil {
-		t.Error("503 was taken for an answer")
+		t.Error("readDecisions() accepted status 503, want an error")
 	}
 }
 
@@ -137,7 +137,7 @@ func TestAskingAllocatesNothing(t *testing.T) {
 			t.Error(err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations a request", n)
+		t.Errorf("%v allocations per request, want 0", n)
 	}
 }
 
@@ -149,7 +149,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte("\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, p := range []*Protocol{&Native, &Gubernator, &RLS, &ExtAuthz} {
-			_ = p.read(200, b, make([]Reply, 1), new(ViaCounts)) // whatever it says
+			_ = p.read(200, b, make([]Reply, 1), new(ViaCounts)) // it only must not panic
 		}
 	})
 }
@@ -158,14 +158,14 @@ func TestReadResponsesOfGubernator(t *testing.T) {
 	replies := make([]Reply, 4)
 	const answers = "\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94" + "\n\v\b\x01\x10\x05 \xf0\xad\xfe\xbf\xa94" + "\n\x04*\x02no" + "\n\x142\x12\n\x03via\x12\vunavailable"
 	if err := readResponses(200, []byte(answers), replies, nil); err != nil || !reflect.DeepEqual(replies, []Reply{Admitted, Denied, Failed, Failed}) {
-		t.Errorf("%v %v", err, replies)
+		t.Errorf("readResponses() = %v, %v; want admitted, denied, failed, failed", replies, err)
 	}
 	for cut := 1; cut < len(answers); cut++ {
 		if err := readResponses(200, []byte(answers)[:cut], replies, nil); err == nil {
-			t.Errorf("%d bytes of the answer were taken for all of it", cut)
+			t.Errorf("readResponses() accepted a response truncated to %d bytes, want an error", cut)
 		}
 	}
 	if err := readResponses(200, []byte(answers), replies[:3], nil); err == nil || err == io.EOF {
-		t.Error("a decision too many was taken")
+		t.Error("readResponses() accepted an extra decision, want an error")
 	}
 }

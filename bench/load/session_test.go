@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The whole of a session as run drives it, against limiters that are right, wrong and flaky.
+// A whole session as `run` drives it, against limiters that are correct, wrong and flaky.
 func TestSessionFindsWrongCounts(t *testing.T) {
 	cases := []struct {
 		name        string
@@ -50,7 +50,7 @@ func TestSessionFindsWrongCounts(t *testing.T) {
 				}
 				s.Finish(t.Context())
 				if v := s.Verdict(); (v.Over > 0) != c.over || (v.Under > 0) != c.under {
-					t.Errorf("%s, %v: %+v", c.name, item, v)
+					t.Errorf("%s, %v: Verdict() = %+v, want over = %v, under = %v", c.name, item, v, c.over, c.under)
 				}
 				s.Close()
 				if f.closed != 8 {
@@ -71,7 +71,7 @@ func TestFinishGoesOver(t *testing.T) {
 			for _, k := range s.Workload.sample() {
 				e := &s.Account.keys[k]
 				if e.asked.Load() <= uint64(s.Workload.TermsOf(k).Count()) || e.admitted.Load() != uint64(s.Workload.TermsOf(k).Count()) {
-					t.Fatalf("%d callers, batch %d: key %d was asked for %d times and admitted %d", callers, batch, k, e.asked.Load(), e.admitted.Load())
+					t.Fatalf("%d callers, batch %d: key %d has %d hits requested and %d admitted; want more than, and exactly, its COUNT", callers, batch, k, e.asked.Load(), e.admitted.Load())
 				}
 			}
 		}
@@ -82,14 +82,14 @@ func TestWarmSaysWhyEverythingFails(t *testing.T) {
 	f := &fakeLimiter{fail: func(int) bool { return true }}
 	s := session(t, f, "uniform", 1, 2)
 	if err := s.Warm(t.Context(), 5*time.Millisecond); err == nil || err.Error() != "every check failed: no answer" {
-		t.Errorf("got %v", err)
+		t.Errorf("Warm() = %v, want an error that says why every check failed", err)
 	}
 }
 
 func TestEveryCallerSendsARequest(t *testing.T) {
 	s := session(t, &fakeLimiter{}, "uniform", 1, 3)
 	if st := s.Closed(t.Context(), 0); st.Requests != 3 {
-		t.Errorf("three callers sent %d requests in a stretch that was over at once", st.Requests)
+		t.Errorf("three callers sent %d requests in an interval of 0, want 3", st.Requests)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestNewSessionClosesWhatItOpened(t *testing.T) {
 	f := &flaky{}
 	w, _ := NewWorkload("uniform", 1, 4, 1)
 	if _, err := NewSession(f, w, "test/", 4); err == nil {
-		t.Fatal("the third caller could not be opened, and nobody says so")
+		t.Fatal("NewSession() succeeded, want the third caller's error")
 	}
 	if f.closed != 2 {
 		t.Errorf("%d of 2 open callers were closed", f.closed)
@@ -113,12 +113,11 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 	return f.fakeLimiter.Caller(i, w, prefix)
 }
 
-// Hits that are out on loan are denied elsewhere. That is no wrong count if they come back, and is
-// shown.
+// Leased hits are denied at other nodes. If they are returned, that is reported, but is not a wrong count.
 func TestFinishWaitsForLoans(t *testing.T) {
 	for _, c := range []struct {
 		name          string
-		refilled      time.Duration // after the stretch
+		refilled      time.Duration // after the interval
 		leased, under bool
 	}{{"back in time", 200 * time.Millisecond, true, false}, {"never", time.Hour, false, true}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -129,7 +128,7 @@ func TestFinishWaitsForLoans(t *testing.T) {
 			s.Finish(t.Context())
 			v := s.Verdict()
 			if v.Over > 0 || (v.Leased > 0) != c.leased || (v.Under > 0) != c.under {
-				t.Errorf("%s: %+v", c.name, v)
+				t.Errorf("%s: Verdict() = %+v, want none over, leased = %v, under = %v", c.name, v, c.leased, c.under)
 			}
 		})
 	}
@@ -144,7 +143,7 @@ func TestDeniedWithoutALoanIsNotAskedAgain(t *testing.T) {
 		f.denyAll = false
 		s.Finish(t.Context())
 		if v := s.Verdict(); v.Under == 0 || v.Leased != 0 {
-			t.Errorf("%+v", v)
+			t.Errorf("Verdict() = %+v, want some under and none leased", v)
 		}
 	})
 }
@@ -154,7 +153,7 @@ func TestFillAsksForEachKeyOnce(t *testing.T) {
 	s := session(t, f, "uniform:1030", 100, 3)
 	said := 0
 	if got := s.Fill(t.Context(), 0, func(int) { said++ }); got.Checks != 1100 {
-		t.Errorf("%d checks", got.Checks)
+		t.Errorf("Fill() sent %d checks, want 1100", got.Checks)
 	}
 	for k := range s.Account.keys {
 		want := uint64(1)
@@ -166,7 +165,7 @@ func TestFillAsksForEachKeyOnce(t *testing.T) {
 		}
 	}
 	if said != 0 {
-		t.Errorf("spoke %d times of 11 requests", said)
+		t.Errorf("progress was reported %d times in 11 requests, want 0", said)
 	}
 }
 
@@ -176,13 +175,12 @@ func TestFillAtARate(t *testing.T) {
 		said := 0
 		got := s.Fill(t.Context(), 100, func(keys int) { said += keys })
 		if got.Elapsed < 9*time.Second || got.Elapsed > 10*time.Second || got.Checks != 1000 || said != 1000 {
-			t.Errorf("1000 keys at 100 a second took %v, %d checks, %d said", got.Elapsed, got.Checks, said)
+			t.Errorf("Fill() took %v for %d checks and reported %d; want 9s to 10s, 1000 and 1000", got.Elapsed, got.Checks, said)
 		}
 	})
 }
 
-// Where some hits of a key are gone, Finish still brings it to its limit: exactly those are missing
-// in the end.
+// If some hits of a key are lost, Finish still exhausts it, and finds exactly those missing.
 func TestFinishFindsHowManyAreLost(t *testing.T) {
 	for _, lost := range []uint64{5, 1000, 999_999_000} {
 		synctest.Test(t, func(t *testing.T) {
@@ -191,13 +189,13 @@ func TestFinishFindsHowManyAreLost(t *testing.T) {
 			s.Closed(t.Context(), 100*time.Millisecond)
 			s.Finish(t.Context())
 			if v := s.Verdict(); v.Under != lost || v.Over != 0 {
-				t.Errorf("%d are gone: %+v", lost, v)
+				t.Errorf("Verdict() = %+v, want %d under and none over", v, lost)
 			}
 		})
 	}
 }
 
-// What Finish spends in bulk waits for loans first: it is not the callers who were denied it.
+// Finish waits for leases before it spends in bulk, so that those hits are not reported as denied to callers.
 func TestFinishSpendsWhenLoansAreBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeLimiter{leased: 1000, loans: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}
@@ -205,7 +203,7 @@ func TestFinishSpendsWhenLoansAreBack(t *testing.T) {
 		s.Closed(t.Context(), 100*time.Millisecond)
 		s.Finish(t.Context())
 		if v := s.Verdict(); !v.Exact() || v.Leased != 0 {
-			t.Errorf("%+v", v)
+			t.Errorf("Verdict() = %+v, want exact counts and none leased", v)
 		}
 	})
 }

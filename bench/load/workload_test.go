@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// shares draws the whole sequence as so many callers would and returns how often each key came.
+// drawAll draws the whole sequence as the callers would, and counts each key.
 func drawAll(t *testing.T, name string) (w *Workload, counts []int, total int) {
 	t.Helper()
 	w, err := NewWorkload(name, 1, 8, 42)
@@ -71,7 +71,7 @@ func TestOverHasAKeyForEachCaller(t *testing.T) {
 		keys := make([]uint32, 3)
 		c.next(keys)
 		if keys[0] != keys[1] || keys[1] != keys[2] || seen[keys[0]] {
-			t.Errorf("caller %d asks for %v, others for %v", i, keys, seen)
+			t.Errorf("caller %d has the keys %v and others have %v, want one key of its own", i, keys, seen)
 		}
 		seen[keys[0]] = true
 	}
@@ -95,7 +95,7 @@ func TestBadWorkloads(t *testing.T) {
 		{"uniform:", 1, 1}, {"uniform:0", 1, 1}, {"uniform:1g", 1, 1}, {"uniform:101m", 1, 1}, {"uniform:99999999999m", 1, 1}, {"over:10", 1, 1},
 	} {
 		if _, err := NewWorkload(c.name, c.batch, c.callers, 1); err == nil {
-			t.Errorf("%+v was taken", c)
+			t.Errorf("NewWorkload(%+v) succeeded, want an error", c)
 		}
 	}
 }
@@ -107,10 +107,10 @@ func TestSample(t *testing.T) {
 			t.Errorf("of %d keys: %d, want %d", keys, len(s), want)
 		}
 		if d := slices.Compact(slices.Sorted(slices.Values(s))); len(d) != len(s) {
-			t.Errorf("of %d keys: some twice in %v", keys, s)
+			t.Errorf("sample() of %d keys = %v, want no duplicates", keys, s)
 		}
 		if slices.Max(s) >= uint32(keys) || s[0] != 0 {
-			t.Errorf("of %d keys: %v", keys, s)
+			t.Errorf("sample() of %d keys = %v, want valid keys, starting with 0", keys, s)
 		}
 	}
 }
@@ -122,24 +122,23 @@ func TestNumberOfKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if w.Keys != want || w.Fill != (name != "uniform") || len(w.seq) < w.Keys {
-			t.Errorf("%s: %d keys, %d drawn, fill %v", name, w.Keys, len(w.seq), w.Fill)
+			t.Errorf("%s: %d keys, %d drawn, fill %v; want %d keys", name, w.Keys, len(w.seq), w.Fill, want)
 		}
 		for _, k := range w.seq {
 			if int(k) >= w.Keys {
-				t.Fatalf("%s asks for key %d", name, k)
+				t.Fatalf("%s has the key %d, want keys below %d", name, k, w.Keys)
 			}
 		}
 	}
 }
 
-// Finish can show that limits beside the first have counted right only if they have room for what
-// the first admits.
+// Finish can verify secondary limits only if they have capacity for all that the first admits.
 func TestTermsBesideNeverDeny(t *testing.T) {
 	for _, w := range workloads {
 		for _, terms := range w.Terms {
 			for _, l := range terms.limits[1:] {
 				if l.Count <= terms.Count() {
-					t.Errorf("%s: %v beside %v", w.Name, l, terms.Limits)
+					t.Errorf("%s: secondary limit %v of %v, want a larger COUNT than the first", w.Name, l, terms.Limits)
 				}
 			}
 		}

@@ -29,13 +29,13 @@ func TestClusterWaitsForItsNodesToAgree(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := len(cl.Checks()); got != 3 {
-		t.Errorf("%d addresses", got)
+		t.Errorf("Checks() has %d addresses, want 3", got)
 	}
 	for i, n := range cl.Nodes {
 		flags := n.Tail(1)
 		first := strings.Contains(flags, "--first")
 		if first != (i == 0) || !strings.Contains(flags, "--leave-timeout 1s") || strings.Contains(flags, n.Gossip()) {
-			t.Errorf("%s was started with %s", n.Name, flags)
+			t.Errorf("%s has the flags %s; want --first only on n0, the cluster's flags, and not its own address", n.Name, flags)
 		}
 		for _, o := range cl.Nodes {
 			if o != n && !strings.Contains(flags, o.Gossip()) {
@@ -44,7 +44,7 @@ func TestClusterWaitsForItsNodesToAgree(t *testing.T) {
 		}
 	}
 	if err := cl.Stop(); err != nil || len(cl.Running()) != 0 {
-		t.Errorf("%v, %d still run", err, len(cl.Running()))
+		t.Errorf("Stop() = %v with %d nodes running, want nil and 0", err, len(cl.Running()))
 	}
 }
 
@@ -55,11 +55,11 @@ func TestClusterStartsANodeAgain(t *testing.T) {
 	}
 	n := cl.Nodes[0]
 	if err := cl.Restart(n); err == nil {
-		t.Error("a node that runs was started again")
+		t.Error("Restart() of a running node succeeded, want an error")
 	}
 	n.Kill()
 	if got := len(cl.Checks()); got != 1 {
-		t.Errorf("%d addresses with one of two dead", got)
+		t.Errorf("Checks() has %d addresses with one of two nodes dead, want 1", got)
 	}
 	if err := cl.Restart(n); err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestClusterStartsANodeAgain(t *testing.T) {
 	}
 	a, err := cl.Add("--advertise", "192.0.2.1")
 	if err != nil || a.Name != "n2" || len(cl.Running()) != 3 {
-		t.Fatalf("added %v, %v", a, err)
+		t.Fatalf("Add() = %v, %v; want n2 as the third running node", a, err)
 	}
 	// Its own flags stay, and its own binary is used from the next start on.
 	a.Kill()
@@ -84,14 +84,14 @@ func TestClusterStartsANodeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if args := strings.Join(a.cmd.Args, " "); a.cmd.Path != a.Binary || !strings.HasSuffix(args, "--advertise 192.0.2.1") {
-		t.Errorf("%s was started with %s", a.cmd.Path, args)
+		t.Errorf("started %s with %s, want the node's own binary and flags", a.cmd.Path, args)
 	}
 }
 
 func TestClusterSaysWhatFailed(t *testing.T) {
 	g, _, err := fakeCluster(t, 3, "WRONG_n1=exit")
 	if err == nil || !strings.Contains(err.Error(), "n1 has ended (exit status 1)") || !strings.Contains(err.Error(), "n1: cannot bind") {
-		t.Errorf("got %v", err)
+		t.Errorf("StartCluster() = %v, want n1's exit status and log", err)
 	}
 	for _, p := range g.procs {
 		if p.Running() {
@@ -112,7 +112,7 @@ func TestClusterThatNeverAgrees(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := cl.Agree(ctx); err == nil {
-		t.Error("they agree, it says")
+		t.Error("Agree() succeeded, want an error")
 	}
 }
 
@@ -123,19 +123,19 @@ func TestFixedPorts(t *testing.T) {
 	}
 	_, cl, err := fakeClusterAt(t, p, 2)
 	if err != nil || cl.Nodes[0].Port != p {
-		t.Errorf("got %+v, %v", cl, err)
+		t.Errorf("StartCluster() = %+v, %v; want the first node on port %d", cl, err, p)
 	}
 	if _, _, err := fakeClusterAt(t, p, 2); err == nil || !strings.Contains(err.Error(), "somebody listens") {
-		t.Errorf("two at one port: %v", err)
+		t.Errorf("StartCluster() on a used port = %v, want an error that says so", err)
 	}
 	if _, err := (&Group{}).StartCluster(t.Context(), ClusterConfig{}); err == nil {
-		t.Error("a cluster of no nodes")
+		t.Error("StartCluster() without nodes succeeded, want an error")
 	}
 }
 
 func TestBuildReportsTheCompiler(t *testing.T) {
 	if _, err := Go(t.Context(), "", nil, "build", "./no/such/package"); err == nil || !strings.Contains(err.Error(), "no/such/package") {
-		t.Errorf("got %v", err)
+		t.Errorf("Go() = %v, want an error that names the package", err)
 	}
 	root, err := ModuleRoot(t.Context())
 	if err != nil {
@@ -161,16 +161,16 @@ func TestClusterInPlaces(t *testing.T) {
 	}
 	flags := cl.Nodes[0].Tail(1)
 	if n := cl.Nodes[0]; n.Port != ports[0] || !strings.Contains(flags, "--admin-bind 127.0.0.1") || !strings.Contains(flags, "--data /x/n0") {
-		t.Errorf("%s at %s was started with %s", n.Name, n.Checks(), flags)
+		t.Errorf("%s at %s has the flags %s, want its host's port, --admin-bind and its own --data", n.Name, n.Checks(), flags)
 	}
 	if n, err := cl.Add(); err != nil || n.Port != ports[2] {
-		t.Errorf("the third place: %+v, %v", n, err)
+		t.Errorf("Add() = %+v, %v; want a node on the third host", n, err)
 	}
 	if _, err := cl.Add(); err == nil || len(cl.Nodes) != 3 {
-		t.Errorf("a fourth node at one of three places: %v", err)
+		t.Errorf("Add() with all three hosts used = %v, want an error", err)
 	}
 	cl.Kill()
 	if len(cl.Running()) != 0 {
-		t.Error("killed, some still run")
+		t.Error("some nodes are running after Kill()")
 	}
 }

@@ -18,15 +18,14 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The children of these tests are this test binary, which does as its first argument says. So
-// nothing depends on what programs a machine has, nor on cmd/stint.
+// The child processes of these tests are the test binary itself, whose first argument selects a behavior. So the tests need no other program, not even stint.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "sit": // until SIGTERM, as any program
+		case "sit": // exits on SIGTERM by default
 			fmt.Println("here")
 			sit()
-		case "deaf": // to SIGTERM
+		case "deaf": // ignores SIGTERM
 			signal.Ignore(syscall.SIGTERM)
 			fmt.Println("here")
 			sit()
@@ -39,7 +38,7 @@ func TestMain(m *testing.M) {
 		case "fail":
 			fmt.Fprintln(os.Stderr, "first line\ncannot go on")
 			os.Exit(3)
-		case "burn": // processor time, then sit
+		case "burn": // uses CPU time, then waits
 			for start := time.Now(); time.Since(start) < 200*time.Millisecond; {
 			}
 			fmt.Println("here")
@@ -53,15 +52,14 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// sit waits for a signal that ends the process. A plain select would not do: without C, the runtime
-// sees that nothing can wake it, and ends the process.
+// sit waits for a signal to kill the process. An empty select would not work: without cgo, the runtime reports it as a deadlock.
 func sit() {
 	for {
 		time.Sleep(time.Hour)
 	}
 }
 
-// beParent is a harness that starts a child, says its pid, and waits to be killed.
+// beParent starts a child, prints its PID, and waits to be killed.
 func beParent() {
 	g, err := NewGroup()
 	if err != nil {
@@ -76,8 +74,7 @@ func beParent() {
 	sit()
 }
 
-// beStint serves the two admin pages that Agree asks for, as a node whose members are itself and
-// its seeds. The environment says what is wrong with it.
+// beStint serves the two admin routes that Agree polls, as a node whose members are itself and its seeds. The environment selects a fault.
 func beStint(args []string) {
 	flags := map[string]string{}
 	for i := 0; i+1 < len(args); i++ {

@@ -55,15 +55,15 @@ func TestStop(t *testing.T) {
 	for _, does := range []string{"sit", "clean"} {
 		p := child(t, g, does)
 		if err := p.Stop(10 * time.Second); err != nil || p.Running() {
-			t.Errorf("%s: %v, running %v", does, err, p.Running())
+			t.Errorf("%s: Stop() = %v, running = %v; want nil and false", does, err, p.Running())
 		}
 		if err := p.Stop(time.Second); err != nil {
-			t.Errorf("%s, stopped twice: %v", does, err)
+			t.Errorf("%s: second Stop() = %v, want nil", does, err)
 		}
 	}
 	deaf := child(t, g, "deaf")
 	if err := deaf.Stop(50 * time.Millisecond); err == nil || !strings.Contains(err.Error(), "killed") || deaf.Running() {
-		t.Errorf("one that does not hear SIGTERM: %v, running %v", err, deaf.Running())
+		t.Errorf("Stop() of a process that ignores SIGTERM = %v, running = %v; want it killed", err, deaf.Running())
 	}
 }
 
@@ -74,7 +74,7 @@ func TestAPausedProcessCanBeStopped(t *testing.T) {
 	}
 	for deadline := time.Now().Add(10 * time.Second); state(p.PID()) != "T"; runtime.Gosched() {
 		if time.Now().After(deadline) {
-			t.Fatalf("paused, it is in state %q", state(p.PID()))
+			t.Fatalf("state after Pause() = %q, want T", state(p.PID()))
 		}
 	}
 	if err := p.Stop(10 * time.Second); err != nil {
@@ -86,13 +86,13 @@ func TestFailureIsToldWithTheLog(t *testing.T) {
 	p := child(t, group(t), "fail")
 	<-p.Done()
 	if p.Err() == nil || p.Err().Error() != "exit status 3" {
-		t.Errorf("got %v", p.Err())
+		t.Errorf("Err() = %v, want exit status 3", p.Err())
 	}
 	if got := p.Tail(1); got != "  fail: cannot go on\n" {
-		t.Errorf("the log's last line is %q", got)
+		t.Errorf("Tail(1) = %q, want the line \"cannot go on\"", got)
 	}
 	if err := p.Listening(t.Context(), "127.0.0.1:1"); err == nil || !strings.Contains(err.Error(), "cannot go on") {
-		t.Errorf("waiting for it says %v", err)
+		t.Errorf("Listening() = %v, want an error that quotes the log", err)
 	}
 }
 
@@ -157,11 +157,11 @@ func TestCPU(t *testing.T) {
 	}
 	// It has spun for 200 ms of which a loaded machine may give it a part; both need some to start.
 	if b <= i || b < 20*time.Millisecond {
-		t.Errorf("busy %v, idle %v", b, i)
+		t.Errorf("CPU() = %v busy and %v idle, want busy to be higher and at least 20ms", b, i)
 	}
 	idle.Kill()
 	if _, err := idle.CPU(); err == nil {
-		t.Error("the processor time of a process that has ended")
+		t.Error("CPU() of an exited process succeeded, want an error")
 	}
 }
 
@@ -169,11 +169,11 @@ func TestRSS(t *testing.T) {
 	g := group(t)
 	p := child(t, g, "sit")
 	if n, err := p.RSS(); err != nil || n < 1<<20 || n > 1<<30 {
-		t.Errorf("a Go program that does nothing has %d bytes, %v", n, err)
+		t.Errorf("RSS() = %d, %v; want 1 MiB to 1 GiB", n, err)
 	}
 	p.Kill()
 	if _, err := p.RSS(); err == nil {
-		t.Error("the memory of a process that has ended")
+		t.Error("RSS() of an exited process succeeded, want an error")
 	}
 }
 
@@ -185,11 +185,11 @@ func TestFreePorts(t *testing.T) {
 	for i, a := range p {
 		for _, b := range p[:i] {
 			if a-b < portsPerNode && b-a < portsPerNode {
-				t.Errorf("families of %d and %d overlap", a, b)
+				t.Errorf("the port ranges at %d and %d overlap", a, b)
 			}
 		}
 	}
 	if _, err := FreePorts(100_000); err == nil {
-		t.Error("more families than there are ports")
+		t.Error("FreePorts(100000) succeeded, want an error")
 	}
 }

@@ -24,7 +24,7 @@ func TestPlots(t *testing.T) {
 	names, err := r.WritePlots(dir)
 	want := []string{"cost-batch.svg", "cost-keys.svg", "cost-nodes.svg", "cpu-100.svg", "cpu.svg", "latency-uniform-1-50.svg", "throughput-100.svg", "throughput.svg", "variants.svg"}
 	if err != nil || !slices.Equal(names, want) {
-		t.Fatalf("got %v, %v", names, err)
+		t.Fatalf("WritePlots() = %v, %v; want %v", names, err, want)
 	}
 	for name, says := range map[string][]string{
 		"throughput.svg": {"36", "stint", "redis", "uniform"}, "cpu.svg": {"24.75"}, "cost-batch.svg": {">100<"}, "cost-keys.svg": {">1000000<"},
@@ -38,6 +38,6 @@ func TestPlots(t *testing.T) {
 		}
 	}
 	if names, err := (&Report{}).WritePlots(dir); err != nil || len(names) != 0 {
-		t.Errorf("plots of nothing: %v, %v", names, err)
+		t.Errorf("WritePlots() of an empty report = %v, %v; want none", names, err)
 	}
 }

@@ -87,10 +87,10 @@ func TestTable(t *testing.T) {
 func TestRatiosAreMadeWithinARound(t *testing.T) {
 	m := example().Rows[2].Median
 	if m.Rate != 36_000 || math.Abs(m.RateOf-0.6) > 1e-9 || math.Abs(m.CPUOf-1.5) > 1e-9 || math.Abs(m.P99Of-1.4) > 1e-9 {
-		t.Errorf("got %+v", m)
+		t.Errorf("medians = %+v, want rate 36000 and ratios to the echo of 0.6, 1.5 and 1.4", m)
 	}
 	if math.Abs(m.RateRedis-1.75) > 1e-9 || math.Abs(m.Allocs-0.4) > 1e-9 {
-		t.Errorf("got %+v", m)
+		t.Errorf("medians = %+v, want 1.75 times the rate of Redis and 0.4 allocations", m)
 	}
 }
 
@@ -115,10 +115,10 @@ func TestNewRound(t *testing.T) {
 		t.Errorf("got %+v: failed checks must not count as work", r)
 	}
 	if len(r.Via) != 2 || r.Via["holder"] != 900 || r.Via["unavailable"] != 100 {
-		t.Errorf("via %v", r.Via)
+		t.Errorf("Via = %v, want 900 holder and 100 unavailable", r.Via)
 	}
 	if r := NewRound(load.Interval{Latency: h}, time.Second, time.Second); r.Rate != 0 || r.CPU != 0 {
-		t.Errorf("a round without checks: %+v", r)
+		t.Errorf("NewRound() without checks = %+v, want a rate and CPU time of 0", r)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestFile(t *testing.T) {
 	}
 	got, err := ReadFile(file)
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("ReadFile() = %+v, %v; want %+v", got, err, want)
 	}
 	for name, bad := range map[string]string{"version 1": `{"version":1}`, "end": `{"version":2`, "no such file": ""} {
 		file := filepath.Join(dir, "bad.json")
@@ -140,14 +140,14 @@ func TestFile(t *testing.T) {
 			os.WriteFile(file, []byte(bad), 0o644)
 		}
 		if _, err := ReadFile(file); err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), file) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("ReadFile() = %v, want an error with %q and the file name", err, name)
 		}
 	}
 }
 
 func TestBytesPerLine(t *testing.T) {
 	if m := example().Memory[0]; m.BytesPerCounter != 86 {
-		t.Errorf("%v bytes a line", m.BytesPerCounter)
+		t.Errorf("BytesPerCounter = %v, want 86", m.BytesPerCounter)
 	}
 }
 
@@ -166,13 +166,13 @@ func TestProgress(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := terminal.String(); strings.Contains(got, "\n") || !strings.HasSuffix(got, "\r\x1b[K") {
-		t.Errorf("on a terminal it is one line, empty in the end: %q", got)
+		t.Errorf("terminal output = %q, want one line that is cleared at the end", got)
 	}
 }
 
 func TestThisMachine(t *testing.T) {
 	m := ThisMachine(t.Context())
 	if m.Cores < 1 || !strings.HasPrefix(m.Go, "go") || strings.Contains(m.String(), "  ") {
-		t.Errorf("got %s", m)
+		t.Errorf("ThisMachine() = %s, want cores, a Go version and no empty field", m)
 	}
 }

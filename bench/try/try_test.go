@@ -16,10 +16,10 @@ func TestTheFirstStepThatFailsEndsIt(t *testing.T) {
 		steps = 100
 	})
 	if steps != 2 || !errors.Is(err, first) || !errors.Is(err, last) {
-		t.Errorf("%d steps, %v", steps, err)
+		t.Errorf("Catch() = %v after %d steps, want both errors after 2", err, steps)
 	}
 	if err := Catch(func() { defer Finally(func() error { return last }) }); !errors.Is(err, last) {
-		t.Errorf("what failed in the end: %v", err)
+		t.Errorf("Catch() = %v, want the error of Finally", err)
 	}
 	if err := Catch(func() { defer Finally(func() error { return nil }) }); err != nil {
 		t.Error(err)
@@ -29,7 +29,7 @@ func TestTheFirstStepThatFailsEndsIt(t *testing.T) {
 func TestOtherPanicsPass(t *testing.T) {
 	defer func() {
 		if r := recover(); r != "index out of range" {
-			t.Errorf("recovered %v", r)
+			t.Errorf("recovered %v, want the original panic", r)
 		}
 	}()
 	Catch(func() {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A node that refuses the question was asked: that is wrong use, not a node that is away.
+// A request that the node rejects is a usage error, not an unreachable node.
 func TestCheckExitStatus(t *testing.T) {
 	for status, want := range map[int]int{http.StatusBadRequest: 2, http.StatusServiceUnavailable: 3, http.StatusNotFound: 3} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

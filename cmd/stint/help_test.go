@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// These tests do not run in parallel: the flags of all command trees share variables in package ask.
+// These tests do not run in parallel: the flags of all command trees share variables in package nodeapi.
 
 // eachCommand runs a subtest for every command.
 func eachCommand(t *testing.T, test func(t *testing.T, cmd *cobra.Command)) {

@@ -119,7 +119,7 @@ func TestManualNamesMetrics(t *testing.T) {
 	}
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil || len(pages) == 0 {
-		t.Fatal(pages, err)
+		t.Fatalf("pages = %v, %v; want the pages of the manual", pages, err)
 	}
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
@@ -149,7 +149,7 @@ func alertsTable(t *testing.T) string {
 	}
 	var rows []string
 	for _, rule := range file.Groups[0].Rules {
-		if rule.Alert == "" { // it records
+		if rule.Alert == "" { // a recording rule
 			continue
 		}
 		var faults []string

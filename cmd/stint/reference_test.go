@@ -19,9 +19,11 @@ import (
 	"github.com/stint-limiter/stint/transport/openapi"
 )
 
-// The reference tables of the manual are made from the code. Each stands between two comments: <!--
-// made by make reference: NAME --> and <!-- end -->. With STINT_REFERENCE=write this test writes
-// them.
+// The manual's reference tables are generated from the code. Each is between two comments:
+//
+//	<!-- made by make reference: NAME --> and <!-- end -->
+//
+// With STINT_REFERENCE=write, this test writes them.
 func TestReference(t *testing.T) {
 	root := manual.Root(t)
 	tables := referenceTables(t)
@@ -40,7 +42,7 @@ func TestReference(t *testing.T) {
 			}
 			table, known := tables[m[2]]
 			if !known {
-				t.Errorf("%s: there is no table %q, or it stands twice", name, m[2])
+				t.Errorf("%s: the table %q is unknown, or occurs twice", name, m[2])
 			}
 			delete(tables, m[2])
 			return m[1] + "\n" + table + "\n" + m[4]
@@ -52,7 +54,7 @@ func TestReference(t *testing.T) {
 				t.Fatal(err)
 			}
 		default:
-			t.Errorf("%s: a table is not what the code says: run make reference", name)
+			t.Errorf("%s: a table is out of date; run make reference", name)
 		}
 	}
 	for name := range tables {

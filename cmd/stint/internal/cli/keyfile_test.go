@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A key is the same however an editor has saved it. Random bytes are no text, and stay as they are.
+// A key is the same however an editor saved it. A binary key is unchanged.
 func TestKeysSavedByWindows(t *testing.T) {
 	const key = "yy/nYhzsUMCdeTFKQD3X4N9j"
 	wide := "\xff\xfe"
@@ -20,7 +20,7 @@ func TestKeysSavedByWindows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := ReadKey("hash-key-file", path); err != nil || string(got) != want {
-			t.Errorf("%q: %q, %v", saved, got, err)
+			t.Errorf("ReadKey() of %q = %q, %v; want %q", saved, got, err, want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A stuckWriter takes nothing while it is locked.
+// A stuckWriter blocks while it is locked.
 type stuckWriter struct {
 	mu  sync.Mutex
 	got strings.Builder
@@ -37,15 +37,15 @@ func TestLogBufferNeverWaits(t *testing.T) {
 	const lines = 2*maxLogLines + 10
 	for range lines { // would block for ever if it waited
 		if n, err := b.Write(line); n != len(line) || err != nil {
-			t.Fatalf("wrote %d, %v", n, err)
+			t.Fatalf("Write() = %d, %v; want %d, nil", n, err, len(line))
 		}
 	}
 	dropped := b.Dropped()
 	if dropped < lines-maxLogLines-1 || dropped >= lines {
-		t.Errorf("%d of %d lines were dropped", dropped, lines)
+		t.Errorf("%d of %d lines were dropped, want all but a full queue", dropped, lines)
 	}
 	if err := b.Close(time.Millisecond); err == nil {
-		t.Error("a log that nobody takes was closed without an error")
+		t.Error("Close() with a blocked writer succeeded, want an error")
 	}
 	w.mu.Unlock()
 	if err := b.Close(time.Minute); err != nil {
@@ -55,7 +55,7 @@ func TestLogBufferNeverWaits(t *testing.T) {
 	if n := strings.Count(got, "a line\n"); uint64(n)+dropped != lines {
 		t.Errorf("%d lines were written and %d dropped, of %d", n, dropped, lines)
 	}
-	// Lines may have been dropped before and after the writer got stuck: then there are two notices.
+	// Lines may have been dropped before and after the writer blocked, which gives two reports.
 	reported := uint64(0)
 	for line := range strings.Lines(got) {
 		var n uint64
@@ -64,7 +64,7 @@ func TestLogBufferNeverWaits(t *testing.T) {
 		}
 	}
 	if reported != dropped {
-		t.Errorf("the log tells of %d dropped lines, and there were %d", reported, dropped)
+		t.Errorf("the log reports %d dropped lines, want %d", reported, dropped)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestLogBufferHoldsAFewBytes(t *testing.T) {
 		b.Write(line)
 	}
 	if held := 100 - int(b.Dropped()); held > maxLogBytes/len(line)+1 {
-		t.Errorf("%d lines of 64 KiB wait", held)
+		t.Errorf("%d lines of 64 KiB are queued, want at most %d bytes", held, maxLogBytes)
 	}
 	w.mu.Unlock()
 	b.Close(time.Minute)
@@ -103,6 +103,6 @@ func testLogBufferOutlivesItsReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := w.got.String(); got != "1 lines dropped\nread\n" {
-		t.Errorf("the log has %q", got)
+		t.Errorf("log = %q, want the report of 1 dropped line, then the next line", got)
 	}
 }

@@ -19,13 +19,12 @@ func TestLogHasReadableTimes(t *testing.T) {
 		}
 		log.Info("ready", "after", 1500*time.Millisecond)
 		if !strings.Contains(out.String(), "1.5s") {
-			t.Errorf("%s: %s", format, &out)
+			t.Errorf("%s log = %s, want the duration as 1.5s", format, &out)
 		}
 	}
 }
 
-// A warning that repeats is written a few times a minute, whichever part of the node has it. Other
-// lines are not affected.
+// A repeated warning is limited per minute, whichever component logs it. Other lines are not affected.
 func TestLogDoesNotRepeatItselfForEver(t *testing.T) {
 	var out bytes.Buffer
 	var h slog.Handler = quotaHandler{slog.NewTextHandler(&out, nil), &logQuota{}}
@@ -41,19 +40,19 @@ func TestLogDoesNotRepeatItselfForEver(t *testing.T) {
 	for i := range 3 * maxRepeats {
 		line := write(slog.LevelError, "no free files", time.Duration(i)*time.Second/2)
 		if written := line != ""; written != (i < maxRepeats) || strings.Contains(line, "suppressed until 03:01:00 UTC") != (i == maxRepeats-1) {
-			t.Errorf("line %d: %s", i, line)
+			t.Errorf("line %d = %q, want %d lines, the last announcing the suppression", i, line, maxRepeats)
 		}
 		if write(slog.LevelInfo, "denied", 0) == "" {
-			t.Error("it has a limit of its own")
+			t.Error("an info line was suppressed, want it written")
 		}
 	}
 	if line := write(slog.LevelWarn, "something else", 30*time.Second); line == "" {
-		t.Error("another message is left out")
+		t.Error("a different message was suppressed, want it written")
 	}
 	if line := write(slog.LevelError, "no free files", time.Minute); !strings.Contains(line, "left_out_before=40") {
-		t.Errorf("after a minute: %s", line)
+		t.Errorf("line after a minute = %s, want left_out_before=40", line)
 	}
 	if line := write(slog.LevelError, "no free files", time.Minute); strings.Contains(line, "left_out") {
-		t.Errorf("said twice: %s", line)
+		t.Errorf("next line = %s, want no second report of suppressed lines", line)
 	}
 }

@@ -72,7 +72,7 @@ refused to admit "n\x1b[2J" at 10.0.0.9:7072: "clock is \x1b]0;x\a there"
 	}
 }
 
-// Moves under way come first. A node of an older release has no condition, and nothing is said of it.
+// Handoffs in progress come first. A node of an older release reports no conditions, and gets no line.
 func TestMembersSayWhatWentWrong(t *testing.T) {
 	var c admin.Usage
 	if err := json.Unmarshal([]byte(`{"conditions":{

@@ -9,6 +9,6 @@ func TestShare(t *testing.T) {
 		}
 	}
 	if got := percentage(1, 20_000_000); got != "<0.001%" {
-		t.Errorf("1 of 20 million is %s", got)
+		t.Errorf("percentage(1, 20 million) = %s, want <0.001%%", got)
 	}
 }

@@ -32,7 +32,7 @@ func TestSettleDrain(t *testing.T) {
 				t.Errorf("%+v: %v, want a refusal", x, err)
 			}
 		} else if err != nil || f.drain != x.want {
-			t.Errorf("%+v: %v, %v", x, f.drain, err)
+			t.Errorf("case %+v: drain = %v, %v; want %v", x, f.drain, err, x.want)
 		}
 	}
 }

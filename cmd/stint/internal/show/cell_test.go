@@ -17,7 +17,7 @@ func TestCellsAreNoFormulas(t *testing.T) {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
 		if back, err := url.PathUnescape(strings.TrimPrefix(got, "'")); err != nil || back != text {
-			t.Errorf("%q comes back as %q, %v", text, back, err)
+			t.Errorf("decoding the cell of %q = %q, %v; want the original", text, back, err)
 		}
 	}
 }
