@@ -18,7 +18,7 @@ import (
 )
 
 func TestEcho(t *testing.T) {
-	ask := func(body []byte) (int, []byte) {
+	send := func(body []byte) (int, []byte) {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.SetBody(body)
 		echo(&ctx)
@@ -29,19 +29,19 @@ func TestEcho(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var said struct {
+		var response struct {
 			Decisions []struct {
 				Allowed bool   `msgpack:"allowed"`
 				Via     string `msgpack:"via"`
 			} `msgpack:"decisions"`
 		}
-		status, answer := ask(q)
-		if err := msgpack.Unmarshal(answer, &said); status != 200 || err != nil || len(said.Decisions) != n || !said.Decisions[n-1].Allowed || said.Decisions[0].Via != "holder" {
-			t.Errorf("%d checks: status %d, %v, %+v; want 200, and each allowed by the holder", n, status, err, said)
+		status, body := send(q)
+		if err := msgpack.Unmarshal(body, &response); status != 200 || err != nil || len(response.Decisions) != n || !response.Decisions[n-1].Allowed || response.Decisions[0].Via != "holder" {
+			t.Errorf("%d checks: status %d, %v, %+v; want 200, and each allowed by the holder", n, status, err, response)
 		}
 	}
 	for _, bad := range []string{"", "\x80", "{}", "\x81\xa6checks\xc3"} {
-		if status, _ := ask([]byte(bad)); status != 400 {
+		if status, _ := send([]byte(bad)); status != 400 {
 			t.Errorf("%q: status %d, want 400", bad, status)
 		}
 	}
@@ -152,7 +152,7 @@ func TestGubernatorIsMeasuredWhereItIsNamed(t *testing.T) {
 	}
 }
 
-func TestQuickIsForWhatWasNotSaid(t *testing.T) {
+func TestQuickKeepsExplicitFlags(t *testing.T) {
 	o := &options{}
 	f := new(flag.FlagSet)
 	o.flags(f)

@@ -128,8 +128,8 @@ func bench(t *testing.T, line string) string {
 	return string(b)
 }
 
-// askOver has four callers check one key each, until each has requested twice its limit of 100. That takes a while on a busy machine.
-func askOver(t *testing.T, target load.Target, batch int) (v load.Verdict) {
+// exceedLimits has four callers check one key each, until each has requested twice its limit of 100. That takes a while on a busy machine.
+func exceedLimits(t *testing.T, target load.Target, batch int) (v load.Verdict) {
 	t.Helper()
 	w, err := load.NewWorkload("over", batch, 4, 1)
 	if err != nil {
@@ -150,18 +150,18 @@ func askOver(t *testing.T, target load.Target, batch int) (v load.Verdict) {
 }
 
 func TestRedisInPipelinesCountsAsOneByOne(t *testing.T) {
-	s := started(t, newLab(t), "redis")
+	s := started(t, newTestbed(t), "redis")
 	defer s.target.Close()
 	for _, batch := range []int{30, 1} { // the first to come finds a server that does not know the script
-		v := askOver(t, s.target, batch)
+		v := exceedLimits(t, s.target, batch)
 		if !v.Exact() || v.Failed != 0 || v.Admitted < 400 || v.Admitted > 410 {
 			t.Errorf("batches of %d: %+v, want 4 keys of 100", batch, v)
 		}
 	}
 }
 
-func TestRivalsThatAreNotThereAreSkipped(t *testing.T) {
-	l := newLab(t)
+func TestMissingCompetitorsAreSkipped(t *testing.T) {
+	l := newTestbed(t)
 	l.o.gubernator = "127.0.0.1:1"
 	for _, name := range []string{"ratelimit", "gubernator"} { // without Redis, and where nobody listens
 		var absent load.Unsupported
@@ -171,8 +171,8 @@ func TestRivalsThatAreNotThereAreSkipped(t *testing.T) {
 	}
 }
 
-// newLab returns a testbed whose servers stop when the test ends.
-func newLab(t *testing.T) *testbed {
+// newTestbed returns a testbed whose servers stop when the test ends.
+func newTestbed(t *testing.T) *testbed {
 	t.Helper()
 	g, err := proc.NewGroup()
 	if err != nil {

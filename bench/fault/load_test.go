@@ -18,7 +18,7 @@ func TestACalmClusterIsExact(t *testing.T) {
 	}
 }
 
-func TestForgottenHitsAreOver(t *testing.T) {
+func TestLostHitsAreOver(t *testing.T) {
 	f := newFake(t, 3)
 	l, keys := f.run(t, 4)
 	f.spent[keys[0].Name] = 0 // of ten, which all were spent
@@ -76,7 +76,7 @@ func TestUndecidedIsFailedAndNeverAdmitted(t *testing.T) {
 }
 
 // Checks are not retried, so a hit without a response may or may not have been counted.
-func TestSpentUnseenExcusesTooFew(t *testing.T) {
+func TestHitsWithoutResponseExcuseUnder(t *testing.T) {
 	f := newFake(t, 2)
 	n := 0
 	f.wrong = func(_ int, key string) string {
@@ -93,7 +93,7 @@ func TestSpentUnseenExcusesTooFew(t *testing.T) {
 	}
 }
 
-func TestWhatWasOnItsWayToADeadNodeIsLost(t *testing.T) {
+func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
 	f := newFake(t, 2)
 	asked, goOn := make(chan struct{}, 100), make(chan struct{})
 	f.wrong = func(node int, _ string) string {
@@ -137,7 +137,7 @@ func TestWhatWasOnItsWayToADeadNodeIsLost(t *testing.T) {
 	}
 }
 
-func TestANodeThatHasOnlyBegunIsExcused(t *testing.T) {
+func TestStartingNodeIsExcused(t *testing.T) {
 	f := newFake(t, 2)
 	f.wrong = func(node int, _ string) string {
 		if node == 1 && f.asked < 50 {
@@ -182,7 +182,7 @@ func TestANodeThatLeavesIsNotExcused(t *testing.T) {
 	}
 }
 
-func TestANodeThatComesBackIsAskedOverNewConnections(t *testing.T) {
+func TestRestartedNodeGetsNewConnections(t *testing.T) {
 	f := newFake(t, 2)
 	l, keys := f.run(t, 4)
 	l.Lose("n1")

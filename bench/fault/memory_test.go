@@ -9,14 +9,14 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// A product decides as the model does, but may have lost state.
-type product struct {
+// A fakeNode decides as the model does, but may have lost state.
+type fakeNode struct {
 	limitState
 	before limitState // the last change
 }
 
-// execute checks a key for some seconds.
-func execute(m *keyModel, r *rand.Rand, side int, p *product, from, till time.Duration) {
+// simulate checks a key for some seconds.
+func simulate(m *keyModel, r *rand.Rand, side int, p *fakeNode, from, till time.Duration) {
 	for now := from; now < till; now += 200 * ms {
 		if now < m.begins {
 			continue
@@ -39,42 +39,42 @@ func rowOf(m *keyModel) *Row {
 	return row
 }
 
-func TestForgettingNodesFail(t *testing.T) {
+func TestNodesThatLoseStateFail(t *testing.T) {
 	for _, kind := range limitModels {
-		red := 0
+		failures := 0
 		for seed := range uint64(50) {
 			r := rand.New(rand.NewPCG(seed, 1))
-			m, p := newKeyModel(kind, 0), &product{}
-			execute(m, r, 0, p, time.Second, 20*time.Second)
+			m, p := newKeyModel(kind, 0), &fakeNode{}
+			simulate(m, r, 0, p, time.Second, 20*time.Second)
 			if row := rowOf(m); row.Wrong() || row.Due == 0 {
 				t.Fatalf("%s, seed %d: verdict %s %q, want ok with hits due", kind.name, seed, row.Verdict(), row.Examples)
 			}
 			p.limitState = limitState{}
-			execute(m, r, 0, p, 20*time.Second, 40*time.Second)
+			simulate(m, r, 0, p, 20*time.Second, 40*time.Second)
 			if row := rowOf(m); row.Wrong() && strings.Contains(row.Examples[0], kind.limit) {
-				red++
+				failures++
 			}
 		}
-		if red < 5 { // a key that is cleared soon afterward shows no loss
-			t.Errorf("%s: nodes that lose state passed %d of 50 times, want at most 45", kind.name, 50-red)
+		if failures < 5 { // a key that is cleared soon afterward shows no loss
+			t.Errorf("%s: nodes that lose state passed %d of 50 times, want at most 45", kind.name, 50-failures)
 		}
 	}
 }
 
 // A crash may cost the changes of the last moments, and no others.
-func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
+func TestCrashMayLoseOnlyRecentChanges(t *testing.T) {
 	for _, kind := range limitModels {
 		lost := 0
 		for seed := range uint64(200) {
 			r := rand.New(rand.NewPCG(seed, 2))
-			m, p := newKeyModel(kind, 0), &product{}
+			m, p := newKeyModel(kind, 0), &fakeNode{}
 			at := time.Second + time.Duration(r.IntN(9000))*ms
-			execute(m, r, 0, p, time.Second, at)
+			simulate(m, r, 0, p, time.Second, at)
 			if m.allowLoss(at - 210*ms) { // the last check, at most
 				lost++
 				p.limitState = p.before
 			}
-			execute(m, r, 0, p, at, 30*time.Second)
+			simulate(m, r, 0, p, at, 30*time.Second)
 			if row := rowOf(m); row.Wrong() {
 				t.Fatalf("%s, seed %d: verdict %s %q, want ok", kind.name, seed, row.Verdict(), row.Examples)
 			}
@@ -86,36 +86,36 @@ func TestOnlyTheLatestMayBeForgotten(t *testing.T) {
 }
 
 // Each side of a network partition keeps its state, and the heal merges both.
-func TestSidesRemember(t *testing.T) {
+func TestNetworkPartitionKeepsState(t *testing.T) {
 	for _, kind := range limitModels {
-		red := 0
+		failures := 0
 		for seed := range uint64(100) {
 			r := rand.New(rand.NewPCG(seed, 3))
-			m, p := newKeyModel(kind, 0), &product{}
-			execute(m, r, 0, p, time.Second, 8*time.Second)
+			m, p := newKeyModel(kind, 0), &fakeNode{}
+			simulate(m, r, 0, p, time.Second, 8*time.Second)
 			other := *p
 			if seed%2 == 0 {
-				other = product{}
+				other = fakeNode{}
 			}
 			m.split(0, seed%2 == 1)
-			execute(m, r, 0, p, 8*time.Second, 16*time.Second)
-			execute(m, r, 1, &other, 16*time.Second, 24*time.Second)
+			simulate(m, r, 0, p, 8*time.Second, 16*time.Second)
+			simulate(m, r, 1, &other, 16*time.Second, 24*time.Second)
 			both := m.merge(p.limitState, other.limitState)
 			m.heal()
 			p.limitState = both[len(both)-1]
 			if seed%4 > 1 {
 				p.limitState = limitState{} // the heal has cost them all
 			}
-			execute(m, r, 0, p, 24*time.Second, 40*time.Second)
+			simulate(m, r, 0, p, 24*time.Second, 40*time.Second)
 			row := rowOf(m)
 			if row.Wrong() && seed%4 <= 1 {
 				t.Fatalf("%s, seed %d: verdict %s %q, want ok", kind.name, seed, row.Verdict(), row.Examples)
 			} else if row.Wrong() {
-				red++
+				failures++
 			}
 		}
-		if red < 5 {
-			t.Errorf("%s: sides that lose state passed %d of 50 times, want at most 45", kind.name, 50-red)
+		if failures < 5 {
+			t.Errorf("%s: sides that lose state passed %d of 50 times, want at most 45", kind.name, 50-failures)
 		}
 	}
 }

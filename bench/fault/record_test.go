@@ -9,7 +9,7 @@ import (
 
 const ms = time.Millisecond
 
-func TestLapses(t *testing.T) {
+func TestOutagesExcuseChecks(t *testing.T) {
 	l := &Load{outages: []outage{{to: 1, from: 100 * ms, till: 200 * ms}, {to: 2, from: 50 * ms, till: forever}}}
 	for _, x := range []struct {
 		node       uint8
@@ -25,7 +25,7 @@ func TestLapses(t *testing.T) {
 	}
 }
 
-func TestSlowestIsOfNodesThatCouldAnswer(t *testing.T) {
+func TestSlowestExcludesOutages(t *testing.T) {
 	keys := newKeys("k", 2, 5, 0)
 	l := &Load{keys: keys, targets: []*target{{name: "n0"}, {name: "n1"}}, outages: []outage{{to: 1, from: 0, till: forever}}, records: []Record{
 		{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1}, {Start: 0, End: 200 * ms, Reply: load.Failed},
@@ -38,7 +38,7 @@ func TestSlowestIsOfNodesThatCouldAnswer(t *testing.T) {
 	}
 }
 
-func TestMoments(t *testing.T) {
+func TestCountsAtAGivenTime(t *testing.T) {
 	keys := newKeys("k", 1, 5, 0)
 	l := &Load{keys: keys}
 	for i := range 14 { // one every 10 ms, each taking 15 ms

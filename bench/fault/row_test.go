@@ -81,7 +81,7 @@ func TestCallersAreAsPatientAsNodes(t *testing.T) {
 	}
 }
 
-func TestEveryScenarioIsOneOfAKind(t *testing.T) {
+func TestScenariosAreUniqueAndComplete(t *testing.T) {
 	names := map[string]bool{}
 	for _, s := range Scenarios() {
 		if names[s.Name] || s.About == "" || s.Nodes < 1 || s.run == nil || s.Lasts.Full < s.Lasts.Quick || s.Lasts.Quick <= 0 {
@@ -92,7 +92,7 @@ func TestEveryScenarioIsOneOfAKind(t *testing.T) {
 }
 
 // Planned membership changes must not lose leased hits.
-func TestNothingOnLoanIsLostInOrder(t *testing.T) {
+func TestPlannedChangesLoseNoLeases(t *testing.T) {
 	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")

@@ -9,19 +9,19 @@ import (
 
 // A fakeLimiter is an in-memory target that counts exactly, unless a test injects a fault.
 type fakeLimiter struct {
-	extra   uint64              // extra hits admitted per key
-	denyAll bool                // admits nothing
-	burns   bool                // a denied check spends its hits in the limits that had capacity
-	leased  uint64              // hits of each key that are leased out, until loans
-	loans   time.Time           //
-	fail    func(n int) bool    // whether the n-th request gets no response
-	before  func(caller, n int) // called before every request, n of this caller
-	made    func(keys []uint32) // called with every request
-	mu      sync.Mutex          // protects following fields
-	w       *Workload           //
-	spent   map[string]uint64   // by key and limit
-	asked   int                 // requests of all callers
-	closed  int                 // callers closed
+	extra     uint64              // extra hits admitted per key
+	denyAll   bool                // admits nothing
+	burns     bool                // a denied check spends its hits in the limits that had capacity
+	leased    uint64              // hits of each key that are leased out, until loans
+	leasesEnd time.Time           //
+	fail      func(n int) bool    // whether the n-th request gets no response
+	before    func(caller, n int) // called before every request, n of this caller
+	made      func(keys []uint32) // called with every request
+	mu        sync.Mutex          // protects following fields
+	w         *Workload           //
+	spent     map[string]uint64   // by key and limit
+	asked     int                 // requests of all callers
+	closed    int                 // callers closed
 }
 
 func (f *fakeLimiter) Refills() bool { return false }
@@ -50,7 +50,7 @@ func (f *fakeLimiter) take(key uint32, hits uint64, limits []string) Reply {
 		if _, err := fmt.Sscanf(l, "%d/", &count); err != nil {
 			panic(err)
 		}
-		if time.Now().Before(f.loans) {
+		if time.Now().Before(f.leasesEnd) {
 			count -= f.leased
 		}
 		id := fmt.Sprint(key, " ", l)

@@ -126,7 +126,7 @@ func TestCallerFollowsConnectionClose(t *testing.T) {
 	}
 }
 
-func TestCallersAskAllNodesInTurn(t *testing.T) {
+func TestCallersUseAllNodesInTurn(t *testing.T) {
 	good := encoded(t, decision{Allowed: true, Via: "holder"})
 	var mu sync.Mutex
 	var asked [3]int

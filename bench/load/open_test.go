@@ -62,7 +62,7 @@ func TestOpenLoopSeesAStall(t *testing.T) {
 	})
 }
 
-func TestClosedLoopDoesNot(t *testing.T) {
+func TestClosedLoopHidesAStall(t *testing.T) {
 	// A closed loop hides the stall, which is the reason for the open loop.
 	synctest.Test(t, func(t *testing.T) {
 		s := session(t, stalling(time.Now()), "uniform", 1, 4)

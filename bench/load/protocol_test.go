@@ -65,7 +65,7 @@ func TestRequestsOfAnAPI(t *testing.T) {
 	}
 }
 
-func TestUnable(t *testing.T) {
+func TestUnsupportedWorkloads(t *testing.T) {
 	for _, c := range []struct {
 		p        *Protocol
 		name     string
@@ -124,7 +124,7 @@ func TestReadDecisions(t *testing.T) {
 	}
 }
 
-func TestAskingAllocatesNothing(t *testing.T) {
+func TestCheckDoesNotAllocate(t *testing.T) {
 	body := encoded(t, decision{true, 10, "10/1h", "holder", 0}, decision{false, 10, "10/1h", "lease", 5})
 	replies, keys := make([]Reply, 2), []uint32{1, 2}
 	var via ViaCounts
@@ -156,16 +156,16 @@ func FuzzRead(f *testing.F) {
 
 func TestReadResponsesOfGubernator(t *testing.T) {
 	replies := make([]Reply, 4)
-	const answers = "\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94" + "\n\v\b\x01\x10\x05 \xf0\xad\xfe\xbf\xa94" + "\n\x04*\x02no" + "\n\x142\x12\n\x03via\x12\vunavailable"
-	if err := readResponses(200, []byte(answers), replies, nil); err != nil || !reflect.DeepEqual(replies, []Reply{Admitted, Denied, Failed, Failed}) {
+	const responses = "\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94" + "\n\v\b\x01\x10\x05 \xf0\xad\xfe\xbf\xa94" + "\n\x04*\x02no" + "\n\x142\x12\n\x03via\x12\vunavailable"
+	if err := readResponses(200, []byte(responses), replies, nil); err != nil || !reflect.DeepEqual(replies, []Reply{Admitted, Denied, Failed, Failed}) {
 		t.Errorf("readResponses() = %v, %v; want admitted, denied, failed, failed", replies, err)
 	}
-	for cut := 1; cut < len(answers); cut++ {
-		if err := readResponses(200, []byte(answers)[:cut], replies, nil); err == nil {
+	for cut := 1; cut < len(responses); cut++ {
+		if err := readResponses(200, []byte(responses)[:cut], replies, nil); err == nil {
 			t.Errorf("readResponses() accepted a response truncated to %d bytes, want an error", cut)
 		}
 	}
-	if err := readResponses(200, []byte(answers), replies[:3], nil); err == nil || err == io.EOF {
+	if err := readResponses(200, []byte(responses), replies[:3], nil); err == nil || err == io.EOF {
 		t.Error("readResponses() accepted an extra decision, want an error")
 	}
 }

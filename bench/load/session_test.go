@@ -114,7 +114,7 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 }
 
 // Leased hits are denied at other nodes. If they are returned, that is reported, but is not a wrong count.
-func TestFinishWaitsForLoans(t *testing.T) {
+func TestFinishWaitsForLeases(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		refilled      time.Duration // after the interval
@@ -123,7 +123,7 @@ func TestFinishWaitsForLoans(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeLimiter{leased: 20, before: func(int, int) { time.Sleep(time.Millisecond) }}
 			s := session(t, f, "over", 1, 4)
-			f.loans = time.Now().Add(time.Second + c.refilled)
+			f.leasesEnd = time.Now().Add(time.Second + c.refilled)
 			s.Closed(t.Context(), time.Second) // a thousand checks of each key, of which 80 are admitted
 			s.Finish(t.Context())
 			v := s.Verdict()
@@ -134,7 +134,7 @@ func TestFinishWaitsForLoans(t *testing.T) {
 	}
 }
 
-func TestDeniedWithoutALoanIsNotAskedAgain(t *testing.T) {
+func TestDenialWithoutLeaseIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeLimiter{before: func(int, int) { time.Sleep(time.Millisecond) }}
 		s := session(t, f, "uniform", 1, 4)
@@ -148,11 +148,11 @@ func TestDeniedWithoutALoanIsNotAskedAgain(t *testing.T) {
 	})
 }
 
-func TestFillAsksForEachKeyOnce(t *testing.T) {
+func TestFillChecksEachKeyOnce(t *testing.T) {
 	f := &fakeLimiter{}
 	s := session(t, f, "uniform:1030", 100, 3)
-	said := 0
-	if got := s.Fill(t.Context(), 0, func(int) { said++ }); got.Checks != 1100 {
+	reported := 0
+	if got := s.Fill(t.Context(), 0, func(int) { reported++ }); got.Checks != 1100 {
 		t.Errorf("Fill() sent %d checks, want 1100", got.Checks)
 	}
 	for k := range s.Account.keys {
@@ -164,18 +164,18 @@ func TestFillAsksForEachKeyOnce(t *testing.T) {
 			t.Errorf("key %d was asked for %d times, want %d", k, got, want)
 		}
 	}
-	if said != 0 {
-		t.Errorf("progress was reported %d times in 11 requests, want 0", said)
+	if reported != 0 {
+		t.Errorf("progress was reported %d times in 11 requests, want 0", reported)
 	}
 }
 
 func TestFillAtARate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := session(t, &fakeLimiter{}, "uniform:1000", 10, 3)
-		said := 0
-		got := s.Fill(t.Context(), 100, func(keys int) { said += keys })
-		if got.Elapsed < 9*time.Second || got.Elapsed > 10*time.Second || got.Checks != 1000 || said != 1000 {
-			t.Errorf("Fill() took %v for %d checks and reported %d; want 9s to 10s, 1000 and 1000", got.Elapsed, got.Checks, said)
+		reported := 0
+		got := s.Fill(t.Context(), 100, func(keys int) { reported += keys })
+		if got.Elapsed < 9*time.Second || got.Elapsed > 10*time.Second || got.Checks != 1000 || reported != 1000 {
+			t.Errorf("Fill() took %v for %d checks and reported %d; want 9s to 10s, 1000 and 1000", got.Elapsed, got.Checks, reported)
 		}
 	})
 }
@@ -184,7 +184,7 @@ func TestFillAtARate(t *testing.T) {
 func TestFinishFindsHowManyAreLost(t *testing.T) {
 	for _, lost := range []uint64{5, 1000, 999_999_000} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fakeLimiter{leased: lost, loans: time.Now().Add(24 * time.Hour), before: func(int, int) { time.Sleep(time.Millisecond) }}
+			f := &fakeLimiter{leased: lost, leasesEnd: time.Now().Add(24 * time.Hour), before: func(int, int) { time.Sleep(time.Millisecond) }}
 			s := session(t, f, "hot:1", 1, 4)
 			s.Closed(t.Context(), 100*time.Millisecond)
 			s.Finish(t.Context())
@@ -196,9 +196,9 @@ func TestFinishFindsHowManyAreLost(t *testing.T) {
 }
 
 // Finish waits for leases before it spends in bulk, so that those hits are not reported as denied to callers.
-func TestFinishSpendsWhenLoansAreBack(t *testing.T) {
+func TestFinishSpendsAfterLeasesReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fakeLimiter{leased: 1000, loans: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}
+		f := &fakeLimiter{leased: 1000, leasesEnd: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}
 		s := session(t, f, "hot:1", 1, 4)
 		s.Closed(t.Context(), 100*time.Millisecond)
 		s.Finish(t.Context())

@@ -133,7 +133,7 @@ func TestNumberOfKeys(t *testing.T) {
 }
 
 // Finish can verify secondary limits only if they have capacity for all that the first admits.
-func TestTermsBesideNeverDeny(t *testing.T) {
+func TestSecondaryLimitsNeverDeny(t *testing.T) {
 	for _, w := range workloads {
 		for _, terms := range w.Terms {
 			for _, l := range terms.limits[1:] {

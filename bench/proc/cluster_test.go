@@ -146,7 +146,7 @@ func TestBuildReportsTheCompiler(t *testing.T) {
 	}
 }
 
-func TestClusterInPlaces(t *testing.T) {
+func TestClusterOnSeparateHosts(t *testing.T) {
 	ports, err := FreePorts(3)
 	if err != nil {
 		t.Fatal(err)

@@ -114,8 +114,8 @@ func beStint(args []string) {
 	panic(http.ListenAndServe(Loopback(port+3), nil))
 }
 
-// here waits until the child has written its first line.
-func here(t *testing.T, p *Process) {
+// awaitFirstLine waits until the child has written its first line.
+func awaitFirstLine(t *testing.T, p *Process) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
 	for time.Now().Before(deadline) {

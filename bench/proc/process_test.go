@@ -31,7 +31,7 @@ func child(t *testing.T, g *Group, does string) *Process {
 		t.Fatal(err)
 	}
 	if does != "fail" {
-		here(t, p)
+		awaitFirstLine(t, p)
 	}
 	return p
 }
@@ -82,7 +82,7 @@ func TestAPausedProcessCanBeStopped(t *testing.T) {
 	}
 }
 
-func TestFailureIsToldWithTheLog(t *testing.T) {
+func TestFailureQuotesTheLog(t *testing.T) {
 	p := child(t, group(t), "fail")
 	<-p.Done()
 	if p.Err() == nil || p.Err().Error() != "exit status 3" {

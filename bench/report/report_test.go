@@ -145,7 +145,7 @@ func TestFile(t *testing.T) {
 	}
 }
 
-func TestBytesPerLine(t *testing.T) {
+func TestBytesPerCounter(t *testing.T) {
 	if m := example().Memory[0]; m.BytesPerCounter != 86 {
 		t.Errorf("BytesPerCounter = %v, want 86", m.BytesPerCounter)
 	}

@@ -27,12 +27,12 @@ func (w *stuckWriter) Write(b []byte) (int, error) {
 	return w.got.Write(b)
 }
 
-func dropNotice(n uint64) []byte { return fmt.Appendf(nil, "%d lines dropped\n", n) }
+func dropReport(n uint64) []byte { return fmt.Appendf(nil, "%d lines dropped\n", n) }
 
 func TestLogBufferNeverWaits(t *testing.T) {
 	w := &stuckWriter{}
 	w.mu.Lock()
-	b := newLogBuffer(w, dropNotice)
+	b := newLogBuffer(w, dropReport)
 	line := []byte("a line\n")
 	const lines = 2*maxLogLines + 10
 	for range lines { // would block for ever if it waited
@@ -68,10 +68,10 @@ func TestLogBufferNeverWaits(t *testing.T) {
 	}
 }
 
-func TestLogBufferHoldsAFewBytes(t *testing.T) {
+func TestLogBufferBoundsBytes(t *testing.T) {
 	w := &stuckWriter{}
 	w.mu.Lock()
-	b := newLogBuffer(w, dropNotice)
+	b := newLogBuffer(w, dropReport)
 	line := make([]byte, 64<<10)
 	for range 100 {
 		b.Write(line)
@@ -89,7 +89,7 @@ func TestLogBufferOutlivesItsReader(t *testing.T) {
 
 func testLogBufferOutlivesItsReader(t *testing.T) {
 	w := &stuckWriter{err: errors.New("broken pipe")}
-	b := newLogBuffer(w, dropNotice)
+	b := newLogBuffer(w, dropReport)
 	io.WriteString(b, "lost\n")
 	synctest.Wait() // until the buffer has tried to write the line
 	if got := b.Dropped(); got != 1 {

@@ -25,7 +25,7 @@ func TestLogHasReadableTimes(t *testing.T) {
 }
 
 // A repeated warning is limited per minute, whichever component logs it. Other lines are not affected.
-func TestLogDoesNotRepeatItselfForEver(t *testing.T) {
+func TestRepeatedWarningsAreSuppressed(t *testing.T) {
 	var out bytes.Buffer
 	var h slog.Handler = quotaHandler{slog.NewTextHandler(&out, nil), &logQuota{}}
 	began := time.Date(2026, 5, 4, 3, 0, 0, 0, time.UTC)

@@ -73,7 +73,7 @@ refused to admit "n\x1b[2J" at 10.0.0.9:7072: "clock is \x1b]0;x\a there"
 }
 
 // Handoffs in progress come first. A node of an older release reports no conditions, and gets no line.
-func TestMembersSayWhatWentWrong(t *testing.T) {
+func TestMembersReportFaults(t *testing.T) {
 	var c admin.Usage
 	if err := json.Unmarshal([]byte(`{"conditions":{
 		"n2":{"coming":3,"move":"n2 is taking over 3 partitions: 3 from n0.","faults":[]},

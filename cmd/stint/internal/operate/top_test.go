@@ -9,7 +9,7 @@ import (
 )
 
 // The table names the keys that a shadow rule would deny, and the blocked keys.
-func TestTopSaysWhatIsNotALimit(t *testing.T) {
+func TestTopShowsShadowAndBlockedKeys(t *testing.T) {
 	t.Parallel()
 	var u admin.Usage
 	if err := json.Unmarshal([]byte(`{"seconds":60,"nodes":1,"entries":[

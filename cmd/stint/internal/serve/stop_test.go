@@ -8,7 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-func TestSettleDrain(t *testing.T) {
+func TestResolveDrain(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	for _, x := range []struct {
