@@ -12,7 +12,7 @@ type fakeLimiter struct {
 	extra     uint64              // extra hits admitted per key
 	denyAll   bool                // admits nothing
 	burns     bool                // a denied check spends its hits in the limits that had capacity
-	leased    uint64              // hits of each key that are leased out, until loans
+	leased    uint64              // hits of each key that are leased out, until leasesEnd
 	leasesEnd time.Time           //
 	fail      func(n int) bool    // whether the n-th request gets no response
 	before    func(caller, n int) // called before every request, n of this caller
