@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -100,5 +100,5 @@ func queryForCompletion(cmd *cobra.Command, page string, response any) {
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {
 		return
 	}
-	_, _ = ask.JSON(completionTimeout, http.MethodGet, page, nil, response)
+	_, _ = nodeapi.JSON(completionTimeout, http.MethodGet, page, nil, response)
 }

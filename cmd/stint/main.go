@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	_ "golang.org/x/crypto/x509roots/fallback" // root CAs for webhooks and backends where the system has none, as in the image
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/hangup"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/operate"
 	"github.com/stint-limiter/stint/cmd/stint/internal/policycmd"
 	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
@@ -68,7 +68,7 @@ and the environment over the file.`,
 		if err := cli.ApplySettings(cmd); err != nil || cmd.Flags().Lookup("token-from") == nil {
 			return err // the command calls no node
 		}
-		return ask.ReadCredentials()
+		return nodeapi.ReadCredentials()
 	}
 	cli.AddCommands(root, "Run a node", serve.ProxyCommand(ownVersion()), serve.Command(ownVersion()))
 	cli.AddCommands(root, "Work with policies", policycmd.Command())

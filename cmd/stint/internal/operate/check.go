@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -48,16 +48,16 @@ Exit status:
 				check.Hits = &hits
 			}
 			request := wire.Request{Checks: []wire.Check{check}, Timeout: timeout.Milliseconds()}
-			ask.SetAddress(cli.WithPort(addr, server.DefaultPort))
+			nodeapi.SetAddress(cli.WithPort(addr, server.DefaultPort))
 			var response wire.Answer
-			text, err := ask.JSON(timeout+time.Second, http.MethodPost, wire.Path, request, &response)
+			text, err := nodeapi.JSON(timeout+time.Second, http.MethodPost, wire.Path, request, &response)
 			switch {
 			case err != nil:
 				return err
 			case len(response.Decisions) != 1:
-				return ask.Unavailable("cannot parse the node's response: %.200q", text)
-			case ask.AsJSON():
-				err = ask.PrintJSON(cmd.OutOrStdout(), text)
+				return nodeapi.Unavailable("cannot parse the node's response: %.200q", text)
+			case nodeapi.AsJSON():
+				err = nodeapi.PrintJSON(cmd.OutOrStdout(), text)
 			default:
 				printDecision(cmd.OutOrStdout(), &response.Decisions[0])
 			}
@@ -69,9 +69,9 @@ Exit status:
 	}
 	cmd.Flags().Int64Var(&hits, "hits", 1, "`N` Count this many hits. 0 only reads the counters, and a negative number is a refund.")
 	cmd.Flags().DurationVar(&timeout, "timeout", time.Second, "`DURATION` Wait this long for the decision, from 1ms to 10s.")
-	ask.JSONFlag(cmd, "")
+	nodeapi.JSONFlag(cmd, "")
 	jobFlags(cmd, &check)
-	ask.CheckFlags(cmd, &addr)
+	nodeapi.CheckFlags(cmd, &addr)
 	return cmd
 }
 

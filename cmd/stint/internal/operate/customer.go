@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -40,7 +40,7 @@ func newCustomerLink() *cobra.Command {
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), made.URL)
 		fmt.Fprintf(cmd.ErrOrStderr(), "the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n", show.Plain(made.Key), show.Timestamp(made.Until))
-		ask.WriteNotes(cmd.ErrOrStderr(), made.Note, nil, nil)
+		nodeapi.WriteNotes(cmd.ErrOrStderr(), made.Note, nil, nil)
 		return nil
 	}
 	cmd.Flags().StringVar(&o.duration, "for", "30d", "`DURATION` Expire the link after this time, such as 24h or 90d. The maximum is 400d.")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
@@ -30,11 +30,11 @@ Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several 
   stint explain account:42 --limit 100/1m`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return ask.Print(ask.ShortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
+			return nodeapi.Print(nodeapi.ShortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
 		},
 	}
-	ask.AdminFlags(cmd)
-	ask.JSONFlag(cmd, "")
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
 	cmd.Flags().StringArrayVar(&limits, "limit", nil, "`LIMIT` Include a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
 	return cmd
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -78,7 +78,7 @@ Exit status:
 			return nil
 		},
 	}
-	ask.AdminFlags(cmd)
+	nodeapi.AdminFlags(cmd)
 	cmd.Flags().BoolVar(&live, "live", false, "Check only that the process responds, whether or not it is ready.")
 	cmd.Flags().BoolVar(&settled, "settled", false, "Check that every counter is replicated, so that any one node can be killed.")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "`DURATION` Retry for up to this long until the check passes.")
@@ -105,7 +105,7 @@ func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Durat
 
 // queryHealth requests a health endpoint once. If the node is unhealthy, the error has its reasons.
 func queryHealth(page string, timeout time.Duration) (warnings []string, err error) {
-	status, text, err := ask.Send(min(timeout, ask.ShortWait), http.MethodGet, page, nil)
+	status, text, err := nodeapi.Send(min(timeout, nodeapi.ShortWait), http.MethodGet, page, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func queryHealth(page string, timeout time.Duration) (warnings []string, err err
 // querySettled checks once whether every counter is replicated. If not, the error has the reasons.
 func querySettled(time.Duration) error {
 	var top admin.Usage
-	_, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top)
+	_, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodGet, "/v1/top", nil, &top)
 	switch {
 	case err != nil:
 		return err

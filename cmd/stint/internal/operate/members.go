@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -27,19 +27,19 @@ func newMembers() *cobra.Command {
   stint members --admin 10.0.0.1:7073`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := ask.Print(ask.ShortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || ask.AsJSON() {
+			if err := nodeapi.Print(nodeapi.ShortWait, "/v1/members", cmd.OutOrStdout(), writeMembers); err != nil || nodeapi.AsJSON() {
 				return err
 			}
 			var top admin.Usage
 			// An older release does not have this route.
-			if _, err := ask.JSON(ask.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil {
+			if _, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodGet, "/v1/top", nil, &top); err == nil {
 				writeConditions(&top, cmd.OutOrStdout())
 			}
 			return nil
 		},
 	}
-	ask.AdminFlags(cmd)
-	ask.JSONFlag(cmd, "")
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
 	return cmd
 }
 
@@ -185,7 +185,7 @@ A member that is alive, or was until a few seconds ago, cannot be removed. A rem
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, name := range args {
-				_, err := ask.JSON(ask.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
+				_, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
 				if exit.Of(err).Code == exit.Failed {
 					return exit.Usage.With(err) // naming a live member is a usage error
 				}
@@ -197,6 +197,6 @@ A member that is alive, or was until a few seconds ago, cannot be removed. A rem
 			return nil
 		},
 	}
-	ask.AdminFlags(cmd)
+	nodeapi.AdminFlags(cmd)
 	return cmd
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -48,12 +48,12 @@ Exit status:
 			slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting up to 8 seconds for the webhooks") })
 			defer slow.Stop()
 			var all admin.WebhookTests
-			response, err := ask.JSON(ask.LongWait, http.MethodPost, "/v1/notify/test", nil, &all)
+			response, err := nodeapi.JSON(nodeapi.LongWait, http.MethodPost, "/v1/notify/test", nil, &all)
 			switch {
 			case err != nil:
 				return err
-			case ask.AsJSON():
-				err = ask.PrintJSON(cmd.OutOrStdout(), response)
+			case nodeapi.AsJSON():
+				err = nodeapi.PrintJSON(cmd.OutOrStdout(), response)
 			case len(all.Tests) > 0:
 				err = writeNotifyTests(cmd.OutOrStdout(), all.Tests)
 			}
@@ -68,8 +68,8 @@ Exit status:
 			return nil
 		},
 	}
-	ask.AdminFlags(cmd)
-	ask.JSONFlag(cmd, "")
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -52,7 +52,7 @@ A key has one row for each rule that counts it. The totals in the first line are
 			w := cmd.OutOrStdout()
 			draw := func() error {
 				var page bytes.Buffer // written at once, so that the live table does not flicker
-				err := ask.Print(ask.ShortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
+				err := nodeapi.Print(nodeapi.ShortWait, "/v1/top", &page, func(u *admin.Usage, w io.Writer) error {
 					u.Entries = slices.DeleteFunc(u.Entries, func(e admin.Entry) bool {
 						return (policy != "" && policy != e.Policy) || (rule != "" && rule != e.Rule.Rule)
 					})
@@ -64,20 +64,20 @@ A key has one row for each rule that counts it. The totals in the first line are
 				}
 				return err
 			}
-			if ask.AsJSON() || once || !term.IsTerminal(int(os.Stdout.Fd())) {
+			if nodeapi.AsJSON() || once || !term.IsTerminal(int(os.Stdout.Fd())) {
 				return draw()
 			}
 			return redrawUntilSignal(w, draw)
 		},
 	}
 	f := cmd.Flags()
-	ask.AdminFlags(cmd)
+	nodeapi.AdminFlags(cmd)
 	f.StringVar(&by, "by", "asked", "`asked|denied|near` Sort by the most requests (asked), the most denials (denied), or the smallest fraction of the limit remaining (near).")
 	f.StringVar(&policy, "policy", "", "`NAME` Show only the rules of this policy.")
 	f.StringVar(&rule, "rule", "", "`NAME` Show only this rule.")
 	f.IntVar(&rows, "rows", 20, "`N` Show this many rows.")
 	f.BoolVar(&once, "once", false, "Print the table once and exit.")
-	ask.JSONFlag(cmd, " once and exit")
+	nodeapi.JSONFlag(cmd, " once and exit")
 	return cmd
 }
 

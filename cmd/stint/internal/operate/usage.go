@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -50,7 +50,7 @@ func newUsage() *cobra.Command {
   stint usage --since 2027-02-01 --until 2027-03-01 --csv --strict > feb.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if rows == 0 && !asCSV && !strict && !ask.AsJSON() {
+			if rows == 0 && !asCSV && !strict && !nodeapi.AsJSON() {
 				rows = tableRows
 			}
 			q := url.Values{}
@@ -61,11 +61,11 @@ func newUsage() *cobra.Command {
 				q.Set("rows", fmt.Sprint(rows))
 			}
 			u := usageTable{History: new(admin.History), byRule: by == "rule", denied: denied, attributes: attributes}
-			text, err := ask.JSON(usageTimeout, http.MethodGet, "/v1/usage?"+q.Encode(), nil, u.History)
+			text, err := nodeapi.JSON(usageTimeout, http.MethodGet, "/v1/usage?"+q.Encode(), nil, u.History)
 			switch {
 			case err != nil:
-			case ask.AsJSON():
-				err = ask.PrintJSON(cmd.OutOrStdout(), text)
+			case nodeapi.AsJSON():
+				err = nodeapi.PrintJSON(cmd.OutOrStdout(), text)
 			case asCSV:
 				u.writeNotes(cmd.ErrOrStderr())
 				err = u.csvTable().WriteCSV(cmd.OutOrStdout())
@@ -79,7 +79,7 @@ func newUsage() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	ask.AdminFlags(cmd)
+	nodeapi.AdminFlags(cmd)
 	f.String("since", "24h", "`TIME` Start the report at this time: a duration before now, such as 90m, 24h or 7d, or a date, such as 2027-03-01 or 2027-03-01T12:00.")
 	f.String("until", "", "`TIME` End the report at this time, in the same format as --since. (default: now)")
 	f.StringVar(&by, "by", "key", "`key|rule` Report each key, or the total of each rule.")
@@ -92,7 +92,7 @@ func newUsage() *cobra.Command {
 	f.BoolVar(&asCSV, "csv", false, "Print the report as CSV.")
 	f.BoolVar(&attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
 	f.BoolVar(&strict, "strict", false, "Exit with status 1 if the report is incomplete or not exact for every customer.")
-	ask.JSONFlag(cmd, "")
+	nodeapi.JSONFlag(cmd, "")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	cmd.MarkFlagsMutuallyExclusive("strict", "rows")
 	cmd.MarkFlagsMutuallyExclusive("strict", "denied")

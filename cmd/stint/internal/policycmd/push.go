@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -41,7 +41,7 @@ Exit status:
   # Return to the files that each node was started with
   stint policy push --own-files`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p.Author = ask.AuthorOr(p.Author)
+			p.Author = nodeapi.AuthorOr(p.Author)
 			w := cmd.OutOrStdout()
 			switch {
 			case ownFiles && len(args) > 0:
@@ -58,7 +58,7 @@ Exit status:
 			return sendPush(w, &p, http.MethodPut, "push %d is active: "+strings.Join(names, ", "))
 		},
 	}
-	ask.ChangeFlags(cmd, &p.Reason, &p.Author)
+	nodeapi.ChangeFlags(cmd, &p.Reason, &p.Author)
 	cmd.Flags().BoolVar(&ownFiles, "own-files", false, "Remove the pushed policies, so that each node uses its own --policy files again.")
 	return cmd
 }
@@ -99,14 +99,14 @@ func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
 	var response admin.Pushed
-	if _, err := ask.JSON(ask.LongWait, method, "/v1/policies", p, &response); err != nil {
+	if _, err := nodeapi.JSON(nodeapi.LongWait, method, "/v1/policies", p, &response); err != nil {
 		return err
 	}
 	if response.Newer != "" {
 		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. Now active: %s", show.Plain(response.Newer)))
 	}
 	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
-	ask.WriteNotes(w, response.Note, response.Missed, response.Older)
+	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
 	return nil
 }
 
@@ -122,12 +122,12 @@ func newPolicyPushed() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var last admin.LastPush
-			response, err := ask.JSON(ask.LongWait, http.MethodGet, "/v1/policies", nil, &last)
+			response, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, "/v1/policies", nil, &last)
 			w := cmd.OutOrStdout()
 			switch {
 			case err != nil:
-			case ask.AsJSON():
-				err = ask.PrintJSON(w, response)
+			case nodeapi.AsJSON():
+				err = nodeapi.PrintJSON(w, response)
 				w = cmd.ErrOrStderr() // standard output has only JSON
 			default:
 				writePush(&last, w)
@@ -138,8 +138,8 @@ func newPolicyPushed() *cobra.Command {
 			return savePush(&last, w, out)
 		},
 	}
-	ask.AdminFlags(cmd)
-	ask.JSONFlag(cmd, ", including the files")
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, ", including the files")
 	cmd.Flags().StringVar(&out, "out", "", "`DIR` Write the policy files to this directory. Existing files are not overwritten.")
 	return cmd
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stint-limiter/stint/cmd/stint/internal/ask"
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 	"github.com/stint-limiter/stint/node/admin"
 )
@@ -43,7 +43,7 @@ func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.C
 		}
 		return o.send(cmd.OutOrStdout(), method, path, done)
 	}
-	ask.ChangeFlags(cmd, &o.Reason, &o.Author)
+	nodeapi.ChangeFlags(cmd, &o.Reason, &o.Author)
 	return cmd
 }
 
@@ -118,8 +118,8 @@ func newOverrideList() *cobra.Command {
 			return listRecords(cmd.OutOrStdout())
 		},
 	}
-	ask.AdminFlags(cmd)
-	ask.JSONFlag(cmd, "")
+	nodeapi.AdminFlags(cmd)
+	nodeapi.JSONFlag(cmd, "")
 	return cmd
 }
 
@@ -132,7 +132,7 @@ func listRecords(w io.Writer) error {
 			Next    string
 		}
 		path := fmt.Sprintf("/v1/steering?limit=%d&after=%s", admin.MaxPage, url.QueryEscape(after))
-		if _, err := ask.JSON(ask.LongWait, http.MethodGet, path, nil, &page); err != nil {
+		if _, err := nodeapi.JSON(nodeapi.LongWait, http.MethodGet, path, nil, &page); err != nil {
 			return err
 		}
 		records = append(records, page.Records...)
@@ -145,12 +145,12 @@ func listRecords(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if ask.AsJSON() {
-		return ask.PrintJSON(w, text)
+	if nodeapi.AsJSON() {
+		return nodeapi.PrintJSON(w, text)
 	}
 	var list admin.Records
 	if err := json.Unmarshal(text, &list); err != nil {
-		return ask.Unavailable("cannot parse the node's response: %w", err)
+		return nodeapi.Unavailable("cannot parse the node's response: %w", err)
 	}
 	return writeRecords(&list, w)
 }
@@ -231,8 +231,8 @@ func (o *change) call(method, path string, response any) error {
 		}
 		o.ForMS = d.Milliseconds()
 	}
-	o.Author, o.Groups = ask.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
-	_, err := ask.JSON(ask.LongWait, method, path, &o.ChangeRequest, response)
+	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
+	_, err := nodeapi.JSON(nodeapi.LongWait, method, path, &o.ChangeRequest, response)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
 		return exit.Usage.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
 	}
@@ -263,7 +263,7 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 		fmt.Fprint(w, describeMatches(*response.Reached))
 	}
 	fmt.Fprintln(w)
-	ask.WriteNotes(w, response.Note, response.Missed, response.Older)
+	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
 	return nil
 }
 
