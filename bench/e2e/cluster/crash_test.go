@@ -13,9 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Two of five nodes are killed at once while callers use up new keys. No key that was used up
-// before the last copies went out is allowed again: each count is on two other nodes, or on one in
-// another zone.
+// Two of five nodes are killed at once while callers exhaust new keys. No key that was exhausted before the last replication is allowed again, because each counter has two replicas, or one in another zone.
 func TestTwoNodesLostAtOnce(t *testing.T) {
 	t.Parallel()
 	for what, flags := range map[string]func(name string) []string{
@@ -28,11 +26,11 @@ func TestTwoNodesLostAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out, code := kit.Stint(t, "health", "--settled", "--wait", "1m", "--admin", c.Nodes[0].Admin()); code != kit.ExitOK || !strings.HasSuffix(out, "settled\n") {
-				t.Fatalf("%d: %s\n%s", code, out, c.Tails(20))
+				t.Fatalf("stint health --settled exited with %d, want 0: %s\n%s", code, out, c.Tails(20))
 			}
 			type batch struct {
 				name string
-				used time.Time // when its keys had been used up
+				used time.Time // when its keys were exhausted
 			}
 			var batches []batch
 			for began := time.Now(); time.Since(began) < 4*time.Second; {
@@ -46,13 +44,13 @@ func TestTwoNodesLostAtOnce(t *testing.T) {
 				kills.Go(n.Kill)
 			}
 			kills.Wait()
-			const late = time.Second // copies go out every 150 ms with this patience, and the machine may be busy
+			const late = time.Second // replication runs every 150 ms with this patience, and the machine may be busy
 			for _, b := range batches {
 				if n := kit.CheckManyKeys(t, c, c.Nodes[0], b.name, 100, "1/1h"); n > 0 {
 					before := killed.Sub(b.used)
 					t.Logf("%d of 100 keys were allowed again, %v old", n, before)
 					if before > late {
-						t.Errorf("%d of 100 keys were allowed again\n%s", n, c.Tails(20))
+						t.Errorf("%d of 100 keys were allowed again, want none of this age\n%s", n, c.Tails(20))
 						break
 					}
 				}

@@ -13,8 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Sixty keys under 25/1h, hammered from all three nodes at once over JSON and msgpack, singly and
-// in batches: exactly 25 admitted for each key, in 20 runs of 20.
+// Sixty keys under 25/1h are checked at all three nodes at once, over JSON and MessagePack, singly and in batches. Exactly 25 hits are admitted for each key, in each of 20 runs.
 func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 	const (
 		runs, nodes, keysPerRun, limit = 20, 3, 60, 25
@@ -37,7 +36,7 @@ func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 				wg.Add(1)
 				go func() {
 					defer wg.Done()
-					// Each caller asks more than its share, in batches of all keys or of a few.
+					// Together the callers exceed the limit, in batches of all keys or of a few.
 					for round := range limit / 4 {
 						size := keysPerRun
 						if (round+caller)%3 == 0 {
@@ -64,7 +63,7 @@ func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 		}
 		wg.Wait()
 		if n := failed.Load(); n > 0 {
-			t.Errorf("run %d: %d checks that nobody could decide", run, n)
+			t.Errorf("run %d: %d checks were undecided, want none", run, n)
 		}
 		for i := range admitted {
 			if got := admitted[i].Load(); got != limit {
@@ -74,7 +73,7 @@ func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 	}
 }
 
-// The same on single checks: every caller asks each key once per request.
+// The same with single checks: each request has one key.
 func TestExactlyTheLimitOneCheckPerRequest(t *testing.T) {
 	const nodes, keys, limit = 3, 10, 25
 	c := kit.StartCluster(t, nodes)

@@ -13,14 +13,13 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A cluster whose tables are full to three quarters has no room for the lines of a node that
-// leaves. A deploy then forgets keys that may begin afresh, and none that is denied.
+// A cluster whose tables are three quarters full lacks the capacity for the entries of a node that leaves. A rolling restart then evicts keys that are under their limit, but no denied key.
 func TestDeployOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	const (
-		maxLines = 30_000 // of each node
+		maxLines = 30_000 // per node
 		denied   = 6_000
-		once     = maxLines*3*3/4/2 - denied // keys that were called once; each has a copy for a crash
+		once     = maxLines*3*3/4/2 - denied // keys that are checked once; each has a replica
 	)
 	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3,
 		Args: []string{"--max-lines", fmt.Sprint(maxLines), "--patience", "3", "--drain", "0", "--leave-timeout", "15s"}})
@@ -29,7 +28,7 @@ func TestDeployOfAFullCluster(t *testing.T) {
 	}
 	ask := func(what string, n int, limit string) int { return kit.CheckManyKeys(t, c, c.Nodes[0], what, n, limit) }
 	if n := ask("denied", denied, "1/1h"); n != denied {
-		t.Fatalf("%d of %d new keys were allowed", n, denied)
+		t.Fatalf("%d of %d new keys were allowed, want all", n, denied)
 	}
 	ask("once", once, "5/1h")
 	logSays(t, c, "no headroom for a handoff")
@@ -41,12 +40,12 @@ func TestDeployOfAFullCluster(t *testing.T) {
 		kit.BecomesReady(t, n)
 	}
 	if n := ask("denied", denied, "1/1h"); n != 0 {
-		t.Errorf("%d of %d denied keys were allowed again\n%s", n, denied, c.Tails(10))
+		t.Errorf("%d of %d denied keys were allowed again, want none\n%s", n, denied, c.Tails(10))
 	}
 	logSays(t, c, "counter table is full")
 }
 
-// The memory is full, and a node dies. The others have copies of all that it denied.
+// A node crashes while the tables are full. The others have replicas of all keys that it denied.
 func TestCrashOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	const maxLines, denied = 10_000, 1_500
@@ -56,20 +55,20 @@ func TestCrashOfAFullCluster(t *testing.T) {
 	}
 	kit.CheckManyKeys(t, c, c.Nodes[0], "once", 3*maxLines, "5/1h")
 	if n := kit.CheckManyKeys(t, c, c.Nodes[0], "denied", denied, "1/1h"); n != denied {
-		t.Fatalf("%d of %d new keys were allowed", n, denied)
+		t.Fatalf("%d of %d new keys were allowed, want all", n, denied)
 	}
 	copiesAreComplete(t, c)
 	c.Nodes[2].Process.Kill()
 	if n := kit.CheckManyKeys(t, c, c.Nodes[0], "denied", denied, "1/1h"); n != 0 {
-		t.Errorf("%d of %d denied keys were allowed again\n%s", n, denied, c.Tails(10))
+		t.Errorf("%d of %d denied keys were allowed again, want none\n%s", n, denied, c.Tails(10))
 	}
 	if n := kit.Metric(t, c.Nodes[0], "stint_lines_left_out_total"); n == 0 {
-		t.Error("no metric says that copies had no room")
+		t.Error("stint_lines_left_out_total = 0, want it to count the replicas that did not fit")
 	}
 	logSays(t, c, "counter table is full")
 }
 
-// copiesAreComplete waits until the nodes say so.
+// awaitReplication waits until the nodes report that all replicas are complete.
 func copiesAreComplete(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	kit.Within(t, 20*time.Second, func() error {
@@ -81,7 +80,7 @@ func copiesAreComplete(t *testing.T, c *proc.Cluster) {
 	})
 }
 
-// logSays waits until the log of any node has these words.
+// awaitLog waits until the log of any node contains words.
 func logSays(t *testing.T, c *proc.Cluster, words string) {
 	t.Helper()
 	kit.Within(t, 20*time.Second, func() error {
@@ -89,7 +88,7 @@ func logSays(t *testing.T, c *proc.Cluster, words string) {
 	})
 }
 
-// Thousands of callers that open a connection and say nothing leave a node free to decide.
+// A node keeps deciding while thousands of idle connections are open.
 func TestManyIdleConnections(t *testing.T) {
 	n := lone(t, kit.NewGroup(t), "x", "127.0.0.1", kit.FreePorts(t, 1)[0], "--drain", "0")
 	for i := range 5000 {

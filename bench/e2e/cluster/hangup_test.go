@@ -17,15 +17,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// SIGHUP during the start ends no node, whichever command runs it. The node reads its files again
-// once it serves.
+// SIGHUP during startup does not stop a node, whichever command runs it. The node reloads its files once it serves.
 func TestHangUpDuringTheStart(t *testing.T) {
 	t.Parallel()
 	for _, command := range [][]string{{"serve"}, {"proxy", "http://127.0.0.1:9"}} {
 		t.Run(command[0], func(t *testing.T) {
 			dir := t.TempDir()
 			policy := kit.TempFile(t, "p.yaml", "name: p\nkey: [ip]\nrules:\n  all: { limits: 1/1h }\n")
-			// The start waits for as long as another process has the node's snapshot.
+			// Startup blocks while another process has locked the node's snapshot.
 			locked, err := os.Create(filepath.Join(dir, "n0.snapshot"))
 			if err != nil {
 				t.Fatal(err)
@@ -62,7 +61,7 @@ func TestHangUpDuringTheStart(t *testing.T) {
 				}
 			}
 			if err := cmd.Wait(); err != nil {
-				t.Errorf("the node ended: %v", err)
+				t.Errorf("the node exited with %v, want status 0", err)
 			}
 		})
 	}

@@ -16,29 +16,28 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// `stint health` of a real node, ready and gone.
+// `stint health` reports a ready node and a stopped one.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
 	if out, code := kit.Stint(t, "health", "--admin", n.Admin()); code != kit.ExitOK || out != "ready\n" {
-		t.Errorf("of a node that is ready: %d: %s", code, out)
+		t.Errorf("health of a ready node: exit %d: %s; want ready", code, out)
 	}
 	if out, code := kit.Stint(t, "health", "--live", "--admin", n.Admin()); code != kit.ExitOK || out != "live\n" {
-		t.Errorf("--live: %d: %s", code, out)
+		t.Errorf("health --live: exit %d: %s; want live", code, out)
 	}
 	n.Kill()
 	for _, flag := range []string{"--live=false", "--live"} {
 		if out, code := kit.Stint(t, "health", flag, "--admin", n.Admin()); code != kit.ExitFailed || !strings.Contains(out, "connection refused") {
-			t.Errorf("%s, of a node that is gone: %d: %s", flag, code, out)
+			t.Errorf("health %s of a stopped node: exit %d: %s; want connection refused", flag, code, out)
 		}
 	}
 	if out, code := kit.Stint(t, "health", "--wait", "-1s"); code != kit.ExitUse || !strings.Contains(out, "--wait -1s") {
-		t.Errorf("a negative wait: %d: %s", code, out)
+		t.Errorf("health with a negative --wait: exit %d: %s; want a usage error", code, out)
 	}
 }
 
-// A node that began alone is ready, and says that it is alone until its seed is there. Load
-// balancers get the same answer all the time.
+// A node that started alone is ready, and warns that it is alone until its seed is up. The response to load balancers does not change.
 func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)
@@ -46,10 +45,10 @@ func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 	n := lone(t, g, "n0", "127.0.0.1", p[0], "--join", seed, "--join-wait", "100ms")
 	out, code := kit.Stint(t, "health", "--wait", "25s", "--admin", n.Admin())
 	if _, warning, _ := strings.Cut(out, "ready\nwarning: alone: "); code != kit.ExitOK || !strings.Contains(warning, seed) {
-		t.Errorf("%d: %s", code, out)
+		t.Errorf("health: exit %d: %s; want ready, with a warning that names the seed", code, out)
 	}
 	if page, err := proc.Get(t.Context(), n.AdminURL()+"/readyz"); string(page) != "ok\n" {
-		t.Errorf("/readyz: %q, %v", page, err)
+		t.Errorf("GET /readyz = %q, %v; want ok", page, err)
 	}
 	kit.Expect(t, kit.ExitOK, "n0, now: This node has not reached any member", "members", "--admin", n.Admin())
 	lone(t, g, "n1", "127.0.0.1", p[1], "--join", n.Gossip())
@@ -72,7 +71,7 @@ func TestHealthOfANodeWhoseCertificateHasEnded(t *testing.T) {
 	})
 }
 
-// The reasons of a node that is not ready are on one line, and --wait waits until there are none.
+// `stint health` prints the reasons of an unready node on one line, and --wait waits until there are none.
 func TestHealthSaysWhy(t *testing.T) {
 	t.Parallel()
 	var asked, readyAt atomic.Int32
@@ -91,14 +90,14 @@ func TestHealthSaysWhy(t *testing.T) {
 	const reasons = "unreachable: nobody reaches 10.0.0.9:7071; policies: n1 has api\n"
 	readyAt.Store(1)
 	if out, code := health(); code != kit.ExitFailed || out != "stint: not ready: "+reasons {
-		t.Errorf("%d: %s", code, out)
+		t.Errorf("health: exit %d: %s; want a failure with the reasons", code, out)
 	}
 	readyAt.Store(4)
 	if out, code := health("--wait", "30s"); code != kit.ExitOK || out != "waiting: "+reasons+"ready\n" {
-		t.Errorf("--wait: %d: %s", code, out)
+		t.Errorf("health --wait: exit %d: %s; want the reasons, then ready", code, out)
 	}
 	readyAt.Store(1 << 20)
 	if out, code := health("--live"); code != kit.ExitOK {
-		t.Errorf("--live of a node that is not ready: %d: %s", code, out)
+		t.Errorf("health --live of an unready node: exit %d: %s; want 0", code, out)
 	}
 }

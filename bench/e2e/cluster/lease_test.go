@@ -12,15 +12,13 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// spends sends a check of 1000/1h for an address, by the policy, and returns the answer.
+// spendHits sends a policy check of 1000/1h for an address, and returns the decision.
 func spends(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision {
 	t.Helper()
 	return kit.Decide(t, n, wire.Check{Attributes: map[string]string{"ip": ip}, Hits: &hits, Render: true})
 }
 
-// 300 single hits at a node that does not hold the key, then the other 700 at the one that does.
-// Some of the 700 are on loan: the caller is told to come back in a moment, not in an hour, and who
-// does so is allowed.
+// 300 single hits go to a node that does not hold the key, then the other 700 to the holder. Some of the 700 are leased out, so the denial has a short retry time rather than an hour, and the retry is allowed.
 func TestARealDenialBesideALoan(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "p.yaml", "name: p\nrules: { all: { key: [ip], limits: 1000/1h } }\n"))
@@ -36,7 +34,7 @@ func TestARealDenialBesideALoan(t *testing.T) {
 		}
 		a := spends(t, holder, ip, 700)
 		if a.Allowed {
-			continue // this machine was so slow that the loan is back
+			continue // the machine was so slow that the lease has been returned
 		}
 		denied++
 		for asked := 1; !a.Allowed; asked++ {
@@ -46,13 +44,13 @@ func TestARealDenialBesideALoan(t *testing.T) {
 					t.Logf("a node stood still, and %d hits count of 300: the wait is true", e.Limits[0].Spent)
 					break
 				}
-				t.Fatalf("%s, asked %d times: %+v", ip, asked, a)
+				t.Fatalf("%s after %d attempts: %+v, want it allowed after a short wait", ip, asked, a)
 			}
 			time.Sleep(time.Duration(a.RetryMS) * time.Millisecond)
 			a = spends(t, holder, ip, 700)
 		}
 	}
 	if denied == 0 {
-		t.Error("nothing was on loan in 60 tries")
+		t.Error("no denial in 60 tries, want at least one that a lease causes")
 	}
 }

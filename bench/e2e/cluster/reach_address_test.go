@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A newcomer that tells the others an address where nobody is.
+// A new node advertises an address at which nothing listens.
 func TestWrongAddress(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2)
@@ -19,8 +19,7 @@ func TestWrongAddress(t *testing.T) {
 	others(t, c)
 }
 
-// A newcomer that tells the others the address of a member, as two hosts do whose unit files are
-// the same.
+// A new node advertises the address of a member, as happens when two hosts have the same unit file.
 func TestAddressOfAMember(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2)
@@ -35,7 +34,7 @@ func TestAddressOfAMember(t *testing.T) {
 	}
 }
 
-// others checks that the members of a cluster are ready, and see nobody else.
+// checkMembersReady checks that the members of a cluster are ready and see no other node.
 func others(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	if err := c.Agree(t.Context()); err != nil {

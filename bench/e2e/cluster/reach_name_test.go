@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// Two nodes of one name that are started together, each to join the other: one ends and says what
-// to do, and both together grant each key once.
+// Two nodes with the same name start together and join each other. One exits with a hint, and each key is admitted only once.
 func TestTwoStartWithOneName(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)
@@ -24,12 +23,12 @@ func TestTwoStartWithOneName(t *testing.T) {
 	case <-y.Done():
 		ended, stays = y, x
 	case <-time.After(30 * time.Second):
-		t.Fatal("both go on")
+		t.Fatal("both nodes still run, want one to exit")
 	}
 	if log := ended.Tail(20); ended.Err() == nil || !strings.Contains(log, "--name") {
-		t.Errorf("it ended with %v, and does not say what to do:\n%s", ended.Err(), log)
+		t.Errorf("the node exited with %v, want a failure that mentions --name:\n%s", ended.Err(), log)
 	}
 	if !stays.Running() {
-		t.Errorf("the other one has ended as well: %v", stays.Err())
+		t.Errorf("the other node exited too (%v), want it running", stays.Err())
 	}
 }

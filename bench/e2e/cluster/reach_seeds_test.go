@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// A node whose seed is not there says so, and answers at once that it cannot decide.
+// A node whose seed is down reports that, and responds immediately that it cannot decide.
 func TestSeedIsAway(t *testing.T) {
 	t.Parallel()
 	p := kit.FreePorts(t, 2)
@@ -27,14 +27,14 @@ func TestSeedIsAway(t *testing.T) {
 	}
 	kit.WaitFor(t, "the reason in the log", func() bool { return strings.Contains(n.Tail(100), "waiting to join the cluster") })
 	keys := manyKeys(t.Name())
-	// Each may take a second. At once is the time of one, and far from the time of all.
+	// Each check could take up to its timeout of a second. The bound is far below the sum of the timeouts.
 	began := time.Now()
 	for range 20 {
 		if admitted, undecided := granted(t, n.Checks(), keys[:1]); admitted > 0 || undecided != 1 {
-			t.Fatalf("%d admitted, %d undecided", admitted, undecided)
+			t.Fatalf("%d admitted, %d undecided; want 0 and 1", admitted, undecided)
 		}
 	}
 	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("20 checks took %v", took)
+		t.Errorf("20 checks took %v, want them to fail without waiting for their timeouts", took)
 	}
 }

@@ -12,13 +12,12 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The tests of reach_* start nodes that do not reach the others, or that the others do not reach.
-// No key that is spent may be granted again. bench/fault has the same with firewalls, under load.
+// The tests in reach_* start nodes that cannot reach the others, or that the others cannot reach. No exhausted key may be admitted again. bench/fault tests the same with firewalls, under load.
 
-// reachLimit is spent by one hit.
+// reachLimit is exhausted by one hit.
 const reachLimit = "1/1h"
 
-// manyKeys are enough that every node would hold some.
+// manyKeys returns enough keys for every node to hold some.
 func manyKeys(prefix string) (keys []string) {
 	for i := range 40 {
 		keys = append(keys, prefix+strconv.Itoa(i))
@@ -26,8 +25,7 @@ func manyKeys(prefix string) (keys []string) {
 	return keys
 }
 
-// granted asks a node once for each key, and returns how many hits it has admitted. What nobody
-// could decide is not admitted: it is in unavailable.
+// countAdmitted checks each key once at a node, and returns how many checks were admitted and how many were undecided. An undecided check does not count as admitted.
 func granted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
 	t.Helper()
 	got, err := kit.NewChecker(t, addr, false).Ask(keys, reachLimit)
@@ -50,12 +48,12 @@ func spentKeys(t *testing.T, addr string) []string {
 	t.Helper()
 	keys := manyKeys(t.Name())
 	if n, failed := granted(t, addr, keys); n != len(keys) || failed > 0 {
-		t.Fatalf("%d of %d new keys were admitted, %d undecided", n, len(keys), failed)
+		t.Fatalf("%d of %d new keys were admitted, %d undecided; want all admitted", n, len(keys), failed)
 	}
 	return keys
 }
 
-// lone starts `stint serve` with these flags alone, at a port of its own. It ends with the test.
+// startAlone starts `stint serve` with only these flags, on its own port. It stops when the test ends.
 func lone(t *testing.T, g *proc.Group, name, host string, port int, flags ...string) *proc.Node {
 	t.Helper()
 	args := append([]string{"serve", "--name", name, "--port", strconv.Itoa(port), "--bind", host, "--admin-bind", host, "--patience", "5"}, flags...)
@@ -75,26 +73,25 @@ func lone(t *testing.T, g *proc.Group, name, host string, port int, flags ...str
 	return n
 }
 
-// staysOut asks a node for keys that are spent, for some seconds. It grants none, is not ready, and
-// names an address on its page.
+// checkStaysUnready checks exhausted keys at a node for some seconds. The node must admit none, stay unready, and name the address in /readyz.
 func staysOut(t *testing.T, n *proc.Node, keys []string, address string) {
 	t.Helper()
 	page, undecided := "", 0
 	for range 25 {
 		admitted, failed := granted(t, n.Checks(), keys)
 		if admitted > 0 {
-			t.Fatalf("%d of %d spent keys were granted again", admitted, len(keys))
+			t.Fatalf("%d of %d exhausted keys were admitted again, want none", admitted, len(keys))
 		}
 		undecided = failed
 		status, body, err := proc.Page(t.Context(), "http://"+n.Admin()+"/readyz")
 		if err == nil && status == 200 {
-			t.Fatal("ready")
+			t.Fatal("GET /readyz = 200, want the node unready")
 		}
 		page = string(body)
-		time.Sleep(200 * time.Millisecond) // nothing is to happen, for as long as a start takes
+		time.Sleep(200 * time.Millisecond) // nothing may change for as long as startup takes
 	}
 	if undecided > 0 {
-		t.Errorf("%d of %d checks are not put to a member that serves", undecided, len(keys))
+		t.Errorf("%d of %d checks were undecided, want all forwarded to a serving member", undecided, len(keys))
 	}
 	if !strings.Contains(page, address) {
 		t.Errorf("/readyz does not name %s: %q", address, page)

@@ -10,22 +10,21 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// An operator gives up a member that crashed, through any node; one that is there, or that nobody
-// knows, is not given up.
+// An operator removes a crashed member through any node. A live or unknown member is not removed.
 func TestForget(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)
 	forget := func(name string) (string, int) { return kit.Stint(t, "forget", name, "--admin", c.Nodes[0].Admin()) }
 	for name, why := range map[string]string{"n2": "alive", "n0": "alive", "n9": "unknown member"} {
 		if out, code := forget(name); code != kit.ExitUse || !strings.Contains(out, why) {
-			t.Errorf("forget %s: %d: %s", name, code, out)
+			t.Errorf("forget %s: exit %d: %s; want a usage error", name, code, out)
 		}
 	}
 	c.Nodes[2].Kill()
 	state := func(i int) string {
 		out, code := kit.Stint(t, "members", "--admin", c.Nodes[i].Admin())
 		if code != kit.ExitOK {
-			t.Fatal(out)
+			t.Fatalf("stint members exited with %d, want 0: %s", code, out)
 		}
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); f[0] == "n2" {
@@ -44,11 +43,11 @@ func TestForget(t *testing.T) {
 	becomes(time.Minute, 0, "dead")
 	becomes(time.Minute, 1, "dead")
 	if out, code := forget("n2"); code != kit.ExitOK || !strings.Contains(out, "n2 was removed from the cluster") {
-		t.Fatalf("%d: %s", code, out)
+		t.Fatalf("forget n2: exit %d: %s; want it removed", code, out)
 	}
 	becomes(10*time.Second, 0, "forgotten")
 	becomes(10*time.Second, 1, "forgotten")
 	if out, code := forget("n2"); code != kit.ExitOK {
-		t.Errorf("again: %d: %s", code, out)
+		t.Errorf("second forget n2: exit %d: %s; want 0", code, out)
 	}
 }

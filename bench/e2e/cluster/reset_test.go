@@ -31,20 +31,19 @@ headers: { X-RateLimit-Reset: "${reset_unix}", X-Reset-Time: "${reset_time}" }
 denied: { body: "${reset_unix} ${reset_time}" }
 `
 
-// A real node says when a window ends as `stint policy try` does: to the second, whichever node is
-// asked, allowed and denied.
+// A real node reports the same reset time as `stint policy try`, to the second, at every node and for both allowed and denied requests.
 func TestResetsOfARealNode(t *testing.T) {
 	t.Parallel()
 	path := kit.TempFile(t, "windows.yaml", everyWindow)
 	c := kit.StartCluster(t, 2, "--policy", path)
 	for _, rule := range []string{"minute", "hour", "day", "week", "month", "sliding", "token"} {
 		t.Run(rule, func(t *testing.T) {
-			for try := range 10 { // a window may end, or a second begin, between two answers
+			for try := range 10 { // a window may end, or a second begin, between two responses
 				told := map[string]bool{}
 				began := time.Now()
 				out, err := exec.Command(kit.Binary, "policy", "try", path, "/"+rule, "--requests", "1").CombinedOutput()
 				if err != nil {
-					t.Fatalf("%v: %s", err, out)
+					t.Fatalf("stint policy try: %v: %s", err, out)
 				}
 				_, reset, _ := strings.Cut(string(out), "X-RateLimit-Reset: ")
 				reset, _, _ = strings.Cut(reset, "\n")
@@ -60,23 +59,23 @@ func TestResetsOfARealNode(t *testing.T) {
 					at, _ := strconv.ParseInt(resp.Header.Get("X-RateLimit-Reset"), 10, 64)
 					form := time.Unix(at, 0).UTC().Format("2006-01-02T15:04:05.000Z")
 					if got := resp.Header.Get("X-Reset-Time"); got != form || resp.StatusCode == 429 != (i >= 3) || (i >= 3 && string(body) != fmt.Sprint(at, " ", form)) {
-						t.Fatalf("request %d: %s, reset %d, %s, %s", i+1, resp.Status, at, got, body)
+						t.Fatalf("request %d: %s, reset %d, X-Reset-Time %s, body %s; want the same time in each, and 429 from request 4", i+1, resp.Status, at, got, body)
 					}
 					told["node "+resp.Header.Get("X-RateLimit-Reset")] = true
 				}
 				if began.Unix() == time.Now().Unix() {
 					if !told["node "+want] || len(told) != 2 {
-						t.Errorf("told %v", told)
+						t.Errorf("the reset times are %v, want %s from the nodes and from try", told, want)
 					}
 					return
 				}
 			}
-			t.Fatal("never asked all within a second")
+			t.Fatal("no attempt sent all its requests within one second")
 		})
 	}
 }
 
-// original is a request of a proxy to /v1/auth about a client's request.
+// forwardAuthRequest returns a proxy's request to /v1/auth about a client's request.
 func original(node, path, client string) *http.Request {
 	r, err := http.NewRequest(http.MethodGet, "http://"+node+forwardauth.Path, nil)
 	if err != nil {

@@ -18,11 +18,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// What goes wrong on an ordinary day holds up nothing: a log that nobody reads, few file
-// descriptors, little memory.
+// Ordinary resource problems must not stall a node: a log that nobody reads, few file descriptors, little memory.
 
-// inShell starts a node by a shell, which sets something up first. `"$@"` in the script stands for
-// the node's command.
+// startInShell starts a node through a shell script that sets something up first. `"$@"` in the script is the node's command.
 func inShell(t *testing.T, script string, flags ...string) *proc.Node {
 	t.Helper()
 	port := kit.FreePorts(t, 1)[0]
@@ -35,12 +33,12 @@ func inShell(t *testing.T, script string, flags ...string) *proc.Node {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := n.Listening(ctx, n.Checks()); err != nil {
-		t.Fatalf("%v\n%s", err, n.Tail(10))
+		t.Fatalf("the node does not listen: %v\n%s", err, n.Tail(10))
 	}
 	return n
 }
 
-// decides checks that a node holds partitions and answers, and that it ends in order.
+// checkDecides checks that a node holds partitions and decides checks.
 func decides(t *testing.T, n *proc.Node) {
 	t.Helper()
 	kit.Within(t, 15*time.Second, func() error { // it may still be starting
@@ -57,14 +55,14 @@ func ends(t *testing.T, n *proc.Node) {
 	select {
 	case <-n.Done():
 		if n.Err() != nil {
-			t.Errorf("%s ended with %v", n.Name, n.Err())
+			t.Errorf("%s exited with %v, want status 0", n.Name, n.Err())
 		}
 	case <-time.After(15 * time.Second):
-		t.Errorf("%s does not end", n.Name)
+		t.Errorf("%s still runs 15 s after the signal, want it stopped", n.Name)
 	}
 }
 
-// A terminal after Ctrl-S, a log shipper that stands still or has ended, a full disk.
+// The cases are a terminal after Ctrl-S, a log shipper that has stalled or exited, and a full disk.
 func TestLogThatNobodyTakes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -75,7 +73,7 @@ func TestLogThatNobodyTakes(t *testing.T) {
 			name, end := pipe(t)
 			for b := make([]byte, 4096); ; {
 				if _, err := end.Write(b); err != nil {
-					return name // it is full, and the next line would wait
+					return name // the pipe is full, so the next write would block
 				}
 			}
 		}},
@@ -89,7 +87,7 @@ func TestLogThatNobodyTakes(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			n := inShell(t, `exec "$@" 2>'`+c.log(t)+`'`, "--log-level", "debug")
 			decides(t, n)
-			// Whoever joins and leaves makes the node write lines.
+			// A member that joins and leaves makes the node write to its log.
 			other := lone(t, kit.NewGroup(t), "other", "127.0.0.1", kit.FreePorts(t, 1)[0], "--join", n.Gossip(), "--drain", "0")
 			kit.BecomesReady(t, other)
 			decides(t, other)
@@ -100,7 +98,7 @@ func TestLogThatNobodyTakes(t *testing.T) {
 	}
 }
 
-// pipe makes a named pipe, and opens it for reading and writing, without waiting.
+// namedPipe creates a named pipe, and opens it for reading and writing without blocking.
 func pipe(t *testing.T) (name string, end *os.File) {
 	t.Helper()
 	name = filepath.Join(t.TempDir(), "log")
@@ -118,7 +116,7 @@ func pipe(t *testing.T) (name string, end *os.File) {
 	return name, end
 }
 
-// Callers that leave their connections open take no descriptor that the node needs.
+// Idle connections do not take the file descriptors that the node itself needs.
 func TestFewFileDescriptors(t *testing.T) {
 	t.Parallel()
 	n := inShell(t, `ulimit -n 256; exec "$@"`)
@@ -137,8 +135,7 @@ func TestFewFileDescriptors(t *testing.T) {
 	ends(t, n)
 }
 
-// In a container the default of --max-lines fits its memory, also when the container gets less of
-// it while the node runs. Keys that deny go on denying under a flood of new ones.
+// In a container the default of --max-lines fits the memory limit, even if the limit is lowered while the node runs. Denied keys stay denied under a flood of new ones.
 func TestSmallContainer(t *testing.T) {
 	t.Parallel()
 	const small, fits = 96 << 20, 200_000
@@ -156,7 +153,7 @@ func TestSmallContainer(t *testing.T) {
 	setLimit(small)
 	n := start()
 	if most := kit.Metric(t, n, "stint_lines_max"); most > fits {
-		t.Errorf("a node that starts with %d MB keeps %g lines, and %d fit", small>>20, most, fits)
+		t.Errorf("with %d MB, stint_lines_max = %g, want at most %d", small>>20, most, fits)
 	}
 	ends(t, n)
 
@@ -164,18 +161,18 @@ func TestSmallContainer(t *testing.T) {
 	n = start()
 	spent := spentKeys(t, n.Checks())
 	if most := kit.Metric(t, n, "stint_lines_max"); most <= fits {
-		t.Errorf("a node that starts with 500 MB keeps %g lines", most)
+		t.Errorf("with 500 MB, stint_lines_max = %g, want more than fits the small container", most)
 	}
 	setLimit(small)
 	kit.WaitFor(t, "the node knows the new limit", func() bool { return kit.Metric(t, n, "stint_lines_max") <= fits })
-	flood(t, n, 600_000) // more than fits the memory
+	flood(t, n, 600_000) // more than fits in memory
 	if again, failed := granted(t, n.Checks(), spent); again > 0 || failed > 0 {
-		t.Errorf("%d of %d keys that deny are allowed again, %d are not decided", again, len(spent), failed)
+		t.Errorf("%d of %d denied keys are allowed again and %d are undecided, want none", again, len(spent), failed)
 	}
 	ends(t, n)
 }
 
-// flood asks a node for that many new keys.
+// flood checks that many new keys at a node.
 func flood(t *testing.T, n *proc.Node, keys int) {
 	t.Helper()
 	asker := kit.NewChecker(t, n.Checks(), false)
@@ -190,8 +187,7 @@ func flood(t *testing.T, n *proc.Node, keys int) {
 	}
 }
 
-// memoryGroup makes a control group and returns its directory and the file with its limit. It skips
-// the test where that is not permitted.
+// memoryGroup creates a cgroup and returns its directory and the file with its memory limit. It skips the test where that is not permitted.
 func memoryGroup(t *testing.T) (dir, limit string) {
 	t.Helper()
 	for _, g := range []struct{ mount, file string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {

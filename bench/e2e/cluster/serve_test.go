@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The first minutes of a newcomer: a cluster of one, a check from the shell, a second node, the
-// same count on both.
+// A new user's first steps: a cluster of one, a check from the shell, a second node, and the same counter on both.
 func TestNewcomer(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 1)
@@ -27,10 +26,10 @@ func TestNewcomer(t *testing.T) {
 		}
 	}
 	if out, code := kit.Stint(t, "check", "--addr", n0.Checks(), "account:42", "2/1h", "--hits", "3"); code != kit.ExitDenied || !strings.Contains(out, "never") {
-		t.Errorf("three hits of two: %d: %s", code, out)
+		t.Errorf("three hits under 2/1h: exit %d: %s; want a denial with never", code, out)
 	}
 	if out, code := kit.Stint(t, "check", "--addr", n0.Checks(), "account:42", "2/fortnight"); code != kit.ExitUse || !strings.Contains(out, "2/fortnight") {
-		t.Errorf("a limit that is none: %d: %s", code, out)
+		t.Errorf("an invalid limit: exit %d: %s; want a usage error that quotes it", code, out)
 	}
 	for _, x := range []struct {
 		flags string
@@ -50,11 +49,11 @@ func TestNewcomer(t *testing.T) {
 		}
 	}
 	if out, code := kit.Stint(t, "members", "--admin", n0.Admin()); code != kit.ExitOK || !strings.Contains(out, "n0    alive  4093") {
-		t.Errorf("members: %d: %s", code, out)
+		t.Errorf("stint members: exit %d: %s; want n0 alive with 4093 partitions", code, out)
 	}
 }
 
-// A name that is taken refuses the newcomer, with what to do.
+// A node whose name is taken refuses to start, and says what to do.
 func TestNameIsTaken(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 1)
@@ -64,16 +63,16 @@ func TestNameIsTaken(t *testing.T) {
 	}
 	out, code := kit.Stint(t, "serve", "--name", "n0", "--port", strconv.Itoa(ports[0]), "--join", c.Nodes[0].Gossip())
 	if code == kit.ExitOK || (!strings.Contains(out, `"n0"`) && !strings.Contains(out, `\"n0\"`)) || !strings.Contains(out, "--name") {
-		t.Errorf("status %d: %s", code, out)
+		t.Errorf("stint serve: exit %d: %s; want a failure that mentions n0 and --name", code, out)
 	}
 }
 
-// A policy with a mistake refuses the start, before anything listens.
+// A node with an invalid policy refuses to start, before it opens a port.
 func TestPolicyRefusesTheStart(t *testing.T) {
 	path := kit.TempFile(t, "p.yaml", "name: p\nkey: [ip]\nrules:\n  all: { limits: 10/1x }\n")
 	out, code := kit.Stint(t, "serve", "--policy", path, "--port", "9999")
 	if code != 1 || !strings.Contains(out, `p.yaml:4:`) || !strings.Contains(out, `unknown unit "x"`) {
-		t.Errorf("status %d: %s", code, out)
+		t.Errorf("stint serve: exit %d: %s; want 1, with the line and the unknown unit", code, out)
 	}
 }
 
@@ -82,12 +81,11 @@ func TestPortIsTaken(t *testing.T) {
 	c := kit.StartCluster(t, 1)
 	out, code := kit.Stint(t, "serve", "--name", "other", "--port", kit.PortOf(c.Nodes[0].Checks()))
 	if code != 1 || !strings.Contains(out, "listen for checks") || !strings.Contains(out, "--port") {
-		t.Errorf("status %d: %s", code, out)
+		t.Errorf("stint serve: exit %d: %s; want 1, with the port's name and --port", code, out)
 	}
 }
 
-// SIGTERM under load: whatever was asked is answered, the node exits 0, says goodbye, and the rest
-// goes on.
+// After SIGTERM under load, every request gets a response, the node leaves the cluster and exits with 0, and the other nodes continue.
 func TestLeaveUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)
@@ -112,7 +110,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 		}()
 	}
 	if err := leaver.Stop(15 * time.Second); err != nil {
-		t.Errorf("the leaver: %v\n%s", err, leaver.Tail(20))
+		t.Errorf("stop the leaving node: %v\n%s", err, leaver.Tail(20))
 	}
 	if err := c.Agree(context.Background()); err != nil {
 		t.Error(err)
@@ -136,7 +134,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 	}
 }
 
-// SIGHUP puts a changed policy in force; one with a mistake is refused, shown, and changes nothing.
+// SIGHUP activates a changed policy. An invalid one is rejected, is reported and changes nothing.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	policy := func(limit string) string {
@@ -163,20 +161,20 @@ func TestReload(t *testing.T) {
 		}
 	}
 	if a, b := auth(), auth(); a != 200 || b != 429 {
-		t.Fatalf("under 1/1h: %d, then %d", a, b)
+		t.Fatalf("under 1/1h: status %d, then %d; want 200, then 429", a, b)
 	}
 	kit.WriteFile(t, path, policy("1/1x"))
 	kit.SendSIGHUP(t, n)
 	kit.WaitFor(t, "the refusal", metric("stint_policy_reload_failed 1"))
 	kit.Expect(t, kit.ExitOK, "failed to reload its policy files", "members", "--admin", n.Admin())
 	if s := auth(); s != 429 {
-		t.Errorf("with a bad file the old policy stays: %d", s)
+		t.Errorf("after an invalid file: status %d, want 429 from the previous policy", s)
 	}
 	kit.WriteFile(t, path, policy("3/1h"))
 	kit.SendSIGHUP(t, n)
 	kit.WaitFor(t, "the reload", metric("stint_policy_reload_failed 0"))
-	// A raised limit works on the live line: one of three is spent.
+	// A raised limit applies to the live counter: one of three hits is spent.
 	if a, b, c := auth(), auth(), auth(); a != 200 || b != 200 || c != 429 {
-		t.Errorf("under 3/1h with one spent: %d, %d, %d", a, b, c)
+		t.Errorf("under 3/1h with one spent: %d, %d, %d; want 200, 200, 429", a, b, c)
 	}
 }

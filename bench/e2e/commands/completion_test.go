@@ -9,13 +9,12 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A shell completes what the cluster knows: keys and rules of the last minutes, and nodes to
-// forget. A node that does not answer is not waited for.
+// Shell completion offers what the cluster knows: recent keys and rules, and members to remove. It does not wait for an unresponsive node.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy))
 	kit.CheckAsUser(t, c.Nodes[0], "ann", "/search")
-	// completed returns what a shell offers after a line, with spaces between the values.
+	// completed returns the completions of a command line, separated by spaces.
 	completed := func(line string) string {
 		line = strings.Replace(line, "ADMIN", "--admin="+c.Nodes[1].Admin(), 1)
 		out, _ := kit.Stint(t, append([]string{"__complete"}, strings.Split(line, " ")...)...)
@@ -45,6 +44,6 @@ func TestCompletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := completed("explain ADMIN "); got != "" {
-		t.Errorf("a node that stands still knows %s", got)
+		t.Errorf("completions from a stalled node = %s, want none", got)
 	}
 }

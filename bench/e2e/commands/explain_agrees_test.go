@@ -28,15 +28,14 @@ rules:
   tokens: { key: [token], limits: 4/1m }
 `
 
-// An explanation says what a request of that caller would be told, however an operator names the
-// caller and whichever node is asked.
+// explain predicts the decision on the caller's next request, however the operator writes the key and whichever node is queried.
 func TestExplainAnswersAsACheck(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", explained))
 	for _, x := range []struct {
 		asked []string
 		hits  int
-		typed string // as an operator has it
+		typed string // as an operator types it
 		key   string
 		want  string // rule limit allowed remaining, in order
 	}{
@@ -50,7 +49,7 @@ func TestExplainAnswersAsACheck(t *testing.T) {
 		{[]string{"token=s3cret"}, 3, "token=s3cret", "token=sha256:1ec1c26b50d5d3c5", "tokens 4/1m true 1"},
 		{[]string{"ip=192.0.2.6"}, 1, "ip=192.0.2.7", "ip=192.0.2.7", ""},
 	} {
-		for i := range x.hits { // one by one: shadow rules spend what they have
+		for i := range x.hits { // one by one, so that shadow rules spend up to their limit
 			kit.CheckPolicy(t, c.Nodes[i%2], 1, x.asked...)
 		}
 		real := kit.CheckPolicy(t, c.Nodes[0], 0, x.asked...)
@@ -76,8 +75,8 @@ func TestExplainAnswersAsACheck(t *testing.T) {
 			}
 		}
 	}
-	// An application's own key and limit stay as they are.
+	// An application's own key and limit are not rewritten.
 	if e := kit.Explain(t, c.Nodes[0], "key=ip%3D2001:db8:9::1&limit=5/1m"); e.Key != "ip=2001:db8:9::1" || e.Limits[0].Spent != 0 || e.Limits[0].Rule != "inline" {
-		t.Errorf("with a limit of its own: %+v", e)
+		t.Errorf("explain with an inline limit = %+v, want the same key, the rule inline and nothing spent", e)
 	}
 }

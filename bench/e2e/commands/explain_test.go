@@ -10,8 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The command says what a caller has spent by each of its keys, and what operators have said of any
-// of them.
+// The command shows what a caller has spent under each of its keys, and their overrides and blocks.
 func TestExplainCommand(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", explained)).Nodes[0]
@@ -22,7 +21,7 @@ func TestExplainCommand(t *testing.T) {
 		t.Helper()
 		out, code := kit.Stint(t, append(args, "--admin", n.Admin())...)
 		if code != kit.ExitOK {
-			t.Errorf("%v: status %d", args, code)
+			t.Errorf("%v: exit %d, want 0", args, code)
 		}
 		for _, changing := range []string{`denied for \S+`, `until .* UTC`, `by [^:\n]*`} {
 			out = regexp.MustCompile(changing).ReplaceAllStringFunc(out, func(s string) string { return strings.Fields(s)[0] + " …" })

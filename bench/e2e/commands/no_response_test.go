@@ -10,10 +10,10 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Where a node cannot be asked, the command says why once, and what to do about that cause.
+// If a node is unreachable, the command reports the cause once, with a hint for that cause.
 func TestNoAnswer(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // it accepts connections, as a process that stands still does
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds, like a stalled process
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestNoAnswer(t *testing.T) {
 	} {
 		out, code := kit.Stint(t, strings.Fields(x.command)...)
 		if (code != kit.ExitUnavailable && code != kit.ExitFailed) || !strings.Contains(out, x.says) || strings.Count(out, "http://") != 1 {
-			t.Errorf("%s: status %d: %s", x.command, code, out)
+			t.Errorf("%s: exit %d: %s; want a failure with %q and one URL", x.command, code, out, x.says)
 		}
 	}
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The commands of docs/policy-commands.md that need no node print in a shell what the page says.
-// The time of a reset differs.
+// The commands of docs/policy-commands.md that need no node print what the page shows. Reset times are ignored.
 func TestPolicyCommandsPage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -36,7 +35,7 @@ func TestPolicyCommandsPage(t *testing.T) {
 			command, want, _ := strings.Cut(example, "\n")
 			cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
 			cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
-			out, _ := cmd.CombinedOutput() // what it prints says whether it failed
+			out, _ := cmd.CombinedOutput() // a failure shows in the output
 			if got := strings.ReplaceAll(string(out), "\r", ""); reset.ReplaceAllString(strings.TrimSpace(got), "") != reset.ReplaceAllString(strings.TrimSpace(want), "") {
 				t.Errorf("%s\nprints\n%s\nthe page says\n%s", command, got, want)
 			}
@@ -44,6 +43,6 @@ func TestPolicyCommandsPage(t *testing.T) {
 		}
 	}
 	if ran < 8 {
-		t.Errorf("the page has %d commands", ran)
+		t.Errorf("ran %d commands of the page, want at least 8", ran)
 	}
 }

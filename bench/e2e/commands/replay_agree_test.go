@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node denies some requests of a proxy. A replay of the proxy's log denies the same ones, by the
-// same rules.
+// A replay of a proxy's log denies the same requests as the node did, by the same rules.
 func TestReplayDeniesAsANode(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", `
@@ -68,12 +67,12 @@ rules:
 		}
 	}
 	if err := json.Unmarshal([]byte(out), &r); err != nil || code != kit.ExitOK {
-		t.Fatalf("%v, status %d: %s", err, code, out)
+		t.Fatalf("stint policy replay: %v, exit %d: %s; want JSON and 0", err, code, out)
 	}
 	if r.Denied != denied || denied < 50 {
-		t.Errorf("the replay denies %d requests, and the node %d:\n%s", r.Denied, denied, out)
+		t.Errorf("the replay denies %d requests and the node %d, want the same number and at least 50:\n%s", r.Denied, denied, out)
 	}
-	// The node's own metrics say which rules denied.
+	// The node's metrics show which rules denied.
 	_, metrics := kit.AdminPage(t, n, "/metrics")
 	for _, rule := range r.Rules {
 		want := fmt.Sprintf("stint_rule_requests_total{policy=\"p\",result=\"denied\",rule=%q} %d\n", rule.Rule, rule.Denied)

@@ -32,34 +32,33 @@ func TestReplayInOtherForms(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal([]byte(out), &r); err != nil || code != kit.ExitOK {
-		t.Fatalf("%v, status %d: %s", err, code, out)
+		t.Fatalf("stint policy replay: %v, exit %d: %s; want JSON and 0", err, code, out)
 	}
 	if r.Denied != 1 || r.Rules[0].Limits[0].Proposed != "2/1m" || r.Top[0].Key != "ip=203.0.113.9" || len(r.Notes) != 2 || len(r.Unread) != 1 {
-		t.Errorf("%s", out)
+		t.Errorf("replay --json = %s, want 1 denial, a proposal of 2/1m, 2 notes and 1 unread line", out)
 	}
-	// A field of the log becomes the attribute, and is hashed as its source says.
+	// A field of the log becomes the attribute, and is hashed if its source is secret.
 	mapped, _ := kit.Stint(t, "policy", "replay", api, log, "--map", "mail=who")
 	if !strings.Contains(mapped, "mail=sha256:") || strings.Contains(mapped, "example.com") || strings.Contains(mapped+out, "s3cret") {
-		t.Errorf("%s", mapped)
+		t.Errorf("replay --map mail=who = %s, want hashed addresses and no secret", mapped)
 	}
 	if csv, _ := kit.Stint(t, "policy", "replay", api, log, "--csv"); !strings.Contains(csv, "all,1/1m,2,1,1,1,99,2/1m\n") {
-		t.Errorf("%s", csv)
+		t.Errorf("replay --csv = %s, want the row all,1/1m,2,1,1,1,99,2/1m", csv)
 	}
 }
 
-// An attribute is reported once, with the sources that the log lacks. One that came in a header is not.
+// A missing attribute is reported once, with its sources. One that came in a header is not reported.
 func TestReplayNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", "name: p\nattributes:\n  user: [{ header: X-User }, { cookie: sid }]\n  team: [{ header: X-Team }, { cookie: team }]\n  seller: { query: seller }\nkey: [user, team, seller, ip]\nrules:\n  all: { limits: 1/1m }\n")
 	log := kit.TempFile(t, "a.log", `{"time":"2026-12-20T10:00:00Z","method":"GET","path":"/","ip":"203.0.113.9","headers":{"X-Team":"a"}}`)
 	out, _ := kit.Stint(t, "policy", "replay", api, log)
 	if strings.Count(out, "note: ") != 1 || !strings.Contains(out, "no line has user (header: X-User, cookie: sid).") {
-		t.Errorf("%s", out)
+		t.Errorf("replay = %s, want one note, about user", out)
 	}
 }
 
-// The host is in most logs, and counts as the header Host. A field with the name of an attribute
-// may have it, and is proposed.
+// Most logs have the host, which counts as the Host header. A field with the name of an attribute may contain that attribute, so the replay suggests it.
 func TestReplayOfHosts(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", "name: p\nattributes:\n  shop: { header: Host }\n  team: { header: X-Team }\nkey: [shop+team, shop]\nrules:\n  all: { limits: 1/1m }\n")
@@ -82,7 +81,7 @@ func TestReplayOfHosts(t *testing.T) {
 	}
 }
 
-// A whole X-Forwarded-For is not one client: callers write its beginning.
+// An entire X-Forwarded-For header does not identify a client, because clients control its beginning.
 func TestReplayOfAddressLists(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", "name: p\nclient_ip: { trusted_proxies: [private] }\nkey: [ip]\nrules:\n  all: { limits: 1/1m }\n")
@@ -105,10 +104,10 @@ func TestReplayNamesTheHost(t *testing.T) {
 	api := kit.TempFile(t, "api.yaml", "name: p\nkey: [ip]\nrules:\n  api: { match: api.example.com/, limits: 1/1m }\n")
 	log := kit.TempFile(t, "a.log", `203.0.113.9 - - [20/Dec/2026:10:00:05 +0000] "GET /a HTTP/1.1" 200 5`)
 	if out, _ := kit.Stint(t, "policy", "replay", api, log); !strings.Contains(out, "add --host NAME") {
-		t.Error(out)
+		t.Errorf("replay without --host = %s, want a hint to add --host", out)
 	}
 	if out, _ := kit.Stint(t, "policy", "replay", api, log, "--host", "api.example.com"); !strings.Contains(out, "api   1/1m   1") || strings.Contains(out, "note:") {
-		t.Error(out)
+		t.Errorf("replay with --host = %s, want one request under api and no note", out)
 	}
 }
 
@@ -134,11 +133,11 @@ func TestReplayRefuses(t *testing.T) {
 		{[]string{api, log, "--csv", "--json"}, kit.ExitUse, "[csv json] were all set"},
 	} {
 		if out, code := kit.Stint(t, append([]string{"policy", "replay"}, c.args...)...); code != c.code || !strings.Contains(out, c.want) {
-			t.Errorf("%v: status %d: %s", c.args, code, out)
+			t.Errorf("%v: exit %d: %s; want %d and %q", c.args, code, out, c.code, c.want)
 		}
 	}
 	if _, err := os.Stat("missing.log"); err == nil {
-		t.Error("a log was made")
+		t.Error("missing.log exists, want the replay not to create it")
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The scripts in testdata/script are what a person types and sees.
+// The scripts in testdata/script have commands and their expected output.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",

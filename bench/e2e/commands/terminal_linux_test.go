@@ -19,7 +19,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// Ctrl-C at a terminal is a person who waits: there is no drain.
+// Ctrl-C at a terminal skips the drain, because a person is waiting.
 func TestCtrlC(t *testing.T) {
 	t.Parallel()
 	keyboard, screen := terminal(t)
@@ -39,7 +39,7 @@ func TestCtrlC(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, code := kit.Stint(t, "health", "--wait", "20s", "--admin", fmt.Sprint("127.0.0.1:", ports[0]+server.AdminOffset)); code != kit.ExitOK {
-		t.Fatal(out)
+		t.Fatalf("stint health exited with %d, want 0: %s", code, out)
 	}
 	told := time.Now()
 	if _, err := keyboard.Write([]byte{3}); err != nil {
@@ -49,12 +49,11 @@ func TestCtrlC(t *testing.T) {
 		t.Error(err)
 	}
 	if took := time.Since(told); took >= drain {
-		t.Errorf("ended after %v", took)
+		t.Errorf("the node exited after %v, want less than the drain of %v", took, drain)
 	}
 }
 
-// terminal returns both ends of a new terminal: what a person types goes into the first, and a
-// program runs at the second.
+// terminal returns both ends of a new pseudoterminal. The test types into the first, and a program runs on the second.
 func terminal(t *testing.T) (keyboard, screen *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)

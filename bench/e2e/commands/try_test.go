@@ -10,8 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A secret need not be an argument, which everybody on the machine can read: it may come from a
-// file, or from standard input. Mistakes do not show it.
+// Other users can read a process's arguments, so a secret may come from a file or from standard input instead. Errors do not print it.
 func TestHeadersFromAFile(t *testing.T) {
 	t.Parallel()
 	example, _ := kit.Stint(t, "policy", "example", "ipto")
@@ -19,7 +18,7 @@ func TestHeadersFromAFile(t *testing.T) {
 	key := func(stdin string, args ...string) string {
 		cmd := exec.CommandContext(t.Context(), kit.Binary, append([]string{"policy", "key"}, args...)...)
 		cmd.Stdin = strings.NewReader(stdin)
-		out, _ := cmd.CombinedOutput() // what it prints says whether it failed
+		out, _ := cmd.CombinedOutput() // a failure shows in the output
 		return string(out)
 	}
 	const secret = "Authorization: Bearer s3cret\n"
@@ -28,16 +27,16 @@ func TestHeadersFromAFile(t *testing.T) {
 		t.Fatal(want)
 	}
 	if got := key("", page, "-H", "@"+kit.TempFile(t, "headers", "\n"+secret)); got != want {
-		t.Errorf("from a file: %s", got)
+		t.Errorf("headers from a file: got %s, want %s", got, want)
 	}
 	if got := key(secret, page, "-H", "@-"); got != want {
-		t.Errorf("from standard input: %s", got)
+		t.Errorf("headers from standard input: got %s, want %s", got, want)
 	}
 	if got := key("s3cret\n", page, "-H", "@-"); !strings.Contains(got, "line 1: want Name: value") || strings.Contains(got, "s3cret") {
-		t.Errorf("a line without a name: %s", got)
+		t.Errorf("a line without a name: got %s, want an error without the secret", got)
 	}
 	if got := key(example, "-", "-H", "@-"); !strings.Contains(got, "cannot both be read from standard input") {
-		t.Errorf("two files from standard input: %s", got)
+		t.Errorf("two files from standard input: got %s, want an error", got)
 	}
 }
 

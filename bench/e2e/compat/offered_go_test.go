@@ -48,7 +48,7 @@ func (o *offer) goAPI() {
 			}
 		}
 	}
-	for i := 0; i < len(r.fieldTypes); i++ { // the list grows meanwhile
+	for i := 0; i < len(r.fieldTypes); i++ { // the list grows during the loop
 		if t := r.fieldTypes[i]; !r.recorded[t] {
 			r.namedType("(type of a field)", t.Obj().Name(), t)
 		}
@@ -149,8 +149,7 @@ func isOurs(t *types.Named) bool {
 	return t.Obj().Pkg() != nil && strings.HasPrefix(t.Obj().Pkg().Path(), module)
 }
 
-// typeText writes a type without what may change unnoticed by a program: aliases, the names of
-// parameters, and the package of this module that declares a type.
+// typeText formats a type without the parts whose change no program can notice: aliases, parameter names, and which package of this module declares a type.
 func typeText(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:

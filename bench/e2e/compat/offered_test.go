@@ -56,13 +56,13 @@ func TestOfferedBefore(t *testing.T) {
 // releases are the released commits, oldest first.
 var releases = []string{"4617e0e", "36f5374", "cdada140"}
 
-// withdrawn has what one release offered and a later release no longer did.
+// withdrawn lists what one release offered and a later release dropped.
 var withdrawn = map[string]bool{
 	// cdada140 released the field Peers, a slice. Both promises cannot hold.
 	"go transport/gubernator comparable Health": true,
 }
 
-// An offer is what a version of Stint offers, one line for each thing.
+// An offer is the public interface of a version of Stint, one item per line.
 type offer struct {
 	t            *testing.T
 	root, binary string
@@ -125,7 +125,7 @@ func (o *offer) flag(words []string) {
 	}
 }
 
-// hasHiddenFlag reports whether a line names a flag that still works, although help no longer lists it.
+// hasHiddenFlag reports whether a line names a flag that works although help does not list it.
 func (o *offer) hasHiddenFlag(line string) bool {
 	words, isFlag := strings.CutPrefix(line, "flag ")
 	if isFlag {
@@ -141,7 +141,7 @@ func (o *offer) metrics() {
 	}
 }
 
-// statuses adds how commands end that reach no node. What they answer of a node has tests of its own.
+// statuses adds the exit codes of commands that reach no node. Other tests cover those that do.
 func (o *offer) statuses() {
 	const nobody = "127.0.0.1:1"
 	for _, args := range []string{
@@ -153,10 +153,10 @@ func (o *offer) statuses() {
 	}
 }
 
-// values adds the ${values} of headers and messages. The program names them where it does not know one.
+// values adds the ${values} of headers and messages. The error for an unknown value lists them.
 func (o *offer) values() {
 	out, _ := o.run("policy", "check", kit.TempFile(o.t, "p.yaml", "name: p\nkey: [ip]\nheaders: { X-A: \"${nosuch}\" }\nrules: { all: { limits: 5/1m } }\n"))
-	if _, known, found := strings.Cut(out, "there are: "); found { // the first version did not
+	if _, known, found := strings.Cut(out, "there are: "); found { // the first release did not list them
 		known, _, _ = strings.Cut(known, "\n")
 		for value := range strings.SplitSeq(known, ", ") {
 			o.add("value", "${"+value+"}")
@@ -164,7 +164,7 @@ func (o *offer) values() {
 	}
 }
 
-// document adds the names in an OpenAPI document or a JSON schema, with what leads to them.
+// document adds the names in an OpenAPI document or a JSON schema, with their paths.
 func (o *offer) document(path, name string) {
 	text, err := os.ReadFile(filepath.Join(o.root, path))
 	if errors.Is(err, os.ErrNotExist) {
@@ -177,8 +177,7 @@ func (o *offer) document(path, name string) {
 	o.names(doc, doc, name, nil)
 }
 
-// names walks through one node of a document. Refs are those that have led to it: a schema may
-// contain itself.
+// names walks one node of a document. refs are the references followed so far, because a schema may be recursive.
 func (o *offer) names(doc map[string]any, node any, path string, refs []string) {
 	switch node := node.(type) {
 	case []any:

@@ -88,7 +88,7 @@ func TestOperatorsBesideTheRelease(t *testing.T) {
 		t.Errorf("the released stint override list printed %q, want the block", list)
 	}
 
-	var digests strings.Builder // as a customer database has them
+	var digests strings.Builder // as a customer database stores them
 	for i := range 100_000 {
 		fmt.Fprintf(&digests, "%x,pro\n", sha256.Sum256(fmt.Append(nil, "key-", i)))
 	}

@@ -13,8 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Clusters of the released build become clusters of this one, node by node under load, and nothing
-// is forgotten.
+// Clusters of the released build are upgraded to this one node by node, under load, and lose no counter.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	old, err := proc.BuildReleased(t.Context(), t.TempDir())
@@ -29,7 +28,7 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// play runs a scenario of bench/fault in its short form, gently: other tests run meanwhile.
+// runScenario runs the short form of a scenario of bench/fault. The load is light, because other tests run in parallel.
 func play(t *testing.T, name string, o fault.Options) {
 	t.Helper()
 	all := fault.Scenarios()
@@ -52,6 +51,6 @@ func play(t *testing.T, name string, o fault.Options) {
 	}
 	t.Logf("%d checks, %d hits admitted of %d due, %d over, %d under, %d failed; %q", row.Asked, row.Admitted, row.Due, row.Over, row.Under, row.Failed, row.Also)
 	if row.Wrong() {
-		t.Errorf("%s; %q", row.Verdict(), row.Examples)
+		t.Errorf("got %s, want no violation; examples: %q", row.Verdict(), row.Examples)
 	}
 }

@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Both compose files bring up three containers that answer alike: a key that is spent on one is
-// denied on the others.
+// Both compose files start three containers that share counters: a key exhausted on one is denied on the others.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -69,30 +68,29 @@ func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
 		return kit.Unless(strings.Count(statuses, "(healthy)") == 3, "containers: got\n%s\nwant three healthy ones", statuses)
 	})
 	if file == "docs/deploy/compose.yaml" {
-		up("exec", "-T", "n0", "/stint", "health", "--wait", "1m") // as README.md there upgrades
+		up("exec", "-T", "n0", "/stint", "health", "--wait", "1m") // as the upgrade steps in docs/deploy/README.md do
 		if out := d.Run(t, "docker", "run", "--rm", "--network", project+"_default", kit.Image, "check", "--addr", "stint:7070", "any", "5/1h"); !strings.Contains(out, "allowed") {
-			t.Errorf("the name of all nodes: %s", out)
+			t.Errorf("check at the DNS name of all nodes = %s, want allowed", out)
 		}
 	}
 	if out := up("ps"); strings.Contains(out, "Exit") {
-		t.Error(out)
+		t.Errorf("a container has exited, want all running:\n%s", out)
 	}
 	warnsOfNoSecret(t, up("logs", "--no-color"))
 	for _, id := range strings.Fields(up("ps", "-q")) {
 		const rights = "{{.HostConfig.ReadonlyRootfs}} {{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}} {{.HostConfig.Privileged}} {{.Config.User}}"
 		if got := strings.TrimSpace(d.Run(t, "docker", "inspect", "-f", rights, id)); got != "true [ALL] [no-new-privileges:true] false 65534:65534" {
-			t.Errorf("a container has the rights %s", got)
+			t.Errorf("a container has the privileges %s, want it read-only, unprivileged and without capabilities", got)
 		}
 	}
 }
 
-// warnsOfNoSecret fails the test if a node of a recipe warns that it has no secret, or that
-// everybody may read it.
+// checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is world-readable.
 func warnsOfNoSecret(t *testing.T, log string) {
 	t.Helper()
 	for line := range strings.Lines(log) {
 		if strings.Contains(line, `"level":"WARN"`) && strings.Contains(line, "secret") && (os.Getuid() == 0 || strings.Contains(line, "there is no")) {
-			t.Error(line)
+			t.Errorf("the log has %s, want no warning about the secret", line)
 		}
 	}
 }

@@ -17,18 +17,17 @@ import (
 	"testing"
 	"time"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // as cmd/stint does; see TestAuthorities
+	_ "golang.org/x/crypto/x509roots/fallback" // as cmd/stint does; see TestRootCAs
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node that is started without arguments is alone, and only callers reach it. With --join the
-// same command makes a cluster.
+// A node started without arguments runs alone and exposes only its check port. With --join the same command forms a cluster.
 func TestImageWithoutArguments(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
 	if ports := strings.TrimSpace(d.Run(t, "docker", "inspect", "-f", "{{json .Config.ExposedPorts}}", kit.Image)); ports != `{"7070/tcp":{}}` {
-		t.Errorf("the image exposes %s", ports)
+		t.Errorf("the image exposes %s, want only 7070/tcp", ports)
 	}
 	net := fmt.Sprintf("stintimage%d", os.Getpid())
 	d.Run(t, "docker", "network", "create", net)
@@ -42,7 +41,7 @@ func TestImageWithoutArguments(t *testing.T) {
 			d.Run(t, "docker", "rm", "-f", net+name)
 		})
 	}
-	// ask runs stint in one more container, and returns what it says of a port of a node.
+	// probe runs stint in another container, and returns its output for a port of a node.
 	ask := func(addr string) string {
 		out, _ := exec.CommandContext(d.Ctx, "docker", "run", "--rm", "--network", net, kit.Image, "check", "--addr", addr, "account:42", "2/1h").CombinedOutput()
 		return string(out)
@@ -58,7 +57,7 @@ func TestImageWithoutArguments(t *testing.T) {
 	until("alone:7070", "allowed")
 	for _, port := range []string{"7071", "7072", "7073"} {
 		if out := ask("alone:" + port); !strings.Contains(out, "refused") {
-			t.Errorf("port %s of a node that is alone: %s", port, out)
+			t.Errorf("port %s of a single node: %s; want the connection refused", port, out)
 		}
 	}
 	start("a", "-e", "STINT_JOIN=a,b")
@@ -95,12 +94,10 @@ func TestImageHasLicences(t *testing.T) {
 	}
 }
 
-// authoritiesAlone names a variable that TestAuthorities sets when it runs once more: whether the
-// system's authorities are the only ones.
+// systemCAsOnlyEnv names the variable that TestRootCAs sets when it reruns itself. It says whether only the system's CAs should be trusted.
 const authoritiesAlone = "STINT_TEST_AUTHORITIES"
 
-// Where the system has no authorities, as in the image, the program trusts public ones. Where it
-// has some, it trusts no others.
+// On a system without CAs, such as the image, the program trusts the public ones. Otherwise it trusts only the system's.
 func TestAuthorities(t *testing.T) {
 	if want := os.Getenv(authoritiesAlone); want != "" {
 		pool, err := x509.SystemCertPool()
@@ -112,7 +109,7 @@ func TestAuthorities(t *testing.T) {
 			own.AppendCertsFromPEM(pem)
 		}
 		if got := pool.Equal(own); fmt.Sprint(got) != want {
-			t.Errorf("the system's authorities alone: %v, want %s", got, want)
+			t.Errorf("only the system's CAs are trusted: %v, want %s", got, want)
 		}
 		return
 	}
@@ -134,7 +131,7 @@ func TestAuthorities(t *testing.T) {
 		again := exec.Command(os.Args[0], "-test.run", "^TestAuthorities$")
 		again.Env = append(os.Environ(), authoritiesAlone+"="+alone, "SSL_CERT_FILE="+authorities, "SSL_CERT_DIR="+t.TempDir())
 		if out, err := again.CombinedOutput(); err != nil {
-			t.Errorf("%s: %v\n%s", authorities, err, out)
+			t.Errorf("rerun with the CAs %s: %v\n%s", authorities, err, out)
 		}
 	}
 }

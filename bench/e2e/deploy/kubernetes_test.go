@@ -20,10 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The pods of docs/deploy/kubernetes.yaml, run by docker in the way that Kubernetes would: the same
-// image, arguments, variables, files and rights. They find each other by one name that has the
-// addresses of all, ready or not, as the headless Service gives it. They are restarted one after
-// the other, with new addresses, and forget nothing.
+// Docker runs the pods of docs/deploy/kubernetes.yaml as Kubernetes would: with the same image, arguments, variables, files and privileges. They find each other by a DNS name that resolves to all pods, ready or not, like the headless Service. A rolling restart with new addresses loses no counter.
 func TestPods(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -51,7 +48,7 @@ func TestPods(t *testing.T) {
 		args := []string{"run", "-d", "--name", project + "-" + name, "--hostname", name, "--network", project, "--network-alias", pod.env("STINT_JOIN"),
 			"-p", fmt.Sprint("127.0.0.1:", ports[i], ":7070"), "-p", fmt.Sprint("127.0.0.1:", ports[i]+server.AdminOffset, ":7073"),
 			"--user", "65534:65534", "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--memory", "512m",
-			// What a Service called stint leaves in pods that want its links.
+			// The service link variables that a Service called stint sets in pods.
 			"-e", "STINT_PORT=tcp://10.96.0.1:7070", "-e", "STINT_SERVICE_HOST=10.96.0.1", "-e", "STINT_SERVICE_PORT=7070", "-e", "STINT_PORT_7070_TCP_ADDR=10.96.0.1"}
 		for _, m := range pod.VolumeMounts {
 			args = append(args, "-v", filepath.Join(dir, m.Name)+":"+m.MountPath+":ro")
@@ -62,9 +59,9 @@ func TestPods(t *testing.T) {
 				args = append(args, "-e", e.Name+"="+e.Value)
 			case "metadata.name":
 				args = append(args, "-e", e.Name+"="+name)
-			case "status.podIP": // docker gives the address as the container starts, and the node finds it
+			case "status.podIP": // docker assigns the address when the container starts, and the node detects it
 			default:
-				t.Fatalf("%s: nobody has a %s here", e.Name, e.ValueFrom.FieldRef.FieldPath)
+				t.Fatalf("%s: the test cannot provide the field %s", e.Name, e.ValueFrom.FieldRef.FieldPath)
 			}
 		}
 		d.Run(t, "docker", append(append(args, kit.Image), pod.Args...)...)
@@ -107,7 +104,7 @@ func TestPods(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Decisions[0].Allowed {
-			t.Errorf("%s allows a sixth hit after all were restarted", c)
+			t.Errorf("%s allows a sixth hit after the rolling restart, want a denial", c)
 		}
 	}
 }
@@ -133,7 +130,7 @@ func writePodTokens(t *testing.T, path string) map[string]string {
 	return tokens
 }
 
-// A podSpec is what of the StatefulSet's container makes a difference here.
+// A podSpec has the fields of the StatefulSet's container that the test uses.
 type podSpec struct {
 	Args []string
 	Env  []struct {
@@ -170,7 +167,7 @@ func podOf(t *testing.T, manifest string) podSpec {
 		case err == io.EOF:
 			t.Fatal("there is no StatefulSet")
 		case err != nil:
-			// The other documents have other types in the same places.
+			// The other documents have different types for the same fields.
 			var mismatch *yaml.TypeError
 			if !errors.As(err, &mismatch) {
 				t.Fatal(err)

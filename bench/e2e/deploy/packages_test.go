@@ -14,9 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The packages have the program, the unit, the licences, a manual page for each command, and
-// completions that shells can read. An upgrade keeps the settings.
-func TestPackages(t *testing.T) { // not beside others, because it compiles
+// The packages contain the program, the unit, the licences, a man page for each command, and shell completions. An upgrade keeps the settings.
+func TestPackages(t *testing.T) { // not parallel, because it compiles
 	root := manual.Root(t)
 	for arch, machine := range map[string]string{"amd64": "x86_64", "arm64": "aarch64"} {
 		out := t.TempDir()
@@ -25,7 +24,7 @@ func TestPackages(t *testing.T) { // not beside others, because it compiles
 		if text, err := build.CombinedOutput(); strings.Contains(string(text), "dial tcp") || strings.Contains(string(text), "module lookup disabled") {
 			prereq.Missing(t, "the tool that makes packages cannot be had: %s", text)
 		} else if err != nil {
-			t.Fatalf("%v: %s", err, text)
+			t.Fatalf("build the packages: %v: %s", err, text)
 		}
 		base := filepath.Join(out, "stint-linux-"+arch)
 
@@ -33,7 +32,7 @@ func TestPackages(t *testing.T) { // not beside others, because it compiles
 		for shell, does := range map[string]string{"bash": "-F __start_stint stint", "zsh": "compdef _stint", "fish": "complete -c stint"} {
 			completions := base + "/completions/stint." + shell
 			if text, err := os.ReadFile(completions); err != nil || !strings.Contains(string(text), does) {
-				t.Errorf("%s: %v", completions, err)
+				t.Errorf("read %s: error %v, want a file with %q", completions, err, does)
 			}
 			if _, err := exec.LookPath(shell); err == nil {
 				kit.Output(t, shell, "-n", completions)
@@ -59,7 +58,7 @@ func TestPackages(t *testing.T) { // not beside others, because it compiles
 	}
 }
 
-// holds reports each text that no line of a list ends with.
+// checkListed reports each text that no line of the list ends with.
 func holds(t *testing.T, list string, ends ...string) {
 	t.Helper()
 	for _, end := range ends {

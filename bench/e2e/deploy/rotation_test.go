@@ -34,7 +34,7 @@ func credentialsOf(t *testing.T, unit, etc string) (dir string) {
 	return dir
 }
 
-// The manual's steps replace the secret of hosts that run the unit, and no counter is lost.
+// The manual's steps rotate the secret of hosts that run the unit, and no counter is lost.
 func TestUnitRotatesTheSecret(t *testing.T) {
 	t.Parallel()
 	unit := deployFile(t, "stint.service")

@@ -19,24 +19,22 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// systemd has nothing to say about the unit of docs/deploy.
+// systemd-analyze finds no problem in the unit of docs/deploy.
 func TestSystemdUnit(t *testing.T) {
 	t.Parallel()
 	analyze := prereq.Program(t, "systemd-analyze")
-	// It wants the binary to be there.
+	// verify needs the binary to exist.
 	unit := kit.TempFile(t, "stint.service", strings.Replace(deployFile(t, "stint.service"), "ExecStart=stint ", "ExecStart="+kit.Binary+" ", 1))
 	if out, err := exec.Command(analyze, "verify", unit).CombinedOutput(); err != nil || len(out) > 0 {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("systemd-analyze verify: %v: %s; want no output", err, out)
 	}
-	// systemd counts the rights of a unit from 0, none, to 100. What is left of them is the
-	// network, and Go's system calls.
+	// systemd scores a unit's exposure from 0 to 100. What remains here is the network and the system calls of Go.
 	if out, err := exec.Command(analyze, "security", "--offline=true", "--threshold=17", "--no-pager", unit).CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("systemd-analyze security: %v: %s; want an exposure of at most 17", err, out)
 	}
 }
 
-// A node that could not start comes back as soon as it can, and reload needs no program that a
-// minimal system lacks.
+// A node that fails to start is restarted indefinitely, and reload needs no program that a minimal system lacks.
 func TestUnitNeedsNobody(t *testing.T) {
 	unit := deployFile(t, "stint.service")
 	for _, line := range []string{"Restart=always", "StartLimitIntervalSec=0", "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'"} {
@@ -46,8 +44,7 @@ func TestUnitNeedsNobody(t *testing.T) {
 	}
 }
 
-// Three hosts run the unit's command with the settings and the policy that lie beside it, and are a
-// cluster.
+// Three hosts run the unit's command with the settings and the policy of docs/deploy, and form a cluster.
 func TestUnitCommand(t *testing.T) {
 	t.Parallel()
 	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(deployFile(t, "stint.service"))[1]
@@ -73,7 +70,7 @@ func TestUnitCommand(t *testing.T) {
 		host := fmt.Sprint("127.0.0.", i+1)
 		state := t.TempDir()
 		args := strings.Fields(strings.NewReplacer("/etc/stint", etc, "${CREDENTIALS_DIRECTORY}", credentialsOf(t, deployFile(t, "stint.service"), etc), "${STATE_DIRECTORY}", state).Replace(command))
-		// What tells the hosts from each other.
+		// The settings that differ between the hosts.
 		env := []string{"STINT_NAME=host" + strconv.Itoa(i), "STINT_BIND=" + host, "STINT_ADMIN_BIND=" + host, "STINT_PORT=" + strconv.Itoa(base)}
 		p, err := g.Start(proc.Spec{Name: "host" + strconv.Itoa(i), Path: kit.Binary, Args: args[1:], Env: env})
 		if err != nil {
@@ -91,10 +88,10 @@ func TestUnitCommand(t *testing.T) {
 	}
 	oneLimit(t, checks)
 	if out, code := kit.Stint(t, "check", "--addr", strings.TrimPrefix(checks[0], login), "account:42", "5/1h"); code != kit.ExitUnavailable || !strings.Contains(out, "a token is required") {
-		t.Errorf("without a token: status %d, %s", code, out)
+		t.Errorf("check without a token: exit %d: %s; want a token to be required", code, out)
 	}
 
-	// A minimal system has a shell, and no program called kill.
+	// A minimal system has a shell, but no kill binary.
 	reload := regexp.MustCompile(`(?m)^ExecReload=/bin/sh -c '(.*)'$`).FindStringSubmatch(deployFile(t, "stint.service"))[1]
 	sh := exec.Command("/bin/sh", "-c", reload)
 	sh.Env = []string{"PATH=/nowhere", fmt.Sprint("MAINPID=", last.PID())}
@@ -115,7 +112,7 @@ func deployFile(t *testing.T, name string) string {
 	return string(b)
 }
 
-// oneLimit spends 5/1h at several nodes in turn: five checks are allowed in all.
+// checkSharedLimit checks 5/1h at several nodes in turn, and expects five checks to be allowed in total.
 func oneLimit(t *testing.T, checks []string) {
 	t.Helper()
 	allowed := 0

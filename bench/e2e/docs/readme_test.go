@@ -20,8 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The README's first screen: its command puts its policy in front of an API, whose clients get its
-// headers. The node gives its answer to its request.
+// The README's first command puts its policy in front of an API, whose clients get the headers shown. The node responds to the README's request as shown.
 func TestReadmeFirstScreen(t *testing.T) {
 	t.Parallel()
 	readme := manual.Page(t, "README.md")
@@ -69,7 +68,7 @@ func TestReadmeFirstScreen(t *testing.T) {
 	answer.Body.Close()
 	for _, line := range strings.Split(headers, "\n") {
 		if name, value, _ := strings.Cut(line, ": "); answer.StatusCode != 200 || answer.Header.Get(name) != value {
-			t.Errorf("%v: want %s", answer, line)
+			t.Errorf("the response is %v, want %s", answer, line)
 		}
 	}
 	ask := func() string {
@@ -86,24 +85,23 @@ func TestReadmeFirstScreen(t *testing.T) {
 		return strings.TrimSpace(string(body))
 	}
 	if got := ask(); got != want {
-		t.Errorf("the node answers\n%s\nthe README says\n%s", got, want)
+		t.Errorf("the node responds\n%s\nthe README says\n%s", got, want)
 	}
 	for i := 2; i <= 6; i++ {
 		if got, allowed := ask(), i <= 5; strings.Contains(got, `"allowed":true`) != allowed {
-			t.Errorf("request %d: %s", i, got)
+			t.Errorf("request %d: %s, want allowed=%t", i, got, allowed)
 		}
 	}
 }
 
-// The nodes of docs/operating.md: a key is spent, each node is stopped and its command is run
-// again, and the key is still denied at all.
+// The test starts the nodes of docs/operating.md and exhausts a key. After each node's restart with the same command, all nodes still deny the key.
 func TestManualStartsACluster(t *testing.T) {
 	t.Parallel()
 	commands := regexp.MustCompile(`(?m)^stint (serve --name .*)$`).FindAllStringSubmatch(manual.Page(t, "docs/operating.md"), -1)
 	if len(commands) != 3 {
 		t.Fatalf("the page starts %d named nodes, want 3", len(commands))
 	}
-	// The same commands on ports that are free.
+	// Run the same commands on free ports.
 	ports, err := proc.FreePorts(len(commands))
 	if err != nil {
 		t.Fatal(err)
@@ -137,13 +135,13 @@ func TestManualStartsACluster(t *testing.T) {
 		t.Helper()
 		out, code := kit.Stint(t, "check", "--addr", kit.Loopback(ports[i]), "account:42", "5/1h")
 		if code != kit.ExitOK && code != kit.ExitDenied {
-			t.Fatal(out)
+			t.Fatalf("stint check exited with %d, want a decision: %s", code, out)
 		}
 		return code
 	}
 	for i := range 5 {
 		if check(i%len(nodes)) != kit.ExitOK {
-			t.Fatalf("check %d of 5/1h is denied", i+1)
+			t.Fatalf("check %d of 5/1h is denied, want it allowed", i+1)
 		}
 	}
 	for i := range nodes {
@@ -154,13 +152,13 @@ func TestManualStartsACluster(t *testing.T) {
 		ready()
 		for j := range nodes {
 			if check(j) != kit.ExitDenied {
-				t.Errorf("after n%d was restarted, n%d allows a sixth check", i, j)
+				t.Errorf("after n%d was restarted, n%d allows a sixth check, want a denial", i, j)
 			}
 		}
 	}
 }
 
-// The node inside a program of docs/clients/README.md compiles, and prints what the page says.
+// The program in docs/clients/README.md that embeds a node compiles, and prints what the page says.
 func TestManualEmbedsANode(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/clients/README.md", "Embedding a node")
@@ -177,14 +175,14 @@ func TestManualEmbedsANode(t *testing.T) {
 	run.Dir = manual.Root(t) // the program is part of this module, whatever its directory is
 	out, err := run.Output()
 	if err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("run the program: %v: %s", err, out)
 	}
 	if got, want := "`"+strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", "`, `")+"`", prints[1]; got != want {
 		t.Errorf("it prints %s; the page says %s", got, want)
 	}
 }
 
-// A node that nobody told of the others says so, once another has joined it.
+// A node started without --join logs a hint once another node has joined it.
 func TestHintToJoin(t *testing.T) {
 	t.Parallel()
 	ports, err := proc.FreePorts(2)

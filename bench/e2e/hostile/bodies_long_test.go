@@ -52,6 +52,6 @@ func TestRefusedCallersBodiesInSmallMemory(t *testing.T) {
 		}
 	}
 	if running := d.Run(t, "docker", "inspect", "-f", "{{.State.Running}}", container); strings.TrimSpace(running) != "true" {
-		t.Error("the node has died")
+		t.Error("the container has stopped, want it running")
 	}
 }

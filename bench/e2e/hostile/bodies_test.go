@@ -14,8 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// nginx sends each request on a new connection unless it is told otherwise. The backend connections
-// of such clients must not use up the files.
+// By default nginx sends each request on a new connection. The backend connections of such clients must not exhaust the file descriptors.
 func TestShortConnectionsLeaveFiles(t *testing.T) {
 	port := kit.FreePorts(t, 2)
 	n := &proc.Node{Name: "x", Host: "127.0.0.1", Port: port[0]}

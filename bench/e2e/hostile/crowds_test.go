@@ -15,23 +15,22 @@ import (
 	"time"
 )
 
-// The ways in which a stranger holds a connection, on each port. None of them sends a bad byte.
+// How an untrusted client can hold a connection open, for each port. All bytes sent are valid.
 
-// A way holds one connection until the node ends it, or ctx is done.
+// A holdMethod holds one connection until the node closes it or ctx is done.
 type way struct {
 	name string
 	hold func(ctx context.Context, addr string)
-	part int // one in so many strangers comes this way, because it holds many requests at once; 0: all
+	part int // only one in so many clients uses this method, because it holds many requests; 0 means all
 }
 
-// A line connects a stranger. All lines together carry 1 Gbit/s, so that the crowd leaves
-// processors to the node and to those who ask for its health.
+// A throttledConn is a client's connection. All of them share 1 Gbit/s, so that the flood leaves CPU for the node and its health checks.
 type line struct {
 	net.Conn
 	ctx context.Context
 }
 
-// traffic is when the lines have carried all that was sent.
+// traffic has the time at which the shared link will have carried everything sent.
 var traffic struct {
 	sync.Mutex
 	free time.Time
@@ -65,10 +64,9 @@ func (l line) Write(b []byte) (sent int, err error) {
 	return sent, nil
 }
 
-// speaks sends bytes, and then waits for the end. Without reads it sends them again and again, and
-// reads nothing.
+// sendRaw sends bytes, and then waits until the connection closes. If reads is false, it sends them repeatedly and reads nothing.
 func speaks(name, text string, reads bool) way {
-	sent := []byte(text) // once, and not for each stranger: a crowd of large bodies would stop the machine
+	sent := []byte(text) // shared by all clients, because a copy of a large body for each would exhaust the machine
 	return way{name: name, hold: func(ctx context.Context, addr string) {
 		c, err := dialLine(ctx, "tcp", addr)
 		if err != nil {
@@ -90,8 +88,7 @@ func speaks(name, text string, reads bool) way {
 	}}
 }
 
-// streams sends many requests over one connection of HTTP/2. Those with POST have a body that never
-// ends.
+// sendStreams sends many requests over one HTTP/2 connection. The body of a POST never ends.
 func streams(method, path string, head []byte, headers ...string) way {
 	return way{name: "streams", part: 50, hold: func(ctx context.Context, addr string) {
 		t := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1, DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return dialLine(ctx, "tcp", addr) }}
@@ -130,12 +127,12 @@ func streams(method, path string, head []byte, headers ...string) way {
 // unfinished is most of a large body.
 var unfinished = bytes.Repeat([]byte(" "), 1<<20-1000)
 
-// never is the rest of a body that does not come.
+// A stalledBody is the rest of a body that never arrives.
 type never struct{ context.Context }
 
 func (n never) Read([]byte) (int, error) { <-n.Done(); return 0, io.ErrUnexpectedEOF }
 
-// manyPeeks is a request with a long answer.
+// manyPeeks returns a request with a long response.
 func manyPeeks() string {
 	checks := strings.TrimSuffix(strings.Repeat(`{"key":"peek","limits":["5/1h"],"hits":0},`, 380), ",")
 	return string(postBytes("/v1/check", []byte(`{"checks":[`+checks+`]}`)))
@@ -145,11 +142,11 @@ func unfinishedPost(path string, length, sent int) string {
 	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", path, length, unfinished[:sent])
 }
 
-// ways returns the ways for each port of a node, by what its metrics call the port.
+// holdMethods returns the methods for each port of a node, by the port's name in the metrics.
 func ways() map[string][]way {
 	idle := speaks("idle", "", true)
 	const length = "\x00\x0f\xff\xfb"
-	gossip := "\xf4\x05stint\x0a" + length // an encrypted stream that says how long it is
+	gossip := "\xf4\x05stint\x0a" + length // the header of an encrypted stream, with its length
 	return map[string][]way{
 		"checks": {idle, speaks("half a head", "POST /v1/check HTTP/1.1\r\nHost: x\r\n", true), speaks("half a short body", unfinishedPost("/v1/check", 16<<10, 15<<10), true),
 			speaks("half a long body", unfinishedPost("/v1/check", 1<<20, len(unfinished)), true), speaks("reads nothing", manyPeeks(), false)},

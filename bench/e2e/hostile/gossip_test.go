@@ -18,9 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Hostile gossip, over UDP and TCP: what memberlist reads before it knows who sent it, and what it
-// would read without a secret. The addresses in it are loopback's, as a node may be made to answer
-// them.
+// Hostile gossip over UDP and TCP: what memberlist parses before it authenticates the sender, and what it would parse without a secret. All addresses in it are on loopback, because a node may reply to them.
 
 // Types of memberlist's messages.
 const (
@@ -45,8 +43,7 @@ type gossipWeapon struct {
 	*arena
 	bomb []byte // 30 MiB of zeros, compressed
 
-	// heavy is held for what makes a node without a secret take hundreds of MiB: memberlist's caps
-	// are that high, and the machine is shared.
+	// heavy serializes the input that makes a node without a secret allocate hundreds of MiB. memberlist's caps are that high, and the machine is shared.
 	heavy sync.Mutex
 }
 
@@ -72,8 +69,7 @@ func message(kind byte, v any) []byte {
 
 type fields = map[string]any
 
-// packet is one of memberlist's messages, or what looks like it. None of them is a membership that
-// a node would take.
+// packet returns a memberlist message, valid or not. None describes a member that a node would accept.
 func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	short := random(r, r.IntN(24))
 	name := pick(r, "mallory", "", strings.Repeat("n", 300), string(short))
@@ -85,8 +81,7 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	case 2:
 		return "ping", message(gossipPing, fields{"SeqNo": r.Uint32(), "Node": name})
 	case 3:
-		// The target is asked on behalf of the sender; addresses of other lengths than 4 and 16 are
-		// what lies here.
+		// The node pings the target on behalf of the sender. The invalid part is an address whose length is neither 4 nor 16.
 		return "indirect ping", message(gossipIndirect, fields{"SeqNo": r.Uint32(), "Target": pick(r, []byte{127, 0, 0, 1}, nil, []byte{127}, make([]byte, 17)), "Port": 9, "Node": name, "Nack": r.IntN(2) == 0})
 	case 4:
 		return "answers nobody asked for", message(pick[byte](r, gossipAck, gossipNack), fields{"SeqNo": r.Uint32(), "Payload": short})
@@ -114,7 +109,7 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 		}
 		return "compound with lying lengths", append(c, random(r, r.IntN(500))...)
 	case 10:
-		// One in the other, as deep as a packet holds.
+		// Nested as deeply as fits in a packet.
 		c := []byte{gossipPing}
 		for len(c) < 60_000 {
 			n := len(c)
@@ -137,7 +132,7 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	}
 }
 
-// dress puts a packet into the label and the look of encryption, or of neither.
+// wrapPacket adds the label and a fake encryption envelope to a packet, or neither.
 func dress(r *rand.Rand, b []byte) []byte {
 	switch r.IntN(8) {
 	case 0:
@@ -149,7 +144,7 @@ func dress(r *rand.Rand, b []byte) []byte {
 	case 3:
 		return append([]byte("\xf4\x05stint\xf4\x05stint"), b...)
 	case 4:
-		// Encryption's version, a nonce, and what should be a tag.
+		// The encryption version, a nonce and an invalid tag.
 		return append([]byte("\xf4\x05stint"), append([]byte{pick[byte](r, 0, 1, 2, 255)}, random(r, r.IntN(64))...)...)
 	default:
 		return append([]byte("\xf4\x05stint"), b...)
@@ -183,12 +178,12 @@ func (w *gossipWeapon) udp(at *proc.Node, what string, b []byte) {
 		return
 	}
 	defer c.Close()
-	// A packet is gone when it is sent. Faster than it can be read the kernel would drop most of them.
+	// UDP has no backpressure. The kernel would drop most packets if they were sent faster than they are read.
 	c.Write(b[:min(len(b), 65_000)])
 	time.Sleep(time.Millisecond)
 }
 
-// stream is what comes over TCP.
+// stream returns a payload for TCP.
 func (w *gossipWeapon) stream(r *rand.Rand) shot {
 	label := []byte("\xf4\x05stint")
 	s := shot{hold: r.IntN(3) == 0}
@@ -201,7 +196,7 @@ func (w *gossipWeapon) stream(r *rand.Rand) shot {
 		s.what = "stream: encrypted, with a length that lies"
 		s.pieces = [][]byte{label, bin.BigEndian.AppendUint32([]byte{gossipEncrypt}, n), random(r, r.IntN(2000))}
 	case 2:
-		// What memberlist takes in before it can tell that it is from a stranger.
+		// What memberlist buffers before it can authenticate the sender.
 		n := pick(r, 1<<20, 20<<20)
 		s.what, s.hold = "stream: encrypted, and as long as it says", false
 		s.pieces = [][]byte{label, bin.BigEndian.AppendUint32([]byte{gossipEncrypt}, uint32(n)), bytes.Repeat(random(r, 1<<10), n>>10)}

@@ -21,16 +21,12 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Truncated, oversized, lying and random bytes on every port of real nodes. Each port of both nodes
-// of a cluster is attacked for STINT_HOSTILE (3s; `make hostile`: 1m). The attacks are made from a
-// seed: STINT_SEED replays them. The generators are in http_test.go, peer_test.go and
-// gossip_test.go, what must hold meanwhile in watch_test.go.
+// Truncated, oversized, inconsistent and random bytes are sent to every port of real nodes. Each port of both nodes of a cluster is attacked for STINT_HOSTILE (3s; 1m in `make hostile`). The input is generated from a seed, and STINT_SEED replays it. The generators are in http_test.go, peer_test.go and gossip_test.go, and the invariants are in invariants_test.go.
 
 const (
-	// hostileConns are the connections per node that attack at once, hostileSlow those that trickle
-	// beside them.
+	// hostileConns is the number of concurrent attacking connections per node, and hostileSlow the number of slow ones beside them.
 	hostileConns, hostileSlow = 6, 6
-	// hostileSecret is the cluster's secret, as the test must make frames with a good MAC, too.
+	// hostileSecret is the cluster's secret. The test needs it to make frames with a valid MAC.
 	hostileSecret = "a secret for hostile_test.go, and nothing else"
 )
 
@@ -48,26 +44,25 @@ denied:
   body: no
 `
 
-// A shot is one connection's worth of hostile bytes.
+// A payload is the hostile bytes for one connection.
 type shot struct {
 	what   string // the kind, for reports
 	pieces [][]byte
-	// bad: certainly no request that may be answered by 2xx, so its key may be a sentinel.
+	// bad marks a request that must never get a 2xx response, so its key may be a sentinel.
 	bad bool
-	// want is the status that an answer must have; 0: any.
+	// want is the required status of the response, or 0 for any.
 	want int
-	// hold: the writing side stays open, so the server must wait for more; the test hangs up a
-	// moment later.
+	// hold keeps the writing side open, so that the server must wait for more. The test disconnects shortly afterwards.
 	hold bool
 }
 
 func one(what string, b []byte) shot { return shot{what: what, pieces: [][]byte{b}} }
 
-// An arena is a cluster under attack.
+// A harness is a cluster under attack.
 type arena struct {
 	t         *testing.T
 	c         *proc.Cluster
-	secret    string // "" is none
+	secret    string // "" for none
 	seed      uint64
 	duration  time.Duration
 	start     map[string]usage // by node, before the first attack
@@ -77,7 +72,7 @@ type arena struct {
 	bound     int64 // how much a node's memory may grow
 
 	failures atomic.Int32
-	mu       sync.Mutex // protects following
+	mu       sync.Mutex // protects the following fields
 	tally    map[string]int
 }
 
@@ -113,13 +108,12 @@ func (a *arena) fail(format string, args ...any) {
 	}
 }
 
-// A weapon makes shots at a node's port.
+// A generator sends payloads to one port of a node.
 type weapon interface {
-	fire(r *rand.Rand, at *proc.Node) // one shot, judged
+	fire(r *rand.Rand, at *proc.Node) // sends one payload and verifies the response
 }
 
-// attack fires at a port of all nodes until the time is over. Every goroutine has its own stream of
-// the seed.
+// attack sends payloads to a port of all nodes until the time is up. Each goroutine has its own random stream of the seed.
 func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at *proc.Node, n int)) {
 	a.t.Logf("%s: %v from seed %d", port, a.duration, a.seed)
 	ctx, cancel := context.WithTimeout(context.Background(), a.duration)
@@ -131,7 +125,7 @@ func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at 
 		for k := range hostileConns {
 			r := rand.New(rand.NewPCG(a.seed, uint64(len(port)*10000+i*100+k)))
 			wg.Go(func() {
-				// However slow the machine, so many that every kind is among them.
+				// Send enough to cover every kind, however slow the machine is.
 				for i := 0; (i < 60 || ctx.Err() == nil) && a.failures.Load() < 20 && n.Running(); i++ {
 					w.fire(r, n)
 				}
@@ -154,7 +148,7 @@ func (a *arena) count(port, what string, n int) {
 	a.mu.Unlock()
 }
 
-// report says what was sent and how it was answered, for people.
+// report logs the payloads and their responses.
 func (a *arena) report() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,8 +160,7 @@ func (a *arena) report() {
 	a.t.Log("\n" + strings.Join(lines, "\n"))
 }
 
-// need fails if one of the kinds of shots was never sent, or never answered as it must be at least
-// once.
+// requireKinds fails unless each of these kinds of payload was sent and got its expected response at least once.
 func (a *arena) need(port string, whats ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -199,9 +192,7 @@ func TestHostileBytes(t *testing.T) {
 		a.crowd("gossip", (*proc.Node).Gossip, 64)
 		a.end()
 	})
-	// Without a secret who reaches the peers and gossip ports is a member if it says so, and may do
-	// what a member may. Bytes that are not what a member sends must not end the node all the same.
-	// The other two ports are the same with and without.
+	// Without a secret, any client of the peer and gossip ports can act as a member. Malformed input must still not crash the node. The other two ports do not depend on the secret.
 	t.Run("open", func(t *testing.T) {
 		t.Parallel()
 		a := newArena(t, "")
@@ -212,7 +203,7 @@ func TestHostileBytes(t *testing.T) {
 	})
 }
 
-// members returns the start IDs of the members, as anybody who reaches the admin port can.
+// members returns the start IDs of the members, which any client of the admin port can read.
 func (a *arena) members() map[string]uint64 {
 	resp, err := http.Get("http://" + a.c.Nodes[0].Admin() + "/v1/members")
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Hostile HTTP: what is sent to the checks and admin ports.
+// Hostile HTTP for the check and admin ports.
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// postBytes is a request with a body whose length is told right.
+// postBytes returns a request with a body and a correct Content-Length.
 func postBytes(path string, body []byte, headers ...string) []byte {
 	return append(headBytes("POST", path, append(headers, "Content-Length: "+itoa(len(body)))...), body...)
 }
@@ -32,7 +32,7 @@ func headBytes(method, path string, headers ...string) []byte {
 	return []byte(h + "\r\n")
 }
 
-// Good requests, to be spoilt.
+// Valid requests, as input for mutate.
 func goodJSON(key string) []byte {
 	return fmt.Appendf(nil, `{"checks":[{"key":%q,"limits":["1000/1h"],"hits":1}],"timeout_ms":1000}`, key)
 }
@@ -54,7 +54,7 @@ func random(r *rand.Rand, n int) []byte {
 	return b[:n]
 }
 
-// mutate spoils a few bytes: flips, inserts, deletes, doubles, and swaps in bytes that mean something.
+// mutate corrupts a few bytes: it flips, inserts, deletes and duplicates them, or substitutes special ones.
 func mutate(r *rand.Rand, b []byte) []byte {
 	b = bytes.Clone(b)
 	const meaning = "{}[]\",:\\\x00\xff\r\n \xc1\xdd\xdf\xdb\xc6\x91\x81-0e"
@@ -84,7 +84,7 @@ func mutate(r *rand.Rand, b []byte) []byte {
 
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
-// checksWeapon attacks /v1/check and /v1/auth.
+// checksGenerator attacks /v1/check and /v1/auth.
 type checksWeapon struct{ *arena }
 
 func (w checksWeapon) fire(r *rand.Rand, at *proc.Node) {
@@ -104,11 +104,10 @@ func (w checksWeapon) fire(r *rand.Rand, at *proc.Node) {
 
 func (a *arena) sentinel(r *rand.Rand) string { return pick(r, a.sentinels...) }
 
-// fodder is a key that nobody looks at.
+// throwawayKey returns a key whose counter the test ignores.
 func fodder(r *rand.Rand) string { return "fodder:" + itoa(r.IntN(5000)) }
 
-// badBody is well-formed HTTP with a body that is wrong in one way. Where it is wrong for certain,
-// it asks for a sentinel's hit first.
+// badBody returns well-formed HTTP with one defect in its body. A body that is certainly invalid starts with a check of a sentinel.
 func (w checksWeapon) badBody(r *rand.Rand) shot {
 	key := w.sentinel(r)
 	certain := func(what string, body []byte) shot {
@@ -124,7 +123,7 @@ func (w checksWeapon) badBody(r *rand.Rand) shot {
 	case 1:
 		return certain("bytes after the body", append(good(key), pick(r, "x", "{}", "\x00", "\xc0")...))
 	case 2:
-		// A map with checks, whose lengths ask for up to 34 GiB.
+		// A map with checks, whose declared lengths need up to 34 GiB.
 		most := pick[uint32](r, 1<<32-1, 1<<31, 1<<31-1, 1<<24, 1001, 1<<16)
 		long := func(tag byte) []byte { return bin.BigEndian.AppendUint32([]byte{tag}, most) }
 		checks := append([]byte{0x81, 0xa6}, "checks"...)
@@ -173,7 +172,7 @@ func manyAttributes(n int) string {
 	return b.String()[1:]
 }
 
-// badHTTP is no request that may be answered by 2xx, whoever reads it.
+// badHTTP returns a request to which no HTTP server may respond with 2xx.
 func badHTTP(r *rand.Rand, path, key string) shot {
 	body := goodJSON(key)
 	s := shot{bad: true}
@@ -230,7 +229,7 @@ func badHTTP(r *rand.Rand, path, key string) shot {
 	return s
 }
 
-// strangeHTTP is what servers read differently, so it may be answered either way.
+// ambiguousHTTP returns a request that servers parse differently, so any response is acceptable.
 func strangeHTTP(r *rand.Rand, path, body string) shot {
 	cl := "Content-Length: " + itoa(len(body))
 	inner := string(postBytes(path, []byte(body)))
@@ -260,7 +259,7 @@ func strangeHTTP(r *rand.Rand, path, body string) shot {
 	}
 }
 
-// badAuth asks /v1/auth about requests that no proxy should let through.
+// badAuth returns requests to /v1/auth that no proxy should send.
 func badAuth(r *rand.Rand) shot {
 	uri := pick(r, "//verify/", "/verify%00", "/%2e%2e/verify", "/verify/../../activate", "http://evil/verify", "*", "/verify?"+strings.Repeat("a=%ff&", 1500), "/"+strings.Repeat("a/", 6000),
 		"\\verify", "/verify;x", "/verify#", "/%", "/%zz", "/verify\x01", "verify", "?", "/\xff\xfe", "/verify%2f", "///////", "/Verify", string(random(r, r.IntN(40))))
@@ -281,8 +280,7 @@ func badAuth(r *rand.Rand) shot {
 	return one("forward-auth with hostile words", append(headBytes(pick(r, "GET", "POST", "OPTIONS", "DELETE"), "/v1/auth"+q, lines...), body...))
 }
 
-// tooLarge asks for 413 where nothing can be lost on the way: the head alone says that the body is
-// too large.
+// tooLarge expects a 413 for headers that declare too large a body. It sends no body, so a connection reset cannot lose the response.
 func (a *arena) tooLarge() {
 	for _, n := range a.c.Nodes {
 		for size, want := range map[int]int{1<<20 + 1: 413, 1 << 30: 413} {
@@ -297,7 +295,7 @@ func (a *arena) tooLarge() {
 	}
 }
 
-// adminWeapon attacks the admin port, which reads no bodies, but has queries.
+// adminGenerator attacks the query parameters of the admin port.
 type adminWeapon struct{ *arena }
 
 func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
@@ -306,7 +304,7 @@ func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
 	switch r.IntN(4) {
 	case 0:
 		s = badHTTP(r, "/v1/check", w.sentinel(r))
-		s.bad, s.want = false, 0 // net/http's own opinions
+		s.bad, s.want = false, 0 // net/http has its own rules
 	case 1:
 		s = strangeHTTP(r, path, `{"checks":[]}`)
 	case 2:
@@ -318,8 +316,7 @@ func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
 			pick(r, "X: y", "Accept-Encoding: gzip, deflate, br, zstd, *;q=0", "Accept: "+strings.Repeat("application/openmetrics-text;q=0.1,", 200), "Upgrade: h2c"), "Connection: close"))
 	}
 	replies := w.send("admin", at.Admin(), s)
-	// /metrics serves four at a time and says 503 to the fifth; requests in a protocol of another
-	// version are 505.
+	// /metrics serves four requests at a time and responds 503 to the fifth. An unsupported protocol version gets 505.
 	kept := replies[:0]
 	for _, p := range replies {
 		if p.status != 503 && p.status != 505 && p.status != 501 {

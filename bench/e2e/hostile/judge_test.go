@@ -11,14 +11,13 @@ import (
 	"time"
 )
 
-// A judge asks nodes for their health. At the same moment it asks a server without Stint, and does
-// not blame a node while that one is slow, too.
+// A healthProber probes the health of nodes. It probes a plain HTTP server at the same time, and does not blame a node while that server is slow too.
 type judge struct {
 	t            *testing.T
 	control      string
-	slowest      time.Duration // of the answers of nodes
-	asked, still int           // questions, and those of them at which the machine stood still
-	lenient      bool          // slow answers are in the log alone
+	slowest      time.Duration // of the nodes' responses
+	asked, still int           // all probes, and those during which the machine stalled
+	lenient      bool          // slow responses are only logged
 }
 
 func newJudge(t *testing.T) *judge {
@@ -27,11 +26,10 @@ func newJudge(t *testing.T) *judge {
 	return &judge{t: t, control: control.Listener.Addr().String()}
 }
 
-// sendsWithin is how long a new connection to a full port may take to send its request. If the
-// machine stands still for longer, a probe finds it closed.
+// sendsWithin is how long a new connection to a full port may take to send its request. If the machine stalls for longer, a probe finds it closed.
 const sendsWithin = 250 * time.Millisecond
 
-// ask fails the test if a page does not come within a second.
+// check fails the test if a page takes longer than a second.
 func (j *judge) ask(what, page string) {
 	j.t.Helper()
 	control := make(chan time.Duration, 1)
@@ -63,7 +61,7 @@ func (j *judge) String() string {
 	return text
 }
 
-// asProbe asks a page as a probe does: on a connection of its own.
+// probe gets a page over a new connection, as a health check does.
 func asProbe(page string) (took time.Duration, err error) {
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	began := time.Now()

@@ -20,7 +20,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// This file does to a smallNode what an operator does. An error is the node's refusal.
+// This file has an operator's actions on a smallNode. An error is the node's refusal.
 
 var operatorClient = &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 
@@ -59,7 +59,7 @@ func (c *smallNode) order(method, path string, o admin.ChangeRequest) error {
 
 func address(i int) string { return fmt.Sprintf("ip=10.%d.%d.%d", i>>16, i>>8&0xff, i&0xff) }
 
-// setAll sends the orders 0 to n-1, and stops at the first refusal.
+// setAll sends the changes 0 to n-1, and stops at the first refusal.
 func (c *smallNode) setAll(path string, n int, order func(i int) admin.ChangeRequest) (accepted int, refusal error) {
 	var next, done atomic.Int64
 	var refused atomic.Pointer[error]

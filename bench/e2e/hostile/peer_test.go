@@ -27,10 +27,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Hostile frames. They are made by hand after transport/peer/internal/frame and query.go, and not
-// with its writers: what must be refused is what its writers cannot write. A good batch among them
-// shows that the others are bad for the reason that they mean to be. With a secret most carry a
-// good MAC, for behind that the decoders begin.
+// Hostile frames. They follow the formats of transport/peer/internal/frame and query.go, but do not use their encoders, which cannot write invalid frames. One valid batch shows that the others are rejected for the intended reason. With a secret, most frames have a valid MAC, because the decoders run only after that check.
 
 type peersWeapon struct {
 	*arena
@@ -112,14 +109,14 @@ func (w *peersWeapon) path(clear string) string {
 	return strings.Replace(clear, "/v1/", "/v2/", 1)
 }
 
-// batch is the head of a batch from a stranger; what it says may lie.
+// A batch is the header of a batch from an untrusted client. Its fields may be inconsistent.
 type batch struct {
 	magic, flags, lane byte
 	count              uint16
 	cluster            uint64
 	start, target, seq uint64
 	name               string
-	nameLen            int // -1: the name's own
+	nameLen            int // -1 for the actual length
 }
 
 func (w *peersWeapon) good(at *proc.Node, count int) batch {
@@ -150,7 +147,7 @@ func (w *peersWeapon) entry(key string) []byte {
 	id := hash.ID(limit.Window, limit.Scope)
 	e := make([]byte, 44+18)
 	bin.LittleEndian.PutUint16(e[0:], uint16(hash.Partition(ring.Partitions)))
-	e[2] = 1                                // want
+	e[2] = 1                                // number of limits
 	bin.LittleEndian.PutUint32(e[4:], 1)    // times
 	bin.LittleEndian.PutUint16(e[8:], 1000) // ms left
 	bin.LittleEndian.PutUint64(e[12:], 1)   // hits
@@ -160,7 +157,7 @@ func (w *peersWeapon) entry(key string) []byte {
 	return e
 }
 
-// goodBatch spends one hit by hand, sends the same bytes again, and looks that one was spent.
+// goodBatch spends one hit with a hand-built frame, replays the same bytes, and checks that only one hit was spent.
 func (w *peersWeapon) goodBatch(at *proc.Node) {
 	key := w.keyOf(at, "by-hand")
 	body := w.seal(peer.BatchPath, w.good(at, 1).bytes(w.entry(key)))
@@ -190,7 +187,7 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 	case 4:
 		s = badHTTP(r, peer.BatchPath, "x")
 		s.want = 0
-		for i, p := range s.pieces { // the same bytes are a frame as little as they are JSON
+		for i, p := range s.pieces { // these bytes are neither a frame nor JSON
 			s.pieces[i] = bytes.ReplaceAll(p, []byte("X-A"), []byte("X-B"))
 		}
 	default:
@@ -207,7 +204,7 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 	w.judge("peers", s, replies, false)
 }
 
-// status counts what an answer of 200 says.
+// status counts the status inside a 200 response.
 func (w *peersWeapon) status(s shot, body []byte) {
 	if w.secret != "" {
 		body = w.open(s, body)
@@ -228,8 +225,7 @@ func word(i byte, words ...string) string {
 	return fmt.Sprint(i)
 }
 
-// badBatch is a frame that no decoder may take: its first entry asks for a hit of a sentinel held
-// there, or not.
+// badBatch returns a frame that every decoder must reject. Its first entry spends a hit of a sentinel, which this node may or may not hold.
 func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 	good := w.entry(w.sentinel(r))
 	h := w.good(at, 1)
@@ -304,7 +300,7 @@ func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 	}
 }
 
-// refusedBatch is a good frame that is not for this node, now: it is answered, and nothing is decided.
+// refusedBatch returns a valid frame that this node must not accept now. It gets a response, but nothing is decided.
 func (w *peersWeapon) refusedBatch(r *rand.Rand, at *proc.Node) shot {
 	h := w.good(at, 1)
 	what := "for another start"
@@ -321,7 +317,7 @@ func (w *peersWeapon) refusedBatch(r *rand.Rand, at *proc.Node) shot {
 	return one(what, postBytes(w.path(peer.BatchPath), w.seal(peer.BatchPath, h.bytes(w.entry(w.sentinel(r))))))
 }
 
-// query is a question to another node.
+// query returns a query between nodes.
 func (w *peersWeapon) query(r *rand.Rand, at *proc.Node) shot {
 	pack := func(v ...any) []byte {
 		var b bytes.Buffer
@@ -339,7 +335,7 @@ func (w *peersWeapon) query(r *rand.Rand, at *proc.Node) shot {
 	}
 	name := pick(r, "mallory", "n\x00\x1b[31m", string(random(r, 64)), fmt.Sprint("m", r.Uint32()))
 	target := w.start[at.Name]
-	good := pack([]any{1, 2, name, 7, target}, []any{}) // which policies do you have?
+	good := pack([]any{1, 2, name, 7, target}, []any{}) // a query for the node's policies
 	switch r.IntN(7) {
 	case 0:
 		return signed("query of a stranger", good)

@@ -13,15 +13,14 @@ import (
 	"time"
 )
 
-// A reply is an HTTP answer as it came.
+// A reply is an HTTP response as received.
 type reply struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// send fires a shot at a TCP address and reads whatever HTTP answers come, at most ten. It reads
-// while it writes: a server that has heard enough answers and hangs up before all is sent.
+// send writes a payload to a TCP address and reads up to ten HTTP responses. It reads while it writes, because a server may respond and disconnect before everything is sent.
 func (a *arena) send(port, addr string, s shot) []reply {
 	a.count(port, "shot "+s.what, 1)
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
@@ -60,7 +59,7 @@ func (a *arena) send(port, addr string, s shot) []reply {
 		if resp.StatusCode == http.StatusContinue {
 			continue
 		}
-		body, _ := io.ReadAll(resp.Body) // of an answer to HEAD there is less than it says
+		body, _ := io.ReadAll(resp.Body) // a response to HEAD is shorter than its Content-Length
 		replies = append(replies, reply{resp.StatusCode, resp.Header, body})
 	}
 	if len(replies) == 0 {
@@ -72,7 +71,7 @@ func (a *arena) send(port, addr string, s shot) []reply {
 	return replies
 }
 
-// judge holds the answers to a shot against what every answer of the port must be.
+// verifyReplies checks the responses to a payload against the invariants of the port.
 func (a *arena) judge(port string, s shot, replies []reply, problems bool) {
 	wrong := func(r reply, what string) {
 		a.fail("%s, seed %d: %q was answered %d %q %.200q: %s\nsent (%d pieces): %.600q", port, a.seed, s.what, r.status,

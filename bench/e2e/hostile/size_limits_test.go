@@ -100,7 +100,7 @@ func ofOrder(refusal, path string, order func(n int) admin.ChangeRequest) sizeLi
 	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error { return c.order(http.MethodPut, path, order(n)) }}
 }
 
-// ofBlocks is a limit on the number of blocks. It sets only those that are not there yet.
+// ofBlocks is a limit on the number of blocks. It sets only those that do not exist yet.
 func ofBlocks(refusal string, key func(i int) string) sizeLimit {
 	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error {
 		out, _ := kit.Stint(c.t, "override", "list", "--admin", c.Admin())

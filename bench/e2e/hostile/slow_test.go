@@ -16,9 +16,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Hostile without a bad byte: too many connections, and connections that are too slow.
+// Attacks with valid bytes: too many connections, and connections that are too slow.
 
-// crowd opens more connections than a port takes, and looks how many the node has.
+// floodConnections opens more connections than a port accepts, and checks how many the node keeps.
 func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 	a.t.Helper()
 	n := a.c.Nodes[0]
@@ -35,14 +35,13 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 		}
 		conns = append(conns, c)
 	}
-	// A connection is taken a moment after it was made, and one beyond the bound closed then. Those
-	// that are taken stay until the port's time for a request is over: 2 s on the gossip port.
+	// A connection is accepted shortly after it is established, and is closed then if it exceeds the limit. Accepted ones stay open until the port's read timeout, which is 2 s on the gossip port.
 	var turned atomic.Int32
 	var wg sync.WaitGroup
 	for _, c := range conns {
 		wg.Go(func() {
 			c.SetReadDeadline(time.Now().Add(time.Second))
-			// the end, or an answer that nobody asked for
+			// EOF, or an unsolicited response.
 			if n, err := c.Read(make([]byte, 1)); n > 0 || !os.IsTimeout(err) {
 				turned.Add(1)
 			}
@@ -66,8 +65,7 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 	}
 }
 
-// trickle is one slow client: it sends a byte now and then, and must be cut off within the port's
-// time for a request.
+// trickle returns a slow client. It sends a byte now and then, and must be disconnected within the port's read timeout.
 func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.Context, *proc.Node, int) {
 	const patience = 20 * time.Second // the longest read timeout is 10 s
 	return func(ctx context.Context, n *proc.Node, k int) {
@@ -79,8 +77,7 @@ func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.
 		}
 		var first []byte
 		if port == "gossip" {
-			// An encrypted stream that says it is 20 MiB long, and brings all but the end: what
-			// memberlist would keep until it times out.
+			// An encrypted stream that declares 20 MiB and sends all but the end. memberlist would buffer it until its timeout.
 			first = append([]byte("\xf4\x05stint\x0a\x01\x40\x00\x00"), make([]byte, 19<<20)...)
 			text = strings.Repeat("x", 1000)
 		}
@@ -97,7 +94,7 @@ func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.
 				if _, err := io.WriteString(c, text[i:i+1]); err != nil {
 					break
 				}
-				// The wait for the next byte is also how to learn that the other side has hung up.
+				// The wait for the next byte also detects that the node has disconnected.
 				c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 				if _, err := c.Read(make([]byte, 4096)); err != nil && !os.IsTimeout(err) {
 					break

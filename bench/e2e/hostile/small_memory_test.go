@@ -22,7 +22,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// withstands lets strangers hold the ports in turn, and then all at once.
+// holdEachPort has untrusted clients hold the ports in turn, and then all at once.
 func (c *smallNode) withstands(ports ...string) {
 	const hold = 3 * time.Second
 	c.fill()
@@ -49,11 +49,10 @@ type smallNode struct {
 	pid        string
 }
 
-// newSmallNode starts a node in a container with so much memory. every says that it has all ports,
-// and an API behind it.
+// newSmallNode starts a node in a container with this memory limit. With every, it has all ports and an API behind it.
 func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *smallNode {
 	backend := slowAPI(t)
-	own := *d // the context of the others is too short for this test
+	own := *d // the shared context expires too soon for this test
 	var cancel context.CancelFunc
 	own.Ctx, cancel = context.WithTimeout(context.Background(), 20*time.Minute)
 	t.Cleanup(cancel)
@@ -94,12 +93,12 @@ func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *small
 	return c
 }
 
-// state says which process runs in the container, and whether it was killed.
+// state returns the container's process, and whether it was killed.
 func (c *smallNode) state() string {
 	return c.d.Run(c.t, "docker", "inspect", "-f", "{{.State.Running}} {{.State.OOMKilled}} {{.State.Pid}}", c.container)
 }
 
-// fill fills the table, and spends the limits of some keys.
+// fill fills the table, and exhausts the limits of some keys.
 func (c *smallNode) fill() {
 	c.t.Helper()
 	for i := range 500 {
@@ -133,11 +132,11 @@ func (c *smallNode) fill() {
 	all.Wait()
 	c.t.Logf("%.0f of %d lines, %s", c.metric("stint_lines"), most, c.memory())
 	if lines := c.metric("stint_lines"); lines < float64(most)*0.9 {
-		c.t.Errorf("the table is not full: %.0f of %d lines", lines, most)
+		c.t.Errorf("the table has %.0f of %d entries, want at least 90%%", lines, most)
 	}
 }
 
-// metric returns a metric.
+// metric returns the value of a metric.
 func (c *smallNode) metric(name string) float64 {
 	c.t.Helper()
 	_, page, err := proc.Page(c.t.Context(), "http://"+c.Admin()+"/metrics")
@@ -157,7 +156,7 @@ func (c *smallNode) metric(name string) float64 {
 	return 0
 }
 
-// memory says how much the process has in memory, and has had at most.
+// memory returns the current and peak resident memory of the process.
 func (c *smallNode) memory() string {
 	status, err := os.ReadFile("/proc/" + strings.Fields(c.pid)[2] + "/status")
 	if err != nil {
@@ -172,7 +171,7 @@ func (c *smallNode) memory() string {
 	return strings.Join(out, ", ")
 }
 
-// held lets more strangers hold the ports than can connect, and looks at the node meanwhile.
+// holdPorts starts more untrusted clients than the ports accept, and checks the node meanwhile.
 func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way) {
 	c.t.Helper()
 	strangers := map[string]int{}
@@ -190,7 +189,7 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 				all.Go(func() {
 					for ctx.Err() == nil {
 						w.hold(ctx, addr[port])
-						select { // a stranger that was refused comes back
+						select { // a refused client reconnects
 						case <-ctx.Done():
 						case <-time.After(time.Second):
 						}
@@ -200,7 +199,7 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 		}
 	}
 	health := newJudge(c.t)
-	health.lenient = len(ports) > 1 // then the processors are full, and the node has to stay alive and exact
+	health.lenient = len(ports) > 1 // the CPUs are then saturated, and the node only has to stay alive and exact
 	asked, refused := 0, 0
 	for ctx.Err() == nil {
 		for _, page := range []string{"/livez", "/readyz"} {
@@ -212,7 +211,7 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 		case err != nil:
 			refused++
 		case got.Decisions[0].Allowed || got.Decisions[0].Via == "unavailable":
-			c.t.Errorf("%s: a spent key: %+v", what, got.Decisions[0])
+			c.t.Errorf("%s: an exhausted key got %+v, want a denial", what, got.Decisions[0])
 		}
 		time.Sleep(20 * time.Millisecond) // as callers do
 	}
@@ -221,10 +220,10 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 	c.t.Logf("%-30s %5d strangers; %v; %d of %d checks had no answer; %s",
 		what, sum(strangers), health, refused, asked, c.memory())
 	if now := c.state(); now != c.pid {
-		c.t.Fatalf("%s: the container was %s and is %s", what, c.pid, now)
+		c.t.Fatalf("%s: the container was %s and is %s, want the same process", what, c.pid, now)
 	}
 	if _, held := ports["checks"]; refused > 0 && !held {
-		c.t.Errorf("%s: %d of %d checks had no answer, though nobody held their port", what, refused, asked)
+		c.t.Errorf("%s: %d of %d checks got no response, want none while their port is not held", what, refused, asked)
 	}
 }
 
@@ -235,7 +234,7 @@ func sum(of map[string]int) (n int) {
 	return n
 }
 
-// slowAPI is an API with an answer that does not come, and one that is long.
+// slowAPI starts an API with one route that never responds and one with a long response.
 func slowAPI(t *testing.T) (url string) {
 	waits := make(chan struct{})
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -257,7 +256,7 @@ func slowAPI(t *testing.T) (url string) {
 	return backend.URL
 }
 
-// Requests over a few connections of HTTP/2 that wait for a slow API leave files for everybody else.
+// Requests that wait for a slow API over a few HTTP/2 connections leave file descriptors for other clients.
 func TestStreamsLeaveFiles(t *testing.T) {
 	port := kit.FreePorts(t, 2)
 	n := &proc.Node{Name: "x", Host: "127.0.0.1", Port: port[0]}
@@ -280,7 +279,7 @@ func TestStreamsLeaveFiles(t *testing.T) {
 	defer all.Wait()
 	defer cancel()
 	refused := 0
-	// as probes do
+	// Use new connections, as health checks do.
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, page := range []string{n.Admin() + "/livez", n.Checks() + "/openapi.json"} {
 			if _, err := asProbe(page); err != nil {
@@ -288,7 +287,7 @@ func TestStreamsLeaveFiles(t *testing.T) {
 			}
 		}
 		if files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID())); err != nil || len(files) > 1000 {
-			t.Fatalf("the node has %d of 1024 files open (%v)", len(files), err)
+			t.Fatalf("the node has %d of 1024 files open (%v), want at most 1000", len(files), err)
 		}
 		switch _, err := asProbe(api + "/"); {
 		case err == nil:
@@ -299,6 +298,6 @@ func TestStreamsLeaveFiles(t *testing.T) {
 		}
 	}
 	if refused == 0 {
-		t.Error("1,600 requests that wait have not used up the share: the test is not what it says")
+		t.Error("no request was refused, want 1,600 waiting requests to exhaust the budget")
 	}
 }

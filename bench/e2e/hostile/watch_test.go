@@ -19,20 +19,16 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// What must hold during and after an attack: the same processes, their memory, goroutines, files
-// and logs within bounds, checks that are right, and nothing spent by what was bad.
+// The invariants during and after an attack: the same processes run, their memory, goroutines, files and logs stay within bounds, checks are correct, and invalid input spends nothing.
 
 const (
 	mib          = 1 << 20
 	hostileLines = 100_000
-	// logBound is how much a node may write in an attack, however long: what is said again and
-	// again is said once a minute.
+	// logBound is how much a node may log during an attack of any length. A repeated message is logged once a minute.
 	logBound = 128 << 10
 )
 
-// memoryBound is how much the resident memory of a node may grow under these attacks: caps, times
-// what the test has open. The collector lets the heap grow to twice what lives, so all of it counts
-// twice; and as it gives memory back late, the ports add up.
+// memoryBound is how much the resident memory of a node may grow under these attacks: the caps times the number of open connections. The garbage collector lets the heap grow to twice the live data, so everything counts twice. It returns memory late, so the ports add up.
 //
 //	lines    100,000 lines in a table that doubles: 2 × 64 B each                                12.2 MiB
 //	limits   the cache of limit texts                                                            8 MiB
@@ -43,11 +39,10 @@ const (
 //	gossip   12 streams × (2 MiB let in, a buffer that doubles), a crowd of 64 × 12 KiB          49 MiB
 const memoryBound = 2 * (13 + 8 + 37 + 56 + 6 + 49) * mib
 
-// With a crowd on the checks port, which a long run has, there are 8192 × (16 KiB in, 4 KiB out, 8
-// KiB stack and context) more: 224 MiB.
+// A long run floods the check port with connections, which adds 8192 × (16 KiB in, 4 KiB out, 8 KiB stack and context) = 224 MiB.
 const checksCrowd, crowdBound = 8192, 2 * 224 * mib
 
-// usage is what a process uses.
+// usage is the resource usage of a process.
 type usage struct {
 	rss, peak  int64 // bytes
 	goroutines int
@@ -115,7 +110,7 @@ func (a *arena) page(n *proc.Node, path string) ([]byte, error) {
 	return b, err
 }
 
-// begin notes how things are before the first attack, and spends on the sentinels.
+// begin records the usage before the first attack, and spends hits of the sentinels.
 func (a *arena) begin() {
 	a.start, a.pids = map[string]usage{}, map[string]int{}
 	for _, n := range a.c.Nodes {
@@ -131,7 +126,7 @@ func (a *arena) begin() {
 			a.t.Fatal(err)
 		}
 		if u.rss == 0 || u.peak == 0 || u.goroutines == 0 || u.files == 0 {
-			a.t.Fatalf("%s: %v: that cannot be; is /proc another system's?", n.Name, u)
+			a.t.Fatalf("%s: the usage is %v, want no zero values; does /proc belong to another PID namespace?", n.Name, u)
 		}
 		a.start[n.Name], a.pids[n.Name] = u, n.PID()
 		a.t.Logf("%s before: %v", n.Name, u)
@@ -158,7 +153,7 @@ func (a *arena) keyOf(n *proc.Node, what string) string {
 	return ""
 }
 
-// ask asks a node for hits under COUNT/1h, and returns whether they are allowed, and what remains.
+// check sends hits under COUNT/1h to a node, and returns whether they are allowed and what remains.
 func (a *arena) ask(n *proc.Node, key string, limit, hits int) (allowed bool, remaining int) {
 	a.t.Helper()
 	body := fmt.Sprintf(`{"checks":[{"key":%q,"limits":["%d/1h"],"hits":%d}],"timeout_ms":10000}`, key, limit, hits)
@@ -205,19 +200,19 @@ func (a *arena) sample(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// after is what must hold when an attack is over.
+// checkAfter checks the invariants after an attack.
 func (a *arena) after(port string) {
 	a.t.Helper()
 	a.round++
 	for _, n := range a.c.Nodes {
 		if !n.Running() || n.PID() != a.pids[n.Name] {
-			a.t.Fatalf("after %s: %s is not the process that it was (%v); STINT_SEED=%d", port, n.Name, n.Err(), a.seed)
+			a.t.Fatalf("after %s: %s has exited or restarted (%v), want the same process; STINT_SEED=%d", port, n.Name, n.Err(), a.seed)
 		}
 	}
 	if err := a.c.Agree(context.Background()); err != nil {
 		a.fail("after %s: %v", port, err)
 	}
-	// Five of five on a key held here and on one held there, by turns, and not one more.
+	// Exactly five hits pass for a local key and for a remote one, checked in turn.
 	for i, holder := range a.c.Nodes {
 		key := a.keyOf(holder, "good-after-"+port)
 		for hit := range 5 {
@@ -252,11 +247,10 @@ func (a *arena) after(port string) {
 	}
 }
 
-// settled waits until the files of a node, and with all its goroutines, are back to what they were,
-// and then looks at the rest.
+// awaitSettled waits until a node's open files are back to their baseline, and with all set, its goroutines too. It then checks the other resources.
 func (a *arena) settled(n *proc.Node, port string, all bool) {
 	a.t.Helper()
-	const slack = 24 // the other node's pipes and probes, idle connections of the watching client
+	const slack = 24 // the other node's connections and probes, and idle connections of the test's client
 	was := a.start[n.Name]
 	var u usage
 	var err error
@@ -271,8 +265,7 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 		}
 	}
 	a.t.Logf("%s after %s: %v", n.Name, port, u)
-	// Without a secret a compressed packet may make memberlist hold 40 MiB and a state message 100
-	// MiB: its own caps.
+	// Without a secret, memberlist's own caps apply: 40 MiB for a compressed packet and 100 MiB for a state message.
 	if grown := u.peak - was.rss; grown > a.bound && a.secret != "" {
 		a.fail("after %s: %s grew by %d MiB, more than %d", port, n.Name, grown/mib, a.bound/mib)
 	}
@@ -290,8 +283,7 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 	}
 }
 
-// end looks at what takes a while: fasthttp keeps a goroutine for ten seconds after its connection
-// has gone.
+// end checks the resources that are released late: fasthttp keeps a goroutine for ten seconds after its connection has closed.
 func (a *arena) end() {
 	for _, n := range a.c.Nodes {
 		a.settled(n, "all", true)

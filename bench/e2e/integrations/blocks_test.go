@@ -52,12 +52,10 @@ rules:
 `
 )
 
-// A sender is a customer: an address, and perhaps a name or an API key. named is what a program
-// says that names the customer itself.
+// A sender is a customer: an address, and optionally a user name or an API key. named is the key that a program sends if it identifies the customer itself.
 type sender struct{ ip, user, apikey, named string }
 
-// An operator blocks a customer as one knows it, through any node. Then every door denies, and the
-// answer has said whom the block reaches.
+// An operator blocks a customer by any identifier, through any node. Every integration then denies, and the response reports how many callers the block matches.
 func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -96,28 +94,27 @@ func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		for _, d := range doors {
 			if allowed, err := d.ask(ctx, c.by); err != nil || !allowed {
-				t.Errorf("%s: before the block of %s, %+v is denied (%v)", d.name, c.blocked, c.by, err)
+				t.Errorf("%s: before the block of %s, %+v is denied (%v), want it allowed", d.name, c.blocked, c.by, err)
 			}
 		}
 		if n := block(t, cluster.Nodes[i%2], c.blocked); n != 1 {
-			t.Errorf("the block of %s says that it reaches %d callers, want 1", c.blocked, n)
+			t.Errorf("the block of %s matches %d callers, want 1", c.blocked, n)
 		}
 		for _, d := range doors {
 			if allowed, err := d.ask(ctx, c.by); err != nil || allowed {
-				t.Errorf("%s lets %+v pass, and %s is blocked (%v)", d.name, c.by, c.blocked, err)
+				t.Errorf("%s allows %+v although %s is blocked (%v), want a denial", d.name, c.by, c.blocked, err)
 			}
 		}
 		cancel()
 	}
 }
 
-// block blocks a customer by the admin API, and returns how many callers of the last minute that
-// reaches.
+// block blocks a customer through the admin API, and returns how many callers of the last minute match.
 func block(t *testing.T, n *proc.Node, key string) (reached int) {
 	t.Helper()
 	said := admin.ChangeResult{Reached: &reached}
 	if err := proc.Call(t.Context(), http.MethodPut, n.AdminURL()+"/v1/blocks", admin.ChangeRequest{Key: key}, &said); err != nil || len(said.Missed) > 0 {
-		t.Errorf("block %s: %+v, %v", key, said, err)
+		t.Errorf("block %s = %+v, %v; want it to reach all nodes", key, said, err)
 	}
 	return reached
 }
@@ -184,7 +181,7 @@ func doorsOfSenders(t *testing.T, g *proc.Group, cluster *proc.Cluster, file str
 	}
 }
 
-// headers returns what a trusted proxy passes on.
+// headers returns the headers that a trusted proxy forwards.
 func (s sender) headers() http.Header {
 	h := http.Header{"X-Forwarded-For": {s.ip}}
 	if s.ip == "" {
@@ -232,7 +229,7 @@ func postJSON(ctx context.Context, url string, body any, yes string) (bool, erro
 	return bytes.Contains(answer, []byte(yes)), err
 }
 
-// A program that applies the policy itself, over a client, is seen and steered as all others.
+// A program may apply the policy itself, over a client. Its callers appear in usage, and overrides and blocks apply to them.
 func TestCallersOfAMiddlewareAreSeenAndSteered(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0] // without a policy of its own
@@ -268,6 +265,6 @@ func TestCallersOfAMiddlewareAreSeenAndSteered(t *testing.T) {
 	kit.WaitFor(t, "an allowed request after the reset", passesAgain)
 	kit.Expect(t, kit.ExitOK, "ip=127.0.0.1 is blocked: matches 1 caller", "block", "ip=127.0.0.1", admin)
 	if got := spend(1); got != 0 {
-		t.Error("a blocked caller passes")
+		t.Error("a blocked caller is allowed, want a denial")
 	}
 }

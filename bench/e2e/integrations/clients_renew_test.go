@@ -20,8 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// The clients for Python and JavaScript read from a limit's text how long a place lasts. They must
-// renew it however the time is written.
+// The Python and JavaScript clients read a concurrency slot's lifetime from the limit's text. They must renew the slot however the duration is written.
 func TestClientsRenewPlaces(t *testing.T) {
 	for _, program := range [][]string{
 		{"python3", "-B", "-c", `import stint, time; job = stint.Client([%q]).acquire("k", %q); time.sleep(60)`},
@@ -50,7 +49,7 @@ func TestClientsRenewPlaces(t *testing.T) {
 				run := exec.CommandContext(ctx, program[0], program[1], program[2], script)
 				run.Dir = "../../../docs/clients"
 				if out, _ := run.CombinedOutput(); ctx.Err() != context.Canceled {
-					t.Errorf("the place was not renewed: %s", strings.TrimSpace(string(out)))
+					t.Errorf("the client did not renew its slot: %s", strings.TrimSpace(string(out)))
 				}
 			})
 		}

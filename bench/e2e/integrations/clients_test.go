@@ -15,8 +15,7 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The clients of docs/clients do what their page says, with real interpreters, at a real node.
-// testdata/clients has the programs.
+// The clients of docs/clients work as their page says, with real interpreters and a real node. The programs are in testdata/clients.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/clients/README.md")
@@ -47,7 +46,7 @@ rules:
 			run := exec.CommandContext(t.Context(), program, x.test, node)
 			run.Dir, run.Env = dir, append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1")
 			if out, err := run.CombinedOutput(); err != nil || !strings.HasSuffix(string(out), "done\n") {
-				t.Errorf("%v\n%s", err, out)
+				t.Errorf("the program returned %v, want it to print done:\n%s", err, out)
 			}
 		})
 	}

@@ -18,9 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three proxies are one cluster in front of an API. Requests over the limit wait at each of them
-// and pass, no faster than the limit says. The quota page shows at each proxy what was spent at all
-// of them, and costs nothing.
+// Three proxies form one cluster in front of an API. Requests over the limit are queued at each proxy, and pass no faster than the limit allows. At each proxy, the quota page shows what was spent at all of them, and spends nothing.
 func TestDelayAndQuotaPageOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	var (
@@ -29,7 +27,7 @@ func TestDelayAndQuotaPageOnThreeNodes(t *testing.T) {
 	)
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/rate_limit" {
-			t.Error("the API got the quota page")
+			t.Error("the API got the request for the quota page, want the proxy to serve it")
 		}
 		seen.Add(1)
 	}))
@@ -65,16 +63,16 @@ rules:
 			}
 			defer a.Body.Close()
 			if a.StatusCode != 200 {
-				t.Errorf("request %d: %s", i, a.Status)
+				t.Errorf("request %d: %s, want 200", i, a.Status)
 			}
 		})
 	}
 	all.Wait()
 	if took := time.Since(begun); seen.Load() != 12 || took < 2*time.Second {
-		t.Errorf("the API got %d requests in %v", seen.Load(), took)
+		t.Errorf("the API got %d requests in %v, want 12 in at least 2s", seen.Load(), took)
 	}
 	if n := cluster.Sum(t.Context())[`stint_proxy_waited_total{result="passed"}`]; n < 9 {
-		t.Errorf("%v requests have waited", n)
+		t.Errorf("%v requests were queued, want at least 9", n)
 	}
 	for _, c := range clients {
 		a, err := http.Post(c+"/login", "", nil)
@@ -98,7 +96,7 @@ rules:
 				}
 			}
 			if err := json.Unmarshal(text, &page); err != nil || len(page.Limits) != 2 || page.Limits[1].Rule != "login" || page.Limits[1].Remaining != 2 || page.Limits[1].Current != 3 {
-				t.Errorf("%s: %s", a.Status, strings.TrimSpace(string(text)))
+				t.Errorf("quota page: %s: %s; want login with 3 used and 2 remaining", a.Status, strings.TrimSpace(string(text)))
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// What Envoy asks over gRPC and over HTTP, and what other proxies ask, counts together on three nodes.
+// Envoy's calls over gRPC and HTTP and those of other proxies share counters on three nodes.
 func TestEnvoyCountsWithOthers(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "api.yaml")

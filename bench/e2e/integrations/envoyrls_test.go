@@ -36,9 +36,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The page for Envoy does what it says over three nodes: the import, the check, Envoy's
-// configuration, and the descriptors that follow from it. A key that is spent through one node is
-// denied through the others, and by /v1/check.
+// The page for Envoy works on three nodes: the import, the check, Envoy's configuration, and the descriptors that follow from it. A key exhausted through one node is denied by the others, and by /v1/check.
 func TestEnvoyRateLimit(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/envoy.md", "Envoy's rate limit filter")
@@ -49,7 +47,7 @@ func TestEnvoyRateLimit(t *testing.T) {
 	}
 	policy, code := kit.Stint(t, "policy", "import", "envoy", filepath.Join(dir, "ratelimit.yaml"))
 	if code != 0 {
-		t.Fatal(policy)
+		t.Fatalf("stint policy import exited with %d, want 0: %s", code, policy)
 	}
 	edge := filepath.Join(dir, "edge.yaml")
 	if err := os.WriteFile(edge, []byte(policy), 0o600); err != nil {
@@ -57,7 +55,7 @@ func TestEnvoyRateLimit(t *testing.T) {
 	}
 	checked, _ := kit.Stint(t, "policy", "check", edge)
 	if want := strings.ReplaceAll(checked, edge, "edge.yaml"); !strings.Contains(page, "$ stint policy check edge.yaml\n"+want) {
-		t.Errorf("stint policy check prints\n%s", want)
+		t.Errorf("stint policy check prints\n%s\nwant the output that the page shows", want)
 	}
 
 	limits := envoyConfig(t, kit.RecipeBlock(t, "envoy.md", "yaml", 0), blocks[1][1])
@@ -67,26 +65,24 @@ func TestEnvoyRateLimit(t *testing.T) {
 	for askRLS(t, c.Nodes[passed%3], limits, login, "198.51.100.7").OverallCode == rls.RateLimitResponse_OK {
 		passed++
 	}
-	if passed == 0 || passed > 5 { // a call that had no answer in time may have counted
+	if passed == 0 || passed > 5 { // a call that timed out may have counted
 		t.Errorf("%d logins pass, want 5", passed)
 	}
 	for _, n := range c.Nodes {
 		r := askRLS(t, n, limits, login, "198.51.100.7")
 		if len(r.Statuses) != 2 || r.Statuses[0].Code != rls.RateLimitResponse_OK || r.Statuses[1].Code != rls.RateLimitResponse_OVER_LIMIT {
-			t.Errorf("%s: %v", n.Name, r)
+			t.Errorf("%s: %v, want the statuses OK and OVER_LIMIT", n.Name, r)
 		}
 		if got := kit.CheckPolicy(t, n, 1, "path=/login", "remote_address=198.51.100.7"); got.Allowed || got.Rule != "path-login-remote-address" {
-			t.Errorf("/v1/check of %s: %+v", n.Name, got)
+			t.Errorf("/v1/check at %s = %+v, want a denial by path-login-remote-address", n.Name, got)
 		}
 	}
 	if r := askRLS(t, c.Nodes[1], limits, map[string]string{":path": "/"}, "203.0.113.66"); r.OverallCode != rls.RateLimitResponse_OVER_LIMIT {
-		t.Errorf("a blocked address: %v", r)
+		t.Errorf("a blocked address got %v, want OVER_LIMIT", r)
 	}
 }
 
-// envoyConfig reads Envoy's configuration, and the fields of its HttpConnectionManager that the
-// page replaces, by Envoy's own definitions. It returns the limits of the route, and checks that
-// the filter asks for the policy of the page at the port of a node.
+// envoyConfig parses Envoy's configuration with Envoy's own definitions, including the fields of HttpConnectionManager that the page replaces. It returns the route's limits, and checks that the filter calls a node's port with the page's domain.
 func envoyConfig(t *testing.T, text, replaced string) []*route.RateLimit {
 	t.Helper()
 	read := func(text string, to proto.Message) {
@@ -119,17 +115,17 @@ func envoyConfig(t *testing.T, text, replaced string) []*route.RateLimit {
 		t.Fatal(err)
 	}
 	if err := limit.ValidateAll(); err != nil || limit.Domain != "edge" {
-		t.Errorf("the filter: %v, %v", err, &limit)
+		t.Errorf("the filter: error %v for %v, want it valid with the domain edge", err, &limit)
 	}
 	stint := c.StaticResources.Clusters[0]
 	at := stint.LoadAssignment.Endpoints[0].LbEndpoints[0].GetEndpoint().Address.GetSocketAddress()
 	if stint.Name != limit.RateLimitService.GrpcService.GetEnvoyGrpc().ClusterName || at.GetPortValue() != server.DefaultPort+server.GRPCOffset {
-		t.Errorf("the filter asks %v, and the cluster is %v", limit.RateLimitService, stint)
+		t.Errorf("the filter calls %v and the cluster is %v, want that cluster at the default gRPC port", limit.RateLimitService, stint)
 	}
 	return http.GetRouteConfig().VirtualHosts[0].Routes[0].GetRoute().RateLimits
 }
 
-// askRLS asks a node as Envoy does for a request with these headers.
+// callRLS calls a node as Envoy does for a request with these headers.
 func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[string]string, from string) *rls.RateLimitResponse {
 	t.Helper()
 	r := &rls.RateLimitRequest{Domain: "edge"}
@@ -149,8 +145,7 @@ func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[s
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// Under load a node may need more than the door's second, and then failure_mode answers. That
-	// is no answer to this test.
+	// Under load a node may exceed the integration's timeout of a second, and failure_mode then applies. This test needs a real decision.
 	for range 50 {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		out, err := rls.NewRateLimitServiceClient(conn).ShouldRateLimit(ctx, r)
@@ -162,6 +157,6 @@ func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[s
 			return out
 		}
 	}
-	t.Fatal("no node decides")
+	t.Fatal("every call was undecided, want a decision")
 	return nil
 }

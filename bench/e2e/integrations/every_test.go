@@ -30,7 +30,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Each door of this test has the same limit, in its own words: 3 an hour for the key user=NAME_1.
+// Each integration has the same limit in its own syntax: 3 an hour for the key user=NAME_1.
 const (
 	everyDoorPolicy = `
 name: api
@@ -44,13 +44,13 @@ rules: { all: { descriptor: [user], limits: 3/1h token_bucket, shared: true } }
 `
 )
 
-// An askedDoor is one way to ask a cluster whether a user may send a request.
+// A userDoor checks a user's request through one integration.
 type askedDoor struct {
 	name string
 	ask  func(ctx context.Context, user string) (allowed bool, err error)
 }
 
-// A user that has spent the limit through one door is denied by each other door, on whichever node.
+// A user who has exhausted the limit through one integration is denied by every other, on any node.
 func TestEveryDoorCountsTogether(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -70,18 +70,18 @@ func TestEveryDoorCountsTogether(t *testing.T) {
 		user := "u" + strconv.Itoa(i) + "_1"
 		for n := range 4 {
 			if allowed, err := spent.ask(ctx, user); err != nil || allowed != (n < 3) {
-				t.Fatalf("%s, request %d: allowed %v, %v", spent.name, n+1, allowed, err)
+				t.Fatalf("%s, request %d: allowed %v, %v; want only the first three allowed", spent.name, n+1, allowed, err)
 			}
 		}
 		for _, d := range doors {
 			if allowed, err := d.ask(ctx, user); err != nil || allowed {
-				t.Errorf("%s lets a user pass that has spent the limit through %s (%v)", d.name, spent.name, err)
+				t.Errorf("%s allows a user who has exhausted the limit through %s (%v), want a denial", d.name, spent.name, err)
 			}
 		}
 	}
 }
 
-// everyDoor opens all doors. Neighbours in the list ask different nodes.
+// everyDoor connects to all integrations. Adjacent entries call different nodes.
 func everyDoor(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) []askedDoor {
 	n := cluster.Nodes
 	connect := func(node *proc.Node) *grpc.ClientConn {
@@ -123,7 +123,7 @@ func everyDoor(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) 
 	}
 }
 
-// byStatus asks for a URL as a user, and takes 429 for a denial.
+// byStatus requests a URL as a user, and treats 429 as a denial.
 func byStatus(url string) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, user string) (bool, error) {
 		r, err := http.NewRequestWithContext(ctx, "GET", "http://"+url, nil)
@@ -141,7 +141,7 @@ func byStatus(url string) func(context.Context, string) (bool, error) {
 	}
 }
 
-// byBody sends a body that names the user, and looks for the answer's word for yes.
+// byBody sends a body that names the user. The request is allowed if the response contains yes.
 func byBody(url, body, yes string) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, user string) (bool, error) {
 		r, err := http.NewRequestWithContext(ctx, "POST", "http://"+url, strings.NewReader(fmt.Sprintf(body, user)))
@@ -156,8 +156,7 @@ func byBody(url, body, yes string) func(context.Context, string) (bool, error) {
 	}
 }
 
-// byGubernator asks with a leaky bucket, which is a token bucket. gubernator puts a _ between the
-// two parts of a key.
+// byGubernator checks a leaky bucket, which Stint implements as a token bucket. gubernator joins the two parts of a key with _.
 func byGubernator(node string) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, user string) (bool, error) {
 		name, _ := strings.CutSuffix(user, "_1")

@@ -25,10 +25,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Gateways that are not installed. What they send is known from their own sources.
+// Tests for gateways that are not installed. The requests that they send follow their source code.
 
-// The plugin of docs/integrations/other-proxies.md runs in HAProxy, which has Lua too, with
-// stand-ins for Kong's functions.
+// The Kong plugin of docs/integrations/other-proxies.md runs in HAProxy's Lua, with stubs for Kong's functions.
 func TestKongRecipe(t *testing.T) {
 	t.Parallel()
 	haproxy := prereq.Program(t, "haproxy", "/usr/sbin/haproxy")
@@ -76,7 +75,7 @@ backend app
 	}
 }
 
-// forwardAuth is what APISIX's plugin reads of its configuration.
+// forwardAuth is the configuration of APISIX's forward-auth plugin.
 type forwardAuth struct {
 	URI      string   `yaml:"uri"`
 	Method   string   `yaml:"request_method"`
@@ -87,7 +86,7 @@ type forwardAuth struct {
 	Status   int      `yaml:"status_on_error"`
 }
 
-// ask asks as the plugin does, and reports whether the request goes on.
+// authorize calls the node as the plugin does, and reports whether the request is forwarded.
 func (f *forwardAuth) ask(w http.ResponseWriter, r *http.Request) (goesOn bool) {
 	q, err := http.NewRequestWithContext(r.Context(), cmp.Or(f.Method, http.MethodGet), f.URI, http.NoBody)
 	if err != nil {

@@ -18,8 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/client"
 )
 
-// TestClientOnARealCluster asks three real nodes from 64 goroutines, and compares the number of
-// admitted hits exactly. Then it kills one of the nodes.
+// TestClientOnARealCluster calls three real nodes from 64 goroutines, and compares the number of admitted hits exactly. Then it kills one of the nodes.
 func TestClientOnARealCluster(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -30,7 +29,7 @@ func TestClientOnARealCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	// 64 goroutines hit each of 20 keys 100 times. Each key has room for 250 hits.
+	// 64 goroutines hit each of 20 keys 100 times. Each key has a limit of 250 hits.
 	var admitted [20]atomic.Int64
 	var wg sync.WaitGroup
 	for i := range 64 {
@@ -39,7 +38,7 @@ func TestClientOnARealCluster(t *testing.T) {
 				key := (i + n) % len(admitted)
 				d, err := c.Allow(ctx, fmt.Sprint("exact", key), "250/1h")
 				if err != nil {
-					t.Errorf("%+v, %v", d, err)
+					t.Errorf("Allow() = %+v, %v; want no error", d, err)
 				} else if d.Allowed {
 					admitted[key].Add(1)
 				}
@@ -49,11 +48,10 @@ func TestClientOnARealCluster(t *testing.T) {
 	wg.Wait()
 	for i := range admitted {
 		if n := admitted[i].Load(); n != 250 {
-			t.Errorf("key %d: %d admitted of 250", i, n)
+			t.Errorf("key %d: %d admitted, want 250", i, n)
 		}
 	}
-	// One node dies. Every call still gets an answer that says where it came from, and soon all
-	// calls are decided.
+	// One node crashes. Every call still returns a decision with its source, and soon all calls are decided again.
 	cl.Nodes[1].Kill()
 	for good := 0; good < 300; good++ {
 		if ctx.Err() != nil {
@@ -61,14 +59,14 @@ func TestClientOnARealCluster(t *testing.T) {
 		}
 		d, err := c.Allow(ctx, fmt.Sprint("after", good), "1000/1h")
 		if (err != nil) != (d.Via == transport.ViaUnavailable) || !d.Allowed {
-			t.Fatalf("%+v, %v", d, err)
+			t.Fatalf("Allow() = %+v, %v; want it allowed, with an error only if undecided", d, err)
 		}
 		if err != nil {
 			good = 0
 		}
 	}
 	if s := c.Stats(); s.Skipped == 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("Stats() = %+v, want Skipped above 0", s)
 	}
 	avoidIsolatedNode(t, cl.Nodes[0].Checks())
 }

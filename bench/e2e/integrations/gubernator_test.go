@@ -12,15 +12,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and
-// the page's examples get the answers that it shows. Times that run are left out.
+// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and the page's examples get the responses shown. Times are ignored.
 func TestManualGubernator(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/redis-gubernator.md", "gubernator clients")
 	command := regexp.MustCompile(`(?m)^stint serve (.*)$`).FindStringSubmatch(page)
 	examples := regexp.MustCompile(`(?m)^\$ curl -s localhost:7070(\S+) -d '(.*)'\n(.*)$`).FindAllStringSubmatch(page, -1)
 	if command == nil || len(examples) != 3 {
-		t.Fatalf("the page has %d examples, and the command %q", len(examples), command)
+		t.Fatalf("the page has %d examples and the command %q, want 3 and a command", len(examples), command)
 	}
 	cl, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 1, Args: strings.Fields(command[1])})
 	if err != nil {
@@ -30,13 +29,12 @@ func TestManualGubernator(t *testing.T) {
 	for _, x := range examples {
 		got, want := kit.PostToNode(t, cl.Nodes[0], x[1], x[2]), x[3]
 		if running.ReplaceAllString(got, "") != running.ReplaceAllString(want, "") {
-			t.Errorf("%s\nthe node answers %s\nthe page says    %s", x[2], got, want)
+			t.Errorf("%s\nthe node responds %s\nthe page says     %s", x[2], got, want)
 		}
 	}
 }
 
-// What is spent through gubernator's API is denied through /v1/check, and the other way round,
-// whichever node is asked.
+// A key exhausted through gubernator's API is denied through /v1/check and vice versa, at every node.
 func TestGubernatorCountsWithTheOthers(t *testing.T) {
 	t.Parallel()
 	cl, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Args: []string{"--grpc"}})
@@ -57,12 +55,12 @@ func TestGubernatorCountsWithTheOthers(t *testing.T) {
 				},
 			}
 			if !ask[first](cl.Nodes[i]) {
-				t.Errorf("%s, first through %s: denied", c[0], first)
+				t.Errorf("%s, first through %s: denied, want it allowed", c[0], first)
 			}
 			for door, allows := range ask {
 				for _, n := range cl.Nodes {
 					if allows(n) {
-						t.Errorf("%s, first through %s: then %s at %s allows more", c[0], first, door, n.Name)
+						t.Errorf("%s, first through %s: then %s at %s allows more, want a denial", c[0], first, door, n.Name)
 					}
 				}
 			}

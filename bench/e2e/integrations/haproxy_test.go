@@ -38,7 +38,7 @@ func TestHAProxyRecipe(t *testing.T) {
 	t.Run("closed", func(t *testing.T) {
 		p := run(t, kit.RecipeBlock(t, "other-proxies.md", "haproxy", 1))
 		if got := p.Get(t, http.MethodGet, "/verify"); got.Status != http.StatusOK || got.Header.Get("X-RateLimit-Limit") != "120" {
-			t.Errorf("with a node: %v", got)
+			t.Errorf("with a node up: %v, want 200 with X-RateLimit-Limit 120", got)
 		}
 		p.Node.Kill()
 		if got := p.Get(t, http.MethodGet, "/verify"); got.Status != http.StatusServiceUnavailable {
@@ -47,7 +47,7 @@ func TestHAProxyRecipe(t *testing.T) {
 	})
 }
 
-// replaceOnce replaces what a recipe has exactly once.
+// replaceOnce replaces a text that must occur exactly once in a recipe.
 func replaceOnce(t *testing.T, text, old, with string) string {
 	t.Helper()
 	if n := strings.Count(text, old); n != 1 {

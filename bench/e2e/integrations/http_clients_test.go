@@ -16,10 +16,9 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
-// Clients as they are, and what they say about their connections, at a real node.
+// Real HTTP clients and their connection handling, against a real node.
 
-// Python and Node send a whole body before they read. They read why a body of 3 MiB is refused,
-// each time.
+// Python and Node.js send a whole body before they read. They must always receive the 413 for a body of 3 MiB.
 func TestClientsReadWhyABodyIsRefused(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
@@ -42,19 +41,19 @@ for _ in range(20):
 		t.Run(x.program, func(t *testing.T) {
 			out, err := exec.Command(prereq.Program(t, x.program), x.flag, x.script, n.Checks()).CombinedOutput()
 			if err != nil || strings.Count(string(out), "413\n") != 20 {
-				t.Errorf("%v\n%s", err, out)
+				t.Errorf("the client returned %v, want it to print 413 twenty times:\n%s", err, out)
 			}
 		})
 	}
 }
 
-// What proxies and clients say about a connection holds from outside, too.
+// A node honors the connection options of proxies and clients.
 func TestConnectionsEndAsAsked(t *testing.T) {
 	n := kit.StartCluster(t, 1).Nodes[0]
 	const body = `{"checks":[{"key":"k","limits":["1000/1h"]}]}`
 	for _, x := range []struct {
 		name, lines, body string
-		ends, half        bool // the connection ends after the answer; the client closes its half of it
+		ends, half        bool // the connection closes after the response; the client half-closes it
 	}{
 		{name: "kept", lines: "Content-Length: 45\r\n", body: body},
 		{name: "closed, in capitals", lines: "Connection: TE, Close\r\nContent-Length: 45\r\n", body: body, ends: true},
@@ -80,13 +79,13 @@ func TestConnectionsEndAsAsked(t *testing.T) {
 				t.Fatal(err)
 			}
 			if b, err := io.ReadAll(r.Body); err != nil || r.StatusCode != http.StatusOK {
-				t.Errorf("%d %s, %v", r.StatusCode, b, err)
+				t.Errorf("got %d %s, %v; want 200", r.StatusCode, b, err)
 			}
 			if !x.ends {
 				nc.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
 			}
 			if _, err := in.ReadByte(); (err == io.EOF) != x.ends {
-				t.Errorf("after the answer: %v, want the end: %v", err, x.ends)
+				t.Errorf("read after the response: %v, want closed=%v", err, x.ends)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// More recipes of docs/integrations, run as doors_test.go runs its own.
+// More recipes of docs/integrations, run with kit.Recipe.
 
 func TestCaddyLetsPassWhileNoNodeIsUp(t *testing.T) {
 	t.Parallel()
@@ -36,11 +36,11 @@ func TestCaddyLetsPassWhileNoNodeIsUp(t *testing.T) {
 	p.Check(t, false)
 	p.Node.Kill()
 	if got := p.Get(t, http.MethodPost, "/activate?x=1"); got.Status != http.StatusOK || got.Body != "POST /activate?x=1 {}" {
-		t.Errorf("with no node up: %v, want the application's answer to the whole request", got)
+		t.Errorf("with no node up: %v, want the application's response to the whole request", got)
 	}
 }
 
-// ingress is what the page on ingress-nginx has the controller read.
+// ingress is the configuration that the page on ingress-nginx gives the controller.
 type ingress struct {
 	annotations, headers map[string]string
 }
@@ -73,8 +73,7 @@ func readIngress(t *testing.T, snippets bool) (in ingress) {
 	return in
 }
 
-// site puts the annotations together to what they mean to nginx: the question, with the headers
-// that the controller sends, and the snippets in their places.
+// site translates the annotations to an nginx configuration: the auth request with the headers that the controller sends, and the snippets.
 func (in ingress) site(t *testing.T) string {
 	t.Helper()
 	of := func(name string) string { return in.annotations["nginx.ingress.kubernetes.io/"+name] }
@@ -115,7 +114,7 @@ server {
 }
 `, group, of("server-snippet"), of("configuration-snippet"), strings.Join(headers, "\n"), of("auth-snippet"), of("auth-url"))
 	if !strings.Contains(text, service) {
-		t.Fatalf("the page does not ask %s", service)
+		t.Fatalf("the page's configuration does not call %s", service)
 	}
 	return strings.ReplaceAll(text, service, group)
 }
@@ -149,8 +148,7 @@ func TestIngressNginxRecipe(t *testing.T) {
 				t.Fatalf("request %d: %v, want %d", i+1, got, want)
 			}
 		}
-		// X-Original-URL is put together from the client's Host and path. No Host makes another
-		// path of it.
+		// X-Original-URL is built from the client's Host and path. No Host may change the path.
 		for _, host := range []string{"x", "x?", "x#", "x/about?", "x/about#", "a@x", `x\about?`, "", "http://x/about?"} {
 			r, err := http.NewRequest(http.MethodPost, p.Url+"/activate", http.NoBody)
 			if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The server of docs/clients/server compiles, and does over three nodes what its policy says.
+// The server of docs/clients/server compiles, and enforces its policy on three nodes.
 func TestMiddlewareRecipe(t *testing.T) {
 	t.Parallel()
 	g := kit.NewGroup(t)
@@ -44,7 +44,7 @@ func TestMiddlewareRecipe(t *testing.T) {
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "app"), filepath.Join(dir, "main.go"))
 	build.Dir = manual.Root(t) // the program is part of this module, whatever its directory is
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("build the server: %v: %s", err, out)
 	}
 	app, err := g.Start(proc.Spec{Name: "app", Path: "/bin/sh", Args: []string{"-c", "cd " + dir + " && exec ./app"}})
 	if err != nil {
@@ -77,11 +77,11 @@ func TestMiddlewareRecipe(t *testing.T) {
 		}
 		r.Body.Close()
 		if r.StatusCode != 200 {
-			t.Fatalf("a chat: %s", r.Status)
+			t.Fatalf("a chat request: %s, want 200", r.Status)
 		}
 	}
 
-	// begin starts an export, and returns the function with which its client goes away.
+	// begin starts an export, and returns a function that disconnects its client.
 	begin := func() (int, func()) {
 		ctx, leave := context.WithCancel(t.Context())
 		r, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, "GET", p.Url+"/export", nil)))
@@ -99,7 +99,7 @@ func TestMiddlewareRecipe(t *testing.T) {
 		}
 	}
 	leaves[0]()
-	for { // the server notices in a moment that the client has gone
+	for { // the server soon notices that the client has disconnected
 		got, leave := begin()
 		leave()
 		if got == 200 {

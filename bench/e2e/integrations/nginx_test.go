@@ -40,7 +40,7 @@ func TestNginxPassesUploadsAndUpgrades(t *testing.T) {
 	upload := func(chunked bool) int {
 		body := io.Reader(strings.NewReader(strings.Repeat("x", 2<<20)))
 		if chunked {
-			body = io.MultiReader(body) // package http does not see its length
+			body = io.MultiReader(body) // hides the length from package http
 		}
 		r, err := http.NewRequest(http.MethodPost, p.Url+"/activate", body)
 		if err != nil {
@@ -58,7 +58,7 @@ func TestNginxPassesUploadsAndUpgrades(t *testing.T) {
 		}
 	}
 	if got := p.Get(t, http.MethodGet, "/about", "Connection", "Upgrade", "Upgrade", "websocket"); got.Header.Get("Asked-For") != "upgrade websocket" {
-		t.Errorf("the application got no upgrade: %v", got)
+		t.Errorf("got %v, want the upgrade to reach the application", got)
 	}
 }
 
@@ -68,12 +68,11 @@ func TestCaddyRecipe(t *testing.T) {
 	kit.Recipe(t, kit.RecipeBlock(t, "other-proxies.md", "caddyfile", 0), "api.example.com {", "http://%s {", kit.RunCaddy(t, caddy)).Check(t, true)
 }
 
-// An nginx that has a login already passes requests on to the server with the limits. Each caller
-// still has a limit of its own.
+// An nginx that already authenticates users forwards requests to the server with the limits. Each caller still has its own limit.
 func TestNginxBehindALogin(t *testing.T) {
 	t.Parallel()
 	nginx := prereq.Program(t, "nginx", "/usr/sbin/nginx")
-	// as oauth2-proxy answers
+	// Respond as oauth2-proxy does.
 	login := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(map[bool]int{true: http.StatusAccepted, false: http.StatusUnauthorized}[r.Header.Get("Cookie") == "login=1"])
 	}))
@@ -101,7 +100,7 @@ server {
 }
 `, "listen 80;", "listen %s;", kit.RunNginx(t, nginx))
 	if got := p.Get(t, http.MethodPost, "/activate"); got.Status != http.StatusUnauthorized || p.Reached.Count() > 0 {
-		t.Errorf("without a login: %v", got)
+		t.Errorf("without a login: %v, want 401 and no request at the application", got)
 	}
 	for caller := range 2 {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+caller))}}

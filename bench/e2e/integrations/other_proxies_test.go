@@ -23,7 +23,7 @@ import (
 func TestOtherProxies(t *testing.T) {
 	t.Parallel()
 	for _, of := range []struct {
-		program, language, listen string // listen is what of the page says where to listen
+		program, language, listen string // listen is the listen address on the page
 		run                       func(path, dir, site, port string) proc.Spec
 	}{
 		{"apache2", "apache", "*:80", func(path, dir, site, port string) proc.Spec {
@@ -72,11 +72,11 @@ func TestOtherProxies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(front.Kill) // lighttpd says 1 when it is told to stop
+			t.Cleanup(front.Kill) // lighttpd exits with 1 on a graceful stop
 			if err := front.Listening(t.Context(), "127.0.0.1:"+port); err != nil {
 				t.Fatal(err, front.Tail(20))
 			}
-			// The client is another machine than the proxies.
+			// The client has a different address than the proxies.
 			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 			client := &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
 			defer client.CloseIdleConnections()
@@ -85,7 +85,7 @@ func TestOtherProxies(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				// what it invents makes it no other caller
+				// A spoofed address must not make it another caller.
 				r.Header.Set("X-Forwarded-For", fmt.Sprint("203.0.113.", i))
 				answer, err := client.Do(r)
 				if err != nil {

@@ -54,7 +54,7 @@ func TestProxyRecipe(t *testing.T) {
 					api.TLS = &tls.Config{Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(cert, key))}}
 					api.StartTLS()
 				case strings.HasPrefix(url, "unix:"):
-					dir := must(os.MkdirTemp("", "stint")) // that of the test may be too long for a socket
+					dir := must(os.MkdirTemp("", "stint")) // the path of t.TempDir may be too long for a socket
 					t.Cleanup(func() { os.RemoveAll(dir) })
 					api.Listener.Close()
 					api.Listener = must(net.Listen("unix", filepath.Join(dir, "api.sock")))

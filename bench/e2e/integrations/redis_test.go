@@ -42,7 +42,7 @@ func TestRedisPage(t *testing.T) {
 	}
 }
 
-// A key that is spent by Redis clients of one node is denied at all, and at every door.
+// A key exhausted by Redis clients of one node is denied at all nodes, through every integration.
 func TestRedisClientsOfACluster(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--resp")
@@ -58,12 +58,12 @@ func TestRedisClientsOfACluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		if denied := answer[0] == 1; denied != (i >= 20) || answer[2] != int64(max(19-i, 0)) {
-			t.Errorf("hit %d: %v", i+1, answer)
+			t.Errorf("hit %d: %v, want 20 hits allowed, with the remaining count", i+1, answer)
 		}
 	}
 	for _, n := range c.Nodes {
 		if out, code := kit.Stint(t, "check", "--addr", n.Checks(), "user:42", "1/1h token_bucket burst=20"); code != kit.ExitDenied {
-			t.Errorf("a JSON check: %s", out)
+			t.Errorf("stint check = %s, want a denial", out)
 		}
 	}
 }

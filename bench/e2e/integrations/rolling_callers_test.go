@@ -33,21 +33,21 @@ rules:
 `
 )
 
-// application returns the address of what is behind the proxies that ask Stint about each request.
+// application returns the address of the backend behind the proxies that call Stint for each request.
 func application(t *testing.T) string {
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(app.Close)
 	return app.Listener.Addr().String()
 }
 
-// callers are the clients of one front. Each has a key of its own, and calls until it is stopped.
+// callers are the clients of one front. Each has its own key, and calls until it is stopped.
 type callers struct {
 	wg    sync.WaitGroup
 	ended chan struct{}
 	all   []*caller
 
-	mu     sync.Mutex // protects following fields
-	now    string     // what happens to the cluster
+	mu     sync.Mutex // protects the following fields
+	now    string     // the current phase of the restart
 	wrongs map[string]int
 }
 
@@ -58,7 +58,7 @@ type caller struct {
 	allowed   atomic.Int64
 }
 
-// outcome is what came of a call.
+// outcome is the result of a call.
 type outcome struct{ allowed, decided bool }
 
 func startCallers(t *testing.T, f *front) *callers {
@@ -110,7 +110,7 @@ func (c *callers) stop() {
 	c.wg.Wait()
 }
 
-// report spends what is left of each key, and says what was wrong.
+// report spends the rest of each key's limit, and reports the failures.
 func (c *callers) report(t *testing.T, f *front) {
 	t.Helper()
 	for what, n := range c.wrongs {
@@ -119,7 +119,7 @@ func (c *callers) report(t *testing.T, f *front) {
 	for _, one := range c.all {
 		asked, allowed := one.asked.Load(), one.allowed.Load()
 		if asked < 100 {
-			t.Errorf("%s has asked %d times only", one.key, asked)
+			t.Errorf("%s made %d calls, want at least 100", one.key, asked)
 		}
 		for range 2 * rollingCount {
 			got, err := f.ask(one)
@@ -133,12 +133,12 @@ func (c *callers) report(t *testing.T, f *front) {
 		}
 		t.Logf("%s: asked %d times, %d allowed in all", one.key, asked, allowed)
 		if allowed > rollingCount {
-			t.Errorf("%s: %d allowed under %s", one.key, allowed, rollingLimit)
+			t.Errorf("%s: %d allowed, want no more than %s permits", one.key, allowed, rollingLimit)
 		}
 	}
 }
 
-// askCheck asks with the limits in the request.
+// callCheck calls /v1/check with the limits in the request.
 func askCheck(c *caller) (outcome, error) {
 	resp, err := c.Post("http://"+c.addr+"/v1/check", "application/json", strings.NewReader(fmt.Sprintf(`{"checks":[{"key":%q,"limits":[%q]}],"timeout_ms":9000}`, c.key, rollingLimit)))
 	if err != nil {
@@ -156,8 +156,7 @@ func askCheck(c *caller) (outcome, error) {
 	return outcome{a.Decisions[0].Allowed, a.Decisions[0].Via != "unavailable"}, nil
 }
 
-// askApplication calls the application; the proxy asks Stint. An allowed answer without the
-// policy's headers is one that nobody decided.
+// callApplication calls the application through a proxy that calls Stint. An allowed response without the policy's headers was undecided.
 func askApplication(c *caller) (outcome, error) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+c.addr+"/", nil)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// A front is a proxy before a cluster, with a configuration from one of our pages.
+// A front is a proxy in front of a cluster, with a configuration from the manual.
 type front struct {
 	name    string
 	program string
@@ -30,8 +30,7 @@ type front struct {
 	process *proc.Process
 }
 
-// startFronts starts all that are installed before three nodes, which have the same ports at
-// 127.0.0.1 to .3. The last two of the fronts ask Stint about the requests of an application.
+// startFronts starts all installed proxies in front of three nodes, which have the same ports at 127.0.0.1 to .3. The last two fronts call Stint about the requests of an application.
 func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	t.Helper()
 	fronts := []*front{
@@ -67,21 +66,19 @@ func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	return fronts
 }
 
-// configure writes the page's configuration with the addresses of this test, and what a
-// distribution has around it.
+// configure writes the page's configuration with the addresses of this test, wrapped as a distribution does.
 func (f *front) configure(t *testing.T, path string, port int, app string) proc.Spec {
 	t.Helper()
 	dir := t.TempDir()
 	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[f.program]
 	site := kit.RecipeBlock(t, filepath.Join("..", f.page), language, 0)
-	// The pages of the doors name one node, and say what to do with several. Here the proxies know
-	// two of the three: the harder case.
+	// The pages of the integrations name one node, and explain how to add more. Here the proxies know two of the three, which is the harder case.
 	site = regexp.MustCompile(`(server )127\.0\.0\.1:7070([^;]*;)`).ReplaceAllString(site, "${1}10.0.0.1:7070$2 ${1}10.0.0.2:7070$2")
 	site = strings.Replace(site, "reverse_proxy 127.0.0.1:7070 {", "reverse_proxy 10.0.0.1:7070 10.0.0.2:7070 {\n\t\t\tlb_try_duration 1s\n\t\t\tfail_duration 1s", 1)
 	site = strings.NewReplacer(
 		"10.0.0.", "127.0.0.", "7070", strconv.Itoa(port), "7073", strconv.Itoa(port+server.AdminOffset), "127.0.0.1:3000", app,
 		"listen 80;", "listen "+f.addr+";", ":80 {", "http://"+f.addr+" {", "api.example.com {", "http://"+f.addr+" {", "bind :80", "bind "+f.addr,
-		// Deadlines are for machines that have time. Here a node may stand still for longer than that.
+		// The page's timeouts assume an idle machine. Here a node may stall for longer.
 		"/v1/auth?deny_status=403;", "/v1/auth?deny_status=403&timeout_ms=9000;", "proxy_read_timeout 2s;", "proxy_read_timeout 10s;", "rewrite /v1/auth?", "rewrite /v1/auth?timeout_ms=9000",
 	).Replace(site)
 	return f.start(t, path, dir, site)

@@ -13,17 +13,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three nodes behind load balancers are restarted one after the other, while clients that keep
-// their connections and clients that open one for each call go on calling. Every call is decided,
-// and no limit is exceeded. The proxies run the configurations of our pages, all at once before one
-// cluster.
+// Three nodes behind load balancers get a rolling restart under load from clients with and without keep-alive. Every call is decided, and no limit is exceeded. The proxies run the configurations of the manual, all at once in front of one cluster.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	base, err := proc.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Hosts of their own, so that all nodes have the same ports, as in the pages.
+	// Each node has its own address, so that all have the same ports, as in the manual.
 	var places []proc.Host
 	for i := range 3 {
 		places = append(places, proc.Host{Host: fmt.Sprint("127.0.0.", i+1), Port: base})
@@ -59,7 +56,7 @@ func TestRollingRestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out, code := kit.Stint(t, "health", "--wait", "20s", "--admin", n.Admin()); code != kit.ExitOK {
-				t.Fatalf("%s: %s\n%s", n.Name, out, n.Tail(20))
+				t.Fatalf("%s is not ready after its restart: %s\n%s", n.Name, out, n.Tail(20))
 			}
 		}
 		during("all are back")

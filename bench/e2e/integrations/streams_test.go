@@ -109,7 +109,7 @@ func TestABlockEndsOpenStreams(t *testing.T) {
 		select {
 		case path := <-ended:
 			if streams[path] == nil {
-				t.Errorf("the API's request for %s ended, which is of another caller", path)
+				t.Errorf("the API's request for %s ended, want other callers' requests to continue", path)
 			}
 		case <-time.After(streamPatience):
 			t.Fatal("a request of the blocked caller still runs at the API")

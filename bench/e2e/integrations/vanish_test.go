@@ -31,10 +31,7 @@ const (
 	hostsInAll
 )
 
-// A machine vanishes without a word: first that of a backend, then that of a `stint proxy`.
-// Requests that begin later get their answers from the others, also those that must not be sent
-// twice. The balancers have the configurations of docs/integrations/proxy.md, and one passes on
-// bytes.
+// A machine disappears without closing its connections: first that of a backend, then that of a `stint proxy`. The others serve the requests that begin later, including non-idempotent ones. The load balancers have the configurations of docs/integrations/proxy.md, and one works at the TCP level.
 func TestMachinesThatVanish(t *testing.T) {
 	t.Parallel()
 	nginx, haproxy := prereq.Program(t, "nginx", "/usr/sbin/nginx"), prereq.Program(t, "haproxy", "/usr/sbin/haproxy")
@@ -143,23 +140,23 @@ func TestMachinesThatVanish(t *testing.T) {
 
 const plainBalancer = "a plain balancer"
 
-// A wayToAPI leads through a balancer and a `stint proxy` to one of two backends.
+// An apiPath leads through a load balancer and a `stint proxy` to one of two backends.
 type wayToAPI struct {
 	balancer, backends, protocol, url string
 
-	mu    sync.Mutex // protects asked
+	mu    sync.Mutex // protects requests
 	asked []requestOnWay
 }
 
 type requestOnWay struct {
 	method string
-	kept   bool // the client keeps its connections
+	kept   bool // the client uses keep-alive
 	begun  time.Time
 	took   time.Duration
 	err    error
 }
 
-// ask begins a request ten times a second until ctx ends, and returns when all have their answers.
+// sendRequests starts ten requests a second until ctx ends, and returns when all have finished.
 func (w *wayToAPI) ask(ctx context.Context) {
 	keeps, opens := &http.Client{Timeout: 20 * time.Second, Transport: new(http.Transport)}, &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	defer keeps.CloseIdleConnections()
@@ -205,19 +202,15 @@ func (w *wayToAPI) request(client *http.Client, method string) error {
 	return err
 }
 
-// onItsWay is longer than a backend counts as alive after an answer. So long, POSTs go there over a
-// connection that is open already. If its machine vanishes in this time, nobody can tell whether it
-// has got the request: perhaps only the confirmation was lost. Another backend might then do the
-// same once more. So such a POST counts as under way, and gets a 502. A new connection for each
-// POST would make this time shorter, but never end it.
+// inFlightGrace is longer than a backend counts as alive after a response. During that time, POSTs reuse an open connection to it. If its machine disappears then, the proxy cannot know whether the request arrived, and a retry at another backend might execute it twice. Such a POST therefore counts as in flight and gets a 502. A new connection for each POST would shorten this time, but not eliminate it.
 const onItsWay = 100 * time.Millisecond
 
-// judge looks at the requests that began after a machine was gone.
+// verify checks the requests that began after a machine disappeared.
 func (w *wayToAPI) judge(t *testing.T, what string, gone time.Time) {
 	var slowest time.Duration
 	n := 0
 	for _, r := range w.asked {
-		// the client's own connection leads to the proxy that is gone
+		// The client's own connection leads to the proxy that has disappeared.
 		if r.begun.Before(gone) || (r.kept && w.balancer == plainBalancer && what == "a proxy") {
 			continue
 		}
@@ -227,7 +220,8 @@ func (w *wayToAPI) judge(t *testing.T, what string, gone time.Time) {
 		n++
 		slowest = max(slowest, r.took)
 		if r.err != nil {
-			t.Errorf("%s is gone, %s behind %s: %s after %v, on a kept connection %v, took %v: %v", what, w.backends, w.balancer, r.method, r.begun.Sub(gone), r.kept, r.took, r.err)
+			t.Errorf("%s is gone, %s behind %s: %s after %v (keep-alive %v) took %v: %v, want success",
+				what, w.backends, w.balancer, r.method, r.begun.Sub(gone), r.kept, r.took, r.err)
 		}
 	}
 	t.Logf("%s is gone, %s behind %s: %d requests, the slowest took %v", what, w.backends, w.balancer, n, slowest.Round(time.Millisecond))

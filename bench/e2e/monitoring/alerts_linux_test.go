@@ -23,8 +23,7 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 )
 
-// alertTrials make the faults of alertFaults. Each starts nodes, has Prometheus watch them, and
-// then does them harm.
+// alertTrials inject the faults for which there are alerts. Each starts nodes, has Prometheus scrape them, and then injects its fault.
 var alertTrials = map[string]func(*watched){
 	"nodes join, leave and restart": func(w *watched) {
 		w.start(3)
@@ -85,14 +84,14 @@ var alertTrials = map[string]func(*watched){
 	"memory is 75% full": func(w *watched) {
 		const most = 10_000
 		w.start(3, "--max-lines", strconv.Itoa(most))
-		kit.CheckManyKeys(w.T, w.Cluster, w.Nodes[0], "once", most*3*3/4/2, "5/1h") // each has a copy
+		kit.CheckManyKeys(w.T, w.Cluster, w.Nodes[0], "once", most*3*3/4/2, "5/1h") // each has a replica
 		w.watch(lasting)
 	},
 	"the disk is full": func(w *watched) {
 		dir := w.TempDir()
 		kit.Mount(w.T, "tmpfs", dir, 0, "size=1m")
 		w.start(1, "--data", dir)
-		w.asks = func(i int) string { // so many customers that the history of usage has to grow
+		w.asks = func(i int) string { // enough customers to make the usage history grow
 			return checks(100, "1000/1m", func(j int) string { return fmt.Sprint("customer:", i%20*100+j) })
 		}
 		w.watch(lasting)
@@ -137,22 +136,20 @@ var alertTrials = map[string]func(*watched){
 	},
 }
 
-// quickAlerts are the faults that every run of the tests makes. The others take longer, or a
-// machine that does nothing else.
+// quickAlerts are the faults that every test run injects. The others take longer, or need an idle machine.
 var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
 }
 
-// Real nodes have a fault, and a real Prometheus fires the alerts that are for it, and no others.
-// `make long` tries all faults.
-func TestAlerts(t *testing.T) { // not beside others, because nodes that stand still are a fault too
+// For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make long` injects all faults.
+func TestAlerts(t *testing.T) { // not parallel, because stalled nodes are a fault too
 	prereq.Program(t, "prometheus")
 	for _, f := range manual.AlertFaults {
 		happen := alertTrials[f.Fault]
 		if happen == nil {
 			if !strings.Contains(manual.Page(t, "docs/prometheus/stint.rules.test.yaml"), f.Fault) {
-				t.Errorf("nobody tries the alerts for this fault: %s", f.Fault)
+				t.Errorf("no test covers the alerts for this fault: %s", f.Fault)
 			}
 			continue
 		}
@@ -168,24 +165,21 @@ func TestAlerts(t *testing.T) { // not beside others, because nodes that stand s
 	}
 }
 
-// The alerts of a trial wait shorter than those of the manual, by a factor. Where other nodes take
-// over, that lasts some seconds in which no alert is due, so the factor is smaller, and rates are
-// of shorter windows. Until nodes are given up, a minute may pass. Other faults last, and nodes
-// count some of them once a minute.
+// A trial shortens the durations of the alert rules by one of these factors. A failover takes some seconds in which no alert is due, so its factor is smaller, and rates use shorter windows. Removing dead members may take a minute. Other faults persist, and nodes count some of them only once a minute.
 const givenUp, takeover, lasting = 4, 10, 60
 
-// starved are the alerts for nodes without processor time. Beside other tests they can fire, too.
+// starved are the alerts for nodes that lack CPU. They can also fire when other tests run in parallel.
 var starved = []string{"StintUndecided", "StintDown", "StintMembersMissing", "StintLoopStalls", "StintCopiesLate", "StintCountsLost"}
 
-// watched are nodes that Prometheus watches.
+// A scrapedCluster is a set of nodes that Prometheus scrapes.
 type watched struct {
 	*testing.T
 	*proc.Cluster
 	config     proc.ClusterConfig
 	asks       func(i int) (body string) // what callers send
-	token      string                    // Prometheus has it
+	token      string                    // that Prometheus sends
 	prometheus prometheusAt
-	targets    int // the nodes that it asks
+	targets    int // the number of scraped nodes
 }
 
 func (w *watched) must(err error) {
@@ -201,7 +195,7 @@ func (w *watched) start(nodes int, flags ...string) {
 	var err error
 	w.Cluster, err = kit.NewGroup(w.T).StartCluster(w.Context(), w.config)
 	w.must(err)
-	w.Cleanup(w.Kill) // some could not end in order
+	w.Cleanup(w.Kill) // some cannot shut down gracefully
 }
 
 // startApart starts nodes on hosts of their own.
@@ -225,7 +219,7 @@ func (w *watched) add(flags ...string) {
 	w.must(n.Listening(w.Context(), n.Admin()))
 }
 
-// watch has Prometheus ask the nodes, and callers too from now on.
+// watch starts Prometheus and the load.
 func (w *watched) watch(faster int) {
 	w.Helper()
 	shorter := regexp.MustCompile(`for: \d+m`)
@@ -245,7 +239,7 @@ func (w *watched) watch(faster int) {
 	w.evaluated()
 }
 
-// evaluated waits until Prometheus has applied the rules to what the nodes say from now on.
+// awaitEvaluation waits until Prometheus has evaluated the rules on samples taken after the call.
 func (w *watched) evaluated() {
 	w.Helper()
 	ctx, stop := context.WithTimeout(w.Context(), time.Minute)
@@ -261,7 +255,7 @@ func (w *watched) evaluated() {
 	}))
 }
 
-// fires waits until these alerts have fired, and no other one is about to.
+// awaitAlerts waits until these alerts have fired and no other one is pending.
 func (w *watched) fires(want string) {
 	w.evaluated()
 	ctx, stop := context.WithTimeout(w.Context(), 5*time.Minute)
@@ -286,7 +280,7 @@ func (w *watched) fires(want string) {
 	}
 }
 
-// joinLeaveRestart is what happens on good days.
+// joinLeaveRestart performs routine operations, which must fire no alert.
 func (w *watched) joinLeaveRestart() {
 	joined, err := w.Cluster.Add()
 	w.must(err)
@@ -306,19 +300,19 @@ func checks(n int, limit string, key func(i int) string) string {
 	return `{"checks":[` + strings.Join(all, ",") + `]}`
 }
 
-// customers ask for less than they may.
+// customers returns requests that stay within their limits.
 func customers(i int) string {
 	return checks(1, "100/1m", func(int) string { return fmt.Sprint("customer:", i%50) })
 }
 
-// newKeys ask for a hundred keys that nobody has asked for.
+// newKeys returns requests for a hundred new keys each.
 func newKeys(limit string) func(i int) string {
 	return func(i int) string {
 		return checks(100, limit, func(j int) string { return fmt.Sprint("new:", i, ":", j) })
 	}
 }
 
-// askSteadily sends 50 requests a second to the nodes in turn.
+// sendSteadily sends 50 requests a second to the nodes in turn.
 func askSteadily(ctx context.Context, nodes []string, body func(i int) string) {
 	client := http.Client{Timeout: time.Second}
 	pace := time.NewTicker(20 * time.Millisecond)

@@ -11,7 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// Prometheus' own tool reads the rules, and tests them with the series of faults that no test can make.
+// promtool validates the rules, and tests them with prepared series for faults that no test can inject.
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
 	promtool := prereq.Program(t, "promtool")

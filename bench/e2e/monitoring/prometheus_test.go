@@ -47,17 +47,17 @@ func TestPrometheusQueries(t *testing.T) {
 		for _, target := range panel.Targets {
 			query := strings.NewReplacer("$job", "stint", "$__rate_interval", "10s").Replace(target.Expr)
 			if n, err := series(query); err != nil || n == 0 {
-				t.Errorf("panel: %s: %d series, %v", query, n, err)
+				t.Errorf("panel query %s: %d series, %v; want at least one", query, n, err)
 			}
 			queries = append(queries, query)
 		}
 	}
 	if len(queries) < 10 {
-		t.Errorf("the dashboard has only %d queries", len(queries))
+		t.Errorf("the dashboard has %d queries, want at least 10", len(queries))
 	}
-	// not the names of what rules record
+	// Skip the names of recording rules.
 	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules, -1) {
-		// some metrics appear late, so the manual is asked
+		// Some metrics appear late, so look them up in the manual.
 		if !strings.Contains(manual.Page(t, "docs/metrics.md"), "`"+name[1:]) {
 			t.Errorf("rules: there is no metric %s", name)
 		}
@@ -82,7 +82,7 @@ func TestPrometheusQueries(t *testing.T) {
 	})
 	for _, r := range loaded.Groups[0].Rules {
 		if r.Health != "ok" || r.State == "firing" {
-			t.Errorf("%s is %s and %s: %s", r.Name, r.Health, r.State, r.LastError)
+			t.Errorf("rule %s has health %s and state %s, want ok and not firing: %s", r.Name, r.Health, r.State, r.LastError)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestPrometheusQueries(t *testing.T) {
 // prometheusAt is the address of a Prometheus that runs until the test is over.
 type prometheusAt string
 
-// prometheusFor starts one that asks some nodes in this interval, and applies rules to what they say.
+// prometheusFor starts a Prometheus that scrapes the nodes at this interval and evaluates the rules.
 func prometheusFor(t *testing.T, rules string, every time.Duration, token string, nodes ...*proc.Node) prometheusAt {
 	t.Helper()
 	binary := prereq.Program(t, "prometheus")
@@ -117,7 +117,7 @@ scrape_configs:
 	return prometheusAt(addr)
 }
 
-// ask fills in to with the data of an answer.
+// get decodes the data of an API response into to.
 func (p prometheusAt) ask(path string, to any) error {
 	resp, err := http.Get("http://" + string(p) + path)
 	if err != nil {
@@ -134,7 +134,7 @@ func (p prometheusAt) ask(path string, to any) error {
 	return json.Unmarshal(a.Data, to)
 }
 
-// series returns the labels of what a query finds.
+// series returns the labels of the series that a query returns.
 func (p prometheusAt) series(query string) (labels []map[string]string, err error) {
 	var found struct {
 		Result []struct{ Metric map[string]string }

@@ -70,7 +70,7 @@ func TestUsageSurvivesAReplacedMachine(t *testing.T) {
 		if err := old.Stop(time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		kit.Within(t, time.Minute, func() error { // until gossip has told of the goodbye
+		kit.Within(t, time.Minute, func() error { // until gossip has spread that the node left
 			u, hits := report(t, added)
 			return kit.Unless(hits["quota user=acme"] == 300 && u.Complete, "the report has %v and the gaps %v, want 300 hits and none", hits, u.Gaps)
 		})
@@ -84,7 +84,7 @@ func TestUsageSurvivesALostDiskAndNamesTheGap(t *testing.T) {
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", quotaPolicy), "--data", data, "--drain=0s")
 	spendAtEach(t, c.Nodes, 100)
 	lost, other := c.Nodes[0], c.Nodes[1]
-	// Its file has the requests once their slice has ended, and two slices later so has the replica.
+	// The node's file has the requests once their slice has ended. The replica has them two slices later.
 	spentAt := time.Now()
 	kit.WaitFor(t, "three slices of usage", func() bool {
 		kit.CheckAsUser(t, other, "clock", "/")

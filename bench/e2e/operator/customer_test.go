@@ -12,8 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A customer's page works at every node, and so does its end. It shows the customer's own limits
-// and use, and nothing of others.
+// A customer's page and its revocation work at every node. The page shows the customer's own limits and usage, and nothing of other customers.
 func TestCustomerPage(t *testing.T) {
 	t.Parallel()
 	secret := kit.TempFile(t, "secret", "a secret of the whole cluster\n")
@@ -27,7 +26,7 @@ func TestCustomerPage(t *testing.T) {
 	link, _, _ := strings.Cut(out, "\n")
 	path, ok := strings.CutPrefix(link, "https://limits.example.com/v1/customer?link=")
 	if code != kit.ExitOK || !ok {
-		t.Fatalf("status %d: %s", code, out)
+		t.Fatalf("stint customer link: exit %d: %s; want 0 and a link", code, out)
 	}
 	get := func(i int, link string) (status int, body string) {
 		t.Helper()
@@ -53,14 +52,14 @@ func TestCustomerPage(t *testing.T) {
 		}
 		status, body := get(i, path)
 		if err := json.Unmarshal([]byte(body), &p); err != nil || status != http.StatusOK || p.Key != "user=42" || len(p.Rules) != 1 || len(p.Rules[0].Limits) != 1 || len(p.Rules[0].Hours) != 24 {
-			t.Fatalf("n%d: %d %s", i, status, body)
+			t.Fatalf("n%d: %d %s; want 200 and the page of user=42, with one limit and 24 hours", i, status, body)
 		}
 		denied := 0
 		for _, h := range p.Rules[0].Hours { // an hour may have ended meanwhile
 			denied += h.Denied
 		}
 		if r := p.Rules[0]; r.Name != "search" || r.Limits[0].Used != 2 || r.Limits[0].Left != 0 || denied != 7 || strings.Contains(body, "rival") || strings.Contains(body, "n1") {
-			t.Errorf("n%d: %s", i, body)
+			t.Errorf("n%d: %s; want search with 2 used, 0 left and 7 denied, and no other customer or node", i, body)
 		}
 	}
 	kit.Expect(t, kit.ExitUse, "a customer page shows only one", "customer", "link", "user=*", at(1))
@@ -69,7 +68,7 @@ func TestCustomerPage(t *testing.T) {
 	_, unknown := get(0, "guess")
 	for i := range c.Nodes {
 		if status, body := get(i, path); status != http.StatusNotFound || body != unknown {
-			t.Errorf("n%d after the revocation: %d %s", i, status, body)
+			t.Errorf("n%d after the revocation: %d %s; want the 404 of an unknown link", i, status, body)
 		}
 	}
 }

@@ -18,8 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
-// The dashboard shows the whole cluster in a real browser. What callers send is text on it, never
-// markup.
+// The dashboard shows the whole cluster in a real browser. It renders callers' input as text, never as markup.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -34,7 +33,7 @@ func TestDashboard(t *testing.T) {
 	for _, want := range []string{
 		"2 nodes", "n0", "n1 (self)", "user=busy", "shop/search", "0 of 2", // the table
 		"&lt;img src=x", "&lt;b&gt;why&lt;/b&gt;",
-		"denied for another", // what explain says of the key in the link
+		"denied for another", // from explain, for the key in the link
 		"No partitions are moving.",
 	} {
 		if !strings.Contains(text, want) {
@@ -42,18 +41,17 @@ func TestDashboard(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "<img src=x") || strings.Contains(text, "<title>run") {
-		t.Error("a key is markup on the page")
+		t.Error("a key is rendered as markup, want text")
 	}
 	if typed := show("http://" + c.Nodes[1].Admin() + "/#user=50%"); !strings.Contains(typed, `user="50%"</h2>`) || !strings.Contains(typed, "n1 (self)") {
-		t.Errorf("a link with a %% as it is shows\n%s", typed)
+		t.Errorf("a link with an unescaped %% shows\n%s\nwant the key and the members", typed)
 	}
 	if t.Failed() {
 		t.Log(text)
 	}
 }
 
-// The dashboard says which partitions move, and what has gone wrong at each node. A node that does
-// not say it is not called sound.
+// The dashboard shows which partitions are moving, and the faults of each node. A node that does not report its faults is not shown as healthy.
 func TestDashboardSaysWhatWentWrong(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -73,7 +71,7 @@ func TestDashboardSaysWhatWentWrong(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "n1 took over") {
-		t.Error("an old move shows beside one that is under way")
+		t.Error("the page shows a finished move, want only the one in progress")
 	}
 	if t.Failed() {
 		t.Log(text)
@@ -82,15 +80,13 @@ func TestDashboardSaysWhatWentWrong(t *testing.T) {
 
 const (
 	calmMembers = `{"ring":"52065a2e","members":[{"name":"n0","state":"alive","serving":true,"self":true}]}`
-	// useDashboard begins a script of somebody who uses the page. What it gives to report is in the
-	// page at the end.
+	// useDashboard is the start of a script that simulates a user. What the script passes to report ends up in the page.
 	useDashboard = `const wait = ms => new Promise(r => setTimeout(r, ms)), report = text => { top.document.body.dataset.report = text; };
 		const rows = () => [...document.querySelectorAll("#top tr")].slice(1).map(r => r.innerText.replace(/\s+/g, " "));
 		addEventListener("load", async () => { while (!rows().length) await wait(50); `
 )
 
-// dashboardOver serves the dashboard over made-up answers, with one more script on it. It returns
-// the page's URL.
+// dashboardOver serves the dashboard with fake API responses and an extra script. It returns the page's URL.
 func dashboardOver(t *testing.T, script string, answer func(path string) string) string {
 	page, err := os.ReadFile("../../../node/admin/dashboard/index.html")
 	if err != nil {
@@ -107,12 +103,12 @@ func dashboardOver(t *testing.T, script string, answer func(path string) string)
 	return s.URL
 }
 
-// topWith is an answer of /v1/top with these entries.
+// topWith returns a response of /v1/top with these entries.
 func topWith(entries ...string) string {
 	return `{"seconds":60,"nodes":1,"conditions":{},"rules":[],"entries":[` + strings.Join(entries, ",") + `]}`
 }
 
-// The page draws the chart's past from the history that the nodes keep. It does not begin empty.
+// The chart starts with the nodes' usage history instead of empty.
 func TestDashboardShowsThePastAtOnce(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()
@@ -127,7 +123,7 @@ func TestDashboardShowsThePastAtOnce(t *testing.T) {
 	}
 }
 
-// A node that crashed is given up after a minute. The page does not say then that nothing is wrong.
+// A crashed node is removed after a minute. The page must not then claim that nothing is wrong.
 func TestDashboardCountsNodesThatAreGivenUp(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
@@ -136,12 +132,11 @@ func TestDashboardCountsNodesThatAreGivenUp(t *testing.T) {
 	}
 	text := chromium(t)(dashboardOver(t, "", func(path string) string { return answers[path] }))
 	if !strings.Contains(text, ">1 node, 1 removed, ring") {
-		t.Errorf("the page does not say that a node is given up:\n%s", text)
+		t.Errorf("the page does not say that a node was removed:\n%s", text)
 	}
 }
 
-// The first lines name a flood by many addresses of one network, with a button that blocks the
-// network, and a node that is cut off, with its cause.
+// The top of the page reports a flood from many addresses of one network, with a button that blocks the network. It also reports an unreachable node, with the cause.
 func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()
@@ -182,12 +177,11 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 		}
 	}
 	if !blocked.Load() || strings.Contains(text, "198.51.100.0/24 are sending") {
-		t.Errorf("the button has blocked the network: %v\n%s", blocked.Load(), text)
+		t.Errorf("the button has blocked the network: %v, want true, and no flood from 198.51.100.0/24\n%s", blocked.Load(), text)
 	}
 }
 
-// The page is drawn anew every two seconds. Focus and selection stay, and rows do not move while
-// somebody uses the list.
+// The page is redrawn every two seconds. Focus and selection are kept, and rows do not move while the list is in use.
 func TestDashboardStandsStill(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
@@ -205,7 +199,7 @@ func TestDashboardStandsStill(t *testing.T) {
 		report([document.activeElement.title, getSelection().toString(), rows().findIndex(r => r.startsWith("user=1")) === place].join());
 	})`, answer))
 	if want := `data-report="user=1,user=1,true"`; !strings.Contains(text, want) {
-		t.Errorf("after three times, the page does not have %s:\n%s", want, text)
+		t.Errorf("after three redraws, the page does not have %s:\n%s", want, text)
 	}
 }
 
@@ -213,7 +207,7 @@ func TestDashboardStandsStill(t *testing.T) {
 func TestDashboardOnAPhone(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
-		// a window of the browser is wider
+		// The browser's window is wider than a phone.
 		"/phone":       `<!doctype html><body><iframe src="/" width="390" height="844" style="border: 0"></iframe>`,
 		"/v1/steering": `{"records":[]}`, "/v1/members": calmMembers,
 		"/v1/top": topWith(`{"key":"customer=a-long-name-of-somebody,ip=203.0.113.255","policy":"shop","rule":"search-by-name-and-place","allowed":600000,"denied":600000,"limit":10000,"remaining":0}`),
@@ -227,8 +221,7 @@ func TestDashboardOnAPhone(t *testing.T) {
 	}
 }
 
-// A full bar means that all is left, a blocked key is called so, a rule in the shadow names whom it
-// would deny, and the list says the same of a key as its panel.
+// A full bar means that the whole limit remains, a blocked key is labelled, a shadow rule shows whom it would deny, and the list agrees with a key's panel.
 func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
@@ -248,8 +241,7 @@ func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	}
 }
 
-// chromium returns a function that loads a page in a real browser, and returns what its scripts
-// have made of it.
+// chromium returns a function that loads a page in a real browser, and returns the DOM after its scripts have run.
 func chromium(t *testing.T) (show func(url string) string) {
 	browser := prereq.Program(t, "chromium")
 	return func(url string) string {

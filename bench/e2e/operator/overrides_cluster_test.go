@@ -18,9 +18,9 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// The rule `search` has a limit of 2. So each node's answer says whether an override is in force there.
+// The rule `search` has a limit of 2, so each node's decision shows whether an override is active there.
 
-// limits waits until each node has a limit for a user.
+// awaitLimit waits until each node applies a limit to a user.
 func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int) {
 	t.Helper()
 	for _, n := range nodes {
@@ -31,8 +31,7 @@ func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int
 	}
 }
 
-// An override that is set while one node is dead and another one joins becomes active on all, and
-// ends at its time on all.
+// An override that is set while one node is dead and another joins becomes active on all nodes, and expires on all.
 func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	c.Nodes[2].Kill()
@@ -62,14 +61,14 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 	kit.Expect(t, kit.ExitOK, "not yet active on "+c.Nodes[2].Name+": no response", "override", "set", "user=52", "6/1h", "--rule=search", "--admin="+c.Nodes[0].Admin())
 	kit.Expect(t, kit.ExitOK, "user=52 has the policy's limits again", "override", "remove", "user=52", "--rule=search", "--admin="+c.Nodes[0].Admin())
 	if kit.CheckAsUser(t, late, "7", "/search").Allowed || kit.CheckAsUser(t, late, "50", "/search").Limit != 6 {
-		t.Error("a newcomer is ready and does not know what operators said")
+		t.Error("a new node is ready without the overrides and blocks")
 	}
 
 	nodes := c.Running()
 	kit.Expect(t, kit.ExitOK, "user=51 has 6/1h for 1s", "override", "set", "user=51", "6/1h", "--rule=search", "--for=1s", "--admin="+late.Admin())
 	limits(t, "after the end of an override", nodes, "51", 2)
 
-	// Operators who change one key at the same time end with one answer.
+	// Concurrent changes of one key converge on one value.
 	for round := range 5 {
 		var all sync.WaitGroup
 		for i, n := range nodes {
@@ -87,14 +86,13 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 	}
 }
 
-// override sets a user's limit as the command does, and without the time that a process takes to start.
+// override sets a user's limit as the command does, without the cost of starting a process.
 func override(n *proc.Node, user string, limit int) error {
 	order := admin.ChangeRequest{Key: "user=" + user, Rule: "search", Limits: []string{fmt.Sprintf("%d/1h", limit)}}
 	return proc.Call(context.Background(), http.MethodPut, n.AdminURL()+"/v1/overrides", order, nil)
 }
 
-// Both sides of a split can be steered. When it heals, the newest word holds on all nodes,
-// whichever side it comes from.
+// Both sides of a network partition accept overrides. After it heals, the newest change wins on all nodes, whichever side made it.
 func TestSteeringAfterASplit(t *testing.T) {
 	t.Parallel()
 	net, err := fault.NewNet(t.Context(), 3)
@@ -120,7 +118,7 @@ func TestSteeringAfterASplit(t *testing.T) {
 		here, there string // users
 		limit       int
 	}{{"42", "43", 5}, {"43", "42", 6}} {
-		var both sync.WaitGroup // each waits for members that do not answer
+		var both sync.WaitGroup // each waits for unresponsive members
 		both.Go(func() { err = override(c.Nodes[0], now.here, now.limit) })
 		there := override(c.Nodes[2], now.there, now.limit)
 		both.Wait()
@@ -129,7 +127,7 @@ func TestSteeringAfterASplit(t *testing.T) {
 		}
 	}
 	if a, b := kit.CheckAsUser(t, c.Nodes[1], "42", "/search").Limit, kit.CheckAsUser(t, c.Nodes[2], "42", "/search").Limit; a != 5 || b != 6 {
-		t.Fatalf("in a split the sides have limits of %d and %d, want 5 and 6", a, b)
+		t.Fatalf("during the partition the sides have limits of %d and %d, want 5 and 6", a, b)
 	}
 	if err := net.Heal(t.Context()); err != nil {
 		t.Fatal(err)

@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// An operator lets one customer through, stops another one and clears a third one's count, each
-// through one node, and all nodes obey at once.
+// An operator raises one customer's limit, blocks another and resets a third one's counter, each through one node. All nodes apply the changes immediately.
 func TestSteering(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")
@@ -32,55 +31,55 @@ func TestSteering(t *testing.T) {
 	// What was spent counts under the new limit.
 	kit.Expect(t, kit.ExitOK, "user=42 has 5/1h for 24h", "override", "set", "user=42", "5/1h", "--rule=search", "--for=24h", "--reason=launch day", "--author=ann", at(0))
 	if d := kit.CheckAsUser(t, c.Nodes[1], "42", "/search"); !d.Allowed || d.Limit != 5 || d.Remaining != 2 || d.By != "5/1h" || d.Rule != "search" {
-		t.Errorf("at another node: %+v", d)
+		t.Errorf("at another node: %+v, want it allowed under 5/1h with 2 remaining", d)
 	}
 	if n := spend("42", 6); n != 2 {
 		t.Errorf("%d more requests were allowed, want 2", n)
 	}
 	if d := kit.CheckAsUser(t, c.Nodes[2], "42", "/export"); !d.Allowed || d.Limit != 1 {
-		t.Errorf("another rule: %+v", d)
+		t.Errorf("another rule: %+v, want it allowed with its own limit of 1", d)
 	}
 	kit.Expect(t, kit.ExitOK, "launch day", "override", "list", at(2))
 	kit.Expect(t, kit.ExitUse, `no rule "serach"`, "override", "set", "user=42", "5/1h", "--rule=serach", at(0))
 	kit.Expect(t, kit.ExitUse, "fortnight", "override", "set", "user=42", "5/fortnight", at(0))
 	if e := kit.Explain(t, c.Nodes[1], "key=user%3D42"); len(e.Limits) == 0 || e.Limits[0].Limit != "5/1h" {
-		t.Errorf("explained: %+v", e.Limits)
+		t.Errorf("explain = %+v, want the limit 5/1h", e.Limits)
 	}
 
 	kit.CheckAsUser(t, c.Nodes[0], "7", "/search")
 	kit.Expect(t, kit.ExitOK, "user=7 is blocked for 1h", "block", "user=7", "--for=1h", at(1))
 	if e := kit.Explain(t, c.Nodes[2], "key=user%3D7"); len(e.Limits) == 0 || e.Limits[0].Allowed {
-		t.Errorf("explained: a blocked user is allowed: %+v", e.Limits)
+		t.Errorf("explain of a blocked user = %+v, want a denial", e.Limits)
 	}
 	if d := kit.CheckAsUser(t, c.Nodes[0], "7", "/search"); d.Allowed || d.RetryMS < 1000 {
-		t.Errorf("a blocked user: %+v", d)
+		t.Errorf("a blocked user: %+v, want a denial with a wait of at least 1 s", d)
 	}
-	// limits that come with the request
+	// Inline limits, which come with the request.
 	kit.Expect(t, kit.ExitDenied, "denied", "check", "--addr="+c.Nodes[2].Checks(), "user=7", "100/1m")
 
 	kit.Expect(t, kit.ExitOK, "user=42 has been reset", "reset", "user=42", "--rule=search", at(2))
-	time.Sleep(1100 * time.Millisecond) // remembered denials may be a second old
+	time.Sleep(1100 * time.Millisecond) // a cached denial lasts up to a second
 	if n := spend("42", 4); n != 4 {
 		t.Errorf("after a reset %d requests were allowed, want 4 of 5", n)
 	}
 	if kit.CheckAsUser(t, c.Nodes[0], "42", "/export").Allowed {
-		t.Error("the reset was for one rule, and another one was reset too")
+		t.Error("the reset of one rule also reset another")
 	}
 
 	steerWhileNodesComeAndGo(t, c)
 	kit.Expect(t, kit.ExitOK, "user=8 is blocked", "block", "user=8", at(1)) // just before the whole cluster stops
 	kit.RestartAll(t, c)
 	if kit.CheckAsUser(t, c.Nodes[2], "7", "/search").Allowed || kit.CheckAsUser(t, c.Nodes[2], "8", "/search").Allowed || kit.CheckAsUser(t, c.Nodes[2], "42", "/search").Limit != 5 {
-		t.Error("after a restart of everything the nodes have forgotten what operators said")
+		t.Error("the overrides and blocks were lost in a restart of all nodes")
 	}
 
 	kit.Expect(t, kit.ExitOK, "user=7 is no longer blocked", "unblock", "user=7", at(0))
 	kit.Expect(t, kit.ExitOK, "user=8 is no longer blocked", "unblock", "user=8", at(2))
 	kit.Expect(t, kit.ExitUse, "no such", "unblock", "user=8", at(0))
-	spend("42", 2) // the node that was killed may have taken the last hits along
+	spend("42", 2) // the last hits may have been lost with the killed node
 	kit.Expect(t, kit.ExitOK, "user=42 has the policy's limits again", "override", "remove", "user=42", "--rule=search", at(1))
 	if d := kit.CheckAsUser(t, c.Nodes[2], "42", "/search"); d.Allowed || d.Limit != 2 {
-		t.Errorf("without the override: %+v", d)
+		t.Errorf("without the override: %+v, want a denial with the limit 2", d)
 	}
 	kit.Expect(t, kit.ExitOK, "no overrides and no blocks", "override", "list", at(0))
 	kit.Expect(t, kit.ExitUse, `no rule counts by the key "ip=192.0.2.9"`, "override", "set", "ip=192.0.2.9", "9/1h", at(0))
@@ -88,7 +87,7 @@ func TestSteering(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, `replaces the limits of the rules "search", "export"`, "override", "set", "user=9", "9/1h", at(0))
 }
 
-// A misspelt command within a command sets nothing, and a script hears of it.
+// A misspelled subcommand changes nothing, and exits with a usage error.
 func TestUnknownCommandsInACommand(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"override", "user=42", "9/1h"}, {"notify", "tset"}, {"policy", "chek"}} {
@@ -98,7 +97,7 @@ func TestUnknownCommandsInACommand(t *testing.T) {
 	}
 }
 
-// A block ends at its time, and nothing else but JSON with the right method steers.
+// A block expires on time. Only JSON with the right method changes overrides and blocks.
 func TestSteeringEnds(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
@@ -136,7 +135,7 @@ func TestSteeringEnds(t *testing.T) {
 	}
 }
 
-// An operator who makes a mistake at night is told what is wrong, and what there is instead.
+// An operator's mistake gets an error that says what is wrong and lists the alternatives.
 func TestSteeringMistakes(t *testing.T) {
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy+`  free:
     match: /free
@@ -151,7 +150,7 @@ func TestSteeringMistakes(t *testing.T) {
 	}{
 		// Names that no rule knows.
 		{"override set usr=42 9/1h", kit.ExitUse, `no rule counts by the key "usr=42"`},
-		{"override set account:42 9/1h", kit.ExitOK, `user="account:42" has 9/1h`}, // a plain name, of the only attribute that it can be
+		{"override set account:42 9/1h", kit.ExitOK, `user="account:42" has 9/1h`}, // a bare value, of the only attribute that it can belong to
 		{"override remove account:42", kit.ExitOK, "has the policy's limits again"},
 		{"override set user=42 9/1h --rule=serach", kit.ExitUse, `these rules do: "search" of policy "shop"`},
 		{"reset usr=42", kit.ExitUse, "no rule counts"},
@@ -173,7 +172,7 @@ func TestSteeringMistakes(t *testing.T) {
 		{"block localhost", kit.ExitUse, "use ip=127.0.0.1. If this is a caller's name, use user=localhost"},
 		{"block http://192.0.2.1/a-b", kit.ExitUse, "use ip=192.0.2.1. If"},
 		{"block http://example.com/", kit.ExitUse, "is not a valid IP address or network. If this is a caller's name, use user="},
-		// One caller is not another one.
+		// Different callers stay distinct.
 		{"override set user=42,ip=192.0.2.1 9/1h", kit.ExitUse, "but by user=42 and ip=192.0.2.1"},
 		{"block user=42,ip=192.0.2.1", kit.ExitOK, "Every request that has it is denied"},
 		{"unblock user=42,ip=192.0.2.1", kit.ExitOK, "is no longer blocked"},
@@ -192,7 +191,7 @@ func TestSteeringMistakes(t *testing.T) {
 		{"override remove user=42", kit.ExitUse, "there is no such override"},
 		{"override set user=42 8/1h --policy=shop", kit.ExitOK, "user=42 has 8/1h"},
 		{"override list", kit.ExitOK, "8/1h    all of shop"},
-		// What a policy does not limit.
+		// Callers that a policy does not limit.
 		{"override set user=vip 9/1h --rule=free", kit.ExitUse, `makes the key "user=vip" unlimited`},
 		{"block user=vip", kit.ExitOK, "user=vip is blocked"},
 		// Times.
@@ -205,7 +204,7 @@ func TestSteeringMistakes(t *testing.T) {
 	kit.Expect(t, kit.ExitUnavailable, "is this a node's admin port", "override", "list", "--admin="+n.Checks())
 }
 
-// A text that may be two callers, or is none, blocks nobody.
+// An ambiguous or invalid key blocks nobody.
 func TestUnclearCallersAreNotBlocked(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", `

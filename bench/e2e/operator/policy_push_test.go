@@ -19,8 +19,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The commands of docs/policy-commands.md that push policies print what the page says. Then
-// policies are pushed while nodes die, join and restart, and two operators push at once.
+// The commands of docs/policy-commands.md that push policies print what the page says. Then policies are pushed while nodes crash, join and restart, and two operators push at once.
 func TestPolicyPush(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "own.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")
@@ -33,12 +32,12 @@ func TestPolicyPush(t *testing.T) {
 		limits(t, "after "+command, c.Nodes, "1", want)
 	})
 
-	// What one node refuses changes nothing anywhere.
+	// A push that one node rejects changes nothing on any node.
 	wrong := kit.TempFile(t, "wrong.yaml", strings.Replace(kit.ShopPolicy, "limits: 2/1h", "limits: 2/1n", 1))
 	checked, _ := kit.Stint(t, "policy", "check", wrong)
 	kit.Expect(t, kit.ExitFailed, checked, "policy", "push", wrong, at(c.Nodes[0]))
 	if status, said := push(t, c.Nodes[0], "wrong.yaml", "name: shop\nrulez: 5\n"); status != http.StatusConflict || !strings.Contains(said, "wrong.yaml:2:1:") {
-		t.Errorf("a node takes a policy with a mistake: %d %s", status, said)
+		t.Errorf("push of an invalid policy: %d %s; want 409 with the position", status, said)
 	}
 	kit.Expect(t, kit.ExitUse, "already use their local policy files", "policy", "push", "--own-files", at(c.Nodes[0]))
 	limits(t, "after pushes that were refused", c.Nodes, "1", 2)
@@ -66,7 +65,7 @@ func TestPolicyPush(t *testing.T) {
 		return strings.Count(out, "  push 2\n") == 4
 	})
 
-	// Operators who push at the same time end with one version.
+	// Concurrent pushes converge on one version.
 	var both sync.WaitGroup
 	for i, n := range c.Nodes[:2] {
 		both.Go(func() { push(t, n, "shop.yaml", kit.ShopPolicyWithSearchLimit(10+i)) })
@@ -74,11 +73,11 @@ func TestPolicyPush(t *testing.T) {
 	both.Wait()
 	one := int(kit.CheckAsUser(t, late, "1", "/search").Limit)
 	if one != 10 && one != 11 {
-		t.Errorf("after two pushes at once the limit is %d", one)
+		t.Errorf("after two concurrent pushes the limit is %d, want 10 or 11", one)
 	}
 	limits(t, "after two pushes at once", c.Nodes, "1", one)
 
-	// The node's own files are read and wait.
+	// The node's local files are loaded, but stay inactive.
 	if err := syscall.Kill(late.PID(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +88,7 @@ func TestPolicyPush(t *testing.T) {
 	limits(t, "after a restart of everything", c.Nodes, "1", one)
 }
 
-// push pushes a file as the command does, but without its check.
+// push pushes a file as the command does, but without validating it first.
 func push(t *testing.T, n *proc.Node, name, text string) (status int, answer string) {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{"files": []any{map[string]string{"name": name, "text": text}}})
@@ -116,8 +115,7 @@ func push(t *testing.T, n *proc.Node, name, text string) (status int, answer str
 	return resp.StatusCode, said.Detail
 }
 
-// runPage runs the commands of a page of the manual that begin with `$ stint`, and compares what
-// they print. They run in a directory with some files and ask one node. after is called after each.
+// runPage runs the commands of a page of the manual that begin with `$ stint`, and compares their output. They run in a directory with the files, against one node. after is called after each.
 func runPage(t *testing.T, page string, n *proc.Node, files map[string]string, after func(command string)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -150,15 +148,15 @@ func runPage(t *testing.T, page string, n *proc.Node, files map[string]string, a
 	}
 }
 
-// --out writes the files also where --json prints the answer.
+// --out writes the files even if --json prints the response.
 func TestPushedFilesAreWrittenBesideJSON(t *testing.T) {
 	t.Parallel()
 	at, dir := "--admin="+kit.StartCluster(t, 1).Nodes[0].Admin(), t.TempDir()
 	kit.Expect(t, kit.ExitOK, "push 1 is active", "policy", "push", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), at)
 	if out, err := exec.Command(kit.Binary, "policy", "pushed", "--json", "--out", dir, at).Output(); err != nil || !json.Valid(out) {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("stint policy pushed --json --out: %v: %s; want JSON", err, out)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "shop.yaml")); string(text) != kit.ShopPolicy {
-		t.Errorf("%q, %v", text, err)
+		t.Errorf("shop.yaml = %q, %v; want the pushed policy", text, err)
 	}
 }

@@ -66,8 +66,7 @@ func policyDir(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// auth asks a node as a proxy does. It returns the status and the header Stint-Via, which is
-// "unavailable" if no node could decide.
+// auth calls a node as a proxy does. It returns the status and the Stint-Via header, which is "unavailable" if no node could decide.
 func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+n.Checks()+"/v1/auth"+query, nil)
@@ -86,8 +85,7 @@ func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	return resp.StatusCode, resp.Header.Get("Stint-Via")
 }
 
-// A node starts without a policy that the others have. It is not ready, says which policy is
-// missing, and answers its callers by failure_mode. The other nodes stay ready and go on deciding.
+// A node starts without a policy that the others have. It is not ready, reports which policy is missing, and applies failure_mode to its callers. The other nodes stay ready and keep deciding.
 func TestANodeWithoutThePolicy(t *testing.T) {
 	t.Parallel()
 	dir := policyDir(t, map[string]string{"shop": policyFile("shop", "50/1m")})
@@ -99,7 +97,7 @@ func TestANodeWithoutThePolicy(t *testing.T) {
 	kit.WaitFor(t, "serving without the policy", func() bool {
 		status, b, err := proc.Page(t.Context(), "http://"+bare.Admin()+"/readyz")
 		if err == nil && status == http.StatusOK {
-			t.Fatal("ready without the policy")
+			t.Fatal("GET /readyz = 200, want a node without the policy to be unready")
 		}
 		body := string(b)
 		return strings.HasPrefix(body, "serving\n") && strings.Contains(body, `policies: policy "shop" is missing here but loaded on n0, n1`) &&
@@ -110,14 +108,14 @@ func TestANodeWithoutThePolicy(t *testing.T) {
 			t.Errorf("/v1/auth%s without the policy: %d, want %d", query, status, want)
 		}
 		if status, _ := auth(t, c.Nodes[0], query); status != http.StatusOK && want != 400 {
-			t.Errorf("/v1/auth%s of a node that has it: %d", query, status)
+			t.Errorf("/v1/auth%s at a node with the policy: %d, want 200", query, status)
 		}
 	}
 	if _, metrics := kit.AdminPage(t, c.Nodes[0], "/metrics"); !strings.Contains(metrics, "\nstint_members_other_policies 1\n") {
-		t.Error("the metrics of n0 do not count n2")
+		t.Error("the metrics of n0 lack stint_members_other_policies 1")
 	}
 	if out, _ := kit.Stint(t, "members", "--admin", c.Nodes[0].Admin()); !strings.Contains(out, "none *") || !strings.Contains(out, `policy "shop" is missing on n2`) {
-		t.Errorf("members:\n%s", out)
+		t.Errorf("stint members printed\n%s\nwant it to say that shop is missing on n2", out)
 	}
 	for _, n := range c.Nodes[:2] {
 		if err := n.Ready(t.Context()); err != nil {
@@ -131,7 +129,7 @@ func TestANodeWithoutThePolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.Agree(t.Context()); err != nil {
-		t.Errorf("with the policy: %v", err)
+		t.Errorf("the nodes do not agree after n2 got the policy: %v", err)
 	}
 }
 
@@ -148,14 +146,14 @@ func TestPoliciesAreRolledOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.Agree(t.Context()); err != nil {
-		t.Fatalf("one node has a policy more: %v", err)
+		t.Fatalf("the nodes do not agree while one has an extra policy: %v", err)
 	}
 	kit.WaitFor(t, "n0 knows of web", func() bool { status, via := auth(t, old, "?policy=web"); return status == 200 && via == "unavailable" })
 	if err := old.Ready(t.Context()); err != nil {
 		t.Errorf("the old node is no longer ready: %v", err)
 	}
 	const differs = "members have different policies"
-	// the log names a difference only after some time, because a rollout takes as long
+	// The log reports a difference only after a delay, because a rollout takes that long.
 	kit.Within(t, 30*time.Second, func() error {
 		return kit.Unless(strings.Contains(old.Tail(50), differs), "the log of n0 does not name web")
 	})
@@ -192,16 +190,16 @@ func TestPoliciesAreRolledOut(t *testing.T) {
 	reload(next, "# the same\n"+policyFile("web", "50/60s"))
 	kit.WaitFor(t, "reloaded", func() bool { return strings.Contains(next.Tail(50), "local policies are active") })
 	if others() != "0" {
-		t.Error("a comment in the file counts as a difference")
+		t.Error("a comment in the file counts as a difference, want it ignored")
 	}
 	reload(next, policyFile("web", "5/1m"))
 	kit.WaitFor(t, "another limit is seen", func() bool { return others() == "1" })
 	if out, _ := kit.Stint(t, "members", "--admin", old.Admin()); !strings.Contains(out, `policy "web" is different here than on n1`) {
-		t.Errorf("members:\n%s", out)
+		t.Errorf("stint members printed\n%s\nwant it to say that web differs on n1", out)
 	}
 	reload(old, policyFile("web", "5/1m"))
 	kit.WaitFor(t, "the same again", func() bool { return others() == "0" })
-	if strings.Count(old.Tail(200), differs) != 1 { // the line from before
+	if strings.Count(old.Tail(200), differs) != 1 { // the earlier line
 		t.Error("the log names a difference that only lasted until the second reload")
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// What callers were asked at several nodes is one table, from any node.
+// The requests to several nodes appear in one table, at any node.
 func TestTop(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy))
@@ -25,25 +25,25 @@ func TestTop(t *testing.T) {
 	out, code := kit.Stint(t, "top", "--json", "--admin="+c.Nodes[1].Admin())
 	var u admin.Usage
 	if err := json.Unmarshal([]byte(out), &u); err != nil || code != kit.ExitOK || u.Nodes != 3 || u.Allowed != 3 || u.Denied != 37 || len(u.Entries) != 2 {
-		t.Fatalf("status %d, %v: %s", code, err, out)
+		t.Fatalf("stint top: exit %d, %v: %s; want 3 nodes, 3 allowed, 37 denied and 2 entries", code, err, out)
 	}
 	if e := u.Entries[0]; e.Key != "user=busy" || e.Rule.Rule != "search" || e.Allowed != 2 || e.Denied != 28 || e.Error != 0 || e.Limit != 2 || e.Remaining != 0 {
-		t.Errorf("the busiest: %+v", e)
+		t.Errorf("the busiest key is %+v, want user=busy under search with 2 allowed and 28 denied", e)
 	}
 	for by, first := range map[string]string{"asked": "user=busy", "denied": "user=busy", "near": "user="} {
 		out, code := kit.Stint(t, "top", "--by", by, "--admin="+c.Nodes[2].Admin())
 		lines := strings.Split(out, "\n")
 		if code != kit.ExitOK || len(lines) < 5 || !strings.HasPrefix(lines[3], first) {
-			t.Errorf("by %s: status %d:\n%s", by, code, out)
+			t.Errorf("top by %s: exit %d:\n%s\nwant %q first", by, code, out, first)
 		}
 	}
 	if out, _ := kit.Stint(t, "top", "--rule=export", "--policy=shop", "--admin="+c.Nodes[2].Admin()); !strings.Contains(out, "user=calm") || strings.Contains(out, "user=busy") {
-		t.Errorf("one rule:\n%s", out)
+		t.Errorf("top of one rule:\n%s\nwant user=calm but not user=busy", out)
 	}
 	kit.Expect(t, kit.ExitUse, "want asked, denied or near", "top", "--by", "size")
 	c.Nodes[0].Kill()
 	kit.Expect(t, kit.ExitOK, "busy", "top", "--admin="+c.Nodes[1].Admin())
-	// The nodes that are left take over, and say so to people at any of them.
+	// The remaining nodes take over, and each of them reports it.
 	for i := 0; ; i++ {
 		kit.CheckAsUser(t, c.Nodes[1+i%2], fmt.Sprint("user", i), "/search")
 		out, _ := kit.Stint(t, "members", "--admin="+c.Nodes[1].Admin())
@@ -51,12 +51,12 @@ func TestTop(t *testing.T) {
 			break
 		}
 		if i == 100 {
-			t.Fatalf("nobody has taken over:\n%s", out)
+			t.Fatalf("stint top printed\n%s\nwant it to report the takeover", out)
 		}
 	}
 }
 
-// Two rules allow each request, so the first line has twice as many as were sent. It says why.
+// Two rules allow each request, so the first line counts twice as many as were sent. It explains why.
 func TestTopSaysThatItAddsUpRules(t *testing.T) {
 	t.Parallel()
 	const policy = "name: shop\nattributes: { user: { header: X-User } }\nkey: [user]\nrules: { all: { limits: 9/1h }, search: { match: /search, limits: 5/1h } }\n"

@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// What callers have asked at several nodes is one history, from any node. It outlives a restart,
-// and names nodes that are missing in it.
+// The requests to several nodes form one history, at any node. It survives a restart, and names the nodes that are missing from it.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--drain=0s", "--log-denials=60")
@@ -31,7 +30,7 @@ func TestUsage(t *testing.T) {
 		t.Helper()
 		out, code := kit.Stint(t, append([]string{"usage", "--json", address}, flags...)...)
 		if err := json.Unmarshal([]byte(out), &u); err != nil || code != kit.ExitOK || len(u.Periods) != 1 {
-			t.Fatalf("usage %v: status %d, %v: %s", flags, code, err, out)
+			t.Fatalf("usage %v: exit %d, %v: %s; want JSON with one period", flags, code, err, out)
 		}
 		return u
 	}
@@ -39,12 +38,12 @@ func TestUsage(t *testing.T) {
 		t.Helper()
 		u := usage()
 		if e := u.Periods[0].Entries; u.Nodes != 2 || len(e) != 2 || e[0].Key != "user=busy" || e[0].Rule.Rule != "search" || e[0].Allowed != 2 || e[0].Denied != 18 || e[0].Hits != 2 || e[0].Error != 0 {
-			t.Errorf("%s: %+v", when, u)
+			t.Errorf("%s: %+v, want 2 nodes and 2 entries, first user=busy with 2 allowed and 18 denied", when, u)
 		}
 	}
 	check("at once")
 	if e := usage("--by=rule", "--per=day").Periods[0].Entries; len(e) != 2 || e[0].Rule.Rule != "inline" || e[0].Allowed != 1 || e[0].Hits != 3 || e[1].Denied != 18 {
-		t.Errorf("by rule: %+v", e)
+		t.Errorf("by rule: %+v, want inline with 1 allowed and 3 hits, then 18 denied", e)
 	}
 	kit.Expect(t, kit.ExitOK, "user=busy  shop/search  2        18      2     0", "usage", "--key=user=busy", address)
 	kit.Expect(t, kit.ExitUse, "want minute, hour, day or month", "usage", "--per=week", address)
@@ -54,17 +53,17 @@ func TestUsage(t *testing.T) {
 		return strings.Contains(c.Nodes[0].Tail(50), `"key":"user=busy","policy":"shop","rule":"search"`)
 	})
 
-	// No cell of a spreadsheet is a formula, and the key can be had back.
+	// No CSV cell is a spreadsheet formula, and the key can be recovered.
 	out, err := exec.Command(kit.Binary, "usage", "--csv", "--rule=inline", address).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows, err := csv.NewReader(strings.NewReader(string(out))).ReadAll()
 	if err != nil || len(rows) != 2 || len(rows[0]) != 14 || rows[0][1] != "key" {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("parse the CSV: %v: %s; want 2 rows of 14 columns", err, out)
 	}
 	if key, err := url.PathUnescape(strings.TrimPrefix(rows[1][1], "'")); err != nil || key != formula || rows[1][1][0] != '\'' {
-		t.Errorf("%s is read as %q, %v", rows[1][1], key, err)
+		t.Errorf("%s decodes to %q, %v; want %q, escaped with a quote", rows[1][1], key, err, formula)
 	}
 
 	kit.RestartAll(t, c)
@@ -76,8 +75,7 @@ func TestUsage(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "nodes not included: n0 (", "usage", address)
 }
 
-// A limit on trial names whom it would deny, how often and since when. A report for billing has all
-// hits, also those of customers that it does not list.
+// A shadow rule reports whom it would deny, how often and since when. A billing report has all hits, including those of customers that it does not list.
 func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy+"  new: { match: /new, limits: 5/1h, shadow: true }\n"))
@@ -90,7 +88,7 @@ func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 	address := "--admin=" + c.Nodes[1].Admin()
 	out, _ := kit.Stint(t, "usage", "--denied", address)
 	if !regexp.MustCompile(`(?m)^user=42  shop/new  20 +0 +20 +0 +15 +\d\d:\d\d`).MatchString(out) || strings.Contains(out, "user=7") {
-		t.Errorf("%s", out)
+		t.Errorf("usage --denied = %s, want only user=42, with 15 shadow denials", out)
 	}
 	kit.Expect(t, kit.ExitOK, "unlisted keys had 3 hits in total", "usage", "--rows=1", address)
 	report, err := exec.Command(kit.Binary, "usage", "--per=month", "--csv", "--rows=1", address).Output()
@@ -99,11 +97,11 @@ func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 	}
 	rows, err := csv.NewReader(strings.NewReader(string(report))).ReadAll()
 	if err != nil || len(rows) != 3 || rows[1][1] != "user=42" || rows[1][6] != "20" || rows[1][11] != "15" || rows[2][1] != "" || rows[2][6] != "3" {
-		t.Errorf("%v: %s", err, report)
+		t.Errorf("the report: %v: %s; want 20 hits of user=42 and 3 of unlisted keys", err, report)
 	}
 	c.Nodes[0].Kill()
 	if report, _ := exec.Command(kit.Binary, "usage", "--per=month", "--csv", address).Output(); !strings.Contains(string(report), ",n0 (") {
-		t.Errorf("the report does not say who is missing:\n%s", report)
+		t.Errorf("the report does not name the missing node:\n%s", report)
 	}
 }
 
@@ -112,7 +110,7 @@ func tryManual(t *testing.T, address string) {
 	t.Helper()
 	commands := regexp.MustCompile(`(?m)^(?:\$ )?stint ((?:top|usage) [^#>\n]*)`).FindAllStringSubmatch(manual.Page(t, "docs/usage.md"), -1)
 	if len(commands) < 5 {
-		t.Errorf("the page has only %d commands", len(commands))
+		t.Errorf("the page has %d commands, want at least 5", len(commands))
 	}
 	for _, c := range commands {
 		kit.Expect(t, kit.ExitOK, "", append(strings.Fields(c[1]), address)...)

@@ -17,9 +17,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The webhook fails while customers are denied at all nodes. Meanwhile all nodes are restarted, and
-// then one is killed. Each notice arrives once, also if it had arrived before and the customer goes
-// on.
+// The webhook is down while customers are denied at all nodes. Meanwhile all nodes are restarted, and then one is killed. Each event arrives exactly once, even if it was delivered before and the customer keeps sending.
 func TestNoticesOnce(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
@@ -51,14 +49,14 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 	kit.Expect(t, kit.ExitOK, "blocked", "block", "user=blocked", "--admin="+c.Nodes[0].Admin())
 	kit.CheckAsUser(t, c.Nodes[1], "blocked", "/search")
 	want = append(want, "key.blocked user=blocked blocked")
-	// until other nodes know what the third one has seen; no metric tells that of each notice
+	// Wait until the other nodes have the third one's events. No metric reports that for a single event.
 	time.Sleep(time.Second)
 	c.Nodes[2].Kill()
 	h.Fail(false)
 	h.Has(t, want...)
 	_, metrics := kit.AdminPage(t, c.Nodes[0], "/metrics")
 	if !strings.Contains(metrics, `stint_notices_total{policy="shop",result="sent"}`) || strings.Contains(metrics, "s3cret") {
-		t.Error("the metrics do not count notices, or show the URL")
+		t.Error("the metrics lack stint_notices_total or contain the URL, want the counter without the secret")
 	}
 }
 
@@ -82,7 +80,7 @@ func TestManualNotices(t *testing.T) {
 	secret := exec.CommandContext(t.Context(), "sh", "-c", find("command for a secret", "(?m)^(echo .*)$"))
 	secret.Dir = dir
 	if out, err := secret.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("create the secret: %v: %s", err, out)
 	}
 	program := filepath.Join(dir, "main.go")
 	if err := os.WriteFile(program, []byte(strings.ReplaceAll(kit.RecipeFile(t, "../clients/webhook/main.go"), "127.0.0.1:8080", address)), 0o600); err != nil {
@@ -91,7 +89,7 @@ func TestManualNotices(t *testing.T) {
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "receiver"), program)
 	build.Dir = manual.Root(t)
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("build the receiver: %v: %s", err, out)
 	}
 	receiver, err := kit.NewGroup(t).Start(proc.Spec{Name: "receiver", Path: filepath.Join(dir, "receiver"), Dir: dir})
 	if err != nil {

@@ -14,9 +14,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Nodes that keep snapshots (here all in one directory) go on counting after the whole cluster was
-// stopped: when it was told to, to the last hit; when it was killed, up to the last snapshot. They
-// do so under another secret, though the hash key was made from the first one.
+// Nodes with snapshots, here all in one directory, keep their counters when the whole cluster stops: exactly after a graceful shutdown, and up to the last snapshot after a kill. They do so under a new secret, although the hash key was derived from the first one.
 func TestDataOutlivesTheCluster(t *testing.T) {
 	t.Parallel()
 	dir, secret := t.TempDir(), kit.TempFile(t, "secret", "the secret that the cluster begins with")
@@ -40,7 +38,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 					admitted[k]++
 				}
 				if d.Via == "unavailable" {
-					t.Errorf("key %d: nobody decides", k)
+					t.Errorf("key %d is undecided, want a decision", k)
 				}
 			}
 		}
@@ -75,7 +73,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	spend(5)
 	check("after a stop", 15)
 
-	// Every node sees to its snapshot every ten seconds. Then the power goes.
+	// Every node saves its snapshot every ten seconds. Then simulate a power failure.
 	spent := time.Now()
 	for _, n := range c.Nodes {
 		kit.Within(t, proc.StartTimeout, func() error {
@@ -91,13 +89,12 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	spend(30)
 	check("in the end", 25)
 	list, err := os.ReadDir(dir)
-	if err != nil || len(list) != 2*len(c.Nodes) { // for each node a snapshot and what it was asked
-		t.Errorf("in the directory: %v, %v", list, err)
+	if err != nil || len(list) != 2*len(c.Nodes) { // a snapshot and a usage file for each node
+		t.Errorf("the directory has %v, %v; want two files for each node", list, err)
 	}
 }
 
-// A node that comes back to a cluster which went on without it brings nothing of before: neither
-// once more, nor instead.
+// A node rejoins a cluster that kept running. Its stale snapshot is neither added to the counters nor replaces them.
 func TestDataOfBeforeCountsForNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -121,7 +118,7 @@ func TestDataOfBeforeCountsForNothing(t *testing.T) {
 	remaining(0, 999)
 	remaining(1, 998)
 	remaining(2, 997)
-	// It leaves a snapshot behind: of copies, for what it held was handed over.
+	// Its snapshot has only replicas, because it has handed off its partitions.
 	if err := c.Nodes[2].Stop(proc.StopTimeout); err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +134,7 @@ func TestDataOfBeforeCountsForNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kit.Metric(t, c.Nodes[2], "stint_snapshot_restored_partitions") == 0 {
-		t.Error("nothing was restored, so nothing was tried")
+		t.Error("no partition was restored, want at least one for the test to be meaningful")
 	}
 	remaining(2, 994)
 	remaining(0, 993)

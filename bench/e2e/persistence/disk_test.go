@@ -16,8 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// ended tells a node to end, and returns how long it took and what its log says. The exit status
-// tells whether the last snapshot was saved.
+// stopNode stops a node, and returns how long that took and its log. The exit status must reflect whether the final snapshot was saved.
 func ended(t *testing.T, n *proc.Node) (time.Duration, string) {
 	t.Helper()
 	told := time.Now()
@@ -27,23 +26,23 @@ func ended(t *testing.T, n *proc.Node) (time.Duration, string) {
 	select {
 	case <-n.Done():
 	case <-time.After(20 * time.Second):
-		t.Fatalf("it does not end\n%s", n.Tail(10))
+		t.Fatalf("the node still runs 20 s after the signal, want it stopped\n%s", n.Tail(10))
 	}
 	took, log := time.Since(told), n.Tail(10)
 	if unsaved := strings.Contains(log, "final snapshot failed"); unsaved != (n.Err() != nil) {
-		t.Errorf("it ended with %v\n%s", n.Err(), log)
+		t.Errorf("the node exited with %v, want a failure exactly if the final snapshot failed\n%s", n.Err(), log)
 	}
 	return took, log
 }
 
-// A last snapshot for which there is no room is told of, with what is forgotten. The one before stays.
+// A final snapshot that does not fit on the disk is logged, with what is lost. The previous snapshot is kept.
 func TestDataOnAFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	kit.Mount(t, "tmpfs", dir, 0, "size=1m")
 	c, n := keeping(t, dir)
 	spent(t, n, 3, 7)
 	if _, log := ended(t, n); strings.Contains(log, "final snapshot") {
-		t.Fatalf("there is room:\n%s", log)
+		t.Fatalf("the log mentions the final snapshot although the disk has space:\n%s", log)
 	}
 	again(t, c)
 	spent(t, n, 1, 6)
@@ -54,8 +53,7 @@ func TestDataOnAFullDisk(t *testing.T) {
 	again(t, c)
 	spent(t, n, 0, 7)
 
-	// The same where the volume has become read-only. The node has a file open, so the volume
-	// itself cannot be changed: its directory is mounted once more.
+	// The same applies to a volume that has become read-only. The node has a file open, so the volume itself cannot be remounted. Its directory is mounted again instead.
 	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -68,22 +66,22 @@ func TestDataOnAFullDisk(t *testing.T) {
 	says(t, log, "final snapshot failed", "read-only", "no other node took over")
 	out, code := kit.Stint(t, "serve", "--name", "n0", "--port", fmt.Sprint(n.Port), "--data", dir)
 	if code == kit.ExitOK || !strings.Contains(out, "cannot write snapshots in "+dir) {
-		t.Errorf("a start on a read-only volume: status %d: %s", code, out)
+		t.Errorf("start on a read-only volume: exit %d: %s; want a failure that names the directory", code, out)
 	}
 }
 
-// standStill mounts a volume that stands still in a directory: a file system that nobody serves.
+// mountStalled mounts a stalled volume in a directory: a file system that no process serves.
 func standStill(t *testing.T, dir string) {
 	t.Helper()
 	served, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
 		prereq.Missing(t, "%v", err)
 	}
-	t.Cleanup(func() { served.Close() }) // what waits for the volume fails then
+	t.Cleanup(func() { served.Close() }) // pending operations on the volume then fail
 	kit.Mount(t, "fuse", dir, syscall.MS_NOSUID|syscall.MS_NODEV, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", served.Fd()))
 }
 
-// A node decides while the volume stands still, and ends in time.
+// A node keeps deciding while its volume is stalled, and shuts down in time.
 func TestDataThatStandsStill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -93,12 +91,12 @@ func TestDataThatStandsStill(t *testing.T) {
 	spent(t, n, 1, 6)
 	took, log := ended(t, n)
 	if took > 4*time.Second+500*time.Millisecond {
-		t.Errorf("it ended after %v", took)
+		t.Errorf("the node exited after %v, want at most 4.5s", took)
 	}
 	says(t, log, "final snapshot failed", "timed out writing to disk", "no other node took over")
 }
 
-// A node that is started on such a volume says what it waits for, and a signal ends it.
+// A node started on a stalled volume logs what it waits for, and a signal stops it.
 func TestAStartOnAVolumeThatStandsStill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -117,7 +115,7 @@ func TestAStartOnAVolumeThatStandsStill(t *testing.T) {
 	}
 }
 
-// A directory that is removed while the node runs is made anew.
+// A directory that is removed while the node runs is recreated.
 func TestDataThatIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	c, n := keeping(t, dir)

@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// spent spends hits of account:42 at a node and expects so many to remain of ten.
+// spendAndExpect spends hits of account:42 at a node, and checks how many of ten remain.
 func spent(t *testing.T, n *proc.Node, hits, remain int) {
 	t.Helper()
 	out, _ := kit.Stint(t, "check", "--addr", n.Checks(), "account:42", "10/1h", "--hits", strconv.Itoa(hits))
@@ -27,7 +27,7 @@ func spent(t *testing.T, n *proc.Node, hits, remain int) {
 	}
 }
 
-// keeping starts a node that keeps its counts in a directory, and ends without a drain.
+// startWithData starts a node that keeps its counters in a directory, and stops without a drain.
 func keeping(t *testing.T, dir string, more ...string) (*proc.Cluster, *proc.Node) {
 	t.Helper()
 	c := kit.StartCluster(t, 1, append([]string{"--data", dir, "--drain", "0", "--leave-timeout", "4s", "--patience", "3"}, more...)...)
@@ -53,7 +53,7 @@ func says(t *testing.T, log string, words ...string) {
 	}
 }
 
-// Counts that a node may not read refuse its start, and are there when it may.
+// A node refuses to start if it may not read its snapshot. The counters are intact once it may.
 func TestDataThatCannotBeRead(t *testing.T) {
 	const nobody = 65534
 	if os.Getuid() != 0 {
@@ -71,8 +71,7 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// As an operator does who runs the node as somebody else from now on, and forgets the files in
-	// the directory.
+	// Simulate an operator who changes the node's user, but not the owner of its files.
 	program, err := os.ReadFile(kit.Binary)
 	if err != nil {
 		t.Fatal(err)
@@ -90,17 +89,16 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	defer stuck.Stop()
 	out, _ := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != kit.ExitFailed || !strings.Contains(string(out), path) || !strings.Contains(string(out), "make user 65534") {
-		t.Errorf("status %v: %s", cmd.ProcessState, out)
+		t.Errorf("stint serve: %v: %s; want a failure that names the file and the user", cmd.ProcessState, out)
 	}
 	if after, err := os.ReadFile(path); !bytes.Equal(before, after) {
-		t.Errorf("the counts were written over: %v", err)
+		t.Errorf("the snapshot has changed (read error %v), want it untouched", err)
 	}
 	again(t, c)
 	spent(t, n, 1, 6)
 }
 
-// A directory serves one node of a name. The one that is started again waits until the one before
-// has ended; one that crashed is in nobody's way.
+// Only one node with a given name can use a directory. A restarted node waits until its predecessor has exited. A crashed one holds no lock.
 func TestDataServesOneNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -112,9 +110,9 @@ func TestDataServesOneNode(t *testing.T) {
 	}
 	out, code := kit.Stint(t, "serve", "--name", "n0", "--port", strconv.Itoa(ports[0]), "--data", dir, "--leave-timeout", "200ms", "--drain", "0")
 	if code != kit.ExitFailed || !strings.Contains(out, "process "+strconv.Itoa(n.PID())+" has locked the snapshot ") || !strings.Contains(out, "a different --name or --data") {
-		t.Errorf("a second node: status %d: %s", code, out)
+		t.Errorf("a second node: exit %d: %s; want a failure that names the process with the lock", code, out)
 	}
-	// Told to end, and started again at once, elsewhere.
+	// Stop the node, and immediately start it again on another port.
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -13,13 +13,12 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The examples of docs/limits.md, sent to a node one after the other, get the answers that the page
-// shows. Times that run are left out.
+// The examples of docs/limits.md, sent to a node in order, get the responses that the page shows. Times are ignored.
 func TestManualCosts(t *testing.T) {
 	t.Parallel()
 	examples := regexp.MustCompile(`(?m)^\$ curl -s localhost:7070(\S+) -d '(.*)'\n(.*)$`).FindAllStringSubmatch(manual.Page(t, "docs/limits.md"), -1)
 	if len(examples) < 8 {
-		t.Fatalf("the page has %d examples", len(examples))
+		t.Fatalf("the page has %d examples, want at least 8", len(examples))
 	}
 	node := "http://" + kit.StartCluster(t, 1).Nodes[0].Checks()
 	running := regexp.MustCompile(`_ms":[1-9]\d*`)
@@ -35,7 +34,7 @@ func TestManualCosts(t *testing.T) {
 		}
 		got, want := strings.TrimSpace(string(body)), x[3]
 		if running.ReplaceAllString(got, `_ms":1`) != running.ReplaceAllString(want, `_ms":1`) {
-			t.Errorf("%s\nthe node answers %s\nthe page says    %s", x[2], got, want)
+			t.Errorf("%s\nthe node responds %s\nthe page says     %s", x[2], got, want)
 		}
 	}
 }

@@ -26,7 +26,7 @@ rules:
   login:    { match: /login, limits: 3/1d, outcomes: { count: 401, clear: 200 } }
 `
 
-// wait sends a request that must be denied, and returns how many seconds the caller is told to wait.
+// wait sends a request that must be denied, and returns its Retry-After in seconds.
 func (a *rememberedAPI) wait(request string, headers ...string) int {
 	a.t.Helper()
 	seconds, err := strconv.Atoi(a.ask(429, request, headers...).Header.Get("Retry-After"))
@@ -36,18 +36,18 @@ func (a *rememberedAPI) wait(request string, headers ...string) int {
 	return seconds
 }
 
-// offend has a caller exceed the limit of /box for the first time.
+// violate has a caller exceed the limit of /box for the first time.
 func (a *rememberedAPI) offend(from string) {
 	a.t.Helper()
 	for range 3 {
 		a.ask(200, "GET /box", from)
 	}
 	if wait := a.wait("GET /box", from); wait > 3660 { // the window is longer than the first lockout
-		a.t.Errorf("%s is out for %d s after one offence", from, wait)
+		a.t.Errorf("%s is locked out for %d s after one violation, want at most 3660", from, wait)
 	}
 }
 
-// restart starts the nodes again that have ended.
+// restart restarts the nodes that have exited.
 func (a *rememberedAPI) restart() {
 	a.t.Helper()
 	for _, n := range a.Nodes {
@@ -66,8 +66,7 @@ func (a *rememberedAPI) restart() {
 	a.listening()
 }
 
-// What limits remember beside a count is there again after all nodes were stopped, after two of
-// three were, and after one was killed. Operators see it then, and can take it back.
+// Lockouts and the other state beside a count survive when all nodes stop, when two of three stop, and when one is killed. Operators can then see and clear that state.
 func TestRememberingOutlivesStops(t *testing.T) {
 	t.Parallel()
 	a := startRemembered(t, rememberingPolicy, "--data", t.TempDir(), "--drain", "0s")
@@ -92,7 +91,7 @@ func TestRememberingOutlivesStops(t *testing.T) {
 			all.Wait()
 		}},
 		{"after kill -9 of the holder", func() {
-			time.Sleep(time.Second) // what was admitted just before a crash may be forgotten
+			time.Sleep(time.Second) // hits admitted just before a crash may be lost
 			kit.Expect(t, kit.ExitOK, "", "health", "--settled", "--wait", "1m", "--admin", a.Nodes[0].Admin())
 			n := a.holder("ip=203.0.113.9")
 			n.Kill()
@@ -115,15 +114,15 @@ func TestRememberingOutlivesStops(t *testing.T) {
 		x.end()
 		a.restart()
 		if wait := a.wait("GET /box"); wait < 80_000 {
-			t.Errorf("%s: who was out for a day is told to wait for %d s", x.how, wait)
+			t.Errorf("%s: Retry-After is %d s, want the lockout of a day", x.how, wait)
 		}
 		if wait := a.wait("GET /box", other); wait < 80_000 {
-			t.Errorf("%s: the first offence is forgotten: the second one costs %d s", x.how, wait)
+			t.Errorf("%s: the second violation locks out for %d s, want a day", x.how, wait)
 		}
 		a.ask(429, "GET /accounts", "X-Account: eve")
 		a.ask(200, "GET /accounts", "X-Account: bob")
 		if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Nodes[i].Admin()); !explained.MatchString(text) {
-			t.Errorf("%s: explain says\n%s", x.how, text)
+			t.Errorf("%s: explain printed\n%s\nwant a match of %s", x.how, text, explained)
 		}
 	}
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", "ip=203.0.113.9", "--admin", a.Nodes[1].Admin())
@@ -137,8 +136,7 @@ func TestRememberingOutlivesStops(t *testing.T) {
 	a.ask(429, "GET /login", "Answer: 401")
 }
 
-// A block is gone though the node that decides for the caller stands still. The operator hears that
-// a lockout may go on, and ends it by saying it again.
+// A block is removed even if the caller's holder is stalled. The operator is told that a lockout may continue, and ends it by repeating the command.
 func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 	t.Parallel()
 	const caller = "ip=203.0.113.9"
@@ -160,13 +158,12 @@ func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 	}
 	a.restart() // until all agree
 	if text, _ := kit.Stint(t, "explain", caller, "--admin", other.Admin()); regexp.MustCompile(`(?m)is blocked`).MatchString(text) {
-		t.Errorf("the block is still there:\n%s", text)
+		t.Errorf("explain printed\n%s\nwant no block", text)
 	}
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", caller, "--admin", other.Admin())
 	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", caller, "--admin", other.Admin())
 
-	// An override with a higher limit ends a lockout, too, and whoever exceeds that limit is out as
-	// the rule says.
+	// An override with a higher limit also ends a lockout. A caller that exceeds the new limit is locked out as the rule says.
 	a.ask(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "has 5/1h", "override", "set", caller, "5/1h", "--rule", "box", "--admin", other.Admin())
 	for range 2 {

@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A rememberedAPI is an API behind three proxies that limit it as one.
+// A proxiedAPI is an API behind three proxies that form one cluster.
 type rememberedAPI struct {
 	t *testing.T
 	*proc.Cluster
@@ -24,8 +24,7 @@ type rememberedAPI struct {
 	turn   int
 }
 
-// startRemembered starts three proxies with a policy, in front of an API that answers with the
-// status that a request names.
+// startProxiedAPI starts three proxies with a policy, in front of an API that responds with the status that a request names.
 func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAPI {
 	t.Helper()
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -57,7 +56,7 @@ func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAP
 	return a
 }
 
-// listening waits until each proxy takes requests.
+// awaitListening waits until each proxy accepts requests.
 func (a *rememberedAPI) listening() {
 	a.t.Helper()
 	for _, n := range a.Nodes {
@@ -67,8 +66,7 @@ func (a *rememberedAPI) listening() {
 	}
 }
 
-// ask sends a request through the next proxy that runs, and checks its status. headers are such as
-// "Answer: 401".
+// send sends a request through the next running proxy, and checks its status. headers have the form "Answer: 401".
 func (a *rememberedAPI) ask(status int, request string, headers ...string) *http.Response {
 	a.t.Helper()
 	nodes := a.Running()
@@ -103,17 +101,16 @@ func (a *rememberedAPI) holder(key string) *proc.Node {
 			return n
 		}
 	}
-	a.t.Fatalf("who decides for %s?\n%s", key, out)
+	a.t.Fatalf("found no holder of %s in\n%s", key, out)
 	return nil
 }
 
-// loseHolders kills the node that decides for a caller, and stops the one that decides then. check
-// must hold after each.
+// loseHolders kills a caller's holder, and then stops the new holder. It calls check after each.
 func (a *rememberedAPI) loseHolders(key string, check func()) {
 	a.t.Helper()
-	time.Sleep(time.Second) // what was admitted just before a crash may be forgotten
+	time.Sleep(time.Second) // hits admitted just before a crash may be lost
 	if out, code := kit.Stint(a.t, "health", "--settled", "--wait", "1m", "--admin", a.Nodes[0].Admin()); code != kit.ExitOK {
-		a.t.Fatalf("%d: %s", code, out)
+		a.t.Fatalf("health --settled: exit %d, want 0: %s", code, out)
 	}
 	a.holder(key).Kill()
 	check()
@@ -123,9 +120,7 @@ func (a *rememberedAPI) loseHolders(key string, check func()) {
 	check()
 }
 
-// Three proxies remember as one who was locked out, which accounts an address has tried, and that a
-// right password forgives wrong ones. They still do when the node is killed that decides for the
-// caller, and when the next one leaves.
+// Three proxies share lockouts, the distinct accounts that an address has tried, and the clearing of failed logins by a successful one. This state survives a crash of the caller's holder, and the departure of the next one.
 func TestRememberingThroughProxies(t *testing.T) {
 	t.Parallel()
 	a := startRemembered(t, `
@@ -151,7 +146,7 @@ rules:
 		t.Helper()
 		answer := a.ask(429, "GET /box")
 		if wait, _ := strconv.Atoi(answer.Header.Get("Retry-After")); wait < 10 || wait > 120 {
-			t.Errorf("the caller is told to wait for %d s", wait)
+			t.Errorf("Retry-After is %d s, want 10 to 120", wait)
 		}
 		a.ask(429, "GET /accounts", "X-Account: eve")
 		a.ask(200, "GET /accounts", "X-Account: bob")
@@ -160,18 +155,18 @@ rules:
 	remembered()
 	remembered()
 	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Nodes[0].Admin()); !strings.Contains(text, "locked out for 1m") {
-		t.Errorf("explain says:\n%s", text)
+		t.Errorf("explain printed\n%s\nwant a lockout of 1m", text)
 	}
 	a.loseHolders("ip=203.0.113.9", remembered)
 	if text, code := kit.Stint(t, "unblock", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
-		t.Errorf("unblock: %s", text)
+		t.Errorf("stint unblock failed: %s", text)
 	}
 	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); strings.Contains(text, "locked out") {
-		t.Errorf("after unblock, explain says:\n%s", text)
+		t.Errorf("after unblock, explain printed\n%s\nwant no lockout", text)
 	}
 	a.ask(429, "GET /login", "Answer: 200")
 	if text, code := kit.Stint(t, "reset", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
-		t.Errorf("reset: %s", text)
+		t.Errorf("stint reset failed: %s", text)
 	}
 	a.ask(200, "GET /accounts", "X-Account: eve")
 	a.ask(200, "GET /login", "Answer: 200")

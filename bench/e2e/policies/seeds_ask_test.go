@@ -19,22 +19,22 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// How the cases of seeds_test.go ask, and how their answers are judged.
+// How the cases of providers_test.go send their requests and verify the responses.
 
-// A seedAsker asks for one case, and judges what it is answered.
+// A caseRunner sends the requests of one case, and verifies the responses.
 type seedAsker struct {
 	*seedCase
-	t      *testing.T // the test that asks now
+	t      *testing.T // the current test
 	name   string
 	nodes  []*proc.Node
 	seed   *seed
-	number int    // the case's
+	number int    // of the case
 	body   string // of a denial
 	client *http.Client
-	proxy  string // address of a proxy that is asked in place of forward-auth; "": none
+	proxy  string // address of a proxy to call instead of forward auth; "" for none
 
 	began       time.Time // before the first request
-	lastAllowed time.Time // when the last answer that allowed was here
+	lastAllowed time.Time // when the last allowed response arrived
 }
 
 func newSeedAsker(t *testing.T, nodes []*proc.Node, s *seed, number int, body string) *seedAsker {
@@ -43,7 +43,7 @@ func newSeedAsker(t *testing.T, nodes []*proc.Node, s *seed, number int, body st
 	return &seedAsker{seedCase: &s.cases[number], name: fmt.Sprintf("%s/%d", s.name, number), nodes: nodes, seed: s, number: number, body: body, client: client}
 }
 
-// begin hands the asker to a test, which shows what the page says if it fails.
+// begin hands the runner to a test, which logs the cited sentences if it fails.
 func (a *seedAsker) begin(t *testing.T) {
 	a.t = t
 	t.Cleanup(func() {
@@ -53,7 +53,7 @@ func (a *seedAsker) begin(t *testing.T) {
 	})
 }
 
-// An answered is what came back, from either door.
+// A caseResponse is a response from any integration.
 type answered struct {
 	status         int
 	header         http.Header
@@ -68,18 +68,17 @@ func (g *answered) String() string {
 	return b.String() + "\n" + string(g.body)
 }
 
-// number reads a header that is a whole number, as `int(response.headers.get('Retry-After'))` and
-// parseInt do.
+// number parses a header as an integer, as `int(response.headers.get('Retry-After'))` and parseInt do.
 func (g *answered) number(t *testing.T, name string) int64 {
 	t.Helper()
 	n, err := strconv.ParseInt(g.header.Get(name), 10, 64)
 	if err != nil {
-		t.Fatalf("%s is %q, not a whole number:\n%s", name, g.header.Get(name), g)
+		t.Fatalf("%s is %q, want an integer:\n%s", name, g.header.Get(name), g)
 	}
 	return n
 }
 
-// step sends a step's requests and judges each answer.
+// step sends a step's requests and verifies each response.
 func (a *seedAsker) step(at int, s *step) {
 	a.t.Helper()
 	n, hits := max(s.n, 1), max(s.hits, 1)
@@ -87,7 +86,8 @@ func (a *seedAsker) step(at int, s *step) {
 		g := a.ask(s, i)
 		wrong := func(format string, args ...any) {
 			a.t.Helper()
-			a.t.Fatalf("step %d, request %d of %d, %s from %q with %q: %s; the answer was\n%s", at, i+1, n, s.ask, s.from, s.with, fmt.Sprintf(format, args...), g)
+			a.t.Fatalf("step %d, request %d of %d, %s from %q with %q: %s; the response was\n%s",
+				at, i+1, n, s.ask, s.from, s.with, fmt.Sprintf(format, args...), g)
 		}
 		if g.status != s.want {
 			wrong("want status %d", s.want)
@@ -100,12 +100,9 @@ func (a *seedAsker) step(at int, s *step) {
 	}
 }
 
-// judge holds an answer against its step and its page.
+// verify checks a response against its step and its page.
 //
-// Times are bounds, not guesses. A window of this case has seen no hit before the case began and
-// none after the last answer that allowed, and this answer was made between sent and received. So
-// what is left of the window is at least window − (received − began), and at most window − (sent −
-// lastAllowed). A machine that stands still widens the bounds, and does not break them.
+// Times are checked as bounds. A window of this case has no hit before the case began and none after the last allowed response, and this response was made between sent and received. The rest of the window is therefore at least window − (received − began), and at most window − (sent − lastAllowed). A stalled machine widens the bounds, but does not break them.
 func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(string, ...any)) {
 	want := a.seed.allowed
 	if s.want != http.StatusOK {
@@ -126,7 +123,7 @@ func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(stri
 	if got := g.number(a.t, "X-RateLimit-Remaining"); got != int64(left) {
 		wrong("want %d remaining", left)
 	}
-	const skew = time.Second // between a node's clock and ours, should somebody set the machine's
+	const skew = time.Second // between a node's clock and ours, in case the system clock is adjusted
 	reset := time.Time{}
 	if slices.Contains(want, "X-RateLimit-Reset") {
 		reset = time.Unix(g.number(a.t, "X-RateLimit-Reset"), 0)
@@ -160,7 +157,7 @@ func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(stri
 	}
 }
 
-// ask sends the i-th request of a step.
+// send sends the i-th request of a step.
 func (a *seedAsker) ask(s *step, i int) *answered {
 	a.t.Helper()
 	turn := func(all string) string {
@@ -196,7 +193,7 @@ func (a *seedAsker) ask(s *step, i int) *answered {
 	if a.proxy != "" {
 		return a.throughProxy(method, uri, ip, with)
 	}
-	// As Traefik asks: it sends the body along where it is told to.
+	// Send the body along, as Traefik does if it is configured to.
 	req, err := http.NewRequest("GET", "http://"+node+"/v1/auth?timeout_ms=10000&policy="+name, strings.NewReader(with["body"]))
 	if err != nil {
 		a.t.Fatal(err)
@@ -212,7 +209,7 @@ func (a *seedAsker) ask(s *step, i int) *answered {
 	return a.do(req)
 }
 
-// throughProxy asks the API itself. The caller is a proxy on this machine, which the policies trust.
+// throughProxy calls the API itself. The caller is a proxy on this machine, which the policies trust.
 func (a *seedAsker) throughProxy(method, uri, ip string, with map[string]string) *answered {
 	a.t.Helper()
 	req, err := http.NewRequest(method, "http://"+a.proxy+uri, strings.NewReader(with["body"]))
@@ -228,7 +225,7 @@ func (a *seedAsker) throughProxy(method, uri, ip string, with map[string]string)
 	return a.do(req)
 }
 
-// address is a client's, by its letter: one of RFC 2544's, which are nobody's and not private.
+// address returns a client's address by its letter. The range of RFC 2544 is unassigned and not private.
 func (a *seedAsker) address(letter byte) string { return fmt.Sprintf("198.18.%d.%d", a.number, letter) }
 
 func (a *seedAsker) do(req *http.Request) *answered {
@@ -247,7 +244,7 @@ func (a *seedAsker) do(req *http.Request) *answered {
 	return g
 }
 
-// native asks the check API to pick the rules, and returns what the policy would send.
+// native has the check API select the rules, and returns the response that the policy renders.
 func (a *seedAsker) native(node, format, policy string, attributes map[string]string, hits int) *answered {
 	a.t.Helper()
 	ask := map[string]any{"timeout_ms": 10_000, "checks": []any{map[string]any{"policy": policy, "attributes": attributes, "hits": hits, "render": true}}}
@@ -286,7 +283,7 @@ func (a *seedAsker) native(node, format, policy string, attributes map[string]st
 	return g
 }
 
-// limitHeaders returns the names of all headers that speak of limits, sorted.
+// limitHeaders returns the sorted names of all rate limit headers.
 func limitHeaders(h http.Header) []string {
 	var names []string
 	for name := range h {
@@ -298,8 +295,7 @@ func limitHeaders(h http.Header) []string {
 	return names
 }
 
-// compact takes the white space out of JSON; order and numbers stay as they are written. The values
-// of a sample are put in later, so ${…} outside of quotes is let through.
+// compact removes the white space from JSON, and keeps the order and the numbers as written. It accepts an unquoted ${…}, because a sample's values are substituted later.
 func compact(t *testing.T, text string) string {
 	t.Helper()
 	hidden := strings.NewReplacer(": ${retry}", `: "${retry}"`, ": ${current}", `: "${current}"`, ":${retry}", `:"${retry}"`).Replace(text)

@@ -9,18 +9,11 @@ import (
 	"time"
 )
 
-// What the pages say of time passing, on copies of the policies whose windows are short. These are
-// the only places where the test waits on the real clock: about 0.6 s, 1 s and at most 1.5 s, side
-// by side. A machine that stands still for longer than a window has not seen it full; then a fresh
-// window is tried.
+// These tests cover what the pages say about time, on copies of the policies with short windows. They are the only ones that wait on the real clock: about 0.6 s, 1 s and at most 1.5 s, in parallel. If the machine stalls for longer than a window, the test retries with a new one.
 
 const windowTries = 10
 
-// rolls shows that a window of Web3.Market rolls. Half the limit is spent at once and the rest 200
-// ms later; then a request every 10 ms looks for room, and where it finds some, which is when the
-// first half has left the window of half a second, as many as that half are asked for at once. They
-// are one too many until the second half has left too. A fixed window opens in full at its end:
-// wherever it began, there would be more than the limit within less than its length.
+// checkSliding shows that Web3.Market's window slides. Half the limit is spent at once, and the rest 200 ms later. A request every 10 ms then polls for capacity, which appears when the first half has left the window of half a second. At that point as many hits as that half are sent at once. They are one too many until the second half has left too. A fixed window would open completely at its end, and so admit more than the limit within less than its length.
 func rolls(t *testing.T, a *seedAsker) {
 	const limit, window = 120, 500 * time.Millisecond
 	for try := range windowTries {
@@ -44,7 +37,7 @@ func rolls(t *testing.T, a *seedAsker) {
 		send("msgpack", limit/2)
 		full, open := false, false
 		for time.Since(began) < 2*window && !(full && open) {
-			// nobody tells when a hit leaves the window: that is what is looked for
+			// Poll, because nothing signals that a hit has left the window.
 			time.Sleep(10 * time.Millisecond)
 			open = send("", 1)
 			full = full || !open
@@ -58,24 +51,22 @@ func rolls(t *testing.T, a *seedAsker) {
 	t.Fatalf("never saw the window full, then open")
 }
 
-// A hit is a hit that was admitted, or some that were denied together.
+// A hit is one admitted hit, or several that were denied together.
 type hit struct {
 	*answered
 	n int
 }
 
-// rollsWithin holds what was admitted and denied against a window that rolls.
+// verifySliding checks the admitted and denied hits against a sliding window.
 func rollsWithin(t *testing.T, limit int, window time.Duration, admitted, denials []hit) {
 	t.Helper()
-	// A hit was counted after it was sent and before it was answered; a millisecond for what clocks
-	// round.
+	// A hit was counted between its request and its response. Allow a millisecond for rounding.
 	for i := limit; i < len(admitted); i++ {
 		if d := admitted[i].received.Sub(admitted[i-limit].sent); d < window-time.Millisecond {
-			t.Fatalf("%d hits within %v", limit+1, d)
+			t.Fatalf("%d hits were admitted within %v, want no more than the limit in a window", limit+1, d)
 		}
 	}
-	// Nor is it stricter than a slot, of which there are at least ten: who is denied finds no room
-	// in the window.
+	// The window is at most one slot too strict, and it has at least ten slots. A denied request must have found it full.
 	for _, g := range denials {
 		full := g.n
 		for _, h := range admitted {
@@ -84,7 +75,7 @@ func rollsWithin(t *testing.T, limit int, window time.Duration, admitted, denial
 			}
 		}
 		if full <= limit {
-			t.Fatalf("%d hits were denied with %d in the window", g.n, full-g.n)
+			t.Fatalf("%d hits were denied with %d in the window, want them allowed", g.n, full-g.n)
 		}
 	}
 }
@@ -95,17 +86,15 @@ func opensAfterRetryAfter(t *testing.T, a *seedAsker) {
 	a.ask(&step{policy: s.policy, door: "json", ask: s.ask, from: s.from, hits: 59}, 0)
 	denied := untilDenied(t, a, s)
 	if retry := denied.number(t, "Retry-After"); retry != 1 {
-		t.Fatalf("Retry-After is %d in a window of half a second", retry)
+		t.Fatalf("Retry-After is %d in a window of half a second, want 1", retry)
 	}
 	time.Sleep(time.Until(denied.received.Add(time.Second)))
 	if g := a.ask(s, 0); g.status != http.StatusOK {
-		t.Errorf("Retry-After is early:\n%s", g)
+		t.Errorf("the request after Retry-After is denied, want 200:\n%s", g)
 	}
 }
 
-// opensAtReset waits until the moment that the body of Xola's denial calls resetTime, and finds the
-// limit open. That Retry-After and retryInSeconds are one number, and X-RateLimit-Reset and
-// resetTime one moment, every denial is judged by.
+// opensAtReset waits until the resetTime in the body of Xola's denial, and finds the limit open. Every denial is already checked for Retry-After being equal to retryInSeconds, and X-RateLimit-Reset to resetTime.
 func opensAtReset(t *testing.T, a *seedAsker) {
 	s := &step{policy: "xola-blink", ask: "GET /api?seller=s$", with: xolaCaller}
 	denied := untilDenied(t, a, s)
@@ -116,20 +105,20 @@ func opensAtReset(t *testing.T, a *seedAsker) {
 	if err := json.Unmarshal(denied.body, &body); err != nil {
 		t.Fatal(err)
 	}
-	const skew = time.Second // should somebody set the machine's clock
+	const skew = time.Second // in case the system clock is adjusted
 	if reset := body.RateLimit.ResetTime; reset.After(denied.received.Add(500*time.Millisecond+time.Second+skew)) || reset.Before(denied.sent.Add(-skew)) {
-		t.Fatalf("the reset is %v away, in a window of half a second", time.Until(reset))
+		t.Fatalf("the reset is %v away, want it within the window of half a second", time.Until(reset))
 	}
 	if body.Message != "Too many requests, please try again later." {
-		t.Errorf("the message is %q", body.Message)
+		t.Errorf("the message is %q, want the one on the page", body.Message)
 	}
 	time.Sleep(time.Until(body.RateLimit.ResetTime))
 	if g := a.ask(s, 0); g.status != http.StatusOK {
-		t.Errorf("the reset is early:\n%s", g)
+		t.Errorf("the request after resetTime is denied, want 200:\n%s", g)
 	}
 }
 
-// untilDenied asks, by turns, until a limit denies.
+// untilDenied sends requests to the nodes in turn until a limit denies.
 func untilDenied(t *testing.T, a *seedAsker, s *step) *answered {
 	t.Helper()
 	for i := range 100 * windowTries {
@@ -137,6 +126,6 @@ func untilDenied(t *testing.T, a *seedAsker, s *step) *answered {
 			return g
 		}
 	}
-	t.Fatal("never denied")
+	t.Fatal("all requests were allowed, want a denial")
 	return nil
 }

@@ -36,8 +36,7 @@ var seedIPTO = seed{
 				"{\n  \"detail\": \"Rate limit exceeded\",\n  \"retry_after\": 60\n}",
 				"retry_after = int(response.headers.get('Retry-After', 60))",
 			},
-			// the body, word for word, with the number that Retry-After has too: judged at every
-			// denial
+			// Every denial is checked for the exact body, with the same number as in Retry-After.
 			steps: []step{
 				{n: 50, ask: "GET /search?q=x", with: tokenA, want: 200, limit: 50, window: time.Minute},
 				{n: 2, ask: "GET /search?q=y", with: tokenA, want: 429, limit: 50, window: time.Minute},
@@ -82,8 +81,7 @@ var seedIPTO = seed{
 		},
 		{
 			says: []string{"Magic link requests31 hour per email"},
-			// per e-mail, whoever asks over whichever door, and however it is written; without one
-			// per address
+			// Per e-mail address, for any client, integration and spelling. Without one, per IP address.
 			steps: []step{
 				{door: "json", ask: "POST /auth/login", with: []string{"email: anna$@example.org"}, want: 200, limit: 3, left: 2, window: time.Hour},
 				{door: "msgpack", ask: "POST /auth/login", from: "b", with: []string{"email:  Anna$@Example.org "}, want: 200, limit: 3, left: 1, window: time.Hour},
@@ -99,7 +97,7 @@ var seedIPTO = seed{
 		},
 		{
 			says: []string{"Token verification5Per magic link"},
-			steps: []step{ // the window is ours: a link lives for ten minutes
+			steps: []step{ // the page gives no window; a link is valid for ten minutes
 				{n: 5, ask: "GET /auth/verify?token=L$", from: "a|b|c", want: 200, limit: 5, left: 0, window: 15 * time.Minute},
 				{n: 2, ask: "GET /auth/verify?token=L$", from: "d", want: 429, limit: 5, window: 15 * time.Minute},
 				{n: 2, door: "json", ask: "GET /auth/verify", from: "d", with: []string{"magic_link: L$"}, want: 429, limit: 5, window: 15 * time.Minute},
@@ -133,9 +131,7 @@ var seedIPTO = seed{
 	},
 }
 
-// countsThreeWindows shows that the policy as it is counts a request in all three windows at once,
-// although nobody can see two of them from a door: the first is always the tightest. What is asked
-// is the admin port of each node.
+// countsThreeWindows shows that the unmodified policy counts a request in all three windows. Responses show only the first, which is always the tightest, so it queries each node's admin port.
 func countsThreeWindows(t *testing.T, a *seedAsker) {
 	for _, n := range a.nodes {
 		resp, err := a.client.Get("http://" + n.Admin() + "/v1/explain?key=ip=" + a.address('b'))
@@ -161,8 +157,7 @@ func countsThreeWindows(t *testing.T, a *seedAsker) {
 
 var tokenA = []string{"Authorization: Bearer a$"}
 
-// iptoEndpoints are the rows of the endpoint tables that count by the caller alone: its token, or
-// its address.
+// iptoEndpoints returns the rows of the endpoint tables that count by the caller alone: its token or its address.
 func iptoEndpoints() []seedCase {
 	var cases []seedCase
 	for _, e := range []struct {
@@ -193,8 +188,7 @@ func iptoEndpoints() []seedCase {
 		cases = append(cases, seedCase{says: []string{e.says}, steps: []step{
 			ask(e.limit, tokenA, "a|b|c", 200, 0),
 			ask(2, tokenA, "a|d", 429, 0),
-			// The endpoint's limit is its own, on top of the global one, which the denials cost
-			// nothing.
+			// The endpoint has its own limit on top of the global one, under which denials spend nothing.
 			{policy: policy, ask: "GET /profile", with: tokenA, want: 200, limit: global, left: global - e.limit - 1, window: time.Minute},
 			ask(2, []string{"Authorization: Bearer b$"}, "a", 200, e.limit-2),
 			// Without a token the address counts.

@@ -9,7 +9,7 @@ const (
 	licenseActivation = `{ "message": "Too many activation attempts. Please try again later.", "code": 3 }`
 )
 
-// The page has no numbers, no paths and no sample: those here are the policy's own.
+// The page has no numbers, paths or sample, so those here come from the policy.
 var seedLicenseAPI = seed{
 	name:    "license-api",
 	allowed: []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
@@ -23,8 +23,7 @@ var seedLicenseAPI = seed{
 				"The originating IP address of the request.",
 				"This helps prevent abuse from specific sources while allowing legitimate distributed usage.",
 			},
-			// an address has its limit with and without tokens, however many; another address has
-			// its own
+			// An address has one limit, with any number of tokens or none. Another address has its own.
 			steps: []step{
 				{door: "json", ask: "GET /licenses", hits: 280, want: 200, limit: 300, left: 20, window: time.Minute},
 				{n: 10, ask: "GET /licenses|POST /orders", want: 200, limit: 300, left: 10, window: time.Minute},
@@ -53,13 +52,13 @@ var seedLicenseAPI = seed{
 				"Critical endpoints like license validation have additional protective limits.",
 				"Critical endpoints such as License Key validation and activation have additional protective limits to maintain system integrity.",
 			},
-			steps: []step{ // a guesser who makes up a token for each guess is counted by address
+			steps: []step{ // a client that invents a token for each guess is counted by address
 				{n: 60, ask: "POST /license-keys/validate", with: []string{"Authorization: Bearer a$|Bearer b$|Bearer c$"}, want: 200, limit: 60, left: 0, window: time.Minute},
 				{n: 2, ask: "POST /license-keys/validate", with: []string{"Authorization: Bearer d$"}, want: 429, limit: 60, window: time.Minute, body: licenseValidation},
 				{n: 10, ask: "POST /license-keys/activate", with: []string{"Authorization: Bearer a$|"}, want: 200, limit: 10, left: 0, window: time.Minute},
 				{n: 2, ask: "POST /license-keys/activate", want: 429, limit: 10, window: time.Minute, body: licenseActivation},
 				{n: 2, door: "json", ask: "POST /license-keys/activate", want: 429, limit: 10, window: time.Minute, body: licenseActivation},
-				{n: 2, ask: "GET /licenses", want: 200, limit: 300, left: 228, window: time.Minute}, // additional: the others go on
+				{n: 2, ask: "GET /licenses", want: 200, limit: 300, left: 228, window: time.Minute}, // the limit is additional: other endpoints still work
 				{n: 2, ask: "POST /license-keys/validate", from: "b", want: 200, limit: 60, left: 58, window: time.Minute},
 				{n: 2, ask: "POST /license-keys/activate", from: "b", want: 200, limit: 10, left: 8, window: time.Minute},
 			},

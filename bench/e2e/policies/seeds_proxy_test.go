@@ -15,8 +15,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The published pages hold before an API, too: what the cases of seeds_test.go ask, its clients ask
-// through `stint proxy`.
+// The published pages also hold in front of an API: the cases of providers_test.go run through `stint proxy`.
 func TestSeedsThroughProxy(t *testing.T) {
 	for _, s := range seeds {
 		t.Run(s.name, func(t *testing.T) {
@@ -41,7 +40,7 @@ func TestSeedsThroughProxy(t *testing.T) {
 	}
 }
 
-// The pages' own sample clients, as they stand there, wait as the headers say, and get their answer.
+// The pages' own sample clients run unmodified, wait as the headers say, and get their response.
 func TestSampleClientsOfSeeds(t *testing.T) {
 	t.Parallel()
 	api := httptest.NewServer(new(kit.RequestsSeen))
@@ -56,8 +55,7 @@ func TestSampleClientsOfSeeds(t *testing.T) {
 		}
 		return from + code
 	}
-	// The sample for Python uses a package that may be missing. This is the part of it that the
-	// sample needs.
+	// The Python sample uses a package that may be missing. This is the part of it that the sample needs.
 	const requests = `
 import sys, types, urllib.request, urllib.error
 def get(url, headers):
@@ -84,10 +82,10 @@ const ask = fetch; fetch = url => ask(url, { headers: { "X-Forwarded-For": "203.
 			begun := time.Now()
 			out, err := exec.CommandContext(t.Context(), path, script).CombinedOutput()
 			if err != nil || strings.TrimSpace(string(out)) != "GET /items \nGET /items" {
-				t.Errorf("%v: %s", err, out)
+				t.Errorf("the sample returned %v and printed %s, want both requests to succeed", err, out)
 			}
 			if took := time.Since(begun); took < time.Second {
-				t.Errorf("the second request took %v, so it was not denied", took)
+				t.Errorf("the second request took %v, want at least the 1s of a denial", took)
 			}
 		})
 	}

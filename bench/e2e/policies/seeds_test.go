@@ -13,62 +13,54 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The published pages of four providers (testdata/seeds), sentence by sentence, against two real
-// nodes that serve the policies of `stint policy example`. Each page has two tables: what it says
-// of the server, as cases that cite the sentences, and what it says to people and clients, with the
-// reason why there is nothing to ask a server. TestSeedPagesAreCovered sees to it that no line is
-// in neither.
+// The published pages of four providers (testdata/seeds) are tested sentence by sentence against two real nodes that serve the policies of `stint policy example`. Each page has two tables. One has its statements about the server, as cases that cite the sentences. The other has the remaining text, with the reason why it cannot be tested. TestProviderPagesAreCovered checks that every line is in one of them.
 
-// A seed is a provider's page, and what it means.
+// A provider is a published page and the cases that test it.
 type seed struct {
 	name    string   // of the page and of the policy
-	allowed []string // the headers of its kind on an answer that allows, all of them
-	denied  []string // on one that denies
+	allowed []string // all rate limit headers of an allowed response
+	denied  []string // those of a denial
 	sample  sample   // the denial's body on the page
 	body    string   // or the body itself, where the page shows none
 	cases   []seedCase
 	others  []aside
 }
 
-// A sample is a denial's body as the page shows it: the text between two others, in which what
-// depends on the moment is replaced by the names of values.
+// A sample is a denial's body as the page shows it: the text between two markers, with its variable parts replaced by the names of values.
 type sample struct {
 	after, until string
 	values       []string // old, new, old, new
 }
 
-// A seedCase is what sentences of a page say, as requests and their answers.
+// A providerCase turns sentences of a page into requests and their expected responses.
 type seedCase struct {
 	says  []string
 	steps []step
-	also  func(t *testing.T, a *seedAsker) // what a table cannot say
-	// asked when all cases are done, at least a second after the last that was allowed
+	also  func(t *testing.T, a *seedAsker) // checks that a table cannot express
+	// These run when all cases are done, at least a second after the last allowed request.
 	later *step
 }
 
-// A step is one request, or some of the same kind: they go to the two nodes by turns, so that an
-// answer is only right if the nodes count together. In all texts $ is the case's number, so that no
-// case spends another's hits.
+// A step is one request, or several of the same kind. They alternate between the two nodes, so the responses are right only if the nodes share counters. In all texts, $ is the case's number, so that no case spends another's hits.
 type step struct {
-	n      int      // how often; 0 is once
+	n      int      // the number of requests; 0 means 1
 	door   string   // forward-auth; or the native API, in "json" or "msgpack"
 	policy string   // if not the page's own
-	ask    string   // METHOD URI; several by turns, with | between them
-	from   string   // the client's address, by a letter, "a" if empty; several by turns, with | between them
-	with   []string // more headers, NAME: VALUE|VALUE by turns, or "body: …"; for the native API more attributes
-	hits   int      // of each; the native API's only
+	ask    string   // METHOD URI; | separates alternatives, which are used in turn
+	from   string   // the client's address as a letter, "a" if empty; | separates alternatives
+	with   []string // more headers as NAME: VALUE|VALUE, or "body: …"; more attributes for the native API
+	hits   int      // per request; only for the native API
 
-	// What must come back each time.
+	// The expected response to each request.
 	want    int           // status
-	limit   int           // X-RateLimit-Limit; 0: none of the page's headers is there
-	left    int           // X-RateLimit-Remaining of the last answer; in those before it is higher by their hits
-	window  time.Duration // that Retry-After and X-RateLimit-Reset count from, see seedAsker.judge
+	limit   int           // X-RateLimit-Limit; 0 means that none of the page's headers is present
+	left    int           // X-RateLimit-Remaining of the last response; earlier ones are higher by their hits
+	window  time.Duration // that bounds Retry-After and X-RateLimit-Reset; see caseRunner.verify
 	current int           // in the body of the first denial, and one more in each after it
 	body    string        // of a denial, if not the page's
 }
 
-// An aside is what a page does not say of the server: whole lines or sentences of it, or all from
-// one line to another.
+// An aside is text of a page that is not about the server: whole lines or sentences, or a range of lines.
 type aside struct {
 	why      string
 	says     []string
@@ -77,18 +69,17 @@ type aside struct {
 
 var seeds = []*seed{&seedIPTO, &seedLicenseAPI, &seedWeb3Market, &seedXola}
 
-// Copies of the examples that bring far numbers near: what is replaced is there n times, no more
-// and no less.
+// policyVariants are copies of the examples with numbers that a test can reach. The replaced text must occur exactly n times.
 var seedCopies = []struct {
 	name, of, old, new string
 	n                  int
 }{
-	// 100 a minute would stand before 1000 an hour for ten minutes, and before 10000 a day for longer.
+	// 100 a minute would hide 1000 an hour for ten minutes, and 10000 a day for longer.
 	{"ipto-hour", "ipto", "[100/1m, 1000/1h, 10000/1d]", "[1000/1h, 10000/1d]", 1},
 	{"ipto-day", "ipto", "[100/1m, 1000/1h, 10000/1d]", "10000/1d", 1},
 	// The global 100 a minute hides an endpoint's 100 a minute.
 	{"ipto-wide", "ipto", "[100/1m, 1000/1h, 10000/1d]", "[900/1m, 1000/1h, 10000/1d]", 1},
-	// Windows that pass while a test looks on.
+	// Windows that are short enough to end during a test.
 	{"web3market-blink", "web3market", "/1m", "/500ms", 4},
 	{"xola-blink", "xola", "limits: 900/30m", "limits: 3/500ms", 1},
 }
@@ -137,8 +128,7 @@ func TestSeeds(t *testing.T) {
 			})
 		}
 	})
-	// What is left of a window must be less than all of it once time has passed. It has by now:
-	// there is next to nothing to wait.
+	// Once time has passed, less than the whole window must remain. That is nearly always so by now, so the wait is short.
 	t.Run("later", func(t *testing.T) {
 		for _, a := range askers {
 			if a.later != nil && !a.lastAllowed.IsZero() {
@@ -168,7 +158,7 @@ func (s *seed) denial(t *testing.T) string {
 	}
 	for i := 0; i < len(s.sample.values); i += 2 {
 		if n := strings.Count(text, s.sample.values[i]); n != 1 {
-			t.Fatalf("%s: %q is %d times in the sample", s.name, s.sample.values[i], n)
+			t.Fatalf("%s: %q occurs %d times in the sample, want once", s.name, s.sample.values[i], n)
 		}
 		text = strings.Replace(text, s.sample.values[i], s.sample.values[i+1], 1)
 	}
@@ -184,14 +174,14 @@ func (s *seed) page(t *testing.T) string {
 	return string(b)
 }
 
-// Every line of the pages is in one of the two tables, and nothing in the tables is not on the page.
+// Every line of the pages is in one of the two tables, and everything in the tables is on a page.
 func TestSeedPagesAreCovered(t *testing.T) {
 	for _, s := range seeds {
 		page := s.page(t)
 		cited, others := make([]bool, len(page)), make([]bool, len(page))
 		for i, c := range s.cases {
 			if len(c.says) == 0 || (len(c.steps) == 0 && c.also == nil) {
-				t.Errorf("%s: case %d cites nothing or asks nothing", s.name, i)
+				t.Errorf("%s: case %d cites nothing or tests nothing", s.name, i)
 			}
 			for _, text := range c.says {
 				if !cite(page, text, cited) {
@@ -241,11 +231,10 @@ func TestSeedPagesAreCovered(t *testing.T) {
 	}
 }
 
-// listMark is what a list puts before its items.
+// listMark matches the bullet or number of a list item.
 var listMark = regexp.MustCompile(`^\s*(\d+\.|•|-)?\s+|^- `)
 
-// cite marks where the page says the text, and reports whether it does. What is short has to be a
-// whole line of its own: "1" and "Wallet" are in many others.
+// cite marks where the page has the text, and reports whether it does. A short text must be a whole line, because "1" and "Wallet" occur in many others.
 func cite(page, text string, marked []bool) bool {
 	found := false
 	for from := 0; ; {

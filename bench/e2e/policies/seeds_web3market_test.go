@@ -12,7 +12,7 @@ var seedWeb3Market = seed{
 	cases: append(web3Endpoints(), []seedCase{
 		{
 			says: []string{"The Web3.Market License API enforces rate limits on all endpoints to ensure fair usage and protect the service from abuse."},
-			steps: []step{ // each has its own; what is no endpoint of theirs has none, and no header
+			steps: []step{ // each endpoint has its own limit; other paths have neither a limit nor headers
 				{n: 2, ask: "POST /activate", want: 200, limit: 30, left: 28, window: time.Minute},
 				{n: 2, ask: "GET /verify", want: 200, limit: 120, left: 118, window: time.Minute},
 				{n: 2, ask: "POST /deactivate", want: 200, limit: 30, left: 28, window: time.Minute},
@@ -52,8 +52,7 @@ var seedWeb3Market = seed{
 				"HTTP/1.1 200 OK\nX-RateLimit-Limit: 120\nX-RateLimit-Remaining: 87\nContent-Type: application/json",
 				"Check the X-RateLimit-Remaining header in API responses to understand your current consumption.",
 			},
-			// the Content-Type of what is allowed is the API's own: these doors have no body to
-			// give
+			// The Content-Type of an allowed response is the API's own, because these integrations send no body.
 			steps: []step{
 				{n: 33, ask: "GET /verify", want: 200, limit: 120, left: 87, window: time.Minute},
 				{n: 3, door: "json", ask: "GET /verify", want: 200, limit: 120, left: 84, window: time.Minute},

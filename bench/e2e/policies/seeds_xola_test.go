@@ -14,7 +14,7 @@ var seedXola = seed{
 		`"retryInSeconds":296`, `"retryInSeconds":${retry}`}},
 	cases: []seedCase{
 		{
-			// one every two seconds: the page's slip
+			// One every two seconds, which is an error on the page.
 			says: []string{"900 requests in an 30 minute window (averages out to 2 requests per second)."},
 			steps: []step{
 				{n: 900, ask: "GET /api/experiences?seller=s$|POST /api/orders?seller=s$", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},
@@ -27,7 +27,7 @@ var seedXola = seed{
 				"User ID and Seller ID (if present)",
 				"We go through the above combinations, choose the most applicable one, and block the combination of that API call.",
 			},
-			steps: []step{ // from wherever; and only that combination is blocked
+			steps: []step{ // from any address; only that combination is blocked
 				{door: "json", ask: "GET /api", from: "a", with: []string{"user: u$", "seller: s$"}, hits: 896, want: 200, limit: 900, left: 4, window: 30 * time.Minute},
 				{n: 4, ask: "GET /api/a?seller=s$|POST /api/b?seller=s$", from: "a|b|c", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},
 				{n: 2, ask: "GET /api/c?seller=s$", from: "a|d", with: xolaCaller, want: 429, limit: 900, window: 30 * time.Minute, current: 901},
@@ -72,8 +72,7 @@ var seedXola = seed{
   "retryInSeconds":296
 }`,
 			},
-			// "current" goes on: the fifth that is denied is the page's 905, whichever node and
-			// door it came to
+			// "current" keeps counting: the fifth denial is the page's 905, at any node and through any integration.
 			steps: []step{
 				{door: "json", ask: "GET /api", with: []string{"user: u$", "seller: s$"}, hits: 899, want: 200, limit: 900, left: 1, window: 30 * time.Minute},
 				{ask: "GET /api?seller=s$", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},

@@ -9,8 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A limit on trial denies nobody, and three proxies tell by each way whom it would deny. What is
-// left of a quota is kept up to a bound, so a caller that asks seldom may ask for more at once.
+// A shadow rule denies nobody, and every report of three proxies shows whom it would deny. Unused quota accumulates up to a bound, so an infrequent caller may send a larger burst.
 func TestTrialsAndQuotasThroughProxies(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
@@ -40,7 +39,7 @@ notify: [{ url: `+h.URL+`, at: [would-deny] }]
 		{`shop/new +5/1h +5 +0 +denied .*\(shadow`, []string{"explain", "customer=42", admin}},
 	} {
 		if text, code := kit.Stint(t, x.args...); code != kit.ExitOK || !regexp.MustCompile(x.says).MatchString(text) {
-			t.Errorf("stint %v: %d\n%s", x.args, code, text)
+			t.Errorf("stint %v: exit %d\n%s\nwant 0 and a match of %s", x.args, code, text, x.says)
 		}
 	}
 	h.Has(t, "limit.would-deny customer=42 would-deny")
@@ -48,6 +47,6 @@ notify: [{ url: `+h.URL+`, at: [would-deny] }]
 		a.ask(200, "POST /calls", "X-Customer: 8")
 	}
 	if wait := a.wait("POST /calls", "X-Customer: 8"); wait <= 600 || wait > 1200 {
-		t.Errorf("one of three an hour comes back after %d s", wait)
+		t.Errorf("Retry-After at three an hour is %d s, want 601 to 1200", wait)
 	}
 }

@@ -12,9 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Three proxies count the searches of a day that begins at midnight in California. They tell
-// callers to the second when it ends. They still do after the whole cluster was stopped, and when
-// the node is killed that decides.
+// Three proxies count the searches of a day that begins at midnight in California, and report its end to the second. They still do after a restart of the whole cluster, and after a crash of the holder.
 func TestDayInATimeZone(t *testing.T) {
 	t.Parallel()
 	example, _ := policy.Example("youtube")
@@ -33,13 +31,13 @@ func TestDayInATimeZone(t *testing.T) {
 		answer := a.ask(403, "GET /youtube/v3/search", "X-Project: 1")
 		wait, _ := strconv.Atoi(answer.Header.Get("Retry-After"))
 		if least := time.Until(midnightIn(t, zone)); wait < int(least.Seconds()) || wait > int(most.Seconds())+1 {
-			t.Errorf("Retry-After: %d, and midnight in %s is in %v", wait, zone, least)
+			t.Errorf("Retry-After is %d, want the time until midnight in %s, %v", wait, zone, least)
 		}
 	}
 	denied()
 	denied()
 	if text, _ := kit.Stint(t, "explain", "project=1", "--admin", a.Nodes[0].Admin()); !strings.Contains(text, "100/1d fixed_window time_zone="+zone) {
-		t.Errorf("explain says:\n%s", text)
+		t.Errorf("explain printed\n%s\nwant the limit with its time zone", text)
 	}
 	if err := a.Stop(); err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func TestAccessPage(t *testing.T) {
 	shell := func(command string) string {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(command, "localhost:7070", checks))
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STINT_ADDR="+checks, "STINT_ADMIN="+admin)
-		out, _ := cmd.CombinedOutput() // what it prints says whether it failed
+		out, _ := cmd.CombinedOutput() // a failure shows in the output
 		return string(out)
 	}
 	var node *proc.Process
@@ -62,7 +62,7 @@ func TestAccessPage(t *testing.T) {
 		}
 	}
 	if ran < 5 || node == nil {
-		t.Fatalf("%d commands ran", ran)
+		t.Fatalf("%d commands ran, want at least 5, and a node started", ran)
 	}
 
 	reload := func(file, says string) {
@@ -81,20 +81,19 @@ func TestAccessPage(t *testing.T) {
 		t.Errorf("the log has a secret:\n%s", log)
 	}
 	if out := shell("stint check account:42 100/1m --token-from shop.token"); !strings.Contains(out, "allowed") {
-		t.Errorf("after a bad file was refused: %s", out)
+		t.Errorf("after an invalid file was rejected: %s, want allowed", out)
 	}
 	_, anns, _ := strings.Cut(lines, "\n")
 	reload(anns, "tokens reloaded")
 	if out := shell("stint check account:42 100/1m --token-from shop.token"); !strings.Contains(out, "unknown token") {
-		t.Errorf("after the token was taken away: %s", out)
+		t.Errorf("after the token was removed: %s, want an unknown token", out)
 	}
 	if out := shell("stint override list --token-from tokens"); !strings.Contains(out, "not the nodes' --token-file") {
-		t.Errorf("with the nodes' file in the place of a token: %s", out)
+		t.Errorf("with the nodes' token file as the token: %s, want a hint about --token-file", out)
 	}
 }
 
-// A page of another site cannot spend hits or give up a member through an operator's browser. Nodes
-// need no token for that.
+// A page of another site cannot spend hits or remove a member through an operator's browser, even if the nodes require no token.
 func TestPagesOfOtherSites(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
@@ -108,7 +107,7 @@ func TestPagesOfOtherSites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.Header.Set("Content-Type", "text/plain") // a page may send this without asking
+		req.Header.Set("Content-Type", "text/plain") // needs no CORS preflight
 		req.Header.Set("Origin", "http://evil.example")
 		req.Host = c.host
 		resp, err := http.DefaultClient.Do(req)
@@ -121,12 +120,11 @@ func TestPagesOfOtherSites(t *testing.T) {
 		}
 	}
 	if out, code := kit.Stint(t, "check", "--addr", n.Checks(), "k", "1/1h"); code != kit.ExitOK {
-		t.Errorf("the page has spent the limit: %s", out)
+		t.Errorf("stint check = %s, want it allowed because the page spent nothing", out)
 	}
 }
 
-// The lines of docs/security.md for proxies go into their recipes, and the node then knows the
-// proxy. The clients of the proxy need no token, and theirs changes nothing.
+// With the lines of docs/security.md in its recipe, a proxy authenticates to the node. The proxy's clients need no token, and one that they send has no effect.
 func TestProxiesSendAToken(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/security.md")
@@ -156,7 +154,7 @@ func TestProxiesSendAToken(t *testing.T) {
 			site := strings.ReplaceAll(kit.RecipeBlock(t, c.page, c.language, 0), c.after, c.after+strings.Replace(line[1], "TOKEN", strings.TrimSpace(string(token)), 1)+"\n")
 			p := kit.Recipe(t, site, c.listen, c.with, c.run(t, path))
 			if got := p.Get(t, http.MethodPost, "/activate"); got.Status != http.StatusOK {
-				t.Errorf("while the node wants no token: %v", got)
+				t.Errorf("while the node requires no token: %v, want it allowed", got)
 			}
 			if err := p.Node.Stop(proc.StopTimeout); err != nil {
 				t.Fatal(err)
@@ -168,7 +166,7 @@ func TestProxiesSendAToken(t *testing.T) {
 			kit.BecomesReady(t, p.Node)
 			got := p.Get(t, http.MethodPost, "/activate", "Stint-Token", "a client's own", "Authorization", "Bearer of-a-client", "Sec-Fetch-Site", "cross-site", "Origin", "https://other.example")
 			if got.Status != http.StatusOK {
-				t.Errorf("a request through the proxy: %v", got)
+				t.Errorf("a request through the proxy: %v, want 200", got)
 			}
 			if status := askAuth(t, p.Node); status != http.StatusUnauthorized {
 				t.Errorf("without the proxy's token: status %d, want 401", status)
@@ -177,7 +175,7 @@ func TestProxiesSendAToken(t *testing.T) {
 	}
 }
 
-// askAuth asks /v1/auth as a proxy without a token does.
+// callAuth calls /v1/auth as a proxy without a token does.
 func askAuth(t *testing.T, n *proc.Node) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Checks()+"/v1/auth", nil)

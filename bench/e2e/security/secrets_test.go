@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node warns of a secret that every user of the machine may read. It does not print the secret.
+// A node warns about a world-readable secret. It does not print the secret.
 func TestASecretForEverybodyIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	const secret = "a secret of this test alone"
@@ -26,7 +26,7 @@ func TestASecretForEverybodyIsWarnedOf(t *testing.T) {
 		log := n.Tail(50)
 		for _, flag := range []string{"--secret-file", "--hash-key-file"} {
 			if got := strings.Contains(log, `"setting":"`+flag+`"`); got != x.warned {
-				t.Errorf("%s with mode %v: warned: %v\n%s", flag, x.mode, got, log)
+				t.Errorf("%s with mode %v: warned = %v, want %v\n%s", flag, x.mode, got, x.warned, log)
 			}
 		}
 		if strings.Contains(log, secret) {

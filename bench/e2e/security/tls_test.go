@@ -27,7 +27,7 @@ import (
 	"github.com/stint-limiter/stint/transport/client"
 )
 
-// secureCluster starts nodes that have a certificate of the authority.
+// secureCluster starts nodes with a certificate from the CA.
 func secureCluster(t *testing.T, authority *certs.Authority, n int, args ...string) *proc.Cluster {
 	t.Helper()
 	cert, key, err := authority.Sign("node", time.Now().Add(24*time.Hour))
@@ -47,8 +47,7 @@ func secureCluster(t *testing.T, authority *certs.Authority, n int, args ...stri
 	return c
 }
 
-// Three nodes with certificates count together, and the Go client, the commands and the health
-// check ask them over TLS.
+// Three nodes with certificates share counters. The Go client, the commands and the health check call them over TLS.
 func TestClusterWithTLS(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
@@ -84,7 +83,7 @@ func TestClusterWithTLS(t *testing.T) {
 	}
 	defer stranger.Close()
 	if _, err := stranger.Allow(t.Context(), "account:42", "5/1h"); err == nil || !strings.Contains(err.Error(), "unknown authority") {
-		t.Errorf("a client that does not know the authority: %v", err)
+		t.Errorf("a client that does not trust the CA got %v, want unknown authority", err)
 	}
 
 	n := c.Nodes[0]
@@ -110,10 +109,10 @@ func TestClusterWithTLS(t *testing.T) {
 	for addr, want := range map[string]string{n.Checks(): "426 this port requires TLS", n.Admin(): "400 Client sent an HTTP request to an HTTPS server"} {
 		status, body := kit.Fetch(t, http.DefaultClient, "http://"+addr+"/v1/check")
 		if code, text, _ := strings.Cut(want, " "); strconv.Itoa(status) != code || !strings.Contains(body, text) {
-			t.Errorf("%s answers a request without TLS with %d %q, want %s", addr, status, body, want)
+			t.Errorf("%s responds to a request without TLS with %d %q, want %s", addr, status, body, want)
 		}
 	}
-	// During a change to TLS a client has both addresses of a node, and uses the one that works.
+	// During a migration to TLS, a client has both addresses of a node and uses the one that works.
 	both, err := client.New(client.Config{Addrs: []string{n.Checks(), addrs[0]}, TLS: &tls.Config{RootCAs: authority.Pool()}, OnError: transport.Deny, Timeout: 10 * time.Second})
 	if err != nil {
 		t.Fatal(err)
@@ -121,12 +120,12 @@ func TestClusterWithTLS(t *testing.T) {
 	defer both.Close()
 	for i := range 5 {
 		if d, err := both.Allow(t.Context(), "account:"+strconv.Itoa(i), "5/1h"); err != nil || !d.Allowed {
-			t.Errorf("with both addresses: %+v, %v", d, err)
+			t.Errorf("Allow() with both addresses = %+v, %v; want it allowed", d, err)
 		}
 	}
 }
 
-// Callers must have a certificate of the authority in --tls-client-ca. Health pages are for everybody.
+// Callers must have a certificate from the CA in --tls-client-ca. Health checks need none.
 func TestCallersWithCertificates(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
@@ -152,7 +151,7 @@ func TestCallersWithCertificates(t *testing.T) {
 	}
 	checks, admin := kit.Loopback(port), kit.Loopback(port+server.AdminOffset)
 	if out, code := kit.Stint(t, "health", "--wait", "25s", "--admin", admin); code != kit.ExitOK {
-		t.Fatalf("health without a certificate: %s\n%s", out, node.Tail(20))
+		t.Fatalf("health without a certificate: %s, want ready\n%s", out, node.Tail(20))
 	}
 	own := []string{"--tls-ca", authority.CA(), "--tls-cert", cert, "--tls-key", key}
 	foreign := []string{"--tls-ca", authority.CA(), "--tls-cert", foreignCert, "--tls-key", foreignKey}
@@ -162,21 +161,20 @@ func TestCallersWithCertificates(t *testing.T) {
 		ok    bool
 	}{{"with a certificate", own, true}, {"with that of another authority", foreign, false}, {"without one", own[:2], false}} {
 		if out, code := kit.Stint(t, append([]string{"check", "account:42", "5/1h", "--addr", checks}, x.flags...)...); (code == kit.ExitOK) != x.ok {
-			t.Errorf("a check %s: exit %d\n%s", x.who, code, out)
+			t.Errorf("check %s: exit %d, want success=%t\n%s", x.who, code, x.ok, out)
 		}
 		if out, code := kit.Stint(t, append([]string{"members", "--admin", admin}, x.flags...)...); (code == kit.ExitOK) != x.ok {
-			t.Errorf("members %s: exit %d\n%s", x.who, code, out)
+			t.Errorf("members %s: exit %d, want success=%t\n%s", x.who, code, x.ok, out)
 		}
 	}
 }
 
-// A node takes a new certificate without a restart, and keeps the old one if the new one is broken.
-// A metric says when it ends.
+// A node loads a new certificate without a restart, and keeps the old one if the new one is invalid. A metric has its expiry time.
 func TestCertificateIsRenewed(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
 	n := secureCluster(t, authority, 1).Nodes[0]
-	// its connection stays open
+	// This connection stays open.
 	keep := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool()}}}
 	defer keep.CloseIdleConnections()
 	metric := func(name string) string {
@@ -209,15 +207,14 @@ func TestCertificateIsRenewed(t *testing.T) {
 	}
 	kit.WaitFor(t, "the refusal", func() bool { return metric("stint_tls_reload_failed") == "1" })
 	if got := ends(); !got.Equal(renewed) {
-		t.Errorf("after a broken file the certificate ends at %v, want %v", got, renewed)
+		t.Errorf("after an invalid file the certificate expires at %v, want %v", got, renewed)
 	}
 	if log := n.Tail(20); !strings.Contains(log, "certificate reload failed") {
-		t.Errorf("the log does not say so:\n%s", log)
+		t.Errorf("the log lacks the failed reload:\n%s", log)
 	}
 }
 
-// The commands for TLS of docs/security.md work, one after the other, as they stand. Only the ports
-// are others.
+// The TLS commands of docs/security.md work in order, as written. Only the ports are changed.
 func TestPageOnTLS(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "openssl")
@@ -262,11 +259,11 @@ func TestPageOnTLS(t *testing.T) {
 		}
 	}
 	if asked == 0 || node == nil {
-		t.Error("the page starts no node, or asks none")
+		t.Error("the page starts no node, or calls none")
 	}
 }
 
-// withoutTimes replaces the numbers of milliseconds in an answer, which differ.
+// withoutTimes replaces the millisecond values in a response, which vary.
 func withoutTimes(answer string) string {
 	return regexp.MustCompile(`_ms":\d+`).ReplaceAllString(strings.TrimSpace(answer), `_ms":N`)
 }

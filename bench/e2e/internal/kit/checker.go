@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// CheckResponse is what a check request is answered with, in either format.
+// CheckResponse is the response to a check request, in either format.
 type CheckResponse struct {
 	Decisions []struct {
 		Allowed   bool   `json:"allowed" msgpack:"allowed"`
@@ -25,7 +25,7 @@ type CheckResponse struct {
 	} `json:"decisions" msgpack:"decisions"`
 }
 
-// Checker asks a node for one hit, in JSON or msgpack.
+// Checker sends checks of one hit to a node, in JSON or MessagePack.
 type Checker struct {
 	Addr    string
 	Msgpack bool
@@ -47,7 +47,7 @@ func (a *Checker) Ask(keys []string, limit string) (*CheckResponse, error) {
 		Checks  []check `json:"checks" msgpack:"checks"`
 		Timeout int     `json:"timeout_ms" msgpack:"timeout_ms"`
 	}
-	req.Timeout = 10_000 // the machine may be busy; what counts here is the count
+	req.Timeout = 10_000 // the machine may be busy, and the tests are about counts, not latency
 	for _, k := range keys {
 		req.Checks = append(req.Checks, check{k, []string{limit}})
 	}
@@ -96,11 +96,11 @@ func CheckManyKeys(t *testing.T, c *proc.Cluster, at *proc.Node, what string, n 
 		}
 		got, err := asker.Ask(keys, limit)
 		if err != nil {
-			t.Fatalf("%v\n%s", err, c.Tails(10))
+			t.Fatalf("check a batch of keys: %v\n%s", err, c.Tails(10))
 		}
 		for _, d := range got.Decisions {
 			if d.Via == "unavailable" {
-				t.Fatalf("a check was not decided\n%s", c.Tails(10))
+				t.Fatalf("a check was undecided, want all decided\n%s", c.Tails(10))
 			}
 			if d.Allowed {
 				allowed++

@@ -64,7 +64,7 @@ func Subcommands(t *testing.T, program string, parent ...string) [][]string {
 	return all
 }
 
-// The exit codes, as scripts know them.
+// The exit codes that scripts rely on.
 const (
 	ExitOK          = 0
 	ExitDenied      = 1

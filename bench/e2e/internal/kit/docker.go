@@ -20,15 +20,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// ContainerSecret writes a secret that the user of the image may read, and not every user of this
-// machine.
+// ContainerSecret writes a secret that the image's user can read, but that is not world-readable.
 func ContainerSecret(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "secret")
 	WriteFile(t, path, "a secret of this test alone")
 	mode := os.FileMode(0o440)
 	if os.Chown(path, 65534, os.Getgid()) != nil {
-		mode = 0o444 // only root may give files away
+		mode = 0o444 // only root may change a file's owner
 	}
 	if err := os.Chmod(path, mode); err != nil {
 		t.Fatal(err)
@@ -36,7 +35,7 @@ func ContainerSecret(t *testing.T) string {
 	return path
 }
 
-// MembersAt asks an admin port how many members it sees; what cannot be asked is not ready.
+// MembersAt returns the members that an admin port reports. An unreachable node counts as not ready.
 func MembersAt(admin string) (v struct {
 	Ready bool
 	Alive int
@@ -67,14 +66,14 @@ func MembersAt(admin string) (v struct {
 	return v
 }
 
-// A Docker runs commands of docker in the module's root, until the test ends.
+// A Docker runs docker commands in the module's root until the test ends.
 type Docker struct {
 	Ctx  context.Context
 	Root string
 	Env  []string
 }
 
-// Image is what the tests of containers build.
+// Image is the tag of the image that the container tests build.
 const Image = "stint:test"
 
 // NewDocker builds the image, or skips the test where there is no docker.
@@ -96,7 +95,7 @@ func NewDocker(t *testing.T) *Docker {
 var buildImage = sync.OnceValue(func() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	// A build context of its own, so that the tests write nothing into the tree.
+	// Use a separate build context, so that the tests write nothing into the source tree.
 	dir, err := os.MkdirTemp("", "stint-image-")
 	if err != nil {
 		return err
@@ -133,7 +132,7 @@ var buildImage = sync.OnceValue(func() error {
 func (d *Docker) Run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	ctx := d.Ctx
-	if ctx.Err() != nil { // the test took too long; what it started is ended all the same
+	if ctx.Err() != nil { // the test has timed out, but its containers must still be stopped
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TempFile writes a file that goes with the test, and returns its path.
+// TempFile writes a file that is removed when the test ends, and returns its path.
 func TempFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)

@@ -10,7 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// What a distribution has around the configurations of our pages, in a directory of the test's own.
+// These functions wrap a configuration from the manual in what a distribution provides, in a temporary directory.
 
 func NginxSpec(t *testing.T, path, dir, site string) proc.Spec {
 	t.Helper()

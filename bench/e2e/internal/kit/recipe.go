@@ -20,21 +20,20 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// The recipes of docs/integrations, as they stand there, run by the real proxies before a real
-// node: what is on the page is what is tested. Only addresses are replaced.
+// Real proxies run the recipes of docs/integrations in front of a real node. Only addresses are replaced, so the tests cover exactly what the pages show.
 
-// A Proxied is a recipe that runs.
+// A Proxied is a running recipe.
 type Proxied struct {
-	Cluster *proc.Cluster // of the one node
+	Cluster *proc.Cluster // of one node
 	Url     string        // of the proxy
-	Node    *proc.Node    // that it asks
+	Node    *proc.Node    // that the proxy calls
 	Reached *RequestsSeen // by the application behind it
 }
 
 // RunNginx returns the function that runs a recipe for nginx.
 func RunNginx(t *testing.T, nginx string) func(dir, site string) proc.Spec {
 	return func(dir, site string) proc.Spec {
-		// What a distribution's nginx.conf has around a site, in a directory of the test's own.
+		// Wrap the site as a distribution's nginx.conf does, in a temporary directory.
 		conf := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off;\n"
 		for _, of := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 			conf += of + "_temp_path " + of + ";\n"
@@ -55,16 +54,14 @@ func RunCaddy(t *testing.T, caddy string) func(dir, site string) proc.Spec {
 	}
 }
 
-// Check sends what a client of the web3market policy may send, and some things that it should not.
-// headers says whether the recipe carries headers on allowed answers.
+// Check sends valid and spoofed requests of a client of the web3market policy, and verifies the responses. headers says whether the recipe adds headers to allowed responses.
 func (p *Proxied) Check(t *testing.T, headers bool) {
 	t.Helper()
 	const limit = 30 // of POST /activate, per minute
 	p.Reached.own.Store(headers)
 	defer p.Reached.own.Store(false)
 	for i := range limit {
-		// A query with the door's own parameters in it, and headers that would choose another rule
-		// or address. None of them may reach the door as the client's word.
+		// The query has the parameters of /v1/auth, and the headers would select another rule or address. The proxy must not pass any of them on as its own.
 		got := p.Get(t, http.MethodPost, "/activate?denial=1&policy=x&n="+strconv.Itoa(i),
 			"X-Forwarded-For", "198.51.100."+strconv.Itoa(i), "X-Forwarded-Uri", "/about", "X-Original-URI", "/about",
 			"X-Forwarded-Method", "GET", "X-Original-Method", "GET")
@@ -106,13 +103,11 @@ func (p *Proxied) Check(t *testing.T, headers bool) {
 	}
 	got = p.Get(t, http.MethodGet, "/forbidden")
 	if got.Status != http.StatusForbidden || got.Body != "GET /forbidden " {
-		t.Errorf("the application's own 403: %v\nwant it as it was", got)
+		t.Errorf("the application's own 403: %v\nwant it unchanged", got)
 	}
 }
 
-// Recipe starts an application, a node with the web3market policy and the proxy, which configure
-// makes a directory and a configuration for. listen is what of the recipe says where to listen, and
-// with replaces it.
+// Recipe starts an application, a node with the web3market policy, and the proxy, whose configuration configure writes. listen is the recipe's listen address, which is replaced by with.
 func Recipe(t *testing.T, site, listen, with string, configure func(dir, site string) proc.Spec) *Proxied {
 	t.Helper()
 	p := &Proxied{Reached: &RequestsSeen{}}
@@ -179,10 +174,10 @@ func RecipeFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// RequestsSeen is the application: it says what it was asked, and counts.
+// RequestsSeen is the application. It echoes and counts the requests that it receives.
 type RequestsSeen struct {
 	n   atomic.Uint64
-	own atomic.Bool // the application has limits of its own, and says so under the policy's names
+	own atomic.Bool // the application sends rate limit headers of its own, with the policy's names
 }
 
 func (s *RequestsSeen) Count() uint64 { return s.n.Load() }
@@ -203,7 +198,7 @@ func (s *RequestsSeen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
 }
 
-// A proxyAnswer is what a client got.
+// A proxyResponse is the response that a client received.
 type proxyAnswer struct {
 	Status int
 	Header http.Header
@@ -212,7 +207,7 @@ type proxyAnswer struct {
 
 func (a proxyAnswer) String() string { return fmt.Sprintf("%d %v %q", a.Status, a.Header, a.Body) }
 
-// Get sends a request through the proxy; headers are names and values by turns. A POST has a body.
+// Get sends a request through the proxy. headers alternates names and values. A POST has a body.
 func (p *Proxied) Get(t *testing.T, method, uri string, headers ...string) proxyAnswer {
 	t.Helper()
 	var body io.Reader

@@ -15,8 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// CheckPolicy sends a check of a policy to a node, with attributes as `name=value`, and returns the
-// answer.
+// CheckPolicy sends a policy check to a node, with attributes as `name=value`, and returns the decision.
 func CheckPolicy(t *testing.T, n *proc.Node, hits int64, attributes ...string) wire.Decision {
 	t.Helper()
 	given := map[string]string{}
@@ -69,7 +68,7 @@ func AdminPage(t *testing.T, n *proc.Node, path string) (status int, body string
 	return status, string(b)
 }
 
-// Metric returns a metric without labels; one that is not there is infinite.
+// Metric returns the value of a metric without labels, or infinity if it is missing.
 func Metric(t *testing.T, n *proc.Node, name string) float64 {
 	t.Helper()
 	all, err := n.Metrics(t.Context())

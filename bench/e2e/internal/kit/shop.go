@@ -11,8 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// ShopPolicyWithSearchLimit returns steeredPolicy with another limit for searches. Each node's
-// answer shows the limit that it applies.
+// ShopPolicyWithSearchLimit returns ShopPolicy with another limit for searches. Each node's decision shows the limit that it applies.
 func ShopPolicyWithSearchLimit(limit int) string {
 	return strings.Replace(ShopPolicy, "limits: 2/1h", fmt.Sprintf("limits: %d/1h", limit), 1)
 }
@@ -26,12 +25,12 @@ rules:
   export: { match: /export, limits: [1/1h, 1/1d] }
 `
 
-// CheckAsUser asks a node for a request of a user, and returns the decision.
+// CheckAsUser checks a user's request at a node, and returns the decision.
 func CheckAsUser(t *testing.T, n *proc.Node, user, path string) wire.Decision {
 	t.Helper()
 	d := Decide(t, n, wire.Check{Policy: "shop", Attributes: map[string]string{"path": path, "user": user}})
 	if d.Via == "unavailable" {
-		t.Fatalf("nobody has decided: %+v", d)
+		t.Fatalf("got %+v, want a decided check", d)
 	}
 	return d
 }

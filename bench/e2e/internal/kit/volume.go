@@ -21,7 +21,7 @@ func Mount(t *testing.T, kind, dir string, flags uintptr, options string) {
 	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
 }
 
-// FillVolume writes a file that takes all room of a volume.
+// FillVolume writes a file that takes all free space of a volume.
 func FillVolume(t *testing.T, dir string) (others string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "others"))

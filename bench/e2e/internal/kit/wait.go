@@ -11,9 +11,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// How the tests wait for other processes. There is no signal to wait for, so they ask again and again.
+// Other processes send no signal to wait for, so the tests poll.
 
-// Within waits until there is no error. If the time is over first, the test ends with the last one.
+// Within polls try until it returns nil. After the time limit, the test fails with the last error.
 func Within(t *testing.T, limit time.Duration, try func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -23,7 +23,7 @@ func Within(t *testing.T, limit time.Duration, try func() error) {
 	}
 }
 
-// Unless returns an error with this text, unless something is so.
+// Unless returns nil if ok is true, and otherwise an error with this text.
 func Unless(so bool, format string, args ...any) error {
 	if so {
 		return nil
@@ -41,11 +41,10 @@ func BecomesReady(t *testing.T, n *proc.Node) {
 	Within(t, proc.StartTimeout, func() error { return n.Ready(t.Context()) })
 }
 
-// BecomesHealthy waits as an operator does, with stint health. So it needs no flags for a node with
-// TLS or tokens.
+// BecomesHealthy waits with stint health, as an operator does. It therefore needs no flags for a node with TLS or tokens.
 func BecomesHealthy(t *testing.T, admin string, node *proc.Process) {
 	t.Helper()
 	if out, code := Stint(t, "health", "--wait", "25s", "--admin", admin); code != ExitOK {
-		t.Fatalf("%s\n%s", out, node.Tail(20))
+		t.Fatalf("stint health failed, want the node ready: %s\n%s", out, node.Tail(20))
 	}
 }

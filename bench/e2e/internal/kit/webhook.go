@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// A hook is a webhook that can fail.
+// A webhookReceiver records webhook events. It can simulate an outage.
 type hook struct {
 	*httptest.Server
 	mu   sync.Mutex // protects the following fields
 	down bool
-	got  map[string]int // notices taken, by what they are about
+	got  map[string]int // accepted events, by subject
 	ids  map[string]bool
 
-	taken chan struct{} // has a value if a notice was taken since has has looked
+	taken chan struct{} // has a value if an event was accepted since Expect last polled
 }
 
 func NewWebhookReceiver(t *testing.T) *hook {
@@ -56,7 +56,7 @@ func (h *hook) Fail(down bool) {
 	h.down = down
 }
 
-// Has waits for some notices, and reports if others came or one came twice.
+// Expect waits for the given events, and reports duplicates and unexpected ones.
 func (h *hook) Has(t *testing.T, want ...string) {
 	t.Helper()
 	all := func() bool {
@@ -81,7 +81,7 @@ func (h *hook) Has(t *testing.T, want ...string) {
 	defer h.mu.Unlock()
 	for _, w := range want {
 		if h.got[w] != 1 {
-			t.Errorf("%q arrived %d times", w, h.got[w])
+			t.Errorf("%q arrived %d times, want once", w, h.got[w])
 		}
 	}
 	if len(h.got) != len(want) || len(h.ids) != len(want) {
