@@ -44,7 +44,7 @@ func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 						}
 						for at := 0; at < keysPerRun; at += size {
 							end := min(at+size, keysPerRun)
-							got, err := a.Ask(keys[at:end], fmt.Sprintf("%d/1h", limit))
+							got, err := a.Check(keys[at:end], fmt.Sprintf("%d/1h", limit))
 							if err != nil {
 								t.Error(err)
 								return
@@ -89,7 +89,7 @@ func TestExactlyTheLimitOneCheckPerRequest(t *testing.T) {
 				defer wg.Done()
 				for i := range keys * 10 {
 					key := i % keys
-					got, err := a.Ask([]string{fmt.Sprint("single:", key)}, fmt.Sprintf("%d/1h", limit))
+					got, err := a.Check([]string{fmt.Sprint("single:", key)}, fmt.Sprintf("%d/1h", limit))
 					if err != nil {
 						t.Error(err)
 						return

@@ -28,7 +28,7 @@ func manyKeys(prefix string) (keys []string) {
 // countAdmitted checks each key once at a node, and returns how many checks were admitted and how many were undecided. An undecided check does not count as admitted.
 func granted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
 	t.Helper()
-	got, err := kit.NewChecker(t, addr, false).Ask(keys, reachLimit)
+	got, err := kit.NewChecker(t, addr, false).Check(keys, reachLimit)
 	if err != nil {
 		t.Fatal(err)
 	}

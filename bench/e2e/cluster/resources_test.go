@@ -181,7 +181,7 @@ func flood(t *testing.T, n *proc.Node, keys int) {
 		for k := range some {
 			some[k] = "flood-" + strconv.Itoa(i+k)
 		}
-		if _, err := asker.Ask(some, "5/1h"); err != nil {
+		if _, err := asker.Check(some, "5/1h"); err != nil {
 			t.Fatalf("after %d keys: %v\n%s", i, err, n.Tail(5))
 		}
 	}

@@ -102,7 +102,7 @@ func TestLeaveUnderLoad(t *testing.T) {
 					return
 				default:
 				}
-				if _, err := a.Ask([]string{"k" + strconv.Itoa(n%500)}, "1000000/1h"); err != nil {
+				if _, err := a.Check([]string{"k" + strconv.Itoa(n%500)}, "1000000/1h"); err != nil {
 					done <- err
 					return
 				}

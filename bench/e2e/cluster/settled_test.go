@@ -34,7 +34,7 @@ func TestKillWhenSettled(t *testing.T) {
 				for k := range keys {
 					keys[k] = fmt.Sprint("busy-", (i*len(keys)+k)%5000)
 				}
-				if _, err := a.Ask(keys, "1000/1h"); err != nil {
+				if _, err := a.Check(keys, "1000/1h"); err != nil {
 					t.Error(err)
 					return
 				}

@@ -99,7 +99,7 @@ func TestPods(t *testing.T) {
 		agree()
 	}
 	for _, c := range checks {
-		got, err := kit.NewChecker(t, c, false).Ask([]string{"account:42"}, "5/1h")
+		got, err := kit.NewChecker(t, c, false).Check([]string{"account:42"}, "5/1h")
 		if err != nil {
 			t.Fatal(err)
 		}

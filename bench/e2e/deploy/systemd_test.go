@@ -117,7 +117,7 @@ func oneLimit(t *testing.T, checks []string) {
 	t.Helper()
 	allowed := 0
 	for i := range 9 {
-		got, err := kit.NewChecker(t, checks[i%len(checks)], i%2 == 1).Ask([]string{"account:42"}, "5/1h")
+		got, err := kit.NewChecker(t, checks[i%len(checks)], i%2 == 1).Check([]string{"account:42"}, "5/1h")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -104,7 +104,7 @@ func (c *smallNode) fill() {
 	for i := range 500 {
 		c.spent = append(c.spent, fmt.Sprint("spent-", i))
 	}
-	if _, err := c.goodCaller.Ask(c.spent, "1/1h"); err != nil {
+	if _, err := c.goodCaller.Check(c.spent, "1/1h"); err != nil {
 		c.t.Fatal(err)
 	}
 	most := int(c.metric("stint_lines_max"))
@@ -122,7 +122,7 @@ func (c *smallNode) fill() {
 				for i := range keys {
 					keys[i] = fmt.Sprint("fill-", from+i)
 				}
-				if _, err := c.goodCaller.Ask(keys, "5/1h"); err != nil {
+				if _, err := c.goodCaller.Check(keys, "5/1h"); err != nil {
 					c.t.Errorf("fill the table: %v", err)
 					return
 				}
@@ -206,7 +206,7 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 			health.ask(what, c.Admin()+page)
 		}
 		key := c.spent[asked%len(c.spent)]
-		got, err := c.goodCaller.Ask([]string{key}, "1/1h")
+		got, err := c.goodCaller.Check([]string{key}, "1/1h")
 		switch asked++; {
 		case err != nil:
 			refused++

@@ -37,7 +37,7 @@ func (c *smallNode) readAtOnce(path string) []byte {
 // stillDenies checks that the keys that fill has spent are still spent.
 func (c *smallNode) stillDenies() {
 	c.t.Helper()
-	got, err := c.goodCaller.Ask(c.spent, "1/1h")
+	got, err := c.goodCaller.Check(c.spent, "1/1h")
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -156,7 +156,7 @@ func TestAPISIXRecipe(t *testing.T) {
 		}
 	}))
 	defer gateway.Close()
-	p.Url = gateway.URL
+	p.URL = gateway.URL
 	p.Check(t, false)
 	p.Node.Kill()
 	if got := p.Get(t, http.MethodGet, "/verify"); got.Status != http.StatusOK {

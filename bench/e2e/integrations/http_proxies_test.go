@@ -150,7 +150,7 @@ func TestIngressNginxRecipe(t *testing.T) {
 		}
 		// X-Original-URL is built from the client's Host and path. No Host may change the path.
 		for _, host := range []string{"x", "x?", "x#", "x/about?", "x/about#", "a@x", `x\about?`, "", "http://x/about?"} {
-			r, err := http.NewRequest(http.MethodPost, p.Url+"/activate", http.NoBody)
+			r, err := http.NewRequest(http.MethodPost, p.URL+"/activate", http.NoBody)
 			if err != nil {
 				t.Fatal(err)
 			}

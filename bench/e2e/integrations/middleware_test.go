@@ -54,7 +54,7 @@ func TestMiddlewareRecipe(t *testing.T) {
 		t.Fatal(err, app.Tail(20))
 	}
 
-	p := &kit.Proxied{Url: "http://" + site}
+	p := &kit.Proxied{URL: "http://" + site}
 	status := func(method, path string, want int) {
 		t.Helper()
 		if got := p.Get(t, method, path); got.Status != want {
@@ -71,7 +71,7 @@ func TestMiddlewareRecipe(t *testing.T) {
 	status("POST", "/login?password=right", 429)
 
 	for range 20 { // the estimates alone would be six times the limit
-		r, err := http.Post(p.Url+"/chat", "application/json", strings.NewReader(`{"max_tokens":30000}`))
+		r, err := http.Post(p.URL+"/chat", "application/json", strings.NewReader(`{"max_tokens":30000}`))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestMiddlewareRecipe(t *testing.T) {
 	// begin starts an export, and returns a function that disconnects its client.
 	begin := func() (int, func()) {
 		ctx, leave := context.WithCancel(t.Context())
-		r, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, "GET", p.Url+"/export", nil)))
+		r, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, "GET", p.URL+"/export", nil)))
 		if err != nil {
 			t.Fatal(err)
 		}

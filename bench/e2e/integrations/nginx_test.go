@@ -42,7 +42,7 @@ func TestNginxPassesUploadsAndUpgrades(t *testing.T) {
 		if chunked {
 			body = io.MultiReader(body) // hides the length from package http
 		}
-		r, err := http.NewRequest(http.MethodPost, p.Url+"/activate", body)
+		r, err := http.NewRequest(http.MethodPost, p.URL+"/activate", body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ server {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+caller))}}
 		client := &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
 		for i := range 31 {
-			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.Url+"/activate", strings.NewReader("{}"))
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.URL+"/activate", strings.NewReader("{}"))
 			if err != nil {
 				t.Fatal(err)
 			}

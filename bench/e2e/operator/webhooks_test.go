@@ -38,7 +38,7 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 		}
 	}
 	deny(0, 4)
-	h.Has(t, want...)
+	h.Expect(t, want...)
 	h.Fail(true)
 	deny(4, 8)
 	kit.RestartAll(t, c)
@@ -53,7 +53,7 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 	time.Sleep(time.Second)
 	c.Nodes[2].Kill()
 	h.Fail(false)
-	h.Has(t, want...)
+	h.Expect(t, want...)
 	_, metrics := kit.AdminPage(t, c.Nodes[0], "/metrics")
 	if !strings.Contains(metrics, `stint_notices_total{policy="shop",result="sent"}`) || strings.Contains(metrics, "s3cret") {
 		t.Error("the metrics lack stint_notices_total or contain the URL, want the counter without the secret")

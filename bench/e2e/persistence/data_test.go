@@ -29,7 +29,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 		t.Helper()
 		for i := range times {
 			a := kit.NewChecker(t, c.Nodes[i%3].Checks(), i%2 == 0)
-			out, err := a.Ask(names, limit)
+			out, err := a.Check(names, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestDataOfBeforeCountsForNothing(t *testing.T) {
 	}
 	remaining := func(i int, want int64) {
 		t.Helper()
-		out, err := kit.NewChecker(t, c.Nodes[i].Checks(), true).Ask(names, "1000/1h")
+		out, err := kit.NewChecker(t, c.Nodes[i].Checks(), true).Check(names, "1000/1h")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,7 +42,7 @@ notify: [{ url: `+h.URL+`, at: [would-deny] }]
 			t.Errorf("stint %v: exit %d\n%s\nwant 0 and a match of %s", x.args, code, text, x.says)
 		}
 	}
-	h.Has(t, "limit.would-deny customer=42 would-deny")
+	h.Expect(t, "limit.would-deny customer=42 would-deny")
 	for range 5 {
 		a.ask(200, "POST /calls", "X-Customer: 8")
 	}

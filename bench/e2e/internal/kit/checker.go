@@ -38,7 +38,7 @@ func NewChecker(t *testing.T, addr string, msgpack bool) *Checker {
 	return &Checker{addr, msgpack, client}
 }
 
-func (a *Checker) Ask(keys []string, limit string) (*CheckResponse, error) {
+func (a *Checker) Check(keys []string, limit string) (*CheckResponse, error) {
 	type check struct {
 		Key    string   `json:"key" msgpack:"key"`
 		Limits []string `json:"limits" msgpack:"limits"`
@@ -88,13 +88,13 @@ func (a *Checker) Ask(keys []string, limit string) (*CheckResponse, error) {
 // CheckManyKeys sends one check for each of n keys to a node, and returns how many were allowed.
 func CheckManyKeys(t *testing.T, c *proc.Cluster, at *proc.Node, what string, n int, limit string) (allowed int) {
 	t.Helper()
-	asker := NewChecker(t, at.Checks(), false)
+	checker := NewChecker(t, at.Checks(), false)
 	for from := 0; from < n; from += 1000 {
 		keys := make([]string, min(1000, n-from))
 		for i := range keys {
 			keys[i] = fmt.Sprint(what, "-", from+i)
 		}
-		got, err := asker.Ask(keys, limit)
+		got, err := checker.Check(keys, limit)
 		if err != nil {
 			t.Fatalf("check a batch of keys: %v\n%s", err, c.Tails(10))
 		}

@@ -25,7 +25,7 @@ import (
 // A Proxied is a running recipe.
 type Proxied struct {
 	Cluster *proc.Cluster // of one node
-	Url     string        // of the proxy
+	URL     string        // of the proxy
 	Node    *proc.Node    // that the proxy calls
 	Reached *RequestsSeen // by the application behind it
 }
@@ -130,7 +130,7 @@ func Recipe(t *testing.T, site, listen, with string, configure func(dir, site st
 		t.Fatal(err)
 	}
 	addr := "127.0.0.1:" + strconv.Itoa(port)
-	p.Url = "http://" + addr
+	p.URL = "http://" + addr
 	for _, old := range []string{listen, "127.0.0.1:7070", "127.0.0.1:3000"} {
 		if strings.Count(site, old) != 1 {
 			t.Fatalf("the recipe has %q %d times, want once:\n%s", old, strings.Count(site, old), site)
@@ -199,22 +199,22 @@ func (s *RequestsSeen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // A proxyResponse is the response that a client received.
-type proxyAnswer struct {
+type proxyResponse struct {
 	Status int
 	Header http.Header
 	Body   string
 }
 
-func (a proxyAnswer) String() string { return fmt.Sprintf("%d %v %q", a.Status, a.Header, a.Body) }
+func (a proxyResponse) String() string { return fmt.Sprintf("%d %v %q", a.Status, a.Header, a.Body) }
 
 // Get sends a request through the proxy. headers alternates names and values. A POST has a body.
-func (p *Proxied) Get(t *testing.T, method, uri string, headers ...string) proxyAnswer {
+func (p *Proxied) Get(t *testing.T, method, uri string, headers ...string) proxyResponse {
 	t.Helper()
 	var body io.Reader
 	if method == http.MethodPost {
 		body = strings.NewReader("{}")
 	}
-	r, err := http.NewRequest(method, p.Url+uri, body)
+	r, err := http.NewRequest(method, p.URL+uri, body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,5 +230,5 @@ func (p *Proxied) Get(t *testing.T, method, uri string, headers ...string) proxy
 	if err != nil {
 		t.Fatal(err)
 	}
-	return proxyAnswer{resp.StatusCode, resp.Header, string(b)}
+	return proxyResponse{resp.StatusCode, resp.Header, string(b)}
 }

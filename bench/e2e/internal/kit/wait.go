@@ -24,8 +24,8 @@ func Within(t *testing.T, limit time.Duration, try func() error) {
 }
 
 // Unless returns nil if ok is true, and otherwise an error with this text.
-func Unless(so bool, format string, args ...any) error {
-	if so {
+func Unless(ok bool, format string, args ...any) error {
+	if ok {
 		return nil
 	}
 	return fmt.Errorf(format, args...)

@@ -13,7 +13,7 @@ import (
 )
 
 // A webhookReceiver records webhook events. It can simulate an outage.
-type hook struct {
+type webhookReceiver struct {
 	*httptest.Server
 	mu   sync.Mutex // protects the following fields
 	down bool
@@ -23,8 +23,8 @@ type hook struct {
 	taken chan struct{} // has a value if an event was accepted since Expect last polled
 }
 
-func NewWebhookReceiver(t *testing.T) *hook {
-	h := &hook{got: map[string]int{}, ids: map[string]bool{}, taken: make(chan struct{}, 1)}
+func NewWebhookReceiver(t *testing.T) *webhookReceiver {
+	h := &webhookReceiver{got: map[string]int{}, ids: map[string]bool{}, taken: make(chan struct{}, 1)}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -50,14 +50,14 @@ func NewWebhookReceiver(t *testing.T) *hook {
 	return h
 }
 
-func (h *hook) Fail(down bool) {
+func (h *webhookReceiver) Fail(down bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.down = down
 }
 
 // Expect waits for the given events, and reports duplicates and unexpected ones.
-func (h *hook) Has(t *testing.T, want ...string) {
+func (h *webhookReceiver) Expect(t *testing.T, want ...string) {
 	t.Helper()
 	all := func() bool {
 		h.mu.Lock()
