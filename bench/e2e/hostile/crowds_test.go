@@ -18,14 +18,14 @@ import (
 // How an untrusted client can hold a connection open, for each port. All bytes sent are valid.
 
 // A holdMethod holds one connection until the node closes it or ctx is done.
-type way struct {
+type holdMethod struct {
 	name string
 	hold func(ctx context.Context, addr string)
 	part int // only one in so many clients uses this method, because it holds many requests; 0 means all
 }
 
 // A throttledConn is a client's connection. All of them share 1 Gbit/s, so that the flood leaves CPU for the node and its health checks.
-type line struct {
+type throttledConn struct {
 	net.Conn
 	ctx context.Context
 }
@@ -36,12 +36,12 @@ var traffic struct {
 	free time.Time
 }
 
-func dialLine(ctx context.Context, _, addr string) (net.Conn, error) {
+func dialThrottled(ctx context.Context, _, addr string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	return line{c, ctx}, err
+	return throttledConn{c, ctx}, err
 }
 
-func (l line) Write(b []byte) (sent int, err error) {
+func (l throttledConn) Write(b []byte) (sent int, err error) {
 	for part := range slices.Chunk(b, 16<<10) {
 		traffic.Lock()
 		if now := time.Now(); traffic.free.Before(now) {
@@ -65,10 +65,10 @@ func (l line) Write(b []byte) (sent int, err error) {
 }
 
 // sendRaw sends bytes, and then waits until the connection closes. If reads is false, it sends them repeatedly and reads nothing.
-func speaks(name, text string, reads bool) way {
+func sendRaw(name, text string, reads bool) holdMethod {
 	sent := []byte(text) // shared by all clients, because a copy of a large body for each would exhaust the machine
-	return way{name: name, hold: func(ctx context.Context, addr string) {
-		c, err := dialLine(ctx, "tcp", addr)
+	return holdMethod{name: name, hold: func(ctx context.Context, addr string) {
+		c, err := dialThrottled(ctx, "tcp", addr)
 		if err != nil {
 			return
 		}
@@ -89,21 +89,21 @@ func speaks(name, text string, reads bool) way {
 }
 
 // sendStreams sends many requests over one HTTP/2 connection. The body of a POST never ends.
-func streams(method, path string, head []byte, headers ...string) way {
-	return way{name: "streams", part: 50, hold: func(ctx context.Context, addr string) {
-		t := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1, DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return dialLine(ctx, "tcp", addr) }}
+func sendStreams(method, path string, head []byte, headers ...string) holdMethod {
+	return holdMethod{name: "streams", part: 50, hold: func(ctx context.Context, addr string) {
+		t := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1, DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return dialThrottled(ctx, "tcp", addr) }}
 		t.Protocols.SetUnencryptedHTTP2(true)
 		defer t.CloseIdleConnections()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		const most = 200
-		ended := make(chan struct{}, most)
-		for range most {
+		const maximum = 200
+		ended := make(chan struct{}, maximum)
+		for range maximum {
 			go func() {
 				defer func() { ended <- struct{}{} }()
 				var body io.Reader
 				if method == http.MethodPost {
-					body = io.MultiReader(bytes.NewReader(head), bytes.NewReader(unfinished), never{ctx})
+					body = io.MultiReader(bytes.NewReader(head), bytes.NewReader(unfinished), stalledBody{ctx})
 				}
 				r, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, body)
 				if err != nil {
@@ -118,7 +118,7 @@ func streams(method, path string, head []byte, headers ...string) way {
 				}
 			}()
 		}
-		for range most {
+		for range maximum {
 			<-ended
 		}
 	}}
@@ -128,9 +128,9 @@ func streams(method, path string, head []byte, headers ...string) way {
 var unfinished = bytes.Repeat([]byte(" "), 1<<20-1000)
 
 // A stalledBody is the rest of a body that never arrives.
-type never struct{ context.Context }
+type stalledBody struct{ context.Context }
 
-func (n never) Read([]byte) (int, error) { <-n.Done(); return 0, io.ErrUnexpectedEOF }
+func (n stalledBody) Read([]byte) (int, error) { <-n.Done(); return 0, io.ErrUnexpectedEOF }
 
 // manyPeeks returns a request with a long response.
 func manyPeeks() string {
@@ -143,23 +143,23 @@ func unfinishedPost(path string, length, sent int) string {
 }
 
 // holdMethods returns the methods for each port of a node, by the port's name in the metrics.
-func ways() map[string][]way {
-	idle := speaks("idle", "", true)
+func holdMethods() map[string][]holdMethod {
+	idle := sendRaw("idle", "", true)
 	const length = "\x00\x0f\xff\xfb"
 	gossip := "\xf4\x05stint\x0a" + length // the header of an encrypted stream, with its length
-	return map[string][]way{
-		"checks": {idle, speaks("half a head", "POST /v1/check HTTP/1.1\r\nHost: x\r\n", true), speaks("half a short body", unfinishedPost("/v1/check", 16<<10, 15<<10), true),
-			speaks("half a long body", unfinishedPost("/v1/check", 1<<20, len(unfinished)), true), speaks("reads nothing", manyPeeks(), false)},
-		"peers": {idle, speaks("half a head", "POST /peer/v2/batch HTTP/1.1\r\nHost: x\r\n", true), speaks("half a batch", unfinishedPost("/peer/v2/batch", 256<<10, 255<<10), true),
-			speaks("half a packet", unfinishedPost("/peer/v2/mail", 8<<20, len(unfinished)), true)},
-		"gossip": {idle, speaks("half a message", gossip+string(unfinished), true)},
-		"admin": {idle, speaks("half a head", "GET /v1/members HTTP/1.1\r\nHost: x\r\n", true), speaks("half a body", unfinishedPost("/v1/policies", 1<<20, len(unfinished)), true),
-			speaks("reads nothing", "GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\nGET /metrics HTTP/1.1\r\nHost: x\r\n\r\n", false)},
-		"grpc": {idle, speaks("half a head", "PRI * HTTP/2.0\r\n\r\n", true),
-			streams("POST", "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", []byte("\x00"+length), "Content-Type", "application/grpc", "Te", "trailers")},
-		"resp": {idle, speaks("half a command", "*5\r\n$16000\r\n"+string(unfinished[:15900]), true), speaks("reads nothing", strings.Repeat("COMMAND DOCS\r\n", 1000), false),
-			speaks("a transaction", "MULTI\r\n"+strings.Repeat("INFO\r\n", 5400)+"EXEC\r\n", false)},
-		"api": {idle, speaks("half a head", "GET / HTTP/1.1\r\nHost: x\r\n", true), speaks("half a body", unfinishedPost("/waits", 1<<20, len(unfinished)), true),
-			speaks("waits for the API", "GET /waits HTTP/1.1\r\nHost: x\r\n\r\n", true), speaks("reads nothing", "GET /long HTTP/1.1\r\nHost: x\r\n\r\n", false), streams("GET", "/waits", nil), streams("POST", "/waits", nil)},
+	return map[string][]holdMethod{
+		"checks": {idle, sendRaw("half a head", "POST /v1/check HTTP/1.1\r\nHost: x\r\n", true), sendRaw("half a short body", unfinishedPost("/v1/check", 16<<10, 15<<10), true),
+			sendRaw("half a long body", unfinishedPost("/v1/check", 1<<20, len(unfinished)), true), sendRaw("reads nothing", manyPeeks(), false)},
+		"peers": {idle, sendRaw("half a head", "POST /peer/v2/batch HTTP/1.1\r\nHost: x\r\n", true), sendRaw("half a batch", unfinishedPost("/peer/v2/batch", 256<<10, 255<<10), true),
+			sendRaw("half a packet", unfinishedPost("/peer/v2/mail", 8<<20, len(unfinished)), true)},
+		"gossip": {idle, sendRaw("half a message", gossip+string(unfinished), true)},
+		"admin": {idle, sendRaw("half a head", "GET /v1/members HTTP/1.1\r\nHost: x\r\n", true), sendRaw("half a body", unfinishedPost("/v1/policies", 1<<20, len(unfinished)), true),
+			sendRaw("reads nothing", "GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\nGET /metrics HTTP/1.1\r\nHost: x\r\n\r\n", false)},
+		"grpc": {idle, sendRaw("half a head", "PRI * HTTP/2.0\r\n\r\n", true),
+			sendStreams("POST", "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", []byte("\x00"+length), "Content-Type", "application/grpc", "Te", "trailers")},
+		"resp": {idle, sendRaw("half a command", "*5\r\n$16000\r\n"+string(unfinished[:15900]), true), sendRaw("reads nothing", strings.Repeat("COMMAND DOCS\r\n", 1000), false),
+			sendRaw("a transaction", "MULTI\r\n"+strings.Repeat("INFO\r\n", 5400)+"EXEC\r\n", false)},
+		"api": {idle, sendRaw("half a head", "GET / HTTP/1.1\r\nHost: x\r\n", true), sendRaw("half a body", unfinishedPost("/waits", 1<<20, len(unfinished)), true),
+			sendRaw("waits for the API", "GET /waits HTTP/1.1\r\nHost: x\r\n\r\n", true), sendRaw("reads nothing", "GET /long HTTP/1.1\r\nHost: x\r\n\r\n", false), sendStreams("GET", "/waits", nil), sendStreams("POST", "/waits", nil)},
 	}
 }

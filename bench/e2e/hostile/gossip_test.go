@@ -39,15 +39,15 @@ const (
 	gossipLabel = 244
 )
 
-type gossipWeapon struct {
-	*arena
+type gossipGenerator struct {
+	*harness
 	bomb []byte // 30 MiB of zeros, compressed
 
 	// heavy serializes the input that makes a node without a secret allocate hundreds of MiB. memberlist's caps are that high, and the machine is shared.
 	heavy sync.Mutex
 }
 
-func newGossipWeapon(a *arena) *gossipWeapon {
+func newGossipGenerator(a *harness) *gossipGenerator {
 	var b bytes.Buffer
 	z := lzw.NewWriter(&b, lzw.LSB, 8)
 	zeros := make([]byte, 1<<20)
@@ -56,7 +56,7 @@ func newGossipWeapon(a *arena) *gossipWeapon {
 		z.Write(zeros)
 	}
 	z.Close()
-	return &gossipWeapon{arena: a, bomb: b.Bytes()}
+	return &gossipGenerator{harness: a, bomb: b.Bytes()}
 }
 
 func message(kind byte, v any) []byte {
@@ -70,7 +70,7 @@ func message(kind byte, v any) []byte {
 type fields = map[string]any
 
 // packet returns a memberlist message, valid or not. None describes a member that a node would accept.
-func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
+func (w *gossipGenerator) packet(r *rand.Rand, depth int) (what string, b []byte) {
 	short := random(r, r.IntN(24))
 	name := pick(r, "mallory", "", strings.Repeat("n", 300), string(short))
 	switch r.IntN(14) {
@@ -133,7 +133,7 @@ func (w *gossipWeapon) packet(r *rand.Rand, depth int) (what string, b []byte) {
 }
 
 // wrapPacket adds the label and a fake encryption envelope to a packet, or neither.
-func dress(r *rand.Rand, b []byte) []byte {
+func wrapPacket(r *rand.Rand, b []byte) []byte {
 	switch r.IntN(8) {
 	case 0:
 		return b
@@ -151,10 +151,10 @@ func dress(r *rand.Rand, b []byte) []byte {
 	}
 }
 
-func (w *gossipWeapon) fire(r *rand.Rand, at *proc.Node) {
+func (w *gossipGenerator) sendOne(r *rand.Rand, at *proc.Node) {
 	if r.IntN(3) > 0 {
 		what, b := w.packet(r, 0)
-		b = dress(r, b)
+		b = wrapPacket(r, b)
 		if w.secret == "" && strings.Contains(what, "compress") {
 			w.heavy.Lock()
 			defer w.heavy.Unlock()
@@ -170,7 +170,7 @@ func (w *gossipWeapon) fire(r *rand.Rand, at *proc.Node) {
 	w.send("gossip", at.Gossip(), s)
 }
 
-func (w *gossipWeapon) udp(at *proc.Node, what string, b []byte) {
+func (w *gossipGenerator) udp(at *proc.Node, what string, b []byte) {
 	w.count("gossip", "shot "+what, 1)
 	c, err := net.Dial("udp", at.Gossip())
 	if err != nil {
@@ -184,13 +184,13 @@ func (w *gossipWeapon) udp(at *proc.Node, what string, b []byte) {
 }
 
 // stream returns a payload for TCP.
-func (w *gossipWeapon) stream(r *rand.Rand) shot {
+func (w *gossipGenerator) stream(r *rand.Rand) payload {
 	label := []byte("\xf4\x05stint")
-	s := shot{hold: r.IntN(3) == 0}
+	s := payload{hold: r.IntN(3) == 0}
 	switch r.IntN(7) {
 	case 0:
 		what, b := w.packet(r, 0)
-		s.what, s.pieces = "stream: "+what, [][]byte{dress(r, b)}
+		s.what, s.pieces = "stream: "+what, [][]byte{wrapPacket(r, b)}
 	case 1:
 		n := pick[uint32](r, 1<<32-1, 20<<20+1, 20<<20, 1<<31, 0, 1, 12, 28)
 		s.what = "stream: encrypted, with a length that lies"

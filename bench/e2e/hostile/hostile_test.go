@@ -45,7 +45,7 @@ denied:
 `
 
 // A payload is the hostile bytes for one connection.
-type shot struct {
+type payload struct {
 	what   string // the kind, for reports
 	pieces [][]byte
 	// bad marks a request that must never get a 2xx response, so its key may be a sentinel.
@@ -56,10 +56,10 @@ type shot struct {
 	hold bool
 }
 
-func one(what string, b []byte) shot { return shot{what: what, pieces: [][]byte{b}} }
+func one(what string, b []byte) payload { return payload{what: what, pieces: [][]byte{b}} }
 
 // A harness is a cluster under attack.
-type arena struct {
+type harness struct {
 	t         *testing.T
 	c         *proc.Cluster
 	secret    string // "" for none
@@ -76,8 +76,8 @@ type arena struct {
 	tally    map[string]int
 }
 
-func newArena(t *testing.T, secret string) *arena {
-	a := &arena{t: t, secret: secret, seed: uint64(time.Now().UnixNano()), duration: 3 * time.Second, bound: memoryBound, tally: map[string]int{}}
+func newHarness(t *testing.T, secret string) *harness {
+	a := &harness{t: t, secret: secret, seed: uint64(time.Now().UnixNano()), duration: 3 * time.Second, bound: memoryBound, tally: map[string]int{}}
 	if s := os.Getenv("STINT_SEED"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {
@@ -92,7 +92,7 @@ func newArena(t *testing.T, secret string) *arena {
 		}
 		a.duration = d
 	}
-	args := []string{"--max-lines", strconv.Itoa(hostileLines), "--policy", kit.TempFile(t, "hostile.yaml", hostilePolicy)}
+	args := []string{"--max-lines", strconv.Itoa(hostileEntries), "--policy", kit.TempFile(t, "hostile.yaml", hostilePolicy)}
 	if secret != "" {
 		args = append(args, "--secret-file", kit.TempFile(t, "secret", secret))
 	}
@@ -101,7 +101,7 @@ func newArena(t *testing.T, secret string) *arena {
 	return a
 }
 
-func (a *arena) fail(format string, args ...any) {
+func (a *harness) fail(format string, args ...any) {
 	a.t.Helper()
 	if n := a.failures.Add(1); n <= 20 {
 		a.t.Errorf(format, args...)
@@ -109,12 +109,12 @@ func (a *arena) fail(format string, args ...any) {
 }
 
 // A generator sends payloads to one port of a node.
-type weapon interface {
-	fire(r *rand.Rand, at *proc.Node) // sends one payload and verifies the response
+type generator interface {
+	sendOne(r *rand.Rand, at *proc.Node) // sends one payload and verifies the response
 }
 
 // attack sends payloads to a port of all nodes until the time is up. Each goroutine has its own random stream of the seed.
-func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at *proc.Node, n int)) {
+func (a *harness) attack(port string, w generator, slow func(ctx context.Context, at *proc.Node, n int)) {
 	a.t.Logf("%s: %v from seed %d", port, a.duration, a.seed)
 	ctx, cancel := context.WithTimeout(context.Background(), a.duration)
 	defer cancel()
@@ -127,7 +127,7 @@ func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at 
 			wg.Go(func() {
 				// Send enough to cover every kind, however slow the machine is.
 				for i := 0; (i < 60 || ctx.Err() == nil) && a.failures.Load() < 20 && n.Running(); i++ {
-					w.fire(r, n)
+					w.sendOne(r, n)
 				}
 			})
 		}
@@ -139,17 +139,17 @@ func (a *arena) attack(port string, w weapon, slow func(ctx context.Context, at 
 	}
 	wg.Wait()
 	stop()
-	a.after(port)
+	a.checkAfter(port)
 }
 
-func (a *arena) count(port, what string, n int) {
+func (a *harness) count(port, what string, n int) {
 	a.mu.Lock()
 	a.tally[port+": "+what] += n
 	a.mu.Unlock()
 }
 
 // report logs the payloads and their responses.
-func (a *arena) report() {
+func (a *harness) report() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var lines []string
@@ -161,10 +161,10 @@ func (a *arena) report() {
 }
 
 // requireKinds fails unless each of these kinds of payload was sent and got its expected response at least once.
-func (a *arena) need(port string, whats ...string) {
+func (a *harness) requireKinds(port string, kinds ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, what := range whats {
+	for _, what := range kinds {
 		if a.tally[port+": "+what] == 0 {
 			a.fail("%s: there was no %q among the shots: the attack is not what it says", port, what)
 		}
@@ -174,37 +174,37 @@ func (a *arena) need(port string, whats ...string) {
 func TestHostileBytes(t *testing.T) {
 	t.Run("secret", func(t *testing.T) {
 		t.Parallel()
-		a := newArena(t, hostileSecret)
-		a.attack("checks", checksWeapon{a}, a.trickle("checks", (*proc.Node).Checks))
-		a.need("checks", "answered 200", "answered 400", "answered 413", "answered 431")
+		a := newHarness(t, hostileSecret)
+		a.attack("checks", checksGenerator{a}, a.trickle("checks", (*proc.Node).Checks))
+		a.requireKinds("checks", "answered 200", "answered 400", "answered 413", "answered 431")
 		a.tooLarge()
 		if a.duration >= 30*time.Second {
-			a.bound += crowdBound
-			a.crowd("checks", (*proc.Node).Checks, checksCrowd)
+			a.bound += floodBound
+			a.floodConnections("checks", (*proc.Node).Checks, checksFlood)
 		}
-		a.attack("peers", newPeersWeapon(a), a.trickle("peers", (*proc.Node).Peers))
-		a.need("peers", "answered 403", "answered 400", "answered 413", "a good batch, by hand", "status restarted", "status differs", "status stale", "verdict done")
-		a.crowd("peers", (*proc.Node).Peers, 1024)
-		a.attack("admin", adminWeapon{a}, a.trickle("admin", (*proc.Node).Admin))
-		a.need("admin", "answered 200", "answered 400", "answered 404", "answered 431")
-		a.crowd("admin", (*proc.Node).Admin, 256)
-		a.attack("gossip", newGossipWeapon(a), a.trickle("gossip", (*proc.Node).Gossip))
-		a.crowd("gossip", (*proc.Node).Gossip, 64)
+		a.attack("peers", newPeerGenerator(a), a.trickle("peers", (*proc.Node).Peers))
+		a.requireKinds("peers", "answered 403", "answered 400", "answered 413", "a good batch, by hand", "status restarted", "status differs", "status stale", "verdict done")
+		a.floodConnections("peers", (*proc.Node).Peers, 1024)
+		a.attack("admin", adminGenerator{a}, a.trickle("admin", (*proc.Node).Admin))
+		a.requireKinds("admin", "answered 200", "answered 400", "answered 404", "answered 431")
+		a.floodConnections("admin", (*proc.Node).Admin, 256)
+		a.attack("gossip", newGossipGenerator(a), a.trickle("gossip", (*proc.Node).Gossip))
+		a.floodConnections("gossip", (*proc.Node).Gossip, 64)
 		a.end()
 	})
 	// Without a secret, any client of the peer and gossip ports can act as a member. Malformed input must still not crash the node. The other two ports do not depend on the secret.
 	t.Run("open", func(t *testing.T) {
 		t.Parallel()
-		a := newArena(t, "")
-		a.attack("peers", newPeersWeapon(a), a.trickle("peers", (*proc.Node).Peers))
-		a.need("peers", "answered 400", "answered 413", "a good batch, by hand", "status restarted", "status differs", "status stale", "verdict done")
-		a.attack("gossip", newGossipWeapon(a), a.trickle("gossip", (*proc.Node).Gossip))
+		a := newHarness(t, "")
+		a.attack("peers", newPeerGenerator(a), a.trickle("peers", (*proc.Node).Peers))
+		a.requireKinds("peers", "answered 400", "answered 413", "a good batch, by hand", "status restarted", "status differs", "status stale", "verdict done")
+		a.attack("gossip", newGossipGenerator(a), a.trickle("gossip", (*proc.Node).Gossip))
 		a.end()
 	})
 }
 
 // members returns the start IDs of the members, which any client of the admin port can read.
-func (a *arena) members() map[string]uint64 {
+func (a *harness) members() map[string]uint64 {
 	resp, err := http.Get("http://" + a.c.Nodes[0].Admin() + "/v1/members")
 	if err != nil {
 		a.t.Fatal(err)

@@ -85,32 +85,32 @@ func mutate(r *rand.Rand, b []byte) []byte {
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 // checksGenerator attacks /v1/check and /v1/auth.
-type checksWeapon struct{ *arena }
+type checksGenerator struct{ *harness }
 
-func (w checksWeapon) fire(r *rand.Rand, at *proc.Node) {
-	var s shot
+func (w checksGenerator) sendOne(r *rand.Rand, at *proc.Node) {
+	var s payload
 	switch r.IntN(5) {
 	case 0, 1:
 		s = w.badBody(r)
 	case 2:
 		s = badHTTP(r, "/v1/check", w.sentinel(r))
 	case 3:
-		s = strangeHTTP(r, "/v1/check", string(goodJSON(fodder(r))))
+		s = ambiguousHTTP(r, "/v1/check", string(goodJSON(throwawayKey(r))))
 	case 4:
 		s = badAuth(r)
 	}
-	w.judge("checks", s, w.send("checks", at.Checks(), s), true)
+	w.verifyReplies("checks", s, w.send("checks", at.Checks(), s), true)
 }
 
-func (a *arena) sentinel(r *rand.Rand) string { return pick(r, a.sentinels...) }
+func (a *harness) sentinel(r *rand.Rand) string { return pick(r, a.sentinels...) }
 
 // throwawayKey returns a key whose counter the test ignores.
-func fodder(r *rand.Rand) string { return "fodder:" + itoa(r.IntN(5000)) }
+func throwawayKey(r *rand.Rand) string { return "fodder:" + itoa(r.IntN(5000)) }
 
 // badBody returns well-formed HTTP with one defect in its body. A body that is certainly invalid starts with a check of a sentinel.
-func (w checksWeapon) badBody(r *rand.Rand) shot {
+func (w checksGenerator) badBody(r *rand.Rand) payload {
 	key := w.sentinel(r)
-	certain := func(what string, body []byte) shot {
+	certain := func(what string, body []byte) payload {
 		s := one(what, postBytes("/v1/check", body))
 		s.bad = true
 		return s
@@ -124,8 +124,8 @@ func (w checksWeapon) badBody(r *rand.Rand) shot {
 		return certain("bytes after the body", append(good(key), pick(r, "x", "{}", "\x00", "\xc0")...))
 	case 2:
 		// A map with checks, whose declared lengths need up to 34 GiB.
-		most := pick[uint32](r, 1<<32-1, 1<<31, 1<<31-1, 1<<24, 1001, 1<<16)
-		long := func(tag byte) []byte { return bin.BigEndian.AppendUint32([]byte{tag}, most) }
+		maximum := pick[uint32](r, 1<<32-1, 1<<31, 1<<31-1, 1<<24, 1001, 1<<16)
+		long := func(tag byte) []byte { return bin.BigEndian.AppendUint32([]byte{tag}, maximum) }
 		checks := append([]byte{0x81, 0xa6}, "checks"...)
 		check := append(bytes.Clone(checks), 0x91, 0x81)
 		b := pick(r,
@@ -160,7 +160,7 @@ func (w checksWeapon) badBody(r *rand.Rand) shot {
 		s.want = 413
 		return s
 	default:
-		return one("mutated body", postBytes("/v1/check", mutate(r, good(fodder(r))), pick(r, "X: y", "Content-Type: application/json", "Content-Type: application/msgpack", "Content-Encoding: gzip")))
+		return one("mutated body", postBytes("/v1/check", mutate(r, good(throwawayKey(r))), pick(r, "X: y", "Content-Type: application/json", "Content-Type: application/msgpack", "Content-Encoding: gzip")))
 	}
 }
 
@@ -173,9 +173,9 @@ func manyAttributes(n int) string {
 }
 
 // badHTTP returns a request to which no HTTP server may respond with 2xx.
-func badHTTP(r *rand.Rand, path, key string) shot {
+func badHTTP(r *rand.Rand, path, key string) payload {
 	body := goodJSON(key)
-	s := shot{bad: true}
+	s := payload{bad: true}
 	whole := postBytes(path, body)
 	switch r.IntN(10) {
 	case 0:
@@ -230,7 +230,7 @@ func badHTTP(r *rand.Rand, path, key string) shot {
 }
 
 // ambiguousHTTP returns a request that servers parse differently, so any response is acceptable.
-func strangeHTTP(r *rand.Rand, path, body string) shot {
+func ambiguousHTTP(r *rand.Rand, path, body string) payload {
 	cl := "Content-Length: " + itoa(len(body))
 	inner := string(postBytes(path, []byte(body)))
 	switch r.IntN(5) {
@@ -260,7 +260,7 @@ func strangeHTTP(r *rand.Rand, path, body string) shot {
 }
 
 // badAuth returns requests to /v1/auth that no proxy should send.
-func badAuth(r *rand.Rand) shot {
+func badAuth(r *rand.Rand) payload {
 	uri := pick(r, "//verify/", "/verify%00", "/%2e%2e/verify", "/verify/../../activate", "http://evil/verify", "*", "/verify?"+strings.Repeat("a=%ff&", 1500), "/"+strings.Repeat("a/", 6000),
 		"\\verify", "/verify;x", "/verify#", "/%", "/%zz", "/verify\x01", "verify", "?", "/\xff\xfe", "/verify%2f", "///////", "/Verify", string(random(r, r.IntN(40))))
 	lines := []string{"X-Forwarded-Method: " + pick(r, "GET", "POST", "get", "", "G\x00T", strings.Repeat("A", 5000)), "X-Forwarded-Uri: " + uri}
@@ -281,13 +281,13 @@ func badAuth(r *rand.Rand) shot {
 }
 
 // tooLarge expects a 413 for headers that declare too large a body. It sends no body, so a connection reset cannot lose the response.
-func (a *arena) tooLarge() {
+func (a *harness) tooLarge() {
 	for _, n := range a.c.Nodes {
 		for size, want := range map[int]int{1<<20 + 1: 413, 1 << 30: 413} {
 			s := one("a head that says too much", headBytes("POST", "/v1/check", "Content-Length: "+itoa(size)))
 			s.bad, s.want = true, want
 			replies := a.send("checks", n.Checks(), s)
-			a.judge("checks", s, replies, true)
+			a.verifyReplies("checks", s, replies, true)
 			if len(replies) != 1 {
 				a.fail("a head that says %d bytes: %d answers, want 413", size, len(replies))
 			}
@@ -296,17 +296,17 @@ func (a *arena) tooLarge() {
 }
 
 // adminGenerator attacks the query parameters of the admin port.
-type adminWeapon struct{ *arena }
+type adminGenerator struct{ *harness }
 
-func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
-	var s shot
+func (w adminGenerator) sendOne(r *rand.Rand, at *proc.Node) {
+	var s payload
 	path := pick(r, "/livez", "/readyz", "/metrics", "/v1/members", "/v1/explain")
 	switch r.IntN(4) {
 	case 0:
 		s = badHTTP(r, "/v1/check", w.sentinel(r))
 		s.bad, s.want = false, 0 // net/http has its own rules
 	case 1:
-		s = strangeHTTP(r, path, `{"checks":[]}`)
+		s = ambiguousHTTP(r, path, `{"checks":[]}`)
 	case 2:
 		key := pick(r, w.sentinel(r), "", strings.Repeat("k", 513), "%ff", "%00", "%zz", "a&key=b")
 		q := "?key=" + key + strings.Repeat("&limit="+pick(r, "1000/1h", "0/1h", "x", "1/1h%20burst=99999999999", "1/month%20fixed_window"), pick(r, 0, 1, 50, 700))
@@ -323,5 +323,5 @@ func (w adminWeapon) fire(r *rand.Rand, at *proc.Node) {
 			kept = append(kept, p)
 		}
 	}
-	w.judge("admin", s, kept, false)
+	w.verifyReplies("admin", s, kept, false)
 }

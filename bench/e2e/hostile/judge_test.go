@@ -12,36 +12,36 @@ import (
 )
 
 // A healthProber probes the health of nodes. It probes a plain HTTP server at the same time, and does not blame a node while that server is slow too.
-type judge struct {
-	t            *testing.T
-	control      string
-	slowest      time.Duration // of the nodes' responses
-	asked, still int           // all probes, and those during which the machine stalled
-	lenient      bool          // slow responses are only logged
+type healthProber struct {
+	t              *testing.T
+	control        string
+	slowest        time.Duration // of the nodes' responses
+	probes, stalls int           // all probes, and those during which the machine stalled
+	lenient        bool          // slow responses are only logged
 }
 
-func newJudge(t *testing.T) *judge {
+func newHealthProber(t *testing.T) *healthProber {
 	control := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(control.Close)
-	return &judge{t: t, control: control.Listener.Addr().String()}
+	return &healthProber{t: t, control: control.Listener.Addr().String()}
 }
 
 // sendsWithin is how long a new connection to a full port may take to send its request. If the machine stalls for longer, a probe finds it closed.
 const sendsWithin = 250 * time.Millisecond
 
 // check fails the test if a page takes longer than a second.
-func (j *judge) ask(what, page string) {
+func (j *healthProber) check(what, page string) {
 	j.t.Helper()
 	control := make(chan time.Duration, 1)
 	go func() {
-		took, _ := asProbe(j.control)
+		took, _ := probe(j.control)
 		control <- took
 	}()
-	took, err := asProbe(page)
-	j.asked++
+	took, err := probe(page)
+	j.probes++
 	switch alone := <-control; {
 	case alone > time.Second, err != nil && alone > sendsWithin:
-		j.still++
+		j.stalls++
 	case err != nil || took > time.Second+alone:
 		report := j.t.Errorf
 		if j.lenient {
@@ -53,16 +53,16 @@ func (j *judge) ask(what, page string) {
 	}
 }
 
-func (j *judge) String() string {
+func (j *healthProber) String() string {
 	text := fmt.Sprintf("health took %v at most", j.slowest.Round(time.Millisecond))
-	if j.still > 0 {
-		text += fmt.Sprintf(" (without %d of %d questions, at which the machine stood still)", j.still, j.asked)
+	if j.stalls > 0 {
+		text += fmt.Sprintf(" (without %d of %d questions, at which the machine stood still)", j.stalls, j.probes)
 	}
 	return text
 }
 
 // probe gets a page over a new connection, as a health check does.
-func asProbe(page string) (took time.Duration, err error) {
+func probe(page string) (took time.Duration, err error) {
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	began := time.Now()
 	resp, err := client.Get("http://" + page)

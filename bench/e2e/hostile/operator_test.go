@@ -52,7 +52,7 @@ func asJSON(v any) string {
 	return string(text)
 }
 
-func (c *smallNode) order(method, path string, o admin.ChangeRequest) error {
+func (c *smallNode) change(method, path string, o admin.ChangeRequest) error {
 	_, err := exchange(method, "http://"+c.Admin()+path, asJSON(o))
 	return err
 }
@@ -60,14 +60,14 @@ func (c *smallNode) order(method, path string, o admin.ChangeRequest) error {
 func address(i int) string { return fmt.Sprintf("ip=10.%d.%d.%d", i>>16, i>>8&0xff, i&0xff) }
 
 // setAll sends the changes 0 to n-1, and stops at the first refusal.
-func (c *smallNode) setAll(path string, n int, order func(i int) admin.ChangeRequest) (accepted int, refusal error) {
+func (c *smallNode) setAll(path string, n int, change func(i int) admin.ChangeRequest) (accepted int, refusal error) {
 	var next, done atomic.Int64
 	var refused atomic.Pointer[error]
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && refused.Load() == nil; i = int(next.Add(1)) - 1 {
-				if err := c.order(http.MethodPut, path, order(i)); err != nil {
+				if err := c.change(http.MethodPut, path, change(i)); err != nil {
 					refused.Store(&err)
 					return
 				}
@@ -109,7 +109,7 @@ func (c *smallNode) reload(files ...admin.PolicyFile) error {
 	c.d.Run(c.t, "docker", "kill", "--signal", "HUP", c.container)
 	var refusal error
 	kit.Within(c.t, time.Minute, func() error {
-		c.isAlive()
+		c.checkAlive()
 		for line := range strings.Lines(c.d.Run(c.t, "docker", "logs", "--tail", "200", "--since", since, c.container)) {
 			if strings.Contains(line, "policy reload failed") {
 				refusal = errors.New(line)
@@ -124,7 +124,7 @@ func (c *smallNode) reload(files ...admin.PolicyFile) error {
 	return refusal
 }
 
-func (c *smallNode) isAlive() {
+func (c *smallNode) checkAlive() {
 	c.t.Helper()
 	if now := c.state(); now != c.pid {
 		c.t.Fatalf("the container's state (running, OOM-killed, PID) is %s, want %s", now, c.pid)

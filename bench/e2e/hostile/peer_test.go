@@ -29,17 +29,17 @@ import (
 
 // Hostile frames. They follow the formats of transport/peer/internal/frame and query.go, but do not use their encoders, which cannot write invalid frames. One valid batch shows that the others are rejected for the intended reason. With a secret, most frames have a valid MAC, because the decoders run only after that check.
 
-type peersWeapon struct {
-	*arena
-	start    map[string]uint64 // of the members
-	cluster  uint64
-	hasher   table.Hasher
-	sequence atomic.Uint64
-	stranger string
+type peerGenerator struct {
+	*harness
+	start     map[string]uint64 // of the members
+	cluster   uint64
+	hasher    table.Hasher
+	sequence  atomic.Uint64
+	untrusted string
 }
 
-func newPeersWeapon(a *arena) *peersWeapon {
-	w := &peersWeapon{arena: a, start: a.members(), stranger: "mallory", hasher: table.NewHasher(nil)}
+func newPeerGenerator(a *harness) *peerGenerator {
+	w := &peerGenerator{harness: a, start: a.members(), untrusted: "mallory", hasher: table.NewHasher(nil)}
 	if a.secret != "" {
 		key, err := hkdf.Key(sha256.New, []byte(a.secret), nil, "stint hash key, version 1", 16)
 		if err != nil {
@@ -62,7 +62,7 @@ func newPeersWeapon(a *arena) *peersWeapon {
 }
 
 // seal encrypts a frame if the cluster has a secret.
-func (w *peersWeapon) seal(path string, frame []byte) []byte {
+func (w *peerGenerator) seal(path string, frame []byte) []byte {
 	if w.secret == "" {
 		return frame
 	}
@@ -73,7 +73,7 @@ func (w *peersWeapon) seal(path string, frame []byte) []byte {
 }
 
 // open decrypts the response to a sealed request. It returns nil if that fails.
-func (w *peersWeapon) open(s shot, body []byte) []byte {
+func (w *peerGenerator) open(s payload, body []byte) []byte {
 	const n = chacha20poly1305.NonceSizeX
 	_, request, _ := bytes.Cut(bytes.Join(s.pieces, nil), []byte("\r\n\r\n"))
 	if len(request) < n || len(body) < n {
@@ -87,7 +87,7 @@ func (w *peersWeapon) open(s shot, body []byte) []byte {
 	return nil
 }
 
-func (w *peersWeapon) cipher(domain string) cipher.AEAD {
+func (w *peerGenerator) cipher(domain string) cipher.AEAD {
 	aead, err := chacha20poly1305.NewX(w.derive("stint peer v2\x00" + domain))
 	if err != nil {
 		panic(err)
@@ -95,14 +95,14 @@ func (w *peersWeapon) cipher(domain string) cipher.AEAD {
 	return aead
 }
 
-func (w *peersWeapon) derive(purpose string) []byte {
+func (w *peerGenerator) derive(purpose string) []byte {
 	mac := hmac.New(sha256.New, []byte(w.secret))
 	mac.Write([]byte(purpose))
 	return mac.Sum(nil)
 }
 
 // path returns the path that the cluster expects for a kind of request.
-func (w *peersWeapon) path(clear string) string {
+func (w *peerGenerator) path(clear string) string {
 	if w.secret == "" {
 		return clear
 	}
@@ -119,8 +119,8 @@ type batch struct {
 	nameLen            int // -1 for the actual length
 }
 
-func (w *peersWeapon) good(at *proc.Node, count int) batch {
-	return batch{magic: 'S', count: uint16(count), cluster: w.cluster, start: 7, target: w.start[at.Name], seq: w.sequence.Add(1), name: w.stranger, nameLen: -1}
+func (w *peerGenerator) good(at *proc.Node, count int) batch {
+	return batch{magic: 'S', count: uint16(count), cluster: w.cluster, start: 7, target: w.start[at.Name], seq: w.sequence.Add(1), name: w.untrusted, nameLen: -1}
 }
 
 func (h batch) bytes(entries []byte) []byte {
@@ -137,7 +137,7 @@ func (h batch) bytes(entries []byte) []byte {
 }
 
 // entry is one hit on a key under 1000/1h.
-func (w *peersWeapon) entry(key string) []byte {
+func (w *peerGenerator) entry(key string) []byte {
 	l, err := bucket.Parse("1000/1h")
 	if err != nil {
 		panic(err)
@@ -158,7 +158,7 @@ func (w *peersWeapon) entry(key string) []byte {
 }
 
 // goodBatch spends one hit with a hand-built frame, replays the same bytes, and checks that only one hit was spent.
-func (w *peersWeapon) goodBatch(at *proc.Node) {
+func (w *peerGenerator) goodBatch(at *proc.Node) {
 	key := w.keyOf(at, "by-hand")
 	body := w.seal(peer.BatchPath, w.good(at, 1).bytes(w.entry(key)))
 	for range 3 {
@@ -168,15 +168,15 @@ func (w *peersWeapon) goodBatch(at *proc.Node) {
 			return
 		}
 	}
-	if _, remaining := w.ask(at, key, 1000, 0); remaining != 999 {
+	if _, remaining := w.check(at, key, 1000, 0); remaining != 999 {
 		w.fail("peers: %d of 1000 remain after one batch that was sent three times, want 999", remaining)
 		return
 	}
 	w.count("peers", "a good batch, by hand", 1)
 }
 
-func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
-	var s shot
+func (w *peerGenerator) sendOne(r *rand.Rand, at *proc.Node) {
+	var s payload
 	switch r.IntN(6) {
 	case 0, 1:
 		s = w.badBatch(r, at)
@@ -193,7 +193,7 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 	default:
 		h := w.good(at, 1)
 		h.name = "trudy" // a mutated start ID may outdate all others of the name
-		s = strangeHTTP(r, w.path(pick(r, peer.BatchPath, peer.QueryPath)), string(mutate(r, w.seal(peer.BatchPath, h.bytes(w.entry(fodder(r)))))))
+		s = ambiguousHTTP(r, w.path(pick(r, peer.BatchPath, peer.QueryPath)), string(mutate(r, w.seal(peer.BatchPath, h.bytes(w.entry(throwawayKey(r)))))))
 	}
 	replies := w.send("peers", at.Peers(), s)
 	for _, p := range replies {
@@ -201,11 +201,11 @@ func (w *peersWeapon) fire(r *rand.Rand, at *proc.Node) {
 			w.status(s, p.body)
 		}
 	}
-	w.judge("peers", s, replies, false)
+	w.verifyReplies("peers", s, replies, false)
 }
 
 // status counts the status inside a 200 response.
-func (w *peersWeapon) status(s shot, body []byte) {
+func (w *peerGenerator) status(s payload, body []byte) {
 	if w.secret != "" {
 		body = w.open(s, body)
 	}
@@ -226,10 +226,10 @@ func word(i byte, words ...string) string {
 }
 
 // badBatch returns a frame that every decoder must reject. Its first entry spends a hit of a sentinel, which this node may or may not hold.
-func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
+func (w *peerGenerator) badBatch(r *rand.Rand, at *proc.Node) payload {
 	good := w.entry(w.sentinel(r))
 	h := w.good(at, 1)
-	body := func(what string, frame []byte) shot {
+	body := func(what string, frame []byte) payload {
 		s := one(what, postBytes(w.path(peer.BatchPath), w.seal(peer.BatchPath, frame)))
 		s.bad = true
 		return s
@@ -301,7 +301,7 @@ func (w *peersWeapon) badBatch(r *rand.Rand, at *proc.Node) shot {
 }
 
 // refusedBatch returns a valid frame that this node must not accept now. It gets a response, but nothing is decided.
-func (w *peersWeapon) refusedBatch(r *rand.Rand, at *proc.Node) shot {
+func (w *peerGenerator) refusedBatch(r *rand.Rand, at *proc.Node) payload {
 	h := w.good(at, 1)
 	what := "for another start"
 	switch r.IntN(4) {
@@ -318,7 +318,7 @@ func (w *peersWeapon) refusedBatch(r *rand.Rand, at *proc.Node) shot {
 }
 
 // query returns a query between nodes.
-func (w *peersWeapon) query(r *rand.Rand, at *proc.Node) shot {
+func (w *peerGenerator) query(r *rand.Rand, at *proc.Node) payload {
 	pack := func(v ...any) []byte {
 		var b bytes.Buffer
 		enc := msgpack.NewEncoder(&b)
@@ -330,7 +330,7 @@ func (w *peersWeapon) query(r *rand.Rand, at *proc.Node) shot {
 		}
 		return b.Bytes()
 	}
-	signed := func(what string, b []byte) shot {
+	signed := func(what string, b []byte) payload {
 		return one(what, postBytes(w.path(peer.QueryPath), w.seal(peer.QueryPath, b)))
 	}
 	name := pick(r, "mallory", "n\x00\x1b[31m", string(random(r, 64)), fmt.Sprint("m", r.Uint32()))

@@ -21,7 +21,7 @@ type reply struct {
 }
 
 // send writes a payload to a TCP address and reads up to ten HTTP responses. It reads while it writes, because a server may respond and disconnect before everything is sent.
-func (a *arena) send(port, addr string, s shot) []reply {
+func (a *harness) send(port, addr string, s payload) []reply {
 	a.count(port, "shot "+s.what, 1)
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *arena) send(port, addr string, s shot) []reply {
 }
 
 // verifyReplies checks the responses to a payload against the invariants of the port.
-func (a *arena) judge(port string, s shot, replies []reply, problems bool) {
+func (a *harness) verifyReplies(port string, s payload, replies []reply, problems bool) {
 	wrong := func(r reply, what string) {
 		a.fail("%s, seed %d: %q was answered %d %q %.200q: %s\nsent (%d pieces): %.600q", port, a.seed, s.what, r.status,
 			r.header.Get("Content-Type"), r.body, what, len(s.pieces), bytes.Join(s.pieces, nil))

@@ -44,19 +44,19 @@ func TestSizeLimits(t *testing.T) {
 		name, _, _ := strings.Cut(row[1], ", with ")
 		t.Run(name, func(t *testing.T) {
 			limit, ok := sizeLimits[name]
-			most, err := strconv.Atoi(strings.ReplaceAll(row[2], ",", ""))
+			maximum, err := strconv.Atoi(strings.ReplaceAll(row[2], ",", ""))
 			if !ok || err != nil {
 				t.Fatalf("there is no test for the row %s", row[0])
 			}
-			most <<= map[string]int{"KiB": 10, "MiB": 20}[row[3]]
+			maximum <<= map[string]int{"KiB": 10, "MiB": 20}[row[3]]
 			c := newSmallNode(t, d, row[4]+"m", limit.everyPort)
-			if err := limit.try(c, most); err != nil {
-				t.Errorf("at %d: %v, want it accepted", most, err)
+			if err := limit.try(c, maximum); err != nil {
+				t.Errorf("at %d: %v, want it accepted", maximum, err)
 			}
-			if err := limit.try(c, most+1); err == nil || !strings.Contains(err.Error(), limit.refusal) {
-				t.Errorf("at %d: %v, want a refusal with %q", most+1, err, limit.refusal)
+			if err := limit.try(c, maximum+1); err == nil || !strings.Contains(err.Error(), limit.refusal) {
+				t.Errorf("at %d: %v, want a refusal with %q", maximum+1, err, limit.refusal)
 			}
-			c.isAlive()
+			c.checkAlive()
 			t.Log(c.memory())
 		})
 	}
@@ -96,8 +96,8 @@ func ofRules(refusal string, rules func(n int) string) sizeLimit {
 	return ofPolicy(refusal, func(n int) string { return "name: api\nkey: [ip]\nrules: {" + rules(n) + "}\n" })
 }
 
-func ofOrder(refusal, path string, order func(n int) admin.ChangeRequest) sizeLimit {
-	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error { return c.order(http.MethodPut, path, order(n)) }}
+func ofChange(refusal, path string, change func(n int) admin.ChangeRequest) sizeLimit {
+	return sizeLimit{refusal: refusal, try: func(c *smallNode, n int) error { return c.change(http.MethodPut, path, change(n)) }}
 }
 
 // ofBlocks is a limit on the number of blocks. It sets only those that do not exist yet.
@@ -216,15 +216,15 @@ var sizeLimits = map[string]sizeLimit{
 		}
 		return ofBlocks("", func(i int) string { return fmt.Sprintf("user=%d-*", i) }).try(c, n)
 	}},
-	"Limits of an override": ofOrder("the maximum is 16", "/v1/overrides", func(n int) admin.ChangeRequest {
+	"Limits of an override": ofChange("the maximum is 16", "/v1/overrides", func(n int) admin.ChangeRequest {
 		return admin.ChangeRequest{Key: address(1), Limits: strings.Split(numbered(n, "9/%dm"), ",")}
 	}),
-	"Reason of a change": ofOrder("the maximum is 256", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Reason: letters(n)} }),
-	"Author of a change": ofOrder("the maximum is 64", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Author: letters(n)} }),
-	"Duration of an override or a block": ofOrder("ten years", "/v1/blocks", func(days int) admin.ChangeRequest {
+	"Reason of a change": ofChange("the maximum is 256", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Reason: letters(n)} }),
+	"Author of a change": ofChange("the maximum is 64", "/v1/blocks", func(n int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(1), Author: letters(n)} }),
+	"Duration of an override or a block": ofChange("ten years", "/v1/blocks", func(days int) admin.ChangeRequest {
 		return admin.ChangeRequest{Key: address(1), ForMS: int64(days) * dayMS}
 	}),
-	"Duration of a customer link": ofOrder("400 days", "/v1/links", func(days int) admin.ChangeRequest {
+	"Duration of a customer link": ofChange("400 days", "/v1/links", func(days int) admin.ChangeRequest {
 		return admin.ChangeRequest{Key: address(1), ForMS: int64(days) * dayMS}
 	}),
 	"Records on a page of `/v1/steering`": {refusal: "1000", try: func(c *smallNode, n int) error {

@@ -19,7 +19,7 @@ import (
 // Attacks with valid bytes: too many connections, and connections that are too slow.
 
 // floodConnections opens more connections than a port accepts, and checks how many the node keeps.
-func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
+func (a *harness) floodConnections(port string, addr func(*proc.Node) string, maximum int) {
 	a.t.Helper()
 	n := a.c.Nodes[0]
 	before, err := a.usage(n)
@@ -27,7 +27,7 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 		a.t.Fatal(err)
 	}
 	var conns []net.Conn
-	for range most + 64 {
+	for range maximum + 64 {
 		c, err := net.DialTimeout("tcp", addr(n), 5*time.Second)
 		if err != nil {
 			a.fail("crowd %s: %v", port, err)
@@ -52,21 +52,21 @@ func (a *arena) crowd(port string, addr func(*proc.Node) string, most int) {
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	if len(files) > before.files+most+16 {
-		a.fail("crowd %s: %d files open after %d connections to a port that takes %d; before %d", port, len(files), len(conns), most, before.files)
+	if len(files) > before.files+maximum+16 {
+		a.fail("crowd %s: %d files open after %d connections to a port that takes %d; before %d", port, len(files), len(conns), maximum, before.files)
 	}
 	a.t.Logf("crowd %s: %d connections, %d turned away, %d files open", port, len(conns), turned.Load(), len(files))
 	for _, c := range conns {
 		c.Close()
 	}
-	a.settled(n, "a crowd on "+port, false)
+	a.awaitSettled(n, "a crowd on "+port, false)
 	if turned.Load() < 64 {
 		a.fail("crowd %s: %d of %d connections turned away, want the 64 that are too many", port, turned.Load(), len(conns))
 	}
 }
 
 // trickle returns a slow client. It sends a byte now and then, and must be disconnected within the port's read timeout.
-func (a *arena) trickle(port string, addr func(*proc.Node) string) func(context.Context, *proc.Node, int) {
+func (a *harness) trickle(port string, addr func(*proc.Node) string) func(context.Context, *proc.Node, int) {
 	const patience = 20 * time.Second // the longest read timeout is 10 s
 	return func(ctx context.Context, n *proc.Node, k int) {
 		text := "POST /v1/check HTTP/1.1\r\nHost: slow\r\nContent-Length: 1048576\r\n"

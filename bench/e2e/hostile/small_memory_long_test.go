@@ -9,14 +9,14 @@ import (
 )
 
 // A node runs in a small container with a full table, a secret, a data directory and all ports. It stays alive, decides correctly and responds to health checks within a second while untrusted clients hold connections: on each port with each method, and then on all at once.
-func TestStrangersInSmallMemory(t *testing.T) {
+func TestUntrustedClientsInSmallMemory(t *testing.T) {
 	d := kit.NewDocker(t)
 	for _, memory := range []string{"256m", "1g"} {
 		t.Run(memory, func(t *testing.T) {
-			newSmallNode(t, d, memory, true).withstands("checks", "peers", "gossip", "admin", "grpc", "resp", "api")
+			newSmallNode(t, d, memory, true).holdEachPort("checks", "peers", "gossip", "admin", "grpc", "resp", "api")
 		})
 		t.Run(memory+" with the usual ports", func(t *testing.T) { // fewer ports leave memory for more entries
-			newSmallNode(t, d, memory, false).withstands("checks", "peers", "gossip", "admin")
+			newSmallNode(t, d, memory, false).holdEachPort("checks", "peers", "gossip", "admin")
 		})
 	}
 }

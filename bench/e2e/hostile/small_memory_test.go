@@ -23,17 +23,17 @@ import (
 )
 
 // holdEachPort has untrusted clients hold the ports in turn, and then all at once.
-func (c *smallNode) withstands(ports ...string) {
+func (c *smallNode) holdEachPort(ports ...string) {
 	const hold = 3 * time.Second
 	c.fill()
-	all := ways()
-	maps.DeleteFunc(all, func(port string, _ []way) bool { return !slices.Contains(ports, port) })
+	all := holdMethods()
+	maps.DeleteFunc(all, func(port string, _ []holdMethod) bool { return !slices.Contains(ports, port) })
 	for _, port := range ports {
 		for _, w := range all[port] {
-			c.held(port+": "+w.name, hold, map[string][]way{port: {w}})
+			c.holdPorts(port+": "+w.name, hold, map[string][]holdMethod{port: {w}})
 		}
 	}
-	c.held("all ports", 3*hold, all)
+	c.holdPorts("all ports", 3*hold, all)
 }
 
 // A smallNode runs in a container.
@@ -107,7 +107,7 @@ func (c *smallNode) fill() {
 	if _, err := c.goodCaller.Check(c.spent, "1/1h"); err != nil {
 		c.t.Fatal(err)
 	}
-	most := int(c.metric("stint_lines_max"))
+	maximum := int(c.metric("stint_lines_max"))
 	var next atomic.Int64
 	var all sync.WaitGroup
 	const batch = 1000
@@ -116,7 +116,7 @@ func (c *smallNode) fill() {
 			keys := make([]string, batch)
 			for {
 				from := int(next.Add(batch))
-				if from > most+most/20 {
+				if from > maximum+maximum/20 {
 					return
 				}
 				for i := range keys {
@@ -130,9 +130,9 @@ func (c *smallNode) fill() {
 		})
 	}
 	all.Wait()
-	c.t.Logf("%.0f of %d lines, %s", c.metric("stint_lines"), most, c.memory())
-	if lines := c.metric("stint_lines"); lines < float64(most)*0.9 {
-		c.t.Errorf("the table has %.0f of %d entries, want at least 90%%", lines, most)
+	c.t.Logf("%.0f of %d lines, %s", c.metric("stint_lines"), maximum, c.memory())
+	if lines := c.metric("stint_lines"); lines < float64(maximum)*0.9 {
+		c.t.Errorf("the table has %.0f of %d entries, want at least 90%%", lines, maximum)
 	}
 }
 
@@ -172,20 +172,20 @@ func (c *smallNode) memory() string {
 }
 
 // holdPorts starts more untrusted clients than the ports accept, and checks the node meanwhile.
-func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way) {
+func (c *smallNode) holdPorts(what string, hold time.Duration, ports map[string][]holdMethod) {
 	c.t.Helper()
-	strangers := map[string]int{}
+	clients := map[string]int{}
 	for port := range ports {
-		most := int(c.metric(fmt.Sprintf(`stint_share_max{port=%q,share="connections"}`, port)))
-		strangers[port] = min(most+most/4+10, 12000/len(ports))
+		maximum := int(c.metric(fmt.Sprintf(`stint_share_max{port=%q,share="connections"}`, port)))
+		clients[port] = min(maximum+maximum/4+10, 12000/len(ports))
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), hold)
 	defer cancel()
 	var all sync.WaitGroup
 	addr := map[string]string{"checks": c.Checks(), "peers": c.Peers(), "gossip": c.Gossip(), "admin": c.Admin(), "grpc": c.GRPC(), "resp": c.RESP(), "api": c.api}
-	for port, ways := range ports {
-		for _, w := range ways {
-			for range strangers[port]/len(ways)/max(w.part, 1) + 1 {
+	for port, holdMethods := range ports {
+		for _, w := range holdMethods {
+			for range clients[port]/len(holdMethods)/max(w.part, 1) + 1 {
 				all.Go(func() {
 					for ctx.Err() == nil {
 						w.hold(ctx, addr[port])
@@ -198,12 +198,12 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 			}
 		}
 	}
-	health := newJudge(c.t)
+	health := newHealthProber(c.t)
 	health.lenient = len(ports) > 1 // the CPUs are then saturated, and the node only has to stay alive and exact
 	asked, refused := 0, 0
 	for ctx.Err() == nil {
 		for _, page := range []string{"/livez", "/readyz"} {
-			health.ask(what, c.Admin()+page)
+			health.check(what, c.Admin()+page)
 		}
 		key := c.spent[asked%len(c.spent)]
 		got, err := c.goodCaller.Check([]string{key}, "1/1h")
@@ -218,7 +218,7 @@ func (c *smallNode) held(what string, hold time.Duration, ports map[string][]way
 	cancel()
 	all.Wait()
 	c.t.Logf("%-30s %5d strangers; %v; %d of %d checks had no answer; %s",
-		what, sum(strangers), health, refused, asked, c.memory())
+		what, sum(clients), health, refused, asked, c.memory())
 	if now := c.state(); now != c.pid {
 		c.t.Fatalf("%s: the container was %s and is %s, want the same process", what, c.pid, now)
 	}
@@ -274,7 +274,7 @@ func TestStreamsLeaveFiles(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for range 8 {
-		all.Go(func() { streams("GET", "/waits", nil).hold(ctx, api) })
+		all.Go(func() { sendStreams("GET", "/waits", nil).hold(ctx, api) })
 	}
 	defer all.Wait()
 	defer cancel()
@@ -282,14 +282,14 @@ func TestStreamsLeaveFiles(t *testing.T) {
 	// Use new connections, as health checks do.
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, page := range []string{n.Admin() + "/livez", n.Checks() + "/openapi.json"} {
-			if _, err := asProbe(page); err != nil {
+			if _, err := probe(page); err != nil {
 				t.Fatalf("%s: %v\n%s", page, err, n.Tail(9))
 			}
 		}
 		if files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID())); err != nil || len(files) > 1000 {
 			t.Fatalf("the node has %d of 1024 files open (%v), want at most 1000", len(files), err)
 		}
-		switch _, err := asProbe(api + "/"); {
+		switch _, err := probe(api + "/"); {
 		case err == nil:
 		case strings.HasPrefix(err.Error(), "503 "):
 			refused++

@@ -30,7 +30,7 @@ func (c *smallNode) readAtOnce(path string) []byte {
 		})
 	}
 	all.Wait()
-	c.isAlive()
+	c.checkAlive()
 	return bodies[0]
 }
 
@@ -75,7 +75,7 @@ func TestRecordsInSmallMemory(t *testing.T) {
 			accepted, err := c.setAll(path, 100_000, func(i int) admin.ChangeRequest { return admin.ChangeRequest{Key: address(i), Limits: limits} })
 			stop()
 			poller.Wait()
-			c.isAlive()
+			c.checkAlive()
 			wantNoMemory(t, "PUT "+path, err)
 			var list admin.Records
 			if err := json.Unmarshal(c.readAtOnce("/v1/steering"), &list); err != nil || len(list.Records) != accepted {
@@ -86,7 +86,7 @@ func TestRecordsInSmallMemory(t *testing.T) {
 			}
 			wantNoMemory(t, "a push of a large table", c.push(1, withTable("t.csv", "api_key,plan\n"+hashedRows(100_000, "%s,pro\n"))...))
 			began := time.Now()
-			if err := c.order(http.MethodDelete, path, admin.ChangeRequest{Key: address(0)}); err != nil {
+			if err := c.change(http.MethodDelete, path, admin.ChangeRequest{Key: address(0)}); err != nil {
 				t.Errorf("DELETE %s = %v, want nil", path, err)
 			}
 			t.Logf("%d records; one removal took %v; %.0f counters; %s", accepted, time.Since(began), c.metric("stint_lines"), c.memory())
@@ -110,7 +110,7 @@ func TestTablesInSmallMemory(t *testing.T) {
 	} {
 		for range 2 { // the second time beside the first version
 			err := how.apply(asJSONTable...)
-			c.isAlive()
+			c.checkAlive()
 			if err != nil {
 				t.Fatalf("%s of a JSON table = %v, want nil", how.name, err)
 			}

@@ -55,7 +55,7 @@ func TestDamagedUsageInSmallMemory(t *testing.T) {
 	c.d.Run(t, "docker", "start", c.container)
 	c.pid = c.state()
 	kit.Within(t, 90*time.Second, func() error {
-		c.isAlive()
+		c.checkAlive()
 		aside, _ := filepath.Glob(path + ".damaged-*")
 		return kit.Unless(len(aside) == 1 && kit.MembersAt(c.Admin()).Ready, "the node is not ready, or has not set the file aside")
 	})

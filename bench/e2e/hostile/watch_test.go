@@ -22,8 +22,8 @@ import (
 // The invariants during and after an attack: the same processes run, their memory, goroutines, files and logs stay within bounds, checks are correct, and invalid input spends nothing.
 
 const (
-	mib          = 1 << 20
-	hostileLines = 100_000
+	mib            = 1 << 20
+	hostileEntries = 100_000
 	// logBound is how much a node may log during an attack of any length. A repeated message is logged once a minute.
 	logBound = 128 << 10
 )
@@ -40,7 +40,7 @@ const (
 const memoryBound = 2 * (13 + 8 + 37 + 56 + 6 + 49) * mib
 
 // A long run floods the check port with connections, which adds 8192 × (16 KiB in, 4 KiB out, 8 KiB stack and context) = 224 MiB.
-const checksCrowd, crowdBound = 8192, 2 * 224 * mib
+const checksFlood, floodBound = 8192, 2 * 224 * mib
 
 // usage is the resource usage of a process.
 type usage struct {
@@ -54,7 +54,7 @@ func (u usage) String() string {
 	return fmt.Sprintf("RSS %d MiB (peak %d), %d goroutines, %d files, %d KiB log", u.rss/mib, u.peak/mib, u.goroutines, u.files, u.log>>10)
 }
 
-func (a *arena) usage(n *proc.Node) (u usage, err error) {
+func (a *harness) usage(n *proc.Node) (u usage, err error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	if err != nil {
 		return u, err
@@ -97,7 +97,7 @@ func (a *arena) usage(n *proc.Node) (u usage, err error) {
 
 var watchClient = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 
-func (a *arena) page(n *proc.Node, path string) ([]byte, error) {
+func (a *harness) page(n *proc.Node, path string) ([]byte, error) {
 	resp, err := watchClient.Get("http://" + n.Admin() + path)
 	if err != nil {
 		return nil, err
@@ -111,13 +111,13 @@ func (a *arena) page(n *proc.Node, path string) ([]byte, error) {
 }
 
 // begin records the usage before the first attack, and spends hits of the sentinels.
-func (a *arena) begin() {
+func (a *harness) begin() {
 	a.start, a.pids = map[string]usage{}, map[string]int{}
 	for _, n := range a.c.Nodes {
 		key := a.keyOf(n, "sentinel")
 		a.sentinels = append(a.sentinels, key)
 		for i := range 3 {
-			a.ask(a.c.Nodes[i%2], key, 1000, 1)
+			a.check(a.c.Nodes[i%2], key, 1000, 1)
 		}
 	}
 	for _, n := range a.c.Nodes {
@@ -134,7 +134,7 @@ func (a *arena) begin() {
 }
 
 // keyOf returns a new key that the node holds.
-func (a *arena) keyOf(n *proc.Node, what string) string {
+func (a *harness) keyOf(n *proc.Node, what string) string {
 	for i := range 1000 {
 		key := fmt.Sprintf("%s:%d:%d", what, a.round, i)
 		b, err := a.page(n, "/v1/explain?key="+url.QueryEscape(key))
@@ -154,7 +154,7 @@ func (a *arena) keyOf(n *proc.Node, what string) string {
 }
 
 // check sends hits under COUNT/1h to a node, and returns whether they are allowed and what remains.
-func (a *arena) ask(n *proc.Node, key string, limit, hits int) (allowed bool, remaining int) {
+func (a *harness) check(n *proc.Node, key string, limit, hits int) (allowed bool, remaining int) {
 	a.t.Helper()
 	body := fmt.Sprintf(`{"checks":[{"key":%q,"limits":["%d/1h"],"hits":%d}],"timeout_ms":10000}`, key, limit, hits)
 	resp, err := watchClient.Post("http://"+n.Checks()+"/v1/check", "application/json", strings.NewReader(body))
@@ -176,7 +176,7 @@ func (a *arena) ask(n *proc.Node, key string, limit, hits int) (allowed bool, re
 }
 
 // sample watches the processes during an attack.
-func (a *arena) sample(ctx context.Context) (stop func()) {
+func (a *harness) sample(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -201,7 +201,7 @@ func (a *arena) sample(ctx context.Context) (stop func()) {
 }
 
 // checkAfter checks the invariants after an attack.
-func (a *arena) after(port string) {
+func (a *harness) checkAfter(port string) {
 	a.t.Helper()
 	a.round++
 	for _, n := range a.c.Nodes {
@@ -216,26 +216,26 @@ func (a *arena) after(port string) {
 	for i, holder := range a.c.Nodes {
 		key := a.keyOf(holder, "good-after-"+port)
 		for hit := range 5 {
-			allowed, remaining := a.ask(a.c.Nodes[(i+hit+1)%2], key, 5, 1)
+			allowed, remaining := a.check(a.c.Nodes[(i+hit+1)%2], key, 5, 1)
 			if !allowed || remaining != 4-hit {
 				a.fail("after %s: hit %d of 5 on %s: allowed %v, %d remain", port, hit+1, key, allowed, remaining)
 			}
 		}
 		for _, n := range a.c.Nodes {
-			if allowed, _ := a.ask(n, key, 5, 1); allowed {
+			if allowed, _ := a.check(n, key, 5, 1); allowed {
 				a.fail("after %s: %s admits a sixth hit of 5", port, n.Name)
 			}
 		}
 	}
 	for _, key := range a.sentinels {
 		for _, n := range a.c.Nodes {
-			if _, remaining := a.ask(n, key, 1000, 0); remaining != 1000-3 {
+			if _, remaining := a.check(n, key, 1000, 0); remaining != 1000-3 {
 				a.fail("after %s: %d of 1000 remain for %s at %s, want 997: bad requests have spent", port, remaining, key, n.Name)
 			}
 		}
 	}
 	for _, n := range a.c.Nodes {
-		a.settled(n, port, false)
+		a.awaitSettled(n, port, false)
 	}
 	a.mu.Lock()
 	if lost := a.tally[port+": could not connect"]; lost > 20 {
@@ -248,7 +248,7 @@ func (a *arena) after(port string) {
 }
 
 // awaitSettled waits until a node's open files are back to their baseline, and with all set, its goroutines too. It then checks the other resources.
-func (a *arena) settled(n *proc.Node, port string, all bool) {
+func (a *harness) awaitSettled(n *proc.Node, port string, all bool) {
 	a.t.Helper()
 	const slack = 24 // the other node's connections and probes, and idle connections of the test's client
 	was := a.start[n.Name]
@@ -284,9 +284,9 @@ func (a *arena) settled(n *proc.Node, port string, all bool) {
 }
 
 // end checks the resources that are released late: fasthttp keeps a goroutine for ten seconds after its connection has closed.
-func (a *arena) end() {
+func (a *harness) end() {
 	for _, n := range a.c.Nodes {
-		a.settled(n, "all", true)
+		a.awaitSettled(n, "all", true)
 	}
 	a.report()
 }
