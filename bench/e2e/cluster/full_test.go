@@ -17,12 +17,12 @@ import (
 func TestDeployOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	const (
-		maxLines = 30_000 // per node
-		denied   = 6_000
-		once     = maxLines*3*3/4/2 - denied // keys that are checked once; each has a replica
+		maxEntries = 30_000 // per node
+		denied     = 6_000
+		once       = maxEntries*3*3/4/2 - denied // keys that are checked once; each has a replica
 	)
 	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3,
-		Args: []string{"--max-lines", fmt.Sprint(maxLines), "--patience", "3", "--drain", "0", "--leave-timeout", "15s"}})
+		Args: []string{"--max-lines", fmt.Sprint(maxEntries), "--patience", "3", "--drain", "0", "--leave-timeout", "15s"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,9 +31,9 @@ func TestDeployOfAFullCluster(t *testing.T) {
 		t.Fatalf("%d of %d new keys were allowed, want all", n, denied)
 	}
 	ask("once", once, "5/1h")
-	logSays(t, c, "no headroom for a handoff")
+	awaitLog(t, c, "no headroom for a handoff")
 	for _, n := range c.Nodes {
-		ends(t, n)
+		checkStops(t, n)
 		if err := c.Restart(n); err != nil {
 			t.Fatal(err)
 		}
@@ -42,22 +42,22 @@ func TestDeployOfAFullCluster(t *testing.T) {
 	if n := ask("denied", denied, "1/1h"); n != 0 {
 		t.Errorf("%d of %d denied keys were allowed again, want none\n%s", n, denied, c.Tails(10))
 	}
-	logSays(t, c, "counter table is full")
+	awaitLog(t, c, "counter table is full")
 }
 
 // A node crashes while the tables are full. The others have replicas of all keys that it denied.
 func TestCrashOfAFullCluster(t *testing.T) {
 	t.Parallel()
-	const maxLines, denied = 10_000, 1_500
-	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Args: []string{"--max-lines", fmt.Sprint(maxLines), "--patience", "3"}})
+	const maxEntries, denied = 10_000, 1_500
+	c, err := kit.NewGroup(t).StartCluster(t.Context(), proc.ClusterConfig{Binary: kit.Binary, Nodes: 3, Args: []string{"--max-lines", fmt.Sprint(maxEntries), "--patience", "3"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	kit.CheckManyKeys(t, c, c.Nodes[0], "once", 3*maxLines, "5/1h")
+	kit.CheckManyKeys(t, c, c.Nodes[0], "once", 3*maxEntries, "5/1h")
 	if n := kit.CheckManyKeys(t, c, c.Nodes[0], "denied", denied, "1/1h"); n != denied {
 		t.Fatalf("%d of %d new keys were allowed, want all", n, denied)
 	}
-	copiesAreComplete(t, c)
+	awaitReplication(t, c)
 	c.Nodes[2].Process.Kill()
 	if n := kit.CheckManyKeys(t, c, c.Nodes[0], "denied", denied, "1/1h"); n != 0 {
 		t.Errorf("%d of %d denied keys were allowed again, want none\n%s", n, denied, c.Tails(10))
@@ -65,11 +65,11 @@ func TestCrashOfAFullCluster(t *testing.T) {
 	if n := kit.Metric(t, c.Nodes[0], "stint_lines_left_out_total"); n == 0 {
 		t.Error("stint_lines_left_out_total = 0, want it to count the replicas that did not fit")
 	}
-	logSays(t, c, "counter table is full")
+	awaitLog(t, c, "counter table is full")
 }
 
 // awaitReplication waits until the nodes report that all replicas are complete.
-func copiesAreComplete(t *testing.T, c *proc.Cluster) {
+func awaitReplication(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	kit.Within(t, 20*time.Second, func() error {
 		late := 0.
@@ -81,7 +81,7 @@ func copiesAreComplete(t *testing.T, c *proc.Cluster) {
 }
 
 // awaitLog waits until the log of any node contains words.
-func logSays(t *testing.T, c *proc.Cluster, words string) {
+func awaitLog(t *testing.T, c *proc.Cluster, words string) {
 	t.Helper()
 	kit.Within(t, 20*time.Second, func() error {
 		return kit.Unless(strings.Contains(c.Tails(200), words), "no log says %q\n%s", words, c.Tails(10))
@@ -90,7 +90,7 @@ func logSays(t *testing.T, c *proc.Cluster, words string) {
 
 // A node keeps deciding while thousands of idle connections are open.
 func TestManyIdleConnections(t *testing.T) {
-	n := lone(t, kit.NewGroup(t), "x", "127.0.0.1", kit.FreePorts(t, 1)[0], "--drain", "0")
+	n := startAlone(t, kit.NewGroup(t), "x", "127.0.0.1", kit.FreePorts(t, 1)[0], "--drain", "0")
 	for i := range 5000 {
 		c, err := net.Dial("tcp", n.Checks())
 		if err != nil {
@@ -98,7 +98,7 @@ func TestManyIdleConnections(t *testing.T) {
 		}
 		defer c.Close()
 	}
-	decides(t, n)
+	checkDecides(t, n)
 	kit.BecomesReady(t, n)
-	ends(t, n)
+	checkStops(t, n)
 }

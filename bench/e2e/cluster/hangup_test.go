@@ -18,7 +18,7 @@ import (
 )
 
 // SIGHUP during startup does not stop a node, whichever command runs it. The node reloads its files once it serves.
-func TestHangUpDuringTheStart(t *testing.T) {
+func TestSIGHUPDuringStartup(t *testing.T) {
 	t.Parallel()
 	for _, command := range [][]string{{"serve"}, {"proxy", "http://127.0.0.1:9"}} {
 		t.Run(command[0], func(t *testing.T) {

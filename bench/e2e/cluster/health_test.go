@@ -42,7 +42,7 @@ func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)
 	seed := kit.Loopback(p[1] + server.GossipOffset)
-	n := lone(t, g, "n0", "127.0.0.1", p[0], "--join", seed, "--join-wait", "100ms")
+	n := startAlone(t, g, "n0", "127.0.0.1", p[0], "--join", seed, "--join-wait", "100ms")
 	out, code := kit.Stint(t, "health", "--wait", "25s", "--admin", n.Admin())
 	if _, warning, _ := strings.Cut(out, "ready\nwarning: alone: "); code != kit.ExitOK || !strings.Contains(warning, seed) {
 		t.Errorf("health: exit %d: %s; want ready, with a warning that names the seed", code, out)
@@ -51,20 +51,20 @@ func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 		t.Errorf("GET /readyz = %q, %v; want ok", page, err)
 	}
 	kit.Expect(t, kit.ExitOK, "n0, now: This node has not reached any member", "members", "--admin", n.Admin())
-	lone(t, g, "n1", "127.0.0.1", p[1], "--join", n.Gossip())
+	startAlone(t, g, "n1", "127.0.0.1", p[1], "--join", n.Gossip())
 	kit.WaitFor(t, "ready without a warning", func() bool {
 		out, _ := kit.Stint(t, "health", "--admin", n.Admin())
 		return out == "ready\n"
 	})
 }
 
-func TestHealthOfANodeWhoseCertificateHasEnded(t *testing.T) {
+func TestHealthWithAnExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	cert, key, err := kit.NewCA(t, "ca").Sign("node", time.Now().Add(2*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := lone(t, kit.NewGroup(t), "n0", "127.0.0.1", kit.FreePorts(t, 1)[0], "--tls-cert", cert, "--tls-key", key)
+	n := startAlone(t, kit.NewGroup(t), "n0", "127.0.0.1", kit.FreePorts(t, 1)[0], "--tls-cert", cert, "--tls-key", key)
 	kit.WaitFor(t, "a warning of the certificate", func() bool {
 		out, code := kit.Stint(t, "health", "--admin", n.Admin())
 		return code == kit.ExitOK && strings.HasPrefix(out, "ready\nwarning: certificate: This node's TLS certificate expired on ")

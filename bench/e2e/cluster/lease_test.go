@@ -13,13 +13,13 @@ import (
 )
 
 // spendHits sends a policy check of 1000/1h for an address, and returns the decision.
-func spends(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision {
+func spendHits(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision {
 	t.Helper()
 	return kit.Decide(t, n, wire.Check{Attributes: map[string]string{"ip": ip}, Hits: &hits, Render: true})
 }
 
 // 300 single hits go to a node that does not hold the key, then the other 700 to the holder. Some of the 700 are leased out, so the denial has a short retry time rather than an hour, and the retry is allowed.
-func TestARealDenialBesideALoan(t *testing.T) {
+func TestDenialWhileHitsAreLeased(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "p.yaml", "name: p\nrules: { all: { key: [ip], limits: 1000/1h } }\n"))
 	denied := 0
@@ -30,9 +30,9 @@ func TestARealDenialBesideALoan(t *testing.T) {
 			holder, other = other, holder
 		}
 		for range 300 {
-			spends(t, other, ip, 1)
+			spendHits(t, other, ip, 1)
 		}
-		a := spends(t, holder, ip, 700)
+		a := spendHits(t, holder, ip, 700)
 		if a.Allowed {
 			continue // the machine was so slow that the lease has been returned
 		}
@@ -47,7 +47,7 @@ func TestARealDenialBesideALoan(t *testing.T) {
 				t.Fatalf("%s after %d attempts: %+v, want it allowed after a short wait", ip, asked, a)
 			}
 			time.Sleep(time.Duration(a.RetryMS) * time.Millisecond)
-			a = spends(t, holder, ip, 700)
+			a = spendHits(t, holder, ip, 700)
 		}
 	}
 	if denied == 0 {

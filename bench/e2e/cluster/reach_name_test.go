@@ -15,8 +15,8 @@ import (
 func TestTwoStartWithOneName(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)
-	x := lone(t, g, "x", "127.0.0.1", p[0], "--join", kit.Loopback(p[1]+server.GossipOffset))
-	y := lone(t, g, "x", "127.0.0.1", p[1], "--join", kit.Loopback(p[0]+server.GossipOffset))
+	x := startAlone(t, g, "x", "127.0.0.1", p[0], "--join", kit.Loopback(p[1]+server.GossipOffset))
+	y := startAlone(t, g, "x", "127.0.0.1", p[1], "--join", kit.Loopback(p[0]+server.GossipOffset))
 	ended, stays := x, y
 	select {
 	case <-x.Done():

@@ -13,11 +13,11 @@ import (
 )
 
 // A node whose seed is down reports that, and responds immediately that it cannot decide.
-func TestSeedIsAway(t *testing.T) {
+func TestSeedIsDown(t *testing.T) {
 	t.Parallel()
 	p := kit.FreePorts(t, 2)
 	seed := kit.Loopback(p[1] + server.GossipOffset)
-	n := lone(t, kit.NewGroup(t), "n", "127.0.0.1", p[0], "--join", seed)
+	n := startAlone(t, kit.NewGroup(t), "n", "127.0.0.1", p[0], "--join", seed)
 	kit.WaitFor(t, "the reason at /readyz", func() bool {
 		status, page, err := proc.Page(t.Context(), "http://"+n.Admin()+"/readyz")
 		return err == nil && status == 503 && strings.Contains(string(page), seed)
@@ -30,7 +30,7 @@ func TestSeedIsAway(t *testing.T) {
 	// Each check could take up to its timeout of a second. The bound is far below the sum of the timeouts.
 	began := time.Now()
 	for range 20 {
-		if admitted, undecided := granted(t, n.Checks(), keys[:1]); admitted > 0 || undecided != 1 {
+		if admitted, undecided := countAdmitted(t, n.Checks(), keys[:1]); admitted > 0 || undecided != 1 {
 			t.Fatalf("%d admitted, %d undecided; want 0 and 1", admitted, undecided)
 		}
 	}

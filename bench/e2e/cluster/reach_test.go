@@ -26,7 +26,7 @@ func manyKeys(prefix string) (keys []string) {
 }
 
 // countAdmitted checks each key once at a node, and returns how many checks were admitted and how many were undecided. An undecided check does not count as admitted.
-func granted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
+func countAdmitted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
 	t.Helper()
 	got, err := kit.NewChecker(t, addr, false).Check(keys, reachLimit)
 	if err != nil {
@@ -47,14 +47,14 @@ func granted(t *testing.T, addr string, keys []string) (admitted, unavailable in
 func spentKeys(t *testing.T, addr string) []string {
 	t.Helper()
 	keys := manyKeys(t.Name())
-	if n, failed := granted(t, addr, keys); n != len(keys) || failed > 0 {
+	if n, failed := countAdmitted(t, addr, keys); n != len(keys) || failed > 0 {
 		t.Fatalf("%d of %d new keys were admitted, %d undecided; want all admitted", n, len(keys), failed)
 	}
 	return keys
 }
 
 // startAlone starts `stint serve` with only these flags, on its own port. It stops when the test ends.
-func lone(t *testing.T, g *proc.Group, name, host string, port int, flags ...string) *proc.Node {
+func startAlone(t *testing.T, g *proc.Group, name, host string, port int, flags ...string) *proc.Node {
 	t.Helper()
 	args := append([]string{"serve", "--name", name, "--port", strconv.Itoa(port), "--bind", host, "--admin-bind", host, "--patience", "5"}, flags...)
 	p, err := g.Start(proc.Spec{Name: name, Path: kit.Binary, Args: args})
@@ -74,11 +74,11 @@ func lone(t *testing.T, g *proc.Group, name, host string, port int, flags ...str
 }
 
 // checkStaysUnready checks exhausted keys at a node for some seconds. The node must admit none, stay unready, and name the address in /readyz.
-func staysOut(t *testing.T, n *proc.Node, keys []string, address string) {
+func checkStaysUnready(t *testing.T, n *proc.Node, keys []string, address string) {
 	t.Helper()
 	page, undecided := "", 0
 	for range 25 {
-		admitted, failed := granted(t, n.Checks(), keys)
+		admitted, failed := countAdmitted(t, n.Checks(), keys)
 		if admitted > 0 {
 			t.Fatalf("%d of %d exhausted keys were admitted again, want none", admitted, len(keys))
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // An operator removes a crashed member through any node. A live or unknown member is not removed.
-func TestForget(t *testing.T) {
+func TestRemoveMember(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)
 	forget := func(name string) (string, int) { return kit.Stint(t, "forget", name, "--admin", c.Nodes[0].Admin()) }

@@ -50,7 +50,7 @@ func TestResetsOfARealNode(t *testing.T) {
 				told["try "+reset] = true
 				want := reset
 				for i := range 6 {
-					resp, err := http.DefaultClient.Do(original(c.Nodes[i%2].Checks(), "/"+rule, fmt.Sprintf("198.51.100.%d", try)))
+					resp, err := http.DefaultClient.Do(forwardAuthRequest(c.Nodes[i%2].Checks(), "/"+rule, fmt.Sprintf("198.51.100.%d", try)))
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -76,7 +76,7 @@ func TestResetsOfARealNode(t *testing.T) {
 }
 
 // forwardAuthRequest returns a proxy's request to /v1/auth about a client's request.
-func original(node, path, client string) *http.Request {
+func forwardAuthRequest(node, path, client string) *http.Request {
 	r, err := http.NewRequest(http.MethodGet, "http://"+node+forwardauth.Path, nil)
 	if err != nil {
 		panic(err)

@@ -21,7 +21,7 @@ import (
 // Ordinary resource problems must not stall a node: a log that nobody reads, few file descriptors, little memory.
 
 // startInShell starts a node through a shell script that sets something up first. `"$@"` in the script is the node's command.
-func inShell(t *testing.T, script string, flags ...string) *proc.Node {
+func startInShell(t *testing.T, script string, flags ...string) *proc.Node {
 	t.Helper()
 	port := kit.FreePorts(t, 1)[0]
 	args := append([]string{"-c", script, "sh", kit.Binary, "serve", "--name", "x", "--port", strconv.Itoa(port), "--patience", "5", "--drain", "0"}, flags...)
@@ -39,15 +39,15 @@ func inShell(t *testing.T, script string, flags ...string) *proc.Node {
 }
 
 // checkDecides checks that a node holds partitions and decides checks.
-func decides(t *testing.T, n *proc.Node) {
+func checkDecides(t *testing.T, n *proc.Node) {
 	t.Helper()
 	kit.Within(t, 15*time.Second, func() error { // it may still be starting
-		admitted, failed := granted(t, n.Checks(), []string{fmt.Sprint(t.Name(), time.Now().UnixNano())})
+		admitted, failed := countAdmitted(t, n.Checks(), []string{fmt.Sprint(t.Name(), time.Now().UnixNano())})
 		return kit.Unless(admitted == 1 && failed == 0, "%s decides nothing", n.Name)
 	})
 }
 
-func ends(t *testing.T, n *proc.Node) {
+func checkStops(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -63,14 +63,14 @@ func ends(t *testing.T, n *proc.Node) {
 }
 
 // The cases are a terminal after Ctrl-S, a log shipper that has stalled or exited, and a full disk.
-func TestLogThatNobodyTakes(t *testing.T) {
+func TestBlockedLog(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		log  func(t *testing.T) string // where the node's log goes
 	}{
 		{"nobody reads", func(t *testing.T) string {
-			name, end := pipe(t)
+			name, end := namedPipe(t)
 			for b := make([]byte, 4096); ; {
 				if _, err := end.Write(b); err != nil {
 					return name // the pipe is full, so the next write would block
@@ -78,28 +78,28 @@ func TestLogThatNobodyTakes(t *testing.T) {
 			}
 		}},
 		{"the reader ends", func(t *testing.T) string {
-			name, end := pipe(t)
+			name, end := namedPipe(t)
 			time.AfterFunc(time.Second, func() { end.Close() })
 			return name
 		}},
 		{"the disk is full", func(*testing.T) string { return "/dev/full" }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := inShell(t, `exec "$@" 2>'`+c.log(t)+`'`, "--log-level", "debug")
-			decides(t, n)
+			n := startInShell(t, `exec "$@" 2>'`+c.log(t)+`'`, "--log-level", "debug")
+			checkDecides(t, n)
 			// A member that joins and leaves makes the node write to its log.
-			other := lone(t, kit.NewGroup(t), "other", "127.0.0.1", kit.FreePorts(t, 1)[0], "--join", n.Gossip(), "--drain", "0")
+			other := startAlone(t, kit.NewGroup(t), "other", "127.0.0.1", kit.FreePorts(t, 1)[0], "--join", n.Gossip(), "--drain", "0")
 			kit.BecomesReady(t, other)
-			decides(t, other)
-			ends(t, other)
-			decides(t, n)
-			ends(t, n)
+			checkDecides(t, other)
+			checkStops(t, other)
+			checkDecides(t, n)
+			checkStops(t, n)
 		})
 	}
 }
 
 // namedPipe creates a named pipe, and opens it for reading and writing without blocking.
-func pipe(t *testing.T) (name string, end *os.File) {
+func namedPipe(t *testing.T) (name string, end *os.File) {
 	t.Helper()
 	name = filepath.Join(t.TempDir(), "log")
 	if err := syscall.Mkfifo(name, 0o600); err != nil {
@@ -119,8 +119,8 @@ func pipe(t *testing.T) (name string, end *os.File) {
 // Idle connections do not take the file descriptors that the node itself needs.
 func TestFewFileDescriptors(t *testing.T) {
 	t.Parallel()
-	n := inShell(t, `ulimit -n 256; exec "$@"`)
-	decides(t, n)
+	n := startInShell(t, `ulimit -n 256; exec "$@"`)
+	checkDecides(t, n)
 	for range 300 {
 		c, err := net.Dial("tcp", n.Checks())
 		if err != nil {
@@ -128,11 +128,11 @@ func TestFewFileDescriptors(t *testing.T) {
 		}
 		defer c.Close()
 	}
-	other := lone(t, kit.NewGroup(t), "other", "127.0.0.1", kit.FreePorts(t, 1)[0], "--join", n.Gossip(), "--drain", "0")
+	other := startAlone(t, kit.NewGroup(t), "other", "127.0.0.1", kit.FreePorts(t, 1)[0], "--join", n.Gossip(), "--drain", "0")
 	kit.BecomesReady(t, other)
-	decides(t, other)
-	ends(t, other)
-	ends(t, n)
+	checkDecides(t, other)
+	checkStops(t, other)
+	checkStops(t, n)
 }
 
 // In a container the default of --max-lines fits the memory limit, even if the limit is lowered while the node runs. Denied keys stay denied under a flood of new ones.
@@ -146,8 +146,8 @@ func TestSmallContainer(t *testing.T) {
 		}
 	}
 	start := func() *proc.Node {
-		n := inShell(t, `echo $$ > '`+dir+`/cgroup.procs'; exec "$@"`)
-		decides(t, n)
+		n := startInShell(t, `echo $$ > '`+dir+`/cgroup.procs'; exec "$@"`)
+		checkDecides(t, n)
 		return n
 	}
 	setLimit(small)
@@ -155,7 +155,7 @@ func TestSmallContainer(t *testing.T) {
 	if most := kit.Metric(t, n, "stint_lines_max"); most > fits {
 		t.Errorf("with %d MB, stint_lines_max = %g, want at most %d", small>>20, most, fits)
 	}
-	ends(t, n)
+	checkStops(t, n)
 
 	setLimit(500 << 20)
 	n = start()
@@ -166,22 +166,22 @@ func TestSmallContainer(t *testing.T) {
 	setLimit(small)
 	kit.WaitFor(t, "the node knows the new limit", func() bool { return kit.Metric(t, n, "stint_lines_max") <= fits })
 	flood(t, n, 600_000) // more than fits in memory
-	if again, failed := granted(t, n.Checks(), spent); again > 0 || failed > 0 {
+	if again, failed := countAdmitted(t, n.Checks(), spent); again > 0 || failed > 0 {
 		t.Errorf("%d of %d denied keys are allowed again and %d are undecided, want none", again, len(spent), failed)
 	}
-	ends(t, n)
+	checkStops(t, n)
 }
 
 // flood checks that many new keys at a node.
 func flood(t *testing.T, n *proc.Node, keys int) {
 	t.Helper()
-	asker := kit.NewChecker(t, n.Checks(), false)
+	checker := kit.NewChecker(t, n.Checks(), false)
 	some := make([]string, 1000)
 	for i := 0; i < keys; i += len(some) {
 		for k := range some {
 			some[k] = "flood-" + strconv.Itoa(i+k)
 		}
-		if _, err := asker.Check(some, "5/1h"); err != nil {
+		if _, err := checker.Check(some, "5/1h"); err != nil {
 			t.Fatalf("after %d keys: %v\n%s", i, err, n.Tail(5))
 		}
 	}

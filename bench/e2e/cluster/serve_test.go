@@ -15,7 +15,7 @@ import (
 )
 
 // A new user's first steps: a cluster of one, a check from the shell, a second node, and the same counter on both.
-func TestNewcomer(t *testing.T) {
+func TestFirstSteps(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 1)
 	n0 := c.Nodes[0]

@@ -29,7 +29,7 @@ rules:
 `
 
 // explain predicts the decision on the caller's next request, however the operator writes the key and whichever node is queried.
-func TestExplainAnswersAsACheck(t *testing.T) {
+func TestExplainAgreesWithChecks(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", explained))
 	for _, x := range []struct {

@@ -11,7 +11,7 @@ import (
 )
 
 // If a node is unreachable, the command reports the cause once, with a hint for that cause.
-func TestNoAnswer(t *testing.T) {
+func TestUnreachableNode(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds, like a stalled process
 	if err != nil {

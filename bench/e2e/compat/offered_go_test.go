@@ -129,19 +129,19 @@ func (r *apiRecorder) fields(dir, name string, structure *types.Struct) {
 		}
 		if field.Exported() {
 			r.add("go", dir, "field", name+"."+field.Name(), typeText(field.Type()))
-			r.noteFieldType(field.Type())
+			r.recordFieldType(field.Type())
 		}
 	}
 }
 
-func (r *apiRecorder) noteFieldType(t types.Type) {
+func (r *apiRecorder) recordFieldType(t types.Type) {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		if isOurs(t) {
 			r.fieldTypes = append(r.fieldTypes, t)
 		}
 	case interface{ Elem() types.Type }: // pointer, slice, array, map or channel
-		r.noteFieldType(t.Elem())
+		r.recordFieldType(t.Elem())
 	}
 }
 

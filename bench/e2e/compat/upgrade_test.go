@@ -24,12 +24,12 @@ func TestUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"upgrade", "upgrade-data"} {
-		t.Run(name, func(t *testing.T) { play(t, name, fault.Options{Old: old}) })
+		t.Run(name, func(t *testing.T) { runScenario(t, name, fault.Options{Old: old}) })
 	}
 }
 
 // runScenario runs the short form of a scenario of bench/fault. The load is light, because other tests run in parallel.
-func play(t *testing.T, name string, o fault.Options) {
+func runScenario(t *testing.T, name string, o fault.Options) {
 	t.Helper()
 	all := fault.Scenarios()
 	i := slices.IndexFunc(all, func(s fault.Scenario) bool { return s.Name == name })

@@ -28,11 +28,11 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	for _, file := range []string{"compose.yaml", "docs/deploy/compose.yaml"} {
-		t.Run(file, func(t *testing.T) { composed(t, d, compose, file) })
+		t.Run(file, func(t *testing.T) { testComposeFile(t, d, compose, file) })
 	}
 }
 
-func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
+func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string) {
 	ports, err := proc.FreePorts(3)
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
 	for _, admin := range admins {
 		awaitThreeMembers(t, admin)
 	}
-	oneLimit(t, checks)
+	checkSharedLimit(t, checks)
 	// `stint health` is the containers' health check.
 	kit.Within(t, time.Minute, func() error {
 		statuses := d.Run(t, "docker", "ps", "--filter", "name="+project, "--format", "{{.Status}}")
@@ -76,7 +76,7 @@ func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
 	if out := up("ps"); strings.Contains(out, "Exit") {
 		t.Errorf("a container has exited, want all running:\n%s", out)
 	}
-	warnsOfNoSecret(t, up("logs", "--no-color"))
+	checkNoSecretWarning(t, up("logs", "--no-color"))
 	for _, id := range strings.Fields(up("ps", "-q")) {
 		const rights = "{{.HostConfig.ReadonlyRootfs}} {{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}} {{.HostConfig.Privileged}} {{.Config.User}}"
 		if got := strings.TrimSpace(d.Run(t, "docker", "inspect", "-f", rights, id)); got != "true [ALL] [no-new-privileges:true] false 65534:65534" {
@@ -86,7 +86,7 @@ func composed(t *testing.T, d *kit.Docker, compose []string, file string) {
 }
 
 // checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is world-readable.
-func warnsOfNoSecret(t *testing.T, log string) {
+func checkNoSecretWarning(t *testing.T, log string) {
 	t.Helper()
 	for line := range strings.Lines(log) {
 		if strings.Contains(line, `"level":"WARN"`) && strings.Contains(line, "secret") && (os.Getuid() == 0 || strings.Contains(line, "there is no")) {

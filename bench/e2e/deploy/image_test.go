@@ -42,21 +42,21 @@ func TestImageWithoutArguments(t *testing.T) {
 		})
 	}
 	// probe runs stint in another container, and returns its output for a port of a node.
-	ask := func(addr string) string {
+	probe := func(addr string) string {
 		out, _ := exec.CommandContext(d.Ctx, "docker", "run", "--rm", "--network", net, kit.Image, "check", "--addr", addr, "account:42", "2/1h").CombinedOutput()
 		return string(out)
 	}
 	until := func(addr, want string) {
 		t.Helper()
 		kit.Within(t, 2*time.Minute, func() error {
-			out := ask(addr)
+			out := probe(addr)
 			return kit.Unless(strings.Contains(out, want), "%s says %s, want %s", addr, out, want)
 		})
 	}
 	start("alone")
 	until("alone:7070", "allowed")
 	for _, port := range []string{"7071", "7072", "7073"} {
-		if out := ask("alone:" + port); !strings.Contains(out, "refused") {
+		if out := probe("alone:" + port); !strings.Contains(out, "refused") {
 			t.Errorf("port %s of a single node: %s; want the connection refused", port, out)
 		}
 	}
@@ -95,11 +95,11 @@ func TestImageHasLicences(t *testing.T) {
 }
 
 // systemCAsOnlyEnv names the variable that TestRootCAs sets when it reruns itself. It says whether only the system's CAs should be trusted.
-const authoritiesAlone = "STINT_TEST_AUTHORITIES"
+const systemCAsOnlyEnv = "STINT_TEST_AUTHORITIES"
 
 // On a system without CAs, such as the image, the program trusts the public ones. Otherwise it trusts only the system's.
-func TestAuthorities(t *testing.T) {
-	if want := os.Getenv(authoritiesAlone); want != "" {
+func TestRootCAs(t *testing.T) {
+	if want := os.Getenv(systemCAsOnlyEnv); want != "" {
 		pool, err := x509.SystemCertPool()
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +129,7 @@ func TestAuthorities(t *testing.T) {
 	one := kit.TempFile(t, "one.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	for authorities, alone := range map[string]string{"/no/such/file": "false", one: "true"} {
 		again := exec.Command(os.Args[0], "-test.run", "^TestAuthorities$")
-		again.Env = append(os.Environ(), authoritiesAlone+"="+alone, "SSL_CERT_FILE="+authorities, "SSL_CERT_DIR="+t.TempDir())
+		again.Env = append(os.Environ(), systemCAsOnlyEnv+"="+alone, "SSL_CERT_FILE="+authorities, "SSL_CERT_DIR="+t.TempDir())
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Errorf("rerun with the CAs %s: %v\n%s", authorities, err, out)
 		}

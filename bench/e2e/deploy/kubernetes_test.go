@@ -83,7 +83,7 @@ func TestPods(t *testing.T) {
 		})
 	}
 	agree()
-	oneLimit(t, checks)
+	checkSharedLimit(t, checks)
 	for token, refusal := range map[string]string{"": "a token is required", tokens["prometheus"]: "the role steer is required"} {
 		args := []string{"block", "192.0.2.1", "--admin", kit.Loopback(ports[0] + server.AdminOffset)}
 		if token != "" {
@@ -91,7 +91,7 @@ func TestPods(t *testing.T) {
 		}
 		kit.Expect(t, kit.ExitUnavailable, refusal, args...)
 	}
-	warnsOfNoSecret(t, d.Run(t, "docker", "logs", project+"-stint-0"))
+	checkNoSecretWarning(t, d.Run(t, "docker", "logs", project+"-stint-0"))
 	for i := range ports {
 		d.Run(t, "docker", "stop", "-t", fmt.Sprint(pod.grace), fmt.Sprint(project, "-stint-", i))
 		remove(i)

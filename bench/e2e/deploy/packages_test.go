@@ -45,21 +45,21 @@ func TestPackages(t *testing.T) { // not parallel, because it compiles
 		const settings = "/etc/stint/policy.yaml\n/etc/stint/stint.yaml\n"
 		if _, err := exec.LookPath("dpkg-deb"); err == nil {
 			deb := base + ".deb"
-			holds(t, kit.Output(t, "dpkg-deb", "-c", deb), append(files, "/usr/share/doc/stint/copyright", "/usr/share/zsh/vendor-completions/_stint")...)
-			holds(t, kit.Output(t, "dpkg-deb", "-f", deb, "Version", "Architecture"), "Version: 1.2.0~rc1", "Architecture: "+arch)
-			holds(t, kit.Output(t, "dpkg-deb", "-I", deb, "conffiles"), settings)
+			checkListed(t, kit.Output(t, "dpkg-deb", "-c", deb), append(files, "/usr/share/doc/stint/copyright", "/usr/share/zsh/vendor-completions/_stint")...)
+			checkListed(t, kit.Output(t, "dpkg-deb", "-f", deb, "Version", "Architecture"), "Version: 1.2.0~rc1", "Architecture: "+arch)
+			checkListed(t, kit.Output(t, "dpkg-deb", "-I", deb, "conffiles"), settings)
 		}
 		if _, err := exec.LookPath("rpm"); err == nil {
 			rpm := base + ".rpm"
-			holds(t, kit.Output(t, "rpm", "-qlp", rpm), append(files, "/usr/share/licenses/stint/LICENSES", "/usr/share/zsh/site-functions/_stint")...)
-			holds(t, kit.Output(t, "rpm", "-qp", "--queryformat", `%{VERSION} %{ARCH}\n`, rpm), "1.2.0~rc1 "+machine)
-			holds(t, kit.Output(t, "rpm", "-qp", "--configfiles", rpm), settings)
+			checkListed(t, kit.Output(t, "rpm", "-qlp", rpm), append(files, "/usr/share/licenses/stint/LICENSES", "/usr/share/zsh/site-functions/_stint")...)
+			checkListed(t, kit.Output(t, "rpm", "-qp", "--queryformat", `%{VERSION} %{ARCH}\n`, rpm), "1.2.0~rc1 "+machine)
+			checkListed(t, kit.Output(t, "rpm", "-qp", "--configfiles", rpm), settings)
 		}
 	}
 }
 
 // checkListed reports each text that no line of the list ends with.
-func holds(t *testing.T, list string, ends ...string) {
+func checkListed(t *testing.T, list string, ends ...string) {
 	t.Helper()
 	for _, end := range ends {
 		if !strings.Contains(list, strings.TrimSuffix(end, "\n")+"\n") {

@@ -75,7 +75,7 @@ func TestUnitRotatesTheSecret(t *testing.T) {
 	start(0)
 	start(1)
 	agree()
-	oneLimit(t, []string{nodes[0].Checks(), nodes[1].Checks()})
+	checkSharedLimit(t, []string{nodes[0].Checks(), nodes[1].Checks()})
 	for _, step := range steps {
 		for i, n := range nodes {
 			sh := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(step[1], "/etc/stint", etcs[i]))

@@ -35,7 +35,7 @@ func TestSystemdUnit(t *testing.T) {
 }
 
 // A node that fails to start is restarted indefinitely, and reload needs no program that a minimal system lacks.
-func TestUnitNeedsNobody(t *testing.T) {
+func TestUnitRunsUnattended(t *testing.T) {
 	unit := deployFile(t, "stint.service")
 	for _, line := range []string{"Restart=always", "StartLimitIntervalSec=0", "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'"} {
 		if !strings.Contains(unit, "\n"+line+"\n") {
@@ -86,7 +86,7 @@ func TestUnitCommand(t *testing.T) {
 	for _, a := range admins {
 		kit.WaitFor(t, "three members at "+a, func() bool { v := kit.MembersAt(a); return v.Ready && v.Alive == 3 })
 	}
-	oneLimit(t, checks)
+	checkSharedLimit(t, checks)
 	if out, code := kit.Stint(t, "check", "--addr", strings.TrimPrefix(checks[0], login), "account:42", "5/1h"); code != kit.ExitUnavailable || !strings.Contains(out, "a token is required") {
 		t.Errorf("check without a token: exit %d: %s; want a token to be required", code, out)
 	}
@@ -113,7 +113,7 @@ func deployFile(t *testing.T, name string) string {
 }
 
 // checkSharedLimit checks 5/1h at several nodes in turn, and expects five checks to be allowed in total.
-func oneLimit(t *testing.T, checks []string) {
+func checkSharedLimit(t *testing.T, checks []string) {
 	t.Helper()
 	allowed := 0
 	for i := range 9 {

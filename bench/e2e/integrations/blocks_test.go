@@ -63,7 +63,7 @@ func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 	kit.WriteFile(t, file, blockedPolicy)
 	kit.WriteFile(t, filepath.Join(dir, "edge.yaml"), blockedEnvoy)
 	cluster := kit.StartCluster(t, 2, "--policy", file, "--policy", filepath.Join(dir, "edge.yaml"), "--grpc", "--resp", "--failure-mode", "deny")
-	doors := doorsOfSenders(t, kit.NewGroup(t), cluster, file)
+	doors := senderDoors(t, kit.NewGroup(t), cluster, file)
 	hash := func(key string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(key))) }
 	for i, c := range []struct {
 		blocked string
@@ -119,12 +119,12 @@ func block(t *testing.T, n *proc.Node, key string) (reached int) {
 	return reached
 }
 
-type doorOfSenders struct {
+type senderDoor struct {
 	name string
 	ask  func(context.Context, sender) (allowed bool, err error)
 }
 
-func doorsOfSenders(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) []doorOfSenders {
+func senderDoors(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) []senderDoor {
 	n := cluster.Nodes
 	connect := func(node *proc.Node) *grpc.ClientConn {
 		c, err := grpc.NewClient("127.0.0.1:"+strconv.Itoa(node.Port+4), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -137,7 +137,7 @@ func doorsOfSenders(t *testing.T, g *proc.Group, cluster *proc.Cluster, file str
 	authorizer, limiter := authz.NewAuthorizationClient(connect(n[0])), ratelimit.NewRateLimitServiceClient(connect(n[1]))
 	cell := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + strconv.Itoa(n[0].Port+5)})
 	t.Cleanup(func() { cell.Close() })
-	return []doorOfSenders{
+	return []senderDoor{
 		{"POST /v1/check with a key", func(ctx context.Context, s sender) (bool, error) {
 			return postJSON(ctx, n[0].Checks()+"/v1/check", map[string]any{"checks": []any{map[string]any{"key": s.named, "limits": []string{"100/1h"}}}}, `"allowed":true`)
 		}},
@@ -230,7 +230,7 @@ func postJSON(ctx context.Context, url string, body any, yes string) (bool, erro
 }
 
 // A program may apply the policy itself, over a client. Its callers appear in usage, and overrides and blocks apply to them.
-func TestCallersOfAMiddlewareAreSeenAndSteered(t *testing.T) {
+func TestUsageAndOverridesOfAMiddlewareOverAClient(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0] // without a policy of its own
 	site := startMiddleware(t, n, kit.TempFile(t, "api.yaml", "name: api\nclient_ip: { trusted_proxies: [] }\nkey: [ip]\nrules: { all: { limits: 3/1h } }\n"))

@@ -21,7 +21,7 @@ import (
 )
 
 // The Python and JavaScript clients read a concurrency slot's lifetime from the limit's text. They must renew the slot however the duration is written.
-func TestClientsRenewPlaces(t *testing.T) {
+func TestClientsRenewConcurrencySlots(t *testing.T) {
 	for _, program := range [][]string{
 		{"python3", "-B", "-c", `import stint, time; job = stint.Client([%q]).acquire("k", %q); time.sleep(60)`},
 		{"node", "--input-type=module", "-e", `import { Client } from "./stint.mjs"; await new Client([%q]).acquire("k", %q); setTimeout(() => {}, 60000)`},

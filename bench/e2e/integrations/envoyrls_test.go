@@ -62,14 +62,14 @@ func TestEnvoyRateLimit(t *testing.T) {
 	c := kit.StartCluster(t, 3, "--policy", edge, "--grpc")
 	login := map[string]string{":path": "/login"}
 	passed := 0
-	for askRLS(t, c.Nodes[passed%3], limits, login, "198.51.100.7").OverallCode == rls.RateLimitResponse_OK {
+	for callRLS(t, c.Nodes[passed%3], limits, login, "198.51.100.7").OverallCode == rls.RateLimitResponse_OK {
 		passed++
 	}
 	if passed == 0 || passed > 5 { // a call that timed out may have counted
 		t.Errorf("%d logins pass, want 5", passed)
 	}
 	for _, n := range c.Nodes {
-		r := askRLS(t, n, limits, login, "198.51.100.7")
+		r := callRLS(t, n, limits, login, "198.51.100.7")
 		if len(r.Statuses) != 2 || r.Statuses[0].Code != rls.RateLimitResponse_OK || r.Statuses[1].Code != rls.RateLimitResponse_OVER_LIMIT {
 			t.Errorf("%s: %v, want the statuses OK and OVER_LIMIT", n.Name, r)
 		}
@@ -77,7 +77,7 @@ func TestEnvoyRateLimit(t *testing.T) {
 			t.Errorf("/v1/check at %s = %+v, want a denial by path-login-remote-address", n.Name, got)
 		}
 	}
-	if r := askRLS(t, c.Nodes[1], limits, map[string]string{":path": "/"}, "203.0.113.66"); r.OverallCode != rls.RateLimitResponse_OVER_LIMIT {
+	if r := callRLS(t, c.Nodes[1], limits, map[string]string{":path": "/"}, "203.0.113.66"); r.OverallCode != rls.RateLimitResponse_OVER_LIMIT {
 		t.Errorf("a blocked address got %v, want OVER_LIMIT", r)
 	}
 }
@@ -126,7 +126,7 @@ func envoyConfig(t *testing.T, text, replaced string) []*route.RateLimit {
 }
 
 // callRLS calls a node as Envoy does for a request with these headers.
-func askRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[string]string, from string) *rls.RateLimitResponse {
+func callRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[string]string, from string) *rls.RateLimitResponse {
 	t.Helper()
 	r := &rls.RateLimitRequest{Domain: "edge"}
 	for _, l := range limits {

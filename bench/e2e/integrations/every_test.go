@@ -45,7 +45,7 @@ rules: { all: { descriptor: [user], limits: 3/1h token_bucket, shared: true } }
 )
 
 // A userDoor checks a user's request through one integration.
-type askedDoor struct {
+type userDoor struct {
 	name string
 	ask  func(ctx context.Context, user string) (allowed bool, err error)
 }
@@ -82,7 +82,7 @@ func TestEveryDoorCountsTogether(t *testing.T) {
 }
 
 // everyDoor connects to all integrations. Adjacent entries call different nodes.
-func everyDoor(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) []askedDoor {
+func everyDoor(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) []userDoor {
 	n := cluster.Nodes
 	connect := func(node *proc.Node) *grpc.ClientConn {
 		c, err := grpc.NewClient("127.0.0.1:"+strconv.Itoa(node.Port+4), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -95,7 +95,7 @@ func everyDoor(t *testing.T, g *proc.Group, cluster *proc.Cluster, file string) 
 	authorizer, limiter := authz.NewAuthorizationClient(connect(n[2])), ratelimit.NewRateLimitServiceClient(connect(n[1]))
 	cell := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + strconv.Itoa(n[0].Port+5)})
 	t.Cleanup(func() { cell.Close() })
-	return []askedDoor{
+	return []userDoor{
 		{"POST /v1/check with a key", byBody(n[0].Checks()+"/v1/check", `{"checks":[{"key":"user=%s","limits":["3/1h token_bucket"]}]}`, `"allowed":true`)},
 		{"POST /v1/check with attributes", byBody(n[1].Checks()+"/v1/check", `{"checks":[{"policy":"api","attributes":{"method":"GET","path":"/","user":"%s"}}]}`, `"allowed":true`)},
 		{"/v1/auth, as nginx asks it", byStatus(n[2].Checks() + "/v1/auth?policy=api")},

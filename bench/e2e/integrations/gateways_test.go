@@ -87,7 +87,7 @@ type forwardAuth struct {
 }
 
 // authorize calls the node as the plugin does, and reports whether the request is forwarded.
-func (f *forwardAuth) ask(w http.ResponseWriter, r *http.Request) (goesOn bool) {
+func (f *forwardAuth) authorize(w http.ResponseWriter, r *http.Request) (isForwarded bool) {
 	q, err := http.NewRequestWithContext(r.Context(), cmp.Or(f.Method, http.MethodGet), f.URI, http.NoBody)
 	if err != nil {
 		panic(err)
@@ -151,7 +151,7 @@ func TestAPISIXRecipe(t *testing.T) {
 	}
 	forward := httputil.NewSingleHostReverseProxy(backend)
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if plugin.ask(w, r) {
+		if plugin.authorize(w, r) {
 			forward.ServeHTTP(w, r)
 		}
 	}))

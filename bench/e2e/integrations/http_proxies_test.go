@@ -23,7 +23,7 @@ import (
 
 // More recipes of docs/integrations, run with kit.Recipe.
 
-func TestCaddyLetsPassWhileNoNodeIsUp(t *testing.T) {
+func TestCaddyFailsOpen(t *testing.T) {
 	t.Parallel()
 	caddy := prereq.Program(t, "caddy")
 	p := kit.Recipe(t, kit.RecipeBlock(t, "other-proxies.md", "caddyfile", 1), "api.example.com {", "http://%s {", func(dir, site string) proc.Spec {

@@ -46,9 +46,9 @@ type callers struct {
 	ended chan struct{}
 	all   []*caller
 
-	mu     sync.Mutex // protects the following fields
-	now    string     // the current phase of the restart
-	wrongs map[string]int
+	mu       sync.Mutex // protects the following fields
+	now      string     // the current phase of the restart
+	failures map[string]int
 }
 
 type caller struct {
@@ -62,7 +62,7 @@ type caller struct {
 type outcome struct{ allowed, decided bool }
 
 func startCallers(t *testing.T, f *front) *callers {
-	c := &callers{ended: make(chan struct{}), wrongs: map[string]int{}}
+	c := &callers{ended: make(chan struct{}), failures: map[string]int{}}
 	for i, keeps := range []bool{true, false, true, false} {
 		one := &caller{
 			Client: &http.Client{Transport: &http.Transport{DisableKeepAlives: !keeps}, Timeout: 10 * time.Second},
@@ -102,7 +102,7 @@ func (c *callers) during(what string) {
 func (c *callers) wrong(what string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wrongs["while "+c.now+": "+what]++
+	c.failures["while "+c.now+": "+what]++
 }
 
 func (c *callers) stop() {
@@ -113,7 +113,7 @@ func (c *callers) stop() {
 // report spends the rest of each key's limit, and reports the failures.
 func (c *callers) report(t *testing.T, f *front) {
 	t.Helper()
-	for what, n := range c.wrongs {
+	for what, n := range c.failures {
 		t.Errorf("%d × %s", n, what)
 	}
 	for _, one := range c.all {
@@ -139,7 +139,7 @@ func (c *callers) report(t *testing.T, f *front) {
 }
 
 // callCheck calls /v1/check with the limits in the request.
-func askCheck(c *caller) (outcome, error) {
+func callCheck(c *caller) (outcome, error) {
 	resp, err := c.Post("http://"+c.addr+"/v1/check", "application/json", strings.NewReader(fmt.Sprintf(`{"checks":[{"key":%q,"limits":[%q]}],"timeout_ms":9000}`, c.key, rollingLimit)))
 	if err != nil {
 		return outcome{}, err
@@ -157,7 +157,7 @@ func askCheck(c *caller) (outcome, error) {
 }
 
 // callApplication calls the application through a proxy that calls Stint. An allowed response without the policy's headers was undecided.
-func askApplication(c *caller) (outcome, error) {
+func callApplication(c *caller) (outcome, error) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+c.addr+"/", nil)
 	if err != nil {
 		return outcome{}, err

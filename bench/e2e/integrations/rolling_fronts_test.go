@@ -34,11 +34,11 @@ type front struct {
 func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	t.Helper()
 	fronts := []*front{
-		{name: "nginx", program: "nginx", start: kit.NginxSpec, page: "deploy/README.md", ask: askCheck},
-		{name: "caddy", program: "caddy", start: kit.CaddySpec, page: "deploy/README.md", ask: askCheck},
-		{name: "haproxy", program: "haproxy", start: kit.HaproxySpec, page: "deploy/README.md", ask: askCheck},
-		{name: "nginx auth_request", program: "nginx", start: kit.NginxSpec, page: "integrations/nginx.md", ask: askApplication},
-		{name: "caddy forward_auth", program: "caddy", start: kit.CaddySpec, page: "integrations/other-proxies.md", ask: askApplication},
+		{name: "nginx", program: "nginx", start: kit.NginxSpec, page: "deploy/README.md", ask: callCheck},
+		{name: "caddy", program: "caddy", start: kit.CaddySpec, page: "deploy/README.md", ask: callCheck},
+		{name: "haproxy", program: "haproxy", start: kit.HaproxySpec, page: "deploy/README.md", ask: callCheck},
+		{name: "nginx auth_request", program: "nginx", start: kit.NginxSpec, page: "integrations/nginx.md", ask: callApplication},
+		{name: "caddy forward_auth", program: "caddy", start: kit.CaddySpec, page: "integrations/other-proxies.md", ask: callApplication},
 	}
 	app := application(t)
 	for _, f := range fronts {

@@ -71,7 +71,7 @@ func TestMachinesThatVanish(t *testing.T) {
 			"server { listen 3001; listen 3002 ssl http2; listen 3003 ssl; location / { return 200 $server_protocol; } }\n"))
 	}
 	policy := kit.TempFile(t, "api.yaml", "name: p\nkey: [ip]\nrules:\n  all: { limits: 1000000/1m }\n")
-	var ways []*wayToAPI
+	var ways []*apiPath
 	for i, kind := range []struct{ name, url, protocol string }{
 		{"HTTP/1.1", "http://%s:3001", "HTTP/1.1"}, {"HTTP/2", "https://%s:3002", "HTTP/2.0"}, {"HTTP/1.1 with TLS", "https://%s:3003", "HTTP/1.1"},
 	} {
@@ -109,7 +109,7 @@ func TestMachinesThatVanish(t *testing.T) {
 			run(balancers, own, b.start(t, b.program, t.TempDir(), strings.NewReplacer(
 				"10.0.0.1:8080", ip(firstProxy)+listen, "10.0.0.2:8080", ip(secondProxy)+listen, "listen 80;", fmt.Sprintf("listen %d;", own), "bind :80", fmt.Sprint("bind :", own),
 			).Replace(b.site)))
-			ways = append(ways, &wayToAPI{balancer: b.name, backends: kind.name, protocol: kind.protocol, url: "http://" + kit.HostPort(ip(balancers), own)})
+			ways = append(ways, &apiPath{balancer: b.name, backends: kind.name, protocol: kind.protocol, url: "http://" + kit.HostPort(ip(balancers), own)})
 		}
 	}
 
@@ -117,7 +117,7 @@ func TestMachinesThatVanish(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		for _, w := range ways {
-			all.Go(func() { w.ask(ctx) })
+			all.Go(func() { w.sendRequests(ctx) })
 		}
 		time.Sleep(time.Second)
 		others := slices.DeleteFunc([]int{balancers, firstProxy, secondProxy, firstBackend, secondBackend}, func(other int) bool { return other == host })
@@ -132,7 +132,7 @@ func TestMachinesThatVanish(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, w := range ways {
-			w.judge(t, map[int]string{firstBackend: "a backend", firstProxy: "a proxy"}[host], gone)
+			w.verify(t, map[int]string{firstBackend: "a backend", firstProxy: "a proxy"}[host], gone)
 		}
 		time.Sleep(3 * time.Second) // the others see that it is back
 	}
@@ -141,14 +141,14 @@ func TestMachinesThatVanish(t *testing.T) {
 const plainBalancer = "a plain balancer"
 
 // An apiPath leads through a load balancer and a `stint proxy` to one of two backends.
-type wayToAPI struct {
+type apiPath struct {
 	balancer, backends, protocol, url string
 
-	mu    sync.Mutex // protects requests
-	asked []requestOnWay
+	mu       sync.Mutex // protects requests
+	requests []pathRequest
 }
 
-type requestOnWay struct {
+type pathRequest struct {
 	method string
 	kept   bool // the client uses keep-alive
 	begun  time.Time
@@ -157,7 +157,7 @@ type requestOnWay struct {
 }
 
 // sendRequests starts ten requests a second until ctx ends, and returns when all have finished.
-func (w *wayToAPI) ask(ctx context.Context) {
+func (w *apiPath) sendRequests(ctx context.Context) {
 	keeps, opens := &http.Client{Timeout: 20 * time.Second, Transport: new(http.Transport)}, &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	defer keeps.CloseIdleConnections()
 	every := time.NewTicker(100 * time.Millisecond)
@@ -171,7 +171,7 @@ func (w *wayToAPI) ask(ctx context.Context) {
 		case <-every.C:
 		}
 		all.Go(func() {
-			r := requestOnWay{method: []string{http.MethodGet, http.MethodPost}[i%2], kept: i%4 < 2, begun: time.Now()}
+			r := pathRequest{method: []string{http.MethodGet, http.MethodPost}[i%2], kept: i%4 < 2, begun: time.Now()}
 			client := opens
 			if r.kept {
 				client = keeps
@@ -180,12 +180,12 @@ func (w *wayToAPI) ask(ctx context.Context) {
 			r.took = time.Since(r.begun)
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.asked = append(w.asked, r)
+			w.requests = append(w.requests, r)
 		})
 	}
 }
 
-func (w *wayToAPI) request(client *http.Client, method string) error {
+func (w *apiPath) request(client *http.Client, method string) error {
 	r, err := http.NewRequest(method, w.url, strings.NewReader("{}"))
 	if err != nil {
 		return err
@@ -203,18 +203,18 @@ func (w *wayToAPI) request(client *http.Client, method string) error {
 }
 
 // inFlightGrace is longer than a backend counts as alive after a response. During that time, POSTs reuse an open connection to it. If its machine disappears then, the proxy cannot know whether the request arrived, and a retry at another backend might execute it twice. Such a POST therefore counts as in flight and gets a 502. A new connection for each POST would shorten this time, but not eliminate it.
-const onItsWay = 100 * time.Millisecond
+const inFlightGrace = 100 * time.Millisecond
 
 // verify checks the requests that began after a machine disappeared.
-func (w *wayToAPI) judge(t *testing.T, what string, gone time.Time) {
+func (w *apiPath) verify(t *testing.T, what string, gone time.Time) {
 	var slowest time.Duration
 	n := 0
-	for _, r := range w.asked {
+	for _, r := range w.requests {
 		// The client's own connection leads to the proxy that has disappeared.
 		if r.begun.Before(gone) || (r.kept && w.balancer == plainBalancer && what == "a proxy") {
 			continue
 		}
-		if what == "a backend" && r.method == http.MethodPost && r.begun.Sub(gone) < onItsWay {
+		if what == "a backend" && r.method == http.MethodPost && r.begun.Sub(gone) < inFlightGrace {
 			continue
 		}
 		n++
@@ -225,5 +225,5 @@ func (w *wayToAPI) judge(t *testing.T, what string, gone time.Time) {
 		}
 	}
 	t.Logf("%s is gone, %s behind %s: %d requests, the slowest took %v", what, w.backends, w.balancer, n, slowest.Round(time.Millisecond))
-	w.asked = nil
+	w.requests = nil
 }

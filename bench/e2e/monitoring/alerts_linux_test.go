@@ -24,98 +24,98 @@ import (
 )
 
 // alertTrials inject the faults for which there are alerts. Each starts nodes, has Prometheus scrape them, and then injects its fault.
-var alertTrials = map[string]func(*watched){
-	"nodes join, leave and restart": func(w *watched) {
+var alertTrials = map[string]func(*scrapedCluster){
+	"nodes join, leave and restart": func(w *scrapedCluster) {
 		w.start(3)
 		w.watch(takeover)
 		w.joinLeaveRestart()
 	},
-	"a node is killed": func(w *watched) {
+	"a node is killed": func(w *scrapedCluster) {
 		w.start(3)
 		w.watch(takeover)
 		w.Nodes[2].Kill()
 	},
-	"a node is paused": func(w *watched) {
+	"a node is paused": func(w *scrapedCluster) {
 		w.start(3)
 		w.watch(takeover)
 		w.must(w.Nodes[2].Pause())
 	},
-	"two nodes are killed at once": func(w *watched) {
+	"two nodes are killed at once": func(w *scrapedCluster) {
 		w.start(3)
 		w.watch(givenUp)
 		w.Nodes[1].Kill()
 		w.Nodes[2].Kill()
 	},
-	"a network partition": func(w *watched) {
+	"a network partition": func(w *scrapedCluster) {
 		links := w.startApart(3)
 		w.watch(givenUp)
 		w.must(links.CutBoth(w.Context(), []int{2}, []int{0, 1}))
 	},
-	"a network partition with `on_split: deny`": func(w *watched) {
+	"a network partition with `on_split: deny`": func(w *scrapedCluster) {
 		links := w.startApart(3, "--on-split", "deny")
 		w.watch(takeover)
 		w.must(links.CutBoth(w.Context(), []int{2}, []int{0, 1}))
 	},
-	"a firewall blocks the peer port": func(w *watched) {
+	"a firewall blocks the peer port": func(w *scrapedCluster) {
 		links := w.startApart(3)
 		w.watch(givenUp)
 		w.must(links.SetFirewall(w.Context(), 2, fault.Firewall{In: []string{"tcp dport 7071 drop"}}))
 	},
-	"a node has the wrong cluster secret": func(w *watched) {
+	"a node has the wrong cluster secret": func(w *scrapedCluster) {
 		w.start(1, "--secret-file", kit.TempFile(w.T, "secret", strings.Repeat("secret", 9)))
 		w.add("--join-wait", "3s", "--secret-file", kit.TempFile(w.T, "other", strings.Repeat("another", 9)))
 		w.watch(takeover)
 	},
-	"a caller floods the API": func(w *watched) {
+	"a caller floods the API": func(w *scrapedCluster) {
 		w.start(1)
-		w.asks = func(int) string { return checks(100, "5/1m", func(int) string { return "customer:1" }) }
+		w.requestBody = func(int) string { return checks(100, "5/1m", func(int) string { return "customer:1" }) }
 		w.watch(lasting)
 	},
-	"more keys than fit in memory": func(w *watched) {
+	"more keys than fit in memory": func(w *scrapedCluster) {
 		w.start(1, "--max-lines", "10000")
-		w.asks = newKeys("5/1h")
+		w.requestBody = newKeys("5/1h")
 		w.watch(lasting)
 	},
-	"more denied keys than fit in memory": func(w *watched) {
+	"more denied keys than fit in memory": func(w *scrapedCluster) {
 		w.start(1, "--max-lines", "10000")
-		w.asks = newKeys("1/1h")
+		w.requestBody = newKeys("1/1h")
 		w.watch(lasting)
 	},
-	"memory is 75% full": func(w *watched) {
+	"memory is 75% full": func(w *scrapedCluster) {
 		const most = 10_000
 		w.start(3, "--max-lines", strconv.Itoa(most))
 		kit.CheckManyKeys(w.T, w.Cluster, w.Nodes[0], "once", most*3*3/4/2, "5/1h") // each has a replica
 		w.watch(lasting)
 	},
-	"the disk is full": func(w *watched) {
+	"the disk is full": func(w *scrapedCluster) {
 		dir := w.TempDir()
 		kit.Mount(w.T, "tmpfs", dir, 0, "size=1m")
 		w.start(1, "--data", dir)
-		w.asks = func(i int) string { // enough customers to make the usage history grow
+		w.requestBody = func(i int) string { // enough customers to make the usage history grow
 			return checks(100, "1000/1m", func(j int) string { return fmt.Sprint("customer:", i%20*100+j) })
 		}
 		w.watch(lasting)
 		kit.FillVolume(w.T, dir)
 	},
-	"nodes have different `--patience` values": func(w *watched) {
+	"nodes have different `--patience` values": func(w *scrapedCluster) {
 		w.start(1)
 		w.add("--patience", "7")
 		w.watch(lasting)
 	},
-	"nodes have different policy files": func(w *watched) {
+	"nodes have different policy files": func(w *scrapedCluster) {
 		policies := map[string]string{"n0": kit.TempFile(w.T, "shop.yaml", kit.ShopPolicyWithSearchLimit(3)), "n1": kit.TempFile(w.T, "shop.yaml", kit.ShopPolicyWithSearchLimit(4))}
 		w.config.ArgsOf = func(name string) []string { return []string{"--policy", policies[name]} }
 		w.start(2)
 		w.watch(lasting)
 	},
-	"a policy file is invalid": func(w *watched) {
+	"a policy file is invalid": func(w *scrapedCluster) {
 		policy := kit.TempFile(w.T, "shop.yaml", kit.ShopPolicy)
 		w.start(1, "--policy", policy)
 		w.watch(lasting)
 		kit.WriteFile(w.T, policy, "name: shop\nrulez: 5\n")
 		kit.SendSIGHUP(w.T, w.Nodes[0])
 	},
-	"a token file is invalid": func(w *watched) {
+	"a token file is invalid": func(w *scrapedCluster) {
 		token, line, err := access.New("prometheus", access.Read)
 		w.must(err)
 		tokens := kit.TempFile(w.T, "tokens", line+"\n")
@@ -127,7 +127,7 @@ var alertTrials = map[string]func(*watched){
 		kit.WriteFile(w.T, tokens, "nonsense")
 		kit.SendSIGHUP(w.T, w.Nodes[0])
 	},
-	"a certificate expires soon": func(w *watched) {
+	"a certificate expires soon": func(w *scrapedCluster) {
 		cert, key, err := kit.NewCA(w.T, "ca").Sign("node", time.Now().Add(5*time.Hour))
 		w.must(err)
 		w.config.TLS = true
@@ -158,9 +158,9 @@ func TestAlerts(t *testing.T) { // not parallel, because stalled nodes are a fau
 		}
 		t.Run(f.Fault, func(t *testing.T) {
 			t.Parallel()
-			w := &watched{T: t, asks: customers, config: proc.ClusterConfig{Binary: kit.Binary}}
+			w := &scrapedCluster{T: t, requestBody: customers, config: proc.ClusterConfig{Binary: kit.Binary}}
 			happen(w)
-			w.fires(f.Alerts)
+			w.awaitAlerts(f.Alerts)
 		})
 	}
 }
@@ -172,24 +172,24 @@ const givenUp, takeover, lasting = 4, 10, 60
 var starved = []string{"StintUndecided", "StintDown", "StintMembersMissing", "StintLoopStalls", "StintCopiesLate", "StintCountsLost"}
 
 // A scrapedCluster is a set of nodes that Prometheus scrapes.
-type watched struct {
+type scrapedCluster struct {
 	*testing.T
 	*proc.Cluster
-	config     proc.ClusterConfig
-	asks       func(i int) (body string) // what callers send
-	token      string                    // that Prometheus sends
-	prometheus prometheusAt
-	targets    int // the number of scraped nodes
+	config      proc.ClusterConfig
+	requestBody func(i int) (body string) // what callers send
+	token       string                    // that Prometheus sends
+	prometheus  prometheusAt
+	targets     int // the number of scraped nodes
 }
 
-func (w *watched) must(err error) {
+func (w *scrapedCluster) must(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
 	}
 }
 
-func (w *watched) start(nodes int, flags ...string) {
+func (w *scrapedCluster) start(nodes int, flags ...string) {
 	w.Helper()
 	w.config.Nodes, w.config.Args = nodes, append([]string{"--patience", "5", "--drain", "0"}, flags...)
 	var err error
@@ -199,7 +199,7 @@ func (w *watched) start(nodes int, flags ...string) {
 }
 
 // startApart starts nodes on hosts of their own.
-func (w *watched) startApart(nodes int, flags ...string) *fault.Net {
+func (w *scrapedCluster) startApart(nodes int, flags ...string) *fault.Net {
 	links, err := fault.NewNet(w.Context(), nodes)
 	if errors.Is(err, fault.ErrNoNet) {
 		prereq.Missing(w, "%v", err)
@@ -212,7 +212,7 @@ func (w *watched) startApart(nodes int, flags ...string) *fault.Net {
 }
 
 // add starts one more node, which need not become ready.
-func (w *watched) add(flags ...string) {
+func (w *scrapedCluster) add(flags ...string) {
 	w.Helper()
 	n, err := w.Add(flags...)
 	w.must(err)
@@ -220,7 +220,7 @@ func (w *watched) add(flags ...string) {
 }
 
 // watch starts Prometheus and the load.
-func (w *watched) watch(faster int) {
+func (w *scrapedCluster) watch(faster int) {
 	w.Helper()
 	shorter := regexp.MustCompile(`for: \d+m`)
 	if faster <= takeover {
@@ -235,12 +235,12 @@ func (w *watched) watch(faster int) {
 	w.prometheus = prometheusFor(w.T, rules, 500*time.Millisecond, w.token, w.Nodes...)
 	ctx, stop := context.WithCancel(w.Context())
 	w.Cleanup(stop)
-	go askSteadily(ctx, w.Checks(), w.asks)
-	w.evaluated()
+	go sendSteadily(ctx, w.Checks(), w.requestBody)
+	w.awaitEvaluation()
 }
 
 // awaitEvaluation waits until Prometheus has evaluated the rules on samples taken after the call.
-func (w *watched) evaluated() {
+func (w *scrapedCluster) awaitEvaluation() {
 	w.Helper()
 	ctx, stop := context.WithTimeout(w.Context(), time.Minute)
 	defer stop()
@@ -256,8 +256,8 @@ func (w *watched) evaluated() {
 }
 
 // awaitAlerts waits until these alerts have fired and no other one is pending.
-func (w *watched) fires(want string) {
-	w.evaluated()
+func (w *scrapedCluster) awaitAlerts(want string) {
+	w.awaitEvaluation()
 	ctx, stop := context.WithTimeout(w.Context(), 5*time.Minute)
 	defer stop()
 	if err := proc.Until(ctx, func() error {
@@ -281,7 +281,7 @@ func (w *watched) fires(want string) {
 }
 
 // joinLeaveRestart performs routine operations, which must fire no alert.
-func (w *watched) joinLeaveRestart() {
+func (w *scrapedCluster) joinLeaveRestart() {
 	joined, err := w.Cluster.Add()
 	w.must(err)
 	w.must(w.Agree(w.Context()))
@@ -313,7 +313,7 @@ func newKeys(limit string) func(i int) string {
 }
 
 // sendSteadily sends 50 requests a second to the nodes in turn.
-func askSteadily(ctx context.Context, nodes []string, body func(i int) string) {
+func sendSteadily(ctx context.Context, nodes []string, body func(i int) string) {
 	client := http.Client{Timeout: time.Second}
 	pace := time.NewTicker(20 * time.Millisecond)
 	defer pace.Stop()

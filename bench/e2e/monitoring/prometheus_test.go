@@ -70,7 +70,7 @@ func TestPrometheusQueries(t *testing.T) {
 		}
 	}
 	kit.WaitFor(t, "all rules have run", func() bool {
-		if prometheus.ask("/api/v1/rules", &loaded) != nil || len(loaded.Groups) != 1 {
+		if prometheus.get("/api/v1/rules", &loaded) != nil || len(loaded.Groups) != 1 {
 			return false
 		}
 		for _, r := range loaded.Groups[0].Rules {
@@ -118,7 +118,7 @@ scrape_configs:
 }
 
 // get decodes the data of an API response into to.
-func (p prometheusAt) ask(path string, to any) error {
+func (p prometheusAt) get(path string, to any) error {
 	resp, err := http.Get("http://" + string(p) + path)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (p prometheusAt) series(query string) (labels []map[string]string, err erro
 	var found struct {
 		Result []struct{ Metric map[string]string }
 	}
-	err = p.ask("/api/v1/query?query="+url.QueryEscape(query), &found)
+	err = p.get("/api/v1/query?query="+url.QueryEscape(query), &found)
 	for _, r := range found.Result {
 		labels = append(labels, r.Metric)
 	}

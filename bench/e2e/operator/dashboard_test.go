@@ -124,7 +124,7 @@ func TestDashboardShowsThePastAtOnce(t *testing.T) {
 }
 
 // A crashed node is removed after a minute. The page must not then claim that nothing is wrong.
-func TestDashboardCountsNodesThatAreGivenUp(t *testing.T) {
+func TestDashboardCountsRemovedNodes(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
 		"/v1/steering": `{"records":[]}`, "/v1/top": topWith(), "/v1/usage": `{"periods":[]}`,
@@ -182,7 +182,7 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 }
 
 // The page is redrawn every two seconds. Focus and selection are kept, and rows do not move while the list is in use.
-func TestDashboardStandsStill(t *testing.T) {
+func TestDashboardKeepsFocusAndOrder(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
 	answer := func(path string) string {

@@ -21,7 +21,7 @@ import (
 // The rule `search` has a limit of 2, so each node's decision shows whether an override is active there.
 
 // awaitLimit waits until each node applies a limit to a user.
-func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int) {
+func awaitLimit(t *testing.T, when string, nodes []*proc.Node, user string, want int) {
 	t.Helper()
 	for _, n := range nodes {
 		kit.Within(t, 10*time.Second, func() error {
@@ -32,7 +32,7 @@ func limits(t *testing.T, when string, nodes []*proc.Node, user string, want int
 }
 
 // An override that is set while one node is dead and another joins becomes active on all nodes, and expires on all.
-func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
+func overrideWhileMembersChange(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	c.Nodes[2].Kill()
 	late, err := c.Add()
@@ -40,7 +40,7 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 		t.Fatal(err)
 	}
 	kit.Expect(t, kit.ExitOK, "user=50 has 6/1h", "override", "set", "user=50", "6/1h", "--rule=search", "--for=1h", "--admin="+c.Nodes[0].Admin())
-	limits(t, "while one node is dead", c.Nodes[:2], "50", 6)
+	awaitLimit(t, "while one node is dead", c.Nodes[:2], "50", 6)
 	kit.BecomesReady(t, late)
 	state := func() string {
 		v, err := c.Nodes[0].View(t.Context())
@@ -66,7 +66,7 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 
 	nodes := c.Running()
 	kit.Expect(t, kit.ExitOK, "user=51 has 6/1h for 1s", "override", "set", "user=51", "6/1h", "--rule=search", "--for=1s", "--admin="+late.Admin())
-	limits(t, "after the end of an override", nodes, "51", 2)
+	awaitLimit(t, "after the end of an override", nodes, "51", 2)
 
 	// Concurrent changes of one key converge on one value.
 	for round := range 5 {
@@ -79,7 +79,7 @@ func steerWhileNodesComeAndGo(t *testing.T, c *proc.Cluster) {
 			})
 		}
 		all.Wait()
-		limits(t, "after changes at the same time", nodes, "52", int(kit.CheckAsUser(t, nodes[0], "52", "/search").Limit))
+		awaitLimit(t, "after changes at the same time", nodes, "52", int(kit.CheckAsUser(t, nodes[0], "52", "/search").Limit))
 	}
 	for _, user := range []string{"50", "52"} {
 		kit.Expect(t, kit.ExitOK, "the policy's limits", "override", "remove", "user="+user, "--rule=search", "--admin="+late.Admin())
@@ -93,7 +93,7 @@ func override(n *proc.Node, user string, limit int) error {
 }
 
 // Both sides of a network partition accept overrides. After it heals, the newest change wins on all nodes, whichever side made it.
-func TestSteeringAfterASplit(t *testing.T) {
+func TestOverridesAfterANetworkPartition(t *testing.T) {
 	t.Parallel()
 	net, err := fault.NewNet(t.Context(), 3)
 	if errors.Is(err, fault.ErrNoNet) {

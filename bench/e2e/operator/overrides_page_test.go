@@ -10,7 +10,7 @@ import (
 )
 
 // The commands of docs/overrides.md print what the page says.
-func TestSteeringPage(t *testing.T) {
+func TestOverridesPage(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", `name: shop
 client_ip: { trusted_proxies: [] }

@@ -12,7 +12,7 @@ import (
 )
 
 // An operator raises one customer's limit, blocks another and resets a third one's counter, each through one node. All nodes apply the changes immediately.
-func TestSteering(t *testing.T) {
+func TestOverridesBlocksAndResets(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")
 	at := func(i int) string { return "--admin=" + c.Nodes[i].Admin() }
@@ -66,7 +66,7 @@ func TestSteering(t *testing.T) {
 		t.Error("the reset of one rule also reset another")
 	}
 
-	steerWhileNodesComeAndGo(t, c)
+	overrideWhileMembersChange(t, c)
 	kit.Expect(t, kit.ExitOK, "user=8 is blocked", "block", "user=8", at(1)) // just before the whole cluster stops
 	kit.RestartAll(t, c)
 	if kit.CheckAsUser(t, c.Nodes[2], "7", "/search").Allowed || kit.CheckAsUser(t, c.Nodes[2], "8", "/search").Allowed || kit.CheckAsUser(t, c.Nodes[2], "42", "/search").Limit != 5 {
@@ -98,7 +98,7 @@ func TestUnknownCommandsInACommand(t *testing.T) {
 }
 
 // A block expires on time. Only JSON with the right method changes overrides and blocks.
-func TestSteeringEnds(t *testing.T) {
+func TestBlockExpires(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
 	admin := "--admin=" + n.Admin()
@@ -136,7 +136,7 @@ func TestSteeringEnds(t *testing.T) {
 }
 
 // An operator's mistake gets an error that says what is wrong and lists the alternatives.
-func TestSteeringMistakes(t *testing.T) {
+func TestOperatorMistakes(t *testing.T) {
 	n := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy+`  free:
     match: /free
     limits: 9/1h

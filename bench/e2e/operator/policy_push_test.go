@@ -29,7 +29,7 @@ func TestPolicyPush(t *testing.T) {
 		if strings.Contains(command, "--own-files") {
 			want = 2
 		}
-		limits(t, "after "+command, c.Nodes, "1", want)
+		awaitLimit(t, "after "+command, c.Nodes, "1", want)
 	})
 
 	// A push that one node rejects changes nothing on any node.
@@ -40,7 +40,7 @@ func TestPolicyPush(t *testing.T) {
 		t.Errorf("push of an invalid policy: %d %s; want 409 with the position", status, said)
 	}
 	kit.Expect(t, kit.ExitUse, "already use their local policy files", "policy", "push", "--own-files", at(c.Nodes[0]))
-	limits(t, "after pushes that were refused", c.Nodes, "1", 2)
+	awaitLimit(t, "after pushes that were refused", c.Nodes, "1", 2)
 
 	// One node is dead and another one joins.
 	dead := c.Nodes[2]
@@ -50,7 +50,7 @@ func TestPolicyPush(t *testing.T) {
 		t.Fatal(err)
 	}
 	kit.Expect(t, kit.ExitOK, "push 2 is active: shop", "policy", "push", kit.TempFile(t, "shop.yaml", kit.ShopPolicyWithSearchLimit(4)), "--reason=4 a.m.", at(c.Nodes[0]))
-	limits(t, "while one node is dead", c.Nodes[:2], "1", 4)
+	awaitLimit(t, "while one node is dead", c.Nodes[:2], "1", 4)
 	if err := c.Restart(dead); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestPolicyPush(t *testing.T) {
 	if one != 10 && one != 11 {
 		t.Errorf("after two concurrent pushes the limit is %d, want 10 or 11", one)
 	}
-	limits(t, "after two pushes at once", c.Nodes, "1", one)
+	awaitLimit(t, "after two pushes at once", c.Nodes, "1", one)
 
 	// The node's local files are loaded, but stay inactive.
 	if err := syscall.Kill(late.PID(), syscall.SIGHUP); err != nil {
@@ -85,7 +85,7 @@ func TestPolicyPush(t *testing.T) {
 		return strings.Contains(late.Tail(20), "pushed policies are active")
 	})
 	kit.RestartAll(t, c)
-	limits(t, "after a restart of everything", c.Nodes, "1", one)
+	awaitLimit(t, "after a restart of everything", c.Nodes, "1", one)
 }
 
 // push pushes a file as the command does, but without validating it first.

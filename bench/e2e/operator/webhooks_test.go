@@ -18,7 +18,7 @@ import (
 )
 
 // The webhook is down while customers are denied at all nodes. Meanwhile all nodes are restarted, and then one is killed. Each event arrives exactly once, even if it was delivered before and the customer keeps sending.
-func TestNoticesOnce(t *testing.T) {
+func TestWebhookEventsArriveOnce(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
 	c := kit.StartCluster(t, 3, "--patience=1", "--drain=0s", "--data", t.TempDir(), "--notify-private", "--policy", kit.TempFile(t, "shop.yaml", fmt.Sprintf(`
@@ -61,7 +61,7 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 }
 
 // The page's commands, its policy and its receiver work together.
-func TestManualNotices(t *testing.T) {
+func TestWebhooksPage(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/webhooks.md")
 	find := func(what, pattern string) string {

@@ -43,7 +43,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 			}
 		}
 	}
-	again := func() {
+	restartNode := func() {
 		t.Helper()
 		for _, n := range c.Nodes {
 			if err := c.Restart(n); err != nil {
@@ -69,23 +69,23 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("the secret that takes its place"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	again()
+	restartNode()
 	spend(5)
 	check("after a stop", 15)
 
 	// Every node saves its snapshot every ten seconds. Then simulate a power failure.
-	spent := time.Now()
+	spendAndExpect := time.Now()
 	for _, n := range c.Nodes {
 		kit.Within(t, proc.StartTimeout, func() error {
 			age := kit.Metric(t, n, "stint_snapshot_age_seconds")
-			return kit.Unless(age < time.Since(spent).Seconds(), "the snapshot of %s is %.1f s old", n.Name, age)
+			return kit.Unless(age < time.Since(spendAndExpect).Seconds(), "the snapshot of %s is %.1f s old", n.Name, age)
 		})
 	}
 	c.Kill()
 	for _, n := range c.Nodes {
 		<-n.Done()
 	}
-	again()
+	restartNode()
 	spend(30)
 	check("in the end", 25)
 	list, err := os.ReadDir(dir)
@@ -95,7 +95,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 }
 
 // A node rejoins a cluster that kept running. Its stale snapshot is neither added to the counters nor replaces them.
-func TestDataOfBeforeCountsForNothing(t *testing.T) {
+func TestStaleSnapshotIsIgnored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	c := kit.StartCluster(t, 3, "--data", dir)

@@ -17,7 +17,7 @@ import (
 )
 
 // stopNode stops a node, and returns how long that took and its log. The exit status must reflect whether the final snapshot was saved.
-func ended(t *testing.T, n *proc.Node) (time.Duration, string) {
+func stopNode(t *testing.T, n *proc.Node) (time.Duration, string) {
 	t.Helper()
 	told := time.Now()
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
@@ -39,19 +39,19 @@ func ended(t *testing.T, n *proc.Node) (time.Duration, string) {
 func TestDataOnAFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	kit.Mount(t, "tmpfs", dir, 0, "size=1m")
-	c, n := keeping(t, dir)
-	spent(t, n, 3, 7)
-	if _, log := ended(t, n); strings.Contains(log, "final snapshot") {
+	c, n := startWithData(t, dir)
+	spendAndExpect(t, n, 3, 7)
+	if _, log := stopNode(t, n); strings.Contains(log, "final snapshot") {
 		t.Fatalf("the log mentions the final snapshot although the disk has space:\n%s", log)
 	}
-	again(t, c)
-	spent(t, n, 1, 6)
+	restartNode(t, c)
+	spendAndExpect(t, n, 1, 6)
 	others := kit.FillVolume(t, dir)
-	_, log := ended(t, n)
-	says(t, log, "final snapshot failed", "no space left", "no other node took over")
+	_, log := stopNode(t, n)
+	checkLog(t, log, "final snapshot failed", "no space left", "no other node took over")
 	os.Remove(others)
-	again(t, c)
-	spent(t, n, 0, 7)
+	restartNode(t, c)
+	spendAndExpect(t, n, 0, 7)
 
 	// The same applies to a volume that has become read-only. The node has a file open, so the volume itself cannot be remounted. Its directory is mounted again instead.
 	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
@@ -61,9 +61,9 @@ func TestDataOnAFullDisk(t *testing.T) {
 	if err := syscall.Mount("none", dir, "", syscall.MS_REMOUNT|syscall.MS_BIND|syscall.MS_RDONLY, ""); err != nil {
 		t.Fatal(err)
 	}
-	spent(t, n, 1, 6)
-	_, log = ended(t, n)
-	says(t, log, "final snapshot failed", "read-only", "no other node took over")
+	spendAndExpect(t, n, 1, 6)
+	_, log = stopNode(t, n)
+	checkLog(t, log, "final snapshot failed", "read-only", "no other node took over")
 	out, code := kit.Stint(t, "serve", "--name", "n0", "--port", fmt.Sprint(n.Port), "--data", dir)
 	if code == kit.ExitOK || !strings.Contains(out, "cannot write snapshots in "+dir) {
 		t.Errorf("start on a read-only volume: exit %d: %s; want a failure that names the directory", code, out)
@@ -71,7 +71,7 @@ func TestDataOnAFullDisk(t *testing.T) {
 }
 
 // mountStalled mounts a stalled volume in a directory: a file system that no process serves.
-func standStill(t *testing.T, dir string) {
+func mountStalled(t *testing.T, dir string) {
 	t.Helper()
 	served, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
@@ -82,25 +82,25 @@ func standStill(t *testing.T, dir string) {
 }
 
 // A node keeps deciding while its volume is stalled, and shuts down in time.
-func TestDataThatStandsStill(t *testing.T) {
+func TestDataOnAStalledVolume(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, n := keeping(t, dir)
-	spent(t, n, 3, 7)
-	standStill(t, dir)
-	spent(t, n, 1, 6)
-	took, log := ended(t, n)
+	_, n := startWithData(t, dir)
+	spendAndExpect(t, n, 3, 7)
+	mountStalled(t, dir)
+	spendAndExpect(t, n, 1, 6)
+	took, log := stopNode(t, n)
 	if took > 4*time.Second+500*time.Millisecond {
 		t.Errorf("the node exited after %v, want at most 4.5s", took)
 	}
-	says(t, log, "final snapshot failed", "timed out writing to disk", "no other node took over")
+	checkLog(t, log, "final snapshot failed", "timed out writing to disk", "no other node took over")
 }
 
 // A node started on a stalled volume logs what it waits for, and a signal stops it.
-func TestAStartOnAVolumeThatStandsStill(t *testing.T) {
+func TestStartOnAStalledVolume(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	standStill(t, dir)
+	mountStalled(t, dir)
 	ports, err := proc.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
@@ -118,12 +118,12 @@ func TestAStartOnAVolumeThatStandsStill(t *testing.T) {
 // A directory that is removed while the node runs is recreated.
 func TestDataThatIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	c, n := keeping(t, dir)
-	spent(t, n, 3, 7)
+	c, n := startWithData(t, dir)
+	spendAndExpect(t, n, 3, 7)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	ended(t, n)
-	again(t, c)
-	spent(t, n, 0, 7)
+	stopNode(t, n)
+	restartNode(t, c)
+	spendAndExpect(t, n, 0, 7)
 }

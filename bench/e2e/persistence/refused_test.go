@@ -19,7 +19,7 @@ import (
 )
 
 // spendAndExpect spends hits of account:42 at a node, and checks how many of ten remain.
-func spent(t *testing.T, n *proc.Node, hits, remain int) {
+func spendAndExpect(t *testing.T, n *proc.Node, hits, remain int) {
 	t.Helper()
 	out, _ := kit.Stint(t, "check", "--addr", n.Checks(), "account:42", "10/1h", "--hits", strconv.Itoa(hits))
 	if !strings.Contains(out, strconv.Itoa(remain)+" ") {
@@ -28,13 +28,13 @@ func spent(t *testing.T, n *proc.Node, hits, remain int) {
 }
 
 // startWithData starts a node that keeps its counters in a directory, and stops without a drain.
-func keeping(t *testing.T, dir string, more ...string) (*proc.Cluster, *proc.Node) {
+func startWithData(t *testing.T, dir string, more ...string) (*proc.Cluster, *proc.Node) {
 	t.Helper()
 	c := kit.StartCluster(t, 1, append([]string{"--data", dir, "--drain", "0", "--leave-timeout", "4s", "--patience", "3"}, more...)...)
 	return c, c.Nodes[0]
 }
 
-func again(t *testing.T, c *proc.Cluster) {
+func restartNode(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	if err := c.Restart(c.Nodes[0]); err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func again(t *testing.T, c *proc.Cluster) {
 	}
 }
 
-func says(t *testing.T, log string, words ...string) {
+func checkLog(t *testing.T, log string, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(log, w) {
@@ -61,8 +61,8 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	}
 	base := t.TempDir()
 	dir := filepath.Join(base, "data")
-	c, n := keeping(t, dir)
-	spent(t, n, 3, 7)
+	c, n := startWithData(t, dir)
+	spendAndExpect(t, n, 3, 7)
 	if err := n.Stop(proc.StopTimeout); err != nil {
 		t.Fatal(err)
 	}
@@ -94,16 +94,16 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	if after, err := os.ReadFile(path); !bytes.Equal(before, after) {
 		t.Errorf("the snapshot has changed (read error %v), want it untouched", err)
 	}
-	again(t, c)
-	spent(t, n, 1, 6)
+	restartNode(t, c)
+	spendAndExpect(t, n, 1, 6)
 }
 
 // Only one node with a given name can use a directory. A restarted node waits until its predecessor has exited. A crashed one holds no lock.
 func TestDataServesOneNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, n := keeping(t, dir, "--drain", "1s")
-	spent(t, n, 3, 7)
+	_, n := startWithData(t, dir, "--drain", "1s")
+	spendAndExpect(t, n, 3, 7)
 	ports, err := proc.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
@@ -116,14 +116,14 @@ func TestDataServesOneNode(t *testing.T) {
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	c, o := keeping(t, dir)
-	says(t, o.Tail(100), "waiting for snapshot lock")
-	spent(t, o, 1, 6)
+	c, o := startWithData(t, dir)
+	checkLog(t, o.Tail(100), "waiting for snapshot lock")
+	spendAndExpect(t, o, 1, 6)
 	if err := o.Stop(proc.StopTimeout); err != nil {
 		t.Fatal(err)
 	}
-	again(t, c)
+	restartNode(t, c)
 	o.Kill()
-	again(t, c)
-	spent(t, o, 1, 5)
+	restartNode(t, c)
+	spendAndExpect(t, o, 1, 5)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-const rememberingPolicy = `
+const lockoutPolicy = `
 name: api
 client_ip: { trusted_proxies: [private] }
 attributes: { account: { header: X-Account } }
@@ -27,9 +27,9 @@ rules:
 `
 
 // wait sends a request that must be denied, and returns its Retry-After in seconds.
-func (a *rememberedAPI) wait(request string, headers ...string) int {
+func (a *proxiedAPI) wait(request string, headers ...string) int {
 	a.t.Helper()
-	seconds, err := strconv.Atoi(a.ask(429, request, headers...).Header.Get("Retry-After"))
+	seconds, err := strconv.Atoi(a.send(429, request, headers...).Header.Get("Retry-After"))
 	if err != nil {
 		a.t.Error(err)
 	}
@@ -37,10 +37,10 @@ func (a *rememberedAPI) wait(request string, headers ...string) int {
 }
 
 // violate has a caller exceed the limit of /box for the first time.
-func (a *rememberedAPI) offend(from string) {
+func (a *proxiedAPI) violate(from string) {
 	a.t.Helper()
 	for range 3 {
-		a.ask(200, "GET /box", from)
+		a.send(200, "GET /box", from)
 	}
 	if wait := a.wait("GET /box", from); wait > 3660 { // the window is longer than the first lockout
 		a.t.Errorf("%s is locked out for %d s after one violation, want at most 3660", from, wait)
@@ -48,7 +48,7 @@ func (a *rememberedAPI) offend(from string) {
 }
 
 // restart restarts the nodes that have exited.
-func (a *rememberedAPI) restart() {
+func (a *proxiedAPI) restart() {
 	a.t.Helper()
 	for _, n := range a.Nodes {
 		if !n.Running() {
@@ -63,13 +63,13 @@ func (a *rememberedAPI) restart() {
 	for _, n := range a.Nodes {
 		kit.BecomesReady(a.t, n)
 	}
-	a.listening()
+	a.awaitListening()
 }
 
 // Lockouts and the other state beside a count survive when all nodes stop, when two of three stop, and when one is killed. Operators can then see and clear that state.
-func TestRememberingOutlivesStops(t *testing.T) {
+func TestLockoutsSurviveRestarts(t *testing.T) {
 	t.Parallel()
-	a := startRemembered(t, rememberingPolicy, "--data", t.TempDir(), "--drain", "0s")
+	a := startProxiedAPI(t, lockoutPolicy, "--data", t.TempDir(), "--drain", "0s")
 	ends := []struct {
 		how string
 		end func()
@@ -99,18 +99,18 @@ func TestRememberingOutlivesStops(t *testing.T) {
 		}},
 	}
 	const caller = "X-Forwarded-For: 203.0.113.9"
-	a.offend(caller)
+	a.violate(caller)
 	awaitSecondLockout(t, a)
 	for _, account := range []string{"ann", "bob", "ann"} {
-		a.ask(200, "GET /accounts", "X-Account: "+account)
+		a.send(200, "GET /accounts", "X-Account: "+account)
 	}
 	for _, status := range []int{401, 401, 200, 401} {
-		a.ask(status, "GET /login", "Answer: "+strconv.Itoa(status))
+		a.send(status, "GET /login", "Answer: "+strconv.Itoa(status))
 	}
 	explained := regexp.MustCompile(`api/box +3/1h lockout=2s/1d .* locked out for 2[34]h(?s:.*)api/login +3/1d +1 +2 +allowed`)
 	for i, x := range ends {
 		other := fmt.Sprint("X-Forwarded-For: 203.0.113.", 10+i)
-		a.offend(other)
+		a.violate(other)
 		x.end()
 		a.restart()
 		if wait := a.wait("GET /box"); wait < 80_000 {
@@ -119,29 +119,29 @@ func TestRememberingOutlivesStops(t *testing.T) {
 		if wait := a.wait("GET /box", other); wait < 80_000 {
 			t.Errorf("%s: the second violation locks out for %d s, want a day", x.how, wait)
 		}
-		a.ask(429, "GET /accounts", "X-Account: eve")
-		a.ask(200, "GET /accounts", "X-Account: bob")
+		a.send(429, "GET /accounts", "X-Account: eve")
+		a.send(200, "GET /accounts", "X-Account: bob")
 		if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Nodes[i].Admin()); !explained.MatchString(text) {
 			t.Errorf("%s: explain printed\n%s\nwant a match of %s", x.how, text, explained)
 		}
 	}
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", "ip=203.0.113.9", "--admin", a.Nodes[1].Admin())
 	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", "ip=203.0.113.9", "--admin", a.Nodes[1].Admin())
-	a.ask(429, "GET /accounts", "X-Account: eve")
+	a.send(429, "GET /accounts", "X-Account: eve")
 	kit.Expect(t, kit.ExitOK, "has been reset", "reset", "ip=203.0.113.9", "--admin", a.Nodes[2].Admin())
-	a.ask(200, "GET /accounts", "X-Account: eve")
+	a.send(200, "GET /accounts", "X-Account: eve")
 	for range 3 {
-		a.ask(401, "GET /login", "Answer: 401")
+		a.send(401, "GET /login", "Answer: 401")
 	}
-	a.ask(429, "GET /login", "Answer: 401")
+	a.send(429, "GET /login", "Answer: 401")
 }
 
 // A block is removed even if the caller's holder is stalled. The operator is told that a lockout may continue, and ends it by repeating the command.
-func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
+func TestUnblockWhileTheHolderIsStalled(t *testing.T) {
 	t.Parallel()
 	const caller = "ip=203.0.113.9"
-	a := startRemembered(t, rememberingPolicy)
-	a.offend("X-Forwarded-For: 203.0.113.9")
+	a := startProxiedAPI(t, lockoutPolicy)
+	a.violate("X-Forwarded-For: 203.0.113.9")
 	awaitSecondLockout(t, a)
 	holder := a.holder(caller)
 	other := a.Nodes[0]
@@ -164,17 +164,17 @@ func TestUnblockWhileTheHolderStandsStill(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", caller, "--admin", other.Admin())
 
 	// An override with a higher limit also ends a lockout. A caller that exceeds the new limit is locked out as the rule says.
-	a.ask(429, "GET /box")
+	a.send(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "has 5/1h", "override", "set", caller, "5/1h", "--rule", "box", "--admin", other.Admin())
 	for range 2 {
-		a.ask(200, "GET /box")
+		a.send(200, "GET /box")
 	}
-	a.ask(429, "GET /box")
+	a.send(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "5/1h lockout=2s/1d  5      0          locked out for", "explain", caller, "--admin", other.Admin())
 }
 
 // awaitSecondLockout sends requests until the first lockout has ended and the next one has begun.
-func awaitSecondLockout(t *testing.T, a *rememberedAPI) {
+func awaitSecondLockout(t *testing.T, a *proxiedAPI) {
 	t.Helper()
 	kit.Within(t, 30*time.Second, func() error {
 		wait := a.wait("GET /box")

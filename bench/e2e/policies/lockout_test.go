@@ -17,7 +17,7 @@ import (
 )
 
 // A proxiedAPI is an API behind three proxies that form one cluster.
-type rememberedAPI struct {
+type proxiedAPI struct {
 	t *testing.T
 	*proc.Cluster
 	listen map[string]string // by node
@@ -25,7 +25,7 @@ type rememberedAPI struct {
 }
 
 // startProxiedAPI starts three proxies with a policy, in front of an API that responds with the status that a request names.
-func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAPI {
+func startProxiedAPI(t *testing.T, policy string, flags ...string) *proxiedAPI {
 	t.Helper()
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if status, err := strconv.Atoi(r.Header.Get("Answer")); err == nil {
@@ -37,7 +37,7 @@ func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAP
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &rememberedAPI{t: t, listen: map[string]string{}}
+	a := &proxiedAPI{t: t, listen: map[string]string{}}
 	for i, port := range ports {
 		a.listen[fmt.Sprint("n", i)] = kit.Loopback(port)
 	}
@@ -47,7 +47,7 @@ func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAP
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.listening()
+	a.awaitListening()
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(a.Tails(20))
@@ -57,7 +57,7 @@ func startRemembered(t *testing.T, policy string, flags ...string) *rememberedAP
 }
 
 // awaitListening waits until each proxy accepts requests.
-func (a *rememberedAPI) listening() {
+func (a *proxiedAPI) awaitListening() {
 	a.t.Helper()
 	for _, n := range a.Nodes {
 		if err := n.Listening(a.t.Context(), a.listen[n.Name]); err != nil {
@@ -67,7 +67,7 @@ func (a *rememberedAPI) listening() {
 }
 
 // send sends a request through the next running proxy, and checks its status. headers have the form "Answer: 401".
-func (a *rememberedAPI) ask(status int, request string, headers ...string) *http.Response {
+func (a *proxiedAPI) send(status int, request string, headers ...string) *http.Response {
 	a.t.Helper()
 	nodes := a.Running()
 	a.turn++
@@ -93,7 +93,7 @@ func (a *rememberedAPI) ask(status int, request string, headers ...string) *http
 }
 
 // holder returns the node that decides for the caller.
-func (a *rememberedAPI) holder(key string) *proc.Node {
+func (a *proxiedAPI) holder(key string) *proc.Node {
 	a.t.Helper()
 	out, _ := kit.Stint(a.t, "explain", key, "--admin", a.Running()[0].Admin())
 	for _, n := range a.Running() {
@@ -106,7 +106,7 @@ func (a *rememberedAPI) holder(key string) *proc.Node {
 }
 
 // loseHolders kills a caller's holder, and then stops the new holder. It calls check after each.
-func (a *rememberedAPI) loseHolders(key string, check func()) {
+func (a *proxiedAPI) loseHolders(key string, check func()) {
 	a.t.Helper()
 	time.Sleep(time.Second) // hits admitted just before a crash may be lost
 	if out, code := kit.Stint(a.t, "health", "--settled", "--wait", "1m", "--admin", a.Nodes[0].Admin()); code != kit.ExitOK {
@@ -121,9 +121,9 @@ func (a *rememberedAPI) loseHolders(key string, check func()) {
 }
 
 // Three proxies share lockouts, the distinct accounts that an address has tried, and the clearing of failed logins by a successful one. This state survives a crash of the caller's holder, and the departure of the next one.
-func TestRememberingThroughProxies(t *testing.T) {
+func TestLockoutsThroughProxies(t *testing.T) {
 	t.Parallel()
-	a := startRemembered(t, `
+	a := startProxiedAPI(t, `
 name: api
 client_ip: { trusted_proxies: [private] }
 attributes: { account: { header: X-Account } }
@@ -134,23 +134,23 @@ rules:
   login:    { match: /login, limits: 3/1d, outcomes: { count: 401, clear: 200 } }
 `)
 	for range 3 {
-		a.ask(200, "GET /box")
+		a.send(200, "GET /box")
 	}
 	for _, account := range []string{"ann", "ann", "bob", "ann"} {
-		a.ask(200, "GET /accounts", "X-Account: "+account)
+		a.send(200, "GET /accounts", "X-Account: "+account)
 	}
 	for _, status := range []int{401, 401, 200, 401, 401, 401} {
-		a.ask(status, "GET /login", "Answer: "+strconv.Itoa(status))
+		a.send(status, "GET /login", "Answer: "+strconv.Itoa(status))
 	}
 	remembered := func() {
 		t.Helper()
-		answer := a.ask(429, "GET /box")
+		answer := a.send(429, "GET /box")
 		if wait, _ := strconv.Atoi(answer.Header.Get("Retry-After")); wait < 10 || wait > 120 {
 			t.Errorf("Retry-After is %d s, want 10 to 120", wait)
 		}
-		a.ask(429, "GET /accounts", "X-Account: eve")
-		a.ask(200, "GET /accounts", "X-Account: bob")
-		a.ask(429, "GET /login", "Answer: 200")
+		a.send(429, "GET /accounts", "X-Account: eve")
+		a.send(200, "GET /accounts", "X-Account: bob")
+		a.send(429, "GET /login", "Answer: 200")
 	}
 	remembered()
 	remembered()
@@ -164,10 +164,10 @@ rules:
 	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); strings.Contains(text, "locked out") {
 		t.Errorf("after unblock, explain printed\n%s\nwant no lockout", text)
 	}
-	a.ask(429, "GET /login", "Answer: 200")
+	a.send(429, "GET /login", "Answer: 200")
 	if text, code := kit.Stint(t, "reset", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
 		t.Errorf("stint reset failed: %s", text)
 	}
-	a.ask(200, "GET /accounts", "X-Account: eve")
-	a.ask(200, "GET /login", "Answer: 200")
+	a.send(200, "GET /accounts", "X-Account: eve")
+	a.send(200, "GET /login", "Answer: 200")
 }

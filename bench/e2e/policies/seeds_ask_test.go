@@ -22,29 +22,29 @@ import (
 // How the cases of providers_test.go send their requests and verify the responses.
 
 // A caseRunner sends the requests of one case, and verifies the responses.
-type seedAsker struct {
-	*seedCase
-	t      *testing.T // the current test
-	name   string
-	nodes  []*proc.Node
-	seed   *seed
-	number int    // of the case
-	body   string // of a denial
-	client *http.Client
-	proxy  string // address of a proxy to call instead of forward auth; "" for none
+type caseRunner struct {
+	*providerCase
+	t        *testing.T // the current test
+	name     string
+	nodes    []*proc.Node
+	provider *provider
+	number   int    // of the case
+	body     string // of a denial
+	client   *http.Client
+	proxy    string // address of a proxy to call instead of forward auth; "" for none
 
 	began       time.Time // before the first request
 	lastAllowed time.Time // when the last allowed response arrived
 }
 
-func newSeedAsker(t *testing.T, nodes []*proc.Node, s *seed, number int, body string) *seedAsker {
+func newCaseRunner(t *testing.T, nodes []*proc.Node, s *provider, number int, body string) *caseRunner {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 30 * time.Second}
 	t.Cleanup(client.CloseIdleConnections)
-	return &seedAsker{seedCase: &s.cases[number], name: fmt.Sprintf("%s/%d", s.name, number), nodes: nodes, seed: s, number: number, body: body, client: client}
+	return &caseRunner{providerCase: &s.cases[number], name: fmt.Sprintf("%s/%d", s.name, number), nodes: nodes, provider: s, number: number, body: body, client: client}
 }
 
 // begin hands the runner to a test, which logs the cited sentences if it fails.
-func (a *seedAsker) begin(t *testing.T) {
+func (a *caseRunner) begin(t *testing.T) {
 	a.t = t
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -54,14 +54,14 @@ func (a *seedAsker) begin(t *testing.T) {
 }
 
 // A caseResponse is a response from any integration.
-type answered struct {
+type caseResponse struct {
 	status         int
 	header         http.Header
 	body           []byte
 	sent, received time.Time
 }
 
-func (g *answered) String() string {
+func (g *caseResponse) String() string {
 	var b strings.Builder
 	fmt.Fprintln(&b, g.status)
 	g.header.Write(&b)
@@ -69,7 +69,7 @@ func (g *answered) String() string {
 }
 
 // number parses a header as an integer, as `int(response.headers.get('Retry-After'))` and parseInt do.
-func (g *answered) number(t *testing.T, name string) int64 {
+func (g *caseResponse) number(t *testing.T, name string) int64 {
 	t.Helper()
 	n, err := strconv.ParseInt(g.header.Get(name), 10, 64)
 	if err != nil {
@@ -79,11 +79,11 @@ func (g *answered) number(t *testing.T, name string) int64 {
 }
 
 // step sends a step's requests and verifies each response.
-func (a *seedAsker) step(at int, s *step) {
+func (a *caseRunner) step(at int, s *step) {
 	a.t.Helper()
 	n, hits := max(s.n, 1), max(s.hits, 1)
 	for i := range n {
-		g := a.ask(s, i)
+		g := a.send(s, i)
 		wrong := func(format string, args ...any) {
 			a.t.Helper()
 			a.t.Fatalf("step %d, request %d of %d, %s from %q with %q: %s; the response was\n%s",
@@ -96,17 +96,17 @@ func (a *seedAsker) step(at int, s *step) {
 		if s.want == http.StatusOK {
 			left += (n - 1 - i) * hits
 		}
-		a.judge(s, i, g, left, wrong)
+		a.verify(s, i, g, left, wrong)
 	}
 }
 
 // verify checks a response against its step and its page.
 //
 // Times are checked as bounds. A window of this case has no hit before the case began and none after the last allowed response, and this response was made between sent and received. The rest of the window is therefore at least window − (received − began), and at most window − (sent − lastAllowed). A stalled machine widens the bounds, but does not break them.
-func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(string, ...any)) {
-	want := a.seed.allowed
+func (a *caseRunner) verify(s *step, i int, g *caseResponse, left int, wrong func(string, ...any)) {
+	want := a.provider.allowed
 	if s.want != http.StatusOK {
-		want = a.seed.denied
+		want = a.provider.denied
 	}
 	if s.limit == 0 {
 		want = nil
@@ -158,7 +158,7 @@ func (a *seedAsker) judge(s *step, i int, g *answered, left int, wrong func(stri
 }
 
 // send sends the i-th request of a step.
-func (a *seedAsker) ask(s *step, i int) *answered {
+func (a *caseRunner) send(s *step, i int) *caseResponse {
 	a.t.Helper()
 	turn := func(all string) string {
 		of := strings.Split(all, "|")
@@ -170,7 +170,7 @@ func (a *seedAsker) ask(s *step, i int) *answered {
 		from = turn(s.from)[0]
 	}
 	ip := a.address(from)
-	name := a.seed.name
+	name := a.provider.name
 	if s.policy != "" {
 		name = s.policy
 	}
@@ -210,7 +210,7 @@ func (a *seedAsker) ask(s *step, i int) *answered {
 }
 
 // throughProxy calls the API itself. The caller is a proxy on this machine, which the policies trust.
-func (a *seedAsker) throughProxy(method, uri, ip string, with map[string]string) *answered {
+func (a *caseRunner) throughProxy(method, uri, ip string, with map[string]string) *caseResponse {
 	a.t.Helper()
 	req, err := http.NewRequest(method, "http://"+a.proxy+uri, strings.NewReader(with["body"]))
 	if err != nil {
@@ -226,11 +226,13 @@ func (a *seedAsker) throughProxy(method, uri, ip string, with map[string]string)
 }
 
 // address returns a client's address by its letter. The range of RFC 2544 is unassigned and not private.
-func (a *seedAsker) address(letter byte) string { return fmt.Sprintf("198.18.%d.%d", a.number, letter) }
+func (a *caseRunner) address(letter byte) string {
+	return fmt.Sprintf("198.18.%d.%d", a.number, letter)
+}
 
-func (a *seedAsker) do(req *http.Request) *answered {
+func (a *caseRunner) do(req *http.Request) *caseResponse {
 	a.t.Helper()
-	g := &answered{sent: time.Now()}
+	g := &caseResponse{sent: time.Now()}
 	resp, err := a.client.Do(req)
 	if err != nil {
 		a.t.Fatal(err)
@@ -245,7 +247,7 @@ func (a *seedAsker) do(req *http.Request) *answered {
 }
 
 // native has the check API select the rules, and returns the response that the policy renders.
-func (a *seedAsker) native(node, format, policy string, attributes map[string]string, hits int) *answered {
+func (a *caseRunner) native(node, format, policy string, attributes map[string]string, hits int) *caseResponse {
 	a.t.Helper()
 	ask := map[string]any{"timeout_ms": 10_000, "checks": []any{map[string]any{"policy": policy, "attributes": attributes, "hits": hits, "render": true}}}
 	marshal, unmarshal := json.Marshal, json.Unmarshal

@@ -14,13 +14,13 @@ import (
 const windowTries = 10
 
 // checkSliding shows that Web3.Market's window slides. Half the limit is spent at once, and the rest 200 ms later. A request every 10 ms then polls for capacity, which appears when the first half has left the window of half a second. At that point as many hits as that half are sent at once. They are one too many until the second half has left too. A fixed window would open completely at its end, and so admit more than the limit within less than its length.
-func rolls(t *testing.T, a *seedAsker) {
+func checkSliding(t *testing.T, a *caseRunner) {
 	const limit, window = 120, 500 * time.Millisecond
 	for try := range windowTries {
 		var admitted, denials []hit
 		send := func(door string, hits int) (ok bool) {
 			s := &step{policy: "web3market-blink", door: door, ask: "GET /verify", from: string(rune('m' + try)), hits: hits}
-			g := a.ask(s, len(admitted)+len(denials))
+			g := a.send(s, len(admitted)+len(denials))
 			ok = g.status == http.StatusOK
 			if !ok {
 				denials = append(denials, hit{g, hits})
@@ -43,7 +43,7 @@ func rolls(t *testing.T, a *seedAsker) {
 			full = full || !open
 		}
 		send("json", limit/2)
-		rollsWithin(t, limit, window, admitted, denials)
+		verifySliding(t, limit, window, admitted, denials)
 		if full && open {
 			return
 		}
@@ -53,12 +53,12 @@ func rolls(t *testing.T, a *seedAsker) {
 
 // A hit is one admitted hit, or several that were denied together.
 type hit struct {
-	*answered
+	*caseResponse
 	n int
 }
 
 // verifySliding checks the admitted and denied hits against a sliding window.
-func rollsWithin(t *testing.T, limit int, window time.Duration, admitted, denials []hit) {
+func verifySliding(t *testing.T, limit int, window time.Duration, admitted, denials []hit) {
 	t.Helper()
 	// A hit was counted between its request and its response. Allow a millisecond for rounding.
 	for i := limit; i < len(admitted); i++ {
@@ -81,21 +81,21 @@ func rollsWithin(t *testing.T, limit int, window time.Duration, admitted, denial
 }
 
 // opensAfterRetryAfter waits as long as Retry-After says, and finds the limit open.
-func opensAfterRetryAfter(t *testing.T, a *seedAsker) {
+func opensAfterRetryAfter(t *testing.T, a *caseRunner) {
 	s := &step{policy: "web3market-blink", ask: "GET /status", from: "r"}
-	a.ask(&step{policy: s.policy, door: "json", ask: s.ask, from: s.from, hits: 59}, 0)
+	a.send(&step{policy: s.policy, door: "json", ask: s.ask, from: s.from, hits: 59}, 0)
 	denied := untilDenied(t, a, s)
 	if retry := denied.number(t, "Retry-After"); retry != 1 {
 		t.Fatalf("Retry-After is %d in a window of half a second, want 1", retry)
 	}
 	time.Sleep(time.Until(denied.received.Add(time.Second)))
-	if g := a.ask(s, 0); g.status != http.StatusOK {
+	if g := a.send(s, 0); g.status != http.StatusOK {
 		t.Errorf("the request after Retry-After is denied, want 200:\n%s", g)
 	}
 }
 
 // opensAtReset waits until the resetTime in the body of Xola's denial, and finds the limit open. Every denial is already checked for Retry-After being equal to retryInSeconds, and X-RateLimit-Reset to resetTime.
-func opensAtReset(t *testing.T, a *seedAsker) {
+func opensAtReset(t *testing.T, a *caseRunner) {
 	s := &step{policy: "xola-blink", ask: "GET /api?seller=s$", with: xolaCaller}
 	denied := untilDenied(t, a, s)
 	var body struct {
@@ -113,16 +113,16 @@ func opensAtReset(t *testing.T, a *seedAsker) {
 		t.Errorf("the message is %q, want the one on the page", body.Message)
 	}
 	time.Sleep(time.Until(body.RateLimit.ResetTime))
-	if g := a.ask(s, 0); g.status != http.StatusOK {
+	if g := a.send(s, 0); g.status != http.StatusOK {
 		t.Errorf("the request after resetTime is denied, want 200:\n%s", g)
 	}
 }
 
 // untilDenied sends requests to the nodes in turn until a limit denies.
-func untilDenied(t *testing.T, a *seedAsker, s *step) *answered {
+func untilDenied(t *testing.T, a *caseRunner, s *step) *caseResponse {
 	t.Helper()
 	for i := range 100 * windowTries {
-		if g := a.ask(s, i); g.status == http.StatusTooManyRequests {
+		if g := a.send(s, i); g.status == http.StatusTooManyRequests {
 			return g
 		}
 	}

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-var seedIPTO = seed{
+var providerIPTO = provider{
 	name:    "ipto",
 	allowed: []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	denied:  []string{"Retry-After", "X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	sample:  sample{"429 Too Many Requests response:\n", "\nBest Practices", []string{`"retry_after": 60`, `"retry_after": ${retry}`}},
-	cases: append([]seedCase{
+	cases: append([]providerCase{
 		{
 			says: []string{
 				"All API responses include rate limit information in the headers:",
@@ -132,23 +132,23 @@ var seedIPTO = seed{
 }
 
 // countsThreeWindows shows that the unmodified policy counts a request in all three windows. Responses show only the first, which is always the tightest, so it queries each node's admin port.
-func countsThreeWindows(t *testing.T, a *seedAsker) {
+func countsThreeWindows(t *testing.T, a *caseRunner) {
 	for _, n := range a.nodes {
 		resp, err := a.client.Get("http://" + n.Admin() + "/v1/explain?key=ip=" + a.address('b'))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
-		type stands struct {
+		type limitState struct {
 			Policy, Rule, Limit string
 			Spent, Remaining    int
 		}
-		var e struct{ Limits []stands }
+		var e struct{ Limits []limitState }
 		if err := json.NewDecoder(resp.Body).Decode(&e); err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("explain: %s: %v", resp.Status, err)
 		}
 		for limit, count := range map[string]int{"100/1m": 100, "1000/1h": 1000, "10000/1d": 10_000} {
-			if !slices.Contains(e.Limits, stands{"ipto", "global", limit, 2, count - 2}) {
+			if !slices.Contains(e.Limits, limitState{"ipto", "global", limit, 2, count - 2}) {
 				t.Errorf("%s does not count two hits under %s: %+v", n.Name, limit, e.Limits)
 			}
 		}
@@ -158,8 +158,8 @@ func countsThreeWindows(t *testing.T, a *seedAsker) {
 var tokenA = []string{"Authorization: Bearer a$"}
 
 // iptoEndpoints returns the rows of the endpoint tables that count by the caller alone: its token or its address.
-func iptoEndpoints() []seedCase {
-	var cases []seedCase
+func iptoEndpoints() []providerCase {
+	var cases []providerCase
 	for _, e := range []struct {
 		says, ask string
 		limit     int
@@ -185,7 +185,7 @@ func iptoEndpoints() []seedCase {
 		ask := func(n int, with []string, from string, want, left int) step {
 			return step{n: n, policy: policy, ask: e.ask, with: with, from: from, want: want, limit: e.limit, left: left, window: e.window}
 		}
-		cases = append(cases, seedCase{says: []string{e.says}, steps: []step{
+		cases = append(cases, providerCase{says: []string{e.says}, steps: []step{
 			ask(e.limit, tokenA, "a|b|c", 200, 0),
 			ask(2, tokenA, "a|d", 429, 0),
 			// The endpoint has its own limit on top of the global one, under which denials spend nothing.

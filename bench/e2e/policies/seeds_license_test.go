@@ -10,12 +10,12 @@ const (
 )
 
 // The page has no numbers, paths or sample, so those here come from the policy.
-var seedLicenseAPI = seed{
+var providerLicenseAPI = provider{
 	name:    "license-api",
 	allowed: []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	denied:  []string{"Retry-After", "X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	body:    `{ "message": "Too many requests. Please try again later.", "code": 3 }`,
-	cases: []seedCase{
+	cases: []providerCase{
 		{
 			says: []string{
 				"Limits are applied per source IP address to prevent abuse from specific locations.",

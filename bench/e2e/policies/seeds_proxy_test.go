@@ -16,8 +16,8 @@ import (
 )
 
 // The published pages also hold in front of an API: the cases of providers_test.go run through `stint proxy`.
-func TestSeedsThroughProxy(t *testing.T) {
-	for _, s := range seeds {
+func TestProvidersThroughProxy(t *testing.T) {
+	for _, s := range providers {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			text, _ := kit.Stint(t, "policy", "example", s.name)
@@ -26,7 +26,7 @@ func TestSeedsThroughProxy(t *testing.T) {
 			address, node := kit.StartProxy(t, api.URL, "--policy", kit.TempFile(t, s.name+".yaml", text))
 			body := compact(t, s.denial(t))
 			for i := range s.cases {
-				a := newSeedAsker(t, []*proc.Node{node}, s, i, body)
+				a := newCaseRunner(t, []*proc.Node{node}, s, i, body)
 				a.proxy = address
 				a.begin(t)
 				for at := range a.steps {
@@ -41,12 +41,12 @@ func TestSeedsThroughProxy(t *testing.T) {
 }
 
 // The pages' own sample clients run unmodified, wait as the headers say, and get their response.
-func TestSampleClientsOfSeeds(t *testing.T) {
+func TestSampleClientsOfProviders(t *testing.T) {
 	t.Parallel()
 	api := httptest.NewServer(new(kit.RequestsSeen))
 	t.Cleanup(api.Close)
 	address, _ := kit.StartProxy(t, api.URL, "--policy", kit.TempFile(t, "api.yaml", "name: api\nclient_ip: { trusted_proxies: [private] }\nkey: [ip]\nrules: { all: { limits: 1/1s } }\n"))
-	page := func(s *seed, from, to string) string {
+	page := func(s *provider, from, to string) string {
 		t.Helper()
 		_, code, found := strings.Cut(s.page(t), from)
 		code, _, ended := strings.Cut(code, to)
@@ -65,10 +65,10 @@ def get(url, headers):
 sys.modules["requests"] = types.SimpleNamespace(get=get)
 `
 	for name, c := range map[string]struct{ program, code string }{
-		"python3": {"python3", requests + page(&seedIPTO, "import time", "\nIncreasing Limits") + `
+		"python3": {"python3", requests + page(&providerIPTO, "import time", "\nIncreasing Limits") + `
 for n in range(2): print(make_request("http://%s/items", {"X-Forwarded-For": "203.0.113.1"}).text)
 `},
-		"node": {"node", page(&seedWeb3Market, "async function fetchWithBackoff", "\nAvoid Unnecessary Calls") + `
+		"node": {"node", page(&providerWeb3Market, "async function fetchWithBackoff", "\nAvoid Unnecessary Calls") + `
 const ask = fetch; fetch = url => ask(url, { headers: { "X-Forwarded-For": "203.0.113.2" } });
 (async () => { for (let n = 0; n < 2; n++) console.log(await (await fetchWithBackoff("http://%s/items")).text()) })();
 `},

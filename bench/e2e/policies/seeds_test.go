@@ -16,13 +16,13 @@ import (
 // The published pages of four providers (testdata/seeds) are tested sentence by sentence against two real nodes that serve the policies of `stint policy example`. Each page has two tables. One has its statements about the server, as cases that cite the sentences. The other has the remaining text, with the reason why it cannot be tested. TestProviderPagesAreCovered checks that every line is in one of them.
 
 // A provider is a published page and the cases that test it.
-type seed struct {
+type provider struct {
 	name    string   // of the page and of the policy
 	allowed []string // all rate limit headers of an allowed response
 	denied  []string // those of a denial
 	sample  sample   // the denial's body on the page
 	body    string   // or the body itself, where the page shows none
-	cases   []seedCase
+	cases   []providerCase
 	others  []aside
 }
 
@@ -33,10 +33,10 @@ type sample struct {
 }
 
 // A providerCase turns sentences of a page into requests and their expected responses.
-type seedCase struct {
+type providerCase struct {
 	says  []string
 	steps []step
-	also  func(t *testing.T, a *seedAsker) // checks that a table cannot express
+	also  func(t *testing.T, a *caseRunner) // checks that a table cannot express
 	// These run when all cases are done, at least a second after the last allowed request.
 	later *step
 }
@@ -67,10 +67,10 @@ type aside struct {
 	from, to string
 }
 
-var seeds = []*seed{&seedIPTO, &seedLicenseAPI, &seedWeb3Market, &seedXola}
+var providers = []*provider{&providerIPTO, &providerLicenseAPI, &providerWeb3Market, &providerXola}
 
 // policyVariants are copies of the examples with numbers that a test can reach. The replaced text must occur exactly n times.
-var seedCopies = []struct {
+var policyVariants = []struct {
 	name, of, old, new string
 	n                  int
 }{
@@ -84,13 +84,13 @@ var seedCopies = []struct {
 	{"xola-blink", "xola", "limits: 900/30m", "limits: 3/500ms", 1},
 }
 
-func TestSeeds(t *testing.T) {
+func TestProviders(t *testing.T) {
 	var flags []string
 	examples := map[string]string{}
 	load := func(name, text string) {
 		flags = append(flags, "--policy", kit.TempFile(t, name+".yaml", text))
 	}
-	for _, s := range seeds {
+	for _, s := range providers {
 		text, code := kit.Stint(t, "policy", "example", s.name)
 		if code != 0 {
 			t.Fatalf("policy example %s: exit %d: %s", s.name, code, text)
@@ -98,7 +98,7 @@ func TestSeeds(t *testing.T) {
 		examples[s.name] = text
 		load(s.name, text)
 	}
-	for _, c := range seedCopies {
+	for _, c := range policyVariants {
 		text := examples[c.of]
 		if n := strings.Count(text, c.old); n != c.n {
 			t.Fatalf("%s: %q is there %d times, want %d", c.of, c.old, n, c.n)
@@ -107,15 +107,15 @@ func TestSeeds(t *testing.T) {
 		load(c.name, strings.Replace(text, "name: "+c.of+"\n", "name: "+c.name+"\n", 1))
 	}
 	nodes := kit.StartCluster(t, 2, flags...).Nodes
-	var askers []*seedAsker
-	for _, s := range seeds {
+	var runners []*caseRunner
+	for _, s := range providers {
 		body := compact(t, s.denial(t))
 		for i := range s.cases {
-			askers = append(askers, newSeedAsker(t, nodes, s, i, body))
+			runners = append(runners, newCaseRunner(t, nodes, s, i, body))
 		}
 	}
 	t.Run("now", func(t *testing.T) {
-		for _, a := range askers {
+		for _, a := range runners {
 			t.Run(a.name, func(t *testing.T) {
 				t.Parallel()
 				a.begin(t)
@@ -130,7 +130,7 @@ func TestSeeds(t *testing.T) {
 	})
 	// Once time has passed, less than the whole window must remain. That is nearly always so by now, so the wait is short.
 	t.Run("later", func(t *testing.T) {
-		for _, a := range askers {
+		for _, a := range runners {
 			if a.later != nil && !a.lastAllowed.IsZero() {
 				t.Run(a.name, func(t *testing.T) {
 					a.begin(t)
@@ -143,7 +143,7 @@ func TestSeeds(t *testing.T) {
 }
 
 // denial is the body of a denial, from the page where it shows one.
-func (s *seed) denial(t *testing.T) string {
+func (s *provider) denial(t *testing.T) string {
 	t.Helper()
 	if s.body != "" {
 		return s.body
@@ -165,7 +165,7 @@ func (s *seed) denial(t *testing.T) string {
 	return text
 }
 
-func (s *seed) page(t *testing.T) string {
+func (s *provider) page(t *testing.T) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", "seeds", s.name+".txt"))
 	if err != nil {
@@ -175,8 +175,8 @@ func (s *seed) page(t *testing.T) string {
 }
 
 // Every line of the pages is in one of the two tables, and everything in the tables is on a page.
-func TestSeedPagesAreCovered(t *testing.T) {
-	for _, s := range seeds {
+func TestProviderPagesAreCovered(t *testing.T) {
+	for _, s := range providers {
 		page := s.page(t)
 		cited, others := make([]bool, len(page)), make([]bool, len(page))
 		for i, c := range s.cases {

@@ -4,12 +4,12 @@ package policies
 
 import "time"
 
-var seedWeb3Market = seed{
+var providerWeb3Market = provider{
 	name:    "web3market",
 	allowed: []string{"X-RateLimit-Limit", "X-RateLimit-Remaining"},
 	denied:  []string{"Retry-After", "X-RateLimit-Limit", "X-RateLimit-Remaining"},
 	sample:  sample{after: "Retry-After: 34\nContent-Type: application/json\n", until: "\nThe Retry-After header"},
-	cases: append(web3Endpoints(), []seedCase{
+	cases: append(web3Endpoints(), []providerCase{
 		{
 			says: []string{"The Web3.Market License API enforces rate limits on all endpoints to ensure fair usage and protect the service from abuse."},
 			steps: []step{ // each endpoint has its own limit; other paths have neither a limit nor headers
@@ -29,7 +29,7 @@ var seedWeb3Market = seed{
 				{n: 60, ask: "GET /status", from: "b", want: 200, limit: 60, left: 0, window: time.Minute},
 				{n: 2, ask: "GET /status", from: "b", want: 429, limit: 60, window: time.Minute},
 			},
-			also: rolls,
+			also: checkSliding,
 		},
 		{
 			says: []string{
@@ -99,8 +99,8 @@ var seedWeb3Market = seed{
 	},
 }
 
-func web3Endpoints() []seedCase {
-	var cases []seedCase
+func web3Endpoints() []providerCase {
+	var cases []providerCase
 	for _, e := range []struct {
 		says, ask, not string
 		limit          int
@@ -110,7 +110,7 @@ func web3Endpoints() []seedCase {
 		{"/deactivatePOST30 requests/minuteWrite operation, infrequently called", "POST /deactivate", "GET /deactivate", 30},
 		{"/statusGET60 requests/minuteRead operation, moderate usage expected", "GET /status", "PUT /status", 60},
 	} {
-		cases = append(cases, seedCase{says: []string{e.says}, steps: []step{
+		cases = append(cases, providerCase{says: []string{e.says}, steps: []step{
 			{n: e.limit, ask: e.ask, want: 200, limit: e.limit, left: 0, window: time.Minute},
 			{n: 2, ask: e.ask, want: 429, limit: e.limit, window: time.Minute},
 			{n: 2, ask: e.not, want: 200}, // another method is not this endpoint

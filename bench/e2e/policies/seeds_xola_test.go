@@ -6,13 +6,13 @@ import "time"
 
 var xolaCaller = []string{"X-User-Id: u$"}
 
-var seedXola = seed{
+var providerXola = provider{
 	name:    "xola",
 	allowed: []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	denied:  []string{"Retry-After", "X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"},
 	sample: sample{"Retry-After: 296\n", "  • resetTime", []string{`"current": 905`, `"current": ${current}`, "2021-02-01T16:33:17.579Z", "${reset}",
 		`"retryInSeconds":296`, `"retryInSeconds":${retry}`}},
-	cases: []seedCase{
+	cases: []providerCase{
 		{
 			// One every two seconds, which is an error on the page.
 			says: []string{"900 requests in an 30 minute window (averages out to 2 requests per second)."},

@@ -10,10 +10,10 @@ import (
 )
 
 // A shadow rule denies nobody, and every report of three proxies shows whom it would deny. Unused quota accumulates up to a bound, so an infrequent caller may send a larger burst.
-func TestTrialsAndQuotasThroughProxies(t *testing.T) {
+func TestShadowRulesAndQuotasThroughProxies(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
-	a := startRemembered(t, `
+	a := startProxiedAPI(t, `
 name: shop
 client_ip: { trusted_proxies: [private] }
 attributes: { customer: { header: X-Customer } }
@@ -24,10 +24,10 @@ rules:
 notify: [{ url: `+h.URL+`, at: [would-deny] }]
 `, "--notify-private")
 	for range 20 {
-		a.ask(200, "GET /", "X-Customer: 42")
+		a.send(200, "GET /", "X-Customer: 42")
 	}
 	for range 3 {
-		a.ask(200, "GET /", "X-Customer: 7")
+		a.send(200, "GET /", "X-Customer: 7")
 	}
 	admin := "--admin=" + a.Nodes[2].Admin()
 	for _, x := range []struct {
@@ -44,7 +44,7 @@ notify: [{ url: `+h.URL+`, at: [would-deny] }]
 	}
 	h.Expect(t, "limit.would-deny customer=42 would-deny")
 	for range 5 {
-		a.ask(200, "POST /calls", "X-Customer: 8")
+		a.send(200, "POST /calls", "X-Customer: 8")
 	}
 	if wait := a.wait("POST /calls", "X-Customer: 8"); wait <= 600 || wait > 1200 {
 		t.Errorf("Retry-After at three an hour is %d s, want 601 to 1200", wait)

@@ -21,14 +21,14 @@ func TestDayInATimeZone(t *testing.T) {
 		text = strings.ReplaceAll(text, zone, "Asia/Kathmandu")
 		zone = "Asia/Kathmandu"
 	}
-	a := startRemembered(t, text, "--data", t.TempDir())
+	a := startProxiedAPI(t, text, "--data", t.TempDir())
 	for range 100 {
-		a.ask(200, "GET /youtube/v3/search", "X-Project: 1")
+		a.send(200, "GET /youtube/v3/search", "X-Project: 1")
 	}
 	denied := func() {
 		t.Helper()
 		most := time.Until(midnightIn(t, zone))
-		answer := a.ask(403, "GET /youtube/v3/search", "X-Project: 1")
+		answer := a.send(403, "GET /youtube/v3/search", "X-Project: 1")
 		wait, _ := strconv.Atoi(answer.Header.Get("Retry-After"))
 		if least := time.Until(midnightIn(t, zone)); wait < int(least.Seconds()) || wait > int(most.Seconds())+1 {
 			t.Errorf("Retry-After is %d, want the time until midnight in %s, %v", wait, zone, least)

@@ -168,7 +168,7 @@ func TestProxiesSendAToken(t *testing.T) {
 			if got.Status != http.StatusOK {
 				t.Errorf("a request through the proxy: %v, want 200", got)
 			}
-			if status := askAuth(t, p.Node); status != http.StatusUnauthorized {
+			if status := callAuth(t, p.Node); status != http.StatusUnauthorized {
 				t.Errorf("without the proxy's token: status %d, want 401", status)
 			}
 		})
@@ -176,7 +176,7 @@ func TestProxiesSendAToken(t *testing.T) {
 }
 
 // callAuth calls /v1/auth as a proxy without a token does.
-func askAuth(t *testing.T, n *proc.Node) int {
+func callAuth(t *testing.T, n *proc.Node) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Checks()+"/v1/auth", nil)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // A node warns about a world-readable secret. It does not print the secret.
-func TestASecretForEverybodyIsWarnedOf(t *testing.T) {
+func TestWorldReadableSecretWarning(t *testing.T) {
 	t.Parallel()
 	const secret = "a secret of this test alone"
 	path := kit.TempFile(t, "secret", secret)

@@ -77,12 +77,12 @@ func TestClusterWithTLS(t *testing.T) {
 	if allowed != 5 {
 		t.Errorf("%d of 9 allowed under 5/1h from three nodes in turn, want 5", allowed)
 	}
-	stranger, err := client.New(client.Config{Addrs: addrs[:1], Timeout: 10 * time.Second})
+	untrusting, err := client.New(client.Config{Addrs: addrs[:1], Timeout: 10 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
-	if _, err := stranger.Allow(t.Context(), "account:42", "5/1h"); err == nil || !strings.Contains(err.Error(), "unknown authority") {
+	defer untrusting.Close()
+	if _, err := untrusting.Allow(t.Context(), "account:42", "5/1h"); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("a client that does not trust the CA got %v, want unknown authority", err)
 	}
 
