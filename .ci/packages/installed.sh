@@ -1,8 +1,10 @@
 #!/bin/sh
-# After an installation or an upgrade. The first argument is `configure` (.deb), or how many versions are installed (.rpm).
+# Runs after an installation or an upgrade. The first argument is `configure` (.deb), or the number
+# of installed versions (.rpm).
 set -e
 
-# The unit runs as this user if it exists, else as one that systemd makes up. So files such as a TLS key can belong to its group.
+# The unit runs as this user if it exists, and otherwise as a dynamic user. With a static user,
+# files such as a TLS key can belong to its group.
 if ! getent passwd stint >/dev/null; then
   getent group stint >/dev/null || groupadd --system stint
   useradd --system --gid stint --home-dir /var/lib/stint --no-create-home --shell /usr/sbin/nologin stint

@@ -1,4 +1,4 @@
-# What the .deb and the .rpm have. build, beside this file, makes dist and the variables.
+# The contents of the .deb and the .rpm. The script build creates dist and sets the variables.
 name: stint
 version: ${PACKAGE_VERSION}
 version_schema: none
@@ -6,7 +6,7 @@ arch: ${ARCH}
 maintainer: Stint <stint-limiter@users.noreply.github.com>
 description: |-
   Distributed rate limiter for HTTP APIs
-  Stint says which requests an API may answer now. All nodes count together,
+  Stint decides which requests an API serves. All nodes share their counters,
   in memory, without a database.
 homepage: https://github.com/stint-limiter/stint
 license: Apache-2.0

@@ -1,8 +1,8 @@
 #!/bin/sh
-# After a removal. `purge` (.deb alone) forgets the node's data too.
+# Runs after a removal. `purge` (.deb only) also deletes the node's data.
 set -e
 if [ "$1" = purge ]; then
-  # systemd keeps the data of the unit in private, and a link beside it.
+  # systemd keeps the unit's data under private, with a symlink to it.
   rm -rf /var/lib/private/stint /var/lib/stint
 fi
 if [ -d /run/systemd/system ]; then

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Before a removal, and before an upgrade. The first argument is `remove` (.deb) or 0 (.rpm) for a removal.
+# Runs before a removal or an upgrade. For a removal, the first argument is `remove` (.deb) or
+# 0 (.rpm).
 set -e
 case $1 in remove | 0) ;; *) exit 0 ;; esac
 if [ -d /run/systemd/system ]; then
