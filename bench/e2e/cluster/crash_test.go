@@ -13,7 +13,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Two of five nodes are killed at once while callers exhaust new keys. No key that was exhausted before the last replication is allowed again, because each counter has two replicas, or one in another zone.
+// Two of five nodes are killed at once while callers exhaust new keys. No key that was exhausted
+// before the last replication is allowed again, because each counter has two replicas, or one in
+// another zone.
 func TestTwoNodesLostAtOnce(t *testing.T) {
 	t.Parallel()
 	for what, flags := range map[string]func(name string) []string{
@@ -44,7 +46,8 @@ func TestTwoNodesLostAtOnce(t *testing.T) {
 				kills.Go(n.Kill)
 			}
 			kills.Wait()
-			const late = time.Second // replication runs every 150 ms with this patience, and the machine may be busy
+			// replication runs every 150 ms with this patience, and the machine may be busy
+			const late = time.Second
 			for _, b := range batches {
 				if n := kit.CheckManyKeys(t, c, c.Nodes[0], b.name, 100, "1/1h"); n > 0 {
 					before := killed.Sub(b.used)

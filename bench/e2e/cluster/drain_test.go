@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// After SIGTERM a node becomes unready at once. It serves new connections for the duration of --drain, each with `Connection: close`.
+// After SIGTERM a node becomes unready at once. It serves new connections for the duration of
+// --drain, each with `Connection: close`.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	const drain = 2 * time.Second

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Sixty keys under 25/1h are checked at all three nodes at once, over JSON and MessagePack, singly and in batches. Exactly 25 hits are admitted for each key, in each of 20 runs.
+// Sixty keys under 25/1h are checked at all three nodes at once, over JSON and MessagePack, singly
+// and in batches. Exactly 25 hits are admitted for each key, in each of 20 runs.
 func TestExactlyTheLimitFromAllNodes(t *testing.T) {
 	const (
 		runs, nodes, keysPerRun, limit = 20, 3, 60, 25

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A cluster whose tables are three quarters full lacks the capacity for the entries of a node that leaves. A rolling restart then evicts keys that are under their limit, but no denied key.
+// A cluster whose tables are three quarters full lacks the capacity for the entries of a node that
+// leaves. A rolling restart then evicts keys that are under their limit, but no denied key.
 func TestDeployOfAFullCluster(t *testing.T) {
 	t.Parallel()
 	const (

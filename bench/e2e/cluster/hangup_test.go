@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// SIGHUP during startup does not stop a node, whichever command runs it. The node reloads its files once it serves.
+// SIGHUP during startup does not stop a node, whichever command runs it. The node reloads its files
+// once it serves.
 func TestSIGHUPDuringStartup(t *testing.T) {
 	t.Parallel()
 	for _, command := range [][]string{{"serve"}, {"proxy", "http://127.0.0.1:9"}} {

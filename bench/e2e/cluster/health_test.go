@@ -37,7 +37,8 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// A node that started alone is ready, and warns that it is alone until its seed is up. The response to load balancers does not change.
+// A node that started alone is ready, and warns that it is alone until its seed is up. The response
+// to load balancers does not change.
 func TestHealthOfANodeThatBeganAlone(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)
@@ -71,7 +72,8 @@ func TestHealthWithAnExpiredCertificate(t *testing.T) {
 	})
 }
 
-// `stint health` prints the reasons of an unready node on one line, and --wait waits until there are none.
+// `stint health` prints the reasons of an unready node on one line, and --wait waits until there
+// are none.
 func TestHealthSaysWhy(t *testing.T) {
 	t.Parallel()
 	var asked, readyAt atomic.Int32

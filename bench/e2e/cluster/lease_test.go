@@ -18,7 +18,9 @@ func spendHits(t *testing.T, n *proc.Node, ip string, hits int64) wire.Decision 
 	return kit.Decide(t, n, wire.Check{Attributes: map[string]string{"ip": ip}, Hits: &hits, Render: true})
 }
 
-// 300 single hits go to a node that does not hold the key, then the other 700 to the holder. Some of the 700 are leased out, so the denial has a short retry time rather than an hour, and the retry is allowed.
+// 300 single hits go to a node that does not hold the key, then the other 700 to the holder. Some
+// of the 700 are leased out, so the denial has a short retry time rather than an hour, and the
+// retry is allowed.
 func TestDenialWhileHitsAreLeased(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "p.yaml", "name: p\nrules: { all: { key: [ip], limits: 1000/1h } }\n"))
@@ -41,7 +43,7 @@ func TestDenialWhileHitsAreLeased(t *testing.T) {
 			if a.RetryMS > 1000 || a.Headers["Retry-After"] != "1" || asked > 10 {
 				time.Sleep(time.Second)
 				if e := kit.Explain(t, holder, "key=ip="+ip); len(e.Limits) == 1 && e.Limits[0].Spent > 300 {
-					t.Logf("a node stood still, and %d hits count of 300: the wait is true", e.Limits[0].Spent)
+					t.Logf("a node stalled, and %d hits count instead of 300, so the long wait is correct", e.Limits[0].Spent)
 					break
 				}
 				t.Fatalf("%s after %d attempts: %+v, want it allowed after a short wait", ip, asked, a)

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// Two nodes with the same name start together and join each other. One exits with a hint, and each key is admitted only once.
+// Two nodes with the same name start together and join each other. One exits with a hint, and each
+// key is admitted only once.
 func TestTwoStartWithOneName(t *testing.T) {
 	t.Parallel()
 	g, p := kit.NewGroup(t), kit.FreePorts(t, 2)

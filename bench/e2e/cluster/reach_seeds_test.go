@@ -27,7 +27,8 @@ func TestSeedIsDown(t *testing.T) {
 	}
 	kit.WaitFor(t, "the reason in the log", func() bool { return strings.Contains(n.Tail(100), "waiting to join the cluster") })
 	keys := manyKeys(t.Name())
-	// Each check could take up to its timeout of a second. The bound is far below the sum of the timeouts.
+	// Each check could take up to its timeout of a second. The bound is far below the sum of the
+	// timeouts.
 	began := time.Now()
 	for range 20 {
 		if admitted, undecided := countAdmitted(t, n.Checks(), keys[:1]); admitted > 0 || undecided != 1 {

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The tests in reach_* start nodes that cannot reach the others, or that the others cannot reach. No exhausted key may be admitted again. bench/fault tests the same with firewalls, under load.
+// The tests in reach_* start nodes that cannot reach the others, or that the others cannot reach.
+// No exhausted key may be admitted again. bench/fault tests the same with firewalls, under load.
 
 // reachLimit is exhausted by one hit.
 const reachLimit = "1/1h"
@@ -25,7 +26,8 @@ func manyKeys(prefix string) (keys []string) {
 	return keys
 }
 
-// countAdmitted checks each key once at a node, and returns how many checks were admitted and how many were undecided. An undecided check does not count as admitted.
+// countAdmitted checks each key once at a node, and returns how many checks were admitted and how
+// many were undecided. An undecided check does not count as admitted.
 func countAdmitted(t *testing.T, addr string, keys []string) (admitted, unavailable int) {
 	t.Helper()
 	got, err := kit.NewChecker(t, addr, false).Check(keys, reachLimit)
@@ -73,7 +75,8 @@ func startAlone(t *testing.T, g *proc.Group, name, host string, port int, flags 
 	return n
 }
 
-// checkStaysUnready checks exhausted keys at a node for some seconds. The node must admit none, stay unready, and name the address in /readyz.
+// checkStaysUnready checks exhausted keys at a node for some seconds. The node must admit none,
+// stay unready, and name the address in /readyz.
 func checkStaysUnready(t *testing.T, n *proc.Node, keys []string, address string) {
 	t.Helper()
 	page, undecided := "", 0

@@ -31,7 +31,8 @@ headers: { X-RateLimit-Reset: "${reset_unix}", X-Reset-Time: "${reset_time}" }
 denied: { body: "${reset_unix} ${reset_time}" }
 `
 
-// A real node reports the same reset time as `stint policy try`, to the second, at every node and for both allowed and denied requests.
+// A real node reports the same reset time as `stint policy try`, to the second, at every node and
+// for both allowed and denied requests.
 func TestResetsOfARealNode(t *testing.T) {
 	t.Parallel()
 	path := kit.TempFile(t, "windows.yaml", everyWindow)

@@ -18,9 +18,11 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Ordinary resource problems must not stall a node: a log that nobody reads, few file descriptors, little memory.
+// Ordinary resource problems must not stall a node: a log that nobody reads, few file descriptors,
+// little memory.
 
-// startInShell starts a node through a shell script that sets something up first. `"$@"` in the script is the node's command.
+// startInShell starts a node through a shell script that sets something up first. `"$@"` in the
+// script is the node's command.
 func startInShell(t *testing.T, script string, flags ...string) *proc.Node {
 	t.Helper()
 	port := kit.FreePorts(t, 1)[0]
@@ -135,7 +137,8 @@ func TestFewFileDescriptors(t *testing.T) {
 	checkStops(t, n)
 }
 
-// In a container the default of --max-lines fits the memory limit, even if the limit is lowered while the node runs. Denied keys stay denied under a flood of new ones.
+// In a container the default of --max-lines fits the memory limit, even if the limit is lowered
+// while the node runs. Denied keys stay denied under a flood of new ones.
 func TestSmallContainer(t *testing.T) {
 	t.Parallel()
 	const small, fits = 96 << 20, 200_000
@@ -187,7 +190,8 @@ func flood(t *testing.T, n *proc.Node, keys int) {
 	}
 }
 
-// memoryGroup creates a cgroup and returns its directory and the file with its memory limit. It skips the test where that is not permitted.
+// memoryGroup creates a cgroup and returns its directory and the file with its memory limit. It
+// skips the test where that is not permitted.
 func memoryGroup(t *testing.T) (dir, limit string) {
 	t.Helper()
 	for _, g := range []struct{ mount, file string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {

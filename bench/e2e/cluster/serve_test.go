@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A new user's first steps: a cluster of one, a check from the shell, a second node, and the same counter on both.
+// A new user's first steps: a cluster of one, a check from the shell, a second node, and the same
+// counter on both.
 func TestFirstSteps(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 1)
@@ -85,7 +86,8 @@ func TestPortIsTaken(t *testing.T) {
 	}
 }
 
-// After SIGTERM under load, every request gets a response, the node leaves the cluster and exits with 0, and the other nodes continue.
+// After SIGTERM under load, every request gets a response, the node leaves the cluster and exits
+// with 0, and the other nodes continue.
 func TestLeaveUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3)

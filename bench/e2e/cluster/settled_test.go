@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Nodes are killed one after the other under load, each as soon as `stint health --settled` succeeds. No key that was denied a second earlier is allowed again.
+// Nodes are killed one after the other under load, each as soon as `stint health --settled`
+// succeeds. No key that was denied a second earlier is allowed again.
 func TestKillWhenSettled(t *testing.T) {
 	t.Parallel()
 	const denied = 500 // for each node that is killed

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Shell completion offers what the cluster knows: recent keys and rules, and members to remove. It does not wait for an unresponsive node.
+// Shell completion offers what the cluster knows: recent keys and rules, and members to remove. It
+// does not wait for an unresponsive node.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy))

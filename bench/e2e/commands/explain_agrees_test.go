@@ -28,7 +28,8 @@ rules:
   tokens: { key: [token], limits: 4/1m }
 `
 
-// explain predicts the decision on the caller's next request, however the operator writes the key and whichever node is queried.
+// explain predicts the decision on the caller's next request, however the operator writes the key
+// and whichever node is queried.
 func TestExplainAgreesWithChecks(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "api.yaml", explained))

@@ -13,7 +13,8 @@ import (
 // If a node is unreachable, the command reports the cause once, with a hint for that cause.
 func TestUnreachableNode(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never responds, like a stalled process
+	// accepts connections but never responds, like a stalled process
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

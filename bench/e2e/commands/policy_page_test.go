@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The commands of docs/policy-commands.md that need no node print what the page shows. Reset times are ignored.
+// The commands of docs/policy-commands.md that need no node print what the page shows. Reset times
+// are ignored.
 func TestPolicyCommandsPage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -58,7 +58,8 @@ func TestReplayNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
-// Most logs have the host, which counts as the Host header. A field with the name of an attribute may contain that attribute, so the replay suggests it.
+// Most logs have the host, which counts as the Host header. A field with the name of an attribute
+// may contain that attribute, so the replay suggests it.
 func TestReplayOfHosts(t *testing.T) {
 	t.Parallel()
 	api := kit.TempFile(t, "api.yaml", "name: p\nattributes:\n  shop: { header: Host }\n  team: { header: X-Team }\nkey: [shop+team, shop]\nrules:\n  all: { limits: 1/1m }\n")

@@ -53,7 +53,8 @@ func TestCtrlC(t *testing.T) {
 	}
 }
 
-// terminal returns both ends of a new pseudoterminal. The test types into the first, and a program runs on the second.
+// terminal returns both ends of a new pseudoterminal. The test types into the first, and a program
+// runs on the second.
 func terminal(t *testing.T) (keyboard, screen *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)

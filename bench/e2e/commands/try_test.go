@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// Other users can read a process's arguments, so a secret may come from a file or from standard input instead. Errors do not print it.
+// Other users can read a process's arguments, so a secret may come from a file or from standard
+// input instead. Errors do not print it.
 func TestHeadersFromAFile(t *testing.T) {
 	t.Parallel()
 	example, _ := kit.Stint(t, "policy", "example", "ipto")
@@ -24,7 +25,7 @@ func TestHeadersFromAFile(t *testing.T) {
 	const secret = "Authorization: Bearer s3cret\n"
 	want := key("", page, "-H", strings.TrimSpace(secret))
 	if !strings.Contains(want, "token=sha256:") {
-		t.Fatal(want)
+		t.Fatalf("the key is %s, want a hashed token", want)
 	}
 	if got := key("", page, "-H", "@"+kit.TempFile(t, "headers", "\n"+secret)); got != want {
 		t.Errorf("headers from a file: got %s, want %s", got, want)

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// A binary built without make shows the version from Go's build information, wherever a version is shown.
+// A binary built without make shows the version from Go's build information, wherever a version is
+// shown.
 func TestVersionWithoutMake(t *testing.T) { // not parallel, because it links
 	stamped := filepath.Join(t.TempDir(), "stint")
 	if _, err := proc.Go(t.Context(), "", nil, "build", "-buildvcs=auto", "-o", stamped, proc.Command); err != nil {

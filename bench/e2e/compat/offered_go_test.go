@@ -149,7 +149,8 @@ func isOurs(t *types.Named) bool {
 	return t.Obj().Pkg() != nil && strings.HasPrefix(t.Obj().Pkg().Path(), module)
 }
 
-// typeText formats a type without the parts whose change no program can notice: aliases, parameter names, and which package of this module declares a type.
+// typeText formats a type without the parts whose change no program can notice: aliases, parameter
+// names, and which package of this module declares a type.
 func typeText(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:

@@ -177,7 +177,8 @@ func (o *offer) document(path, name string) {
 	o.names(doc, doc, name, nil)
 }
 
-// names walks one node of a document. refs are the references followed so far, because a schema may be recursive.
+// names walks one node of a document. refs are the references followed so far, because a schema may
+// be recursive.
 func (o *offer) names(doc map[string]any, node any, path string, refs []string) {
 	switch node := node.(type) {
 	case []any:

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// A holder that runs the released build ends a month on the billing day, although that build has no billing days.
+// A holder that runs the released build ends a month on the billing day, although that build has no
+// billing days.
 func TestRenewalDayBesideTheRelease(t *testing.T) {
 	t.Parallel()
 	released, err := proc.BuildReleased(t.Context(), t.TempDir())

@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Clusters of the released build are upgraded to this one node by node, under load, and lose no counter.
+// Clusters of the released build are upgraded to this one node by node, under load, and lose no
+// counter.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	old, err := proc.BuildReleased(t.Context(), t.TempDir())
@@ -28,7 +29,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// runScenario runs the short form of a scenario of bench/fault. The load is light, because other tests run in parallel.
+// runScenario runs the short form of a scenario of bench/fault. The load is light, because other
+// tests run in parallel.
 func runScenario(t *testing.T, name string, o fault.Options) {
 	t.Helper()
 	all := fault.Scenarios()

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Both compose files start three containers that share counters: a key exhausted on one is denied on the others.
+// Both compose files start three containers that share counters: a key exhausted on one is denied
+// on the others.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -68,7 +69,8 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 		return kit.Unless(strings.Count(statuses, "(healthy)") == 3, "containers: got\n%s\nwant three healthy ones", statuses)
 	})
 	if file == "docs/deploy/compose.yaml" {
-		up("exec", "-T", "n0", "/stint", "health", "--wait", "1m") // as the upgrade steps in docs/deploy/README.md do
+		// as the upgrade steps in docs/deploy/README.md do
+		up("exec", "-T", "n0", "/stint", "health", "--wait", "1m")
 		if out := d.Run(t, "docker", "run", "--rm", "--network", project+"_default", kit.Image, "check", "--addr", "stint:7070", "any", "5/1h"); !strings.Contains(out, "allowed") {
 			t.Errorf("check at the DNS name of all nodes = %s, want allowed", out)
 		}
@@ -85,7 +87,8 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 	}
 }
 
-// checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is world-readable.
+// checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is
+// world-readable.
 func checkNoSecretWarning(t *testing.T, log string) {
 	t.Helper()
 	for line := range strings.Lines(log) {

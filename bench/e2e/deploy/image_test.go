@@ -22,7 +22,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node started without arguments runs alone and exposes only its check port. With --join the same command forms a cluster.
+// A node started without arguments runs alone and exposes only its check port. With --join the same
+// command forms a cluster.
 func TestImageWithoutArguments(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
@@ -94,10 +95,12 @@ func TestImageHasLicences(t *testing.T) {
 	}
 }
 
-// systemCAsOnlyEnv names the variable that TestRootCAs sets when it reruns itself. It says whether only the system's CAs should be trusted.
+// systemCAsOnlyEnv names the variable that TestRootCAs sets when it reruns itself. It says whether
+// only the system's CAs should be trusted.
 const systemCAsOnlyEnv = "STINT_TEST_AUTHORITIES"
 
-// On a system without CAs, such as the image, the program trusts the public ones. Otherwise it trusts only the system's.
+// On a system without CAs, such as the image, the program trusts the public ones. Otherwise it
+// trusts only the system's.
 func TestRootCAs(t *testing.T) {
 	if want := os.Getenv(systemCAsOnlyEnv); want != "" {
 		pool, err := x509.SystemCertPool()
@@ -128,7 +131,7 @@ func TestRootCAs(t *testing.T) {
 	defer server.Close()
 	one := kit.TempFile(t, "one.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	for authorities, alone := range map[string]string{"/no/such/file": "false", one: "true"} {
-		again := exec.Command(os.Args[0], "-test.run", "^TestAuthorities$")
+		again := exec.Command(os.Args[0], "-test.run", "^TestRootCAs$")
 		again.Env = append(os.Environ(), systemCAsOnlyEnv+"="+alone, "SSL_CERT_FILE="+authorities, "SSL_CERT_DIR="+t.TempDir())
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Errorf("rerun with the CAs %s: %v\n%s", authorities, err, out)

@@ -20,7 +20,10 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// Docker runs the pods of docs/deploy/kubernetes.yaml as Kubernetes would: with the same image, arguments, variables, files and privileges. They find each other by a DNS name that resolves to all pods, ready or not, like the headless Service. A rolling restart with new addresses loses no counter.
+// Docker runs the pods of docs/deploy/kubernetes.yaml as Kubernetes would: with the same image,
+// arguments, variables, files and privileges. They find each other by a DNS name that resolves to
+// all pods, ready or not, like the headless Service. A rolling restart with new addresses loses no
+// counter.
 func TestPods(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The packages contain the program, the unit, the licences, a man page for each command, and shell completions. An upgrade keeps the settings.
+// The packages contain the program, the unit, the licences, a man page for each command, and shell
+// completions. An upgrade keeps the settings.
 func TestPackages(t *testing.T) { // not parallel, because it compiles
 	root := manual.Root(t)
 	for arch, machine := range map[string]string{"amd64": "x86_64", "arm64": "aarch64"} {

@@ -28,13 +28,15 @@ func TestSystemdUnit(t *testing.T) {
 	if out, err := exec.Command(analyze, "verify", unit).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("systemd-analyze verify: %v: %s; want no output", err, out)
 	}
-	// systemd scores a unit's exposure from 0 to 100. What remains here is the network and the system calls of Go.
+	// systemd scores a unit's exposure from 0 to 100. What remains here is the network and the
+	// system calls of Go.
 	if out, err := exec.Command(analyze, "security", "--offline=true", "--threshold=17", "--no-pager", unit).CombinedOutput(); err != nil {
 		t.Errorf("systemd-analyze security: %v: %s; want an exposure of at most 17", err, out)
 	}
 }
 
-// A node that fails to start is restarted indefinitely, and reload needs no program that a minimal system lacks.
+// A node that fails to start is restarted indefinitely, and reload needs no program that a minimal
+// system lacks.
 func TestUnitRunsUnattended(t *testing.T) {
 	unit := deployFile(t, "stint.service")
 	for _, line := range []string{"Restart=always", "StartLimitIntervalSec=0", "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'"} {
@@ -44,7 +46,8 @@ func TestUnitRunsUnattended(t *testing.T) {
 	}
 }
 
-// Three hosts run the unit's command with the settings and the policy of docs/deploy, and form a cluster.
+// Three hosts run the unit's command with the settings and the policy of docs/deploy, and form a
+// cluster.
 func TestUnitCommand(t *testing.T) {
 	t.Parallel()
 	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(deployFile(t, "stint.service"))[1]
@@ -112,7 +115,8 @@ func deployFile(t *testing.T, name string) string {
 	return string(b)
 }
 
-// checkSharedLimit checks 5/1h at several nodes in turn, and expects five checks to be allowed in total.
+// checkSharedLimit checks 5/1h at several nodes in turn, and expects five checks to be allowed in
+// total.
 func checkSharedLimit(t *testing.T, checks []string) {
 	t.Helper()
 	allowed := 0

@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The README's first command puts its policy in front of an API, whose clients get the headers shown. The node responds to the README's request as shown.
+// The README's first command puts its policy in front of an API, whose clients get the headers
+// shown. The node responds to the README's request as shown.
 func TestReadmeFirstScreen(t *testing.T) {
 	t.Parallel()
 	readme := manual.Page(t, "README.md")
@@ -94,7 +95,8 @@ func TestReadmeFirstScreen(t *testing.T) {
 	}
 }
 
-// The test starts the nodes of docs/operating.md and exhausts a key. After each node's restart with the same command, all nodes still deny the key.
+// The test starts the nodes of docs/operating.md and exhausts a key. After each node's restart with
+// the same command, all nodes still deny the key.
 func TestManualStartsACluster(t *testing.T) {
 	t.Parallel()
 	commands := regexp.MustCompile(`(?m)^stint (serve --name .*)$`).FindAllStringSubmatch(manual.Page(t, "docs/operating.md"), -1)

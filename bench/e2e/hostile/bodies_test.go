@@ -14,7 +14,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// By default nginx sends each request on a new connection. The backend connections of such clients must not exhaust the file descriptors.
+// By default nginx sends each request on a new connection. The backend connections of such clients
+// must not exhaust the file descriptors.
 func TestShortConnectionsLeaveFiles(t *testing.T) {
 	port := kit.FreePorts(t, 2)
 	n := &proc.Node{Name: "x", Host: "127.0.0.1", Port: port[0]}

@@ -18,7 +18,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Hostile gossip over UDP and TCP: what memberlist parses before it authenticates the sender, and what it would parse without a secret. All addresses in it are on loopback, because a node may reply to them.
+// Hostile gossip over UDP and TCP: what memberlist parses before it authenticates the sender, and
+// what it would parse without a secret. All addresses in it are on loopback, because a node may
+// reply to them.
 
 // Types of memberlist's messages.
 const (
@@ -43,7 +45,8 @@ type gossipGenerator struct {
 	*harness
 	bomb []byte // 30 MiB of zeros, compressed
 
-	// heavy serializes the input that makes a node without a secret allocate hundreds of MiB. memberlist's caps are that high, and the machine is shared.
+	// heavy serializes the input that makes a node without a secret allocate hundreds of MiB.
+	// memberlist's caps are that high, and the machine is shared.
 	heavy sync.Mutex
 }
 
@@ -81,7 +84,8 @@ func (w *gossipGenerator) packet(r *rand.Rand, depth int) (what string, b []byte
 	case 2:
 		return "ping", message(gossipPing, fields{"SeqNo": r.Uint32(), "Node": name})
 	case 3:
-		// The node pings the target on behalf of the sender. The invalid part is an address whose length is neither 4 nor 16.
+		// The node pings the target on behalf of the sender. The invalid part is an address whose
+		// length is neither 4 nor 16.
 		return "indirect ping", message(gossipIndirect, fields{"SeqNo": r.Uint32(), "Target": pick(r, []byte{127, 0, 0, 1}, nil, []byte{127}, make([]byte, 17)), "Port": 9, "Node": name, "Nack": r.IntN(2) == 0})
 	case 4:
 		return "answers nobody asked for", message(pick[byte](r, gossipAck, gossipNack), fields{"SeqNo": r.Uint32(), "Payload": short})
@@ -178,7 +182,8 @@ func (w *gossipGenerator) udp(at *proc.Node, what string, b []byte) {
 		return
 	}
 	defer c.Close()
-	// UDP has no backpressure. The kernel would drop most packets if they were sent faster than they are read.
+	// UDP has no backpressure. The kernel would drop most packets if they were sent faster than
+	// they are read.
 	c.Write(b[:min(len(b), 65_000)])
 	time.Sleep(time.Millisecond)
 }

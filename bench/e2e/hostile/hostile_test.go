@@ -21,10 +21,14 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Truncated, oversized, inconsistent and random bytes are sent to every port of real nodes. Each port of both nodes of a cluster is attacked for STINT_HOSTILE (3s; 1m in `make hostile`). The input is generated from a seed, and STINT_SEED replays it. The generators are in http_test.go, peer_test.go and gossip_test.go, and the invariants are in invariants_test.go.
+// Truncated, oversized, inconsistent and random bytes are sent to every port of real nodes. Each
+// port of both nodes of a cluster is attacked for STINT_HOSTILE (3s; 1m in `make hostile`). The
+// input is generated from a seed, and STINT_SEED replays it. The generators are in http_test.go,
+// peer_test.go and gossip_test.go, and the invariants are in invariants_test.go.
 
 const (
-	// hostileConns is the number of concurrent attacking connections per node, and hostileSlow the number of slow ones beside them.
+	// hostileConns is the number of concurrent attacking connections per node, and hostileSlow the
+	// number of slow ones beside them.
 	hostileConns, hostileSlow = 6, 6
 	// hostileSecret is the cluster's secret. The test needs it to make frames with a valid MAC.
 	hostileSecret = "a secret for hostile_test.go, and nothing else"
@@ -52,7 +56,8 @@ type payload struct {
 	bad bool
 	// want is the required status of the response, or 0 for any.
 	want int
-	// hold keeps the writing side open, so that the server must wait for more. The test disconnects shortly afterwards.
+	// hold keeps the writing side open, so that the server must wait for more. The test disconnects
+	// shortly afterwards.
 	hold bool
 }
 
@@ -113,7 +118,8 @@ type generator interface {
 	sendOne(r *rand.Rand, at *proc.Node) // sends one payload and verifies the response
 }
 
-// attack sends payloads to a port of all nodes until the time is up. Each goroutine has its own random stream of the seed.
+// attack sends payloads to a port of all nodes until the time is up. Each goroutine has its own
+// random stream of the seed.
 func (a *harness) attack(port string, w generator, slow func(ctx context.Context, at *proc.Node, n int)) {
 	a.t.Logf("%s: %v from seed %d", port, a.duration, a.seed)
 	ctx, cancel := context.WithTimeout(context.Background(), a.duration)
@@ -160,7 +166,8 @@ func (a *harness) report() {
 	a.t.Log("\n" + strings.Join(lines, "\n"))
 }
 
-// requireKinds fails unless each of these kinds of payload was sent and got its expected response at least once.
+// requireKinds fails unless each of these kinds of payload was sent and got its expected response
+// at least once.
 func (a *harness) requireKinds(port string, kinds ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -192,7 +199,8 @@ func TestHostileBytes(t *testing.T) {
 		a.floodConnections("gossip", (*proc.Node).Gossip, 64)
 		a.end()
 	})
-	// Without a secret, any client of the peer and gossip ports can act as a member. Malformed input must still not crash the node. The other two ports do not depend on the secret.
+	// Without a secret, any client of the peer and gossip ports can act as a member. Malformed
+	// input must still not crash the node. The other two ports do not depend on the secret.
 	t.Run("open", func(t *testing.T) {
 		t.Parallel()
 		a := newHarness(t, "")

@@ -54,7 +54,8 @@ func random(r *rand.Rand, n int) []byte {
 	return b[:n]
 }
 
-// mutate corrupts a few bytes: it flips, inserts, deletes and duplicates them, or substitutes special ones.
+// mutate corrupts a few bytes: it flips, inserts, deletes and duplicates them, or substitutes
+// special ones.
 func mutate(r *rand.Rand, b []byte) []byte {
 	b = bytes.Clone(b)
 	const meaning = "{}[]\",:\\\x00\xff\r\n \xc1\xdd\xdf\xdb\xc6\x91\x81-0e"
@@ -107,7 +108,8 @@ func (a *harness) sentinel(r *rand.Rand) string { return pick(r, a.sentinels...)
 // throwawayKey returns a key whose counter the test ignores.
 func throwawayKey(r *rand.Rand) string { return "fodder:" + itoa(r.IntN(5000)) }
 
-// badBody returns well-formed HTTP with one defect in its body. A body that is certainly invalid starts with a check of a sentinel.
+// badBody returns well-formed HTTP with one defect in its body. A body that is certainly invalid
+// starts with a check of a sentinel.
 func (w checksGenerator) badBody(r *rand.Rand) payload {
 	key := w.sentinel(r)
 	certain := func(what string, body []byte) payload {
@@ -280,7 +282,8 @@ func badAuth(r *rand.Rand) payload {
 	return one("forward-auth with hostile words", append(headBytes(pick(r, "GET", "POST", "OPTIONS", "DELETE"), "/v1/auth"+q, lines...), body...))
 }
 
-// tooLarge expects a 413 for headers that declare too large a body. It sends no body, so a connection reset cannot lose the response.
+// tooLarge expects a 413 for headers that declare too large a body. It sends no body, so a
+// connection reset cannot lose the response.
 func (a *harness) tooLarge() {
 	for _, n := range a.c.Nodes {
 		for size, want := range map[int]int{1<<20 + 1: 413, 1 << 30: 413} {
@@ -316,7 +319,8 @@ func (w adminGenerator) sendOne(r *rand.Rand, at *proc.Node) {
 			pick(r, "X: y", "Accept-Encoding: gzip, deflate, br, zstd, *;q=0", "Accept: "+strings.Repeat("application/openmetrics-text;q=0.1,", 200), "Upgrade: h2c"), "Connection: close"))
 	}
 	replies := w.send("admin", at.Admin(), s)
-	// /metrics serves four requests at a time and responds 503 to the fifth. An unsupported protocol version gets 505.
+	// /metrics serves four requests at a time and responds 503 to the fifth. An unsupported
+	// protocol version gets 505.
 	kept := replies[:0]
 	for _, p := range replies {
 		if p.status != 503 && p.status != 505 && p.status != 501 {

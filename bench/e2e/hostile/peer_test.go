@@ -27,7 +27,10 @@ import (
 	"github.com/stint-limiter/stint/transport/peer"
 )
 
-// Hostile frames. They follow the formats of transport/peer/internal/frame and query.go, but do not use their encoders, which cannot write invalid frames. One valid batch shows that the others are rejected for the intended reason. With a secret, most frames have a valid MAC, because the decoders run only after that check.
+// Hostile frames. They follow the formats of transport/peer/internal/frame and query.go, but do not
+// use their encoders, which cannot write invalid frames. One valid batch shows that the others are
+// rejected for the intended reason. With a secret, most frames have a valid MAC, because the
+// decoders run only after that check.
 
 type peerGenerator struct {
 	*harness
@@ -157,7 +160,8 @@ func (w *peerGenerator) entry(key string) []byte {
 	return e
 }
 
-// goodBatch spends one hit with a hand-built frame, replays the same bytes, and checks that only one hit was spent.
+// goodBatch spends one hit with a hand-built frame, replays the same bytes, and checks that only
+// one hit was spent.
 func (w *peerGenerator) goodBatch(at *proc.Node) {
 	key := w.keyOf(at, "by-hand")
 	body := w.seal(peer.BatchPath, w.good(at, 1).bytes(w.entry(key)))
@@ -225,7 +229,8 @@ func word(i byte, words ...string) string {
 	return fmt.Sprint(i)
 }
 
-// badBatch returns a frame that every decoder must reject. Its first entry spends a hit of a sentinel, which this node may or may not hold.
+// badBatch returns a frame that every decoder must reject. Its first entry spends a hit of a
+// sentinel, which this node may or may not hold.
 func (w *peerGenerator) badBatch(r *rand.Rand, at *proc.Node) payload {
 	good := w.entry(w.sentinel(r))
 	h := w.good(at, 1)
@@ -300,7 +305,8 @@ func (w *peerGenerator) badBatch(r *rand.Rand, at *proc.Node) payload {
 	}
 }
 
-// refusedBatch returns a valid frame that this node must not accept now. It gets a response, but nothing is decided.
+// refusedBatch returns a valid frame that this node must not accept now. It gets a response, but
+// nothing is decided.
 func (w *peerGenerator) refusedBatch(r *rand.Rand, at *proc.Node) payload {
 	h := w.good(at, 1)
 	what := "for another start"

@@ -20,7 +20,8 @@ type reply struct {
 	body   []byte
 }
 
-// send writes a payload to a TCP address and reads up to ten HTTP responses. It reads while it writes, because a server may respond and disconnect before everything is sent.
+// send writes a payload to a TCP address and reads up to ten HTTP responses. It reads while it
+// writes, because a server may respond and disconnect before everything is sent.
 func (a *harness) send(port, addr string, s payload) []reply {
 	a.count(port, "shot "+s.what, 1)
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)

@@ -35,7 +35,9 @@ func (a *harness) floodConnections(port string, addr func(*proc.Node) string, ma
 		}
 		conns = append(conns, c)
 	}
-	// A connection is accepted shortly after it is established, and is closed then if it exceeds the limit. Accepted ones stay open until the port's read timeout, which is 2 s on the gossip port.
+	// A connection is accepted shortly after it is established, and is closed then if it exceeds
+	// the limit. Accepted ones stay open until the port's read timeout, which is 2 s on the gossip
+	// port.
 	var turned atomic.Int32
 	var wg sync.WaitGroup
 	for _, c := range conns {
@@ -65,7 +67,8 @@ func (a *harness) floodConnections(port string, addr func(*proc.Node) string, ma
 	}
 }
 
-// trickle returns a slow client. It sends a byte now and then, and must be disconnected within the port's read timeout.
+// trickle returns a slow client. It sends a byte now and then, and must be disconnected within the
+// port's read timeout.
 func (a *harness) trickle(port string, addr func(*proc.Node) string) func(context.Context, *proc.Node, int) {
 	const patience = 20 * time.Second // the longest read timeout is 10 s
 	return func(ctx context.Context, n *proc.Node, k int) {
@@ -77,7 +80,8 @@ func (a *harness) trickle(port string, addr func(*proc.Node) string) func(contex
 		}
 		var first []byte
 		if port == "gossip" {
-			// An encrypted stream that declares 20 MiB and sends all but the end. memberlist would buffer it until its timeout.
+			// An encrypted stream that declares 20 MiB and sends all but the end. memberlist would
+			// buffer it until its timeout.
 			first = append([]byte("\xf4\x05stint\x0a\x01\x40\x00\x00"), make([]byte, 19<<20)...)
 			text = strings.Repeat("x", 1000)
 		}

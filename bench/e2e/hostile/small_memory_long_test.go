@@ -8,7 +8,9 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A node runs in a small container with a full table, a secret, a data directory and all ports. It stays alive, decides correctly and responds to health checks within a second while untrusted clients hold connections: on each port with each method, and then on all at once.
+// A node runs in a small container with a full table, a secret, a data directory and all ports. It
+// stays alive, decides correctly and responds to health checks within a second while untrusted
+// clients hold connections: on each port with each method, and then on all at once.
 func TestUntrustedClientsInSmallMemory(t *testing.T) {
 	d := kit.NewDocker(t)
 	for _, memory := range []string{"256m", "1g"} {

@@ -49,7 +49,8 @@ type smallNode struct {
 	pid        string
 }
 
-// newSmallNode starts a node in a container with this memory limit. With every, it has all ports and an API behind it.
+// newSmallNode starts a node in a container with this memory limit. With every, it has all ports
+// and an API behind it.
 func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *smallNode {
 	backend := slowAPI(t)
 	own := *d // the shared context expires too soon for this test
@@ -256,7 +257,8 @@ func slowAPI(t *testing.T) (url string) {
 	return backend.URL
 }
 
-// Requests that wait for a slow API over a few HTTP/2 connections leave file descriptors for other clients.
+// Requests that wait for a slow API over a few HTTP/2 connections leave file descriptors for other
+// clients.
 func TestStreamsLeaveFiles(t *testing.T) {
 	port := kit.FreePorts(t, 2)
 	n := &proc.Node{Name: "x", Host: "127.0.0.1", Port: port[0]}

@@ -95,7 +95,8 @@ func TestRecordsInSmallMemory(t *testing.T) {
 	}
 }
 
-// A small node with a full counter table replaces a table with the maximum number of rows, by push and by reload.
+// A small node with a full counter table replaces a table with the maximum number of rows, by push
+// and by reload.
 func TestTablesInSmallMemory(t *testing.T) {
 	c := newSmallNode(t, kit.NewDocker(t), "256m", false)
 	c.fill()

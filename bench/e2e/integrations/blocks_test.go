@@ -52,10 +52,12 @@ rules:
 `
 )
 
-// A sender is a customer: an address, and optionally a user name or an API key. named is the key that a program sends if it identifies the customer itself.
+// A sender is a customer: an address, and optionally a user name or an API key. named is the key
+// that a program sends if it identifies the customer itself.
 type sender struct{ ip, user, apikey, named string }
 
-// An operator blocks a customer by any identifier, through any node. Every integration then denies, and the response reports how many callers the block matches.
+// An operator blocks a customer by any identifier, through any node. Every integration then denies,
+// and the response reports how many callers the block matches.
 func TestABlockHoldsAtEachDoorHoweverItIsWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -229,7 +231,8 @@ func postJSON(ctx context.Context, url string, body any, yes string) (bool, erro
 	return bytes.Contains(answer, []byte(yes)), err
 }
 
-// A program may apply the policy itself, over a client. Its callers appear in usage, and overrides and blocks apply to them.
+// A program may apply the policy itself, over a client. Its callers appear in usage, and overrides
+// and blocks apply to them.
 func TestUsageAndOverridesOfAMiddlewareOverAClient(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0] // without a policy of its own

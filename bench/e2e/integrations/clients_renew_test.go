@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/native"
 )
 
-// The Python and JavaScript clients read a concurrency slot's lifetime from the limit's text. They must renew the slot however the duration is written.
+// The Python and JavaScript clients read a concurrency slot's lifetime from the limit's text. They
+// must renew the slot however the duration is written.
 func TestClientsRenewConcurrencySlots(t *testing.T) {
 	for _, program := range [][]string{
 		{"python3", "-B", "-c", `import stint, time; job = stint.Client([%q]).acquire("k", %q); time.sleep(60)`},

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The clients of docs/clients work as their page says, with real interpreters and a real node. The programs are in testdata/clients.
+// The clients of docs/clients work as their page says, with real interpreters and a real node. The
+// programs are in testdata/clients.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/clients/README.md")

@@ -18,7 +18,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three proxies form one cluster in front of an API. Requests over the limit are queued at each proxy, and pass no faster than the limit allows. At each proxy, the quota page shows what was spent at all of them, and spends nothing.
+// Three proxies form one cluster in front of an API. Requests over the limit are queued at each
+// proxy, and pass no faster than the limit allows. At each proxy, the quota page shows what was
+// spent at all of them, and spends nothing.
 func TestDelayAndQuotaPageOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	var (

@@ -36,7 +36,9 @@ import (
 	"github.com/stint-limiter/stint/node/server"
 )
 
-// The page for Envoy works on three nodes: the import, the check, Envoy's configuration, and the descriptors that follow from it. A key exhausted through one node is denied by the others, and by /v1/check.
+// The page for Envoy works on three nodes: the import, the check, Envoy's configuration, and the
+// descriptors that follow from it. A key exhausted through one node is denied by the others, and by
+// /v1/check.
 func TestEnvoyRateLimit(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/envoy.md", "Envoy's rate limit filter")
@@ -82,7 +84,9 @@ func TestEnvoyRateLimit(t *testing.T) {
 	}
 }
 
-// envoyConfig parses Envoy's configuration with Envoy's own definitions, including the fields of HttpConnectionManager that the page replaces. It returns the route's limits, and checks that the filter calls a node's port with the page's domain.
+// envoyConfig parses Envoy's configuration with Envoy's own definitions, including the fields of
+// HttpConnectionManager that the page replaces. It returns the route's limits, and checks that the
+// filter calls a node's port with the page's domain.
 func envoyConfig(t *testing.T, text, replaced string) []*route.RateLimit {
 	t.Helper()
 	read := func(text string, to proto.Message) {
@@ -145,7 +149,8 @@ func callRLS(t *testing.T, n *proc.Node, limits []*route.RateLimit, headers map[
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// Under load a node may exceed the integration's timeout of a second, and failure_mode then applies. This test needs a real decision.
+	// Under load a node may exceed the integration's timeout of a second, and failure_mode then
+	// applies. This test needs a real decision.
 	for range 50 {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		out, err := rls.NewRateLimitServiceClient(conn).ShouldRateLimit(ctx, r)

@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/transport/client"
 )
 
-// TestClientOnARealCluster calls three real nodes from 64 goroutines, and compares the number of admitted hits exactly. Then it kills one of the nodes.
+// TestClientOnARealCluster calls three real nodes from 64 goroutines, and compares the number of
+// admitted hits exactly. Then it kills one of the nodes.
 func TestClientOnARealCluster(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -51,7 +52,8 @@ func TestClientOnARealCluster(t *testing.T) {
 			t.Errorf("key %d: %d admitted, want 250", i, n)
 		}
 	}
-	// One node crashes. Every call still returns a decision with its source, and soon all calls are decided again.
+	// One node crashes. Every call still returns a decision with its source, and soon all calls are
+	// decided again.
 	cl.Nodes[1].Kill()
 	for good := 0; good < 300; good++ {
 		if ctx.Err() != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and the page's examples get the responses shown. Times are ignored.
+// The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and
+// the page's examples get the responses shown. Times are ignored.
 func TestManualGubernator(t *testing.T) {
 	t.Parallel()
 	page := manual.Section(t, "docs/integrations/redis-gubernator.md", "gubernator clients")

@@ -18,7 +18,8 @@ import (
 
 // Real HTTP clients and their connection handling, against a real node.
 
-// Python and Node.js send a whole body before they read. They must always receive the 413 for a body of 3 MiB.
+// Python and Node.js send a whole body before they read. They must always receive the 413 for a
+// body of 3 MiB.
 func TestClientsReadWhyABodyIsRefused(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]

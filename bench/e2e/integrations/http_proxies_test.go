@@ -73,7 +73,8 @@ func readIngress(t *testing.T, snippets bool) (in ingress) {
 	return in
 }
 
-// site translates the annotations to an nginx configuration: the auth request with the headers that the controller sends, and the snippets.
+// site translates the annotations to an nginx configuration: the auth request with the headers that
+// the controller sends, and the snippets.
 func (in ingress) site(t *testing.T) string {
 	t.Helper()
 	of := func(name string) string { return in.annotations["nginx.ingress.kubernetes.io/"+name] }

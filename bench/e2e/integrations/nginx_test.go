@@ -68,7 +68,8 @@ func TestCaddyRecipe(t *testing.T) {
 	kit.Recipe(t, kit.RecipeBlock(t, "other-proxies.md", "caddyfile", 0), "api.example.com {", "http://%s {", kit.RunCaddy(t, caddy)).Check(t, true)
 }
 
-// An nginx that already authenticates users forwards requests to the server with the limits. Each caller still has its own limit.
+// An nginx that already authenticates users forwards requests to the server with the limits. Each
+// caller still has its own limit.
 func TestNginxBehindALogin(t *testing.T) {
 	t.Parallel()
 	nginx := prereq.Program(t, "nginx", "/usr/sbin/nginx")

@@ -156,7 +156,8 @@ func callCheck(c *caller) (outcome, error) {
 	return outcome{a.Decisions[0].Allowed, a.Decisions[0].Via != "unavailable"}, nil
 }
 
-// callApplication calls the application through a proxy that calls Stint. An allowed response without the policy's headers was undecided.
+// callApplication calls the application through a proxy that calls Stint. An allowed response
+// without the policy's headers was undecided.
 func callApplication(c *caller) (outcome, error) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+c.addr+"/", nil)
 	if err != nil {

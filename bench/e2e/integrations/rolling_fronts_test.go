@@ -30,7 +30,8 @@ type front struct {
 	process *proc.Process
 }
 
-// startFronts starts all installed proxies in front of three nodes, which have the same ports at 127.0.0.1 to .3. The last two fronts call Stint about the requests of an application.
+// startFronts starts all installed proxies in front of three nodes, which have the same ports at
+// 127.0.0.1 to .3. The last two fronts call Stint about the requests of an application.
 func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	t.Helper()
 	fronts := []*front{
@@ -66,13 +67,15 @@ func startFronts(t *testing.T, g *proc.Group, port int) []*front {
 	return fronts
 }
 
-// configure writes the page's configuration with the addresses of this test, wrapped as a distribution does.
+// configure writes the page's configuration with the addresses of this test, wrapped as a
+// distribution does.
 func (f *front) configure(t *testing.T, path string, port int, app string) proc.Spec {
 	t.Helper()
 	dir := t.TempDir()
 	language := map[string]string{"nginx": "nginx", "caddy": "caddyfile", "haproxy": "haproxy"}[f.program]
 	site := kit.RecipeBlock(t, filepath.Join("..", f.page), language, 0)
-	// The pages of the integrations name one node, and explain how to add more. Here the proxies know two of the three, which is the harder case.
+	// The pages of the integrations name one node, and explain how to add more. Here the proxies
+	// know two of the three, which is the harder case.
 	site = regexp.MustCompile(`(server )127\.0\.0\.1:7070([^;]*;)`).ReplaceAllString(site, "${1}10.0.0.1:7070$2 ${1}10.0.0.2:7070$2")
 	site = strings.Replace(site, "reverse_proxy 127.0.0.1:7070 {", "reverse_proxy 10.0.0.1:7070 10.0.0.2:7070 {\n\t\t\tlb_try_duration 1s\n\t\t\tfail_duration 1s", 1)
 	site = strings.NewReplacer(

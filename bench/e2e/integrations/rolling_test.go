@@ -13,7 +13,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Three nodes behind load balancers get a rolling restart under load from clients with and without keep-alive. Every call is decided, and no limit is exceeded. The proxies run the configurations of the manual, all at once in front of one cluster.
+// Three nodes behind load balancers get a rolling restart under load from clients with and without
+// keep-alive. Every call is decided, and no limit is exceeded. The proxies run the configurations
+// of the manual, all at once in front of one cluster.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	base, err := proc.FreePort()

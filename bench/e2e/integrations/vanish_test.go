@@ -31,7 +31,10 @@ const (
 	hostsInAll
 )
 
-// A machine disappears without closing its connections: first that of a backend, then that of a `stint proxy`. The others serve the requests that begin later, including non-idempotent ones. The load balancers have the configurations of docs/integrations/proxy.md, and one works at the TCP level.
+// A machine disappears without closing its connections: first that of a backend, then that of a
+// `stint proxy`. The others serve the requests that begin later, including non-idempotent ones. The
+// load balancers have the configurations of docs/integrations/proxy.md, and one works at the TCP
+// level.
 func TestMachinesThatVanish(t *testing.T) {
 	t.Parallel()
 	nginx, haproxy := prereq.Program(t, "nginx", "/usr/sbin/nginx"), prereq.Program(t, "haproxy", "/usr/sbin/haproxy")
@@ -202,7 +205,11 @@ func (w *apiPath) request(client *http.Client, method string) error {
 	return err
 }
 
-// inFlightGrace is longer than a backend counts as alive after a response. During that time, POSTs reuse an open connection to it. If its machine disappears then, the proxy cannot know whether the request arrived, and a retry at another backend might execute it twice. Such a POST therefore counts as in flight and gets a 502. A new connection for each POST would shorten this time, but not eliminate it.
+// inFlightGrace is longer than a backend counts as alive after a response. During that time, POSTs
+// reuse an open connection to it. If its machine disappears then, the proxy cannot know whether the
+// request arrived, and a retry at another backend might execute it twice. Such a POST therefore
+// counts as in flight and gets a 502. A new connection for each POST would shorten this time, but
+// not eliminate it.
 const inFlightGrace = 100 * time.Millisecond
 
 // verify checks the requests that began after a machine disappeared.

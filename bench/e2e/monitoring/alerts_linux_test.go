@@ -23,7 +23,8 @@ import (
 	"github.com/stint-limiter/stint/node/access"
 )
 
-// alertTrials inject the faults for which there are alerts. Each starts nodes, has Prometheus scrape them, and then injects its fault.
+// alertTrials inject the faults for which there are alerts. Each starts nodes, has Prometheus
+// scrape them, and then injects its fault.
 var alertTrials = map[string]func(*scrapedCluster){
 	"nodes join, leave and restart": func(w *scrapedCluster) {
 		w.start(3)
@@ -136,13 +137,15 @@ var alertTrials = map[string]func(*scrapedCluster){
 	},
 }
 
-// quickAlerts are the faults that every test run injects. The others take longer, or need an idle machine.
+// quickAlerts are the faults that every test run injects. The others take longer, or need an idle
+// machine.
 var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
 }
 
-// For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make long` injects all faults.
+// For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make
+// long` injects all faults.
 func TestAlerts(t *testing.T) { // not parallel, because stalled nodes are a fault too
 	prereq.Program(t, "prometheus")
 	for _, f := range manual.AlertFaults {
@@ -165,7 +168,10 @@ func TestAlerts(t *testing.T) { // not parallel, because stalled nodes are a fau
 	}
 }
 
-// A trial shortens the durations of the alert rules by one of these factors. A failover takes some seconds in which no alert is due, so its factor is smaller, and rates use shorter windows. Removing dead members may take a minute. Other faults persist, and nodes count some of them only once a minute.
+// A trial shortens the durations of the alert rules by one of these factors. A failover takes some
+// seconds in which no alert is due, so its factor is smaller, and rates use shorter windows.
+// Removing dead members may take a minute. Other faults persist, and nodes count some of them only
+// once a minute.
 const givenUp, takeover, lasting = 4, 10, 60
 
 // starved are the alerts for nodes that lack CPU. They can also fire when other tests run in parallel.

@@ -84,7 +84,8 @@ func TestUsageSurvivesALostDiskAndNamesTheGap(t *testing.T) {
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", quotaPolicy), "--data", data, "--drain=0s")
 	spendAtEach(t, c.Nodes, 100)
 	lost, other := c.Nodes[0], c.Nodes[1]
-	// The node's file has the requests once their slice has ended. The replica has them two slices later.
+	// The node's file has the requests once their slice has ended. The replica has them two slices
+	// later.
 	spentAt := time.Now()
 	kit.WaitFor(t, "three slices of usage", func() bool {
 		kit.CheckAsUser(t, other, "clock", "/")

@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A customer's page and its revocation work at every node. The page shows the customer's own limits and usage, and nothing of other customers.
+// A customer's page and its revocation work at every node. The page shows the customer's own limits
+// and usage, and nothing of other customers.
 func TestCustomerPage(t *testing.T) {
 	t.Parallel()
 	secret := kit.TempFile(t, "secret", "a secret of the whole cluster\n")

@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 )
 
-// The dashboard shows the whole cluster in a real browser. It renders callers' input as text, never as markup.
+// The dashboard shows the whole cluster in a real browser. It renders callers' input as text, never
+// as markup.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -51,7 +52,8 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// The dashboard shows which partitions are moving, and the faults of each node. A node that does not report its faults is not shown as healthy.
+// The dashboard shows which partitions are moving, and the faults of each node. A node that does
+// not report its faults is not shown as healthy.
 func TestDashboardSaysWhatWentWrong(t *testing.T) {
 	t.Parallel()
 	show := chromium(t)
@@ -80,13 +82,15 @@ func TestDashboardSaysWhatWentWrong(t *testing.T) {
 
 const (
 	calmMembers = `{"ring":"52065a2e","members":[{"name":"n0","state":"alive","serving":true,"self":true}]}`
-	// useDashboard is the start of a script that simulates a user. What the script passes to report ends up in the page.
+	// useDashboard is the start of a script that simulates a user. What the script passes to report
+	// ends up in the page.
 	useDashboard = `const wait = ms => new Promise(r => setTimeout(r, ms)), report = text => { top.document.body.dataset.report = text; };
 		const rows = () => [...document.querySelectorAll("#top tr")].slice(1).map(r => r.innerText.replace(/\s+/g, " "));
 		addEventListener("load", async () => { while (!rows().length) await wait(50); `
 )
 
-// dashboardOver serves the dashboard with fake API responses and an extra script. It returns the page's URL.
+// dashboardOver serves the dashboard with fake API responses and an extra script. It returns the
+// page's URL.
 func dashboardOver(t *testing.T, script string, answer func(path string) string) string {
 	page, err := os.ReadFile("../../../node/admin/dashboard/index.html")
 	if err != nil {
@@ -136,7 +140,8 @@ func TestDashboardCountsRemovedNodes(t *testing.T) {
 	}
 }
 
-// The top of the page reports a flood from many addresses of one network, with a button that blocks the network. It also reports an unreachable node, with the cause.
+// The top of the page reports a flood from many addresses of one network, with a button that blocks
+// the network. It also reports an unreachable node, with the cause.
 func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()
@@ -181,7 +186,8 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 	}
 }
 
-// The page is redrawn every two seconds. Focus and selection are kept, and rows do not move while the list is in use.
+// The page is redrawn every two seconds. Focus and selection are kept, and rows do not move while
+// the list is in use.
 func TestDashboardKeepsFocusAndOrder(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
@@ -221,7 +227,8 @@ func TestDashboardOnAPhone(t *testing.T) {
 	}
 }
 
-// A full bar means that the whole limit remains, a blocked key is labelled, a shadow rule shows whom it would deny, and the list agrees with a key's panel.
+// A full bar means that the whole limit remains, a blocked key is labelled, a shadow rule shows
+// whom it would deny, and the list agrees with a key's panel.
 func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
@@ -241,7 +248,8 @@ func TestDashboardSaysWhatIsLeft(t *testing.T) {
 	}
 }
 
-// chromium returns a function that loads a page in a real browser, and returns the DOM after its scripts have run.
+// chromium returns a function that loads a page in a real browser, and returns the DOM after its
+// scripts have run.
 func chromium(t *testing.T) (show func(url string) string) {
 	browser := prereq.Program(t, "chromium")
 	return func(url string) string {

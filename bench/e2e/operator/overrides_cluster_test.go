@@ -18,7 +18,8 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// The rule `search` has a limit of 2, so each node's decision shows whether an override is active there.
+// The rule `search` has a limit of 2, so each node's decision shows whether an override is active
+// there.
 
 // awaitLimit waits until each node applies a limit to a user.
 func awaitLimit(t *testing.T, when string, nodes []*proc.Node, user string, want int) {
@@ -31,7 +32,8 @@ func awaitLimit(t *testing.T, when string, nodes []*proc.Node, user string, want
 	}
 }
 
-// An override that is set while one node is dead and another joins becomes active on all nodes, and expires on all.
+// An override that is set while one node is dead and another joins becomes active on all nodes, and
+// expires on all.
 func overrideWhileMembersChange(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	c.Nodes[2].Kill()
@@ -92,7 +94,8 @@ func override(n *proc.Node, user string, limit int) error {
 	return proc.Call(context.Background(), http.MethodPut, n.AdminURL()+"/v1/overrides", order, nil)
 }
 
-// Both sides of a network partition accept overrides. After it heals, the newest change wins on all nodes, whichever side made it.
+// Both sides of a network partition accept overrides. After it heals, the newest change wins on all
+// nodes, whichever side made it.
 func TestOverridesAfterANetworkPartition(t *testing.T) {
 	t.Parallel()
 	net, err := fault.NewNet(t.Context(), 3)

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// An operator raises one customer's limit, blocks another and resets a third one's counter, each through one node. All nodes apply the changes immediately.
+// An operator raises one customer's limit, blocks another and resets a third one's counter, each
+// through one node. All nodes apply the changes immediately.
 func TestOverridesBlocksAndResets(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")

@@ -19,7 +19,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The commands of docs/policy-commands.md that push policies print what the page says. Then policies are pushed while nodes crash, join and restart, and two operators push at once.
+// The commands of docs/policy-commands.md that push policies print what the page says. Then
+// policies are pushed while nodes crash, join and restart, and two operators push at once.
 func TestPolicyPush(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "own.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--patience=1", "--drain=0s")
@@ -115,7 +116,8 @@ func push(t *testing.T, n *proc.Node, name, text string) (status int, answer str
 	return resp.StatusCode, said.Detail
 }
 
-// runPage runs the commands of a page of the manual that begin with `$ stint`, and compares their output. They run in a directory with the files, against one node. after is called after each.
+// runPage runs the commands of a page of the manual that begin with `$ stint`, and compares their
+// output. They run in a directory with the files, against one node. after is called after each.
 func runPage(t *testing.T, page string, n *proc.Node, files map[string]string, after func(command string)) {
 	t.Helper()
 	dir := t.TempDir()

@@ -66,7 +66,8 @@ func policyDir(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// auth calls a node as a proxy does. It returns the status and the Stint-Via header, which is "unavailable" if no node could decide.
+// auth calls a node as a proxy does. It returns the status and the Stint-Via header, which is
+// "unavailable" if no node could decide.
 func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+n.Checks()+"/v1/auth"+query, nil)
@@ -85,7 +86,8 @@ func auth(t *testing.T, n *proc.Node, query string) (status int, via string) {
 	return resp.StatusCode, resp.Header.Get("Stint-Via")
 }
 
-// A node starts without a policy that the others have. It is not ready, reports which policy is missing, and applies failure_mode to its callers. The other nodes stay ready and keep deciding.
+// A node starts without a policy that the others have. It is not ready, reports which policy is
+// missing, and applies failure_mode to its callers. The other nodes stay ready and keep deciding.
 func TestANodeWithoutThePolicy(t *testing.T) {
 	t.Parallel()
 	dir := policyDir(t, map[string]string{"shop": policyFile("shop", "50/1m")})

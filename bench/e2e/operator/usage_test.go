@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// The requests to several nodes form one history, at any node. It survives a restart, and names the nodes that are missing from it.
+// The requests to several nodes form one history, at any node. It survives a restart, and names the
+// nodes that are missing from it.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy), "--data", t.TempDir(), "--drain=0s", "--log-denials=60")
@@ -75,7 +76,8 @@ func TestUsage(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "nodes not included: n0 (", "usage", address)
 }
 
-// A shadow rule reports whom it would deny, how often and since when. A billing report has all hits, including those of customers that it does not list.
+// A shadow rule reports whom it would deny, how often and since when. A billing report has all
+// hits, including those of customers that it does not list.
 func TestUsageNamesWhomAShadowRuleWouldDeny(t *testing.T) {
 	t.Parallel()
 	c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", kit.ShopPolicy+"  new: { match: /new, limits: 5/1h, shadow: true }\n"))

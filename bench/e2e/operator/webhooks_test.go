@@ -17,7 +17,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The webhook is down while customers are denied at all nodes. Meanwhile all nodes are restarted, and then one is killed. Each event arrives exactly once, even if it was delivered before and the customer keeps sending.
+// The webhook is down while customers are denied at all nodes. Meanwhile all nodes are restarted,
+// and then one is killed. Each event arrives exactly once, even if it was delivered before and the
+// customer keeps sending.
 func TestWebhookEventsArriveOnce(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)
@@ -49,7 +51,8 @@ rules: { search: { match: /search, limits: [4/1h, 1000/1d] } }
 	kit.Expect(t, kit.ExitOK, "blocked", "block", "user=blocked", "--admin="+c.Nodes[0].Admin())
 	kit.CheckAsUser(t, c.Nodes[1], "blocked", "/search")
 	want = append(want, "key.blocked user=blocked blocked")
-	// Wait until the other nodes have the third one's events. No metric reports that for a single event.
+	// Wait until the other nodes have the third one's events. No metric reports that for a single
+	// event.
 	time.Sleep(time.Second)
 	c.Nodes[2].Kill()
 	h.Fail(false)

@@ -14,7 +14,9 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// Nodes with snapshots, here all in one directory, keep their counters when the whole cluster stops: exactly after a graceful shutdown, and up to the last snapshot after a kill. They do so under a new secret, although the hash key was derived from the first one.
+// Nodes with snapshots, here all in one directory, keep their counters when the whole cluster
+// stops: exactly after a graceful shutdown, and up to the last snapshot after a kill. They do so
+// under a new secret, although the hash key was derived from the first one.
 func TestDataOutlivesTheCluster(t *testing.T) {
 	t.Parallel()
 	dir, secret := t.TempDir(), kit.TempFile(t, "secret", "the secret that the cluster begins with")
@@ -94,7 +96,8 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	}
 }
 
-// A node rejoins a cluster that kept running. Its stale snapshot is neither added to the counters nor replaces them.
+// A node rejoins a cluster that kept running. Its stale snapshot is neither added to the counters
+// nor replaces them.
 func TestStaleSnapshotIsIgnored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// stopNode stops a node, and returns how long that took and its log. The exit status must reflect whether the final snapshot was saved.
+// stopNode stops a node, and returns how long that took and its log. The exit status must reflect
+// whether the final snapshot was saved.
 func stopNode(t *testing.T, n *proc.Node) (time.Duration, string) {
 	t.Helper()
 	told := time.Now()
@@ -35,7 +36,8 @@ func stopNode(t *testing.T, n *proc.Node) (time.Duration, string) {
 	return took, log
 }
 
-// A final snapshot that does not fit on the disk is logged, with what is lost. The previous snapshot is kept.
+// A final snapshot that does not fit on the disk is logged, with what is lost. The previous
+// snapshot is kept.
 func TestDataOnAFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	kit.Mount(t, "tmpfs", dir, 0, "size=1m")
@@ -53,7 +55,8 @@ func TestDataOnAFullDisk(t *testing.T) {
 	restartNode(t, c)
 	spendAndExpect(t, n, 0, 7)
 
-	// The same applies to a volume that has become read-only. The node has a file open, so the volume itself cannot be remounted. Its directory is mounted again instead.
+	// The same applies to a volume that has become read-only. The node has a file open, so the
+	// volume itself cannot be remounted. Its directory is mounted again instead.
 	if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}

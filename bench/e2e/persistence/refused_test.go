@@ -98,7 +98,8 @@ func TestDataThatCannotBeRead(t *testing.T) {
 	spendAndExpect(t, n, 1, 6)
 }
 
-// Only one node with a given name can use a directory. A restarted node waits until its predecessor has exited. A crashed one holds no lock.
+// Only one node with a given name can use a directory. A restarted node waits until its predecessor
+// has exited. A crashed one holds no lock.
 func TestDataServesOneNode(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

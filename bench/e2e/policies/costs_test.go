@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bench/manual"
 )
 
-// The examples of docs/limits.md, sent to a node in order, get the responses that the page shows. Times are ignored.
+// The examples of docs/limits.md, sent to a node in order, get the responses that the page shows.
+// Times are ignored.
 func TestManualCosts(t *testing.T) {
 	t.Parallel()
 	examples := regexp.MustCompile(`(?m)^\$ curl -s localhost:7070(\S+) -d '(.*)'\n(.*)$`).FindAllStringSubmatch(manual.Page(t, "docs/limits.md"), -1)

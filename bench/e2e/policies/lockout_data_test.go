@@ -66,7 +66,8 @@ func (a *proxiedAPI) restart() {
 	a.awaitListening()
 }
 
-// Lockouts and the other state beside a count survive when all nodes stop, when two of three stop, and when one is killed. Operators can then see and clear that state.
+// Lockouts and the other state beside a count survive when all nodes stop, when two of three stop,
+// and when one is killed. Operators can then see and clear that state.
 func TestLockoutsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	a := startProxiedAPI(t, lockoutPolicy, "--data", t.TempDir(), "--drain", "0s")
@@ -136,7 +137,8 @@ func TestLockoutsSurviveRestarts(t *testing.T) {
 	a.send(429, "GET /login", "Answer: 401")
 }
 
-// A block is removed even if the caller's holder is stalled. The operator is told that a lockout may continue, and ends it by repeating the command.
+// A block is removed even if the caller's holder is stalled. The operator is told that a lockout
+// may continue, and ends it by repeating the command.
 func TestUnblockWhileTheHolderIsStalled(t *testing.T) {
 	t.Parallel()
 	const caller = "ip=203.0.113.9"
@@ -163,7 +165,8 @@ func TestUnblockWhileTheHolderIsStalled(t *testing.T) {
 	kit.Expect(t, kit.ExitOK, "is no longer blocked", "unblock", caller, "--admin", other.Admin())
 	kit.Expect(t, kit.ExitOK, "3      0          denied for", "explain", caller, "--admin", other.Admin())
 
-	// An override with a higher limit also ends a lockout. A caller that exceeds the new limit is locked out as the rule says.
+	// An override with a higher limit also ends a lockout. A caller that exceeds the new limit is
+	// locked out as the rule says.
 	a.send(429, "GET /box")
 	kit.Expect(t, kit.ExitOK, "has 5/1h", "override", "set", caller, "5/1h", "--rule", "box", "--admin", other.Admin())
 	for range 2 {

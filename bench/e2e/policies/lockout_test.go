@@ -24,7 +24,8 @@ type proxiedAPI struct {
 	turn   int
 }
 
-// startProxiedAPI starts three proxies with a policy, in front of an API that responds with the status that a request names.
+// startProxiedAPI starts three proxies with a policy, in front of an API that responds with the
+// status that a request names.
 func startProxiedAPI(t *testing.T, policy string, flags ...string) *proxiedAPI {
 	t.Helper()
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,7 +67,8 @@ func (a *proxiedAPI) awaitListening() {
 	}
 }
 
-// send sends a request through the next running proxy, and checks its status. headers have the form "Answer: 401".
+// send sends a request through the next running proxy, and checks its status. headers have the form
+// "Answer: 401".
 func (a *proxiedAPI) send(status int, request string, headers ...string) *http.Response {
 	a.t.Helper()
 	nodes := a.Running()
@@ -120,7 +122,9 @@ func (a *proxiedAPI) loseHolders(key string, check func()) {
 	check()
 }
 
-// Three proxies share lockouts, the distinct accounts that an address has tried, and the clearing of failed logins by a successful one. This state survives a crash of the caller's holder, and the departure of the next one.
+// Three proxies share lockouts, the distinct accounts that an address has tried, and the clearing
+// of failed logins by a successful one. This state survives a crash of the caller's holder, and the
+// departure of the next one.
 func TestLockoutsThroughProxies(t *testing.T) {
 	t.Parallel()
 	a := startProxiedAPI(t, `

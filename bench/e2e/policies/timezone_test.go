@@ -12,7 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Three proxies count the searches of a day that begins at midnight in California, and report its end to the second. They still do after a restart of the whole cluster, and after a crash of the holder.
+// Three proxies count the searches of a day that begins at midnight in California, and report its
+// end to the second. They still do after a restart of the whole cluster, and after a crash of the
+// holder.
 func TestDayInATimeZone(t *testing.T) {
 	t.Parallel()
 	example, _ := policy.Example("youtube")

@@ -93,7 +93,8 @@ func TestAccessPage(t *testing.T) {
 	}
 }
 
-// A page of another site cannot spend hits or remove a member through an operator's browser, even if the nodes require no token.
+// A page of another site cannot spend hits or remove a member through an operator's browser, even
+// if the nodes require no token.
 func TestPagesOfOtherSites(t *testing.T) {
 	t.Parallel()
 	n := kit.StartCluster(t, 1).Nodes[0]
@@ -124,7 +125,8 @@ func TestPagesOfOtherSites(t *testing.T) {
 	}
 }
 
-// With the lines of docs/security.md in its recipe, a proxy authenticates to the node. The proxy's clients need no token, and one that they send has no effect.
+// With the lines of docs/security.md in its recipe, a proxy authenticates to the node. The proxy's
+// clients need no token, and one that they send has no effect.
 func TestProxiesSendAToken(t *testing.T) {
 	t.Parallel()
 	page := manual.Page(t, "docs/security.md")

@@ -47,7 +47,8 @@ func secureCluster(t *testing.T, authority *certs.Authority, n int, args ...stri
 	return c
 }
 
-// Three nodes with certificates share counters. The Go client, the commands and the health check call them over TLS.
+// Three nodes with certificates share counters. The Go client, the commands and the health check
+// call them over TLS.
 func TestClusterWithTLS(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")
@@ -169,7 +170,8 @@ func TestCallersWithCertificates(t *testing.T) {
 	}
 }
 
-// A node loads a new certificate without a restart, and keeps the old one if the new one is invalid. A metric has its expiry time.
+// A node loads a new certificate without a restart, and keeps the old one if the new one is
+// invalid. A metric has its expiry time.
 func TestCertificateIsRenewed(t *testing.T) {
 	t.Parallel()
 	authority := kit.NewCA(t, "ca")

@@ -17,7 +17,7 @@ import (
 type Counter struct {
 	// Spent holds the hits of each counter.
 	Spent map[CounterID]int64
-	// Batches records the checks of each request, with keys copied, unless Forget is set.
+	// Batches records the checks of each request, with keys copied, unless SkipBatches is set.
 	Batches     [][]transport.Check
 	SkipBatches bool
 	// Answer, if set, may modify each decision before it is returned.

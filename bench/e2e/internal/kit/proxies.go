@@ -10,7 +10,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// These functions wrap a configuration from the manual in what a distribution provides, in a temporary directory.
+// These functions wrap a configuration from the manual in what a distribution provides, in a
+// temporary directory.
 
 func NginxSpec(t *testing.T, path, dir, site string) proc.Spec {
 	t.Helper()

@@ -20,7 +20,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// Real proxies run the recipes of docs/integrations in front of a real node. Only addresses are replaced, so the tests cover exactly what the pages show.
+// Real proxies run the recipes of docs/integrations in front of a real node. Only addresses are
+// replaced, so the tests cover exactly what the pages show.
 
 // A Proxied is a running recipe.
 type Proxied struct {
@@ -54,14 +55,16 @@ func RunCaddy(t *testing.T, caddy string) func(dir, site string) proc.Spec {
 	}
 }
 
-// Check sends valid and spoofed requests of a client of the web3market policy, and verifies the responses. headers says whether the recipe adds headers to allowed responses.
+// Check sends valid and spoofed requests of a client of the web3market policy, and verifies the
+// responses. headers says whether the recipe adds headers to allowed responses.
 func (p *Proxied) Check(t *testing.T, headers bool) {
 	t.Helper()
 	const limit = 30 // of POST /activate, per minute
 	p.Reached.own.Store(headers)
 	defer p.Reached.own.Store(false)
 	for i := range limit {
-		// The query has the parameters of /v1/auth, and the headers would select another rule or address. The proxy must not pass any of them on as its own.
+		// The query has the parameters of /v1/auth, and the headers would select another rule or
+		// address. The proxy must not pass any of them on as its own.
 		got := p.Get(t, http.MethodPost, "/activate?denial=1&policy=x&n="+strconv.Itoa(i),
 			"X-Forwarded-For", "198.51.100."+strconv.Itoa(i), "X-Forwarded-Uri", "/about", "X-Original-URI", "/about",
 			"X-Forwarded-Method", "GET", "X-Original-Method", "GET")
@@ -107,7 +110,8 @@ func (p *Proxied) Check(t *testing.T, headers bool) {
 	}
 }
 
-// Recipe starts an application, a node with the web3market policy, and the proxy, whose configuration configure writes. listen is the recipe's listen address, which is replaced by with.
+// Recipe starts an application, a node with the web3market policy, and the proxy, whose
+// configuration configure writes. listen is the recipe's listen address, which is replaced by with.
 func Recipe(t *testing.T, site, listen, with string, configure func(dir, site string) proc.Spec) *Proxied {
 	t.Helper()
 	p := &Proxied{Reached: &RequestsSeen{}}

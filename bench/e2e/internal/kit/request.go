@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// CheckPolicy sends a policy check to a node, with attributes as `name=value`, and returns the decision.
+// CheckPolicy sends a policy check to a node, with attributes as `name=value`, and returns the
+// decision.
 func CheckPolicy(t *testing.T, n *proc.Node, hits int64, attributes ...string) wire.Decision {
 	t.Helper()
 	given := map[string]string{}

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// ShopPolicyWithSearchLimit returns ShopPolicy with another limit for searches. Each node's decision shows the limit that it applies.
+// ShopPolicyWithSearchLimit returns ShopPolicy with another limit for searches. Each node's
+// decision shows the limit that it applies.
 func ShopPolicyWithSearchLimit(limit int) string {
 	return strings.Replace(ShopPolicy, "limits: 2/1h", fmt.Sprintf("limits: %d/1h", limit), 1)
 }

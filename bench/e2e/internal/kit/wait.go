@@ -41,7 +41,8 @@ func BecomesReady(t *testing.T, n *proc.Node) {
 	Within(t, proc.StartTimeout, func() error { return n.Ready(t.Context()) })
 }
 
-// BecomesHealthy waits with stint health, as an operator does. It therefore needs no flags for a node with TLS or tokens.
+// BecomesHealthy waits with stint health, as an operator does. It therefore needs no flags for a
+// node with TLS or tokens.
 func BecomesHealthy(t *testing.T, admin string, node *proc.Process) {
 	t.Helper()
 	if out, code := Stint(t, "health", "--wait", "25s", "--admin", admin); code != ExitOK {

@@ -21,7 +21,7 @@ const (
 // Expressions has a Go equivalent of each expression, by the rules of docs/expressions.md.
 var Expressions map[string]func(evaluation) value
 
-// The map refers to itself through reading.attribute, so it cannot have an initializer.
+// The map refers to itself through evaluation.attribute, so it cannot have an initializer.
 func init() {
 	Expressions = map[string]func(evaluation) value{
 		IsBigPage: func(r evaluation) value {

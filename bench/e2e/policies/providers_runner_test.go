@@ -102,7 +102,10 @@ func (a *caseRunner) step(at int, s *step) {
 
 // verify checks a response against its step and its page.
 //
-// Times are checked as bounds. A window of this case has no hit before the case began and none after the last allowed response, and this response was made between sent and received. The rest of the window is therefore at least window − (received − began), and at most window − (sent − lastAllowed). A stalled machine widens the bounds, but does not break them.
+// Times are checked as bounds. A window of this case has no hit before the case began and none
+// after the last allowed response, and this response was made between sent and received. The rest
+// of the window is therefore at least window − (received − began), and at most window − (sent −
+// lastAllowed). A stalled machine widens the bounds, but does not break them.
 func (a *caseRunner) verify(s *step, i int, g *caseResponse, left int, wrong func(string, ...any)) {
 	want := a.provider.allowed
 	if s.want != http.StatusOK {
@@ -225,7 +228,8 @@ func (a *caseRunner) throughProxy(method, uri, ip string, with map[string]string
 	return a.do(req)
 }
 
-// address returns a client's address by its letter. The range of RFC 2544 is unassigned and not private.
+// address returns a client's address by its letter. The range of RFC 2544 is unassigned and not
+// private.
 func (a *caseRunner) address(letter byte) string {
 	return fmt.Sprintf("198.18.%d.%d", a.number, letter)
 }
@@ -297,7 +301,8 @@ func limitHeaders(h http.Header) []string {
 	return names
 }
 
-// compact removes the white space from JSON, and keeps the order and the numbers as written. It accepts an unquoted ${…}, because a sample's values are substituted later.
+// compact removes the white space from JSON, and keeps the order and the numbers as written. It
+// accepts an unquoted ${…}, because a sample's values are substituted later.
 func compact(t *testing.T, text string) string {
 	t.Helper()
 	hidden := strings.NewReplacer(": ${retry}", `: "${retry}"`, ": ${current}", `: "${current}"`, ":${retry}", `:"${retry}"`).Replace(text)

@@ -81,7 +81,8 @@ var providerIPTO = provider{
 		},
 		{
 			says: []string{"Magic link requests31 hour per email"},
-			// Per e-mail address, for any client, integration and spelling. Without one, per IP address.
+			// Per e-mail address, for any client, integration and spelling. Without one, per IP
+			// address.
 			steps: []step{
 				{door: "json", ask: "POST /auth/login", with: []string{"email: anna$@example.org"}, want: 200, limit: 3, left: 2, window: time.Hour},
 				{door: "msgpack", ask: "POST /auth/login", from: "b", with: []string{"email:  Anna$@Example.org "}, want: 200, limit: 3, left: 1, window: time.Hour},
@@ -131,7 +132,9 @@ var providerIPTO = provider{
 	},
 }
 
-// countsThreeWindows shows that the unmodified policy counts a request in all three windows. Responses show only the first, which is always the tightest, so it queries each node's admin port.
+// countsThreeWindows shows that the unmodified policy counts a request in all three windows.
+// Responses show only the first, which is always the tightest, so it queries each node's admin
+// port.
 func countsThreeWindows(t *testing.T, a *caseRunner) {
 	for _, n := range a.nodes {
 		resp, err := a.client.Get("http://" + n.Admin() + "/v1/explain?key=ip=" + a.address('b'))
@@ -157,7 +160,8 @@ func countsThreeWindows(t *testing.T, a *caseRunner) {
 
 var tokenA = []string{"Authorization: Bearer a$"}
 
-// iptoEndpoints returns the rows of the endpoint tables that count by the caller alone: its token or its address.
+// iptoEndpoints returns the rows of the endpoint tables that count by the caller alone: its token
+// or its address.
 func iptoEndpoints() []providerCase {
 	var cases []providerCase
 	for _, e := range []struct {
@@ -188,7 +192,8 @@ func iptoEndpoints() []providerCase {
 		cases = append(cases, providerCase{says: []string{e.says}, steps: []step{
 			ask(e.limit, tokenA, "a|b|c", 200, 0),
 			ask(2, tokenA, "a|d", 429, 0),
-			// The endpoint has its own limit on top of the global one, under which denials spend nothing.
+			// The endpoint has its own limit on top of the global one, under which denials spend
+			// nothing.
 			{policy: policy, ask: "GET /profile", with: tokenA, want: 200, limit: global, left: global - e.limit - 1, window: time.Minute},
 			ask(2, []string{"Authorization: Bearer b$"}, "a", 200, e.limit-2),
 			// Without a token the address counts.

@@ -52,7 +52,8 @@ var providerWeb3Market = provider{
 				"HTTP/1.1 200 OK\nX-RateLimit-Limit: 120\nX-RateLimit-Remaining: 87\nContent-Type: application/json",
 				"Check the X-RateLimit-Remaining header in API responses to understand your current consumption.",
 			},
-			// The Content-Type of an allowed response is the API's own, because these integrations send no body.
+			// The Content-Type of an allowed response is the API's own, because these integrations
+			// send no body.
 			steps: []step{
 				{n: 33, ask: "GET /verify", want: 200, limit: 120, left: 87, window: time.Minute},
 				{n: 3, door: "json", ask: "GET /verify", want: 200, limit: 120, left: 84, window: time.Minute},

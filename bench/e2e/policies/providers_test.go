@@ -13,7 +13,11 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// The published pages of four providers (testdata/seeds) are tested sentence by sentence against two real nodes that serve the policies of `stint policy example`. Each page has two tables. One has its statements about the server, as cases that cite the sentences. The other has the remaining text, with the reason why it cannot be tested. TestProviderPagesAreCovered checks that every line is in one of them.
+// The published pages of four providers (testdata/seeds) are tested sentence by sentence against
+// two real nodes that serve the policies of `stint policy example`. Each page has two tables. One
+// has its statements about the server, as cases that cite the sentences. The other has the
+// remaining text, with the reason why it cannot be tested. TestProviderPagesAreCovered checks that
+// every line is in one of them.
 
 // A provider is a published page and the cases that test it.
 type provider struct {
@@ -26,7 +30,8 @@ type provider struct {
 	others  []aside
 }
 
-// A sample is a denial's body as the page shows it: the text between two markers, with its variable parts replaced by the names of values.
+// A sample is a denial's body as the page shows it: the text between two markers, with its variable
+// parts replaced by the names of values.
 type sample struct {
 	after, until string
 	values       []string // old, new, old, new
@@ -41,7 +46,9 @@ type providerCase struct {
 	later *step
 }
 
-// A step is one request, or several of the same kind. They alternate between the two nodes, so the responses are right only if the nodes share counters. In all texts, $ is the case's number, so that no case spends another's hits.
+// A step is one request, or several of the same kind. They alternate between the two nodes, so the
+// responses are right only if the nodes share counters. In all texts, $ is the case's number, so
+// that no case spends another's hits.
 type step struct {
 	n      int      // the number of requests; 0 means 1
 	door   string   // forward-auth; or the native API, in "json" or "msgpack"
@@ -60,7 +67,8 @@ type step struct {
 	body    string        // of a denial, if not the page's
 }
 
-// An aside is text of a page that is not about the server: whole lines or sentences, or a range of lines.
+// An aside is text of a page that is not about the server: whole lines or sentences, or a range of
+// lines.
 type aside struct {
 	why      string
 	says     []string
@@ -69,7 +77,8 @@ type aside struct {
 
 var providers = []*provider{&providerIPTO, &providerLicenseAPI, &providerWeb3Market, &providerXola}
 
-// policyVariants are copies of the examples with numbers that a test can reach. The replaced text must occur exactly n times.
+// policyVariants are copies of the examples with numbers that a test can reach. The replaced text
+// must occur exactly n times.
 var policyVariants = []struct {
 	name, of, old, new string
 	n                  int
@@ -128,7 +137,8 @@ func TestProviders(t *testing.T) {
 			})
 		}
 	})
-	// Once time has passed, less than the whole window must remain. That is nearly always so by now, so the wait is short.
+	// Once time has passed, less than the whole window must remain. That is nearly always so by
+	// now, so the wait is short.
 	t.Run("later", func(t *testing.T) {
 		for _, a := range runners {
 			if a.later != nil && !a.lastAllowed.IsZero() {
@@ -234,7 +244,8 @@ func TestProviderPagesAreCovered(t *testing.T) {
 // listMark matches the bullet or number of a list item.
 var listMark = regexp.MustCompile(`^\s*(\d+\.|•|-)?\s+|^- `)
 
-// cite marks where the page has the text, and reports whether it does. A short text must be a whole line, because "1" and "Wallet" occur in many others.
+// cite marks where the page has the text, and reports whether it does. A short text must be a whole
+// line, because "1" and "Wallet" occur in many others.
 func cite(page, text string, marked []bool) bool {
 	found := false
 	for from := 0; ; {

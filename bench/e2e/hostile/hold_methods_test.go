@@ -24,7 +24,8 @@ type holdMethod struct {
 	part int // only one in so many clients uses this method, because it holds many requests; 0 means all
 }
 
-// A throttledConn is a client's connection. All of them share 1 Gbit/s, so that the flood leaves CPU for the node and its health checks.
+// A throttledConn is a client's connection. All of them share 1 Gbit/s, so that the flood leaves
+// CPU for the node and its health checks.
 type throttledConn struct {
 	net.Conn
 	ctx context.Context
@@ -64,9 +65,11 @@ func (l throttledConn) Write(b []byte) (sent int, err error) {
 	return sent, nil
 }
 
-// sendRaw sends bytes, and then waits until the connection closes. If reads is false, it sends them repeatedly and reads nothing.
+// sendRaw sends bytes, and then waits until the connection closes. If reads is false, it sends them
+// repeatedly and reads nothing.
 func sendRaw(name, text string, reads bool) holdMethod {
-	sent := []byte(text) // shared by all clients, because a copy of a large body for each would exhaust the machine
+	// shared by all clients, because a copy of a large body for each would exhaust the machine
+	sent := []byte(text)
 	return holdMethod{name: name, hold: func(ctx context.Context, addr string) {
 		c, err := dialThrottled(ctx, "tcp", addr)
 		if err != nil {

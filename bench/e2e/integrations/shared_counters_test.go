@@ -156,7 +156,8 @@ func byBody(url, body, yes string) func(context.Context, string) (bool, error) {
 	}
 }
 
-// byGubernator checks a leaky bucket, which Stint implements as a token bucket. gubernator joins the two parts of a key with _.
+// byGubernator checks a leaky bucket, which Stint implements as a token bucket. gubernator joins
+// the two parts of a key with _.
 func byGubernator(node string) func(context.Context, string) (bool, error) {
 	return func(ctx context.Context, user string) (bool, error) {
 		name, _ := strings.CutSuffix(user, "_1")

@@ -15,7 +15,8 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The published pages also hold in front of an API: the cases of providers_test.go run through `stint proxy`.
+// The published pages also hold in front of an API: the cases of providers_test.go run through
+// `stint proxy`.
 func TestProvidersThroughProxy(t *testing.T) {
 	for _, s := range providers {
 		t.Run(s.name, func(t *testing.T) {
@@ -55,7 +56,8 @@ func TestSampleClientsOfProviders(t *testing.T) {
 		}
 		return from + code
 	}
-	// The Python sample uses a package that may be missing. This is the part of it that the sample needs.
+	// The Python sample uses a package that may be missing. This is the part of it that the sample
+	// needs.
 	const requests = `
 import sys, types, urllib.request, urllib.error
 def get(url, headers):

@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
 
-// A shadow rule denies nobody, and every report of three proxies shows whom it would deny. Unused quota accumulates up to a bound, so an infrequent caller may send a larger burst.
+// A shadow rule denies nobody, and every report of three proxies shows whom it would deny. Unused
+// quota accumulates up to a bound, so an infrequent caller may send a larger burst.
 func TestShadowRulesAndQuotasThroughProxies(t *testing.T) {
 	t.Parallel()
 	h := kit.NewWebhookReceiver(t)

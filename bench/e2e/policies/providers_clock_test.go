@@ -9,11 +9,17 @@ import (
 	"time"
 )
 
-// These tests cover what the pages say about time, on copies of the policies with short windows. They are the only ones that wait on the real clock: about 0.6 s, 1 s and at most 1.5 s, in parallel. If the machine stalls for longer than a window, the test retries with a new one.
+// These tests cover what the pages say about time, on copies of the policies with short windows.
+// They are the only ones that wait on the real clock: about 0.6 s, 1 s and at most 1.5 s, in
+// parallel. If the machine stalls for longer than a window, the test retries with a new one.
 
 const windowTries = 10
 
-// checkSliding shows that Web3.Market's window slides. Half the limit is spent at once, and the rest 200 ms later. A request every 10 ms then polls for capacity, which appears when the first half has left the window of half a second. At that point as many hits as that half are sent at once. They are one too many until the second half has left too. A fixed window would open completely at its end, and so admit more than the limit within less than its length.
+// checkSliding shows that Web3.Market's window slides. Half the limit is spent at once, and the
+// rest 200 ms later. A request every 10 ms then polls for capacity, which appears when the first
+// half has left the window of half a second. At that point as many hits as that half are sent at
+// once. They are one too many until the second half has left too. A fixed window would open
+// completely at its end, and so admit more than the limit within less than its length.
 func checkSliding(t *testing.T, a *caseRunner) {
 	const limit, window = 120, 500 * time.Millisecond
 	for try := range windowTries {
@@ -66,7 +72,8 @@ func verifySliding(t *testing.T, limit int, window time.Duration, admitted, deni
 			t.Fatalf("%d hits were admitted within %v, want no more than the limit in a window", limit+1, d)
 		}
 	}
-	// The window is at most one slot too strict, and it has at least ten slots. A denied request must have found it full.
+	// The window is at most one slot too strict, and it has at least ten slots. A denied request
+	// must have found it full.
 	for _, g := range denials {
 		full := g.n
 		for _, h := range admitted {
@@ -94,7 +101,9 @@ func opensAfterRetryAfter(t *testing.T, a *caseRunner) {
 	}
 }
 
-// opensAtReset waits until the resetTime in the body of Xola's denial, and finds the limit open. Every denial is already checked for Retry-After being equal to retryInSeconds, and X-RateLimit-Reset to resetTime.
+// opensAtReset waits until the resetTime in the body of Xola's denial, and finds the limit open.
+// Every denial is already checked for Retry-After being equal to retryInSeconds, and
+// X-RateLimit-Reset to resetTime.
 func opensAtReset(t *testing.T, a *caseRunner) {
 	s := &step{policy: "xola-blink", ask: "GET /api?seller=s$", with: xolaCaller}
 	denied := untilDenied(t, a, s)

@@ -19,27 +19,32 @@ import (
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// The invariants during and after an attack: the same processes run, their memory, goroutines, files and logs stay within bounds, checks are correct, and invalid input spends nothing.
+// The invariants during and after an attack: the same processes run, their memory, goroutines,
+// files and logs stay within bounds, checks are correct, and invalid input spends nothing.
 
 const (
 	mib            = 1 << 20
 	hostileEntries = 100_000
-	// logBound is how much a node may log during an attack of any length. A repeated message is logged once a minute.
+	// logBound is how much a node may log during an attack of any length. A repeated message is
+	// logged once a minute.
 	logBound = 128 << 10
 )
 
-// memoryBound is how much the resident memory of a node may grow under these attacks: the caps times the number of open connections. The garbage collector lets the heap grow to twice the live data, so everything counts twice. It returns memory late, so the ports add up.
+// memoryBound is how much the resident memory of a node may grow under these attacks: the caps
+// times the number of open connections. The garbage collector lets the heap grow to twice the live
+// data, so everything counts twice. It returns memory late, so the ports add up.
 //
-//	lines    100,000 lines in a table that doubles: 2 × 64 B each                                12.2 MiB
+//	entries  100,000 entries in a table that doubles: 2 × 64 B each                              12.2 MiB
 //	limits   the cache of limit texts                                                            8 MiB
 //	checks   12 connections × (1 MiB body, grown to 2 on the way, 1 MiB of its checks, 20 KiB)   37 MiB
-//	peers    12 × (1 MiB control body, 1 MiB answer), a crowd of 1024 × (4 KiB in, 16 KiB out, 8 KiB stack),
+//	peers    12 × (1 MiB control body, 1 MiB response), a flood of 1024 × (4 KiB in, 16 KiB out, 8 KiB stack),
 //	         4096 senders of 1 KiB                                                               56 MiB
-//	admin    4 metrics pages, a crowd of 256 × 20 KiB                                            6 MiB
-//	gossip   12 streams × (2 MiB let in, a buffer that doubles), a crowd of 64 × 12 KiB          49 MiB
+//	admin    4 metrics pages, a flood of 256 × 20 KiB                                            6 MiB
+//	gossip   12 streams × (2 MiB of input, a buffer that doubles), a flood of 64 × 12 KiB        49 MiB
 const memoryBound = 2 * (13 + 8 + 37 + 56 + 6 + 49) * mib
 
-// A long run floods the check port with connections, which adds 8192 × (16 KiB in, 4 KiB out, 8 KiB stack and context) = 224 MiB.
+// A long run floods the check port with connections, which adds 8192 × (16 KiB in, 4 KiB out, 8 KiB
+// stack and context) = 224 MiB.
 const checksFlood, floodBound = 8192, 2 * 224 * mib
 
 // usage is the resource usage of a process.
@@ -247,7 +252,8 @@ func (a *harness) checkAfter(port string) {
 	}
 }
 
-// awaitSettled waits until a node's open files are back to their baseline, and with all set, its goroutines too. It then checks the other resources.
+// awaitSettled waits until a node's open files are back to their baseline, and with all set, its
+// goroutines too. It then checks the other resources.
 func (a *harness) awaitSettled(n *proc.Node, port string, all bool) {
 	a.t.Helper()
 	const slack = 24 // the other node's connections and probes, and idle connections of the test's client
@@ -265,7 +271,8 @@ func (a *harness) awaitSettled(n *proc.Node, port string, all bool) {
 		}
 	}
 	a.t.Logf("%s after %s: %v", n.Name, port, u)
-	// Without a secret, memberlist's own caps apply: 40 MiB for a compressed packet and 100 MiB for a state message.
+	// Without a secret, memberlist's own caps apply: 40 MiB for a compressed packet and 100 MiB for
+	// a state message.
 	if grown := u.peak - was.rss; grown > a.bound && a.secret != "" {
 		a.fail("after %s: %s grew by %d MiB, more than %d", port, n.Name, grown/mib, a.bound/mib)
 	}
@@ -283,7 +290,8 @@ func (a *harness) awaitSettled(n *proc.Node, port string, all bool) {
 	}
 }
 
-// end checks the resources that are released late: fasthttp keeps a goroutine for ten seconds after its connection has closed.
+// end checks the resources that are released late: fasthttp keeps a goroutine for ten seconds after
+// its connection has closed.
 func (a *harness) end() {
 	for _, n := range a.c.Nodes {
 		a.awaitSettled(n, "all", true)

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// A healthProber probes the health of nodes. It probes a plain HTTP server at the same time, and does not blame a node while that server is slow too.
+// A healthProber probes the health of nodes. It probes a plain HTTP server at the same time, and
+// does not blame a node while that server is slow too.
 type healthProber struct {
 	t              *testing.T
 	control        string
@@ -26,7 +27,8 @@ func newHealthProber(t *testing.T) *healthProber {
 	return &healthProber{t: t, control: control.Listener.Addr().String()}
 }
 
-// sendsWithin is how long a new connection to a full port may take to send its request. If the machine stalls for longer, a probe finds it closed.
+// sendsWithin is how long a new connection to a full port may take to send its request. If the
+// machine stalls for longer, a probe finds it closed.
 const sendsWithin = 250 * time.Millisecond
 
 // check fails the test if a page takes longer than a second.

@@ -72,7 +72,8 @@ var providerXola = provider{
   "retryInSeconds":296
 }`,
 			},
-			// "current" keeps counting: the fifth denial is the page's 905, at any node and through any integration.
+			// "current" keeps counting: the fifth denial is the page's 905, at any node and through
+			// any integration.
 			steps: []step{
 				{door: "json", ask: "GET /api", with: []string{"user: u$", "seller: s$"}, hits: 899, want: 200, limit: 900, left: 1, window: 30 * time.Minute},
 				{ask: "GET /api?seller=s$", with: xolaCaller, want: 200, limit: 900, left: 0, window: 30 * time.Minute},
