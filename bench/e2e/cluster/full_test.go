@@ -77,7 +77,7 @@ func awaitReplication(t *testing.T, c *proc.Cluster) {
 		for _, n := range c.Nodes {
 			late += kit.Metric(t, n, "stint_backup_pending") + kit.Metric(t, n, "stint_backup_lag_seconds")
 		}
-		return kit.Unless(late == 0, "the copies are never complete\n%s", c.Tails(10))
+		return kit.Unless(late == 0, "the replicas are incomplete\n%s", c.Tails(10))
 	})
 }
 

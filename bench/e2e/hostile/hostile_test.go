@@ -173,7 +173,7 @@ func (a *harness) requireKinds(port string, kinds ...string) {
 	defer a.mu.Unlock()
 	for _, what := range kinds {
 		if a.tally[port+": "+what] == 0 {
-			a.fail("%s: there was no %q among the shots: the attack is not what it says", port, what)
+			a.fail("%s: no payload of the kind %q, want at least one", port, what)
 		}
 	}
 }

@@ -292,7 +292,7 @@ func (a *harness) tooLarge() {
 			replies := a.send("checks", n.Checks(), s)
 			a.verifyReplies("checks", s, replies, true)
 			if len(replies) != 1 {
-				a.fail("a head that says %d bytes: %d answers, want 413", size, len(replies))
+				a.fail("headers that declare %d bytes: %d responses, want 413", size, len(replies))
 			}
 		}
 	}

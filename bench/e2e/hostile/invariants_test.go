@@ -244,7 +244,7 @@ func (a *harness) checkAfter(port string) {
 	}
 	a.mu.Lock()
 	if lost := a.tally[port+": could not connect"]; lost > 20 {
-		a.fail("%s: %d shots found nobody listening", port, lost)
+		a.fail("%s: %d payloads could not connect, want none", port, lost)
 	}
 	a.mu.Unlock()
 	if a.t.Failed() {
@@ -281,7 +281,7 @@ func (a *harness) awaitSettled(n *proc.Node, port string, all bool) {
 		a.t.Fatal(err)
 	}
 	if grown := int64(len(log)) - was.log; grown > logBound {
-		a.fail("after %s: the log of %s grew by %d KiB, more than %d: a stranger can fill the disk. It ends\n%s", port, n.Name, grown>>10, logBound>>10, n.Tail(5))
+		a.fail("after %s: the log of %s grew by %d KiB, more than %d: a client could fill the disk. Its tail:\n%s", port, n.Name, grown>>10, logBound>>10, n.Tail(5))
 	}
 	for _, word := range []string{"panic", "fatal error", "report this bug", "goroutine "} {
 		if i := bytes.Index(log, []byte(word)); i >= 0 {

@@ -75,7 +75,7 @@ func (a *harness) send(port, addr string, s payload) []reply {
 // verifyReplies checks the responses to a payload against the invariants of the port.
 func (a *harness) verifyReplies(port string, s payload, replies []reply, problems bool) {
 	wrong := func(r reply, what string) {
-		a.fail("%s, seed %d: %q was answered %d %q %.200q: %s\nsent (%d pieces): %.600q", port, a.seed, s.what, r.status,
+		a.fail("%s, seed %d: %q got the response %d %q %.200q: %s\nsent (%d pieces): %.600q", port, a.seed, s.what, r.status,
 			r.header.Get("Content-Type"), r.body, what, len(s.pieces), bytes.Join(s.pieces, nil))
 	}
 	for _, r := range replies {

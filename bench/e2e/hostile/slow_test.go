@@ -30,7 +30,7 @@ func (a *harness) floodConnections(port string, addr func(*proc.Node) string, ma
 	for range maximum + 64 {
 		c, err := net.DialTimeout("tcp", addr(n), 5*time.Second)
 		if err != nil {
-			a.fail("crowd %s: %v", port, err)
+			a.fail("flood of %s: %v", port, err)
 			break
 		}
 		conns = append(conns, c)
@@ -55,15 +55,15 @@ func (a *harness) floodConnections(port string, addr func(*proc.Node) string, ma
 		a.t.Fatal(err)
 	}
 	if len(files) > before.files+maximum+16 {
-		a.fail("crowd %s: %d files open after %d connections to a port that takes %d; before %d", port, len(files), len(conns), maximum, before.files)
+		a.fail("flood of %s: %d files open after %d connections to a port that takes %d; before %d", port, len(files), len(conns), maximum, before.files)
 	}
-	a.t.Logf("crowd %s: %d connections, %d turned away, %d files open", port, len(conns), turned.Load(), len(files))
+	a.t.Logf("flood of %s: %d connections, %d refused, %d files open", port, len(conns), turned.Load(), len(files))
 	for _, c := range conns {
 		c.Close()
 	}
 	a.awaitSettled(n, "a crowd on "+port, false)
 	if turned.Load() < 64 {
-		a.fail("crowd %s: %d of %d connections turned away, want the 64 that are too many", port, turned.Load(), len(conns))
+		a.fail("flood of %s: %d of %d connections refused, want the 64 that are too many", port, turned.Load(), len(conns))
 	}
 }
 

@@ -131,7 +131,7 @@ func (c *smallNode) fill() {
 		})
 	}
 	all.Wait()
-	c.t.Logf("%.0f of %d lines, %s", c.metric("stint_lines"), maximum, c.memory())
+	c.t.Logf("%.0f of %d entries, %s", c.metric("stint_lines"), maximum, c.memory())
 	if lines := c.metric("stint_lines"); lines < float64(maximum)*0.9 {
 		c.t.Errorf("the table has %.0f of %d entries, want at least 90%%", lines, maximum)
 	}
@@ -218,7 +218,7 @@ func (c *smallNode) holdPorts(what string, hold time.Duration, ports map[string]
 	}
 	cancel()
 	all.Wait()
-	c.t.Logf("%-30s %5d strangers; %v; %d of %d checks had no answer; %s",
+	c.t.Logf("%-30s %5d clients; %v; %d of %d checks got no response; %s",
 		what, sum(clients), health, refused, asked, c.memory())
 	if now := c.state(); now != c.pid {
 		c.t.Fatalf("%s: the container was %s and is %s, want the same process", what, c.pid, now)

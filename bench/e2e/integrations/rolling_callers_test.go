@@ -83,7 +83,7 @@ func startCallers(t *testing.T, f *front) *callers {
 				case err != nil:
 					c.wrong(fmt.Sprintf("connections are kept: %v, %v", keeps, err))
 				case !got.decided:
-					c.wrong(fmt.Sprintf("connections are kept: %v, nobody decided", keeps))
+					c.wrong(fmt.Sprintf("keep-alive %v: undecided", keeps))
 				case got.allowed:
 					one.allowed.Add(1)
 				}
@@ -131,7 +131,7 @@ func (c *callers) report(t *testing.T, f *front) {
 			}
 			allowed++
 		}
-		t.Logf("%s: asked %d times, %d allowed in all", one.key, asked, allowed)
+		t.Logf("%s: %d calls, %d allowed in total", one.key, asked, allowed)
 		if allowed > rollingCount {
 			t.Errorf("%s: %d allowed, want no more than %s permits", one.key, allowed, rollingLimit)
 		}

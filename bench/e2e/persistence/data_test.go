@@ -76,11 +76,11 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	check("after a stop", 15)
 
 	// Every node saves its snapshot every ten seconds. Then simulate a power failure.
-	spendAndExpect := time.Now()
+	spentAt := time.Now()
 	for _, n := range c.Nodes {
 		kit.Within(t, proc.StartTimeout, func() error {
 			age := kit.Metric(t, n, "stint_snapshot_age_seconds")
-			return kit.Unless(age < time.Since(spendAndExpect).Seconds(), "the snapshot of %s is %.1f s old", n.Name, age)
+			return kit.Unless(age < time.Since(spentAt).Seconds(), "the snapshot of %s is %.1f s old", n.Name, age)
 		})
 	}
 	c.Kill()
