@@ -45,7 +45,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 			}
 		}
 	}
-	restartNode := func() {
+	restartCluster := func() {
 		t.Helper()
 		for _, n := range c.Nodes {
 			if err := c.Restart(n); err != nil {
@@ -71,7 +71,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("the secret that takes its place"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	restartNode()
+	restartCluster()
 	spend(5)
 	check("after a stop", 15)
 
@@ -87,7 +87,7 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	for _, n := range c.Nodes {
 		<-n.Done()
 	}
-	restartNode()
+	restartCluster()
 	spend(30)
 	check("in the end", 25)
 	list, err := os.ReadDir(dir)

@@ -51,7 +51,8 @@ func StartProxy(t *testing.T, api string, args ...string) (address string, node 
 		t.Fatal(err)
 	}
 	address = Loopback(listen)
-	p, err := NewGroup(t).Start(proc.Spec{Name: "proxy", Path: Binary, Args: append([]string{"proxy", api, "--listen", address, "--port", strconv.Itoa(ports[0])}, args...)})
+	args = append([]string{"proxy", api, "--listen", address, "--port", strconv.Itoa(ports[0])}, args...)
+	p, err := NewGroup(t).Start(proc.Spec{Name: "proxy", Path: Binary, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -140,7 +140,11 @@ func Recipe(t *testing.T, site, listen, with string, configure func(dir, site st
 			t.Fatalf("the recipe has %q %d times, want once:\n%s", old, strings.Count(site, old), site)
 		}
 	}
-	site = strings.NewReplacer(listen, fmt.Sprintf(with, addr), "127.0.0.1:7070", p.Node.Checks(), "127.0.0.1:3000", app.Listener.Addr().String()).Replace(site)
+	site = strings.NewReplacer(
+		listen, fmt.Sprintf(with, addr),
+		"127.0.0.1:7070", p.Node.Checks(),
+		"127.0.0.1:3000", app.Listener.Addr().String(),
+	).Replace(site)
 	proxy, err := g.Start(configure(t.TempDir(), site))
 	if err != nil {
 		t.Fatal(err)
