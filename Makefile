@@ -32,7 +32,7 @@ e2e: ## end-to-end tests with real processes
 race: ## unit tests with the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race ./...
 
-lint: ## gofmt, vet, staticcheck and govulncheck
+lint: ## golangci-lint on source and tests, then govulncheck (the first run builds both: 5 min)
 	@.ci/lint
 
 flaky: ## repeat SUITE (default test) RUNS times (default 10) beside BUSY busy loops (default 0), and stop at the first failure

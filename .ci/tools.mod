@@ -1,4 +1,4 @@
-// The linters, pinned apart from the product's own modules.
+// Development tools, pinned apart from the dependencies of the product.
 module github.com/stint-limiter/stint/ci
 
 go 1.26.8
@@ -7,7 +7,6 @@ tool (
 	github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod
 	golang.org/x/perf/cmd/benchstat
 	golang.org/x/vuln/cmd/govulncheck
-	honnef.co/go/tools/cmd/staticcheck
 )
 
 require (
@@ -61,5 +60,4 @@ require (
 	gonum.org/v1/gonum v0.11.0 // indirect
 	gopkg.in/neurosnap/sentences.v1 v1.0.6 // indirect
 	gopkg.in/warnings.v0 v0.1.2 // indirect
-	honnef.co/go/tools v0.8.2 // indirect
 )
