@@ -90,7 +90,7 @@ func serveUntil(ctx context.Context, addr string, handle fasthttp.RequestHandler
 	defer context.AfterFunc(ctx, func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		s.ShutdownWithContext(ctx)
+		_ = s.ShutdownWithContext(ctx)
 	})()
 	if err := s.Serve(l); !errors.Is(err, net.ErrClosed) {
 		try.To(err)

@@ -64,8 +64,8 @@ func idOf(names []string) ID {
 	put := func(s string) {
 		// The length prefix makes the encoding of a list unambiguous.
 		binary.LittleEndian.PutUint64(n[:], uint64(len(s)))
-		h.Write(n[:])
-		h.WriteString(s)
+		_, _ = h.Write(n[:])
+		_, _ = h.WriteString(s)
 	}
 	put(Constants())
 	for _, name := range names {

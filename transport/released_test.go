@@ -48,7 +48,7 @@ func (c *counter) Check(r *transport.Request) {
 		} else {
 			d.Retry, d.Reset = 30*time.Second, 30*time.Second
 		}
-		d.Limit, d.Remaining = uint32(limit.Count), uint32(int64(limit.Count)-c.spent[string(check.Key)])
+		d.Limit, d.Remaining = limit.Count, uint32(int64(limit.Count)-c.spent[string(check.Key)])
 		r.Decisions = append(r.Decisions, d)
 	}
 }

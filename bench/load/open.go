@@ -24,7 +24,7 @@ type Arrivals struct {
 // preciseSleep is accurate to a few microseconds, but may return early. Go's timers wait in epoll, whose resolution is a millisecond on an idle process. That is too coarse for a request every 30 µs.
 func preciseSleep(d time.Duration) {
 	t := unix.NsecToTimeval(d.Nanoseconds())
-	unix.Select(0, nil, nil, nil, &t)
+	_, _ = unix.Select(0, nil, nil, nil, &t)
 }
 
 // Sleep waits for d, or until ctx is done.

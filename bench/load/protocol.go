@@ -78,7 +78,7 @@ func (p *Protocol) Open(callers int, addrs ...string) (*Servers, error) {
 
 func (s *Servers) Close() {
 	for _, end := range s.end {
-		end()
+		_ = end()
 	}
 }
 

@@ -19,7 +19,7 @@ var (
 		},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
 			limit := redis_rate.Limit{Rate: int(count), Burst: int(count), Period: time.Hour}
-			redis_rate.NewLimiter(pipelined{p}).AllowN(context.Background(), key, limit, int(hits))
+			_, _ = redis_rate.NewLimiter(pipelined{p}).AllowN(context.Background(), key, limit, int(hits))
 		},
 		read: func(response []any) Reply {
 			if len(response) > 0 && response[0] != int64(0) {

@@ -105,7 +105,7 @@ func newLatency() *hdrhistogram.Histogram {
 }
 
 func record(h *hdrhistogram.Histogram, d time.Duration) {
-	h.RecordValue(int64(min(max(d, 0), time.Minute)))
+	_ = h.RecordValue(int64(min(max(d, 0), time.Minute)))
 }
 
 // runInterval runs part on every caller concurrently, and sums their results.

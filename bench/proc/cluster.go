@@ -95,7 +95,7 @@ func (g *Group) StartCluster(ctx context.Context, c ClusterConfig) (*Cluster, er
 		try.To(cl.Agree(ctx))
 	}); err != nil {
 		err = fmt.Errorf("start a cluster of %d: %w\n%s", c.Nodes, err, cl.Tails(12))
-		cl.Stop()
+		_ = cl.Stop()
 		return nil, err
 	}
 	return cl, nil

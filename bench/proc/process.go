@@ -178,12 +178,12 @@ func (p *Process) Stop(timeout time.Duration) error {
 
 // terminate sends SIGTERM only once, because many programs treat a second one as a forced exit. It also resumes a paused process, so that it can handle the signal.
 func (p *Process) terminate() {
-	p.termOnce.Do(func() { p.signal(syscall.SIGTERM) })
-	p.signal(syscall.SIGCONT)
+	p.termOnce.Do(func() { _ = p.signal(syscall.SIGTERM) })
+	_ = p.signal(syscall.SIGCONT)
 }
 
 func (p *Process) Kill() {
-	p.signal(syscall.SIGKILL)
+	_ = p.signal(syscall.SIGKILL)
 	<-p.done
 }
 

@@ -48,7 +48,7 @@ func (p *Progress) Say(format string, args ...any) {
 // Close leaves the line of a terminal empty.
 func (p *Progress) Close() {
 	if p.terminal {
-		io.WriteString(p.w, "\r\x1b[K")
+		_, _ = io.WriteString(p.w, "\r\x1b[K")
 	}
 }
 

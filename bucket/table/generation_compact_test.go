@@ -329,6 +329,6 @@ func TestRefundAfterAClaim(t *testing.T) {
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 0 {
 			t.Fatalf("%v: Current = %d, want 0", l, o.Current)
 		}
-		allowed(t, p, noon+second, uint32(l.Count), w)
+		allowed(t, p, noon+second, l.Count, w)
 	}
 }

@@ -129,7 +129,7 @@ func TestMergedGenerationsAddUp(t *testing.T) {
 		end := noon + 60*second
 		p := openPartition(1000)
 		least := make([]uint64, len(lawRequests))
-		for n := range uint64(1 + seed%3) {
+		for n := range 1 + seed%3 {
 			s := newSource(seed, GenerationName{Epoch: n + 1})
 			s.spend(20)
 			merge(t, p, end, s.export(t, end))

@@ -17,7 +17,7 @@ func TestPrefetchChangesNothing(t *testing.T) {
 			w := [1]LimitRequest{uniformRequest(i)}
 			places[i] = Location{w[0].ID.Partition(uniformParts), w[0].ID.Key}
 			tab.Partition(places[i].Partition).Take(now, w[:], 1, &out)
-			used += uint64(out.State.Current)
+			used += out.State.Current
 		}
 		return used
 	}

@@ -45,7 +45,7 @@ func ExampleServer_History() {
 	}
 
 	now := time.Now()
-	var r server.HistoryResult = s.History(context.Background(), &server.HistoryQuery{From: now.Add(-time.Hour), To: now.Add(time.Minute)})
+	r := s.History(context.Background(), &server.HistoryQuery{From: now.Add(-time.Hour), To: now.Add(time.Minute)})
 	for _, row := range r.Periods[0].Entries {
 		fmt.Println(row.Key, row.Allowed, row.Denied)
 	}

@@ -127,7 +127,7 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 			if !wait || d.Never {
 				return d, since, fmt.Errorf("acquire: %w", denied)
 			}
-			sleep.For(ctx, cmp.Or(d.Retry, time.Second)) // a node that is out of memory gives no retry delay
+			_ = sleep.For(ctx, cmp.Or(d.Retry, time.Second)) // a node that is out of memory gives no retry delay
 			ended = contextErr(ctx)
 		}
 		if ended != nil {

@@ -134,7 +134,7 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 			w.Header().Set("Connection", "close") // otherwise the server waits for the body before it responds
 		}
 		w.WriteHeader(c.Status)
-		w.Write(c.Body)
+		_, _ = w.Write(c.Body)
 	}
 }
 

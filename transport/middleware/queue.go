@@ -66,7 +66,7 @@ func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Write(page)
+		_, _ = w.Write(page)
 		return true
 	}
 	return false

@@ -119,7 +119,7 @@ func (a *responseWriter) ReadFrom(src io.Reader) (n int64, err error) {
 const sniffLen = 512
 
 // Flush implements http.Flusher.
-func (a *responseWriter) Flush() { a.FlushError() }
+func (a *responseWriter) Flush() { _ = a.FlushError() }
 
 func (a *responseWriter) FlushError() error {
 	err := http.NewResponseController(a.ResponseWriter).Flush()

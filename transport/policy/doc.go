@@ -36,7 +36,7 @@
 //
 // The package makes no rate limit decisions and opens no sockets. It reads the clock only to detect
 // expired overrides ([Parse]) and to start a dry run. It does not send webhook events: package
-// node/server sends them to the webhooks that [Policy.Notify] returns.
+// A node sends them to the webhooks that [Policy.Notify] returns.
 //
 // # Design notes
 //

@@ -29,7 +29,7 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 	for i, warnings := 0, ps.Of(Warning); i < len(warnings); i++ {
 		warnings[i].Text(b)
 		if i+1 == len(warnings) {
-			b.WriteByte('\n')
+			_ = b.WriteByte('\n')
 		}
 	}
 	limits := 0
@@ -43,7 +43,7 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 	fmt.Fprintf(b, "\n\n%s", p.Summary())
 	for i, n := range ps.Of(Note) {
 		if i == 0 {
-			b.WriteByte('\n')
+			_ = b.WriteByte('\n')
 		}
 		if n.Hint != "" {
 			n.Message += " (" + n.Hint + ")"

@@ -171,7 +171,7 @@ func podOf(t *testing.T, manifest string) podSpec {
 			t.Fatal("there is no StatefulSet")
 		case err != nil:
 			// The other documents have different types for the same fields.
-			var mismatch *yaml.TypeError
+			var mismatch *yaml.LoadErrors
 			if !errors.As(err, &mismatch) {
 				t.Fatal(err)
 			}

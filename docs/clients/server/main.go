@@ -21,7 +21,7 @@ func main() {
 	}
 	api, problems := policy.Load(time.Now(), "api.yaml")
 	if api == nil {
-		problems.WriteText(os.Stderr)
+		_ = problems.WriteText(os.Stderr)
 		os.Exit(1)
 	}
 	limited := middleware.New(nodes, api...)

@@ -18,7 +18,7 @@ func Mount(t *testing.T, kind, dir string, flags uintptr, options string) {
 	if err := syscall.Mount("none", dir, kind, flags, options); err != nil {
 		prereq.Missing(t, "mount a %s: %v", kind, err)
 	}
-	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
+	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 }
 
 // FillVolume writes a file that takes all free space of a volume.

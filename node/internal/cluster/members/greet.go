@@ -87,11 +87,11 @@ func (m *Members) greet(name string, to run) {
 			m.warnPortClosed("TCP or UDP", name, to.addr)
 		case failing < greetWarnAfter:
 		case udp && !tcp:
-			m.ml.SendBestEffort(asNode(name, to.addr), m.greetingMessage(greetNoTCP, to.startID))
+			_ = m.ml.SendBestEffort(asNode(name, to.addr), m.greetingMessage(greetNoTCP, to.startID))
 			m.warnPortClosed("TCP", name, to.addr)
 			// If no UDP reaches this node, it may be the reply that is lost, and not the ping.
 		case tcp && !udp && m.heardUDP.Load():
-			m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetNoUDP, to.startID))
+			_ = m.ml.SendReliable(asNode(name, to.addr), m.greetingMessage(greetNoUDP, to.startID))
 			m.warnPortClosed("UDP", name, to.addr)
 		}
 		if failing > time.Minute {

@@ -64,7 +64,7 @@ func (m *Members) selfLoop() {
 		if string(m.selfMeta()) != *m.applied.Load() {
 			// With a short timeout, UpdateNode does not wait for the broadcast. The update still
 			// takes effect locally at once.
-			m.ml.UpdateNode(time.Millisecond)
+			_ = m.ml.UpdateNode(time.Millisecond)
 			continue
 		}
 		select {

@@ -100,7 +100,7 @@ func New(cfg Config) (*Members, error) {
 	}
 	if err := m.start(t); err != nil {
 		m.cancel()
-		t.Shutdown()
+		_ = t.Shutdown()
 		return nil, err
 	}
 	m.publish()

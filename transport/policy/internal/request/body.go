@@ -130,7 +130,7 @@ func (b remainderWatcher) Write(piece []byte) (int, error) {
 func (b *body) open(r *Request) bool {
 	kind := ""
 	encoding := ""
-	ok := true
+	var ok bool
 	if r.Header != nil {
 		lines := r.Header("Content-Type")
 		_, kind, ok = credentials(lines, true)

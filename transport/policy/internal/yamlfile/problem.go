@@ -80,14 +80,14 @@ func (ps Problems) Counts() string {
 }
 
 func (p *Problem) Text(b *bufio.Writer) {
-	b.WriteString(Printable(p.File) + ":")
+	_, _ = b.WriteString(Printable(p.File) + ":")
 	if p.Line > 0 {
 		fmt.Fprintf(b, "%d:%d:", p.Line, p.Col)
 	}
 	if p.Severity != Error {
-		b.WriteString(" " + p.Severity.String() + ":")
+		_, _ = b.WriteString(" " + p.Severity.String() + ":")
 	}
-	b.WriteString(" " + Printable(p.Message) + "\n")
+	_, _ = b.WriteString(" " + Printable(p.Message) + "\n")
 	if p.Source == "" {
 		if p.Hint != "" {
 			fmt.Fprintf(b, "    %s\n", Printable(p.Hint))
@@ -99,12 +99,12 @@ func (p *Problem) Text(b *bufio.Writer) {
 	from := min(max(p.Col-1-p.shift, 0), len(line))
 	indent := from - len([]rune(strings.TrimLeft(string(line[:from]), " \t")))
 	fmt.Fprintf(b, "    %s\n    ", Printable(strings.TrimRight(string(line[indent:]), " \t")))
-	b.WriteString(notTab.ReplaceAllString(string(line[indent:from]), " "))
-	b.WriteString(strings.Repeat("^", max(1, min(p.Len, len(line)-from))))
+	_, _ = b.WriteString(notTab.ReplaceAllString(string(line[indent:from]), " "))
+	_, _ = b.WriteString(strings.Repeat("^", max(1, min(p.Len, len(line)-from))))
 	if p.Hint != "" {
-		b.WriteString("  " + Printable(p.Hint))
+		_, _ = b.WriteString("  " + Printable(p.Hint))
 	}
-	b.WriteByte('\n')
+	_ = b.WriteByte('\n')
 }
 
 var notTab = regexp.MustCompile(`[^\t]`)

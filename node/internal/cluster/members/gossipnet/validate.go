@@ -94,7 +94,7 @@ func (u validator) checkStream(from io.Reader) (io.Reader, error) {
 	if string(label) != labelHeader { // a response has none, and memberlist drops messages with another one
 		label = nil
 	}
-	in.Discard(len(label))
+	_, _ = in.Discard(len(label))
 	first, err := in.Peek(1)
 	if err != nil {
 		return nil, err

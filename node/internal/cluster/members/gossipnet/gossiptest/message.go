@@ -33,7 +33,7 @@ func StateHeader(nodes, bytes int) []byte {
 func Compress(message []byte) []byte {
 	var out bytes.Buffer
 	w := lzw.NewWriter(&out, lzw.LSB, 8)
-	w.Write(message)
+	_, _ = w.Write(message)
 	w.Close()
 	b, _ := msgpack.Marshal(struct {
 		Algo int
