@@ -68,7 +68,7 @@ func echoCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	parse(f, args, 0)
 	host, _, err := net.SplitHostPort(*addr)
 	usageErrorIf(err != nil || !net.ParseIP(host).IsLoopback(),
-		"listen at %s: the echo trusts what it is sent, so it takes a loopback address such as 127.0.0.1:7060", *addr)
+		"listen at %s: the echo trusts its input, so it needs a loopback address such as 127.0.0.1:7060", *addr)
 	fmt.Fprintln(os.Stderr, "echo listens at", *addr)
 	serveUntil(ctx, *addr, echo)
 }

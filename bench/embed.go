@@ -28,7 +28,7 @@ const (
 // embedCommand runs the benchmarks of package embed, and has benchstat compare the limiters with
 // the first of them.
 func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
-	keys := f.Int("keys", 1_000_000, "how many `keys` the limiters have")
+	keys := f.Int("keys", 1_000_000, "number of `keys` in each limiter")
 	rounds := f.Int("rounds", 10, "how many `turns` each limiter has under each load")
 	parse(f, args, 0)
 	usageErrorIf(*keys < 1 || *keys > maxEmbedKeys, "--keys is from 1 to %d", maxEmbedKeys)

@@ -125,7 +125,7 @@ func (fl *memoryRun) problem(v load.Verdict) string {
 	case v.Failed > 0:
 		return fmt.Sprintf("%d checks failed", v.Failed)
 	case filled.Lines < float64(fl.m.Keys):
-		return fmt.Sprintf("%.0f lines in memory after %d keys", filled.Lines, fl.m.Keys)
+		return fmt.Sprintf("%.0f counters in memory after %d keys", filled.Lines, fl.m.Keys)
 	case fl.failed != nil:
 		return fmt.Sprintf("a probe failed: %v", fl.failed)
 	}

@@ -46,7 +46,7 @@ func (o *options) flags(f *flag.FlagSet) {
 	f.StringVar(&o.plots, "plots", "", "draw plots into this `directory`")
 	f.BoolVar(&o.keep, "keep-logs", false, "leave the servers' logs in place")
 	f.BoolVar(&o.quick, "quick", false, "smoke test with one round of half-second intervals; the results are not meaningful")
-	f.BoolVar(&o.all, "all", false, "the whole matrix: all servers, batch sizes, numbers of keys, 3, 1 and 5 nodes, backups and leases on and off, memory (half an hour)")
+	f.BoolVar(&o.all, "all", false, "the whole matrix: all servers, batch sizes, numbers of keys, 3, 1 and 5 nodes, replication and leases on and off, memory (half an hour)")
 
 	f.StringVar(&o.stint, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
 	f.StringVar(&o.stintFlags, "stint-flags", "", "further `flags` for every node, such as '--patience 2'")
@@ -152,7 +152,7 @@ func (o *options) run(ctx context.Context, command string, groups []group) {
 	}
 	try.To(err)
 	if len(m.rep.Rows) == 0 {
-		try.To(fmt.Errorf("nobody to measure: %v", m.rep.Skipped))
+		try.To(fmt.Errorf("no server to measure: %v", m.rep.Skipped))
 	}
 }
 

@@ -103,7 +103,7 @@ func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, er
 		if status == http.StatusTooManyRequests || (status == http.StatusOK && storedName) {
 			return wire.Decision{Allowed: status == http.StatusOK, Via: "proxy"}, nil
 		}
-		return wire.Decision{}, fmt.Errorf("the proxy answers %d, and has counted the request: %v", status, storedName)
+		return wire.Decision{}, fmt.Errorf("the proxy responded with status %d; request counted: %v", status, storedName)
 	}
 	var decoded wire.Answer
 	if err := json.Unmarshal(body, &decoded); err != nil || len(decoded.Decisions) != 1 || decoded.Decisions[0].Via == "" {

@@ -188,7 +188,7 @@ func (l *Load) target(name string) *target {
 // Finish sends and records checks for every key until each node that is up has denied it twice. Most of a large remainder is spent in one check. The load must be paused, and stays paused.
 func (l *Load) Finish(ctx context.Context, keys []*Key) error {
 	if len(l.up) == 0 {
-		return errors.New("ask for the last hits: no node is up")
+		return errors.New("exhaust the keys: no node is up")
 	}
 	for i, k := range keys {
 		if k.model == nil { // a modeled key is verified with each response

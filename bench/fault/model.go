@@ -78,7 +78,7 @@ var limitModels = [...]*limitModel{
 		},
 	},
 	{
-		name: "different values", limit: fmt.Sprint(modelCount, "/1h distinct"),
+		name: "distinct values", limit: fmt.Sprint(modelCount, "/1h distinct"),
 		next: func(r *rand.Rand) modelCheck { return modelCheck{1, 1 + r.IntN(2*modelCount)} },
 		decide: func(m limitState, a modelCheck, _ time.Duration) (outcome, limitState) {
 			if bits.OnesCount(uint(m.n&^(1<<a.value))) >= modelCount {
@@ -89,7 +89,7 @@ var limitModels = [...]*limitModel{
 		merge: func(a, b limitState) []limitState { return []limitState{{n: a.n | b.n}} },
 	},
 	{
-		name: "forgiven hits", limit: fmt.Sprint(modelCount, "/1h"),
+		name: "cleared hits", limit: fmt.Sprint(modelCount, "/1h"),
 		next: func(r *rand.Rand) modelCheck { return modelCheck{hits: []int64{1, 1, 1, 1, clearAll}[r.IntN(5)]} },
 		decide: func(m limitState, a modelCheck, _ time.Duration) (outcome, limitState) {
 			switch {
@@ -188,7 +188,7 @@ func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got
 			m.account.over++
 		}
 		if m.account.example == "" {
-			m.account.example = fmt.Sprintf("%s, %s: %+v asked at %.2f s: %v, want %v; remembered was one of %+v", m.name, m.limit, a, from.Seconds(), got, strictest, m.possible[side])
+			m.account.example = fmt.Sprintf("%s, %s: %+v sent at %.2f s: %v, want %v; the state was one of %+v", m.name, m.limit, a, from.Seconds(), got, strictest, m.possible[side])
 		}
 	}
 	m.changed(before, till)

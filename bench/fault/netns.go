@@ -62,7 +62,7 @@ func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 		}
 	}
 	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("%w: that takes root", ErrNoNet)
+		return nil, fmt.Errorf("%w: they need root", ErrNoNet)
 	}
 	n := &Net{pid: os.Getpid(), number: int(netCount.Add(1))}
 	defer func() {
@@ -206,7 +206,7 @@ func (n *Net) uplink() string { return fmt.Sprintf("st%d-%d", n.pid, n.number) }
 func freeSubnet(pid int) (string, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return "", fmt.Errorf("look at this machine's addresses: %w", err)
+		return "", fmt.Errorf("list this machine's addresses: %w", err)
 	}
 	for i := range 2048 {
 		k := (pid + i) % 2048

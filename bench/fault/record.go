@@ -142,7 +142,7 @@ func (l *Load) Account(keys []*Key) Account {
 		}
 		if took := c.End - c.Start; took > a.Slowest {
 			a.Slowest = took
-			slowest = fmt.Sprintf("slowest: %s via %s, asked at %.2f s, answered after %v", l.keys[c.Key].Name, load.Vias[c.Via], c.Start.Seconds(), took)
+			slowest = fmt.Sprintf("slowest: %s via %s, sent at %.2f s, took %v", l.keys[c.Key].Name, load.Vias[c.Via], c.Start.Seconds(), took)
 		}
 	}
 	for _, k := range keys {
@@ -165,12 +165,12 @@ func (l *Load) Account(keys []*Key) Account {
 			a.MaxUnder = max(a.MaxUnder, under)
 		}
 		if len(a.Examples) < 3 {
-			a.Examples = append(a.Examples, fmt.Sprintf("%s, %s: %d admitted of %d asked, %d in doubt", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
+			a.Examples = append(a.Examples, fmt.Sprintf("%s, %s: %d admitted of %d requested, %d unknown", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
 		}
 	}
 	slices.SortFunc(failed, func(a, b Record) int { return int(a.Start - b.Start) })
 	for _, f := range failed[:min(len(failed), 3)] {
-		a.Examples = append(a.Examples, fmt.Sprintf("failed: %s for %s at %s, asked at %.2f s, after %v",
+		a.Examples = append(a.Examples, fmt.Sprintf("failed: %s for %s at %s, sent at %.2f s, after %v",
 			cmp.Or(f.Why, "answered "+load.Vias[f.Via]), l.keys[f.Key].Name, l.targets[f.Node].name, f.Start.Seconds(), (f.End-f.Start).Round(time.Millisecond)))
 	}
 	if slowest != "" {

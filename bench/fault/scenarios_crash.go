@@ -64,7 +64,7 @@ func killLoad(s *Harness, nodes ...*proc.Node) {
 	for _, n := range nodes {
 		maps.Copy(held, s.held(n, n))
 	}
-	s.Step("as fast as it goes")
+	s.Step("at maximum load")
 	s.Load.Rate(0)
 	s.rest(3, 2)
 	from, till := s.kill(nodes...)

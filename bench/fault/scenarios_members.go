@@ -110,7 +110,7 @@ func rollingNginx(s *Harness) {
 		s.Load.Up(n.Name, n.Checks())
 	}
 	if log, e := os.ReadFile(nginx.Log); e == nil {
-		s.row.check(true, "nginx was refused %d times, and asked another node", strings.Count(string(log), "Connection refused"))
+		s.row.check(true, "nginx was refused %d times, and tried another node", strings.Count(string(log), "Connection refused"))
 	}
 	try.To(err)
 }

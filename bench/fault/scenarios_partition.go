@@ -191,7 +191,7 @@ func (s *Harness) startAlone(n *proc.Node, seed string) {
 	till := s.Load.Now()
 	s.later(func() {
 		wait := s.Load.Median(s.Load.target(n.Name).index, from, till)
-		s.row.check(wait <= maxUndecidedLatency, "it answers after %v while it waits", wait.Round(100*time.Microsecond))
+		s.row.check(wait <= maxUndecidedLatency, "it responds after %v while it waits", wait.Round(100*time.Microsecond))
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 // Stateful limits under each kind of fault: escalating lockouts, distinct values and cleared hits. In these rows, due counts the checks that had to be admitted, over those wrongly admitted, and under those wrongly denied.
 
 // errCountsOnly means that an older build cannot run these scenarios.
-var errCountsOnly = errors.New("this build of stint knows no such limits")
+var errCountsOnly = errors.New("this build of stint does not support these limits")
 
 // rampUp is how long it takes until all keys are in use. So at the time of the fault, some are new and others have long lockouts.
 const rampUp = 8 * time.Second
@@ -36,7 +36,7 @@ func (s *Harness) newModeledKeys(name string) {
 					wrong += k.model.account.over + k.model.account.under
 				}
 			}
-			s.row.check(wrong == 0 && decisions > 0, "%s: %d of %d answers right", kind.name, decisions-wrong, decisions)
+			s.row.check(wrong == 0 && decisions > 0, "%s: %d of %d decisions right", kind.name, decisions-wrong, decisions)
 		}
 	})
 }

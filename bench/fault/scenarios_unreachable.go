@@ -33,16 +33,16 @@ const peers, gossip = 1, 2
 func obstacles() []obstacle {
 	in := func(rules ...string) Firewall { return Firewall{In: rules} }
 	return []obstacle{
-		{name: "address", about: "--advertise names an address that nobody has", wrongAdvertise: true},
-		{name: "peers", about: "its firewall drops what comes to the peers' port", firewall: in("tcp dport 7071 drop"), port: peers},
-		{name: "refused", about: "its firewall refuses connections to the peers' port", firewall: in("tcp dport 7071 reject with tcp reset"), port: peers},
+		{name: "address", about: "--advertise names an unused address", wrongAdvertise: true},
+		{name: "peers", about: "its firewall drops packets to the peer port", firewall: in("tcp dport 7071 drop"), port: peers},
+		{name: "refused", about: "its firewall refuses connections to the peer port", firewall: in("tcp dport 7071 reject with tcp reset"), port: peers},
 		{name: "alone", about: "the same as unreached-peers, of a cluster of one", nodes: 1, firewall: in("tcp dport 7071 drop"), port: peers},
-		{name: "gossip", about: "its firewall drops what comes to the gossip port", firewall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
+		{name: "gossip", about: "its firewall drops packets to the gossip port", firewall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
 		{name: "gossip-tcp", about: "the same for TCP alone; it may become ready", firewall: in("tcp dport 7072 drop"), port: gossip, partial: true},
 		{name: "gossip-udp", about: "the same for UDP alone; it may become ready", firewall: in("udp dport 7072 drop"), port: gossip, partial: true},
-		{name: "late", about: "its firewall lets in only what answers it, for 10 s", firewall: in("ct state established,related accept", "drop")},
+		{name: "late", about: "its firewall admits only established connections, for 10 s", firewall: in("ct state established,related accept", "drop")},
 		{
-			name: "outgoing", about: "it reaches no peers' port, though the others reach its own", firewall: Firewall{Out: []string{"tcp dport 7071 drop"}},
+			name: "outgoing", about: "it reaches no peer port, though the others reach its own", firewall: Firewall{Out: []string{"tcp dport 7071 drop"}},
 			port: peers, outbound: true,
 		},
 	}

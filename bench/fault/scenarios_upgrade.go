@@ -116,7 +116,7 @@ func (w *webhook) verify(keys []*Key) error {
 	defer w.mu.Unlock()
 	for _, k := range keys {
 		if n := w.events[k.storedName()]; n != 1 {
-			return fmt.Errorf("%d notices that %s was denied", n, k.Name)
+			return fmt.Errorf("%d webhook events for the denial of %s, want 1", n, k.Name)
 		}
 	}
 	return nil
@@ -128,7 +128,7 @@ func (s *Harness) awaitEvents() {
 		s.row.fail("%v", err)
 		return
 	}
-	s.row.check(true, "overrides, a block and %d notices in force", len(s.Keys))
+	s.row.check(true, "overrides and a block active, %d webhook events", len(s.Keys))
 }
 
 const (

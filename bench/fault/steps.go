@@ -90,7 +90,7 @@ func (s *Harness) leave(nodes ...*proc.Node) {
 		s.Load.Avoid(n.Name)
 	}
 	if err := inParallel(len(nodes), func(i int) error { return nodes[i].Stop(proc.StopTimeout) }); err != nil {
-		s.row.fail("it does not end well: %v", err)
+		s.row.fail("graceful shutdown failed: %v", err)
 	}
 }
 
@@ -239,7 +239,7 @@ func (s *Harness) settle() {
 
 // awaitAllMembers waits until no node misses a member. Until then, nodes act as one side of a network partition, and admit less with on_split share or deny.
 func (s *Harness) awaitAllMembers() {
-	s.Step("until nobody is missing")
+	s.Step("until no member is missing")
 	try.To(s.within(proc.StartTimeout, func() error {
 		for _, n := range s.cluster.Running() {
 			metrics, err := n.Metrics(s.ctx)

@@ -66,12 +66,12 @@ func (p *Protocol) Open(callers int, addrs ...string) (*Servers, error) {
 		open, end, err := p.dial(p, callers, a)
 		if err != nil {
 			s.Close()
-			return nil, fmt.Errorf("ask %s: %w", a, err)
+			return nil, fmt.Errorf("connect to %s: %w", a, err)
 		}
 		s.open, s.end = append(s.open, open), append(s.end, end)
 	}
 	if len(addrs) == 0 {
-		return nil, errors.New("no address to ask")
+		return nil, errors.New("no server address")
 	}
 	return s, nil
 }
@@ -100,7 +100,7 @@ func (s *Servers) Caller(i int, w *Workload, prefix string) (Caller, error) {
 func (p *Protocol) supports(w *Workload) error {
 	switch {
 	case p.plain && !w.Plain():
-		return Unsupported(fmt.Sprintf("%s: %s has no several limits and algorithms in one check", w.Name, p.name))
+		return Unsupported(fmt.Sprintf("%s: %s does not support several limits or algorithms in one check", w.Name, p.name))
 	case w.Batch > p.maxBatch:
 		return Unsupported(fmt.Sprintf("%s: a request of %s has at most %d checks", w.Name, p.name, p.maxBatch))
 	}
@@ -202,7 +202,7 @@ func (c *roundRobinCaller) Check(keys []uint32, other *Terms, replies []Reply, v
 	}
 	if err := l.send(f, keys, replies, via); err != nil {
 		time.Sleep(errorBackoff)
-		return fmt.Errorf("ask %s: %w", c.name, err)
+		return fmt.Errorf("call %s: %w", c.name, err)
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (l *redisConn) send(f *template, keys []uint32, replies []Reply, _ *ViaCoun
 	}
 	commands, err := p.Exec(context.Background())
 	if len(commands) != len(keys) {
-		return errors.Join(err, errors.New("not an answer for each check"))
+		return errors.Join(err, errors.New("not one reply per check"))
 	}
 	for i, command := range commands {
 		if response, e := command.(*redis.Cmd).Slice(); e == nil { // each command has its own error

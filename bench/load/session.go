@@ -175,7 +175,7 @@ func (c *caller) send(a *Account) {
 func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	if s.Workload.Fill {
 		if t := s.Fill(ctx, 0, nil); t.Failed > 0 {
-			return fmt.Errorf("%d of %d checks failed while each key was asked for once: %w", t.Failed, t.Checks, cmp.Or(t.Err, errUndecided))
+			return fmt.Errorf("%d of %d checks failed while checking each key once: %w", t.Failed, t.Checks, cmp.Or(t.Err, errUndecided))
 		}
 	}
 	for range 10 {
@@ -217,7 +217,7 @@ func (s *Session) Fill(ctx context.Context, rate float64, progress func(keys int
 }
 
 // errUndecided is reported if checks failed although every request got a response.
-var errUndecided = errors.New("all were answered as unavailable or full")
+var errUndecided = errors.New("all decisions were unavailable or full")
 
 func (s *Session) allOver() bool {
 	for k := range s.Account.keys {

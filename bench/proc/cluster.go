@@ -111,11 +111,11 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 		n.Port = p.Port
 		n.prefix = p.Prefix
 	case cl.c.Hosts != nil:
-		return nil, fmt.Errorf("place %s: there are %d places", n.Name, len(cl.c.Hosts))
+		return nil, fmt.Errorf("start %s: there are only %d hosts", n.Name, len(cl.c.Hosts))
 	case cl.c.Port != 0 && at < cl.c.Nodes:
 		n.Port = cl.c.Port + 10*at
 		if !rangeFree(n.Port) {
-			return nil, fmt.Errorf("start a node on port %d: somebody listens on one of %[1]d to %d; choose another --port", n.Port, n.Port+portsPerNode-1)
+			return nil, fmt.Errorf("start a node on port %d: a port from %[1]d to %d is in use; choose another --port", n.Port, n.Port+portsPerNode-1)
 		}
 	default:
 		n.Port, err = FreePort()
@@ -275,7 +275,7 @@ func FreePorts(n int) (bases []int, err error) {
 			bases = append(bases, base)
 		}
 	}
-	return nil, fmt.Errorf("find %d free families of %d ports on loopback from %d: found %d", n, portsPerNode, firstPort, len(bases))
+	return nil, fmt.Errorf("find %d free ranges of %d ports on loopback from %d: found %d", n, portsPerNode, firstPort, len(bases))
 }
 
 func FreePort() (port int, err error) {

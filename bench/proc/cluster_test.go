@@ -125,7 +125,7 @@ func TestFixedPorts(t *testing.T) {
 	if err != nil || cl.Nodes[0].Port != p {
 		t.Errorf("StartCluster() = %+v, %v; want the first node on port %d", cl, err, p)
 	}
-	if _, _, err := fakeClusterAt(t, p, 2); err == nil || !strings.Contains(err.Error(), "somebody listens") {
+	if _, _, err := fakeClusterAt(t, p, 2); err == nil || !strings.Contains(err.Error(), "is in use") {
 		t.Errorf("StartCluster() on a used port = %v, want an error that says so", err)
 	}
 	if _, err := (&Group{}).StartCluster(t.Context(), ClusterConfig{}); err == nil {
