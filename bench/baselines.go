@@ -19,7 +19,9 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// The echo is a server that allows every check. It shows the minimum cost of a check for any program that uses fasthttp and msgpack in the usual way, so it decodes an echoRequest by reflection.
+// The echo is a server that allows every check. It shows the minimum cost of a check for any
+// program that uses fasthttp and msgpack in the usual way, so it decodes an echoRequest by
+// reflection.
 //
 // The decoder trusts the lengths in a request and allocates as much. So the echo must only listen
 // on loopback.

@@ -36,7 +36,9 @@ func clusterCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	for _, n := range cl.Nodes {
 		fmt.Printf("  %s  pid %d  checks %s  admin http://%s\n", n.Name, n.PID(), n.Checks(), n.Admin())
 	}
-	fmt.Printf("Try a check:\n  curl http://%s/v1/check -d '{\"checks\":[{\"key\":\"account:42\",\"limits\":[\"5/1m\"]}]}'\nPress Ctrl-C to stop the nodes.\n", cl.Nodes[0].Checks())
+	fmt.Printf("Try a check:\n  curl http://%s/v1/check -d "+
+		"'{\"checks\":[{\"key\":\"account:42\",\"limits\":[\"5/1m\"]}]}'\nPress Ctrl-C to stop the nodes.\n",
+		cl.Nodes[0].Checks())
 	try.To(cl.Keep(ctx))
 }
 

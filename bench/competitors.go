@@ -80,7 +80,8 @@ func (l *testbed) ratelimit() *server {
 
 func ratelimitBinary() string { return cached("ratelimit-"+ratelimitVersion, "service_cmd") }
 
-// cached returns the path of a competitor's binary in the user's cache directory, or in the temporary directory if there is none.
+// cached returns the path of a competitor's binary in the user's cache directory, or in the
+// temporary directory if there is none.
 func cached(dir, name string) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -89,7 +90,8 @@ func cached(dir, name string) string {
 	return filepath.Join(cache, "stint-bench", dir, name)
 }
 
-// buildOnce runs the go command in dir, unless the binary exists. `go install` writes to the binary's directory.
+// buildOnce runs the go command in dir, unless the binary exists. `go install` writes to the
+// binary's directory.
 func (l *testbed) buildOnce(binary, dir string, args ...string) {
 	if _, err := os.Stat(binary); err == nil {
 		return
@@ -103,7 +105,8 @@ func (l *testbed) buildOnce(binary, dir string, args ...string) {
 // gubernatorVersion is that of .ci/gubernator/go.mod.
 const gubernatorVersion = "v2.13.0"
 
-// gubernator starts a gubernator cluster. With --gubernator it uses the one at that address, whose CPU time is unknown.
+// gubernator starts a gubernator cluster. With --gubernator it uses the one at that address, whose
+// CPU time is unknown.
 func (l *testbed) gubernator() *server {
 	s := &server{nodes: 1, counts: true}
 	addrs := []string{l.o.gubernator}
@@ -124,14 +127,16 @@ func (l *testbed) gubernator() *server {
 		s.nodes = len(addrs)
 		for i, addr := range addrs {
 			args := []string{addr, proc.Loopback(bases[i] + 1), strings.Join(addrs, ",")}
-			s.procs = append(s.procs, try.Get(l.Serve(l.ctx, proc.Spec{Name: "gubernator" + strconv.Itoa(i), Path: binary, Args: args}, addr)))
+			s.procs = append(s.procs,
+				try.Get(l.Serve(l.ctx, proc.Spec{Name: "gubernator" + strconv.Itoa(i), Path: binary, Args: args}, addr)))
 		}
 	}
 	s.target = l.open(&load.Gubernator, addrs...)
 	return s
 }
 
-// The proxies run in front of a small API. Its CPU time is excluded, so a row shows that of the proxy and of the nodes that it calls.
+// The proxies run in front of a small API. Its CPU time is excluded, so a row shows that of the
+// proxy and of the nodes that it calls.
 
 // backend starts the API, which is also measured without a proxy.
 func (l *testbed) backend() *server {
@@ -178,12 +183,14 @@ func (l *testbed) stintProxy() *server {
 	return s
 }
 
-// nginx starts nginx in front of the API, with the configuration of docs/integrations/nginx.md. It calls the group's shared cluster. With keepalive, it reuses its connections to the API.
+// nginx starts nginx in front of the API, with the configuration of docs/integrations/nginx.md. It
+// calls the group's shared cluster. With keepalive, it reuses its connections to the API.
 func (l *testbed) nginx(name string, keepalive bool) *server {
 	s, api := l.shared(), l.api()
 	p, addr, err := l.StartNginx(l.ctx, name, api, s.cluster.Checks(), func(site string) string {
 		if keepalive {
-			site = "upstream api { server " + api + "; keepalive 64; }\n" + strings.ReplaceAll(site, "proxy_pass http://"+api+";", "proxy_pass http://api;")
+			site = "upstream api { server " + api + "; keepalive 64; }\n" + strings.ReplaceAll(site,
+				"proxy_pass http://"+api+";", "proxy_pass http://api;")
 		}
 		return site
 	})

@@ -20,9 +20,11 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers := []string{"stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz", "backend", "reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive"}
+	servers := []string{"stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz", "backend",
+		"reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive"}
 	file := filepath.Join(dir, "x.json")
-	out := bench(t, "run --stint-flags=--patience=20 --nodes 1 --workloads over --duration 100ms --rounds 1 --callers 4 --servers "+strings.Join(servers, ",")+" --json "+file+" --stint "+binary)
+	out := bench(t, "run --stint-flags=--patience=20 --nodes 1 --workloads over --duration 100ms --rounds 1 --callers "+
+		"4 --servers "+strings.Join(servers, ",")+" --json "+file+" --stint "+binary)
 	rep, err := report.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +48,8 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 		}
 		if counts := strings.HasPrefix(r.Server, "stint"); counts != (r.Verdict != nil) {
 			t.Errorf("%s: verdict = %+v, want one only for Stint", r.Server, r.Verdict)
-		} else if counts && (!r.Verdict.Exact() || r.Verdict.Admitted+r.Verdict.Failed < 400 || r.Verdict.Admitted > 404 || r.Verdict.Asked <= r.Verdict.Due) {
+		} else if counts && (!r.Verdict.Exact() || r.Verdict.Admitted+r.Verdict.Failed < 400 || r.Verdict.Admitted > 404 ||
+			r.Verdict.Asked <= r.Verdict.Due) {
 			t.Errorf("%s: %+v, want 4 keys of 100", r.Server, r.Verdict)
 		}
 	}

@@ -52,7 +52,8 @@ func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	fmt.Printf("%s\n\n%s", report.ThisMachine(ctx), benchstat(ctx, "-row", "/keys,/gomaxprocs", "-col", "/limiter", results.Name()))
 }
 
-// benchstat compares benchmark results; ~ marks a difference that may be noise. Its version is pinned with those of the linters.
+// benchstat compares benchmark results; ~ marks a difference that may be noise. Its version is
+// pinned with those of the linters.
 func benchstat(ctx context.Context, args ...string) string {
 	tools := filepath.Join(try.Get(proc.ModuleRoot(ctx)), ".ci", "tools.mod")
 	return try.Get(proc.Go(ctx, "", nil, append([]string{"tool", "-modfile=" + tools, "benchstat"}, args...)...))

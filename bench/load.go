@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// loadCommand sends load to servers that are already running. Their CPU time is unknown, so it is not shown.
+// loadCommand sends load to servers that are already running. Their CPU time is unknown, so it is
+// not shown.
 func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o := &options{}
 	o.flagsOf(f, "callers", "arrivals", "seed", "json")
@@ -30,7 +31,8 @@ func loadCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	usageErrorIf(it.percent > 0, "--workload %s: the closed loop's rate is not known here; say requests per second, %s@2000", it.text, it.name)
 	list := strings.Split(*addrs, ",")
 	m := newMeasurement(ctx, o, commandLine(f, args), warmUpTime+o.duration)
-	m.testbed = &testbed{ctx: ctx, o: o, servers: []*server{{name: "stint", nodes: len(list), target: try.Get(load.Native.Open(o.callers, list...)), counts: true}}}
+	m.testbed = &testbed{ctx: ctx, o: o, servers: []*server{{name: "stint", nodes: len(list),
+		target: try.Get(load.Native.Open(o.callers, list...)), counts: true}}}
 	m.item(ctx, it)
 	m.progress.Close()
 	show(m.rep, o.json)
@@ -55,7 +57,8 @@ func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	duration := f.Duration("duration", 20*time.Second, "how long, 40s at most")
 	stint := stintFlag(f)
 	parse(f, args, 0)
-	usageErrorIf(*duration <= 0 || *duration > maxUsageDuration || *nodes < 1, "--duration is at most %v, --nodes at least 1", maxUsageDuration)
+	usageErrorIf(*duration <= 0 || *duration > maxUsageDuration || *nodes < 1,
+		"--duration is at most %v, --nodes at least 1", maxUsageDuration)
 	w := newWorkload("mixed:"+strconv.Itoa(*keys), 1, usageCallers, 1)
 	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
@@ -73,7 +76,8 @@ func usageCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	t := s.Closed(ctx, *duration)
 	try.To(errors.Join(ctx.Err(), t.Err))
 	fmt.Println(report.ThisMachine(ctx))
-	fmt.Printf("%d checks in %.0f s, %d admitted, %d failed. Memory of a node: %s before, %s after\n\n", t.Checks, t.Elapsed.Seconds(), t.Admitted, t.Failed, before, memory())
+	fmt.Printf("%d checks in %.0f s, %d admitted, %d failed. Memory of a node: %s before, %s after\n\n",
+		t.Checks, t.Elapsed.Seconds(), t.Admitted, t.Failed, before, memory())
 	wrong := 0
 	for _, page := range []struct{ name, path string }{{"STINT TOP", "/v1/top"}, {"STINT USAGE", "/v1/usage?since=1h"}} {
 		var reported struct {
@@ -120,7 +124,8 @@ func (reported *usageList) compare(name string, s *load.Session) (wrong int) {
 		}
 		listed[uint32(k)] = true
 		allowed, denied, hits := sent(uint32(k))
-		if e.Allowed > allowed || e.Denied > denied || e.Hits > hits || e.Allowed+e.Denied+e.Error < allowed+denied || e.Hits+e.HitsError < hits {
+		if e.Allowed > allowed || e.Denied > denied || e.Hits > hits || e.Allowed+e.Denied+e.Error < allowed+denied ||
+			e.Hits+e.HitsError < hits {
 			wrong++
 		}
 		if i < 5 || i == len(reported.Entries)-1 {
@@ -137,6 +142,7 @@ func (reported *usageList) compare(name string, s *load.Session) (wrong int) {
 		}
 	}
 	fmt.Print(table.Align(0))
-	fmt.Printf("%d keys are listed. Any other one had at most %d requests, it says, and really %d. Beyond the stated error: %d keys\n\n", len(reported.Entries), reported.Unseen, missing, wrong)
+	fmt.Printf("%d keys are listed. Any other one had at most %d requests, it says, and really %d. "+
+		"Beyond the stated error: %d keys\n\n", len(reported.Entries), reported.Unseen, missing, wrong)
 	return wrong
 }

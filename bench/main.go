@@ -1,6 +1,8 @@
-// Bench compares Stint with other rate limiters on the local machine. `go run ./bench help` lists its commands.
+// Bench compares Stint with other rate limiters on the local machine. `go run ./bench help` lists
+// its commands.
 //
-// Package proc manages processes, load generates and verifies load, report prints results, fault injects faults into a cluster, and embed compares in-process limiters.
+// Package proc manages processes, load generates and verifies load, report prints results, fault
+// injects faults into a cluster, and embed compares in-process limiters.
 //
 // Method:
 //
@@ -50,7 +52,8 @@ type command struct {
 	run               func(ctx context.Context, f *flag.FlagSet, args []string)
 }
 
-// commands is a function because help refers to the list, so a variable would be an initialization cycle.
+// commands is a function because help refers to the list, so a variable would be an initialization
+// cycle.
 func commands() []command {
 	return []command{
 		{"run", "[flags]", "benchmark a cluster against the echo and other rate limiters", runCommand},
@@ -77,7 +80,8 @@ func commands() []command {
 var errUsage = errors.New("see: go run ./bench help")
 
 func main() {
-	// The first Ctrl-C cancels the work, and deferred calls stop all child processes. A second one exits immediately, and the kernel kills the children.
+	// The first Ctrl-C cancels the work, and deferred calls stop all child processes. A second one
+	// exits immediately, and the kernel kills the children.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	err := dispatch(ctx, os.Args[1:])
@@ -115,7 +119,8 @@ func printHelp(w io.Writer) {
 	for _, x := range commands() {
 		fmt.Fprintf(w, "  %-8s %-27s %s\n", x.name, x.args, x.about)
 	}
-	fmt.Fprintln(w, "\nworkloads, written NAME[:KEYS][/CHECKS A REQUEST][@OPEN LOOP]; :1m is a million keys, @50% half of the closed loop's rate, @2000 requests a second:")
+	fmt.Fprintln(w, "\nworkloads, written NAME[:KEYS][/CHECKS A REQUEST][@OPEN LOOP]; :1m is a million keys, "+
+		"@50% half of the closed loop's rate, @2000 requests a second:")
 	fmt.Fprint(w, load.Help())
 }
 

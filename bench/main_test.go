@@ -36,7 +36,8 @@ func TestEcho(t *testing.T) {
 			} `msgpack:"decisions"`
 		}
 		status, body := send(q)
-		if err := msgpack.Unmarshal(body, &response); status != 200 || err != nil || len(response.Decisions) != n || !response.Decisions[n-1].Allowed || response.Decisions[0].Via != "holder" {
+		if err := msgpack.Unmarshal(body, &response); status != 200 || err != nil || len(response.Decisions) != n ||
+			!response.Decisions[n-1].Allowed || response.Decisions[0].Via != "holder" {
 			t.Errorf("%d checks: status %d, %v, %+v; want 200, and each allowed by the holder", n, status, err, response)
 		}
 	}
@@ -66,7 +67,8 @@ func TestPlan(t *testing.T) {
 		t.Errorf("parseItem() = %+v, want hot with batches of 100 at rate 2000", it)
 	}
 	for bad, says := range map[string]string{
-		"uniform/0": "1 to 1000", "uniform/1001": "1 to 1000", "uniform/x": "want NAME", "uniform@": "want NAME", "uniform@0": "an open loop", "uniform@1.2.3": "an open loop",
+		"uniform/0": "1 to 1000", "uniform/1001": "1 to 1000", "uniform/x": "want NAME", "uniform@": "want NAME",
+		"uniform@0": "an open loop", "uniform@1.2.3": "an open loop",
 		"uniform@-1": "want NAME", "uniform@NaN": "want NAME", "uniform@99999999": "10000000", "uniform@201%": "200%",
 		"hot,uniform@50%": "before it", "uniform/100,uniform@50%": "before it", "uniform@5,uniform@50%": "before it",
 	} {
@@ -78,10 +80,14 @@ func TestPlan(t *testing.T) {
 
 func TestUsage(t *testing.T) {
 	for _, args := range []string{
-		"", "fly", "run --callers 0", "run --duration 1ms", "run --arrivals never", "run --workloads unifrom", "run --workloads uniform:0", "run more",
-		"run --nodes 0", "run --nodes 3,", "run --backups no", "run --leases on,on,of", "run --memory -1", "run --variant-workloads hot@50%", "run --servers ech0",
-		"memory --keys 1", "memory --rate 0", "memory --keys 50000001", "memory --keys 50000000 --rate 1000", "memory --rest 1ms", "compare", "compare one", "compare one two three", "show", "show one two",
-		"load --workload uniform@50%", "load --callers 0", "faults --runs 0", "faults --only clam", "faults --rate 0", "faults --callers 0", "echo --addr 0.0.0.0:7060", "cluster 3 4",
+		"", "fly", "run --callers 0", "run --duration 1ms", "run --arrivals never", "run --workloads unifrom",
+		"run --workloads uniform:0", "run more",
+		"run --nodes 0", "run --nodes 3,", "run --backups no", "run --leases on,on,of", "run --memory -1",
+		"run --variant-workloads hot@50%", "run --servers ech0",
+		"memory --keys 1", "memory --rate 0", "memory --keys 50000001", "memory --keys 50000000 --rate 1000",
+		"memory --rest 1ms", "compare", "compare one", "compare one two three", "show", "show one two",
+		"load --workload uniform@50%", "load --callers 0", "faults --runs 0",
+		"faults --only clam", "faults --rate 0", "faults --callers 0", "echo --addr 0.0.0.0:7060", "cluster 3 4",
 	} {
 		if err := dispatch(t.Context(), strings.Fields(args)); !errors.Is(err, errUsage) {
 			t.Errorf("bench %s = %v, want a usage error", args, err)

@@ -22,7 +22,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// warmUpTime is how long a server gets load before the first measured round of a workload, so that connections open, keys are created and pools fill.
+// warmUpTime is how long a server gets load before the first measured round of a workload, so that
+// connections open, keys are created and pools fill.
 const warmUpTime = 500 * time.Millisecond
 
 // A measurement runs a plan against groups of servers, one group after another.
@@ -46,7 +47,8 @@ func newMeasurement(ctx context.Context, o *options, command string, planned tim
 	}
 }
 
-// A trial is one server under one workload. Its session stays open across rounds, so it keeps its connections, keys and account.
+// A trial is one server under one workload. Its session stays open across rounds, so it keeps its
+// connections, keys and account.
 type trial struct {
 	*server
 	session *load.Session
@@ -84,7 +86,8 @@ func (m *measurement) group(ctx context.Context, x group) {
 		defer s.target.Close()
 		m.testbed.servers = append(m.testbed.servers, s)
 	}
-	if len(m.testbed.servers) == 0 || (x.name != "" && len(m.testbed.servers) == 1) { // an echo alone has nothing to compare with
+	// an echo alone has nothing to compare with
+	if len(m.testbed.servers) == 0 || (x.name != "" && len(m.testbed.servers) == 1) {
 		return
 	}
 	for _, it := range x.plan {
@@ -92,7 +95,8 @@ func (m *measurement) group(ctx context.Context, x group) {
 	}
 }
 
-// skip reports whether an error makes the run leave out a server, and records why. An error of Stint or the echo ends the run, unless it is load.Unsupported.
+// skip reports whether an error makes the run leave out a server, and records why. An error of
+// Stint or the echo ends the run, unless it is load.Unsupported.
 func (m *measurement) skip(ctx context.Context, server, what string, err error) bool {
 	try.To(ctx.Err())
 	var unable load.Unsupported
@@ -166,7 +170,9 @@ func rowOf(trials []*trial, name string) *report.Row {
 	return nil
 }
 
-// round runs one measured round of one server. It reads the CPU time just before the first request and just after the last response, so that it covers exactly the counted requests. It reads the allocations outside that period, and subtracts those of the scrape itself (server.scrape).
+// round runs one measured round of one server. It reads the CPU time just before the first request
+// and just after the last response, so that it covers exactly the counted requests. It reads the
+// allocations outside that period, and subtracts those of the scrape itself (server.scrape).
 func (m *measurement) round(ctx context.Context, c *trial, a load.Arrivals) {
 	allocated := c.metrics(ctx)[mallocs]
 	before := c.cpu()

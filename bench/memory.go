@@ -21,7 +21,8 @@ import (
 const (
 	// With maxMemoryKeys keys, this process and the node fit into 24 GiB.
 	maxMemoryKeys = 50_000_000
-	// A probe sends probeRate checks per second, so it detects a stall of a millisecond. Its probeCallers callers let it send on time even if responses are late.
+	// A probe sends probeRate checks per second, so it detects a stall of a millisecond. Its
+	// probeCallers callers let it send on time even if responses are late.
 	probeRate, probeCallers = 1000, 32
 	// maxStep limits the length of a step, because a probe allocates a queue for all checks of a step.
 	maxStep = 10 * time.Minute
@@ -39,7 +40,8 @@ type memoryOptions struct {
 func (o *memoryOptions) flags(f *flag.FlagSet) {
 	f.IntVar(&o.keys, "keys", 5_000_000, "how many `keys` to fill the node with")
 	f.StringVar(&o.stintFlags, "stint-flags", "", "further `flags` for the node")
-	// The default is below a node's capacity. If all cores were busy, the probes would measure the wait for a core, not for the node.
+	// The default is below a node's capacity. If all cores were busy, the probes would measure the
+	// wait for a core, not for the node.
 	f.Float64Var(&o.rate, "rate", 100_000, "keys a second to fill and load it with, 100 a request")
 	f.DurationVar(&o.rest, "rest", 10*time.Second, "how long the full node gets only probes")
 	f.DurationVar(&o.load, "load", 10*time.Second, "how long the full node gets load afterward")
@@ -76,12 +78,14 @@ type memoryRun struct {
 	m        *report.Memory
 }
 
-// measure starts a node and an echo. It fills the node, lets it idle and loads it, and records each step.
+// measure starts a node and an echo. It fills the node, lets it idle and loads it, and records each
+// step.
 func (o *memoryOptions) measure(ctx context.Context, binary string) *report.Memory {
 	g := try.Get(proc.NewGroup())
 	defer try.Finally(g.Close)
 	l := &testbed{Group: g, ctx: ctx, o: &options{stint: binary, stintFlags: o.stintFlags}, of: group{variant: variant{nodes: 1}}}
-	node, echo := l.cluster(proc.ClusterConfig{Args: []string{"--max-lines", strconv.Itoa(o.keys + o.keys/8 + 10_000)}}), l.start("echo")
+	node, echo := l.cluster(proc.ClusterConfig{Args: []string{"--max-lines", strconv.Itoa(o.keys + o.keys/8 + 10_000)}}),
+		l.start("echo")
 	w := newWorkload("uniform:"+strconv.Itoa(o.keys), memoryBatch, memoryCallers, 1)
 	run := strconv.FormatUint(rand.Uint64(), 36)
 	filler := try.Get(load.NewSession(node.target, w, run+"/", memoryCallers))
@@ -132,7 +136,8 @@ func (fl *memoryRun) problem(v load.Verdict) string {
 	return ""
 }
 
-// step calls do while the probes run. Then it records the latencies, and the node's memory and counters. do returns its rate of checks per second, or 0.
+// step calls do while the probes run. Then it records the latencies, and the node's memory and
+// counters. do returns its rate of checks per second, or 0.
 //
 // A probe's check is due each millisecond, and its latency counts from that time, even if it is
 // sent later. So a pause of the server or of the machine shows in the latency of every check that
@@ -168,7 +173,8 @@ func handoffCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	w := newWorkload(fmt.Sprintf("uniform:%d", *lines), batch, callers, 1)
 	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
-	cl := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: *nodes, Args: []string{"--max-lines", strconv.Itoa(3**lines + 1000)}}))
+	cl := try.Get(g.StartCluster(ctx,
+		proc.ClusterConfig{Binary: binary, Nodes: *nodes, Args: []string{"--max-lines", strconv.Itoa(3**lines + 1000)}}))
 	s := try.Get(load.NewSession(try.Get(load.Native.Open(callers, cl.Checks()...)), w, "h/", callers))
 	defer s.Close()
 
@@ -224,7 +230,8 @@ func (h *handoff) step(ctx context.Context, what string, do func()) {
 	h.poll(ctx, h.Running()...)
 	now := h.totals()
 	moved := now.handed - before.handed
-	h.table.Add(what, fmt.Sprintf("%.1f s", took.Seconds()), moved, fmt.Sprintf("%.2f ms", 1000*(now.frozen-before.frozen)/max(moved, 1)),
+	h.table.Add(what, fmt.Sprintf("%.1f s", took.Seconds()), moved,
+		fmt.Sprintf("%.2f ms", 1000*(now.frozen-before.frozen)/max(moved, 1)),
 		fmt.Sprintf("%.1f ms", 1000*now.longest), uint64(now.lines-before.lines))
 }
 

@@ -8,7 +8,9 @@ import (
 )
 
 const (
-	// defaultPlan is what `run` measures: every workload with single checks, the two where batches matter, and open loops at 50% and 80% of the first row's rate. At 50%, queues are short and the latency is the server's own.
+	// defaultPlan is what `run` measures: every workload with single checks, the two where batches
+	// matter, and open loops at 50% and 80% of the first row's rate. At 50%, queues are short and
+	// the latency is the server's own.
 	defaultPlan = "uniform,zipf,hot,over,mixed,uniform/100,hot/100,uniform@50%,uniform@80%"
 
 	// fullPlan is for `run --all`. It adds batch sizes and numbers of keys for the plots.
@@ -34,7 +36,8 @@ type loadID struct {
 
 func (it item) open() bool { return it.percent > 0 || it.rate > 0 }
 
-// parsePlan parses a list of items. load.NewWorkload validates the names later. An open loop at a percentage must follow the closed loop of the same workload.
+// parsePlan parses a list of items. load.NewWorkload validates the names later. An open loop at a
+// percentage must follow the closed loop of the same workload.
 func parsePlan(text string) (plan []item) {
 	for t := range strings.SplitSeq(text, ",") {
 		it := parseItem(strings.TrimSpace(t))
@@ -103,7 +106,9 @@ func (v variant) diff(other variant) []string {
 	return s
 }
 
-// A group is a set of servers that are measured in turn: the competitors and one cluster. Each group is compared with its own echo, so it does not matter when it runs, and no idle cluster takes CPU time from another.
+// A group is a set of servers that are measured in turn: the competitors and one cluster. Each
+// group is compared with its own echo, so it does not matter when it runs, and no idle cluster
+// takes CPU time from another.
 type group struct {
 	name    string // "" is the first
 	servers []string
@@ -111,12 +116,14 @@ type group struct {
 	plan    []item
 }
 
-// groups returns the first group, with all servers and the whole plan, and one group for each further value of --nodes, --backups and --leases. With --cross there is one for each combination.
+// groups returns the first group, with all servers and the whole plan, and one group for each
+// further value of --nodes, --backups and --leases. With --cross there is one for each combination.
 func (o *options) groups() []group {
 	variants, other := o.variants(), parsePlan(o.others)
 	groups := []group{{servers: strings.Split(o.servers, ","), variant: variants[0], plan: parsePlan(o.workloads)}}
 	for _, v := range variants[1:] {
-		groups = append(groups, group{name: strings.Join(v.diff(variants[0]), ", "), servers: []string{"echo", "stint"}, variant: v, plan: other})
+		groups = append(groups, group{name: strings.Join(v.diff(variants[0]), ", "), servers: []string{"echo", "stint"},
+			variant: v, plan: other})
 	}
 	return groups
 }
@@ -132,7 +139,8 @@ func (o *options) variants() (some []variant) {
 		var more []variant
 		for _, v := range all {
 			for t := range strings.SplitSeq(o.switches[i], ",") {
-				usageErrorIf(t != "on" && t != "off", "--%s %q: on, off, or both with the one to begin with first, such as on,off", name, o.switches[i])
+				usageErrorIf(t != "on" && t != "off",
+					"--%s %q: on, off, or both with the one to begin with first, such as on,off", name, o.switches[i])
 				v.off[i] = t == "off"
 				more = append(more, v)
 			}

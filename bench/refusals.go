@@ -77,6 +77,7 @@ func printRefusalCosts(ctx context.Context, node *proc.Node, through refusal.Int
 	}
 	median := func(k *kind) time.Duration { return slices.Sorted(slices.Values(k.costs))[rounds/2] }
 	for _, k := range kinds {
-		fmt.Printf("%-14s %-23s %9d µs %9.1f\n", through.Name, k.name, median(k).Microseconds(), float64(median(k))/float64(median(kinds[0])))
+		fmt.Printf("%-14s %-23s %9d µs %9.1f\n",
+			through.Name, k.name, median(k).Microseconds(), float64(median(k))/float64(median(kinds[0])))
 	}
 }

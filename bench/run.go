@@ -46,11 +46,13 @@ func (o *options) flags(f *flag.FlagSet) {
 	f.StringVar(&o.plots, "plots", "", "draw plots into this `directory`")
 	f.BoolVar(&o.keep, "keep-logs", false, "leave the servers' logs in place")
 	f.BoolVar(&o.quick, "quick", false, "smoke test with one round of half-second intervals; the results are not meaningful")
-	f.BoolVar(&o.all, "all", false, "the whole matrix: all servers, batch sizes, numbers of keys, 3, 1 and 5 nodes, replication and leases on and off, memory (half an hour)")
+	f.BoolVar(&o.all, "all", false, "the whole matrix: all servers, batch sizes, numbers of keys, 3, 1 and 5 nodes, "+
+		"replication and leases on and off, memory (half an hour)")
 
 	f.StringVar(&o.stint, "stint", "", "the stint `binary` (default: build ./cmd/stint)")
 	f.StringVar(&o.stintFlags, "stint-flags", "", "further `flags` for every node, such as '--patience 2'")
-	f.StringVar(&o.nodes, "nodes", "3", "nodes of the Stint cluster; with several `numbers`, 3,1,5, the others are measured after the first, each beside an echo")
+	f.StringVar(&o.nodes, "nodes", "3", "nodes of the Stint cluster; with several `numbers`, 3,1,5, "+
+		"the others are measured after the first, each beside an echo")
 	for i, name := range switches {
 		f.StringVar(&o.switches[i], name, "on", "`on|off`, or both: on,off")
 	}
@@ -64,7 +66,8 @@ func (o *options) flags(f *flag.FlagSet) {
 func (o *options) check(f *flag.FlagSet) {
 	if o.all {
 		setDefaults(f, map[string]string{
-			"servers": "echo,echoes,redis,ratelimit,stint", "workloads": fullPlan, "nodes": "3,1,5", "backups": "on,off", "leases": "on,off", "memory": "5000000",
+			"servers": "echo,echoes,redis,ratelimit,stint", "workloads": fullPlan, "nodes": "3,1,5", "backups": "on,off",
+			"leases": "on,off", "memory": "5000000",
 		})
 	}
 	if o.quick {
@@ -73,12 +76,14 @@ func (o *options) check(f *flag.FlagSet) {
 	if o.gubernator != "" && !slices.Contains(strings.Split(o.servers, ","), "gubernator") {
 		setDefaults(f, map[string]string{"servers": strings.Replace(o.servers, ",stint", ",gubernator,stint", 1)})
 	}
-	usageErrorIf(o.duration < 100*time.Millisecond, "--duration %v: processor time is counted in steps of 10 ms, so at least 100ms", o.duration)
+	usageErrorIf(o.duration < 100*time.Millisecond,
+		"--duration %v: processor time is counted in steps of 10 ms, so at least 100ms", o.duration)
 	err := o.distance.Check()
 	usageErrorIf(err != nil, "%v", err)
 	if !o.distance.IsZero() {
 		for name := range strings.SplitSeq(o.servers, ",") {
-			usageErrorIf(!slices.Contains(distantServers, name), "--servers %s: with --rtt or --loss, choose from %s", name, strings.Join(distantServers, ", "))
+			usageErrorIf(!slices.Contains(distantServers, name), "--servers %s: with --rtt or --loss, choose from %s",
+				name, strings.Join(distantServers, ", "))
 		}
 	}
 	usageErrorIf(o.rounds < 1 || o.callers < 1, "--rounds and --callers are at least 1")
@@ -187,7 +192,8 @@ func readReports(f *flag.FlagSet, args []string, files int) (all []*report.Repor
 	return all
 }
 
-// show prints a report, and writes it as JSON if a file is named. It fails if Stint miscounted. A competitor's wrong count is shown, but is not a failure.
+// show prints a report, and writes it as JSON if a file is named. It fails if Stint miscounted. A
+// competitor's wrong count is shown, but is not a failure.
 func show(rep *report.Report, file string) {
 	try.To(rep.Print(os.Stdout))
 	if file != "" {

@@ -48,13 +48,15 @@ func TestRun(t *testing.T) {
 		t.Fatalf("report = %s, want one closed-loop row and one open-loop row", b)
 	}
 	for _, r := range rep.Rows {
-		if len(r.Rounds) != 2 || r.Median.Rate == 0 || r.Median.RateOf != 1 || r.Median.Failed != 0 || r.Latency.P50 == 0 || r.Verdict != nil {
+		if len(r.Rounds) != 2 || r.Median.Rate == 0 || r.Median.RateOf != 1 || r.Median.Failed != 0 || r.Latency.P50 == 0 ||
+			r.Verdict != nil {
 			t.Errorf("row = %+v, want 2 rounds with a rate and latencies, no failures and no verdict", r)
 		}
 	}
 }
 
-// The same with real nodes: counts, sources of decisions, allocations, memory, plots, and a comparison of the run with itself.
+// The same with real nodes: counts, sources of decisions, allocations, memory, plots, and a
+// comparison of the run with itself.
 func TestRunWithNodes(t *testing.T) {
 	dir := t.TempDir()
 	binary, err := proc.BuildShared(t.Context())
@@ -63,7 +65,9 @@ func TestRunWithNodes(t *testing.T) {
 	}
 	file, plots := filepath.Join(dir, "x.json"), filepath.Join(dir, "plots")
 	// Patience: other tests run meanwhile, and a node that is starved counts some hits twice.
-	bench(t, "run --stint-flags=--patience=20 --servers echo,stint --nodes 2,1 --workloads mixed,over/10 --variant-workloads mixed,zipf:1k/10 --duration 200ms --rounds 1 --callers 8 --json "+file+" --plots "+plots+" --stint "+binary)
+	bench(t, "run --stint-flags=--patience=20 --servers echo,stint --nodes 2,1 --workloads mixed,over/10 "+
+		"--variant-workloads mixed,zipf:1k/10 --duration 200ms --rounds 1 --callers 8 --json "+file+" --plots "+plots+
+		" --stint "+binary)
 	rep, err := report.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +105,8 @@ func TestRunWithNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := rep.Memory[0]
-	if len(m.Steps) != 4 || m.Bad != "" || m.Steps[1].Lines < 20_000 || m.Steps[2].Node.Max == 0 || m.Steps[2].Echo.Max == 0 || m.Steps[3].Rate == 0 {
+	if len(m.Steps) != 4 || m.Bad != "" || m.Steps[1].Lines < 20_000 || m.Steps[2].Node.Max == 0 ||
+		m.Steps[2].Echo.Max == 0 || m.Steps[3].Rate == 0 {
 		t.Errorf("memory = %+v, want 4 steps with counters, latencies and a rate", m)
 	}
 }
@@ -128,7 +133,8 @@ func bench(t *testing.T, line string) string {
 	return string(b)
 }
 
-// exceedLimits has four callers check one key each, until each has requested twice its limit of 100. That takes a while on a busy machine.
+// exceedLimits has four callers check one key each, until each has requested twice its limit of 100.
+// That takes a while on a busy machine.
 func exceedLimits(t *testing.T, target load.Target, batch int) (v load.Verdict) {
 	t.Helper()
 	w, err := load.NewWorkload("over", batch, 4, 1)
@@ -197,7 +203,8 @@ func started(t *testing.T, l *testbed, name string) (s *server) {
 func TestInterruptedRunEndsItsProcesses(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 	defer cancel()
-	err := dispatch(ctx, strings.Fields("run --servers echo --workloads uniform --duration 1h --json "+filepath.Join(t.TempDir(), "x.json")))
+	err := dispatch(ctx, strings.Fields("run --servers echo --workloads uniform --duration 1h --json "+
+		filepath.Join(t.TempDir(), "x.json")))
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("interrupted run = %v, want context.DeadlineExceeded", err)
 	}

@@ -112,7 +112,8 @@ func maxProcsEnv(processors int) []string {
 	return []string{"GOMAXPROCS=" + strconv.Itoa(processors)}
 }
 
-// echoes starts one echo per node, to be called in turn. It shows the cost of serving from several processes without any forwarding.
+// echoes starts one echo per node, to be called in turn. It shows the cost of serving from several
+// processes without any forwarding.
 func (l *testbed) echoes() *server {
 	all := &server{nodes: l.of.variant.nodes, gomaxprocs: l.o.processors}
 	var addrs []string
@@ -128,14 +129,18 @@ func (l *testbed) echoes() *server {
 // --stint-flags besides.
 func (l *testbed) cluster(c proc.ClusterConfig) *server {
 	v := l.of.variant
-	c.Binary, c.Nodes, c.Port, c.Env = l.o.stint, v.nodes, l.o.port, maxProcsEnv(l.o.processors)
+	c.Binary = l.o.stint
+	c.Nodes = v.nodes
+	c.Port = l.o.port
+	c.Env = maxProcsEnv(l.o.processors)
 	c.Args = slices.Concat(v.args(), strings.Fields(l.o.stintFlags), c.Args)
 	if l.net != nil {
 		c.Hosts = l.net.ClusterHosts()
 	}
 	cl := try.Get(l.StartCluster(l.ctx, c))
 	s := &server{
-		name: "stint", nodes: v.nodes, variant: v.String(), gomaxprocs: l.o.processors, cluster: cl, target: l.open(&load.Native, cl.Checks()...), counts: true,
+		name: "stint", nodes: v.nodes, variant: v.String(), gomaxprocs: l.o.processors, cluster: cl,
+		target: l.open(&load.Native, cl.Checks()...), counts: true,
 	}
 	if l.o.stintFlags != "" {
 		s.variant = strings.TrimPrefix(s.variant+", "+l.o.stintFlags, ", ")
@@ -148,7 +153,8 @@ func (l *testbed) cluster(c proc.ClusterConfig) *server {
 	return s
 }
 
-// requireFlag fails with load.Unsupported if the binary lacks a flag, since --stint may name an older release.
+// requireFlag fails with load.Unsupported if the binary lacks a flag, since --stint may name an
+// older release.
 func (l *testbed) requireFlag(flag string) {
 	help := strings.Fields(string(try.Get(exec.CommandContext(l.ctx, l.o.stint, "serve", "--help").CombinedOutput())))
 	if !slices.Contains(help, flag) {
@@ -167,7 +173,8 @@ func (s *server) metrics(ctx context.Context) map[string]float64 {
 	return s.cluster.Sum(ctx)
 }
 
-// cpu returns the CPU time of the server's processes so far. It fails if a process has exited, because that invalidates the measurement.
+// cpu returns the CPU time of the server's processes so far. It fails if a process has exited,
+// because that invalidates the measurement.
 func (s *server) cpu() (sum time.Duration) {
 	for _, p := range s.procs {
 		if !p.Running() {
@@ -203,7 +210,8 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	})
 }
 
-// A door is a way to call Stint's nodes. All doors of a run share one cluster, so no idle cluster takes CPU time from another.
+// A door is a way to call Stint's nodes. All doors of a run share one cluster, so no idle cluster
+// takes CPU time from another.
 type door struct {
 	flag     string // enables the door, in addition to --policy
 	at       func(*proc.Node) string

@@ -39,7 +39,8 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-// Sign issues a certificate that expires at end. It is valid for a client, and for a server on loopback or at the other addresses. It overwrites NAME.pem and NAME.key.
+// Sign issues a certificate that expires at end. It is valid for a client, and for a server on
+// loopback or at the other addresses. It overwrites NAME.pem and NAME.key.
 func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, key string, err error) {
 	err = a.issue(&Authority{}, name, &x509.Certificate{
 		NotAfter: end, DNSNames: []string{"localhost"}, IPAddresses: append(others, net.IPv4(127, 0, 0, 1), net.IPv6loopback),

@@ -33,7 +33,8 @@ type Options struct {
 // Flags registers the demo's flags in f. The result is filled in when f is parsed.
 func Flags(f *flag.FlagSet) *Options {
 	o := &Options{}
-	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("`port` of the first node (default %d, or any free port if that is in use)", preferredPort))
+	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("`port` of the first node (default %d, or any free port if that is in use)",
+		preferredPort))
 	f.StringVar(&o.Stint, "stint", "", proc.StintUsage)
 	f.BoolVar(&o.Once, "once", false, "exit after the demonstration instead of keeping the nodes running")
 	return o

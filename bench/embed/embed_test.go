@@ -20,7 +20,8 @@ const keyBytes = 16
 
 func key(i int) string { return fmt.Sprintf("account:%08d", i) }
 
-// keys returns n keys in random order, contiguous in memory. Reading them sequentially keeps each in the CPU cache, like the key of a request that was just parsed.
+// keys returns n keys in random order, contiguous in memory. Reading them sequentially keeps each
+// in the CPU cache, like the key of a request that was just parsed.
 func keys(n int) string {
 	var all strings.Builder
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
@@ -64,7 +65,8 @@ func BenchmarkHit(b *testing.B) {
 	}
 }
 
-// filled returns a limiter with one hit on each key, and its memory per key in bytes. Each key is allocated separately, as it would be by a request.
+// filled returns a limiter with one hit on each key, and its memory per key in bytes. Each key is
+// allocated separately, as it would be by a request.
 func filled(t testing.TB, create func(keys int) (*limiter, error), n int) (*limiter, float64) {
 	t.Helper()
 	before := resident()

@@ -41,7 +41,8 @@ func (c *caller) run(ctx context.Context) {
 	}
 }
 
-// choose returns a random key in use, the next node, and whether to close the connection after this check. The key is nil if there is nothing to send.
+// choose returns a random key in use, the next node, and whether to close the connection after this
+// check. The key is nil if there is nothing to send.
 func (c *caller) choose() (k *Key, to *target, last bool) {
 	l := c.load
 	l.mu.Lock()
@@ -78,10 +79,12 @@ func (c *caller) exchange(k *Key, check wire.Check, to *target, last bool) (Reco
 	return r, d
 }
 
-// request encodes a check. With last, the connection is closed afterward. A proxy gets the API request that the check describes, which costs one hit.
+// request encodes a check. With last, the connection is closed afterward. A proxy gets the API
+// request that the check describes, which costs one hit.
 func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 	if to.proxy {
-		return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: stint\r\nX-Caller: %s\r\nConnection: close\r\n\r\n", check.Attributes["path"], check.Attributes["caller"])
+		return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: stint\r\nX-Caller: %s\r\nConnection: close\r\n\r\n",
+			check.Attributes["path"], check.Attributes["caller"])
 	}
 	body, err := json.Marshal(wire.Request{Checks: []wire.Check{check}, Timeout: l.Wait.Milliseconds()})
 	if err != nil {
@@ -91,11 +94,14 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 	if last {
 		connection = "close"
 	}
-	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: stint\r\nContent-Type: application/json\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s",
+	return fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: stint\r\nContent-Type: application/json\r\nConnection: "+
+		"%s\r\nContent-Length: %d\r\n\r\n%s",
 		wire.Path, connection, len(body), body)
 }
 
-// parseDecision reads a node's response to one check, or infers the decision from a proxied response. A proxied request that passed without rate limit headers was not counted, which is an error.
+// parseDecision reads a node's response to one check, or infers the decision from a proxied
+// response. A proxied request that passed without rate limit headers was not counted, which is an
+// error.
 func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	status, body := response.StatusCode(), response.Body()
 	if proxied {
@@ -112,7 +118,8 @@ func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, er
 	return decoded.Decisions[0], nil
 }
 
-// exhaust spends the rest of a key's limit, starting at node i. The number of checks is bounded, because a faulty cluster might never deny consistently. The account then shows what was admitted.
+// exhaust spends the rest of a key's limit, starting at node i. The number of checks is bounded,
+// because a faulty cluster might never deny consistently. The account then shows what was admitted.
 func (c *caller) exhaust(ctx context.Context, k *Key, up []*target, i int) {
 	denials := 0 // consecutive; nodes are called in turn, so the loop ends when each has denied twice
 	hits := uint32(1)

@@ -90,7 +90,8 @@ func (n *Net) Separate(ctx context.Context, d Distance) (err error) {
 	return nil
 }
 
-// RemoteAddress is a second address of the first host. After Separate, this process reaches it across the distance, as a caller in another zone would.
+// RemoteAddress is a second address of the first host. After Separate, this process reaches it
+// across the distance, as a caller in another zone would.
 func (n *Net) RemoteAddress() string { return n.subnet + ".252" }
 
 // Crossed returns how many bytes of IP packets have crossed the distance. The Net may be nil.

@@ -22,7 +22,8 @@ type fakeCluster struct {
 	asked int
 	after int           // number of checks after which ready is closed
 	ready chan struct{} // closed after that many checks
-	// wrong, if set, returns the via of a check's decision. "" closes the connection without a response.
+	// wrong, if set, returns the via of a check's decision. "" closes the connection without a
+	// response.
 	wrong func(node int, key string) string
 }
 
@@ -79,7 +80,8 @@ func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	return d, true
 }
 
-// run loads all nodes until ready is closed, and pauses the load. The load is closed when the test ends.
+// run loads all nodes until ready is closed, and pauses the load. The load is closed when the test
+// ends.
 func (f *fakeCluster) run(t *testing.T, callers int) (*Load, []*Key) {
 	t.Helper()
 	l := NewLoad(callers, 0)

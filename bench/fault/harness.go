@@ -19,7 +19,8 @@ import (
 // Options are the same for all scenarios of a run.
 type Options struct {
 	Binary string // the path of stint
-	// Old is the path of the older build (see proc.Released). If it is empty, scenarios that need it are skipped.
+	// Old is the path of the older build (see proc.Released). If it is empty, scenarios that need
+	// it are skipped.
 	Old     string
 	Keys    int
 	Callers int
@@ -53,12 +54,14 @@ func (o Options) patience() float64 {
 	return max(p, 1)
 }
 
-// Run starts a cluster, runs the scenario and returns its row. It returns an error only if ctx is done. All other errors are in the row.
+// Run starts a cluster, runs the scenario and returns its row. It returns an error only if ctx is
+// done. All other errors are in the row.
 func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	if o.Step == nil {
 		o.Step = func(string) {}
 	}
-	s := &Harness{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()}, stalls: map[int]int{}}
+	s := &Harness{Options: o, ctx: ctx, row: &Row{Scenario: c.Name, Run: o.Run + 1, Nodes: c.Nodes, Bounds: c.bounds()},
+		stalls: map[int]int{}}
 	err := try.Catch(func() { s.execute(c) })
 	switch {
 	case ctx.Err() != nil:
@@ -77,7 +80,8 @@ func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
 	return s.row, ctx.Err()
 }
 
-// A Harness holds what a scenario works with: the cluster, the load, the network and the row. It is not safe for concurrent use.
+// A Harness holds what a scenario works with: the cluster, the load, the network and the row. It is
+// not safe for concurrent use.
 type Harness struct {
 	Options
 	Net  *Net
@@ -111,7 +115,9 @@ var modes = [...]string{"full", "share", "deny"}
 // longestWait is the longest timeout_ms that a node accepts.
 const longestWait = 10 * time.Second
 
-// execute starts the cluster and the load, and runs the scenario. Then it exhausts all keys and judges the row. If the scenario fails, the row still shows what was counted until then. Cleanup runs in reverse order.
+// execute starts the cluster and the load, and runs the scenario. Then it exhausts all keys and
+// judges the row. If the scenario fails, the row still shows what was counted until then. Cleanup
+// runs in reverse order.
 func (s *Harness) execute(c Scenario) {
 	if c.Old && s.Old == "" {
 		try.To(proc.ErrNoRelease)

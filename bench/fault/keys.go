@@ -21,18 +21,22 @@ type Key struct {
 
 const (
 	few = 10 // a COUNT small enough to store the time of each hit; reached in the first seconds
-	// The load alone never reaches these two. The first is stored in byte-sized counts, the second in wider ones.
+	// The load alone never reaches these two. The first is stored in byte-sized counts, the second
+	// in wider ones.
 	many, huge = 5_000, 70_000
 	// minLeasedCount is the smallest COUNT for which nodes grant leases.
 	minLeasedCount = 1_000
 )
 
-// algorithms are the suffixes that follow COUNT. Their windows outlast every scenario: fixed windows end every 360 days, and a token bucket with the largest COUNT refills one hit in seven minutes.
+// algorithms are the suffixes that follow COUNT. Their windows outlast every scenario: fixed
+// windows end every 360 days, and a token bucket with the largest COUNT refills one hit in seven
+// minutes.
 var algorithms = [...]string{"/1h", "/360d fixed_window", "/366d token_bucket"}
 
 const kinds = 12
 
-// newKeys returns n keys whose names start with prefix. A quarter reach their limit immediately, a quarter after mid hits, and half only in Finish.
+// newKeys returns n keys whose names start with prefix. A quarter reach their limit immediately, a
+// quarter after mid hits, and half only in Finish.
 func newKeys(prefix string, n int, mid uint32, at int) []*Key {
 	counts := [...]uint32{few, max(mid, few+1), many, huge}
 	var keys []*Key
@@ -69,7 +73,8 @@ func (k *Key) storedName() string {
 func (k *Key) check(hits uint32) wire.Check {
 	c := wire.Check{Key: k.Name, Limits: []string{k.Limit}, Hits: new(int64(hits))}
 	if k.byPolicy {
-		c.Key, c.Limits, c.Attributes = "", nil, map[string]string{"method": "GET", "path": k.path(), "caller": k.Name}
+		c.Key, c.Limits = "", nil
+		c.Attributes = map[string]string{"method": "GET", "path": k.path(), "caller": k.Name}
 	}
 	return c
 }

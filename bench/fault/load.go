@@ -13,13 +13,16 @@ import (
 	"github.com/stint-limiter/stint/bench/load"
 )
 
-// defaultWait is the default timeout of a check. A node that takes giveUpFactor times as long is considered gone.
+// defaultWait is the default timeout of a check. A node that takes giveUpFactor times as long is
+// considered gone.
 const (
 	defaultWait  = time.Second
 	giveUpFactor = 4
 )
 
-// A Load sends checks for the keys in use to all nodes that are up, and records every response. Only the goroutine that runs the scenario may call its methods. The callers run in their own goroutines.
+// A Load sends checks for the keys in use to all nodes that are up, and records every response.
+// Only the goroutine that runs the scenario may call its methods. The callers run in their own
+// goroutines.
 type Load struct {
 	// Wait is the timeout of a check. Set it before the load starts.
 	Wait time.Duration
@@ -43,7 +46,8 @@ type Load struct {
 	records    []Record  // read while the load is paused or closed
 }
 
-// A target is one run of a node. A restart creates a new target, because the old connections are useless.
+// A target is one run of a node. A restart creates a new target, because the old connections are
+// useless.
 type target struct {
 	name  string
 	addr  string
@@ -61,7 +65,8 @@ type outage struct {
 
 const forever = time.Duration(1<<63 - 1)
 
-// NewLoad returns a paused load with the given number of callers and total rate. A rate of 0 is unlimited.
+// NewLoad returns a paused load with the given number of callers and total rate. A rate of 0 is
+// unlimited.
 func NewLoad(callers int, perSecond int64) *Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{zero: time.Now(), stop: stop, Wait: defaultWait, pace: rate.NewLimiter(0, 1)}
@@ -77,7 +82,8 @@ func NewLoad(callers int, perSecond int64) *Load {
 	return l
 }
 
-// Close stops the load, waits for the last responses and closes the connections. It may be called twice.
+// Close stops the load, waits for the last responses and closes the connections. It may be called
+// twice.
 func (l *Load) Close() {
 	l.stop()
 	l.Resume()
@@ -164,13 +170,15 @@ func (l *Load) Avoid(name string) {
 	l.up = slices.DeleteFunc(l.up, func(t *target) bool { return t.name == name })
 }
 
-// Lose stops sending checks to a node that is about to be killed or paused, and excuses its failures from now on.
+// Lose stops sending checks to a node that is about to be killed or paused, and excuses its
+// failures from now on.
 func (l *Load) Lose(name string) {
 	l.Avoid(name)
 	l.Excuse(name, l.Now(), forever)
 }
 
-// Excuse allows a node to fail checks during a period, such as its startup. Hits that it admits are still counted.
+// Excuse allows a node to fail checks during a period, such as its startup. Hits that it admits are
+// still counted.
 func (l *Load) Excuse(name string, from, till time.Duration) {
 	l.outages = append(l.outages, outage{to: l.target(name).index, from: from, till: till})
 }
@@ -185,7 +193,8 @@ func (l *Load) target(name string) *target {
 	return nil
 }
 
-// Finish sends and records checks for every key until each node that is up has denied it twice. Most of a large remainder is spent in one check. The load must be paused, and stays paused.
+// Finish sends and records checks for every key until each node that is up has denied it twice.
+// Most of a large remainder is spent in one check. The load must be paused, and stays paused.
 func (l *Load) Finish(ctx context.Context, keys []*Key) error {
 	if len(l.up) == 0 {
 		return errors.New("exhaust the keys: no node is up")

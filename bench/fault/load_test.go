@@ -54,7 +54,8 @@ func TestNodesThatEachCountAreOver(t *testing.T) {
 }
 
 func TestUndecidedIsFailedAndNeverAdmitted(t *testing.T) {
-	for via, words := range map[string]string{"unavailable": "answered unavailable for k3", "full": "answered full for k3", "": "EOF for k3"} {
+	for via, words := range map[string]string{"unavailable": "answered unavailable for k3", "full": "answered full for k3",
+		"": "EOF for k3"} {
 		f := newFake(t, 2)
 		n := 0
 		f.wrong = func(_ int, key string) string {

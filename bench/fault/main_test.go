@@ -13,7 +13,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The test binary also runs on the hosts of a Net. There it sends datagrams, and reports over HTTP those that it received.
+// The test binary also runs on the hosts of a Net. There it sends datagrams, and reports over HTTP
+// those that it received.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "host" {
 		beHost(os.Args[2])

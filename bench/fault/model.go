@@ -12,7 +12,9 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Stateful limits store more than a count: lockouts, distinct values, and hits that a response has cleared. Only one caller at a time checks such a key, so a model can predict each decision from the previous ones.
+// Stateful limits store more than a count: lockouts, distinct values, and hits that a response has
+// cleared. Only one caller at a time checks such a key, so a model can predict each decision from
+// the previous ones.
 
 // A limitState is a state that the nodes may hold for a key. The zero value is an unused key.
 type limitState struct {
@@ -48,7 +50,7 @@ type limitModel struct {
 }
 
 const (
-	modelCount   = 3               // hits, or different values
+	modelCount   = 3               // hits, or distinct values
 	firstLockout = 5 * time.Second // the first lockout, and the window of the limit that has it
 )
 
@@ -100,7 +102,8 @@ var limitModels = [...]*limitModel{
 			}
 			return allowed, limitState{n: m.n + 1, cleared: m.cleared}
 		},
-		// The other side adds what it admitted during the network partition. If it cleared hits, that may also clear the holder's.
+		// The other side adds what it admitted during the network partition. If it cleared hits,
+		// that may also clear the holder's.
 		merge: func(a, b limitState) (all []limitState) {
 			if b.cleared {
 				return []limitState{{n: b.n}, {n: a.n + b.n}}
@@ -116,9 +119,11 @@ var limitModels = [...]*limitModel{
 const (
 	// clearAll is the number of hits that refunds everything spent, as `outcomes: { clear: 200 }` does.
 	clearAll = -(1<<32 - 1)
-	// staleDenial is how long a node may still use a cached denial after the hits were cleared, or their counter ended up on the other side of a network partition.
+	// staleDenial is how long a node may still use a cached denial after the hits were cleared, or
+	// their counter ended up on the other side of a network partition.
 	staleDenial = 1200 * time.Millisecond
-	// timeRounding is how much earlier than the start of a check a node may count its hit, because nodes round times.
+	// timeRounding is how much earlier than the start of a check a node may count its hit, because
+	// nodes round times.
 	timeRounding = 100 * time.Millisecond
 )
 
@@ -128,7 +133,8 @@ type keyModel struct {
 	begins time.Duration // the key gets no checks before this time
 	mu     sync.Mutex    // held during a check; protects the following fields
 
-	// possible has the possible states on each side of a network partition. Without one, only side 0 is used.
+	// possible has the possible states on each side of a network partition. Without one, only side
+	// 0 is used.
 	possible [2][]limitState
 	holder   int         // the side that had the holder
 	past     []pastState // earlier states, to which a crash may revert
@@ -151,7 +157,8 @@ func newKeyModel(kind *limitModel, begins time.Duration) *keyModel {
 	return &keyModel{limitModel: kind, begins: begins, possible: [2][]limitState{{{}}, nil}}
 }
 
-// observe compares a decision with the model, and updates the possible states. The node decided at some time between from and till.
+// observe compares a decision with the model, and updates the possible states. The node decided at
+// some time between from and till.
 func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got outcome) {
 	var fits, all, before []limitState
 	mildest, strictest := deniedLong, allowed
@@ -188,7 +195,8 @@ func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got
 			m.account.over++
 		}
 		if m.account.example == "" {
-			m.account.example = fmt.Sprintf("%s, %s: %+v sent at %.2f s: %v, want %v; the state was one of %+v", m.name, m.limit, a, from.Seconds(), got, strictest, m.possible[side])
+			m.account.example = fmt.Sprintf("%s, %s: %+v sent at %.2f s: %v, want %v; the state was one of %+v",
+				m.name, m.limit, a, from.Seconds(), got, strictest, m.possible[side])
 		}
 	}
 	m.changed(before, till)
@@ -212,7 +220,8 @@ func appendNew(list []limitState, m limitState) []limitState {
 	return append(list, m)
 }
 
-// allowLoss makes the states since a given time possible again, because a crash may lose the later changes. It reports whether that added any state.
+// allowLoss makes the states since a given time possible again, because a crash may lose the later
+// changes. It reports whether that added any state.
 func (m *keyModel) allowLoss(since time.Duration) bool {
 	before := len(m.possible[0])
 	for _, was := range m.past {
@@ -223,7 +232,8 @@ func (m *keyModel) allowLoss(since time.Duration) bool {
 	return len(m.possible[0]) > before
 }
 
-// split starts a network partition. Side `of` has the key's holder, and the other side may have its replica.
+// split starts a network partition. Side `of` has the key's holder, and the other side may have its
+// replica.
 func (m *keyModel) split(of int, copied bool) {
 	known := slices.Clone(m.possible[0])
 	for i := range known {
@@ -277,7 +287,8 @@ func (c *caller) checkModeled(k *Key, to *target) {
 	m.observe(to.side, a, r.Start, r.End, got)
 }
 
-// NewModeledKeys adds n keys with stateful limits, equally many of each kind. They come into use one after another.
+// NewModeledKeys adds n keys with stateful limits, equally many of each kind. They come into use
+// one after another.
 func (l *Load) NewModeledKeys(prefix string, n int, within time.Duration) []*Key {
 	for i := range n {
 		m := newKeyModel(limitModels[i%len(limitModels)], l.Now()+within*time.Duration(i)/time.Duration(n))

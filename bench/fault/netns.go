@@ -19,11 +19,15 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A Net is a set of hosts on a switch. Each host is a network namespace with one address, and the switch is a namespace with a bridge. This process has an address on the switch and reaches every host. Each direction between two hosts can be cut.
+// A Net is a set of hosts on a switch. Each host is a network namespace with one address, and the
+// switch is a namespace with a bridge. This process has an address on the switch and reaches every
+// host. Each direction between two hosts can be cut.
 //
-// A cut is made at the receiver, which drops the packets. The sender gets no error, as with a failed switch. If the sender dropped them, its kernel would report that to the program.
+// A cut is made at the receiver, which drops the packets. The sender gets no error, as with a
+// failed switch. If the sender dropped them, its kernel would report that to the program.
 //
-// Namespaces are named stint-PID-…, and NewNet removes those of dead processes. A Net is not safe for concurrent use.
+// Namespaces are named stint-PID-…, and NewNet removes those of dead processes. A Net is not safe
+// for concurrent use.
 type Net struct {
 	Hosts []Host
 
@@ -43,7 +47,8 @@ type Host struct {
 	firewall Firewall
 }
 
-// A Firewall has a host's nft rules, such as `tcp dport 7071 drop`. It never applies to this process, so the load and admin requests reach every node.
+// A Firewall has a host's nft rules, such as `tcp dport 7071 drop`. It never applies to this
+// process, so the load and admin requests reach every node.
 type Firewall struct {
 	In, Out []string
 }
@@ -54,7 +59,8 @@ var ErrNoNet = errors.New("no network namespaces here")
 // hostPort is the base port of every node, since each has its own host.
 const hostPort = 7070
 
-// NewNet creates a switch and the given number of hosts. The error wraps ErrNoNet if this machine or user cannot create namespaces.
+// NewNet creates a switch and the given number of hosts. The error wraps ErrNoNet if this machine
+// or user cannot create namespaces.
 func NewNet(ctx context.Context, hosts int) (_ *Net, err error) {
 	for program, in := range map[string]string{"ip": "iproute2", "nft": "nftables"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -142,12 +148,14 @@ func (n *Net) SetFirewall(ctx context.Context, host int, f Firewall) error {
 	return n.applyRules(ctx, host)
 }
 
-// applyAllRules updates all hosts concurrently, so that a network partition starts as abruptly as possible.
+// applyAllRules updates all hosts concurrently, so that a network partition starts as abruptly as
+// possible.
 func (n *Net) applyAllRules(ctx context.Context) error {
 	return inParallel(len(n.Hosts), func(i int) error { return n.applyRules(ctx, i) })
 }
 
-// applyRules installs a host's rules in one transaction, so no packet sees half of them. The table is added first because only an existing table can be deleted.
+// applyRules installs a host's rules in one transaction, so no packet sees half of them. The table
+// is added first because only an existing table can be deleted.
 func (n *Net) applyRules(ctx context.Context, host int) error {
 	h := &n.Hosts[host]
 	if err := sh(ctx, `ip netns exec %s nft -f - <<'END'
@@ -178,7 +186,8 @@ func (n *Net) Close() error {
 		n.relay.stop()
 		n.relay = nil
 	}
-	// The kernel removes a link some time after its namespace, but the next Net may need the name immediately. The link may not exist yet.
+	// The kernel removes a link some time after its namespace, but the next Net may need the name
+	// immediately. The link may not exist yet.
 	_ = sh(ctx, "ip link delete %s", n.uplink())
 	n.Hosts = nil
 	return sweep(ctx, func(pid, number int) bool { return pid == n.pid && number == n.number })

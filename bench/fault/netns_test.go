@@ -56,7 +56,8 @@ func TestNetCutsOneWay(t *testing.T) {
 	heard := func(at int, what string) bool {
 		return page(t, "http://"+addr[at]+"/heard?what="+what) == "true"
 	}
-	// hears reports whether a datagram from one host arrives at another. A later datagram from a third host that has arrived is taken as evidence that it will not.
+	// hears reports whether a datagram from one host arrives at another. A later datagram from a
+	// third host that has arrived is taken as evidence that it will not.
 	sent := 0
 	hears := func(from, to int) bool {
 		sent++

@@ -22,12 +22,14 @@ type Record struct {
 
 // These methods read the records. The load must be paused or closed.
 
-// excused reports whether a check overlapped an outage of its node, which explains a failure or a slow response.
+// excused reports whether a check overlapped an outage of its node, which explains a failure or a
+// slow response.
 func (l *Load) excused(c Record) bool {
 	return slices.ContainsFunc(l.outages, func(x outage) bool { return x.to == c.Node && c.Start < x.till && x.from < c.End })
 }
 
-// InFlight counts the checks that were in flight at any time in a period. It takes a period because a signal does not arrive instantly.
+// InFlight counts the checks that were in flight at any time in a period. It takes a period because
+// a signal does not arrive instantly.
 func (l *Load) InFlight(from, till time.Duration) (n uint64) {
 	for _, c := range l.records {
 		if c.Start <= till && from < c.End {
@@ -92,7 +94,8 @@ type Account struct {
 	Under    uint64 `json:"under"` // hits short of COUNT, excluding failed checks
 	// MaxOver is the largest excess of one key, as a multiple of its COUNT.
 	MaxOver float64 `json:"most_over"`
-	// MaxUnder is the largest shortfall of one key without leases, and MaxUnderLeased that of one key with leases.
+	// MaxUnder is the largest shortfall of one key without leases, and MaxUnderLeased that of one
+	// key with leases.
 	MaxUnder       uint64 `json:"most_under"`
 	MaxUnderLeased uint64 `json:"most_under_lent"`
 
@@ -142,7 +145,8 @@ func (l *Load) Account(keys []*Key) Account {
 		}
 		if took := c.End - c.Start; took > a.Slowest {
 			a.Slowest = took
-			slowest = fmt.Sprintf("slowest: %s via %s, sent at %.2f s, took %v", l.keys[c.Key].Name, load.Vias[c.Via], c.Start.Seconds(), took)
+			slowest = fmt.Sprintf("slowest: %s via %s, sent at %.2f s, took %v",
+				l.keys[c.Key].Name, load.Vias[c.Via], c.Start.Seconds(), took)
 		}
 	}
 	for _, k := range keys {
@@ -165,13 +169,15 @@ func (l *Load) Account(keys []*Key) Account {
 			a.MaxUnder = max(a.MaxUnder, under)
 		}
 		if len(a.Examples) < 3 {
-			a.Examples = append(a.Examples, fmt.Sprintf("%s, %s: %d admitted of %d requested, %d unknown", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
+			a.Examples = append(a.Examples,
+				fmt.Sprintf("%s, %s: %d admitted of %d requested, %d unknown", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
 		}
 	}
 	slices.SortFunc(failed, func(a, b Record) int { return int(a.Start - b.Start) })
 	for _, f := range failed[:min(len(failed), 3)] {
 		a.Examples = append(a.Examples, fmt.Sprintf("failed: %s for %s at %s, sent at %.2f s, after %v",
-			cmp.Or(f.Why, "answered "+load.Vias[f.Via]), l.keys[f.Key].Name, l.targets[f.Node].name, f.Start.Seconds(), (f.End-f.Start).Round(time.Millisecond)))
+			cmp.Or(f.Why, "answered "+load.Vias[f.Via]), l.keys[f.Key].Name, l.targets[f.Node].name, f.Start.Seconds(),
+			(f.End-f.Start).Round(time.Millisecond)))
 	}
 	if slowest != "" {
 		a.Examples = append(a.Examples, slowest)

@@ -27,9 +27,11 @@ func TestOutagesExcuseChecks(t *testing.T) {
 
 func TestSlowestExcludesOutages(t *testing.T) {
 	keys := newKeys("k", 2, 5, 0)
-	l := &Load{keys: keys, targets: []*target{{name: "n0"}, {name: "n1"}}, outages: []outage{{to: 1, from: 0, till: forever}}, records: []Record{
-		{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1}, {Start: 0, End: 200 * ms, Reply: load.Failed},
-	}}
+	l := &Load{keys: keys, targets: []*target{{name: "n0"}, {name: "n1"}},
+		outages: []outage{{to: 1, from: 0, till: forever}}, records: []Record{
+			{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1},
+			{Start: 0, End: 200 * ms, Reply: load.Failed},
+		}}
 	if a := l.Account(keys); a.Slowest != 300*ms || a.Failed != 1 || a.Asked != 3 {
 		t.Errorf("account = %+v, want 3 checks, 1 failed, slowest 300ms", a)
 	}
@@ -42,7 +44,8 @@ func TestCountsAtAGivenTime(t *testing.T) {
 	keys := newKeys("k", 1, 5, 0)
 	l := &Load{keys: keys}
 	for i := range 14 { // one every 10 ms, each taking 15 ms
-		l.records = append(l.records, Record{Start: time.Duration(i) * 10 * ms, End: time.Duration(i)*10*ms + 15*ms, Hits: 1, Reply: load.Admitted})
+		l.records = append(l.records,
+			Record{Start: time.Duration(i) * 10 * ms, End: time.Duration(i)*10*ms + 15*ms, Hits: 1, Reply: load.Admitted})
 	}
 	if got := l.OverAt(keys, 105*ms); got != 0 {
 		t.Errorf("OverAt() after 10 responses = %d, want 0", got)

@@ -24,7 +24,8 @@ type Row struct {
 	Nodes    int    `json:"nodes"`
 	Account
 	Bounds Bounds `json:"bounds"`
-	// Stalls is the number of stalls that nodes detected. If the scenario paused no node, the machine was overloaded.
+	// Stalls is the number of stalls that nodes detected. If the scenario paused no node, the
+	// machine was overloaded.
 	Stalls int `json:"stalls,omitempty"`
 	// Also lists the scenario's other checks that passed.
 	Also []string `json:"also,omitempty"`
@@ -34,7 +35,8 @@ type Row struct {
 	Logs    string   `json:"logs,omitempty"`
 }
 
-// Bounds are the largest values that a row may have. Initially Under is 1, Leased is 0 or maxLeased, and the others are 0.
+// Bounds are the largest values that a row may have. Initially Under is 1, Leased is 0 or
+// maxLeased, and the others are 0.
 type Bounds struct {
 	// Over is how many hits may be admitted beyond the limits, on all keys together.
 	Over uint64 `json:"over"`
@@ -47,13 +49,18 @@ type Bounds struct {
 	// Under is how many hits less than its limit a key may admit. When the holder changes, a hit
 	// may count twice.
 	Under uint64 `json:"under_per_key"`
-	// Leased is added to Under for a key with leases if a node dies, is paused or is cut off. Unused leased hits may then be lost, because only the hold that granted a lease takes it back. It is 0 if members only join and leave, because a partition waits for its leases before it moves.
+	// Leased is added to Under for a key with leases if a node dies, is paused or is cut off.
+	// Unused leased hits may then be lost, because only the hold that granted a lease takes it
+	// back. It is 0 if members only join and leave, because a partition waits for its leases before
+	// it moves.
 	Leased uint64 `json:"lent_per_key,omitempty"`
 	// Slowest is the longest time of a check. 0: no bound.
 	Slowest time.Duration `json:"slowest_ns,omitempty"`
 }
 
-// maxLeased is how many leased hits of one key may be lost. A lease covers what a node admits in 200 ms: 8 hits for a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a lease, and a partition may change its holder twice.
+// maxLeased is how many leased hits of one key may be lost. A lease covers what a node admits in
+// 200 ms: 8 hits for a quiet key, and 32 at the rates of these scenarios. Up to four nodes have a
+// lease, and a partition may change its holder twice.
 const maxLeased = 64
 
 func (r *Row) Wrong() bool                     { return len(r.Why) > 0 }

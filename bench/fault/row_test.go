@@ -47,7 +47,8 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 func TestPrint(t *testing.T) {
 	good := &Row{Scenario: "calm", Run: 1, Account: Account{Asked: 9, Admitted: 10, Due: 10, Slowest: 5 * time.Millisecond}}
 	good.check(true, "ready after 1.0 s")
-	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4, Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}, Stalls: 7}
+	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4,
+		Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}, Stalls: 7}
 	bad.judge()
 	bad.check(false, "not ready")
 	skipped := &Row{Scenario: "link", Run: 1, Skipped: "no root"}
@@ -65,7 +66,7 @@ func TestPrint(t *testing.T) {
 		"kill-load 2 14 10 4 ≤ 3 0 0 0 0 ms FAILED",
 		"link 1 – – – – – – – skipped: no root",
 		"split 1 0 0 7, 0.5 × limit ≤ 1 0 0 0 0 ms ok",
-		"kill-load, run 2: 4 over; not ready", "k0: 14", "nodes stood still 7 times; if the story stops none, the machine was too busy",
+		"kill-load, run 2: 4 over; not ready", "k0: 14", "nodes stalled 7 times; if the scenario pauses none, the machine was too busy",
 	} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("there is no %q in\n%s", want, b.String())
@@ -74,7 +75,8 @@ func TestPrint(t *testing.T) {
 }
 
 func TestCallersAreAsPatientAsNodes(t *testing.T) {
-	for flags, want := range map[string]float64{"": 1, "--patience 3": 3, "--leases=false --patience=2.5": 2.5, "--patience 0.5": 1, "--patience": 1} {
+	for flags, want := range map[string]float64{"": 1, "--patience 3": 3, "--leases=false --patience=2.5": 2.5,
+		"--patience 0.5": 1, "--patience": 1} {
 		if got := (Options{Flags: strings.Fields(flags)}).patience(); got != want {
 			t.Errorf("%q: %v, want %v", flags, got, want)
 		}
@@ -93,7 +95,8 @@ func TestScenariosAreUniqueAndComplete(t *testing.T) {
 
 // Planned membership changes must not lose leased hits.
 func TestPlannedChangesLoseNoLeases(t *testing.T) {
-	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade", "rollback", "upgrade-data", "memory-join"}
+	inOrder := []string{"calm", "join-leave", "rolling", "rolling-late", "rolling-nginx", "replace", "data", "upgrade",
+		"rollback", "upgrade-data", "memory-join"}
 	for _, s := range Scenarios() {
 		nobodyGoes := slices.Contains(inOrder, s.Name) || (strings.HasPrefix(s.Name, "unreached-") && s.Name != "unreached-member")
 		if b := s.bounds(); b.Under != 1 || (b.Leased == 0) != nobodyGoes {

@@ -1,6 +1,10 @@
-// Package fault injects faults into a cluster of real stint processes under load, and measures their cost.
+// Package fault injects faults into a cluster of real stint processes under load, and measures
+// their cost.
 //
-// A [Scenario] is written with the helpers of a [Harness]: a cluster, a [Load] on it, and a [Net] of network namespaces if links are cut. Running it gives a [Row] with the hits admitted and due, the failed checks, the slowest check and the scenario's own findings. A row that exceeds its bounds fails.
+// A [Scenario] is written with the helpers of a [Harness]: a cluster, a [Load] on it, and a [Net]
+// of network namespaces if links are cut. Running it gives a [Row] with the hits admitted and due,
+// the failed checks, the slowest check and the scenario's own findings. A row that exceeds its
+// bounds fails.
 //
 // How hits are counted:
 //
@@ -16,7 +20,8 @@
 //     node gets no more checks until it is back. A node that leaves on SIGTERM has no such excuse:
 //     it must respond to every check that it received.
 //
-// The package does not cover disk faults, clock faults or multiple machines. The bounds come from docs/guarantees.md.
+// The package does not cover disk faults, clock faults or multiple machines. The bounds come from
+// docs/guarantees.md.
 package fault
 
 import (
@@ -30,13 +35,16 @@ type Scenario struct {
 	Name  string
 	About string
 	Nodes int // at the beginning
-	// Cuts is true if the scenario cuts links, which needs a network namespace for each node, including those that join.
+	// Cuts is true if the scenario cuts links, which needs a network namespace for each node,
+	// including those that join.
 	Cuts bool
-	// Flags are passed to `stint serve`. DIR is replaced by a directory of the node's own, and ZONE by one of two zones.
+	// Flags are passed to `stint serve`. DIR is replaced by a directory of the node's own, and ZONE
+	// by one of two zones.
 	Flags []string
 	// Modes is true if successive runs use --on-split full, share and deny.
 	Modes bool
-	// Old is true if the scenario needs Options.Old, the older build. With fromOld, the initial nodes run that build.
+	// Old is true if the scenario needs Options.Old, the older build. With fromOld, the initial
+	// nodes run that build.
 	Old, fromOld bool
 	// prepare adds flags and creates the files that they name, before the nodes start. It may be nil.
 	prepare func(s *Harness)
@@ -50,7 +58,8 @@ type Scenario struct {
 	middle Span
 	// losesLeases is true if a node dies, is paused or is cut off, so that leased hits may be lost.
 	losesLeases bool
-	// run injects the faults and records findings in the row. A failed step ends it, as t.Fatal ends a test.
+	// run injects the faults and records findings in the row. A failed step ends it, as t.Fatal
+	// ends a test.
 	run func(s *Harness)
 }
 
@@ -66,7 +75,9 @@ func (p Span) plus(d time.Duration) Span { return Span{p.Full + d, p.Quick + d} 
 // name returns the full duration in seconds, for a scenario's name.
 func (p Span) name() string { return fmt.Sprintf("%.0f", p.Full.Seconds()) }
 
-// middle returns when the mid-sized keys would reach their limit without a network partition. It is early enough for both sides to reach the limit, or their share of it, before the heal. The smaller side gets two checks in five.
+// middle returns when the mid-sized keys would reach their limit without a network partition. It is
+// early enough for both sides to reach the limit, or their share of it, before the heal. The
+// smaller side gets two checks in five.
 func middle(p Span) Span { return Span{p.Full / 4, p.Quick / 4}.plus(4 * time.Second) }
 
 // Scenarios returns all scenarios, in the order in which they run.
@@ -90,20 +101,24 @@ func Scenarios() (all []Scenario) {
 	drains := []string{"--drain", "5s"} // the default, which the harness shortens elsewhere
 	add("rolling-late", "a rolling restart that callers notice 2 s late; half of them open a connection for each check",
 		Scenario{Nodes: 3, Flags: drains, Lasts: span(50, 40), run: rollingLate})
-	add("rolling-nginx", "the same behind nginx (docs/integrations/nginx.md), with new connections to nginx and, in every second run, to the nodes",
+	add("rolling-nginx", "the same behind nginx (docs/integrations/nginx.md), with new connections to nginx and, "+
+		"in every second run, to the nodes",
 		Scenario{Nodes: 3, Flags: drains, Lasts: span(55, 45), prepare: func(s *Harness) { s.withPolicy("") }, run: rollingNginx})
 
 	// Clusters with two builds (scenarios_upgrade.go).
-	add("upgrade", "a rolling upgrade of three nodes from the released build, with overrides, a block and webhook events; then the cluster secret is rotated",
+	add("upgrade", "a rolling upgrade of three nodes from the released build, with overrides, "+
+		"a block and webhook events; then the cluster secret is rotated",
 		Scenario{Nodes: 3, Old: true, fromOld: true, Lasts: span(90, 55), prepare: prepareOperatorState, run: upgrade})
 	add("rollback", "three nodes of this build are replaced, one after the other, by nodes of the released one",
 		Scenario{Nodes: 3, Old: true, Lasts: span(75, 50), run: func(s *Harness) { s.replaceAll(s.Old) }})
 	add("upgrade-kill", "two of four nodes are upgraded, then one of this build is killed, and one of the released build",
 		Scenario{Nodes: 4, Old: true, fromOld: true, losesLeases: true, Lasts: span(60, 50), run: killMixed})
 	add("upgrade-data", "the whole cluster of the released build is stopped by SIGTERM and restarted as this build, with --data",
-		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25), checksUsage: true, run: upgradeData})
+		Scenario{Nodes: 3, Old: true, fromOld: true, Flags: []string{"--data", "DIR"}, Lasts: span(30, 25),
+			checksUsage: true, run: upgradeData})
 
-	// Nodes that are unreachable, or that reach no member (scenarios_unreachable.go, scenarios_partition.go).
+	// Nodes that are unreachable, or that reach no member (scenarios_unreachable.go,
+	// scenarios_partition.go).
 	for _, h := range obstacles() {
 		add("unreached-"+h.name, "a node joins, and "+h.about,
 			Scenario{Nodes: cmp.Or(h.nodes, 3), Cuts: true, Modes: true, Lasts: span(35, 25), run: func(s *Harness) { unreached(s, h) }})
@@ -111,8 +126,10 @@ func Scenarios() (all []Scenario) {
 	add("unreached-member", "the peer port of one of three members is blocked for a while",
 		Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: span(45, 35), run: closedLater})
 	for _, p := range []Span{span(5, 5), span(60, 30)} {
-		add("seeds-away-"+p.name(), fmt.Sprintf("one of three is killed, and started again while it reaches none of the others for %v", p.Full),
-			Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: p.plus(35 * time.Second), middle: middle(p), run: func(s *Harness) { seedsAway(s, s.Of(p)) }})
+		add("seeds-away-"+p.name(), fmt.Sprintf("one of three is killed, "+
+			"and started again while it reaches none of the others for %v", p.Full),
+			Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: p.plus(35 * time.Second), middle: middle(p),
+				run: func(s *Harness) { seedsAway(s, s.Of(p)) }})
 	}
 	add("one-name", "two nodes with the same name start alone and then meet; one exits or stays unready",
 		Scenario{Nodes: 1, Cuts: true, Modes: true, losesLeases: true, Lasts: span(50, 45), run: oneName})
@@ -125,7 +142,8 @@ func Scenarios() (all []Scenario) {
 	add("memory-join", "they move with their keys when a fourth node joins, and when it leaves",
 		Scenario{Nodes: 3, stateful: true, Lasts: span(30, 25), run: memoryJoin})
 	add("memory-split", "a 1/2 network partition with on_split full: each side enforces what it knows, and the states merge afterward",
-		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "full"}, stateful: true, losesLeases: true, Lasts: span(40, 35), run: memorySplit})
+		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "full"}, stateful: true, losesLeases: true,
+			Lasts: span(40, 35), run: memorySplit})
 
 	// Members that crash (scenarios_crash.go).
 	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms, plus eight round trips",
@@ -139,15 +157,18 @@ func Scenarios() (all []Scenario) {
 	add("kill-load", "kill -9 of one of four under maximum load",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.node(1)) }})
 	add("lose-zone", "the same of the two nodes of a zone at once, out of five",
-		Scenario{Nodes: 5, Flags: []string{"--zone", "ZONE"}, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.cluster.Nodes[1], s.cluster.Nodes[3]) }})
+		Scenario{Nodes: 5, Flags: []string{"--zone", "ZONE"}, losesLeases: true, Lasts: span(25, 20),
+			run: func(s *Harness) { killLoad(s, s.cluster.Nodes[1], s.cluster.Nodes[3]) }})
 	add("lose-two", "the same of any two of four, with two replicas",
-		Scenario{Nodes: 4, Flags: []string{"--copies", "2"}, losesLeases: true, Lasts: span(25, 20), run: func(s *Harness) { killLoad(s, s.node(1), s.node(2)) }})
+		Scenario{Nodes: 4, Flags: []string{"--copies", "2"}, losesLeases: true, Lasts: span(25, 20),
+			run: func(s *Harness) { killLoad(s, s.node(1), s.node(2)) }})
 	add("join-kill", "a fifth node joins, then the one that had the most replicas is killed",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(30, 25), run: joinKill})
 	add("two-kills", "a node is killed, and a minute later the one that has taken over from it, while all keys deny",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(100, 35), run: twoKills})
 
-	// Failed links, stalled members and network partitions (scenarios_partition.go, scenarios_crash.go).
+	// Failed links, stalled members and network partitions (scenarios_partition.go,
+	// scenarios_crash.go).
 	add("link", "the link between two of three is cut; the ring does not change",
 		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(30, 20), run: func(s *Harness) { link(s, s.Net.CutBoth) }})
 	add("link-one-way", "the same, in one direction only",

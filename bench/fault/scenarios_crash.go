@@ -9,7 +9,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// Members that crash. Hits that were admitted but not yet replicated are lost. After a short idle period there are none.
+// Members that crash. Hits that were admitted but not yet replicated are lost. After a short idle
+// period there are none.
 
 func killIdle(s *Harness) {
 	s.warmUp()
@@ -53,7 +54,10 @@ func quickRestart(s *Harness) {
 	s.rest(3, 2)
 }
 
-// unacknowledged returns the longest time for which an admitted hit may be in no replica. Changes are sent every 50 ms, and the acknowledgement takes a moment. A higher --patience lengthens both. So does distance, because a change waits for the acknowledgement of the previous message. It cannot be observed more precisely from outside.
+// unacknowledged returns the longest time for which an admitted hit may be in no replica. Changes
+// are sent every 50 ms, and the acknowledgement takes a moment. A higher --patience lengthens both.
+// So does distance, because a change waits for the acknowledgement of the previous message. It
+// cannot be observed more precisely from outside.
 func (s *Harness) unacknowledged() time.Duration {
 	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
 }
@@ -72,7 +76,8 @@ func killLoad(s *Harness, nodes ...*proc.Node) {
 	s.later(func() {
 		s.row.Bounds.Over = s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Under = max(1, s.Load.InFlight(from, till))
-		s.row.check(true, "%d keys held there; over is bounded by what was admitted on them in the last %v", len(held), s.unacknowledged())
+		s.row.check(true, "%d keys held there; over is bounded by what was admitted on them in the last %v",
+			len(held), s.unacknowledged())
 	})
 	s.agree()
 }
@@ -162,7 +167,10 @@ func pause(s *Harness, d time.Duration) {
 	s.Load.Back(n.Name) // callers do not know of the pause
 	s.row.Bounds.Failed = 3
 	s.later(func() {
-		// Hits that the node admitted but had not replicated return with it, but meanwhile another node decides without them. For example, with COUNT 10 and 9 hits replicated, n1 admits the tenth and stalls 20 ms later. Then n0 claims the partition with 9, and admits another.
+		// Hits that the node admitted but had not replicated return with it, but meanwhile another
+		// node decides without them. For example, with COUNT 10 and 9 hits replicated, n1 admits
+		// the tenth and stalls 20 ms later. Then n0 claims the partition with 9, and admits
+		// another.
 		flying, late := s.Load.InFlight(from, till), s.Load.AdmittedOn(held, from-s.unacknowledged(), till)
 		s.row.Bounds.Over = flying + late
 		s.row.Bounds.Under = max(1, flying)

@@ -61,9 +61,11 @@ func data(s *Harness) {
 	s.rest(3, 1)
 }
 
-// Deploys in which callers keep sending to the stopping node, as behind a load balancer that notices late, or never, that the node is not ready.
+// Deploys in which callers keep sending to the stopping node, as behind a load balancer that
+// notices late, or never, that the node is not ready.
 
-// probeDelay is how long after SIGTERM a load balancer that polls /readyz still sends traffic to a node.
+// probeDelay is how long after SIGTERM a load balancer that polls /readyz still sends traffic to a
+// node.
 const probeDelay = 2 * time.Second
 
 func rollingLate(s *Harness) {
@@ -77,7 +79,8 @@ func rollingLate(s *Harness) {
 	}, func(n *proc.Node) { s.serve(n) })
 }
 
-// nginxRate limits the requests per second to nginx. Each takes three connections, whose ports cannot be reused immediately.
+// nginxRate limits the requests per second to nginx. Each takes three connections, whose ports
+// cannot be reused immediately.
 const nginxRate = 300
 
 var nginxKeeps = regexp.MustCompile(` *keepalive .*\n`)

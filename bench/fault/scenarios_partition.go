@@ -31,7 +31,8 @@ func link(s *Harness, cut func(ctx context.Context, from, to []int) error) {
 	s.sleep(2 * time.Second)
 }
 
-// Network partitions into two and three nodes. Both sides continue, each with the full limit or with its share. When the partition heals, the counts of both sides are added.
+// Network partitions into two and three nodes. Both sides continue, each with the full limit or
+// with its share. When the partition heals, the counts of both sides are added.
 
 func split(s *Harness, d time.Duration, share bool) {
 	s.warmUp()
@@ -63,18 +64,23 @@ func split(s *Harness, d time.Duration, share bool) {
 		keys := s.Keys
 		s.later(func() {
 			now := s.Load.OverAt(keys, forever)
-			s.row.check(now == s.Load.OverAt(keys, merged), "%d over at the heal, %d when merged, %d in the end", s.Load.OverAt(keys, healed), s.Load.OverAt(keys, merged), now)
+			s.row.check(now == s.Load.OverAt(keys, merged), "%d over at the heal, %d when merged, %d in the end",
+				s.Load.OverAt(keys, healed), s.Load.OverAt(keys, merged), now)
 		})
 	}
 	s.sleep(3 * time.Second)
 }
 
-// In these scenarios a node starts, and none of its --join members (its seeds) responds. The node reports that, and decides checks immediately by failure_mode. After 15 s it starts alone, as one side of a network partition.
+// In these scenarios a node starts, and none of its --join members (its seeds) responds. The node
+// reports that, and decides checks immediately by failure_mode. After 15 s it starts alone, as one
+// side of a network partition.
 
 const (
-	// aloneAfter is when a node must have started alone: it tries its seeds for 15 s, and then needs some time to become ready.
+	// aloneAfter is when a node must have started alone: it tries its seeds for 15 s, and then
+	// needs some time to become ready.
 	aloneAfter = 15*time.Second + readyWithin
-	// maxUndecidedLatency bounds the median latency at a node that cannot decide. It is far below the timeout of a check.
+	// maxUndecidedLatency bounds the median latency at a node that cannot decide. It is far below
+	// the timeout of a check.
 	maxUndecidedLatency = 50 * time.Millisecond
 )
 
@@ -181,7 +187,8 @@ func oneName(s *Harness) {
 	s.sleep(5 * time.Second)
 }
 
-// startAlone starts a node that reaches none of its seeds, and sends it checks immediately. The node must name its seed's address in /readyz and in its log.
+// startAlone starts a node that reaches none of its seeds, and sends it checks immediately. The
+// node must name its seed's address in /readyz and in its log.
 func (s *Harness) startAlone(n *proc.Node, seed string) {
 	s.restart(n)
 	try.To(n.Listening(s.ctx, n.Checks()))
@@ -195,7 +202,8 @@ func (s *Harness) startAlone(n *proc.Node, seed string) {
 	})
 }
 
-// awaitReadyAlone waits until a node is ready although no seed has responded. started is its start time on the load's clock. Checks that failed until then are excused.
+// awaitReadyAlone waits until a node is ready although no seed has responded. started is its start
+// time on the load's clock. Checks that failed until then are excused.
 func (s *Harness) awaitReadyAlone(n *proc.Node, started time.Duration) {
 	if err := s.expectWithin("ready alone", started, aloneAfter, func() error { return n.Ready(s.ctx) }); err != nil {
 		s.undecided = len(s.cluster.Running()) == 1

@@ -10,18 +10,23 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Stateful limits under each kind of fault: escalating lockouts, distinct values and cleared hits. In these rows, due counts the checks that had to be admitted, over those wrongly admitted, and under those wrongly denied.
+// Stateful limits under each kind of fault: escalating lockouts, distinct values and cleared hits.
+// In these rows, due counts the checks that had to be admitted, over those wrongly admitted, and
+// under those wrongly denied.
 
 // errCountsOnly means that an older build cannot run these scenarios.
 var errCountsOnly = errors.New("this build of stint does not support these limits")
 
-// rampUp is how long it takes until all keys are in use. So at the time of the fault, some are new and others have long lockouts.
+// rampUp is how long it takes until all keys are in use. So at the time of the fault, some are new
+// and others have long lockouts.
 const rampUp = 8 * time.Second
 
-// newModeledKeys creates the keys of these scenarios. It fails if the nodes do not support their limits.
+// newModeledKeys creates the keys of these scenarios. It fails if the nodes do not support their
+// limits.
 func (s *Harness) newModeledKeys(name string) {
 	for _, kind := range limitModels {
-		if _, err := proc.Check(s.ctx, s.cluster.Nodes[0].Checks(), wire.Check{Key: "known", Limits: []string{kind.limit}, Hits: new(int64)}); err != nil {
+		if _, err := proc.Check(s.ctx, s.cluster.Nodes[0].Checks(),
+			wire.Check{Key: "known", Limits: []string{kind.limit}, Hits: new(int64)}); err != nil {
 			try.To(s.ctx.Err())
 			try.To(fmt.Errorf("%w: %v", errCountsOnly, err))
 		}
@@ -102,7 +107,8 @@ func memorySplit(s *Harness) {
 	}
 	s.Load.target(name).side = 1
 	s.Step("two sides")
-	// Refunds in flight may fail. A node does not resend one that got no response, because it could count twice.
+	// Refunds in flight may fail. A node does not resend one that got no response, because it could
+	// count twice.
 	s.row.Bounds.Failed = 3
 	s.Load.Resume()
 	s.rest(12, 9)

@@ -11,7 +11,9 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// A new node reaches the others, but they cannot reach it, because of a wrong --advertise or a firewall. All keys are exhausted beforehand. The new node gets checks like any other, and must not admit those hits again.
+// A new node reaches the others, but they cannot reach it, because of a wrong --advertise or a
+// firewall. All keys are exhausted beforehand. The new node gets checks like any other, and must
+// not admit those hits again.
 
 // An obstacle is the reason why a new node is unreachable.
 type obstacle struct {
@@ -23,7 +25,8 @@ type obstacle struct {
 	port           int // offset of the blocked port from the base port; 0 means all ports
 	// partial is true if messages still reach the node, so it may become ready and only has to warn.
 	partial bool
-	// outbound is true if the node cannot reach the others' peer ports, so it can only report that it cannot decide.
+	// outbound is true if the node cannot reach the others' peer ports, so it can only report that
+	// it cannot decide.
 	outbound bool
 }
 
@@ -35,15 +38,22 @@ func obstacles() []obstacle {
 	return []obstacle{
 		{name: "address", about: "--advertise names an unused address", wrongAdvertise: true},
 		{name: "peers", about: "its firewall drops packets to the peer port", firewall: in("tcp dport 7071 drop"), port: peers},
-		{name: "refused", about: "its firewall refuses connections to the peer port", firewall: in("tcp dport 7071 reject with tcp reset"), port: peers},
-		{name: "alone", about: "the same as unreached-peers, of a cluster of one", nodes: 1, firewall: in("tcp dport 7071 drop"), port: peers},
-		{name: "gossip", about: "its firewall drops packets to the gossip port", firewall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
-		{name: "gossip-tcp", about: "the same for TCP alone; it may become ready", firewall: in("tcp dport 7072 drop"), port: gossip, partial: true},
-		{name: "gossip-udp", about: "the same for UDP alone; it may become ready", firewall: in("udp dport 7072 drop"), port: gossip, partial: true},
-		{name: "late", about: "its firewall admits only established connections, for 10 s", firewall: in("ct state established,related accept", "drop")},
+		{name: "refused", about: "its firewall refuses connections to the peer port",
+			firewall: in("tcp dport 7071 reject with tcp reset"), port: peers},
+		{name: "alone", about: "the same as unreached-peers, of a cluster of one", nodes: 1,
+			firewall: in("tcp dport 7071 drop"), port: peers},
+		{name: "gossip", about: "its firewall drops packets to the gossip port",
+			firewall: in("tcp dport 7072 drop", "udp dport 7072 drop"), port: gossip},
+		{name: "gossip-tcp", about: "the same for TCP alone; it may become ready", firewall: in("tcp dport 7072 drop"),
+			port: gossip, partial: true},
+		{name: "gossip-udp", about: "the same for UDP alone; it may become ready", firewall: in("udp dport 7072 drop"),
+			port: gossip, partial: true},
+		{name: "late", about: "its firewall admits only established connections, for 10 s",
+			firewall: in("ct state established,related accept", "drop")},
 		{
-			name: "outgoing", about: "it reaches no peer port, though the others reach its own", firewall: Firewall{Out: []string{"tcp dport 7071 drop"}},
-			port: peers, outbound: true,
+			name: "outgoing", about: "it reaches no peer port, though the others reach its own",
+			firewall: Firewall{Out: []string{"tcp dport 7071 drop"}},
+			port:     peers, outbound: true,
 		},
 	}
 }
@@ -95,7 +105,8 @@ func unreached(s *Harness, h obstacle) {
 	s.rest(3, 2)
 }
 
-// closedLater blocks the peer port of a serving member. It must release its partitions, and the others must take them over soon.
+// closedLater blocks the peer port of a serving member. It must release its partitions, and the
+// others must take them over soon.
 func closedLater(s *Harness) {
 	s.warmUp()
 	host := (1 + s.Run) % s.row.Nodes
@@ -117,7 +128,8 @@ type isolatedNode struct {
 	partial bool
 }
 
-// watchIsolated polls an isolated node for d. It must not be ready after grace, and must report why in /readyz, in its log and in a metric.
+// watchIsolated polls an isolated node for d. It must not be ready after grace, and must report why
+// in /readyz, in its log and in a metric.
 func (s *Harness) watchIsolated(o isolatedNode, grace, d time.Duration) {
 	from := s.Load.Now()
 	ready, page := time.Duration(-1), ""
@@ -145,7 +157,8 @@ func (s *Harness) watchIsolated(o isolatedNode, grace, d time.Duration) {
 	s.row.failIf(o.cause != "" && try.Get(o.Metrics(s.ctx))[why] != 1, "no %s in its metrics", why)
 }
 
-// checkFullLimits checks that the serving nodes admit the full limit of some keys while another node is isolated. A node that is not a member gets no share of a limit.
+// checkFullLimits checks that the serving nodes admit the full limit of some keys while another
+// node is isolated. A node that is not a member gets no share of a limit.
 func (s *Harness) checkFullLimits(outside *proc.Node, keys []*Key) {
 	s.Load.Avoid(outside.Name)
 	s.finish()
@@ -153,7 +166,8 @@ func (s *Harness) checkFullLimits(outside *proc.Node, keys []*Key) {
 	s.later(func() {
 		_, n := s.Load.MissedBy(keys, by)
 		most := uint64(len(keys)) // one hit per key may count twice
-		s.row.failIf(n > most, "%d hits of new keys were denied by nodes that serve, as if the newcomer were a member that is missing", n)
+		s.row.failIf(n > most, "%d hits of new keys were denied by nodes that serve, "+
+			"as if the newcomer were a member that is missing", n)
 	})
 	s.Load.Back(outside.Name)
 	s.Load.Resume()

@@ -21,7 +21,9 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Clusters with two builds: the released one (proc.Released) and the one under test. A rolling upgrade or a rollback runs both for a while. Each intermediate state is held until all replicas are complete.
+// Clusters with two builds: the released one (proc.Released) and the one under test. A rolling
+// upgrade or a rollback runs both for a while. Each intermediate state is held until all replicas
+// are complete.
 
 func upgrade(s *Harness) {
 	s.setOverrides()
@@ -72,7 +74,8 @@ func killMixed(s *Harness) {
 	s.sleep(time.Second)
 }
 
-// State other than counters: an override, a block, webhook events and secrets. The scenario checks that it stays active on all nodes.
+// State other than counters: an override, a block, webhook events and secrets. The scenario checks
+// that it stays active on all nodes.
 
 // prepareOperatorState gives the nodes a webhook for denied keys, and each its own secret files.
 func prepareOperatorState(s *Harness) {
@@ -146,14 +149,17 @@ func (s *Harness) setOverrides() {
 	try.To(proc.Call(s.ctx, http.MethodPut, admin+"/v1/blocks", map[string]any{"key": "caller=" + banned}, nil))
 }
 
-// checkOverrides fails the row if a node does not enforce what setOverrides set, or cannot parse the others' messages.
+// checkOverrides fails the row if a node does not enforce what setOverrides set, or cannot parse
+// the others' messages.
 func (s *Harness) checkOverrides() {
 	of := func(caller string) map[string]string {
 		return map[string]string{"method": "GET", "path": "/0", "caller": caller}
 	}
 	for _, n := range s.cluster.Running() {
-		decisions, err := proc.Check(s.ctx, n.Checks(), wire.Check{Attributes: of(favoured), Hits: new(int64)}, wire.Check{Attributes: of(banned)})
-		s.row.failIf(err != nil || decisions[0].Limit != overrideLimit || decisions[1].Allowed, "%s does not enforce the override and the block: %+v, %v", n.Name, decisions, err)
+		decisions, err := proc.Check(s.ctx, n.Checks(), wire.Check{Attributes: of(favoured), Hits: new(int64)},
+			wire.Check{Attributes: of(banned)})
+		s.row.failIf(err != nil || decisions[0].Limit != overrideLimit || decisions[1].Allowed,
+			"%s does not enforce the override and the block: %+v, %v", n.Name, decisions, err)
 		for _, odd := range []string{"understand", "unknown kind", "is incompatible", "unknown message type"} {
 			s.row.failIf(strings.Contains(n.Tail(200), odd), "the log of %s has %q", n.Name, odd)
 		}
@@ -171,7 +177,8 @@ func (s *Harness) writeSecrets(node, sends, accepts string) {
 	try.To(errors.Join(os.WriteFile(data+".secret", []byte(sends), 0o600), os.WriteFile(data+".accept", []byte(accepts), 0o600)))
 }
 
-// rotateSecret rotates the cluster secret as docs/operating.md describes. Then it restarts a node, which must join with the new secret.
+// rotateSecret rotates the cluster secret as docs/operating.md describes. Then it restarts a node,
+// which must join with the new secret.
 func (s *Harness) rotateSecret() {
 	for i, round := range []struct{ what, sends, accepts string }{
 		{"accept the new secret", firstSecret, nextSecret},

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
-// This file has the steps that scenarios are made of. kill, stop and leave first tell the load, so that it sends the node no more checks.
+// This file has the steps that scenarios are made of. kill, stop and leave first tell the load, so
+// that it sends the node no more checks.
 
 func (s *Harness) sleep(d time.Duration) {
 	load.Sleep(s.ctx, d)
@@ -36,7 +37,9 @@ func (s *Harness) warmUp() {
 	s.settle()
 }
 
-// idle pauses the load until the replicas have every admitted hit. That takes half a second, unless a node has stalled: it then drops its queued replication, which is resent up to a second later. The load stays paused.
+// idle pauses the load until the replicas have every admitted hit. That takes half a second, unless
+// a node has stalled: it then drops its queued replication, which is resent up to a second later.
+// The load stays paused.
 func (s *Harness) idle() {
 	s.Load.Pause()
 	s.sleep(500 * time.Millisecond)
@@ -110,7 +113,8 @@ func (s *Harness) serve(nodes ...*proc.Node) time.Duration {
 	return time.Since(from)
 }
 
-// finish pauses the load and exhausts all keys. It first waits for leases to be returned, because the holder denies leased hits and the account would miss them.
+// finish pauses the load and exhausts all keys. It first waits for leases to be returned, because
+// the holder denies leased hits and the account would miss them.
 func (s *Harness) finish() {
 	s.Step("until all keys deny")
 	s.Load.Pause()
@@ -133,7 +137,8 @@ func (s *Harness) agree() {
 	try.To(s.cluster.Agree(s.ctx))
 }
 
-// within polls f until it succeeds or d has passed, and returns its last error. It ends the scenario if the run is canceled.
+// within polls f until it succeeds or d has passed, and returns its last error. It ends the
+// scenario if the run is canceled.
 func (s *Harness) within(d time.Duration, f func() error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, d)
 	defer cancel()
@@ -154,7 +159,8 @@ type explanation struct {
 func (s *Harness) explain(n *proc.Node) ([]explanation, error) {
 	all := make([]explanation, len(s.Keys))
 	for i := range s.Keys {
-		if err := proc.Call(s.ctx, http.MethodGet, n.AdminURL()+"/v1/explain?usage=false&key="+url.QueryEscape(s.Keys[i].storedName()), nil, &all[i]); err != nil {
+		if err := proc.Call(s.ctx, http.MethodGet,
+			n.AdminURL()+"/v1/explain?usage=false&key="+url.QueryEscape(s.Keys[i].storedName()), nil, &all[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -192,7 +198,8 @@ func (s *Harness) agreeOnHolders(epochs bool) error {
 	return nil
 }
 
-// expectWithin polls f until it succeeds, and records how long that took after since. The row fails if it took longer than limit.
+// expectWithin polls f until it succeeds, and records how long that took after since. The row fails
+// if it took longer than limit.
 func (s *Harness) expectWithin(what string, since, limit time.Duration, f func() error) error {
 	s.Step("until " + what)
 	err := s.within(since+limit+5*time.Second-s.Load.Now(), f)
@@ -221,7 +228,8 @@ func (s *Harness) held(by, source *proc.Node) map[int]bool {
 	return held
 }
 
-// settle waits until each key has one holder and all replicas are complete. If that takes too long, the row fails but the scenario continues.
+// settle waits until each key has one holder and all replicas are complete. If that takes too long,
+// the row fails but the scenario continues.
 func (s *Harness) settle() {
 	s.Step("until replicas are complete")
 	if err := s.within(15*time.Second, func() error {
@@ -237,7 +245,8 @@ func (s *Harness) settle() {
 	}
 }
 
-// awaitAllMembers waits until no node misses a member. Until then, nodes act as one side of a network partition, and admit less with on_split share or deny.
+// awaitAllMembers waits until no node misses a member. Until then, nodes act as one side of a
+// network partition, and admit less with on_split share or deny.
 func (s *Harness) awaitAllMembers() {
 	s.Step("until no member is missing")
 	try.To(s.within(proc.StartTimeout, func() error {
@@ -246,7 +255,8 @@ func (s *Harness) awaitAllMembers() {
 			if err != nil {
 				return err
 			}
-			// The metric has the number of reachable members and the number of all members. They are equal if none is missing.
+			// The metric has the number of reachable members and the number of all members. They
+			// are equal if none is missing.
 			values := map[float64]bool{}
 			for name, v := range metrics {
 				if strings.HasPrefix(name, "stint_split_members{") {

@@ -16,7 +16,8 @@ const (
 	Admitted
 )
 
-// An Account counts the requested, admitted and failed hits of every key. Add is safe for concurrent use.
+// An Account counts the requested, admitted and failed hits of every key. Add is safe for
+// concurrent use.
 type Account struct {
 	terms []Terms // of key k: terms[k % len(terms)]
 	keys  []entry
@@ -60,19 +61,24 @@ func (a *Account) missing(key uint32) uint64 {
 type Verdict struct {
 	Asked    uint64 `json:"asked"`
 	Admitted uint64 `json:"admitted"`
-	// Due is what a single counter would have admitted: Σ min(requested, COUNT). A failed check may still have been counted, so Admitted may be lower by that much, but never higher.
+	// Due is what a single counter would have admitted: Σ min(requested, COUNT). A failed check may
+	// still have been counted, so Admitted may be lower by that much, but never higher.
 	Due    uint64 `json:"due"`
 	Failed uint64 `json:"failed"`
-	// Bulk is the part of Admitted and Due that Finish spent in a few large checks. One check may have a billion hits.
+	// Bulk is the part of Admitted and Due that Finish spent in a few large checks. One check may
+	// have a billion hits.
 	Bulk  uint64 `json:"bulk"`
 	Over  uint64 `json:"over"`  // hits admitted beyond what was due, summed over keys
 	Under uint64 `json:"under"` // hits that were due but denied, excluding failed checks
-	// Leased is the part of Admitted that was first denied while it was leased to another node, and admitted on retry after all leases were returned. It is 0 if no decision came from a lease.
+	// Leased is the part of Admitted that was first denied while it was leased to another node, and
+	// admitted on retry after all leases were returned. It is 0 if no decision came from a lease.
 	Leased uint64 `json:"denied_while_lent"`
-	// Lost counts the leased hits that, by the nodes' metrics, were neither used nor returned. They stay spent, so Under may be as large.
+	// Lost counts the leased hits that, by the nodes' metrics, were neither used nor returned. They
+	// stay spent, so Under may be as large.
 	Lost uint64 `json:"lost_on_loan"`
 	Bad  string `json:"bad,omitempty"`
-	// Refill is true if the server refills evenly over the hour (GCRA). Due is then a lower bound, and Over allows for the refill since the first check.
+	// Refill is true if the server refills evenly over the hour (GCRA). Due is then a lower bound,
+	// and Over allows for the refill since the first check.
 	Refill bool `json:"refill,omitempty"`
 }
 
@@ -88,7 +94,9 @@ func (v *Verdict) addError(over, under uint64, format string, args ...any) {
 	}
 }
 
-// Verdict compares admitted with due hits. No check may be in flight. open is the age of the account. refills is true if the server refills every limit evenly over the hour, whatever its algorithm.
+// Verdict compares admitted with due hits. No check may be in flight. open is the age of the
+// account. refills is true if the server refills every limit evenly over the hour, whatever its
+// algorithm.
 func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	v := a.finished
 	v.Refill = refills
@@ -115,10 +123,13 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 	return v
 }
 
-// LeaseExpiry is how long after the last check all leases are returned and all cached denials have expired. A lease lasts up to 200 ms, and a cached denial up to a second.
+// LeaseExpiry is how long after the last check all leases are returned and all cached denials have
+// expired. A lease lasts up to 200 ms, and a cached denial up to a second.
 const LeaseExpiry = 1500 * time.Millisecond
 
-// Finish exhausts up to 100 keys, outside the measurement, so that every workload tests the limit: the whole remainder must be admitted, and nothing more. It does nothing if the target cannot spend many hits in one check.
+// Finish exhausts up to 100 keys, outside the measurement, so that every workload tests the limit:
+// the whole remainder must be admitted, and nothing more. It does nothing if the target cannot
+// spend many hits in one check.
 func (s *Session) Finish(ctx context.Context) {
 	if !s.spends {
 		return
@@ -136,7 +147,9 @@ func (s *Session) Finish(ctx context.Context) {
 	}
 }
 
-// retryAfterLeases waits for all leases to be returned, and retries the hits that were due but denied. They must be admitted now. Leased hits count as spent, so other nodes may have denied them. Without leases there is no such excuse, and nothing is retried.
+// retryAfterLeases waits for all leases to be returned, and retries the hits that were due but
+// denied. They must be admitted now. Leased hits count as spent, so other nodes may have denied
+// them. Without leases there is no such excuse, and nothing is retried.
 func (s *Session) retryAfterLeases(ctx context.Context) {
 	if leased := s.seen[viaLease]+s.seen[viaDeniedCache] > 0 || (s.Leases && s.seen == (ViaCounts{})); !leased {
 		return
@@ -157,7 +170,8 @@ func (s *Session) spend(key uint32, hits uint64) uint64 {
 	return admitted
 }
 
-// take requests hits in one check, and halves the size after each denial to get as many as remain. It returns how many were admitted, and how many have an unknown outcome.
+// take requests hits in one check, and halves the size after each denial to get as many as remain.
+// It returns how many were admitted, and how many have an unknown outcome.
 func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint64) {
 	var reply [1]Reply
 	for step := hits; step > 0 && hits > 0; {
@@ -177,7 +191,9 @@ func (s *Session) take(key uint32, t *Terms, hits uint64) (admitted, failed uint
 	return admitted, 0
 }
 
-// checkSecondaryLimits verifies the limits other than the one that denies. A check is all or nothing, so each must have counted exactly the admitted hits: its remainder must be admitted, and nothing more. Hits that the key is already missing are not reported again.
+// checkSecondaryLimits verifies the limits other than the one that denies. A check is all or
+// nothing, so each must have counted exactly the admitted hits: its remainder must be admitted, and
+// nothing more. Hits that the key is already missing are not reported again.
 func (s *Session) checkSecondaryLimits(ctx context.Context, k uint32) {
 	t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
 	for i, l := range t.limits[1:] {
@@ -189,6 +205,7 @@ func (s *Session) checkSecondaryLimits(ctx context.Context, k uint32) {
 		more, _ := s.take(k, &alone, 1)
 		under := left - min(left, admitted+s.Account.missing(k))
 		s.Account.finished.addError(more, under,
-			"key %d: %d hits were admitted under %v, and then %d of %d under %s alone", k, e.admitted.Load(), t.Limits, admitted+more, left, l)
+			"key %d: %d hits were admitted under %v, and then %d of %d under %s alone",
+			k, e.admitted.Load(), t.Limits, admitted+more, left, l)
 	}
 }

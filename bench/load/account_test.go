@@ -40,7 +40,8 @@ func TestVerdict(t *testing.T) {
 			}
 		}
 		v := a.Verdict(c.since, c.since > 0)
-		if v.Due != c.due || v.Over != c.over || v.Under != c.under || v.Exact() != (c.over+c.under == 0) || (v.Bad == "") != v.Exact() {
+		if v.Due != c.due || v.Over != c.over || v.Under != c.under || v.Exact() != (c.over+c.under == 0) ||
+			(v.Bad == "") != v.Exact() {
 			t.Errorf("%s: %+v, want due %d, over %d, under %d", c.name, v, c.due, c.over, c.under)
 		}
 	}
@@ -48,7 +49,8 @@ func TestVerdict(t *testing.T) {
 
 func TestVerdictOfChecksOfSeveralHits(t *testing.T) {
 	// Three checks of 3 hits fit under 10, not a fourth.
-	for _, c := range []struct{ asked, admitted, over, under int }{{2, 2, 0, 0}, {3, 3, 0, 0}, {9, 3, 0, 0}, {9, 4, 3, 0}, {9, 2, 0, 3}} {
+	for _, c := range []struct{ asked, admitted, over, under int }{{2, 2, 0, 0}, {3, 3, 0, 0}, {9, 3, 0, 0}, {9, 4, 3, 0},
+		{9, 2, 0, 3}} {
 		a := NewAccount(1, []Terms{newTerms(3, "10/366d token_bucket")})
 		for i := range c.asked {
 			r := Denied

@@ -104,7 +104,7 @@ func (c *fakeCaller) Check(keys []uint32, other *Terms, replies []Reply, via *Vi
 		for i := range replies {
 			replies[i] = Failed // counted, but the response was lost
 		}
-		return errors.New("no answer")
+		return errors.New("no response")
 	}
 	return nil
 }

@@ -22,7 +22,8 @@ import (
 
 // dialGRPC dials a gRPC protocol. All callers share one connection per address, as gRPC clients do.
 func dialGRPC(p *Protocol, _ int, addr string) (func() checkConn, func() error, error) {
-	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(rawCodec{})))
+	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.ForceCodec(rawCodec{})))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -52,9 +53,11 @@ func (rawCodec) Unmarshal(b []byte, m any) error {
 	return nil
 }
 
-// Concatenating protobuf messages joins their repeated fields. So a batch is the concatenation of single-check requests.
+// Concatenating protobuf messages joins their repeated fields. So a batch is the concatenation of
+// single-check requests.
 
-// ExtAuthz and RLS are the protocols of Envoy's ext_authz and ratelimit filters. The limits are in [Policy], and for envoyproxy/ratelimit in [RatelimitConfig].
+// ExtAuthz and RLS are the protocols of Envoy's ext_authz and ratelimit filters. The limits are in
+// [Policy], and for envoyproxy/ratelimit in [RatelimitConfig].
 var (
 	ExtAuthz = Protocol{
 		name: "ext_authz", path: auth.Authorization_Check_FullMethodName, maxBatch: 1, plain: true, dial: dialGRPC, read: readCheck,
@@ -74,9 +77,11 @@ var (
 		name: "Envoy's rate limit service", path: rls.RateLimitService_ShouldRateLimit_FullMethodName,
 		maxBatch: 100, plain: true, spends: true, dial: dialGRPC, read: readStatuses,
 		check: func(key string, t Terms) []byte {
-			return must(proto.Marshal(&rls.RateLimitRequest{Domain: "bench", HitsAddend: t.Hits, Descriptors: []*ratelimit.RateLimitDescriptor{{
-				Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: "method", Value: "GET"}, {Key: "path", Value: t.path()}, {Key: "api-key", Value: key}},
-			}}}))
+			return must(proto.Marshal(&rls.RateLimitRequest{Domain: "bench", HitsAddend: t.Hits,
+				Descriptors: []*ratelimit.RateLimitDescriptor{{
+					Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: "method", Value: "GET"},
+						{Key: "path", Value: t.path()}, {Key: "api-key", Value: key}},
+				}}}))
 		},
 	}
 )
@@ -119,22 +124,26 @@ func readStatuses(_ int, response []byte, replies []Reply, _ *ViaCounts) error {
 	return nil
 }
 
-// RatelimitConfig returns the envoyproxy/ratelimit configuration for all workloads that it supports. Its limits are per day, because an hourly window may end during a run.
+// RatelimitConfig returns the envoyproxy/ratelimit configuration for all workloads that it
+// supports. Its limits are per day, because an hourly window may end during a run.
 func RatelimitConfig() []byte {
 	var b strings.Builder
 	b.WriteString("domain: bench\ndescriptors:\n  - key: method\n    descriptors:\n")
 	for _, w := range workloads {
 		if w.Plain() {
-			fmt.Fprintf(&b, "      - key: path\n        value: %s\n        descriptors:\n          - key: api-key\n            rate_limit: {unit: day, requests_per_unit: %d}\n",
+			fmt.Fprintf(&b, "      - key: path\n        value: %s\n        descriptors:\n          - key: "+
+				"api-key\n            rate_limit: {unit: day, requests_per_unit: %d}\n",
 				w.Terms[0].path(), w.Terms[0].Count())
 		}
 	}
 	return []byte(b.String())
 }
 
-// Gubernator is gubernator's protocol, which Stint also serves. Its window resets an hour after a key's first check, so nothing refills during a run.
+// Gubernator is gubernator's protocol, which Stint also serves. Its window resets an hour after a
+// key's first check, so nothing refills during a run.
 var Gubernator = Protocol{
-	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", maxBatch: 1000, plain: true, spends: true, dial: dialGRPC, read: readResponses,
+	name: "gubernator", path: "/pb.gubernator.V1/GetRateLimits", maxBatch: 1000, plain: true, spends: true, dial: dialGRPC,
+	read: readResponses,
 	check: func(key string, t Terms) []byte {
 		var b []byte
 		for i, text := range []string{"bench", key} { // name 1, unique_key 2
@@ -147,7 +156,8 @@ var Gubernator = Protocol{
 	},
 }
 
-// readResponses reads `responses` (field 1), and in each the `status` (1), where 1 means over the limit. An undecided item has an `error` (5), or `metadata` (6) with the key `via`.
+// readResponses reads `responses` (field 1), and in each the `status` (1), where 1 means over the
+// limit. An undecided item has an `error` (5), or `metadata` (6) with the key `via`.
 func readResponses(_ int, response []byte, replies []Reply, _ *ViaCounts) error {
 	n := 0
 	for _, one := range fields(response) {
@@ -172,7 +182,8 @@ func readResponses(_ int, response []byte, replies []Reply, _ *ViaCounts) error 
 	return nil
 }
 
-// fields iterates over the fields of a protobuf message, yielding each number and raw value. It stops at malformed input.
+// fields iterates over the fields of a protobuf message, yielding each number and raw value. It
+// stops at malformed input.
 func fields(b []byte) iter.Seq2[protowire.Number, []byte] {
 	return func(yield func(protowire.Number, []byte) bool) {
 		for len(b) > 0 {

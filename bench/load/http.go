@@ -19,7 +19,9 @@ import (
 // maxResponse limits the size of a response body. 1000 decisions take about 100 KiB.
 const maxResponse = 4 << 20
 
-// A Conn is an HTTP/1.1 connection for one goroutine. It connects on the first request, and again after a failure. It never retries, because that could count a hit twice. fasthttp's client is not used, because its locked pool costs half as much as the server that is measured.
+// A Conn is an HTTP/1.1 connection for one goroutine. It connects on the first request, and again
+// after a failure. It never retries, because that could count a hit twice. fasthttp's client is not
+// used, because its locked pool costs half as much as the server that is measured.
 type Conn struct {
 	Addr string
 	TLS  *tls.Config   // nil: none
@@ -140,7 +142,9 @@ func Classify(allowed bool, via []byte) (r Reply, at uint8) {
 // The MessagePack encodings of two field names.
 var allowedField, viaField = []byte("\xa7allowed"), []byte("\xa3via")
 
-// readDecisions finds `allowed` and `via` of each decision by searching for the encoded field names. No value contains these bytes, since Stint sends only numbers, fixed names and the limit's text. Decoding the whole response would cost more than the server spends on it.
+// readDecisions finds `allowed` and `via` of each decision by searching for the encoded field
+// names. No value contains these bytes, since Stint sends only numbers, fixed names and the limit's
+// text. Decoding the whole response would cost more than the server spends on it.
 func readDecisions(status int, body []byte, replies []Reply, via *ViaCounts) error {
 	if status != http.StatusOK {
 		return fmt.Errorf("status %d: %.200s", status, body)
@@ -163,18 +167,22 @@ func readDecisions(status int, body []byte, replies []Reply, via *ViaCounts) err
 	return nil
 }
 
-// Auth calls /v1/auth, as nginx does with auth_request. API sends the API request itself, to a proxy. The limits are in [Policy]: X-Api-Key has the key, and the path selects the limit.
+// Auth calls /v1/auth, as nginx does with auth_request. API sends the API request itself, to a
+// proxy. The limits are in [Policy]: X-Api-Key has the key, and the path selects the limit.
 var (
-	Auth = Protocol{name: "/v1/auth", maxBatch: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
-		return get("/v1/auth?deny_status=403", key, "X-Original-Method: GET\r\nX-Original-URI: "+t.path()+"\r\nX-Forwarded-Host: api.example.com\r\nX-Forwarded-For: 203.0.113.9\r\n")
-	}}
+	Auth = Protocol{name: "/v1/auth", maxBatch: 1, plain: true, dial: dialHTTP, read: readStatus,
+		check: func(key string, t Terms) []byte {
+			return get("/v1/auth?deny_status=403", key, "X-Original-Method: GET\r\nX-Original-URI: "+t.path()+
+				"\r\nX-Forwarded-Host: api.example.com\r\nX-Forwarded-For: 203.0.113.9\r\n")
+		}}
 	API = Protocol{name: "an API", maxBatch: 1, plain: true, dial: dialHTTP, read: readStatus, check: func(key string, t Terms) []byte {
 		return get(t.path(), key, "")
 	}}
 )
 
 func get(path, key, more string) []byte {
-	return []byte("GET " + path + " HTTP/1.1\r\nHost: api.example.com\r\n" + more + "User-Agent: bench\r\nAccept: application/json\r\nX-Api-Key: " + key + "\r\n\r\n")
+	return []byte("GET " + path + " HTTP/1.1\r\nHost: api.example.com\r\n" + more + "User-Agent: bench\r\nAccept: " +
+		"application/json\r\nX-Api-Key: " + key + "\r\n\r\n")
 }
 
 // readStatus reads whether the request is allowed. nginx understands only 403 as a denial.

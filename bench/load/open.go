@@ -21,7 +21,9 @@ type Arrivals struct {
 	Sleep func(time.Duration)
 }
 
-// preciseSleep is accurate to a few microseconds, but may return early. Go's timers wait in epoll, whose resolution is a millisecond on an idle process. That is too coarse for a request every 30 µs.
+// preciseSleep is accurate to a few microseconds, but may return early. Go's timers wait in epoll,
+// whose resolution is a millisecond on an idle process. That is too coarse for a request every 30
+// µs.
 func preciseSleep(d time.Duration) {
 	t := unix.NsecToTimeval(d.Nanoseconds())
 	_, _ = unix.Select(0, nil, nil, nil, &t)
@@ -53,9 +55,13 @@ func (a Arrivals) gaps() func() time.Duration {
 // drain is how long after the last arrival callers may keep sending overdue requests.
 const drain = 5 * time.Second
 
-// Open runs an open loop for d, or until ctx is done. Callers take requests in the order in which they are due, and latency is measured from the due time. If all callers are waiting for responses, further requests are late, and their latency shows it.
+// Open runs an open loop for d, or until ctx is done. Callers take requests in the order in which
+// they are due, and latency is measured from the due time. If all callers are waiting for
+// responses, further requests are late, and their latency shows it.
 //
-// One goroutine sleeps until each arrival and queues its due time. The queue has capacity for the whole interval, so it never blocks. At the end that goroutine closes the queue, and callers continue until it is empty or drain has passed. The rest is counted as unsent.
+// One goroutine sleeps until each arrival and queues its due time. The queue has capacity for the
+// whole interval, so it never blocks. At the end that goroutine closes the queue, and callers
+// continue until it is empty or drain has passed. The rest is counted as unsent.
 func (s *Session) Open(ctx context.Context, d time.Duration, a Arrivals) Interval {
 	late := newLatency()
 	// Poisson arrivals may exceed Rate × d, but practically never by six standard deviations.

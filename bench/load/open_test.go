@@ -85,7 +85,8 @@ func TestOpenLoopCountsWhatItCouldNotSend(t *testing.T) {
 			t.Errorf("%d sent and %d unsent, want 2 and the rest of about 99", got.Requests, got.Unsent)
 		}
 		if got.Failed != got.Unsent*10 || got.Latency.TotalCount() != int64(got.Requests+got.Unsent) {
-			t.Errorf("%d unsent requests gave %d failed checks and %d latencies; want 10 checks and a latency for each", got.Unsent, got.Failed, got.Latency.TotalCount())
+			t.Errorf("%d unsent requests gave %d failed checks and %d latencies; want 10 checks and a latency for each",
+				got.Unsent, got.Failed, got.Latency.TotalCount())
 		}
 	})
 }

@@ -10,14 +10,17 @@ import (
 
 // A Caller sends requests sequentially. It is not safe for concurrent use.
 type Caller interface {
-	// Check sends a batch of checks, each with its key's terms, and fills in the replies. If the target Spends, other may replace the terms of a single key. Without a response it returns an error, and the replies are Failed. The Caller stays usable after an error.
+	// Check sends a batch of checks, each with its key's terms, and fills in the replies. If the
+	// target Spends, other may replace the terms of a single key. Without a response it returns an
+	// error, and the replies are Failed. The Caller stays usable after an error.
 	Check(keys []uint32, other *Terms, replies []Reply, via *ViaCounts) error
 	Close()
 }
 
 // A Target is a server, or several that are called in turn.
 type Target interface {
-	// Caller returns the i-th caller of a workload, whose keys start with prefix. The error is Unsupported if the server cannot run the workload.
+	// Caller returns the i-th caller of a workload, whose keys start with prefix. The error is
+	// Unsupported if the server cannot run the workload.
 	Caller(i int, w *Workload, prefix string) (Caller, error)
 	// Refills reports whether the server refills evenly over the hour, whatever the limit's algorithm.
 	Refills() bool
@@ -26,7 +29,8 @@ type Target interface {
 	Close()
 }
 
-// Unsupported is the reason to skip a server: it is not installed, or cannot run a workload. It is not a failure.
+// Unsupported is the reason to skip a server: it is not installed, or cannot run a workload. It is
+// not a failure.
 type Unsupported string
 
 func (u Unsupported) Error() string { return string(u) }
@@ -42,11 +46,13 @@ type Protocol struct {
 	spends, refills bool
 	// TLS enables TLS for HTTP protocols if it is not nil.
 	TLS *tls.Config
-	// dial returns a function that opens a caller's connection to addr, and one that closes what those connections share.
+	// dial returns a function that opens a caller's connection to addr, and one that closes what
+	// those connections share.
 	dial func(p *Protocol, callers int, addr string) (open func() checkConn, end func() error, err error)
 	// begin returns the bytes that precede the checks of a request. It may be nil.
 	begin func(checks int) []byte
-	// check encodes one check, whose key contains the placeholder. It is nil if the connection does its own encoding.
+	// check encodes one check, whose key contains the placeholder. It is nil if the connection does
+	// its own encoding.
 	check func(key string, t Terms) []byte
 	// read fills in the replies from a response and its HTTP status.
 	read func(status int, response []byte, replies []Reply, via *ViaCounts) error
@@ -151,7 +157,8 @@ func (f *template) fill(b []byte, keys []uint32) []byte {
 
 // A checkConn is one caller's connection to one address.
 type checkConn interface {
-	// send sends a request for some keys and fills in the replies. They are Failed if there was no response.
+	// send sends a request for some keys and fills in the replies. They are Failed if there was no
+	// response.
 	send(f *template, keys []uint32, replies []Reply, via *ViaCounts) error
 	Close()
 }

@@ -53,13 +53,15 @@ func TestRequestsOfAnAPI(t *testing.T) {
 		}
 	}
 	var q rls.RateLimitRequest
-	if err := proto.Unmarshal(RLS.template("a/", 2, newTerms(5, "100/1h")).fill(nil, []uint32{7, 8}), &q); err != nil || q.Domain != "bench" || q.HitsAddend != 5 || len(q.Descriptors) != 2 {
+	if err := proto.Unmarshal(RLS.template("a/", 2, newTerms(5, "100/1h")).fill(nil, []uint32{7, 8}), &q); err != nil ||
+		q.Domain != "bench" || q.HitsAddend != 5 || len(q.Descriptors) != 2 {
 		t.Errorf("request = %+v, %v; want the domain bench, 5 hits and 2 descriptors", &q, err)
 	} else if e := q.Descriptors[1].Entries; e[1].Value != "/limits/100" || e[2].Value != "a/00000008" {
 		t.Errorf("second descriptor = %+v, want /limits/100 and a/00000008", e)
 	}
 	for _, w := range workloads {
-		if w.Plain() && (!strings.Contains(Policy(), w.Terms[0].path()+",") || !strings.Contains(string(RatelimitConfig()), fmt.Sprintf(": %d}", w.Terms[0].Count()))) {
+		if w.Plain() && (!strings.Contains(Policy(), w.Terms[0].path()+",") ||
+			!strings.Contains(string(RatelimitConfig()), fmt.Sprintf(": %d}", w.Terms[0].Count()))) {
 			t.Errorf("%s is in no policy", w.Name)
 		}
 	}
@@ -71,7 +73,8 @@ func TestUnsupportedWorkloads(t *testing.T) {
 		name     string
 		batch    int
 		supports bool
-	}{{&Native, "mixed", 1000, true}, {&Gubernator, "mixed", 1, false}, {&Gubernator, "hot", 1000, true}, {&API, "hot", 2, false}, {&RLS, "hot", 101, false}, {&Ratelimit, "hot", 1000, true}} {
+	}{{&Native, "mixed", 1000, true}, {&Gubernator, "mixed", 1, false}, {&Gubernator, "hot", 1000, true},
+		{&API, "hot", 2, false}, {&RLS, "hot", 101, false}, {&Ratelimit, "hot", 1000, true}} {
 		w, err := NewWorkload(c.name, c.batch, 1, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -157,7 +160,8 @@ func FuzzRead(f *testing.F) {
 func TestReadResponsesOfGubernator(t *testing.T) {
 	replies := make([]Reply, 4)
 	const responses = "\n\v\x10\x05\x18\x04 \xf0\xad\xfe\xbf\xa94" + "\n\v\b\x01\x10\x05 \xf0\xad\xfe\xbf\xa94" + "\n\x04*\x02no" + "\n\x142\x12\n\x03via\x12\vunavailable"
-	if err := readResponses(200, []byte(responses), replies, nil); err != nil || !reflect.DeepEqual(replies, []Reply{Admitted, Denied, Failed, Failed}) {
+	if err := readResponses(200, []byte(responses), replies, nil); err != nil ||
+		!reflect.DeepEqual(replies, []Reply{Admitted, Denied, Failed, Failed}) {
 		t.Errorf("readResponses() = %v, %v; want admitted, denied, failed, failed", replies, err)
 	}
 	for cut := 1; cut < len(responses); cut++ {

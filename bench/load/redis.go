@@ -10,11 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Redis calls Redis through redis_rate. Throttle sends CL.THROTTLE to Stint. Both refill: redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
+// Redis calls Redis through redis_rate. Throttle sends CL.THROTTLE to Stint. Both refill:
+// redis_rate is GCRA, and the limits of CL.THROTTLE are token buckets.
 var (
 	Redis = Protocol{name: "Redis", maxBatch: 1000, plain: true, refills: true, dial: redisCommand{
 		prepare: func(c *redis.Client) {
-			// Load redis_rate's script, because a pipeline fails if the server does not have it yet. If this check fails, so do the later ones, which report the error.
+			// Load redis_rate's script, because a pipeline fails if the server does not have it
+			// yet. If this check fails, so do the later ones, which report the error.
 			_, _ = redis_rate.NewLimiter(c).Allow(context.Background(), "script", redis_rate.PerHour(1))
 		},
 		add: func(p redis.Pipeliner, key string, count, hits uint32) {
@@ -47,7 +49,8 @@ var (
 	}.dial}
 )
 
-// pipelined makes redis_rate run its script in a pipeline. redis_rate parses the result immediately, so it gets a dummy: admitted, remaining, retry and reset.
+// pipelined makes redis_rate run its script in a pipeline. redis_rate parses the result
+// immediately, so it gets a dummy: admitted, remaining, retry and reset.
 type pipelined struct{ redis.Pipeliner }
 
 func (l pipelined) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
@@ -55,7 +58,9 @@ func (l pipelined) EvalSha(ctx context.Context, sha string, keys []string, args 
 	return redis.NewCmdResult([]any{int64(0), int64(0), "0", "0"}, nil)
 }
 
-// A redisCommand sends checks through go-redis, as a Go program would: one command per check, and one pipeline per request. That costs the generator more than HTTP does, so compare the server's CPU time per check rather than its rate.
+// A redisCommand sends checks through go-redis, as a Go program would: one command per check, and
+// one pipeline per request. That costs the generator more than HTTP does, so compare the server's
+// CPU time per check rather than its rate.
 type redisCommand struct {
 	prepare func(c *redis.Client)
 	// add adds the command for a check to a pipeline.

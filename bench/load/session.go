@@ -1,6 +1,8 @@
 // Package load generates load for rate limiters and verifies their decisions.
 //
-// A [Workload] defines the keys, their limits and the batch size. A [Session] runs one workload against one server. It has the callers, their connections, and an [Account] of the requested and admitted hits of every key. It runs in intervals of two kinds:
+// A [Workload] defines the keys, their limits and the batch size. A [Session] runs one workload
+// against one server. It has the callers, their connections, and an [Account] of the requested and
+// admitted hits of every key. It runs in intervals of two kinds:
 //
 //   - Closed loop ([Session.Closed]): each caller sends its next request when it has the previous
 //     response. This finds the maximum throughput, but hides stalls, during which nothing is sent.
@@ -8,11 +10,19 @@
 //     latency is measured from the due time. So a stall shows in every request that was due during
 //     it, and there is no coordinated omission.
 //
-// At the end, [Session.Finish] exhausts some keys, so that every workload tests the limit. [Account.Verdict] compares admitted with due hits in both directions: admitting too few also fails. All windows are an hour or longer, so nothing refills during a run, and the hits due are a plain minimum. If a key has several limits, a denied check must have spent nothing in any of them.
+// At the end, [Session.Finish] exhausts some keys, so that every workload tests the limit.
+// [Account.Verdict] compares admitted with due hits in both directions: admitting too few also
+// fails. All windows are an hour or longer, so nothing refills during a run, and the hits due are a
+// plain minimum. If a key has several limits, a denied check must have spent nothing in any of
+// them.
 //
-// Each server has a [Protocol]. HTTP uses this package's own connections, and gRPC and Redis use their Go clients.
+// Each server has a [Protocol]. HTTP uses this package's own connections, and gRPC and Redis use
+// their Go clients.
 //
-// The generator must cost less than the server. A request is encoded once, and then only the digits of its keys change. Responses are scanned for two fields. Each HTTP connection belongs to one caller, so there is no pool or lock; gRPC connections are shared, as usual. The generator's remaining cost is measured and printed beside the server's.
+// The generator must cost less than the server. A request is encoded once, and then only the digits
+// of its keys change. Responses are scanned for two fields. Each HTTP connection belongs to one
+// caller, so there is no pool or lock; gRPC connections are shared, as usual. The generator's
+// remaining cost is measured and printed beside the server's.
 //
 // The package uses no other host's clock. Send load only to loopback and to networks that you own.
 package load
@@ -29,11 +39,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// A Session runs one workload against one server. Its connections and account persist across its intervals.
+// A Session runs one workload against one server. Its connections and account persist across its
+// intervals.
 type Session struct {
 	Workload *Workload
 	Account  *Account
-	// Leases is true if the server uses leases. It is needed for protocols whose responses have no `via`.
+	// Leases is true if the server uses leases. It is needed for protocols whose responses have no
+	// `via`.
 	Leases bool
 
 	opened  time.Time
@@ -52,7 +64,8 @@ type caller struct {
 	Interval
 }
 
-// NewSession opens the callers. prefix starts every key. It must be unused, because the account starts empty.
+// NewSession opens the callers. prefix starts every key. It must be unused, because the account
+// starts empty.
 func NewSession(t Target, w *Workload, prefix string, callers int) (*Session, error) {
 	s := &Session{Workload: w, Account: NewAccount(w.Keys, w.Terms), opened: time.Now(), refills: t.Refills(), spends: t.Spends()}
 	for i := range callers {
@@ -62,7 +75,8 @@ func NewSession(t Target, w *Workload, prefix string, callers int) (*Session, er
 			return nil, fmt.Errorf("open caller %d: %w", i, err)
 		}
 		s.callers = append(s.callers, &caller{
-			Caller: c, cursor: w.cursor(i, callers), keys: make([]uint32, w.Batch), replies: make([]Reply, w.Batch), Interval: Interval{Latency: newLatency()},
+			Caller: c, cursor: w.cursor(i, callers), keys: make([]uint32, w.Batch), replies: make([]Reply, w.Batch),
+			Interval: Interval{Latency: newLatency()},
 		})
 	}
 	return s, nil
@@ -86,9 +100,11 @@ type Interval struct {
 	Err      error  // the first error of a request without a response
 	Via      ViaCounts
 	Latency  *hdrhistogram.Histogram // of requests, in ns
-	// Late is how far the generator itself lagged in an open loop, in ns. It is part of Latency, but not caused by the server.
+	// Late is how far the generator itself lagged in an open loop, in ns. It is part of Latency,
+	// but not caused by the server.
 	Late *hdrhistogram.Histogram
-	// Unsent counts the requests of an open loop that were due but never sent, because all callers were busy. Their waiting time is in Latency, and their checks are in Failed.
+	// Unsent counts the requests of an open loop that were due but never sent, because all callers
+	// were busy. Their waiting time is in Latency, and their checks are in Failed.
 	Unsent uint64
 }
 
@@ -135,7 +151,8 @@ func (s *Session) runInterval(part func(c *caller)) Interval {
 	return t
 }
 
-// Closed runs a closed loop for d, or until ctx is done. Every caller sends at least one request, even if a busy machine starts it after d has passed.
+// Closed runs a closed loop for d, or until ctx is done. Every caller sends at least one request,
+// even if a busy machine starts it after d has passed.
 func (s *Session) Closed(ctx context.Context, d time.Duration) Interval {
 	end := time.Now().Add(d)
 	return s.runInterval(func(c *caller) {
@@ -171,11 +188,14 @@ func (c *caller) send(a *Account) {
 	}
 }
 
-// Warm runs a closed loop until the workload is in its steady state: connections are open, keys are known (all of them, if Workload.Fill is set), and keys that should be far over their limit are. It takes d, or up to ten times d if keys are slow to exceed their limit.
+// Warm runs a closed loop until the workload is in its steady state: connections are open, keys are
+// known (all of them, if Workload.Fill is set), and keys that should be far over their limit are.
+// It takes d, or up to ten times d if keys are slow to exceed their limit.
 func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	if s.Workload.Fill {
 		if t := s.Fill(ctx, 0, nil); t.Failed > 0 {
-			return fmt.Errorf("%d of %d checks failed while checking each key once: %w", t.Failed, t.Checks, cmp.Or(t.Err, errUndecided))
+			return fmt.Errorf("%d of %d checks failed while checking each key once: %w",
+				t.Failed, t.Checks, cmp.Or(t.Err, errUndecided))
 		}
 	}
 	for range 10 {
@@ -189,7 +209,9 @@ func (s *Session) Warm(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// Fill checks every key once, in order, at rate keys per second, or at full speed if rate is 0. The last batch wraps around to the first keys. If progress is not nil, it is called concurrently, every hundred requests, with the number of keys so far.
+// Fill checks every key once, in order, at rate keys per second, or at full speed if rate is 0. The
+// last batch wraps around to the first keys. If progress is not nil, it is called concurrently,
+// every hundred requests, with the number of keys so far.
 func (s *Session) Fill(ctx context.Context, rate float64, progress func(keys int)) Interval {
 	start := time.Now()
 	var next atomic.Int64

@@ -70,8 +70,10 @@ func TestFinishGoesOver(t *testing.T) {
 			s.Finish(t.Context())
 			for _, k := range s.Workload.sample() {
 				e := &s.Account.keys[k]
-				if e.asked.Load() <= uint64(s.Workload.TermsOf(k).Count()) || e.admitted.Load() != uint64(s.Workload.TermsOf(k).Count()) {
-					t.Fatalf("%d callers, batch %d: key %d has %d hits requested and %d admitted; want more than, and exactly, its COUNT", callers, batch, k, e.asked.Load(), e.admitted.Load())
+				if e.asked.Load() <= uint64(s.Workload.TermsOf(k).Count()) ||
+					e.admitted.Load() != uint64(s.Workload.TermsOf(k).Count()) {
+					t.Fatalf("%d callers, batch %d: key %d has %d hits requested and %d admitted; want more than, "+
+						"and exactly, its COUNT", callers, batch, k, e.asked.Load(), e.admitted.Load())
 				}
 			}
 		}
@@ -81,7 +83,7 @@ func TestFinishGoesOver(t *testing.T) {
 func TestWarmSaysWhyEverythingFails(t *testing.T) {
 	f := &fakeLimiter{fail: func(int) bool { return true }}
 	s := session(t, f, "uniform", 1, 2)
-	if err := s.Warm(t.Context(), 5*time.Millisecond); err == nil || err.Error() != "every check failed: no answer" {
+	if err := s.Warm(t.Context(), 5*time.Millisecond); err == nil || err.Error() != "every check failed: no response" {
 		t.Errorf("Warm() = %v, want an error that says why every check failed", err)
 	}
 }
@@ -113,7 +115,8 @@ func (f *flaky) Caller(i int, w *Workload, prefix string) (Caller, error) {
 	return f.fakeLimiter.Caller(i, w, prefix)
 }
 
-// Leased hits are denied at other nodes. If they are returned, that is reported, but is not a wrong count.
+// Leased hits are denied at other nodes. If they are returned, that is reported, but is not a wrong
+// count.
 func TestFinishWaitsForLeases(t *testing.T) {
 	for _, c := range []struct {
 		name          string
@@ -195,7 +198,8 @@ func TestFinishFindsHowManyAreLost(t *testing.T) {
 	}
 }
 
-// Finish waits for leases before it spends in bulk, so that those hits are not reported as denied to callers.
+// Finish waits for leases before it spends in bulk, so that those hits are not reported as denied
+// to callers.
 func TestFinishSpendsAfterLeasesReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeLimiter{leased: 1000, leasesEnd: time.Now().Add(time.Second), before: func(int, int) { time.Sleep(time.Millisecond) }}

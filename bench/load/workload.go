@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// Terms are a key's limits and the hits of each check. The first limit denies first. The others are larger and never deny; Finish verifies their counts.
+// Terms are a key's limits and the hits of each check. The first limit denies first. The others are
+// larger and never deny; Finish verifies their counts.
 type Terms struct {
 	Limits []string
 	Hits   uint32
@@ -36,10 +37,13 @@ func newTerms(hits uint32, limits ...string) Terms {
 // Count is the COUNT of the limit that denies first.
 func (t *Terms) Count() uint32 { return t.limits[0].Count }
 
-// due returns how many of the requested hits a single counter would admit: as many whole checks as fit in COUNT. The order does not matter, because all checks of a key have the same hits, or a multiple that fits.
+// due returns how many of the requested hits a single counter would admit: as many whole checks as
+// fit in COUNT. The order does not matter, because all checks of a key have the same hits, or a
+// multiple that fits.
 func (t *Terms) due(asked uint64) uint64 { return min(asked, uint64(t.Count()/t.Hits*t.Hits)) }
 
-// refilled returns how many hits a token bucket may have refilled since the first check. No other algorithm refills during a run.
+// refilled returns how many hits a token bucket may have refilled since the first check. No other
+// algorithm refills during a run.
 func (t *Terms) refilled(since time.Duration) uint64 {
 	l := t.limits[0]
 	if l.Algorithm != bucket.TokenBucket {
@@ -61,21 +65,29 @@ type Workload struct {
 	Keys  int     // how many distinct keys there are, numbered from 0
 	Terms []Terms // key k is checked with Terms[k % len(Terms)]
 	About string  // one line for help
-	// Fill is true if the name specifies the number of keys. Every key then gets a counter before the measurement.
+	// Fill is true if the name specifies the number of keys. Every key then gets a counter before
+	// the measurement.
 	Fill bool
 
-	// seq is the order of the keys. Each caller starts at a different position and wraps around. It is precomputed, so that drawing keys costs nothing during the measurement. If it is nil, each caller has one key of its own.
+	// seq is the order of the keys. Each caller starts at a different position and wraps around. It
+	// is precomputed, so that drawing keys costs nothing during the measurement. If it is nil, each
+	// caller has one key of its own.
 	seq []uint32
 }
 
-// seqLen is long enough for 100,000 keys to occur 5 times each, and short enough to stay in the CPU cache. Workloads with more keys get a longer sequence.
+// seqLen is long enough for 100,000 keys to occur 5 times each, and short enough to stay in the CPU
+// cache. Workloads with more keys get a longer sequence.
 const seqLen = 1 << 19
 
-// workloads lists the workloads. The limits are chosen so that uniform keys are mostly admitted, the head of zipf reaches its limit and the tail does not, the hot key lasts until Finish, and the keys of over are denied almost immediately.
+// workloads lists the workloads. The limits are chosen so that uniform keys are mostly admitted,
+// the head of zipf reaches its limit and the tail does not, the hot key lasts until Finish, and the
+// keys of over are denied almost immediately.
 var workloads = []Workload{
 	{Name: "uniform", Keys: Keys, Terms: []Terms{newTerms(1, "100000/1h")}, About: "every key is as likely as any other"},
-	{Name: "zipf", Keys: Keys, Terms: []Terms{newTerms(1, "1000/1h")}, About: "key k is checked in proportion to 1/(k+1)^1.1: only a few keys exceed their limit"},
-	{Name: "hot", Keys: Keys, Terms: []Terms{newTerms(1, "1000000000/1h")}, About: "90 % of the checks are for one key that is not over"},
+	{Name: "zipf", Keys: Keys, Terms: []Terms{newTerms(1, "1000/1h")},
+		About: "key k is checked in proportion to 1/(k+1)^1.1: only a few keys exceed their limit"},
+	{Name: "hot", Keys: Keys, Terms: []Terms{newTerms(1, "1000000000/1h")},
+		About: "90 % of the checks are for one key that is not over"},
 	{Name: "over", Keys: 0, Terms: []Terms{newTerms(1, "100/1h")}, About: "every caller has one key, and is far over its limit"},
 	{Name: "mixed", Keys: Keys, About: "keys as in zipf; all algorithms, up to 3 limits a key and 5 hits a check", Terms: []Terms{
 		newTerms(1, "5000/1h"),
@@ -95,7 +107,9 @@ func Help() string {
 	return b.String()
 }
 
-// NewWorkload returns the named workload with batch checks per request. The name may include the number of keys, as in uniform:1000000 or uniform:1m. The same seed gives the same sequence of keys.
+// NewWorkload returns the named workload with batch checks per request. The name may include the
+// number of keys, as in uniform:1000000 or uniform:1m. The same seed gives the same sequence of
+// keys.
 func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error) {
 	base, number, numbered := strings.Cut(name, ":")
 	i := slices.IndexFunc(workloads, func(w Workload) bool { return w.Name == base })
@@ -104,7 +118,8 @@ func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error
 	}
 	const maxBatch = 1000 // checks of a request; transport.MaxChecks
 	if batch < 1 || batch > maxBatch || callers < 1 {
-		return nil, fmt.Errorf("workload %s with %d checks a request and %d callers: want 1 to %d checks, and a caller", name, batch, callers, maxBatch)
+		return nil, fmt.Errorf("workload %s with %d checks a request and %d callers: want 1 to %d checks, and a caller",
+			name, batch, callers, maxBatch)
 	}
 	w := workloads[i]
 	w.Batch, w.Fill = batch, numbered
@@ -112,7 +127,8 @@ func NewWorkload(name string, batch, callers int, seed uint64) (*Workload, error
 		var err error
 		w.Keys, err = parseKeys(number)
 		if err != nil || workloads[i].Keys == 0 {
-			return nil, fmt.Errorf("workload %s: it has no such number of keys: %w", name, cmp.Or(err, errors.New("they are its callers")))
+			return nil, fmt.Errorf("workload %s: it has no such number of keys: %w",
+				name, cmp.Or(err, errors.New("they are its callers")))
 		}
 	}
 	if w.Keys == 0 {
@@ -151,7 +167,8 @@ func draw(name string, keys int, r *rand.Rand) []uint32 {
 
 func (w *Workload) TermsOf(key uint32) *Terms { return &w.Terms[int(key)%len(w.Terms)] }
 
-// Plain reports whether every check is one hit under one hourly limit, which is all that some servers support.
+// Plain reports whether every check is one hit under one hourly limit, which is all that some
+// servers support.
 func (w *Workload) Plain() bool {
 	return len(w.Terms) == 1 && len(w.Terms[0].Limits) == 1 && w.Terms[0].Hits == 1
 }
@@ -178,7 +195,8 @@ func (c *cursor) next(keys []uint32) {
 	}
 }
 
-// sample returns up to 100 keys for Finish to exhaust. It favors low numbers, which get the most checks.
+// sample returns up to 100 keys for Finish to exhaust. It favors low numbers, which get the most
+// checks.
 func (w *Workload) sample() []uint32 {
 	s := make([]uint32, min(w.Keys, 100))
 	for i := range s {

@@ -92,7 +92,8 @@ func TestBadWorkloads(t *testing.T) {
 		batch, callers int
 	}{
 		{"unifrom", 1, 1}, {"uniform", 0, 1}, {"uniform", 1001, 1}, {"uniform", 1, 0},
-		{"uniform:", 1, 1}, {"uniform:0", 1, 1}, {"uniform:1g", 1, 1}, {"uniform:101m", 1, 1}, {"uniform:99999999999m", 1, 1}, {"over:10", 1, 1},
+		{"uniform:", 1, 1}, {"uniform:0", 1, 1}, {"uniform:1g", 1, 1}, {"uniform:101m", 1, 1},
+		{"uniform:99999999999m", 1, 1}, {"over:10", 1, 1},
 	} {
 		if _, err := NewWorkload(c.name, c.batch, c.callers, 1); err == nil {
 			t.Errorf("NewWorkload(%+v) succeeded, want an error", c)

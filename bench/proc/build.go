@@ -18,7 +18,8 @@ import (
 // Command is the package of the stint binary.
 const Command = "github.com/stint-limiter/stint/cmd/stint"
 
-// BuildStint builds stint from the current module into dir, which must outlive every use. It returns the binary's absolute path.
+// BuildStint builds stint from the current module into dir, which must outlive every use. It
+// returns the binary's absolute path.
 func BuildStint(ctx context.Context, dir string) (path string, err error) {
 	defer try.Return(&err)
 	path = try.Get(filepath.Abs(filepath.Join(dir, "stint")))
@@ -83,12 +84,14 @@ func ModuleRoot(ctx context.Context) (string, error) {
 	return filepath.Dir(mod), nil
 }
 
-// Released is the commit of the latest release. Its nodes must interoperate with current ones, and each must be replaceable by the other under load.
+// Released is the commit of the latest release. Its nodes must interoperate with current ones, and
+// each must be replaceable by the other under load.
 const Released = "cdada140"
 
 var ErrNoRelease = errors.New("no released build here")
 
-// BuildReleased builds Released from this clone's history into dir, and returns the binary's path. The error wraps ErrNoRelease if git or the commit is missing, as in a shallow clone.
+// BuildReleased builds Released from this clone's history into dir, and returns the binary's path.
+// The error wraps ErrNoRelease if git or the commit is missing, as in a shallow clone.
 func BuildReleased(ctx context.Context, dir string) (out string, err error) {
 	defer try.Return(&err)
 	root, dir := try.Get(ModuleRoot(ctx)), try.Get(filepath.Abs(dir))

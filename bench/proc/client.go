@@ -21,7 +21,8 @@ import (
 // StartTimeout is how long a process may take to become ready, or a cluster to agree.
 const StartTimeout = 20 * time.Second
 
-// client keeps no idle connections, which would delay a node's shutdown and show up in leak tests. It skips certificate verification, because it only calls nodes that this process started.
+// client keeps no idle connections, which would delay a node's shutdown and show up in leak tests.
+// It skips certificate verification, because it only calls nodes that this process started.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
 // Get fetches an admin URL. A status other than 200 is an error that quotes the response.
@@ -40,7 +41,8 @@ func Page(ctx context.Context, url string) (status int, body []byte, err error) 
 	return exchange(ctx, http.MethodGet, url, nil)
 }
 
-// Call sends in as JSON and decodes the response into out, unless out is nil. A status other than 200 is an error.
+// Call sends in as JSON and decodes the response into out, unless out is nil. A status other than
+// 200 is an error.
 func Call(ctx context.Context, method, url string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -95,7 +97,8 @@ func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	return values, err
 }
 
-// Sum adds up the metrics of all running nodes. It skips nodes that do not respond, since they may be paused or exiting.
+// Sum adds up the metrics of all running nodes. It skips nodes that do not respond, since they may
+// be paused or exiting.
 func (cl *Cluster) Sum(ctx context.Context) map[string]float64 {
 	sum := map[string]float64{}
 	for _, n := range cl.Running() {
@@ -126,7 +129,8 @@ func (n *Node) Ready(ctx context.Context) error {
 	return err
 }
 
-// Agree waits up to StartTimeout until all running nodes are ready, have the same ring, and see exactly the running nodes as alive. It fails immediately if a node exits.
+// Agree waits up to StartTimeout until all running nodes are ready, have the same ring, and see
+// exactly the running nodes as alive. It fails immediately if a node exits.
 func (cl *Cluster) Agree(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
@@ -198,7 +202,8 @@ func (p *Process) Listening(ctx context.Context, addr string) error {
 // fatal is an error that retrying cannot fix.
 type fatal struct{ error }
 
-// Until polls f every 20 ms until it succeeds, fails permanently or ctx is done, and returns f's last error. It polls because other processes offer no signal to wait for.
+// Until polls f every 20 ms until it succeeds, fails permanently or ctx is done, and returns f's
+// last error. It polls because other processes offer no signal to wait for.
 func Until(ctx context.Context, f func() error) error {
 	t := time.NewTicker(20 * time.Millisecond)
 	defer t.Stop()

@@ -26,11 +26,13 @@ type ClusterConfig struct {
 
 	// ArgsOf returns further flags for one node. It may be nil.
 	ArgsOf func(name string) []string
-	// Hosts has the host of each node in order, including nodes that are added later. Without it all are on loopback.
+	// Hosts has the host of each node in order, including nodes that are added later. Without it
+	// all are on loopback.
 	Hosts []Host
 }
 
-// A Host is a separate host for a node: an address that this process reaches, and a command prefix that runs a program there, such as `ip netns exec NAME`.
+// A Host is a separate host for a node: an address that this process reaches, and a command prefix
+// that runs a program there, such as `ip netns exec NAME`.
 type Host struct {
 	Host   string
 	Port   int // base port; assumed to be free
@@ -79,7 +81,8 @@ func (n *Node) AdminURL() string {
 
 func (n *Node) at(offset int) string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port+offset)) }
 
-// StartCluster starts c.Nodes nodes named n0, n1 and so on, the first with --first, and waits until they agree (see Agree). On failure it stops them, and the error includes the tails of their logs.
+// StartCluster starts c.Nodes nodes named n0, n1 and so on, the first with --first, and waits until
+// they agree (see Agree). On failure it stops them, and the error includes the tails of their logs.
 func (g *Group) StartCluster(ctx context.Context, c ClusterConfig) (*Cluster, error) {
 	if c.Nodes < 1 {
 		return nil, fmt.Errorf("start a cluster of %d nodes: it takes at least one", c.Nodes)
@@ -115,7 +118,8 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 	case cl.c.Port != 0 && at < cl.c.Nodes:
 		n.Port = cl.c.Port + 10*at
 		if !rangeFree(n.Port) {
-			return nil, fmt.Errorf("start a node on port %d: a port from %[1]d to %d is in use; choose another --port", n.Port, n.Port+portsPerNode-1)
+			return nil, fmt.Errorf("start a node on port %d: a port from %[1]d to %d is in use; choose another --port",
+				n.Port, n.Port+portsPerNode-1)
 		}
 	default:
 		n.Port, err = FreePort()
@@ -142,7 +146,8 @@ func (cl *Cluster) Add(flags ...string) (*Node, error) {
 	return n, nil
 }
 
-// Restart starts an exited node again with the same name and ports, without waiting for it. It never passes --first, because the cluster exists.
+// Restart starts an exited node again with the same name and ports, without waiting for it. It
+// never passes --first, because the cluster exists.
 func (cl *Cluster) Restart(n *Node) error {
 	if n.Running() {
 		return fmt.Errorf("restart %s: it still runs", n.Name)
@@ -241,16 +246,20 @@ func (cl *Cluster) Stop() error {
 const (
 	// portsPerNode is the size of a node's port range: checks, peers, gossip, admin, gRPC, RESP.
 	portsPerNode = 6
-	// FreePorts uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing connection takes one.
+	// FreePorts uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing
+	// connection takes one.
 	firstPort, portRanges = 12000, 2000
 )
 
-// tried counts the port ranges that were tried. None repeats before all others have been tried, so parallel tests never get the same range, although a node listens only later.
+// tried counts the port ranges that were tried. None repeats before all others have been tried, so
+// parallel tests never get the same range, although a node listens only later.
 var tried atomic.Uint32
 
 func init() { tried.Store(rand.Uint32N(portRanges)) } // other processes start elsewhere
 
-// reservations maps a base port to a socket on the last, unused port of its range. Test packages run as separate processes. The socket keeps them away from a range whose node has not started yet, or is restarting. It stays open until this process exits.
+// reservations maps a base port to a socket on the last, unused port of its range. Test packages
+// run as separate processes. The socket keeps them away from a range whose node has not started
+// yet, or is restarting. It stays open until this process exits.
 var reservations sync.Map
 
 func reserve(base int) bool {
@@ -265,7 +274,8 @@ func reserve(base int) bool {
 	return true
 }
 
-// FreePorts returns n base ports, each the first of six that are free for TCP and UDP on loopback. Another program may still take one, so use them soon.
+// FreePorts returns n base ports, each the first of six that are free for TCP and UDP on loopback.
+// Another program may still take one, so use them soon.
 func FreePorts(n int) (bases []int, err error) {
 	for range portRanges {
 		if len(bases) == n {

@@ -19,7 +19,8 @@ func fakeCluster(t *testing.T, nodes int, env ...string) (*Group, *Cluster, erro
 func fakeClusterAt(t *testing.T, port, nodes int, env ...string) (*Group, *Cluster, error) {
 	t.Helper()
 	g := group(t)
-	cl, err := g.StartCluster(t.Context(), ClusterConfig{Binary: os.Args[0], Nodes: nodes, Port: port, Env: env, Args: []string{"--leave-timeout", "1s"}})
+	cl, err := g.StartCluster(t.Context(),
+		ClusterConfig{Binary: os.Args[0], Nodes: nodes, Port: port, Env: env, Args: []string{"--leave-timeout", "1s"}})
 	return g, cl, err
 }
 
@@ -90,7 +91,8 @@ func TestClusterStartsANodeAgain(t *testing.T) {
 
 func TestClusterSaysWhatFailed(t *testing.T) {
 	g, _, err := fakeCluster(t, 3, "WRONG_n1=exit")
-	if err == nil || !strings.Contains(err.Error(), "n1 has ended (exit status 1)") || !strings.Contains(err.Error(), "n1: cannot bind") {
+	if err == nil || !strings.Contains(err.Error(), "n1 has ended (exit status 1)") ||
+		!strings.Contains(err.Error(), "n1: cannot bind") {
 		t.Errorf("StartCluster() = %v, want n1's exit status and log", err)
 	}
 	for _, p := range g.procs {
@@ -134,7 +136,8 @@ func TestFixedPorts(t *testing.T) {
 }
 
 func TestBuildReportsTheCompiler(t *testing.T) {
-	if _, err := Go(t.Context(), "", nil, "build", "./no/such/package"); err == nil || !strings.Contains(err.Error(), "no/such/package") {
+	if _, err := Go(t.Context(), "", nil, "build", "./no/such/package"); err == nil ||
+		!strings.Contains(err.Error(), "no/such/package") {
 		t.Errorf("Go() = %v, want an error that names the package", err)
 	}
 	root, err := ModuleRoot(t.Context())
@@ -154,13 +157,15 @@ func TestClusterOnSeparateHosts(t *testing.T) {
 	g := group(t)
 	cl, err := g.StartCluster(t.Context(), ClusterConfig{
 		Binary: os.Args[0], Nodes: 2, ArgsOf: func(name string) []string { return []string{"--data", "/x/" + name} },
-		Hosts: []Host{{Host: "127.0.0.1", Port: ports[0], Prefix: []string{"env", "PLACE=1"}}, {Host: "127.0.0.1", Port: ports[1]}, {Host: "127.0.0.1", Port: ports[2]}},
+		Hosts: []Host{{Host: "127.0.0.1", Port: ports[0], Prefix: []string{"env", "PLACE=1"}},
+			{Host: "127.0.0.1", Port: ports[1]}, {Host: "127.0.0.1", Port: ports[2]}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	flags := cl.Nodes[0].Tail(1)
-	if n := cl.Nodes[0]; n.Port != ports[0] || !strings.Contains(flags, "--admin-bind 127.0.0.1") || !strings.Contains(flags, "--data /x/n0") {
+	if n := cl.Nodes[0]; n.Port != ports[0] || !strings.Contains(flags, "--admin-bind 127.0.0.1") ||
+		!strings.Contains(flags, "--data /x/n0") {
 		t.Errorf("%s at %s has the flags %s, want its host's port, --admin-bind and its own --data", n.Name, n.Checks(), flags)
 	}
 	if n, err := cl.Add(); err != nil || n.Port != ports[2] {

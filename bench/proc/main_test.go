@@ -18,7 +18,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// The child processes of these tests are the test binary itself, whose first argument selects a behavior. So the tests need no other program, not even stint.
+// The child processes of these tests are the test binary itself, whose first argument selects a
+// behavior. So the tests need no other program, not even stint.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
@@ -52,7 +53,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// sit waits for a signal to kill the process. An empty select would not work: without cgo, the runtime reports it as a deadlock.
+// sit waits for a signal to kill the process. An empty select would not work: without cgo, the
+// runtime reports it as a deadlock.
 func sit() {
 	for {
 		time.Sleep(time.Hour)
@@ -74,7 +76,8 @@ func beParent() {
 	sit()
 }
 
-// beStint serves the two admin routes that Agree polls, as a node whose members are itself and its seeds. The environment selects a fault.
+// beStint serves the two admin routes that Agree polls, as a node whose members are itself and its
+// seeds. The environment selects a fault.
 func beStint(args []string) {
 	flags := map[string]string{}
 	for i := 0; i+1 < len(args); i++ {

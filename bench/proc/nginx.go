@@ -14,10 +14,15 @@ import (
 
 var ErrNoNginx = errors.New("no nginx on the PATH (Debian: apt install nginx)")
 
-// StartNginx starts nginx in front of api with the configuration of docs/integrations/nginx.md, which edit may change. nginx calls the given nodes. StartNginx returns the address that nginx listens on.
+// StartNginx starts nginx in front of api with the configuration of docs/integrations/nginx.md,
+// which edit may change. nginx calls the given nodes. StartNginx returns the address that nginx
+// listens on.
 //
-// nginx runs as a single process, so that its CPU time is easy to read. That does not change its cost per request.
-func (g *Group) StartNginx(ctx context.Context, name, api string, nodes []string, edit func(site string) string) (p *Process, addr string, err error) {
+// nginx runs as a single process, so that its CPU time is easy to read. That does not change its
+// cost per request.
+func (g *Group) StartNginx(
+	ctx context.Context, name, api string, nodes []string, edit func(site string) string,
+) (p *Process, addr string, err error) {
 	defer try.Return(&err)
 	path, err := exec.LookPath("nginx")
 	if err != nil {
@@ -39,7 +44,8 @@ func (g *Group) StartNginx(ctx context.Context, name, api string, nodes []string
 		}
 		site = strings.ReplaceAll(site, old, address)
 	}
-	conf := "daemon off; master_process off; pid nginx.pid; error_log stderr; events { worker_connections 4096; }\nhttp { access_log off;\n"
+	conf := "daemon off; master_process off; pid nginx.pid; error_log stderr; events { worker_connections 4096; " +
+		"}\nhttp { access_log off;\n"
 	for _, of := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		conf += of + "_temp_path " + of + ";\n"
 	}

@@ -1,10 +1,16 @@
 // Package proc starts the processes of benchmarks and end-to-end tests, and makes sure that they exit.
 //
-// A [Group] owns processes. Each is stopped by its PID, never by name: by [Process.Stop] (SIGTERM, then SIGKILL), by [Process.Kill], or at the latest by [Group.Close], which also removes the group's directory. On Linux a child also dies with its parent, so a panic or SIGKILL of the harness leaves nothing behind. Children have their own process groups, so Ctrl-C reaches only the harness, which decides the order of shutdown.
+// A [Group] owns processes. Each is stopped by its PID, never by name: by [Process.Stop] (SIGTERM,
+// then SIGKILL), by [Process.Kill], or at the latest by [Group.Close], which also removes the
+// group's directory. On Linux a child also dies with its parent, so a panic or SIGKILL of the
+// harness leaves nothing behind. Children have their own process groups, so Ctrl-C reaches only the
+// harness, which decides the order of shutdown.
 //
-// A [Cluster] is a set of stint nodes on free loopback ports. It is ready when all nodes are ready and have the same ring and members.
+// A [Cluster] is a set of stint nodes on free loopback ports. It is ready when all nodes are ready
+// and have the same ring and members.
 //
-// The package does not depend on testing.T, so commands and tests can both use it. A process's output goes to a file in the group's directory, and errors quote its tail.
+// The package does not depend on testing.T, so commands and tests can both use it. A process's
+// output goes to a file in the group's directory, and errors quote its tail.
 package proc
 
 import (
@@ -26,7 +32,8 @@ import (
 // StopTimeout is how long after SIGTERM a process is killed. `stint serve` takes at most 10 s to leave.
 const StopTimeout = 12 * time.Second
 
-// These nodes have no load balancer, so draining would only make every test seconds slower. All children inherit the variable. `--drain 5s` or an existing value overrides it.
+// These nodes have no load balancer, so draining would only make every test seconds slower. All
+// children inherit the variable. `--drain 5s` or an existing value overrides it.
 func init() {
 	if os.Getenv("STINT_DRAIN") == "" {
 		os.Setenv("STINT_DRAIN", "0")
@@ -68,7 +75,8 @@ func (g *Group) Close() error {
 	return err
 }
 
-// stopAll stops processes in reverse order. It signals all of them before waiting, so that they shut down in parallel.
+// stopAll stops processes in reverse order. It signals all of them before waiting, so that they
+// shut down in parallel.
 func stopAll(procs []*Process) (err error) {
 	for i := len(procs) - 1; i >= 0; i-- {
 		procs[i].terminate()
@@ -111,7 +119,8 @@ func (g *Group) Start(s Spec) (*Process, error) {
 	}
 	cmd := exec.Command(s.Path, s.Args...)
 	cmd.Dir, cmd.Env = cmp.Or(s.Dir, g.Dir), append(os.Environ(), s.Env...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, childAttr()
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = childAttr()
 	p := &Process{Name: s.Name, Log: log.Name(), cmd: cmd, done: make(chan struct{})}
 
 	started := make(chan error)
@@ -155,7 +164,8 @@ func (p *Process) Err() error {
 	return p.err
 }
 
-// Stop sends SIGTERM, and SIGKILL after timeout. It returns an error if the process had to be killed or exited with a nonzero status. A process that had already exited is never an error.
+// Stop sends SIGTERM, and SIGKILL after timeout. It returns an error if the process had to be
+// killed or exited with a nonzero status. A process that had already exited is never an error.
 func (p *Process) Stop(timeout time.Duration) error {
 	if !p.Running() {
 		return nil
@@ -176,7 +186,8 @@ func (p *Process) Stop(timeout time.Duration) error {
 	return nil
 }
 
-// terminate sends SIGTERM only once, because many programs treat a second one as a forced exit. It also resumes a paused process, so that it can handle the signal.
+// terminate sends SIGTERM only once, because many programs treat a second one as a forced exit. It
+// also resumes a paused process, so that it can handle the signal.
 func (p *Process) terminate() {
 	p.termOnce.Do(func() { _ = p.signal(syscall.SIGTERM) })
 	_ = p.signal(syscall.SIGCONT)
@@ -190,7 +201,8 @@ func (p *Process) Kill() {
 func (p *Process) Pause() error  { return p.signal(syscall.SIGSTOP) }
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
 
-// signal cannot hit another process that reused the PID, because os.Process knows whether it was waited for.
+// signal cannot hit another process that reused the PID, because os.Process knows whether it was
+// waited for.
 func (p *Process) signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("send %v to %s: %w", s, p.Name, err)
@@ -198,7 +210,8 @@ func (p *Process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// CPU returns the user and system CPU time of the process since its start, including exited threads. The resolution is 10 ms, so measure for a second or more. It needs Linux.
+// CPU returns the user and system CPU time of the process since its start, including exited
+// threads. The resolution is 10 ms, so measure for a second or more. It needs Linux.
 func (p *Process) CPU() (time.Duration, error) {
 	stat, err := p.stat()
 	return time.Duration(stat.CPUTime() * float64(time.Second)), err

@@ -38,7 +38,8 @@ func Integrations(n *proc.Node, api string) []Integration {
 	return []Integration{
 		{Name: "proxy", url: "http://" + api + "/login", client: newClient(false), seesClients: true, deniesUnread: true},
 		{Name: "proxy, HTTP/2", url: "http://" + api + "/login", client: newClient(true), seesClients: true, deniesUnread: true},
-		{Name: "/v1/auth", url: "http://" + n.Checks() + "/v1/auth;timeout_ms=1000/login", client: newClient(false), deniesUnread: true},
+		{Name: "/v1/auth", url: "http://" + n.Checks() + "/v1/auth;timeout_ms=1000/login", client: newClient(false),
+			deniesUnread: true},
 		{Name: "ext_authz", url: "http://" + n.GRPC() + auth.Authorization_Check_FullMethodName, client: newClient(true), grpc: true},
 	}
 }
@@ -106,8 +107,9 @@ const grpcHead = 5
 func checkMessage(headers map[string]string, body []byte) []byte {
 	source := &core.Address{Address: &core.Address_SocketAddress{SocketAddress: &core.SocketAddress{Address: "127.0.0.1"}}}
 	message, _ := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcHead), &auth.CheckRequest{Attributes: &auth.AttributeContext{
-		Source:  &auth.AttributeContext_Peer{Address: source},
-		Request: &auth.AttributeContext_Request{Http: &auth.AttributeContext_HttpRequest{Method: http.MethodPost, Path: "/login", Headers: headers, RawBody: body}},
+		Source: &auth.AttributeContext_Peer{Address: source},
+		Request: &auth.AttributeContext_Request{Http: &auth.AttributeContext_HttpRequest{Method: http.MethodPost,
+			Path: "/login", Headers: headers, RawBody: body}},
 	}})
 	binary.BigEndian.PutUint32(message[1:], uint32(len(message)-grpcHead))
 	return message

@@ -162,7 +162,8 @@ func Cost(ctx context.Context, n *proc.Node, through Integration, caller string,
 			want = allowed
 		}
 		if got := through.send(ctx, from, body); got != want {
-			return 0, fmt.Errorf("a login of %d bytes from %s through %s: got %s, want %s", len(body.text), from, through.Name, got, want)
+			return 0, fmt.Errorf("a login of %d bytes from %s through %s: got %s, want %s",
+				len(body.text), from, through.Name, got, want)
 		}
 	}
 	after, err := n.CPU()

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// comparedStats are the values that are compared between two runs. Except for allocations, they are ratios to the echo of the same round, so that runs on different machines or days are comparable.
+// comparedStats are the values that are compared between two runs. Except for allocations, they are
+// ratios to the echo of the same round, so that runs on different machines or days are comparable.
 var comparedStats = []struct {
 	unit string
 	open bool // only in open loop
@@ -39,7 +40,8 @@ func (r *Report) Benchmarks() []byte {
 	}
 	b.WriteString("Unit bytes/line assume=exact\n")
 	for _, m := range r.Memory {
-		line(fmt.Sprintf("%d keys under %s", m.Keys, m.Limit), strings.TrimSpace("stint "+m.Variant), fmt.Sprintf(" %g bytes/line", m.BytesPerCounter))
+		line(fmt.Sprintf("%d keys under %s", m.Keys, m.Limit), strings.TrimSpace("stint "+m.Variant),
+			fmt.Sprintf(" %g bytes/line", m.BytesPerCounter))
 	}
 	return b.Bytes()
 }

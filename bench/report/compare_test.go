@@ -19,7 +19,8 @@ func TestBenchmarks(t *testing.T) {
 	if strings.Contains(got, "uniform/echo") || strings.Contains(got, "p99") {
 		t.Errorf("the echo is compared with itself, or the latency of a closed loop is there:\n%s", got)
 	}
-	open := &Report{Rows: []*Row{{Group: "1 node", Workload: "hot:1m", Batch: 100, Open: 1700, Share: 50, Server: "stint", Nodes: 1, Rounds: []Round{{Stats: Stats{P99Of: 2}}}}}}
+	open := &Report{Rows: []*Row{{Group: "1 node", Workload: "hot:1m", Batch: 100, Open: 1700, Share: 50, Server: "stint",
+		Nodes: 1, Rounds: []Round{{Stats: Stats{P99Of: 2}}}}}}
 	if got := string(open.Benchmarks()); !strings.HasPrefix(got, "BenchmarkRun/1_node/hot:1m/100@50%/stint,_1_node 1 2 p99/echo\n") {
 		t.Errorf("Benchmarks() = %s, want a name with the percentage instead of the rate", got)
 	}

@@ -20,7 +20,9 @@ type Memory struct {
 	Bad             string  `json:"bad,omitempty"`
 }
 
-// A MemoryStep is one step of the measurement. Stalls show in the latencies, in µs, of one check per millisecond at the node and at an echo. If the echo's are as high, the machine stalled, not the node.
+// A MemoryStep is one step of the measurement. Stalls show in the latencies, in µs, of one check
+// per millisecond at the node and at an echo. If the echo's are as high, the machine stalled, not
+// the node.
 type MemoryStep struct {
 	Name  string  `json:"name"`
 	Lines float64 `json:"lines"`     // as the node counts them

@@ -24,7 +24,8 @@ func SlowPercent(h *hdrhistogram.Histogram) float64 {
 	return 100 * float64(slow) / float64(max(h.TotalCount(), 1))
 }
 
-var network = columns("workload", "server", "p99 of redis|×", fmt.Sprintf("over %d ms|%%", SlowAfter.Milliseconds()), "between zones|bytes/check", "")
+var network = columns("workload", "server", "p99 of redis|×", fmt.Sprintf("over %d ms|%%", SlowAfter.Milliseconds()),
+	"between zones|bytes/check", "")
 
 // networkTable writes the results that matter with --rtt and --loss, if the run had them.
 func (r *Report) networkTable(b *strings.Builder) {

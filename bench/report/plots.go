@@ -49,7 +49,8 @@ func (r *Report) plots() map[string]*plot {
 			of("cpu"+size, plot{title: "µs of all server processes per check" + batch}).add(x.Server, x.Workload, m.CPU)
 		}
 		if x.Server == "stint" && closed && !numbered {
-			of("variants", plot{title: "Stint's processor time per check, × of the echo", compares: true}).add(x.server(), x.name(), m.CPUOf)
+			of("variants", plot{title: "Stint's processor time per check, × of the echo", compares: true}).add(x.server(),
+				x.name(), m.CPUOf)
 			if x.Variant == "" {
 				of("cost-nodes", plot{title: "The same by nodes", lines: true}).add(x.name(), strconv.Itoa(x.Nodes), m.CPUOf)
 			}
@@ -62,7 +63,8 @@ func (r *Report) plots() map[string]*plot {
 		}
 		if first && !closed {
 			name := fmt.Sprintf("latency-%s-%d-%g", strings.ReplaceAll(x.Workload, ":", "-"), x.Batch, cmp.Or(x.Share, x.Open))
-			for at, us := range map[string]float64{"p50": x.Latency.P50, "p90": x.Latency.P90, "p99": x.Latency.P99, "p99.9": x.Latency.P999} {
+			for at, us := range map[string]float64{"p50": x.Latency.P50, "p90": x.Latency.P90, "p99": x.Latency.P99,
+				"p99.9": x.Latency.P999} {
 				of(name, plot{title: "ms since a request was due: " + x.name(), lines: true}).add(x.Server, at, us/1e3)
 			}
 		}
@@ -113,9 +115,11 @@ func (p *plot) svg() ([]byte, error) {
 		}
 		values = append(values, line)
 	}
-	painter, err := render(values, charts.SVGOutputOptionFunc(), charts.DimensionsOptionFunc(1000, 500), charts.TitleTextOptionFunc(p.title),
+	painter, err := render(values, charts.SVGOutputOptionFunc(), charts.DimensionsOptionFunc(1000, 500),
+		charts.TitleTextOptionFunc(p.title),
 		charts.LegendOptionFunc(charts.LegendOption{SeriesNames: p.series, Offset: charts.OffsetStr{Top: "30"}}),
-		charts.XAxisLabelsOptionFunc(p.labels), charts.YAxisOptionFunc(charts.YAxisOption{Min: new(float64)}), charts.SeriesShowLabel(true))
+		charts.XAxisLabelsOptionFunc(p.labels), charts.YAxisOptionFunc(charts.YAxisOption{Min: new(float64)}),
+		charts.SeriesShowLabel(true))
 	if err != nil {
 		return nil, fmt.Errorf("draw %q: %w", p.title, err)
 	}

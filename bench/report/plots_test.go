@@ -22,12 +22,14 @@ func TestPlots(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "plots")
 	names, err := r.WritePlots(dir)
-	want := []string{"cost-batch.svg", "cost-keys.svg", "cost-nodes.svg", "cpu-100.svg", "cpu.svg", "latency-uniform-1-50.svg", "throughput-100.svg", "throughput.svg", "variants.svg"}
+	want := []string{"cost-batch.svg", "cost-keys.svg", "cost-nodes.svg", "cpu-100.svg", "cpu.svg",
+		"latency-uniform-1-50.svg", "throughput-100.svg", "throughput.svg", "variants.svg"}
 	if err != nil || !slices.Equal(names, want) {
 		t.Fatalf("WritePlots() = %v, %v; want %v", names, err, want)
 	}
 	for name, says := range map[string][]string{
-		"throughput.svg": {"36", "stint", "redis", "uniform"}, "cpu.svg": {"24.75"}, "cost-batch.svg": {">100<"}, "cost-keys.svg": {">1000000<"},
+		"throughput.svg": {"36", "stint", "redis", "uniform"}, "cpu.svg": {"24.75"}, "cost-batch.svg": {">100<"},
+		"cost-keys.svg":            {">1000000<"},
 		"latency-uniform-1-50.svg": {"(50 %)", "p99.9"}, "variants.svg": {"3 nodes", "1 node"},
 	} {
 		b, err := os.ReadFile(filepath.Join(dir, name))

@@ -8,13 +8,15 @@ import (
 // The table compares round by round. In the second round the machine is half as fast.
 func TestProxiesAreComparedWithinARound(t *testing.T) {
 	row := func(server string, open, cpu, p50 float64) *Row {
-		x := &Row{Workload: "uniform", Batch: 1, Open: open, Server: server, Nodes: 1, Rounds: []Round{{Stats: Stats{CPU: cpu}, P50: p50}, {Stats: Stats{CPU: 2 * cpu}, P50: 2 * p50}}}
+		x := &Row{Workload: "uniform", Batch: 1, Open: open, Server: server, Nodes: 1,
+			Rounds: []Round{{Stats: Stats{CPU: cpu}, P50: p50}, {Stats: Stats{CPU: 2 * cpu}, P50: 2 * p50}}}
 		x.Sum(nil, nil)
 		return x
 	}
 	r := &Report{}
 	for _, open := range []float64{0, 1000} {
-		r.Rows = append(r.Rows, row("backend", open, 0, 100), row("reverseproxy", open, 40, 200), row("stint-proxy", open, 30, 220), row("stint-nginx", open, 60, 400))
+		r.Rows = append(r.Rows, row("backend", open, 0, 100), row("reverseproxy", open, 40, 200),
+			row("stint-proxy", open, 30, 220), row("stint-nginx", open, 60, 400))
 	}
 	var b strings.Builder
 	r.proxyTable(&b)

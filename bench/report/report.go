@@ -1,8 +1,12 @@
 // Package report holds the results of a benchmark run, and formats them as tables, JSON and plots.
 //
-// A row's statistics are medians over its rounds. A ratio to the echo is computed within each round, whose measurements are seconds apart, and the median is taken of those ratios. On a shared machine, a ratio of medians could compare a quiet minute with a busy one. Latency percentiles cover all rounds.
+// A row's statistics are medians over its rounds. A ratio to the echo is computed within each
+// round, whose measurements are seconds apart, and the median is taken of those ratios. On a shared
+// machine, a ratio of medians could compare a quiet minute with a busy one. Latency percentiles
+// cover all rounds.
 //
-// [Report.Benchmarks] formats the rounds for benchstat, which compares two runs. [Report.WritePlots] draws plots.
+// [Report.Benchmarks] formats the rounds for benchstat, which compares two runs.
+// [Report.WritePlots] draws plots.
 //
 // The package does not judge whether a result is good.
 package report
@@ -48,7 +52,8 @@ func New(ctx context.Context, command string, callers int, seed uint64) *Report 
 }
 
 type Row struct {
-	// Group names the rows that were measured in turn, and is "" for the first group. Each group has its own echo.
+	// Group names the rows that were measured in turn, and is "" for the first group. Each group
+	// has its own echo.
 	Group    string  `json:"group,omitempty"`
 	Workload string  `json:"workload"`          // uniform
 	Keys     int     `json:"keys"`              //
@@ -124,7 +129,8 @@ func NewLatency(h *hdrhistogram.Histogram) Latency {
 	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: us(h.Max())}
 }
 
-// NewRound builds a round from an interval and the CPU time that the servers and the generator used in it.
+// NewRound builds a round from an interval and the CPU time that the servers and the generator used
+// in it.
 func NewRound(s load.Interval, servers, own time.Duration) Round {
 	r := Round{
 		Seconds: s.Elapsed.Seconds(), Requests: s.Requests, Checks: s.Checks, Admitted: s.Admitted, Unsent: s.Unsent,
@@ -153,7 +159,9 @@ func (r *Row) Sum(echo, redis *Row) {
 	for i := range r.Rounds {
 		x := &r.Rounds[i]
 		if e := echo.round(i); e != nil {
-			x.RateOf, x.CPUOf, x.P99Of = divide(x.Rate, e.Rate), divide(x.CPU, e.CPU), divide(x.P99, e.P99)
+			x.RateOf = divide(x.Rate, e.Rate)
+			x.CPUOf = divide(x.CPU, e.CPU)
+			x.P99Of = divide(x.P99, e.P99)
 		}
 		if e := redis.round(i); e != nil {
 			x.RateRedis, x.P99Redis = divide(x.Rate, e.Rate), divide(x.P99, e.P99)

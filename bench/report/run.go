@@ -16,7 +16,8 @@ import (
 	"golang.org/x/term"
 )
 
-// A Progress shows the current step and the estimated time left. It rewrites one line on a terminal, and otherwise prints a line per step. Any goroutine may call Say.
+// A Progress shows the current step and the estimated time left. It rewrites one line on a
+// terminal, and otherwise prints a line per step. Any goroutine may call Say.
 type Progress struct {
 	w          io.Writer
 	terminal   bool

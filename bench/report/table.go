@@ -17,9 +17,11 @@ import (
 
 // The columns of the two tables, with their units below.
 var (
-	costs = columns("workload", "server", "checks/s", "of echo|×", "of redis|×", "CPU|µs/check", "of echo|×", "allocated|/check", "generator|µs/check", "answers from|%")
+	costs = columns("workload", "server", "checks/s", "of echo|×", "of redis|×", "CPU|µs/check", "of echo|×",
+		"allocated|/check", "generator|µs/check", "answers from|%")
 
-	latencies = columns("workload", "server", "p50|ms", "p99|ms", "of echo|×", "p99.9|ms", "longest|ms", "admitted|hits", "due|hits", "failed|checks", "")
+	latencies = columns("workload", "server", "p50|ms", "p99|ms", "of echo|×", "p99.9|ms", "longest|ms", "admitted|hits",
+		"due|hits", "failed|checks", "")
 )
 
 // columns returns the first two lines of a table. A column is written NAME|UNIT.
@@ -157,14 +159,17 @@ func (r *Report) notes() string {
 		v, claimed := cmp.Or(x.Verdict, &load.Verdict{}), x.shares()["claimed"]
 		late := median(x.known(func(r Round) float64 { return r.Late }))
 		sayIf(v.Bad != "", "%s", v.Bad)
-		sayIf(v.Leased > 0, "%s hits were denied while another node had them on loan, and admitted when asked for again", thousands(v.Leased))
+		sayIf(v.Leased > 0, "%s hits were denied while another node had them on loan, and admitted when asked for again",
+			thousands(v.Leased))
 		sayIf(claimed > 0 || x.Wakes > 0,
-			"nodes were starved for longer than their timers allow, %d times, and %.1f %% of the answers were claimed: then a hit may count twice", x.Wakes, 100*claimed)
+			"nodes were starved for longer than their timers allow, %d times, and %.1f %% of the answers were claimed: "+
+				"then a hit may count twice", x.Wakes, 100*claimed)
 		sayIf(late > 0, "the generator itself was late by %s ms at p99, which is in the latency", ms(late))
 		sayIf(x.Error != "", "first failure: %s", x.Error)
 	}
 	for _, x := range r.Rows {
-		shared := fmt.Sprintf("%s: each process had GOMAXPROCS=%d, and all together the machine's %d processors", x.server(), x.Procs, r.Machine.Cores)
+		shared := fmt.Sprintf("%s: each process had GOMAXPROCS=%d, and all together the machine's %d processors",
+			x.server(), x.Procs, r.Machine.Cores)
 		if x.Procs > 0 && !slices.Contains(notes, shared) {
 			notes = append(notes, shared)
 		}
@@ -187,7 +192,8 @@ func (t *Table) Add(cells ...any) {
 	*t = append(*t, line)
 }
 
-// Align formats the table with columns two spaces apart. The listed columns are left-aligned, and the others right-aligned.
+// Align formats the table with columns two spaces apart. The listed columns are left-aligned, and
+// the others right-aligned.
 func (t Table) Align(texts ...int) string {
 	width := map[int]int{}
 	for _, l := range t {
@@ -244,11 +250,14 @@ const (
 	nginxProxy = "stint-nginx"  // nginx, which calls a node
 )
 
-var proxies = columns("requests to an API", "through", "CPU|µs/request", "of nginx with Stint|×", "adds at p50|ms", "of a bare proxy|×", "")
+var proxies = columns("requests to an API", "through", "CPU|µs/request", "of nginx with Stint|×", "adds at p50|ms",
+	"of a bare proxy|×", "")
 
-// proxied reports whether the row's requests went through a proxy to an API that was also measured directly.
+// proxied reports whether the row's requests went through a proxy to an API that was also measured
+// directly.
 func (r *Report) proxied(x *Row) bool {
-	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" || strings.HasPrefix(x.Server, nginxProxy)) && r.sibling(x, noProxy) != nil
+	return (x.Server == bareProxy || x.Server == caddy || x.Server == "stint-proxy" ||
+		strings.HasPrefix(x.Server, nginxProxy)) && r.sibling(x, noProxy) != nil
 }
 
 // sibling returns the row of another server that took turns with x.
@@ -261,7 +270,8 @@ func (r *Report) sibling(x *Row, server string) *Row {
 	return nil
 }
 
-// proxyCells compares round by round, and returns the medians. It omits latency for a closed loop, where the callers themselves fill the queues.
+// proxyCells compares round by round, and returns the medians. It omits latency for a closed loop,
+// where the callers themselves fill the queues.
 func (r *Report) proxyCells(x *Row) []string {
 	direct := r.sibling(x, noProxy)
 	bare := r.sibling(x, bareProxy)

@@ -1,6 +1,9 @@
-// Package try lets the steps of a command or a fault scenario fail as those of a test do: the first failure ends the function, and deferred cleanup still runs. So the function reads as a list of steps.
+// Package try lets the steps of a command or a fault scenario fail as those of a test do: the first
+// failure ends the function, and deferred cleanup still runs. So the function reads as a list of
+// steps.
 //
-// It is meant for programs that run once. A library function that uses it defers [Return], to return an ordinary error.
+// It is meant for programs that run once. A library function that uses it defers [Return], to
+// return an ordinary error.
 package try
 
 import "errors"
@@ -38,7 +41,8 @@ func Catch(f func()) (err error) {
 	return nil
 }
 
-// Finally, when deferred, runs a cleanup whether or not a step failed. Its error is joined with the step's.
+// Finally, when deferred, runs a cleanup whether or not a step failed. Its error is joined with the
+// step's.
 func Finally(f func() error) {
 	r := recover()
 	err := f()

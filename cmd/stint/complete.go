@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 )
 
-// This file implements shell completion of values. The placeholder in the help (KEY, FILE, `allow|deny`) determines what is offered.
+// This file implements shell completion of values. The placeholder in the help (KEY, FILE,
+// `allow|deny`) determines what is offered.
 
 // completionTimeout is how long a completion waits for a node.
 const completionTimeout = 500 * time.Millisecond
@@ -94,7 +95,8 @@ func valuesFor(cmd *cobra.Command, word string) (values []string, _ cobra.ShellC
 	return slices.Compact(values), cobra.ShellCompDirectiveNoFileComp
 }
 
-// queryForCompletion queries the node that the command would call. If the node does not respond promptly, there are no completions.
+// queryForCompletion queries the node that the command would call. If the node does not respond
+// promptly, there are no completions.
 func queryForCompletion(cmd *cobra.Command, page string, response any) {
 	// PersistentPreRunE loads the settings, the token and the TLS files.
 	if cmd.Flag("admin") == nil || cmd.Root().PersistentPreRunE(cmd, nil) != nil {

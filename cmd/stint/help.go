@@ -46,7 +46,8 @@ func init() {
 	cobra.AddTemplateFunc("flagGroups", flagGroups)
 }
 
-// prepareHelp sets up help and completion for a command and its descendants. All their flags must be defined by now.
+// prepareHelp sets up help and completion for a command and its descendants. All their flags must
+// be defined by now.
 func prepareHelp(cmd *cobra.Command) {
 	cmd.SetUsageTemplate(usageTemplate)
 	cli.Each(cmd, func(c *cobra.Command) {

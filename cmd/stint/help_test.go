@@ -13,7 +13,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// These tests do not run in parallel: the flags of all command trees share variables in package nodeapi.
+// These tests do not run in parallel: the flags of all command trees share variables in package
+// nodeapi.
 
 // eachCommand runs a subtest for every command.
 func eachCommand(t *testing.T, test func(t *testing.T, cmd *cobra.Command)) {
@@ -101,7 +102,8 @@ func TestFlagHelpIsASentence(t *testing.T) {
 			}
 			takesValue := f.Value.Type() != "bool"
 			if takesValue != (help.Value != "") {
-				t.Errorf("--%s has type %s and the placeholder %q; want a placeholder unless it is a bool", f.Name, f.Value.Type(), help.Value)
+				t.Errorf("--%s has type %s and the placeholder %q; want a placeholder unless it is a bool",
+					f.Name, f.Value.Type(), help.Value)
 			}
 		})
 	})

@@ -95,7 +95,9 @@ func newVersion() *cobra.Command {
 	}
 }
 
-// ownVersion returns the program's version. `make build` sets it with a linker flag. `go build` and `go install` do not, so it falls back to the module version, which Go derives from the commit in a clone.
+// ownVersion returns the program's version. `make build` sets it with a linker flag. `go build` and
+// `go install` do not, so it falls back to the module version, which Go derives from the commit in
+// a clone.
 func ownVersion() string {
 	if info, ok := debug.ReadBuildInfo(); version == "dev" && ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
 		return info.Main.Version

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// With the build tag pages, the program only generates the man pages and shell completions for the release packages.
+// With the build tag pages, the program only generates the man pages and shell completions for the
+// release packages.
 //
 //	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) go run -tags pages ./cmd/stint DIR
 func init() {
@@ -49,7 +50,8 @@ func manualPage(c *cobra.Command, name, date string) string {
 	var help strings.Builder
 	c.SetOut(&help)
 	_ = c.Help() // writing to a strings.Builder cannot fail
-	return fmt.Sprintf(".TH %s 1 %s \"Stint %s\" Stint\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.in 0\n.nf\n%s\n.fi\n", strings.ToUpper(name), date, ownVersion(), name, roff(c.Short), roff(help.String()))
+	return fmt.Sprintf(".TH %s 1 %s \"Stint %s\" Stint\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.in 0\n.nf\n%s\n.fi\n",
+		strings.ToUpper(name), date, ownVersion(), name, roff(c.Short), roff(help.String()))
 }
 
 // roff escapes text so that man shows it verbatim.

@@ -24,13 +24,16 @@ type metricGroup struct {
 
 // metricGroups has the sections in the order of the page. Each metric must match exactly one.
 var metricGroups = []metricGroup{
-	{"Node health", []string{"info", "ready", "not_ready", "cluster_warning", "loop_*", "wakes_total", "stopped_*", "clock_*", "log_*"}},
+	{"Node health", []string{"info", "ready", "not_ready", "cluster_warning", "loop_*", "wakes_total", "stopped_*",
+		"clock_*", "log_*"}},
 	{"Checks and requests", []string{"checks_total", "http_*", "jobs_total", "job_*", "ids_*"}},
 	{"Rules and policies", []string{"rule_*", "policy_*"}},
 	{"Reverse proxy", []string{"proxy_*", "backend_*"}},
-	{"Counters and memory", []string{"lines", "lines_max", "lines_bytes", "lines_fill_*", "lines_expired_total", "lines_evicted_total", "lines_left_*", "checks_full_total"}},
+	{"Counters and memory", []string{"lines", "lines_max", "lines_bytes", "lines_fill_*", "lines_expired_total",
+		"lines_evicted_total", "lines_left_*", "checks_full_total"}},
 	{"Cluster membership", []string{"members", "members_*", "split_*"}},
-	{"Partitions and replication", []string{"partition*", "backup_*", "handoff_*", "longest_freeze_*", "lines_sent_total", "returns_*", "histories_*"}},
+	{"Partitions and replication", []string{"partition*", "backup_*", "handoff_*", "longest_freeze_*", "lines_sent_total",
+		"returns_*", "histories_*"}},
 	{"Traffic between nodes", []string{"peer_*", "forward_*", "relays_total", "mail_*"}},
 	{"Leases and cached denials", []string{"loan*", "purse_*", "denials_*"}},
 	{"Persistence", []string{"snapshot_*", "usage_*"}},
@@ -162,7 +165,8 @@ func alertsTable(t *testing.T) string {
 			t.Errorf("no fault is known for %s", rule.Alert)
 		}
 		summary := strings.ReplaceAll(rule.Annotations.Summary, "{{ $labels.instance }}", "a node")
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s%s. %s |", rule.Alert, strings.Join(faults, "; "), strings.ToUpper(summary[:1]), summary[1:], links(rule.Annotations.Description)))
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s%s. %s |", rule.Alert, strings.Join(faults, "; "),
+			strings.ToUpper(summary[:1]), summary[1:], links(rule.Annotations.Description)))
 	}
 	return manualTable("alert | tested with these faults | meaning and action", rows)
 }

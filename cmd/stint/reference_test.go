@@ -73,12 +73,14 @@ func referenceTables(t *testing.T) map[string]string {
 		tables map[string]string // where their fields are
 	}{
 		{[]byte(manual.Page(t, "docs/policy.schema.json")), map[string]string{
-			"policy": "", "rule": "definitions/rule", "source": "definitions/source", "cost": "definitions/cost", "override": "definitions/override",
-			"denied": "definitions/denied", "notify": "properties/notify/items",
+			"policy": "", "rule": "definitions/rule", "source": "definitions/source", "cost": "definitions/cost",
+			"override": "definitions/override",
+			"denied":   "definitions/denied", "notify": "properties/notify/items",
 		}},
 		{openapi.Checks, map[string]string{
-			"request": "components/schemas/Request", "check by key": "components/schemas/KeyCheck", "check by policy": "components/schemas/PolicyCheck",
-			"decision": "components/schemas/Decision",
+			"request": "components/schemas/Request", "check by key": "components/schemas/KeyCheck",
+			"check by policy": "components/schemas/PolicyCheck",
+			"decision":        "components/schemas/Decision",
 		}},
 		{openapi.Admin, map[string]string{"explanation": "components/schemas/Explanation"}},
 	} {

@@ -1,2 +1,3 @@
-// Package cli holds what all stint commands share. It sets flags from the environment and the configuration file, reports typos, and reads the files that flags name.
+// Package cli holds what all stint commands share. It sets flags from the environment and the
+// configuration file, reports typos, and reads the files that flags name.
 package cli

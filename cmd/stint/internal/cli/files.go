@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// maxFile limits the size of a file that a flag names: settings, tokens, certificates, secrets or headers.
+// maxFile limits the size of a file that a flag names: settings, tokens, certificates, secrets or
+// headers.
 const maxFile = 16 << 20
 
 // ReadFile reads a file that a flag names. Errors are prefixed with what.
@@ -34,7 +35,8 @@ func ReadAll(what string, from io.Reader) ([]byte, error) {
 	return text, nil
 }
 
-// TextOrFile returns a flag's value, or the contents of the file if the value is @FILE. @- is standard input. It returns nil for an empty value.
+// TextOrFile returns a flag's value, or the contents of the file if the value is @FILE. @- is
+// standard input. It returns nil for an empty value.
 func TextOrFile(flag, value string) ([]byte, error) {
 	path, inFile := strings.CutPrefix(value, "@")
 	switch {

@@ -14,7 +14,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// ApplySettings sets the flags that were not on the command line from the environment, or else from the configuration file. It ignores empty variables, because a Compose file passes unset settings that way. A node's defaults are in node/server/config.go.
+// ApplySettings sets the flags that were not on the command line from the environment, or else from
+// the configuration file. It ignores empty variables, because a Compose file passes unset settings
+// that way. A node's defaults are in node/server/config.go.
 func ApplySettings(cmd *cobra.Command) error {
 	fromFile := map[string]setting{}
 	path := cmd.Flag("config").Value.String()
@@ -66,7 +68,8 @@ func ApplySettings(cmd *cobra.Command) error {
 	return failed
 }
 
-// valueError returns an error that names the values a flag accepts. The errors of package strconv name functions instead.
+// valueError returns an error that names the values a flag accepts. The errors of package strconv
+// name functions instead.
 func valueError(f *pflag.Flag, err error) error {
 	values, known := map[string]string{
 		"bool": "true or false", "int": "an integer", "int64": "an integer", "uint": "a non-negative integer",
@@ -100,7 +103,8 @@ func readSettings(path string) (map[string]setting, error) {
 		return nil, fmt.Errorf("read settings: %s: want `name: value` lines: %w", path, atStartOfValue(err))
 	}
 	if err := in.Decode(&more); err == nil && len(more.Content) > 0 {
-		return nil, fmt.Errorf("read settings: %s:%d: a second YAML document starts here; remove the --- line above it", path, more.Content[0].Line)
+		return nil, fmt.Errorf("read settings: %s:%d: a second YAML document starts here; remove the --- line above it",
+			path, more.Content[0].Line)
 	}
 	settings := map[string]setting{}
 	for name, value := range file {
@@ -120,7 +124,8 @@ func atStartOfValue(err error) error {
 	if !errors.As(err, &syntax) || syntax.ContextMark.Line == 0 {
 		return err
 	}
-	for _, unterminated := range []string{"found unexpected end of stream", "did not find expected ','", "could not find expected ':'"} {
+	for _, unterminated := range []string{"found unexpected end of stream", "did not find expected ','",
+		"could not find expected ':'"} {
 		if strings.HasPrefix(syntax.Message, unterminated) {
 			return fmt.Errorf("yaml: line %d: %s", syntax.ContextMark.Line, syntax.Message)
 		}

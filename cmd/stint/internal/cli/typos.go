@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// This file reports settings with a wrong name or value. An unknown flag or configuration key is an error. An unknown environment variable is only logged, because other programs may also use the prefix STINT_.
+// This file reports settings with a wrong name or value. An unknown flag or configuration key is an
+// error. An unknown environment variable is only logged, because other programs may also use the
+// prefix STINT_.
 
 // FlagError rewrites a flag parsing error to match the errors of ApplySettings.
 func FlagError(cmd *cobra.Command, err error) error {
@@ -22,7 +24,8 @@ func FlagError(cmd *cobra.Command, err error) error {
 		f := value.GetFlag()
 		return fmt.Errorf("--%s %q: %w", f.Name, value.GetValue(), valueError(f, errors.Unwrap(err)))
 	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
-		return fmt.Errorf("%w (%s --help lists them)%s", err, cmd.CommandPath(), didYouMean(func(flag string) string { return "--" + flag }, unknown.GetSpecifiedName(), cmd))
+		suggestion := didYouMean(func(flag string) string { return "--" + flag }, unknown.GetSpecifiedName(), cmd)
+		return fmt.Errorf("%w (%s --help lists them)%s", err, cmd.CommandPath(), suggestion)
 	}
 	return err
 }
@@ -51,13 +54,15 @@ func findUnknownVariables(cmd *cobra.Command, environ []string) (unknown []Unkno
 // stint, such as STINT_ADMIN_PORT_7073_TCP_ADDR.
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)(_|$)|_PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?$`)
 
-// flagOf returns the flag name that corresponds to a variable, and whether the variable has the prefix STINT_.
+// flagOf returns the flag name that corresponds to a variable, and whether the variable has the
+// prefix STINT_.
 func flagOf(variable string) (flag string, ours bool) {
 	name, ours := strings.CutPrefix(variable, "STINT_")
 	return strings.ToLower(strings.ReplaceAll(name, "_", "-")), ours
 }
 
-// allFlagNames returns the flags of a command and its descendants. Several commands may share one environment.
+// allFlagNames returns the flags of a command and its descendants. Several commands may share one
+// environment.
 func allFlagNames(cmd *cobra.Command) map[string]bool {
 	all := map[string]bool{}
 	Each(cmd, func(c *cobra.Command) {
@@ -66,7 +71,8 @@ func allFlagNames(cmd *cobra.Command) map[string]bool {
 	return all
 }
 
-// didYouMean returns "; did you mean --port?", or "" if the command has no similar flag. Cobra only suggests commands, so each flag is registered as a temporary command.
+// didYouMean returns "; did you mean --port?", or "" if the command has no similar flag. Cobra only
+// suggests commands, so each flag is registered as a temporary command.
 func didYouMean(written func(flag string) string, name string, cmd *cobra.Command) string {
 	all := cobra.Command{SuggestionsMinimumDistance: 2}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -15,7 +15,8 @@ const (
 	Unavailable Code = 3 // the node is unreachable or refused the request
 )
 
-// With returns an error that exits the process with this code. If err is nil, nothing is printed, because the command has already reported the problem.
+// With returns an error that exits the process with this code. If err is nil, nothing is printed,
+// because the command has already reported the problem.
 func (c Code) With(err error) error { return &Error{c, err} }
 
 // Of returns the exit code and message for an error. An error without a code is a usage error.

@@ -18,10 +18,12 @@ import (
 func ChangeFlags(cmd *cobra.Command, reason, author *string) {
 	AdminFlags(cmd)
 	cmd.Flags().StringVar(reason, "reason", "", "`TEXT` Record this reason with the change, for the log and other operators.")
-	cmd.Flags().StringVar(author, "author", "", "`NAME` Record this name as the author of the change. (default: the token's name, or else your user name)")
+	cmd.Flags().StringVar(author, "author", "",
+		"`NAME` Record this name as the author of the change. (default: the token's name, or else your user name)")
 }
 
-// AuthorOr returns the author to record: the value of --author, or else the current user. With a token it may return "", and the node records the token's name.
+// AuthorOr returns the author to record: the value of --author, or else the current user. With a
+// token it may return "", and the node records the token's name.
 func AuthorOr(given string) string {
 	if given != "" || target.token != "" {
 		return given
@@ -41,7 +43,8 @@ func WriteNotes(w io.Writer, note string, missed, older []string) {
 		fmt.Fprintf(w, "note: %s\n", show.Plain(note))
 	}
 	if len(missed) > 0 {
-		fmt.Fprintf(w, "not yet active on %s: no response. A node that returns applies the change before it becomes ready\n", strings.Join(missed, ", "))
+		fmt.Fprintf(w, "not yet active on %s: no response. A node that returns applies the change before it becomes ready\n",
+			strings.Join(missed, ", "))
 	}
 	if len(older) > 0 {
 		fmt.Fprintf(w, "not active on %s: the release is too old to support this\n", strings.Join(older, ", "))

@@ -1,4 +1,5 @@
-// Package nodeapi is the HTTP client that commands use to call a node. It defines the flags for the address, token and TLS, and returns errors that say what to do. A process calls only one node.
+// Package nodeapi is the HTTP client that commands use to call a node. It defines the flags for the
+// address, token and TLS, and returns errors that say what to do. A process calls only one node.
 package nodeapi
 
 import (
@@ -20,14 +21,16 @@ import (
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
-// Timeouts and the size limit of a response. LongWait covers pushes, which wait for unresponsive members.
+// Timeouts and the size limit of a response. LongWait covers pushes, which wait for unresponsive
+// members.
 const (
 	ShortWait   = 5 * time.Second
 	LongWait    = 20 * time.Second
 	maxResponse = 256 << 20 // enough for 100,000 records of a few hundred bytes
 )
 
-// JSON sends request as JSON and decodes the reply into response. Either may be nil. It also returns the raw response body.
+// JSON sends request as JSON and decodes the reply into response. Either may be nil. It also
+// returns the raw response body.
 func JSON(wait time.Duration, method, path string, request, response any) ([]byte, error) {
 	status, text, err := Send(wait, method, path, request)
 	if err == nil && status != http.StatusOK {
@@ -61,7 +64,9 @@ func PrintJSON(w io.Writer, text []byte) error {
 	return err
 }
 
-// Send sends one request and returns the response, whatever its status. If a node on loopback requires TLS, Send retries with it, so `stint health` needs no new flags when a node gets a certificate.
+// Send sends one request and returns the response, whatever its status. If a node on loopback
+// requires TLS, Send retries with it, so `stint health` needs no new flags when a node gets a
+// certificate.
 func Send(wait time.Duration, method, path string, request any) (status int, response []byte, err error) {
 	var body []byte
 	if request != nil {
@@ -101,13 +106,15 @@ func Send(wait time.Duration, method, path string, request any) (status int, res
 	}
 }
 
-// requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin port (net/http) says so in the body, and the check port with a status.
+// requiresTLS reports whether a node rejected a plaintext request because it serves TLS. The admin
+// port (net/http) says so in the body, and the check port with a status.
 func requiresTLS(status int, response []byte) bool {
 	return status == http.StatusUpgradeRequired ||
 		(status == http.StatusBadRequest && bytes.HasPrefix(response, []byte("Client sent an HTTP request to an HTTPS server.")))
 }
 
-// nodeURL returns a node's base URL. addr is HOST, HOST:PORT or a URL. The port defaults to the admin port.
+// nodeURL returns a node's base URL. addr is HOST, HOST:PORT or a URL. The port defaults to the
+// admin port.
 func nodeURL(addr string) string {
 	addr = cli.WithPort(strings.TrimSuffix(addr, "/"), server.DefaultPort+server.AdminOffset)
 	switch {
@@ -132,7 +139,8 @@ func statusError(path string, status int, response []byte) error {
 	case status == http.StatusNotFound && path == wire.Path:
 		return Unavailable("request to %s: 404 Not Found (is this a node's check port? The default is %d)", page, server.DefaultPort)
 	case status == http.StatusNotFound:
-		return Unavailable("request to %s: 404 Not Found (is this a node's admin port, which is --port + 3? If the node runs an older release, point --admin at a newer one)", page)
+		return Unavailable("request to %s: 404 Not Found (is this a node's admin port, "+
+			"which is --port + 3? If the node runs an older release, point --admin at a newer one)", page)
 	case json.Unmarshal(response, &problem) != nil || problem.Detail == "":
 		return Unavailable("request to %s: %d %s", page, status, http.StatusText(status))
 	}
@@ -160,10 +168,12 @@ func connectionError(page *url.URL, wait time.Duration, err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		err, hint = errors.New("connection refused"), " (is a node running there? start one with: stint serve)"
 		if !cli.IsLoopback(page.Hostname()) {
-			hint = " (is a node running there, and does it listen on this address? Without --bind and --admin-bind, a node listens on loopback only)"
+			hint = " (is a node running there, and does it listen on this address? Without --bind and --admin-bind, " +
+				"a node listens on loopback only)"
 		}
 	case outer != nil && outer.Timeout():
-		err, hint = fmt.Errorf("no response within %v", wait.Round(time.Millisecond)), " (the node may be stalled, or a firewall may be dropping packets)"
+		err, hint = fmt.Errorf("no response within %v", wait.Round(time.Millisecond)),
+			" (the node may be stalled, or a firewall may be dropping packets)"
 	case errors.As(err, &unknown):
 		hint = " (pass the CA certificate with --tls-ca)"
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/stint-limiter/stint/transport/httpserver"
 )
 
-// target is the node that this process calls, and the credentials for it, as set by flags. --token-from holds one token. It is not the --token-file of `stint serve`, which lists all.
+// target is the node that this process calls, and the credentials for it, as set by flags.
+// --token-from holds one token. It is not the --token-file of `stint serve`, which lists all.
 var target struct {
 	address       string // HOST:PORT, or a URL
 	asJSON        bool   // print the raw response
@@ -31,7 +32,8 @@ const connectionGroup = "Connection"
 // AdminFlags adds the flags of a command that calls a node's admin port.
 func AdminFlags(cmd *cobra.Command) {
 	cli.AddFlags(cmd.Flags(), connectionGroup, func(f *pflag.FlagSet) {
-		f.StringVar(&target.address, "admin", "127.0.0.1:7073", "`HOST:PORT` Connect to this admin port. Any node of the cluster works.")
+		f.StringVar(&target.address, "admin", "127.0.0.1:7073",
+			"`HOST:PORT` Connect to this admin port. Any node of the cluster works.")
 		credentialFlags(f)
 	})
 }
@@ -51,11 +53,13 @@ func JSONFlag(cmd *cobra.Command, more string) {
 
 // credentialFlags adds the flags for the token and TLS.
 func credentialFlags(f *pflag.FlagSet) {
-	f.StringVar(&target.tokenFrom, "token-from", "", "`FILE` Authenticate with the token in this file. (default: the STINT_TOKEN environment variable)")
+	f.StringVar(&target.tokenFrom, "token-from", "",
+		"`FILE` Authenticate with the token in this file. (default: the STINT_TOKEN environment variable)")
 	f.StringVar(&target.ca, "tls-ca", "",
 		"`FILE` Verify the node's certificate with the CAs in this file. (default: the system's CAs, and no verification on loopback)")
 	f.StringVar(&target.cert, "tls-cert", "", "`FILE` Present this client certificate to a node that requires mTLS.")
-	f.StringVar(&target.key, "tls-key", "", "`FILE` Read the client certificate's private key from this file. (default: the --tls-cert file)")
+	f.StringVar(&target.key, "tls-key", "",
+		"`FILE` Read the client certificate's private key from this file. (default: the --tls-cert file)")
 }
 
 // AsJSON reports whether --json is set.
@@ -136,7 +140,8 @@ func configureTLS() error {
 		}
 	}
 	loopback := remote.Clone()
-	// Skipping verification loses nothing: a process that can listen on loopback could also impersonate the node without TLS.
+	// Skipping verification loses nothing: a process that can listen on loopback could also
+	// impersonate the node without TLS.
 	loopback.TLSClientConfig.InsecureSkipVerify = target.ca == ""
 	roundTripper = &nodeTransport{remote, loopback}
 	return nil

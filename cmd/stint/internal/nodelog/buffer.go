@@ -11,7 +11,9 @@ import (
 	"time"
 )
 
-// A blocked log must not stall a node, whether the cause is Ctrl-S in a terminal, a stalled log collector or a full disk. So lines go through a Buffer, and a separate goroutine writes them. If it falls behind, lines are dropped, and their number is logged once it recovers.
+// A blocked log must not stall a node, whether the cause is Ctrl-S in a terminal, a stalled log
+// collector or a full disk. So lines go through a Buffer, and a separate goroutine writes them. If
+// it falls behind, lines are dropped, and their number is logged once it recovers.
 
 const (
 	// maxLogLines and maxLogBytes bound the queue.
@@ -32,10 +34,12 @@ type Buffer struct {
 	done chan struct{} // closed after the flush
 }
 
-// newLogBuffer starts the goroutine that writes the lines. It ignores SIGPIPE, so that a closed pipe fails the write instead of killing the process.
+// newLogBuffer starts the goroutine that writes the lines. It ignores SIGPIPE, so that a closed
+// pipe fails the write instead of killing the process.
 func newLogBuffer(to io.Writer, dropReport func(dropped uint64) []byte) *Buffer {
 	signal.Ignore(syscall.SIGPIPE)
-	b := &Buffer{to: to, dropReport: dropReport, lines: make(chan []byte, maxLogLines), end: make(chan struct{}), done: make(chan struct{})}
+	b := &Buffer{to: to, dropReport: dropReport, lines: make(chan []byte, maxLogLines), end: make(chan struct{}),
+		done: make(chan struct{})}
 	go b.run()
 	return b
 }
@@ -80,7 +84,8 @@ func (b *Buffer) run() {
 				return
 			}
 		}
-		// The report precedes lines that were queued before the drop. So it says how many lines are missing, not where.
+		// The report precedes lines that were queued before the drop. So it says how many lines are
+		// missing, not where.
 		reportDrops()
 		b.queuedBytes.Add(-int64(len(line)))
 		if _, err := b.to.Write(line); err != nil {

@@ -1,4 +1,5 @@
-// Package nodelog creates a node's logger. It never blocks the node (buffer.go), and it rate limits repeated warnings (quota.go).
+// Package nodelog creates a node's logger. It never blocks the node (buffer.go), and it rate limits
+// repeated warnings (quota.go).
 package nodelog
 
 import (

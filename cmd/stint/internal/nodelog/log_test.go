@@ -32,14 +32,16 @@ func TestRepeatedWarningsAreSuppressed(t *testing.T) {
 	write := func(level slog.Level, message string, after time.Duration) string {
 		t.Helper()
 		out.Reset()
-		if err := h.WithAttrs([]slog.Attr{slog.String("room", "peer")}).Handle(context.Background(), slog.NewRecord(began.Add(after), level, message, 0)); err != nil {
+		if err := h.WithAttrs([]slog.Attr{slog.String("room", "peer")}).Handle(context.Background(),
+			slog.NewRecord(began.Add(after), level, message, 0)); err != nil {
 			t.Fatal(err)
 		}
 		return out.String()
 	}
 	for i := range 3 * maxRepeats {
 		line := write(slog.LevelError, "no free files", time.Duration(i)*time.Second/2)
-		if written := line != ""; written != (i < maxRepeats) || strings.Contains(line, "suppressed until 03:01:00 UTC") != (i == maxRepeats-1) {
+		if written := line != ""; written != (i < maxRepeats) ||
+			strings.Contains(line, "suppressed until 03:01:00 UTC") != (i == maxRepeats-1) {
 			t.Errorf("line %d = %q, want %d lines, the last announcing the suppression", i, line, maxRepeats)
 		}
 		if write(slog.LevelInfo, "denied", 0) == "" {

@@ -7,10 +7,14 @@ import (
 	"time"
 )
 
-// A persistent problem, such as running out of file descriptors, repeats the same message, which would hide other lines and fill the disk. So warnings and errors are limited per message and minute. The last allowed line announces the suppression, and the first line of the next minute reports how many were suppressed.
+// A persistent problem, such as running out of file descriptors, repeats the same message, which
+// would hide other lines and fill the disk. So warnings and errors are limited per message and
+// minute. The last allowed line announces the suppression, and the first line of the next minute
+// reports how many were suppressed.
 
 const (
-	// maxRepeats is the number of warnings and errors per minute with the same message. It allows one line per node of a typical cluster.
+	// maxRepeats is the number of warnings and errors per minute with the same message. It allows
+	// one line per node of a typical cluster.
 	maxRepeats = 20
 	// maxMessages bounds the number of distinct messages that are tracked.
 	maxMessages = 1000
@@ -74,7 +78,8 @@ func (q *logQuota) take(message string, now time.Time) (write bool, more []slog.
 	}
 	s.count++
 	if s.count == maxRepeats {
-		more = append(more, slog.String("and_now", "this message is suppressed until "+s.began.Add(time.Minute).UTC().Format(time.TimeOnly)+" UTC"))
+		more = append(more, slog.String("and_now",
+			"this message is suppressed until "+s.began.Add(time.Minute).UTC().Format(time.TimeOnly)+" UTC"))
 	}
 	return s.count <= maxRepeats, more
 }

@@ -102,7 +102,8 @@ func jobFlags(cmd *cobra.Command, check *wire.Check) {
 		f.StringVar(&check.ID, "id", "", "`ID` Identify the job. Checks with the same ID are counted once, so retries are safe.")
 		f.BoolVar(&check.Charge, "charge", false, "Count the hits even if they exceed the limits.")
 		f.BoolVar(&check.Reserve, "reserve", false, "Reserve the hits as an estimate, and take a slot under concurrency limits.")
-		f.BoolVar(&check.Settle, "settle", false, "Replace the reservation with the actual number of hits, and release the concurrency slot.")
+		f.BoolVar(&check.Settle, "settle", false,
+			"Replace the reservation with the actual number of hits, and release the concurrency slot.")
 		f.BoolVar(&check.Renew, "renew", false, "Extend the concurrency slot of a running job.")
 	})
 	cmd.MarkFlagsMutuallyExclusive("charge", "reserve", "settle", "renew")

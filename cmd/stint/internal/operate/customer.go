@@ -16,7 +16,8 @@ func newCustomer() *cobra.Command {
 	cmd := cli.Parent(&cobra.Command{
 		Use:   "customer",
 		Short: "Give a customer a page with their own limits and usage",
-		Long:  `Manage links to a page that shows one customer their own limits and usage, and nothing else. The nodes must run with --customer-pages.` + keyHelp,
+		Long: `Manage links to a page that shows one customer their own limits and usage, and
+nothing else. The nodes must run with --customer-pages.` + keyHelp,
 		Example: `  stint customer link user=42 --for 90d
   stint customer revoke user=42`,
 	})
@@ -27,9 +28,10 @@ func newCustomer() *cobra.Command {
 func newCustomerLink() *cobra.Command {
 	var o change
 	cmd := o.command(&cobra.Command{
-		Use:     "link KEY",
-		Short:   "Create a link to a customer's page",
-		Long:    `Create a link to a page with the limits and usage of one key. Anyone who has the link can open it, on any node, until it expires or is revoked.` + keyHelp,
+		Use:   "link KEY",
+		Short: "Create a link to a customer's page",
+		Long: `Create a link to a page with the limits and usage of one key. Anyone who has the
+link can open it, on any node, until it expires or is revoked.` + keyHelp,
 		Example: `  stint customer link user=42 --for 90d`,
 	}, "", "", "")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -39,11 +41,14 @@ func newCustomerLink() *cobra.Command {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), made.URL)
-		fmt.Fprintf(cmd.ErrOrStderr(), "the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n", show.Plain(made.Key), show.Timestamp(made.Until))
+		fmt.Fprintf(cmd.ErrOrStderr(),
+			"the link for %s expires at %s. To revoke it earlier, run: stint customer revoke KEY\n",
+			show.Plain(made.Key), show.Timestamp(made.Until))
 		nodeapi.WriteNotes(cmd.ErrOrStderr(), made.Note, nil, nil)
 		return nil
 	}
-	cmd.Flags().StringVar(&o.duration, "for", "30d", "`DURATION` Expire the link after this time, such as 24h or 90d. The maximum is 400d.")
+	cmd.Flags().StringVar(&o.duration, "for", "30d",
+		"`DURATION` Expire the link after this time, such as 24h or 90d. The maximum is 400d.")
 	return cmd
 }
 

@@ -21,21 +21,25 @@ func newExplain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain KEY",
 		Short: "Show why a key is allowed or denied",
-		Long: `Show how much of each limit a key has spent, whether its next request would be allowed, and its overrides and blocks. No hits are counted.
+		Long: `Show how much of each limit a key has spent, whether its next request would be
+allowed, and its overrides and blocks. No hits are counted.
 
-Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several attributes, separate them with commas: user=42,ip=203.0.113.9.`,
+Write KEY as attribute=value, such as ip=203.0.113.9. If rules count by several attributes, separate
+them with commas: user=42,ip=203.0.113.9.`,
 		Example: `  stint explain ip=203.0.113.9
 
   # Explain a limit that clients send with their checks
   stint explain account:42 --limit 100/1m`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return nodeapi.Print(nodeapi.ShortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(), cmd.OutOrStdout(), writeExplanation)
+			return nodeapi.Print(nodeapi.ShortWait, "/v1/explain?"+url.Values{"key": args, "limit": limits}.Encode(),
+				cmd.OutOrStdout(), writeExplanation)
 		},
 	}
 	nodeapi.AdminFlags(cmd)
 	nodeapi.JSONFlag(cmd, "")
-	cmd.Flags().StringArrayVar(&limits, "limit", nil, "`LIMIT` Include a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
+	cmd.Flags().StringArrayVar(&limits, "limit", nil,
+		"`LIMIT` Include a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
 	return cmd
 }
 

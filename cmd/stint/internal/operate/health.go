@@ -30,9 +30,14 @@ func newHealth() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Check whether a node is ready, for probes and deploy scripts",
-		Long: `Check whether a node is ready for traffic, and print the reasons if it is not. A ready node gets a warning if it has not reached any of its --join members, if its certificate has expired, if a member is farther away than --patience covers, if gossip over UDP is blocked, or if partitions have no holder.
+		Long: `Check whether a node is ready for traffic, and print the reasons if it is not. A
+ready node gets a warning if it has not reached any of its --join members, if its certificate has
+expired, if a member is farther away than --patience covers, if gossip over UDP is blocked, or if
+partitions have no holder.
 
-With --settled, check whether every partition has a holder and every counter is replicated, so that killing any one node loses only the most recent hits. A graceful shutdown hands counters off and does not need this check.
+With --settled, check whether every partition has a holder and every counter is replicated, so that
+killing any one node loses only the most recent hits. A graceful shutdown hands counters off and
+does not need this check.
 
 Exit status:
   0  ready
@@ -86,7 +91,8 @@ Exit status:
 	return cmd
 }
 
-// waitForHealth polls at least once, until the check passes or the time is up. It returns the last error, and prints each new one while it waits.
+// waitForHealth polls at least once, until the check passes or the time is up. It returns the last
+// error, and prints each new one while it waits.
 func waitForHealth(once func(timeout time.Duration) error, wait, poll time.Duration, progress io.Writer) error {
 	deadline := time.Now().Add(wait)
 	shown := ""

@@ -47,9 +47,11 @@ func newMembers() *cobra.Command {
 func writeMembers(v *admin.Members, w io.Writer) error {
 	zones := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.Zone != "" })
 	distant := slices.ContainsFunc(v.Members, func(m admin.Member) bool { return m.RoundTrip >= shownRoundTrip })
-	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "SOURCE", show.If(zones, "ZONE"), show.If(distant, "RTT"))
+	t := show.NewTable("NAME", "STATE", "PARTITIONS", "CHECKS", "VERSION", "POLICIES", "SOURCE", show.If(zones, "ZONE"),
+		show.If(distant, "RTT"))
 	for _, m := range v.Members {
-		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, policySummary(m.Policies), policySource(m.Policies), m.Zone, roundTrip(m))
+		t.Row(m.Name, m.State, m.Partitions, m.Checks, m.Version, policySummary(m.Policies), policySource(m.Policies),
+			m.Zone, roundTrip(m))
 	}
 	if err := t.Write(w); err != nil {
 		return err
@@ -70,15 +72,18 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		if m.State == "dead" {
 			began := show.If(m.SilentSince != 0, " since "+show.Since(m.SilentSince)+" UTC")
 			why := show.If(m.Why != "", show.Plain(m.Why)+" ")
-			fmt.Fprintf(w, "%s is unreachable%s, and other nodes have taken over its partitions. %sIf it will not return, run: stint forget %[1]s\n", show.Plain(m.Name), began, why)
+			fmt.Fprintf(w, "%s is unreachable%s, and other nodes have taken over its partitions. "+
+				"%sIf it will not return, run: stint forget %[1]s\n", show.Plain(m.Name), began, why)
 		}
 		if m.Incompatible {
-			fmt.Fprintf(w, "%s and this node cannot parse each other's messages, so a crash of either loses counters: run the same release on all nodes\n", m.Name)
+			fmt.Fprintf(w, "%s and this node cannot parse each other's messages, so a crash of either loses counters: "+
+				"run the same release on all nodes\n", m.Name)
 		}
 	}
 	for _, m := range v.Members {
 		if m.CountsOnly {
-			fmt.Fprintf(w, "%s runs an older release: it does not enforce lockouts, counts every request under limits on distinct values, and uses UTC days\n", show.Plain(m.Name))
+			fmt.Fprintf(w, "%s runs an older release: it does not enforce lockouts, "+
+				"counts every request under limits on distinct values, and uses UTC days\n", show.Plain(m.Name))
 		}
 	}
 	writeDisagreements(v, w)
@@ -91,7 +96,8 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 	return nil
 }
 
-// writeDisagreements reports how live members disagree with the queried node. It covers each metric behind the alert StintNodesDisagree except Misread, which writeMembers reports.
+// writeDisagreements reports how live members disagree with the queried node. It covers each metric
+// behind the alert StintNodesDisagree except Misread, which writeMembers reports.
 func writeDisagreements(v *admin.Members, w io.Writer) {
 	patience := 0.0
 	for _, m := range v.Members {
@@ -104,15 +110,19 @@ func writeDisagreements(v *admin.Members, w io.Writer) {
 			continue
 		}
 		if m.Patience != patience && m.Patience > 0 && patience > 0 {
-			fmt.Fprintf(w, "%s has --patience %v and this node has %v, so two nodes may decide for the same key: use the same value on all nodes\n", show.Plain(m.Name), m.Patience, patience)
+			fmt.Fprintf(w, "%s has --patience %v and this node has %v, so two nodes may decide for the same key: "+
+				"use the same value on all nodes\n", show.Plain(m.Name), m.Patience, patience)
 		}
 		if m.Ring != v.Ring && m.Ring != "" {
-			fmt.Fprintf(w, "%s and this node disagree about membership: if this lasts more than a few seconds, check the network between them\n", show.Plain(m.Name))
+			fmt.Fprintf(w, "%s and this node disagree about membership: if this lasts more than a few seconds, "+
+				"check the network between them\n", show.Plain(m.Name))
 		}
 	}
 }
 
-// writeConditions reports whether a node can safely be killed. It also writes a line for each node that is receiving partitions, and for each kind of fault that is active or has occurred since a node started.
+// writeConditions reports whether a node can safely be killed. It also writes a line for each node
+// that is receiving partitions, and for each kind of fault that is active or has occurred since a
+// node started.
 func writeConditions(c *admin.Usage, w io.Writer) {
 	if c.Unsettled != nil && len(c.Unsettled) == 0 {
 		fmt.Fprintln(w, "settled: every counter is replicated")
@@ -158,7 +168,8 @@ func policySource(p *admin.MemberPolicies) string {
 	return fmt.Sprint("push ", p.Push)
 }
 
-// policySummary returns the number of a member's policies and a prefix of their digest, such as "2 5f3a91c2". A * marks policies that differ from those of the queried node.
+// policySummary returns the number of a member's policies and a prefix of their digest, such as "2
+// 5f3a91c2". A * marks policies that differ from those of the queried node.
 func policySummary(p *admin.MemberPolicies) string {
 	if p == nil {
 		return "?"
@@ -177,9 +188,12 @@ func newForget() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget NAME…",
 		Short: "Remove dead members from the cluster",
-		Long: `Remove members that crashed and will not return, so that the other nodes stop contacting them and waiting for them. With on_split: share, their share of each limit goes to the remaining nodes after 3 seconds (multiplied by --patience), as when a network partition heals.
+		Long: `Remove members that crashed and will not return, so that the other nodes stop
+contacting them and waiting for them. With on_split: share, their share of each limit goes to the
+remaining nodes after 3 seconds (multiplied by --patience), as when a network partition heals.
 
-A member that is alive, or was until a few seconds ago, cannot be removed. A removed member that returns joins the cluster again.`,
+A member that is alive, or was until a few seconds ago, cannot be removed. A removed member that
+returns joins the cluster again.`,
 		Example: `  stint forget n3 n4
   stint forget n3 --admin 10.0.0.1:7073`,
 		Args: cobra.MinimumNArgs(1),

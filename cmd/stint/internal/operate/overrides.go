@@ -28,7 +28,8 @@ type change struct {
 	duration string
 }
 
-// command sets up cmd to send the change for KEY, or for KEY and LIMITs. done is the format of the confirmation, with %s for the key as the node writes it.
+// command sets up cmd to send the change for KEY, or for KEY and LIMITs. done is the format of the
+// confirmation, with %s for the key as the node writes it.
 func (o *change) command(cmd *cobra.Command, method, path, done string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	withLimits := strings.HasSuffix(cmd.Use, " LIMIT...")
@@ -63,14 +64,16 @@ func (o *change) withExpiryFlag(cmd *cobra.Command) *cobra.Command {
 // keyHelp is the last paragraph in the help of commands that take a KEY.
 const keyHelp = `
 
-KEY identifies a caller, either as "stint top" shows it (user=42) or by its plain value: an IP address, an API key or an email address.
-A CIDR range (203.0.113.0/24) or a wildcard (user=corp-*) matches many callers.`
+KEY identifies a caller, either as "stint top" shows it (user=42) or by its plain value: an IP
+address, an API key or an email address. A CIDR range (203.0.113.0/24) or a wildcard (user=corp-*)
+matches many callers.`
 
 func newOverride() *cobra.Command {
 	cmd := cli.Parent(&cobra.Command{
 		Use:   "override",
 		Short: "Set, list and remove custom limits for a key",
-		Long:  `Manage overrides, which replace the limits of a policy for one key. A change reaches all nodes within a second, and does not reset the key's counters.` + keyHelp,
+		Long: `Manage overrides, which replace the limits of a policy for one key. A change reaches
+all nodes within a second, and does not reset the key's counters.` + keyHelp,
 		Example: `  stint override set user=42 10000/1h --for 24h --reason "launch day"
   stint override list
   stint override remove user=42`,
@@ -84,7 +87,9 @@ func newOverrideSet() *cobra.Command {
 	cmd := o.withExpiryFlag(o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "set KEY LIMIT...",
 		Short: "Override the limits of a key",
-		Long:  `Override the limits of a key. The new limits replace all rate limits of a rule, unless you add --keep-others. Without --rule, the override applies to every rule that counts by the key.` + keyHelp,
+		Long: `Override the limits of a key. The new limits replace all rate limits of a rule,
+unless you add --keep-others. Without --rule, the override applies to every rule that counts by the
+key.` + keyHelp,
 		Example: `  # Raise a limit for one day
   stint override set user=42 10000/1h --for 24h --reason "launch day"
 
@@ -187,7 +192,10 @@ func newBlock() *cobra.Command {
 	return o.withExpiryFlag(o.command(&cobra.Command{
 		Use:   "block KEY",
 		Short: "Deny all requests from a key",
-		Long:  `Deny all requests from a key, including exempt requests and checks that send their own limits. KEY can be any attribute of a policy, whether or not a rule counts by it. The block reaches all nodes within a second. Blocked requests are not counted against limits. "stint override list" shows the active blocks.` + keyHelp,
+		Long: `Deny all requests from a key, including exempt requests and checks that send their
+own limits. KEY can be any attribute of a policy, whether or not a rule counts by it. The block
+reaches all nodes within a second. Blocked requests are not counted against limits. "stint override
+list" shows the active blocks.` + keyHelp,
 		Example: `  stint block 203.0.113.9 --for 1h --reason "credential stuffing"
 
   # Block a network
@@ -198,12 +206,14 @@ func newBlock() *cobra.Command {
 func newUnblock() *cobra.Command {
 	var o change
 	cmd := o.command(&cobra.Command{
-		Use:     "unblock KEY",
-		Short:   "Remove a block or end a lockout",
-		Long:    `Remove the block of a key, and end its lockouts. What the key has spent stays spent: "stint reset" clears that too.` + keyHelp,
+		Use:   "unblock KEY",
+		Short: "Remove a block or end a lockout",
+		Long: `Remove the block of a key, and end its lockouts. What the key has spent stays spent:
+"stint reset" clears that too.` + keyHelp,
 		Example: `  stint unblock 203.0.113.9`,
 	}, http.MethodDelete, "/v1/blocks", "%s is no longer blocked")
-	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil, "`LIMIT` End the lockout of a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
+	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil, "`LIMIT` End the lockout of a limit that is sent with checks "+
+		"instead of defined in a policy, such as 100/1m. Repeatable.")
 	return cmd
 }
 
@@ -212,13 +222,15 @@ func newReset() *cobra.Command {
 	cmd := o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "reset KEY",
 		Short: "Reset a key's counters",
-		Long:  `Reset the counters of a key, so that its full quota is available immediately. Without --rule, this applies to every rule that counts by the key.` + keyHelp,
+		Long: `Reset the counters of a key, so that its full quota is available immediately.
+Without --rule, this applies to every rule that counts by the key.` + keyHelp,
 		Example: `  stint reset user=42
 
   # Reset a limit that clients send with their checks
   stint reset account:42 --limit 100/1m`,
 	}, http.MethodPut, "/v1/reset", "%s has been reset"))
-	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil, "`LIMIT` Reset a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
+	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil,
+		"`LIMIT` Reset a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
 	return cmd
 }
 
@@ -234,10 +246,12 @@ func (o *change) call(method, path string, response any) error {
 	o.Author, o.Groups = nodeapi.AuthorOr(o.Author), strings.ContainsAny(o.Key, "*/")
 	_, err := nodeapi.JSON(nodeapi.LongWait, method, path, &o.ChangeRequest, response)
 	if err != nil && o.Groups && strings.Contains(err.Error(), `unknown field "groups"`) {
-		return exit.Usage.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; point --admin at a newer node, or upgrade this one", o.Key))
+		return exit.Usage.With(fmt.Errorf("%s: this node's release does not support CIDR ranges or wildcards; "+
+			"point --admin at a newer node, or upgrade this one", o.Key))
 	}
 	if err != nil && o.KeepOthers && strings.Contains(err.Error(), `unknown field "keep_others"`) {
-		return exit.Usage.With(errors.New("this node's release does not support --keep-others; point --admin at a newer node, or upgrade this one"))
+		return exit.Usage.With(errors.New("this node's release does not support --keep-others; " +
+			"point --admin at a newer node, or upgrade this one"))
 	}
 	return err
 }

@@ -15,7 +15,9 @@ func newToken() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token NAME ROLE",
 		Short: "Create an access token for a client or an operator",
-		Long: `Create a random access token, and print the line to add to the nodes' --token-file. That line contains only a hash of the token, so it is not a secret. The token itself is shown once on standard error, or written to the --out file.
+		Long: `Create a random access token, and print the line to add to the nodes' --token-file.
+That line contains only a hash of the token, so it is not a secret. The token itself is shown once
+on standard error, or written to the --out file.
 
 ROLE is one or more of these, separated by commas:
   check   send checks and refunds

@@ -30,9 +30,11 @@ func newTop() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Show the busiest and most denied keys, live",
-		Long: `Show the busiest keys of the last minute across all nodes. On a terminal, the table refreshes until you press Ctrl-C.
+		Long: `Show the busiest keys of the last minute across all nodes. On a terminal, the table
+refreshes until you press Ctrl-C.
 
-A key has one row for each rule that counts it. The totals in the first line are summed over all rules, so a request that matches two rules counts twice.`,
+A key has one row for each rule that counts it. The totals in the first line are summed over all
+rules, so a request that matches two rules counts twice.`,
 		Example: `  stint top
 
   # Print the most denied keys once
@@ -72,7 +74,8 @@ A key has one row for each rule that counts it. The totals in the first line are
 	}
 	f := cmd.Flags()
 	nodeapi.AdminFlags(cmd)
-	f.StringVar(&by, "by", "asked", "`asked|denied|near` Sort by the most requests (asked), the most denials (denied), or the smallest fraction of the limit remaining (near).")
+	f.StringVar(&by, "by", "asked", "`asked|denied|near` Sort by the most requests (asked), the most denials (denied), "+
+		"or the smallest fraction of the limit remaining (near).")
 	f.StringVar(&policy, "policy", "", "`NAME` Show only the rules of this policy.")
 	f.StringVar(&rule, "rule", "", "`NAME` Show only this rule.")
 	f.IntVar(&rows, "rows", 20, "`N` Show this many rows.")
@@ -109,7 +112,8 @@ var topOrders = map[string]func(a, b admin.Entry) int{
 	"near": func(a, b admin.Entry) int { return cmp.Compare(remainingFraction(&a), remainingFraction(&b)) },
 }
 
-// remainingFraction returns the fraction of the limit that remains, or 2 if it is unknown, so that such entries sort last.
+// remainingFraction returns the fraction of the limit that remains, or 2 if it is unknown, so that
+// such entries sort last.
 func remainingFraction(e *admin.Entry) float64 {
 	if e.Limit == 0 {
 		return 2

@@ -33,7 +33,9 @@ func newUsage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Report usage per key over hours, days or months",
-		Long:  `Report how many requests of each key were allowed and denied across all nodes, and how many hits the allowed requests cost. A key has one row for each rule that counts it. All times are UTC.`,
+		Long: `Report how many requests of each key were allowed and denied across all nodes, and
+how many hits the allowed requests cost. A key has one row for each rule that counts it. All times
+are UTC.`,
 		Example: `  # Show the busiest keys of the last 24 hours
   stint usage
 
@@ -80,14 +82,16 @@ func newUsage() *cobra.Command {
 	}
 	f := cmd.Flags()
 	nodeapi.AdminFlags(cmd)
-	f.String("since", "24h", "`TIME` Start the report at this time: a duration before now, such as 90m, 24h or 7d, or a date, such as 2027-03-01 or 2027-03-01T12:00.")
+	f.String("since", "24h", "`TIME` Start the report at this time: a duration before now, such as 90m, 24h or 7d, "+
+		"or a date, such as 2027-03-01 or 2027-03-01T12:00.")
 	f.String("until", "", "`TIME` End the report at this time, in the same format as --since. (default: now)")
 	f.StringVar(&by, "by", "key", "`key|rule` Report each key, or the total of each rule.")
 	f.String("per", "", "`minute|hour|day|month` Break the report down into periods of this length. (default: one total)")
 	f.String("key", "", "`KEY` Report only this key, written as stint top shows it.")
 	f.String("policy", "", "`NAME` Report only the rules of this policy.")
 	f.String("rule", "", "`NAME` Report only this rule.")
-	f.BoolVar(&denied, "denied", false, "Report only keys that were denied or that a shadow rule would have denied, the most denied first.")
+	f.BoolVar(&denied, "denied", false,
+		"Report only keys that were denied or that a shadow rule would have denied, the most denied first.")
 	f.UintVar(&rows, "rows", 0, "`N` List this many keys per period. (default: 20 in the table; all with --csv, --json or --strict)")
 	f.BoolVar(&asCSV, "csv", false, "Print the report as CSV.")
 	f.BoolVar(&attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
@@ -106,8 +110,10 @@ type usageTable struct {
 }
 
 func (u *usageTable) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s to %s UTC, %s\n\n", u.From.Format(show.MinuteLayout), u.To.Format(show.MinuteLayout), show.Plural(uint64(u.Nodes), "node"))
-	t := show.NewTable(strings.ToUpper(u.Per), show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS", show.If(!u.byRule, "ERROR"),
+	fmt.Fprintf(w, "%s to %s UTC, %s\n\n",
+		u.From.Format(show.MinuteLayout), u.To.Format(show.MinuteLayout), show.Plural(uint64(u.Nodes), "node"))
+	t := show.NewTable(strings.ToUpper(u.Per), show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS",
+		show.If(!u.byRule, "ERROR"),
 		show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
 	var unseen, unseenHits, unlisted int64
 	for i := range u.Periods {
@@ -118,7 +124,8 @@ func (u *usageTable) write(w io.Writer) error {
 			if e.Error > 0 || e.HitsError > 0 {
 				missed = fmt.Sprintf("+%d", e.Error) + show.If(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
 			}
-			t.Row(p.From.Format(show.MinuteLayout), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits, missed, e.WouldDeny, show.Since(e.Since))
+			t.Row(p.From.Format(show.MinuteLayout), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits,
+				missed, e.WouldDeny, show.Since(e.Since))
 		}
 		for _, r := range p.Unlisted {
 			unlisted += r.Hits
@@ -129,7 +136,8 @@ func (u *usageTable) write(w io.Writer) error {
 	}
 	fmt.Fprintln(w)
 	if !u.byRule {
-		fmt.Fprintf(w, "each unlisted key had at most %d requests and %d hits%s\n", unseen, unseenHits, show.If(u.Per != "", " in any "+u.Per))
+		fmt.Fprintf(w, "each unlisted key had at most %d requests and %d hits%s\n",
+			unseen, unseenHits, show.If(u.Per != "", " in any "+u.Per))
 		if unlisted > 0 {
 			fmt.Fprintf(w, "unlisted keys had %d hits in total\n", unlisted)
 		}

@@ -13,11 +13,14 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// csvTable returns a table with a row for each key and rule. A row with an empty key sums the unlisted keys, so that the rows add up to the total hits. A gap in a period without usage gets an empty row, so that it cannot be overlooked.
+// csvTable returns a table with a row for each key and rule. A row with an empty key sums the
+// unlisted keys, so that the rows add up to the total hits. A gap in a period without usage gets an
+// empty row, so that it cannot be overlooked.
 func (u *usageTable) csvTable() *show.Table {
 	ofKeys := func(heading string) string { return show.If(!u.byRule, heading) }
 	headings := []string{"from", ofKeys("key"), "policy", "rule", "allowed", "denied", "hits",
-		ofKeys("error"), ofKeys("hits_error"), ofKeys("unseen"), ofKeys("unseen_hits"), ofKeys("would_deny"), ofKeys("since"), "missing"}
+		ofKeys("error"), ofKeys("hits_error"), ofKeys("unseen"), ofKeys("unseen_hits"), ofKeys("would_deny"),
+		ofKeys("since"), "missing"}
 	names := u.attributeNames()
 	for _, name := range names {
 		headings = append(headings, "key."+name)
@@ -38,7 +41,8 @@ func (u *usageTable) csvTable() *show.Table {
 		missing := u.missing(overlaps)
 		for _, e := range p.Entries {
 			since := show.If(e.Since > 0, time.UnixMilli(e.Since).UTC().Format(time.RFC3339))
-			row(e.Key, from, e.Key, e.Policy, e.Rule.Rule, e.Allowed, e.Denied, e.Hits, e.Error, e.HitsError, p.Unseen, p.UnseenHits, e.WouldDeny, since, missing)
+			row(e.Key, from, e.Key, e.Policy, e.Rule.Rule, e.Allowed, e.Denied, e.Hits, e.Error, e.HitsError, p.Unseen,
+				p.UnseenHits, e.WouldDeny, since, missing)
 		}
 		for _, r := range p.Unlisted {
 			row("", from, "", r.Policy, r.Rule.Rule, r.Allowed, r.Denied, r.Hits, 0, 0, 0, 0, 0, "", missing)
@@ -80,7 +84,8 @@ func (u *usageTable) missing(overlaps func(admin.HistoryGap) bool) string {
 }
 
 func describeGap(gap admin.HistoryGap) string {
-	return fmt.Sprintf("%s (from %s to %s)", cmp.Or(gap.Node, "some customers"), gap.From.Format(time.RFC3339), gap.To.Format(time.RFC3339))
+	return fmt.Sprintf("%s (from %s to %s)",
+		cmp.Or(gap.Node, "some customers"), gap.From.Format(time.RFC3339), gap.To.Format(time.RFC3339))
 }
 
 // attributeNames returns the attributes that get a column.

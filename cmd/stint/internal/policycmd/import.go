@@ -22,9 +22,12 @@ func newPolicyImportEnvoy() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "envoy FILE...",
 		Short: "Convert an envoyproxy/ratelimit configuration to a policy",
-		Long: `Convert the envoyproxy/ratelimit configuration files of one domain to a policy, and print it. Use - for standard input. Anything that cannot be converted is reported on standard error, with its line and a suggested fix.
+		Long: `Convert the envoyproxy/ratelimit configuration files of one domain to a policy, and
+print it. Use - for standard input. Anything that cannot be converted is reported on standard error,
+with its line and a suggested fix.
 
-If you also pass Envoy's own configuration, with its routes and their rate_limits, the policy matches HTTP requests instead of descriptors. Such a policy also works with "stint proxy".
+If you also pass Envoy's own configuration, with its routes and their rate_limits, the policy
+matches HTTP requests instead of descriptors. Such a policy also works with "stint proxy".
 
 Exit status:
   0  the policy was printed

@@ -11,7 +11,9 @@ func newPolicyPage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "page FILE",
 		Short: "Generate rate limit documentation for your API's users",
-		Long:  `Generate a page that documents a policy for your API's users: the limits, which requests count, the response headers, the response to a denied request, and how to handle it. Shadow rules and overrides are omitted.`,
+		Long: `Generate a page that documents a policy for your API's users: the limits, which
+requests count, the response headers, the response to a denied request, and how to handle it. Shadow
+rules and overrides are omitted.`,
 		Example: `  stint policy page api.yaml > rate-limits.md
   stint policy page api.yaml --html > rate-limits.html`,
 		Args: cobra.ExactArgs(1),

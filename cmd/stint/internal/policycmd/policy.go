@@ -30,7 +30,8 @@ func Command() *cobra.Command {
   stint policy push api.yaml`,
 	})
 	cli.AddCommands(cmd, "Create a policy", newPolicyInit(), newPolicyExample(), newPolicyImport())
-	cli.AddCommands(cmd, "Test a policy", newPolicyCheck(), newPolicyTry(), newPolicyTest(), newPolicyExplain(), newPolicyKey(), newPolicyReplay())
+	cli.AddCommands(cmd, "Test a policy", newPolicyCheck(), newPolicyTry(), newPolicyTest(), newPolicyExplain(),
+		newPolicyKey(), newPolicyReplay())
 	cli.AddCommands(cmd, "Publish a policy", newPolicyPush(), newPolicyPushed(), newPolicyPage())
 	return cmd
 }
@@ -40,7 +41,8 @@ func newPolicyCheck() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Validate policy files and summarize their rules",
-		Long: `Validate policy files as "stint serve" would. Print a summary of their rules, or each error with its line, column and a suggested fix. Use - for standard input.
+		Long: `Validate policy files as "stint serve" would. Print a summary of their rules, or
+each error with its line, column and a suggested fix. Use - for standard input.
 
 Exit status:
   0  the files are valid
@@ -122,7 +124,8 @@ func readPolicyFiles(paths []string) (files []policy.File, unread policy.Problem
 	return policy.WithTables([]policy.File{{Name: "stdin", Src: policy.UTF8(src)}}), nil, nil
 }
 
-// loadPolicy reads and validates one policy, and prints its errors to standard error. With plaintextSecrets, the file may contain secret values that are not hashed yet.
+// loadPolicy reads and validates one policy, and prints its errors to standard error. With
+// plaintextSecrets, the file may contain secret values that are not hashed yet.
 func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy, error) {
 	hashKey, err := cli.ReadKey("hash-key-file", hashKeyFile)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
 )
 
-// A progress reports the progress of a long command on standard error. It rewrites one line on a terminal, and otherwise prints a new line periodically.
+// A progress reports the progress of a long command on standard error. It rewrites one line on a
+// terminal, and otherwise prints a new line periodically.
 type progress struct {
 	w        io.Writer
 	every    time.Duration
@@ -43,7 +44,8 @@ func (p *progress) count() {
 	p.print(fmt.Sprintf("%d requests", p.requests) + show.If(p.size > 0, done))
 }
 
-// print shows text, replacing the previous text on a terminal. It does nothing until the first progress is due, so that short runs stay quiet.
+// print shows text, replacing the previous text on a terminal. It does nothing until the first
+// progress is due, so that short runs stay quiet.
 func (p *progress) print(text string) {
 	switch {
 	case !p.shown:

@@ -29,7 +29,8 @@ func newPolicyPush() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "push FILE...",
 		Short: "Activate policy files on all nodes",
-		Long: `Validate policy files and activate them on all nodes, replacing the files that the nodes were started with. Every node validates them first. If any node rejects them, nothing changes.
+		Long: `Validate policy files and activate them on all nodes, replacing the files that the
+nodes were started with. Every node validates them first. If any node rejects them, nothing changes.
 
 Exit status:
   0  the policies are active
@@ -59,11 +60,13 @@ Exit status:
 		},
 	}
 	nodeapi.ChangeFlags(cmd, &p.Reason, &p.Author)
-	cmd.Flags().BoolVar(&ownFiles, "own-files", false, "Remove the pushed policies, so that each node uses its own --policy files again.")
+	cmd.Flags().BoolVar(&ownFiles, "own-files", false,
+		"Remove the pushed policies, so that each node uses its own --policy files again.")
 	return cmd
 }
 
-// readPush reads and validates files, and returns the names of their policies. It prints errors and warnings as `stint policy check` does.
+// readPush reads and validates files, and returns the names of their policies. It prints errors and
+// warnings as `stint policy check` does.
 func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err error) {
 	files, policies, problems, err := readPolicies(paths)
 	if err != nil {
@@ -94,7 +97,8 @@ func readPush(w io.Writer, p *admin.Push, paths []string) (names []string, err e
 	return names, nil
 }
 
-// sendPush sends or removes a push, and prints the confirmation done. A %d in done stands for the number of the push.
+// sendPush sends or removes a push, and prints the confirmation done. A %d in done stands for the
+// number of the push.
 func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 	slow := time.AfterFunc(2*time.Second, func() { fmt.Fprintln(os.Stderr, "waiting for a node that has not responded yet") })
 	defer slow.Stop()
@@ -103,7 +107,8 @@ func sendPush(w io.Writer, p *admin.Push, method, done string) error {
 		return err
 	}
 	if response.Newer != "" {
-		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. Now active: %s", show.Plain(response.Newer)))
+		return exit.Failed.With(fmt.Errorf("not applied: another operator changed the policies at the same time. "+
+			"Now active: %s", show.Plain(response.Newer)))
 	}
 	fmt.Fprintln(w, strings.Replace(done, "%d", fmt.Sprint(response.Push), 1))
 	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
@@ -157,7 +162,8 @@ func writePush(l *admin.LastPush, w io.Writer) {
 	if l.Since == 0 {
 		return // nothing was ever pushed
 	}
-	fmt.Fprintf(w, "since %s, by %s%s\n", show.Timestamp(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
+	fmt.Fprintf(w, "since %s, by %s%s\n",
+		show.Timestamp(l.Since), show.Plain(cmp.Or(l.Author, "?")), show.If(l.Reason != "", ": "+show.Plain(l.Reason)))
 }
 
 // savePush writes the files into a directory. It overwrites no file.

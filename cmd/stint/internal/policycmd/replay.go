@@ -31,9 +31,13 @@ func newPolicyReplay() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay FILE LOG...",
 		Short: "Dry-run a policy against access logs and propose limits",
-		Long: `Replay access logs against a policy, in memory and using the logs' timestamps. Report what each rule would have denied, and the lowest limits that 99% of callers would have stayed within.
+		Long: `Replay access logs against a policy, in memory and using the logs' timestamps.
+Report what each rule would have denied, and the lowest limits that 99% of callers would have stayed
+within.
 
-Supported formats are nginx, Apache, Caddy, Traefik, Envoy, HAProxy, AWS load balancers, IIS, CloudFront and JSON lines, optionally compressed with gzip. Logs can be given in any order. Use - for standard input.`,
+Supported formats are nginx, Apache, Caddy, Traefik, Envoy, HAProxy, AWS load balancers, IIS,
+CloudFront and JSON lines, optionally compressed with gzip. Logs can be given in any order. Use -
+for standard input.`,
 		Example: `  stint policy replay api.yaml /var/log/nginx/access.log*
 
   # Read the user attribute from a field of a JSON log
@@ -46,11 +50,14 @@ Supported formats are nginx, Apache, Caddy, Traefik, Envoy, HAProxy, AWS load ba
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.format, "format", "",
-		"`FORMAT` Parse the logs with this format: an nginx log_format, an Apache LogFormat, or one of "+strings.Join(accesslog.Formats(), ", ")+". (default: detected)")
+		"`FORMAT` Parse the logs with this format: an nginx log_format, an Apache LogFormat, or one of "+
+			strings.Join(accesslog.Formats(), ", ")+". (default: detected)")
 	fl.StringArrayVar(&f.mapped, "map", nil,
-		"`NAME=FIELD` Read NAME from this field of the log. NAME is an attribute, a header, or one of "+strings.Join(accesslog.Parts, ", ")+". Repeatable.")
+		"`NAME=FIELD` Read NAME from this field of the log. NAME is an attribute, a header, or one of "+
+			strings.Join(accesslog.Parts, ", ")+". Repeatable.")
 	fl.StringVar(&f.host, "host", "", "`NAME` Use this host for requests whose log line has none.")
-	fl.Float64Var(&f.percentile, "percentile", 99, "`PERCENT` Propose limits that this percentage of callers stay within, such as 99.9.")
+	fl.Float64Var(&f.percentile, "percentile", 99,
+		"`PERCENT` Propose limits that this percentage of callers stay within, such as 99.9.")
 	fl.UintVar(&f.top, "top", 10, "`N` List this many of the most denied callers.")
 	fl.BoolVar(&f.asJSON, "json", false, "Print the full report as JSON.")
 	fl.BoolVar(&f.asCSV, "csv", false, "Print the report as CSV, with one row per limit.")
@@ -155,7 +162,8 @@ func logsOf(paths []string, stdinIsPolicy bool, shown *progress) ([]accesslog.Lo
 			if stdinIsPolicy {
 				return nil, errors.New("standard input can be read only once; use files for the policy or the other logs")
 			}
-			logs = append(logs, accesslog.Log{Name: "stdin", Once: true, Open: func() (io.ReadCloser, error) { return shown.reader(io.NopCloser(os.Stdin)), nil }})
+			open := func() (io.ReadCloser, error) { return shown.reader(io.NopCloser(os.Stdin)), nil }
+			logs = append(logs, accesslog.Log{Name: "stdin", Once: true, Open: open})
 			stdinIsPolicy = true // nothing else can be read from it
 			continue
 		}

@@ -34,7 +34,9 @@ type logFields struct {
 
 // newLogFields reads the values of --map.
 func newLogFields(p *policy.Policy, mapped []string, host string) (*logFields, error) {
-	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), delays: p.Delays(), clientHeaders: p.ClientHeaders(), host: host, attributes: map[string]string{}, headers: map[string]string{}, parts: map[string]string{}, found: map[string]bool{}, absentHeaders: map[string]int{}, sameNameFields: map[string]bool{}}
+	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), delays: p.Delays(), clientHeaders: p.ClientHeaders(),
+		host: host, attributes: map[string]string{}, headers: map[string]string{}, parts: map[string]string{},
+		found: map[string]bool{}, absentHeaders: map[string]int{}, sameNameFields: map[string]bool{}}
 	names := []string{"ip"}
 	for _, s := range f.sources {
 		if !slices.Contains(names, s.Attribute) {
@@ -51,7 +53,8 @@ func newLogFields(p *policy.Policy, mapped []string, host string) (*logFields, e
 		case slices.Contains(accesslog.Parts, name):
 			f.parts[name] = field
 		case strings.ToLower(name) == name:
-			return nil, fmt.Errorf("--map %q: no rule reads an attribute %q; available attributes: %s. Header names start with a capital letter, such as X-User-Id. Request fields: %s",
+			return nil, fmt.Errorf("--map %q: no rule reads an attribute %q; available attributes: %s. "+
+				"Header names start with a capital letter, such as X-User-Id. Request fields: %s",
 				m, name, strings.Join(names, ", "), strings.Join(accesslog.Parts, ", "))
 		default:
 			f.headers[http.CanonicalHeaderKey(name)] = field
@@ -98,7 +101,8 @@ func (f *logFields) requestOf(e *accesslog.Entry) *policy.Request {
 	return r
 }
 
-// linesForFieldSearch is how many lines are searched for fields named like attributes. Rare fields do not matter.
+// linesForFieldSearch is how many lines are searched for fields named like attributes. Rare fields
+// do not matter.
 const linesForFieldSearch = 1000
 
 func (f *logFields) findSameNameFields() {
@@ -156,7 +160,8 @@ func (f *logFields) missing() (out notes) {
 			"so all callers behind a proxy were counted as one. If another field has the client address, add --map ip=FIELD", times, name)
 	}
 	field := f.attributes["ip"]
-	out.addIf(f.lists > 0, "%d lines have a list of addresses in %s, not a single client address. Use --map X-Forwarded-For=%[2]s instead of --map ip=%[2]s", f.lists, field)
+	out.addIf(f.lists > 0, "%d lines have a list of addresses in %s, not a single client address. "+
+		"Use --map X-Forwarded-For=%[2]s instead of --map ip=%[2]s", f.lists, field)
 	for _, fields := range []map[string]string{f.attributes, f.headers} {
 		for name, field := range fields {
 			out.addIf(!f.found[field], "no line has the field %s of --map %s", field, name)
@@ -166,7 +171,8 @@ func (f *logFields) missing() (out notes) {
 	return out
 }
 
-// absent returns the sources of an attribute that no line had. If one of its headers appeared, the others are probably unused. Logs never contain bodies.
+// absent returns the sources of an attribute that no line had. If one of its headers appeared, the
+// others are probably unused. Logs never contain bodies.
 func (f *logFields) absent(attribute string) []string {
 	var bodies, all []string
 	found := false

@@ -25,15 +25,20 @@ type replayResult struct {
 const secondLayout = "2006-01-02 15:04:05"
 
 func (r *replayResult) write(w io.Writer) error {
-	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Plural(r.Requests, "request"), r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, percentage(r.Denied, r.Requests))
-	t := show.NewTable("RULE", "LIMIT", "REQUESTS", "DENIED", "% DENIED", "CALLERS", "CALLERS DENIED", fmt.Sprintf("PROPOSED (P%v)", r.Percentile))
+	fmt.Fprintf(w, "%s from %s to %s UTC, %d denied (%s)\n\n", show.Plural(r.Requests, "request"),
+		r.From.Format(secondLayout), r.To.Format(secondLayout), r.Denied, percentage(r.Denied, r.Requests))
+	t := show.NewTable("RULE", "LIMIT", "REQUESTS", "DENIED", "% DENIED",
+		"CALLERS", "CALLERS DENIED", fmt.Sprintf("PROPOSED (P%v)", r.Percentile))
 	for _, of := range r.Rules {
 		name := of.Rule + show.If(of.Shadow, " (shadow)")
 		requests := fmt.Sprint(of.Requests)
 		callers := fmt.Sprint(of.Callers)
 		for _, l := range of.Limits {
-			t.Row(name, l.Limit, requests, l.Denied, percentage(l.Denied, of.Requests), callers, l.DeniedCallers, cmp.Or(l.Proposed, "-"))
-			name, requests, callers = "", "", "" // shown only in a rule's first row
+			t.Row(name, l.Limit, requests, l.Denied, percentage(l.Denied, of.Requests), callers, l.DeniedCallers,
+				cmp.Or(l.Proposed, "-"))
+			// These cells are shown only in a rule's first row.
+			name = ""
+			requests, callers = "", ""
 		}
 	}
 	if err := t.Write(w); err != nil {
@@ -67,15 +72,22 @@ func (r *replayResult) writeNotes(w io.Writer) {
 func (r *replayResult) notes() []string {
 	out := r.fields.missing()
 	out.addIf(r.Uncounted > 0, "%s not counted: exempt, or no rule matches", show.Plural(r.Uncounted, "request"))
-	out.addIf(r.fields.limited > 0, "%s got a 429, so a rate limit was already active. The logs may include retries that it caused", show.Plural(uint64(r.fields.limited), "request"))
+	out.addIf(r.fields.limited > 0, "%s got a 429, so a rate limit was already active. "+
+		"The logs may include retries that it caused", show.Plural(uint64(r.fields.limited), "request"))
 	for _, of := range r.Rules {
-		out.addIf(len(of.NotTried) > 0, "rule %s: %s was skipped, because the replay does not know how long each request ran", of.Rule, strings.Join(of.NotTried, ", "))
+		out.addIf(len(of.NotTried) > 0,
+			"rule %s: %s was skipped, because the replay does not know how long each request ran",
+			of.Rule, strings.Join(of.NotTried, ", "))
 	}
 	out.addIf(r.fields.delays && r.Denied > 0, "a rule has a delay: requests that would have been queued are counted as denied")
-	out.addIf(r.TooMuch > 0, "%s exceeded the maximum number of keys or limits per request, so some rules were skipped", show.Plural(r.TooMuch, "request"))
-	out.addIf(r.backwardJumps > 0, "timestamps in the logs go backward %d times, by %v in total. The replay continued from the later time", r.backwardJumps, r.backwardTotal.Round(time.Second))
-	out.addIf(r.Sample > 1, "too many callers to track: caller counts and proposed limits are estimated from a sample of 1 in %d", r.Sample)
-	out.addIf(r.Forgotten > 0, "%d counters were evicted, because more than %d were live. Some denials may be missing", r.Forgotten, replay.MaxLines)
+	out.addIf(r.TooMuch > 0, "%s exceeded the maximum number of keys or limits per request, so some rules were skipped",
+		show.Plural(r.TooMuch, "request"))
+	out.addIf(r.backwardJumps > 0, "timestamps in the logs go backward %d times, by %v in total. "+
+		"The replay continued from the later time", r.backwardJumps, r.backwardTotal.Round(time.Second))
+	out.addIf(r.Sample > 1, "too many callers to track: caller counts and proposed limits are estimated from a "+
+		"sample of 1 in %d", r.Sample)
+	out.addIf(r.Forgotten > 0, "%d counters were evicted, because more than %d were live. Some denials may be missing",
+		r.Forgotten, replay.MaxLines)
 	return out
 }
 

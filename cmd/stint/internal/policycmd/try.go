@@ -17,7 +17,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// tryFlags describe the simulated request of `policy try`, `explain` and `key`. They are named after curl's flags.
+// tryFlags describe the simulated request of `policy try`, `explain` and `key`. They are named
+// after curl's flags.
 type tryFlags struct {
 	n           int
 	every       time.Duration
@@ -39,7 +40,8 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 		fl.StringArrayVarP(&f.headers, "header", "H", nil,
 			"`'Name: value'` Add a request header. To keep secrets out of the process list, use @FILE with one header per line, "+
 				"or @- for standard input. Repeatable.")
-		fl.StringVarP(&f.data, "data", "d", "", "`BODY` Send this request body, or the contents of @FILE. The method then defaults to POST.")
+		fl.StringVarP(&f.data, "data", "d", "",
+			"`BODY` Send this request body, or the contents of @FILE. The method then defaults to POST.")
 		fl.StringVar(&f.from, "from", "", "`IP` Send the request from this address. (default: 192.0.2.1)")
 		fl.TimeVar(&f.at, "at", time.Time{}, []string{time.RFC3339, "2006-01-02T15:04"},
 			"`TIME` Send the first request at this time, such as 2027-01-31T22:30 (UTC) or 2027-01-31T22:30:00+01:00. (default: now)")
@@ -51,7 +53,8 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 
 const hashKeyUsage = "`FILE` Hash secret attributes with the cluster's hash key in this file."
 
-// args validates the arguments: FILE and the request, at least minArgs in all. With --descriptor there is no URL.
+// args validates the arguments: FILE and the request, at least minArgs in all. With --descriptor
+// there is no URL.
 func (f *tryFlags) args(minArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(f.descriptors) == 0 {
@@ -71,7 +74,8 @@ func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 		return o, errors.New("--descriptor can be given only once, because a rule matches one descriptor; try each separately")
 	}
 	if f.from != "" || len(f.headers) > 0 || f.data != "" || f.response != 0 || len(f.responseHeaders) > 0 || f.responseData != "" {
-		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, because Envoy's rate limit filter sends only the descriptor")
+		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, " +
+			"because Envoy's rate limit filter sends only the descriptor")
 	}
 	var err error
 	o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0])
@@ -144,7 +148,8 @@ func (f *tryFlags) backendResponse() (*policy.TryAnswer, error) {
 	return &policy.TryAnswer{Status: f.response, Header: header, Body: body}, err
 }
 
-// headersOf parses the values of a flag: 'Name: value', or @FILE with one header per line. Errors never quote a header from a file, because it may be a secret.
+// headersOf parses the values of a flag: 'Name: value', or @FILE with one header per line. Errors
+// never quote a header from a file, because it may be a secret.
 func headersOf(flag string, values []string) (http.Header, error) {
 	headers := http.Header{}
 	for _, value := range values {
@@ -173,7 +178,9 @@ func newPolicyTry() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "try FILE [METHOD] URL",
 		Short: "Simulate requests against a policy and show the responses",
-		Long: `Simulate requests against a policy, with the code that a node runs and in-memory counters. Print the HTTP responses to the first request, the last allowed request and the first denied request. No running node is needed.
+		Long: `Simulate requests against a policy, with the code that a node runs and in-memory
+counters. Print the HTTP responses to the first request, the last allowed request and the first
+denied request. No running node is needed.
 
 To simulate a call from Envoy's rate limit filter, use --descriptor instead of a URL.`,
 		Example: `  # Send requests until one is denied
@@ -192,10 +199,12 @@ To simulate a call from Envoy's rate limit filter, use --descriptor instead of a
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args, false, policy.Try) },
 	}
 	cmd.Flags().IntVarP(&f.n, "requests", "n", 0, "`N` Send this many requests. (default: until one is denied)")
-	cmd.Flags().DurationVar(&f.every, "every", 0, "`DURATION` Space the requests this far apart in simulated time. (default: all at once)")
+	cmd.Flags().DurationVar(&f.every, "every", 0,
+		"`DURATION` Space the requests this far apart in simulated time. (default: all at once)")
 	f.register(cmd)
 	cli.AddFlags(cmd.Flags(), "Backend response", func(fl *pflag.FlagSet) {
-		fl.IntVar(&f.response, "answer", 0, "`STATUS` Simulate a backend response with this status after each request. (default: all requests stay in flight)")
+		fl.IntVar(&f.response, "answer", 0,
+			"`STATUS` Simulate a backend response with this status after each request. (default: all requests stay in flight)")
 		fl.StringArrayVar(&f.responseHeaders, "answer-header", nil, "`'Name: value'` Add a header to the backend response. Repeatable.")
 		fl.StringVar(&f.responseData, "answer-data", "", "`BODY` Use this body, or the contents of @FILE, in the backend response.")
 	})

@@ -47,7 +47,8 @@ func (f *serveFlags) commonFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.Port, "port", server.DefaultPort,
 		"`PORT` Listen for checks on this port. The peer, gossip, admin, gRPC and Redis ports are the next five, in that order.")
 	fl.StringSliceVar(&f.Join, "join", nil,
-		"`HOST[:PORT],…` Join the cluster through these members. PORT is the member's gossip port, and defaults to this node's. Repeatable.")
+		"`HOST[:PORT],…` Join the cluster through these members. PORT is the member's gossip port, "+
+			"and defaults to this node's. Repeatable.")
 	fl.StringVar(&f.Data, "data", "",
 		"`DIR` Persist state in this directory, so that it survives a restart of the whole cluster: counters, overrides, blocks, "+
 			"pushed policies, webhook events and usage history. (default: no persistence)")
@@ -55,7 +56,8 @@ func (f *serveFlags) commonFlags(fl *pflag.FlagSet) {
 
 func (f *serveFlags) clusterFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Name, "name", "",
-		"`NAME` Set the node's name, which must be unique in the cluster. It may contain letters, digits, dots, hyphens and underscores. "+
+		"`NAME` Set the node's name, which must be unique in the cluster. It may contain letters, digits, dots, "+
+			"hyphens and underscores. "+
 			"(default: the hostname, plus the port if it is not 7070)")
 	fl.StringVar(&f.Advertise, "advertise", "",
 		"`ADDRESS` Tell other members to connect to this node at this address. "+
@@ -64,11 +66,14 @@ func (f *serveFlags) clusterFlags(fl *pflag.FlagSet) {
 		"`N` Replicate each partition to this many other nodes: 0, 1 or 2. Counters survive the loss of N nodes at once. "+
 			"Each replica takes as much memory as the original.")
 	fl.StringVar(&f.Zone, "zone", "",
-		"`NAME` Set the node's availability zone or rack. Replicas are placed in other zones, so counters survive the loss of a whole zone.")
+		"`NAME` Set the node's availability zone or rack. Replicas are placed in other zones, "+
+			"so counters survive the loss of a whole zone.")
 	fl.DurationVar(&f.JoinWait, "join-wait", server.DefaultJoinWait,
-		"`DURATION` Try to reach the --join members for this long. If none responds, the node starts alone, as one side of a network partition.")
+		"`DURATION` Try to reach the --join members for this long. If none responds, the node starts alone, "+
+			"as one side of a network partition.")
 	fl.BoolVar(&f.First, "first", false,
-		"Bootstrap a new cluster: start immediately, even if no --join member responds. Do not set it permanently, for example in a systemd unit.")
+		"Bootstrap a new cluster: start immediately, even if no --join member responds. Do not set it permanently, "+
+			"for example in a systemd unit.")
 }
 
 func (f *serveFlags) networkFlags(fl *pflag.FlagSet) {
@@ -85,7 +90,8 @@ func (f *serveFlags) networkFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&f.GossipBind, "gossip-bind", "",
 		"`ADDRESS` Listen on this IP address for gossip. (default: --bind)")
 	fl.DurationVar(&f.IdleTimeout, "idle-timeout", server.DefaultIdleTimeout,
-		"`DURATION` Close client connections that have been idle for this long. The default outlasts proxies, which keep idle connections for up to an hour.")
+		"`DURATION` Close client connections that have been idle for this long. The default outlasts proxies, "+
+			"which keep idle connections for up to an hour.")
 }
 
 func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
@@ -94,9 +100,11 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&f.acceptSecretFile, cli.AcceptSecretFlag, "",
 		"`FILE` Also accept the secret in this file during secret rotation. The node never sends with it. The file may be empty.")
 	fl.StringVar(&f.TokenFile, "token-file", "",
-		"`FILE` Require a token from clients and operators. The file lists the name, roles and hash of each token, as printed by stint token.")
+		"`FILE` Require a token from clients and operators. The file lists the name, roles and hash of each token, "+
+			"as printed by stint token.")
 	fl.StringVar(&f.TLSCert, "tls-cert", "",
-		"`FILE` Serve TLS with this PEM certificate on the check, admin, gRPC and Redis ports, and on the --listen port of stint proxy. "+
+		"`FILE` Serve TLS with this PEM certificate on the check, admin, gRPC and Redis ports, "+
+			"and on the --listen port of stint proxy. "+
 			"The file is reloaded when it changes.")
 	fl.StringVar(&f.TLSKey, "tls-key", "",
 		"`FILE` Read the certificate's private key from this file. (default: the --tls-cert file)")
@@ -107,42 +115,51 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 		"`FILE` Hash rate limit keys with the secret in this file. It must be the same on every node and must never change. "+
 			"(default: derived from the cluster secret)")
 	fl.StringSliceVar(&f.AllowedHosts, "allowed-hosts", nil,
-		"`NAME,…` Accept browser requests for these host names. IP addresses, localhost and the names of nodes are always accepted. Repeatable.")
+		"`NAME,…` Accept browser requests for these host names. IP addresses, "+
+			"localhost and the names of nodes are always accepted. Repeatable.")
 	fl.BoolVar(&f.NotifyPrivate, "notify-private", false,
 		"Allow webhooks at private, loopback and other special-purpose addresses.")
 }
 
 func (f *serveFlags) failureFlags(fl *pflag.FlagSet) {
 	fl.Func("failure-mode",
-		"`allow|deny` Fail open (allow) or fail closed (deny) when no node can decide a check. A rule can override this. (default: allow)",
+		"`allow|deny` Fail open (allow) or fail closed (deny) when no node can decide a check. "+
+			"A rule can override this. (default: allow)",
 		parseInto(&f.FailureMode, transport.ParseMode))
 	fl.Func("on-split",
 		"`full|share|deny` During a network partition, let each side allow the full limit (full) or its share of the limit (share). "+
-			"With deny, only the majority side decides, and --failure-mode applies on the others. A rule can override this. (default: full)",
+			"With deny, only the majority side decides, and --failure-mode applies on the others. "+
+			"A rule can override this. (default: full)",
 		parseInto(&f.OnSplit, transport.ParseOnSplit))
 	fl.Func("on-full",
-		"`allow|deny` Allow or deny a new key when memory is full and no counter can be evicted, because all of them are denying requests. (default: allow)",
+		"`allow|deny` Allow or deny a new key when memory is full and no counter can be evicted, "+
+			"because all of them are denying requests. (default: allow)",
 		parseInto(&f.OnFull, transport.ParseMode))
 	fl.Float64Var(&f.Patience, "patience", 1,
-		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts that stall, or by 1 for every 40 ms of round-trip time. "+
+		"`FACTOR` Multiply the timeouts between nodes by this factor, from 0.5 to 100. Raise it on hosts that stall, "+
+			"or by 1 for every 40 ms of round-trip time. "+
 			"It must be the same on every node.")
 }
 
 func (f *serveFlags) resourceFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.maxCounters, "max-counters", 0,
-		"`N` Keep at most this many counters in memory, including replicas. A key has one counter per limit, and a counter takes 64 bytes plus overhead. "+
+		"`N` Keep at most this many counters in memory, including replicas. A key has one counter per limit, "+
+			"and a counter takes 64 bytes plus overhead. "+
 			"(default: as many as fit in the process's memory limit, up to 8388608)")
 	fl.Func("max-body",
-		"`SIZE` Read request bodies up to this size when a policy uses fields of the body. Each port reserves memory for at least one such body. "+
+		"`SIZE` Read request bodies up to this size when a policy uses fields of the body. "+
+			"Each port reserves memory for at least one such body. "+
 			fmt.Sprintf("(default: %dMB)", policy.DefaultMaxBody>>20),
 		parseInto(&f.MaxBody, parseSize))
 	fl.BoolVar(&f.leases, "leases", true,
-		"Lease quota for hot keys to the nodes that receive their checks, and cache denials. With --leases=false, every check goes to the key's holder.")
+		"Lease quota for hot keys to the nodes that receive their checks, and cache denials. With --leases=false, "+
+			"every check goes to the key's holder.")
 }
 
 func (f *serveFlags) shutdownFlags(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.drain, "drain", defaultDrain,
-		"`DURATION` Keep serving for this long after SIGTERM, while load balancers remove the node. It can be at most half of --leave-timeout.")
+		"`DURATION` Keep serving for this long after SIGTERM, while load balancers remove the node. "+
+			"It can be at most half of --leave-timeout.")
 	fl.DurationVar(&f.LeaveTimeout, "leave-timeout", server.DefaultLeaveTimeout,
 		"`DURATION` Exit within this time after SIGTERM. It covers the drain, requests in flight and the handoff of counters.")
 }
@@ -155,9 +172,11 @@ func (f *serveFlags) reportingFlags(fl *pflag.FlagSet) {
 	fl.IntVar(&f.LogDenials, "log-denials", server.DefaultLogDenials,
 		"`N` Log a sample of denied checks, in at most this many lines per minute. Use 0 to log none.")
 	fl.IntVar(&f.UsageKeys, "usage-keys", server.DefaultUsageKeys,
-		"`N` Keep usage reports exact for this many customers. The maximum, 100000, needs 1 GiB of memory. It must be the same on every node.")
+		"`N` Keep usage reports exact for this many customers. The maximum, 100000, needs 1 GiB of memory. "+
+			"It must be the same on every node.")
 	fl.StringVar(&f.CustomerPages, "customer-pages", "",
-		"`URL` Serve pages that show customers their own limits and usage. URL is the public address of the check port or of the proxy, "+
+		"`URL` Serve pages that show customers their own limits and usage. "+
+			"URL is the public address of the check port or of the proxy, "+
 			"such as https://limits.example.com, and must be the same on every node.")
 }
 

@@ -40,7 +40,8 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 				p.Backends = args
 			}
 			if len(p.Backends) == 0 {
-				return errors.New("missing the backend URL; for example: stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080")
+				return errors.New("missing the backend URL; for example: " +
+					"stint proxy http://127.0.0.1:3000 --policy api.yaml --listen :8080")
 			}
 			// With --join or --data, the node may get pushed policies instead.
 			if len(f.Policies) == 0 && len(f.Join) == 0 && f.Data == "" {
@@ -71,7 +72,9 @@ func proxyFlags(fl *pflag.FlagSet, p *proxy.Config) {
 	fl.DurationVar(&p.ConnectTimeout, "connect-timeout", proxy.DefaultConnectTimeout,
 		"`DURATION` Wait this long for a connection to a backend.")
 	fl.DurationVar(&p.AnswerTimeout, "answer-timeout", proxy.DefaultAnswerTimeout,
-		"`DURATION` Wait this long for a backend to start its response, or to read more of a request body. The response itself has no time limit.")
+		"`DURATION` Wait this long for a backend to start its response, or to read more of a request body. "+
+			"The response itself has no time limit.")
 	fl.DurationVar(&p.ClientTimeout, "client-timeout", proxy.DefaultClientTimeout,
-		"`DURATION` Wait this long for a client that stalls while sending a request body or reading a response. The whole transfer has no time limit.")
+		"`DURATION` Wait this long for a client that stalls while sending a request body or reading a response. "+
+			"The whole transfer has no time limit.")
 }

@@ -25,7 +25,8 @@ func (f *serveFlags) reloadSecrets(s *server.Server) {
 		err = s.SetSecrets(secret, accept)
 	}
 	if err != nil {
-		f.Log.Error("secrets not reloaded", "error", err, "hint", "the previous secrets stay active; fix the file and send SIGHUP again")
+		f.Log.Error("secrets not reloaded", "error", err, "hint",
+			"the previous secrets stay active; fix the file and send SIGHUP again")
 		return
 	}
 	f.Secret, f.AcceptSecret = secret, accept // in case the node restarts

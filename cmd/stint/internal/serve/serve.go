@@ -1,4 +1,5 @@
-// Package serve implements `stint serve` and `stint proxy`: their flags, startup, signals and shutdown. The node itself is in package server.
+// Package serve implements `stint serve` and `stint proxy`: their flags, startup, signals and
+// shutdown. The node itself is in package server.
 package serve
 
 import (
@@ -75,7 +76,8 @@ func requirePositive(fl *pflag.FlagSet, names ...string) error {
 
 // serve starts a node, and runs it until a signal comes (stop.go).
 func (f *serveFlags) serve(fl *pflag.FlagSet) error {
-	if err := errors.Join(requirePositive(fl, "join-wait", "idle-timeout", "leave-timeout"), f.resolveDrain(fl.Changed("drain"))); err != nil {
+	if err := errors.Join(requirePositive(fl, "join-wait", "idle-timeout", "leave-timeout"),
+		f.resolveDrain(fl.Changed("drain"))); err != nil {
 		return err
 	}
 	if err := f.resolveAliases(fl); err != nil {
@@ -111,7 +113,8 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	}
 }
 
-// start starts the node. Startup can hang on an unresponsive disk. A signal then aborts it, and start returns neither a server nor an error.
+// start starts the node. Startup can hang on an unresponsive disk. A signal then aborts it, and
+// start returns neither a server nor an error.
 func (f *serveFlags) start(end chan os.Signal) (*server.Server, error) {
 	type result struct {
 		server *server.Server
@@ -155,7 +158,10 @@ func startError(err error) error {
 	return exit.Failed.With(err)
 }
 
-// resolveBind binds the peer and gossip ports to all interfaces if --checks-bind does so for checks, --bind is not given, and other nodes are expected: the node has a secret, or joins members on other hosts. So the container image has one command for both cases, and a standalone node exposes only its client ports.
+// resolveBind binds the peer and gossip ports to all interfaces if --checks-bind does so for
+// checks, --bind is not given, and other nodes are expected: the node has a secret, or joins
+// members on other hosts. So the container image has one command for both cases, and a standalone
+// node exposes only its client ports.
 func (f *serveFlags) resolveBind(given bool) {
 	elsewhere := func(join string) bool {
 		host, _, err := net.SplitHostPort(join)
@@ -174,7 +180,8 @@ func (f *serveFlags) resolveBind(given bool) {
 	f.standalone = len(f.Join) == 0 && !others
 }
 
-// completeConfig reads the secret files and converts flags to the node's configuration. It rejects 0 where the node would silently use its default.
+// completeConfig reads the secret files and converts flags to the node's configuration. It rejects
+// 0 where the node would silently use its default.
 func (f *serveFlags) completeConfig() (err error) {
 	if f.Port == 0 {
 		return errors.New("--port 0: want a fixed port, because the node also uses the next five")

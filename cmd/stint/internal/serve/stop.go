@@ -23,10 +23,14 @@ const (
 	drainDivisor = 2
 )
 
-// The kernel delivers a signal to the main thread. If that thread were blocked on an unresponsive disk, SIGTERM would have no effect. So the main thread is reserved for the main goroutine, and other threads do all the work.
+// The kernel delivers a signal to the main thread. If that thread were blocked on an unresponsive
+// disk, SIGTERM would have no effect. So the main thread is reserved for the main goroutine, and
+// other threads do all the work.
 func init() { runtime.LockOSThread() }
 
-// runUntilStopped waits for a signal or a fatal error, and then stops the node. SIGHUP reloads the policies and the cluster secrets. An error that wraps server.ErrStartAgain means that the node must be restarted.
+// runUntilStopped waits for a signal or a fatal error, and then stops the node. SIGHUP reloads the
+// policies and the cluster secrets. An error that wraps server.ErrStartAgain means that the node
+// must be restarted.
 func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error {
 	var drain time.Duration
 	var cause error
@@ -73,13 +77,16 @@ func (f *serveFlags) resolveDrain(given bool) error {
 	case f.drain < 0:
 		return fmt.Errorf("--drain %v: want 0 or more", f.drain)
 	case f.drain > maxDrain:
-		return fmt.Errorf("--drain %v: want at most half of --leave-timeout %v, to leave time for the handoff of counters; lower it, or set --leave-timeout %v",
+		return fmt.Errorf("--drain %v: want at most half of --leave-timeout %v, "+
+			"to leave time for the handoff of counters; lower it, or set --leave-timeout %v",
 			f.drain, f.LeaveTimeout, f.drain*drainDivisor)
 	}
 	return nil
 }
 
-// drainAfter returns how long to drain after a signal. Ctrl-C comes from a person who is waiting, so it skips the drain on a terminal, where there is no load balancer, and on a standalone node, whose traffic has nowhere else to go.
+// drainAfter returns how long to drain after a signal. Ctrl-C comes from a person who is waiting,
+// so it skips the drain on a terminal, where there is no load balancer, and on a standalone node,
+// whose traffic has nowhere else to go.
 func (f *serveFlags) drainAfter(sig os.Signal, standalone bool) time.Duration {
 	if sig == syscall.SIGINT && (standalone || term.IsTerminal(int(os.Stdin.Fd())) || term.IsTerminal(int(os.Stderr.Fd()))) {
 		return 0

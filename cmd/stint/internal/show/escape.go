@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Keys, node names and messages are untrusted input. This file escapes them for terminals and spreadsheets.
+// Keys, node names and messages are untrusted input. This file escapes them for terminals and
+// spreadsheets.
 
 // Plain returns s, quoted if it has characters that could move the cursor or break a table.
 func Plain(s string) string {

@@ -21,7 +21,8 @@ func Plural(n uint64, noun string) string {
 // MinuteLayout is how a time is written, to the minute.
 const MinuteLayout = "2006-01-02 15:04"
 
-// Since formats a Unix time in milliseconds, in UTC: the time of day if it is within the last 12 hours, and otherwise the date.
+// Since formats a Unix time in milliseconds, in UTC: the time of day if it is within the last 12
+// hours, and otherwise the date.
 func Since(ms int64) string {
 	switch t := time.UnixMilli(ms).UTC(); {
 	case ms == 0:

@@ -66,7 +66,9 @@ func (t *Table) Write(w io.Writer) error {
 	return t.writeIn(width, w)
 }
 
-// writeIn writes the table for a terminal of the given width, or 0 for no limit. If the table is wider, its widest columns go on separate lines above the others, so that a long key stays in one piece and can be copied.
+// writeIn writes the table for a terminal of the given width, or 0 for no limit. If the table is
+// wider, its widest columns go on separate lines above the others, so that a long key stays in one
+// piece and can be copied.
 func (t *Table) writeIn(terminal int, w io.Writer) error {
 	widths := make([]int, len(t.rows[0]))
 	for _, row := range t.rows {

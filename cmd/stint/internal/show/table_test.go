@@ -9,7 +9,9 @@ import (
 func TestTable(t *testing.T) {
 	key := "user=" + strings.Repeat("x", 70)
 	for width, want := range map[int]string{
-		0:  "KEY" + strings.Repeat(" ", 74) + "RULE       LEFT\n" + key + "  api/all    1\n" + key + "  api/login\nuser=1" + strings.Repeat(" ", 71) + "api/all    2\n",
+		0: "KEY" + strings.Repeat(" ",
+			74) + "RULE       LEFT\n" + key + "  api/all    1\n" + key + "  api/login\nuser=1" + strings.Repeat(" ",
+			71) + "api/all    2\n",
 		80: "KEY\n  RULE       LEFT\n" + key + "\n  api/all    1\n  api/login\nuser=1\n  api/all    2\n",
 		12: "KEY\nRULE\n  LEFT\n" + key + "\napi/all\n  1\napi/login\n\nuser=1\napi/all\n  2\n",
 	} {
