@@ -49,7 +49,7 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 		if counts := strings.HasPrefix(r.Server, "stint"); counts != (r.Verdict != nil) {
 			t.Errorf("%s: verdict = %+v, want one only for Stint", r.Server, r.Verdict)
 		} else if counts && (!r.Verdict.Exact() || r.Verdict.Admitted+r.Verdict.Failed < 400 || r.Verdict.Admitted > 404 ||
-			r.Verdict.Asked <= r.Verdict.Due) {
+			r.Verdict.Requested <= r.Verdict.Due) {
 			t.Errorf("%s: %+v, want 4 keys of 100", r.Server, r.Verdict)
 		}
 	}

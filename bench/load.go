@@ -109,9 +109,9 @@ type usageList struct {
 // compare prints the list beside what was sent, and returns the number of keys that it gets wrong.
 func (reported *usageList) compare(name string, s *load.Session) (wrong int) {
 	sent := func(key uint32) (allowed, denied, hits uint64) {
-		asked, admitted := s.Account.Of(key)
+		requested, admitted := s.Account.Of(key)
 		each := uint64(s.Workload.TermsOf(key).Hits)
-		return admitted / each, (asked - admitted) / each, admitted
+		return admitted / each, (requested - admitted) / each, admitted
 	}
 	var table report.Table
 	table.Add(name, "allowed", "sent", "denied", "sent", "hits", "sent", "error")

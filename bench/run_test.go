@@ -82,7 +82,7 @@ func TestRunWithNodes(t *testing.T) {
 		if r.Server != "stint" {
 			continue
 		}
-		if v := r.Verdict; v == nil || !v.Exact() || v.Failed > 0 || v.Admitted == 0 || v.Asked <= v.Due {
+		if v := r.Verdict; v == nil || !v.Exact() || v.Failed > 0 || v.Admitted == 0 || v.Requested <= v.Due {
 			t.Errorf("%s%s: verdict = %+v, want exact counts, some denials and no failures", r.Workload, r.Group, v)
 		}
 		if r.Median.Allocs == 0 || len(r.Rounds[0].Via) == 0 {
@@ -146,7 +146,7 @@ func exceedLimits(t *testing.T, target load.Target, batch int) (v load.Verdict) 
 		t.Fatal(err)
 	}
 	defer session.Close()
-	for v.Asked < 800 {
+	for v.Requested < 800 {
 		if err := session.Warm(t.Context(), 50*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}

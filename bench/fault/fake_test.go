@@ -18,10 +18,10 @@ type fakeCluster struct {
 
 	mu sync.Mutex
 	// protects following fields
-	spent map[string]uint64
-	asked int
-	after int           // number of checks after which ready is closed
-	ready chan struct{} // closed after that many checks
+	spent  map[string]uint64
+	checks int
+	after  int           // number of checks after which ready is closed
+	ready  chan struct{} // closed after that many checks
 	// wrong, if set, returns the via of a check's decision. "" closes the connection without a
 	// response.
 	wrong func(node int, key string) string
@@ -56,8 +56,8 @@ func (f *fakeCluster) serve(w http.ResponseWriter, r *http.Request, node int) {
 func (f *fakeCluster) decide(c wire.Check, node int) (wire.Decision, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked++
-	if f.asked == f.after {
+	f.checks++
+	if f.checks == f.after {
 		close(f.ready)
 	}
 	d := wire.Decision{Via: "holder"}

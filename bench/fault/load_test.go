@@ -13,7 +13,7 @@ func TestACalmClusterIsExact(t *testing.T) {
 	if a.Over != 0 || a.Under != 0 || a.Failed != 0 || a.Lost != 0 || a.Admitted != a.Due || a.Due != 5*(10+30+5000+70000) {
 		t.Errorf("account = %+v, want exactly the due hits and no failures", a)
 	}
-	if a.Slowest <= 0 || a.Asked < uint64(f.after) {
+	if a.Slowest <= 0 || a.Checks < uint64(f.after) {
 		t.Errorf("account = %+v, want a slowest check and at least %d checks", a, f.after)
 	}
 }
@@ -98,7 +98,7 @@ func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
 	f := newFake(t, 2)
 	asked, goOn := make(chan struct{}, 100), make(chan struct{})
 	f.wrong = func(node int, _ string) string {
-		if node == 1 && f.asked > 100 {
+		if node == 1 && f.checks > 100 {
 			asked <- struct{}{}
 			f.mu.Unlock() // the other node goes on
 			<-goOn
@@ -141,7 +141,7 @@ func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
 func TestStartingNodeIsExcused(t *testing.T) {
 	f := newFake(t, 2)
 	f.wrong = func(node int, _ string) string {
-		if node == 1 && f.asked < 50 {
+		if node == 1 && f.checks < 50 {
 			return "unavailable"
 		}
 		return "holder"
@@ -164,7 +164,7 @@ func TestStartingNodeIsExcused(t *testing.T) {
 func TestANodeThatLeavesIsNotExcused(t *testing.T) {
 	f := newFake(t, 2)
 	f.wrong = func(node int, _ string) string {
-		if node == 1 && f.asked == 200 {
+		if node == 1 && f.checks == 200 {
 			return ""
 		}
 		return "holder"
@@ -173,8 +173,8 @@ func TestANodeThatLeavesIsNotExcused(t *testing.T) {
 	l.Avoid("n1")
 	asked := len(l.records)
 	a := finish(t, l, keys)
-	if f.asked < 200 || a.Lost != 0 || a.Failed > 1 {
-		t.Errorf("account = %+v after %d checks, want none lost and at most 1 failed after 200", a, f.asked)
+	if f.checks < 200 || a.Lost != 0 || a.Failed > 1 {
+		t.Errorf("account = %+v after %d checks, want none lost and at most 1 failed after 200", a, f.checks)
 	}
 	for _, r := range l.records[asked:] {
 		if r.Node == 1 {
@@ -190,7 +190,7 @@ func TestRestartedNodeGetsNewConnections(t *testing.T) {
 	f.nodes[1].CloseClientConnections()
 	l.Up("n1", f.addr(1))
 	before := len(l.records)
-	f.ready, f.after = make(chan struct{}), f.asked+300
+	f.ready, f.after = make(chan struct{}), f.checks+300
 	l.Resume()
 	<-f.ready
 	l.Pause()

@@ -87,7 +87,7 @@ func (l *Load) OverAt(keys []*Key, at time.Duration) uint64 {
 
 // An Account compares the admitted hits of exhausted keys with their limits.
 type Account struct {
-	Asked    uint64 `json:"checks"`
+	Checks   uint64 `json:"checks"`
 	Admitted uint64 `json:"admitted"`
 	Due      uint64 `json:"due"`   // Σ COUNT
 	Over     uint64 `json:"over"`  // hits beyond COUNT, summed over keys
@@ -111,7 +111,7 @@ type Account struct {
 // Account adds up what was recorded for these keys.
 func (l *Load) Account(keys []*Key) Account {
 	a := Account{}
-	type sum struct{ asked, admitted, doubt uint64 }
+	type sum struct{ requested, admitted, unknown uint64 }
 	mine := make([]*sum, len(l.keys))
 	for _, k := range keys {
 		mine[k.Index] = &sum{}
@@ -124,15 +124,15 @@ func (l *Load) Account(keys []*Key) Account {
 		if s == nil {
 			continue
 		}
-		a.Asked++
-		s.asked += uint64(c.Hits)
+		a.Checks++
+		s.requested += uint64(c.Hits)
 		excused := l.excused(c)
 		switch {
 		case c.Reply == load.Admitted:
 			s.admitted += uint64(c.Hits)
 			a.Admitted += uint64(c.Hits)
 		case c.Reply == load.Failed:
-			s.doubt += uint64(c.Hits) // it may or may not have been counted
+			s.unknown += uint64(c.Hits) // it may or may not have been counted
 			if excused {
 				a.Lost++
 			} else {
@@ -155,7 +155,7 @@ func (l *Load) Account(keys []*Key) Account {
 			continue
 		}
 		s, due := mine[k.Index], uint64(k.Count)
-		minDue := due - min(due, s.doubt)
+		minDue := due - min(due, s.unknown)
 		if minDue <= s.admitted && s.admitted <= due {
 			continue
 		}
@@ -170,7 +170,7 @@ func (l *Load) Account(keys []*Key) Account {
 		}
 		if len(a.Examples) < 3 {
 			a.Examples = append(a.Examples,
-				fmt.Sprintf("%s, %s: %d admitted of %d requested, %d unknown", k.Name, k.Limit, s.admitted, s.asked, s.doubt))
+				fmt.Sprintf("%s, %s: %d admitted of %d requested, %d unknown", k.Name, k.Limit, s.admitted, s.requested, s.unknown))
 		}
 	}
 	slices.SortFunc(failed, func(a, b Record) int { return int(a.Start - b.Start) })

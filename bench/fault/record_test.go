@@ -32,10 +32,10 @@ func TestSlowestExcludesOutages(t *testing.T) {
 			{Start: 0, End: 900 * ms, Node: 1, Reply: load.Denied}, {Start: 0, End: 300 * ms, Reply: load.Denied, Key: 1},
 			{Start: 0, End: 200 * ms, Reply: load.Failed},
 		}}
-	if a := l.Account(keys); a.Slowest != 300*ms || a.Failed != 1 || a.Asked != 3 {
+	if a := l.Account(keys); a.Slowest != 300*ms || a.Failed != 1 || a.Checks != 3 {
 		t.Errorf("account = %+v, want 3 checks, 1 failed, slowest 300ms", a)
 	}
-	if a := l.Account(keys[:1]); a.Slowest != 200*ms || a.Due != few || a.Asked != 2 {
+	if a := l.Account(keys[:1]); a.Slowest != 200*ms || a.Due != few || a.Checks != 2 {
 		t.Errorf("account of one key = %+v, want 2 checks, slowest 200ms", a)
 	}
 }

@@ -83,7 +83,7 @@ func (r *Row) check(holds bool, format string, args ...any) {
 
 func (r *Row) judge() {
 	a, b := &r.Account, &r.Bounds
-	r.failIf(a.Asked == 0, "no checks were sent")
+	r.failIf(a.Checks == 0, "no checks were sent")
 	r.failIf(b.OverLimits > 0 && a.MaxOver > float64(b.OverLimits), "a key is over by %.2f times its limit", a.MaxOver)
 	r.failIf(b.OverLimits == 0 && a.Over > b.Over, "%d over", a.Over)
 	r.failIf(a.MaxUnder > b.Under || a.MaxUnderLeased > b.Under+b.Leased, "%d under", a.Under)
@@ -122,7 +122,7 @@ func Print(w io.Writer, rows []*Row) error {
 				fmt.Fprintf(&why, "  logs in %s\n", r.Logs)
 			}
 		}
-		if r.Asked == 0 {
+		if r.Checks == 0 {
 			table.Add(r.Scenario, r.Run, "–", "–", "–", "–", "–", "–", "–", also, verdict)
 			continue
 		}

@@ -30,7 +30,7 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 		{"slow", Account{Slowest: 301 * time.Millisecond}, Bounds{Slowest: 300 * time.Millisecond}, "slowest 301ms"},
 		{"slow, not judged", Account{Slowest: time.Second}, Bounds{}, ""},
 	} {
-		x.a.Asked = 1
+		x.a.Checks = 1
 		r := &Row{Account: x.a, Bounds: x.b}
 		r.judge()
 		if r.Wrong() != (x.says != "") || !strings.Contains(r.Verdict(), x.says) {
@@ -45,14 +45,14 @@ func TestRowIsJudgedByItsBounds(t *testing.T) {
 }
 
 func TestPrint(t *testing.T) {
-	good := &Row{Scenario: "calm", Run: 1, Account: Account{Asked: 9, Admitted: 10, Due: 10, Slowest: 5 * time.Millisecond}}
+	good := &Row{Scenario: "calm", Run: 1, Account: Account{Checks: 9, Admitted: 10, Due: 10, Slowest: 5 * time.Millisecond}}
 	good.check(true, "ready after 1.0 s")
-	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Asked: 9, Admitted: 14, Due: 10, Over: 4,
+	bad := &Row{Scenario: "kill-load", Run: 2, Account: Account{Checks: 9, Admitted: 14, Due: 10, Over: 4,
 		Examples: []string{"k0: 14"}}, Bounds: Bounds{Over: 3}, Stalls: 7}
 	bad.judge()
 	bad.check(false, "not ready")
 	skipped := &Row{Scenario: "link", Run: 1, Skipped: "no root"}
-	split := &Row{Scenario: "split", Run: 1, Account: Account{Asked: 9, Over: 7, MaxOver: 0.5}, Bounds: Bounds{OverLimits: 1}}
+	split := &Row{Scenario: "split", Run: 1, Account: Account{Checks: 9, Over: 7, MaxOver: 0.5}, Bounds: Bounds{OverLimits: 1}}
 	var b bytes.Buffer
 	if err := Print(&b, []*Row{good, bad, skipped, split}); err != nil {
 		t.Fatal(err)

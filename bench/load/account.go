@@ -25,7 +25,7 @@ type Account struct {
 	finished Verdict
 }
 
-type entry struct{ asked, admitted, failed atomic.Uint64 }
+type entry struct{ requested, admitted, failed atomic.Uint64 }
 
 // NewAccount returns an empty account. Key k is checked with terms[k % len(terms)].
 func NewAccount(keys int, terms []Terms) *Account {
@@ -37,7 +37,7 @@ func (a *Account) termsOf(key uint32) *Terms { return &a.terms[int(key)%len(a.te
 // Add records the reply to a check.
 func (a *Account) Add(key uint32, hits uint64, r Reply) {
 	e := &a.keys[key]
-	e.asked.Add(hits)
+	e.requested.Add(hits)
 	switch r {
 	case Admitted:
 		e.admitted.Add(hits)
@@ -46,21 +46,21 @@ func (a *Account) Add(key uint32, hits uint64, r Reply) {
 	}
 }
 
-func (a *Account) Of(key uint32) (asked, admitted uint64) {
-	return a.keys[key].asked.Load(), a.keys[key].admitted.Load()
+func (a *Account) Of(key uint32) (requested, admitted uint64) {
+	return a.keys[key].requested.Load(), a.keys[key].admitted.Load()
 }
 
 // missing is how many hits of the key were denied though they were due.
 func (a *Account) missing(key uint32) uint64 {
 	e := &a.keys[key]
-	due, have := a.termsOf(key).due(e.asked.Load()), e.admitted.Load()+e.failed.Load()
+	due, have := a.termsOf(key).due(e.requested.Load()), e.admitted.Load()+e.failed.Load()
 	return due - min(due, have)
 }
 
 // A Verdict compares hits admitted with hits due, over all keys.
 type Verdict struct {
-	Asked    uint64 `json:"asked"`
-	Admitted uint64 `json:"admitted"`
+	Requested uint64 `json:"asked"`
+	Admitted  uint64 `json:"admitted"`
 	// Due is what a single counter would have admitted: Σ min(requested, COUNT). A failed check may
 	// still have been counted, so Admitted may be lower by that much, but never higher.
 	Due    uint64 `json:"due"`
@@ -106,18 +106,18 @@ func (a *Account) Verdict(open time.Duration, refills bool) Verdict {
 		if refills {
 			refilled = uint64(float64(t.Count())*open.Hours()) + 1
 		}
-		asked := e.asked.Load()
+		requested := e.requested.Load()
 		admitted := e.admitted.Load()
 		failed := e.failed.Load()
-		due := t.due(asked)
-		maxDue, minDue := min(asked, due+refilled), due-min(due, failed)
-		v.Asked += asked
+		due := t.due(requested)
+		maxDue, minDue := min(requested, due+refilled), due-min(due, failed)
+		v.Requested += requested
 		v.Admitted += admitted
 		v.Failed += failed
 		v.Due += due
 		if admitted > maxDue || admitted < minDue {
 			v.addError(max(admitted, maxDue)-maxDue, minDue-min(admitted, minDue),
-				"key %d: %d requested, %d failed, %d admitted of %d due", k, asked, failed, admitted, due)
+				"key %d: %d requested, %d failed, %d admitted of %d due", k, requested, failed, admitted, due)
 		}
 	}
 	return v
@@ -137,9 +137,9 @@ func (s *Session) Finish(ctx context.Context) {
 	s.retryAfterLeases(ctx)
 	for _, k := range s.Workload.sample() {
 		t, e := s.Workload.TermsOf(k), &s.Account.keys[k]
-		for _, hits := range []uint64{t.due(1<<40) - t.due(e.asked.Load()), uint64(t.Hits)} {
+		for _, hits := range []uint64{t.due(1<<40) - t.due(e.requested.Load()), uint64(t.Hits)} {
 			if ctx.Err() == nil {
-				e.asked.Add(hits)
+				e.requested.Add(hits)
 				s.Account.finished.Bulk += s.spend(k, hits)
 			}
 		}

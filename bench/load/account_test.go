@@ -49,10 +49,10 @@ func TestVerdict(t *testing.T) {
 
 func TestVerdictOfChecksOfSeveralHits(t *testing.T) {
 	// Three checks of 3 hits fit under 10, not a fourth.
-	for _, c := range []struct{ asked, admitted, over, under int }{{2, 2, 0, 0}, {3, 3, 0, 0}, {9, 3, 0, 0}, {9, 4, 3, 0},
+	for _, c := range []struct{ requested, admitted, over, under int }{{2, 2, 0, 0}, {3, 3, 0, 0}, {9, 3, 0, 0}, {9, 4, 3, 0},
 		{9, 2, 0, 3}} {
 		a := NewAccount(1, []Terms{newTerms(3, "10/366d token_bucket")})
-		for i := range c.asked {
+		for i := range c.requested {
 			r := Denied
 			if i < c.admitted {
 				r = Admitted

@@ -20,7 +20,7 @@ type fakeLimiter struct {
 	mu        sync.Mutex          // protects following fields
 	w         *Workload           //
 	spent     map[string]uint64   // by key and limit
-	asked     int                 // requests of all callers
+	requested int                 // requests of all callers
 	closed    int                 // callers closed
 }
 
@@ -87,7 +87,7 @@ func (c *fakeCaller) Check(keys []uint32, other *Terms, replies []Reply, via *Vi
 	c.n++
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked++
+	f.requested++
 	if f.made != nil {
 		f.made(keys)
 	}
@@ -100,7 +100,7 @@ func (c *fakeCaller) Check(keys []uint32, other *Terms, replies []Reply, via *Vi
 			via[0]++
 		}
 	}
-	if f.fail != nil && f.fail(f.asked) {
+	if f.fail != nil && f.fail(f.requested) {
 		for i := range replies {
 			replies[i] = Failed // counted, but the response was lost
 		}

@@ -129,13 +129,13 @@ func TestCallerFollowsConnectionClose(t *testing.T) {
 func TestCallersUseAllNodesInTurn(t *testing.T) {
 	good := encoded(t, decision{Allowed: true, Via: "holder"})
 	var mu sync.Mutex
-	var asked [3]int
+	var requested [3]int
 	var addrs []string
-	for i := range asked {
+	for i := range requested {
 		addrs = append(addrs, serve(t, func(int) string {
 			mu.Lock()
 			defer mu.Unlock()
-			asked[i]++
+			requested[i]++
 			return ok("", good)
 		}))
 	}
@@ -147,7 +147,7 @@ func TestCallersUseAllNodesInTurn(t *testing.T) {
 		}
 		caller.Close()
 	}
-	if asked != [3]int{4, 4, 4} {
-		t.Errorf("nodes were asked %v times, want 4 each", asked)
+	if requested != [3]int{4, 4, 4} {
+		t.Errorf("nodes were asked %v times, want 4 each", requested)
 	}
 }

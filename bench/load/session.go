@@ -243,7 +243,7 @@ var errUndecided = errors.New("all decisions were unavailable or full")
 
 func (s *Session) allOver() bool {
 	for k := range s.Account.keys {
-		if s.Account.keys[k].asked.Load() < 2*uint64(s.Workload.TermsOf(uint32(k)).Count()) {
+		if s.Account.keys[k].requested.Load() < 2*uint64(s.Workload.TermsOf(uint32(k)).Count()) {
 			return false
 		}
 	}

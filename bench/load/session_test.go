@@ -70,10 +70,10 @@ func TestFinishGoesOver(t *testing.T) {
 			s.Finish(t.Context())
 			for _, k := range s.Workload.sample() {
 				e := &s.Account.keys[k]
-				if e.asked.Load() <= uint64(s.Workload.TermsOf(k).Count()) ||
+				if e.requested.Load() <= uint64(s.Workload.TermsOf(k).Count()) ||
 					e.admitted.Load() != uint64(s.Workload.TermsOf(k).Count()) {
 					t.Fatalf("%d callers, batch %d: key %d has %d hits requested and %d admitted; want more than, "+
-						"and exactly, its COUNT", callers, batch, k, e.asked.Load(), e.admitted.Load())
+						"and exactly, its COUNT", callers, batch, k, e.requested.Load(), e.admitted.Load())
 				}
 			}
 		}
@@ -163,7 +163,7 @@ func TestFillChecksEachKeyOnce(t *testing.T) {
 		if k < 70 {
 			want = 2 // the last request is full
 		}
-		if got := s.Account.keys[k].asked.Load(); got != want {
+		if got := s.Account.keys[k].requested.Load(); got != want {
 			t.Errorf("key %d was asked for %d times, want %d", k, got, want)
 		}
 	}

@@ -40,7 +40,7 @@ func (t *Terms) Count() uint32 { return t.limits[0].Count }
 // due returns how many of the requested hits a single counter would admit: as many whole checks as
 // fit in COUNT. The order does not matter, because all checks of a key have the same hits, or a
 // multiple that fits.
-func (t *Terms) due(asked uint64) uint64 { return min(asked, uint64(t.Count()/t.Hits*t.Hits)) }
+func (t *Terms) due(requested uint64) uint64 { return min(requested, uint64(t.Count()/t.Hits*t.Hits)) }
 
 // refilled returns how many hits a token bucket may have refilled since the first check. No other
 // algorithm refills during a run.

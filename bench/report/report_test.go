@@ -40,7 +40,7 @@ func example() *Report {
 				Via: map[string]uint64{"holder": 600, "lease": 397}},
 			{Stats: Stats{Rate: 24_000, CPU: 33, OwnCPU: 28, Allocs: 0.3}, P99: 7000,
 				Via: map[string]uint64{"holder": 300, "lease": 697, "claimed": 6}}},
-		Verdict: &load.Verdict{Asked: 1_300_000, Admitted: 1_001_234_567, Due: 1_001_234_567, Bulk: 1_000_000_000, Leased: 1234}}
+		Verdict: &load.Verdict{Requested: 1_300_000, Admitted: 1_001_234_567, Due: 1_001_234_567, Bulk: 1_000_000_000, Leased: 1234}}
 	stint.Wakes = 2
 	for _, x := range []*Row{echo, redis, stint} {
 		x.Sum(echo, redis)

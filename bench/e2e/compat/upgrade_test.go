@@ -51,7 +51,7 @@ func runScenario(t *testing.T, name string, o fault.Options) {
 	if row.Skipped != "" {
 		prereq.Missing(t, "%v", row.Skipped)
 	}
-	t.Logf("%d checks, %d hits admitted of %d due, %d over, %d under, %d failed; %q", row.Asked, row.Admitted, row.Due, row.Over, row.Under, row.Failed, row.Also)
+	t.Logf("%d checks, %d hits admitted of %d due, %d over, %d under, %d failed; %q", row.Checks, row.Admitted, row.Due, row.Over, row.Under, row.Failed, row.Also)
 	if row.Wrong() {
 		t.Errorf("got %s, want no violation; examples: %q", row.Verdict(), row.Examples)
 	}
