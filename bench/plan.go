@@ -25,7 +25,7 @@ type item struct {
 	text string
 	loadID
 	percent float64 // open loop at this share of the closed loop's rate, in %; 0: none
-	rate    float64 // open loop at so many requests per second; 0: none
+	rate    float64 // open loop at this many requests per second; 0: none
 }
 
 // A loadID is what the closed and the open loops of one workload have in common.

@@ -36,7 +36,8 @@ func BenchmarkHit(b *testing.B) {
 	for _, name := range Limiters {
 		b.Run("limiter="+name, func(b *testing.B) {
 			x, memory := filled(b, makers[name], *most)
-			// The memory of an earlier limiter is released at any time, which falsifies this figure.
+			// The memory of an earlier limiter is released at any time, which distorts this
+			// measurement.
 			memoryIsTrue := first
 			first = false
 			for _, n := range slices.Compact([]int{1, min(10_000, *most), *most}) {

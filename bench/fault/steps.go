@@ -155,7 +155,7 @@ type explanation struct {
 	Backup string
 }
 
-// explain asks a node for the holder and the replica of each key.
+// explain queries a node for the holder and the replica of each key.
 func (s *Harness) explain(n *proc.Node) ([]explanation, error) {
 	all := make([]explanation, len(s.Keys))
 	for i := range s.Keys {

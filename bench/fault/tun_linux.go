@@ -33,7 +33,7 @@ func readable(fds []int, timeout time.Duration) (ready []int) {
 		polled[i] = unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}
 	}
 	limit := unix.NsecToTimespec(timeout.Nanoseconds())
-	_, _ = unix.Ppoll(polled, &limit, nil) // after a signal none is ready, and the caller asks again
+	_, _ = unix.Ppoll(polled, &limit, nil) // after a signal none is ready, and the caller polls again
 	for _, p := range polled {
 		if p.Revents&unix.POLLIN != 0 {
 			ready = append(ready, int(p.Fd))

@@ -17,7 +17,7 @@ const (
 	FromCommandLine
 )
 
-// Settle leaves one of these annotations on each flag that it sets. The annotation holds the
+// ApplySettings leaves one of these annotations on each flag that it sets. The annotation holds the
 // variable's name, or the file, line and key.
 const (
 	environmentAnnotation = "stint_environment"
@@ -31,7 +31,7 @@ type Origin struct {
 	Text   string // for errors: --copies=2, STINT_COPIES=2, or stint.yaml:3: copies: 2
 }
 
-// OriginOf returns the origin of a flag's value. Call it after Settle.
+// OriginOf returns the origin of a flag's value. Call it after ApplySettings.
 func OriginOf(f *pflag.Flag) Origin {
 	if !f.Changed {
 		return Origin{Source: FromDefault}
