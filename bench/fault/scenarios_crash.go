@@ -30,7 +30,7 @@ func loseMachine(s *Harness) {
 	try.To(s.Net.CutBoth(s.ctx, []int{host}, others))
 	at, _ := s.kill(lost)
 	s.Load.Resume()
-	s.expectWithin("taken over", at, 2*time.Second, func() error {
+	_ = s.expectWithin("taken over", at, 2*time.Second, func() error {
 		if held := s.held(lost, s.cluster.Nodes[others[0]]); len(held) > 0 {
 			return fmt.Errorf("%s still holds %d keys", lost.Name, len(held))
 		}

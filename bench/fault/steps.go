@@ -70,7 +70,7 @@ func (s *Harness) kill(nodes ...*proc.Node) (from, till time.Duration) {
 		s.Load.Lose(n.Name)
 	}
 	from = s.Load.Now()
-	inParallel(len(nodes), func(i int) error { nodes[i].Kill(); return nil })
+	_ = inParallel(len(nodes), func(i int) error { nodes[i].Kill(); return nil })
 	for _, n := range nodes {
 		s.crashes = append(s.crashes, crash{n.Name, s.Load.Now()})
 	}
@@ -214,7 +214,7 @@ func (s *Harness) expectWithin(what string, since, limit time.Duration, f func()
 
 // awaitHolders waits until all nodes name the same holder for each key.
 func (s *Harness) awaitHolders(since, limit time.Duration) {
-	s.expectWithin("one holder each", since, limit, func() error { return s.agreeOnHolders(true) })
+	_ = s.expectWithin("one holder each", since, limit, func() error { return s.agreeOnHolders(true) })
 }
 
 // held returns the indexes of the keys that the node `by` holds, according to the node `source`.

@@ -45,7 +45,7 @@ func (m *Memory) Sum() {
 
 func (m *Memory) print(b *strings.Builder) {
 	node := "1 node" + textIf(m.Variant != "", ", %s", m.Variant)
-	fmt.Fprintf(b, "\nMemory: %s, %s keys under %s, each asked for once in %.1f s: %s bytes of RSS a line\n",
+	fmt.Fprintf(b, "\nMemory: %s, %s keys under %s, each checked once in %.1f s: %s bytes of RSS per counter\n",
 		node, thousands(uint64(m.Keys)), m.Limit, m.Seconds, number(m.BytesPerCounter))
 	lines := slices.Clone(memoryColumns)
 	for _, s := range m.Steps {

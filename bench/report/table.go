@@ -18,7 +18,7 @@ import (
 // The columns of the two tables, with their units below.
 var (
 	costs = columns("workload", "server", "checks/s", "of echo|×", "of redis|×", "CPU|µs/check", "of echo|×",
-		"allocated|/check", "generator|µs/check", "answers from|%")
+		"allocated|/check", "generator|µs/check", "decided from|%")
 
 	latencies = columns("workload", "server", "p50|ms", "p99|ms", "of echo|×", "p99.9|ms", "longest|ms", "admitted|hits",
 		"due|hits", "failed|checks", "")
@@ -140,7 +140,7 @@ func (x *Row) latencyCells() []string {
 	case v.Over > 0:
 		judged = "FAILED: " + thousands(v.Over) + " over"
 	case v.Under > 0 && v.Exact():
-		judged = thousands(v.Under) + " under, lost on loan"
+		judged = thousands(v.Under) + " under, lost in leases"
 	case v.Under > 0:
 		judged = "FAILED: " + thousands(v.Under) + " under"
 	}
