@@ -107,25 +107,25 @@ func (l Lockout) String() string {
 }
 
 const (
-	lockoutWord = "lockout="
-	lockoutForm = "lockout=1h, or up to four escalating durations: lockout=2m/1h/3d"
+	lockoutPrefix = "lockout="
+	lockoutHint   = "lockout=1h, or up to four escalating durations: lockout=2m/1h/3d"
 )
 
 // lockout reads `lockout=TIME` or `lockout=TIME/TIME/…`.
 func (p *parser) lockout(w word) (l Lockout) {
-	at := w.at + len(lockoutWord)
-	for i, text := range strings.Split(w.s[len(lockoutWord):], "/") {
+	at := w.at + len(lockoutPrefix)
+	for i, text := range strings.Split(w.s[len(lockoutPrefix):], "/") {
 		part := word{text, at}
 		at += len(text) + 1
 		switch {
 		case text == "":
-			p.fail(w.at, len(w.s), "lockout= needs a duration", lockoutForm)
+			p.fail(w.at, len(w.s), "lockout= needs a duration", lockoutHint)
 			return l
 		case strings.Contains(text, ","):
 			p.fail(w.at, len(w.s), "lockout durations are separated by slashes", strings.ReplaceAll(w.s, ",", "/"))
 			return l
 		case i == maxLockouts:
-			p.fail(part.at, len(text), "a lockout has at most four durations", lockoutForm)
+			p.fail(part.at, len(text), "a lockout has at most four durations", lockoutHint)
 			return l
 		}
 		us, ok := p.duration(part)
@@ -134,19 +134,19 @@ func (p *parser) lockout(w word) (l Lockout) {
 			p.fail(part.at, len(text), "a lockout duration must be a number and a unit: "+strconv.Quote(text), unitHint)
 			return l
 		}
-		longer := Window(us / 1000)
-		if us < 1e6 || longer > MaxLockout {
+		duration := Window(us / 1000)
+		if us < 1e6 || duration > MaxLockout {
 			p.fail(part.at, len(text), "a lockout must be from 1s to 365d", "")
 			return l
 		}
-		before := l.After(maxLockouts)
-		l, ok = l.add(longer)
+		previous := l.After(maxLockouts)
+		l, ok = l.add(duration)
 		if !ok || us%1e6 != 0 {
 			p.fail(part.at, len(text), "a lockout must be 1 to "+strconv.Itoa(maxLockoutUnits)+" seconds, minutes, hours or days", "")
 			return l
 		}
-		if longer <= before {
-			p.fail(part.at, len(text), "each lockout duration must be longer than the previous one", lockoutForm)
+		if duration <= previous {
+			p.fail(part.at, len(text), "each lockout duration must be longer than the previous one", lockoutHint)
 			return l
 		}
 	}

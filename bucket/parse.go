@@ -127,7 +127,7 @@ func (p *parser) limit() (l Limit) {
 		case w.s == distinctWord && l.Unit == Hits:
 			l.Unit = Values
 			distinct = w
-		case strings.HasPrefix(w.s, lockoutWord) && !l.LocksOut():
+		case strings.HasPrefix(w.s, lockoutPrefix) && !l.LocksOut():
 			l.Lockout = p.lockout(w)
 		case strings.HasPrefix(w.s, timeZoneWord) && zone.s == "":
 			zone = w

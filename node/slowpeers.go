@@ -61,7 +61,7 @@ func (lp *loop) reportSlow() {
 	}
 	var all []ResponseCounts
 	lp.contacts.eachLink(func(c *contact, l *peerLink) {
-		late, responses := l.client.Stats().Times.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
+		late, responses := l.client.Stats().Latency.Above(lp.cfg.lateAfter() + 2*l.client.RoundTrip())
 		all = append(all, ResponseCounts{c.name, late - l.responses.Late, responses - l.responses.All})
 		l.responses = ResponseCounts{c.name, late, responses}
 	})

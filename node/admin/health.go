@@ -54,7 +54,7 @@ func (a *api) writeNodeWarnings(w io.Writer) {
 
 func (a *api) writeWarnings(w io.Writer) {
 	a.writeNodeWarnings(w)
-	if text := a.beganAlone(); text != "" {
+	if text := a.aloneWarning(); text != "" {
 		fmt.Fprintf(w, "alone: %s\n", text)
 	}
 	if end, _, _ := a.Certificate(); !end.IsZero() && end.Before(time.Now()) {
@@ -64,9 +64,9 @@ func (a *api) writeWarnings(w io.Writer) {
 	}
 }
 
-// beganAlone returns a warning if this node serves although it has reached none of its seeds, and
+// aloneWarning returns a warning if this node serves although it has reached none of its seeds, and
 // "" otherwise.
-func (a *api) beganAlone() string {
+func (a *api) aloneWarning() string {
 	v := a.Node.Gossip().View()
 	if len(v.Members) > 1 || a.Node.Gossip().Alone() || !a.Node.Ready() {
 		return ""

@@ -204,7 +204,7 @@ func collectPeerTraffic(s *node.Stats, to scrape) {
 				"usually after packet loss.", p.Resends.Load(), "peer")
 		to.metric("peer_round_trip_seconds",
 			"Network round-trip time to a peer: the shortest of the last seconds.", p.RoundTrip, "peer")
-		upTo, all, seconds := p.Times.Sums()
+		upTo, all, seconds := p.Latency.Sums()
 		to.metric("peer_answer_seconds", "Round-trip time of a batch of checks forwarded to a peer.",
 			histogram{upTo, all, seconds}, "peer")
 		to.metric("peer_healthy", "1 if the connection to the peer is healthy.", p.Healthy, "peer")

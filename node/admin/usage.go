@@ -9,8 +9,8 @@ func (a *api) usage(r *http.Request) (any, error) {
 	if u.Entries == nil {
 		u.Entries = []Entry{}
 	}
-	if own, text := u.Conditions[a.Node.Name()], a.beganAlone(); own != nil && text != "" {
-		own.Faults = append(own.Faults, Fault{Cause: "alone", Now: true, Count: 1, Text: text})
+	if local, warning := u.Conditions[a.Node.Name()], a.aloneWarning(); local != nil && warning != "" {
+		local.Faults = append(local.Faults, Fault{Cause: "alone", Now: true, Count: 1, Text: warning})
 	}
 	u.Networks = networksOf(u.Entries)
 	for i := range u.Networks {

@@ -52,7 +52,7 @@ func (s *Server) peerStats() admin.PeerStats {
 	return admin.PeerStats{
 		Refused: map[string]uint64{
 			"secret":     st.Unauthenticated.Load(),
-			"unreadable": st.Bad.Load(),
+			"unreadable": st.Malformed.Load(),
 			"no-room":    st.MemoryExhausted.Load(),
 		},
 		SecretsAccepted: accepted, ForSecondSecret: s.auth.Second(),

@@ -39,7 +39,7 @@ type source interface {
 
 // Errors that both formats return.
 var (
-	errTruncated = msgpack.ErrEnds
+	errTruncated = msgpack.ErrTruncated
 	errTrailing  = errors.New("unexpected data after the request; send one request per body")
 	errUTF8      = errors.New("string is not UTF-8")
 	errRange     = msgpack.ErrRange

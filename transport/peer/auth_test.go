@@ -40,7 +40,7 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 			if n := d.total(7); (n == 1) != x.decided {
 				t.Errorf("%s: %d spent, want 1 only with equal secrets", x.what, n)
 			}
-			if n := p.server.Stats().Unauthenticated.Load() + p.server.Stats().Bad.Load(); (n == 0) != x.decided {
+			if n := p.server.Stats().Unauthenticated.Load() + p.server.Stats().Malformed.Load(); (n == 0) != x.decided {
 				t.Errorf("%s: %d rejected, want 0 only with equal secrets", x.what, n)
 			}
 		})
@@ -155,7 +155,7 @@ func testSealing(t *testing.T, secret string) {
 				t.Errorf("sealed %v: %d texts can be read on the wire, want 0 only when sealed", sealed, readable)
 			}
 		}
-		if n := x.server.Stats().Bad.Load() + x.server.Stats().Unauthenticated.Load(); n != 0 {
+		if n := x.server.Stats().Malformed.Load() + x.server.Stats().Unauthenticated.Load(); n != 0 {
 			t.Errorf("%d requests refused, want 0", n)
 		}
 	})

@@ -33,9 +33,9 @@ var (
 
 // dial connects to the member. Its error wraps errConnect, and also ErrUnreachable if no process
 // listens there.
-func (c *Client) dial(ctx context.Context, until time.Time) (*clientConn, error) {
+func (c *Client) dial(ctx context.Context, deadline time.Time) (*clientConn, error) {
 	cfg, began := &c.cfg, time.Now()
-	ctx, cancel := context.WithDeadline(ctx, until)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	netConn, err := cfg.Dial(ctx, cfg.Addr)
 	if errors.Is(err, syscall.ECONNREFUSED) {
@@ -88,9 +88,9 @@ func (conn *clientConn) send(request []byte, maxSize int, readBy, writeBy time.T
 //
 // If that were a failure, the checks would go to another member and their hits would count twice.
 // And if many nodes were short of CPU, each would reconnect to all the others.
-func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAlive bool, err error) {
-	if time.Now().Before(until) {
-		if err := conn.netConn.SetReadDeadline(until); err != nil {
+func (conn *clientConn) await(maxSize int, deadline time.Time) (body []byte, keepAlive bool, err error) {
+	if time.Now().Before(deadline) {
+		if err := conn.netConn.SetReadDeadline(deadline); err != nil {
 			return nil, false, err
 		}
 		body, keepAlive, err = conn.readResponse(nil, maxSize)
@@ -108,10 +108,10 @@ func (conn *clientConn) await(maxSize int, until time.Time) (body []byte, keepAl
 // the error of the previous read. The buffer grows with the bytes received, not with the length
 // that the head claims.
 func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepAlive bool, _ error) {
-	at := -1
+	headLen := -1
 	for {
-		at = bytes.Index(conn.buf[:min(conn.filled, httpmsg.MaxHead)], []byte(httpmsg.HeadEnd))
-		if at >= 0 {
+		headLen = bytes.Index(conn.buf[:min(conn.filled, httpmsg.MaxHead)], []byte(httpmsg.HeadEnd))
+		if headLen >= 0 {
 			break
 		}
 		if err != nil {
@@ -124,7 +124,7 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 		n, err = conn.netConn.Read(conn.buf[conn.filled:])
 		conn.filled += n
 	}
-	code, h, err := httpmsg.ParseResponseHead(conn.buf[:at])
+	code, h, err := httpmsg.ParseResponseHead(conn.buf[:headLen])
 	if err != nil {
 		return nil, false, err
 	}
@@ -134,21 +134,21 @@ func (conn *clientConn) readResponse(err error, maxSize int) (body []byte, keepA
 	if h.Length > maxSize {
 		return nil, false, fmt.Errorf("response of %d bytes exceeds the maximum of %d", h.Length, maxSize)
 	}
-	from := at + len(httpmsg.HeadEnd)
-	to := from + h.Length
-	for conn.filled < to {
+	bodyStart := headLen + len(httpmsg.HeadEnd)
+	bodyEnd := bodyStart + h.Length
+	for conn.filled < bodyEnd {
 		if conn.filled == len(conn.buf) {
-			conn.buf = append(conn.buf, make([]byte, min(len(conn.buf), to-conn.filled))...)
+			conn.buf = append(conn.buf, make([]byte, min(len(conn.buf), bodyEnd-conn.filled))...)
 		}
 		n, err := conn.netConn.Read(conn.buf[conn.filled:])
 		conn.filled += n
-		if err != nil && conn.filled < to {
+		if err != nil && conn.filled < bodyEnd {
 			return nil, false, err
 		}
 	}
 	conn.inFlight.Store(false)
 	// Extra bytes after the response violate the protocol, so the connection is then not reused.
-	return conn.buf[from:to], h.KeepAlive && conn.filled == to, nil
+	return conn.buf[bodyStart:bodyEnd], h.KeepAlive && conn.filled == bodyEnd, nil
 }
 
 // A connSlot holds the connection of one goroutine, so that other goroutines can close it. Only the
@@ -162,9 +162,9 @@ type connSlot struct {
 // exchange sends a request once and waits for the response. It connects if necessary, and closes a
 // connection that cannot be reused. Whoever cancels ctx must then call interrupt. An error wraps
 // errConnect or errConnBroken, or is a timeout or an httpmsg.StatusError.
-func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxSize int, until time.Time) (a attempt, sent bool) {
+func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxSize int, deadline time.Time) (a attempt, sent bool) {
 	if s.current == nil {
-		conn, err := c.dial(ctx, until)
+		conn, err := c.dial(ctx, deadline)
 		if err != nil {
 			return attempt{err: err}, false
 		}
@@ -175,9 +175,9 @@ func (s *connSlot) exchange(ctx context.Context, c *Client, request []byte, maxS
 		}
 	}
 	sentAt := time.Now()
-	body, keepAlive, sent, err := s.current.send(request, maxSize, until, until)
+	body, keepAlive, sent, err := s.current.send(request, maxSize, deadline, deadline)
 	if sent && socket.IsTimeout(err) {
-		body, keepAlive, err = s.current.await(maxSize, until)
+		body, keepAlive, err = s.current.await(maxSize, deadline)
 	}
 	if !keepAlive {
 		s.drop()

@@ -114,10 +114,10 @@ func breaking(t *testing.T, seed uint64) {
 	if got := d.total(7); got < spent.Load() || got > spent.Load()+failed.Load() {
 		t.Errorf("seed %d: %d spent, callers know of %d (and %d unknown); want the known hits plus at most the unknown", seed, got, spent.Load(), failed.Load())
 	}
-	if spent.Load() == 0 || x.client.Stats().Retries.Load() == 0 || x.server.Stats().Repeats.Load() == 0 {
-		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats; want all above 0", seed, spent.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
+	if spent.Load() == 0 || x.client.Stats().Retries.Load() == 0 || x.server.Stats().Duplicates.Load() == 0 {
+		t.Errorf("seed %d: nothing broke: %d spent, %d retries, %d repeats; want all above 0", seed, spent.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Duplicates.Load())
 	}
-	t.Logf("seed %d: %d spent, %d failed, %d retries, %d repeats", seed, spent.Load(), failed.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Repeats.Load())
+	t.Logf("seed %d: %d spent, %d failed, %d retries, %d repeats", seed, spent.Load(), failed.Load(), x.client.Stats().Retries.Load(), x.server.Stats().Duplicates.Load())
 	x.close()
 }
 
@@ -136,8 +136,8 @@ func TestALostResponseIsRepeatedAndNotDecidedAgain(t *testing.T) {
 		if a.Code != Decided || !a.Outcome.Allowed || a.Outcome.Remaining != 9 {
 			t.Errorf("check = %+v, want allowed with 9 remaining", a)
 		}
-		if d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("%d spent, %d repeats; want 1 and 1", d.total(7), x.server.Stats().Repeats.Load())
+		if d.total(7) != 1 || x.server.Stats().Duplicates.Load() != 1 {
+			t.Errorf("%d spent, %d repeats; want 1 and 1", d.total(7), x.server.Stats().Duplicates.Load())
 		}
 	})
 }
@@ -182,8 +182,8 @@ func TestARepeatWaitsForTheFirstToBeDecided(t *testing.T) {
 		defer x.close()
 		began := time.Now()
 		a := sendCheck(t, x.client, 7, 1, 10)
-		if a.Code != Decided || d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, d.total(7), x.server.Stats().Repeats.Load())
+		if a.Code != Decided || d.total(7) != 1 || x.server.Stats().Duplicates.Load() != 1 {
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, d.total(7), x.server.Stats().Duplicates.Load())
 		}
 		if took := time.Since(began); took != 20*time.Millisecond {
 			t.Errorf("took %v, want 20ms", took)

@@ -167,8 +167,8 @@ func TestALeaseWhoseResponseIsLostArrivesOnce(t *testing.T) {
 		if c.Checks[0].Lease != (Lease{Hits: 64, TTL: 100 * time.Millisecond, Receipt: 1}) || c.Checks[1].Lease != (Lease{}) {
 			t.Errorf("leases = %+v and %+v; want 64 hits and none", c.Checks[0].Lease, c.Checks[1].Lease)
 		}
-		if l.leases != 1 || x.server.Stats().Repeats.Load() != 2 || x.client.Stats().Leases.Load() != 1 {
-			t.Errorf("granted %d times, %d repeats, %d leases arrived; want 1, 2, 1", l.leases, x.server.Stats().Repeats.Load(), x.client.Stats().Leases.Load())
+		if l.leases != 1 || x.server.Stats().Duplicates.Load() != 2 || x.client.Stats().Leases.Load() != 1 {
+			t.Errorf("granted %d times, %d repeats, %d leases arrived; want 1, 2, 1", l.leases, x.server.Stats().Duplicates.Load(), x.client.Stats().Leases.Load())
 		}
 		// Refund the unused hits.
 		back := &c.Checks[1]

@@ -58,7 +58,7 @@ func TestAQueryIsServed(t *testing.T) {
 			if _, err := x.client.Query(t.Context(), testQuery+1, nil); !errors.Is(err, ErrRefused) {
 				t.Errorf("a kind that the member does not know: %v, want ErrRefused", err)
 			}
-			if _, err := x.client.Query(t.Context(), testQuery, make([]byte, MaxQuery)); err == nil || x.server.Stats().Bad.Load() != 0 {
+			if _, err := x.client.Query(t.Context(), testQuery, make([]byte, MaxQuery)); err == nil || x.server.Stats().Malformed.Load() != 0 {
 				t.Errorf("an oversized query: %v, want an error before it is sent", err)
 			}
 			synctest.Wait()

@@ -61,7 +61,7 @@ func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Tim
 		return http.StatusOK
 	}
 	if stream == nil {
-		s.stats.Repeats.Add(1)
+		s.stats.Duplicates.Add(1)
 		return http.StatusOK
 	}
 	x.out = s.appendHeader(x.out, &h, frame.StatusOK, h.Count)

@@ -84,8 +84,8 @@ func TestAnInvalidPacketIsRefused(t *testing.T) {
 				t.Errorf("%s: %d bytes allocated, want at most 1 MiB", x.what, n)
 			}
 			st := p.server.Stats()
-			if p.server.cfg.Messages.Stats().Used != 0 || ((st.Bad.Load() == 0) != (x.status == 200 && x.what == "good") && x.status != 200) {
-				t.Errorf("%s: %d bytes taken, %d counted as bad; want 0 bytes, and a count for a bad request", x.what, p.server.cfg.Messages.Stats().Used, st.Bad.Load())
+			if p.server.cfg.Messages.Stats().Used != 0 || ((st.Malformed.Load() == 0) != (x.status == 200 && x.what == "good") && x.status != 200) {
+				t.Errorf("%s: %d bytes taken, %d counted as bad; want 0 bytes, and a count for a bad request", x.what, p.server.cfg.Messages.Stats().Used, st.Malformed.Load())
 			}
 		})
 	}

@@ -285,7 +285,7 @@ func (q *requestReader) reject(status int) {
 	case http.StatusForbidden:
 		q.s.stats.Unauthenticated.Add(1)
 	default:
-		q.s.stats.Bad.Add(1)
+		q.s.stats.Malformed.Add(1)
 	}
 	_ = q.c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	fmt.Fprintf(q.c, "HTTP/1.1 %d %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", status, http.StatusText(status))

@@ -92,8 +92,8 @@ func TestWhatTheServerRefuses(t *testing.T) {
 			if spent := d.total(7); (spent == 1) != (x.status == 200) {
 				t.Errorf("%s: %d spent, want 1 only with status 200", x.what, spent)
 			}
-			if st := p.server.Stats(); (st.Bad.Load() == 0) != (x.status == 200) {
-				t.Errorf("%s: %d counted as bad, want 0 only with status 200", x.what, st.Bad.Load())
+			if st := p.server.Stats(); (st.Malformed.Load() == 0) != (x.status == 200) {
+				t.Errorf("%s: %d counted as bad, want 0 only with status 200", x.what, st.Malformed.Load())
 			}
 			// A bad frame does not use up its sequence. A good one with the same sequence is decided.
 			if status, _, _ := sendRaw(t, p.net, post(BatchPath, good())); status != 200 || d.total(7) != 1 {

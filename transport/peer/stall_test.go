@@ -90,8 +90,8 @@ func TestABatchWhoseResponseIsLostInAStall(t *testing.T) {
 		synctest.Wait()
 		close(decide)
 		c.Wait()
-		if a.Code != Decided || x.d.total(7) != 1 || x.server.Stats().Repeats.Load() != 1 {
-			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, x.d.total(7), x.server.Stats().Repeats.Load())
+		if a.Code != Decided || x.d.total(7) != 1 || x.server.Stats().Duplicates.Load() != 1 {
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 1", a.Code, x.d.total(7), x.server.Stats().Duplicates.Load())
 		}
 		c.Release()
 		x.close()
@@ -119,7 +119,7 @@ func TestAfterAStallABatchWithoutCallersIsDropped(t *testing.T) {
 		}
 		close(decide)
 		synctest.Wait()
-		if n := x.server.Stats().Repeats.Load(); n != 0 || x.d.total(7) != 1 {
+		if n := x.server.Stats().Duplicates.Load(); n != 0 || x.d.total(7) != 1 {
 			t.Errorf("%d repeats, %d spent; want 0 and 1", n, x.d.total(7))
 		}
 		c.Release()
@@ -148,7 +148,7 @@ func TestAResponseIsFoundLate(t *testing.T) {
 				t.Errorf("next check: code %d, want Decided", a.Code)
 			}
 		}
-		if n := x.server.Stats().Repeats.Load(); n != 0 || x.d.total(7) != 6 {
+		if n := x.server.Stats().Duplicates.Load(); n != 0 || x.d.total(7) != 6 {
 			t.Errorf("%d repeats, %d spent; want 0 and 6", n, x.d.total(7))
 		}
 		x.close()
@@ -283,8 +283,8 @@ func TestAServerServesWhatItHadBegunBeforeAStall(t *testing.T) {
 		synctest.Wait()
 		close(hang)
 		c.Wait()
-		if c.Checks[0].Code != Decided || x.d.total(7) != 1 || x.server.Stats().Repeats.Load() != 0 {
-			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 0", c.Checks[0].Code, x.d.total(7), x.server.Stats().Repeats.Load())
+		if c.Checks[0].Code != Decided || x.d.total(7) != 1 || x.server.Stats().Duplicates.Load() != 0 {
+			t.Errorf("code %d, %d spent, %d repeats; want Decided, 1, 0", c.Checks[0].Code, x.d.total(7), x.server.Stats().Duplicates.Load())
 		}
 		c.Release()
 		x.close()

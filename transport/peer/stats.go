@@ -8,7 +8,7 @@ import (
 
 // ClientStats are the counters of a Client. They only increase, and may be read at any time.
 type ClientStats struct {
-	Times         histogram.Histogram // time until a batch got its response or timed out
+	Latency       histogram.Histogram // time until a batch got its response or timed out
 	Batches       atomic.Uint64       // batches that got a response
 	Checks        atomic.Uint64       // checks in batches that were sent
 	Retries       atomic.Uint64       // retries of a batch
@@ -28,9 +28,9 @@ type ClientStats struct {
 
 // ServerStats are the counters of a Server. All except Conns and CachedBytes only increase.
 type ServerStats struct {
-	Repeats         atomic.Uint64 // batches served from the cache of responses
+	Duplicates      atomic.Uint64 // batches served from the cache of responses
 	Refused         atomic.Uint64 // batches with a status other than StatusOK
-	Bad             atomic.Uint64 // malformed requests and frames
+	Malformed       atomic.Uint64 // malformed requests and frames
 	Unauthenticated atomic.Uint64 // requests that failed authentication
 	Conns           atomic.Int64  // connections open now
 	CachedBytes     atomic.Int64  // current size of the cached responses

@@ -163,7 +163,7 @@ func (s *stream) run() {
 			// otherwise the arrival time of the response is unknown
 			if inTime || s.timedOut || socket.IsTimeout(err) {
 				took = t
-				s.client.stats.Times.Add(time.Duration(took))
+				s.client.stats.Latency.Add(time.Duration(took))
 			}
 			if err == nil {
 				code, err = Failed, s.completeBatch(results)

@@ -43,9 +43,9 @@ type Wait struct {
 	Places int           // how many requests can be allowed within Most
 }
 
-// RunningPoll is how often a queued request asks for a concurrency slot, which may be released at
+// PermitPollInterval is how often a queued request asks for a concurrency slot, which may be released at
 // any moment.
-const RunningPoll = 50 * time.Millisecond
+const PermitPollInterval = 50 * time.Millisecond
 
 // Wait returns how a denied request may be queued, given the decisions for the plan's checks. ok is
 // false if a denying rule has no delay, or if the request cannot be allowed within it.
@@ -63,8 +63,8 @@ type Turn struct {
 	// Wait is the queue of the limit with the longest wait.
 	Wait
 
-	cannotWait bool
-	otherWait  time.Duration // the longest wait of the limits that queue nothing
+	cannotWait   bool
+	unqueuedWait time.Duration // the longest wait of the limits that queue nothing
 }
 
 // Add adds the decisions for a plan's checks.
@@ -90,11 +90,11 @@ func (t *Turn) Add(plan *Plan, decisions []transport.Decision) {
 
 func (t *Turn) addDenial(plan *Plan, check, limit int, wait time.Duration) {
 	if plan.Checks[check].Limits[limit].Unit == bucket.Places {
-		wait = min(wait, RunningPoll)
+		wait = min(wait, PermitPollInterval)
 	}
 	switch queue, ok := plan.Queue(check, limit); {
 	case !ok:
-		t.otherWait = max(t.otherWait, wait)
+		t.unqueuedWait = max(t.unqueuedWait, wait)
 	case t.Waited+wait > queue.Most:
 		t.cannotWait = true
 	case wait > t.Next:
@@ -110,7 +110,7 @@ func (t *Turn) MayWait() bool {
 	if t.cannotWait || t.Next == 0 {
 		return false
 	}
-	return t.otherWait == 0 || (t.Waited > 0 && t.Waited+t.otherWait <= t.Most)
+	return t.unqueuedWait == 0 || (t.Waited > 0 && t.Waited+t.unqueuedWait <= t.Most)
 }
 
 // Queue returns the queue for requests that exceed one limit of one of the plan's checks. ok is
@@ -135,7 +135,7 @@ func queueCapacity(l *transport.Limit, delay time.Duration) int {
 	capacity, window := int64(l.Most()), max(l.Window.Longest(), time.Millisecond)
 	switch {
 	case l.Unit == bucket.Places: // the duration of running requests is unknown
-		return int(capacity * int64(delay/RunningPoll+1))
+		return int(capacity * int64(delay/PermitPollInterval+1))
 	case l.Algorithm == bucket.TokenBucket:
 		return int(max(float64(l.Count)*float64(delay)/float64(window), 1))
 	}

@@ -160,7 +160,7 @@ func (d *demand) computeWait(queue []*waiter) {
 	switch {
 	case total <= uint64(d.state.Remaining):
 	case d.limit.Unit == bucket.Places:
-		d.wait = min(d.state.Retry, policy.RunningPoll)
+		d.wait = min(d.state.Retry, policy.PermitPollInterval)
 	case d.limit.Unit == bucket.Values:
 		d.wait = d.state.Retry
 	case !d.predictable:

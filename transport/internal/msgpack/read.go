@@ -18,8 +18,8 @@ type Reader struct {
 
 // Errors of a Reader. It also returns errors for values of an unexpected type.
 var (
-	ErrEnds  = errors.New("the body ends too early; it may be truncated")
-	ErrRange = errors.New("integer does not fit in 64 bits")
+	ErrTruncated = errors.New("the body ends too early; it may be truncated")
+	ErrRange     = errors.New("integer does not fit in 64 bits")
 )
 
 // maxSkipDepth bounds the nesting of a value that Skip ignores.
@@ -40,13 +40,13 @@ func (r *Reader) Array() int { return r.header("an array", " of %d", 0x90, 0xdc,
 
 // header reads the header of a map or an array. short is the type whose low bits hold the count,
 // and long is the first type with a separate count. Each element takes at least minSize bytes.
-func (r *Reader) header(kind, size string, short, long byte, minSize uint64) int {
+func (r *Reader) header(kind, size string, fixType, firstSizedType byte, minSize uint64) int {
 	var n uint64
-	if len(r.B) > 0 && r.B[0]&0xf0 == short {
+	if len(r.B) > 0 && r.B[0]&0xf0 == fixType {
 		n = uint64(r.take(1)[0] & 0x0f)
 	} else {
 		var ok bool
-		n, ok = r.length(long, 2)
+		n, ok = r.length(firstSizedType, 2)
 		if !ok {
 			r.failType(kind)
 			return 0
@@ -76,7 +76,7 @@ func (r *Reader) Text() []byte {
 		}
 	}
 	if n > uint64(len(r.B)) {
-		r.Fail(ErrEnds)
+		r.Fail(ErrTruncated)
 		return nil
 	}
 	return r.take(int(n))
@@ -132,7 +132,7 @@ func (r *Reader) Uint() uint64 {
 // number reads an integer and returns its two's complement bits.
 func (r *Reader) number() (n uint64, negative bool) {
 	if len(r.B) == 0 {
-		r.Fail(ErrEnds)
+		r.Fail(ErrTruncated)
 		return 0, false
 	}
 	t := r.B[0]
@@ -194,7 +194,7 @@ func (r *Reader) skip(depth int) {
 	case size > 0 && len(r.B) >= size:
 		r.take(size)
 	default:
-		r.Fail(ErrEnds)
+		r.Fail(ErrTruncated)
 	}
 }
 
@@ -232,10 +232,10 @@ func (r *Reader) next() (kind string, size int) {
 
 // failType fails because the next value is truncated or does not have the expected type.
 func (r *Reader) failType(expected string) {
-	is, _ := r.next()
-	if is == "" || is == expected || (is == "a number" && expected == "an integer") {
-		r.Fail(ErrEnds)
+	actual, _ := r.next()
+	if actual == "" || actual == expected || (actual == "a number" && expected == "an integer") {
+		r.Fail(ErrTruncated)
 		return
 	}
-	r.Fail(fmt.Errorf("expected %s, got %s", expected, is))
+	r.Fail(fmt.Errorf("expected %s, got %s", expected, actual))
 }

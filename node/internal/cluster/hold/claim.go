@@ -24,10 +24,10 @@ type voter struct {
 	silent    bool        // it refuses connections, so no reply will come
 	reply     *ClaimReply // nil: it has not replied
 	roundTrip time.Duration
-	// askAgainAt is when to repeat the request, or 0 for never. It is set if the voter was busy
+	// resendAt is when to repeat the request, or 0 for never. It is set if the voter was busy
 	// with another claimer, which may have yielded by then.
-	askAgainAt time.Duration
-	askedAgain bool // at most once in a round
+	resendAt time.Duration
+	resent   bool // at most once in a round
 }
 
 func (c *claim) voter(name string) *voter {
@@ -148,10 +148,10 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 	}
 	v.reply, v.roundTrip = reply, m.now-c.sentAt
 	early := v.roundTrip < m.timers.RoundTimeout/2 // there is still time for another request
-	if early && reply.Verdict == VerdictBusy && reply.Claimer != "" && reply.Claimer != from.Name && !v.askedAgain {
+	if early && reply.Verdict == VerdictBusy && reply.Claimer != "" && reply.Claimer != from.Name && !v.resent {
 		// The other claimer may yield to this node. The voter is then free to promise in this same
 		// round.
-		v.askAgainAt = m.now + m.timers.Tick/4
+		v.resendAt = m.now + m.timers.Tick/4
 	}
 	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.peers.mayAsk(reply.Replica) {
 		c.voters = append(c.voters, voter{name: reply.Replica})
@@ -167,10 +167,10 @@ func (m *Machine) runClaimTimers(i int) {
 	c := p.claim
 	for k := range c.voters {
 		v := &c.voters[k]
-		if v.askAgainAt == 0 || m.now < v.askAgainAt {
+		if v.resendAt == 0 || m.now < v.resendAt {
 			continue
 		}
-		v.askAgainAt, v.askedAgain = 0, true
+		v.resendAt, v.resent = 0, true
 		// If the other claimer has not replied, it may have yielded and be probing the holder.
 		if by := c.voter(v.reply.Claimer); by != nil && (by.reply == nil || by.reply.Verdict == VerdictPromise) {
 			v.reply = nil
@@ -200,7 +200,7 @@ func (m *Machine) endRoundIfSettled(i int) {
 
 // awaitsReplies reports whether a reply may still come.
 func (m *Machine) awaitsReplies(c *claim) bool {
-	pending := func(v voter) bool { return !v.silent && (v.reply == nil || v.askAgainAt != 0) }
+	pending := func(v voter) bool { return !v.silent && (v.reply == nil || v.resendAt != 0) }
 	return slices.ContainsFunc(c.voters, pending) || m.mayStillReply(c)
 }
 

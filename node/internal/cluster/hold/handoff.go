@@ -36,7 +36,7 @@ func (m *Machine) handOver(i int) {
 	if to != rep.to || rep.startID != m.peers.startIDOf(to) || !m.mayReceive(to) || m.now < p.refusedUntil {
 		return
 	}
-	if m.now < p.leasesReturnedAt || m.handoffs >= maxHandoffs*m.window() {
+	if m.now < p.leasesReturnedAt || m.handoffs >= maxHandoffs*m.bulkFactor() {
 		p.handoffDue = true
 		m.timersNeeded.add(i)
 		return

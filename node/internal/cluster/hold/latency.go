@@ -13,8 +13,8 @@ const (
 
 	// Bulk transfers proceed in steps of one round trip. To finish in time, a step grows by its
 	// normal size for each windowStep of round-trip time, up to maxWindow times that size.
-	windowStep = 5 * time.Millisecond
-	maxWindow  = 8
+	bulkFactorStep = 5 * time.Millisecond
+	maxBulkFactor  = 8
 )
 
 // MaxRoundTrip returns the longest round-trip time between members for which the guarantees hold:
@@ -54,8 +54,10 @@ func (m *Machine) SetRoundTrip(rtt time.Duration) {
 // Timers returns the timers in use: those of the Config, extended for the round-trip time.
 func (m *Machine) Timers() Timers { return m.timers }
 
-// window returns the factor by which the limits on bulk work in flight are raised.
-func (m *Machine) window() int { return min(max(int(m.roundTrip/windowStep), 1), maxWindow) }
+// bulkFactor returns the factor by which the limits on bulk work in flight are raised.
+func (m *Machine) bulkFactor() int {
+	return min(max(int(m.roundTrip/bulkFactorStep), 1), maxBulkFactor)
+}
 
 // usualReplicationLag returns how long a change may wait for its acknowledgement in a healthy
 // cluster: for the next ReplicationDue, for the reply to the previous batch, and for its own reply.
@@ -65,14 +67,14 @@ func (m *Machine) usualReplicationLag() time.Duration {
 
 // probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
 // probes too: if the member has missed one, its time runs from when that one was due.
-func (m *Machine) probeDeadline(name string, askedAt time.Duration) time.Duration {
+func (m *Machine) probeDeadline(name string, requestedAt time.Duration) time.Duration {
 	if member := m.peers.byName[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
 		if last := m.lastContact(member); last != 0 {
 			heartbeatDue := last + m.timers.CheckTimeout + max(m.slack(member), m.HeartbeatSlack())
-			askedAt = min(askedAt, heartbeatDue)
+			requestedAt = min(requestedAt, heartbeatDue)
 		}
 	}
-	return askedAt + m.timers.ProbeTimeout
+	return requestedAt + m.timers.ProbeTimeout
 }
 
 // timedOut reports whether a round or a Confirm has waited long enough. The extra time for latency
@@ -88,7 +90,7 @@ func (m *Machine) timedOut(c *claim) bool {
 	}
 	for k := range c.voters {
 		v := &c.voters[k]
-		if v.askAgainAt != 0 {
+		if v.resendAt != 0 {
 			return false
 		}
 		restarted := v.name == c.target.Holder && m.hasEnded(c.target)

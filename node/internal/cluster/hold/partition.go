@@ -122,7 +122,7 @@ func (m *Machine) runTimersOf(i int) {
 	if p.handoff != nil && p.claim == nil {
 		m.runHandoffTimers(i)
 	}
-	if p.handoffDue && m.now >= p.leasesReturnedAt && m.handoffs < maxHandoffs*m.window() {
+	if p.handoffDue && m.now >= p.leasesReturnedAt && m.handoffs < maxHandoffs*m.bulkFactor() {
 		m.handOver(i)
 	}
 	switch {

@@ -231,7 +231,7 @@ type Sized interface {
 
 // fullSyncLimit returns how many full syncs the next batch to a member may have.
 func (m *Machine) fullSyncLimit(to *batchSender) int {
-	bySize := cmp.Or(to.maxFullSyncs, initialFullSyncs) * m.window()
+	bySize := cmp.Or(to.maxFullSyncs, initialFullSyncs) * m.bulkFactor()
 	byAnnouncements := max(maxAnnouncements/max(len(m.peers.names), 1), 1)
 	return min(bySize, byAnnouncements)
 }

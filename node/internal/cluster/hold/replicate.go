@@ -56,8 +56,8 @@ const (
 	maxDoublings  = 3
 )
 
-// lastChangesFor is how long a deaf node keeps sending its changes.
-const lastChangesFor = 10 // Timers.AckTimeout
+// lastChangesAckTimeouts is how long a deaf node keeps sending its changes.
+const lastChangesAckTimeouts = 10 // Timers.AckTimeout
 
 // replicateAll sends the changes of all partitions to their replicas.
 func (m *Machine) replicateAll(e ReplicationDue) {
@@ -75,7 +75,7 @@ func (m *Machine) replicateAll(e ReplicationDue) {
 		case p.state != StateHeld:
 		case !p.unsure:
 			m.replicate(i, e.Seq(i))
-		case m.deaf && m.now-m.deafSince < lastChangesFor*m.timers.AckTimeout:
+		case m.deaf && m.now-m.deafSince < lastChangesAckTimeouts*m.timers.AckTimeout:
 			m.sendLastChanges(i, e.Seq(i))
 		}
 	}
@@ -118,10 +118,10 @@ func (m *Machine) replicate(i int, seq uint64) {
 // setReplicas makes the named members the replicas. Existing replicas keep their state.
 func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	p := &m.partitions[i]
-	is := func(rep *replication, name string) bool {
+	isMember := func(rep *replication, name string) bool {
 		return rep.to == name && rep.startID == m.peers.startIDOf(name)
 	}
-	if slices.EqualFunc(p.replicas, names, is) {
+	if slices.EqualFunc(p.replicas, names, isMember) {
 		return
 	}
 	old, behindSince := p.replicas, m.now
@@ -130,7 +130,7 @@ func (m *Machine) setReplicas(i int, names []string, seq uint64) {
 	}
 	p.replicas = nil
 	for _, name := range names {
-		if k := slices.IndexFunc(old, func(rep *replication) bool { return is(rep, name) }); k >= 0 {
+		if k := slices.IndexFunc(old, func(rep *replication) bool { return isMember(rep, name) }); k >= 0 {
 			p.replicas = append(p.replicas, old[k])
 			continue
 		}
@@ -169,13 +169,13 @@ func (m *Machine) mustWait(p *partition) bool {
 // markDirtyForOthers marks the entries in flight to a replica as dirty again if another replica was
 // not sent them.
 func (m *Machine) markDirtyForOthers(rep *replication) {
-	x := rep.updateInFlight()
-	if x == nil || x.KeepDirty { // they are still dirty
+	update := rep.updateInFlight()
+	if update == nil || update.KeepDirty { // they are still dirty
 		return
 	}
-	for _, o := range m.partitions[x.PartitionID].replicas {
-		if o != rep && o.misses(x.Seq) {
-			m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
+	for _, other := range m.partitions[update.PartitionID].replicas {
+		if other != rep && other.misses(update.Seq) {
+			m.emit(Unacknowledged{Partition: update.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
 			return
 		}
 	}
@@ -184,8 +184,8 @@ func (m *Machine) markDirtyForOthers(rep *replication) {
 // misses reports whether the replica lacks changes up to seq that the update in flight will not
 // bring. A replica that waits for its full sync misses nothing.
 func (rep *replication) misses(seq uint64) bool {
-	if x := rep.updateInFlight(); x != nil {
-		return x.Seq < seq
+	if update := rep.updateInFlight(); update != nil {
+		return update.Seq < seq
 	}
 	return rep.complete && rep.acked.Seq < seq
 }
@@ -209,8 +209,8 @@ func (m *Machine) sendLastChanges(i int, seq uint64) {
 
 // cancelUpdate abandons the update in flight. Its entries become dirty again.
 func (m *Machine) cancelUpdate(rep *replication) {
-	if x := rep.updateInFlight(); x != nil && !x.KeepDirty && m.ruleEnabled(RuleResendUnacknowledged) {
-		m.emit(Unacknowledged{Partition: x.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
+	if update := rep.updateInFlight(); update != nil && !update.KeepDirty && m.ruleEnabled(RuleResendUnacknowledged) {
+		m.emit(Unacknowledged{Partition: update.Partition(), Batch: rep.member.sender.sent, Index: rep.batchIndex})
 	}
 	rep.batchNumber = 0
 }
@@ -243,9 +243,9 @@ func (m *Machine) dropAllReplicas(i int) {
 // again. The member replica has the changes up to seq.
 func (m *Machine) dropStaleReplicas(i int, seq uint64, replica string) {
 	p := &m.partitions[i]
-	for _, o := range p.staleReplicas {
-		if !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return rep.to == o }) {
-			m.send(o, &DropReplica{PartitionID(i), p.hold, seq, m.lastNumber, replica})
+	for _, other := range p.staleReplicas {
+		if !slices.ContainsFunc(p.replicas, func(rep *replication) bool { return rep.to == other }) {
+			m.send(other, &DropReplica{PartitionID(i), p.hold, seq, m.lastNumber, replica})
 		}
 	}
 	p.staleReplicas = nil

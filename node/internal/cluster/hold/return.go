@@ -50,7 +50,7 @@ func (m *Machine) sendReturn(i int) {
 		return
 	}
 	m.stopReturn(p)
-	if !m.returnLimiter.acquire(p.hold.Holder, m.window()) {
+	if !m.returnLimiter.acquire(p.hold.Holder, m.bulkFactor()) {
 		return
 	}
 	m.lastNumber++

@@ -12,17 +12,17 @@ import (
 const (
 	// maxValues bounds the values in a message. A period has five.
 	maxValues = 5*maxPeriods + 100
-	// maxNested bounds the nesting depth. A period is a map in an array in a map.
-	maxNested = 5
+	// maxDepth bounds the nesting depth. A period is a map in an array in a map.
+	maxDepth = 5
 )
 
-var errManyValues = errors.New("too many values")
+var errTooManyValues = errors.New("too many values")
 
 // read decodes a peer's request or response. Package msgpack allocates by the lengths in a message,
 // and recurses without limit, so read counts the values first.
 func read(message []byte, into any) error {
-	left := maxValues
-	err := count(msgpack.NewDecoder(bytes.NewReader(message)), &left, maxNested)
+	valuesLeft := maxValues
+	err := count(msgpack.NewDecoder(bytes.NewReader(message)), &valuesLeft, maxDepth)
 	if err == nil {
 		err = msgpack.Unmarshal(message, into)
 	}
@@ -33,10 +33,10 @@ func read(message []byte, into any) error {
 }
 
 // count skips one value with its children, and subtracts their number from left.
-func count(d *msgpack.Decoder, left *int, nested int) error {
-	*left--
-	if *left < 0 || nested == 0 {
-		return errManyValues
+func count(d *msgpack.Decoder, valuesLeft *int, depthLeft int) error {
+	*valuesLeft--
+	if *valuesLeft < 0 || depthLeft == 0 {
+		return errTooManyValues
 	}
 	code, err := d.PeekCode()
 	if err != nil {
@@ -53,7 +53,7 @@ func count(d *msgpack.Decoder, left *int, nested int) error {
 		return d.Skip()
 	}
 	for ; n > 0 && err == nil; n-- {
-		err = count(d, left, nested-1)
+		err = count(d, valuesLeft, depthLeft-1)
 	}
 	return err
 }
