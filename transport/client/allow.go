@@ -143,8 +143,8 @@ func (c *Client) DoBatch(ctx context.Context, checks []Check, into []Decision) (
 		into = append(into, c.failureDecision())
 	}
 	out, now := into[first:], c.now()
-	var room [4]*call
-	calls := room[:0] // one for each request
+	var inline [4]*call
+	calls := inline[:0] // one for each request
 	for i := range checks {
 		if n := len(calls) - 1; n < 0 || len(calls[n].items) == transport.MaxChecks || len(calls[n].buf) > maxBatchBytes-maxCheckBytes {
 			calls = append(calls, c.getCall())

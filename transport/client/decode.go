@@ -31,17 +31,17 @@ var errBadResponse = errors.New("unexpected response: check that the address is 
 
 // maxResponseSize returns the largest valid size of a response to these calls.
 func maxResponseSize(calls []*call) int {
-	most := 4 << 10 // for the text of an error
+	maxSize := 4 << 10 // for the text of an error
 	for _, k := range calls {
 		for i := range k.items {
 			if k.items[i].limits == nil {
-				most += maxPolicyDecisionBytes
+				maxSize += maxPolicyDecisionBytes
 			} else {
-				most += maxDecisionBytes
+				maxSize += maxDecisionBytes
 			}
 		}
 	}
-	return min(most, maxResponseBytes)
+	return min(maxSize, maxResponseBytes)
 }
 
 // readResponse decodes the decisions of a response into the calls, in order. After an error, some

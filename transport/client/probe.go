@@ -88,8 +88,8 @@ var probeKeys = func() (keys [8][]byte) {
 func (n *node) sendProbe() (state int32, why error) {
 	c := n.c
 	now, patience := c.now(), c.cfg.Attempt
-	if most := time.Duration(n.timedOutAfter.Load()); most > 0 {
-		patience = min(patience, most) // the node must respond within the callers' timeout
+	if callerTimeout := time.Duration(n.timedOutAfter.Load()); callerTimeout > 0 {
+		patience = min(patience, callerTimeout) // the node must respond within the callers' timeout
 	}
 	until := c.startedAt.Add(time.Duration(now) + patience)
 	ln, err := c.dial(n, until)

@@ -152,24 +152,24 @@ func (e statusError) Error() string {
 // patience returns the timeouts for the dial and for the whole exchange, based on the latest
 // deadline in flight. A quarter of the time is reserved if a retry on another node is possible,
 // which it always is after a failed dial.
-func (l *stream) patience(now int64) (connect, answer time.Duration) {
+func (l *stream) patience(now int64) (connect, response time.Duration) {
 	latest, again := now, false
 	for _, k := range l.inFlight {
 		latest = max(latest, k.deadline)
 		again = again || l.c.mayRetry(k)
 	}
-	answer = time.Duration(latest - now)
+	response = time.Duration(latest - now)
 	if len(l.undecidedBy) > 0 { // leave time to return the earlier node's undecided response
-		answer -= min(answer/8, 25*time.Millisecond)
+		response -= min(response/8, 25*time.Millisecond)
 	}
-	connect = answer
+	connect = response
 	if len(l.c.nodes) > 1 {
 		connect = connect / 4 * 3
 	}
 	if again {
-		answer = answer / 4 * 3
+		response = response / 4 * 3
 	}
-	return min(connect, answer, l.c.cfg.Attempt), min(answer, l.c.cfg.Attempt)
+	return min(connect, response, l.c.cfg.Attempt), min(response, l.c.cfg.Attempt)
 }
 
 // mayRetry reports whether a call may be resent although a node may have decided it. Idempotent
@@ -194,24 +194,24 @@ func (l *stream) writeRequest(n *node, patience time.Duration) []byte {
 	patience -= min(patience/8, 25*time.Millisecond)
 	ms := min(max(patience/time.Millisecond, 1), transport.MaxTimeout/time.Millisecond)
 	const digits = 7 // of the length, which is at most 1 MiB
-	room := len(n.head) + digits + len(headEnd)
-	if cap(l.request) < room {
-		l.request = make([]byte, room, 4<<10)
+	headSpace := len(n.head) + digits + len(headEnd)
+	if cap(l.request) < headSpace {
+		l.request = make([]byte, headSpace, 4<<10)
 	}
-	b := append(l.request[:room], bodyHead...)
+	b := append(l.request[:headSpace], bodyHead...)
 	checks := 0
 	for _, k := range l.inFlight {
 		b = append(b, k.buf...)
 		checks += len(k.items)
 	}
-	binary.BigEndian.PutUint16(b[room+len(bodyHead)-2:], uint16(checks))
+	binary.BigEndian.PutUint16(b[headSpace+len(bodyHead)-2:], uint16(checks))
 	b = append(b, bodyTail...)
 	binary.BigEndian.PutUint16(b[len(b)-2:], uint16(ms))
 	l.request = b
 
 	var length [20]byte
-	size := strconv.AppendInt(length[:0], int64(len(b)-room), 10)
-	start := room - len(n.head) - len(size) - len(headEnd)
+	size := strconv.AppendInt(length[:0], int64(len(b)-headSpace), 10)
+	start := headSpace - len(n.head) - len(size) - len(headEnd)
 	head := append(b[start:start], n.head...)
 	head = append(head, size...)
 	_ = append(head, headEnd...)

@@ -90,13 +90,13 @@ func Pick(policies []*policy.Policy, name string) (*policy.Policy, error) {
 }
 
 func names(policies []*policy.Policy) string {
-	const most = 10
+	const maxListed = 10
 	var all []string
-	for _, p := range policies[:min(len(policies), most)] {
+	for _, p := range policies[:min(len(policies), maxListed)] {
 		all = append(all, p.Name)
 	}
-	if len(policies) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(all, ", "), len(policies)-most)
+	if len(policies) > maxListed {
+		return fmt.Sprintf("%s and %d more", strings.Join(all, ", "), len(policies)-maxListed)
 	}
 	return strings.Join(all, ", ")
 }

@@ -114,13 +114,13 @@ func limitOf(o *ratelimit.RateLimitDescriptor_RateLimitOverride) (l bucket.Limit
 }
 
 func domains(policies []*policy.Policy) string {
-	const most = 10
+	const maxListed = 10
 	var all []string
-	for _, p := range policies[:min(len(policies), most)] {
+	for _, p := range policies[:min(len(policies), maxListed)] {
 		all = append(all, p.Domain())
 	}
-	if len(policies) > most {
-		all = append(all, fmt.Sprintf("and %d more", len(policies)-most))
+	if len(policies) > maxListed {
+		all = append(all, fmt.Sprintf("and %d more", len(policies)-maxListed))
 	}
 	if len(all) == 0 {
 		return "none; start the node with --policy FILE"

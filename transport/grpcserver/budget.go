@@ -150,10 +150,10 @@ func (c *call) readMessage(message any) error {
 		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes; the maximum is %d", length, c.maxLength)
 	}
 	size := MessageMemory(length)
-	if most := c.server.Messages.Stats().Most; size > most {
+	if maxSize := c.server.Messages.Stats().Most; size > maxSize {
 		return status.Errorf(codes.ResourceExhausted, "the message is %d bytes and needs %d of memory, "+
 			"but this node's gRPC budget is %d: give the node more memory, or configure the proxy to send smaller bodies",
-			length, size, most)
+			length, size, maxSize)
 	}
 	if err := c.server.checkBudget(c.memory.TakeSoon(size, readWait)); err != nil {
 		return err
@@ -201,12 +201,12 @@ func readError(err error) error {
 type registrar struct{ *Server }
 
 func (r registrar) RegisterService(d *grpc.ServiceDesc, service any) {
-	most := int64(transport.MaxRequest)
+	maxSize := int64(transport.MaxRequest)
 	if long, ok := service.(LongService); ok {
-		most = max(most, long.MaxMessage())
+		maxSize = max(maxSize, long.MaxMessage())
 	}
 	calls := sync.Pool{New: func() any {
-		c := &call{server: r.Server, maxLength: most}
+		c := &call{server: r.Server, maxLength: maxSize}
 		c.read, c.evict = c.readMessage, c.interrupt
 		return c
 	}}

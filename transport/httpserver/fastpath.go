@@ -203,8 +203,8 @@ func (c *conn) readEach(b []byte) (int, error) {
 
 // setPollDeadline sets the read deadline to pollTimeout after the last response.
 func (c *conn) setPollDeadline() error {
-	answered := c.readDeadline.Add(-c.server.config.IdleTimeout)
-	return c.waitUntil(answered.Add(min(pollTimeout, c.server.config.IdleTimeout)))
+	respondedAt := c.readDeadline.Add(-c.server.config.IdleTimeout)
+	return c.waitUntil(respondedAt.Add(min(pollTimeout, c.server.config.IdleTimeout)))
 }
 
 // serveAllCached serves all requests with the cached head at the start of b. It returns the rest of
@@ -238,7 +238,7 @@ func (c *conn) serveCached(b []byte) (used int, err error) {
 	defer c.releaseMemory()
 	receivedAt := time.Now()
 	out := responseBuffers.Get().(*[]byte)
-	answer, status := c.direct((*out)[:responseHeadSpace], body, receivedAt)
+	response, status := c.direct((*out)[:responseHeadSpace], body, receivedAt)
 	if status == 0 {
 		used = 0
 	} else {
@@ -247,22 +247,22 @@ func (c *conn) serveCached(b []byte) (used int, err error) {
 		c.writeDeadline = receivedAt.Add(transport.MaxTimeout + c.server.config.WriteTimeout)
 		c.cached.misses = 0
 		last := status == fasthttp.StatusInternalServerError || c.isLast()
-		_, err = c.Write(c.cached.head(answer, status, receivedAt, c.server.keepAlive, last))
+		_, err = c.Write(c.cached.head(response, status, receivedAt, c.server.keepAlive, last))
 		if last {
 			err = io.EOF
 		}
 	}
-	*out = answer[:0]
+	*out = response[:0]
 	responseBuffers.Put(out)
 	return used, err
 }
 
 // direct calls the door. A panic becomes a 500, after which the connection closes.
-func (c *conn) direct(out, body []byte, receivedAt time.Time) (answer []byte, status int) {
+func (c *conn) direct(out, body []byte, receivedAt time.Time) (response []byte, status int) {
 	defer func() {
 		if p := recover(); p != nil {
 			line, _, _ := bytes.Cut(c.cached.before, []byte("\r\n"))
-			answer, status = c.server.reportPanic(line, p).AppendJSON(out), fasthttp.StatusInternalServerError
+			response, status = c.server.reportPanic(line, p).AppendJSON(out), fasthttp.StatusInternalServerError
 		}
 	}()
 	return c.cached.door.Answer(out, body, receivedAt)
@@ -277,8 +277,8 @@ var responseBuffers = sync.Pool{New: func() any {
 // head writes the response head in front of the body, answer[responseHeadSpace:], and returns both.
 // The bytes are identical to what fasthttp would write. last means that the connection closes after
 // this response.
-func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive string, last bool) []byte {
-	length := len(answer) - responseHeadSpace
+func (k *cachedHead) head(response []byte, status int, at time.Time, keepAlive string, last bool) []byte {
+	length := len(response) - responseHeadSpace
 	if !k.keepAlive {
 		keepAlive = ""
 	}
@@ -293,7 +293,7 @@ func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive str
 		if status == fasthttp.StatusServiceUnavailable {
 			more = "Retry-After: 1\r\n" + more
 		}
-		return append(appendHead(nil, status, at, media, length, more), answer[responseHeadSpace:]...)
+		return append(appendHead(nil, status, at, media, length, more), response[responseHeadSpace:]...)
 	}
 	if second := at.Unix(); second != k.second {
 		k.second = second
@@ -301,14 +301,14 @@ func (k *cachedHead) head(answer []byte, status int, at time.Time, keepAlive str
 		k.reply = append(fasthttp.AppendHTTPDate(k.reply, at), "\r\nContent-Type: "...)
 		k.reply = append(append(k.reply, k.door.MediaType()...), "\r\nContent-Length: "...)
 	}
-	var room [8]byte
-	digits := strconv.AppendInt(room[:0], int64(length), 10)
+	var scratch [8]byte
+	digits := strconv.AppendInt(scratch[:0], int64(length), 10)
 	from := responseHeadSpace - len(k.reply) - len(digits) - 2 - len(keepAlive) - 2
-	head := append(answer[:from], k.reply...)
+	head := append(response[:from], k.reply...)
 	head = append(append(head, digits...), "\r\n"...)
 	head = append(head, keepAlive...)
 	_ = append(head, "\r\n"...) // ends where the body begins
-	return answer[from:]
+	return response[from:]
 }
 
 // appendHead appends a response head. more holds additional header lines.

@@ -132,9 +132,9 @@ func (s *Server) malformedRequest(ctx *fasthttp.RequestCtx, err error) {
 		p = *refused
 	case tooLarge:
 		p.Status = fasthttp.StatusRequestEntityTooLarge
-		most := s.maxBodySize(&ctx.Request.Header)
-		p.Detail = fmt.Sprintf("the body exceeds %d bytes", most)
-		if most == transport.MaxRequest {
+		maxSize := s.maxBodySize(&ctx.Request.Header)
+		p.Detail = fmt.Sprintf("the body exceeds %d bytes", maxSize)
+		if maxSize == transport.MaxRequest {
 			p.Detail += "; send the checks in several requests"
 		}
 	case evicted:

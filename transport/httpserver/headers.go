@@ -18,13 +18,13 @@ func (s *Server) headerReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfi
 		h.SetConnectionClose()
 	}
 	config := s.reserveBody(h)
-	most := config.MaxRequestBodySize
-	if most == 0 {
-		most = transport.MaxRequest
+	maxSize := config.MaxRequestBodySize
+	if maxSize == 0 {
+		maxSize = transport.MaxRequest
 	}
 	switch {
 	case !c.expect:
-	case h.ContentLength() > most, !h.IsHTTP11():
+	case h.ContentLength() > maxSize, !h.IsHTTP11():
 		// Do not invite a body that will be rejected. HTTP/1.0 has no 100 Continue.
 		h.Del(fasthttp.HeaderExpect)
 	default:

@@ -92,12 +92,12 @@ func (item *quotaItem) parameter(name string) (value string, is bool) {
 
 // minParameter returns the smallest numeric value among the named parameters, or Unknown.
 func (item *quotaItem) minParameter(names ...string) int64 {
-	least := int64(Unknown)
+	smallest := int64(Unknown)
 	for _, name := range names {
 		value, _ := item.parameter(name)
-		if n, _, ok := parseNumber(value); ok && n != math.MaxInt64 && (least == Unknown || n < least) {
-			least = n
+		if n, _, ok := parseNumber(value); ok && n != math.MaxInt64 && (smallest == Unknown || n < smallest) {
+			smallest = n
 		}
 	}
-	return least
+	return smallest
 }

@@ -32,11 +32,11 @@ var unknownLimit = RateLimit{Unknown, Unknown, Unknown}
 // header, so clock skew does not matter. If the headers describe several limits, the one with the
 // fewest remaining requests is returned. Missing or malformed fields are [Unknown].
 func ReadRateLimit(h http.Header, now time.Time) RateLimit {
-	least := unknownLimit
+	tightest := unknownLimit
 	for _, l := range readRateLimits(h, now) {
-		least = tighter(least, l)
+		tightest = tighter(tightest, l)
 	}
-	return least
+	return tightest
 }
 
 // RetryAfter returns the delay in the Retry-After header of a response received at now. The header
@@ -94,16 +94,16 @@ func readRateLimits(h http.Header, now time.Time) []RateLimit {
 // read appends the limits in these headers. If a gateway and the API behind it each add a line per
 // header, the lines are matched by position.
 func (n *headerNames) read(to []RateLimit, h http.Header, now time.Time) []RateLimit {
-	most, left := readCounts(h.Values(n.limit)), readCounts(h.Values(n.remaining))
+	quotas, left := readCounts(h.Values(n.limit)), readCounts(h.Values(n.remaining))
 	resets := readWaits(h.Values(n.resetAfter), h, now) // more precise than reset, and independent of clocks
 	if len(resets) == 0 {
 		resets = readWaits(h.Values(n.reset), h, now)
 	}
-	if len(most)+len(left)+len(resets) == 0 {
+	if len(quotas)+len(left)+len(resets) == 0 {
 		return to
 	}
 	for i := range max(len(left), 1) {
-		l := RateLimit{nth(most, i), nth(left, i), nth(resets, i)}
+		l := RateLimit{nth(quotas, i), nth(left, i), nth(resets, i)}
 		if !n.otherUnit || l.Remaining == 0 {
 			to = append(to, l)
 		}

@@ -230,18 +230,18 @@ func (t *Transport) maxWait() time.Duration { return orDefault(t.MaxWait, defaul
 // exceedsMaxWait reports whether a delay from an API is longer than MaxWait. It has some tolerance,
 // because APIs round to whole seconds: a one-minute window may appear to end in 61 s.
 func (t *Transport) exceedsMaxWait(wait time.Duration) bool {
-	most := t.maxWait()
-	return wait > most+min(most/10, time.Second)
+	maxWait := t.maxWait()
+	return wait > maxWait+min(maxWait/10, time.Second)
 }
 
 // backoff returns the wait after this attempt, with full jitter.
 func (t *Transport) backoff(attempt int) time.Duration {
-	least, most := orDefault(t.MinBackoff, defaultMinBackoff), orDefault(t.MaxBackoff, defaultMaxBackoff)
-	d := most
-	if doubled := least << (attempt - 1); doubled>>(attempt-1) == least { // no overflow
-		d = min(doubled, most)
+	minBackoff, maxBackoff := orDefault(t.MinBackoff, defaultMinBackoff), orDefault(t.MaxBackoff, defaultMaxBackoff)
+	d := maxBackoff
+	if doubled := minBackoff << (attempt - 1); doubled>>(attempt-1) == minBackoff { // no overflow
+		d = min(doubled, maxBackoff)
 	}
-	return max(time.Duration(t.rand()*float64(d)), min(least/10, most))
+	return max(time.Duration(t.rand()*float64(d)), min(minBackoff/10, maxBackoff))
 }
 
 func (t *Transport) rand() float64 {

@@ -238,9 +238,9 @@ func (r *rule) newCombination(limits []transport.Limit) *combination {
 func mergeCombinations(of []contribution) *combination {
 	all := &combination{mode: transport.Allow}
 	for _, c := range of {
-		room := bucket.MaxWants - len(all.limits)
-		all.truncated = all.truncated || len(c.limits) > room
-		all.limits = append(all.limits, c.limits[:min(len(c.limits), room)]...)
+		capacityLeft := bucket.MaxWants - len(all.limits)
+		all.truncated = all.truncated || len(c.limits) > capacityLeft
+		all.limits = append(all.limits, c.limits[:min(len(c.limits), capacityLeft)]...)
 		if c.mode == transport.Deny || all.mode == transport.Allow { // the default may be deny
 			all.mode = c.mode
 		}

@@ -79,7 +79,7 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	if c.Dial == nil {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
-	b.dialer.makeRoom = b.makeRoom
+	b.dialer.freeDescriptor = b.freeDescriptor
 	b.http1 = &http.Transport{
 		DialContext:    b.dialer.connect,
 		DialTLSContext: b.dialer.connectHTTP1,

@@ -13,11 +13,11 @@ import (
 // A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address,
 // because http.Transport passes only a host and a port.
 type dialer struct {
-	timeout  time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
-	backends map[string]*backend // by backend.address
-	cas      *caBundle
-	dial     dialFunc
-	makeRoom func() // frees a file descriptor if the budget has none
+	timeout        time.Duration       // Config.ConnectTimeout, for the connection and for the TLS handshake
+	backends       map[string]*backend // by backend.address
+	cas            *caBundle
+	dial           dialFunc
+	freeDescriptor func() // frees a file descriptor if the budget has none
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -28,7 +28,7 @@ func (d *dialer) connect(ctx context.Context, network, address string) (net.Conn
 	if x.socket != "" {
 		network, address = "unix", x.socket
 	}
-	d.makeRoom()
+	d.freeDescriptor()
 	c, err := d.dial(ctx, network, address)
 	if err == nil {
 		x.lastSeen.Store(time.Now().UnixNano())

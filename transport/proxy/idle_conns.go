@@ -8,9 +8,9 @@ import (
 // Shares.Requests reserves one backend file descriptor for each request. Idle backend connections
 // use those that no request needs.
 
-// makeRoom closes idle connections, the oldest first, until they and the requests in flight fit in
+// freeDescriptor closes idle connections, the oldest first, until they and the requests in flight fit in
 // the budget. It is called before each dial.
-func (b *balancer) makeRoom() {
+func (b *balancer) freeDescriptor() {
 	if b.requests == nil {
 		return
 	}

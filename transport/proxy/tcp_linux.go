@@ -22,9 +22,9 @@ func unsentBytes(c *net.TCPConn) (n int) {
 
 // limitUnsent makes writes block while the kernel holds more than 128 KiB of unsent data.
 func limitUnsent(c *net.TCPConn) {
-	const most = 128 << 10
+	const maxUnsent = 128 << 10
 	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, most) })
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent) })
 	}
 }
 

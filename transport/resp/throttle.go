@@ -27,9 +27,9 @@ const maxPeriod = uint64(bucket.MaxWindow / 1000) // seconds
 func (t *throttle) read(args [][]byte) string {
 	t.quantity = 1
 	for i, f := range [...]struct {
-		name        string
-		least, most uint64
-		to          *uint64
+		name               string
+		minValue, maxValue uint64
+		to                 *uint64
 	}{
 		{"max_burst", 0, 1<<32 - 2, &t.maxBurst},
 		{"count", 1, 1<<32 - 1, &t.count},
@@ -40,9 +40,9 @@ func (t *throttle) read(args [][]byte) string {
 			break
 		}
 		n, ok := number(args[i])
-		if !ok || n < f.least || n > f.most {
+		if !ok || n < f.minValue || n > f.maxValue {
 			return f.name + " is " + door.Quote(args[i]) +
-				"; it must be from " + strconv.FormatUint(f.least, 10) + " to " + strconv.FormatUint(f.most, 10)
+				"; it must be from " + strconv.FormatUint(f.minValue, 10) + " to " + strconv.FormatUint(f.maxValue, 10)
 		}
 		*f.to = n
 	}

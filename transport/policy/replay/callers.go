@@ -67,15 +67,15 @@ func (s *sampling) halve(rules []*rule) {
 				others = append(others, c.denied)
 			}
 		}
-		least := uint64(1)
+		minDenied := uint64(1)
 		if len(others) > keptDenied {
 			slices.SortFunc(others, func(a, b uint64) int { return cmp.Compare(b, a) })
-			least = others[keptDenied] + 1
+			minDenied = others[keptDenied] + 1
 		}
 		kept := make(map[table.KeyHash]*caller, len(of.callers)/2)
 		for key, c := range of.callers {
 			if !c.sampled {
-				if c.denied < least {
+				if c.denied < minDenied {
 					continue
 				}
 				c.spent = hitLog{}

@@ -313,11 +313,11 @@ func (n *Notifier) Stop(leave context.Context) {
 	close(n.ended)
 	n.running.Wait()
 	n.enqueueObserved(time.Now(), n.watch.Swap(nil))
-	most := maxHandoffWait
+	maxWait := maxHandoffWait
 	if end, ok := leave.Deadline(); ok {
-		most = min(most, time.Until(end)/4)
+		maxWait = min(maxWait, time.Until(end)/4)
 	}
-	ctx, cancel := context.WithTimeout(leave, most)
+	ctx, cancel := context.WithTimeout(leave, maxWait)
 	defer cancel()
 	n.mu.Lock()
 	n.machine.Leave(time.Now())
@@ -340,7 +340,7 @@ func (n *Notifier) Stop(leave context.Context) {
 		}
 		return
 	}
-	n.saver.Stop(most)
+	n.saver.Stop(maxWait)
 	if len(rest) > 0 {
 		n.c.Log.Info("saved pending webhook events", "notices", len(rest), "file", n.path,
 			"hint", "no other node has them; they are sent after the next start")

@@ -150,15 +150,15 @@ func (s *Sums) heaviest(n int) Sums {
 	}
 	slices.Sort(requests)
 	kept := requests[len(requests)-n:]
-	least := kept[0]
-	ties, _ := slices.BinarySearch(kept, least+1)
+	minKept := kept[0]
+	ties, _ := slices.BinarySearch(kept, minKept+1)
 	bounds := s.bounds()
 	out.Entries = make([]Entry, 0, n)
 	for i := range s.Entries {
 		switch e := &s.Entries[i]; {
-		case e.Requests() > least:
+		case e.Requests() > minKept:
 			out.Entries = append(out.Entries, *e)
-		case e.Requests() == least && ties > 0:
+		case e.Requests() == minKept && ties > 0:
 			out.Entries = append(out.Entries, *e)
 			ties--
 		default:

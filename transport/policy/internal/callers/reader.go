@@ -102,7 +102,7 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 }
 
 func (d *Reader) attributeName(n *yaml.Node) bool {
-	const most = 32
+	const maxLen = 32
 	s := n.Value
 	switch s {
 	case "ip":
@@ -112,11 +112,11 @@ func (d *Reader) attributeName(n *yaml.Node) bool {
 			"%s is reserved for the request's %s in the native API and cannot be an attribute name", yamlfile.Quote(s),
 			s)
 	}
-	ok := len(s) <= most && s == strings.ToLower(s) && yamlfile.IsAlnumOr(s, "-_") && s[0] >= 'a'
+	ok := len(s) <= maxLen && s == strings.ToLower(s) && yamlfile.IsAlnumOr(s, "-_") && s[0] >= 'a'
 	if !ok {
-		d.Errorf(n, yamlfile.LikelyName(s, "_", most),
+		d.Errorf(n, yamlfile.LikelyName(s, "_", maxLen),
 			"attribute %s: must start with a letter and contain only lowercase letters, digits, _ and -, at most %d characters",
-			yamlfile.Quote(s), most)
+			yamlfile.Quote(s), maxLen)
 	}
 	return ok
 }

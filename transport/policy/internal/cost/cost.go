@@ -119,13 +119,13 @@ func (c *Cost) worstCase(limits []transport.Limit) uint32 {
 	if c.Max > 0 {
 		return c.Max
 	}
-	least := uint32(0)
+	minCapacity := uint32(0)
 	for i := range limits {
 		if l := &limits[i]; l.Unit == bucket.Hits { // a limit on requests counts no hits
-			least = min(cmp.Or(least, l.Most()), l.Most())
+			minCapacity = min(cmp.Or(minCapacity, l.Most()), l.Most())
 		}
 	}
-	return max(least, c.HitsOrOne())
+	return max(minCapacity, c.HitsOrOne())
 }
 
 // The functions below parse the `cost` field:
@@ -319,8 +319,8 @@ func (c *Cost) Explained(l *callers.Lookup, limits []transport.Limit, m *pattern
 			}
 		}
 	}
-	if answer := &c.Response; answer.Known() {
-		s += "; final cost from response " + answer.text()
+	if fromResponse := &c.Response; fromResponse.Known() {
+		s += "; final cost from response " + fromResponse.text()
 	}
 	return s
 }

@@ -245,11 +245,11 @@ func (o *Outcomes) text(between, count, not, clear string) string {
 
 // ParseHits reads a number that is not negative. It rounds up, and returns at most transport.MaxHits.
 func ParseHits(text []byte) (hits uint32, ok bool) {
-	const most = 64
+	const maxLen = 64
 	text = bytes.TrimSpace(text)
-	if digits := len(bytes.Trim(text, "0123456789")) == 0; digits && len(text) > most {
+	if digits := len(bytes.Trim(text, "0123456789")) == 0; digits && len(text) > maxLen {
 		return transport.MaxHits, true
-	} else if len(text) > most || len(bytes.Trim(text, "0123456789.eE+-")) > 0 { // only Go parses 0x10, 1_000 or Inf
+	} else if len(text) > maxLen || len(bytes.Trim(text, "0123456789.eE+-")) > 0 { // only Go parses 0x10, 1_000 or Inf
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(string(text), 64)

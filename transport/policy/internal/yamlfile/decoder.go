@@ -138,8 +138,8 @@ func (d *Decoder) withinLimits(root *yaml.Node) bool {
 			}
 			n = n.Alias
 		}
-		if most := cmp.Or(d.Depth, MaxDepth); depth > most {
-			return d.Errorf(n, "", "nested more than %d levels deep", most)
+		if depthLimit := cmp.Or(d.Depth, MaxDepth); depth > depthLimit {
+			return d.Errorf(n, "", "nested more than %d levels deep", depthLimit)
 		}
 		for _, c := range n.Content {
 			if !walk(c, depth+1) {
