@@ -52,10 +52,10 @@ type forwardedCheck struct {
 	moves   int      // how many Moved responses it has followed
 
 	// The state since a holder failed to respond. A route with a higher epoch clears it.
-	silentEpoch      uint64    // the silent holder's epoch; 0: no holder is silent
-	silentSince      time.Time // when it was found silent
-	successorSilent  bool      // the successor does not respond or cannot claim, so this node's loop must act
-	successorAskedAt time.Time // when the successor first responded with TryAgain; zero: never
+	silentEpoch           uint64    // the silent holder's epoch; 0: no holder is silent
+	silentSince           time.Time // when it was found silent
+	successorSilent       bool      // the successor does not respond or cannot claim, so this node's loop must act
+	reportedToSuccessorAt time.Time // when the successor first responded with TryAgain; zero: never
 }
 
 // A sendKind is the role of the member that gets the check.
@@ -163,7 +163,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 	if rt.epoch > f.silentEpoch || f.holderIsBack(rt) {
 		f.silentEpoch = 0
 		f.successorSilent = false
-		f.successorAskedAt = time.Time{}
+		f.reportedToSuccessorAt = time.Time{}
 	}
 	f.peerCheck.Epoch = max(f.peerCheck.Epoch, rt.epoch)
 	f.requestStart = n.leases.StartRequest(now)
@@ -179,9 +179,9 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 		f.sendTo(rt.fallback, toRelay)
 	case rt.kind == hold.RouteFailover:
 		f.silentEpoch = rt.epoch
-		n.askSuccessor(f, rt.fallback)
+		n.reportToSuccessor(f, rt.fallback)
 	case rt.kind == hold.RouteForward && f.silentEpoch != 0:
-		n.askSuccessor(f, rt.successor)
+		n.reportToSuccessor(f, rt.successor)
 	case rt.kind == hold.RouteForward:
 		f.sendTo(rt.holder, toHolder)
 	}
@@ -196,9 +196,9 @@ func (f *forwardedCheck) holderIsBack(rt *route) bool {
 	return client != nil && client.LastHeard().After(f.silentSince)
 }
 
-// askSuccessor tells the successor that the holder is silent. If the successor is silent too, or if
+// reportToSuccessor tells the successor that the holder is silent. If the successor is silent too, or if
 // it is this node, it tells this node's own loop.
-func (n *Node) askSuccessor(f *forwardedCheck, to *contact) {
+func (n *Node) reportToSuccessor(f *forwardedCheck, to *contact) {
 	if to != nil && !f.successorSilent {
 		f.sendTo(to, toSuccessor)
 		return
@@ -251,9 +251,9 @@ func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 		if f.sentAs == toSuccessor {
 			// The successor may be unable to claim. If it still responds with TryAgain after one
 			// claim round, this node's loop acts.
-			if f.successorAskedAt.IsZero() {
-				f.successorAskedAt = time.Now()
-			} else if time.Since(f.successorAskedAt) > time.Duration(n.roundTimeout.Load()) {
+			if f.reportedToSuccessorAt.IsZero() {
+				f.reportedToSuccessorAt = time.Now()
+			} else if time.Since(f.reportedToSuccessorAt) > time.Duration(n.roundTimeout.Load()) {
 				f.successorSilent = true
 			}
 		}

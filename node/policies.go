@@ -88,8 +88,8 @@ func (lp *loop) comparePolicies() {
 	if lp.Ready() && !lp.beganAlone {
 		p.start.MarkReady()
 	}
-	r, ask := p.others.Compare(now, lp.view, own, p.start.IsWaiting())
-	for _, m := range ask {
+	r, toQuery := p.others.Compare(now, lp.view, own, p.start.IsWaiting())
+	for _, m := range toQuery {
 		lp.queryPolicies(m)
 	}
 	obstacle, news := p.start.Update(now, r)

@@ -47,7 +47,7 @@ func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 		why = append(why, n.cfg.Name+" is the only responding node")
 	}
 	for _, m := range n.cfg.Gossip.View().Members {
-		if _, answered := reports[m.Name]; m.Live() && !answered {
+		if _, responded := reports[m.Name]; m.Live() && !responded {
 			why = append(why, m.Name+" is not responding")
 		}
 	}

@@ -38,13 +38,13 @@ func (a *api) explain(r *http.Request) (any, error) {
 		}
 		peeks = append(peeks, transport.Check{Limits: []transport.Limit{transport.NewLimit("", transport.Inline, l)}})
 	}
-	asking, cancel := context.WithTimeout(r.Context(), explainTimeout)
+	queryCtx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 	defer cancel()
 	resolver := *a
 	if q.Get("usage") == "false" {
 		resolver.Usage = func(context.Context, []overrides.Record) (none Usage) { return none }
 	}
-	s, _ := resolver.resolveSubject(asking, key) // a text that matches nobody has spent nothing
+	s, _ := resolver.resolveSubject(queryCtx, key) // a text that matches nobody has spent nothing
 	if len(peeks) == 0 {
 		key = s.shownKey()
 	}

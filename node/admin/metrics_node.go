@@ -73,7 +73,7 @@ func (a *api) collectNode(to scrape) {
 	collectPeerTraffic(&s, to)
 
 	l := &s.Leases
-	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Asked)
+	to.metric("loans_asked_total", "Checks that requested a lease from the holder.", l.Requested)
 	to.metric("loans_total",
 		"Leases that this node received (in), or granted as a holder (out).",
 		map[string]uint64{"in": l.Leases, "out": s.LeasesGranted}, "direction")

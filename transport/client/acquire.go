@@ -103,7 +103,7 @@ func (c *Client) acquire(ctx context.Context, check Check, wait bool, work func(
 func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decision, since time.Time, err error) {
 	denied := ErrDenied
 	for {
-		asked := time.Now()
+		sentAt := time.Now()
 		d, err = c.Do(ctx, check)
 		ended := contextErr(ctx)
 		switch {
@@ -116,7 +116,7 @@ func (c *Client) reserve(ctx context.Context, check Check, wait bool) (d Decisio
 			}
 		case d.Allowed:
 			if err == nil {
-				since = asked
+				since = sentAt
 			}
 			return d, since, nil
 		default:
@@ -169,7 +169,7 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 		if sleep.For(ctx, pause) != nil {
 			return
 		}
-		asked := time.Now()
+		sentAt := time.Now()
 		until, done := context.WithDeadline(ctx, ends)
 		d, err := c.Do(until, check)
 		done()
@@ -177,7 +177,7 @@ func (c *Client) renew(ctx context.Context, cancel context.CancelCauseFunc, chec
 		case ctx.Err() != nil:
 			return
 		case err == nil && d.Allowed && d.Via != transport.ViaFull:
-			ends, pause = asked.Add(ttl), ttl/renewalsPerTTL
+			ends, pause = sentAt.Add(ttl), ttl/renewalsPerTTL
 		case err == nil && d.Never, !time.Now().Before(ends):
 			cancel(ErrPlaceLost)
 			return

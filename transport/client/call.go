@@ -120,7 +120,7 @@ func (k *call) reset() {
 }
 
 // addCheck appends a check whose key and limits are valid. want requests a receipt.
-func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf) *item {
+func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, wantReceipt bool, job jobOf) *item {
 	item := item{
 		from:       len(k.buf),
 		hits:       hits,
@@ -129,7 +129,7 @@ func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits in
 		job:        job.isExplicit(),
 		idempotent: job.isIdempotent(),
 	}
-	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, want, job)
+	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, wantReceipt, job)
 	item.to = len(k.buf)
 	if c.denied != nil {
 		item.refunds = hits < 0 || job.op == Settle

@@ -30,7 +30,7 @@ const (
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
 // and the limits end.
 func appendCheck(
-	b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, want bool, job jobOf,
+	b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, wantReceipt bool, job jobOf,
 ) (out []byte, keyEnd, limitsEnd int) {
 	first := len(b)
 	b = append(b, "\x82\xa3key"...) // a map of two fields; appendField counts the others
@@ -64,7 +64,7 @@ func appendCheck(
 		b = appendField(b, first, "\xa7receipt")
 		var hex [16]byte
 		b = msgpack.AppendString(b, strconv.AppendUint(hex[:0], uint64(receipt), 16))
-	case want:
+	case wantReceipt:
 		b = appendField(b, first, "\xa7receipt\xc3")
 	}
 	return b, keyEnd, limitsEnd

@@ -58,10 +58,10 @@ func (c *Client) errorDecision(err error) Decision {
 
 // failure returns an Error that includes the current state of the nodes. asked is the node that the
 // check was sent to, or nil.
-func (c *Client) failure(err error, asked *node) *Error {
+func (c *Client) failure(err error, tried *node) *Error {
 	var nodes []string
 	for _, n := range c.nodes {
-		if text := n.describe(n == asked); text != "" {
+		if text := n.describe(n == tried); text != "" {
 			nodes = append(nodes, text)
 		}
 	}
@@ -80,14 +80,14 @@ func (c *Client) noNode() *Error {
 }
 
 // describe returns a node's address and why it failed, or "" if the node is up and was not tried.
-func (n *node) describe(asked bool) string {
+func (n *node) describe(tried bool) string {
 	n.c.healthMu.Lock()
 	why := n.why
 	n.c.healthMu.Unlock()
 	switch {
-	case asked && why != nil:
+	case tried && why != nil:
 		return n.addr + " was tried and failed: " + why.Error()
-	case asked:
+	case tried:
 		return n.addr + " was tried"
 	case why != nil:
 		return n.addr + " failed: " + why.Error()

@@ -17,7 +17,7 @@ type Direct interface {
 	// Answer appends the response body to out and returns it with the HTTP status, 200 or 503. came
 	// is the time the request arrived. A status of 0 means that the regular handler must serve the
 	// request; Answer then has no side effects and returns out unchanged.
-	Answer(out, body []byte, came time.Time) (answer []byte, status int)
+	Answer(out, body []byte, came time.Time) (response []byte, status int)
 	// MediaType returns the Content-Type of the responses.
 	MediaType() string
 }

@@ -103,10 +103,10 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 // the response.
 func deadline(ctx context.Context, now time.Time) time.Time {
 	by := now.Add(transport.DefaultTimeout)
-	if asked, ok := ctx.Deadline(); ok {
-		asked = now.Add(asked.Sub(now) * 9 / 10)
-		if asked.Before(by) {
-			return asked
+	if callerDeadline, ok := ctx.Deadline(); ok {
+		callerDeadline = now.Add(callerDeadline.Sub(now) * 9 / 10)
+		if callerDeadline.Before(by) {
+			return callerDeadline
 		}
 	}
 	return by

@@ -51,9 +51,9 @@ func (d *Door) route(verb, name string, handle handler) fasthttp.RequestHandler 
 				return
 			}
 		}
-		answer, err := handle(d, ctx, c)
+		response, err := handle(d, ctx, c)
 		if err == nil {
-			err = writeJSON(ctx, name+"Resp", answer.Bytes)
+			err = writeJSON(ctx, name+"Resp", response.Bytes)
 		}
 		if err != nil {
 			fail(ctx, status.Code(err), status.Convert(err).Message())
@@ -63,9 +63,9 @@ func (d *Door) route(verb, name string, handle handler) fasthttp.RequestHandler 
 
 // writeJSON writes a response as gubernator's gateway does: with all fields, and 64-bit integers as
 // strings.
-func writeJSON(ctx *fasthttp.RequestCtx, name string, answer []byte) error {
+func writeJSON(ctx *fasthttp.RequestCtx, name string, response []byte) error {
 	m := dynamicpb.NewMessage(schema().Messages().ByName(protoreflect.Name(name)))
-	if err := proto.Unmarshal(answer, m); err != nil {
+	if err := proto.Unmarshal(response, m); err != nil {
 		return err
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)

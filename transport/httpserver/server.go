@@ -43,7 +43,7 @@ type Config struct {
 	// Screen sees the head of a request for a route in Below whose body exceeds
 	// transport.MaxRequest or would leave less than half of the memory for bodies. If it writes a
 	// response and returns true, the body is not read and the connection closes. It may be nil.
-	Screen func(ctx *fasthttp.RequestCtx) (answered bool)
+	Screen func(ctx *fasthttp.RequestCtx) (responded bool)
 	// ReadTimeout is the maximum time from the first byte of a request to its last, which defends
 	// against slowloris attacks. The default is 10s, enough for a 1 MiB batch on a slow link.
 	ReadTimeout time.Duration

@@ -105,7 +105,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 
 // Answer implements [door.Direct] for valid MessagePack requests. It leaves invalid ones to Handle,
 // which reports the error.
-func (d *Door) Answer(out, body []byte, receivedAt time.Time) (answer []byte, status int) {
+func (d *Door) Answer(out, body []byte, receivedAt time.Time) (response []byte, status int) {
 	if len(body) == 0 || isJSON(body) {
 		return out, 0
 	}

@@ -85,7 +85,7 @@ func (plan *Plan) addBlockedCheck(key []byte) {
 		Limits:      []transport.Limit{limit},
 		Hits:        int64(blockedCost.Hits),
 		Unavailable: transport.Deny,
-		Each:        plan.policy.answers.NeedsAllLimits,
+		Each:        plan.policy.renderer.NeedsAllLimits,
 	})
 	if plan.Job != 0 {
 		plan.settlings = append(plan.settlings, nil)

@@ -16,7 +16,7 @@ import (
 // merged header lists and indexes. Only the blocks and the combination cache change once the policy
 // is in use.
 type compiled struct {
-	answers        response.Renderer
+	renderer       response.Renderer
 	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
 	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
 	needsAddress func() bool
@@ -69,7 +69,7 @@ func (p *Policy) compile() {
 	p.compileDenial(&p.denied)
 	inline := &rule{name: transport.Inline, mode: p.mode, onSplit: p.onSplit, alternatives: []callers.Alternative{{Whole: true}}}
 	p.byName = map[string]*rule{transport.Inline: inline}
-	p.answers.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
+	p.renderer.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}
 	p.allExempt = slices.Clone(p.exempt)
 	p.combinations.cache.Store(&map[string]*combination{})
 	for i := range p.identity.Attributes {
@@ -108,18 +108,18 @@ func (p *Policy) compile() {
 		if r.denied != nil {
 			p.compileDenial(r.denied)
 		}
-		p.answers.Rules[r.name] = response.RuleResponse{Denied: p.denialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1}
+		p.renderer.Rules[r.name] = response.RuleResponse{Denied: p.denialOf(r), HasSeveralLimits: len(r.limitSets[0].limits) > 1}
 	}
 }
 
 func (p *Policy) denialOf(r *rule) *response.Denied { return cmp.Or(r.denied, &p.denied) }
 
 func (p *Policy) compileDenial(d *response.Denied) {
-	d.Sent = d.WithCORS(response.MergeHeaders(p.answers.Headers, d.Headers))
-	p.answers.Cors = p.answers.Cors || len(d.Cors) > 0
+	d.Sent = d.WithCORS(response.MergeHeaders(p.renderer.Headers, d.Headers))
+	p.renderer.Cors = p.renderer.Cors || len(d.Cors) > 0
 	ofEvery := func(h response.HeaderTemplate) bool { return h.Value.NeedsAllLimits }
-	inHeaders := slices.ContainsFunc(slices.Concat(p.answers.Headers, d.Sent), ofEvery)
-	p.answers.NeedsAllLimits = p.answers.NeedsAllLimits || d.Body.NeedsAllLimits || inHeaders
+	inHeaders := slices.ContainsFunc(slices.Concat(p.renderer.Headers, d.Sent), ofEvery)
+	p.renderer.NeedsAllLimits = p.renderer.NeedsAllLimits || d.Body.NeedsAllLimits || inHeaders
 	// If the author sets or removes Content-Type, no default is added.
 	named := func(h response.HeaderTemplate) bool { return pattern.CanonicalHeader(h.Name) == "Content-Type" }
 	if !slices.ContainsFunc(d.Sent, named) && !slices.ContainsFunc(d.Headers, named) {

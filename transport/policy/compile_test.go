@@ -102,7 +102,7 @@ denied: { headers: { X-Why: because }, body: sorry }
 		}
 		return s
 	}
-	is("headers", show(p.answers.Headers), "X-A=${limit} false;")
+	is("headers", show(p.renderer.Headers), "X-A=${limit} false;")
 	is("denied", fmt.Sprint(p.denied.Status, show(p.denied.Headers), p.denied.Body.Text, p.denied.ContentType, p.denied.Problem),
 		"429Retry-After=${retry_after} false;X-Why=because false;sorrytext/plainfalse")
 	is("one's denied", fmt.Sprint(one.denied.Status, show(one.denied.Headers), one.denied.Body.Text), "503RETRY-AFTER=9 false;X-Why= true;sorry")

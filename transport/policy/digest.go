@@ -58,7 +58,7 @@ func (p *Policy) canonicalText() []byte {
 			m.unlessDefault("  scheme", strings.ToLower(s.Scheme), "")
 		}
 	}
-	m.headers("header", p.answers.Headers)
+	m.headers("header", p.renderer.Headers)
 	for i := range p.notify {
 		m.line("notify", append(p.notify[i].subscriptions(), p.notify[i].URL)...)
 	}

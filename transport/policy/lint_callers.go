@@ -132,9 +132,9 @@ func (d *parser) hasBackstop(r *rule, k callers.Key) bool {
 
 // onlyInBody reports whether an attribute can only come from the request's body.
 func (d *parser) onlyInBody(a int) bool {
-	places := d.p.identity.Attributes[a].LeafSources
+	sources := d.p.identity.Attributes[a].LeafSources
 	elsewhere := func(s request.Source) bool { return s.Kind != request.FromJSON && s.Kind != request.FromForm }
-	return len(places) > 0 && !slices.ContainsFunc(places, elsewhere)
+	return len(sources) > 0 && !slices.ContainsFunc(sources, elsewhere)
 }
 
 // lintIntegrations notes features that do not work in integrations that see less than stint proxy.

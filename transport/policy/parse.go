@@ -67,7 +67,7 @@ func newPolicy(file string) *Policy {
 		File:     file,
 		identity: identity,
 		denied:   response.DefaultDenied(),
-		compiled: compiled{answers: response.Renderer{Headers: response.DefaultHeaders()}},
+		compiled: compiled{renderer: response.Renderer{Headers: response.DefaultHeaders()}},
 	}
 }
 
@@ -118,7 +118,7 @@ var policyFields = []yamlfile.Field[*parser, *Policy]{
 	yamlfile.MapKey("attributes", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
 	yamlfile.MapKey("key", func(d *parser, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
 	yamlfile.MapKey("headers", func(d *parser, p *Policy, key, val *yaml.Node) {
-		p.answers.Headers = response.MergeHeaders(nil, d.responses.ReadHeaders(val))
+		p.renderer.Headers = response.MergeHeaders(nil, d.responses.ReadHeaders(val))
 	}),
 	yamlfile.MapKey("denied", func(d *parser, p *Policy, key, val *yaml.Node) { d.responses.ReadDenied(&p.denied, val) }),
 	yamlfile.MapKey("exempt", func(d *parser, p *Policy, key, val *yaml.Node) { p.exempt = d.Exemptions(val) }),

@@ -179,7 +179,7 @@ func (plan *Plan) begin(p *Policy, r *Request, seesResponse int) {
 	plan.policy, plan.seesResponse = p, seesResponse
 	plan.lookup.Begin(&p.identity, r)
 	plan.origin, plan.Protocol = "", Protocol{}
-	if p.answers.Cors {
+	if p.renderer.Cors {
 		plan.origin = response.OriginOf(r)
 	}
 	plan.settlings = plan.settlings[:0]

@@ -127,7 +127,7 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 		Value:       like.value,
 		Unavailable: c.mode,
 		OnSplit:     c.onSplit,
-		Each:        plan.policy.answers.NeedsAllLimits,
+		Each:        plan.policy.renderer.NeedsAllLimits,
 	})
 	last := &plan.Checks[len(plan.Checks)-1]
 	if plan.Job != 0 {

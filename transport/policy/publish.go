@@ -223,7 +223,7 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 		verb := is
 		if v == "*" {
 			v = "present"
-		} else if beginning, star := strings.CutSuffix(v, "*"); star {
+		} else if beginning, hasWildcard := strings.CutSuffix(v, "*"); hasWildcard {
 			v, verb = beginning, begins
 		}
 		if i == 0 {

@@ -63,7 +63,7 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 	has := func(r *rule, of response.LimitSelector) bool {
 		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Matches(&l) })
 	}
-	for _, h := range slices.Concat(p.answers.Headers, p.denialOf(r).Headers) {
+	for _, h := range slices.Concat(p.renderer.Headers, p.denialOf(r).Headers) {
 		for _, part := range h.Value.Parts {
 			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return has(r, part.Of) }) {
 				continue
@@ -82,13 +82,13 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 // headerMeanings describes the headers that carry rate limit values: those of every response, then
 // those of denials.
 func (p *Policy) headerMeanings() (rows [][]string) {
-	for i, h := range slices.Concat(p.answers.Headers, p.denied.Headers) {
+	for i, h := range slices.Concat(p.renderer.Headers, p.denied.Headers) {
 		when := ""
-		if i >= len(p.answers.Headers) {
+		if i >= len(p.renderer.Headers) {
 			when = "denied requests only: "
 		}
 		always := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
-		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.answers.Headers, always) {
+		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.renderer.Headers, always) {
 			rows = append(rows, []string{document.Code(h.Name), when + meaning})
 		}
 	}
@@ -147,7 +147,7 @@ func (p *Policy) advice() []string {
 	} else if name := named(p.denied.Headers, response.ValueRetryAfterMs); name != "" {
 		list[0] = "After a request is denied, wait the number of milliseconds given in " + name + ". Earlier retries are also denied."
 	}
-	if name := named(p.answers.Headers, response.ValueRemaining); name != "" {
+	if name := named(p.renderer.Headers, response.ValueRemaining); name != "" {
 		list = append(list, "Slow down when "+name+" is low, before you reach the limit.")
 	}
 	return append(list, "Cache responses that rarely change.")

@@ -91,7 +91,7 @@ type quotaEntry struct {
 }
 
 func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Decision, terms RuleTerms, blocked bool) []byte {
-	lines := []quotaEntry{}
+	entries := []quotaEntry{}
 	for i := range checks {
 		states := decisions[i].Each
 		if len(states) != len(checks[i].Limits) {
@@ -119,13 +119,13 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 			if blocked {
 				line.Remaining = 0
 			}
-			lines = append(lines, line)
+			entries = append(entries, line)
 		}
 	}
 	page, _ := json.Marshal(struct {
 		Blocked bool         `json:"blocked,omitempty"`
 		Limits  []quotaEntry `json:"limits"`
-	}{blocked, lines})
+	}{blocked, entries})
 	return append(page, '\n')
 }
 

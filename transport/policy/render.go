@@ -27,7 +27,7 @@ import (
 // closed gives 503 with the policy's body, those of its headers that contain no limit values, and
 // Retry-After: 1.
 func (p *Policy) Render(plan *Plan, decisions []transport.Decision, now bucket.Instant, a *Answer) {
-	p.answers.Render(&response.Decided{
+	p.renderer.Render(&response.Decided{
 		Checks:    plan.Checks,
 		Decisions: decisions,
 		IsPeek:    plan.Looks,

@@ -75,7 +75,7 @@ func (p *Policy) Summary() string {
 		b.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
 	always := "no headers on other responses"
-	if names, _ := response.Names(p.answers.Headers); len(names) > 0 {
+	if names, _ := response.Names(p.renderer.Headers); len(names) > 0 {
 		always = "every response has " + strings.Join(names, ", ")
 	}
 	fmt.Fprintf(&b, "\n  %s; %s\n", p.denialText(&p.denied), always)

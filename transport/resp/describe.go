@@ -15,11 +15,11 @@ func (b *batch) command(s *session, args [][]byte) string {
 		sub = nameOf(args[0])
 	}
 	if len(args) > 1 {
-		asked := map[string]bool{}
+		requested := map[string]bool{}
 		for _, a := range args[1:] {
-			asked[strings.ToLower(string(a))] = true
+			requested[strings.ToLower(string(a))] = true
 		}
-		names = slices.DeleteFunc(names, func(n string) bool { return !asked[n] })
+		names = slices.DeleteFunc(names, func(n string) bool { return !requested[n] })
 	}
 	switch sub {
 	case "count":

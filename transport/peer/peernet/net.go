@@ -118,24 +118,24 @@ func (n *Net) Dialer(from string) func(ctx context.Context, address string) (net
 
 func (n *Net) dial(ctx context.Context, from, address string) (net.Conn, error) {
 	to := hostOf(address)
-	var answered time.Time // when the reply to the SYN in flight arrives; zero if none is in flight
+	var replyAt time.Time // when the reply to the SYN in flight arrives; zero if none is in flight
 	for {
 		n.mu.Lock()
 		now, changed := time.Now(), n.changed
 		through := n.reachableLocked(from, to) && n.reachableLocked(to, from) && !n.hostLocked(from).paused && n.hostLocked(to).firewall != Drops
 		if !through {
-			answered = time.Time{}
-		} else if answered.IsZero() {
-			answered = now.Add(n.randomDelayLocked() + n.randomDelayLocked() + n.lossDelayLocked(synRetransmit) + n.lossDelayLocked(synRetransmit))
+			replyAt = time.Time{}
+		} else if replyAt.IsZero() {
+			replyAt = now.Add(n.randomDelayLocked() + n.randomDelayLocked() + n.lossDelayLocked(synRetransmit) + n.lossDelayLocked(synRetransmit))
 		}
-		if through && !now.Before(answered) {
+		if through && !now.Before(replyAt) {
 			defer n.mu.Unlock()
 			return n.connectLocked(from, address)
 		}
 		n.mu.Unlock()
 		var arrives <-chan time.Time
 		if through {
-			changed, arrives = nil, time.After(answered.Sub(now))
+			changed, arrives = nil, time.After(replyAt.Sub(now))
 		}
 		select {
 		case <-changed:

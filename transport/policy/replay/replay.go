@@ -64,18 +64,18 @@ func New(p *policy.Policy) *Replay {
 }
 
 // splitConcurrency separates rate limits from concurrency limits.
-func splitConcurrency(limits []transport.Limit) (others, places []transport.Limit) {
+func splitConcurrency(limits []transport.Limit) (others, concurrency []transport.Limit) {
 	if !slices.ContainsFunc(limits, isConcurrency) {
 		return limits, nil
 	}
 	for _, l := range limits {
 		if isConcurrency(l) {
-			places = append(places, l)
+			concurrency = append(concurrency, l)
 		} else {
 			others = append(others, l)
 		}
 	}
-	return others, places
+	return others, concurrency
 }
 
 func isConcurrency(l transport.Limit) bool { return l.Unit == bucket.Places }

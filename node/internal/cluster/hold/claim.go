@@ -153,7 +153,7 @@ func (m *Machine) onClaimReply(from Peer, reply *ClaimReply) {
 		// round.
 		v.resendAt = m.now + m.timers.Tick/4
 	}
-	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.peers.mayAsk(reply.Replica) {
+	if early && m.ruleEnabled(RuleAnnounceReplica) && c.voter(reply.Replica) == nil && m.peers.mayContact(reply.Replica) {
 		c.voters = append(c.voters, voter{name: reply.Replica})
 		m.requestClaim(i, reply.Replica)
 	}

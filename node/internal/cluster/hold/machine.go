@@ -169,7 +169,7 @@ func (m *Machine) Step(now time.Duration, e Event) []Effect {
 	case Quit:
 		m.quit()
 	case Forget:
-		m.forget(e.Name)
+		m.removeMember(e.Name)
 	}
 	m.peers.invalidateEligible()
 	for _, i := range m.changedRoutes {

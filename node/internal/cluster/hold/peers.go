@@ -176,8 +176,8 @@ func (m *Machine) unreachable(e Unreachable) {
 	}
 }
 
-// forget removes a member that an operator has declared permanently gone.
-func (m *Machine) forget(name string) {
+// removeMember removes a member that an operator has declared permanently gone.
+func (m *Machine) removeMember(name string) {
 	if m.peers.remove(name) {
 		m.rebalance()
 	}

@@ -53,8 +53,8 @@ func (t *peerTable) canHold(name string) bool {
 	return member != nil && member.inGossip && member.Serving && !member.Leaving && member.StartID > t.gone[name]
 }
 
-// mayAsk reports whether name is another member that has neither left nor been removed.
-func (t *peerTable) mayAsk(name string) bool {
+// mayContact reports whether name is another member that has neither left nor been removed.
+func (t *peerTable) mayContact(name string) bool {
 	return name != "" && name != t.self && t.gone[name] < max(t.startIDOf(name), 1)
 }
 

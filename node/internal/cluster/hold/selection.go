@@ -19,7 +19,7 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 		}
 	}
 	add := func(name string) {
-		if m.peers.mayAsk(name) && !slices.Contains(list, name) {
+		if m.peers.mayContact(name) && !slices.Contains(list, name) {
 			list = append(list, name)
 		}
 	}

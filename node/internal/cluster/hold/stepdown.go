@@ -16,8 +16,8 @@ func (m *Machine) learnHold(i int, h Hold) {
 	p.floor = max(p.floor, h.Epoch)
 	p.silentRounds = 0
 	m.markRouteChanged(i)
-	asked := p.promise.claimer.StartID == h.StartID
-	if asked {
+	wasClaimer := p.promise.claimer.StartID == h.StartID
+	if wasClaimer {
 		p.promise = promise{} // the claimer has become the holder
 	}
 	if h.StartID == m.self.StartID {
@@ -37,7 +37,7 @@ func (m *Machine) learnHold(i int, h Hold) {
 		m.becomeReturning(i)
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
-	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !asked)):
+	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !wasClaimer)):
 		// The new holder may lack entries that this node has. Either they were spent or restored
 		// here, and at most an earlier holder got them. Or this node was the replica, and the new
 		// holder claimed without polling it.

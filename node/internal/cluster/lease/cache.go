@@ -126,7 +126,7 @@ func (c *Cache) Decide(
 			borrow = e.requestSize(now, hits)
 			if borrow > 0 {
 				e.demand.add(now, hits)
-				c.stats.asked.Add(1)
+				c.stats.requested.Add(1)
 			}
 			if borrow > 0 || noStates {
 				return Miss, borrow

@@ -120,7 +120,7 @@ func (c *Cache) HitsToBorrow(now bucket.Instant, limits []table.LimitRequest, hi
 	e.demand.add(now, hits)
 	requested := e.requestSize(now, hits)
 	if requested > 0 {
-		c.stats.asked.Add(1)
+		c.stats.requested.Add(1)
 	}
 	return requested
 }

@@ -8,7 +8,7 @@ import (
 )
 
 type counters struct {
-	asked, leases                  atomic.Uint64
+	requested, leases              atomic.Uint64
 	granted, spent, returned, lost atomic.Uint64
 	denials, denied                atomic.Uint64
 	evicted                        atomic.Uint64
@@ -18,8 +18,8 @@ type counters struct {
 // Stats are the metrics of a Cache. Entries and Live are gauges; the others only increase. Granted
 // is the sum of Spent, Returned, Lost, and the hits that are still leased or being returned.
 type Stats struct {
-	Asked  uint64 // checks that requested a lease
-	Leases uint64 // leases received
+	Requested uint64 // checks that requested a lease
+	Leases    uint64 // leases received
 	// hits of all leases, and of those: spent here, returned, and lost (they stay spent)
 	Granted, Spent, Returned, Lost uint64
 	Denials                        uint64 // denials that were cached
@@ -32,7 +32,7 @@ type Stats struct {
 func (c *Cache) Stats() Stats {
 	n := &c.stats
 	return Stats{
-		Asked: n.asked.Load(), Leases: n.leases.Load(),
+		Requested: n.requested.Load(), Leases: n.leases.Load(),
 		Granted: n.granted.Load(), Spent: n.spent.Load(), Returned: n.returned.Load(), Lost: n.lost.Load(),
 		Denials: n.denials.Load(), Denied: n.denied.Load(), Evicted: n.evicted.Load(),
 		Entries: int(n.entries.Load()), Live: int(n.live.Load()),

@@ -38,8 +38,8 @@ func (m *Machine) Sent(now time.Time, d *Delivery, r Result, pause time.Duration
 			t.failures++
 			t.next = now.Add(m.backoff(t.failures))
 		}
-		if asked := now.Add(min(pause, giveUpAfter)); asked.After(t.next) {
-			t.next = asked
+		if retryAt := now.Add(min(pause, giveUpAfter)); retryAt.After(t.next) {
+			t.next = retryAt
 		}
 	}
 	w := m.waiting[d.ID]

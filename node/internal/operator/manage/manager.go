@@ -236,11 +236,11 @@ func (s *Manager) OfKey(key string) []overrides.Record { return s.table.OfKey(ti
 func (s *Manager) Find(key string) (list []overrides.Record, blocked *overrides.Record) {
 	now := time.Now()
 	all := s.directory.ForClientKey([]byte(key))
-	for said := all; said != nil; said = said.Wider {
-		if said.Block != nil && said.Block.IsActive(now) {
-			list = append(list, *said.Block)
+	for scope := all; scope != nil; scope = scope.Wider {
+		if scope.Block != nil && scope.Block.IsActive(now) {
+			list = append(list, *scope.Block)
 		}
-		for _, o := range said.Overrides {
+		for _, o := range scope.Overrides {
 			if o.IsActive(now) {
 				list = append(list, *o.Record)
 			}

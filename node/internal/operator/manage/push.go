@@ -157,7 +157,7 @@ func (s *Manager) tryAtPeers(ctx context.Context, files overrides.Files) error {
 // tryAt returns why a member cannot load the files, or "" if it can or is gone. With large, the
 // member's release must also accept large pushes.
 func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMessage, large bool) (why string) {
-	answered := wait.Until(ctx, trialRetryInterval, func() bool {
+	responded := wait.Until(ctx, trialRetryInterval, func() bool {
 		var a trialResponse
 		err := s.query.Query(ctx, member, peer.QueryTrial, question, &a, maxTrialValues)
 		if err == nil {
@@ -175,7 +175,7 @@ func (s *Manager) tryAt(ctx context.Context, member string, question json.RawMes
 		// A refused connection means that the process has exited, which gossip may not know yet.
 		return !listed || !m.Live() || errors.Is(err, syscall.ECONNREFUSED)
 	})
-	if !answered {
+	if !responded {
 		return "no response, so it may still enforce its old policies: repair or stop it, and push again"
 	}
 	return why
@@ -207,9 +207,9 @@ func (s *Manager) RunningAt(ctx context.Context, members []string) map[string]ov
 	members = members[:min(len(members), maxRunningQueries)]
 	ctx, cancel := context.WithTimeout(ctx, runningTimeout)
 	defer cancel()
-	answers, errs := peerjson.QueryAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
+	responses, errs := peerjson.QueryAll[trialResponse](ctx, s.query, members, peer.QueryTrial, trial{}, maxTrialValues)
 	running := map[string]overrides.Running{}
-	for i, a := range answers {
+	for i, a := range responses {
 		if errs[i] == nil {
 			running[members[i]] = a.Running
 		}

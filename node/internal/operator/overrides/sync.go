@@ -82,16 +82,16 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 		}
 		return r, nil, nil
 	}
-	asked := [parts]bool{}
+	requested := [parts]bool{}
 	for _, p := range q.Parts {
 		if p < 0 || p >= parts {
 			return r, nil, fmt.Errorf("part %d is out of range: there are %d", p, parts)
 		}
-		asked[p] = true
+		requested[p] = true
 	}
 	var lacking batch
 	for id, e := range t.all {
-		if !asked[id%parts] {
+		if !requested[id%parts] {
 			continue
 		}
 		if there, ok := q.Versions[id]; !ok || e.version().newer(there) {
@@ -100,7 +100,7 @@ func (t *Table) HandleRequest(now time.Time, q *Request) (r Response, accepted [
 	}
 	r.Records = lacking.raws
 	for id, there := range q.Versions {
-		if e := t.all[id]; asked[id%parts] && (e == nil || there.newer(e.version())) {
+		if e := t.all[id]; requested[id%parts] && (e == nil || there.newer(e.version())) {
 			r.Wanted = append(r.Wanted, id)
 		}
 	}
@@ -157,9 +157,9 @@ func (t *Table) checksumLocked() (sum uint64) {
 
 // Sync makes this table and a peer's equal, as far as a few messages allow. ask sends a request to
 // the peer. Sync returns the records that were new here, and whether the tables differed.
-func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
+func (t *Table) Sync(now time.Time, send func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
 	sum := t.Checksum()
-	r, err := ask(Request{Sum: &sum})
+	r, err := send(Request{Sum: &sum})
 	if err != nil || len(r.Sums) == 0 {
 		return nil, false, err
 	}
@@ -167,7 +167,7 @@ func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accept
 		return nil, true, errors.New("compare overrides and blocks: the peer uses a different number of parts")
 	}
 	for _, q := range t.versions(r.Sums) {
-		got, err := ask(q)
+		got, err := send(q)
 		if err != nil {
 			return accepted, true, err
 		}
@@ -177,7 +177,7 @@ func (t *Table) Sync(now time.Time, ask func(Request) (Response, error)) (accept
 			return accepted, true, err
 		}
 		if give := t.records(got.Wanted); len(give) > 0 {
-			if _, err := ask(Push(give...)); err != nil {
+			if _, err := send(Push(give...)); err != nil {
 				return accepted, true, err
 			}
 		}

@@ -14,10 +14,10 @@ import (
 type Client func(ctx context.Context, member string, kind peer.QueryKind, request []byte) ([]byte, error)
 
 // Query sends a request to a member, and decodes a response of at most maxValues JSON values.
-func (ask Client) Query(ctx context.Context, member string, kind peer.QueryKind, request, response any, maxValues int) error {
+func (client Client) Query(ctx context.Context, member string, kind peer.QueryKind, request, response any, maxValues int) error {
 	text, err := json.Marshal(request)
 	if err == nil {
-		text, err = ask(ctx, member, kind, text)
+		text, err = client(ctx, member, kind, text)
 	}
 	if err != nil {
 		return err
@@ -27,9 +27,9 @@ func (ask Client) Query(ctx context.Context, member string, kind peer.QueryKind,
 
 // QueryAll sends the same request to several members in parallel. The responses and errors are in
 // the order of the members.
-func QueryAll[A any](ctx context.Context, ask Client, members []string, kind peer.QueryKind, request any, maxValues int) ([]A, []error) {
+func QueryAll[A any](ctx context.Context, client Client, members []string, kind peer.QueryKind, request any, maxValues int) ([]A, []error) {
 	responses, errs := make([]A, len(members)), make([]error, len(members))
-	wait.All(len(members), len(members), func(i int) { errs[i] = ask.Query(ctx, members[i], kind, request, &responses[i], maxValues) })
+	wait.All(len(members), len(members), func(i int) { errs[i] = client.Query(ctx, members[i], kind, request, &responses[i], maxValues) })
 	return responses, errs
 }
 

@@ -39,22 +39,22 @@ func (s *Reporter) localReport(of []overrides.Record) nodeReport {
 func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage {
 	here := s.localReport(of)
 	reports, programs := []usage.Report{here.Report}, here.Programs
-	conditions, copies := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.ReplicationReport{s.Name: here.Condition.Copies}
+	conditions, replication := map[string]*admin.Condition{s.Name: here.Condition}, map[string]*node.ReplicationReport{s.Name: here.Condition.Copies}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	others := s.LivePeers()
-	answers, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Query, others, peer.QueryUsage, of, peerjson.MaxValues)
+	responses, errs := peerjson.QueryAll[nodeReport](ctx, s.Node.Query, others, peer.QueryUsage, of, peerjson.MaxValues)
 	var missing []string
-	for i, r := range answers {
+	for i, r := range responses {
 		name := others[i]
 		if errs[i] != nil {
 			missing = append(missing, name)
 			continue
 		}
 		reports, programs = append(reports, r.Report), append(programs, r.Programs...)
-		copies[name] = nil
+		replication[name] = nil
 		if r.Condition != nil {
-			conditions[name], copies[name] = r.Condition, r.Condition.Copies
+			conditions[name], replication[name] = r.Condition, r.Condition.Copies
 		}
 	}
 	u := admin.Usage{
@@ -62,7 +62,7 @@ func (s *Reporter) Usage(ctx context.Context, of []overrides.Record) admin.Usage
 		Nodes:      len(reports),
 		Missing:    missing,
 		Conditions: conditions,
-		Unsettled:  s.Node.Unsettled(copies),
+		Unsettled:  s.Node.Unsettled(replication),
 		Programs:   programs,
 	}
 	if applies := overrides.Applies(of); applies != nil {

@@ -35,18 +35,18 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	for name, source := range nodes {
 		all.Go(func() {
 			// An earlier release ignores these fields, and responds for an empty time range.
-			answer, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
+			response, err := source(ctx, Request{CatalogFrom: p.from, CatalogTo: p.to})
 			var c catalog
-			if err == nil && answer.Catalog != nil {
-				err = json.Unmarshal(answer.Catalog, &c)
+			if err == nil && response.Catalog != nil {
+				err = json.Unmarshal(response.Catalog, &c)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err != nil:
 				silent = append(silent, name)
-			case answer.Catalog == nil:
-				p.older[name] = &answer
+			case response.Catalog == nil:
+				p.older[name] = &response
 			default:
 				p.catalogs[name] = &c
 			}

@@ -260,7 +260,7 @@ func (g *aggregator) queryAll(ctx context.Context, s Span) {
 // then splits the keys into parts.
 func (g *aggregator) queryNode(ctx context.Context, name string, source Source, s Span) error {
 	q := g.query
-	ask := Request{
+	request := Request{
 		Format: blockFormat,
 		Unit:   s.Unit,
 		From:   s.From.Unix(),
@@ -271,16 +271,16 @@ func (g *aggregator) queryNode(ctx context.Context, name string, source Source, 
 		Policy: q.Policy,
 		Rule:   q.Rule,
 	}
-	ask.Runs = g.plan.runsFor(name)
+	request.Runs = g.plan.runsFor(name)
 	if q.Rows == 0 {
 		g.mu.Lock()
-		ask.Parts = max(g.parts[name], 1)
+		request.Parts = max(g.parts[name], 1)
 		g.mu.Unlock()
 	}
 	sums := map[int64]*usage.Sums{}
 	failed := "" // in any of the parts
 	for {
-		a, err := source(ctx, ask)
+		a, err := source(ctx, request)
 		switch {
 		case err != nil:
 			return err
@@ -292,8 +292,8 @@ func (g *aggregator) queryNode(ctx context.Context, name string, source Source, 
 				return err
 			}
 			return g.queryNode(ctx, name, source, Span{s.Unit, half, s.To})
-		case a.ManyKeys && ask.Parts < maxParts:
-			ask.Part, ask.Parts = 0, 4*ask.Parts
+		case a.ManyKeys && request.Parts < maxParts:
+			request.Part, request.Parts = 0, 4*request.Parts
 			clear(sums)
 			continue
 		}
@@ -301,10 +301,10 @@ func (g *aggregator) queryNode(ctx context.Context, name string, source Source, 
 			return fmt.Errorf("response from %s: %w", name, err)
 		}
 		failed = cmp.Or(failed, a.Failed)
-		ask.Part++
-		if ask.Part >= ask.Parts {
+		request.Part++
+		if request.Part >= request.Parts {
 			a.Failed = failed
-			g.merge(name, &a, sums, ask.Parts)
+			g.merge(name, &a, sums, request.Parts)
 			return nil
 		}
 	}
@@ -403,8 +403,8 @@ func (g *aggregator) finish(end time.Time) {
 func (g *aggregator) addInexactGap(s *usage.Sums, from, end time.Time) {
 	q := g.query
 	hasError := slices.ContainsFunc(s.Entries, func(e usage.Entry) bool {
-		isAskedFor := q.Key != "" || !usage.IsAddress(e.Key)
-		return isAskedFor && (e.Error > 0 || e.HitsError > 0)
+		isQueried := q.Key != "" || !usage.IsAddress(e.Key)
+		return isQueried && (e.Error > 0 || e.HitsError > 0)
 	})
 	if !hasError && s.CustomerBound() == (usage.Bound{}) {
 		return

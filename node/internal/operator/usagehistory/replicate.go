@@ -302,14 +302,14 @@ func callSync(ctx context.Context, source Source, request *syncRequest) (reply s
 	if err != nil {
 		return reply, err
 	}
-	answer, err := source(ctx, Request{Sync: encoded})
+	response, err := source(ctx, Request{Sync: encoded})
 	if err != nil {
 		return reply, err
 	}
-	if answer.Sync == nil {
+	if response.Sync == nil {
 		return reply, errOlder
 	}
-	if err := json.Unmarshal(answer.Sync, &reply); err != nil {
+	if err := json.Unmarshal(response.Sync, &reply); err != nil {
 		return reply, err
 	}
 	switch {

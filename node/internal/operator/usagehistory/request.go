@@ -99,8 +99,8 @@ func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response
 		return Response{}, errors.New("too many concurrent usage queries on this node")
 	}
 	type result struct {
-		answer Response
-		err    error
+		response Response
+		err      error
 	}
 	done := make(chan result, 1)
 	go func() {
@@ -110,7 +110,7 @@ func (h *History) Handle(ctx context.Context, q Request, maxBytes int) (Response
 	}()
 	select {
 	case r := <-done:
-		return r.answer, r.err
+		return r.response, r.err
 	case <-ctx.Done():
 		return Response{}, errors.New("timed out reading the usage history from disk")
 	}
@@ -267,9 +267,9 @@ func (a *Response) pack(periods map[int64]*summed, keys int, q *Request) (size i
 }
 
 // HandleEncoded is like Handle, for a peer's request in MessagePack.
-func (h *History) HandleEncoded(ctx context.Context, question []byte, maxBytes int) ([]byte, error) {
+func (h *History) HandleEncoded(ctx context.Context, request []byte, maxBytes int) ([]byte, error) {
 	var q Request
-	if err := read(question, &q); err != nil {
+	if err := read(request, &q); err != nil {
 		return nil, err
 	}
 	a, err := h.Handle(ctx, q, maxBytes)
@@ -280,15 +280,15 @@ func (h *History) HandleEncoded(ctx context.Context, question []byte, maxBytes i
 }
 
 // RemoteSource returns a Source that encodes each request, passes it to send, and decodes the response.
-func RemoteSource(send func(ctx context.Context, question []byte) ([]byte, error)) Source {
+func RemoteSource(send func(ctx context.Context, request []byte) ([]byte, error)) Source {
 	return func(ctx context.Context, q Request) (a Response, err error) {
-		question, err := msgpack.Marshal(&q)
+		request, err := msgpack.Marshal(&q)
 		if err != nil {
 			return a, err
 		}
-		answer, err := send(ctx, question)
+		response, err := send(ctx, request)
 		if err == nil {
-			err = read(answer, &a)
+			err = read(response, &a)
 		}
 		return a, err
 	}

@@ -189,11 +189,11 @@ const (
 // report reports a problem with a cell, or with a wholeRow. The hint identifies the kind of problem.
 func (c *tableColumn) report(s yamlfile.Severity, row table.Row, column int, hint, format string, args ...any) {
 	c.problems[hint]++
-	place := fmt.Sprintf("table %s: row %d", yamlfile.Quote(c.file.Name), row.Number)
+	position := fmt.Sprintf("table %s: row %d", yamlfile.Quote(c.file.Name), row.Number)
 	if column != wholeRow {
-		place += ", column " + c.Header.Cell(column)
+		position += ", column " + c.Header.Cell(column)
 	}
-	message := place + ": " + fmt.Sprintf(format, args...)
+	message := position + ": " + fmt.Sprintf(format, args...)
 	switch count := c.problems[hint]; {
 	case count > maxRowProblems+1:
 		return
