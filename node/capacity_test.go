@@ -8,8 +8,8 @@ import (
 
 func TestFillAfterLeave(t *testing.T) {
 	for _, c := range []struct {
-		entries, most, serving, copies int
-		want                           float64
+		entries, maxEntries, serving, replicas int
+		want                                   float64
 	}{
 		{0, 100, 3, 1, 0},
 		{60, 100, 3, 1, .9},
@@ -20,8 +20,8 @@ func TestFillAfterLeave(t *testing.T) {
 		{50, 100, 2, 0, 1},
 		{100, 100, 1, 1, 0}, // there is no other member
 	} {
-		if got := fillAfterLeave(c.entries, c.most, c.serving, c.copies); got < c.want-1e-9 || got > c.want+1e-9 {
-			t.Errorf("%d of %d entries, %d members, %d copies: %v, want %v", c.entries, c.most, c.serving, c.copies, got, c.want)
+		if got := fillAfterLeave(c.entries, c.maxEntries, c.serving, c.replicas); got < c.want-1e-9 || got > c.want+1e-9 {
+			t.Errorf("%d of %d entries, %d members, %d copies: %v, want %v", c.entries, c.maxEntries, c.serving, c.replicas, got, c.want)
 		}
 	}
 }

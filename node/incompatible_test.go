@@ -60,11 +60,11 @@ func TestOtherPatienceIsLogged(t *testing.T) {
 		s.boot()
 		s.back("d") // says nothing, as an older build
 		s.settle(maxSettleTime)
-		said := func(name string) (now, ever int) {
+		reported := func(name string) (now, ever int) {
 			return len(s.get(name).members.View().OtherPatience()), s.logs(name, words)
 		}
 		for name, want := range map[string]int{"a": 1, "b": 1, "c": 2, "d": 0} {
-			if now, ever := said(name); now != want || ever != want {
+			if now, ever := reported(name); now != want || ever != want {
 				t.Errorf("%s: %d differ, %d warnings, want %d", name, now, ever, want)
 			}
 		}
@@ -73,7 +73,7 @@ func TestOtherPatienceIsLogged(t *testing.T) {
 		s.back("c")
 		s.settle(maxSettleTime)
 		for name, want := range map[string]int{"a": 1, "b": 1, "c": 2, "d": 0} {
-			if now, ever := said(name); now != 0 || ever != want {
+			if now, ever := reported(name); now != 0 || ever != want {
 				t.Errorf("%s, later: %d differ, %d warnings, want %d", name, now, ever, want)
 			}
 		}

@@ -19,7 +19,7 @@ import (
 // `max`, all permits of the dead callers are free.
 func TestPermitsInACluster(t *testing.T) {
 	inSim(t, func(s *sim) {
-		const most = 20
+		const maxCount = 20
 		l := limit(t, "20 concurrent max=10s")
 		r := rand.New(rand.NewPCG(3, 4))
 		var mu sync.Mutex // protects the following
@@ -66,7 +66,7 @@ func TestPermitsInACluster(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		_, holder := s.otherAndHolder("exports")
 		mu.Lock()
-		if top != most {
+		if top != maxCount {
 			t.Errorf("%d ran at once; want exactly the limit", top)
 		}
 		unreplicated := 0
@@ -78,12 +78,12 @@ func TestPermitsInACluster(t *testing.T) {
 		mu.Unlock()
 		s.crash(holder, true)
 		callers.Wait()
-		if top > most+unreplicated || began < 300 {
+		if top > maxCount+unreplicated || began < 300 {
 			t.Errorf("%d ran at once, %d in all; %d had begun just before the crash", top, began, unreplicated)
 		}
 		time.Sleep(10 * time.Second)
-		for i := range most + 1 {
-			if d := s.request(s.live()[i%2], job("exports", bucket.Reserve, fmt.Sprint("last", i), 1, l))[0]; d.Allowed != (i < most) {
+		for i := range maxCount + 1 {
+			if d := s.request(s.live()[i%2], job("exports", bucket.Reserve, fmt.Sprint("last", i), 1, l))[0]; d.Allowed != (i < maxCount) {
 				t.Fatalf("place %d of an empty limit: %+v", i+1, d)
 			}
 		}
@@ -94,7 +94,7 @@ func TestPermitsInACluster(t *testing.T) {
 // the limit by no more than what was under-estimated and in flight.
 func TestWrongEstimates(t *testing.T) {
 	inSim(t, func(s *sim) {
-		const most = 100_000
+		const maxCount = 100_000
 		l := limit(t, "100000/1m")
 		type spending struct {
 			at   time.Time
@@ -134,16 +134,16 @@ func TestWrongEstimates(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		most1m, total := 0, 0
+		maxPerMinute, total := 0, 0
 		for i, from := 0, 0; i < len(spent); i++ {
 			for total += spent[i].cost; spent[i].at.Sub(spent[from].at) >= time.Minute; from++ {
 				total -= spent[from].cost
 			}
-			most1m = max(most1m, total)
+			maxPerMinute = max(maxPerMinute, total)
 		}
-		t.Logf("at most %d in a minute; %d were in flight and under-estimated", most1m, worst)
-		if most1m > most+worst || most1m < most*8/10 {
-			t.Errorf("%d in a minute; the limit is %d, and %d were in flight and under-estimated", most1m, most, worst)
+		t.Logf("at most %d in a minute; %d were in flight and under-estimated", maxPerMinute, worst)
+		if maxPerMinute > maxCount+worst || maxPerMinute < maxCount*8/10 {
+			t.Errorf("%d in a minute; the limit is %d, and %d were in flight and under-estimated", maxPerMinute, maxCount, worst)
 		}
 	})
 }

@@ -80,10 +80,10 @@ func runLarge(t *testing.T, members int) {
 		}
 		time.Sleep(time.Second)
 	}
-	s.large.least.Store(int64(members))
+	s.large.minMembers.Store(int64(members))
 	phase(fmt.Sprintf("%d nodes start", members), 0, s.boot)
 	stop = s.clients()
-	s.large.least.Store(0)
+	s.large.minMembers.Store(0)
 	s.large.mu.Lock()
 	s.large.filled = true
 	s.large.mu.Unlock()

@@ -58,11 +58,11 @@ func TestHandoffsLoseNothing(t *testing.T) {
 				// A token bucket is rounded down by a fraction of a token when it moves, or when
 				// unused hits come back. Then the last hit is not allowed, and under these limits
 				// the fraction takes half an hour to refill.
-				least := int64(k.limit.Count)
+				minAllowed := int64(k.limit.Count)
 				if k.limit.Algorithm == bucket.TokenBucket {
-					least--
+					minAllowed--
 				}
-				if k.allowed < least || k.allowed > int64(k.limit.Count) {
+				if k.allowed < minAllowed || k.allowed > int64(k.limit.Count) {
 					t.Errorf("seed %d: %s, %s: %d allowed; want the limit", s.seed, k.name, k.limit.Text, k.allowed)
 				}
 				leased += k.leased

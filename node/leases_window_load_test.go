@@ -19,9 +19,9 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 	inSim(t, func(s *sim) {
 		const cycles = 4
 		for _, c := range []struct {
-			text  string
-			most  int64   // hits of a check
-			least float64 // of COUNT, in each cycle
+			text        string
+			maxHits     int64   // hits of a check
+			minFraction float64 // of COUNT, in each cycle
 		}{
 			{"1000/1s", 1, 0.85},
 			{"1500/1s", 3, 0.85},
@@ -32,7 +32,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 		} {
 			l := limit(t, c.text)
 			w := l.Window.Longest()
-			allowed, checks := s.askEverywhere(c.text, cycles*w*3/2, w*3/2, c.most, l)
+			allowed, checks := s.askEverywhere(c.text, cycles*w*3/2, w*3/2, c.maxHits, l)
 			leased := 0
 			for _, h := range allowed {
 				if h.via == transport.ViaLease {
@@ -43,7 +43,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 			if leased < len(allowed)/20 { // on a busy machine they are few
 				t.Errorf("%s: only %d of %d from leases", c.text, leased, len(allowed))
 			}
-			if got := float64(sum(allowed)); got < c.least*cycles*float64(l.Count) {
+			if got := float64(sum(allowed)); got < c.minFraction*cycles*float64(l.Count) {
 				t.Errorf("%s: %.0f hits allowed in %d cycles", c.text, got, cycles)
 			}
 			switch l.Algorithm {

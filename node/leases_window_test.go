@@ -19,7 +19,7 @@ type allowedHit struct {
 
 // askEverywhere has callers at all nodes ask for a key, and returns what was allowed. In each cycle
 // they are busy for the first third. Cycle 0: they are always busy.
-func (s *sim) askEverywhere(key string, d, cycle time.Duration, most int64, limits ...transport.Limit) (allowed []allowedHit, checks int) {
+func (s *sim) askEverywhere(key string, d, cycle time.Duration, maxHits int64, limits ...transport.Limit) (allowed []allowedHit, checks int) {
 	const think = 500 * time.Microsecond
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -34,7 +34,7 @@ func (s *sim) askEverywhere(key string, d, cycle time.Duration, most int64, limi
 						time.Sleep(cycle - (s.now()-begin)%cycle)
 						continue
 					}
-					h := allowedHit{from: s.now(), hits: 1 + r.Int64N(most)}
+					h := allowedHit{from: s.now(), hits: 1 + r.Int64N(maxHits)}
 					d := s.request(x, check(key, h.hits, limits...))[0]
 					h.to, h.via = s.now(), d.Via
 					mu.Lock()
@@ -62,7 +62,7 @@ func sum(hits []allowedHit) (n int64) {
 }
 
 // maxInSlidingWindow returns the most hits whose checks lie within one window.
-func maxInSlidingWindow(hits []allowedHit, w time.Duration) (most int64, at time.Duration) {
+func maxInSlidingWindow(hits []allowedHit, w time.Duration) (maxHits int64, at time.Duration) {
 	slices.SortFunc(hits, func(a, b allowedHit) int { return int(a.from - b.from) })
 	for i := range hits {
 		n := int64(0)
@@ -71,26 +71,26 @@ func maxInSlidingWindow(hits []allowedHit, w time.Duration) (most int64, at time
 				n += hits[k].hits
 			}
 		}
-		if n > most {
-			most, at = n, hits[i].from
+		if n > maxHits {
+			maxHits, at = n, hits[i].from
 		}
 	}
-	return most, at
+	return maxHits, at
 }
 
 // maxInFixedWindow returns the most hits whose checks lie within one aligned window.
-func (s *sim) maxInFixedWindow(hits []allowedHit, w time.Duration) (most int64, at time.Duration) {
+func (s *sim) maxInFixedWindow(hits []allowedHit, w time.Duration) (maxHits int64, at time.Duration) {
 	windows := map[int64]int64{}
 	for _, h := range hits {
 		from, to := s.begin.Add(h.from).UnixNano()/int64(w), s.begin.Add(h.to).UnixNano()/int64(w)
 		if from == to {
 			windows[from] += h.hits
-			if windows[from] > most {
-				most, at = windows[from], h.from
+			if windows[from] > maxHits {
+				maxHits, at = windows[from], h.from
 			}
 		}
 	}
-	return most, at
+	return maxHits, at
 }
 
 // hitsOverTokenBucket returns by how much the hits of some span exceed a full bucket and its refill

@@ -8,7 +8,7 @@ import (
 
 // The log says a new text at once, and the same one again after a while.
 func TestWarningsAreRepeated(t *testing.T) {
-	var said []string
+	var logged []string
 	lp := &loop{warned: map[string]time.Duration{}}
 	for lp.lastTick = 0; lp.lastTick < 4*time.Minute; lp.lastTick += 100 * time.Millisecond {
 		text := "refused"
@@ -16,10 +16,10 @@ func TestWarningsAreRepeated(t *testing.T) {
 			text = "silent"
 		}
 		if lp.mayWarn(text, time.Minute) {
-			said = append(said, text+" "+lp.lastTick.String())
+			logged = append(logged, text+" "+lp.lastTick.String())
 		}
 	}
-	if got, want := strings.Join(said, ", "), "refused 0s, silent 2s, refused 1m0s, refused 2m0s, refused 3m0s"; got != want {
+	if got, want := strings.Join(logged, ", "), "refused 0s, silent 2s, refused 1m0s, refused 2m0s, refused 3m0s"; got != want {
 		t.Errorf("said %s, want %s", got, want)
 	}
 }

@@ -48,7 +48,7 @@ type sim struct {
 	// what the nodes of a large cluster share; nil: each node has its own, and work takes no time
 	large       *simLarge
 	zones       int         // how many zones there are; 0: nodes do not know theirs
-	copies      int         // Config.Copies
+	replicas    int         // Config.Copies
 	timers      hold.Timers // Config.Timers
 	dropsClaims atomic.Bool // nodes accept packets with claims, and drop them
 	distance    simDistance
@@ -170,7 +170,7 @@ func (s *sim) start(name string, first bool) *simNode {
 	began := time.Now()
 	dial := s.peers.Dialer(s.ip(name))
 	cfg := Config{
-		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.copies, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
+		Name: name, StartID: start, Gossip: g, First: first, HashKey: hashKey, MaxEntries: 100_000, Log: log, Replicas: s.replicas, Timers: s.timers, NoLeases: s.noLeases, Data: s.data,
 		readClocks: func() watchdog.Reading {
 			passed := time.Since(began) - time.Duration(x.clocksStopped.Load())
 			return watchdog.Reading{Mono: passed, Wall: passed}
@@ -407,17 +407,17 @@ func (s *sim) parts() int {
 		})
 	}
 	// The largest set of nodes that do not reach each other. One partition cannot have more holders.
-	var most func(from int, picked []*simNode) int
-	most = func(from int, picked []*simNode) int {
+	var largestSet func(from int, picked []*simNode) int
+	largestSet = func(from int, picked []*simNode) int {
 		best := len(picked)
 		for i := from; i < len(nodes); i++ {
 			if !slices.ContainsFunc(picked, func(p *simNode) bool { return reach(p, nodes[i]) }) {
-				best = max(best, most(i+1, append(slices.Clone(picked), nodes[i])))
+				best = max(best, largestSet(i+1, append(slices.Clone(picked), nodes[i])))
 			}
 		}
 		return best
 	}
-	return most(0, nil)
+	return largestSet(0, nil)
 }
 
 // recordSplit records a new split since then. A cut can cause it, or the end of a relay.

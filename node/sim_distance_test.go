@@ -41,11 +41,11 @@ func (s *sim) setDistance(d simDistance) {
 }
 
 // setDelay sets how long packets take one way in one data centre. At a distance, that counts instead.
-func (s *sim) setDelay(least, most time.Duration) {
+func (s *sim) setDelay(shortest, longest time.Duration) {
 	if rtt := s.distance.rtt; rtt > 0 {
-		least, most = rtt/2, max(rtt/2+rtt/20, most)
+		shortest, longest = rtt/2, max(rtt/2+rtt/20, longest)
 	}
-	s.peers.SetDelay(least, most)
+	s.peers.SetDelay(shortest, longest)
 }
 
 // scaled multiplies a time by the patience.

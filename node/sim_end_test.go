@@ -184,7 +184,7 @@ func (s *sim) checkLedger() {
 		}
 		b = s.ledger.balance(k, s.now(), lost)
 		wrong = b.judge(-1, s.ledger.sides)
-		if b.admitted < b.most-b.extra {
+		if b.admitted < b.capacity-b.extra {
 			wrong = append(wrong, fmt.Sprintf("STRICT: %d admitted", b.admitted))
 		}
 		s.report(k, b, wrong)

@@ -51,8 +51,8 @@ func TestNoCheckFailsInASplitAtADistance(t *testing.T) {
 				}
 				checks.Wait()
 				t.Logf("slowest check by second: %v", slowest)
-				if got, most := slices.Max(slowest), transport.DefaultTimeout*9/10; got > most {
-					t.Errorf("the slowest check took %v, want at most %v", got, most)
+				if got, upperBound := slices.Max(slowest), transport.DefaultTimeout*9/10; got > upperBound {
+					t.Errorf("the slowest check took %v, want at most %v", got, upperBound)
 				}
 			})
 		})

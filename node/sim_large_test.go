@@ -34,7 +34,7 @@ type simLarge struct {
 	// While the cluster starts, no node builds a ring of fewer members, but one of a single member.
 	// Each node sees the others one after the other. With a ring for each view, the first seconds
 	// of 300 nodes would take hours of real time.
-	least atomic.Int64
+	minMembers atomic.Int64
 
 	mu    sync.Mutex   // protects the following fields
 	rings []*ring.Ring // the last ones
@@ -55,7 +55,7 @@ const maxSharedRings = 100
 
 // buildRing is Config.buildRing. Hundreds of nodes use the same ring.
 func (l *simLarge) buildRing(now *ring.Ring, names []string, zones map[string]string) (r *ring.Ring, err error) {
-	if len(names) < int(l.least.Load()) {
+	if len(names) < int(l.minMembers.Load()) {
 		time.Sleep(simBootWait)
 		names = names[:1]
 	}
@@ -110,7 +110,7 @@ func apartBy(a, b []string) (n int) {
 // charge returns the node's Config.afterStep. It sleeps only for whole milliseconds, because each
 // sleep is expensive.
 func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hold.Effect) {
-	var owed, most time.Duration
+	var owed, longest time.Duration
 	var ticked time.Time
 	var what string
 	return func(e hold.Event, effects []hold.Effect) {
@@ -134,8 +134,8 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 			}
 		}
 		owed += cost
-		if cost > most {
-			most, what = cost, describeEvent(e, effects, cost)
+		if cost > longest {
+			longest, what = cost, describeEvent(e, effects, cost)
 		}
 		if owed >= time.Millisecond {
 			time.Sleep(owed.Truncate(time.Millisecond))
@@ -143,16 +143,16 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 		}
 		if _, ok := e.(hold.Tick); ok {
 			if !ticked.IsZero() {
-				l.note(max(most, time.Since(ticked)-tick), x.name, what)
+				l.record(max(longest, time.Since(ticked)-tick), x.name, what)
 			}
-			ticked, most = time.Now(), 0
+			ticked, longest = time.Now(), 0
 		}
 	}
 }
 
 // costOfEntries returns what the entries of a message cost, if no more than room bytes of them are
 // sent.
-func (l *simLarge) costOfEntries(m hold.Message, room int) time.Duration {
+func (l *simLarge) costOfEntries(m hold.Message, capacity int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entries := 0
@@ -169,10 +169,10 @@ func (l *simLarge) costOfEntries(m hold.Message, room int) time.Duration {
 	if !l.filled {
 		return 0
 	}
-	return time.Duration(min(entries, room/entrySize)) * costOfEntry
+	return time.Duration(min(entries, capacity/entrySize)) * costOfEntry
 }
 
-func (l *simLarge) note(late time.Duration, node, what string) {
+func (l *simLarge) record(late time.Duration, node, what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if late > l.longest {

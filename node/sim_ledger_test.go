@@ -171,7 +171,7 @@ func (l *ledger) spansFault(e *simEntry) bool {
 
 // A balance sums up the entries of a key.
 type balance struct {
-	most     int64 // what the limit allows
+	capacity int64 // what the limit allows
 	admitted int64 // hits that callers got, without those that they refunded
 	// mayBeLost is how many of them crashes may have lost. excused also has hits that a paused node
 	// could not tell the others. With splits, admitted may be up to most × sides + excused.
@@ -188,13 +188,13 @@ type balance struct {
 func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balance {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := balance{most: int64(k.limit.Most())}
+	s := balance{capacity: int64(k.limit.Most())}
 	if k.limit.Count >= lease.MinCount {
 		s.extra = unreturned
 		for _, f := range l.faults {
 			if f.name != "" {
 				// its replica may not know that a lease was returned, and this is the largest lease
-				s.extra += s.most / 4
+				s.extra += s.capacity / 4
 			}
 		}
 	}
@@ -244,11 +244,11 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 	}
 	for _, f := range l.faults {
 		if f.costsAll {
-			s.excuse(f, s.most)
+			s.excuse(f, s.capacity)
 		}
 	}
 	if l.sides >= maxParts {
-		s.excuse(simFault{}, s.most)
+		s.excuse(simFault{}, s.capacity)
 	}
 	return s
 }
@@ -292,7 +292,7 @@ func (s *balance) judge(counted, sides int64) (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf(format, args...))
 		}
 	}
-	complain(s.admitted > s.most*sides+s.excused+s.refilled, "OVER: %d admitted", s.admitted)
+	complain(s.admitted > s.capacity*sides+s.excused+s.refilled, "OVER: %d admitted", s.admitted)
 	complain(counted >= 0 && counted < s.admitted-s.mayBeLost-s.refilled, "LOST: %d counted, %d admitted", counted, s.admitted)
 	complain(counted > s.admitted+s.extra, "TWICE: %d counted, %d admitted", counted, s.admitted)
 	return wrong

@@ -68,7 +68,7 @@ var simClasses = []simClass{
 		s.at(s.firstFaultAt()+s.span(0, 3*time.Second), func() { s.crashAtOnce("b", "d") })
 	}},
 	{"two", false, 0, func(s *sim) { // two of four or five crash at once, and each count is on three
-		s.first, s.copies = max(s.first, 4), 2
+		s.first, s.replicas = max(s.first, 4), 2
 		s.at(s.firstFaultAt()+s.span(0, 3*time.Second), func() { s.crashAtOnce("b", "d") })
 	}},
 	{"pause", false, 0, func(s *sim) {

@@ -101,8 +101,8 @@ func inSplits(t *testing.T, f func(s *sim)) {
 	}
 }
 
-// most returns the most hits in any window, and when that began.
-func (s *sim) most(l transport.Limit, allowed []splitHit) (int64, time.Duration) {
+// maxInWindow returns the most hits in any window, and when that began.
+func (s *sim) maxInWindow(l transport.Limit, allowed []splitHit) (int64, time.Duration) {
 	var hits []allowedHit
 	for _, h := range allowed {
 		hits = append(hits, h.allowedHit)
@@ -121,7 +121,7 @@ func TestSplitShareKeepsTheLimit(t *testing.T) {
 		allowed, larger := splitRun(s, transport.SplitShare)
 		for i, text := range splitLimits {
 			l := limit(s.t, text)
-			if n, at := s.most(l, allowed[i]); n > int64(l.Count) {
+			if n, at := s.maxInWindow(l, allowed[i]); n > int64(l.Count) {
 				s.errorf("%s: %d hits in the window from %v, sides %v", text, n, at, larger)
 			} else if 2*n < int64(l.Count) {
 				s.errorf("%s: no more than %d hits in any window", text, n)
@@ -147,7 +147,7 @@ func TestSplitDenyIsOneSide(t *testing.T) {
 					break
 				}
 			}
-			if n, at := s.most(l, allowed[i]); n > int64(l.Count) {
+			if n, at := s.maxInWindow(l, allowed[i]); n > int64(l.Count) {
 				s.errorf("%s: %d hits in the window from %v", text, n, at)
 			} else if !halves && 2*n < int64(l.Count) {
 				s.errorf("%s: no more than %d hits in any window", text, n)

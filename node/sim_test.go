@@ -178,21 +178,21 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 // checkLeased checks that leases answered for hot keys. Otherwise a hot run shows nothing.
 func (s *sim) checkLeased() {
 	s.ledger.mu.Lock()
-	lent, allowed := 0, 0
+	leased, allowed := 0, 0
 	for _, k := range s.ledger.keys {
 		for i := range k.entries {
 			if e := &k.entries[i]; e.answer == simAllowed && e.hits > 0 {
 				allowed++
 				if e.via == transport.ViaLease {
-					lent++
+					leased++
 				}
 			}
 		}
 	}
 	s.ledger.mu.Unlock()
-	s.logf("%d of %d from loans; %d hits of loans are not returned", lent, allowed, s.unreturned())
-	if lent < allowed/20 { // in a network partition nothing is leased
-		s.errorf("COLD: %d of %d from loans", lent, allowed)
+	s.logf("%d of %d from loans; %d hits of loans are not returned", leased, allowed, s.unreturned())
+	if leased < allowed/20 { // in a network partition nothing is leased
+		s.errorf("COLD: %d of %d from loans", leased, allowed)
 	}
 }
 

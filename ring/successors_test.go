@@ -8,7 +8,7 @@ import (
 // After a crash, the new home of nearly every partition should be its replica. Otherwise it moves
 // twice.
 func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
-	for n, least := range map[int]float64{2: 1, 3: .93, 5: .85, 12: .75} {
+	for n, lowerBound := range map[int]float64{2: 1, 3: .93, 5: .85, 12: .75} {
 		names := numbered(n, "n%d")
 		r := build(t, names...)
 		gone := names[n-1]
@@ -19,8 +19,8 @@ func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 				same++
 			}
 		}
-		if share := float64(same) / float64(r.PartitionCount(gone)); share < least {
-			t.Errorf("%d members: %.0f %% of the partitions move to their successor after a crash, want at least %.0f %%", n, 100*share, 100*least)
+		if share := float64(same) / float64(r.PartitionCount(gone)); share < lowerBound {
+			t.Errorf("%d members: %.0f %% of the partitions move to their successor after a crash, want at least %.0f %%", n, 100*share, 100*lowerBound)
 		}
 	}
 }
@@ -29,16 +29,16 @@ func TestCrashMovesPartitionsToTheirSuccessor(t *testing.T) {
 func TestSuccessorsShareEvenly(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 12, 100} {
 		r := build(t, numbered(n, "n%d")...)
-		copies := [2]map[string]int{{}, {}}
+		replicas := [2]map[string]int{{}, {}}
 		for p := range Partitions {
 			next := r.Successors(p)
 			if next[0] == r.Home(p) || next[1] == r.Home(p) || (next[0] == next[1] && n > 1) {
 				t.Fatalf("%d members: partition %d has the home %s and the successors %v, want them distinct", n, p, r.Home(p), next)
 			}
-			copies[0][next[0]]++
-			copies[1][next[1]]++
+			replicas[0][next[0]]++
+			replicas[1][next[1]]++
 		}
-		for k, of := range copies {
+		for k, of := range replicas {
 			if missing := of[""] > 0; missing != (n < k+2) {
 				t.Errorf("%d members: %d partitions have no successor %d, want that only with too few members", n, of[""], k)
 			}

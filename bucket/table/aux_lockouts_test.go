@@ -165,13 +165,13 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 		return // with more, generations are compacted, and violations expire slightly later
 	}
 	name := GenerationName{Epoch: uint64(w.moves)}
-	copyTo := func(p *Partition, shift bucket.Instant) *Prepared {
+	replicateTo := func(p *Partition, shift bucket.Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, s.p.ExportAll(w.now+s.shift, true))
 	}
 	switch {
 	case len(w.sides) == 2:
 		s = w.sides[1]
-		w.sides[0].p.Merge(copyTo(w.sides[0].p, w.sides[0].shift))
+		w.sides[0].p.Merge(replicateTo(w.sides[0].p, w.sides[0].shift))
 		news := slices.DeleteFunc(s.offences, func(o modelViolations) bool { return o.copied })
 		w.sides[0].offences = append(w.sides[0].offences, news...)
 		w.sides = w.sides[:1]
@@ -179,7 +179,7 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 	case w.r.IntN(2) == 0:
 		q := openPartition(100)
 		q.SetState(Open, uint64(w.moves+1))
-		q.Replace(copyTo(q, s.shift))
+		q.Replace(replicateTo(q, s.shift))
 		q.SetGeneration(name)
 		other := &lockoutSide{q, s.shift, slices.Clone(s.offences)}
 		for i := range other.offences {
@@ -194,7 +194,7 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 		if w.boxed.Limit.Algorithm != bucket.FixedWindow {
 			shift = bucket.Instant(w.r.Int64N(int64(10 * minute)))
 		}
-		q.Replace(copyTo(q, shift))
+		q.Replace(replicateTo(q, shift))
 		s.p, s.shift = q, shift
 		w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
 	}

@@ -11,8 +11,8 @@ import (
 // Exactly 20 jobs run at once while there is demand, with random settlements, renewals and crashed
 // callers.
 func TestPermits(t *testing.T) {
-	const most, lasts = 20, 30 * time.Second
-	p, w := openPartition(100_000), scoped(concurrencyLimit(most, lasts), "k")
+	const maxPermits, lasts = 20, 30 * time.Second
+	p, w := openPartition(100_000), scoped(concurrencyLimit(maxPermits, lasts), "k")
 	r := rand.New(rand.NewPCG(1, 2))
 	ends := map[bucket.JobID]bucket.Instant{}
 	full := 0
@@ -34,7 +34,7 @@ func TestPermits(t *testing.T) {
 			}
 		}
 		out := do(t, p, now, Job{bucket.Reserve, jobNumber(i)}, 1, w)
-		if out.Allowed != (len(ends) < most) {
+		if out.Allowed != (len(ends) < maxPermits) {
 			t.Fatalf("Allowed = %v with %d running jobs, want it exactly below the limit: %+v", out.Allowed, len(ends), out)
 		}
 		if out.Allowed {
@@ -50,7 +50,7 @@ func TestPermits(t *testing.T) {
 		t.Errorf("%d checks were denied, want at least 1000", full)
 	}
 	if n := len(p.own.ofKey(permitKey(w.ID))); n > 1000 {
-		t.Errorf("%d entries for %d permits, want at most 1000", n, most)
+		t.Errorf("%d entries for %d permits, want at most 1000", n, maxPermits)
 	}
 }
 

@@ -48,7 +48,7 @@ type broughtValue struct {
 }
 
 // others returns how many other values count, and when fewer than count of them are left.
-func (s *valueSide) others(now bucket.Instant, than, count uint32) (n int, room bucket.Instant) {
+func (s *valueSide) others(now bucket.Instant, than, count uint32) (n int, capacityAt bucket.Instant) {
 	ends := map[uint32]bucket.Instant{}
 	for _, v := range s.known {
 		if v.value != than && now < v.until {
@@ -201,7 +201,7 @@ func (w *valueSimulation) move(s *valueSide) {
 	if w.moves > 3 {
 		return
 	}
-	copyTo := func(p *Partition, from *valueSide, shift bucket.Instant) *Prepared {
+	replicateTo := func(p *Partition, from *valueSide, shift bucket.Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
 	for _, s := range w.sides {
@@ -217,7 +217,7 @@ func (w *valueSimulation) move(s *valueSide) {
 	}
 	if len(w.sides) == 2 {
 		a, b := w.sides[0], w.sides[1]
-		a.p.Merge(copyTo(a.p, b, a.shift))
+		a.p.Merge(replicateTo(a.p, b, a.shift))
 		a.known = append(a.known, slices.DeleteFunc(b.known, func(v modelValue) bool { return v.copied })...)
 		w.sides = w.sides[:1]
 		w.log = append(w.log, fmt.Sprintln(w.now, "merge"))
@@ -226,7 +226,7 @@ func (w *valueSimulation) move(s *valueSide) {
 	q := openPartition(2000)
 	q.SetState(Open, uint64(w.moves+1))
 	if w.r.IntN(2) == 0 {
-		q.Replace(copyTo(q, s, s.shift))
+		q.Replace(replicateTo(q, s, s.shift))
 		q.SetGeneration(GenerationName{Epoch: uint64(w.moves)})
 		other := &valueSide{p: q, shift: s.shift, known: slices.Clone(s.known)}
 		for i := range other.known {
@@ -237,7 +237,7 @@ func (w *valueSimulation) move(s *valueSide) {
 		return
 	}
 	shift := bucket.Instant(w.r.Int64N(int64(10 * minute)))
-	q.Replace(copyTo(q, s, shift))
+	q.Replace(replicateTo(q, s, shift))
 	s.p, s.shift = q, shift
 	w.log = append(w.log, fmt.Sprintln(w.now, "hand over"))
 }

@@ -81,11 +81,11 @@ func TestTokenRefundsAgainstModel(t *testing.T) {
 				d.refund(now, k.when, k.when, l, uint64(k.hits))
 			}
 			out := take(t, p, now, 0, w)
-			least, most := d.used(now, l)
-			if out.Current < least || out.Current > most {
-				t.Fatalf("seed %d: Current = %d, want %d to %d", seed, out.Current, least, most)
+			minUsed, maxUsed := d.used(now, l)
+			if out.Current < minUsed || out.Current > maxUsed {
+				t.Fatalf("seed %d: Current = %d, want %d to %d", seed, out.Current, minUsed, maxUsed)
 			}
-			if d.apart && out.Current == least && least < most {
+			if d.apart && out.Current == minUsed && minUsed < maxUsed {
 				whole++
 			}
 		}

@@ -76,7 +76,7 @@ func TestRecordOfADroppedTicketFitsTheReleaseBefore(t *testing.T) {
 	do(t, p, noon+second+1, Job{bucket.Settle, jobNumber(1)}, 1, w)
 	for _, r := range p.ExportChanges(noon+second, false).Generations[0].Records {
 		for _, d := range r.Data[1:3] {
-			if most := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -most || bucket.Instant(d) > most) {
+			if maxOffset := 2 * r.ID.Window().Micros(); r.kind() == fixed && (bucket.Instant(d) < -maxOffset || bucket.Instant(d) > maxOffset) {
 				t.Errorf("record %+v has a duration above two windows, which the previous release rejects", r)
 			}
 		}

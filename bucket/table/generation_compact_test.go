@@ -107,8 +107,8 @@ func TestCompactionNeverOverAdmits(t *testing.T) {
 		p.compactOldest()
 		for at := end; at < end+2*minute; at += minute / 61 {
 			// Not the model's own `used`: that would take later hits for a clock that jumped back.
-			if used, least := take(t, p, at, 0, request(limit(), "k")).Current, truth.truth.after(at-minute); used < least {
-				t.Fatalf("seed %d: Current %v after the last hit = %d, want at least %d", seed, at-end, used, least)
+			if used, minUsed := take(t, p, at, 0, request(limit(), "k")).Current, truth.truth.after(at-minute); used < minUsed {
+				t.Fatalf("seed %d: Current %v after the last hit = %d, want at least %d", seed, at-end, used, minUsed)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func TestCompactionNeverOverAdmits(t *testing.T) {
 func TestFifthGenerationCompactsTheOldest(t *testing.T) {
 	p := openPartition(10)
 	w := request(sliding(100, time.Minute), "k")
-	var copies []*Export
+	var exports []*Export
 	for i := range uint64(12) {
 		p.SetGeneration(GenerationName{Epoch: i + 1, StartID: i})
 		if out := allowed(t, p, noon+bucket.Instant(i), 1, w); out.Current != i+1 {
@@ -127,7 +127,7 @@ func TestFifthGenerationCompactsTheOldest(t *testing.T) {
 		if hs := p.Generations(); len(hs) > maxGenerations || hs[0].Name.Epoch != i+1 {
 			t.Fatalf("Generations() = %v, want at most four, the latest first", hs)
 		}
-		copies = append(copies, p.Snapshot(noon+bucket.Instant(i), true))
+		exports = append(exports, p.Snapshot(noon+bucket.Instant(i), true))
 	}
 	if n := p.table.Stats().Compacted; n != 8 {
 		t.Errorf("Stats().Compacted = %d, want 8", n)
@@ -136,7 +136,7 @@ func TestFifthGenerationCompactsTheOldest(t *testing.T) {
 		t.Errorf("%d retired generations, want the last %d", n, maxRetired)
 	}
 	// Exports of compacted generations are ignored, even with a higher Seq.
-	for _, ls := range copies[8:] {
+	for _, ls := range exports[8:] {
 		for i := range ls.Generations {
 			ls.Generations[i].Seq += 100
 		}

@@ -9,7 +9,7 @@ import (
 
 // In an import into a full table, denying entries evict others. The rest are kept as far as they fit.
 func TestWhatDeniesFindsCapacity(t *testing.T) {
-	const most, spent, begun = 20, 6, 8
+	const maxCount, spent, begun = 20, 6, 8
 	for _, way := range []struct {
 		name string
 		free int // free capacity of the table
@@ -48,8 +48,8 @@ func TestWhatDeniesFindsCapacity(t *testing.T) {
 			for i := range spent {
 				allowed(t, from, noon, 5, request(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
-			tab := openTable(3, most)
-			for i := range most - way.free {
+			tab := openTable(3, maxCount)
+			for i := range maxCount - way.free {
 				allowed(t, tab.Partition(1+i%2), noon, 1, request(sliding(5, time.Hour), fmt.Sprint("here", i)))
 			}
 			to := tab.Partition(0)
@@ -61,7 +61,7 @@ func TestWhatDeniesFindsCapacity(t *testing.T) {
 				denied(t, to, noon, 1, request(sliding(5, time.Hour), fmt.Sprint("spent", i)))
 			}
 			s := tab.Stats()
-			if s.Entries != most || to.Len() < spent || s.Skipped != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
+			if s.Entries != maxCount || to.Len() < spent || s.Skipped != uint64(begun+spent-to.Len()) || s.Evicted != uint64(to.Len()-way.free) {
 				t.Errorf("imported %d entries, Stats() = %+v; want a full table with all denying entries, and the rest skipped or evicted", to.Len(), s)
 			}
 		})

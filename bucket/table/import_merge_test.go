@@ -128,20 +128,20 @@ func TestMergedGenerationsAddUp(t *testing.T) {
 	for seed := range uint64(randomRuns(600)) {
 		end := noon + 60*second
 		p := openPartition(1000)
-		least := make([]uint64, len(lawRequests))
+		minUsed := make([]uint64, len(lawRequests))
 		for n := range 1 + seed%3 {
 			s := newSource(seed, GenerationName{Epoch: n + 1})
 			s.spend(20)
 			merge(t, p, end, s.export(t, end))
 			for i, w := range lawRequests {
-				least[i] += take(t, s.p, end, 0, w).Current
+				minUsed[i] += take(t, s.p, end, 0, w).Current
 			}
 		}
 		for i, w := range lawRequests {
 			got := take(t, p, end, 0, w).Current
 			// Each generation rounds a part of a token up, and the sum does so once.
-			if parts := uint64(0); got > least[i] || (got < least[i] && (w.Limit.Algorithm != bucket.TokenBucket || got+2 < least[i]+parts)) {
-				t.Fatalf("seed %d: %v: Current = %d, want the sum %d", seed, w.Limit, got, least[i])
+			if parts := uint64(0); got > minUsed[i] || (got < minUsed[i] && (w.Limit.Algorithm != bucket.TokenBucket || got+2 < minUsed[i]+parts)) {
+				t.Fatalf("seed %d: %v: Current = %d, want the sum %d", seed, w.Limit, got, minUsed[i])
 			}
 		}
 	}
@@ -188,26 +188,26 @@ func TestCommonPastCountsOnce(t *testing.T) {
 	old := GenerationName{Epoch: 1, StartID: 11}
 	holder.SetGeneration(old)
 	allowed(t, holder, noon, 60, w)
-	backup := openPartition(10)
-	backup.Replace(prepare(t, backup, noon, holder.ExportAll(noon, false)))
+	replica := openPartition(10)
+	replica.Replace(prepare(t, replica, noon, holder.ExportAll(noon, false)))
 
 	own := GenerationName{Epoch: 2, StartID: 22}
-	backup.SetGeneration(own)
-	allowed(t, backup, noon+second, 5, w)
+	replica.SetGeneration(own)
+	allowed(t, replica, noon+second, 5, w)
 	allowed(t, holder, noon+second, 5, w)
 
 	c := holder.ExportAll(noon+second, true)
 	for range 2 {
-		backup.Merge(prepare(t, backup, noon+second, c))
-		if out := take(t, backup, noon+second, 0, w); out.Current != 70 {
+		replica.Merge(prepare(t, replica, noon+second, c))
+		if out := take(t, replica, noon+second, 0, w); out.Current != 70 {
 			t.Fatalf("Current = %d, want 70", out.Current)
 		}
 	}
-	if hs := backup.Generations(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
+	if hs := replica.Generations(); len(hs) != 2 || hs[0].Name != own || hs[1].Name != old || hs[1].Entries != 1 {
 		t.Fatalf("Generations() = %+v, want the own one, and the old one with one entry", hs)
 	}
 	// After it is handed back with both generations, the old one goes on.
-	holder.Replace(prepare(t, holder, noon+second, backup.ExportAll(noon+second, true)))
+	holder.Replace(prepare(t, holder, noon+second, replica.ExportAll(noon+second, true)))
 	if out := take(t, holder, noon+second, 0, w); out.Current != 70 {
 		t.Fatalf("Current = %d, want 70", out.Current)
 	}
@@ -345,9 +345,9 @@ func FuzzTable(f *testing.F) {
 					models[w.ID] = m
 				}
 				out := take(t, p, now, n+1, w)
-				least, _ := m.used(now, w.Limit)
-				if out.Allowed && tab.Stats().Evicted == 0 && least+uint64(n)+1 > uint64(w.Limit.Most()) {
-					t.Fatalf("over-admission: %v has %d used, and %d more were allowed", w.Limit, least, n+1)
+				minUsed, _ := m.used(now, w.Limit)
+				if out.Allowed && tab.Stats().Evicted == 0 && minUsed+uint64(n)+1 > uint64(w.Limit.Most()) {
+					t.Fatalf("over-admission: %v has %d used, and %d more were allowed", w.Limit, minUsed, n+1)
 				}
 				if until, ok := deny[w.ID]; ok && now < until && out.Allowed {
 					t.Fatalf("a denying entry allowed a check %v before its retry time", until-now)

@@ -15,20 +15,20 @@ type jobHit struct {
 	born  uint8 // sides at the time of the hit
 }
 
-// A jobNote is a fact about a job, with an expiry.
-type jobNote struct {
+// A jobFact is a fact about a job, with an expiry.
+type jobFact struct {
 	jobHit
 	ends bucket.Instant
 }
 
-type jobNotes []jobNote
+type jobFacts []jobFact
 
-func (ns *jobNotes) add(now, lasts bucket.Instant, job bucket.JobID, side uint8) {
-	*ns = append(*ns, jobNote{jobHit{now, 0, job, side, side}, now + lasts})
+func (ns *jobFacts) add(now, lasts bucket.Instant, job bucket.JobID, side uint8) {
+	*ns = append(*ns, jobFact{jobHit{now, 0, job, side, side}, now + lasts})
 }
 
 // of returns the notes of a job that count.
-func (ns jobNotes) of(now bucket.Instant, job bucket.JobID, side uint8) (out []*jobNote) {
+func (ns jobFacts) of(now bucket.Instant, job bucket.JobID, side uint8) (out []*jobFact) {
 	for i := range ns {
 		if n := &ns[i]; n.job == job && n.sides&side != 0 && now < n.ends {
 			out = append(out, n)
@@ -37,7 +37,7 @@ func (ns jobNotes) of(now bucket.Instant, job bucket.JobID, side uint8) (out []*
 	return out
 }
 
-func (ns jobNotes) drop(job bucket.JobID, side uint8) {
+func (ns jobFacts) drop(job bucket.JobID, side uint8) {
 	for i := range ns {
 		if ns[i].job == job {
 			ns[i].sides &^= side
@@ -58,9 +58,9 @@ func (h *jobHit) heal() {
 
 // A jobLimit is a limit with all that was ever spent under it.
 type jobLimit struct {
-	want   LimitRequest
-	hits   []jobHit
-	places jobNotes
+	want    LimitRequest
+	hits    []jobHit
+	permits jobFacts
 	// unclear is the instant until which the real count may exceed the model's, because hits were
 	// refunded after a handoff.
 	unclear bucket.Instant
@@ -106,7 +106,7 @@ func (l *jobLimit) tokens(now bucket.Instant, side uint8) uint64 {
 
 func (l *jobLimit) running(now bucket.Instant, side uint8, but bucket.JobID) uint64 {
 	jobs := map[bucket.JobID]bool{}
-	for _, n := range l.places {
+	for _, n := range l.permits {
 		if n.sides&side != 0 && now < n.ends && n.job != but {
 			jobs[n.job] = true
 		}

@@ -26,7 +26,7 @@ type jobSimulation struct {
 	sides  []*jobSide
 	// What is known of jobs: that they were counted, that a settlement came, that it settled
 	// something, and that they have reserved hits.
-	counted, ended, settled, tickets jobNotes
+	counted, ended, settled, tickets jobFacts
 	moves                            int
 	movedAt                          bucket.Instant
 	next                             bucket.JobID
@@ -137,14 +137,14 @@ func (w *jobSimulation) ask(s *jobSide, job Job, hits uint64) {
 	}
 	must, may := ended, ended
 	for _, l := range w.limits {
-		least, most := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
+		minUsed, maxUsed := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
 		if l.want.Limit.Unit == bucket.Places {
-			least = l.running(w.now, s.bit, job.ID)
-			most = least
+			minUsed = l.running(w.now, s.bit, job.ID)
+			maxUsed = minUsed
 		}
 		n := l.want.amount(max(hits, 1))
-		must = must || least+n > uint64(l.want.Limit.Most())
-		may = may || most+n > uint64(l.want.Limit.Most()) || w.now < l.unclear
+		must = must || minUsed+n > uint64(l.want.Limit.Most())
+		may = may || maxUsed+n > uint64(l.want.Limit.Most()) || w.now < l.unclear
 	}
 	out := bucket.Outcome{Each: make([]bucket.State, len(ws))}
 	if err := s.p.Do(w.now+s.shift, ws, job, int64(hits), &out); err != nil {
@@ -175,7 +175,7 @@ func (w *jobSimulation) ask(s *jobSide, job Job, hits uint64) {
 	}
 	for _, l := range w.limits {
 		if l.want.Limit.Unit == bucket.Places {
-			l.places.add(w.now, l.want.Limit.Window.Micros(), job.ID, s.bit)
+			l.permits.add(w.now, l.want.Limit.Window.Micros(), job.ID, s.bit)
 		} else {
 			l.hits = append(l.hits, jobHit{w.now, l.want.spends(hits), job.ID, s.bit, s.bit})
 		}
@@ -191,8 +191,8 @@ func (w *jobSimulation) settle(s *jobSide, job bucket.JobID, cost uint64) {
 	for _, l := range w.limits {
 		switch l.want.Limit.Unit {
 		case bucket.Places:
-			found = found || len(l.places.of(w.now, job, s.bit)) > 0
-			l.places.drop(job, s.bit)
+			found = found || len(l.permits.of(w.now, job, s.bit)) > 0
+			l.permits.drop(job, s.bit)
 		case bucket.Hits:
 			if repeat || len(tickets) == 0 {
 				continue
@@ -223,7 +223,7 @@ func (w *jobSimulation) settle(s *jobSide, job bucket.JobID, cost uint64) {
 }
 
 // refund removes what a job has reserved beyond its cost, and returns its cost beyond the reservation.
-func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobNote, left uint64) uint64 {
+func (w *jobSimulation) refundReserved(s *jobSide, l *jobLimit, tickets []*jobFact, left uint64) uint64 {
 	for _, x := range tickets {
 		for i := range l.hits {
 			h := &l.hits[i]
@@ -258,7 +258,7 @@ func (l *jobLimit) cloud(now bucket.Instant) {
 
 func (w *jobSimulation) hasPermits(s *jobSide, job bucket.JobID) bool {
 	return !slices.ContainsFunc(w.limits, func(l *jobLimit) bool {
-		return l.want.Limit.Unit == bucket.Places && len(l.places.of(w.now, job, s.bit)) == 0
+		return l.want.Limit.Unit == bucket.Places && len(l.permits.of(w.now, job, s.bit)) == 0
 	})
 }
 
@@ -279,7 +279,7 @@ func (w *jobSimulation) renew(s *jobSide, job bucket.JobID) {
 	if has {
 		for _, l := range w.limits {
 			if l.want.Limit.Unit == bucket.Places {
-				l.places.add(w.now, l.want.Limit.Window.Micros(), job, s.bit)
+				l.permits.add(w.now, l.want.Limit.Window.Micros(), job, s.bit)
 			}
 		}
 	}
@@ -288,7 +288,7 @@ func (w *jobSimulation) renew(s *jobSide, job bucket.JobID) {
 
 // undo rolls back a check that was just made.
 func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
-	if len(w.sides) > 1 || slices.ContainsFunc(w.counted, func(n jobNote) bool { return n.job == job }) {
+	if len(w.sides) > 1 || slices.ContainsFunc(w.counted, func(n jobFact) bool { return n.job == job }) {
 		return
 	}
 	hits := uint64(1 + w.r.IntN(5))
@@ -299,7 +299,7 @@ func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 	w.counted.drop(job, s.bit)
 	w.tickets.drop(job, s.bit)
 	for _, l := range w.limits {
-		l.places.drop(job, s.bit)
+		l.permits.drop(job, s.bit)
 		l.hits = slices.DeleteFunc(l.hits, func(h jobHit) bool { return h.job == job })
 		if l.want.Limit.Algorithm == bucket.TokenBucket {
 			l.cloud(w.now)
@@ -319,15 +319,15 @@ func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 	w.t.Helper()
 	for i, l := range w.limits {
-		least, most := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
+		minUsed, maxUsed := l.used(w.now, 0, s.bit), l.used(w.now, l.slack, s.bit)
 		if l.want.Limit.Unit == bucket.Places {
-			least = l.running(w.now, s.bit, 0)
-			most = least
+			minUsed = l.running(w.now, s.bit, 0)
+			maxUsed = minUsed
 		} else if w.now < l.unclear {
-			most = 1 << 60
+			maxUsed = 1 << 60
 		}
-		if c := each[i].Current; c < least || c > most {
-			w.fail("limit %v: %d are used; the model has %d to %d", l.want.Limit, c, least, most)
+		if c := each[i].Current; c < minUsed || c > maxUsed {
+			w.fail("limit %v: %d are used; the model has %d to %d", l.want.Limit, c, minUsed, maxUsed)
 		}
 	}
 }
@@ -336,7 +336,7 @@ func (w *jobSimulation) compare(s *jobSide, each []bucket.State) {
 func (w *jobSimulation) move(s *jobSide) {
 	w.moves++
 	name := GenerationName{Epoch: uint64(w.moves)}
-	copyTo := func(p *Partition, from *jobSide, shift bucket.Instant) *Prepared {
+	replicateTo := func(p *Partition, from *jobSide, shift bucket.Instant) *Prepared {
 		return prepare(w.t, p, w.now+shift, from.p.ExportAll(w.now+from.shift, true))
 	}
 	for _, l := range w.limits {
@@ -345,7 +345,7 @@ func (w *jobSimulation) move(s *jobSide) {
 	switch {
 	case len(w.sides) == 2:
 		a, b := w.sides[0], w.sides[1]
-		a.p.Merge(copyTo(a.p, b, a.shift))
+		a.p.Merge(replicateTo(a.p, b, a.shift))
 		w.eachHit((*jobHit).heal)
 		for _, l := range w.limits {
 			l.healed = true
@@ -357,7 +357,7 @@ func (w *jobSimulation) move(s *jobSide) {
 	case w.r.IntN(3) == 0:
 		q := openPartition(5000)
 		q.SetState(Open, uint64(w.moves+1))
-		q.Replace(copyTo(q, s, s.shift))
+		q.Replace(replicateTo(q, s, s.shift))
 		q.SetGeneration(name)
 		w.eachHit((*jobHit).share)
 		w.sides = append(w.sides, &jobSide{p: q, bit: 2, shift: s.shift})
@@ -373,7 +373,7 @@ func (w *jobSimulation) move(s *jobSide) {
 		if !slices.ContainsFunc(w.limits, func(l *jobLimit) bool { return l.want.Limit.Algorithm == bucket.FixedWindow }) {
 			shift = bucket.Instant(w.r.Int64N(int64(10 * minute)))
 		}
-		q.Replace(copyTo(q, s, shift))
+		q.Replace(replicateTo(q, s, shift))
 		s.p, s.shift = q, shift
 		w.logf("%d hand over", w.now)
 	}
@@ -381,9 +381,9 @@ func (w *jobSimulation) move(s *jobSide) {
 }
 
 func (w *jobSimulation) eachHit(f func(*jobHit)) {
-	lists := []jobNotes{w.counted, w.ended, w.settled, w.tickets}
+	lists := []jobFacts{w.counted, w.ended, w.settled, w.tickets}
 	for _, l := range w.limits {
-		lists = append(lists, l.places)
+		lists = append(lists, l.permits)
 		for i := range l.hits {
 			f(&l.hits[i])
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 )
 
-func concurrencyLimit(count uint32, most time.Duration) bucket.Limit {
-	l := sliding(count, most)
+func concurrencyLimit(count uint32, timeout time.Duration) bucket.Limit {
+	l := sliding(count, timeout)
 	l.Unit = bucket.Places
 	return l
 }
@@ -188,13 +188,13 @@ func TestBadJobs(t *testing.T) {
 // the window of a ticket.
 func TestManyIDsEvictNoPermitAndNoValue(t *testing.T) {
 	p, busy := openPartition(1<<20), scoped(sliding(1e9, time.Minute), "busy")
-	places, values := scoped(concurrencyLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
-	do(t, p, noon, Job{bucket.Reserve, 1 << hashBits}, 1, places)
+	permits, values := scoped(concurrencyLimit(1, time.Hour), "k"), withValue(scoped(mustParse(t, "5/1h distinct"), "k"), 1<<hashBits)
+	do(t, p, noon, Job{bucket.Reserve, 1 << hashBits}, 1, permits)
 	allowed(t, p, noon, 1, values)
 	for i := range 2 * maxJobEntries {
 		do(t, p, noon+second+bucket.Instant(i), Job{bucket.Once, jobNumber(i)}, 1, busy)
 	}
-	for _, w := range []LimitRequest{places, withValue(values, 0)} {
+	for _, w := range []LimitRequest{permits, withValue(values, 0)} {
 		if out := take(t, p, noon+2*second, 0, w); out.Current != 1 {
 			t.Errorf("%v: %d count, want 1", w.Limit, out.Current)
 		}
@@ -204,7 +204,7 @@ func TestManyIDsEvictNoPermitAndNoValue(t *testing.T) {
 // The reservation is the first thing that its key spends, and the partition moves before it is
 // settled. What was not used is free again.
 func TestSettleAFirstReservationAfterAMove(t *testing.T) {
-	for text, most := range map[string]uint64{
+	for text, upperBound := range map[string]uint64{
 		"3600/1h": 800, "3600/1h fixed_window": 800, "3600/day fixed_window time_zone=Asia/Shanghai": 800,
 		"3600/1h token_bucket": 801, // and a second's refill
 	} {
@@ -215,8 +215,8 @@ func TestSettleAFirstReservationAfterAMove(t *testing.T) {
 		w.Calendar = w.Limit.CalendarAt(now)
 		do(t, p, now, Job{bucket.Reserve, jobNumber(1)}, 3000, w)
 		q.Replace(prepare(t, q, now, p.ExportAll(now, true)))
-		if out := do(t, q, now, Job{bucket.Settle, jobNumber(1)}, 800, w); out.Current < 800 || out.Current > most {
-			t.Errorf("%s: %d count, want 800 to %d", text, out.Current, most)
+		if out := do(t, q, now, Job{bucket.Settle, jobNumber(1)}, 800, w); out.Current < 800 || out.Current > upperBound {
+			t.Errorf("%s: %d count, want 800 to %d", text, out.Current, upperBound)
 		}
 	}
 }

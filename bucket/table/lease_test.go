@@ -11,14 +11,14 @@ import (
 	"github.com/stint-limiter/stint/bucket/table/internal/slotring"
 )
 
-func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
+func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, maxTerm time.Duration, reqs ...LimitRequest) (uint32, bucket.Instant, bucket.Outcome) {
 	t.Helper()
 	var out bucket.Outcome
-	n, term, err := p.Lease(now, reqs, hits, most, &out)
+	n, term, err := p.Lease(now, reqs, hits, maxTerm, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if (n == 0) != (term == 0) || (n == 0) != (out.Receipt == 0) || n > hits || term > most || !out.Allowed {
+	if (n == 0) != (term == 0) || (n == 0) != (out.Receipt == 0) || n > hits || term > maxTerm || !out.Allowed {
 		t.Fatalf("Lease() = %d hits for %v, %+v; want hits, term and receipt all set or all zero, and within the request", n, term, out)
 	}
 	return n, now.Add(term), out
@@ -27,18 +27,18 @@ func lease(t testing.TB, p *Partition, now bucket.Instant, hits uint32, most tim
 // A leaseSimulation spends and leases hits at random, and uses leased hits at any time during their
 // lease. Its model knows when each hit was spent or used, but not when it was leased.
 type leaseSimulation struct {
-	t     testing.TB
-	r     *rand.Rand
-	p     *Partition
-	now   bucket.Instant // the node's clock
-	real  bucket.Instant // real time
-	back  bool
-	specs []spec
-	truth [][]tokens // per spec: hits that were spent or used
-	most  []uint64   // the largest COUNT or burst so far
-	loans []grant
-	taken []takenHits
-	log   []string
+	t           testing.TB
+	r           *rand.Rand
+	p           *Partition
+	now         bucket.Instant // the node's clock
+	real        bucket.Instant // real time
+	back        bool
+	specs       []spec
+	truth       [][]tokens // per spec: hits that were spent or used
+	maxCapacity []uint64   // the largest COUNT or burst so far
+	grants      []grant
+	taken       []takenHits
+	log         []string
 }
 
 type grant struct {
@@ -70,7 +70,7 @@ func newLeaseSimulation(t testing.TB, r *rand.Rand) *leaseSimulation {
 		}
 		h.specs = append(h.specs, s)
 	}
-	h.truth, h.most = make([][]tokens, len(h.specs)), make([]uint64, len(h.specs))
+	h.truth, h.maxCapacity = make([][]tokens, len(h.specs)), make([]uint64, len(h.specs))
 	return h
 }
 
@@ -78,7 +78,7 @@ func (h *leaseSimulation) reqs() []LimitRequest {
 	var ws []LimitRequest
 	for i, s := range h.specs {
 		w := request(s.limits[h.r.IntN(len(s.limits))], "k")
-		h.most[i] = max(h.most[i], uint64(w.Limit.Most()))
+		h.maxCapacity[i] = max(h.maxCapacity[i], uint64(w.Limit.Most()))
 		ws = append(ws, w)
 	}
 	return ws
@@ -98,15 +98,15 @@ func (h *leaseSimulation) passTime() {
 	case 7:
 		d = span - 2 + bucket.Instant(h.r.Int64N(5))
 	case 8:
-		if len(h.loans) > 0 { // until the end of a lease, or just before it
-			d = max(0, h.loans[h.r.IntN(len(h.loans))].end-h.real-bucket.Instant(h.r.IntN(2)))
+		if len(h.grants) > 0 { // until the end of a lease, or just before it
+			d = max(0, h.grants[h.r.IntN(len(h.grants))].end-h.real-bucket.Instant(h.r.IntN(2)))
 		}
 	}
 	if h.back && h.r.IntN(8) == 0 {
 		h.now -= d // the clock jumps, and no time passes; receipts from before the jump name an instant ahead
 		h.taken = nil
-		for i := range h.loans {
-			h.loans[i].r = 0
+		for i := range h.grants {
+			h.grants[i].r = 0
 		}
 		return
 	}
@@ -126,8 +126,8 @@ func (h *leaseSimulation) logf(format string, args ...any) {
 func (h *leaseSimulation) admitted(n uint32) {
 	for i, s := range h.specs {
 		h.truth[i] = append(h.truth[i], tokens{h.real, int64(n)})
-		if got := h.idealSpent(i, s.limits[0]); got > h.most[i] {
-			h.fail("over: %d of %d under %v", got, h.most[i], s.limits[0])
+		if got := h.idealSpent(i, s.limits[0]); got > h.maxCapacity[i] {
+			h.fail("over: %d of %d under %v", got, h.maxCapacity[i], s.limits[0])
 		}
 	}
 }
@@ -168,8 +168,8 @@ func (h *leaseSimulation) idealSpent(i int, l bucket.Limit) uint64 {
 	return uint64(n)
 }
 
-// forget removes hits that were admitted at a given time.
-func (h *leaseSimulation) forget(at bucket.Instant, n uint32) {
+// removeHits removes hits that were admitted at a given time.
+func (h *leaseSimulation) removeHits(at bucket.Instant, n uint32) {
 	for i := range h.truth {
 		for j := range h.truth[i] {
 			if x := &h.truth[i][j]; x.at == at && x.n == int64(n) {
@@ -199,17 +199,17 @@ func (h *leaseSimulation) step() {
 		got, end, out := lease(h.t, h.p, h.now, n, time.Duration(h.r.Int64N(int64(600*time.Millisecond))), ws...)
 		h.logf("lease %d of %d of %s until %d: %+v", got, n, show(ws), end-noon, out)
 		if got > 0 {
-			h.loans = append(h.loans, grant{got, h.real + end - h.now, out.Receipt})
+			h.grants = append(h.grants, grant{got, h.real + end - h.now, out.Receipt})
 			for i := range h.truth {
 				h.truth[i] = append(h.truth[i], tokens{h.real, 0}) // a lease begins a window
 			}
 		}
 	case 4, 5, 6: // the leaseholder uses hits
-		if len(h.loans) == 0 {
+		if len(h.grants) == 0 {
 			return
 		}
-		i := h.r.IntN(len(h.loans))
-		l := &h.loans[i]
+		i := h.r.IntN(len(h.grants))
+		l := &h.grants[i]
 		if k := min(l.hits, 1+h.r.Uint32N(l.hits+1)); h.real <= l.end && k > 0 && h.r.IntN(4) > 0 {
 			l.hits -= k
 			h.logf("hand out %d of a lease until %d", k, l.end)
@@ -223,7 +223,7 @@ func (h *leaseSimulation) step() {
 			h.p.Refund(h.now, ws, l.hits, l.r, &out)
 			h.logf("give %d of the lease until %d back: %+v", l.hits, l.end, out)
 		}
-		h.loans = append(h.loans[:i], h.loans[i+1:]...)
+		h.grants = append(h.grants[:i], h.grants[i+1:]...)
 	case 7:
 		if len(h.taken) == 0 {
 			return
@@ -232,7 +232,7 @@ func (h *leaseSimulation) step() {
 		k := h.taken[i]
 		h.taken = append(h.taken[:i], h.taken[i+1:]...)
 		h.p.Refund(h.now, ws, k.hits, k.r, &out)
-		h.forget(k.when, k.hits)
+		h.removeHits(k.when, k.hits)
 		h.logf("undo %d of %d: %+v", k.hits, k.when, out)
 	}
 	if uint64(out.Limit) < out.Current && out.By >= 0 && len(h.specs[out.By].limits) == 1 && out.Allowed {
@@ -254,17 +254,17 @@ func (h *leaseSimulation) step() {
 // Leased hits may be used at any moment of the lease, and still no window or bucket ever exceeds
 // its limit.
 func TestLeasedHitsNeverOverAdmit(t *testing.T) {
-	lent := 0
+	leased := 0
 	for seed := range randomRuns(6000) {
 		h := newLeaseSimulation(t, rand.New(rand.NewPCG(uint64(seed), 9)))
 		h.log = append(h.log, fmt.Sprintf("seed %d", seed))
 		for range 150 {
 			h.step()
 		}
-		lent += strings.Count(strings.Join(h.log, ""), "hand out")
+		leased += strings.Count(strings.Join(h.log, ""), "hand out")
 	}
-	if lent < 1000 {
-		t.Fatalf("leased hits were used %d times, want at least 1000", lent)
+	if leased < 1000 {
+		t.Fatalf("leased hits were used %d times, want at least 1000", leased)
 	}
 }
 
@@ -286,18 +286,18 @@ func TestUnusedHitsAreReturned(t *testing.T) {
 					t.Fatalf("%v: Lease() = %d hits for %d µs, %+v; want 300 spent hits for over 140 ms", l, got, end-now, out)
 				}
 				other := allowed(t, p, now+50_000, 7, w).Receipt
-				least := uint64(before) + 107
-				most := least
+				lowerBound := uint64(before) + 107
+				upperBound := lowerBound
 				if l.Algorithm == bucket.TokenBucket { // 5000 in 10 s are 75 during the lease
-					least, most = 107+max(75, uint64(before))-75, uint64(before)+107+75
+					lowerBound, upperBound = 107+max(75, uint64(before))-75, uint64(before)+107+75
 				}
 				out = refund(t, p, end-early, 200, out.Receipt, w)
-				if out.Current < least || out.Current > most {
-					t.Errorf("%v: after %d hits, a lease of 300 with 200 returned, and 7 hits: Current = %d, want %d to %d", l, before, out.Current, least, most)
+				if out.Current < lowerBound || out.Current > upperBound {
+					t.Errorf("%v: after %d hits, a lease of 300 with 200 returned, and 7 hits: Current = %d, want %d to %d", l, before, out.Current, lowerBound, upperBound)
 				}
 				out = refund(t, p, end, 7, other, w)
-				if (l.Algorithm != bucket.TokenBucket && out.Current != least-7) || out.Current < least-7 {
-					t.Errorf("%v: Current after a refund of 7 = %d, want %d", l, out.Current, least-7)
+				if (l.Algorithm != bucket.TokenBucket && out.Current != lowerBound-7) || out.Current < lowerBound-7 {
+					t.Errorf("%v: Current after a refund of 7 = %d, want %d", l, out.Current, lowerBound-7)
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // truth, and `most` counts each hit for one slot longer.
 type model interface {
 	// used returns the least and the most that an entry may count at now.
-	used(now bucket.Instant, l bucket.Limit) (least, most uint64)
+	used(now bucket.Instant, l bucket.Limit) (minUsed, maxUsed uint64)
 	spend(now bucket.Instant, l bucket.Limit, n uint64) bucket.Instant
 	// refund takes out n hits that were spent when the clock said `when` and that count as spent at
 	// `at`; -1: the oldest.
@@ -81,14 +81,14 @@ func (d *modelHits) drop(at, past bucket.Instant, n uint64) uint64 {
 	return n
 }
 
-func (d *modelSliding) used(now bucket.Instant, _ bucket.Limit) (least, most uint64) {
-	least = d.truth.after(d.truth.newest(now) - d.span)
+func (d *modelSliding) used(now bucket.Instant, _ bucket.Limit) (minUsed, maxUsed uint64) {
+	minUsed = d.truth.after(d.truth.newest(now) - d.span)
 	late := d.late.newest(now)
-	most = d.late.after(late - d.span - d.strict)
+	maxUsed = d.late.after(late - d.span - d.strict)
 	if now >= d.until {
-		most = 0
+		maxUsed = 0
 	}
-	return least, most
+	return minUsed, maxUsed
 }
 
 func (d *modelSliding) spend(now bucket.Instant, _ bucket.Limit, n uint64) bucket.Instant {
@@ -117,7 +117,7 @@ func (d *modelSliding) refund(now, when, at bucket.Instant, _ bucket.Limit, n ui
 	}
 	d.late.drop(at, late-d.strict, n)
 	d.until = min(d.until, d.late.newest(0)+d.span+d.strict)
-	if _, most := d.used(now, bucket.Limit{}); most == 0 {
+	if _, maxUsed := d.used(now, bucket.Limit{}); maxUsed == 0 {
 		d.truth, d.late = nil, nil // nothing counts any more
 	}
 }
@@ -134,7 +134,7 @@ type modelFixed struct {
 	end      bucket.Instant
 }
 
-func (d *modelFixed) used(now bucket.Instant, _ bucket.Limit) (least, most uint64) {
+func (d *modelFixed) used(now bucket.Instant, _ bucket.Limit) (minUsed, maxUsed uint64) {
 	if now >= d.end {
 		return 0, 0
 	}
@@ -274,7 +274,7 @@ func ceilDiv(a *big.Int, b int64) *big.Int {
 	return q
 }
 
-func (d *modelToken) used(now bucket.Instant, l bucket.Limit) (least, most uint64) {
+func (d *modelToken) used(now bucket.Instant, l bucket.Limit) (minUsed, maxUsed uint64) {
 	n := ceilDiv(d.level(now, l), d.span).Uint64()
 	if d.apart {
 		return min(n, ceilDiv(d.never(now, l), d.span).Uint64()), n

@@ -31,7 +31,7 @@ func TestDeniedCallersWaitForLeases(t *testing.T) {
 			p, w := openPartition(10), request(l, "k")
 			now := noon + 7*minute
 			allowed(t, p, now, l.Most()-100, w)
-			got, end, loan := lease(t, p, now, 100, term, w)
+			got, end, leaseID := lease(t, p, now, 100, term, w)
 			now += 20_000
 			// a token bucket leases one hit less
 			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
@@ -44,12 +44,12 @@ func TestDeniedCallersWaitForLeases(t *testing.T) {
 					return no
 				}(),
 			} {
-				if most := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(most)*time.Microsecond || out.Reset > out.Retry {
-					t.Errorf("%s, %d hits: Retry = %v and Reset = %v, want both within the lease's return in %d µs", name, cost, out.Retry, out.Reset, most)
+				if maxRetry := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(maxRetry)*time.Microsecond || out.Reset > out.Retry {
+					t.Errorf("%s, %d hits: Retry = %v and Reset = %v, want both within the lease's return in %d µs", name, cost, out.Retry, out.Reset, maxRetry)
 				}
 				comeback := now.Add(out.Retry)
 				q := clone(p)
-				returnLease(t, q, end, got, loan.Receipt, w)
+				returnLease(t, q, end, got, leaseID.Receipt, w)
 				allowed(t, q, comeback, cost, w)
 			}
 			// If all hits were used, nothing is returned, and the wait is that of the window.
@@ -120,13 +120,13 @@ func TestLastHitBesideALease(t *testing.T) {
 func TestRefundEndsNoLease(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
-	_, _, loan := lease(t, p, noon, 100, term, w)
-	refund(t, p, noon+1000, 1, loan.Receipt, w)
+	_, _, leaseID := lease(t, p, noon, 100, term, w)
+	refund(t, p, noon+1000, 1, leaseID.Receipt, w)
 	allowed(t, p, noon+1000, 1, w)
 	if out := denied(t, p, noon+1000, 1, w); out.Retry > time.Second {
 		t.Errorf("Take() after a refund = %+v, want Retry at most 1s", out)
 	}
-	returnLease(t, p, noon+2000, 10, loan.Receipt, w)
+	returnLease(t, p, noon+2000, 10, leaseID.Receipt, w)
 	allowed(t, p, noon+2000, 10, w)
 	if out := denied(t, p, noon+2000, 1, w); out.Retry < 20*time.Minute {
 		t.Errorf("Take() after the lease was returned = %+v, want Retry at least 20m", out)
@@ -162,7 +162,7 @@ func TestNothingIsLeasedWhileACheckWaits(t *testing.T) {
 	w := request(sliding(1000, time.Hour), "k")
 	other := request(sliding(1000, time.Hour), "other")
 	allowed(t, p, noon, 300, w)
-	got, end, loan := lease(t, p, noon, 50, term, w)
+	got, end, leaseID := lease(t, p, noon, 50, term, w)
 	out := denied(t, p, noon, 700, w)
 	if n, _, _ := lease(t, p, noon+1000, 50, term, w); n > 0 {
 		t.Errorf("Lease() while a check waits = %d, want 0", n)
@@ -170,7 +170,7 @@ func TestNothingIsLeasedWhileACheckWaits(t *testing.T) {
 	if n, _, _ := lease(t, p, noon+1000, 50, term, other); n == 0 {
 		t.Error("Lease() on another key = 0, want a grant")
 	}
-	returnLease(t, p, end, got, loan.Receipt, w)
+	returnLease(t, p, end, got, leaseID.Receipt, w)
 	allowed(t, p, noon.Add(out.Retry), 690, w)
 	if n, _, _ := lease(t, p, noon.Add(out.Retry), 8, term, w); n == 0 {
 		t.Error("Lease() after the retry time = 0, want a grant")
@@ -216,41 +216,41 @@ func TestWaitsAreTrueBesideLeases(t *testing.T) {
 			end  bucket.Instant
 			r    bucket.Receipt
 		}
-		var lent []out
+		var leased []out
 		for range 1 + r.IntN(8) {
 			now += bucket.Instant(r.Int64N(20_000))
 			if r.IntN(2) == 0 {
 				take(t, p, now, 1+r.Uint32N(600), ws...)
 			} else if n, end, o := lease(t, p, now, 1+r.Uint32N(300), term, ws...); n > 0 {
-				lent = append(lent, out{n, end, o.Receipt})
+				leased = append(leased, out{n, end, o.Receipt})
 			}
 		}
 		n := 1 + r.Uint32N(900)
 		told := take(t, clone(p), now, n, ws...)
 		alone := clone(p)
 		alone.pending = nil
-		least := take(t, alone, now, n, ws...)
+		withoutPending := take(t, alone, now, n, ws...)
 		if told.Allowed || told.Never {
 			continue
 		}
-		if told.Retry > least.Retry || told.Retry <= 0 || told.Reset > told.Retry {
-			t.Fatalf("seed %d: Take() = %+v, want Reset <= Retry, and no longer than without leases: %+v", seed, told, least)
+		if told.Retry > withoutPending.Retry || told.Retry <= 0 || told.Reset > told.Retry {
+			t.Fatalf("seed %d: Take() = %+v, want Reset <= Retry, and no longer than without leases: %+v", seed, told, withoutPending)
 		}
-		if told.Retry < least.Retry {
+		if told.Retry < withoutPending.Retry {
 			waited++
 		}
 		back := now.Add(told.Retry)
-		for _, x := range lent {
+		for _, x := range leased {
 			if x.end <= back {
 				returnLease(t, p, x.end, x.hits, x.r, ws...)
 			}
 		}
 		short := time.Duration(0) // how much a wait may be too short; see Lease
 		if told.Retry > time.Second || slices.ContainsFunc(ws, func(w LimitRequest) bool { return w.Limit.Algorithm == bucket.TokenBucket }) {
-			short = time.Duration(len(lent)) * term
+			short = time.Duration(len(leased)) * term
 		}
 		if got := take(t, p, back, n, ws...); !got.Allowed && got.Retry > short {
-			t.Fatalf("seed %d: %d hits of %s at %d had Retry %v, but the retry was denied: %+v\nleases %+v", seed, n, show(ws), now, told.Retry, got, lent)
+			t.Fatalf("seed %d: %d hits of %s at %d had Retry %v, but the retry was denied: %+v\nleases %+v", seed, n, show(ws), now, told.Retry, got, leased)
 		}
 	}
 	if waited < 100 {

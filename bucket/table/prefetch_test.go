@@ -10,25 +10,25 @@ import (
 func TestPrefetchChangesNothing(t *testing.T) {
 	const keys = 500
 	tab := openTable(uniformParts, keys)
-	places := make([]Location, keys)
+	locations := make([]Location, keys)
 	take := func(now bucket.Instant) (used uint64) {
 		var out bucket.Outcome
 		for i := range keys {
 			w := [1]LimitRequest{uniformRequest(i)}
-			places[i] = Location{w[0].ID.Partition(uniformParts), w[0].ID.Key}
-			tab.Partition(places[i].Partition).Take(now, w[:], 1, &out)
+			locations[i] = Location{w[0].ID.Partition(uniformParts), w[0].ID.Key}
+			tab.Partition(locations[i].Partition).Take(now, w[:], 1, &out)
 			used += out.State.Current
 		}
 		return used
 	}
-	tab.Prefetch(places) // there are no entries yet
+	tab.Prefetch(locations) // there are no entries yet
 	tab.Prefetch(nil)
 	take(noon)
-	tab.Prefetch(places)
-	tab.Prefetch(append(places, Location{0, 0}, Location{uniformParts - 1, 1<<64 - 1}))
-	p := tab.Partition(places[0].Partition)
+	tab.Prefetch(locations)
+	tab.Prefetch(append(locations, Location{0, 0}, Location{uniformParts - 1, 1<<64 - 1}))
+	p := tab.Partition(locations[0].Partition)
 	p.mu.Lock()
-	tab.Prefetch(places) // it does not wait for a lock
+	tab.Prefetch(locations) // it does not wait for a lock
 	p.mu.Unlock()
 	if used := take(noon); used != 2*keys {
 		t.Errorf("%d hits count, want %d", used, 2*keys)
@@ -45,7 +45,7 @@ func BenchmarkTakeBatch(b *testing.B) {
 					tab := uniformTable(keys)
 					var out bucket.Outcome
 					var reqs [MaxPrefetch][1]LimitRequest
-					var places [MaxPrefetch]Location
+					var locations [MaxPrefetch]Location
 					b.ResetTimer()
 					i := 0
 					for range b.N / n {
@@ -54,13 +54,13 @@ func BenchmarkTakeBatch(b *testing.B) {
 							w := &reqs[k][0]
 							*w = uniformRequest(0)
 							w.ID.Key = uint64(i) * 0x9e3779b97f4a7c15
-							places[k] = Location{w.ID.Partition(uniformParts), w.ID.Key}
+							locations[k] = Location{w.ID.Partition(uniformParts), w.ID.Key}
 						}
 						if prefetched {
-							tab.Prefetch(places[:n])
+							tab.Prefetch(locations[:n])
 						}
 						for k := range n {
-							tab.Partition(places[k].Partition).Take(noon, reqs[k][:], 1, &out)
+							tab.Partition(locations[k].Partition).Take(noon, reqs[k][:], 1, &out)
 						}
 					}
 				})

@@ -12,17 +12,17 @@ import (
 func (h *timeline) judge(ws []LimitRequest, n uint32, out bucket.Outcome) {
 	must, may := false, false // whether the check must be denied, and whether it may be
 	for i, w := range ws {
-		least, most := h.used(i, w.Limit)
-		over := least+uint64(n) > uint64(w.Limit.Most())
-		strict := most+uint64(n) > uint64(w.Limit.Most())
+		minUsed, maxUsed := h.used(i, w.Limit)
+		over := minUsed+uint64(n) > uint64(w.Limit.Most())
+		strict := maxUsed+uint64(n) > uint64(w.Limit.Most())
 		if w.Shadow {
 			if s := out.Shadowed&(1<<i) != 0; (s && !strict) || (!s && over) {
-				h.fail("shadow want %d: %v; used %d to %d", i, s, least, most)
+				h.fail("shadow want %d: %v; used %d to %d", i, s, minUsed, maxUsed)
 			}
 			continue
 		}
 		if out.Allowed && over {
-			h.fail("over: want %d has %d used, and %d were admitted", i, least, n)
+			h.fail("over: want %d has %d used, and %d were admitted", i, minUsed, n)
 		}
 		must, may = must || over, may || strict
 	}
@@ -49,9 +49,9 @@ func (h *timeline) judge(ws []LimitRequest, n uint32, out bucket.Outcome) {
 // compare checks the states after an operation against the model.
 func (h *timeline) compare(ws []LimitRequest, each []bucket.State) {
 	for i, w := range ws {
-		least, most := h.used(i, w.Limit)
-		if s := each[i]; s.Current < least || s.Current > most || uint64(s.Remaining) != subSat(uint64(w.Limit.Most()), s.Current) {
-			h.fail("want %d: %+v; the model has %d to %d used", i, s, least, most)
+		minUsed, maxUsed := h.used(i, w.Limit)
+		if s := each[i]; s.Current < minUsed || s.Current > maxUsed || uint64(s.Remaining) != subSat(uint64(w.Limit.Most()), s.Current) {
+			h.fail("want %d: %+v; the model has %d to %d used", i, s, minUsed, maxUsed)
 		}
 	}
 }

@@ -154,8 +154,8 @@ func (h *timeline) passTime() {
 func (h *timeline) hits(ws []LimitRequest) uint32 {
 	n := uint32(1)
 	if h.r.IntN(2) == 0 {
-		most := ws[h.r.IntN(len(ws))].Limit.Most()
-		n = 1 + uint32(h.r.IntN(int(most)+1))
+		capacity := ws[h.r.IntN(len(ws))].Limit.Most()
+		n = 1 + uint32(h.r.IntN(int(capacity)+1))
 		if h.r.IntN(2) == 0 {
 			n = 1 + n/8
 		}
@@ -221,16 +221,16 @@ func show(ws []LimitRequest) string {
 	return strings.Join(s, ", ")
 }
 
-func (h *timeline) used(i int, l bucket.Limit) (least, most uint64) {
-	least, most = h.entries[i].used(h.now, l)
+func (h *timeline) used(i int, l bucket.Limit) (minUsed, maxUsed uint64) {
+	minUsed, maxUsed = h.entries[i].used(h.now, l)
 	if l.Algorithm == bucket.TokenBucket && h.moves > 0 {
 		// Several generations are refilled one after the other, and each rounds its time up to a µs.
-		most += 1 + 4*uint64(l.Count)/uint64(l.Window.Micros())
+		maxUsed += 1 + 4*uint64(l.Count)/uint64(l.Window.Micros())
 	}
 	if h.loose {
-		most = 1 << 40
+		maxUsed = 1 << 40
 	}
-	return least, most
+	return minUsed, maxUsed
 }
 
 func (h *timeline) refund(ws []LimitRequest) {

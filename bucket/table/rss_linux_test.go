@@ -27,7 +27,7 @@ var (
 )
 
 // rss returns how many bytes of memory of this process are resident now, and were at most.
-func rss(t testing.TB) (now, most int64) {
+func rss(t testing.TB) (now, peak int64) {
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		t.Fatal(err)
@@ -41,11 +41,11 @@ func rss(t testing.TB) (now, most int64) {
 			if f[0] == "VmRSS:" {
 				now = n << 10
 			} else {
-				most = n << 10
+				peak = n << 10
 			}
 		}
 	}
-	return now, most
+	return now, peak
 }
 
 // cpu returns the processor time of this thread. On a busy machine the wall clock mostly shows what
@@ -125,10 +125,10 @@ func TestRSS(t *testing.T) {
 		if s.Entries > int64(n) {
 			t.Errorf("%s: the table has %d entries, want at most %d", what, s.Entries, n)
 		}
-		r, most := rss(t)
+		r, peak := rss(t)
 		entries := float64(max(s.Entries, 1))
 		t.Logf("%-30s %8d lines, %5.1f bytes of table a line, RSS %5.1f, at most %5.1f; longest, in µs of processor:%v (%v in all)", what, s.Entries,
-			float64(s.Bytes)/entries, float64(r-base)/entries, float64(most-base)/entries, h, time.Since(began).Round(time.Millisecond))
+			float64(s.Bytes)/entries, float64(r-base)/entries, float64(peak-base)/entries, h, time.Since(began).Round(time.Millisecond))
 	}
 	phase := func(what string, f func(h *longest)) {
 		var h longest

@@ -42,8 +42,8 @@ func TestTheLogWarnsOfOpenPorts(t *testing.T) {
 // A node whose hash key is certainly public logs the risk, if other hosts can reach its check port.
 func TestTheLogNamesThePublicHashKey(t *testing.T) {
 	for _, x := range []struct {
-		c    Config
-		said int
+		c      Config
+		logged int
 	}{
 		{Config{}, 0},
 		{Config{Bind: "0.0.0.0"}, 1},
@@ -58,8 +58,8 @@ func TestTheLogNamesThePublicHashKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.c.logPublicHashKey()
-		if got := strings.Count(log.String(), "--hash-key-file"); got != x.said {
-			t.Errorf("%+v: logged %d times, want %d; log: %s", x.c, got, x.said, log.String())
+		if got := strings.Count(log.String(), "--hash-key-file"); got != x.logged {
+			t.Errorf("%+v: logged %d times, want %d; log: %s", x.c, got, x.logged, log.String())
 		}
 	}
 }

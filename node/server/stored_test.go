@@ -97,9 +97,9 @@ func TestDataOfFormat2Opens(t *testing.T) {
 		if p := s.Policies(); len(p) != 1 || p[0].Name != "shop" {
 			t.Errorf("Policies() = %v; want the pushed policy shop", p)
 		}
-		said := map[string]overrides.Record{}
+		records := map[string]overrides.Record{}
 		for _, r := range s.manager.Table().List(time.Now()) {
-			said[r.Key] = r
+			records[r.Key] = r
 		}
 		for key, want := range map[string]overrides.Record{
 			"user=42": {Kind: overrides.Override, Limits: []string{"10000/30d"}, Rule: "search", Reason: "launch day", Author: "ann"},
@@ -107,7 +107,7 @@ func TestDataOfFormat2Opens(t *testing.T) {
 			"user=13": {Kind: overrides.Block, Reason: "guesses passwords", Author: "bob"},
 			"user=14": {Kind: overrides.Block, Author: "bob"},
 		} {
-			if got := said[key]; got.Kind != want.Kind || strings.Join(got.Limits, " ") != strings.Join(want.Limits, " ") || got.Rule != want.Rule || got.Reason != want.Reason || got.Author != want.Author {
+			if got := records[key]; got.Kind != want.Kind || strings.Join(got.Limits, " ") != strings.Join(want.Limits, " ") || got.Rule != want.Rule || got.Reason != want.Reason || got.Author != want.Author {
 				t.Errorf("%s has %+v, want %+v", key, got, want)
 			}
 		}

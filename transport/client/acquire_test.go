@@ -148,8 +148,8 @@ func TestAcquireAtAnyCost(t *testing.T) {
 				job.Cost = cost
 				return nil
 			})
-			if places, hits := used(t, c, key, exports), used(t, c, key, "4000000000/1h"); places != 0 || hits != want {
-				t.Errorf("a cost of %d: %d places and %d hits are used", cost, places, hits)
+			if permits, hits := used(t, c, key, exports), used(t, c, key, "4000000000/1h"); permits != 0 || hits != want {
+				t.Errorf("a cost of %d: %d places and %d hits are used", cost, permits, hits)
 			}
 		}
 	})

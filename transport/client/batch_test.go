@@ -90,12 +90,12 @@ func TestBatchesAreBounded(t *testing.T) {
 		synctest.Wait()
 		close(gate)
 		wg.Wait()
-		most := 0
+		largest := 0
 		for _, b := range n0.bodies {
-			most = max(most, len(b))
+			largest = max(largest, len(b))
 		}
-		if n := n0.requests(); most > transport.MaxRequest || most < transport.MaxRequest/2 || n > 3+4 {
-			t.Errorf("%d requests of up to %d bytes", n, most)
+		if n := n0.requests(); largest > transport.MaxRequest || largest < transport.MaxRequest/2 || n > 3+4 {
+			t.Errorf("%d requests of up to %d bytes", n, largest)
 		}
 		// 1,500 callers with one small check each.
 		gate2, had := make(chan struct{}), n0.requests()

@@ -80,8 +80,8 @@ func ExampleClient_Do() {
 	fmt.Println(took.Allowed, took.Remaining, err)
 	back, err := c.Do(ctx, client.Check{Key: "jobs:7", Limits: limits, Hits: -2, Receipt: took.Receipt})
 	fmt.Println(back.Remaining, err)
-	look, err := c.Do(ctx, client.Check{Key: "jobs:7", Limits: limits, Peek: true})
-	fmt.Println(look.Remaining, err)
+	peek, err := c.Do(ctx, client.Check{Key: "jobs:7", Limits: limits, Peek: true})
+	fmt.Println(peek.Remaining, err)
 	// Output:
 	// true 95 <nil>
 	// 97 <nil>

@@ -207,14 +207,14 @@ func TestNodeBackoff(t *testing.T) {
 	if err := cfg.validateAndSetDefaults(); err != nil {
 		t.Fatal(err)
 	}
-	most := []time.Duration{100, 200, 400, 800, 1600, 3200, 5000, 5000}
-	for fails, most := range most {
-		most *= time.Millisecond
+	maxPauses := []time.Duration{100, 200, 400, 800, 1600, 3200, 5000, 5000}
+	for fails, maxPause := range maxPauses {
+		maxPause *= time.Millisecond
 		seen := make(map[time.Duration]bool)
 		for range 50 {
 			d := cfg.backoff(fails)
 			seen[d] = true
-			if d < most/2 || d > most {
+			if d < maxPause/2 || d > maxPause {
 				t.Errorf("backoff(%d) = %v, want 50 to 100 percent of the doubled backoff", fails, d)
 			}
 		}

@@ -58,7 +58,7 @@ headers: { X-Left: "${remaining}" }
 				over, direct := middleware.New(c, p)(api), middleware.New(testnode.New(), p)(api)
 				random := rand.New(rand.NewPCG(uint64(i), uint64(j)))
 				pick := func(of ...string) string { return of[random.IntN(len(of))] }
-				var story []string
+				var events []string
 				for range 30 {
 					time.Sleep(time.Duration(random.IntN(3)) * 3 * time.Second)
 					r := httptest.NewRequest("GET", pick("/a", "/a", "/b"), nil)
@@ -69,9 +69,9 @@ headers: { X-Left: "${remaining}" }
 						return fmt.Sprint(w.Code, " with ", w.Header().Get("X-Left"), " left")
 					}
 					got, want := ask(over), ask(direct)
-					story = append(story, fmt.Sprint(r.URL, r.Header, " ", got))
+					events = append(events, fmt.Sprint(r.URL, r.Header, " ", got))
 					if got != want {
-						t.Errorf("{ %s } and { %s }:\n%s\nwant %s", first, second, strings.Join(story, "\n"), want)
+						t.Errorf("{ %s } and { %s }:\n%s\nwant %s", first, second, strings.Join(events, "\n"), want)
 						return
 					}
 				}

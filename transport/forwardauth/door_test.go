@@ -480,14 +480,14 @@ func TestBodiesThatAreTooLong(t *testing.T) {
 // Config.MaxBody says how far a policy looks into a body, as at the other doors.
 func TestMaxBody(t *testing.T) {
 	for _, c := range []struct {
-		most, before int64 // before: the bytes in front of the field
-		second       int   // the status for a second caller; unidentified callers share a counter
+		maxSize, before int64 // before: the bytes in front of the field
+		second          int   // the status for a second caller; unidentified callers share a counter
 	}{
 		{1000, 500, 200},
 		{1000, 2000, 429},
 		{policy.DefaultMaxBody + 1000, policy.DefaultMaxBody + 500, 200},
 	} {
-		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop), MaxBody: c.most})
+		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop), MaxBody: c.maxSize})
 		for i, want := range []int{200, c.second} {
 			body := fmt.Sprintf(`{"text":"%s","email":"x%d"}`, strings.Repeat("a", int(c.before)), i)
 			r := askBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")

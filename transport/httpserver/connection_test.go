@@ -199,8 +199,8 @@ func TestExpect(t *testing.T) {
 // A client may be idle before it sends Expect, both after connecting and after a response.
 func TestExpectAfterAPause(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		const most = 200 * time.Millisecond
-		_, addr := serving(t, Config{ReadTimeout: most, WriteTimeout: most})
+		const maxWait = 200 * time.Millisecond
+		_, addr := serving(t, Config{ReadTimeout: maxWait, WriteTimeout: maxWait})
 		for _, before := range []string{"", twinPost("long")} {
 			c, in := dial(t, addr)
 			if _, err := io.WriteString(c, before); err != nil {
@@ -209,7 +209,7 @@ func TestExpectAfterAPause(t *testing.T) {
 			if before != "" {
 				read(t, in)
 			}
-			time.Sleep(3 * most)
+			time.Sleep(3 * maxWait)
 			if _, err := io.WriteString(c, "POST /twin HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n"); err != nil {
 				t.Fatal(err)
 			}
@@ -237,12 +237,12 @@ func TestRefusalsArrive(t *testing.T) {
 			{"X: " + strings.Repeat("x", 3<<20) + "\r\n", nil, 431, "the headers exceed 16384 bytes"},
 			{"Content-Length: x\r\n", large, 400, "not an HTTP request"},
 		} {
-			room := smallBody + 1
+			capacity := smallBody + 1
 			// a chunked body of unknown length needs memory for the largest request
 			if x.status == 413 && x.body[0] != ' ' {
-				room = 64 << 20
+				capacity = 64 << 20
 			}
-			_, addr := serving(t, Config{BodyMemory: room})
+			_, addr := serving(t, Config{BodyMemory: capacity})
 			for i := range 2 {
 				c, in := dial(t, addr)
 				if _, err := c.Write(append([]byte("POST /twin HTTP/1.1\r\nHost: x\r\n"+x.head+"\r\n"), x.body...)); err != nil {

@@ -77,7 +77,7 @@ func TestDeniedBeforeTheBodyIsRead(t *testing.T) {
 	for _, x := range []struct {
 		name, body string
 		headers    []string
-		mostRead   int
+		maxRead    int
 	}{
 		{"large", large, nil, 0},
 		{"chunked", large, []string{"Transfer-Encoding", "chunked"}, policy.SmallBody + 1},
@@ -87,8 +87,8 @@ func TestDeniedBeforeTheBodyIsRead(t *testing.T) {
 			s := newLoginSite(t, loginRules, nil)
 			s.post(login(0, `"email":"a"`))
 			w, read := s.post(x.body, x.headers...)
-			if w.Code != 429 || read > x.mostRead || w.Header().Get("Retry-After") == "" {
-				t.Errorf("got %d %v after %d bytes; want 429 with Retry-After after at most %d", w.Code, w.Header(), read, x.mostRead)
+			if w.Code != 429 || read > x.maxRead || w.Header().Get("Retry-After") == "" {
+				t.Errorf("got %d %v after %d bytes; want 429 with Retry-After after at most %d", w.Code, w.Header(), read, x.maxRead)
 			}
 		})
 	}

@@ -369,7 +369,7 @@ func TestPeekWithACost(t *testing.T) {
 
 // A program that omits or misspells the address would otherwise bypass the limit unnoticed.
 func TestAnUncountedCheckShowsInTheLog(t *testing.T) {
-	for attributes, said := range map[string]bool{
+	for attributes, reported := range map[string]bool{
 		`"method":"GET","path":"/x","ip":"192.0.2.1"`: false, `"method":"GET","path":"/x","IP":"192.0.2.1"`: true, `"method":"GET","url":"/x","ip":"192.0.2.1"`: true,
 	} {
 		var log strings.Builder
@@ -377,8 +377,8 @@ func TestAnUncountedCheckShowsInTheLog(t *testing.T) {
 		for range 3 {
 			post(t, d, `{"checks":[{"attributes":{`+attributes+`}}]}`)
 		}
-		if n := strings.Count(log.String(), "check with incomplete attributes"); n > 1 || (n == 1) != said {
-			t.Errorf("%s: log = %q, want one warning: %v", attributes, log.String(), said)
+		if n := strings.Count(log.String(), "check with incomplete attributes"); n > 1 || (n == 1) != reported {
+			t.Errorf("%s: log = %q, want one warning: %v", attributes, log.String(), reported)
 		}
 	}
 }

@@ -238,7 +238,7 @@ func TestRefusedMsgpack(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c})
-	most := `{"checks":[` + strings.Repeat(good+",", 999) + good + `]}`
+	largest := `{"checks":[` + strings.Repeat(good+",", 999) + good + `]}`
 	more := `{"checks":[` + strings.Repeat(good+",", 1000) + good + `]}`
 	refused(t, d, more, 413, -1, "checks: more than 1000")
 	refused(t, d, toMsgpack(t, more), 413, -1, "checks: more than 1000")
@@ -246,7 +246,7 @@ func TestTooLarge(t *testing.T) {
 	if len(c.Batches) > 0 {
 		t.Error("the Checker was called, want no checks")
 	}
-	for _, body := range []string{most, toMsgpack(t, most), `{"checks":[` + good + `]}` + strings.Repeat(" ", 1<<20-len(good)-13)} {
+	for _, body := range []string{largest, toMsgpack(t, largest), `{"checks":[` + good + `]}` + strings.Repeat(" ", 1<<20-len(good)-13)} {
 		if r := post(t, d, body); r.StatusCode() != 200 {
 			t.Errorf("%d bytes: response = %d %s, want 200", len(body), r.StatusCode(), r.Body())
 		}

@@ -70,7 +70,7 @@ func TestRenewingHasNoHits(t *testing.T) {
 
 // Fields that do not go together, or limits that need others, are refused in both formats.
 func TestRefusedJobs(t *testing.T) {
-	const places = `"limits":["20 concurrent max=5m"],`
+	const concurrency = `"limits":["20 concurrent max=5m"],`
 	c := doortest.New()
 	d := New(Config{Checker: c})
 	for _, x := range []struct{ fields, says string }{
@@ -86,9 +86,9 @@ func TestRefusedJobs(t *testing.T) {
 		{`"limits":["2/1m"],"id":"j","settle":true,"hits":-1`, "settle does not accept negative hits"},
 		{`"limits":["2/1m"],"id":"j","hits":-1,"receipt":"7"`, "receipt and id are mutually exclusive"},
 		{`"limits":["2/1m"],"id":"j","renew":true`, "renew requires a concurrency limit"},
-		{places + `"hits":1`, "send an id, with reserve to acquire"},
-		{places + `"id":"j"`, "use reserve to acquire"},
-		{places + `"id":"j","charge":true`, "use reserve to acquire"},
+		{concurrency + `"hits":1`, "send an id, with reserve to acquire"},
+		{concurrency + `"id":"j"`, "use reserve to acquire"},
+		{concurrency + `"id":"j","charge":true`, "use reserve to acquire"},
 		{`"attributes":{"ip":"192.0.2.1"},"id":"j"`, "not attributes"},
 	} {
 		body := `{"checks":[{` + x.fields + `,"key":"k"}]}`
@@ -102,6 +102,6 @@ func TestRefusedJobs(t *testing.T) {
 	if len(c.Batches) > 0 {
 		t.Errorf("%d requests reached the Checker", len(c.Batches))
 	}
-	expectResponse(t, d, fmt.Sprintf(`{"checks":[{%s"key":"k","hits":0}]}`, places), 200,
+	expectResponse(t, d, fmt.Sprintf(`{"checks":[{%s"key":"k","hits":0}]}`, concurrency), 200,
 		`{"decisions":[{"allowed":true,"limit":20,"remaining":20,"reset_ms":0,"retry_ms":0,"by":"20 concurrent max=5m","via":"holder"}]}`)
 }

@@ -116,7 +116,7 @@ func anyRequest(t *rapid.T) any {
 		}
 		check[name] = rapid.SampledFrom(good).Draw(t, name)
 	}
-	stranger := "policy"
+	foreign := "policy"
 	if rapid.Bool().Draw(t, "by key") {
 		some(98, "key", "a", "é", strings.Repeat("k", 512))
 		some(98, "limits", []any{"100/1m"}, []any{"100/1m", "60/1m requests"}, []any{"20 concurrent max=5m"}, []any{"5/1h", "2 concurrent max=1h"})
@@ -127,7 +127,7 @@ func anyRequest(t *rapid.T) any {
 			some(25, op, true, true, true, false, nil)
 		}
 	} else {
-		stranger = "key"
+		foreign = "key"
 		some(98, "attributes", map[string]any{"method": "GET", "path": "/a?b=c", "ip": "203.0.113.9"}, map[string]any{"path": "http://shop/", "user": nil},
 			map[string]any{"path": "a"}, map[string]any{"ip": "203.0.113.9, 10.0.0.1"}, map[string]any{})
 		some(30, "policy", "shop", nil)
@@ -135,7 +135,7 @@ func anyRequest(t *rapid.T) any {
 		some(30, "hits", 0, 1, 7, -1, nil)
 	}
 	if rapid.IntRange(1, 30).Draw(t, "stranger") == 1 {
-		check[rapid.SampledFrom([]string{"unknown", stranger}).Draw(t, "name")] = "x"
+		check[rapid.SampledFrom([]string{"unknown", foreign}).Draw(t, "name")] = "x"
 	}
 	request := map[string]any{"checks": []any{check}}
 	if rapid.IntRange(1, 10).Draw(t, "timeout") == 1 {

@@ -324,14 +324,14 @@ func FuzzBudget(f *testing.F) {
 	planned := New(Config{Checker: c, Policies: set(doortest.Policy(f, shop))})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		for _, x := range []struct {
-			d    *Door
-			most int
+			d          *Door
+			upperBound int
 		}{{d, 64*len(body) + 64<<10}, {planned, 512*len(body) + 64<<10}} {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			r := post(t, x.d, string(body))
 			runtime.ReadMemStats(&after)
-			if got := after.TotalAlloc - before.TotalAlloc; got > uint64(x.most) {
+			if got := after.TotalAlloc - before.TotalAlloc; got > uint64(x.upperBound) {
 				t.Fatalf("%d bytes of body made it allocate %d", len(body), got)
 			}
 			switch r.StatusCode() {

@@ -463,11 +463,11 @@ func TestPacesAreBounded(t *testing.T) {
 }
 
 // within fails the test unless f takes a simulated time in this range.
-func within(t testing.TB, least, most time.Duration, f func()) {
+func within(t testing.TB, shortest, longest time.Duration, f func()) {
 	t.Helper()
 	began := time.Now()
 	f()
-	if took := time.Since(began); took < least || took > most {
-		t.Errorf("took %v, want %v to %v", took, least, most)
+	if took := time.Since(began); took < shortest || took > longest {
+		t.Errorf("took %v, want %v to %v", took, shortest, longest)
 	}
 }

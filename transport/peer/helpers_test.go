@@ -178,7 +178,7 @@ func newCounters() *counters { return &counters{spent: make(map[table.ID]int64)}
 func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 	each := out.Each
 	*out = bucket.Outcome{Allowed: true, By: -1, Each: each}
-	least := int64(1 << 40)
+	smallest := int64(1 << 40)
 	for i := range e.Limits {
 		w := &e.Limits[i]
 		limit := int64(w.Limit.Most())
@@ -193,8 +193,8 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 		if need > left && e.Hits >= 0 {
 			out.Allowed = false
 		}
-		if left < least {
-			least, out.By = left, i
+		if left < smallest {
+			smallest, out.By = left, i
 		}
 	}
 	for i := range e.Limits {

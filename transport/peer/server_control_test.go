@@ -32,8 +32,8 @@ func TestPacketsAreBounded(t *testing.T) {
 		if f := x.out.failures(); len(f) != 1 || !strings.Contains(f[0].Error(), "exceeds the maximum of 8388608") {
 			t.Errorf("too large a packet: %v, want a size error", f)
 		}
-		if room := x.server.cfg.Messages.Stats().Used; room != 0 {
-			t.Errorf("%d bytes are still taken, want 0", room)
+		if used := x.server.cfg.Messages.Stats().Used; used != 0 {
+			t.Errorf("%d bytes are still taken, want 0", used)
 		}
 		x.close()
 	})
@@ -111,8 +111,8 @@ func TestTheMemoryForPacketsIsBounded(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if room := x.server.cfg.Messages.Stats().Used; room != (64<<20)-MaxPacket {
-			t.Errorf("%d bytes taken, want 56 MiB", room)
+		if used := x.server.cfg.Messages.Stats().Used; used != (64<<20)-MaxPacket {
+			t.Errorf("%d bytes taken, want 56 MiB", used)
 		}
 		// The memory that is left is enough for the packet. It is not enough for the packet and
 		// half of it, which it takes for a moment when the buffer doubles.

@@ -21,11 +21,11 @@ var (
 // Every complete policy in the manual parses without warnings, and behaves as the table after it
 // says, if there is one.
 func TestPoliciesOfTheManual(t *testing.T) {
-	for page, least := range map[string]int{"policy.md": 3, "limits.md": 1, "policy-examples.md": 16} {
+	for page, minCount := range map[string]int{"policy.md": 3, "limits.md": 1, "policy-examples.md": 16} {
 		src := string(read(t, "../../docs/"+page))
 		blocks := yamlBlock.FindAllStringSubmatchIndex(src, -1)
-		if len(blocks) < least {
-			t.Errorf("%s has %d complete policies, want %d", page, len(blocks), least)
+		if len(blocks) < minCount {
+			t.Errorf("%s has %d complete policies, want %d", page, len(blocks), minCount)
 		}
 		for i, at := range blocks {
 			text, after := src[at[2]:at[3]], src[at[1]:]

@@ -67,8 +67,8 @@ headers:
 	each := func(allowed bool, left ...uint32) transport.Decision {
 		d := transport.Decision{Outcome: bucket.Outcome{Allowed: allowed}, Via: transport.ViaHolder}
 		for i, n := range left {
-			most := []uint32{60, 1000, 50000}[i]
-			d.Each = append(d.Each, bucket.State{Limit: most, Remaining: n, Reset: 9 * time.Second})
+			capacity := []uint32{60, 1000, 50000}[i]
+			d.Each = append(d.Each, bucket.State{Limit: capacity, Remaining: n, Reset: 9 * time.Second})
 		}
 		d.State = d.Each[0]
 		return d

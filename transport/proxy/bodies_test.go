@@ -109,9 +109,9 @@ func TestMemoryForBodies(t *testing.T) {
 		head := func(length int) string {
 			return fmt.Sprintf("POST /v1/each HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", length)
 		}
-		const most = 900 << 10
-		slow, in := s.raw(t, head(most)+`{"x":"`+strings.Repeat("x", most-20))
-		sockettest.Until(t, func() bool { return share.Stats().Used == most })
+		const maxSize = 900 << 10
+		slow, in := s.raw(t, head(maxSize)+`{"x":"`+strings.Repeat("x", maxSize-20))
+		sockettest.Until(t, func() bool { return share.Stats().Used == maxSize })
 		body := `{"x":"` + strings.Repeat("x", 500<<10) + `","user":"a"}`
 		a, text := s.send(t, "POST /v1/each", strings.NewReader(body))
 		if a.StatusCode != 503 || a.Header.Get("Retry-After") != "1" || !strings.Contains(text, "too many concurrent large requests") {

@@ -149,7 +149,7 @@ func TestAPIHearsOfShadowRules(t *testing.T) {
 // Only delivered bytes count: those of a stream, but none for HEAD, and none after a client
 // disconnects.
 func TestBytesThatWereSent(t *testing.T) {
-	const most = 64_000 // KB that the kernel may buffer for a client
+	const maxBuffered = 64_000 // KB that the kernel may buffer for a client
 	s := newSite(t, "rules: { bytes: { limits: 100000/1h, cost: { default: 5, answer: { size: KB } } } }", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/file":
@@ -199,7 +199,7 @@ func TestBytesThatWereSent(t *testing.T) {
 	}
 	leaves.Close()
 	sockettest.Until(t, func() bool { return spent() > 304+5 }) // until the response has ended
-	if got := spent(); got < 304+98 || got > 304+most {
-		t.Errorf("a client that left after 100 KB was charged %d KB, want 98 to %d", got-304, most)
+	if got := spent(); got < 304+98 || got > 304+maxBuffered {
+		t.Errorf("a client that left after 100 KB was charged %d KB, want 98 to %d", got-304, maxBuffered)
 	}
 }

@@ -15,11 +15,11 @@ func TestSums(t *testing.T) {
 		t.Errorf("Sums() = %v, %d, %v; want 1, 3 and 4 up to 1ms, 25ms and 30s, 5, 60.072", upTo, all, seconds)
 	}
 	for _, c := range []struct {
-		most  time.Duration
-		above uint64
+		upperBound time.Duration
+		above      uint64
 	}{{25 * time.Millisecond, 2}, {24 * time.Millisecond, 2}, {26 * time.Millisecond, 1}, {0, 4}, {time.Minute, 0}} {
-		if above, all := h.Above(c.most); above != c.above || all != 5 {
-			t.Errorf("%d of %d are above %v, want %d of 5", above, all, c.most, c.above)
+		if above, all := h.Above(c.upperBound); above != c.above || all != 5 {
+			t.Errorf("%d of %d are above %v, want %d of 5", above, all, c.upperBound, c.above)
 		}
 	}
 }

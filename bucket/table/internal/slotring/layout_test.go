@@ -42,14 +42,14 @@ func (r ring) wait(g Layout, cur, need uint64, fresh bucket.Instant) bucket.Inst
 // randomRing returns a ring with hits in some or all of its slots, and the same hits packed into words.
 func randomRing(r *rand.Rand, g Layout) (ring, [5]uint64) {
 	to, m := make(ring, g.SlotCount()), [5]uint64{}
-	filled, most := r.IntN(5), g.MaxHits()>>r.Uint64N(64>>g.lanesLog)
+	filled, maxHits := r.IntN(5), g.MaxHits()>>r.Uint64N(64>>g.lanesLog)
 	for i := range to {
 		switch {
 		case r.IntN(4) >= filled:
 		case r.IntN(3) == 0:
 			to[i] = g.MaxHits()
 		default:
-			to[i] = 1 + r.Uint64N(most)
+			to[i] = 1 + r.Uint64N(maxHits)
 		}
 		g.SetHits(&m, uint64(i), to[i])
 	}

@@ -206,18 +206,18 @@ func TestAFullOutboxRefuses(t *testing.T) {
 		stats := new(Stats)
 		o := NewOutbox(stats)
 		var m hold.Message = &hold.Handoff{Entries: linesOfN(1000)}
-		most := maxPackets * urgentPacket
+		maxBytes := maxPackets * urgentPacket
 		if stream == peer.ControlBulk {
-			m, most = &hold.Return{Entries: linesOfN(1000)}, maxPackets*bulkPacket
+			m, maxBytes = &hold.Return{Entries: linesOfN(1000)}, maxPackets*bulkPacket
 		}
 		n := 0
 		for o.Put(m) {
 			n++
-			if n > most/64_000 {
+			if n > maxBytes/64_000 {
 				t.Fatalf("%d of 64,000 bytes each wait", n)
 			}
 		}
-		if n < most/70_000 || stats.Full[KindOf(m)].Load() != 1 {
+		if n < maxBytes/70_000 || stats.Full[KindOf(m)].Load() != 1 {
 			t.Fatalf("refused after %d", n)
 		}
 		// The other stream has capacity, and so does this one after a packet has been sent.
@@ -324,17 +324,17 @@ func TestManyGoroutines(t *testing.T) {
 // one replaces it, so a stalled member costs no more memory.
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
-	copies := func(number uint64, lines int) *hold.ReplicaBatch {
+	replicaBatch := func(number uint64, lines int) *hold.ReplicaBatch {
 		packed := new(table.Packed)
 		packed.Add(linesOfN(lines))
 		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Entries: packed}
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}
-	put(t, o, copies(1, 30), other, copies(2, 20))
-	same(t, sent(t, o, peer.ControlBulk), copies(2, 20), other)
+	put(t, o, replicaBatch(1, 30), other, replicaBatch(2, 20))
+	same(t, sent(t, o, peer.ControlBulk), replicaBatch(2, 20), other)
 	if o.streams[peer.ControlBulk].bytes != 0 {
 		t.Errorf("%d bytes are counted in an empty lane", o.streams[peer.ControlBulk].bytes)
 	}
-	put(t, o, copies(3, 10))
-	same(t, sent(t, o, peer.ControlBulk), copies(3, 10))
+	put(t, o, replicaBatch(3, 10))
+	same(t, sent(t, o, peer.ControlBulk), replicaBatch(3, 10))
 }

@@ -24,8 +24,8 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 					t.Fatalf("KindOf(%T) = %v, want %v", m, KindOf(m), kind)
 				}
 				packet := packetOf(m)
-				if most := 1 + sizeOf(kind, m); len(packet) > most {
-					t.Fatalf("the packet has %d bytes, want at most %d: %+v", len(packet), most, m)
+				if maxSize := 1 + sizeOf(kind, m); len(packet) > maxSize {
+					t.Fatalf("the packet has %d bytes, want at most %d: %+v", len(packet), maxSize, m)
 				}
 				got, err := read(packet)
 				if err != nil || !reflect.DeepEqual(got, []hold.Message{m}) {

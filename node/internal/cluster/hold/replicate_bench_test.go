@@ -18,7 +18,7 @@ func BenchmarkReplication(b *testing.B) {
 	}
 	holder := hold.New(hold.Config{Name: "b", StartID: 2, Partitions: parts, Timers: hold.Patience(1)})
 	replica := hold.New(hold.Config{Name: "c", StartID: 3, Partitions: parts, Timers: hold.Patience(1)})
-	var mail, back []hold.Message
+	var messages, back []hold.Message
 	collect := func(to *[]hold.Message, effects []hold.Effect) {
 		for _, e := range effects {
 			if s, ok := e.(*hold.Send); ok {
@@ -28,9 +28,9 @@ func BenchmarkReplication(b *testing.B) {
 	}
 	holder.Step(now, hold.Tick{})
 	replica.Step(now, hold.Tick{})
-	collect(&mail, holder.Step(now, view(hold.Peer{Name: "c", StartID: 3, Serving: true})))
+	collect(&messages, holder.Step(now, view(hold.Peer{Name: "c", StartID: 3, Serving: true})))
 	replica.Step(now, view(hold.Peer{Name: "b", StartID: 2, Serving: true}))
-	for _, m := range mail {
+	for _, m := range messages {
 		if req, ok := m.(*hold.ClaimRequest); ok {
 			holder.Step(now, &hold.Received{From: "c", StartID: 3, Message: &hold.ClaimReply{PartitionID: req.PartitionID, Round: req.Round, Verdict: hold.VerdictPromise}})
 		}
@@ -38,9 +38,9 @@ func BenchmarkReplication(b *testing.B) {
 	seq := uint64(1)
 	due := hold.ReplicationDue{Seq: func(int) uint64 { return seq }}
 	round := func() (sent int) {
-		mail = mail[:0]
-		collect(&mail, holder.Step(now, due))
-		for _, m := range mail {
+		messages = messages[:0]
+		collect(&messages, holder.Step(now, due))
+		for _, m := range messages {
 			switch m := m.(type) {
 			case *hold.ReplicaBatch:
 				sent += m.Sent

@@ -113,7 +113,7 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	b := newFixture(t)
 	b.bringTo("held")
 	seq := uint64(5)
-	copyTo := func() (string, *hold.ReplicaBatch) {
+	nextBatch := func() (string, *hold.ReplicaBatch) {
 		seq++
 		b.sent = nil
 		b.wait(20 * ms)
@@ -125,13 +125,13 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 		}
 		return "", nil
 	}
-	full, k := copyTo()
+	full, k := nextBatch()
 	if full == "" {
 		t.Fatal("no batch was sent, want one")
 	}
 	b.from(full, &hold.ReplicaBatchReply{Number: k.Number, Refused: []hold.RefusedUpdate{{Hold: heldBy("b", k.List[0].Epoch), Result: hold.StoreNoCapacity}}})
 	for range 5 {
-		other, k := copyTo()
+		other, k := nextBatch()
 		if other == full {
 			t.Fatalf("%s is full and was sent another batch, want none", full)
 		}
@@ -141,7 +141,7 @@ func TestFullMemberIsHandedItsPartitions(t *testing.T) {
 	}
 	b.home = full
 	b.view()
-	to, k := copyTo()
+	to, k := nextBatch()
 	if to != full || !k.List[0].IsFull() {
 		t.Fatalf("want a full sync to the home %s, got a batch to %q", full, to)
 	}

@@ -86,8 +86,8 @@ func TestClaimRequestsBackOff(t *testing.T) {
 		return asked
 	}
 	run(time.Second)
-	if most, n := 5_000, run(10*time.Second); n == 0 || n > most {
-		t.Errorf("%d requests in 10 s without replies, want 1 to %d", n, most)
+	if upperBound, n := 5_000, run(10*time.Second); n == 0 || n > upperBound {
+		t.Errorf("%d requests in 10 s without replies, want 1 to %d", n, upperBound)
 	}
 	reply = true
 	run(2 * time.Second)

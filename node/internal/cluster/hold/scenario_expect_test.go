@@ -55,20 +55,20 @@ func scenarioExpect(t *testing.T, line int, words []string, num func(int) int) f
 			}
 		}
 	case "admitted", "failed", "longest", "holds", "lost", "requests":
-		least, most := 0, last()
+		lowerBound, upperBound := 0, last()
 		switch {
 		case len(words) == 2:
-			least = most
+			lowerBound = upperBound
 		case words[1] == "to":
 		case len(words) == 4 && words[2] == "to":
-			least = num(2)
+			lowerBound = num(2)
 		default:
 			t.Fatalf("line %d: %v: want N, `to N` or `M to N`", line+1, words)
 		}
 		return func(p *play) {
 			got := p.count(words[0])
-			if got < least || got > most {
-				p.failf("%s = %d, want %d to %d", words[0], got, least, most)
+			if got < lowerBound || got > upperBound {
+				p.failf("%s = %d, want %d to %d", words[0], got, lowerBound, upperBound)
 			}
 		}
 	case "one":

@@ -223,8 +223,8 @@ func planAt(d distance, c class, seed uint64, off hold.Rules) *simulation {
 	}
 	names := []string{"a", "b", "c", "d", "e", "f", "g"}
 	w := newSimulation(seed, c.name, off, names[:n], names[n:n+2], parts)
-	most := pick(w, 30, 100, 300, 1000)
-	w.limit, w.refuses, w.restartsNoticed = [2]int{most, max(3, most/10)}, w.chance(.6), w.chance(.6)
+	upperBound := pick(w, 30, 100, 300, 1000)
+	w.limit, w.refuses, w.restartsNoticed = [2]int{upperBound, max(3, upperBound/10)}, w.chance(.6), w.chance(.6)
 	w.replicas = 1
 	if c.name == "atonce" || seed%3 == 1 {
 		w.replicas = 2

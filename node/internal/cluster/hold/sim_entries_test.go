@@ -41,9 +41,9 @@ type exported struct {
 // batch has few full syncs.
 type exportedBatch []*exported
 
-func (exportedBatch) Bytes(int) []byte { return largeCopy[:] }
+func (exportedBatch) Bytes(int) []byte { return largeExport[:] }
 
-var largeCopy [60_000]byte
+var largeExport [60_000]byte
 
 type exportedGeneration struct {
 	name table.GenerationName

@@ -167,8 +167,8 @@ func (w *simulation) at(t time.Duration, do func()) {
 func (w *simulation) after(d time.Duration, do func()) { w.at(w.now+d, do) }
 
 // between returns a random duration.
-func (w *simulation) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(w.rng.Float64()*float64(most-least))
+func (w *simulation) between(shortest, longest time.Duration) time.Duration {
+	return shortest + time.Duration(w.rng.Float64()*float64(longest-shortest))
 }
 
 func (w *simulation) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }

@@ -75,9 +75,9 @@ func verify(c class, w *simulation) (bad []string) {
 			}
 			spent := w.spent[p][key]
 			admitted := w.admitted[p][key]
-			most := w.limit[key]*w.sides + w.excusedOver[p][key]
+			maxAllowed := w.limit[key]*w.sides + w.excusedOver[p][key]
 			// Callers could still use what is left of the limit.
-			if left := max(0, w.limit[key]-count); admitted > most || (w.sides == 1 && admitted+left > most) {
+			if left := max(0, w.limit[key]-count); admitted > maxAllowed || (w.sides == 1 && admitted+left > maxAllowed) {
 				say("OVER %d admitted and %d left, limit %d, excused %d", admitted, left, w.limit[key]*w.sides, w.excusedOver[p][key])
 			}
 			if spent-count > w.excusedLost[p][key] {

@@ -57,8 +57,8 @@ func newFixture(t testing.TB, limits ...string) *fixture {
 	return &fixture{t, New(64), 1000 * sec, limitsOf(t, "k", limits...)}
 }
 
-// lend stores a lease, as if it had been asked for 1 ms ago.
-func (b *fixture) lend(hits uint32, term time.Duration) {
+// grant stores a lease, as if it had been asked for 1 ms ago.
+func (b *fixture) grant(hits uint32, term time.Duration) {
 	b.Helper()
 	b.AddLease(b.StartRequest(b.now-ms), b.now, b.limits, Grant{hits, term, 7, holder}, allowed(5000))
 }
@@ -96,7 +96,7 @@ func (b *fixture) wantUnused(want ...uint32) []Unused {
 func TestLease(t *testing.T) {
 	b := newFixture(t)
 	b.check(1, Miss)
-	b.lend(100, 200*time.Millisecond)
+	b.grant(100, 200*time.Millisecond)
 	if o := b.check(3, FromLease); o.Remaining != 4997 || o.Current != 5003 || o.Receipt != 7 || o.By != 0 || o.Retry != 0 {
 		t.Errorf("first: %+v; want 4997 remaining, 5003 spent, receipt 7", o)
 	}
@@ -129,7 +129,7 @@ func TestLease(t *testing.T) {
 // Unused hits that the holder could not take are returned later, but not for ever.
 func TestUnusedHitsAreSentAgain(t *testing.T) {
 	b := newFixture(t)
-	b.lend(100, 200*time.Millisecond)
+	b.grant(100, 200*time.Millisecond)
 	b.now += 200 * ms
 	for try := range maxTries {
 		if !b.Sweep(b.now) {
@@ -154,7 +154,7 @@ func TestLateLeaseIsReturned(t *testing.T) {
 // A lease ends after Term, even if the holder grants it for longer.
 func TestLeaseEndsAfterTerm(t *testing.T) {
 	b := newFixture(t)
-	b.lend(50, time.Hour)
+	b.grant(50, time.Hour)
 	b.now += 199*ms - 1
 	b.check(1, FromLease)
 	b.now++
@@ -163,9 +163,9 @@ func TestLeaseEndsAfterTerm(t *testing.T) {
 
 func TestNewLeaseReturnsTheOldOne(t *testing.T) {
 	b := newFixture(t)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.check(20, FromLease)
-	b.lend(80, Term)
+	b.grant(80, Term)
 	b.wantUnused(30)
 	b.check(60, FromLease)
 	b.now += sec
@@ -176,7 +176,7 @@ func TestNewLeaseReturnsTheOldOne(t *testing.T) {
 // A check that differs in anything is another shape, and is a miss.
 func TestEachShapeIsItsOwn(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
-	b.lend(100, Term)
+	b.grant(100, Term)
 	b.AddDenial(b.StartRequest(b.now-ms), b.now, b.limits, 300, denied(time.Minute), holder)
 	other := func(what string, limits []table.LimitRequest) {
 		t.Helper()
@@ -300,7 +300,7 @@ func TestDenialsReplaceEachOther(t *testing.T) {
 	b.ClearDenials(b.limits[0].ID.Key)
 	b.check(3, Miss)
 	deny(3)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.check(3, FromLease)
 }
 
@@ -310,7 +310,7 @@ func TestLeaseBeforeDenial(t *testing.T) {
 	for range 40 {
 		b.HitsToBorrow(b.now, b.limits, 1)
 	}
-	b.lend(5, Term)
+	b.grant(5, Term)
 	b.now += 180 * ms // it would be renewed
 	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 	var o bucket.Outcome
@@ -334,7 +334,7 @@ func TestLeaseBeforeDenial(t *testing.T) {
 // A refund forgets the denials of its key, not the leases.
 func TestRefundKeepsLeases(t *testing.T) {
 	b := newFixture(t)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.ClearDenials(b.limits[0].ID.Key)
 	b.check(1, FromLease)
 }
@@ -347,7 +347,7 @@ func TestStatesOfAllLimits(t *testing.T) {
 		a, _ := b.Decide(b.now, b.limits, 5, &o, &f)
 		return a, o.Each
 	}
-	b.lend(100, Term)
+	b.grant(100, Term)
 	if a, _ := ask(); a != Miss {
 		t.Errorf("source %d without the states of all limits; want Miss", a)
 	}
@@ -367,11 +367,11 @@ func TestStatesOfAllLimits(t *testing.T) {
 
 func TestClose(t *testing.T) {
 	b := newFixture(t)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.check(10, FromLease)
 	b.Close()
 	b.check(1, Miss)
-	b.lend(30, Term)
+	b.grant(30, Term)
 	b.check(1, Miss)
 	b.wantUnused(40, 30)
 	for range 20 {
@@ -383,7 +383,7 @@ func TestClose(t *testing.T) {
 
 func TestDrop(t *testing.T) {
 	b := newFixture(t)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	b.check(60, FromDenial)
 	b.Drop()
@@ -400,7 +400,7 @@ func TestDrop(t *testing.T) {
 	b.AddDenial(before, b.now, b.limits, 60, denied(time.Hour), holder)
 	b.check(1, Miss) // answers to requests from before the drop are ignored
 	b.check(60, Miss)
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.check(1, FromLease)
 }
 
@@ -419,19 +419,19 @@ func TestFullCacheEvicts(t *testing.T) {
 		if i == 3 {
 			b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 1, denied(time.Hour), holder)
 		} else {
-			b.lend(uint32(10+i), Term)
+			b.grant(uint32(10+i), Term)
 		}
 	}
 	b.now++
 	b.limits = shapes[setEntries]
-	b.lend(100, Term) // in place of the denial
+	b.grant(100, Term) // in place of the denial
 	b.limits = shapes[3]
 	b.check(1, Miss)
 	b.wantUnused()
 	b.limits = shapes[0]
 	b.check(1, FromLease) // used just now
 	b.limits = shapes[setEntries+1]
-	b.lend(200, Term) // in place of the lease that was used longest ago
+	b.grant(200, Term) // in place of the lease that was used longest ago
 	b.limits = shapes[1]
 	b.check(1, Miss)
 	b.wantUnused(11)
@@ -450,7 +450,7 @@ func TestExplain(t *testing.T) {
 	if h := b.Explain(b.now, key); h != nil {
 		t.Errorf("Explain() = %+v; want nil", h)
 	}
-	b.lend(50, Term)
+	b.grant(50, Term)
 	b.check(10, FromLease)
 	b.AddDenial(b.StartRequest(b.now), b.now, b.limits, 60, denied(time.Hour), holder)
 	h := b.Explain(b.now, key)

@@ -133,7 +133,7 @@ func TestRenewal(t *testing.T) {
 	for range 40 {
 		b.HitsToBorrow(b.now, b.limits, 1)
 	}
-	b.lend(100, Term)
+	b.grant(100, Term)
 	b.now += 160 * ms
 	var o bucket.Outcome
 	var f HoldID
@@ -141,7 +141,7 @@ func TestRenewal(t *testing.T) {
 		t.Errorf("Decide() = %d, borrow %d; want Miss with a renewal", a, borrow)
 	}
 	b.check(1, FromLease)
-	b.lend(100, Term)
+	b.grant(100, Term)
 	b.wantUnused(99)
 	b.check(70, FromLease)
 	if a, borrow := b.Decide(b.now, b.limits, 10, &o, &f); a != Miss || borrow < 200 {

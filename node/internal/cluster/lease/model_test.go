@@ -58,7 +58,7 @@ func runModel(t *testing.T, seed uint64) {
 	leases := map[bucket.Receipt]*modelLease{}
 	denials := map[int][]*modelDenial{}
 	now := 1000 * sec
-	var spent, lent, lost uint64
+	var spent, leased, lost uint64
 	takeUnused := func() {
 		for _, u := range p.TakeUnused(nil) {
 			l := leases[u.Receipt]
@@ -112,7 +112,7 @@ func runModel(t *testing.T, seed uint64) {
 			sent := now - bucket.Instant(r.Int64N(int64(30*ms)))
 			g := Grant{uint32(1 + r.IntN(60)), time.Duration(5+r.IntN(300)) * time.Millisecond, receipt, HoldID{"h", uint64(receipt)}}
 			leases[receipt] = &modelLease{shape: i, granted: g.Hits, ends: sent.Add(min(g.Term, Term))}
-			lent += uint64(g.Hits)
+			leased += uint64(g.Hits)
 			o := &bucket.Outcome{Allowed: true, State: bucket.State{Remaining: 1_000_000}}
 			if r.IntN(3) == 0 {
 				o.Each = make([]bucket.State, len(limits))
@@ -167,8 +167,8 @@ func runModel(t *testing.T, seed uint64) {
 	p.Close()
 	takeUnused()
 	s := p.Stats()
-	if s.Spent != spent || s.Granted != lent || s.Lost != lost || s.Granted != s.Spent+s.Returned+s.Lost || s.Live != 0 {
-		t.Errorf("%+v, want %d lent, %d spent, %d lost", s, lent, spent, lost)
+	if s.Spent != spent || s.Granted != leased || s.Lost != lost || s.Granted != s.Spent+s.Returned+s.Lost || s.Live != 0 {
+		t.Errorf("%+v, want %d lent, %d spent, %d lost", s, leased, spent, lost)
 	}
 	if spent == 0 || s.Denied == 0 || s.Returned == 0 {
 		t.Errorf("nothing happened: %+v; want hits spent, denied and returned", s)
@@ -232,7 +232,7 @@ func TestConcurrentUse(t *testing.T) {
 
 func TestDecisionsAllocateNothing(t *testing.T) {
 	b := newFixture(t)
-	b.lend(1_000_000, Term)
+	b.grant(1_000_000, Term)
 	var o bucket.Outcome
 	var f HoldID
 	limits := b.limits

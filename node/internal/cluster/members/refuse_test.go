@@ -204,8 +204,8 @@ func TestWire(t *testing.T) {
 					t.Errorf("%s: %s sees %v, refused %v, want one because %s", c.what, m.View().Self, m.View().Members, refused, c.why[i])
 				}
 			}
-			if said := strings.Count(w.log.String(), "peer rejected"); (said >= 2) != (c.why[0] != "") {
-				t.Errorf("%s: the log says %d times that a peer was refused:\n%s", c.what, said, w.log.String())
+			if logged := strings.Count(w.log.String(), "peer rejected"); (logged >= 2) != (c.why[0] != "") {
+				t.Errorf("%s: the log says %d times that a peer was refused:\n%s", c.what, logged, w.log.String())
 			}
 		})
 	}

@@ -133,8 +133,8 @@ func TestFinalSaveInterruptsAnother(t *testing.T) {
 			}
 			close(stop)
 			<-done
-			if took, most := time.Since(began), time.Duration(want*parts+1)*time.Second; took > most {
-				t.Errorf("it took %v, want %v", took, most)
+			if took, maxTime := time.Since(began), time.Duration(want*parts+1)*time.Second; took > maxTime {
+				t.Errorf("it took %v, want %v", took, maxTime)
 			}
 			if s := h.saver.Stats(); s.Saves != want || s.Failures != 0 {
 				t.Errorf("leave %v: %+v; want the interrupted save not counted, and no failure", leave, s)

@@ -120,8 +120,8 @@ func TestUnreadSnapshotIsRenamed(t *testing.T) {
 	h.take("k", "5/1h", 3)
 	h.save()
 	path := Path(h.dir, "n0")
-	stranger := bytes.Repeat([]byte("counts"), 100)
-	if err := errors.Join(os.WriteFile(path+".restored", stranger, 0o600), os.Rename(path+".restored", path)); err != nil {
+	foreign := bytes.Repeat([]byte("counts"), 100)
+	if err := errors.Join(os.WriteFile(path+".restored", foreign, 0o600), os.Rename(path+".restored", path)); err != nil {
 		t.Fatal(err)
 	}
 	h.save()
@@ -130,7 +130,7 @@ func TestUnreadSnapshotIsRenamed(t *testing.T) {
 	if len(list) != 1 {
 		t.Fatalf("set aside: %v; want one file", list)
 	}
-	if b, _ := os.ReadFile(list[0]); !bytes.Equal(b, stranger) {
+	if b, _ := os.ReadFile(list[0]); !bytes.Equal(b, foreign) {
 		t.Error("the unread snapshot was modified")
 	}
 	h.start(1000)

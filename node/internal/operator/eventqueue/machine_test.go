@@ -75,7 +75,7 @@ func TestRecovered(t *testing.T) {
 		}
 		w.run(10 * time.Second)
 		busy := true
-		w.room = func(string) bool { return !busy }
+		w.hasCapacity = func(string) bool { return !busy }
 		for i := range 20 {
 			w.in(time.Duration(i)*10*time.Second, func() {
 				n := w.newEvent(1)
@@ -109,9 +109,9 @@ func TestSlidingWindows(t *testing.T) {
 	began := w.now.Truncate(time.Hour).Add(time.Hour - time.Minute) // the next number begins in a minute
 	w.run(began.Sub(w.now))
 	for w.now.Before(began.Add(150 * time.Minute)) {
-		notice := w.newEvent(1)
-		notice.Window, notice.Until = notice.Seen/time.Hour.Milliseconds(), w.now.Add(time.Hour).UnixMilli()
-		n.Add(w.now, notice)
+		event := w.newEvent(1)
+		event.Window, event.Until = event.Seen/time.Hour.Milliseconds(), w.now.Add(time.Hour).UnixMilli()
+		n.Add(w.now, event)
 		w.run(10 * time.Second)
 		if got, want := len(w.got), 1+int(w.now.Sub(began)/time.Hour); got != want && w.now.Sub(began)%time.Hour > 20*time.Second {
 			t.Fatalf("after %v %d notices, want %d", w.now.Sub(began), got, want)

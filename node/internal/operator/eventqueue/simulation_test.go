@@ -18,11 +18,11 @@ type simulation struct {
 	nodes  []*simNode
 	starts uint64
 
-	lost    float64         // the part of messages that is lost
-	down    func() bool     // whether the webhook fails
-	got     map[string]int  // notices that the webhook has taken, by ID
-	excused map[string]bool // the node that delivered it died before it could tell
-	room    func(key string) bool
+	lost        float64         // the part of messages that is lost
+	down        func() bool     // whether the webhook fails
+	got         map[string]int  // notices that the webhook has taken, by ID
+	excused     map[string]bool // the node that delivered it died before it could tell
+	hasCapacity func(key string) bool
 }
 
 type scheduled struct {
@@ -39,7 +39,7 @@ type simNode struct {
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	return &simulation{t: t, random: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1_800_000_000, 0), got: map[string]int{}, excused: map[string]bool{},
-		down: func() bool { return false }, room: func(string) bool { return true }}
+		down: func() bool { return false }, hasCapacity: func(string) bool { return true }}
 }
 
 func (w *simulation) in(d time.Duration, do func()) {
@@ -125,7 +125,7 @@ func (w *simulation) do(n *simNode, work Work) {
 		w.in(w.delay(), func() { w.post(n, d) })
 	}
 	for _, d := range work.Peeks {
-		w.in(w.delay(), func() { n.Peeked(w.now, &d, 1, w.room(d.Key) && w.random.IntN(10) > 0) })
+		w.in(w.delay(), func() { n.Peeked(w.now, &d, 1, w.hasCapacity(d.Key) && w.random.IntN(10) > 0) })
 	}
 	if len(work.GivenUp) > 0 {
 		w.t.Errorf("given up: %v; want none", work.GivenUp)

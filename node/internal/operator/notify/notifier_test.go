@@ -226,30 +226,30 @@ func TestFaults(t *testing.T) {
 		}
 		return v
 	}
-	look := func(after time.Duration, v *members.View, obstacles ...node.Obstacle) (found string) {
+	poll := func(after time.Duration, v *members.View, obstacles ...node.Obstacle) (found string) {
 		now = now.Add(after)
 		for _, x := range f.poll(now, v, obstacles) {
 			found += x.Key + " " + x.Rule + ";"
 		}
 		return found
 	}
-	look(0, view(members.Alive, members.Alive, members.Dead))
+	poll(0, view(members.Alive, members.Alive, members.Dead))
 	dead := view(members.Dead, members.Left, members.Dead)
-	if got := look(time.Second, dead) + look(missingAfter-time.Second, dead); got != "" {
+	if got := poll(time.Second, dead) + poll(missingAfter-time.Second, dead); got != "" {
 		t.Errorf("faults before missingAfter = %q; want none", got)
 	}
-	if got := look(time.Second, dead); got != "b missing;" {
+	if got := poll(time.Second, dead); got != "b missing;" {
 		t.Errorf("faults = %q; want b missing", got)
 	}
-	if got := look(time.Second, view(members.Alive)); got != "" {
+	if got := poll(time.Second, view(members.Alive)); got != "" {
 		t.Errorf("faults after the member returned = %q; want none", got)
 	}
-	if got := look(time.Second, dead) + look(missingAfter, &members.View{Self: "a"}); got != "" || len(f.live)+len(f.since) != 0 {
+	if got := poll(time.Second, dead) + poll(missingAfter, &members.View{Self: "a"}); got != "" || len(f.live)+len(f.since) != 0 {
 		t.Errorf("after the member was removed: faults %q, state %v; want both empty", got, f)
 	}
 	seeds, leaving := node.Obstacle{Cause: node.CauseSeeds, Text: "x"}, node.Obstacle{Cause: node.CauseLeaving, Text: "y"}
-	look(0, view(members.Alive), seeds, leaving)
-	if got := look(unreadyAfter, view(members.Alive), seeds, leaving); got != "a seeds;" {
+	poll(0, view(members.Alive), seeds, leaving)
+	if got := poll(unreadyAfter, view(members.Alive), seeds, leaving); got != "a seeds;" {
 		t.Errorf("faults of an unready node = %q; want only seeds", got)
 	}
 }

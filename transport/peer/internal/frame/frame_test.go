@@ -406,14 +406,14 @@ func FuzzResponse(f *testing.F) {
 		if each {
 			x.Times = 1
 		}
-		var room [2][bucket.MaxWants]bucket.State
+		var scratch [2][bucket.MaxWants]bucket.State
 		var ans Result
 		var lastHolder string
 		if n := allocatedBytes(func() {
 			var h ResponseHeader
 			rest, err := ReadResponseHeader(b, &h)
 			for i := 0; err == nil && i < h.Count; i++ {
-				ans.Allowed.Each, ans.Denied.Each = room[0][:0], room[1][:0]
+				ans.Allowed.Each, ans.Denied.Each = scratch[0][:0], scratch[1][:0]
 				rest, err = ReadResult(rest, x, &ans, &lastHolder)
 				if err == nil && (ans.Granted > x.Times || ans.Allowed.By >= x.Limits || ans.Denied.By >= x.Limits || ans.Lease.Hits > x.LeaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("result = %+v, want it within what was expected", ans)
