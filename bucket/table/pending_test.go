@@ -31,7 +31,7 @@ func TestDeniedCallersWaitForLeases(t *testing.T) {
 			p, w := openPartition(10), request(l, "k")
 			now := noon + 7*minute
 			allowed(t, p, now, l.Most()-100, w)
-			got, end, leaseID := lease(t, p, now, 100, term, w)
+			got, end, leaseOutcome := lease(t, p, now, 100, term, w)
 			now += 20_000
 			// a token bucket leases one hit less
 			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
@@ -49,7 +49,7 @@ func TestDeniedCallersWaitForLeases(t *testing.T) {
 				}
 				comeback := now.Add(out.Retry)
 				q := clone(p)
-				returnLease(t, q, end, got, leaseID.Receipt, w)
+				returnLease(t, q, end, got, leaseOutcome.Receipt, w)
 				allowed(t, q, comeback, cost, w)
 			}
 			// If all hits were used, nothing is returned, and the wait is that of the window.
@@ -120,13 +120,13 @@ func TestLastHitBesideALease(t *testing.T) {
 func TestRefundEndsNoLease(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
-	_, _, leaseID := lease(t, p, noon, 100, term, w)
-	refund(t, p, noon+1000, 1, leaseID.Receipt, w)
+	_, _, leaseOutcome := lease(t, p, noon, 100, term, w)
+	refund(t, p, noon+1000, 1, leaseOutcome.Receipt, w)
 	allowed(t, p, noon+1000, 1, w)
 	if out := denied(t, p, noon+1000, 1, w); out.Retry > time.Second {
 		t.Errorf("Take() after a refund = %+v, want Retry at most 1s", out)
 	}
-	returnLease(t, p, noon+2000, 10, leaseID.Receipt, w)
+	returnLease(t, p, noon+2000, 10, leaseOutcome.Receipt, w)
 	allowed(t, p, noon+2000, 10, w)
 	if out := denied(t, p, noon+2000, 1, w); out.Retry < 20*time.Minute {
 		t.Errorf("Take() after the lease was returned = %+v, want Retry at least 20m", out)
@@ -162,7 +162,7 @@ func TestNothingIsLeasedWhileACheckWaits(t *testing.T) {
 	w := request(sliding(1000, time.Hour), "k")
 	other := request(sliding(1000, time.Hour), "other")
 	allowed(t, p, noon, 300, w)
-	got, end, leaseID := lease(t, p, noon, 50, term, w)
+	got, end, leaseOutcome := lease(t, p, noon, 50, term, w)
 	out := denied(t, p, noon, 700, w)
 	if n, _, _ := lease(t, p, noon+1000, 50, term, w); n > 0 {
 		t.Errorf("Lease() while a check waits = %d, want 0", n)
@@ -170,7 +170,7 @@ func TestNothingIsLeasedWhileACheckWaits(t *testing.T) {
 	if n, _, _ := lease(t, p, noon+1000, 50, term, other); n == 0 {
 		t.Error("Lease() on another key = 0, want a grant")
 	}
-	returnLease(t, p, end, got, leaseID.Receipt, w)
+	returnLease(t, p, end, got, leaseOutcome.Receipt, w)
 	allowed(t, p, noon.Add(out.Retry), 690, w)
 	if n, _, _ := lease(t, p, noon.Add(out.Retry), 8, term, w); n == 0 {
 		t.Error("Lease() after the retry time = 0, want a grant")

@@ -40,7 +40,7 @@ func (r *Reader) Array() int { return r.header("an array", " of %d", 0x90, 0xdc,
 
 // header reads the header of a map or an array. short is the type whose low bits hold the count,
 // and long is the first type with a separate count. Each element takes at least minSize bytes.
-func (r *Reader) header(kind, size string, fixType, firstSizedType byte, minSize uint64) int {
+func (r *Reader) header(kind, countFormat string, fixType, firstSizedType byte, minSize uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == fixType {
 		n = uint64(r.take(1)[0] & 0x0f)
@@ -53,7 +53,7 @@ func (r *Reader) header(kind, size string, fixType, firstSizedType byte, minSize
 		}
 	}
 	if n*minSize > uint64(len(r.B)) {
-		r.Fail(fmt.Errorf(kind+size+" with %d bytes left", n, len(r.B)))
+		r.Fail(fmt.Errorf(kind+countFormat+" with %d bytes left", n, len(r.B)))
 		return 0
 	}
 	return int(n)
