@@ -34,10 +34,11 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	lp.hashKey = k
 	lp.hasher.Store(&k.Hasher)
 	lp.server.SetCluster(ClusterID(k.Hasher))
-	lp.contacts.closeAllBut(nil) // the links carry the old ClusterID
+	lp.contacts.closeAllBut(nil) // the connections carry the old ClusterID
 	if lp.saver != nil {
 		lp.saver.SetCluster(lp.snapshotCluster())
 	}
+	// The log attribute "lines" is the released name for the number of entries.
 	switch entries := lp.table.Stats().Entries; {
 	case entries == 0:
 	case lp.Phase() == Starting:

@@ -150,7 +150,7 @@ func (l *simLarge) charge(x *simNode, tick time.Duration) func(hold.Event, []hol
 	}
 }
 
-// costOfEntries returns what the entries of a message cost, if no more than room bytes of them are
+// costOfEntries returns what the entries of a message cost, if no more than capacity bytes of them are
 // sent.
 func (l *simLarge) costOfEntries(m hold.Message, capacity int) time.Duration {
 	l.mu.Lock()

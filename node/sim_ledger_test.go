@@ -174,7 +174,7 @@ type balance struct {
 	capacity int64 // what the limit allows
 	admitted int64 // hits that callers got, without those that they refunded
 	// mayBeLost is how many of them crashes may have lost. excused also has hits that a paused node
-	// could not tell the others. With splits, admitted may be up to most × sides + excused.
+	// could not tell the others. With splits, admitted may be up to capacity × sides + excused.
 	mayBeLost, excused int64
 	// extra is how many hits may be counted beyond admitted: answers were lost, or two holders got
 	// the same hit.

@@ -11,8 +11,8 @@ import (
 // The reference models of the algorithms.
 
 // A model is a simple limiter that stores the time of every hit. There is one for each entry. Where
-// a real entry may be stricter (slots), the model returns a range for its count: `least` is the
-// truth, and `most` counts each hit for one slot longer.
+// a real entry may be stricter (slots), the model returns a range for its count: minUsed is the
+// truth, and maxUsed counts each hit for one slot longer.
 type model interface {
 	// used returns the least and the most that an entry may count at now.
 	used(now bucket.Instant, l bucket.Limit) (minUsed, maxUsed uint64)

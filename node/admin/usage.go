@@ -4,6 +4,8 @@ import (
 	"net/http"
 )
 
+// usage returns the cluster's usage report. It marks the keys and networks that are blocked, and
+// adds a fault if this node serves without having reached a seed.
 func (a *api) usage(r *http.Request) (any, error) {
 	u := a.Usage(r.Context(), nil)
 	if u.Entries == nil {

@@ -83,7 +83,7 @@ func TestEveryRouteRequiresAToken(t *testing.T) {
 	spend := `{"checks":[{"key":"k","limits":["1/1h"]}]}`
 	for route, r := range access.Routes {
 		if strings.Contains(route, ".") {
-			continue // a service of gRPC: TestEveryMethodWantsAToken asks it
+			continue // a gRPC service: TestEveryMethodRequiresAToken covers it
 		}
 		body := `{"key":"k","limits":["9/1h"]}`
 		if route == "/v1/check" {

@@ -119,7 +119,7 @@ func (k *call) reset() {
 	k.state.Store(waiting)
 }
 
-// addCheck appends a check whose key and limits are valid. want requests a receipt.
+// addCheck appends a check whose key and limits are valid.
 func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, wantReceipt bool, job jobOf) *item {
 	item := item{
 		from:       len(k.buf),

@@ -56,7 +56,7 @@ func (c *Client) errorDecision(err error) Decision {
 	return c.failureDecision()
 }
 
-// failure returns an Error that includes the current state of the nodes. asked is the node that the
+// failure returns an Error that includes the current state of the nodes. tried is the node that the
 // check was sent to, or nil.
 func (c *Client) failure(err error, tried *node) *Error {
 	var nodes []string

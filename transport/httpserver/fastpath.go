@@ -274,7 +274,7 @@ var responseBuffers = sync.Pool{New: func() any {
 	return &b
 }}
 
-// head writes the response head in front of the body, answer[responseHeadSpace:], and returns both.
+// head writes the response head in front of the body, response[responseHeadSpace:], and returns both.
 // The bytes are identical to what fasthttp would write. last means that the connection closes after
 // this response.
 func (k *cachedHead) head(response []byte, status int, at time.Time, keepAlive string, last bool) []byte {

@@ -18,7 +18,7 @@ import (
 
 // BenchmarkDoor measures what a request costs from the socket through the door to a Checker that
 // responds immediately, and back. BenchmarkEcho measures the same for a server that only echoes
-// (bench/echo.go: fasthttp, reflected msgpack, a fixed response). Compare the two within one run:
+// (bench/baselines.go: fasthttp, reflected msgpack, a fixed response). Compare the two within one run:
 //
 //	memory     the connection is in memory, so only the server's own code counts
 //	loopback   one caller waits for each response over TCP; the kernel and the caller count, too

@@ -11,8 +11,8 @@ type ClientStats struct {
 	Latency       histogram.Histogram // time until a batch got its response or timed out
 	Batches       atomic.Uint64       // batches that got a response
 	Checks        atomic.Uint64       // checks in batches that were sent
-	Retries       atomic.Uint64       // retries of a batch
-	Resends       atomic.Uint64       // hedged attempts of a batch or a control packet
+	Retries       atomic.Uint64       // repeated attempts of a batch after a failure
+	Resends       atomic.Uint64       // hedged attempts of a batch or a control packet, while the first is pending
 	Shed          atomic.Uint64       // checks that found the queue full, or too long for their deadlines
 	Expired       atomic.Uint64       // checks whose deadline passed before their result
 	Failed        atomic.Uint64       // checks that failed, sent or not

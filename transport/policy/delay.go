@@ -11,7 +11,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file implements `delay`: an integration that holds a request queues it instead of denying it.
+// This file implements `delay`: an integration that can keep a request waiting queues it instead of
+// denying it.
 
 // MaxDelay is the longest delay a rule may set. It is bounded because a queued request holds a
 // connection open.
@@ -37,14 +38,14 @@ func (p *Policy) Delays() bool {
 
 // A Wait describes how a denied request can be queued until it is allowed.
 type Wait struct {
-	Line   string        // identifies the queue; there is one per rule and key
+	Line   string        // the ID of the wait queue; there is one per rule and key
 	Next   time.Duration // time until the next attempt
 	Most   time.Duration // maximum total time in the queue
-	Places int           // how many requests can be allowed within Most
+	Places int           // capacity of the queue: how many requests can be allowed within Most
 }
 
-// PermitPollInterval is how often a queued request asks for a concurrency slot, which may be released at
-// any moment.
+// PermitPollInterval is how often a queued request polls for a concurrency slot, which may be
+// released at any moment.
 const PermitPollInterval = 50 * time.Millisecond
 
 // Wait returns how a denied request may be queued, given the decisions for the plan's checks. ok is
@@ -56,7 +57,8 @@ func (plan *Plan) Wait(decisions []transport.Decision) (w Wait, ok bool) {
 }
 
 // A Turn works out whether a denied request may wait, from its decisions under one or more policies.
-// It sees all denying limits only of checks that have Each set.
+// A decision names only one denying limit. A Turn sees the others only if the check has Each set,
+// which requests the state of every limit.
 type Turn struct {
 	// Waited is how long the request has been queued, or 0 if it has just arrived. Set it before Add.
 	Waited time.Duration
@@ -74,7 +76,7 @@ func (t *Turn) Add(plan *Plan, decisions []transport.Decision) {
 		switch {
 		case d.Allowed:
 		case d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull:
-			// Skipped, because another check was denied.
+			// No limit denied it (By < 0). It was skipped, because another check was denied.
 		case d.By < 0 || d.By >= len(c.Limits) || d.Never || d.Blocked || d.Retry <= 0:
 			t.cannotWait = true
 		default:
@@ -142,7 +144,7 @@ func queueCapacity(l *transport.Limit, delay time.Duration) int {
 	return int(capacity * int64(delay/window+1))
 }
 
-// Lines yields the queues that the request would join if it were denied. [Wait.Next] is not set.
+// Lines yields the wait queues that the request would join if it were denied. [Wait.Next] is not set.
 func (plan *Plan) Lines(yield func(Wait) bool) {
 	for i := range plan.Checks {
 		for k := range plan.Checks[i].Limits {

@@ -38,8 +38,9 @@ func (r *Reader) Map() int { return r.header("a map", " of %d fields", 0x80, 0xd
 // Array reads the header of an array and returns its number of values.
 func (r *Reader) Array() int { return r.header("an array", " of %d", 0x90, 0xdc, 1) }
 
-// header reads the header of a map or an array. short is the type whose low bits hold the count,
-// and long is the first type with a separate count. Each element takes at least minSize bytes.
+// header reads the header of a map or an array. fixType is the type whose low bits hold the count,
+// and firstSizedType is the first type with a separate count. Each element takes at least minSize
+// bytes.
 func (r *Reader) header(kind, countFormat string, fixType, firstSizedType byte, minSize uint64) int {
 	var n uint64
 	if len(r.B) > 0 && r.B[0]&0xf0 == fixType {

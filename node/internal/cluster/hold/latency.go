@@ -12,13 +12,14 @@ const (
 	exchangeTrips = 3
 
 	// Bulk transfers proceed in steps of one round trip. To finish in time, a step grows by its
-	// normal size for each windowStep of round-trip time, up to maxWindow times that size.
+	// normal size for each bulkFactorStep of round-trip time, up to maxBulkFactor times that size.
 	bulkFactorStep = 5 * time.Millisecond
 	maxBulkFactor  = 8
 )
 
 // MaxRoundTrip returns the longest round-trip time between members for which the guarantees hold:
-// 40 ms at Patience(1). Beyond it, a lost packet or a late tick can look like a failure.
+// 40 ms with the default timers, Patience(1). Beyond it, a lost packet or a late tick can look like
+// a failure.
 func (t Timers) MaxRoundTrip() time.Duration { return t.CheckTimeout * 2 / 5 }
 
 // ForRoundTrip returns the timers for a cluster whose members are at most rtt apart. Beyond
@@ -65,8 +66,9 @@ func (m *Machine) usualReplicationLag() time.Duration {
 	return m.timers.ReplicateEvery + 2*exchangeTrips*m.roundTrip
 }
 
-// probeDeadline returns when a member that was asked at askedAt counts as silent. Heartbeats are
-// probes too: if the member has missed one, its time runs from when that one was due.
+// probeDeadline returns when a member that was sent a request at requestedAt counts as silent.
+// Heartbeats are probes too: if the member has missed one, its time runs from when that one was
+// due.
 func (m *Machine) probeDeadline(name string, requestedAt time.Duration) time.Duration {
 	if member := m.peers.byName[name]; member != nil && m.ruleEnabled(RuleMeasureRoundTrip) {
 		if last := m.lastContact(member); last != 0 {

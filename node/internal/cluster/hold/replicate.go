@@ -56,8 +56,9 @@ const (
 	maxDoublings  = 3
 )
 
-// lastChangesAckTimeouts is how long a deaf node keeps sending its changes.
-const lastChangesAckTimeouts = 10 // Timers.AckTimeout
+// lastChangesAckTimeouts is how long a deaf node, which can send but not receive, keeps sending its
+// changes. Its unit is Timers.AckTimeout.
+const lastChangesAckTimeouts = 10
 
 // replicateAll sends the changes of all partitions to their replicas.
 func (m *Machine) replicateAll(e ReplicationDue) {
@@ -67,7 +68,7 @@ func (m *Machine) replicateAll(e ReplicationDue) {
 	m.replicatedAt = m.now
 	m.expireBatches()
 	// A batch may not have capacity for all changes. Starting at a different partition each time
-	// keeps any of them from starving.
+	// keeps any of them from starving. The stride is prime, so that the start varies widely.
 	m.replicateFrom = (m.replicateFrom + 997) % len(m.partitions)
 	for k := range m.partitions {
 		i := (m.replicateFrom + k) % len(m.partitions)

@@ -155,7 +155,7 @@ func (t *Table) checksumLocked() (sum uint64) {
 	return sum
 }
 
-// Sync makes this table and a peer's equal, as far as a few messages allow. ask sends a request to
+// Sync makes this table and a peer's equal, as far as a few messages allow. send delivers a request to
 // the peer. Sync returns the records that were new here, and whether the tables differed.
 func (t *Table) Sync(now time.Time, send func(Request) (Response, error)) (accepted []Record, differed bool, err error) {
 	sum := t.Checksum()

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxValues bounds the values in a message. A period has five.
+	// maxValues bounds the values in a message. Each period (one time interval of a result) has five.
 	maxValues = 5*maxPeriods + 100
 	// maxDepth bounds the nesting depth. A period is a map in an array in a map.
 	maxDepth = 5
@@ -32,7 +32,7 @@ func read(message []byte, into any) error {
 	return nil
 }
 
-// count skips one value with its children, and subtracts their number from left.
+// count skips one value with its children, and subtracts their number from valuesLeft.
 func count(d *msgpack.Decoder, valuesLeft *int, depthLeft int) error {
 	*valuesLeft--
 	if *valuesLeft < 0 || depthLeft == 0 {
