@@ -23,7 +23,7 @@ func TestChecksAllocateNothing(t *testing.T) {
 	for _, holder := range []string{"a", "b"} {
 		for i := range 100 {
 			key := fmt.Sprint("key", i)
-			if d := ask(a, 1, key, l); d.Holder == holder {
+			if d := decideOn(a, 1, key, l); d.Holder == holder {
 				r.Checks = append(r.Checks[:0], transport.Check{Key: []byte(key), Limits: []transport.Limit{l}, Hits: 1})
 				break
 			}
@@ -50,7 +50,7 @@ func TestLeasesAllocateNothing(t *testing.T) {
 	waitSettled(t, a, b)
 	waitReplicated(t, a, b)
 	key := []byte("key0")
-	for i := 1; ask(a, 0, string(key), limit(t, "5/1h")).Holder == "a"; i++ {
+	for i := 1; decideOn(a, 0, string(key), limit(t, "5/1h")).Holder == "a"; i++ {
 		key = fmt.Append(nil, "key", i)
 	}
 	for _, c := range []struct {

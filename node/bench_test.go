@@ -75,10 +75,10 @@ func BenchmarkHot(b *testing.B) {
 			waitServing(b, n0, n1, n2)
 			limits := []transport.Limit{limit(b, text)}
 			key, node := []byte("hot"), n0
-			if ask(n0, 0, "hot", limits...).Holder == "a" {
+			if decideOn(n0, 0, "hot", limits...).Holder == "a" {
 				node = n1
 			}
-			ask(node, 5, "hot", limits...)
+			decideOn(node, 5, "hot", limits...)
 			b.SetParallelism(32)
 			b.ReportAllocs()
 			b.ResetTimer()

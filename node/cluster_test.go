@@ -280,8 +280,8 @@ func limit(t testing.TB, text string) transport.Limit {
 	return transport.NewLimit("", transport.Inline, l)
 }
 
-// ask sends one check to a node. Its deadline is long, because the host may be busy.
-func ask(n *testNode, hits int64, key string, limits ...transport.Limit) transport.Decision {
+// decideOn sends one check to a node. Its deadline is long, because the host may be busy.
+func decideOn(n *testNode, hits int64, key string, limits ...transport.Limit) transport.Decision {
 	r := transport.Request{
 		Checks:   []transport.Check{{Key: []byte(key), Limits: limits, Hits: hits}},
 		Deadline: time.Now().Add(testTimeout),
@@ -296,7 +296,7 @@ func TestOneNode(t *testing.T) {
 	waitServing(t, a)
 	l := limit(t, "3/1h")
 	for i, want := range []bool{true, true, true, false, false} {
-		if d := ask(a, 1, "k", l); d.Allowed != want || d.Via != transport.ViaHolder || d.Holder != "a" {
+		if d := decideOn(a, 1, "k", l); d.Allowed != want || d.Via != transport.ViaHolder || d.Holder != "a" {
 			t.Errorf("hit %d: %+v, want allowed %v by a", i, d, want)
 		}
 	}
@@ -349,15 +349,15 @@ func TestForwardedLikeLocal(t *testing.T) {
 	for k := range 30 {
 		key := fmt.Sprint("key", k)
 		at := func(i int) *testNode { return nodes[i%3] }
-		if d := ask(at(k), 0, key, limits...); !d.Allowed || d.Remaining != 7 || d.By != 1 {
+		if d := decideOn(at(k), 0, key, limits...); !d.Allowed || d.Remaining != 7 || d.By != 1 {
 			t.Fatalf("%s: a peek at a fresh key: %+v; want allowed by limit 1 with 7 remaining", key, d)
 		}
-		d := ask(at(k+1), 4, key, limits...)
+		d := decideOn(at(k+1), 4, key, limits...)
 		if !d.Allowed || d.Remaining != 3 || d.Limit != 7 {
 			t.Fatalf("%s: 4 hits: %+v; want allowed with 3 of 7 remaining", key, d)
 		}
 		receipt := d.Receipt
-		d = ask(at(k+2), 4, key, limits...)
+		d = decideOn(at(k+2), 4, key, limits...)
 		if d.Allowed || d.By != 1 || d.Retry <= 0 {
 			t.Fatalf("%s: 4 more: %+v; want a denial by limit 1 with a retry delay", key, d)
 		}
@@ -369,7 +369,7 @@ func TestForwardedLikeLocal(t *testing.T) {
 		if d := r.Decisions[1]; !d.Allowed || d.Remaining != 7 || len(d.Each) != 3 || d.Each[0].Remaining != 10 || d.Each[2].Remaining != 1000 {
 			t.Fatalf("%s: after a refund in the same request: %+v; want 7 remaining, and the states of 3 limits", key, d)
 		}
-		if d := ask(at(k+1), 8, key, limits...); d.Allowed || !d.Never {
+		if d := decideOn(at(k+1), 8, key, limits...); d.Allowed || !d.Never {
 			t.Fatalf("%s: more than the burst: %+v; want a denial that never passes", key, d)
 		}
 	}
@@ -401,7 +401,7 @@ func TestExplain(t *testing.T) {
 	onSimulatedNetwork(t, func(t *testing.T, nw *testNetwork) {
 		nodes := nw.startThree(t)
 		l := limit(t, "10/1h")
-		ask(nodes[0], 3, "k", l)
+		decideOn(nodes[0], 3, "k", l)
 		for _, n := range nodes {
 			var e Explanation
 			eventually(t, n.Name()+" knows who has the copy", func() bool {

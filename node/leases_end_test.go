@@ -21,7 +21,7 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 		allowed := uint64(0)
 		fromOld := 0
 		claimed := false
-		ask := func() {
+		sendCheck := func() {
 			d := s.request(x, check("k", 1, l))[0]
 			if d.Allowed {
 				allowed++
@@ -33,13 +33,13 @@ func TestLeaseOutlivesItsHolder(t *testing.T) {
 			time.Sleep(200 * time.Microsecond)
 		}
 		for range 1000 {
-			ask()
+			sendCheck()
 		}
 		s.crash(old, false)
 		// more than the lease has, so the partition is claimed while the lease lasts
 		s.request(x, check("k", 100000, l))
 		for range 5000 {
-			ask()
+			sendCheck()
 		}
 		if fromOld == 0 || !claimed {
 			t.Errorf("%d came from the lease of the former holder, claimed %v; want some, and a claim", fromOld, claimed)
@@ -85,8 +85,8 @@ func TestLateLeaseGoesBack(t *testing.T) {
 		x, holder := s.otherAndHolder("k")
 		s.peers.SetDelay(20*time.Millisecond, 20*time.Millisecond)
 		var all sync.WaitGroup
-		const asked = 100
-		for range asked {
+		const requested = 100
+		for range requested {
 			all.Go(func() {
 				x.Check(&transport.Request{Checks: []transport.Check{check("k", 1, l)}, Deadline: time.Now().Add(60 * time.Millisecond)})
 			})
@@ -97,8 +97,8 @@ func TestLateLeaseGoesBack(t *testing.T) {
 		if late := x.Stats().Peers[holder.Name()].LeasesLost.Load(); late == 0 {
 			t.Fatal("no lease was late")
 		}
-		if n := s.spent(holder, "k", l); n > asked {
-			t.Errorf("%d hits are spent after %d checks", n, asked)
+		if n := s.spent(holder, "k", l); n > requested {
+			t.Errorf("%d hits are spent after %d checks", n, requested)
 		}
 	})
 }

@@ -174,14 +174,14 @@ func TestDenialWhileHitsAreLeased(t *testing.T) {
 				for i, at := range []string{"holder", "borrower", "third"} {
 					key := name + at
 					borrower, holder := s.otherAndHolder(key)
-					asked := holder
+					entryNode := holder
 					switch i {
 					case 1:
-						asked = borrower
+						entryNode = borrower
 					case 2:
 						for _, x := range s.live() {
 							if x != holder && x != borrower {
-								asked = x
+								entryNode = x
 							}
 						}
 					}
@@ -196,17 +196,17 @@ func TestDenialWhileHitsAreLeased(t *testing.T) {
 					}
 					spent := s.request(holder, check(key, 0, ls...))[0].Current
 					hits := int64(1000-spent) + int64(out.Left)/2 // half of the lease would be enough to allow it
-					d := s.request(asked, check(key, hits, ls...))[0]
+					d := s.request(entryNode, check(key, hits, ls...))[0]
 					if d.Allowed || d.Retry <= 0 || d.Retry > lease.Term || d.Reset > d.Retry {
 						t.Errorf("at the %s: %d hits with %d spent, %d of them leased: %+v; want a denial with a delay of at most one lease term", at, hits, spent, out.Left, d)
 						continue
 					}
 					time.Sleep(d.Retry / 2)
-					if again := s.request(asked, check(key, hits, ls...))[0]; again.Allowed || again.Retry > d.Retry/2+10*time.Millisecond {
+					if again := s.request(entryNode, check(key, hits, ls...))[0]; again.Allowed || again.Retry > d.Retry/2+10*time.Millisecond {
 						t.Errorf("at the %s: told %v, and after half of that %+v; want a denial with the rest of the delay", at, d.Retry, again)
 					}
 					time.Sleep(d.Retry - d.Retry/2)
-					if again := s.request(asked, check(key, hits, ls...))[0]; !again.Allowed {
+					if again := s.request(entryNode, check(key, hits, ls...))[0]; !again.Allowed {
 						t.Errorf("at the %s: told %v, and then %+v; want allowed", at, d.Retry, again)
 					}
 				}

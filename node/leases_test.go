@@ -199,7 +199,7 @@ func TestRefundShowsBesideALease(t *testing.T) {
 func TestNearTheLimitIsExact(t *testing.T) {
 	inSim(t, func(s *sim) {
 		l := limit(t, "2000/1h")
-		allowed, _ := s.askEverywhere("k", 3*time.Second, 0, 1, l)
+		allowed, _ := s.checkEverywhere("k", 3*time.Second, 0, 1, l)
 		time.Sleep(time.Second)
 		_, holder := s.otherAndHolder("k")
 		if got := s.spent(holder, "k", l); got != 2000 || len(allowed) != 2000 {
@@ -245,12 +245,12 @@ func TestAKnownDenialHidesNoViolation(t *testing.T) {
 		x, holder := s.otherAndHolder("k")
 		s.request(holder, check("k", 1, address))
 		s.request(x, check("k", 1, address))
-		for _, asked := range []*simNode{holder, x} {
-			key := "account at " + asked.name
-			s.request(asked, check(key, 1, account))
+		for _, entryNode := range []*simNode{holder, x} {
+			key := "account at " + entryNode.name
+			s.request(entryNode, check(key, 1, account))
 			r := transport.Request{Deadline: time.Now().Add(time.Second), Checks: []transport.Check{check("k", 1, address), check(key, 1, account)}}
-			transport.Together(asked, &r)
-			if d := s.request(asked, check(key, 0, account))[0]; !d.LockedOut {
+			transport.Together(entryNode, &r)
+			if d := s.request(entryNode, check(key, 0, account))[0]; !d.LockedOut {
 				t.Errorf("%s: %+v; want a lockout", key, d)
 			}
 			// A caller that is locked out still costs other keys nothing.
@@ -288,7 +288,7 @@ func TestNoLeases(t *testing.T) {
 		defer s.end()
 		s.boot()
 		l := limit(t, "2000/1h")
-		allowed, _ := s.askEverywhere("k", time.Second, 0, 2, l)
+		allowed, _ := s.checkEverywhere("k", time.Second, 0, 2, l)
 		for _, x := range s.live() {
 			for _, via := range []transport.Via{transport.ViaLease, transport.ViaDeniedCache} {
 				if n := x.Stats().Decisions[via]; n != [2]uint64{} {

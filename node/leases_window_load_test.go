@@ -32,7 +32,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 		} {
 			l := limit(t, c.text)
 			w := l.Window.Longest()
-			allowed, checks := s.askEverywhere(c.text, cycles*w*3/2, w*3/2, c.maxHits, l)
+			allowed, checks := s.checkEverywhere(c.text, cycles*w*3/2, w*3/2, c.maxHits, l)
 			leased := 0
 			for _, h := range allowed {
 				if h.via == transport.ViaLease {
@@ -71,7 +71,7 @@ func TestLeaseInItsLastMoment(t *testing.T) {
 		l := limit(t, "1000/1s")
 		x, holder := s.otherAndHolder("k")
 		var allowed []allowedHit
-		ask := func(n *simNode, hits int64) {
+		sendCheck := func(n *simNode, hits int64) {
 			h := allowedHit{from: s.now(), hits: hits}
 			d := s.request(n, check("k", hits, l))[0]
 			h.to, h.via = s.now(), d.Via
@@ -83,14 +83,14 @@ func TestLeaseInItsLastMoment(t *testing.T) {
 		for round := range 12 {
 			time.Sleep(2*time.Second + time.Duration(round)*7*time.Millisecond)
 			for range 300 { // until it has more than it can use one by one
-				ask(x, 1)
+				sendCheck(x, 1)
 				if p := x.Explain([]byte("k"), nil).Leases; len(p) == 1 && p[0].Left >= 30 {
 					break
 				}
 			}
 			for end := s.now() + 1500*time.Millisecond; s.now() < end; time.Sleep(time.Millisecond) {
-				ask(holder, int64(max(s.request(holder, check("k", 0, l))[0].Remaining, 1)))
-				ask(x, 1)
+				sendCheck(holder, int64(max(s.request(holder, check("k", 0, l))[0].Remaining, 1)))
+				sendCheck(x, 1)
 			}
 		}
 		for _, h := range allowed {

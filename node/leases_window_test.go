@@ -17,9 +17,9 @@ type allowedHit struct {
 	via      transport.Via
 }
 
-// askEverywhere has callers at all nodes ask for a key, and returns what was allowed. In each cycle
+// checkEverywhere has callers at all nodes ask for a key, and returns what was allowed. In each cycle
 // they are busy for the first third. Cycle 0: they are always busy.
-func (s *sim) askEverywhere(key string, d, cycle time.Duration, maxHits int64, limits ...transport.Limit) (allowed []allowedHit, checks int) {
+func (s *sim) checkEverywhere(key string, d, cycle time.Duration, maxHits int64, limits ...transport.Limit) (allowed []allowedHit, checks int) {
 	const think = 500 * time.Microsecond
 	var mu sync.Mutex
 	var all sync.WaitGroup

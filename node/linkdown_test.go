@@ -88,7 +88,7 @@ func TestOneLinkDown(t *testing.T) {
 		over := 0
 		for k := range keyCount {
 			for _, n := range []*testNode{a, b, a, b} {
-				d := ask(n, 1, fmt.Sprint("key", k), l)
+				d := decideOn(n, 1, fmt.Sprint("key", k), l)
 				if d.Via != transport.ViaHolder {
 					t.Fatalf("key %d at %s: %+v; want a decision by the holder", k, n.Name(), d)
 				}

@@ -14,7 +14,7 @@ func TestHandoffSentAgainIsTheSame(t *testing.T) {
 		a := nw.startNode(t, "a")
 		waitServing(t, a)
 		l := limit(t, "5/1h")
-		ask(a, 1, "k", l)
+		decideOn(a, 1, "k", l)
 		for _, p := range []int{a.hasher.Load().Key([]byte("k")).Partition(ring.Partitions), 0} {
 			done := make(chan [3]uint64)
 			a.queue.runInLoop(func(lp *loop) {

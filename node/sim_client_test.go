@@ -101,36 +101,36 @@ func (c *simClient) request() {
 	to, dead := c.s.now(), x.dead.Load()
 	for i, k := range c.keys {
 		d := &c.req.Decisions[i]
-		e := simEntry{from: from, to: to, asked: x.name, holder: d.Holder, epoch: d.Epoch, hits: c.req.Checks[i].Hits, answer: simDenied, via: d.Via, spentSince: since[i], interrupted: dead || x.pauses.Load() != pauses}
+		e := simEntry{from: from, to: to, entryNode: x.name, holder: d.Holder, epoch: d.Epoch, hits: c.req.Checks[i].Hits, result: simDenied, via: d.Via, spentSince: since[i], interrupted: dead || x.pauses.Load() != pauses}
 		switch {
 		case dead, d.Via == transport.ViaUnavailable:
-			e.answer = simUnknown
+			e.result = simUnknown
 		case d.Allowed:
-			e.answer = simAllowed
+			e.result = simAllowed
 			if e.hits > 0 {
 				c.spent[k] = append(c.spent[k], simSpent{e.hits, d.Receipt, from})
 			}
 		}
-		if e.answer == simUnknown && !dead {
+		if e.result == simUnknown && !dead {
 			c.s.logf("  %s at %s: %d of %s failed after %v", k.name, x.name, e.hits, k.limit.Text, to-from)
 		}
 		c.s.ledger.add(k, e)
 	}
 }
 
-// ask sends one check to a node, and records it in the ledger.
-func (s *sim) ask(x *simNode, k *simKey, hits int64) transport.Decision {
+// sendCheck sends one check to a node, and records it in the ledger.
+func (s *sim) sendCheck(x *simNode, k *simKey, hits int64) transport.Decision {
 	r := transport.Request{Deadline: time.Now().Add(transport.DefaultTimeout), Checks: []transport.Check{
 		{Key: []byte(k.name), Limits: []transport.Limit{k.limit}, Hits: hits, Unavailable: transport.Deny}}}
 	from := s.now()
 	x.Check(&r)
 	d := r.Decisions[0]
-	e := simEntry{from: from, to: s.now(), asked: x.name, holder: d.Holder, epoch: d.Epoch, hits: hits, answer: simDenied, via: d.Via}
+	e := simEntry{from: from, to: s.now(), entryNode: x.name, holder: d.Holder, epoch: d.Epoch, hits: hits, result: simDenied, via: d.Via}
 	switch {
 	case d.Via == transport.ViaUnavailable:
-		e.answer = simUnknown
+		e.result = simUnknown
 	case d.Allowed:
-		e.answer = simAllowed
+		e.result = simAllowed
 	}
 	s.ledger.add(k, e)
 	return d

@@ -138,23 +138,23 @@ func (s *sim) checkLedger() {
 	for i, k := range s.ledger.keys {
 		at := func() *simNode { i++; return nodes[i%len(nodes)] }
 		var counted int64
-		var reset, asked time.Duration // of the peek before
+		var reset, peekedAt time.Duration // of the peek before
 		for j, x := range nodes {
 			began := s.now()
-			d := s.ask(x, k, 0)
+			d := s.sendCheck(x, k, 0)
 			if d.Via != transport.ViaHolder && d.Via != transport.ViaClaimed {
 				s.errorf("UNANSWERED: %s at %s: via %v", k.name, x.name, d.Via)
 				return
 			}
 			// A token may have been refilled between two peeks. The earlier one has announced that
 			// in Reset.
-			back := int64(d.Current) == counted-1 && s.now()-asked >= reset
+			back := int64(d.Current) == counted-1 && s.now()-peekedAt >= reset
 			if j > 0 && int64(d.Current) != counted && !back {
 				s.errorf("TWO ANSWERS: %s has %d spent at %s, %d at %s", k.name, counted, nodes[0].name, d.Current, x.name)
 			}
 			counted = int64(d.Current)
 			reset = d.Reset
-			asked = began
+			peekedAt = began
 		}
 		b := s.ledger.balance(k, s.now(), lost)
 		wrong := b.judge(counted, s.ledger.sides)
@@ -169,16 +169,16 @@ func (s *sim) checkLedger() {
 		}
 		s.report(k, b, wrong)
 		for range 10 {
-			left := s.ask(at(), k, 0).Remaining
+			left := s.sendCheck(at(), k, 0).Remaining
 			if left == 0 {
 				break
 			}
-			if d := s.ask(at(), k, int64(left)); !d.Allowed {
+			if d := s.sendCheck(at(), k, int64(left)); !d.Allowed {
 				s.errorf("%s: %d left, and they are denied: %+v", k.name, left, d.Outcome)
 			}
 		}
 		for range nodes {
-			if d := s.ask(at(), k, 1); d.Allowed && k.limit.Burst == 0 {
+			if d := s.sendCheck(at(), k, 1); d.Allowed && k.limit.Burst == 0 {
 				s.errorf("OVER: %s: nothing is left, and a hit is allowed", k.name)
 			}
 		}
@@ -229,14 +229,14 @@ func (s *sim) traceKey(k *simKey) {
 	for i := range entries {
 		e := &entries[i]
 		near := slices.ContainsFunc(entries[i:min(i+around, len(entries))], func(o simEntry) bool {
-			return o.epoch != last.epoch || o.holder != last.holder || o.answer == simUnknown
+			return o.epoch != last.epoch || o.holder != last.holder || o.result == simUnknown
 		})
 		if near {
 			quiet = 0
 		}
 		quiet++
 		if quiet <= around {
-			s.logf("    %v to %v: %+d at %s: %s by %s, epoch %d", e.from, e.to, e.hits, e.asked, e.answer, e.holder, e.epoch)
+			s.logf("    %v to %v: %+d at %s: %s by %s, epoch %d", e.from, e.to, e.hits, e.entryNode, e.result, e.holder, e.epoch)
 		}
 		last = *e
 	}

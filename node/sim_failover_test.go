@@ -42,7 +42,7 @@ func TestNoCheckFailsInASplitAtADistance(t *testing.T) {
 					x := nodes[s.rng.IntN(len(nodes))]
 					key := &simKey{name: fmt.Sprint("key", s.rng.IntN(1000)), limit: s.ledger.keys[9].limit}
 					checks.Go(func() {
-						s.askAll(x, []*simKey{key}, transport.MaxTimeout)
+						s.checkAll(x, []*simKey{key}, transport.MaxTimeout)
 						mu.Lock()
 						defer mu.Unlock()
 						slowest[at/time.Second] = max(slowest[at/time.Second], (s.now() - began - at).Round(time.Millisecond))

@@ -43,11 +43,11 @@ type simKey struct {
 // A simEntry is one check on a key.
 type simEntry struct {
 	from, to    time.Duration // since the sim began
-	asked       string        // the node
+	entryNode   string        // the node
 	holder      string
 	epoch       uint64
 	hits        int64
-	answer      simResult
+	result      simResult
 	via         transport.Via
 	spentSince  time.Duration // for a refund: the earliest time when its hits were spent
 	interrupted bool          // the node crashed or stalled meanwhile, so the time of the response says nothing
@@ -120,14 +120,14 @@ func (l *ledger) add(k *simKey, e simEntry) {
 	}
 	l.checks++
 	switch {
-	case e.answer != simUnknown:
+	case e.result != simUnknown:
 	case e.hits < 0:
 		l.unreturned++ // a refund that may have arrived is not sent again
 	default:
 		l.failed++
 	}
 	if took := e.to - e.from; took > l.longest {
-		l.longest, l.longestKey = took, fmt.Sprintf("%s asked at %s, %v to %v", k.name, e.asked, e.from, e.to)
+		l.longest, l.longestKey = took, fmt.Sprintf("%s asked at %s, %v to %v", k.name, e.entryNode, e.from, e.to)
 	}
 }
 
@@ -204,12 +204,12 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 	kept := 0.0
 	for i := range k.entries {
 		e := &k.entries[i]
-		if e.answer == simDenied && l.spansFault(e) {
+		if e.result == simDenied && l.spansFault(e) {
 			// The holder may have spent the last hits for it and failed while responding. Then the
 			// next one denies it.
 			s.extra += max(e.hits, 0)
 		}
-		if e.answer == simDenied || e.hits == 0 {
+		if e.result == simDenied || e.hits == 0 {
 			continue
 		}
 		hits, given := max(e.hits, 0), max(-e.hits, 0)
@@ -218,14 +218,14 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 			kept += min(float64(given), float64(e.to-e.spentSince)*float64(k.limit.Count)/float64(k.limit.Window.Longest()))
 		}
 		// A refund near a fault may be lost, or not. So it lowers admitted, and raises extra.
-		doubtful := e.answer == simUnknown || l.disturbed(e)
+		doubtful := e.result == simUnknown || l.disturbed(e)
 		s.admitted -= given
 		if doubtful {
 			s.extra += given + hits
 		} else if given > 0 && len(l.faults) > 0 {
 			s.extra += given // its hits may be in another history, and then it has no effect
 		}
-		if e.answer == simAllowed {
+		if e.result == simAllowed {
 			s.admitted += hits
 		}
 		for _, f := range l.faults {
@@ -233,7 +233,7 @@ func (l *ledger) balance(k *simKey, late time.Duration, unreturned int64) balanc
 			if e.via == transport.ViaLease {
 				late += lease.Term
 			}
-			if f.name != "" && f.name == e.holder && e.from <= late && e.to >= f.at-l.lossWindow() && e.answer == simAllowed {
+			if f.name != "" && f.name == e.holder && e.from <= late && e.to >= f.at-l.lossWindow() && e.result == simAllowed {
 				s.excuse(f, hits)
 				s.extra += given
 			}
@@ -265,7 +265,7 @@ func (s *balance) excuse(f simFault, hits int64) {
 func (k *simKey) findTwoHolders(from, to time.Duration) (was, is simEntry, found bool) {
 	decided := slices.DeleteFunc(slices.Clone(k.entries), func(e simEntry) bool {
 		// these name an earlier holder
-		return e.from < from || e.to > to || e.answer == simUnknown || e.via == transport.ViaLease || e.via == transport.ViaDeniedCache
+		return e.from < from || e.to > to || e.result == simUnknown || e.via == transport.ViaLease || e.via == transport.ViaDeniedCache
 	})
 	byEnd := slices.Clone(decided)
 	slices.SortFunc(byEnd, func(a, b simEntry) int { return cmp.Compare(a.to, b.to) })

@@ -94,7 +94,7 @@ func TestLinearizable(t *testing.T) {
 					in.hits = -in.hits
 				}
 				call := time.Since(begin)
-				d := ask(nodes[id%len(nodes)], in.hits, in.key, l)
+				d := decideOn(nodes[id%len(nodes)], in.hits, in.key, l)
 				back := time.Since(begin)
 				told := denied{id % len(nodes), in, d.Remaining}
 				mu.Lock()

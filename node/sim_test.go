@@ -181,7 +181,7 @@ func (s *sim) checkLeased() {
 	leased, allowed := 0, 0
 	for _, k := range s.ledger.keys {
 		for i := range k.entries {
-			if e := &k.entries[i]; e.answer == simAllowed && e.hits > 0 {
+			if e := &k.entries[i]; e.result == simAllowed && e.hits > 0 {
 				allowed++
 				if e.via == transport.ViaLease {
 					leased++

@@ -59,7 +59,7 @@ func leaveNow(t *testing.T, n *Node) {
 }
 
 func askNode(n *Node, key string, hits int64, l transport.Limit) transport.Decision {
-	return ask(&testNode{Node: n}, hits, key, l)
+	return decideOn(&testNode{Node: n}, hits, key, l)
 }
 
 // Counts survive a stop of all nodes, here of the only one. This works several times in a row, so

@@ -16,7 +16,7 @@ func spendThree(t *testing.T, keys int, nodes ...*testNode) transport.Limit {
 	t.Helper()
 	l := limit(t, "5/1h")
 	for k := range keys {
-		if d := ask(nodes[k%len(nodes)], 3, fmt.Sprint("key", k), l); !d.Allowed || d.Remaining != 2 {
+		if d := decideOn(nodes[k%len(nodes)], 3, fmt.Sprint("key", k), l); !d.Allowed || d.Remaining != 2 {
 			t.Fatalf("key %d: 3 hits: %+v; want allowed with 2 remaining", k, d)
 		}
 	}
@@ -29,7 +29,7 @@ func checkRemembered(t *testing.T, keys int, l transport.Limit, nodes ...*testNo
 	t.Helper()
 	for k := range keys {
 		for _, n := range nodes {
-			d := ask(n, 0, fmt.Sprint("key", k), l)
+			d := decideOn(n, 0, fmt.Sprint("key", k), l)
 			if d.Remaining != 2 || (d.Via != transport.ViaHolder && d.Via != transport.ViaClaimed) {
 				t.Fatalf("key %d at %s: %+v, want 2 remaining", k, n.Name(), d)
 			}
@@ -183,7 +183,7 @@ func TestCrashKeepsWhatWasReplicated(t *testing.T) {
 		}
 		claimed := false
 		for k := range keyCount {
-			claimed = claimed || ask(a, 0, fmt.Sprint("key", k), l).Via == transport.ViaClaimed
+			claimed = claimed || decideOn(a, 0, fmt.Sprint("key", k), l).Via == transport.ViaClaimed
 		}
 		if !claimed {
 			t.Error("no decision was via claimed; want at least one")
@@ -226,7 +226,7 @@ func TestPausedNodeAsksFirst(t *testing.T) {
 		waitReplicated(t, a, b, c)
 		own := ""
 		for k := range keyCount {
-			if d := ask(b, 0, fmt.Sprint("key", k), l); d.Holder == "b" {
+			if d := decideOn(b, 0, fmt.Sprint("key", k), l); d.Holder == "b" {
 				own = fmt.Sprint("key", k)
 			}
 		}
@@ -258,13 +258,13 @@ func TestFrozenChecksWait(t *testing.T) {
 		waitSettled(t, a, b)
 		l := limit(t, "5/1h")
 		p := a.hasher.Load().Key([]byte("k")).Partition(ring.Partitions)
-		holder := map[string]*testNode{"a": a, "b": b}[ask(a, 1, "k", l).Holder]
+		holder := map[string]*testNode{"a": a, "b": b}[decideOn(a, 1, "k", l).Holder]
 		part := holder.table.Partition(p)
 		epoch, _ := part.State()
 		part.SetState(2, epoch)
 		done := make(chan transport.Decision, 2)
 		for _, n := range []*testNode{a, b} {
-			go func() { done <- ask(n, 1, "k", l) }()
+			go func() { done <- decideOn(n, 1, "k", l) }()
 		}
 		eventually(t, "both wait", func() bool { return a.Stats().Retried > 0 && b.Stats().Retried > 0 })
 		select {

@@ -41,11 +41,11 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 					t.Errorf("Warnings() = %v, want none", got)
 				}
 				keys := slices.DeleteFunc(slices.Clone(s.ledger.keys), func(k *simKey) bool { return !lost.decidesFor(k.partition) })
-				s.askAll(a, keys, time.Second)
+				s.checkAll(a, keys, time.Second)
 				time.Sleep(time.Second) // the hits are replicated
 				s.crash(lost, true)
 				crashedAt := s.now()
-				for i, d := range s.askAll(a, keys, 2*time.Second) {
+				for i, d := range s.checkAll(a, keys, 2*time.Second) {
 					if d.Via != transport.ViaClaimed || d.Current != 2 {
 						t.Errorf("%s: via %v with %d hits counted, want via claimed with 2", keys[i].name, d.Via, d.Current)
 					}
@@ -64,8 +64,8 @@ func TestALostMachineIsTakenOverWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-// askAll sends one request with a check of one hit for each key.
-func (s *sim) askAll(x *simNode, keys []*simKey, timeout time.Duration) []transport.Decision {
+// checkAll sends one request with a check of one hit for each key.
+func (s *sim) checkAll(x *simNode, keys []*simKey, timeout time.Duration) []transport.Decision {
 	r := transport.Request{Deadline: time.Now().Add(timeout)}
 	for _, k := range keys {
 		r.Checks = append(r.Checks, transport.Check{Key: []byte(k.name), Limits: []transport.Limit{k.limit}, Hits: 1})
@@ -160,7 +160,7 @@ func TestALateDenialIsCached(t *testing.T) {
 		i := slices.IndexFunc(s.ledger.keys, func(k *simKey) bool { return !a.decidesFor(k.partition) && k.limit.Most() <= 10 })
 		denied := 0
 		for range 100 {
-			if d := s.askAll(a, s.ledger.keys[i:i+1], 15*time.Millisecond)[0]; !d.Allowed {
+			if d := s.checkAll(a, s.ledger.keys[i:i+1], 15*time.Millisecond)[0]; !d.Allowed {
 				denied++
 			}
 			time.Sleep(20 * time.Millisecond)

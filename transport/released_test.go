@@ -110,13 +110,13 @@ func TestProgramOfTheFirstRelease(t *testing.T) {
 	}
 
 	// A proxy asks for a caller.
-	ask, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+ln.Addr().String()+forwardauth.Path, nil)
+	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+ln.Addr().String()+forwardauth.Path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask.Header.Set("X-Forwarded-Method", "GET")
-	ask.Header.Set("X-Forwarded-Uri", "/search")
-	resp, err := http.DefaultClient.Do(ask)
+	req.Header.Set("X-Forwarded-Method", "GET")
+	req.Header.Set("X-Forwarded-Uri", "/search")
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,16 +11,16 @@ import (
 
 // A script is a Checker that returns prepared decisions, and records its requests.
 type script struct {
-	answers [][]Decision
-	asked   []Request
+	responses [][]Decision
+	requests  []Request
 }
 
 func (s *script) Check(r *Request) {
-	s.asked = append(s.asked, Request{Checks: append([]Check(nil), r.Checks...), Deadline: r.Deadline})
+	s.requests = append(s.requests, Request{Checks: append([]Check(nil), r.Checks...), Deadline: r.Deadline})
 	r.Decisions = make([]Decision, len(r.Checks))
-	if len(s.answers) > 0 {
-		copy(r.Decisions, s.answers[0])
-		s.answers = s.answers[1:]
+	if len(s.responses) > 0 {
+		copy(r.Decisions, s.responses[0])
+		s.responses = s.responses[1:]
 	}
 }
 
@@ -31,11 +31,11 @@ func decided(allowed bool, via Via, receipt bucket.Receipt) Decision {
 func TestTogether(t *testing.T) {
 	yes, no := decided(true, ViaHolder, 7), decided(false, ViaHolder, 0)
 	for _, c := range []struct {
-		name    string
-		hits    int64
-		answers []Decision
-		allowed bool
-		back    map[string]bucket.Receipt // keys given back, with their receipts
+		name      string
+		hits      int64
+		responses []Decision
+		allowed   bool
+		back      map[string]bucket.Receipt // keys given back, with their receipts
 	}{
 		{"all allowed", 1, []Decision{yes, yes, yes}, true, nil},
 		{"all denied", 1, []Decision{no, no, no}, false, nil},
@@ -45,7 +45,7 @@ func TestTogether(t *testing.T) {
 		{"a peek takes nothing", 0, []Decision{yes, no, yes}, false, nil},
 		{"giving back is not undone", -1, []Decision{yes, no, yes}, false, nil},
 	} {
-		s := &script{answers: [][]Decision{c.answers}}
+		s := &script{responses: [][]Decision{c.responses}}
 		r := &Request{Deadline: time.Now().Add(time.Hour)}
 		for _, k := range []string{"a", "b", "c"} {
 			r.Checks = append(r.Checks, Check{Key: []byte(k), Hits: c.hits, Limits: []Limit{limit(t, "10/1m")}})
@@ -54,7 +54,7 @@ func TestTogether(t *testing.T) {
 			t.Errorf("%s: Together() = %v, want the opposite", c.name, got)
 		}
 		var back map[string]bucket.Receipt
-		for _, a := range s.asked[1:] {
+		for _, a := range s.requests[1:] {
 			for _, k := range a.Checks {
 				if back == nil {
 					back = map[string]bucket.Receipt{}
@@ -65,8 +65,8 @@ func TestTogether(t *testing.T) {
 				}
 			}
 		}
-		if len(s.asked) > 2 || !reflect.DeepEqual(back, c.back) {
-			t.Errorf("%s: refunded %v in %d requests, want %v", c.name, back, len(s.asked)-1, c.back)
+		if len(s.requests) > 2 || !reflect.DeepEqual(back, c.back) {
+			t.Errorf("%s: refunded %v in %d requests, want %v", c.name, back, len(s.requests)-1, c.back)
 		}
 	}
 }
@@ -75,15 +75,15 @@ func TestTogether(t *testing.T) {
 // anyway.
 func TestRefundAfterTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{answers: [][]Decision{{decided(true, ViaHolder, 7), decided(false, ViaUnavailable, 0)}}}
+		s := &script{responses: [][]Decision{{decided(true, ViaHolder, 7), decided(false, ViaUnavailable, 0)}}}
 		r := &Request{Deadline: time.Now()}
 		for _, k := range []string{"a", "b"} {
 			r.Checks = append(r.Checks, Check{Key: []byte(k), Hits: 1, Limits: []Limit{limit(t, "10/1m")}})
 		}
-		if Together(s, r) || len(s.asked) != 2 {
-			t.Fatalf("got %d requests, want a denial and 2", len(s.asked))
+		if Together(s, r) || len(s.requests) != 2 {
+			t.Fatalf("got %d requests, want a denial and 2", len(s.requests))
 		}
-		if back := s.asked[1]; len(back.Checks) != 1 || back.Checks[0].Hits != -1 || time.Until(back.Deadline) <= 0 {
+		if back := s.requests[1]; len(back.Checks) != 1 || back.Checks[0].Hits != -1 || time.Until(back.Deadline) <= 0 {
 			t.Errorf("refunded %+v with deadline %v; want one hit and a deadline in the future", back.Checks, back.Deadline)
 		}
 	})
@@ -94,15 +94,15 @@ func TestRefundAfterTheDeadline(t *testing.T) {
 func TestTogetherUndoesJobs(t *testing.T) {
 	repeated := decided(true, ViaHolder, 0)
 	repeated.Repeat = true
-	s := &script{answers: [][]Decision{{decided(true, ViaHolder, 7), repeated, decided(false, ViaHolder, 0), decided(true, ViaHolder, 7)}}}
+	s := &script{responses: [][]Decision{{decided(true, ViaHolder, 7), repeated, decided(false, ViaHolder, 0), decided(true, ViaHolder, 7)}}}
 	r := &Request{Deadline: time.Now().Add(time.Hour)}
 	for i, op := range []bucket.Op{bucket.Reserve, bucket.Once, bucket.Reserve, bucket.Settle} {
 		r.Checks = append(r.Checks, Check{Key: []byte{'a' + byte(i)}, Hits: 3, Op: op, Job: 5, Limits: []Limit{limit(t, "10/1m")}})
 	}
-	if Together(s, r) || len(s.asked) != 2 {
-		t.Fatalf("got %d requests, want a denial and 2", len(s.asked))
+	if Together(s, r) || len(s.requests) != 2 {
+		t.Fatalf("got %d requests, want a denial and 2", len(s.requests))
 	}
-	if back := s.asked[1].Checks; len(back) != 1 || string(back[0].Key) != "a" || back[0].Op != bucket.Undo || back[0].Hits != 3 || back[0].Job != 5 || back[0].Valid() != nil {
+	if back := s.requests[1].Checks; len(back) != 1 || string(back[0].Key) != "a" || back[0].Op != bucket.Undo || back[0].Hits != 3 || back[0].Job != 5 || back[0].Valid() != nil {
 		t.Errorf("refunds = %+v, want one Undo of 3 hits of job 5 on key a", back)
 	}
 }
@@ -111,11 +111,11 @@ func TestTogetherUndoesJobs(t *testing.T) {
 type denier struct {
 	script
 	knows bool
-	asked int
+	calls int
 }
 
 func (d *denier) Denied(r *Request) bool {
-	d.asked++
+	d.calls++
 	if d.knows {
 		r.Decisions = []Decision{{Outcome: bucket.Outcome{By: -1}}, decided(false, ViaDeniedCache, 0)}
 	}
@@ -135,7 +135,7 @@ func TestTogetherIsDeniedFirst(t *testing.T) {
 	}
 	for what, c := range map[string]struct {
 		checks []Check
-		asked  int
+		calls  int
 	}{
 		"a group":               {group(func(*Check) {}), 1},
 		"one check":             {group(func(*Check) {})[:1], 0},
@@ -151,11 +151,11 @@ func TestTogetherIsDeniedFirst(t *testing.T) {
 			if Together(d, r) {
 				t.Errorf("%s: allowed, want a denial", what)
 			}
-			if d.asked != c.asked {
-				t.Errorf("%s: asked %d times for a denial, want %d", what, d.asked, c.asked)
+			if d.calls != c.calls {
+				t.Errorf("%s: asked %d times for a denial, want %d", what, d.calls, c.calls)
 			}
-			peeked := knows && len(d.script.asked) == 1 && len(d.script.asked[0].Checks) == 1 && d.script.asked[0].Checks[0].Hits == 0
-			if taken := len(d.script.asked) > 0 && (!peeked || c.asked == 0); taken == (knows && c.asked > 0) {
+			peeked := knows && len(d.script.requests) == 1 && len(d.script.requests[0].Checks) == 1 && d.script.requests[0].Checks[0].Hits == 0
+			if taken := len(d.script.requests) > 0 && (!peeked || c.calls == 0); taken == (knows && c.calls > 0) {
 				t.Errorf("%s, known %v: taken %v, want the opposite", what, knows, taken)
 			}
 		}

@@ -107,14 +107,14 @@ func (w *jobSimulation) step() {
 	}
 	switch w.r.IntN(12) {
 	case 0, 1, 2, 3:
-		w.ask(s, Job{bucket.Reserve, job}, hits)
+		w.submit(s, Job{bucket.Reserve, job}, hits)
 	case 4, 5, 6, 7:
 		w.settle(s, job, hits)
 	case 8:
 		w.renew(s, job)
 	case 9:
 		if firstConcurrencyLimit(w.reqs()) < 0 {
-			w.ask(s, Job{[]bucket.Op{bucket.Once, bucket.Charge}[w.r.IntN(2)], job}, hits)
+			w.submit(s, Job{[]bucket.Op{bucket.Once, bucket.Charge}[w.r.IntN(2)], job}, hits)
 		}
 	case 10:
 		w.undo(s, job)
@@ -123,8 +123,8 @@ func (w *jobSimulation) step() {
 	}
 }
 
-// ask compares the outcome of a check that spends with the model.
-func (w *jobSimulation) ask(s *jobSide, job Job, hits uint64) {
+// submit compares the outcome of a check that spends with the model.
+func (w *jobSimulation) submit(s *jobSide, job Job, hits uint64) {
 	ws := w.reqs()
 	repeat, hasPermits := false, firstConcurrencyLimit(ws) >= 0
 	ended := hasPermits && len(w.ended.of(w.now, job.ID, s.bit)) > 0
@@ -292,7 +292,7 @@ func (w *jobSimulation) undo(s *jobSide, job bucket.JobID) {
 		return
 	}
 	hits := uint64(1 + w.r.IntN(5))
-	w.ask(s, Job{bucket.Reserve, job}, hits)
+	w.submit(s, Job{bucket.Reserve, job}, hits)
 	if len(w.counted.of(w.now, job, s.bit)) == 0 {
 		return // denied
 	}

@@ -139,16 +139,16 @@ func TestLateLease(t *testing.T) {
 	p, w := openPartition(10), request(sliding(1000, time.Hour), "k")
 	allowed(t, p, noon, 900, w)
 	_, end, _ := lease(t, p, noon, 100, term, w)
-	now, asked := noon, 0
-	for ; now < end+leaseGracePeriod; asked++ {
+	now, attempts := noon, 0
+	for ; now < end+leaseGracePeriod; attempts++ {
 		out := denied(t, p, now, 1, w)
 		if out.Retry > 400*time.Millisecond {
 			t.Fatalf("Take() %d µs after the end of the lease = %+v, want Retry at most 400ms", now-end, out)
 		}
 		now = now.Add(out.Retry)
 	}
-	if asked > 7 {
-		t.Errorf("the caller retried %d times, want at most 7", asked)
+	if attempts > 7 {
+		t.Errorf("the caller retried %d times, want at most 7", attempts)
 	}
 	if out := denied(t, p, now, 1, w); out.Retry < 20*time.Minute {
 		t.Errorf("Take() after the grace period = %+v, want Retry at least 20m", out)
@@ -271,11 +271,11 @@ func TestDeniedCallersWaitForJobs(t *testing.T) {
 		for i := range 5 {
 			reserve(i)
 		}
-		for _, ask := range []func() bucket.Outcome{
+		for _, decide := range []func() bucket.Outcome{
 			func() bucket.Outcome { return denied(t, p, now, 1, w) },
 			func() bucket.Outcome { return do(t, p, now, Job{bucket.Reserve, jobNumber(9)}, each, w) },
 		} {
-			if out := ask(); out.Allowed || out.Retry != time.Second {
+			if out := decide(); out.Allowed || out.Retry != time.Second {
 				t.Errorf("%s: denied only by running jobs: %+v, want Retry 1s", name, out)
 			}
 		}

@@ -172,13 +172,13 @@ func TestExplain(t *testing.T) {
 func TestExplainWithoutUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := newHandler(t)
-		asked := 0
-		h := Handler(withDefaults(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { asked++; return Usage{} }}))
-		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || asked != 0 {
-			t.Errorf("%d %s, usage was asked for %d times; want 200 with the holder, and no usage query", code, body, asked)
+		calls := 0
+		h := Handler(withDefaults(Config{Node: n, Usage: func(context.Context, []overrides.Record) Usage { calls++; return Usage{} }}))
+		if code, body := get(h, "/v1/explain?key=a&usage=false"); code != 200 || !strings.Contains(body, `"holder":"a"`) || calls != 0 {
+			t.Errorf("%d %s, usage was asked for %d times; want 200 with the holder, and no usage query", code, body, calls)
 		}
 		get(h, "/v1/explain?key=a")
-		if asked == 0 {
+		if calls == 0 {
 			t.Error("usage was not queried; want a query by default")
 		}
 	})

@@ -31,11 +31,11 @@ func (s fakeStore) Policies() *overrides.Record { return s.last }
 func (fakeStore) Find(string) ([]overrides.Record, *overrides.Record) { return nil, nil }
 
 func (s fakeStore) RunningAt(_ context.Context, names []string) map[string]overrides.Running {
-	asked := map[string]overrides.Running{}
+	queried := map[string]overrides.Running{}
 	for _, name := range names {
-		asked[name] = s.others[name]
+		queried[name] = s.others[name]
 	}
-	return asked
+	return queried
 }
 
 func (s fakeStore) Put(overrides.Record) (overrides.PutResult, error) {

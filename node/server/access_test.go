@@ -58,11 +58,11 @@ func use(t *testing.T, s *Server, route, token, body string) (int, string) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	response, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return resp.StatusCode, string(answer)
+	return resp.StatusCode, string(response)
 }
 
 // With a token file, every route requires a token of its role. The test enumerates the routes, so
@@ -90,28 +90,28 @@ func TestEveryRouteRequiresAToken(t *testing.T) {
 			body = spend
 		}
 		for _, token := range []string{"", "stint_WRONG"} {
-			if status, answer := use(t, s, route, token, body); (status == http.StatusUnauthorized) == r.Open {
-				t.Errorf("%s with the token %q: %d %s; want 401 unless the route is open", route, token, status, answer)
+			if status, response := use(t, s, route, token, body); (status == http.StatusUnauthorized) == r.Open {
+				t.Errorf("%s with the token %q: %d %s; want 401 unless the route is open", route, token, status, response)
 			}
 		}
 		other := "check"
 		if r.Needs == access.Check {
 			other = "steer"
 		}
-		if status, answer := use(t, s, route, tokens[other], body); (status == http.StatusForbidden) == r.Open {
-			t.Errorf("%s with the role %s: %d %s; want 403 unless the route is open", route, other, status, answer)
+		if status, response := use(t, s, route, tokens[other], body); (status == http.StatusForbidden) == r.Open {
+			t.Errorf("%s with the role %s: %d %s; want 403 unless the route is open", route, other, status, response)
 		}
 	}
 	if status, list := use(t, s, "GET /v1/steering", tokens["read"], ""); status != http.StatusOK || !strings.Contains(list, `"records":[]`) {
 		t.Errorf("after rejected requests: %d %s; want no records", status, list)
 	}
-	if _, answer := use(t, s, "/v1/check", tokens["check"], spend); !strings.Contains(answer, `"allowed":true`) {
-		t.Errorf("check after rejected requests = %s; want it allowed", answer)
+	if _, response := use(t, s, "/v1/check", tokens["check"], spend); !strings.Contains(response, `"allowed":true`) {
+		t.Errorf("check after rejected requests = %s; want it allowed", response)
 	}
 
 	// The name of the token is the author.
-	if status, answer := use(t, s, "PUT /v1/blocks", tokens["steer"], `{"key":"k"}`); status != http.StatusOK || !strings.Contains(answer, `"the-steer"`) {
-		t.Errorf("a block: %d %s; want 200 with the token's name as the author", status, answer)
+	if status, response := use(t, s, "PUT /v1/blocks", tokens["steer"], `{"key":"k"}`); status != http.StatusOK || !strings.Contains(response, `"the-steer"`) {
+		t.Errorf("a block: %d %s; want 200 with the token's name as the author", status, response)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestRemovedTokenStopsWorking(t *testing.T) {
 	old := tokenFile(t, path, "check")["check"]
 	s := start(t, Config{Name: "a", Port: freeBasePort(t), TokenFile: path})
 	defer s.Close()
-	ask := func(token string) (*client.Client, func() error) {
+	connect := func(token string) (*client.Client, func() error) {
 		c, err := client.New(client.Config{Addrs: []string{s.Addr()}, Token: token})
 		if err != nil {
 			t.Fatal(err)
@@ -132,7 +132,7 @@ func TestRemovedTokenStopsWorking(t *testing.T) {
 			return err
 		}
 	}
-	c, check := ask(old)
+	c, check := connect(old)
 	defer c.Close()
 	for range 20 {
 		if err := check(); err != nil {
@@ -144,7 +144,7 @@ func TestRemovedTokenStopsWorking(t *testing.T) {
 	if err := check(); err == nil || !strings.Contains(err.Error(), "Config.Token") {
 		t.Errorf("with the old token: %v; want an error that mentions Config.Token", err)
 	}
-	c, check = ask(next)
+	c, check = connect(next)
 	defer c.Close()
 	if err := check(); err != nil {
 		t.Errorf("with the new token: %v; want no error", err)

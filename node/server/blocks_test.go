@@ -93,10 +93,10 @@ func TestABlockedAddressGetsNothing(t *testing.T) {
 				if err := s.policies.All()[0].Plan(&r, 1, &plan); err != nil {
 					t.Fatal(err)
 				}
-				asked := transport.Request{Checks: plan.Checks, Deadline: time.Now().Add(10 * time.Second)}
+				request := transport.Request{Checks: plan.Checks, Deadline: time.Now().Add(10 * time.Second)}
 				var a policy.Answer
-				got := transport.Together(s.checker, &asked)
-				s.policies.All()[0].Render(&plan, asked.Decisions, 1, &a)
+				got := transport.Together(s.checker, &request)
+				s.policies.All()[0].Render(&plan, request.Decisions, 1, &a)
 				if got != allowed || a.Allowed != allowed {
 					t.Errorf("%s from %s: allowed %v, %d; want only the blocked network denied", path, address, got, a.Status)
 				}

@@ -151,25 +151,25 @@ func request(t *testing.T, method, address string, operation *openapi3.Operation
 
 // send sends a request. The error says where the response differs from the document.
 func send(r *http.Request, operation *openapi3.Operation) (status int, text string, err error) {
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return 0, "", err
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return answer.StatusCode, "", err
+		return resp.StatusCode, "", err
 	}
-	response := operation.Responses.Status(answer.StatusCode)
+	response := operation.Responses.Status(resp.StatusCode)
 	if response == nil {
-		return answer.StatusCode, string(body), fmt.Errorf("the document has no status %d", answer.StatusCode)
+		return resp.StatusCode, string(body), fmt.Errorf("the document has no status %d", resp.StatusCode)
 	}
 	for name, header := range response.Value.Headers {
-		if header.Value.Required && answer.Header.Get(name) == "" {
-			return answer.StatusCode, string(body), fmt.Errorf("there is no header %s", name)
+		if header.Value.Required && resp.Header.Get(name) == "" {
+			return resp.StatusCode, string(body), fmt.Errorf("there is no header %s", name)
 		}
 	}
-	kind, _, _ := strings.Cut(cmp.Or(answer.Header.Get("Content-Type"), "none"), ";")
+	kind, _, _ := strings.Cut(cmp.Or(resp.Header.Get("Content-Type"), "none"), ";")
 	media := response.Value.Content[kind]
 	switch {
 	case len(response.Value.Content) == 0 && len(body) == 0:
@@ -178,5 +178,5 @@ func send(r *http.Request, operation *openapi3.Operation) (status int, text stri
 	case strings.HasSuffix(kind, "json"):
 		err = openapitest.Fits(media.Schema, body)
 	}
-	return answer.StatusCode, string(body), err
+	return resp.StatusCode, string(body), err
 }

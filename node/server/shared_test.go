@@ -34,9 +34,9 @@ rules:
 			if err := s.Policies()[0].Plan(&r, transport.NewClock().Wall().Now(), &plan); err != nil {
 				t.Fatal(err)
 			}
-			ask := transport.Request{Checks: plan.Checks, Deadline: time.Now().Add(time.Minute)}
-			s.Check(&ask)
-			return ask.Decisions[0]
+			request := transport.Request{Checks: plan.Checks, Deadline: time.Now().Add(time.Minute)}
+			s.Check(&request)
+			return request.Decisions[0]
 		}
 		for _, c := range []struct {
 			user  string

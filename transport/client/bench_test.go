@@ -167,9 +167,9 @@ func oneCallers(b *testing.B, addrs []string, with string) {
 		to, _, _ = appendCheck(to, []byte(benchKey[n%benchKeys]), limits, 1, 0, false, jobOf{})
 		return to
 	}
-	good := func(answer []byte) error {
-		if !strings.Contains(string(answer[:min(len(answer), 64)]), "allowed\xc3") {
-			return fmt.Errorf("answered %q", answer)
+	good := func(response []byte) error {
+		if !strings.Contains(string(response[:min(len(response), 64)]), "allowed\xc3") {
+			return fmt.Errorf("answered %q", response)
 		}
 		return nil
 	}
@@ -195,19 +195,19 @@ func oneCallers(b *testing.B, addrs []string, with string) {
 				return good(resp.Body())
 			}, func() {}
 		case "nethttp":
-			var answer [512]byte
+			var response [512]byte
 			return func(n int) error {
 				buf = body(buf[:0], n)
 				resp, err := slow.Post("http://"+addr+"/v1/check", "application/msgpack", strings.NewReader(string(buf)))
 				if err != nil {
 					return err
 				}
-				n, _ = resp.Body.Read(answer[:])
+				n, _ = resp.Body.Read(response[:])
 				for err == nil {
-					_, err = resp.Body.Read(answer[500:])
+					_, err = resp.Body.Read(response[500:])
 				}
 				resp.Body.Close()
-				return good(answer[:n])
+				return good(response[:n])
 			}, func() {}
 		}
 		conn, err := net.Dial("tcp", addr)

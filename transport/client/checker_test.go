@@ -98,13 +98,13 @@ func TestCheckOfSeveralRules(t *testing.T) {
 		shadow.Shadow = true
 		check := transport.Check{Key: []byte("k"), Hits: 1, Each: true,
 			Limits: []transport.Limit{limit("p", "a", "3/1m"), limit("p", "b", "2/1m"), shadow, limit("", transport.Inline, "9/1m")}}
-		ask := func() transport.Decision {
+		decide := func() transport.Decision {
 			r := transport.Request{Checks: []transport.Check{check}, Deadline: time.Now().Add(time.Second)}
 			c.Check(&r)
 			return r.Decisions[0]
 		}
 		for i := range 4 {
-			d := ask()
+			d := decide()
 			left := []uint32{uint32(max(2-i, 1)), uint32(max(1-i, 0)), 0, uint32(max(8-i, 7))}
 			var got []uint32
 			for _, s := range d.Each {
@@ -181,7 +181,7 @@ func TestCheckerModes(t *testing.T) {
 		nw := newNetwork("n0:1")
 		f := nw.nodes["n0:1"]
 		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: transport.Deny})
-		ask := func(n int) []transport.Decision {
+		decide := func(n int) []transport.Decision {
 			r := transport.Request{Deadline: time.Now().Add(time.Second)}
 			for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
 				for range n {
@@ -192,14 +192,14 @@ func TestCheckerModes(t *testing.T) {
 			c.Check(&r)
 			return r.Decisions
 		}
-		for i, d := range ask(800) {
+		for i, d := range decide(800) {
 			if !d.Allowed || d.By != 0 || d.Remaining != uint32(2999-i) || d.Via != transport.ViaHolder || d.Receipt == 0 {
 				t.Fatalf("check %d = %+v, want allowed by the holder, with a receipt", i, d)
 			}
 		}
 		f.counter.Answer = cannotDecide(false)
 		for range 2 {
-			for i, d := range ask(1) {
+			for i, d := range decide(1) {
 				if d.Allowed != (i == 1) || d.Via != transport.ViaUnavailable || d.By != -1 {
 					t.Errorf("check %d = %+v, want its own failure mode via unavailable", i, d)
 				}

@@ -68,7 +68,7 @@ func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw, _ := denying(time.Minute)
 		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
-		ask := func(key string, hits int64, limits ...string) Decision {
+		decide := func(key string, hits int64, limits ...string) Decision {
 			t.Helper()
 			d, err := c.Do(context.Background(), Check{Key: key, Limits: limits, Hits: hits, Peek: hits == 0})
 			if err != nil {
@@ -76,33 +76,33 @@ func TestDeniedIsOnlyWhatWasDenied(t *testing.T) {
 			}
 			return d
 		}
-		ask("k", 6, "10/1m")
-		if d := ask("k", 5, "10/1m"); d.Allowed || d.Via != transport.ViaHolder {
+		decide("k", 6, "10/1m")
+		if d := decide("k", 5, "10/1m"); d.Allowed || d.Via != transport.ViaHolder {
 			t.Errorf("5 hits = %+v, want a denial via the holder", d)
 		}
-		if d := ask("k", 6, "10/1m"); d.Allowed || d.Via != transport.ViaDeniedCache {
+		if d := decide("k", 6, "10/1m"); d.Allowed || d.Via != transport.ViaDeniedCache {
 			t.Errorf("more hits = %+v, want a cached denial", d)
 		}
-		if d := ask("k", 0, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
+		if d := decide("k", 0, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
 			t.Errorf("peek = %+v, want allowed via the holder", d)
 		}
-		if d := ask("k", 4, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
+		if d := decide("k", 4, "10/1m"); !d.Allowed || d.Via != transport.ViaHolder {
 			t.Errorf("fewer hits = %+v, want allowed via the holder", d)
 		}
-		if d := ask("k2", 5, "10/1m"); !d.Allowed {
+		if d := decide("k2", 5, "10/1m"); !d.Allowed {
 			t.Errorf("another key = %+v, want allowed", d)
 		}
-		if d := ask("k", 5, "11/1m"); d.Via != transport.ViaHolder {
+		if d := decide("k", 5, "11/1m"); d.Via != transport.ViaHolder {
 			t.Errorf("another limit = %+v, want via the holder", d)
 		}
-		if d := ask("k", 5, "10/1m", "100/1h"); d.Via != transport.ViaHolder {
+		if d := decide("k", 5, "10/1m", "100/1h"); d.Via != transport.ViaHolder {
 			t.Errorf("an additional limit = %+v, want via the holder", d)
 		}
 		// The limit will never allow it, but the denial is cached for only a second.
-		if d := ask("n", 11, "10/1m"); !d.Never || d.Via != transport.ViaHolder {
+		if d := decide("n", 11, "10/1m"); !d.Never || d.Via != transport.ViaHolder {
 			t.Errorf("11 hits = %+v, want Never via the holder", d)
 		}
-		if d := ask("n", 12, "10/1m"); !d.Never || d.Via != transport.ViaDeniedCache {
+		if d := decide("n", 12, "10/1m"); !d.Never || d.Via != transport.ViaDeniedCache {
 			t.Errorf("12 hits = %+v, want Never from the cache", d)
 		}
 		c.Close()
@@ -215,7 +215,7 @@ func TestDenialsAreBounded(t *testing.T) {
 
 // Only denials by a limit are cached, not those by a full table or a failure mode.
 func TestOnlyDenialsByALimitAreCached(t *testing.T) {
-	for _, answer := range []func(*transport.Check, *transport.Decision){
+	for _, respond := range []func(*transport.Check, *transport.Decision){
 		doortest.Unavailable(false),
 		func(_ *transport.Check, d *transport.Decision) {
 			*d = transport.Decision{Outcome: bucket.Outcome{By: -1, Full: true}, Via: transport.ViaFull}
@@ -224,7 +224,7 @@ func TestOnlyDenialsByALimitAreCached(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			nw := newNetwork("n0:1")
 			f := nw.nodes["n0:1"]
-			f.counter.Answer = answer
+			f.counter.Answer = respond
 			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 			for range 3 {
 				if d, _ := c.Allow(context.Background(), "k", "1/1m"); d.Allowed || d.Via == transport.ViaDeniedCache {

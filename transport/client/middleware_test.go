@@ -63,12 +63,12 @@ headers: { X-Left: "${remaining}" }
 					time.Sleep(time.Duration(random.IntN(3)) * 3 * time.Second)
 					r := httptest.NewRequest("GET", pick("/a", "/a", "/b"), nil)
 					r.Header = http.Header{"X-User": {pick("ann", "bob", "cid")}, "X-Quota": {pick("0", "7", "7")}, "X-Status": {pick("200", "401", "401", "500")}}
-					ask := func(h http.Handler) string {
+					send := func(h http.Handler) string {
 						w := httptest.NewRecorder()
 						h.ServeHTTP(w, r)
 						return fmt.Sprint(w.Code, " with ", w.Header().Get("X-Left"), " left")
 					}
-					got, want := ask(over), ask(direct)
+					got, want := send(over), send(direct)
 					events = append(events, fmt.Sprint(r.URL, r.Header, " ", got))
 					if got != want {
 						t.Errorf("{ %s } and { %s }:\n%s\nwant %s", first, second, strings.Join(events, "\n"), want)

@@ -19,7 +19,7 @@ func TestRollingRestart(t *testing.T) {
 			nw := newNetwork(addrs...)
 			c := newTestClient(t, nw, Config{Addrs: addrs})
 			calls := int64(0)
-			ask := func(d time.Duration) {
+			sendChecks := func(d time.Duration) {
 				for began := time.Now(); time.Since(began) < d; time.Sleep(20 * time.Millisecond) {
 					within(t, 0, 0, func() { allowed(t, c, "k", "100000/1h") })
 					calls++
@@ -32,12 +32,12 @@ func TestRollingRestart(t *testing.T) {
 						f.set(func(f *fakeNode) {
 							f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool { f.door.Handle(ctx); ctx.SetConnectionClose(); return true }
 						})
-						ask(5 * time.Second)
+						sendChecks(5 * time.Second)
 					}
 					f.set(func(f *fakeNode) { f.refuse, f.handle = true, nil })
 					nw.cut()
 					synctest.Wait()
-					ask(20 * time.Second)
+					sendChecks(20 * time.Second)
 					f.set(func(f *fakeNode) { f.refuse = false })
 				}
 			}

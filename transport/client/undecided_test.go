@@ -240,14 +240,14 @@ func TestMissingPolicy(t *testing.T) {
 			if limited {
 				check = Check{Key: "x", Limits: []string{"100000/1h"}}
 			}
-			ask := func() {
+			sendCheck := func() {
 				t.Helper()
 				if d, err := c.Do(context.Background(), check); err != nil || !d.Allowed || d.Limit != 100000 {
 					t.Errorf("Do() = %+v, %v; want allowed under a limit of 100000", d, err)
 				}
 			}
 			for range 3000 { // five minutes
-				ask()
+				sendCheck()
 				time.Sleep(100 * time.Millisecond)
 			}
 			if n := n0.requests(); n < 2 || n > 6 {
@@ -256,7 +256,7 @@ func TestMissingPolicy(t *testing.T) {
 			n0.set(func(f *fakeNode) { f.handle = n1.handle })
 			time.Sleep(5 * time.Second)
 			had := n1.requests()
-			ask()
+			sendCheck()
 			if n1.requests() != had {
 				t.Error("it is not asked though it could answer")
 			}

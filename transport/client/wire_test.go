@@ -116,8 +116,8 @@ func TestEncode(t *testing.T) {
 	}
 	var want []check
 	for _, x := range []struct {
-		ask  Check
-		want check
+		check Check
+		want  check
 	}{
 		{Check{Key: "k", Limits: []string{"100/1m", " 1000/60m "}}, check{Key: "k", Limits: []string{"100/1m", "1000/1h"}}},
 		{Check{Key: strings.Repeat("k", 300), Limits: []string{"20/1m", "10/1m"}, Hits: 2}, check{Key: strings.Repeat("k", 300), Limits: []string{"10/1m"}, Hits: n(2)}},
@@ -132,8 +132,8 @@ func TestEncode(t *testing.T) {
 		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Settle}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Settle: true, Hits: n(0)}},
 		{Check{Key: "k", Limits: []string{exports}, ID: "j", Op: Renew}, check{Key: "k", Limits: []string{exports}, ID: "j", Renew: true}},
 	} {
-		if err := c.add(k, &x.ask); err != nil {
-			t.Errorf("add(%+v): %v", x.ask, err)
+		if err := c.add(k, &x.check); err != nil {
+			t.Errorf("add(%+v): %v", x.check, err)
 		}
 		want = append(want, x.want)
 	}

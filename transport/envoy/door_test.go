@@ -88,8 +88,8 @@ func request(line string, headers ...string) *auth.CheckRequest {
 	}}
 }
 
-// ask sends a request, and summarizes the response: `200 X-RateLimit-Remaining=1`.
-func ask(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) string {
+// callCheck sends a request, and summarizes the response: `200 X-RateLimit-Remaining=1`.
+func callCheck(t *testing.T, client auth.AuthorizationClient, in *auth.CheckRequest) string {
 	t.Helper()
 	out, err := client.Check(t.Context(), in)
 	if err != nil {
@@ -124,11 +124,11 @@ func TestResponses(t *testing.T) {
 		"200 X-RateLimit-Remaining=0",
 		"429 Content-Type=text/plain; charset=utf-8 Retry-After=59 X-RateLimit-Remaining=0 slow down, all",
 	} {
-		if got := ask(t, client, request("GET /items?page=2 from 192.0.2.1")); got != want {
+		if got := callCheck(t, client, request("GET /items?page=2 from 192.0.2.1")); got != want {
 			t.Errorf("request %d: %s; want %s", i+1, got, want)
 		}
 	}
-	if got := ask(t, client, request("GET /other from 192.0.2.1")); got != "200" {
+	if got := callCheck(t, client, request("GET /other from 192.0.2.1")); got != "200" {
 		t.Errorf("a request without limits = %s, want 200", got)
 	}
 	out, err := client.Check(t.Context(), request("GET /items from 192.0.2.1"))
@@ -185,7 +185,7 @@ func TestCallers(t *testing.T) {
 		{"another value of it", tier(request("GET /gold from 192.0.2.1"), "gold"), tier(request("GET /gold from 192.0.2.1"), "iron"), false},
 	} {
 		_, client := start(t, doortest.New(), shop)
-		first, second := ask(t, client, c.a), ask(t, client, c.b)
+		first, second := callCheck(t, client, c.a), callCheck(t, client, c.b)
 		if !strings.HasPrefix(first, "200 X-") || (first != second && second != "200") != c.same {
 			t.Errorf("%s: %s, then %s; want the same caller: %v", c.what, first, second, c.same)
 		}
@@ -234,18 +234,18 @@ func TestBadCalls(t *testing.T) {
 		`unknown policy "shopp"`:      named(request("GET /items from 192.0.2.1"), "shopp"),
 		`unknown policy "` + strings.Repeat("x", 64) + `"…`: named(request("GET /items from 192.0.2.1"), strings.Repeat("x", 1000)),
 	} {
-		if got := ask(t, client, in); !strings.HasPrefix(got, "InvalidArgument: ") || !strings.Contains(got, says) {
+		if got := callCheck(t, client, in); !strings.HasPrefix(got, "InvalidArgument: ") || !strings.Contains(got, says) {
 			t.Errorf("%s; want %s", got, says)
 		}
 	}
 	if len(c.Batches) > 0 || d.Stats().Bad != 6 {
 		t.Errorf("bad calls were decided: %v; %+v", c.Batches, d.Stats())
 	}
-	if got := ask(t, client, named(request("GET /items from 192.0.2.1"), "api")); got != "200 X-RateLimit-Remaining=1" {
+	if got := callCheck(t, client, named(request("GET /items from 192.0.2.1"), "api")); got != "200 X-RateLimit-Remaining=1" {
 		t.Errorf("a valid call afterwards = %s, want 200 with 1 remaining", got)
 	}
 	d.Missing = func(name string) bool { return name == "next" }
-	if got := ask(t, client, named(request("GET /items from 192.0.2.1"), "next")); got != "200" {
+	if got := callCheck(t, client, named(request("GET /items from 192.0.2.1"), "next")); got != "200" {
 		t.Errorf("a policy that only other nodes have: %s", got)
 	}
 }
@@ -258,7 +258,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 	}
 	d, client := start(t, c, shop)
 	for path, want := range map[string]string{"/items": "200", "/strict": "503 Content-Type=text/plain; charset=utf-8 Retry-After=1 slow down, strict"} {
-		if got := ask(t, client, request("GET "+path+" from 192.0.2.1")); got != want {
+		if got := callCheck(t, client, request("GET "+path+" from 192.0.2.1")); got != want {
 			t.Errorf("%s: %s, want %s", path, got, want)
 		}
 	}

@@ -57,7 +57,7 @@ denied: { headers: { Retry-After: "${retry_after}" }, body: "slow down" }
 
 func TestResponses(t *testing.T) {
 	w := newFixtureOver(t, testnode.New(), messaging)
-	for _, c := range []struct{ ask, want string }{
+	for _, c := range []struct{ request, want string }{
 		{"kind=marketing,to=7|to=7", "OK; OK Marketing_Day 2/1DAY left 1; OK 5/1HOUR left 4"},
 		{"kind=marketing,to=7|to=7", "OK; OK Marketing_Day 2/1DAY left 0; OK 5/1HOUR left 3"},
 		// A denied call spends nothing, and each status tells its own state.
@@ -91,8 +91,8 @@ func TestResponses(t *testing.T) {
 		{"kind=marketing,to=7|to=13+3|to=9-1", "OVER_LIMIT; OVER_LIMIT Marketing_Day 2/1DAY left 0; OK 5/1HOUR left 2; OK 5/1HOUR left 5"},
 		{"to=13+0", "OK; OK 5/1HOUR left 2"},
 	} {
-		if got := w.ask("messaging_prod", c.ask); got != c.want {
-			t.Errorf("%s: got\n     %s\nwant %s", c.ask, got, c.want)
+		if got := w.call("messaging_prod", c.request); got != c.want {
+			t.Errorf("%s: got\n     %s\nwant %s", c.request, got, c.want)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestLimitOfTheDescriptor(t *testing.T) {
 	}
 	for _, c := range []struct{ got, want string }{
 		{send("to=7", typev3.RateLimitUnit_HOUR, 2, 0), "OK; OK 2/1HOUR left 1"},
-		{w.ask("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 3"}, // the same counter
+		{w.call("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 3"}, // the same counter
 		{send("to=7", typev3.RateLimitUnit_HOUR, 2, 0), "OVER_LIMIT; OVER_LIMIT 2/1HOUR left 0"},
 		{send("new=7,x=y", typev3.RateLimitUnit_MINUTE, 2, 10), "OK; OK 2/10MINUTE left 1"},
 		{send("to=1", typev3.RateLimitUnit_MONTH, 2, 0), "OK; OK 2/1MONTH left 1"},
@@ -196,7 +196,7 @@ func TestBadInput(t *testing.T) {
 	if len(w.counter.Batches) > 0 {
 		t.Errorf("bad input was counted: %v", w.counter.Batches)
 	}
-	if got, want := w.ask("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 4"; got != want {
+	if got, want := w.call("messaging_prod", "to=7"), "OK; OK 5/1HOUR left 4"; got != want {
 		t.Errorf("after bad input: %s, want %s", got, want)
 	}
 	if s := w.door.Stats(); s.Bad != 4 || s.Allowed != 1 { // a message that is too large does not reach the door
@@ -301,7 +301,7 @@ func TestNobodyDecides(t *testing.T) {
 		}
 	}
 	w.door.Missing = func(name string) bool { return name == "late" }
-	if got, want := w.ask("late", "to=7|to=8"), "OK; OK; OK"; got != want {
+	if got, want := w.call("late", "to=7|to=8"), "OK; OK; OK"; got != want {
 		t.Errorf("a policy that this node lacks: %s, want %s", got, want)
 	}
 	if s := w.door.Stats(); s.Unavailable != 3 || s.Unplanned != 1 {
@@ -314,12 +314,12 @@ func TestSlowRefund(t *testing.T) {
 	w := newFixture(t, messaging)
 	slow := &slowRefund{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
 	w.door.gate.Checker = slow
-	w.ask("messaging_prod", "to=7+5")
+	w.call("messaging_prod", "to=7+5")
 	for range 8 { // other calls must not get the memory that is still used
-		if got, want := w.ask("messaging_prod", "to=8|to=7"), "OVER_LIMIT; OK 5/1HOUR left 5; OVER_LIMIT 5/1HOUR left 0"; got != want {
+		if got, want := w.call("messaging_prod", "to=8|to=7"), "OVER_LIMIT; OK 5/1HOUR left 5; OVER_LIMIT 5/1HOUR left 0"; got != want {
 			t.Fatalf("got %s, want %s", got, want)
 		}
-		w.ask("messaging_prod", "long=3+0")
+		w.call("messaging_prod", "long=3+0")
 		slow.wait <- struct{}{}
 		if back := <-slow.done; len(back) != 1 || string(back[0].Key) != "to=8" || back[0].Hits != -1 {
 			t.Fatalf("refunds = %v, want 1 hit for to=8", back)

@@ -92,9 +92,9 @@ func (w *fixture) send(r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) 
 	return w.client.ShouldRateLimit(ctx, r)
 }
 
-// ask sends one hit for each descriptor, and summarizes the response: the overall code, and each
+// call sends one hit for each descriptor, and summarizes the response: the overall code, and each
 // descriptor's code, limit and remaining hits.
-func (w *fixture) ask(domain, text string) string {
+func (w *fixture) call(domain, text string) string {
 	w.t.Helper()
 	out, err := w.send(&rls.RateLimitRequest{Domain: domain, Descriptors: descriptors(w.t, text)})
 	if err != nil {

@@ -23,11 +23,11 @@ func TestCosts(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})
 	a := append(nginx("/chat", "192.0.2.1"), "X-Cost: 40")
-	expect(t, ask(t, d, "", a...), 200, "4", "", "")
-	expect(t, ask(t, d, "", a...), 200, "3", "", "")
-	expect(t, ask(t, d, "", a...), 429, "20", "59", "tokens")
-	expect(t, ask(t, d, "?denial=1", a...), 429, "20", "59", "tokens")
-	expect(t, ask(t, d, "?denial=1", append(nginx("/chat", "192.0.2.1"), "X-Cost: 20")...), 429, "-", "1", "-")
+	expect(t, callAuth(t, d, "", a...), 200, "4", "", "")
+	expect(t, callAuth(t, d, "", a...), 200, "3", "", "")
+	expect(t, callAuth(t, d, "", a...), 429, "20", "59", "tokens")
+	expect(t, callAuth(t, d, "?denial=1", a...), 429, "20", "59", "tokens")
+	expect(t, callAuth(t, d, "?denial=1", append(nginx("/chat", "192.0.2.1"), "X-Cost: 20")...), 429, "-", "1", "-")
 	var spent int64
 	for _, n := range c.Spent {
 		spent += n
@@ -42,7 +42,7 @@ func TestExemptRequestsHaveNoHeaders(t *testing.T) {
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, chat)})
 	for range 9 {
 		for _, r := range [][]string{nginx("/healthz", "192.0.2.1"), nginx("/chat", "203.0.113.9"), {"X-Forwarded-Method: OPTIONS", "X-Forwarded-Uri: /chat"}} {
-			expect(t, ask(t, d, "", r...), 200, "", "", "")
+			expect(t, callAuth(t, d, "", r...), 200, "", "", "")
 		}
 	}
 	if len(c.Batches) > 0 {

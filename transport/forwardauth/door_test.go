@@ -47,13 +47,13 @@ denied:
   body: '{"error":"slow down","rule":"${rule}"}'
 `
 
-// ask sends a request as a proxy at 10.0.0.1 would. headers has one header per line.
-func ask(t testing.TB, d *Door, query string, headers ...string) *fasthttp.Response {
+// callAuth sends a request as a proxy at 10.0.0.1 would. headers has one header per line.
+func callAuth(t testing.TB, d *Door, query string, headers ...string) *fasthttp.Response {
 	t.Helper()
-	return askBody(t, d, query, "", headers...)
+	return callAuthWithBody(t, d, query, "", headers...)
 }
 
-func askBody(t testing.TB, d *Door, query, body string, headers ...string) *fasthttp.Response {
+func callAuthWithBody(t testing.TB, d *Door, query, body string, headers ...string) *fasthttp.Response {
 	t.Helper()
 	var ctx fasthttp.RequestCtx
 	ctx.Init(&fasthttp.Request{}, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5}, nil)
@@ -120,19 +120,19 @@ func TestCaddyAndTraefik(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	a := get("/assets?x=1", "192.0.2.1")
-	expect(t, ask(t, d, "", a...), 200, "1", "", "")
-	expect(t, ask(t, d, "", a...), 200, "0", "", "")
-	r := ask(t, d, "", a...)
+	expect(t, callAuth(t, d, "", a...), 200, "1", "", "")
+	expect(t, callAuth(t, d, "", a...), 200, "0", "", "")
+	r := callAuth(t, d, "", a...)
 	expect(t, r, 429, "0", "59", slow)
 	if string(r.Header.ContentType()) != "application/json" || string(r.Header.Peek("X-Limit")) != "2" {
 		t.Errorf("headers = %s, want JSON and X-Limit: 2", &r.Header)
 	}
 	// Another client address, as client_ip finds it.
-	expect(t, ask(t, d, "", get("/assets", "192.0.2.2")...), 200, "1", "", "")
+	expect(t, callAuth(t, d, "", get("/assets", "192.0.2.2")...), 200, "1", "", "")
 	// The client has spoofed an address, which precedes the one that the proxy saw.
-	expect(t, ask(t, d, "", get("/assets", "192.0.2.9, 192.0.2.1")...), 429, "0", "59", slow)
+	expect(t, callAuth(t, d, "", get("/assets", "192.0.2.9, 192.0.2.1")...), 429, "0", "59", slow)
 	// No rule matches.
-	r = ask(t, d, "", get("/health", "192.0.2.1")...)
+	r = callAuth(t, d, "", get("/health", "192.0.2.1")...)
 	expect(t, r, 200, "", "", "")
 	if n := len(r.Header.ContentType()); n != 0 && r.Header.Peek("X-Limit") != nil {
 		t.Errorf("headers where no rule matched: %s", &r.Header)
@@ -146,17 +146,17 @@ func TestNginx(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	a := nginx("/user/7", "192.0.2.1")
-	expect(t, ask(t, d, "?deny_status=403", a...), 200, "1", "", "")
+	expect(t, callAuth(t, d, "?deny_status=403", a...), 200, "1", "", "")
 
 	// The proxy requests a denial although no request was denied. It gets one, and nothing is counted.
-	expect(t, ask(t, d, "?denial=1", a...), 429, "1", "1", slow)
-	expect(t, ask(t, d, "?deny_status=403", a...), 200, "0", "", "")
+	expect(t, callAuth(t, d, "?denial=1", a...), 429, "1", "1", slow)
+	expect(t, callAuth(t, d, "?deny_status=403", a...), 200, "0", "", "")
 
-	expect(t, ask(t, d, "?deny_status=403", a...), 403, "0", "59", slow)
+	expect(t, callAuth(t, d, "?deny_status=403", a...), 403, "0", "59", slow)
 	for range 3 {
-		expect(t, ask(t, d, "?denial=1", a...), 429, "0", "59", slow)
+		expect(t, callAuth(t, d, "?denial=1", a...), 429, "0", "59", slow)
 	}
-	expect(t, ask(t, d, "?denial=1&deny_status=420", a...), 420, "0", "59", slow)
+	expect(t, callAuth(t, d, "?denial=1&deny_status=420", a...), 420, "0", "59", slow)
 	for _, batch := range c.Batches[4:] {
 		if batch[0].Hits != 0 {
 			t.Errorf("rendering a denial sent %+v, want a peek", batch)
@@ -168,14 +168,14 @@ func TestNginx(t *testing.T) {
 		}
 	}
 	// With denial=0 the request is checked as usual.
-	expect(t, ask(t, d, "?denial=0", nginx("/assets", "192.0.2.3")...), 200, "1", "", "")
+	expect(t, callAuth(t, d, "?denial=0", nginx("/assets", "192.0.2.3")...), 200, "1", "", "")
 
 	// If no limit decided, the denial has no headers and body of the policy, but it is never a 200.
 	for _, uri := range []string{"/health", "/assets"} {
 		if uri == "/assets" {
 			c.Answer = doortest.Unavailable(true)
 		}
-		r := ask(t, d, "?denial=1", nginx(uri, "192.0.2.4")...)
+		r := callAuth(t, d, "?denial=1", nginx(uri, "192.0.2.4")...)
 		expect(t, r, 429, "", "1", "-")
 		if string(r.Header.ContentType()) != "application/problem+json" {
 			t.Errorf("%s: headers = %s, want application/problem+json", uri, &r.Header)
@@ -186,19 +186,19 @@ func TestNginx(t *testing.T) {
 func TestSeveralKeys(t *testing.T) {
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
-	ask := func(from, email string) *fasthttp.Response {
-		return askBody(t, d, "", fmt.Sprintf(`{"email":%q}`, email),
+	callAuth := func(from, email string) *fasthttp.Response {
+		return callAuthWithBody(t, d, "", fmt.Sprintf(`{"email":%q}`, email),
 			"X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json")
 	}
-	expect(t, ask("192.0.2.1", "e"), 200, "0", "", "")
-	expect(t, ask("192.0.2.2", "e"), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
+	expect(t, callAuth("192.0.2.1", "e"), 200, "0", "", "")
+	expect(t, callAuth("192.0.2.2", "e"), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
 	// The second address was refunded.
 	if len(c.Batches) != 3 || c.Batches[2][0].Hits != -1 || c.Batches[2][0].Receipt != doortest.Receipt || string(c.Batches[2][0].Key) != string(c.Batches[1][0].Key) {
 		t.Errorf("batches = %+v, want the third to refund the second with its receipt", c.Batches)
 	}
 	// A peek spends nothing, so it needs no refund.
 	c.Batches = nil
-	expect(t, askBody(t, d, "?denial=1", `{"email":"e"}`, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: 192.0.2.3", "Content-Type: application/json"),
+	expect(t, callAuthWithBody(t, d, "?denial=1", `{"email":"e"}`, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: 192.0.2.3", "Content-Type: application/json"),
 		429, "-", "59", `{"error":"slow down","rule":"login"}`)
 	if len(c.Batches) != 1 {
 		t.Errorf("batches = %+v, want 1", c.Batches)
@@ -224,7 +224,7 @@ func TestRefused(t *testing.T) {
 		"?timeout_ms=x":                    `timeout_ms is "x"`,
 		"?timeout_ms=99999999999999999999": "timeout_ms is",
 	} {
-		refused(t, ask(t, d, query, a...), says)
+		refused(t, callAuth(t, d, query, a...), says)
 	}
 	for says, headers := range map[string][]string{
 		"neither X-Forwarded-Method nor X-Original-Method is set":    {"X-Forwarded-Uri: /assets"},
@@ -236,7 +236,7 @@ func TestRefused(t *testing.T) {
 		"X-Original-URI appears twice with different values":         {"X-Original-Method: GET", "X-Original-URI: /assets", "X-Original-URI: /health"},
 		"X-Forwarded-Host appears twice with different values":       {"X-Forwarded-Method: GET", "X-Forwarded-Uri: /assets", "X-Forwarded-Host: a", "X-Forwarded-Host: b"},
 	} {
-		refused(t, ask(t, d, "", headers...), says)
+		refused(t, callAuth(t, d, "", headers...), says)
 	}
 	if len(c.Batches) > 0 {
 		t.Errorf("bad requests were decided: %v", c.Batches)
@@ -247,12 +247,12 @@ func TestRefused(t *testing.T) {
 
 	// A header that is there twice with the same value is accepted. So are both kinds of headers if
 	// they agree.
-	expect(t, ask(t, d, "", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /assets", "X-Forwarded-Uri: /assets", "X-Original-URI: /assets", "X-Forwarded-For: 192.0.2.1"), 200, "1", "", "")
+	expect(t, callAuth(t, d, "", "X-Forwarded-Method: GET", "X-Forwarded-Uri: /assets", "X-Forwarded-Uri: /assets", "X-Original-URI: /assets", "X-Forwarded-For: 192.0.2.1"), 200, "1", "", "")
 
-	refused(t, ask(t, New(Config{Checker: c}), "", a...), "no policy is loaded")
+	refused(t, callAuth(t, New(Config{Checker: c}), "", a...), "no policy is loaded")
 	two := New(Config{Checker: c, Policies: doortest.Policies(t, shop, strings.Replace(shop, "name: shop", "name: bar", 1))})
-	refused(t, ask(t, two, "", a...), "several policies are loaded; set policy to one of: shop, bar")
-	expect(t, ask(t, two, "?policy=bar", a...), 200, "1", "", "")
+	refused(t, callAuth(t, two, "", a...), "several policies are loaded; set policy to one of: shop, bar")
+	expect(t, callAuth(t, two, "?policy=bar", a...), 200, "1", "", "")
 }
 
 // If the cluster has a policy that this node lacks, failure_mode applies. The response and the
@@ -266,36 +266,36 @@ func TestMissingPolicy(t *testing.T) {
 	}{{nil, "?"}, {nil, "?policy=bar"}, {doortest.Policies(t, shop), "?policy=bar"}} {
 		d := New(Config{Checker: doortest.New(), Policies: x.policies})
 		d.Missing = missing
-		r := ask(t, d, x.query, a...)
+		r := callAuth(t, d, x.query, a...)
 		expect(t, r, 200, "", "", "")
 		if via := string(r.Header.Peek(HeaderVia)); via != "unavailable" {
 			t.Errorf("%s: %s = %q, want unavailable", x.query, HeaderVia, via)
 		}
-		expect(t, ask(t, d, x.query+"&denial=1", a...), 429, "", "1", "-")
+		expect(t, callAuth(t, d, x.query+"&denial=1", a...), 429, "", "1", "-")
 		if s := d.Stats(); s != (Stats{Allowed: 1, Rendered: 1, Unavailable: 2, Unplanned: 2, Missing: 2}) {
 			t.Errorf("%s: Stats() = %+v, want 1 allowed, 1 rendered, and 2 unavailable, unplanned and missing", x.query, s)
 		}
 
 		d = New(Config{Checker: doortest.New(), Policies: x.policies, FailureMode: transport.Deny})
 		d.Missing = missing
-		expect(t, ask(t, d, x.query, a...), 503, "", "1", "-")
-		expect(t, ask(t, d, x.query+"&deny_status=403", a...), 403, "", "1", "-")
+		expect(t, callAuth(t, d, x.query, a...), 503, "", "1", "-")
+		expect(t, callAuth(t, d, x.query+"&deny_status=403", a...), 403, "", "1", "-")
 	}
 
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop, strings.Replace(shop, "name: shop", "name: two", 1))})
 	d.Missing = missing
-	refused(t, ask(t, d, "?policy=typo", a...), `unknown policy "typo"`)
-	refused(t, ask(t, d, "", a...), "several policies are loaded")
+	refused(t, callAuth(t, d, "?policy=typo", a...), `unknown policy "typo"`)
+	refused(t, callAuth(t, d, "", a...), "several policies are loaded")
 }
 
 func TestHost(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for _, h := range []string{"X-Forwarded-Host: shop.example", "X-Original-Host: shop.example", "Host: shop.example"} {
-		if r := ask(t, d, "", append(get("/hosted", "192.0.2.1"), h)...); r.Header.Peek("X-Limit") == nil {
+		if r := callAuth(t, d, "", append(get("/hosted", "192.0.2.1"), h)...); r.Header.Peek("X-Limit") == nil {
 			t.Errorf("%s: no rule matched", h)
 		}
 	}
-	if r := ask(t, d, "", append(get("/hosted", "192.0.2.1"), "Host: shop.example", "X-Forwarded-Host: other.example")...); r.Header.Peek("X-Limit") != nil {
+	if r := callAuth(t, d, "", append(get("/hosted", "192.0.2.1"), "Host: shop.example", "X-Forwarded-Host: other.example")...); r.Header.Peek("X-Limit") != nil {
 		t.Error("Host was taken before X-Forwarded-Host")
 	}
 }
@@ -304,7 +304,7 @@ func TestHost(t *testing.T) {
 func TestPaths(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for _, uri := range []string{"//user/7", "/user//7", "/x/../user/7", "/us%65r/7", "/user/7/", "/user/7?a=b"} {
-		if r := ask(t, d, "", get(uri, "192.0.2.1")...); r.Header.Peek("X-Limit") == nil && r.StatusCode() == 200 {
+		if r := callAuth(t, d, "", get(uri, "192.0.2.1")...); r.Header.Peek("X-Limit") == nil && r.StatusCode() == 200 {
 			t.Errorf("%s: no rule matched", uri)
 		}
 	}
@@ -314,14 +314,14 @@ func TestUndecided(t *testing.T) {
 	c := doortest.New()
 	c.Answer = func(k *transport.Check, d *transport.Decision) { doortest.Unavailable(k.Unavailable.Allows())(k, d) }
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
-	r := ask(t, d, "", get("/assets", "192.0.2.1")...)
+	r := callAuth(t, d, "", get("/assets", "192.0.2.1")...)
 	expect(t, r, 200, "", "", "")
 	if via := string(r.Header.Peek(HeaderVia)); via != "unavailable" {
 		t.Errorf("%s = %q, want unavailable", HeaderVia, via)
 	}
 	d = New(Config{Checker: c, Policies: doortest.Policies(t, strings.Replace(shop, "headers:", "failure_mode: deny\nheaders:", 1))})
-	expect(t, ask(t, d, "", get("/assets", "192.0.2.1")...), 503, "", "1", slow)
-	expect(t, ask(t, d, "?deny_status=403", get("/assets", "192.0.2.1")...), 403, "", "1", slow)
+	expect(t, callAuth(t, d, "", get("/assets", "192.0.2.1")...), 503, "", "1", slow)
+	expect(t, callAuth(t, d, "?deny_status=403", get("/assets", "192.0.2.1")...), 403, "", "1", slow)
 	if s := d.Stats(); s != (Stats{Denied: 2, Unavailable: 2}) {
 		t.Errorf("Stats() = %+v, want 2 denied and unavailable", s)
 	}
@@ -336,8 +336,8 @@ rules:
 headers: { X-RateLimit-Limit: "${limit}" }
 denied: { headers: { content-type: text/x }, body: "no" }
 `)})
-	ask(t, d, "", get("/", "192.0.2.1")...)
-	r := ask(t, d, "", get("/", "192.0.2.1")...)
+	callAuth(t, d, "", get("/", "192.0.2.1")...)
+	r := callAuth(t, d, "", get("/", "192.0.2.1")...)
 	lines := r.Header.String()
 	if !strings.Contains(lines, "\r\nX-RateLimit-Limit: 1\r\n") || strings.Count(strings.ToLower(lines), "content-type: ") != 1 || string(r.Header.ContentType()) != "text/x" {
 		t.Errorf("headers = %s, want X-RateLimit-Limit as spelled and one Content-Type, text/x", lines)
@@ -361,14 +361,14 @@ func TestUnplanned(t *testing.T) {
 	a = append(a, get("/x", "192.0.2.1")...)
 	c := doortest.New()
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, text.String()), FailureMode: transport.Deny})
-	expect(t, ask(t, d, "", a...), 503, "-", "1", "-")
-	expect(t, ask(t, d, "?deny_status=403", a...), 403, "-", "1", "-")
+	expect(t, callAuth(t, d, "", a...), 503, "-", "1", "-")
+	expect(t, callAuth(t, d, "?deny_status=403", a...), 403, "-", "1", "-")
 	if len(c.Batches) > 0 {
 		t.Error("the Checker was called, want no checks")
 	}
 	d = New(Config{Checker: c, Policies: doortest.Policies(t, text.String())})
-	expect(t, ask(t, d, "", a...), 200, "-", "-", "")
-	expect(t, ask(t, d, "", a...), 429, "-", "59", "-")
+	expect(t, callAuth(t, d, "", a...), 200, "-", "-", "")
+	expect(t, callAuth(t, d, "", a...), 429, "-", "59", "-")
 }
 
 // deadlines records the deadlines of the requests that it gets.
@@ -387,7 +387,7 @@ func TestDeadline(t *testing.T) {
 	d := New(Config{Checker: c, Policies: doortest.Policies(t, shop)})
 	for query, want := range map[string]time.Duration{"": time.Second, "?timeout_ms=20": 20 * time.Millisecond, "?timeout_ms=10000&denial=1": 10 * time.Second} {
 		from := time.Now()
-		ask(t, d, query, get("/assets", "192.0.2.1")...)
+		callAuth(t, d, query, get("/assets", "192.0.2.1")...)
 		if to := time.Now(); c.last.Before(from.Add(want)) || c.last.After(to.Add(want)) {
 			t.Errorf("%s: the deadline is %v after the request came", query, c.last.Sub(from))
 		}
@@ -405,9 +405,9 @@ func TestConcurrent(t *testing.T) {
 			for i := range 200 {
 				user := fmt.Sprintf("X-User-Id: %d-%d", g, i)
 				for _, left := range []string{"1", "0"} {
-					expect(t, ask(t, d, "", append(get("/assets", "192.0.2.1"), user)...), 200, left, "", "")
+					expect(t, callAuth(t, d, "", append(get("/assets", "192.0.2.1"), user)...), 200, left, "", "")
 				}
-				expect(t, ask(t, d, "?deny_status=401", append(nginx("/assets", "192.0.2.1"), user)...), 401, "0", "59", slow)
+				expect(t, callAuth(t, d, "?deny_status=401", append(nginx("/assets", "192.0.2.1"), user)...), 401, "0", "59", slow)
 			}
 		})
 	}
@@ -455,14 +455,14 @@ denied: { status: 200, headers: { grpc-status: 8 }, cors: [https://app.example.c
 		query  string
 		status int
 	}{{"", 200}, {"", 429}, {"?deny_status=403", 403}, {"?denial=1", 200}} {
-		r := ask(t, d, c.query, request...)
+		r := callAuth(t, d, c.query, request...)
 		header, denied := r.Header.String(), i > 0
 		if r.StatusCode() != c.status || strings.Contains(header, "\ngrpc-status: 8\r") != denied ||
 			strings.Contains(header, "\nAccess-Control-Allow-Origin: https://app.example.com\r") != denied {
 			t.Errorf("request %d: headers = %s, want the denial's headers only on a denial", i+1, header)
 		}
 	}
-	if r := ask(t, d, "?denial=1", get("/cart", "203.0.113.9")...); r.StatusCode() != 429 || len(r.Body()) == 0 {
+	if r := callAuth(t, d, "?denial=1", get("/cart", "203.0.113.9")...); r.StatusCode() != 429 || len(r.Body()) == 0 {
 		t.Errorf("a REST caller got %d %q, want 429 with a body", r.StatusCode(), r.Body())
 	}
 }
@@ -473,7 +473,7 @@ func TestBodiesThatAreTooLong(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
 	for i, want := range []int{200, 429} {
 		from := fmt.Sprint("192.0.2.", i+1)
-		expect(t, askBody(t, d, "", "", "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json", "Content-Length: 30000000"), want, "-", "-", "-")
+		expect(t, callAuthWithBody(t, d, "", "", "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "X-Forwarded-For: "+from, "Content-Type: application/json", "Content-Length: 30000000"), want, "-", "-", "-")
 	}
 }
 
@@ -490,7 +490,7 @@ func TestMaxBody(t *testing.T) {
 		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop), MaxBody: c.maxSize})
 		for i, want := range []int{200, c.second} {
 			body := fmt.Sprintf(`{"text":"%s","email":"x%d"}`, strings.Repeat("a", int(c.before)), i)
-			r := askBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")
+			r := callAuthWithBody(t, d, "", body, "X-Forwarded-Method: POST", "X-Forwarded-Uri: /login", "Content-Type: application/json")
 			if r.StatusCode() != want {
 				t.Errorf("%+v: caller %d got status %d, want %d", c, i+1, r.StatusCode(), want)
 			}

@@ -37,7 +37,7 @@ func TestIngressNginx(t *testing.T) {
 		{ingress("GET", "https://shop.example/?/assets"), false},
 	} {
 		d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
-		r := ask(t, d, "?deny_status=403", x.headers...)
+		r := callAuth(t, d, "?deny_status=403", x.headers...)
 		if r.StatusCode() != 200 || (r.Header.Peek("X-Limit") != nil) != x.counted {
 			t.Errorf("%q: %d %s, counted %q, want %v", x.headers[1:], r.StatusCode(), r.Body(), r.Header.Peek("X-Limit"), x.counted)
 		}
@@ -66,7 +66,7 @@ func TestIngressNginxIsNotMisread(t *testing.T) {
 		"X-Original-URL appears twice with different values; the proxy must overwrite it,": ingress("GET", "https://x/assets", "X-Original-URL: https://x/health"),
 		"neither X-Forwarded-Method nor X-Original-Method is set; the proxy must se":       {"X-Original-URL: https://x/assets"},
 	} {
-		refused(t, ask(t, d, "", headers...), says)
+		refused(t, callAuth(t, d, "", headers...), says)
 	}
 	if len(c.Batches) > 0 {
 		t.Errorf("bad requests were decided: %v", c.Batches)

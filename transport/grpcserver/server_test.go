@@ -192,10 +192,10 @@ func TestHealth(t *testing.T) {
 // Shutdown finishes the calls in flight, aborts endless streams, and accepts no more calls.
 func TestShutdown(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
-		arrived, answer := make(chan bool), make(chan bool)
+		arrived, response := make(chan bool), make(chan bool)
 		s, client := serve(t, Config{}, func(context.Context, string) string {
 			arrived <- true
-			<-answer
+			<-response
 			return "answered"
 		})
 		watch, err := grpc_health_v1.NewHealthClient(client).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{})
@@ -232,7 +232,7 @@ func TestShutdown(t *testing.T) {
 			t.Errorf("ended before the call was answered: %v", err)
 		default:
 		}
-		close(answer)
+		close(response)
 		if text := <-got; text != "answered" {
 			t.Errorf("the call in flight returned %q, want answered", text)
 		}
@@ -297,11 +297,11 @@ func TestCallsHaveBudgets(t *testing.T) {
 				}
 				return text
 			})
-		answers := make(chan error, 2)
+		responses := make(chan error, 2)
 		for range 2 {
 			go func() {
 				_, err := say(context.Background(), client, "wait")
-				answers <- err
+				responses <- err
 			}()
 			<-running
 		}
@@ -310,7 +310,7 @@ func TestCallsHaveBudgets(t *testing.T) {
 		}
 		close(finish)
 		for range 2 {
-			if err := <-answers; err != nil {
+			if err := <-responses; err != nil {
 				t.Error(err)
 			}
 		}
@@ -327,8 +327,8 @@ func TestCallsHaveBudgets(t *testing.T) {
 		ended := make(chan bool)
 		go func() {
 			defer close(ended)
-			if answer, err := other.RoundTrip(call); err == nil {
-				answer.Body.Close()
+			if response, err := other.RoundTrip(call); err == nil {
+				response.Body.Close()
 			}
 		}()
 		if _, err := half.Write([]byte{0, 0, 8, 0, 0, 'a'}); err != nil { // 512 KiB

@@ -93,7 +93,7 @@ func TestItems(t *testing.T) {
 	for _, c := range []struct {
 		what, item string
 		checks     string // hits and limit of each
-		answer     string
+		response   string
 	}{
 		{"a token bucket", `"hits":2,"limit":5,"duration":60000,"burst":9`, "2 5/1m first_hit_window", `"limit":"5","remaining":"3"`},
 		{"a leaky bucket", `"hits":2,"limit":5,"duration":60000,"algorithm":"LEAKY_BUCKET"`, "2 5/1m token_bucket", `"limit":"5","remaining":"3"`},
@@ -134,8 +134,8 @@ func TestItems(t *testing.T) {
 			}
 		}
 		got, err := callJSON(t, client, "GetRateLimits", `{"requests":[{`+item+`}]}`)
-		if err != nil || !strings.Contains(got, `[{`+c.answer) {
-			t.Errorf("%s: %s %v\nwant %s", c.what, got, err, c.answer)
+		if err != nil || !strings.Contains(got, `[{`+c.response) {
+			t.Errorf("%s: %s %v\nwant %s", c.what, got, err, c.response)
 		}
 		var batches []string
 		for _, batch := range counter.Batches {

@@ -42,12 +42,12 @@ func TestJSON(t *testing.T) {
 		ctx.Request.Header.SetMethod(c.method)
 		ctx.Request.SetRequestURI(c.path)
 		ctx.Request.SetBodyString(c.body)
-		asked := len(counter.Batches)
+		batches := len(counter.Batches)
 		d.Routes()[c.path](&ctx)
 		if body := string(ctx.Response.Body()); ctx.Response.StatusCode() != c.status || !strings.Contains(body, c.says) {
 			t.Errorf("%s %s %.80s: %d %s\nwant %d %s", c.method, c.path, c.body, ctx.Response.StatusCode(), body, c.status, c.says)
 		}
-		if c.status != 200 && len(counter.Batches) != asked {
+		if c.status != 200 && len(counter.Batches) != batches {
 			t.Errorf("%.80s: something was decided", c.body)
 		}
 	}

@@ -28,7 +28,7 @@ import (
 func TestLongestIdleEnds(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := serving(t, Config{Concurrency: 2})
-		ask := func(c net.Conn, in *bufio.Reader) {
+		roundTrip := func(c net.Conn, in *bufio.Reader) {
 			t.Helper()
 			if _, err := io.WriteString(c, twinPost("a")); err != nil {
 				t.Fatal(err)
@@ -38,18 +38,18 @@ func TestLongestIdleEnds(t *testing.T) {
 			}
 		}
 		busy, busyIn := dial(t, addr)
-		ask(busy, busyIn)
+		roundTrip(busy, busyIn)
 		idle, idleIn := dial(t, addr)
-		ask(idle, idleIn)
+		roundTrip(idle, idleIn)
 		time.Sleep(3 * pollTimeout) // the server records the last use only this often
-		ask(busy, busyIn)
+		roundTrip(busy, busyIn)
 		third, thirdIn := dial(t, addr)
-		ask(third, thirdIn)
+		roundTrip(third, thirdIn)
 		if !ended(t, idle, idleIn) {
 			t.Error("the connection that was idle for longest is open")
 		}
-		ask(busy, busyIn)
-		ask(third, thirdIn)
+		roundTrip(busy, busyIn)
+		roundTrip(third, thirdIn)
 		if n := s.Stats().Refused; n != 0 {
 			t.Errorf("Refused = %d, want 0", n)
 		}
@@ -238,7 +238,7 @@ func TestConnectionsThatWereWaiting(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": func(ctx *fasthttp.RequestCtx) { new(twin).Handle(ctx) }}})
 		var clients []net.Conn
-		l := &leftovers{closed: make(chan struct{}), asked: make(chan struct{}, 9)}
+		l := &leftovers{closed: make(chan struct{}), acceptCalled: make(chan struct{}, 9)}
 		for range 5 {
 			here, there := tcpPair(t)
 			if _, err := io.WriteString(here, twinPost("a")); err != nil {
@@ -248,7 +248,7 @@ func TestConnectionsThatWereWaiting(t *testing.T) {
 		}
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(l) }()
-		<-l.asked
+		<-l.acceptCalled
 		if err := s.Shutdown(context.Background()); err != nil {
 			t.Error(err)
 		}
@@ -307,14 +307,14 @@ func (l *failing) Addr() net.Addr { return l.then.Addr() }
 
 // leftovers is a listener that still returns connections after it was closed.
 type leftovers struct {
-	asked  chan struct{} // signaled by each call of Accept, unless nil
-	closed chan struct{}
-	left   []net.Conn
+	acceptCalled chan struct{} // signaled by each call of Accept, unless nil
+	closed       chan struct{}
+	left         []net.Conn
 }
 
 func (l *leftovers) Accept() (net.Conn, error) {
-	if l.asked != nil {
-		l.asked <- struct{}{}
+	if l.acceptCalled != nil {
+		l.acceptCalled <- struct{}{}
 	}
 	<-l.closed
 	if len(l.left) == 0 {

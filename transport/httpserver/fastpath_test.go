@@ -36,7 +36,7 @@ func (w *twin) Answer(out, body []byte, came time.Time) ([]byte, int) {
 		return out, 0
 	}
 	w.fast++
-	out, status := w.answer(out, body)
+	out, status := w.respond(out, body)
 	return out, status
 }
 
@@ -46,7 +46,7 @@ func (w *twin) Handle(ctx *fasthttp.RequestCtx) {
 		w.conn = connOf(ctx.Conn())
 		k.Keep(&ctx.Request.Header, w)
 	}
-	body, status := w.answer(nil, ctx.Request.Body())
+	body, status := w.respond(nil, ctx.Request.Body())
 	ctx.SetStatusCode(status)
 	ctx.SetContentType(media)
 	if status != 200 {
@@ -55,7 +55,7 @@ func (w *twin) Handle(ctx *fasthttp.RequestCtx) {
 	ctx.SetBody(body)
 }
 
-func (w *twin) answer(out, body []byte) ([]byte, int) {
+func (w *twin) respond(out, body []byte) ([]byte, int) {
 	switch string(body) {
 	case "bug":
 		panic("bug")
@@ -89,7 +89,7 @@ func TestFastPath(t *testing.T) {
 	in := bufio.NewReader(c)
 	for i, x := range []struct {
 		raw         string
-		answer      string
+		response    string
 		long, short int
 	}{
 		{twinPost("a"), "1 bytes: a", 1, 0},
@@ -109,8 +109,8 @@ func TestFastPath(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, body := read(t, in)
-		if body != x.answer || r.Header.Get("Content-Type") != media || r.Close || r.Header.Get("Date") == "" || r.ContentLength != int64(len(body)) {
-			t.Errorf("request %d: response = %d %s %.100q, want %s %.100q", i, r.StatusCode, r.Header, body, media, x.answer)
+		if body != x.response || r.Header.Get("Content-Type") != media || r.Close || r.Header.Get("Date") == "" || r.ContentLength != int64(len(body)) {
+			t.Errorf("request %d: response = %d %s %.100q, want %s %.100q", i, r.StatusCode, r.Header, body, media, x.response)
 		}
 		if w.normal != x.long || w.fast != x.short {
 			t.Errorf("%d: went the long way %d times and the short one %d, want %d and %d", i, w.normal, w.fast, x.long, x.short)
@@ -153,8 +153,8 @@ func TestPanicOnFastPath(t *testing.T) {
 		if _, err := io.WriteString(c, twinPost(body)); err != nil {
 			t.Fatal(err)
 		}
-		if r, answer := read(t, in); body == "bug" {
-			problem(t, r, answer, 500, "internal error")
+		if r, response := read(t, in); body == "bug" {
+			problem(t, r, response, 500, "internal error")
 			if !r.Close {
 				t.Error("the connection stays open")
 			}
@@ -307,23 +307,23 @@ func TestServingAllocatesNothing(t *testing.T) {
 	w := new(noAllocDoor)
 	s := New(Config{Routes: map[string]fasthttp.RequestHandler{"/twin": w.Handle}})
 	c, served := overTCP(t, s)
-	answer := make([]byte, 4096)
+	response := make([]byte, 4096)
 	for _, x := range []struct{ way, body string }{{"short", "abc"}, {"long", "long"}} {
 		raw := []byte(twinPost(x.body))
-		ask := func() {
+		roundTrip := func() {
 			if _, err := c.Write(raw); err != nil {
 				t.Fatal(err)
 			}
-			if n, err := c.Read(answer); err != nil || n == 0 {
+			if n, err := c.Read(response); err != nil || n == 0 {
 				t.Fatalf("Read() = %d, %v; want a response", n, err)
 			}
 		}
 		for range 100 {
-			ask()
+			roundTrip()
 		}
 		// Half an allocation allows for the garbage collector, which may empty a pool in between,
 		// and for fasthttp's date.
-		if n := testing.AllocsPerRun(1000, ask); n >= 0.5 && !raceEnabled {
+		if n := testing.AllocsPerRun(1000, roundTrip); n >= 0.5 && !raceEnabled {
 			t.Errorf("the %s way: %v allocations a request", x.way, n)
 		}
 	}

@@ -115,13 +115,13 @@ func post(body string) string {
 	return fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-const answer = `{"decisions":[{"allowed":true,"limit":10,"remaining":9,"reset_ms":0,"retry_ms":0,"by":"10/1m","via":"holder"}]}`
+const response = `{"decisions":[{"allowed":true,"limit":10,"remaining":9,"reset_ms":0,"retry_ms":0,"by":"10/1m","via":"holder"}]}`
 
 func TestServed(t *testing.T) {
 	_, l := started(t, Config{})
 	r, body := sendRaw(t, l, post(good))
-	if r.StatusCode != 200 || body != answer || r.Header.Get("Content-Type") != "application/json" {
-		t.Errorf("response = %d %s %s, want 200 with the JSON %s", r.StatusCode, r.Header, body, answer)
+	if r.StatusCode != 200 || body != response || r.Header.Get("Content-Type") != "application/json" {
+		t.Errorf("response = %d %s %s, want 200 with the JSON %s", r.StatusCode, r.Header, body, response)
 	}
 	if _, there := r.Header["Server"]; there {
 		t.Errorf("headers = %s, want no Server header", r.Header)
@@ -152,14 +152,14 @@ func TestServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	go func() { _, _ = io.WriteString(c, good) }()
-	if r, body := read(t, br); r.StatusCode != 200 || body != answer {
-		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
+	if r, body := read(t, br); r.StatusCode != 200 || body != response {
+		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, response)
 	}
 
 	// Clients that do not know the length of their body send it in chunks.
 	chunked := fmt.Sprintf("POST /v1/check HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n", 10, good[:10], len(good)-10, good[10:])
-	if r, body := sendRaw(t, l, chunked); r.StatusCode != 200 || body != answer {
-		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
+	if r, body := sendRaw(t, l, chunked); r.StatusCode != 200 || body != response {
+		t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, response)
 	}
 }
 
@@ -292,8 +292,8 @@ func TestBodyMemory(t *testing.T) {
 	r, body = sendRaw(t, l, chunked+fmt.Sprintf("%x\r\n%s\r\n", 1<<19, strings.Repeat(" ", 1<<19)))
 	problem(t, r, body, 503, "too many concurrent large requests")
 	for _, small := range []string{post(good), chunked + fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good)} {
-		if r, body := sendRaw(t, l, small); r.StatusCode != 200 || body != answer {
-			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
+		if r, body := sendRaw(t, l, small); r.StatusCode != 200 || body != response {
+			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, response)
 		}
 	}
 	s.config.Bodies.Give(2 << 20)
@@ -317,8 +317,8 @@ func TestBodyMemory(t *testing.T) {
 	}
 	sockettest.Until(t, func() bool { return reservedBytes(s) == 0 })
 	for range 5 {
-		if r, body := sendRaw(t, l, big); r.StatusCode != 200 || body != answer {
-			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, answer)
+		if r, body := sendRaw(t, l, big); r.StatusCode != 200 || body != response {
+			t.Errorf("response = %d %s, want 200 %s", r.StatusCode, body, response)
 		}
 		sockettest.Until(t, func() bool { return reservedBytes(s) == 0 })
 	}

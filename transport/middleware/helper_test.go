@@ -39,16 +39,16 @@ func send(t testing.TB, s *httptest.Server, line string, body io.Reader) (int, h
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := s.Client().Do(r)
+	resp, err := s.Client().Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer.StatusCode, answer.Header, string(text)
+	return resp.StatusCode, resp.Header, string(text)
 }
 
 // want sends a request, and checks the response's status and X-RateLimit-Remaining.

@@ -136,11 +136,11 @@ func TestCostOfAStream(t *testing.T) {
 		http.NewResponseController(w).Flush()
 		io.Copy(w, strings.NewReader("tokens\":350}}\n\ndata: [DONE]\n\n"))
 	})
-	answer, err := s.Client().Get(s.URL)
+	resp, err := s.Client().Get(s.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := bufio.NewReader(answer.Body)
+	lines := bufio.NewReader(resp.Body)
 	if line, err := lines.ReadString('\n'); err != nil || !strings.Contains(line, `"a"`) {
 		t.Fatalf("first line = %q, %v; want the first event", line, err)
 	}

@@ -49,12 +49,12 @@ func TestUploadedFiles(t *testing.T) {
 	file, _ := parts.CreateFormFile("a", "a")
 	io.CopyN(file, zeros{}, 11<<20) // 10 MB stay in memory
 	parts.Close()
-	answer, err := s.Client().Post(s.URL, parts.FormDataContentType(), &form)
+	resp, err := s.Client().Post(s.URL, parts.FormDataContentType(), &form)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	if during, _ := io.ReadAll(answer.Body); string(during) != "1" {
+	defer resp.Body.Close()
+	if during, _ := io.ReadAll(resp.Body); string(during) != "1" {
 		t.Errorf("%s files while the handler runs, want 1", during)
 	}
 	s.Close() // waits for the end of the request

@@ -141,32 +141,32 @@ func TestAnswer(t *testing.T) {
 	two := toMsgpack(t, `{"checks":[{"key":"a","limits":["2/1m"],"receipt":true},{"key":"b","limits":["1/1m","2/1m"],"hits":2}]}`)
 	want := post(t, d, two)
 	clear(c.Spent)
-	answer, status := d.Answer([]byte("before"), []byte(two), time.Now())
-	if status != 200 || string(answer) != "before"+string(want.Body()) || d.MediaType() != string(want.Header.ContentType()) {
-		t.Errorf("%d %q\nwant %q", status, answer, want.Body())
+	response, status := d.Answer([]byte("before"), []byte(two), time.Now())
+	if status != 200 || string(response) != "before"+string(want.Body()) || d.MediaType() != string(want.Header.ContentType()) {
+		t.Errorf("%d %q\nwant %q", status, response, want.Body())
 	}
 	c.Answer = doortest.Unavailable(false)
 	want = post(t, d, two)
-	answer, status = d.Answer(nil, []byte(two), time.Now())
-	if status != 503 || string(answer) != string(want.Body()) {
-		t.Errorf("%d %q\nwant %q", status, answer, want.Body())
+	response, status = d.Answer(nil, []byte(two), time.Now())
+	if status != 503 || string(response) != string(want.Body()) {
+		t.Errorf("%d %q\nwant %q", status, response, want.Body())
 	}
 	post(t, d, `{"checks":[`+good+`]}`)
-	if string(answer) != string(want.Body()) {
-		t.Errorf("became %q with the next request", answer)
+	if string(response) != string(want.Body()) {
+		t.Errorf("became %q with the next request", response)
 	}
 	if s := d.Stats(); s.OK != 2 || s.Unavailable != 3 || s.Checks != 9 {
 		t.Errorf("Stats() = %+v, want 2 OK, 3 unavailable and 9 checks", s)
 	}
-	asked := len(c.Batches)
+	batches := len(c.Batches)
 	for _, body := range []string{"", "{", `{"checks":[` + good + `]}`, two[:len(two)-1], "\x80", "\x81\xa6checks\x90", strings.Repeat("\x00", 100)} {
 		b := []byte(body)
-		if answer, status := d.Answer([]byte("before"), b, time.Now()); status != 0 || string(answer) != "before" || string(b) != body {
-			t.Errorf("Answer(%q) = %d %q, want status 0 and both buffers unchanged", body, status, answer)
+		if response, status := d.Answer([]byte("before"), b, time.Now()); status != 0 || string(response) != "before" || string(b) != body {
+			t.Errorf("Answer(%q) = %d %q, want status 0 and both buffers unchanged", body, status, response)
 		}
 	}
-	if s := d.Stats(); s.Bad != 0 || len(c.Batches) != asked {
-		t.Errorf("%d batches decided, Stats() = %+v; want none decided and none bad", len(c.Batches)-asked, s)
+	if s := d.Stats(); s.Bad != 0 || len(c.Batches) != batches {
+		t.Errorf("%d batches decided, Stats() = %+v; want none decided and none bad", len(c.Batches)-batches, s)
 	}
 }
 

@@ -94,28 +94,28 @@ func benchmarkServer(b *testing.B, serve func(net.Listener) error, shutdown func
 				b.Fatal(err)
 			}
 			defer func() { _ = c.Close() }()
-			answer := make([]byte, 32<<10)
-			ask := func(length int) {
+			response := make([]byte, 32<<10)
+			roundTrip := func(length int) {
 				if _, err := c.Write(request); err != nil {
 					b.Fatal(err)
 				}
-				if _, err := io.ReadFull(c, answer[:length]); err != nil {
+				if _, err := io.ReadFull(c, response[:length]); err != nil {
 					b.Fatal(err)
 				}
 			}
 			// All responses to the same request have the length of the first.
-			ask(0)
+			roundTrip(0)
 			length := 0
 			for err == nil {
 				var n int
 				_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-				n, err = c.Read(answer[length:])
+				n, err = c.Read(response[length:])
 				length += n
 			}
 			_ = c.SetReadDeadline(time.Time{})
 			b.ReportAllocs()
 			for b.Loop() {
-				ask(length)
+				roundTrip(length)
 			}
 		})
 	}

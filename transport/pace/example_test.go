@@ -10,10 +10,10 @@ import (
 )
 
 func ExampleTransport() {
-	asked := 0
+	requests := 0
 	someAPI := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		asked++
-		if asked == 1 {
+		requests++
+		if requests == 1 {
 			w.Header().Set("Retry-After", "0")
 			w.WriteHeader(http.StatusTooManyRequests)
 		}
@@ -30,6 +30,6 @@ func ExampleTransport() {
 		panic(err)
 	}
 	resp.Body.Close()
-	fmt.Println(resp.StatusCode, "after", asked, "requests")
+	fmt.Println(resp.StatusCode, "after", requests, "requests")
 	// Output: 200 after 2 requests
 }

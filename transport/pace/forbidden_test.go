@@ -28,7 +28,7 @@ func TestForbiddenAsALimit(t *testing.T) {
 		// the API did not process the request, so any method is sent again
 		for _, method := range []string{"GET", "POST"} {
 			synctest.Test(t, func(t *testing.T) {
-				a := &api{answer: func(n int, _ *http.Request) *http.Response {
+				a := &api{respond: func(n int, _ *http.Request) *http.Response {
 					if n == 1 {
 						return respond(403, x.headers...)
 					}
@@ -55,7 +55,7 @@ func TestForbiddenHoldsOthers(t *testing.T) {
 	for _, status := range []int{403, 429} {
 		for _, header := range []string{"Retry-After: 20", `RateLimit: "default";a=0;w=20`} {
 			synctest.Test(t, func(t *testing.T) {
-				a := &api{answer: func(int, *http.Request) *http.Response { return respond(status, header) }}
+				a := &api{respond: func(int, *http.Request) *http.Response { return respond(status, header) }}
 				tr := &Transport{Base: a, SlowDown: 0.2, Attempts: 1}
 				if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != status {
 					t.Errorf("GET = %v, %v; want status %d", resp, err, status)
@@ -90,7 +90,7 @@ func TestSlowDownForTheSlowest(t *testing.T) {
 func TestAMinuteIsWaitedFor(t *testing.T) {
 	for _, header := range []string{"Retry-After: 60", "X-RateLimit-Reset: 61", "Retry-After: 62"} {
 		synctest.Test(t, func(t *testing.T) {
-			a := &api{answer: func(n int, _ *http.Request) *http.Response {
+			a := &api{respond: func(n int, _ *http.Request) *http.Response {
 				if n == 1 {
 					return respond(429, header)
 				}
@@ -113,12 +113,12 @@ func TestAMinuteIsWaitedFor(t *testing.T) {
 // A response body that never ends does not block the caller, and a nil body works.
 func TestResponsesThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answers := []*http.Response{respond(429, "Retry-After: 3"), respond(429, "Retry-After: 3"), respond(200)}
+		responses := []*http.Response{respond(429, "Retry-After: 3"), respond(429, "Retry-After: 3"), respond(200)}
 		hangs, end := io.Pipe()
 		defer end.Close()
-		answers[0].Body = hangs
+		responses[0].Body = hangs
 		n := 0
-		tr := &Transport{Base: roundTripper(func(*http.Request) (*http.Response, error) { n++; return answers[n-1], nil }), random: func() float64 { return 0 }}
+		tr := &Transport{Base: roundTripper(func(*http.Request) (*http.Response, error) { n++; return responses[n-1], nil }), random: func() float64 { return 0 }}
 		within(t, 6*time.Second, 6*time.Second, func() {
 			if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != 200 {
 				t.Errorf("GET = %v, %v; want status 200", resp, err)
@@ -138,12 +138,12 @@ func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { ret
 func TestDefaultTransport(t *testing.T) {
 	had := http.DefaultTransport
 	defer func() { http.DefaultTransport = had }()
-	asked := 0
-	http.DefaultTransport = roundTripper(func(*http.Request) (*http.Response, error) { asked++; return respond(200), nil })
+	requests := 0
+	http.DefaultTransport = roundTripper(func(*http.Request) (*http.Response, error) { requests++; return respond(200), nil })
 	tr := &Transport{}
 	tr.CloseIdleConnections()
-	if _, err := get(t, tr, context.Background()); err != nil || asked != 1 {
-		t.Errorf("%d requests, error %v; want 1 and none", asked, err)
+	if _, err := get(t, tr, context.Background()); err != nil || requests != 1 {
+		t.Errorf("%d requests, error %v; want 1 and none", requests, err)
 	}
 	(&Transport{Base: http.DefaultTransport}).CloseIdleConnections()
 

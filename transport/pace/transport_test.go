@@ -16,10 +16,10 @@ import (
 
 // An api serves scripted responses and records when it was called.
 type api struct {
-	answer func(n int, req *http.Request) *http.Response // n counts from 1
-	at     []time.Time
-	bodies []string
-	open   int // responses whose body is not closed
+	respond func(n int, req *http.Request) *http.Response // n counts from 1
+	at      []time.Time
+	bodies  []string
+	open    int // responses whose body is not closed
 }
 
 func (a *api) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -35,7 +35,7 @@ func (a *api) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.Body.Close()
 		a.bodies = append(a.bodies, string(b))
 	}
-	resp := a.answer(len(a.at), req)
+	resp := a.respond(len(a.at), req)
 	a.open++
 	text := io.Reader(strings.NewReader(fmt.Sprint("answer ", len(a.at))))
 	if resp.Body != nil {
@@ -137,7 +137,7 @@ func TestDocumentedAPIDenials(t *testing.T) {
 		t.Run(page.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				today()
-				a := &api{answer: func(int, *http.Request) *http.Response { return page.denial() }}
+				a := &api{respond: func(int, *http.Request) *http.Response { return page.denial() }}
 				tr := &Transport{Base: a, random: func() float64 { return 0 }}
 				resp, err := get(t, tr, context.Background())
 				if err != nil {
@@ -159,7 +159,7 @@ func TestDocumentedAPIDenials(t *testing.T) {
 // If a retry succeeds, the caller sees only its response.
 func TestRetryThenSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &api{answer: func(n int, req *http.Request) *http.Response {
+		a := &api{respond: func(n int, req *http.Request) *http.Response {
 			if n < 3 {
 				return respond(429, "Retry-After: 2")
 			}
@@ -194,7 +194,7 @@ func TestSecondaryLimits(t *testing.T) {
 		{403, `{"message":"Must have admin rights to Repository."}`, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			a := &api{answer: func(n int, req *http.Request) *http.Response {
+			a := &api{respond: func(n int, req *http.Request) *http.Response {
 				if n > 1 {
 					return respond(200)
 				}
@@ -240,7 +240,7 @@ func TestReplayable(t *testing.T) {
 		{"GET", 200, nil, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			a := &api{answer: func(int, *http.Request) *http.Response { return respond(x.status, "Retry-After: 1") }}
+			a := &api{respond: func(int, *http.Request) *http.Response { return respond(x.status, "Retry-After: 1") }}
 			req, err := http.NewRequest(x.method, "https://api.example.com/", x.body)
 			if err != nil {
 				t.Fatal(err)
@@ -263,7 +263,7 @@ func TestReplayable(t *testing.T) {
 func TestWaitsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		after := "1800"
-		a := &api{answer: func(int, *http.Request) *http.Response { return respond(429, "Retry-After: "+after) }}
+		a := &api{respond: func(int, *http.Request) *http.Response { return respond(429, "Retry-After: "+after) }}
 		tr := &Transport{Base: a}
 		within(t, 0, 0, func() {
 			if resp, err := get(t, tr, context.Background()); err != nil || resp.StatusCode != 429 || resp.Header.Get("Retry-After") != "1800" {
@@ -320,8 +320,8 @@ func TestBackoff(t *testing.T) {
 func TestSlowDown(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct {
-		name   string
-		answer func(left int, reset time.Duration) *http.Response
+		name    string
+		respond func(left int, reset time.Duration) *http.Response
 	}{
 		{"ipto and xola: epoch", func(left int, reset time.Duration) *http.Response {
 			return respond(200, "X-RateLimit-Limit: 100", fmt.Sprint("X-RateLimit-Remaining: ", left), fmt.Sprint("X-RateLimit-Reset: ", time.Now().Add(reset).Unix()))
@@ -334,7 +334,7 @@ func TestSlowDown(t *testing.T) {
 			today()
 			began := time.Now()
 			left, over := 100, 0
-			a := &api{answer: func(int, *http.Request) *http.Response {
+			a := &api{respond: func(int, *http.Request) *http.Response {
 				if time.Since(began) >= 60*s {
 					began, left = began.Add(60*s), 100
 				}
@@ -343,7 +343,7 @@ func TestSlowDown(t *testing.T) {
 					return respond(429, "Retry-After: 60")
 				}
 				left--
-				return x.answer(left, time.Until(began.Add(60*s)))
+				return x.respond(left, time.Until(began.Add(60*s)))
 			}}
 			tr := &Transport{Base: a, SlowDown: 0.2}
 			for i := range 101 {
@@ -405,7 +405,7 @@ func TestSlowDownTogether(t *testing.T) {
 func TestSlowDownWithoutAReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &api{}
-		a.answer = func(n int, _ *http.Request) *http.Response {
+		a.respond = func(n int, _ *http.Request) *http.Response {
 			return respond(200, "X-RateLimit-Limit: 120", "X-RateLimit-Remaining: 3")
 		}
 		tr := &Transport{Base: a, SlowDown: 0.2}
@@ -418,12 +418,12 @@ func TestSlowDownWithoutAReset(t *testing.T) {
 		if !same(a.gaps(), []time.Duration{h, h, h, h}) {
 			t.Errorf("gaps = %v, want 4 of %v", a.gaps(), h)
 		}
-		a.answer = func(int, *http.Request) *http.Response { return respond(429, "Retry-After: 20") }
+		a.respond = func(int, *http.Request) *http.Response { return respond(429, "Retry-After: 20") }
 		tr.Attempts = 1
 		if _, err := get(t, tr, context.Background()); err != nil {
 			t.Error(err)
 		}
-		a.answer = func(int, *http.Request) *http.Response { return respond(200) }
+		a.respond = func(int, *http.Request) *http.Response { return respond(200) }
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		within(t, 0, 0, func() { // it would have to wait too long, so it is sent at once

@@ -33,8 +33,8 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 			defer p.close()
 			a := sendCheck(t, p.client, 7, 1, 10)
 			_, err := p.client.Query(context.Background(), testQuery, nil)
-			answered := errors.Is(err, ErrRefused) // for its unknown kind, so it was authenticated
-			if ok := a.Code == Decided && answered; ok != x.decided {
+			responded := errors.Is(err, ErrRefused) // for its unknown kind, so it was authenticated
+			if ok := a.Code == Decided && responded; ok != x.decided {
 				t.Errorf("%s: code %d, query: %v; want success only with equal secrets", x.what, a.Code, err)
 			}
 			if n := d.total(7); (n == 1) != x.decided {
@@ -130,7 +130,7 @@ func testSealing(t *testing.T, secret string) {
 			mu.Lock()
 			next = packet
 			for _, r := range all {
-				r.sent, r.answered = nil, nil
+				r.sent, r.received = nil, nil
 			}
 			mu.Unlock()
 			x.client.ControlReady(ControlUrgent)
@@ -148,7 +148,7 @@ func testSealing(t *testing.T, secret string) {
 			readable := 0
 			for _, r := range all {
 				for _, text := range []string{packet, string(key), "a question", "Spa", "unknown kind"} {
-					readable += bytes.Count(append(bytes.Clone(r.sent), r.answered...), []byte(text))
+					readable += bytes.Count(append(bytes.Clone(r.sent), r.received...), []byte(text))
 				}
 			}
 			if (readable == 0) != sealed {

@@ -19,7 +19,7 @@ import (
 type outbox struct {
 	mu      sync.Mutex
 	texts   [frame.ControlStreams][]string
-	asked   int
+	calls   int
 	failed  []error
 	streams []ControlStream
 }
@@ -34,7 +34,7 @@ func (o *outbox) put(p *Client, stream ControlStream, text string) {
 func (o *outbox) next(stream ControlStream, dst []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.asked++
+	o.calls++
 	dst = append(dst, strings.Join(o.texts[stream], ",")...)
 	o.texts[stream] = nil
 	return dst
@@ -196,8 +196,8 @@ func TestMessagesAccumulateWhileAPacketIsInFlight(t *testing.T) {
 			t.Errorf("got %q, want all 100 messages in one packet", got)
 		}
 		x.out.mu.Lock()
-		if x.out.asked > 10 {
-			t.Errorf("NextPacket was called %d times, want at most 10", x.out.asked)
+		if x.out.calls > 10 {
+			t.Errorf("NextPacket was called %d times, want at most 10", x.out.calls)
 		}
 		x.out.mu.Unlock()
 	})

@@ -139,10 +139,10 @@ func TestWhatAClientReadsOfAResponse(t *testing.T) {
 	own := httpmsg.BeginMessage(nil, httpmsg.StatusLineOK, nil)
 	own, _ = httpmsg.EndMessage(append(own, "abc"...), len(own), nil, seal.BatchResponse, nil)
 	for _, x := range []struct {
-		what, answer string
-		body         string
-		keepAlive    bool
-		err          string
+		what, response string
+		body           string
+		keepAlive      bool
+		err            string
 	}{
 		{"ours", string(own), "abc", true, ""},
 		{"with more after it", string(own) + "x", "abc", false, ""},
@@ -169,7 +169,7 @@ func TestWhatAClientReadsOfAResponse(t *testing.T) {
 		for _, piece := range []int{1, 1 << 20} {
 			client, server := net.Pipe()
 			go func() {
-				for b := x.answer; len(b) > 0; {
+				for b := x.response; len(b) > 0; {
 					n := min(piece, len(b))
 					if _, err := server.Write([]byte(b[:n])); err != nil {
 						break

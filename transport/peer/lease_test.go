@@ -14,10 +14,10 @@ import (
 func TestWhatAnEntrySaysOfLeases(t *testing.T) {
 	c := GetCall(4)
 	defer c.Release()
-	for wish, asked := range map[uint32]uint32{0: 0, 1: 1, 3: 4, 5: 8, 100: 128} {
+	for wish, requested := range map[uint32]uint32{0: 0, 1: 1, 3: 4, 5: 8, 100: 128} {
 		a := fill(c, 0, 7, 1, perMinute(7, 10))
 		a.LeaseWanted = wish
-		if got := entriesOf(t, a); got[0].LeaseWanted != asked {
+		if got := entriesOf(t, a); got[0].LeaseWanted != requested {
 			t.Errorf("LeaseWanted %d arrived as %+v, want it rounded up to a power of two", wish, got)
 		}
 	}

@@ -18,15 +18,15 @@ import (
 const testQuery QueryKind = 200
 
 // newQueryPair returns a client to a server that answers queries of one more kind.
-func newQueryPair(t *testing.T, secret string, answer func(Member, []byte) ([]byte, error)) *pair {
+func newQueryPair(t *testing.T, secret string, respond func(Member, []byte) ([]byte, error)) *pair {
 	nw := newNetwork()
 	auth := NewAuth([]byte(secret), nil)
 	s, err := NewServer(ServerConfig{Self: n1, Decider: newCounters(), Cluster: cluster, Auth: auth})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.HandleQuery(testQuery, answer)
-	panics(t, "a second handler", func() { s.HandleQuery(testQuery, answer) })
+	s.HandleQuery(testQuery, respond)
+	panics(t, "a second handler", func() { s.HandleQuery(testQuery, respond) })
 	p, err := NewClient(ClientConfig{Self: n0, Peer: n1, Addr: "n1", Cluster: cluster, Dial: nw.Dial, Auth: auth})
 	if err != nil {
 		t.Fatal(err)
@@ -47,9 +47,9 @@ func TestAQueryIsServed(t *testing.T) {
 			})
 			defer x.close()
 			for _, body := range []string{"hi", "", strings.Repeat("x", MaxQuery-100)} {
-				answer, err := x.client.Query(t.Context(), testQuery, []byte(body))
-				if err != nil || string(answer) != "n0 says "+body {
-					t.Errorf("Query() = %.20q, %v; want the echo", answer, err)
+				response, err := x.client.Query(t.Context(), testQuery, []byte(body))
+				if err != nil || string(response) != "n0 says "+body {
+					t.Errorf("Query() = %.20q, %v; want the echo", response, err)
 				}
 			}
 			if _, err := x.client.Query(t.Context(), testQuery, []byte("no")); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "not today") {
@@ -74,8 +74,8 @@ func TestALongResponseToAQueryIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueryPair(t, "", func(Member, []byte) ([]byte, error) { return make([]byte, MaxQuery), nil })
 		defer x.close()
-		if answer, err := x.client.Query(t.Context(), testQuery, nil); err == nil {
-			t.Errorf("%d bytes were read, want an error", len(answer))
+		if response, err := x.client.Query(t.Context(), testQuery, nil); err == nil {
+			t.Errorf("%d bytes were read, want an error", len(response))
 		}
 	})
 }

@@ -65,7 +65,7 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { got = x.record(t, secret) })
 				var want recording
 				_, line, _ := strings.Cut(string(file), x.name+" "+mode+" ")
-				if _, err := fmt.Sscanf(line, "%x %x", &want.sent, &want.answered); err != nil {
+				if _, err := fmt.Sscanf(line, "%x %x", &want.sent, &want.received); err != nil {
 					t.Fatalf("read the recorded exchange: %v", err)
 				}
 				if secret != "" {
@@ -75,8 +75,8 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 				if !bytes.Equal(got.sent, want.sent) {
 					t.Errorf("request:\ngot  %x\nwant %x", got.sent, want.sent)
 				}
-				if !bytes.Equal(got.answered, want.answered) {
-					t.Errorf("response:\ngot  %x\nwant %x", got.answered, want.answered)
+				if !bytes.Equal(got.received, want.received) {
+					t.Errorf("response:\ngot  %x\nwant %x", got.received, want.received)
 				}
 			})
 		}
@@ -238,13 +238,13 @@ func (c *recording) decrypt(t *testing.T, secret string, d seal.Domain) {
 	}
 	var nonce []byte
 	c.sent, nonce = open(c.sent, d, nil)
-	c.answered, _ = open(c.answered, d.Response(), nonce)
+	c.received, _ = open(c.received, d.Response(), nonce)
 }
 
 // A recording is a connection that keeps the bytes that crossed it.
 type recording struct {
 	net.Conn
-	sent, answered []byte
+	sent, received []byte
 }
 
 func (c *recording) Write(b []byte) (int, error) {
@@ -255,6 +255,6 @@ func (c *recording) Write(b []byte) (int, error) {
 
 func (c *recording) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.answered = append(c.answered, b[:n]...)
+	c.received = append(c.received, b[:n]...)
 	return n, err
 }

@@ -122,12 +122,12 @@ func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second, holder, r := newChain(t)
 		c := GetCall(1)
-		a, answer := fill(c, 0, 7, 1, perMinute(7, 10)), new(Result)
-		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, answer}
+		a, result := fill(c, 0, 7, 1, perMinute(7, 10)), new(Result)
+		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, result}
 		first.client.Send(a)
 		c.Wait()
-		if a.Code != Decided || answer.Granted != 10 || answer.Allowed.Remaining != 0 || answer.Denied.Allowed || answer.Denied.By != 0 {
-			t.Errorf("code %d, %+v; want Decided with 10 granted", a.Code, answer)
+		if a.Code != Decided || result.Granted != 10 || result.Allowed.Remaining != 0 || result.Denied.Allowed || result.Denied.By != 0 {
+			t.Errorf("code %d, %+v; want Decided with 10 granted", a.Code, result)
 		}
 		if len(r.seen) != 1 || r.seen[0].Times != 100 || second.client.Stats().Checks.Load() != 1 || holder.total(7) != 10 {
 			t.Errorf("%d entries, %d checks to the holder, %d spent; want 1, 1, 10", len(r.seen), second.client.Stats().Checks.Load(), holder.total(7))

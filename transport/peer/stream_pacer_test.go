@@ -43,8 +43,8 @@ type crowd struct {
 	codes  [Unsent + 1]atomic.Int64
 }
 
-// ask sends one check that must be answered within some time.
-func (c *crowd) ask(within time.Duration) {
+// sendCheck sends one check that must be answered within some time.
+func (c *crowd) sendCheck(within time.Duration) {
 	c.wg.Go(func() {
 		call := GetCall(1)
 		key := c.keys.Add(1)
@@ -64,7 +64,7 @@ func (c *crowd) ask(within time.Duration) {
 // steady sends checks at a steady rate for some time.
 func (c *crowd) steady(within, every, long time.Duration) {
 	for range long / every {
-		c.ask(within)
+		c.sendCheck(within)
 		time.Sleep(every)
 	}
 }
@@ -108,7 +108,7 @@ func TestOverloadShedsWhatCannotBeServedInTime(t *testing.T) {
 		}
 		for range 3 {
 			for range 1000 {
-				c.ask(time.Second)
+				c.sendCheck(time.Second)
 			}
 			c.wg.Wait()
 		}
@@ -146,7 +146,7 @@ func TestBurstsAreNotShed(t *testing.T) {
 		}
 		callers := func() {
 			for range 64 {
-				c.ask(soon)
+				c.sendCheck(soon)
 			}
 		}
 		for round := range 300 {
@@ -157,11 +157,11 @@ func TestBurstsAreNotShed(t *testing.T) {
 				// A batch is held up. The next one is on its way, with the checks that came
 				// meanwhile, when many checks come at once.
 				d.batch.Store(int64(60 * time.Millisecond))
-				c.ask(time.Second)
+				c.sendCheck(time.Second)
 				time.Sleep(time.Microsecond)
 				d.batch.Store(int64(quick))
 				for range 10 {
-					c.ask(time.Second)
+					c.sendCheck(time.Second)
 				}
 				time.Sleep(60*time.Millisecond + quick/2)
 				callers()
@@ -183,14 +183,14 @@ func TestADistantMemberGetsLargeBatches(t *testing.T) {
 		c := &crowd{t: t, client: x.client}
 		for range 10 {
 			for range 3000 {
-				c.ask(time.Second)
+				c.sendCheck(time.Second)
 			}
 			c.wg.Wait()
 		}
 		before := x.client.Stats().Batches.Load()
 		for range 5 {
 			for range 3000 {
-				c.ask(time.Second)
+				c.sendCheck(time.Second)
 			}
 			c.wg.Wait()
 		}

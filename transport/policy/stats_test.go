@@ -34,10 +34,10 @@ rules:
 		if err := p.Plan(r, m.Now, &plan); err != nil {
 			t.Fatal(err)
 		}
-		ask := transport.Request{Checks: plan.Checks}
-		transport.Together(m, &ask)
-		p.Render(&plan, ask.Decisions, m.Now, &a)
-		p.Tally(&plan, ask.Decisions, &a)
+		req := transport.Request{Checks: plan.Checks}
+		transport.Together(m, &req)
+		p.Render(&plan, req.Decisions, m.Now, &a)
+		p.Tally(&plan, req.Decisions, &a)
 	}
 	want := "[{p all 3 2 0 0 0 0 0 0} {p write 1 0 0 0 0 0 0 0} {p quiet 1 0 4 0 0 0 0 0}]"
 	if got := fmt.Sprint(p.RuleStats()); got != want {

@@ -106,13 +106,13 @@ func TestBodyAfterHEAD(t *testing.T) {
 func TestConnectionsOfOneClient(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		const empty = "HTTP/1.1 204 No Content\r\n\r\n"
-		for name, c := range map[string]struct{ method, body, answer, next string }{
+		for name, c := range map[string]struct{ method, body, response, next string }{
 			"plain":  {"GET", "", ok, "0 GET "},
 			"a body": {"POST", "hi", ok, "1 GET "},
 			"HEAD":   {"HEAD", "", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", "1 HEAD "},
 			"204":    {"GET", "", empty, "1 GET "},
 		} {
-			address, requests := scriptedBackend(t, c.answer, ok)
+			address, requests := scriptedBackend(t, c.response, ok)
 			s := newSite(t, plenty, address)
 			s.send(t, c.method+" /", strings.NewReader(c.body))
 			<-requests
@@ -189,7 +189,7 @@ func TestUnusualResponses(t *testing.T) {
 				t.Errorf("got %v %s, want 200 ok", a, text)
 			}
 		}
-		for answer, want := range map[string]string{
+		for response, want := range map[string]string{
 			"HTTP/1.0 200 OK\r\n\r\nto the end":                                                      "200 to the end",
 			"HTTP/1.1 100 Continue\r\n\r\n" + ok:                                                     "200 ok",
 			"HTTP/1.1 101 Switching Protocols\r\nUpgrade: a\r\nConnection: upgrade\r\n\r\n":          "502",
@@ -200,9 +200,9 @@ func TestUnusualResponses(t *testing.T) {
 			"HTTP/1.1 204 No Content\r\n\r\n":                                                        "204 ",
 			"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n1\r\na\r\n0\r\n\r\n": "200 a",
 		} {
-			address, _ := scriptedBackend(t, answer)
+			address, _ := scriptedBackend(t, response)
 			if a, text := newSite(t, plenty, address).send(t, "POST /", nil); !strings.HasPrefix(fmt.Sprint(a.StatusCode, " ", text), want) {
-				t.Errorf("%.80q: got %v %s, want %q", answer, a, text, want)
+				t.Errorf("%.80q: got %v %s, want %q", response, a, text, want)
 			}
 		}
 	})

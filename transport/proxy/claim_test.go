@@ -32,7 +32,7 @@ func TestSpoofedHeadersRaiseNoLimit(t *testing.T) {
 			passed := 0
 			for i := range all {
 				name, value, _ := strings.Cut(c.header, ": ")
-				if answer, _ := s.send(t, "GET /", nil, name, strings.Replace(value, "N", fmt.Sprint(i), 1)); answer.StatusCode == http.StatusOK {
+				if resp, _ := s.send(t, "GET /", nil, name, strings.Replace(value, "N", fmt.Sprint(i), 1)); resp.StatusCode == http.StatusOK {
 					passed++
 				}
 			}

@@ -41,7 +41,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 	var got, saw [2]string
 	for i, s := range sites {
 		b.forget()
-		got[i] = ask(t, c, s.addr, seed)
+		got[i] = sendRandom(t, c, s.addr, seed)
 		saw[i] = b.saw(fmt.Sprint("/odd/", seed))
 		// Other clients follow immediately, and again when the first client's connection may be reused.
 		for n, pause := range []time.Duration{0, quarantineTime, 0} {
@@ -80,8 +80,8 @@ func (b withoutBackendConns) RoundTrip(r *http.Request) (*http.Response, error) 
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-// ask sends the request of a seed, and returns what the client gets.
-func ask(t *testing.T, c *http.Client, addr string, seed uint64) string {
+// sendRandom sends the request of a seed, and returns what the client gets.
+func sendRandom(t *testing.T, c *http.Client, addr string, seed uint64) string {
 	r := rand.New(rand.NewPCG(seed, 1))
 	var body io.Reader
 	if r.IntN(2) == 0 {
@@ -192,13 +192,13 @@ func (b *misbehavingBackend) serve(t *testing.T) string {
 			if err != nil {
 				return
 			}
-			running.Go(func() { b.answer(c) })
+			running.Go(func() { b.respond(c) })
 		}
 	})
 	return "http://" + l.Addr().String()
 }
 
-func (b *misbehavingBackend) answer(c net.Conn) {
+func (b *misbehavingBackend) respond(c net.Conn) {
 	defer c.Close()
 	in := bufio.NewReader(c)
 	for {

@@ -39,7 +39,7 @@ func (s *situation) run(t *testing.T) {
 		}
 		passed := 0
 		for passed <= of.passes {
-			if answer, _ := api.send(t, of.line, strings.NewReader(body), headers...); answer.StatusCode != http.StatusOK {
+			if resp, _ := api.send(t, of.line, strings.NewReader(body), headers...); resp.StatusCode != http.StatusOK {
 				break
 			}
 			passed++

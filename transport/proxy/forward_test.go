@@ -43,19 +43,19 @@ func TestWhereARequestComesFrom(t *testing.T) {
 func TestPathsReachTheBackendAsTheyCame(t *testing.T) {
 	s := newSite(t, "rules: { admin: { match: /admin/, limits: 1/1h } }", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
 	s.send(t, "GET /admin/", nil)
-	ask := func(uri string) (int, string) {
+	get := func(uri string) (int, string) {
 		t.Helper()
 		_, in := s.raw(t, "GET "+uri+" HTTP/1.1\r\nHost: a\r\n\r\n")
 		a, body := readResponse(t, in, "GET")
 		return a.StatusCode, body
 	}
 	for _, uri := range []string{"/a%2Fb", "//a//b", "/a/./b/", "/a;x=1/b", "/a%20b?q=%zz;b=1&c", "/a?", "/%61", "/a+b", "/a?x=/../", "/a/b%2f..%2fc", "/a|b{c}^?d|e", "/\xc3\xa9"} {
-		if status, got := ask(uri); status != 200 || got != uri {
+		if status, got := get(uri); status != 200 || got != uri {
 			t.Errorf("%s: got %d, the backend saw %q; want 200 and the same URI", uri, status, got)
 		}
 	}
 	for _, uri := range []string{"/admin/x", "//admin/x", "/./admin/x", "/a/../admin/x", "/%61dmin/x", "/admin%2Fx", "/admin;x=1/x", "/a/%2e%2e/admin/x", "http://a/admin/x", "/admin/x#b", `/admin\x`} {
-		if status, got := ask(uri); status != 429 {
+		if status, got := get(uri); status != 429 {
 			t.Errorf("%s: got %d, the backend saw %q; want 429", uri, status, got)
 		}
 	}

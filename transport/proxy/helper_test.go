@@ -147,16 +147,16 @@ func (s *site) send(t testing.TB, line string, body io.Reader, headers ...string
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Add(headers[i], headers[i+1])
 	}
-	answer, err := client(t).Do(r)
+	resp, err := client(t).Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer, string(text)
+	return resp, string(text)
 }
 
 // raw opens a connection, and writes text to it.

@@ -21,9 +21,9 @@ func TestPanicsAreLogged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := client(t).Do(r); err == nil {
-			answer.Body.Close()
-			t.Errorf("%s: status %d, want no answer", path, answer.StatusCode)
+		if resp, err := client(t).Do(r); err == nil {
+			resp.Body.Close()
+			t.Errorf("%s: status %d, want no answer", path, resp.StatusCode)
 		}
 	}
 	if got := log.String(); strings.Count(got, "panic while serving") != 1 || !strings.Contains(got, "path=/bug") || !strings.Contains(got, "panic_test.go") {

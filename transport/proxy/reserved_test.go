@@ -15,14 +15,14 @@ func (s *site) atOnce(t *testing.T, n int, line, body string, arrived chan chan 
 	for range n {
 		go func() {
 			method, path, _ := strings.Cut(line, " ")
-			answer, err := client(t).Do(must(http.NewRequestWithContext(t.Context(), method, "http://"+s.addr+path, strings.NewReader(body))))
+			response, err := client(t).Do(must(http.NewRequestWithContext(t.Context(), method, "http://"+s.addr+path, strings.NewReader(body))))
 			if err != nil {
 				statuses <- 0
 				return
 			}
-			defer answer.Body.Close()
-			io.Copy(io.Discard, answer.Body)
-			statuses <- answer.StatusCode
+			defer response.Body.Close()
+			io.Copy(io.Discard, response.Body)
+			statuses <- response.StatusCode
 		}()
 	}
 	for i := range waiting {
@@ -94,7 +94,7 @@ func TestStreamsReserveNothing(t *testing.T) {
 // A request denied only by reservations is told to retry in a second, not at the end of the window.
 // Concurrent guesses are counted before the API sees them.
 func TestWaitForRunningRequests(t *testing.T) {
-	for _, x := range []struct{ rule, line, body, answer string }{
+	for _, x := range []struct{ rule, line, body, response string }{
 		{"{ limits: 5/1d, outcomes: 401 }", "POST /login", "", ""},
 		{"{ limits: 30000/1h, cost: { json: max_tokens, default: 1000, max: 8000, answer: { json: usage.total_tokens } } }", "POST /chat", `{"max_tokens":6000}`, `{"usage":{"total_tokens":300}}`},
 	} {
@@ -107,14 +107,14 @@ func TestWaitForRunningRequests(t *testing.T) {
 			if wrong {
 				w.WriteHeader(401)
 			}
-			io.WriteString(w, x.answer)
+			io.WriteString(w, x.response)
 		})
 		end := s.atOnce(t, 5, x.line, x.body, arrived)
 		if a, _ := s.send(t, x.line, strings.NewReader(x.body)); a.StatusCode != 429 || a.Header.Get("Retry-After") != "1" {
 			t.Errorf("%s: with five in flight: got %d, Retry-After %s; want 429, 1", x.line, a.StatusCode, a.Header.Get("Retry-After"))
 		}
 		end()
-		if x.answer != "" {
+		if x.response != "" {
 			continue
 		}
 		wrong = true

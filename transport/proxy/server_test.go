@@ -133,15 +133,15 @@ func TestStoppingInTime(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		begun := make(chan bool)
 		s := newSite(t, plenty, func(w http.ResponseWriter, r *http.Request) { begun <- true; <-r.Context().Done() })
-		answer := make(chan int)
-		go func() { a, _ := s.send(t, "GET /", nil); answer <- a.StatusCode }()
+		statuses := make(chan int)
+		go func() { a, _ := s.send(t, "GET /", nil); statuses <- a.StatusCode }()
 		<-begun
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		if err := s.Shutdown(ctx); err == nil || !strings.Contains(err.Error(), "1 were aborted") {
 			t.Error(err)
 		}
-		if status := <-answer; status != 503 {
+		if status := <-statuses; status != 503 {
 			t.Errorf("status = %d, want 503", status)
 		}
 	})

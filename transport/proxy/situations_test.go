@@ -193,8 +193,8 @@ func TestBytesThatWereSent(t *testing.T) {
 			t.Errorf("%d, %s: %d KB are spent, want %d", i, c.line, got, c.sum)
 		}
 	}
-	leaves, answer := s.raw(t, "GET /long HTTP/1.1\r\nHost: a\r\n\r\n")
-	if _, err := io.CopyN(io.Discard, answer, 100_000); err != nil {
+	leaves, response := s.raw(t, "GET /long HTTP/1.1\r\nHost: a\r\n\r\n")
+	if _, err := io.CopyN(io.Discard, response, 100_000); err != nil {
 		t.Fatal(err)
 	}
 	leaves.Close()

@@ -168,10 +168,10 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answers := bufio.NewReader(a.Body)
+		responses := bufio.NewReader(a.Body)
 		for i := range 3 {
 			fmt.Fprintln(in, i)
-			if line, err := answers.ReadString('\n'); line != fmt.Sprintf("HTTP/1.1 %d\n", i) {
+			if line, err := responses.ReadString('\n'); line != fmt.Sprintf("HTTP/1.1 %d\n", i) {
 				t.Fatalf("HTTP/2 %v: read %q, %v; want line %d", http2, line, err, i)
 			}
 		}

@@ -46,7 +46,7 @@ func TestClientsConnect(t *testing.T) {
 		}
 	}
 	// ioredis looks for these lines before it sends its first command.
-	info := ask(t, newSession(newCountingChecker(), nil), "info")
+	info := execute(t, newSession(newCountingChecker(), nil), "info")
 	for _, line := range []string{"loading:0\r\n", "role:master\r\n"} {
 		if !strings.Contains(info, line) {
 			t.Errorf("INFO has no %q", line)
@@ -88,14 +88,14 @@ func TestMistakes(t *testing.T) {
 		"COMMAND INFO cl.throttle":            "*1\r\n*6\r\n$11\r\ncl.throttle\r\n:-5\r\n*1\r\n+write\r\n:1\r\n:1\r\n:1",
 		"COMMAND COUNT":                       ":14",
 	} {
-		if got := ask(t, s, command); got != want {
+		if got := execute(t, s, command); got != want {
 			t.Errorf("%.60q: %q, want %q", command, got, want)
 		}
 	}
 	if len(c.batches) > 0 {
 		t.Errorf("%d requests were decided, want 0", len(c.batches))
 	}
-	if got := ask(t, s, "CL.THROTTLE k 1 2 3"); got != "[0 2 1 -1 2]" {
+	if got := execute(t, s, "CL.THROTTLE k 1 2 3"); got != "[0 2 1 -1 2]" {
 		t.Errorf("a valid command afterwards = %s, want [0 2 1 -1 2]", got)
 	}
 }
@@ -139,7 +139,7 @@ func TestTransactions(t *testing.T) {
 	}
 	for _, x := range [][2]string{{"MULTI", "+OK"}, {"MULTI", "-ERR MULTI calls can not be nested"}, {"CL.THROTTLE k 0 1 60", "+QUEUED"}, {"DISCARD", "+OK"}, {"DISCARD", "-ERR DISCARD without MULTI"},
 		{"MULTI", "+OK"}, {"CL.THROTTLE k 0 1 60", "+QUEUED"}, {"RESET", "+RESET"}, {"EXEC", "-ERR EXEC without MULTI"}} {
-		if got := ask(t, s, x[0]); got != x[1] {
+		if got := execute(t, s, x[0]); got != x[1] {
 			t.Errorf("%s: %s, want %s", x[0], got, x[1])
 		}
 	}
@@ -151,20 +151,20 @@ func TestTransactions(t *testing.T) {
 		"cl.throttle k 1 2 3 4 5": "-ERR wrong number of arguments for 'cl.throttle' command",
 		"ECHO":                    "-ERR wrong number of arguments for 'echo' command",
 	} {
-		ask(t, s, "MULTI")
-		if got := ask(t, s, command); got != want {
+		execute(t, s, "MULTI")
+		if got := execute(t, s, command); got != want {
 			t.Errorf("%s after MULTI = %s, want %s", command, got, want)
 		}
-		if got := ask(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
+		if got := execute(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
 			t.Errorf("EXEC = %s, want EXECABORT", got)
 		}
 	}
 	// What does not fit is refused, too.
-	ask(t, s, "MULTI")
+	execute(t, s, "MULTI")
 	for range 3 {
-		ask(t, s, "ECHO "+long(12000))
+		execute(t, s, "ECHO "+long(12000))
 	}
-	if got := ask(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
+	if got := execute(t, s, "EXEC"); !strings.HasPrefix(got, "-EXECABORT ") {
 		t.Errorf("EXEC of an oversized transaction = %.80s, want EXECABORT", got)
 	}
 	if len(c.batches) != 1 {
@@ -199,17 +199,17 @@ func TestTokens(t *testing.T) {
 		{"RESET", "+RESET"},
 		{throttle, missing},
 	} {
-		if got := ask(t, s, x[0]); got != x[1] {
+		if got := execute(t, s, x[0]); got != x[1] {
 			t.Errorf("%s: %s, want %s", x[0], got, x[1])
 		}
 	}
-	ask(t, s, "AUTH good")
+	execute(t, s, "AUTH good")
 	delete(known, "good")
-	if got := ask(t, s, "PING"); got != "+PONG" {
+	if got := execute(t, s, "PING"); got != "+PONG" {
 		t.Errorf("before the tokens are read again: %s", got)
 	}
 	s.door.guardVersion.Add(1)
-	if got := ask(t, s, throttle); got != missing {
+	if got := execute(t, s, throttle); got != missing {
 		t.Errorf("with a token that was taken away: %s", got)
 	}
 	if len(c.batches) != 1 {

@@ -54,9 +54,9 @@ func array(args ...string) string {
 	return b.String()
 }
 
-// ask sends one command, given as space-separated words, and returns the reply on one line: "[0 16
+// execute sends one command, given as space-separated words, and returns the reply on one line: "[0 16
 // 15 -1 2]" or "-ERR …".
-func ask(t testing.TB, s *session, command string) string {
+func execute(t testing.TB, s *session, command string) string {
 	t.Helper()
 	in := array(strings.Split(command, " ")...)
 	out, used, _ := feed(s, in)

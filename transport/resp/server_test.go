@@ -112,17 +112,17 @@ func TestIdleConnectionsEnd(t *testing.T) {
 func TestConnectionsAreLimited(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		s, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 2, nil)})
-		first, firstAnswers := dial(t, addr)
-		expect(t, first, firstAnswers, "PING\r\n", "+PONG\r\n")
-		second, secondAnswers := dial(t, addr)
-		expect(t, second, secondAnswers, "PING\r\n", "+PONG\r\n")
+		first, firstReplies := dial(t, addr)
+		expect(t, first, firstReplies, "PING\r\n", "+PONG\r\n")
+		second, secondReplies := dial(t, addr)
+		expect(t, second, secondReplies, "PING\r\n", "+PONG\r\n")
 		time.Sleep(time.Second)
-		expect(t, first, firstAnswers, "PING\r\n", "+PONG\r\n")
+		expect(t, first, firstReplies, "PING\r\n", "+PONG\r\n")
 		synctest.Wait()
-		third, thirdAnswers := dial(t, addr)
-		expect(t, third, thirdAnswers, "PING\r\n", "+PONG\r\n")
-		expectEnd(t, secondAnswers)
-		expect(t, first, firstAnswers, "PING\r\n", "+PONG\r\n")
+		third, thirdReplies := dial(t, addr)
+		expect(t, third, thirdReplies, "PING\r\n", "+PONG\r\n")
+		expectEnd(t, secondReplies)
+		expect(t, first, firstReplies, "PING\r\n", "+PONG\r\n")
 		if n := s.Stats().Refused; n != 0 {
 			t.Errorf("Refused = %d, want 0", n)
 		}
@@ -135,8 +135,8 @@ func TestRefusedAtConnectionLimit(t *testing.T) {
 		waits, finish := make(chan struct{}), make(chan struct{})
 		_, addr := served(t, Config{Connections: budget.NewShare("resp", "connections", 1, nil), Checker: slow{waits, finish}})
 		for range 2 {
-			c, answers := dial(t, addr)
-			expect(t, c, answers, array("CL.THROTTLE", "k", "1", "1", "1"), "")
+			c, replies := dial(t, addr)
+			expect(t, c, replies, array("CL.THROTTLE", "k", "1", "1", "1"), "")
 			<-waits
 		}
 		c, refused := dial(t, addr)

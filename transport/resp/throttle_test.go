@@ -38,7 +38,7 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 		{0, "CL.THROTTLE largest 4294967294 1 31622400 4294967295", "[0 4294967295 0 -1 135817173789408000]"},
 	} {
 		c.Now = c.Now.Add(x.after)
-		if got := ask(t, s, x.command); got != x.want {
+		if got := execute(t, s, x.command); got != x.want {
 			t.Errorf("%s: %s, want %s", x.command, got, x.want)
 		}
 	}
@@ -48,27 +48,27 @@ func TestThrottleAnswersAsRedisCell(t *testing.T) {
 // is rounded.
 type gcra struct{ arrival int64 } // the theoretical arrival time
 
-func (g *gcra) ask(now int64, t *throttle) (answer [5]int64, nearly bool) {
+func (g *gcra) decide(now int64, t *throttle) (reply [5]int64, nearly bool) {
 	count, interval := int64(t.count), int64(t.period)*1e6
 	now *= count
 	tolerance := interval * int64(t.maxBurst+1)
 	free := max(g.arrival-now, 0)
 	wait := free + interval*int64(t.quantity) - tolerance
-	answer = [5]int64{0, int64(t.maxBurst + 1), 0, -1, 0}
+	reply = [5]int64{0, int64(t.maxBurst + 1), 0, -1, 0}
 	second := count * 1e6
 	switch {
 	case wait <= 0:
 		free += interval * int64(t.quantity)
 		g.arrival = now + free
 	case t.quantity > 0:
-		answer[0] = 1
+		reply[0] = 1
 		if t.quantity <= t.maxBurst+1 {
-			answer[3] = (wait + second - 1) / second
+			reply[3] = (wait + second - 1) / second
 		}
 	}
-	answer[2] = (tolerance - free) / interval
-	answer[4] = (free + second - 1) / second
-	return answer, free%second > 0 && free%second <= 2*count // up to 2 µs beyond a full second
+	reply[2] = (tolerance - free) / interval
+	reply[4] = (free + second - 1) / second
+	return reply, free%second > 0 && free%second <= 2*count // up to 2 µs beyond a full second
 }
 
 // Random commands on one key get the same replies as from gcra, for any limit.
@@ -92,8 +92,8 @@ func TestThrottleIsGCRA(t *testing.T) {
 				x.quantity = r.Uint64N(x.maxBurst + 3)
 			}
 			command := fmt.Sprintf("CL.THROTTLE key:%d %d %d %d %d", key, x.maxBurst, x.count, x.period, x.quantity)
-			want, nearly := model.ask(int64(c.Now), &x)
-			got := ask(t, s, command)
+			want, nearly := model.decide(int64(c.Now), &x)
+			got := execute(t, s, command)
 			if got == fmt.Sprint(want) {
 				denied += int(want[0])
 				continue
@@ -114,7 +114,7 @@ func TestThrottleIsGCRA(t *testing.T) {
 func TestThrottleSharesCounterWithLimitText(t *testing.T) {
 	c := newCountingChecker()
 	s := newSession(c, nil)
-	ask(t, s, "CL.THROTTLE user:42 15 30 60 16")
+	execute(t, s, "CL.THROTTLE user:42 15 30 60 16")
 	limits, err := transport.NewLimitCache().Limits([][]byte{[]byte("30/1m token_bucket burst=16")})
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestThrottleWithoutADecision(t *testing.T) {
 		c := doortest.New()
 		c.Answer = doortest.Unavailable(mode.Allows())
 		s := newSession(c, nil)
-		if got := ask(t, s, "CL.THROTTLE user:42 15 30 60"); got != want {
+		if got := execute(t, s, "CL.THROTTLE user:42 15 30 60"); got != want {
 			t.Errorf("%v: %s, want %s", mode, got, want)
 		}
 		if n := s.door.gate.Count.Unavailable.Load(); n != 1 {

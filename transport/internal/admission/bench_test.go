@@ -58,11 +58,11 @@ rules:
 	}
 	for _, s := range []fixedChecker{{false}, {true}} {
 		c := door.Config{Checker: s, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
-		for name, ask := range doors(b, c) {
+		for name, send := range doors(b, c) {
 			b.Run(name+map[bool]string{false: "/allowed", true: "/denied"}[s.denies], func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
-					ask()
+					send()
 				}
 			})
 		}
@@ -87,7 +87,7 @@ func doors(b *testing.B, c door.Config) map[string]func() {
 	request := httptest.NewRequest("GET", "/items", nil)
 	request.Header.Set("X-User", "42")
 	limited := middleware.With(c)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	asked := &auth.CheckRequest{Attributes: &auth.AttributeContext{Request: &auth.AttributeContext_Request{
+	checkRequest := &auth.CheckRequest{Attributes: &auth.AttributeContext{Request: &auth.AttributeContext_Request{
 		Http: &auth.AttributeContext_HttpRequest{Method: "GET", Path: "/items", Headers: map[string]string{"x-user": "42"}}}}}
 	described := &rls.RateLimitRequest{Domain: "api", Descriptors: []*ratelimit.RateLimitDescriptor{
 		{Entries: []*ratelimit.RateLimitDescriptor_Entry{{Key: "user", Value: "42"}, {Key: "remote_address", Value: "192.0.2.1"}}}}}
@@ -97,12 +97,12 @@ func doors(b *testing.B, c door.Config) map[string]func() {
 		"auth":       posted(forwardauth.New(c).Handle, "", "X-Forwarded-Method", "GET", "X-Forwarded-Uri", "/items", "X-User", "42"),
 		"gubernator": posted(gubernator.New(c).Routes()[gubernator.PathLimits], `{"requests":[{"name":"a","unique_key":"b","hits":1,"limit":9,"duration":60000}]}`),
 		"middleware": func() { limited.ServeHTTP(httptest.NewRecorder(), request) },
-		"envoy":      func() { must(b)(authz.Check(context.Background(), asked)) },
+		"envoy":      func() { must(b)(authz.Check(context.Background(), checkRequest)) },
 		"envoy-rls":  func() { must(b)(limits.ShouldRateLimit(context.Background(), described)) },
 	}
 }
 
-func must(b *testing.B) func(answer any, err error) {
+func must(b *testing.B) func(response any, err error) {
 	return func(_ any, err error) {
 		if err != nil {
 			b.Fatal(err)

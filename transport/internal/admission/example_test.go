@@ -30,14 +30,14 @@ func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
 		go func() {
 			defer c.Close()
 			for lines := bufio.NewScanner(c); lines.Scan(); {
-				fmt.Fprintln(c, d.answer(lines.Text()))
+				fmt.Fprintln(c, d.respond(lines.Text()))
 			}
 		}()
 	}
 }
 
-// answer reads a request, has it decided, and writes the answer.
-func (d *lineDoor) answer(line string) string {
+// respond reads a request, has it decided, and writes the answer.
+func (d *lineDoor) respond(line string) string {
 	c := admission.NewCall()
 	defer c.Release()
 	var client string

@@ -22,7 +22,7 @@ func TestSample(t *testing.T) {
 	r.callers.budget = 200 << 10
 	random, at := rand.New(rand.NewPCG(1, 2)), time.Date(2026, 12, 20, 9, 0, 0, 0, time.UTC)
 	const callers, greedy = 5000, 5
-	ask := func(caller, times int) {
+	send := func(caller, times int) {
 		for range times {
 			peer := netip.AddrFrom4([4]byte{203, 0, byte(caller >> 8), byte(caller)})
 			if err := r.Add(at, &policy.Request{Method: "GET", URI: "/", Peer: peer}, 0); err != nil {
@@ -31,8 +31,8 @@ func TestSample(t *testing.T) {
 		}
 	}
 	for _, i := range random.Perm(callers) {
-		ask(i, 1+i%10)
-		ask(callers+i%greedy, 1) // these ask 1,000 times each
+		send(i, 1+i%10)
+		send(callers+i%greedy, 1) // these ask 1,000 times each
 		at = at.Add(100 * time.Millisecond)
 	}
 	report := r.Report(99, greedy)

@@ -12,7 +12,7 @@ func perMessage(b *testing.B, n int) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/message")
 }
 
-func answers() []hold.Message {
+func claimReplies() []hold.Message {
 	var all []hold.Message
 	for p := range partitions {
 		h := hold.Hold{Epoch: 300, StartID: 1763780000123456789, Holder: "node-1"}
@@ -23,7 +23,7 @@ func answers() []hold.Message {
 }
 
 func BenchmarkOut(b *testing.B) {
-	for name, all := range map[string][]hold.Message{"holds": allHolds(), "answers": answers()} {
+	for name, all := range map[string][]hold.Message{"holds": allHolds(), "answers": claimReplies()} {
 		b.Run(name, func(b *testing.B) {
 			o := NewOutbox(new(Stats))
 			var buf []byte
@@ -41,7 +41,7 @@ func BenchmarkOut(b *testing.B) {
 }
 
 func BenchmarkIn(b *testing.B) {
-	for name, all := range map[string][]hold.Message{"holds": allHolds(), "answers": answers()} {
+	for name, all := range map[string][]hold.Message{"holds": allHolds(), "answers": claimReplies()} {
 		b.Run(name, func(b *testing.B) {
 			in := NewInbox(partitions, new(Stats))
 			packet := packetOf(all...)

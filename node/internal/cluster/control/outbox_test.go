@@ -324,9 +324,9 @@ func TestManyGoroutines(t *testing.T) {
 // one replaces it, so a stalled member costs no more memory.
 func TestCopiesTakeThePlaceOfOlderOnes(t *testing.T) {
 	o := NewOutbox(new(Stats))
-	replicaBatch := func(number uint64, lines int) *hold.ReplicaBatch {
+	replicaBatch := func(number uint64, entries int) *hold.ReplicaBatch {
 		packed := new(table.Packed)
-		packed.Add(linesOfN(lines))
+		packed.Add(linesOfN(entries))
 		return &hold.ReplicaBatch{Number: number, Sent: 1, List: []hold.ReplicaUpdate{{PartitionID: 7, Epoch: 1, BaseEpoch: 1}}, Entries: packed}
 	}
 	other := &hold.Return{PartitionID: 8, Number: 1}

@@ -25,16 +25,16 @@ func TestClaimRequestsAreLimitedPerStep(t *testing.T) {
 		view.Members = append(view.Members, hold.Peer{Name: fmt.Sprint("b", i), StartID: uint64(i + 2), Serving: true, Unlisted: true})
 	}
 	m.Step(now, view)
-	asked := 0
+	requested := 0
 	for _, e := range m.Step(now+time.Second, hold.Tick{}) {
 		if s, ok := e.(*hold.Send); ok {
 			if _, ok := s.Message.(*hold.ClaimRequest); ok {
-				asked++
+				requested++
 			}
 		}
 	}
-	if asked == 0 || asked > 13_000 {
-		t.Errorf("%d requests in one step, want 1 to 13,000", asked)
+	if requested == 0 || requested > 13_000 {
+		t.Errorf("%d requests in one step, want 1 to 13,000", requested)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestClaimRequestsBackOff(t *testing.T) {
 	m.Step(now, view)
 	now += time.Second
 
-	asked, reply := 0, false
+	requested, reply := 0, false
 	step := func(e hold.Event) {
 		var replies []*hold.Received
 		for _, e := range m.Step(now, e) {
@@ -62,7 +62,7 @@ func TestClaimRequestsBackOff(t *testing.T) {
 				continue
 			}
 			if q, ok := s.Message.(*hold.ClaimRequest); ok {
-				asked++
+				requested++
 				i := slices.IndexFunc(view.Members, func(p hold.Peer) bool { return p.Name == s.To })
 				replies = append(replies, &hold.Received{From: s.To, StartID: view.Members[i].StartID,
 					Message: &hold.ClaimReply{PartitionID: q.PartitionID, Round: q.Round, Verdict: hold.VerdictPromise}})
@@ -75,7 +75,7 @@ func TestClaimRequestsBackOff(t *testing.T) {
 		}
 	}
 	run := func(d time.Duration) (questions int) {
-		asked = 0
+		requested = 0
 		for end := now + d; now < end; now += 20 * time.Millisecond {
 			for _, x := range view.Members {
 				m.PacketArrived(x.Name, now)
@@ -83,7 +83,7 @@ func TestClaimRequestsBackOff(t *testing.T) {
 			}
 			step(hold.Tick{})
 		}
-		return asked
+		return requested
 	}
 	run(time.Second)
 	if upperBound, n := 5_000, run(10*time.Second); n == 0 || n > upperBound {

@@ -8,19 +8,19 @@ import (
 
 // A check is a caller's request. It is routed to the holder as in package node, but in a simpler form.
 type check struct {
-	id                uint64
-	node              *node
-	partition, key    int
-	askedAt, deadline time.Duration
-	epoch             uint64 // the highest epoch heard of; it only rises
-	hint              string // the member that is said to hold the partition
-	moves             int
-	holder            string        // the member that was asked last
-	silent            uint64        // epoch of the holder that did not respond
-	silentAt          time.Duration // when it did not
-	failoverAt        time.Duration // when the successor was first told of the failure; 0: not yet
-	successorSilent   bool          // the successor does not respond either, or does nothing
-	done              func(verdict)
+	id                  uint64
+	node                *node
+	partition, key      int
+	startedAt, deadline time.Duration
+	epoch               uint64 // the highest epoch heard of; it only rises
+	hint                string // the member that is said to hold the partition
+	moves               int
+	holder              string        // the member that was asked last
+	silent              uint64        // epoch of the holder that did not respond
+	silentAt            time.Duration // when it did not
+	failoverAt          time.Duration // when the successor was first told of the failure; 0: not yet
+	successorSilent     bool          // the successor does not respond either, or does nothing
+	done                func(verdict)
 }
 
 // A verdict is the outcome of a check.
@@ -32,8 +32,8 @@ const (
 	allowed
 )
 
-// An ask is one attempt to get a check decided at another node.
-type ask struct {
+// An forwardRequest is one attempt to get a check decided at another node.
+type forwardRequest struct {
 	id             uint64
 	check          uint64
 	partition, key int
@@ -70,7 +70,7 @@ const (
 // sendCheck sends a check to a node, as a caller would.
 func (w *simulation) sendCheck(n *node, partition, key int, done func(verdict)) {
 	w.checks++
-	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, askedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
+	c := &check{id: uint64(w.checks), node: n, partition: partition, key: key, startedAt: w.now, deadline: w.now + w.longerWait(deadline), done: done}
 	n.do("", func() { n.try(c) })
 }
 
@@ -105,14 +105,14 @@ func (w *simulation) callable() []*node {
 	return out
 }
 
-// answer ends a check with a verdict.
-func (n *node) answer(c *check, v verdict) {
+// finishCheck ends a check with a verdict.
+func (n *node) finishCheck(c *check, v verdict) {
 	w := n.w
 	if c.done == nil {
 		return
 	}
-	took := w.now - c.askedAt
-	stopped := n.wokeAt > c.askedAt // the node was paused meanwhile
+	took := w.now - c.startedAt
+	stopped := n.wokeAt > c.startedAt // the node was paused meanwhile
 	if !stopped {
 		w.longestWait = max(w.longestWait, took)
 	}
@@ -121,7 +121,7 @@ func (n *node) answer(c *check, v verdict) {
 		w.failedWhilePaused++
 	case v == unanswered:
 		w.failures++
-		w.failedChecks = append(w.failedChecks, failure{w.now, c.askedAt, n.name, c.partition})
+		w.failedChecks = append(w.failedChecks, failure{w.now, c.startedAt, n.name, c.partition})
 		w.tracef("check %d at %s%d failed", c.id, n.name, n.start)
 	case v == allowed:
 		w.admitted[c.partition][c.key]++
@@ -143,7 +143,7 @@ func (n *node) try(c *check) {
 		return
 	}
 	if n.w.now >= c.deadline {
-		n.answer(c, unanswered)
+		n.finishCheck(c, unanswered)
 		return
 	}
 	r := n.machine.Route(c.partition)
@@ -157,15 +157,15 @@ func (n *node) try(c *check) {
 	switch {
 	case r.Kind == hold.RouteLocal:
 		if n.tickIsFresh() {
-			n.answer(c, n.take(c.id, c.partition, c.key))
+			n.finishCheck(c, n.take(c.id, c.partition, c.key))
 		} else {
 			n.later(c)
 		}
 	case c.hint != "":
 		c.holder, c.hint = c.hint, ""
-		n.put(c, c.holder, &ask{})
+		n.put(c, c.holder, &forwardRequest{})
 	case r.Kind == hold.RouteRelay:
-		n.put(c, r.To, &ask{through: true})
+		n.put(c, r.To, &forwardRequest{through: true})
 	case r.Kind == hold.RouteFailover:
 		c.silent, c.holder = r.Hold.Epoch, r.Hold.Holder
 		n.failover(c, r.To)
@@ -173,7 +173,7 @@ func (n *node) try(c *check) {
 		n.failover(c, r.Successor)
 	case r.Kind == hold.RouteForward:
 		c.holder = r.Hold.Holder
-		n.put(c, c.holder, &ask{})
+		n.put(c, c.holder, &forwardRequest{})
 	default:
 		n.later(c)
 	}
@@ -188,7 +188,7 @@ func (n *node) failover(c *check, to string) {
 		if c.failoverAt == 0 {
 			c.failoverAt = n.w.now
 		}
-		n.put(c, to, &ask{failed: true})
+		n.put(c, to, &forwardRequest{failed: true})
 		return
 	}
 	if n.checkFailed(c.partition, c.silent) && c.silent != 0 {
@@ -211,16 +211,16 @@ type considered struct {
 
 // checkFailed tells the machine of a failure. It reports whether the machine was told of the same
 // failure a moment ago. Then the machine has had time to ask the others.
-func (n *node) checkFailed(partition int, epoch uint64) (asked bool) {
+func (n *node) checkFailed(partition int, epoch uint64) (reported bool) {
 	c := &n.partitions[partition].considered
-	asked = c.at > 0 && c.epoch == epoch && n.w.now-c.at < n.w.timers.TrustHolder
+	reported = c.at > 0 && c.epoch == epoch && n.w.now-c.at < n.w.timers.TrustHolder
 	n.step(hold.CheckFailed{Partition: partition, Epoch: epoch})
 	*c = considered{epoch, n.w.now}
-	return asked
+	return reported
 }
 
 // put sends a check to another node, and handles the answer.
-func (n *node) put(c *check, to string, a *ask) {
+func (n *node) put(c *check, to string, a *forwardRequest) {
 	w := n.w
 	w.lastRequestID++
 	a.id, a.check, a.partition, a.key, a.epoch = w.lastRequestID, c.id, c.partition, c.key, c.epoch
@@ -228,11 +228,11 @@ func (n *node) put(c *check, to string, a *ask) {
 		switch {
 		case c.done == nil:
 		case r == nil || r.code == broken:
-			n.notAnswered(c, a)
+			n.noReply(c, a)
 		case r.code == decided && r.yes:
-			n.answer(c, allowed)
+			n.finishCheck(c, allowed)
 		case r.code == decided:
-			n.answer(c, denied)
+			n.finishCheck(c, denied)
 		case r.code == moved:
 			n.moved(c, a, r)
 		default:
@@ -245,7 +245,7 @@ func (n *node) put(c *check, to string, a *ask) {
 }
 
 // moved handles the answer "moved": there is another holder, or the successor reaches the holder.
-func (n *node) moved(c *check, a *ask, r *reply) {
+func (n *node) moved(c *check, a *forwardRequest, r *reply) {
 	if a.failed && r.epoch == c.silent && c.silent != 0 {
 		n.step(hold.RelayFound{Holder: r.holder, Through: a.to.name})
 		n.try(c)
@@ -260,8 +260,8 @@ func (n *node) moved(c *check, a *ask, r *reply) {
 	n.later(c)
 }
 
-// notAnswered makes the next attempt go another way.
-func (n *node) notAnswered(c *check, a *ask) {
+// noReply makes the next attempt go another way.
+func (n *node) noReply(c *check, a *forwardRequest) {
 	switch {
 	case a.through:
 		if r := n.machine.Route(c.partition); r.Kind == hold.RouteRelay && r.To == a.to.name {

@@ -13,7 +13,7 @@ type class struct {
 	name string
 	// its guarantees
 	oneDecider  bool          // two nodes never decide at the same time
-	allAnswered bool          // every check is answered
+	allDecided  bool          // every check is answered
 	longestWait time.Duration // no check waits longer; 0: no guarantee
 	plan        func(w *simulation, at time.Duration)
 }

@@ -10,7 +10,7 @@ import (
 
 // send forwards a check to a member, and gives up after CheckTimeout. The circuit then opens: all
 // requests to this member fail at once for a while.
-func (n *node) send(to string, a *ask, done func(*reply)) {
+func (n *node) send(to string, a *forwardRequest, done func(*reply)) {
 	w := n.w
 	a.to = process{to, n.pipes[to]}
 	if a.to.start == 0 || n.circuit[a.to] > w.now {
@@ -45,8 +45,8 @@ func (n *node) send(to string, a *ask, done func(*reply)) {
 	})
 }
 
-// memberAnswered records that a member has responded, which closes its circuit.
-func (n *node) memberAnswered(r process) {
+// memberReplied records that a member has responded, which closes its circuit.
+func (n *node) memberReplied(r process) {
 	delete(n.circuit, r)
 	n.repliedAt[r] = n.w.now
 }
@@ -62,14 +62,14 @@ func (n *node) failAllRequests() {
 }
 
 // onRequest handles a check that another node has forwarded.
-func (n *node) onRequest(a *ask, from string, start uint64) {
+func (n *node) onRequest(a *forwardRequest, from string, start uint64) {
 	w := n.w
 	back := func(r reply) {
 		w.net.send(n, from, start, func(d *node) {
 			d.meetStart(n.name, n.start)
 			if d.requests[a.id] == a {
 				delete(d.requests, a.id)
-				d.memberAnswered(a.to)
+				d.memberReplied(a.to)
 				a.done(&r)
 			}
 		}, func() {})
@@ -80,7 +80,7 @@ func (n *node) onRequest(a *ask, from string, start uint64) {
 	}
 	if r := n.machine.Route(a.partition); a.through && r.Kind == hold.RouteForward && n.pipes[r.To] != 0 {
 		w.lastRequestID++
-		n.send(r.To, &ask{id: w.lastRequestID, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
+		n.send(r.To, &forwardRequest{id: w.lastRequestID, check: a.check, partition: a.partition, key: a.key, epoch: max(a.epoch, r.Hold.Epoch)}, func(r *reply) {
 			if r == nil {
 				n.checkFailed(a.partition, a.epoch)
 				r = &reply{code: broken}
@@ -103,7 +103,7 @@ func (n *node) onRequest(a *ask, from string, start uint64) {
 }
 
 // decide decides an ask, or says who else may.
-func (n *node) decide(a *ask) reply {
+func (n *node) decide(a *forwardRequest) reply {
 	r := n.machine.Route(a.partition)
 	out := reply{holder: r.Hold.Holder, epoch: r.Hold.Epoch}
 	switch {

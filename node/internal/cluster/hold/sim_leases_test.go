@@ -12,7 +12,7 @@ const leaseTerm = 200 * ms
 // grantLease grants a lease with an allowed request, if the route permits. The term starts when the
 // request was sent. On the lessee's first tick after it, the unused hits are returned. They must
 // reach the hold that granted the lease.
-func (n *node) grantLease(a *ask, from string, start uint64, r hold.Route) {
+func (n *node) grantLease(a *forwardRequest, from string, start uint64, r hold.Route) {
 	w := n.w
 	if !r.MayLease || a.through {
 		return

@@ -162,7 +162,7 @@ func (n *node) post(to string, m hold.Message) {
 		d.meetStart(n.name, n.start)
 		// When the sender learns that the message was accepted, it knows that the member is there.
 		w.net.send(d, n.name, n.start, func(*node) {
-			n.memberAnswered(process{to, start})
+			n.memberReplied(process{to, start})
 			n.machine.PacketAccepted(to, w.now+n.clockOffset)
 		}, func() {})
 		d.packetFrom(n.name)

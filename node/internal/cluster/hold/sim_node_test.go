@@ -44,7 +44,7 @@ type node struct {
 	downAt  map[string]time.Duration  // when gossip will say that the member is dead
 	learnAt map[process]time.Duration // when gossip will say that it is there
 
-	requests  map[uint64]*ask
+	requests  map[uint64]*forwardRequest
 	circuit   map[process]time.Duration
 	repliedAt map[process]time.Duration // when it last answered
 }
@@ -91,7 +91,7 @@ func newNode(w *simulation, name string) *node {
 	n := &node{
 		w: w, name: name, start: w.lastStartID, alive: true, starting: true, partitions: make([]partition, w.parts),
 		view: map[string]*seen{}, met: map[string]bool{}, goodbyes: map[string]uint64{}, pipes: map[string]uint64{}, connections: map[string]int{},
-		downAt: map[string]time.Duration{}, learnAt: map[process]time.Duration{}, requests: map[uint64]*ask{}, circuit: map[process]time.Duration{}, repliedAt: map[process]time.Duration{},
+		downAt: map[string]time.Duration{}, learnAt: map[process]time.Duration{}, requests: map[uint64]*forwardRequest{}, circuit: map[process]time.Duration{}, repliedAt: map[process]time.Duration{},
 		lastTick: w.now,
 	}
 	if old := w.nodes[name]; old != nil && ruleOff(w.disabled, hold.RuleStartID) {

@@ -23,15 +23,15 @@ func verify(c class, w *simulation) (bad []string) {
 	}
 	since := w.now - 4*time.Second
 	w.quiet = true
-	answers := w.everywhere()
+	verdicts := w.everywhere()
 	w.run(w.now + w.scaled(2*time.Second))
 
 	say := func(format string, args ...any) { bad = append(bad, fmt.Sprintf(format, args...)) }
 	for _, s := range w.violations {
 		say("WRONG %s", s)
 	}
-	if answers[unanswered] > 0 {
-		say("UNANSWERED %d of the last", answers[unanswered])
+	if verdicts[unanswered] > 0 {
+		say("UNANSWERED %d of the last", verdicts[unanswered])
 	}
 	late := 0
 	for _, f := range w.failedChecks {
@@ -91,7 +91,7 @@ func verify(c class, w *simulation) (bad []string) {
 	if c.oneDecider && len(w.lateDecisions) > 0 {
 		say("STALE %d decisions: %s", len(w.lateDecisions), w.lateDecisions[0])
 	}
-	if c.allAnswered && w.failures > 0 {
+	if c.allDecided && w.failures > 0 {
 		say("FAILED %d checks", w.failures)
 	}
 	if noLostLeases[c.name] && len(w.lateReturns) > 0 {
@@ -105,16 +105,16 @@ func verify(c class, w *simulation) (bad []string) {
 
 // everywhere sends checks of all partitions to all nodes for half a second, and counts the verdicts.
 func (w *simulation) everywhere() map[verdict]int {
-	answers := map[verdict]int{}
+	verdicts := map[verdict]int{}
 	for range 10 {
 		for _, n := range w.callable() {
 			for p := range w.parts {
 				for key := range w.keys {
-					w.sendCheck(n, p, key, func(v verdict) { answers[v]++ })
+					w.sendCheck(n, p, key, func(v verdict) { verdicts[v]++ })
 				}
 			}
 		}
 		w.run(w.now + 50*ms)
 	}
-	return answers
+	return verdicts
 }

@@ -25,8 +25,8 @@ func claiming(do func(b *fixture) []string) func(b *fixture) []string {
 	}
 }
 
-// answers lets a and c reply to b's round.
-func answers(a, c hold.ClaimReply) func(b *fixture) []string {
+// claimReplies lets a and c reply to b's round.
+func claimReplies(a, c hold.ClaimReply) func(b *fixture) []string {
 	return func(b *fixture) []string {
 		a.Round, c.Round = lastSent[*hold.ClaimRequest](b, "a").Round, lastSent[*hold.ClaimRequest](b, "c").Round
 		return append(b.from("a", &a), b.from("c", &c)...)
@@ -122,15 +122,15 @@ var rounds = []row{
 	{"probed", "frozen", receives("c", &hold.Probe{Target: heldBy("b", 1), Epoch: 3}), "c: decides true", "frozen, wait"},
 	{"probed", "copy", receives("c", &hold.Probe{Target: heldBy("b", 1), Epoch: 3}), "c: decides false", "copy, forward a"},
 
-	{"the round finds the holder", "none", claiming(answers(hold.ClaimReply{Verdict: hold.VerdictHold, Hold: heldBy("a", 1)}, promise)), "a: release; c: release", "none, forward a"},
-	{"the round finds a later holder", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictKnows, Hold: heldBy("c", 3)})), "a: release; c: release", "none, forward c"},
-	{"the round finds a voter that reaches the holder", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictReach, Hold: heldBy("a", 1)})), "a: release; c: release", "none, through c"},
-	{"the round finds another claimer", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictBusy, Claimer: "c"})), "a: release; c: release", "none, forward a"},
-	{"the round finds nobody and no copy", "none", claiming(answers(promise, promise)), "start holding 3 by b, reset; a: holds 3 by b; c: holds 3 by b", "held, here"},
-	{"the round finds nobody", "copy", claiming(answers(promise, promise)), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
-	{"the round finds a floor", "copy", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Floor: 6})), "start holding 7 by b, copied; a: holds 7 by b; c: holds 7 by b", "held, here"},
-	{"the round finds a newer copy", "none", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 5}})), "c: nominate 3", "none, forward a"},
-	{"the round finds an older copy", "copy", claiming(answers(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 4}})), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
+	{"the round finds the holder", "none", claiming(claimReplies(hold.ClaimReply{Verdict: hold.VerdictHold, Hold: heldBy("a", 1)}, promise)), "a: release; c: release", "none, forward a"},
+	{"the round finds a later holder", "none", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictKnows, Hold: heldBy("c", 3)})), "a: release; c: release", "none, forward c"},
+	{"the round finds a voter that reaches the holder", "none", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictReach, Hold: heldBy("a", 1)})), "a: release; c: release", "none, through c"},
+	{"the round finds another claimer", "none", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictBusy, Claimer: "c"})), "a: release; c: release", "none, forward a"},
+	{"the round finds nobody and no copy", "none", claiming(claimReplies(promise, promise)), "start holding 3 by b, reset; a: holds 3 by b; c: holds 3 by b", "held, here"},
+	{"the round finds nobody", "copy", claiming(claimReplies(promise, promise)), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
+	{"the round finds a floor", "copy", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Floor: 6})), "start holding 7 by b, copied; a: holds 7 by b; c: holds 7 by b", "held, here"},
+	{"the round finds a newer copy", "none", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 5}})), "c: nominate 3", "none, forward a"},
+	{"the round finds an older copy", "copy", claiming(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictPromise, Version: hold.Version{Epoch: 1, StartID: 1, Seq: 4}})), "start holding 3 by b, copied; a: holds 3 by b; c: holds 3 by b", "held, here"},
 	{"the round ends by its time", "copy", claiming(func(b *fixture) []string {
 		b.from("c", &hold.ClaimReply{Round: lastSent[*hold.ClaimRequest](b, "c").Round, Verdict: hold.VerdictPromise})
 		b.wait(120 * ms)
@@ -153,8 +153,8 @@ var rounds = []row{
 		b.from("c", claimFor(heldBy("a", 1), 3))
 		return b.from("a", &hold.Confirm{Holds: []hold.ConfirmedHold{{Epoch: 1}}})
 	}, "a: confirmed false", "copy, forward a"},
-	{"the round of a paused holder finds nobody", "unsure", disputed(answers(promise, promise)), "start holding 3 by b, resumed; a: holds 3 by b; c: holds 3 by b", "held, here"},
-	{"the round of a paused holder finds another", "unsure", disputed(answers(promise, hold.ClaimReply{Verdict: hold.VerdictHold, Hold: heldBy("c", 3)})), "a: release; c: release; stop holding for 3 by c; c: return to 3 by c", "returning, forward c"},
+	{"the round of a paused holder finds nobody", "unsure", disputed(claimReplies(promise, promise)), "start holding 3 by b, resumed; a: holds 3 by b; c: holds 3 by b", "held, here"},
+	{"the round of a paused holder finds another", "unsure", disputed(claimReplies(promise, hold.ClaimReply{Verdict: hold.VerdictHold, Hold: heldBy("c", 3)})), "a: release; c: release; stop holding for 3 by c; c: return to 3 by c", "returning, forward c"},
 
 	{"nominated", "copy", func(b *fixture) []string {
 		b.from("c", claimFor(heldBy("a", 1), 3))

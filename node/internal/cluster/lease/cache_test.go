@@ -341,14 +341,14 @@ func TestRefundKeepsLeases(t *testing.T) {
 
 func TestStatesOfAllLimits(t *testing.T) {
 	b := newFixture(t, "10000/1h", "20000/1d")
-	ask := func() (Source, []bucket.State) {
+	decide := func() (Source, []bucket.State) {
 		o := bucket.Outcome{Each: make([]bucket.State, 2)}
 		var f HoldID
 		a, _ := b.Decide(b.now, b.limits, 5, &o, &f)
 		return a, o.Each
 	}
 	b.grant(100, Term)
-	if a, _ := ask(); a != Miss {
+	if a, _ := decide(); a != Miss {
 		t.Errorf("source %d without the states of all limits; want Miss", a)
 	}
 	b.check(5, FromLease)
@@ -356,11 +356,11 @@ func TestStatesOfAllLimits(t *testing.T) {
 	o.Each = []bucket.State{o.State, {Limit: 20_000, Remaining: 15_000, Current: 5000, Reset: time.Hour}}
 	b.AddLease(b.StartRequest(b.now), b.now, b.limits, Grant{100, Term, 7, holder}, o)
 	b.now += 2 * ms
-	if a, each := ask(); a != FromLease || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
+	if a, each := decide(); a != FromLease || each[0].Remaining != 4995 || each[1].Remaining != 14_995 || each[1].Reset != time.Hour-2*time.Millisecond {
 		t.Errorf("Decide() = %d %+v; want FromLease with 4995 and 14995 remaining", a, each)
 	}
 	o.Each[1].Remaining = 1 // the cache has a copy of its own
-	if a, each := ask(); a != FromLease || each[1].Remaining != 14_990 {
+	if a, each := decide(); a != FromLease || each[1].Remaining != 14_990 {
 		t.Errorf("Decide() = %d %+v; want FromLease with 14990 remaining of the second limit", a, each)
 	}
 }

@@ -69,8 +69,8 @@ func (w *policySimulation) update() string {
 	}
 	var obstacle string
 	for range 4 { // a question, its response, the question that this leads to, and its response
-		r, ask := w.comparison.Compare(w.now, v, w.own, w.start.IsWaiting())
-		for _, m := range ask {
+		r, toQuery := w.comparison.Compare(w.now, v, w.own, w.start.IsWaiting())
+		for _, m := range toQuery {
 			if o := w.others[m.Name]; !o.silent {
 				w.comparison.AddResponse(w.now, m, peer.Policies{ActiveFor: w.now.Sub(o.since), List: o.list})
 			}

@@ -119,7 +119,7 @@ func (w *simulation) step(n *simNode) {
 
 func (w *simulation) do(n *simNode, work Work) {
 	for _, a := range work.Calls {
-		w.ask(n, a)
+		w.call(n, a)
 	}
 	for _, d := range work.Sends {
 		w.in(w.delay(), func() { w.post(n, d) })
@@ -132,8 +132,8 @@ func (w *simulation) do(n *simNode, work Work) {
 	}
 }
 
-// ask sends a request and its response, as JSON. Either may be lost.
-func (w *simulation) ask(n *simNode, a Call) {
+// call sends a request and its response, as JSON. Either may be lost.
+func (w *simulation) call(n *simNode, a Call) {
 	question, err := json.Marshal(a.Request)
 	if err != nil {
 		w.t.Fatal(err)

@@ -23,15 +23,15 @@ func shopFile(limit string) overrides.File {
 // Every live member must accept a push. A crashed member does not block it.
 func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		answer string
-		err    error
-		dies   bool // gossip calls the member dead after 5 s
-		want   string
-		takes  time.Duration
+		name     string
+		response string
+		err      error
+		dies     bool // gossip calls the member dead after 5 s
+		want     string
+		takes    time.Duration
 	}{
-		{name: "it can", answer: `{"push":3}`},
-		{name: "it cannot", answer: `{"push":0,"no":"shop.yaml:3:1: unknown field"}`, want: "n1: shop.yaml:3:1: unknown field"},
+		{name: "it can", response: `{"push":3}`},
+		{name: "it cannot", response: `{"push":0,"no":"shop.yaml:3:1: unknown field"}`, want: "n1: shop.yaml:3:1: unknown field"},
 		{name: "it does not know the question", err: fmt.Errorf("%w: unknown kind", peer.ErrRefused), want: "unknown kind"},
 		{name: "its process has ended", err: fmt.Errorf("connect: %w", syscall.ECONNREFUSED)},
 		{name: "it hangs", err: context.DeadlineExceeded, want: "n1: no response", takes: trialTimeout},
@@ -52,7 +52,7 @@ func TestEveryMemberMustBeAbleToUseAPush(t *testing.T) {
 						if member != "n1" || kind != peer.QueryTrial || !strings.Contains(string(question), "shop.yaml") {
 							t.Errorf("queried %s with kind %d and %s; want a trial of shop.yaml at n1", member, kind, question)
 						}
-						return []byte(c.answer), c.err
+						return []byte(c.response), c.err
 					},
 				}
 				err := s.tryAtPeers(t.Context(), []overrides.File{shopFile("5/1m")})

@@ -27,7 +27,7 @@ var (
 type fixture struct {
 	*Door
 	revocations map[string]int64
-	asked       int // questions about the history
+	queries     int // questions about the history
 	key         string
 }
 
@@ -42,7 +42,7 @@ func newFixture(secret string) *fixture {
 		},
 		Labels: func(string, string) policy.Labels { return policy.Labels{} },
 		History: func(_ context.Context, q *usagehistory.Query) usagehistory.Result {
-			w.asked, w.key = w.asked+1, q.Key
+			w.queries, w.key = w.queries+1, q.Key
 			r := usagehistory.Result{}
 			for i, at := int64(0), q.From; at.Before(q.To); i, at = i+1, at.Add(q.Unit.Length()) {
 				c := usage.Counts{Allowed: 900 + i*i%7*130, Denied: i * i % 5 * 40, Hits: 1234567}
@@ -91,8 +91,8 @@ func TestPage(t *testing.T) {
 	if err := json.Unmarshal(w.get(sealed, "&format=json").Body(), &p); err != nil || p.Key != key || len(p.Rules) != 1 || len(p.Rules[0].Hours) != 24 || len(p.Rules[0].Days) != 30 || p.Rules[0].Limits[0].Left != 270 {
 		t.Errorf("JSON page = %+v, %v; want one rule with 24 hours, 30 days and 270 left", p, err)
 	}
-	if w.asked != 2 || w.key != key {
-		t.Errorf("the history was queried %d times, last for %s; want twice, for the link's key", w.asked, w.key)
+	if w.queries != 2 || w.key != key {
+		t.Errorf("the history was queried %d times, last for %s; want twice, for the link's key", w.queries, w.key)
 	}
 }
 
@@ -124,8 +124,8 @@ func TestBadLinks(t *testing.T) {
 	if got := w.get(good, "").String(); got != want {
 		t.Errorf("a revoked link: %s; want the uniform 404", got)
 	}
-	if w.asked != 0 {
-		t.Errorf("the history was queried %d times; want 0", w.asked)
+	if w.queries != 0 {
+		t.Errorf("the history was queried %d times; want 0", w.queries)
 	}
 	later := &Link{Key: "user=42", ExpiresAt: time.Now().Add(time.Hour), Revocation: 7}
 	if got := w.get(later.Seal(w.Sealer), ""); got.StatusCode() != 200 {

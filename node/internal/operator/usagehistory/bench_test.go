@@ -10,7 +10,7 @@ import (
 
 // BenchmarkRotate stores a slice from a recorder that is at its capacity.
 func BenchmarkRotate(b *testing.B) {
-	const answers = 200_000
+	const decisions = 200_000
 	rng := rand.New(rand.NewPCG(1, 1))
 	for name, draw := range map[string]func() uint64{
 		"equal keys": func() uint64 { return rng.Uint64N(100_000) },
@@ -23,7 +23,7 @@ func BenchmarkRotate(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				b.StopTimer()
-				for range answers {
+				for range decisions {
 					r.Add(&usage.Decision{Key: fmt.Append(nil, "user=", draw()), Rule: search, Allowed: true, Hits: 1})
 				}
 				now = now.Add(usage.SliceTime)

@@ -25,11 +25,11 @@ func TestADamagedFileIsAGap(t *testing.T) {
 	q := Query{From: monday.Add(-day), To: monday}
 	for range 2 { // the second run finds an intact file
 		h := newHistory(path, DayKeys)
-		wantGap(t, ask(t, monday, q, h), "its disk cannot be read: "+errNotOpen.Error())
+		wantGap(t, runQuery(t, monday, q, h), "its disk cannot be read: "+errNotOpen.Error())
 		if err := h.Save(monday); err != nil {
 			t.Fatal(err)
 		}
-		wantGap(t, ask(t, monday, q, h), reasonDamaged)
+		wantGap(t, runQuery(t, monday, q, h), reasonDamaged)
 		_ = h.Close()
 	}
 }
@@ -38,7 +38,7 @@ func TestAClockThatWasSetBackIsAGap(t *testing.T) {
 	h := newHistory("", DayKeys)
 	h.add(slice(monday.Add(30*day), "user=1", search, 1))
 	h.add(slice(monday, "user=1", search, 1))
-	wantGap(t, ask(t, monday.Add(time.Hour), Query{From: monday, To: monday.Add(time.Hour)}, h), reasonClock)
+	wantGap(t, runQuery(t, monday.Add(time.Hour), Query{From: monday, To: monday.Add(time.Hour)}, h), reasonClock)
 }
 
 func TestDroppedMinutesAreAGapAtTheNextHolder(t *testing.T) {
@@ -49,7 +49,7 @@ func TestDroppedMinutesAreAGapAtTheNextHolder(t *testing.T) {
 	c.serve(1)
 	c.start("b", "")
 	c.stop("a")
-	r := ask(t, c.now, Query{From: began, To: c.now, Each: true, Unit: Minute}, c.nodes[0].History)
+	r := runQuery(t, c.now, Query{From: began, To: c.now, Each: true, Unit: Minute}, c.nodes[0].History)
 	wantGap(t, r, "usage by the minute is no longer kept; use a longer unit or start earlier")
 }
 
@@ -82,11 +82,11 @@ func TestCorrectionsAreExactOrAGap(t *testing.T) {
 	now := monday.Add(time.Minute)
 	h.Rotate(now)
 	q := Query{From: monday, To: now}
-	if r := ask(t, now, q, h); rows(r, "") != "user=1 search 1/0/50" || !r.Complete {
+	if r := runQuery(t, now, q, h); rows(r, "") != "user=1 search 1/0/50" || !r.Complete {
 		t.Errorf("the report has %q and the gaps %v, want 50 hits and none", rows(r, ""), r.Gaps)
 	}
 	record(usage.Decision{Corrects: true, IsUnknown: true, Hits: 90_000})
 	q.To = now.Add(time.Minute)
 	h.Rotate(q.To)
-	wantGap(t, ask(t, q.To, q, h), reasonInexact)
+	wantGap(t, runQuery(t, q.To, q, h), reasonInexact)
 }

@@ -74,8 +74,8 @@ func asEarlierRelease(h *History, format int) Source {
 	}
 }
 
-// ask queries some histories as the nodes of one cluster.
-func ask(t *testing.T, now time.Time, q Query, nodes ...*History) Result {
+// runQuery queries some histories as the nodes of one cluster.
+func runQuery(t *testing.T, now time.Time, q Query, nodes ...*History) Result {
 	t.Helper()
 	if err := q.Check(); err != nil {
 		t.Fatal(err)
@@ -123,11 +123,11 @@ func TestUnits(t *testing.T) {
 		{"one rule", Query{From: morning, To: now, Rule: "search", Each: true, Unit: Hour}, "15:04", "10:00 user=1 search 6/2/12, 11:00 user=1 search 7/1/14"},
 		{"the busiest", Query{From: morning, To: now, Rows: 1}, "15:04", "10:00 user=1 search 13/3/26"},
 	} {
-		if got := rows(ask(t, now, x.q, a, b), x.layout); got != x.want {
+		if got := rows(runQuery(t, now, x.q, a, b), x.layout); got != x.want {
 			t.Errorf("%s: %s\nwant %s", x.name, got, x.want)
 		}
 	}
-	r := ask(t, now, Query{From: morning, To: now, Rows: 1}, a, b)
+	r := runQuery(t, now, Query{From: morning, To: now, Rows: 1}, a, b)
 	if p := r.Periods[0]; p.Unseen != 4 || p.UnseenHits != 6 {
 		t.Errorf("Unseen = %d, UnseenHits = %d; want the omitted key's 4 and 6", p.Unseen, p.UnseenHits)
 	}
@@ -141,10 +141,10 @@ func TestRefundAfterTheMinute(t *testing.T) {
 	h := newHistory("", DayKeys)
 	r := h.Recorder
 	now := monday.Add(2 * time.Minute)
-	answer := usage.Decision{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
+	decision := usage.Decision{Key: []byte("user=x"), Rule: search, Allowed: true, Hits: 5000}
 	check := func(when string) {
 		t.Helper()
-		for _, p := range ask(t, now.Add(time.Hour), Query{From: monday, To: now, Key: "user=x"}, h).Periods {
+		for _, p := range runQuery(t, now.Add(time.Hour), Query{From: monday, To: now, Key: "user=x"}, h).Periods {
 			for _, e := range p.Entries {
 				if e.Counts != (usage.Counts{}) {
 					t.Errorf("%s: %+v; want zero counts", when, e)
@@ -152,10 +152,10 @@ func TestRefundAfterTheMinute(t *testing.T) {
 			}
 		}
 	}
-	r.Add(&answer)
+	r.Add(&decision)
 	h.Rotate(monday.Add(time.Minute))
-	answer.Allowed, answer.Undone = false, true
-	r.Add(&answer)
+	decision.Allowed, decision.Undone = false, true
+	r.Add(&decision)
 	check("in the present slice")
 	for i := range 3000 {
 		r.Add(&usage.Decision{Key: fmt.Append(nil, "user=", i), Rule: search, Allowed: true, Hits: 1})
@@ -184,7 +184,7 @@ func TestFirstHourInMemory(t *testing.T) {
 	now := monday.AddDate(0, 0, 7).Add(11*time.Hour + 20*time.Minute)
 	h.add(slice(monday.Add(11*time.Hour+30*time.Minute), "user=1", search, 5))
 	h.add(slice(now, "user=2", login, 1))
-	r := ask(t, now.Add(time.Millisecond), Query{From: now.Add(-7 * day), To: now}, h)
+	r := runQuery(t, now.Add(time.Millisecond), Query{From: now.Add(-7 * day), To: now}, h)
 	if got := rows(r, ""); !strings.Contains(got, "user=1 search 5") || r.From.Hour() != 11 {
 		t.Errorf("since %v: %s; want 5 allowed since 11:00", r.From, got)
 	}
@@ -216,7 +216,7 @@ func TestDisk(t *testing.T) {
 	now := at.Add(time.Minute)
 	const all = "user=1 search 8/3/16"
 	for _, u := range []Unit{Minute, Hour, Day} {
-		if got := rows(ask(t, now, Query{From: at, To: now, Each: true, Unit: u}, h), ""); got != all {
+		if got := rows(runQuery(t, now, Query{From: at, To: now, Each: true, Unit: u}, h), ""); got != all {
 			t.Errorf("by %v: %s, want %s", u, got, all)
 		}
 	}
@@ -228,13 +228,13 @@ func TestDisk(t *testing.T) {
 		h.add(slice(later, "user=2", login, 1))
 		save(h, later)
 		for u, want := range map[Unit]bool{Minute: x.minute, Hour: x.hour, Day: x.days} {
-			r := ask(t, later, Query{From: at, To: at.Add(u.Length()), Each: true, Unit: u}, h)
+			r := runQuery(t, later, Query{From: at, To: at.Add(u.Length()), Each: true, Unit: u}, h)
 			if got := strings.Contains(rows(r, ""), all); got != want {
 				t.Errorf("after %v, by %v: there: %v, want %v", x.after, u, got, want)
 			}
 		}
 	}
-	if r := ask(t, at.Add(800*day), Query{From: at, To: at.Add(800 * day)}, h); r.Begins == nil || r.Begins.Before(at.Add(60*day)) || len(r.InMemory) > 0 {
+	if r := runQuery(t, at.Add(800*day), Query{From: at, To: at.Add(800 * day)}, h); r.Begins == nil || r.Begins.Before(at.Add(60*day)) || len(r.InMemory) > 0 {
 		t.Errorf("result = %+v; want a history on disk without its expired days", r)
 	}
 	if err := h.Close(); err != nil {
@@ -283,7 +283,7 @@ func TestBrokenDisk(t *testing.T) {
 		if err := h.Save(now); err != nil {
 			t.Errorf("%s: Save() = %v; want nil", name, err)
 		}
-		if got := rows(ask(t, now, q, h), ""); got != "user=2 search 2/2/4" {
+		if got := rows(runQuery(t, now, q, h), ""); got != "user=2 search 2/2/4" {
 			t.Errorf("%s: %s; want only the new usage", name, got)
 		}
 		aside, err := filepath.Glob(path + ".damaged-*")
@@ -306,7 +306,7 @@ func TestBrokenDisk(t *testing.T) {
 	if err := h.Save(now); !errors.Is(err, syscall.ENOSPC) || h.Stats().Failures != 1 {
 		t.Errorf("Save() on a full disk = %v; want ENOSPC and one failure", err)
 	}
-	r := ask(t, now, q, h)
+	r := runQuery(t, now, q, h)
 	if got := rows(r, ""); got != "user=1 search 5/1/10" || !strings.Contains(r.Failed["n0"], "no space") {
 		t.Errorf("without a disk: %s, %v; want the usage from memory and the disk's error", got, r.Failed)
 	}
@@ -321,7 +321,7 @@ func TestBrokenDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer h.Close()
-	if got := rows(ask(t, now, q, h), ""); got != "user=1 search 5/1/10" {
+	if got := rows(runQuery(t, now, q, h), ""); got != "user=1 search 5/1/10" {
 		t.Errorf("from the disk: %s; want the usage from before the disk had space", got)
 	}
 }
@@ -351,11 +351,11 @@ func TestFileIsBounded(t *testing.T) {
 		t.Errorf("Save = %v with a file of %d bytes, want nil and at most %d", err, h.disk.size(), h.disk.max)
 	}
 	q := Query{From: monday, To: now, Key: "user=1"}
-	if r := ask(t, now, q, h); rows(r, "") != "user=1 search 96/96/192" || !r.Complete {
+	if r := runQuery(t, now, q, h); rows(r, "") != "user=1 search 96/96/192" || !r.Complete {
 		t.Errorf("the days have %q and the gaps %v, want all 96 requests", rows(r, ""), r.Gaps)
 	}
 	q.Each, q.Unit = true, Hour
-	if r := ask(t, now, q, h); r.Complete || !strings.Contains(r.Gaps[0].Reason, "no longer kept") {
+	if r := runQuery(t, now, q, h); r.Complete || !strings.Contains(r.Gaps[0].Reason, "no longer kept") {
 		t.Errorf("the hours have the gaps %v, want one for those that were dropped", r.Gaps)
 	}
 }
@@ -377,11 +377,11 @@ func TestLargeResponses(t *testing.T) {
 	questions := 0
 	r := q.Ask(t.Context(), now, map[string]Source{"n0": RemoteSource(func(ctx context.Context, question []byte) ([]byte, error) {
 		questions++
-		answer, err := h.HandleEncoded(ctx, question, 10_000)
-		if len(answer) > 10_000 {
-			t.Errorf("a response has %d bytes; want at most 10,000", len(answer))
+		response, err := h.HandleEncoded(ctx, question, 10_000)
+		if len(response) > 10_000 {
+			t.Errorf("a response has %d bytes; want at most 10,000", len(response))
 		}
-		return answer, err
+		return response, err
 	})}, nil)
 	n := 0
 	for _, p := range r.Periods {

@@ -164,7 +164,7 @@ func TestLosingAllReplicasIsNamed(t *testing.T) {
 	c.crash("a")
 	c.crash(replica)
 	c.serve(1)
-	r := ask(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
+	r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
 	isLost := func(g Gap) bool {
 		return g.Node == "a" && g.Reason == reasonLost && g.From.Equal(monday.Add(-time.Minute))
 	}
@@ -204,7 +204,7 @@ func TestLargeBlocksAreReplicatedInChunks(t *testing.T) {
 	}
 	c.stop("a")
 	c.sent = keys * (keys + 1) / 2
-	r := ask(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
+	r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
 	if listed, _ := hits(&r.Periods[0]); listed != c.sent || !r.Complete {
 		t.Errorf("the replica has %d hits and the gaps %v, want %d and none", listed, r.Gaps, c.sent)
 	}
@@ -229,7 +229,7 @@ func TestAnEarlierReleaseIsCountedOrNamed(t *testing.T) {
 	c.expect(0)
 	c.remove("old")
 	c.serve(1)
-	r := ask(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
+	r := runQuery(t, c.now, Query{From: monday.Add(-time.Hour), To: c.now}, c.nodes[0].History)
 	if len(r.Gaps) != 1 || r.Gaps[0].Node != "old" || !strings.Contains(r.Gaps[0].Reason, "earlier release") {
 		t.Errorf("the gaps are %+v, want one for the node of the earlier release", r.Gaps)
 	}

@@ -43,11 +43,11 @@ func TestMonths(t *testing.T) {
 	a.add(slice(monday.Add(20*day), "user=2", login, 3))
 	now := monday.Add(21 * day)
 	q := Query{From: monday.Add(-time.Hour), To: now, Each: true, Unit: Month}
-	if got, want := rows(ask(t, now, q, a, b), "January"), "February user=1 search 5/1/10, March user=2 login 3/1/6, March user=1 search 3/2/6"; got != want && got != "February user=1 search 5/1/10, March user=1 search 3/2/6, March user=2 login 3/1/6" {
+	if got, want := rows(runQuery(t, now, q, a, b), "January"), "February user=1 search 5/1/10, March user=2 login 3/1/6, March user=1 search 3/2/6"; got != want && got != "February user=1 search 5/1/10, March user=1 search 3/2/6, March user=2 login 3/1/6" {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 	q.Rows = 1
-	if p := ask(t, now, q, a, b).Periods[1]; len(p.Entries) != 1 || len(p.Unlisted) != 1 || p.Unlisted[0].Hits != 6 {
+	if p := runQuery(t, now, q, a, b).Periods[1]; len(p.Entries) != 1 || len(p.Unlisted) != 1 || p.Unlisted[0].Hits != 6 {
 		t.Errorf("with one row: %+v; want one entry and 6 unlisted hits", p)
 	}
 }
@@ -60,7 +60,7 @@ func TestMoreKeysOfADay(t *testing.T) {
 		h := newHistory("", DayKeys)
 		h.add(sliceWithKeys(monday, keys))
 		h.add(slice(now, "user=1", login, 1)) // ends the day
-		r := ask(t, now, Query{From: monday, To: now, Each: true, Unit: Month}, h)
+		r := runQuery(t, now, Query{From: monday, To: now, Each: true, Unit: Month}, h)
 		p := &r.Periods[0]
 		listed, unlisted := hits(p)
 		if listed+unlisted != int64(keys)*int64(keys+1)/2 || len(p.Entries) < min(keys, 40_000) {
@@ -88,7 +88,7 @@ func TestAddressesDoNotPushCustomersOut(t *testing.T) {
 		now := monday.Add(end)
 		h.Rotate(now)
 		h.Maintain(now)
-		r := ask(t, now, Query{From: monday, To: now}, h)
+		r := runQuery(t, now, Query{From: monday, To: now}, h)
 		exact := 0
 		for _, e := range r.Periods[0].Entries {
 			if !usage.IsAddress(e.Key) && e.Hits == 1 && e.Error == 0 && e.HitsError == 0 {
@@ -115,7 +115,7 @@ func TestWhoWouldBeDenied(t *testing.T) {
 		h.Rotate(monday.Add(time.Duration(i+1) * usage.SliceTime))
 	}
 	now := monday.Add(time.Hour)
-	e := ask(t, now, Query{From: monday, To: now, Denied: true}, h).Periods[0].Entries
+	e := runQuery(t, now, Query{From: monday, To: now, Denied: true}, h).Periods[0].Entries
 	if len(e) != 1 || e[0].Key != "user=1" || e[0].WouldDeny != 8 || e[0].Since != monday.Add(usage.SliceTime).UnixMilli() {
 		t.Errorf("entries = %+v; want user=1 with 8 would-be denials since the second slice", e)
 	}

@@ -13,13 +13,13 @@ import (
 
 // remember simulates a batch that is decided immediately. It returns the status, or the cached
 // response.
-func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, answer string) string {
+func remember(m *Cache, name string, start uint64, stream uint8, sequence uint64, now time.Time, response string) string {
 	l, again, st := m.Begin(&frame.Header{Name: []byte(name), SenderStart: start, Stream: stream, Sequence: sequence}, now, nil)
 	switch {
 	case st != frame.StatusOK:
 		return fmt.Sprint("refused ", st)
 	case l != nil:
-		m.Finish(l, sequence, []byte(answer))
+		m.Finish(l, sequence, []byte(response))
 		return "decided"
 	}
 	return string(again)
@@ -32,9 +32,9 @@ func TestWhatIsCachedOfASender(t *testing.T) {
 	stale := fmt.Sprint("refused ", frame.StatusStale)
 	superseded := fmt.Sprint("refused ", frame.StatusSuperseded)
 	busy := fmt.Sprint("refused ", frame.StatusBusy)
-	step := func(what, name string, start uint64, stream uint8, sequence uint64, answer, expect string) {
+	step := func(what, name string, start uint64, stream uint8, sequence uint64, response, expect string) {
 		t.Helper()
-		if got := remember(m, name, start, stream, sequence, now, answer); got != expect {
+		if got := remember(m, name, start, stream, sequence, now, response); got != expect {
 			t.Errorf("%s: %s, want %s", what, got, expect)
 		}
 	}

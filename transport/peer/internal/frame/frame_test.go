@@ -176,10 +176,10 @@ func TestEachRuleOfAFrame(t *testing.T) {
 	}
 	as := func(b []byte) []byte { return b }
 	for _, x := range []struct {
-		what string
-		ask  func(a *Request)
-		wire func(b []byte) []byte
-		err  error
+		what    string
+		request func(a *Request)
+		wire    func(b []byte) []byte
+		err     error
 	}{
 		{"good", func(a *Request) {}, as, nil},
 		{"token bucket", func(a *Request) { a.Limits[0] = token }, as, nil},
@@ -253,7 +253,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"window too long", func(a *Request) { a.Limits[0].ID.Entry = uint64(bucket.MaxWindow+1) << 28 }, as, errWindow},
 		{"sliding month", func(a *Request) { a.Limits[0] = month; a.Limits[0].Limit.Algorithm = bucket.SlidingWindow }, as, errWindow},
 	} {
-		if _, _, err := readBatch(x.wire(payload(x.ask))); err != x.err {
+		if _, _, err := readBatch(x.wire(payload(x.request))); err != x.err {
 			t.Errorf("%s: %v, want %v", x.what, err, x.err)
 		}
 	}

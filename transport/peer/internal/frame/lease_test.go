@@ -8,12 +8,12 @@ import (
 )
 
 func TestLeaseWantedIsRoundedUpOnTheWire(t *testing.T) {
-	for _, x := range []struct{ wish, asked uint32 }{
+	for _, x := range []struct{ wish, requested uint32 }{
 		{0, 0}, {1, 1}, {2, 2}, {3, 4}, {4, 4}, {5, 8}, {1000, 1024}, {1 << 20, 1 << 20}, {1<<20 + 1, 1 << 21},
 		{MaxLease - 1, MaxLease}, {MaxLease, MaxLease}, {MaxLease + 1, MaxLease}, {1<<32 - 1, MaxLease},
 	} {
-		if got := leaseHits(leaseByte(x.wish)); got != x.asked {
-			t.Errorf("LeaseWanted %d arrived as %d, want %d", x.wish, got, x.asked)
+		if got := leaseHits(leaseByte(x.wish)); got != x.requested {
+			t.Errorf("LeaseWanted %d arrived as %d, want %d", x.wish, got, x.requested)
 		}
 	}
 }

@@ -20,8 +20,8 @@ func TestASealedMessageFitsOnePurpose(t *testing.T) {
 	if len(sealed) != len(payload)+Overhead || bytes.Contains(sealed, payload[:8]) || bytes.Equal(sealed[:nonceSize], message()[:nonceSize]) {
 		t.Errorf("%d bytes, %q; want Overhead more bytes, no plaintext and a fresh nonce", len(sealed), sealed)
 	}
-	open := func(a *Auth, d Domain, answers, body []byte) bool {
-		got, _, ok := a.Open(d, answers, bytes.Clone(body))
+	open := func(a *Auth, d Domain, inReplyTo, body []byte) bool {
+		got, _, ok := a.Open(d, inReplyTo, bytes.Clone(body))
 		return ok && bytes.Equal(got, payload)
 	}
 	both := NewAuth(next, secret)

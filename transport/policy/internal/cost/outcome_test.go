@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func readField(path, answer string) string {
+func readField(path, response string) string {
 	r := NewReader(&responseCost{Fields: []string{path}})
-	r.Write([]byte(answer))
+	r.Write([]byte(response))
 	hits, ok := r.Hits(200, nil)
 	if !ok {
 		return "-"
@@ -19,7 +19,7 @@ func readField(path, answer string) string {
 
 func TestCostsInResponses(t *testing.T) {
 	const path = "usage.total_tokens"
-	for answer, want := range map[string]string{
+	for response, want := range map[string]string{
 		`{"usage":{"total_tokens":812}}`:                                                                                        "812",
 		"{\n  \"usage\" : {\r\n \"prompt_tokens\" : 5,\t\"total_tokens\" : 812.2 }\n}":                                          "813",
 		`{"usage":{"total_tokens":"812"}}`:                                                                                      "812",
@@ -36,8 +36,8 @@ func TestCostsInResponses(t *testing.T) {
 		"data: {\"usage\":null,\"a\":[]}\n\ndata: {\"usage\":{\"total_tokens\":9}}\n\ndata: [DONE]\n\n":                         "9",
 		"event: a\ndata: {\"usage\":{\"total_tokens\":1}}\n\n: \"ping\n\nevent: b\ndata: {\"usage\":{\"total_tokens\":25}}\n\n": "25",
 	} {
-		if got := readField(path, answer); got != want {
-			t.Errorf("%s: %s, want %s", answer, got, want)
+		if got := readField(path, response); got != want {
+			t.Errorf("%s: %s, want %s", response, got, want)
 		}
 	}
 }
