@@ -36,7 +36,7 @@ func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
 	}
 }
 
-// respond reads a request, has it decided, and writes the answer.
+// respond reads a request, has it decided, and writes the response.
 func (d *lineDoor) respond(line string) string {
 	c := admission.NewCall()
 	defer c.Release()

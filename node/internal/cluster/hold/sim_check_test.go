@@ -39,7 +39,7 @@ type forwardRequest struct {
 	partition, key int
 	epoch          uint64
 	failed         bool // the holder with this epoch did not respond
-	through        bool // the other node is to ask the holder, and pass the answer on
+	through        bool // the other node is to call the holder, and relay the reply
 	to             process
 	sent           time.Duration
 	done           func(*reply) // nil: it failed
@@ -219,7 +219,7 @@ func (n *node) checkFailed(partition int, epoch uint64) (reported bool) {
 	return reported
 }
 
-// put sends a check to another node, and handles the answer.
+// put sends a check to another node, and handles the reply.
 func (n *node) put(c *check, to string, a *forwardRequest) {
 	w := n.w
 	w.lastRequestID++
@@ -244,7 +244,7 @@ func (n *node) put(c *check, to string, a *forwardRequest) {
 	})
 }
 
-// moved handles the answer "moved": there is another holder, or the successor reaches the holder.
+// moved handles the reply "moved": there is another holder, or the successor reaches the holder.
 func (n *node) moved(c *check, a *forwardRequest, r *reply) {
 	if a.failed && r.epoch == c.silent && c.silent != 0 {
 		n.step(hold.RelayFound{Holder: r.holder, Through: a.to.name})

@@ -25,7 +25,7 @@ var (
 	monday = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
 )
 
-const responseLimit = 1 << 20 // for an answer
+const responseLimit = 1 << 20 // for a response
 
 // slice returns a slice in which a key had some allowed requests of two hits each, and one denial.
 func slice(begins time.Time, key string, rule usage.Rule, allowed int64) *usage.Slice {
