@@ -65,7 +65,7 @@ func TestExpireKeepsTokenEntriesThatWait(t *testing.T) {
 // If the table may have fewer entries than before, Trim drops some of every partition, but none that
 // denies, and frees their memory.
 func TestTrimKeepsDenyingEntries(t *testing.T) {
-	const parts, entries, most = 8, 8000, 3000
+	const parts, entries, maxEntries = 8, 8000, 3000
 	tab := openTable(parts, entries)
 	var denied []LimitRequest
 	for i := range entries {
@@ -83,13 +83,13 @@ func TestTrimKeepsDenyingEntries(t *testing.T) {
 		t.Fatalf("Trim() below the maximum = %d, want 0", n)
 	}
 	before := tab.Stats()
-	tab.SetMaxEntries(most)
+	tab.SetMaxEntries(maxEntries)
 	for range 20 {
 		tab.Trim(noon, parts)
 	}
 	after := tab.Stats()
-	if after.Entries > most || after.Entries < most-parts*2 {
-		t.Errorf("%d entries are left, want just under %d", after.Entries, most)
+	if after.Entries > maxEntries || after.Entries < maxEntries-parts*2 {
+		t.Errorf("%d entries are left, want just under %d", after.Entries, maxEntries)
 	}
 	if after.Bytes*2 > before.Bytes {
 		t.Errorf("memory went from %d to %d bytes, want at most half", before.Bytes, after.Bytes)

@@ -155,9 +155,9 @@ func TestEntriesOfAPartitionAreBounded(t *testing.T) {
 
 // Whatever happens, the table counts the entries that there are, and never has more than it may.
 func TestCapacityIsCounted(t *testing.T) {
-	const parts, most = 4, 60
+	const parts, maxEntries = 4, 60
 	for seed := range uint64(randomRuns(60)) {
-		tab := openTable(parts, most)
+		tab := openTable(parts, maxEntries)
 		var all sync.WaitGroup
 		for g := range parts {
 			all.Go(func() {
@@ -217,7 +217,7 @@ func TestCapacityIsCounted(t *testing.T) {
 						}
 					}
 					// reserve counts entries for a moment before it refuses them
-					if n := p.table.Stats().Entries; n > most+2*parts {
+					if n := p.table.Stats().Entries; n > maxEntries+2*parts {
 						t.Errorf("Stats().Entries = %d, want at most the maximum plus brief reservations", n)
 					}
 				}
@@ -241,8 +241,8 @@ func TestCapacityIsCounted(t *testing.T) {
 				t.Fatalf("preparedCount = %d and freedWhilePrepared = %d, want 0", p.preparedCount, p.freedWhilePrepared)
 			}
 		}
-		if s := tab.Stats(); s.Entries != int64(n) || s.Bytes != bytes || n > most {
-			t.Fatalf("seed %d: Stats() has %d entries and %d bytes, want the actual %d and %d, and at most %d entries", seed, s.Entries, s.Bytes, n, bytes, most)
+		if s := tab.Stats(); s.Entries != int64(n) || s.Bytes != bytes || n > maxEntries {
+			t.Fatalf("seed %d: Stats() has %d entries and %d bytes, want the actual %d and %d, and at most %d entries", seed, s.Entries, s.Bytes, n, bytes, maxEntries)
 		}
 	}
 }

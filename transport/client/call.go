@@ -75,7 +75,7 @@ type item struct {
 // The states of a call.
 const (
 	waiting uint32 = iota
-	answered
+	responded
 	abandoned
 )
 
@@ -166,7 +166,7 @@ func (k *call) complete(n *node, err error) bool {
 		return k.parent.completeFromChild(k, n, err)
 	}
 	k.decidedBy, k.err = n, err
-	if !k.state.CompareAndSwap(waiting, answered) {
+	if !k.state.CompareAndSwap(waiting, responded) {
 		return false
 	}
 	k.done <- struct{}{}

@@ -42,12 +42,12 @@ func (q *queue) send(line string) (leave func()) {
 	return leave
 }
 
-func (q *queue) want(answers ...string) {
+func (q *queue) want(responses ...string) {
 	q.t.Helper()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !slices.Equal(q.responses, answers) {
-		q.t.Errorf("got  %q\nwant %q", q.responses, answers)
+	if !slices.Equal(q.responses, responses) {
+		q.t.Errorf("got  %q\nwant %q", q.responses, responses)
 	}
 }
 

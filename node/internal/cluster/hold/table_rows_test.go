@@ -77,7 +77,7 @@ func changesSince(epoch, base, seq uint64) *hold.ReplicaBatch {
 	return &hold.ReplicaBatch{Number: 10, List: []hold.ReplicaUpdate{c}}
 }
 
-var copies = []row{
+var replicaRows = []row{
 	{"a copy", "none", receives("a", fullSync(1, 4)), "store copy; a: copy stored", "copy, forward a"},
 	{"a newer copy", "copy", receives("a", fullSync(1, 6)), "store copy; a: copy stored", "copy, forward a"},
 	{"the same copy twice", "copy", receives("a", fullSync(1, 5)), "a: copy stored", "copy, forward a"},

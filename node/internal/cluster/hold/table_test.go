@@ -236,7 +236,7 @@ type row struct {
 }
 
 func TestTable(t *testing.T) {
-	for _, r := range slices.Concat(holdRows, copies, handoffs, rounds) {
+	for _, r := range slices.Concat(holdRows, replicaRows, handoffs, rounds) {
 		t.Run(r.event+"/"+r.state, func(t *testing.T) {
 			b := newFixture(t)
 			b.bringTo(r.state)

@@ -179,7 +179,7 @@ func runModel(t *testing.T, seed uint64) {
 // returned or lost.
 func TestConcurrentUse(t *testing.T) {
 	p := New(64)
-	const leases, hits, asked = 300, 50, 20_000
+	const leases, hits, attempts = 300, 50, 20_000
 	limits := [][]table.LimitRequest{limitsOf(t, "a", "10000/1h"), limitsOf(t, "b", "10000/1h"), limitsOf(t, "c", "10000/1h")}
 	start := time.Now()
 	clock := func() bucket.Instant { return 1000*sec + bucket.Instant(time.Since(start)/time.Microsecond) }
@@ -189,7 +189,7 @@ func TestConcurrentUse(t *testing.T) {
 	for id := range 4 {
 		wg.Go(func() {
 			mine := map[bucket.Receipt]uint32{}
-			for i := range asked {
+			for i := range attempts {
 				var o bucket.Outcome
 				var f HoldID
 				if a, _ := p.Decide(clock(), limits[i%3], 1, &o, &f); a == FromLease {

@@ -8,7 +8,7 @@ import (
 func TestIsSelf(t *testing.T) {
 	for _, c := range []struct {
 		bind, addr, call string
-		answers          bool // this node has called addr and answered itself
+		responds         bool // this node has called addr and answered itself
 		want             bool
 	}{
 		{"127.0.0.1", "127.0.0.1:7072", "127.0.0.1:7072", false, true},
@@ -25,7 +25,7 @@ func TestIsSelf(t *testing.T) {
 		{"10.0.0.1", "10.0.0.1:7072", "10.0.0.9:7072", false, false},
 	} {
 		m := &Members{bindAddr: netip.MustParseAddr(c.bind), addr: netip.MustParseAddrPort(c.addr), localAddrs: []localAddr{{ip: netip.MustParseAddr("10.0.0.9")}}}
-		m.respondsAtOwnAddr.Store(c.answers)
+		m.respondsAtOwnAddr.Store(c.responds)
 		if got := !m.isOther(netip.MustParseAddrPort(c.call)); got != c.want {
 			t.Errorf("bound to %s, known as %s: a call to %s reaches itself: %v", c.bind, c.addr, c.call, got)
 		}

@@ -145,15 +145,15 @@ func TestFinalSaveInterruptsAnother(t *testing.T) {
 
 // diskHangs makes the host's disk hang until the channel is closed: then it takes the last bytes.
 func (h *host) diskHangs() chan struct{} {
-	answers := make(chan struct{})
+	resume := make(chan struct{})
 	h.saver.replace = func(path string, write func(io.Writer) error) error {
 		return datafile.Replace(path, func(w io.Writer) error {
 			err := write(w)
-			<-answers
+			<-resume
 			return err
 		})
 	}
-	return answers
+	return resume
 }
 
 // Nothing waits for a disk that hangs: the final save ends in time, and so does the node.
@@ -164,7 +164,7 @@ func TestDiskThatHangs(t *testing.T) {
 			h.saver.cfg.Wall = time.Now
 			h.hold(1)
 			h.take("k", "5/1h", 3)
-			answers := h.diskHangs()
+			resume := h.diskHangs()
 			stop, done := make(chan struct{}), make(chan struct{})
 			go func() { defer close(done); h.saver.Run(stop) }()
 			if running {
@@ -189,7 +189,7 @@ func TestDiskThatHangs(t *testing.T) {
 			if err := h.saver.FinalSaveError(); !errors.Is(err, errNotInTime) || !strings.Contains(err.Error(), "all hits in the 7 partitions") {
 				t.Errorf("FinalSaveError() = %v; want a timeout that names the 7 partitions", err)
 			}
-			close(answers)
+			close(resume)
 			synctest.Wait()
 		})
 	}

@@ -108,8 +108,8 @@ const foreignHelp = `{id} matches one segment, {rest...} the rest of the path; p
 // repairForeign returns the equivalent pattern or list of patterns, formatted as YAML.
 func repairForeign(text string) string {
 	const (
-		longest = 200 // bytes; real routes are shorter, and a file may have a thousand of the longest patterns
-		most    = 8   // suggested patterns; more would not help
+		longest        = 200 // bytes; real routes are shorter, and a file may have a thousand of the longest patterns
+		maxSuggestions = 8   // suggested patterns; more would not help
 	)
 	if len(text) > longest {
 		return foreignHelp
@@ -119,7 +119,7 @@ func repairForeign(text string) string {
 		_, faults := parse(s)
 		ok = ok && len(faults) == 0 && !foreignSyntax.MatchString(s[strings.IndexByte(s, '/'):])
 	}
-	if !ok || len(list) == 0 || len(list) > most {
+	if !ok || len(list) == 0 || len(list) > maxSuggestions {
 		return foreignHelp
 	}
 	if len(list) > 1 {
