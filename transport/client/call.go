@@ -24,7 +24,7 @@ import (
 //  1. A stream sends a request with call A, whose deadline is in 20 ms. The node hangs.
 //  2. At the deadline, A's caller swaps the state from waiting to abandoned, returns the failure
 //     mode's decision, and never touches A again. A is not pooled: the stream may still write to it.
-//  3. The response arrives and the stream decodes it into A. The swap from waiting to answered
+//  3. The response arrives and the stream decodes it into A. The swap from waiting to responded
 //     fails, so no caller is woken.
 //
 // If the swap in step 2 fails, the stream won the race. The caller then waits on done and uses the
@@ -35,7 +35,7 @@ type call struct {
 	items    []item // one for each check in buf
 	deadline int64  // in client time; see Client.now
 
-	state atomic.Uint32 // waiting, answered or abandoned
+	state atomic.Uint32 // waiting, responded or abandoned
 	done  chan struct{} // signaled once when the call completes
 	timer *time.Timer   // used by the caller to wait for the deadline
 
