@@ -3,6 +3,8 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  = -s -w -X main.version=$(VERSION)
 IMAGE   ?= stint:latest
+# bench is a module of its own, which ./... does not match.
+PACKAGES = ./... ./bench/...
 # The Compose plugin if it is installed, else the older standalone program.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 
@@ -23,14 +25,14 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 	@bin/demo -stint bin/stint
 
 test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	$(GO) test ./...
+	$(GO) test $(PACKAGES)
 	$(GO) test -count=1 -tags e2e ./bench/e2e/smoke
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test -count=1 -tags e2e -p 1 ./bench/...
 
 race: ## unit tests with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race ./...
+	CGO_ENABLED=1 $(GO) test -race $(PACKAGES)
 
 lint: ## golangci-lint on source and tests, then govulncheck (the first run builds both: 5 min)
 	@.ci/lint
@@ -69,7 +71,7 @@ release: ## build reproducible Linux binaries and packages of the last commit in
 	@VERSION='$(filter-out %-dirty,$(VERSION))' GO='$(GO)' .ci/release
 
 vulncheck: ## list known vulnerabilities in dependencies; fails without the database. VULNDB=URL names a mirror of https://vuln.go.dev
-	$(GO) tool -modfile=.ci/tools.mod govulncheck $(if $(VULNDB),-db '$(VULNDB)') ./...
+	GOWORK=off $(GO) tool -modfile=.ci/tools.mod govulncheck $(if $(VULNDB),-db '$(VULNDB)') ./...
 
 bench: build ## compare Stint with a bare echo server and Redis (5 min)
 	$(GO) run ./bench run -stint bin/stint

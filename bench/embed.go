@@ -56,5 +56,5 @@ func embedCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 // pinned with those of the linters.
 func benchstat(ctx context.Context, args ...string) string {
 	tools := filepath.Join(try.Get(proc.ModuleRoot(ctx)), ".ci", "tools.mod")
-	return try.Get(proc.Go(ctx, "", nil, append([]string{"tool", "-modfile=" + tools, "benchstat"}, args...)...))
+	return try.Get(proc.Go(ctx, "", proc.NoWorkspace, append([]string{"tool", "-modfile=" + tools, "benchstat"}, args...)...))
 }

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stint-limiter/stint/bench/certs"
 	"github.com/stint-limiter/stint/bench/fault"
 	"github.com/stint-limiter/stint/bench/load"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bench/try"
+	"github.com/stint-limiter/stint/transport/testing/certs"
 )
 
 // A server is one of those that are measured in turn.

@@ -15,8 +15,11 @@ import (
 	"github.com/stint-limiter/stint/bench/try"
 )
 
+// Module is the path of the module that users import.
+const Module = "github.com/stint-limiter/stint"
+
 // Command is the package of the stint binary.
-const Command = "github.com/stint-limiter/stint/cmd/stint"
+const Command = Module + "/cmd/stint"
 
 // BuildStint builds stint from the current module into dir, which must outlive every use. It
 // returns the binary's absolute path.
@@ -75,13 +78,17 @@ func Go(ctx context.Context, dir string, env []string, args ...string) (string, 
 	return string(out), err
 }
 
+// NoWorkspace is the environment for a go command that must ignore the checkout's go.work: one
+// that has -modfile, or that builds another copy of the module.
+var NoWorkspace = []string{"GOWORK=off"}
+
+// ModuleRoot returns the top directory of the checkout, also when it is called from the bench module.
 func ModuleRoot(ctx context.Context) (string, error) {
-	b, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
-	mod := strings.TrimSpace(string(b))
-	if err != nil || mod == "" || mod == os.DevNull {
-		return "", fmt.Errorf("find the module: run this inside a checkout of stint (go env GOMOD says %q)", mod)
+	dir, err := Go(ctx, "", nil, "list", "-m", "-f", "{{.Dir}}", Module)
+	if err != nil {
+		return "", fmt.Errorf("find the module: run this inside a checkout of stint: %w", err)
 	}
-	return filepath.Dir(mod), nil
+	return strings.TrimSpace(dir), nil
 }
 
 // Released is the commit of the latest release. Its nodes must interoperate with current ones, and
@@ -105,6 +112,6 @@ func BuildReleased(ctx context.Context, dir string) (out string, err error) {
 			return "", fmt.Errorf("%w: git %s: %w: %s", ErrNoRelease, strings.Join(args, " "), err, output)
 		}
 	}
-	try.Get(Go(ctx, src, nil, "build", "-o", out, Command))
+	try.Get(Go(ctx, src, NoWorkspace, "build", "-o", out, Command))
 	return out, nil
 }

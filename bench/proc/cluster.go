@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/stint-limiter/stint/bench/try"
+	"github.com/stint-limiter/stint/transport/testing/ports"
 )
 
 type ClusterConfig struct {
@@ -117,9 +115,9 @@ func (cl *Cluster) newNode() (_ *Node, err error) {
 		return nil, fmt.Errorf("start %s: there are only %d hosts", n.Name, len(cl.c.Hosts))
 	case cl.c.Port != 0 && at < cl.c.Nodes:
 		n.Port = cl.c.Port + 10*at
-		if !rangeFree(n.Port) {
+		if !ports.RangeFree(n.Port) {
 			return nil, fmt.Errorf("start a node on port %d: a port from %[1]d to %d is in use; choose another --port",
-				n.Port, n.Port+portsPerNode-1)
+				n.Port, n.Port+ports.PerNode-1)
 		}
 	default:
 		n.Port, err = FreePort()
@@ -243,50 +241,8 @@ func (cl *Cluster) Stop() error {
 	return stopAll(procs)
 }
 
-const (
-	// portsPerNode is the size of a node's port range: checks, peers, gossip, admin, gRPC, RESP.
-	portsPerNode = 6
-	// FreePorts uses ports 12000 to 32000. That is below the ephemeral range, so no outgoing
-	// connection takes one.
-	firstPort, portRanges = 12000, 2000
-)
-
-// tried counts the port ranges that were tried. None repeats before all others have been tried, so
-// parallel tests never get the same range, although a node listens only later.
-var tried atomic.Uint32
-
-func init() { tried.Store(rand.Uint32N(portRanges)) } // other processes start elsewhere
-
-// reservations maps a base port to a socket on the last, unused port of its range. Test packages
-// run as separate processes. The socket keeps them away from a range whose node has not started
-// yet, or is restarting. It stays open until this process exits.
-var reservations sync.Map
-
-func reserve(base int) bool {
-	if _, ours := reservations.Load(base); ours {
-		return true
-	}
-	socket, err := net.ListenPacket("udp", Loopback(base+9))
-	if err != nil {
-		return false
-	}
-	reservations.Store(base, socket)
-	return true
-}
-
-// FreePorts returns n base ports, each the first of six that are free for TCP and UDP on loopback.
-// Another program may still take one, so use them soon.
-func FreePorts(n int) (bases []int, err error) {
-	for range portRanges {
-		if len(bases) == n {
-			return bases, nil
-		}
-		if base := firstPort + 10*int(tried.Add(1)%portRanges); reserve(base) && rangeFree(base) {
-			bases = append(bases, base)
-		}
-	}
-	return nil, fmt.Errorf("find %d free ranges of %d ports on loopback from %d: found %d", n, portsPerNode, firstPort, len(bases))
-}
+// FreePorts returns the base ports of n free port ranges. See [ports.Free].
+func FreePorts(n int) ([]int, error) { return ports.Free(n) }
 
 func FreePort() (port int, err error) {
 	defer try.Return(&err)
@@ -301,20 +257,11 @@ func FreeAddr() (string, error) {
 // PortsFree reports whether StartCluster could start the given number of nodes from this port.
 func PortsFree(first, nodes int) bool {
 	for i := range nodes {
-		if !rangeFree(first + 10*i) {
+		if !ports.RangeFree(first + 10*i) {
 			return false
 		}
 	}
 	return true
-}
-
-func rangeFree(base int) bool {
-	return try.Catch(func() {
-		for port := base; port < base+portsPerNode; port++ {
-			try.Get(net.Listen("tcp", Loopback(port))).Close()
-			try.Get(net.ListenPacket("udp", Loopback(port))).Close()
-		}
-	}) == nil
 }
 
 func Loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -144,7 +144,7 @@ func TestBuildReportsTheCompiler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(root, "go.mod")); err != nil {
+	if _, err := os.Stat(filepath.Join(root, "cmd", "stint")); err != nil {
 		t.Error(err)
 	}
 }

@@ -176,20 +176,3 @@ func TestRSS(t *testing.T) {
 		t.Error("RSS() of an exited process succeeded, want an error")
 	}
 }
-
-func TestFreePorts(t *testing.T) {
-	p, err := FreePorts(5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, a := range p {
-		for _, b := range p[:i] {
-			if a-b < portsPerNode && b-a < portsPerNode {
-				t.Errorf("the port ranges at %d and %d overlap", a, b)
-			}
-		}
-	}
-	if _, err := FreePorts(100_000); err == nil {
-		t.Error("FreePorts(100000) succeeded, want an error")
-	}
-}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // Every link in the manual leads to a file and a heading that exist. So do the paths that it names.

@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/cmd/stint/internal/serve"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/transport/openapi"
 )

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/stint-limiter/stint/bench/certs"
 	"github.com/stint-limiter/stint/node/access"
+	"github.com/stint-limiter/stint/transport/testing/certs"
 )
 
 // dialGRPC returns a connection to a node's gRPC port. c is nil for one without TLS.

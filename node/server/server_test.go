@@ -15,10 +15,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/stint-limiter/stint/bench/certs"
-	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/testing/certs"
+	"github.com/stint-limiter/stint/transport/testing/ports"
 )
 
 func TestMain(m *testing.M) {
@@ -63,11 +63,11 @@ func allowed(t *testing.T, s *Server, key, limit string) bool {
 // range, so no outgoing connection takes it before the node listens.
 func freeBasePort(t *testing.T) int {
 	t.Helper()
-	port, err := proc.FreePort()
+	bases, err := ports.Free(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return port
+	return bases[0]
 }
 
 // Two nodes in one process form a cluster. The program, the Go client and policies share its counters.

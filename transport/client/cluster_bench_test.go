@@ -3,31 +3,23 @@
 package client
 
 import (
+	"flag"
 	"fmt"
+	"strings"
 	"testing"
-
-	"github.com/stint-limiter/stint/bench/proc"
 )
 
-// BenchmarkCluster runs both benchmarks on three real nodes, in turn.
+var clusterNodes = flag.String("nodes", "", "comma-separated `addresses` of the running nodes that BenchmarkCluster calls")
+
+// BenchmarkCluster runs both benchmarks on real nodes, in turn. `make run` starts three.
 func BenchmarkCluster(b *testing.B) {
-	dir := b.TempDir()
-	binary, err := proc.BuildStint(b.Context(), dir)
-	if err != nil {
-		b.Fatalf("build stint: %v", err)
+	if *clusterNodes == "" {
+		b.Fatal("no nodes: start them with `make run`, and pass their addresses as -nodes HOST:PORT,HOST:PORT,HOST:PORT")
 	}
-	g, err := proc.NewGroup()
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer g.Close()
-	cl, err := g.StartCluster(b.Context(), proc.ClusterConfig{Binary: binary, Nodes: 3})
-	if err != nil {
-		b.Fatalf("start three nodes: %v", err)
-	}
+	addrs := strings.Split(*clusterNodes, ",")
 	for round := range 3 {
-		b.Run(fmt.Sprintf("one/%d", round), func(b *testing.B) { oneCallers(b, cl.Checks(), "raw") })
-		b.Run(fmt.Sprintf("client/%d", round), func(b *testing.B) { clientCallers(b, cl.Checks(), 1) })
-		b.Run(fmt.Sprintf("client3/%d", round), func(b *testing.B) { clientCallers(b, cl.Checks(), 3) })
+		b.Run(fmt.Sprintf("one/%d", round), func(b *testing.B) { oneCallers(b, addrs, "raw") })
+		b.Run(fmt.Sprintf("client/%d", round), func(b *testing.B) { clientCallers(b, addrs, 1) })
+		b.Run(fmt.Sprintf("client3/%d", round), func(b *testing.B) { clientCallers(b, addrs, 3) })
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bench/certs"
+	"github.com/stint-limiter/stint/transport/testing/certs"
 )
 
 // With TLS too the client sees that a node has closed an idle connection before it sends a request.

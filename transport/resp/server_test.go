@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door/doortest"
@@ -195,40 +194,6 @@ func TestShutdown(t *testing.T) {
 			t.Error("the port is still open")
 		}
 	})
-}
-
-func TestGoRedis(t *testing.T) {
-	s, addr := served(t, Config{})
-	for _, protocol := range []int{2, 3} {
-		c := redis.NewClient(&redis.Options{Addr: addr, Protocol: protocol, ClientName: "app", Password: "secret",
-			DialTimeout: sockettest.Patience, ReadTimeout: sockettest.Patience})
-		ctx := t.Context()
-		var first, second *redis.Cmd
-		if _, err := c.Pipelined(ctx, func(p redis.Pipeliner) error {
-			first, second = p.Do(ctx, "CL.THROTTLE", protocol, 0, 1, 60), p.Do(ctx, "CL.THROTTLE", protocol, 0, 1, 60)
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if n, err := first.Int64Slice(); err != nil || n[0] != 0 {
-			t.Errorf("first = %v, %v; want allowed", n, err)
-		}
-		if n, err := second.Int64Slice(); err != nil || n[0] != 1 || n[3] != 60 {
-			t.Errorf("second = %v, %v; want denied with a retry in 60s", n, err)
-		}
-		if info, err := c.Command(ctx).Result(); err != nil || info["cl.throttle"].FirstKeyPos != 1 {
-			t.Errorf("COMMAND = %v, %v; want the key of cl.throttle at position 1", info, err)
-		}
-		if err := c.Do(ctx, "GET", "k").Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command") {
-			t.Errorf("GET: %v, want an unknown command error", err)
-		}
-		if err := c.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-	if bad := s.Stats().Bad; bad > 6 {
-		t.Errorf("%d error replies, want at most 6", bad)
-	}
 }
 
 // A client that pipelines continuously yields to other goroutines after each write.

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 var (

@@ -14,8 +14,8 @@ import (
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/server"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The clients of docs/clients work as their page says, with real interpreters and a real node. The

@@ -31,8 +31,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/server"
 )
 

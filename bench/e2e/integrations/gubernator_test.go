@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The command for gubernator's clients in docs/integrations/redis-gubernator.md starts a node, and

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The server of docs/clients/server compiles, and enforces its policy on three nodes.

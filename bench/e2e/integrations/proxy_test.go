@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // Each command of docs/integrations/proxy.md limits an API as its page says.

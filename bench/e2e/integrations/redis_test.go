@@ -8,13 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/access"
 	"github.com/stint-limiter/stint/node/server"
 )
@@ -96,5 +97,41 @@ func TestTokensArePasswordsOfRedisClients(t *testing.T) {
 		if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 			t.Errorf("with the token %.9q: %v, want %q", password, err, want)
 		}
+	}
+}
+
+// go-redis connects with RESP2 and RESP3, pipelines, and reads the command table.
+func TestGoRedis(t *testing.T) {
+	t.Parallel()
+	n := kit.StartCluster(t, 1, "--resp").Nodes[0]
+	for _, protocol := range []int{2, 3} {
+		c := redis.NewClient(&redis.Options{Addr: n.RESP(), Protocol: protocol, ClientName: "app", Password: "secret",
+			DialTimeout: time.Minute, ReadTimeout: time.Minute})
+		ctx := t.Context()
+		var first, second *redis.Cmd
+		if _, err := c.Pipelined(ctx, func(p redis.Pipeliner) error {
+			first, second = p.Do(ctx, "CL.THROTTLE", protocol, 0, 1, 60), p.Do(ctx, "CL.THROTTLE", protocol, 0, 1, 60)
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := first.Int64Slice(); err != nil || n[0] != 0 {
+			t.Errorf("first = %v, %v; want allowed", n, err)
+		}
+		if n, err := second.Int64Slice(); err != nil || n[0] != 1 || n[3] != 60 {
+			t.Errorf("second = %v, %v; want denied with a retry in 60s", n, err)
+		}
+		if info, err := c.Command(ctx).Result(); err != nil || info["cl.throttle"].FirstKeyPos != 1 {
+			t.Errorf("COMMAND = %v, %v; want the key of cl.throttle at position 1", info, err)
+		}
+		if err := c.Do(ctx, "GET", "k").Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command") {
+			t.Errorf("GET: %v, want an unknown command error", err)
+		}
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+	if bad := kit.Metric(t, n, `stint_http_answers_total{answer="bad",door="resp"}`); bad > 6 {
+		t.Errorf("%v error replies, want at most 6", bad)
 	}
 }

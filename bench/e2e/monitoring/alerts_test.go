@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // promtool validates the rules, and tests them with prepared series for faults that no test can inject.

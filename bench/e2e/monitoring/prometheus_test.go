@@ -14,8 +14,8 @@ import (
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // A real Prometheus runs every query of the alert rules and of the Grafana dashboard against real

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 var promqlBlock = regexp.MustCompile("(?s)```promql\n(.*?)\n```")

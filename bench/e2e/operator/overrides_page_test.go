@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The commands of docs/overrides.md print what the page says.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The webhook is down while customers are denied at all nodes. Meanwhile all nodes are restarted,

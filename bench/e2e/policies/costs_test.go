@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // The examples of docs/limits.md, sent to a node in order, get the responses that the page shows.

@@ -17,14 +17,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/bench/certs"
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
+	"github.com/stint-limiter/stint/transport/testing/certs"
 )
 
 // secureCluster starts nodes with a certificate from the CA.

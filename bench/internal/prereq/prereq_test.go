@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/bench/manual"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // recorder notes how a test would have ended.

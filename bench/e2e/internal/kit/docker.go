@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/internal/prereq"
-	"github.com/stint-limiter/stint/bench/manual"
 	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/docs/manual"
 )
 
 // ContainerSecret writes a secret that the image's user can read, but that is not world-readable.

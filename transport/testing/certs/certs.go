@@ -13,8 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/stint-limiter/stint/bench/try"
 )
 
 // An Authority signs certificates, and writes them into a directory.
@@ -51,17 +49,31 @@ func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, ke
 
 // issue generates a key and a certificate for `to`. A CA signs its own.
 func (a *Authority) issue(to *Authority, name string, c *x509.Certificate) (err error) {
-	defer try.Return(&err)
 	c.SerialNumber, c.Subject = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: name}
 	c.NotBefore, c.BasicConstraintsValid = time.Now().Add(-48*time.Hour), true
-	to.key = try.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	to.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
 	by := a.cert
 	if a == to {
 		by = c
 	}
-	der := try.Get(x509.CreateCertificate(rand.Reader, c, by, &to.key.PublicKey, a.key))
-	to.cert = try.Get(x509.ParseCertificate(der)) // with all that CreateCertificate has added
-	key := try.Get(x509.MarshalPKCS8PrivateKey(to.key))
-	try.To(os.WriteFile(a.file(name, ".pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+	der, err := x509.CreateCertificate(rand.Reader, c, by, &to.key.PublicKey, a.key)
+	if err != nil {
+		return err
+	}
+	to.cert, err = x509.ParseCertificate(der) // with all that CreateCertificate has added
+	if err != nil {
+		return err
+	}
+	key, err := x509.MarshalPKCS8PrivateKey(to.key)
+	if err != nil {
+		return err
+	}
+	err = os.WriteFile(a.file(name, ".pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600)
+	if err != nil {
+		return err
+	}
 	return os.WriteFile(a.file(name, ".key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600)
 }

@@ -1,4 +1,5 @@
-package node
+// Package linearizability checks the histories of a cluster against a single counter.
+package linearizability
 
 import (
 	"fmt"
@@ -10,13 +11,17 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/stint-limiter/stint/node/internal/cluster/lease"
+	"github.com/stint-limiter/stint/bench/proc"
+	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
 )
 
 // Under a sliding window of an hour, a key must look like a counter to a short test: each check
 // changes it at one moment between call and answer.
 const counterLimit = 20
+
+// denialLifetime is how long a node may repeat a cached denial.
+const denialLifetime = time.Second
 
 type counterIn struct {
 	key  string
@@ -71,9 +76,11 @@ var counterModel = porcupine.Model{
 // node, at most a second old. Limits from 1000 on are not tested here: holders lease their hits, and
 // `remaining` has no such order.
 func TestLinearizable(t *testing.T) {
-	nw := clusterOnLoopback()
-	nodes := nw.startThree(t)
-	l := limit(t, fmt.Sprint(counterLimit, "/1h"))
+	nodes := startThree(t)
+	limits, err := transport.NewLimitCache().LimitsOf([]string{fmt.Sprint(counterLimit, "/1h")})
+	if err != nil {
+		t.Fatal(err)
+	}
 	const callers, each, keys = 5, 40, 6
 	var mu sync.Mutex
 	var history []porcupine.Operation
@@ -94,7 +101,7 @@ func TestLinearizable(t *testing.T) {
 					in.hits = -in.hits
 				}
 				call := time.Since(begin)
-				d := decideOn(nodes[id%len(nodes)], in.hits, in.key, l)
+				d := decideOn(nodes[id%len(nodes)], in, limits)
 				back := time.Since(begin)
 				told := denied{id % len(nodes), in, d.Remaining}
 				mu.Lock()
@@ -116,7 +123,7 @@ func TestLinearizable(t *testing.T) {
 	}
 	wg.Wait()
 	for _, x := range repeated {
-		isSource := func(h timedDenial) bool { return h.call <= x.back && x.call <= h.back+lease.DenialTerm }
+		isSource := func(h timedDenial) bool { return h.call <= x.back && x.call <= h.back+denialLifetime }
 		if !slices.ContainsFunc(heard[x.denied], isSource) {
 			t.Errorf("%+v was told by no holder", x)
 		}
@@ -176,4 +183,42 @@ func TestLinearizableJudge(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
+}
+
+// startThree starts a cluster in this process, so that the race detector sees its nodes.
+func startThree(t *testing.T) []*server.Server {
+	t.Helper()
+	ports, err := proc.FreePorts(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var join []string
+	for _, port := range ports {
+		join = append(join, proc.Loopback(port+server.GossipOffset))
+	}
+	var nodes []*server.Server
+	for i, port := range ports {
+		// The high patience prevents a failover on a busy machine.
+		s, err := server.Start(server.Config{Name: fmt.Sprint("n", i), Port: port, Join: join, First: i == 0, Patience: 5})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close() })
+		nodes = append(nodes, s)
+	}
+	for _, s := range nodes {
+		if err := s.WaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return nodes
+}
+
+func decideOn(s *server.Server, in counterIn, limits []transport.Limit) transport.Decision {
+	r := transport.Request{
+		Checks:   []transport.Check{{Key: []byte(in.key), Limits: limits, Hits: in.hits}},
+		Deadline: time.Now().Add(time.Minute),
+	}
+	s.Check(&r)
+	return r.Decisions[0]
 }
