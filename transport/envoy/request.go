@@ -39,6 +39,7 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	}
 	r.Peer = addressOf(a.GetSource().GetAddress())
 	r.PeerHop = 1 // Envoy is between the client and this node
+	r.Certificate = policy.EnvoyCertificate(a.GetSource().GetPrincipal(), a.GetSource().GetCertificate())
 	h := headers{in, r.Peer}
 	r.Header = h.values
 	switch {

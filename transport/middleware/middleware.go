@@ -100,6 +100,7 @@ type limiter struct {
 // response.
 func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *admission.Call) {
 	c.Request = requestOf(r)
+	c.Request.UntrustedPeer = hasUntrustedPeer(w)
 	if body != nil {
 		c.Request.Stream = body
 		c.Request.BodyLimit = body.limit

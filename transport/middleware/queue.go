@@ -52,6 +52,7 @@ func (l *limiter) serveQuotaPage(w http.ResponseWriter, r *http.Request) bool {
 			continue
 		}
 		request.Edge = l.Edge
+		request.UntrustedPeer = hasUntrustedPeer(w)
 		if own, ok := w.(policyHeaders); ok {
 			own.SetQuotaPage()
 		}

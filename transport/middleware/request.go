@@ -12,10 +12,17 @@ import (
 // requestOf converts an HTTP request for the policies.
 func requestOf(r *http.Request) policy.Request {
 	out := policy.Request{Method: r.Method, Host: r.Host, URI: r.RequestURI, Header: r.Header.Values, Peer: peerOf(r)}
+	out.Certificate = policy.CertificateOf(r.TLS)
 	if out.URI == "" { // the request did not come from a server, as in a test
 		out.URI = r.URL.RequestURI()
 	}
 	return out
+}
+
+// hasUntrustedPeer reports whether the proxy has the peer's address from the PROXY protocol.
+func hasUntrustedPeer(w http.ResponseWriter) bool {
+	own, ok := w.(interface{ UntrustedPeer() bool })
+	return ok && own.UntrustedPeer()
 }
 
 // bodyOf lets policies read the body of a request before the handler. It returns nil if there is none.

@@ -57,6 +57,7 @@ func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Resul
 		return nil, fmt.Errorf("at is earlier than the previous request, at %s", previous.Format(time.RFC3339))
 	}
 	options := TryOptions{Method: s.Method, URL: s.URL, Header: header, Body: s.Body, Descriptor: s.Descriptor, From: s.From}
+	options.Certificate = s.Certificate
 	request, err := options.request()
 	if err != nil {
 		return nil, err

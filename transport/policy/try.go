@@ -28,6 +28,8 @@ type TryOptions struct {
 	URL    string // /path?query, or http://host/path?query
 	Header http.Header
 	Body   []byte
+	// Certificate is the client certificate, which counts as verified. It may be nil.
+	Certificate Certificate
 	// Descriptor is an Envoy descriptor. If it is set, the fields above are ignored.
 	Descriptor []Entry
 	From       netip.Addr // the peer address; default: 192.0.2.1
@@ -78,6 +80,7 @@ func (o *TryOptions) request() (*Request, error) {
 		Host:   cmp.Or(o.Header.Get("Host"), u.Host),
 		Header: o.Header.Values,
 	}
+	r.Certificate = o.Certificate
 	if len(o.Body) > 0 {
 		r.Stream = WholeBody(o.Body)
 	}

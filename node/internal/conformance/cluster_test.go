@@ -49,6 +49,7 @@ type node struct {
 	cluster    *cluster
 	ip         string
 	middleware http.Handler
+	mutualTLS  *proxy.Proxy
 	grpc       *grpc.ClientConn
 }
 
@@ -99,6 +100,7 @@ func (c *cluster) startNode(t *testing.T, index int) *node {
 		t.Fatal(err)
 	}
 	n.middleware = middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: log})(&c.api)
+	n.startMutualTLSProxy(t, self, log)
 	n.grpc, err = grpc.NewClient("passthrough:///"+n.address(server.DefaultPort+server.GRPCOffset),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(host{c.network, operatorAddress}.Dial))
 	if err != nil {
@@ -110,6 +112,7 @@ func (c *cluster) startNode(t *testing.T, index int) *node {
 func (c *cluster) stop() {
 	for _, n := range c.nodes {
 		_ = n.grpc.Close()
+		_ = n.mutualTLS.Shutdown(context.Background())
 		_ = n.Close()
 	}
 	_ = c.backend.Close()
@@ -124,6 +127,10 @@ func (n *node) roundTrip(from string, port int, request *http.Request) (model.Re
 	if err != nil {
 		return model.Response{}, err
 	}
+	return roundTripOn(conn, request)
+}
+
+func roundTripOn(conn net.Conn, request *http.Request) (model.Response, error) {
 	defer conn.Close()
 	if err := request.Write(conn); err != nil {
 		return model.Response{}, err

@@ -31,10 +31,14 @@ func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id 
 	request.Header.Set(exchangeHeader, id)
 	switch via {
 	case model.Proxy:
+		if r.Certificate != nil {
+			return n.sendWithCertificate(r, request)
+		}
 		return n.roundTrip(r.Peer.String(), proxyPort, request)
 	case model.Middleware:
 		request.RemoteAddr = netip.AddrPortFrom(r.Peer, 1).String()
 		request.RequestURI = request.URL.RequestURI()
+		request.TLS = connectionState(r)
 		recorder := httptest.NewRecorder()
 		n.middleware.ServeHTTP(recorder, request)
 		return model.Response{Status: recorder.Code, Headers: recorder.Header(), Body: recorder.Body.String()}, nil
@@ -109,7 +113,7 @@ func (n *node) sendToExtAuthz(r model.Request, request *http.Request) (model.Res
 	attributes.RawBody, _ = io.ReadAll(request.Body)
 	source := &core.Address{Address: &core.Address_SocketAddress{SocketAddress: &core.SocketAddress{Address: r.Peer.String()}}}
 	out, err := authz.NewAuthorizationClient(n.grpc).Check(context.Background(), &authz.CheckRequest{Attributes: &authz.AttributeContext{
-		Source:  &authz.AttributeContext_Peer{Address: source},
+		Source:  &authz.AttributeContext_Peer{Address: source, Principal: r.Certificate.Field("principal"), Certificate: url.PathEscape(certificatePEM(r))},
 		Request: &authz.AttributeContext_Request{Http: attributes},
 	}})
 	if err != nil {

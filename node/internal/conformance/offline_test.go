@@ -49,6 +49,7 @@ func httpSends(s *scenario.Scenario) []*scenario.Send {
 
 func policyRequest(r model.Request) *policy.Request {
 	request := &policy.Request{Method: r.Method, Host: r.Host, URI: targetOf(r), Peer: r.Peer, Header: httpRequest(r).Header.Values}
+	request.Certificate = certificateOf(r)
 	if body, _ := bodyOf(r); body != "" {
 		request.Stream = policy.WholeBody(body)
 	}
@@ -164,6 +165,7 @@ func TestTryAgreesWithModel(t *testing.T) {
 		options := policy.TryOptions{
 			Method: send.Request.Method, URL: "http://" + send.Request.Host + targetOf(send.Request), From: send.Request.Peer,
 			Header: httpRequest(send.Request).Header, Body: []byte(body), N: requests, Every: interval, Now: start,
+			Certificate: certificateOf(send.Request),
 		}
 		if !send.StaysInFlight {
 			headers, body := apiResponse(send.Response)
@@ -225,6 +227,9 @@ func testStep(send *scenario.Send, pause time.Duration, allowed bool) map[string
 	}
 	if allowed {
 		step["expect"] = map[string]int{"allowed": 1}
+	}
+	if r.Certificate != nil {
+		step["certificate"] = certificatePEM(r)
 	}
 	if pause > 0 {
 		step["after"] = fmt.Sprintf("%dms", pause.Milliseconds())

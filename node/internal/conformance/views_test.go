@@ -130,6 +130,7 @@ func (r *run) checkQuotaPage(n *node, send *scenario.Send) error {
 	next := r.policy.KnownToQuotaPage(send.Request, send.Via)
 	states, isBlocked := r.model.Peek(next, send.Via, time.Now())
 	page := model.Request{Method: "GET", Host: next.Host, Path: r.policy.QuotaPage, Peer: next.Peer, Headers: send.Request.Headers, Cookies: next.Cookies}
+	page.Certificate = next.Certificate
 	response, err := n.send(r.policy, page, send.Via, "")
 	var got struct {
 		Limits  []quotaRow

@@ -24,6 +24,8 @@ type tryFlags struct {
 	every       time.Duration
 	at          time.Time
 	from        string
+	certFile    string
+	principal   string
 	headers     []string
 	data        string
 	hashKeyFile string
@@ -43,6 +45,8 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 		fl.StringVarP(&f.data, "data", "d", "",
 			"`BODY` Send this request body, or the contents of @FILE. The method then defaults to POST.")
 		fl.StringVar(&f.from, "from", "", "`IP` Send the request from this address. (default: 192.0.2.1)")
+		fl.StringVar(&f.certFile, "client-cert", "", "`FILE` Present the client certificate in this PEM file. It counts as verified.")
+		fl.StringVar(&f.principal, "principal", "", "`NAME` Present a client certificate that Envoy reports only by this source.principal.")
 		fl.TimeVar(&f.at, "at", time.Time{}, []string{time.RFC3339, "2006-01-02T15:04"},
 			"`TIME` Send the first request at this time, such as 2027-01-31T22:30 (UTC) or 2027-01-31T22:30:00+01:00. (default: now)")
 		fl.StringArrayVar(&f.descriptors, "descriptor", nil, "`'NAME=VALUE,…'` Send this Envoy rate limit descriptor instead of a URL.")
@@ -76,6 +80,9 @@ func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 	if f.from != "" || len(f.headers) > 0 || f.data != "" || f.response != 0 || len(f.responseHeaders) > 0 || f.responseData != "" {
 		return o, errors.New("--descriptor cannot be combined with --from, --header, --data or --answer, " +
 			"because Envoy's rate limit filter sends only the descriptor")
+	}
+	if f.certFile != "" || f.principal != "" {
+		return o, errors.New("--descriptor cannot be combined with --client-cert or --principal; add the attribute to the descriptor")
 	}
 	var err error
 	o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0])
@@ -112,6 +119,10 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 	if err != nil {
 		return o, err
 	}
+	o.Certificate, err = f.certificate()
+	if err != nil {
+		return o, err
+	}
 	o.Body, err = cli.TextOrFile("-d", f.data)
 	if err != nil {
 		return o, err
@@ -128,6 +139,25 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 		o.Header.Set("Content-Type", kind)
 	}
 	return o, nil
+}
+
+// certificate returns the client certificate that the flags describe, or nil.
+func (f *tryFlags) certificate() (policy.Certificate, error) {
+	if f.certFile == "" {
+		return policy.EnvoyCertificate(f.principal, ""), nil
+	}
+	if f.principal != "" {
+		return nil, errors.New("--client-cert cannot be combined with --principal, because the certificate determines the principal")
+	}
+	text, err := cli.ReadFile("--client-cert", f.certFile)
+	if err != nil {
+		return nil, err
+	}
+	certificate, err := policy.ParseCertificate(text)
+	if err != nil {
+		return nil, fmt.Errorf("--client-cert %s: %w", f.certFile, err)
+	}
+	return certificate, nil
 }
 
 // backendResponse returns the backend response that the flags describe, or nil.

@@ -123,6 +123,8 @@ func (r evaluation) readRaw(s Source) value {
 			return value{}
 		}
 		return valueOf(maskAs(r.policy.ClientAddress(request, r.via), s.Name))
+	case FromCertificate:
+		return r.certificateField(s.Name)
 	case FromDescriptor:
 		return valueOf(r.descriptor.Values(s.Name)...)
 	case FromExpression:

@@ -68,6 +68,9 @@ func (c Caller) String() string {
 	}
 	var parts []string
 	for _, f := range c {
+		if strings.ContainsAny(f.Value, ",=") {
+			f.Value = `"` + f.Value + `"`
+		}
 		parts = append(parts, f.Name+"="+f.Value)
 	}
 	return strings.Join(parts, ",")

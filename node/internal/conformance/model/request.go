@@ -71,6 +71,8 @@ type Request struct {
 	Headers Fields
 	Query   Fields
 	Cookies Fields
+	// Certificate is the client certificate, or nil.
+	Certificate *Certificate
 	// The body is a JSON object or a form. MalformedJSON replaces it with invalid JSON.
 	JSON, Form    Fields
 	MalformedJSON bool

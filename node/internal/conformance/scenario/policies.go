@@ -92,6 +92,7 @@ func (g *generator) generateAttributes() {
 		from(model.FromQuery, "user"),
 		from(model.FromJSON, "user"),
 		slices.Concat(from(model.FromQuery, "user"), from(model.FromForm, "user")))
+	g.takeUserFromCertificate()
 	g.define(60, "token",
 		from(model.FromBearer, "Authorization"),
 		from(model.FromCookie, "sid"),

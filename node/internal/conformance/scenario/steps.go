@@ -79,6 +79,7 @@ func (g *generator) request() model.Request {
 	add(&r.Query, 50, "user", valuesOf["user"]...)
 	add(&r.Query, 8, "user", valuesOf["user"]...)
 	g.addToken(&r)
+	g.addCertificate(&r)
 	if r.Method != "POST" {
 		return r
 	}

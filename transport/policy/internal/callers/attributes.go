@@ -272,6 +272,8 @@ func isSpoofable(s *request.Source) bool {
 	switch s.Kind {
 	case request.FromRequest:
 		return s.Name != "now" && s.Name != "source.address"
+	case request.FromCertificate:
+		return false
 	case request.FromHeader, request.FromDescriptor:
 		return s.Secret || slices.Contains(clientControlledHeaders, s.Name)
 	}

@@ -217,7 +217,10 @@ func (c *Condition) AllValues() []string {
 //   - The cost is the larger of the two (Cost.HitsOf).
 //   - A rule that counts by a claim also counts by its next key without one (Plan.apply).
 func (l *Lookup) IsClaim(a *Attribute) bool {
-	return l.Request.Edge && a.SetByGateway && !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
+	if !l.Request.Edge || !a.SetByGateway {
+		return false
+	}
+	return l.Request.UntrustedPeer || !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
 }
 
 // KeyHasClaim reports whether a part of a key is a claim. A policy without trusted_proxies does not

@@ -217,6 +217,10 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 	case s.Kind == request.FromPath && strings.ContainsAny(s.Name, "{}/."):
 		return d.Errorf(n, "path: "+pattern.WildcardName(strings.Trim(s.Name, "{}/.")),
 			"path: %s is not a valid wildcard name", yamlfile.Quote(s.Name))
+	case s.Kind == request.FromCertificate && !slices.Contains(request.CertificateFieldNames, s.Name):
+		known := request.CertificateFieldNames
+		return d.Errorf(n, cmp.Or(yamlfile.DidYouMean(s.Name, known), "known: "+strings.Join(known, ", ")),
+			"certificate: unknown field %s", yamlfile.Quote(s.Name))
 	case s.Kind == request.FromJSON:
 		PlainPath(d.Decoder, yamlfile.Warning, n, s.Name)
 	}

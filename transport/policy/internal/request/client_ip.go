@@ -57,7 +57,7 @@ func (c *ClientIP) Address(r *Request) netip.Addr {
 func (c *ClientIP) Find(r *Request) (ip netip.Addr, header string) {
 	ip = caller.PlainAddr(r.Peer)
 	first := 1 + r.PeerHop
-	if !ip.IsValid() || !c.Trusts(ip, first) || r.Header == nil {
+	if !ip.IsValid() || r.UntrustedPeer || !c.Trusts(ip, first) || r.Header == nil {
 		return ip, ""
 	}
 	for _, name := range c.Headers {

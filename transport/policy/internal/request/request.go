@@ -45,6 +45,11 @@ type Request struct {
 	// Edge reports that the headers come directly from Peer. A header that a gateway should set can
 	// then raise limits only if Peer is a trusted proxy.
 	Edge bool
+	// UntrustedPeer reports that Peer is not a trusted proxy, whatever the policy lists. An address
+	// from the PROXY protocol is always the client's.
+	UntrustedPeer bool
+	// Certificate is the client's verified certificate, or nil.
+	Certificate Certificate
 	// Attributes are values given by name, as in the native API, instead of read from the policy's
 	// sources. The policy's rules for lower, secret, empty values and length still apply. Put
 	// `method`, `path` and `host` in Method, URI and Host instead. `ip` is used as given, then

@@ -26,6 +26,7 @@ const (
 	FromIP
 	FromExpr
 	FromTable
+	FromCertificate
 	// These are only in expressions.
 	FromAttribute
 	FromRequest // such as request.method
@@ -33,18 +34,19 @@ const (
 
 // SourceKinds holds the policy keyword of each SourceKind.
 var SourceKinds = []string{
-	FromHeader:     "header",
-	FromBearer:     "bearer",
-	FromQuery:      "query",
-	FromCookie:     "cookie",
-	FromPath:       "path",
-	FromJSON:       "json",
-	FromForm:       "form",
-	FromBasic:      "basic",
-	FromDescriptor: "descriptor",
-	FromIP:         "ip",
-	FromExpr:       "expr",
-	FromTable:      "table",
+	FromHeader:      "header",
+	FromBearer:      "bearer",
+	FromQuery:       "query",
+	FromCookie:      "cookie",
+	FromPath:        "path",
+	FromJSON:        "json",
+	FromForm:        "form",
+	FromBasic:       "basic",
+	FromDescriptor:  "descriptor",
+	FromIP:          "ip",
+	FromExpr:        "expr",
+	FromTable:       "table",
+	FromCertificate: "certificate",
 }
 
 // A Source is the part of a request from which a value is read.
@@ -122,6 +124,8 @@ func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok
 	case FromDescriptor:
 		given, ok := q.Request.Given(s.Name)
 		return append(dst, given...), ok
+	case FromCertificate:
+		return q.Request.appendCertificateField(dst, s.Name)
 	case FromForm, FromJSON:
 		if q.readBody(s) {
 			return q.body.append(dst, s)
@@ -183,7 +187,7 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
-	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable:
+	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable, FromCertificate:
 		return false
 	case FromForm:
 		if !q.readBody(s) || q.body.isObject() || q.body.isCompressed || q.body.pairs.invalid || len(s.AlternateFormats) > 0 {

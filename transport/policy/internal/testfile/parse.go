@@ -46,6 +46,7 @@ type Step struct {
 	Body        []byte
 	Descriptor  []request.Entry
 	From        netip.Addr
+	Certificate request.Certificate
 	N           int           // the number of requests
 	Every       time.Duration // the interval between them
 	Now         time.Time     // zero unless the step sets the clock
@@ -131,7 +132,7 @@ func (d *parser) step(n *yaml.Node) *Step {
 	if seen["request"] == nil && seen["descriptor"] == nil {
 		d.Errorf(yamlfile.FirstOf(n), "request: GET /items", "the step has no request")
 	}
-	for _, name := range []string{"request", "from", "headers", "body", "response"} {
+	for _, name := range []string{"request", "from", "certificate", "headers", "body", "response"} {
 		if seen["descriptor"] != nil && seen[name] != nil {
 			d.Errorf(seen[name], "", "%s cannot be combined with descriptor, which is all that Envoy sends", name)
 		}
@@ -174,6 +175,7 @@ var testStepFields = []yamlfile.Field[*parser, *Step]{
 			d.Errorf(val, "from: 203.0.113.9", "from: %s is not an IP address", yamlfile.Quote(text))
 		}
 	}),
+	yamlfile.MapKey("certificate", func(d *parser, s *Step, _, val *yaml.Node) { s.Certificate = d.certificate(val) }),
 	yamlfile.MapKey("headers", func(d *parser, s *Step, _, val *yaml.Node) { s.Header = d.headers(val) }),
 	yamlfile.MapKey("body", func(d *parser, s *Step, _, val *yaml.Node) { s.Body = d.body(val) }),
 	yamlfile.MapKey("times", func(d *parser, s *Step, _, val *yaml.Node) { s.N = d.integer(val, "times", 1, maxTestRequests) }),
