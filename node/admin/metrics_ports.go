@@ -35,6 +35,13 @@ func (a *api) collectPorts(to scrape) {
 		to.metric("proxy_connections", "Open client connections to the proxy.", s.Connections)
 		to.metric("proxy_connections_refused_total",
 			"Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)
+		to.metric("proxy_protocol_connections_total",
+			"Connections by the result of their PROXY protocol header. Served: accepted, or local (no client address, "+
+				"as in a health check). Closed: missing, invalid, timeout, or untrusted (not from --proxy-protocol-from).",
+			s.ProxyProtocol, "result")
+		to.metric("proxy_certificates_refused_total",
+			"TLS handshakes that the proxy rejected because of the client certificate. cause is missing or invalid.",
+			s.CertificatesRefused, "cause")
 		for _, b := range s.Backends {
 			to := to.withLabels(b.Backend)
 			to.metric("backend_up", "1 if the backend is healthy.", b.Up, "backend")

@@ -54,7 +54,8 @@ func (c *Config) newAccess() (*accessSet, error) {
 
 // openCertificate returns nil without TLS.
 func (c *Config) openCertificate() (*certificate.Certificate, error) {
-	cert, err := certificate.Open(c.TLSCert, c.TLSKey, c.TLSClientCA, c.Log)
+	apiClients := certificate.APIClients{CA: c.ListenClientCA, Optional: c.ListenClientCertOptional}
+	cert, err := certificate.Open(c.TLSCert, c.TLSKey, c.TLSClientCA, apiClients, c.Log)
 	if err != nil {
 		return nil, configError("%w", err)
 	}

@@ -107,6 +107,10 @@ type Config struct {
 	// enables mTLS: clients must present a certificate signed by a CA in that file. See
 	// [Server.Reload].
 	TLSCert, TLSKey, TLSClientCA string
+	// ListenClientCA enables mTLS on the port of Proxy: the API's clients must present a certificate
+	// signed by a CA in that file. With ListenClientCertOptional, they may also present none.
+	ListenClientCA           string
+	ListenClientCertOptional bool
 
 	// RESP opens the Redis protocol port, on ChecksBind. It serves the command CL.THROTTLE.
 	RESP bool

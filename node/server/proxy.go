@@ -24,6 +24,7 @@ func (c *Config) fillProxy() error {
 		return configError("listen: cannot run the reverse proxy with NoNetwork; use package transport/middleware")
 	}
 	own := *c.Proxy
+	own.ClientCerts = c.ListenClientCA != ""
 	if err := own.Fill(); err != nil {
 		return configError("%w", err)
 	}
@@ -94,6 +95,10 @@ func (s *Server) warnOfTrust(at net.Addr) {
 		if header := p.Unbelieved(); header != "" {
 			s.log.Warn("untrusted header selects limits", "policy", p.Name, "header", header,
 				"hint", "it cannot raise a caller's limits until the gateway that sets it is listed in client_ip.trusted_proxies")
+		}
+		if p.ReadsCertificate() && s.c.ListenClientCA == "" {
+			s.log.Warn("proxy does not ask for client certificates", "policy", p.Name,
+				"hint", "the policy's certificate attributes are absent at the proxy until you set --listen-client-ca")
 		}
 		if ok && !tcp.IP.IsLoopback() && p.TrustsPeer(samplePrivateAddress) {
 			s.log.Warn("policy trusts all private addresses as proxies",

@@ -48,9 +48,14 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	trusted := slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.TrustsPeer(peer.Addr()) })
+	trusted = trusted && !p.isBehindLoadBalancer(r)
 	cleanNames(h, policies, trusted)
+	p.conns.certs.setHeader(r)
 	if len(r.Trailer) > 0 {
-		drop := func() { cleanTrailer(r.Trailer, policies, trusted) }
+		drop := func() {
+			cleanTrailer(r.Trailer, policies, trusted)
+			p.conns.certs.removeHeaders(r.Trailer)
+		}
 		drop()
 		r.Body = &trailedBody{r.Body, drop}
 	}

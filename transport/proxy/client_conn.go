@@ -19,6 +19,9 @@ type conns struct {
 	*budget.Conns[*conn]
 	refusals budget.Refusals
 	onClose  func(*conn)
+
+	proxyProtocol *proxyProtocol
+	certs         *clientCerts
 }
 
 // A conn is a client connection.
@@ -31,6 +34,7 @@ type conn struct {
 
 	accepted       net.Conn     // the original, which Conn may wrap for speed
 	tcp            *net.TCPConn // nil if it is not TCP
+	preamble       *preamble    // nil without the PROXY protocol
 	uploadTimedOut atomic.Bool  // nothing more may be read
 	upload         atomic.Pointer[upload]
 	writing        atomic.Bool  // a Write is in progress
@@ -95,7 +99,19 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.uploadTimedOut.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
+	if c.preamble != nil {
+		return c.preamble.Read(b)
+	}
 	return c.Conn.Read(b)
+}
+
+// RemoteAddr returns the client's address. It blocks until a PROXY protocol header has arrived, so
+// the accept loop must not call it.
+func (c *conn) RemoteAddr() net.Addr {
+	if c.preamble != nil {
+		return c.preamble.clientAddr()
+	}
+	return c.Conn.RemoteAddr()
 }
 
 func (c *conn) Write(b []byte) (int, error) {
@@ -137,6 +153,8 @@ func (s *conns) state(nc net.Conn, state http.ConnState) {
 		c.endUploadTimer()
 	case http.StateHijacked:
 		c.phase.Store(hijacked)
+	case http.StateClosed:
+		s.certs.recordHandshake(nc)
 	}
 }
 
@@ -167,6 +185,7 @@ func (l *listener) Accept() (net.Conn, error) {
 func (s *conns) open(nc net.Conn) *conn {
 	c := &conn{Conn: socket.Direct(nc), accepted: nc, from: s}
 	c.tcp, _ = nc.(*net.TCPConn)
+	c.preamble = s.proxyProtocol.newPreamble(c.Conn)
 	c.since.Store(time.Now().UnixNano())
 	return c
 }

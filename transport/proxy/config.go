@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
@@ -56,6 +57,12 @@ type Config struct {
 	// MaxConnections is the maximum number of client connections, unless Shares.Connections is set.
 	// The default is 8192.
 	MaxConnections int
+	// ProxyProtocolFrom lists the addresses or CIDRs of TCP load balancers. Their connections must
+	// start with a PROXY protocol header, version 1 or 2, which supplies the client's address.
+	ProxyProtocolFrom []string
+	// ClientCerts says that the TLS settings given to [Proxy.Serve] verify client certificates.
+	// Backends then get the certificate in the Client-Cert header, which clients cannot set.
+	ClientCerts bool
 	// Shares holds the resource budgets that bound what clients can consume.
 	Shares Shares
 	// Dial connects to backends. The default is a net.Dialer with ConnectTimeout.
@@ -64,8 +71,9 @@ type Config struct {
 	// written the response, and the request is neither counted nor forwarded.
 	Intercept func(http.ResponseWriter, *http.Request) bool
 
-	checkEvery time.Duration // the health check interval; 0 means defaultCheckInterval
-	cas        *caBundle     // set by Fill
+	checkEvery    time.Duration  // the health check interval; 0 means defaultCheckInterval
+	cas           *caBundle      // set by Fill
+	loadBalancers []netip.Prefix // ProxyProtocolFrom, parsed by Fill
 }
 
 // Fill sets defaults and validates c. An error starts with the name of the flag, without the
@@ -116,6 +124,10 @@ func (c *Config) Fill() error {
 		return fmt.Errorf("backend-ca %s: no backend uses https://", c.BackendCA)
 	}
 	var err error
+	c.loadBalancers, err = parseLoadBalancers(c.ProxyProtocolFrom)
+	if err != nil {
+		return err
+	}
 	c.cas, err = readCABundle(c.BackendCA)
 	return err
 }

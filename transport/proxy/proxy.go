@@ -52,6 +52,8 @@ func New(c Config, door middleware.Config) *Proxy {
 	stopping := make(chan struct{})
 	door.Stopping, p.stopQueues = stopping, sync.OnceFunc(func() { close(stopping) })
 	p.conns = conns{Conns: budget.NewConns[*conn](p.shares.Connections), refusals: budget.NewRefusals()}
+	p.conns.proxyProtocol = newProxyProtocol(c.loadBalancers, door.Log)
+	p.conns.certs = newClientCerts(c.ClientCerts, door.Log)
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.intercept = c.Intercept
 	p.clientTimeout = c.ClientTimeout
@@ -89,6 +91,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer p.leave(held)
 	a := &responseWriter{ResponseWriter: w, proxy: p, interim: acceptsInterim(r)}
+	a.untrustedPeer = p.isBehindLoadBalancer(r)
 	r = a.watchStalls(r, held)
 	defer a.stopWatchingStalls(r)
 	if why := p.clean(r); why != nil {

@@ -29,7 +29,12 @@ type responseWriter struct {
 	client     *conn       // nil: there is no server, as in a test
 	upload     *upload     // nil: the request has no body
 	writeStall *stallTimer // times blocked writes over HTTP/2; nil over HTTP/1, where giveUpAfter suffices
+
+	untrustedPeer bool // see policy.Request.UntrustedPeer
 }
+
+// UntrustedPeer tells the middleware that no policy may treat the peer as a trusted proxy.
+func (a *responseWriter) UntrustedPeer() bool { return a.untrustedPeer }
 
 // acceptsInterim reports whether a client may receive a backend's 1xx responses. HTTP/1.0 does not
 // support them (RFC 9110, 15.2). A client that sent Expect gets its 100 from http.Server when the

@@ -34,6 +34,12 @@ type Stats struct {
 	Connections        int
 	ConnectionsRefused uint64         // connections refused at the connection limit
 	Backends           []BackendStats // in the order of Config.Backends
+	// ProxyProtocol counts connections by the result of their PROXY protocol header: accepted,
+	// local, missing, invalid, timeout or untrusted. It is nil without Config.ProxyProtocolFrom.
+	ProxyProtocol map[string]uint64
+	// CertificatesRefused counts TLS handshakes that failed because the client certificate was
+	// missing or invalid. It is nil without Config.ClientCerts.
+	CertificatesRefused map[string]uint64
 }
 
 // BackendStats holds the counters of one backend.
@@ -55,13 +61,15 @@ type BackendStats struct {
 // Stats returns the proxy's counters.
 func (p *Proxy) Stats() Stats {
 	s := Stats{
-		Passed:             p.passed.Load(),
-		Denied:             p.denied.Load(),
-		Refused:            p.refused.Load(),
-		Unplanned:          p.unplanned.Load(),
-		Quotas:             p.quotas.Load(),
-		ConnectionsRefused: p.shares.Connections.Stats().Refused,
-		Connections:        p.conns.Len(),
+		Passed:              p.passed.Load(),
+		Denied:              p.denied.Load(),
+		Refused:             p.refused.Load(),
+		Unplanned:           p.unplanned.Load(),
+		Quotas:              p.quotas.Load(),
+		ConnectionsRefused:  p.shares.Connections.Stats().Refused,
+		Connections:         p.conns.Len(),
+		ProxyProtocol:       p.conns.proxyProtocol.stats(),
+		CertificatesRefused: p.conns.certs.stats(),
 	}
 	s.Waited = map[string]uint64{}
 	for how, word := range middleware.WaitedWords[1:] {

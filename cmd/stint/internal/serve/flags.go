@@ -110,7 +110,7 @@ func (f *serveFlags) securityFlags(fl *pflag.FlagSet) {
 		"`FILE` Read the certificate's private key from this file. (default: the --tls-cert file)")
 	fl.StringVar(&f.TLSClientCA, "tls-client-ca", "",
 		"`FILE` Require a client certificate (mTLS) signed by a CA in this file on the check, admin, gRPC and Redis ports. "+
-			"It does not apply to /livez and /readyz, or to the --listen port of stint proxy.")
+			"It does not apply to /livez and /readyz, or to the --listen port of stint proxy, which has --listen-client-ca.")
 	fl.StringVar(&f.hashKeyFile, "hash-key-file", "",
 		"`FILE` Hash rate limit keys with the secret in this file. It must be the same on every node and must never change. "+
 			"(default: derived from the cluster secret)")

@@ -54,9 +54,20 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 			return f.serve(cmd.Flags())
 		},
 	}
-	cli.AddFlags(cmd.Flags(), "Proxy", func(fl *pflag.FlagSet) { proxyFlags(fl, &p) })
+	cli.AddFlags(cmd.Flags(), "Proxy", func(fl *pflag.FlagSet) {
+		proxyFlags(fl, &p)
+		f.clientCertFlags(fl)
+	})
 	f.register(cmd.Flags())
 	return cmd
+}
+
+func (f *serveFlags) clientCertFlags(fl *pflag.FlagSet) {
+	fl.StringVar(&f.ListenClientCA, "listen-client-ca", "",
+		"`FILE` Require a client certificate (mTLS) signed by a CA in this file on the --listen port. "+
+			"It needs --tls-cert. The file is reloaded when it changes.")
+	fl.BoolVar(&f.ListenClientCertOptional, "listen-client-cert-optional", false,
+		"With --listen-client-ca, also accept clients that present no certificate.")
 }
 
 func proxyFlags(fl *pflag.FlagSet, p *proxy.Config) {
@@ -69,6 +80,9 @@ func proxyFlags(fl *pflag.FlagSet, p *proxy.Config) {
 			"(default: a backend is healthy if it accepts connections)")
 	fl.StringVar(&p.BackendCA, "backend-ca", "",
 		"`FILE` Trust the CAs in this PEM file for HTTPS backends, in addition to the system's. The file is reloaded when it changes.")
+	fl.StringSliceVar(&p.ProxyProtocolFrom, "proxy-protocol-from", nil,
+		"`CIDR,…` Require a PROXY protocol header (v1 or v2) on connections from these TCP load balancers, "+
+			"and take the client's address from it. Repeatable.")
 	fl.DurationVar(&p.ConnectTimeout, "connect-timeout", proxy.DefaultConnectTimeout,
 		"`DURATION` Wait this long for a connection to a backend.")
 	fl.DurationVar(&p.AnswerTimeout, "answer-timeout", proxy.DefaultAnswerTimeout,

@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -39,6 +40,7 @@ const (
 // they change, and on Reload. If they cannot be used, the previous certificate stays active.
 type Certificate struct {
 	cert, key, clientCA string // files
+	apiClients          APIClients
 	log                 *slog.Logger
 
 	active atomic.Pointer[loadedCertificate]
@@ -51,6 +53,13 @@ type Certificate struct {
 	expiryLoggedAt time.Time // when the expiry was last logged
 }
 
+// APIClients says which certificates the proxy's port accepts. Its CAs are separate, because a
+// client of the API must not gain access to the node's own ports.
+type APIClients struct {
+	CA       string // the file; "" if clients are not asked for a certificate
+	Optional bool   // a client may present none
+}
+
 // A loadedCertificate has the TLS settings of the ports.
 type loadedCertificate struct {
 	begin, end time.Time              // the certificate's validity period
@@ -59,16 +68,19 @@ type loadedCertificate struct {
 
 // Open loads the files that a node is started with. If key is "", the key is in the certificate
 // file. It returns nil if cert is "".
-func Open(cert, key, clientCA string, log *slog.Logger) (*Certificate, error) {
+func Open(cert, key, clientCA string, apiClients APIClients, log *slog.Logger) (*Certificate, error) {
+	if apiClients.Optional && apiClients.CA == "" {
+		return nil, errors.New("listen-client-cert-optional: requires --listen-client-ca")
+	}
 	if cert == "" {
-		for _, f := range []struct{ name, path string }{{"tls-key", key}, {"tls-client-ca", clientCA}} {
+		for _, f := range []struct{ name, path string }{{"tls-key", key}, {"tls-client-ca", clientCA}, {"listen-client-ca", apiClients.CA}} {
 			if f.path != "" {
 				return nil, fmt.Errorf("%s %s: requires --tls-cert", f.name, f.path)
 			}
 		}
 		return nil, nil
 	}
-	x := &Certificate{cert: cert, key: cmp.Or(key, cert), clientCA: clientCA, log: log}
+	x := &Certificate{cert: cert, key: cmp.Or(key, cert), clientCA: clientCA, apiClients: apiClients, log: log}
 	now, contents, err := x.read()
 	if err != nil {
 		return nil, err
@@ -118,8 +130,11 @@ func (x *Certificate) logExpiry(now time.Time) {
 
 // read reads the files. contents identifies their state: it has their bytes, or the read error.
 func (x *Certificate) read() (c *loadedCertificate, contents string, err error) {
-	var texts [3][]byte
-	for i, f := range []struct{ name, path string }{{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}} {
+	files := [...]struct{ name, path string }{
+		{"tls-cert", x.cert}, {"tls-key", x.key}, {"tls-client-ca", x.clientCA}, {"listen-client-ca", x.apiClients.CA},
+	}
+	var texts [len(files)][]byte
+	for i, f := range files {
 		if f.path == "" {
 			continue
 		}
@@ -129,19 +144,31 @@ func (x *Certificate) read() (c *loadedCertificate, contents string, err error) 
 			return nil, err.Error(), err
 		}
 	}
-	c, err = x.parse(texts[0], texts[1], texts[2])
+	c, err = x.parse(texts[0], texts[1], texts[2], texts[3])
 	return c, string(bytes.Join(texts[:], []byte{0})), err
 }
 
-func (x *Certificate) parse(cert, key, clientCA []byte) (*loadedCertificate, error) {
+// parseCAs parses the file of a flag. The pool is empty if the flag is not set.
+func parseCAs(flag, path string, text []byte) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	if path != "" && !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)", flag, path)
+	}
+	return pool, nil
+}
+
+func (x *Certificate) parse(cert, key, clientCA, apiClientCA []byte) (*loadedCertificate, error) {
 	pair, err := httpserver.KeyPair(httpserver.KeyFile{Path: x.cert, Text: cert}, httpserver.KeyFile{Path: x.key, Text: key})
 	if err != nil {
 		return nil, fmt.Errorf("tls-cert %s with tls-key %s: %w", x.cert, x.key, err)
 	}
-	clients := x509.NewCertPool()
-	if x.clientCA != "" && !clients.AppendCertsFromPEM(clientCA) {
-		return nil, fmt.Errorf("tls-client-ca %s: no certificate found (want PEM, with the line -----BEGIN CERTIFICATE-----)",
-			x.clientCA)
+	clients, err := parseCAs("tls-client-ca", x.clientCA, clientCA)
+	if err != nil {
+		return nil, err
+	}
+	apiClients, err := parseCAs("listen-client-ca", x.apiClients.CA, apiClientCA)
+	if err != nil {
+		return nil, err
 	}
 	c := &loadedCertificate{begin: pair.Leaf.NotBefore, end: pair.Leaf.NotAfter, ports: map[string]*tls.Config{}}
 	protocolsByPort := map[string][]string{
@@ -154,9 +181,14 @@ func (x *Certificate) parse(cert, key, clientCA []byte) (*loadedCertificate, err
 	for port, protocols := range protocolsByPort {
 		settings := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, Certificates: []tls.Certificate{pair}}
 		switch {
-		case x.clientCA == "" || port == resources.API: // an API's clients need no certificate
-			// Health probes need none either. admin.RequireClientCertificate guards all other routes.
+		case port == resources.API && x.apiClients.Optional:
+			settings.ClientCAs, settings.ClientAuth = apiClients, tls.VerifyClientCertIfGiven
+		case port == resources.API && x.apiClients.CA != "":
+			settings.ClientCAs, settings.ClientAuth = apiClients, tls.RequireAndVerifyClientCert
+		case port == resources.API || x.clientCA == "":
 		case port == resources.Admin:
+			// Health probes need no certificate. admin.RequireClientCertificate guards all other
+			// routes.
 			settings.ClientCAs, settings.ClientAuth = clients, tls.VerifyClientCertIfGiven
 		default:
 			settings.ClientCAs, settings.ClientAuth = clients, tls.RequireAndVerifyClientCert

@@ -30,7 +30,7 @@ func TestACertificateIsReadAgain(t *testing.T) {
 	first := time.Now().Add(day).UTC().Truncate(time.Second)
 	cert, key := sign(first)
 	var log bytes.Buffer
-	x, err := Open(cert, key, authority.CA(), slog.New(slog.NewTextHandler(&log, nil)))
+	x, err := Open(cert, key, authority.CA(), APIClients{}, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
