@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -43,6 +44,19 @@ func (a *Authority) Sign(name string, end time.Time, others ...net.IP) (cert, ke
 	err = a.issue(&Authority{}, name, &x509.Certificate{
 		NotAfter: end, DNSNames: []string{"localhost"}, IPAddresses: append(others, net.IPv4(127, 0, 0, 1), net.IPv6loopback),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	})
+	return a.file(name, ".pem"), a.file(name, ".key"), err
+}
+
+// SignClient issues a client certificate with one URI SAN, such as a SPIFFE ID. It overwrites
+// NAME.pem and NAME.key.
+func (a *Authority) SignClient(name, uri string, end time.Time) (cert, key string, err error) {
+	san, err := url.Parse(uri)
+	if err != nil {
+		return "", "", err
+	}
+	err = a.issue(&Authority{}, name, &x509.Certificate{
+		NotAfter: end, URIs: []*url.URL{san}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	return a.file(name, ".pem"), a.file(name, ".key"), err
 }
