@@ -54,7 +54,9 @@ func matchesValue(wanted, text string) bool {
 	if network, caller := networkOf(wanted), networkOf(text); network.IsValid() && caller.IsValid() {
 		return network.Overlaps(caller)
 	}
-	matched, _ := path.Match(wanted, text)
+	// The wildcard matches any text, whereas that of path.Match stops at a slash.
+	hideSlashes := strings.NewReplacer("/", "\x00").Replace
+	matched, _ := path.Match(hideSlashes(wanted), hideSlashes(text))
 	return matched
 }
 
