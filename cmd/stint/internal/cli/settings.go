@@ -65,6 +65,7 @@ func ApplySettings(cmd *cobra.Command) error {
 		}
 	}
 	UnknownVariables = findUnknownVariables(cmd, os.Environ())
+	UnusedSettings = findUnusedSettings(cmd, path, fromFile, os.Environ())
 	return failed
 }
 

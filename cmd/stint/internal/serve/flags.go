@@ -23,6 +23,8 @@ type serveFlags struct {
 	leases                       bool
 	drain                        time.Duration
 	standalone                   bool // see settleBind
+	reloadInterval               time.Duration
+	filesChanged                 chan []string // nil without --reload-interval
 	logFormat, logLevel          string
 }
 
@@ -52,6 +54,9 @@ func (f *serveFlags) commonFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&f.Data, "data", "",
 		"`DIR` Persist state in this directory, so that it survives a restart of the whole cluster: counters, overrides, blocks, "+
 			"pushed policies, webhook events and usage history. (default: no persistence)")
+	fl.DurationVar(&f.reloadInterval, "reload-interval", 0,
+		"`DURATION` Check the policy, table, token and cluster secret files this often, and reload them when they change. "+
+			"(default: reload only on SIGHUP)")
 }
 
 func (f *serveFlags) clusterFlags(fl *pflag.FlagSet) {

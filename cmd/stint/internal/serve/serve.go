@@ -4,6 +4,7 @@ package serve
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -41,7 +42,8 @@ A node listens on consecutive ports, starting at --port:
 
 SIGTERM or Ctrl-C starts a graceful shutdown: the node drains (--drain), hands its counters off to
 the other nodes and leaves the cluster. SIGHUP reloads policies, tokens, certificates and the cluster
-secret. If a file is invalid, its previous version stays active.`,
+secret. With --reload-interval, so does a change to one of their files. If a file is invalid, its
+previous version stays active.`,
 		Example: `  # Run a single node with a policy
   stint serve --policy api.yaml
 
@@ -93,6 +95,12 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	f.OwnsProcess = true
 	for _, v := range cli.UnknownVariables {
 		log.Warn("ignoring unknown environment variable", "variable", v.Name, "hint", "stint serve --help lists the settings"+v.Hint)
+	}
+	logUnusedSettings(log, cli.UnusedSettings)
+	watching, stopWatching := context.WithCancel(context.Background())
+	defer stopWatching()
+	if err := f.watchFiles(watching); err != nil {
+		return err
 	}
 	if err := f.completeConfig(); err != nil {
 		return err

@@ -39,6 +39,10 @@ func (f *serveFlags) runUntilStopped(s *server.Server, end chan os.Signal) error
 		case <-hangup.C:
 			f.reloadSecrets(s)
 			s.Reload()
+		case files := <-f.filesChanged:
+			f.Log.Info("files changed, reloading", "files", files)
+			f.reloadSecrets(s)
+			s.Reload()
 		case sig := <-end:
 			drain = f.drainAfter(sig, s.Alone())
 			f.Log.Info("shutting down", "answers_for", drain.String(), "leave_timeout", f.LeaveTimeout.String(),
