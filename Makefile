@@ -12,7 +12,7 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference release vulncheck bench bench-all image compose clean
+.PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference manifest release vulncheck bench bench-all image compose clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
@@ -66,6 +66,9 @@ gubernator: build ## call a node through gubernator's own client, and compare it
 
 reference: ## regenerate the manual's tables of settings, metrics, routes and policy fields
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented' ./cmd/stint ./node/internal/sys/resources
+
+manifest: ## render docs/deploy/kubernetes.yaml from the Helm chart, then lint and check the chart (minutes, the first time)
+	cd .ci/manifests && $(GO) run . -plain && $(GO) test -count=1 .
 
 release: ## build reproducible Linux binaries and packages of the last commit in out/release, with SBOMs (CycloneDX), licenses and checksums. GOOS and GOARCH select one platform
 	@VERSION='$(filter-out %-dirty,$(VERSION))' GO='$(GO)' .ci/release

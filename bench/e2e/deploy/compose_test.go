@@ -3,10 +3,12 @@
 package deploy
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,15 +23,58 @@ import (
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	d := kit.NewDocker(t)
-	compose := []string{"docker", "compose"}
-	if exec.CommandContext(d.Ctx, "docker", "compose", "version").Run() != nil {
-		compose = []string{"docker-compose"}
-		if _, err := exec.LookPath("docker-compose"); err != nil {
-			prereq.Missing(t, "there is neither `docker compose` nor docker-compose")
-		}
-	}
+	compose := composeCommand(t, d)
 	for _, file := range []string{"compose.yaml", "docs/deploy/compose.yaml"} {
 		t.Run(file, func(t *testing.T) { testComposeFile(t, d, compose, file) })
+	}
+}
+
+func composeCommand(t *testing.T, d *kit.Docker) []string {
+	t.Helper()
+	if exec.CommandContext(d.Ctx, "docker", "compose", "version").Run() == nil {
+		return []string{"docker", "compose"}
+	}
+	if _, err := exec.LookPath("docker-compose"); err != nil {
+		prereq.Missing(t, "there is neither `docker compose` nor docker-compose")
+	}
+	return []string{"docker-compose"}
+}
+
+// With compose.proxy.yaml, three proxies share the limit of the README's policy.
+func TestComposeRunsTheProxy(t *testing.T) {
+	t.Parallel()
+	d := kit.NewDocker(t)
+	dir := filepath.Join(t.TempDir(), "deploy")
+	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "policy.yaml"), []byte(readmePolicy(t)), 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	project := fmt.Sprintf("stintproxy%d", os.Getpid())
+	command := append(composeCommand(t, d), "-p", project)
+	for _, file := range []string{"compose.yaml", "compose.proxy.yaml"} {
+		kit.WriteFile(t, filepath.Join(dir, file), deployFile(t, file))
+		command = append(command, "-f", filepath.Join(dir, file))
+	}
+	compose := func(args ...string) string { return d.Run(t, command[0], slices.Concat(command[1:], args)...) }
+	d.Env = append(d.Env, "STINT_IMAGE="+kit.Image, "STINT_SECRET="+kit.ContainerSecret(t), "STINT_BACKEND="+apiURL)
+	ports := kit.FreePorts(t, 3)
+	for i, p := range ports {
+		d.Env = append(d.Env, fmt.Sprintf("N%d_PORT=%d", i, p), fmt.Sprintf("N%d_PROXY=%d", i, p+1), fmt.Sprintf("N%d_ADMIN=%d", i, p+3))
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(compose("logs", "--no-color", "--tail", "30"))
+		}
+		compose("down", "-v", "-t", "0")
+	})
+	compose("up", "--no-start")
+	startAPI(t, d, project+"_default")
+	compose("start")
+	for _, p := range ports {
+		awaitThreeMembers(t, kit.Loopback(p+3))
+	}
+	for i, p := range ports {
+		checkProxied(t, kit.Loopback(p+1), 100, 99-i)
 	}
 }
 

@@ -3,121 +3,199 @@
 package deploy
 
 import (
-	"errors"
-	"fmt"
-	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
-
-	"go.yaml.in/yaml/v4"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/docs/manual"
-	"github.com/stint-limiter/stint/node/server"
 )
 
-// Docker runs the pods of docs/deploy/kubernetes.yaml as Kubernetes would: with the same image,
-// arguments, variables, files and privileges. They find each other by a DNS name that resolves to
-// all pods, ready or not, like the headless Service. A rolling restart with new addresses loses no
-// counter.
-func TestPods(t *testing.T) {
-	t.Parallel()
-	d := kit.NewDocker(t)
-	pod := podOf(t, deployFile(t, "kubernetes.yaml"))
-	dir := t.TempDir()
-	policies, secrets := filepath.Join(dir, "policy"), filepath.Join(dir, "secret")
-	if err := errors.Join(os.Mkdir(policies, 0o755), os.WriteFile(filepath.Join(policies, "policy.yaml"), []byte(deployFile(t, "policy.yaml")), 0o644),
-		os.Mkdir(secrets, 0o755), os.Rename(kit.ContainerSecret(t), filepath.Join(secrets, "secret"))); err != nil {
+// The chart passes Helm's linter, and its objects are valid for Kubernetes' own types. Helm and these
+// types are large, so the tests that use them are a module of their own.
+func TestManifests(t *testing.T) { // not parallel, because it compiles
+	if _, err := proc.Go(t.Context(), manifestsModule(t), nil, "test", "-vet=off", "-count=1", "./..."); err != nil {
 		t.Fatal(err)
 	}
-	tokens := writePodTokens(t, filepath.Join(secrets, "tokens"))
-	project := fmt.Sprintf("stintpods%d", os.Getpid())
-	d.Run(t, "docker", "network", "create", project)
-	t.Cleanup(func() { d.Run(t, "docker", "network", "rm", project) })
-	ports, err := proc.FreePorts(3)
+}
+
+func manifestsModule(t *testing.T) string { return filepath.Join(manual.Root(t), ".ci", "manifests") }
+
+// renderChart renders an installation, or an upgrade if installed is not nil.
+func renderChart(t *testing.T, values string, installed *manifest) *manifest {
+	t.Helper()
+	args := []string{"run", ".", "-values", kit.TempFile(t, "values.yaml", values)}
+	if installed != nil {
+		args = append(args, "-installed", kit.TempFile(t, "installed.yaml", installed.text))
+	}
+	text, err := proc.Go(t.Context(), manifestsModule(t), nil, args...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var checks, admins []string
-	for _, p := range ports {
-		checks, admins = append(checks, "api:"+tokens["api"]+"@"+kit.Loopback(p)), append(admins, "prometheus:"+tokens["prometheus"]+"@"+kit.Loopback(p+server.AdminOffset))
+	return parseManifest(t, text)
+}
+
+// token returns a token that the chart has generated.
+func (m *manifest) token(name string) string {
+	return string(m.files["Secret/stint-token-"+name]["token"])
+}
+
+// upgrade does what `helm upgrade` does to pods whose specification stays the same.
+func (k *kubelet) upgrade(values string) {
+	k.t.Helper()
+	m := renderChart(k.t, values, k.manifest)
+	if !reflect.DeepEqual(m.set, k.manifest.set) {
+		k.t.Fatalf("the upgrade changes the StatefulSet to\n%+v\nwant no restart", m.set)
 	}
-	start := func(i int) {
-		name := fmt.Sprint("stint-", i)
-		args := []string{"run", "-d", "--name", project + "-" + name, "--hostname", name, "--network", project, "--network-alias", pod.env("STINT_JOIN"),
-			"-p", fmt.Sprint("127.0.0.1:", ports[i], ":7070"), "-p", fmt.Sprint("127.0.0.1:", ports[i]+server.AdminOffset, ":7073"),
-			"--user", "65534:65534", "--read-only", "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--memory", "512m",
-			// The service link variables that a Service called stint sets in pods.
-			"-e", "STINT_PORT=tcp://10.96.0.1:7070", "-e", "STINT_SERVICE_HOST=10.96.0.1", "-e", "STINT_SERVICE_PORT=7070", "-e", "STINT_PORT_7070_TCP_ADDR=10.96.0.1"}
-		for _, m := range pod.VolumeMounts {
-			args = append(args, "-v", filepath.Join(dir, m.Name)+":"+m.MountPath+":ro")
-		}
-		for _, e := range pod.Env {
-			switch e.ValueFrom.FieldRef.FieldPath {
-			case "":
-				args = append(args, "-e", e.Name+"="+e.Value)
-			case "metadata.name":
-				args = append(args, "-e", e.Name+"="+name)
-			case "status.podIP": // docker assigns the address when the container starts, and the node detects it
-			default:
-				t.Fatalf("%s: the test cannot provide the field %s", e.Name, e.ValueFrom.FieldRef.FieldPath)
-			}
-		}
-		d.Run(t, "docker", append(append(args, kit.Image), pod.Args...)...)
+	k.apply(m)
+}
+
+// awaitLog waits until every pod has logged a text this many times.
+func (k *kubelet) awaitLog(text string, times int) {
+	k.t.Helper()
+	for i := range k.ports {
+		kit.WaitFor(k.t, text+" in the log of "+k.podName(i), func() bool { return strings.Count(k.logs(i), text) >= times })
 	}
-	remove := func(i int) { d.Run(t, "docker", "rm", "-f", fmt.Sprint(project, "-stint-", i)) }
-	agree := func() {
+}
+
+// With its default values, the chart runs a cluster that requires the generated tokens. Tokens and
+// the cluster secret change without a restart, and counters survive when all pods stop at once.
+func TestChartServes(t *testing.T) {
+	t.Parallel()
+	m := renderChart(t, "", nil)
+	d := kit.NewDocker(t)
+	k := startPods(t, d, newNetwork(t, d), m)
+	k.awaitCluster(m.token("prometheus"))
+	checkSharedLimit(t, k.addresses("checks", m.token("api")))
+	checkAdminPortIsProtected(t, k, m.token("prometheus"))
+	checkNoSecretWarning(t, k.logs(0))
+	kit.Expect(t, kit.ExitOK, "zone-2", "members", "--admin", k.ports[0]["admin"], "--token-from", kit.TempFile(t, "token", m.token("ops")))
+
+	k.upgrade(`auth: { tokens: { api: "", shop: check } }`)
+	k.awaitLog("tokens reloaded", 1)
+	revoked := kit.TempFile(t, "token", m.token("api"))
+	kit.Expect(t, kit.ExitUnavailable, "token", "check", "--addr", k.ports[0]["checks"], "--token-from", revoked, "any", "5/1h")
+	checkStillDenied(t, k.addresses("checks", k.manifest.token("shop")))
+
+	secret := k.manifest.files["Secret/stint"]
+	old, replacement := secret["secret"], []byte("the new secret of this test")
+	for step, pair := range [][2][]byte{{old, replacement}, {replacement, old}, {replacement, nil}} {
+		secret["secret"], secret["accept-secret"] = pair[0], pair[1]
+		k.apply(k.manifest)
+		k.awaitLog("cluster secret changed", step+1)
+	}
+
+	k.stop(0, 1, 2)
+	for i := range k.ports {
+		k.start(i)
+	}
+	k.awaitCluster(m.token("prometheus"))
+	checkStillDenied(t, k.addresses("checks", k.manifest.token("shop")))
+}
+
+// The chart runs the README's example. A changed policy takes effect without a restart and keeps its
+// counters, and an invalid one changes nothing.
+func TestChartProxies(t *testing.T) {
+	t.Parallel()
+	values := func(policy string) string {
+		return "mode: proxy\nproxy: { backends: [" + apiURL + "] }\npolicies: { api: " + strconv.Quote(policy) + " }\n"
+	}
+	policy := strings.Replace(readmePolicy(t), "100/1m", "100/1h", 1) // no hit expires during the test
+	m := renderChart(t, values(policy), nil)
+	d := kit.NewDocker(t)
+	network := newNetwork(t, d)
+	startAPI(t, d, network)
+	k := startPods(t, d, network, m)
+	k.awaitCluster(m.token("prometheus"))
+	remaining := 100
+	requestEachPod := func(limit int) {
 		t.Helper()
-		for _, a := range admins {
-			awaitThreeMembers(t, a)
+		for _, ports := range k.ports {
+			remaining--
+			checkProxied(t, ports["api"], limit, remaining)
 		}
 	}
-	for i := range ports {
-		start(i)
-		t.Cleanup(func() {
-			if t.Failed() {
-				t.Log(d.Run(t, "docker", "logs", "--tail", "20", fmt.Sprint(project, "-stint-", i)))
+	requestEachPod(100)
+
+	k.upgrade(values(strings.Replace(policy, "100/1h", "200/1h", 1)))
+	k.awaitLog("local policies are active", 1)
+	remaining += 100
+	requestEachPod(200)
+
+	k.upgrade(values(strings.Replace(policy, "100/1h", "many", 1)))
+	k.awaitLog("policy reload failed", 1)
+	requestEachPod(200)
+}
+
+// The plain manifest runs with the Secret that the manual creates. A changed ConfigMap takes effect,
+// and a rolling restart loses no counter.
+func TestPlainManifest(t *testing.T) {
+	t.Parallel()
+	m := parseManifest(t, deployFile(t, "kubernetes.yaml"))
+	tokens, tokenFile := createManualTokens(t)
+	m.files["Secret/stint"] = map[string][]byte{"secret": []byte("a secret of this test alone"), "tokens": []byte(tokenFile)}
+	d := kit.NewDocker(t)
+	k := startPods(t, d, newNetwork(t, d), m)
+	k.awaitCluster(tokens["prometheus"])
+	checkSharedLimit(t, k.addresses("checks", tokens["api"]))
+	checkAdminPortIsProtected(t, k, tokens["prometheus"])
+	checkNoSecretWarning(t, k.logs(0))
+
+	m.files["ConfigMap/stint-policy"]["policy.yaml"] = []byte(strings.Replace(deployFile(t, "policy.yaml"), "600/1m", "700/1m", 1))
+	k.apply(m)
+	for _, checks := range k.addresses("checks", tokens["api"]) {
+		kit.WaitFor(t, "the new limit", func() bool {
+			const body = `{"checks":[{"attributes":{"method":"GET","path":"/","ip":"192.0.2.1"},"hits":0}]}`
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+checks+"/v1/check", strings.NewReader(body))
+			if err != nil {
+				t.Fatal(err)
 			}
-			remove(i)
+			_, response, _ := kit.ResponseTo(request)
+			return strings.Contains(string(response), `"limit":700`)
 		})
 	}
-	agree()
-	checkSharedLimit(t, checks)
-	for token, refusal := range map[string]string{"": "a token is required", tokens["prometheus"]: "the role steer is required"} {
-		args := []string{"block", "192.0.2.1", "--admin", kit.Loopback(ports[0] + server.AdminOffset)}
-		if token != "" {
-			args = append(args, "--token-from", kit.TempFile(t, "token", token))
-		}
-		kit.Expect(t, kit.ExitUnavailable, refusal, args...)
+
+	for i := range k.ports {
+		k.stop(i)
+		k.start(i)
+		k.awaitCluster(tokens["prometheus"])
 	}
-	checkNoSecretWarning(t, d.Run(t, "docker", "logs", project+"-stint-0"))
-	for i := range ports {
-		d.Run(t, "docker", "stop", "-t", fmt.Sprint(pod.grace), fmt.Sprint(project, "-stint-", i))
-		remove(i)
-		start(i)
-		agree()
-	}
-	for _, c := range checks {
-		got, err := kit.NewChecker(t, c, false).Check([]string{"account:42"}, "5/1h")
+	checkStillDenied(t, k.addresses("checks", tokens["api"]))
+}
+
+func checkAdminPortIsProtected(t *testing.T, k *kubelet, readToken string) {
+	t.Helper()
+	block := []string{"block", "192.0.2.1", "--admin", k.ports[0]["admin"]}
+	kit.Expect(t, kit.ExitUnavailable, "a token is required", block...)
+	kit.Expect(t, kit.ExitUnavailable, "the role steer is required", append(block, "--token-from", kit.TempFile(t, "token", readToken))...)
+}
+
+// checkStillDenied expects the limit of checkSharedLimit to be exhausted at every node.
+func checkStillDenied(t *testing.T, checks []string) {
+	t.Helper()
+	for i, address := range checks {
+		got, err := kit.NewChecker(t, address, false).Check([]string{"account:42"}, "5/1h")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got.Decisions[0].Allowed {
-			t.Errorf("%s allows a sixth hit after the rolling restart, want a denial", c)
+			t.Errorf("node %d allows a sixth hit, want a denial", i)
 		}
 	}
 }
 
-// writePodTokens creates the tokens that the manual names for Kubernetes, and returns them by name.
-func writePodTokens(t *testing.T, path string) map[string]string {
+// createManualTokens creates the tokens that the manual names for Kubernetes. It returns them by name,
+// and the text of the token file.
+func createManualTokens(t *testing.T) (tokens map[string]string, file string) {
 	t.Helper()
-	section := manual.Section(t, "docs/deploy/README.md", "Kubernetes")
-	tokens, lines := map[string]string{}, ""
-	for _, m := range regexp.MustCompile(`stint token (\w+) (\w+)`).FindAllStringSubmatch(section, -1) {
+	tokens = map[string]string{}
+	for _, m := range regexp.MustCompile(`stint token (\w+) (\w+)`).FindAllStringSubmatch(deployFile(t, "kubernetes.md"), -1) {
 		out := filepath.Join(t.TempDir(), "token")
 		line, _ := kit.Stint(t, "token", m[1], m[2], "--out", out)
 		token, err := os.ReadFile(out)
@@ -125,69 +203,7 @@ func writePodTokens(t *testing.T, path string) map[string]string {
 			t.Fatal(err)
 		}
 		tokens[m[1]] = strings.TrimSpace(string(token))
-		lines += line
+		file += line
 	}
-	if err := os.WriteFile(path, []byte(lines), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return tokens
-}
-
-// A podSpec has the fields of the StatefulSet's container that the test uses.
-type podSpec struct {
-	Args []string
-	Env  []struct {
-		Name, Value string
-		ValueFrom   struct {
-			FieldRef struct {
-				FieldPath string `yaml:"fieldPath"`
-			} `yaml:"fieldRef"`
-		} `yaml:"valueFrom"`
-	}
-	VolumeMounts []struct {
-		Name      string
-		MountPath string `yaml:"mountPath"`
-	} `yaml:"volumeMounts"`
-
-	grace int
-}
-
-func podOf(t *testing.T, manifest string) podSpec {
-	t.Helper()
-	for docs := yaml.NewDecoder(strings.NewReader(manifest)); ; {
-		var doc struct {
-			Kind string
-			Spec struct {
-				Template struct {
-					Spec struct {
-						Grace      int `yaml:"terminationGracePeriodSeconds"`
-						Containers []podSpec
-					}
-				}
-			}
-		}
-		switch err := docs.Decode(&doc); {
-		case err == io.EOF:
-			t.Fatal("there is no StatefulSet")
-		case err != nil:
-			// The other documents have different types for the same fields.
-			var mismatch *yaml.LoadErrors
-			if !errors.As(err, &mismatch) {
-				t.Fatal(err)
-			}
-		case doc.Kind == "StatefulSet":
-			spec := doc.Spec.Template.Spec
-			spec.Containers[0].grace = spec.Grace
-			return spec.Containers[0]
-		}
-	}
-}
-
-func (p *podSpec) env(name string) string {
-	for _, e := range p.Env {
-		if e.Name == name {
-			return e.Value
-		}
-	}
-	return ""
+	return tokens, file
 }

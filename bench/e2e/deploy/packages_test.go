@@ -17,18 +17,9 @@ import (
 // The packages contain the program, the unit, the licences, a man page for each command, and shell
 // completions. An upgrade keeps the settings.
 func TestPackages(t *testing.T) { // not parallel, because it compiles
-	root := manual.Root(t)
 	for arch, machine := range map[string]string{"amd64": "x86_64", "arm64": "aarch64"} {
-		out := t.TempDir()
-		build := exec.Command(filepath.Join(root, ".ci", "packages", "build"), kit.TempFile(t, "stint", "the program"), kit.TempFile(t, "LICENSES", "the licences"), out)
-		build.Env = append(os.Environ(), "GOOS=linux", "GOARCH="+arch, "VERSION=v1.2.0-rc1")
-		if text, err := build.CombinedOutput(); strings.Contains(string(text), "dial tcp") || strings.Contains(string(text), "module lookup disabled") {
-			prereq.Missing(t, "the tool that makes packages cannot be had: %s", text)
-		} else if err != nil {
-			t.Fatalf("build the packages: %v: %s", err, text)
-		}
-		base := filepath.Join(out, "stint-linux-"+arch)
-
+		base := buildPackages(t, kit.TempFile(t, "stint", "the program"), arch)
+		out := filepath.Dir(base)
 		kit.Output(t, "tar", "-C", out, "-xf", base+".tar.gz")
 		for shell, does := range map[string]string{"bash": "-F __start_stint stint", "zsh": "compdef _stint", "fish": "complete -c stint"} {
 			completions := base + "/completions/stint." + shell
@@ -57,6 +48,22 @@ func TestPackages(t *testing.T) { // not parallel, because it compiles
 			checkListed(t, kit.Output(t, "rpm", "-qp", "--configfiles", rpm), settings)
 		}
 	}
+}
+
+// buildPackages packages a program, and returns the path of the packages without their extensions.
+func buildPackages(t *testing.T, program, arch string) string {
+	t.Helper()
+	out := t.TempDir()
+	script := filepath.Join(manual.Root(t), ".ci", "packages", "build")
+	build := exec.Command(script, program, kit.TempFile(t, "LICENSES", "the licences"), out)
+	build.Env = append(os.Environ(), "GOOS=linux", "GOARCH="+arch, "VERSION=v1.2.0-rc1")
+	text, err := build.CombinedOutput()
+	if strings.Contains(string(text), "dial tcp") || strings.Contains(string(text), "module lookup disabled") {
+		prereq.Missing(t, "the tool that makes packages cannot be had: %s", text)
+	} else if err != nil {
+		t.Fatalf("build the packages: %v: %s", err, text)
+	}
+	return filepath.Join(out, "stint-linux-"+arch)
 }
 
 // checkListed reports each text that no line of the list ends with.

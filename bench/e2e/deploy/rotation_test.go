@@ -38,7 +38,6 @@ func credentialsOf(t *testing.T, unit, etc string) (dir string) {
 func TestUnitRotatesTheSecret(t *testing.T) {
 	t.Parallel()
 	unit := deployFile(t, "stint.service")
-	command := regexp.MustCompile(`(?m)^ExecStart=stint (.*)$`).FindStringSubmatch(unit)[1]
 	steps := regexp.MustCompile("(?m)^\\| \\d\\. [^|]+ \\| `(.+)` \\|$").FindAllStringSubmatch(deployFile(t, "README.md"), -1)
 	if len(steps) != 3 {
 		t.Fatalf("the manual has %d steps to rotate the secret, want 3", len(steps))
@@ -56,8 +55,7 @@ func TestUnitRotatesTheSecret(t *testing.T) {
 	start := func(i int) {
 		n := nodes[i]
 		// Without stored counters, only a handoff can keep them.
-		places := strings.NewReplacer("/etc/stint", etcs[i], "${CREDENTIALS_DIRECTORY}", credentialsOf(t, unit, etcs[i]), "${STATE_DIRECTORY}", t.TempDir())
-		args := append(strings.Fields(places.Replace(command)), "--name", n.Name, "--port", strconv.Itoa(n.Port), "--join", nodes[1-i].Gossip())
+		args := append(unitArgs(t, unit, etcs[i]), "--name", n.Name, "--port", strconv.Itoa(n.Port), "--join", nodes[1-i].Gossip())
 		var err error
 		n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: args})
 		if err != nil {

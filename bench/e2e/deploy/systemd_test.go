@@ -33,6 +33,13 @@ func TestSystemdUnit(t *testing.T) {
 	if out, err := exec.Command(analyze, "security", "--offline=true", "--threshold=17", "--no-pager", unit).CombinedOutput(); err != nil {
 		t.Errorf("systemd-analyze security: %v: %s; want an exposure of at most 17", err, out)
 	}
+	if err := os.Mkdir(unit+".d", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	kit.WriteFile(t, unit+".d/override.conf", find(t, "docs/deploy/README.md", "(?s)```ini\n(.*?)```"))
+	if out, err := exec.Command(analyze, "verify", unit).CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf("systemd-analyze verify with the manual's drop-in: %v: %s; want no output", err, out)
+	}
 }
 
 // A node that fails to start is restarted indefinitely, and reload needs no program that a minimal
@@ -50,7 +57,6 @@ func TestUnitRunsUnattended(t *testing.T) {
 // cluster.
 func TestUnitCommand(t *testing.T) {
 	t.Parallel()
-	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(deployFile(t, "stint.service"))[1]
 	base, err := proc.FreePort()
 	if err != nil {
 		t.Fatal(err)
@@ -71,11 +77,10 @@ func TestUnitCommand(t *testing.T) {
 	var last *proc.Process
 	for i := range 3 {
 		host := fmt.Sprint("127.0.0.", i+1)
-		state := t.TempDir()
-		args := strings.Fields(strings.NewReplacer("/etc/stint", etc, "${CREDENTIALS_DIRECTORY}", credentialsOf(t, deployFile(t, "stint.service"), etc), "${STATE_DIRECTORY}", state).Replace(command))
+		args := unitArgs(t, deployFile(t, "stint.service"), etc)
 		// The settings that differ between the hosts.
 		env := []string{"STINT_NAME=host" + strconv.Itoa(i), "STINT_BIND=" + host, "STINT_ADMIN_BIND=" + host, "STINT_PORT=" + strconv.Itoa(base)}
-		p, err := g.Start(proc.Spec{Name: "host" + strconv.Itoa(i), Path: kit.Binary, Args: args[1:], Env: env})
+		p, err := g.Start(proc.Spec{Name: "host" + strconv.Itoa(i), Path: kit.Binary, Args: args, Env: env})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,6 +107,23 @@ func TestUnitCommand(t *testing.T) {
 		t.Fatalf("%s: %v: %s", reload, err, out)
 	}
 	kit.WaitFor(t, "a reload", func() bool { return strings.Contains(last.Tail(50), "local policies are active") })
+}
+
+// unitArgs returns the arguments with which systemd starts the unit, with a new state directory. etc
+// stands for /etc/stint.
+func unitArgs(t *testing.T, unit, etc string) []string {
+	t.Helper()
+	variables := map[string]string{"CREDENTIALS_DIRECTORY": credentialsOf(t, unit, etc), "STATE_DIRECTORY": t.TempDir()}
+	unit = strings.ReplaceAll(unit, "/etc/stint", etc)
+	setting := func(name string) string {
+		return regexp.MustCompile(`(?m)^` + name + `=-?(.*)$`).FindStringSubmatch(unit)[1]
+	}
+	overrides, _ := os.ReadFile(setting("EnvironmentFile")) // the file is optional
+	for assignment := range strings.FieldsSeq(setting("Environment") + " " + string(overrides)) {
+		name, value, _ := strings.Cut(assignment, "=")
+		variables[name] = value
+	}
+	return strings.Fields(os.Expand(setting("ExecStart"), func(name string) string { return variables[name] }))[1:]
 }
 
 // deployFile returns a file of docs/deploy.

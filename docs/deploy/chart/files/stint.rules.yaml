@@ -1,0 +1,1 @@
+../../../prometheus/stint.rules.yaml

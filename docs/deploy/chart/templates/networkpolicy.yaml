@@ -1,0 +1,58 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- /* A rule with an empty `from` admits everybody, so an empty list must omit its rule. */}}
+# Restrict who can connect, in addition to the tokens and the cluster secret.
+# Kubernetes always admits its own probes.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "stint.name" . }}
+  labels:
+    {{- include "stint.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "stint.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- with .Values.networkPolicy.checksFrom }}
+    - from:                            # callers
+        {{- toYaml . | nindent 8 }}
+      ports:
+        - { port: checks }
+        {{- if $.Values.grpc.enabled }}
+        - { port: grpc }
+        {{- end }}
+        {{- if $.Values.resp.enabled }}
+        - { port: resp }
+        {{- end }}
+    {{- end }}
+    - from:                            # other Stint nodes
+        - podSelector:
+            matchLabels:
+              {{- include "stint.selector" . | nindent 14 }}
+      ports:
+        - { port: peers }
+        - { port: gossip }
+        - { port: gossip-udp, protocol: UDP }
+    {{- with .Values.networkPolicy.adminFrom }}
+    - from:                            # Prometheus
+        {{- toYaml . | nindent 8 }}
+      ports:
+        - { port: admin }
+    {{- end }}
+    {{- if eq .Values.mode "proxy" }}
+    {{- if .Values.networkPolicy.proxyFrom }}
+    - from:                            # the API's clients
+        {{- toYaml .Values.networkPolicy.proxyFrom | nindent 8 }}
+      ports:
+        - { port: api }
+    {{- else if not (kindIs "slice" .Values.networkPolicy.proxyFrom) }}
+    - ports:                           # the API's clients
+        - { port: api }
+      {{- if eq .Values.proxy.service.type "ClusterIP" }}
+      from:
+        - namespaceSelector: {}
+      {{- end }}
+    {{- end }}
+    {{- end }}
+{{- end }}
