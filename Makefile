@@ -34,7 +34,7 @@ e2e: ## end-to-end tests with real processes
 race: ## unit tests with the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race $(PACKAGES)
 
-lint: ## golangci-lint on source and tests, then govulncheck (the first run builds both: 5 min)
+lint: ## golangci-lint on source and tests, linters and type checkers on the Python and JavaScript clients, then govulncheck (5 min, the first time)
 	@.ci/lint
 
 flaky: ## repeat SUITE (default test) RUNS times (default 10) beside BUSY busy loops (default 0), and stop at the first failure

@@ -42,7 +42,7 @@ func main() {
 // The manual's go get line is all that a new module needs to use the client. It adds none of the
 // benchmarks' dependencies to that module.
 func TestGoGet(t *testing.T) { // not parallel, because it compiles
-	line := regexp.MustCompile(`(?m)^go (get .*)$`).FindStringSubmatch(manual.Section(t, "docs/clients/README.md", "Go"))
+	line := regexp.MustCompile(`(?m)^go (get .*)$`).FindStringSubmatch(manual.Section(t, page, "Go"))
 	if line == nil {
 		t.Fatal("the page has no go get line")
 	}

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package integrations
+package clients
 
 import (
 	"context"

@@ -1,0 +1,79 @@
+//go:build e2e
+
+package clients
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/internal/prereq"
+	"github.com/stint-limiter/stint/docs/manual"
+)
+
+// systemModules is where Debian installs Node.js packages.
+const systemModules = "/usr/share/nodejs"
+
+// javaScriptStubs defines what the examples call but do not show.
+const javaScriptStubs = `const ask = async () => ({ tokens: 812 })
+const runExport = async ({ signal }) => signal.throwIfAborted()
+`
+
+func TestJavaScriptFile(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "node")
+	p := newProject(t)
+	p.copyFiles("docs/clients/stint.mjs", "bench/e2e/clients/testdata/javascript/support.mjs")
+	importFile := strings.NewReplacer(`from "stint-limiter"`, `from "./stint.mjs"`).Replace
+	runJavaScriptExample(p, importFile(javaScriptExample(t, "## JavaScript")))
+	p.write("client.test.mjs", importFile(manual.Page(t, "bench/e2e/clients/testdata/javascript/client.test.mjs")))
+	runJavaScriptTests(p, "client.test.mjs")
+}
+
+func TestJavaScriptPackage(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "npm")
+	express := filepath.Join(systemModules, "express")
+	if _, err := os.Stat(express); err != nil {
+		prereq.Missing(t, "Express is not installed: run .ci/clients/install")
+	}
+	p := newProject(t)
+	p.env = append(p.env, "NODE_PATH="+systemModules,
+		"npm_config_offline=true", "npm_config_audit=false", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
+	p.write("package.json", "{}")
+	p.run(strings.Replace(examples(t, "## JavaScript", "sh"), repositoryURL, "file://"+newRepository(t)+"/stint", 1))
+	p.run("rm -rf stint") // the installed package does not need the checkout
+	p.run("ln -s " + express + " node_modules; cd node_modules/stint-limiter; ls stint.d.mts javascript/express.d.mts")
+
+	runJavaScriptExample(p, javaScriptExample(t, "## JavaScript"))
+
+	addr := kit.Loopback(kit.FreePorts(t, 1)[0])
+	p.write("server.mjs", strings.Replace(javaScriptExample(t, "### Express middleware"), "8080", kit.PortOf(addr), 1))
+	p.serve(addr, "node server.mjs")
+	p.expectMiddleware(addr)
+
+	p.copyFiles("bench/e2e/clients/testdata/javascript")
+	runJavaScriptTests(p, "client.test.mjs express.test.mjs")
+}
+
+func javaScriptExample(t *testing.T, heading string) string {
+	t.Helper()
+	return withTestTimeout(examples(t, heading, "js"), "{ timeout: 30_000 }")
+}
+
+func runJavaScriptExample(p *project, code string) {
+	p.t.Helper()
+	p.write("example.mjs", javaScriptStubs+code)
+	p.run("node example.mjs")
+	p.expectSpent("account:42", "1000/1h", 1)
+	p.expectSpent("team:7", "100000/1m", 812)
+}
+
+func runJavaScriptTests(p *project, files string) {
+	p.t.Helper()
+	out := p.run("node --test " + files)
+	p.t.Log(regexp.MustCompile(`pass \d+`).FindString(out))
+}

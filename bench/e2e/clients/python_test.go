@@ -1,0 +1,125 @@
+//go:build e2e
+
+package clients
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/internal/prereq"
+	"github.com/stint-limiter/stint/docs/manual"
+)
+
+// systemPython sees Debian's packages, which another python3 on the PATH may not.
+const systemPython = "/usr/bin/python3"
+
+// pythonStubs defines what the examples call but do not show.
+const pythonStubs = `from types import SimpleNamespace
+ask = lambda question: SimpleNamespace(tokens=812)
+export = lambda: None
+`
+
+func TestPythonFile(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "python3")
+	p := newProject(t)
+	p.copyFiles("docs/clients/stint.py")
+	runPythonExample(p)
+	runPythonTests(p, "test_client")
+}
+
+func TestPythonPackage(t *testing.T) {
+	t.Parallel()
+	for _, module := range []string{"flask", "mypy", "pip", "setuptools", "starlette", "uvicorn", "venv", "wheel"} {
+		if exec.Command(systemPython, "-c", "import importlib.util as u; assert u.find_spec('"+module+"')").Run() != nil {
+			prereq.Missing(t, "%s lacks the module %s: run .ci/clients/install", systemPython, module)
+		}
+	}
+	parent := newRepository(t)
+	fromGit := installPython(t, strings.Replace(examples(t, "## Python", "sh"), repositoryURL, "file://"+parent+"/stint", 1))
+	line := regexp.MustCompile("`(pip install \\./[^`]+)`").FindStringSubmatch(manual.Page(t, page))
+	if line == nil {
+		t.Fatal("the page does not say how to install from a checkout")
+	}
+	fromCheckout := installPython(t, "cd "+parent+" && "+line[1])
+
+	in := func(t *testing.T, venv string) *project {
+		t.Parallel()
+		p := newProject(t)
+		p.env = append(p.env, "PATH="+venv+"/bin:"+os.Getenv("PATH"))
+		return p
+	}
+	t.Run("example from git", func(t *testing.T) { runPythonExample(in(t, fromGit)) })
+	t.Run("example from a checkout", func(t *testing.T) { runPythonExample(in(t, fromCheckout)) })
+	t.Run("tests", func(t *testing.T) { runPythonTests(in(t, fromGit), "test_client test_aio test_middleware") })
+	t.Run("asyncio", func(t *testing.T) {
+		p := in(t, fromGit)
+		p.write("example.py", pythonExample(t, "### asyncio"))
+		if got, want := p.run("python3 -W error example.py"), "True 99\n"; got != want {
+			t.Errorf("the example printed %q, want %q", got, want)
+		}
+		p.expectSpent("team:7", "100000/1m", 812)
+	})
+	for heading, server := range map[string]string{
+		"ASGI middleware": "python3 -m uvicorn example:app --lifespan on",
+		"WSGI middleware": "python3 -m flask --app example run",
+	} {
+		t.Run(heading, func(t *testing.T) {
+			p := in(t, fromGit)
+			p.write("example.py", pythonExample(t, "### "+heading))
+			addr := kit.Loopback(kit.FreePorts(t, 1)[0])
+			p.serve(addr, server+" --host 127.0.0.1 --port "+kit.PortOf(addr))
+			p.expectMiddleware(addr)
+		})
+	}
+	t.Run("type hints", func(t *testing.T) {
+		p := in(t, fromGit)
+		p.write("mistake.py", "import stint\nstint.Client([]).allow('a', '1/1m', hits='2')\n")
+		if out := p.run("! python3 -m mypy mistake.py"); !strings.Contains(out, `Argument "hits"`) {
+			t.Errorf("mypy printed %q, want an error about hits", out)
+		}
+	})
+}
+
+// installPython runs a pip command in a new virtual environment, and returns that environment.
+// pip uses the system's setuptools and no package index.
+func installPython(t *testing.T, command string) string {
+	t.Helper()
+	venv := filepath.Join(t.TempDir(), "venv")
+	kit.Output(t, systemPython, "-m", "venv", "--without-pip", "--system-site-packages", venv)
+	p := &project{t: t, dir: t.TempDir()}
+	p.run(`pip() { ` + venv + `/bin/python3 -m pip "$@" --no-index --no-build-isolation --no-cache-dir; }; ` + command)
+	return venv
+}
+
+func pythonExample(t *testing.T, heading string) string {
+	t.Helper()
+	return withTestTimeout(examples(t, heading, "python"), "timeout=30")
+}
+
+func runPythonExample(p *project) {
+	p.t.Helper()
+	p.write("example.py", pythonStubs+pythonExample(p.t, "## Python"))
+	p.run("python3 -W error example.py")
+	p.expectSpent("account:42", "1000/1h", 1)
+	p.expectSpent("team:7", "100000/1m", 812)
+}
+
+func runPythonTests(p *project, modules string) {
+	p.t.Helper()
+	ca := kit.NewCA(p.t, "ca")
+	cert, key, err := ca.Sign("node", time.Now().Add(time.Hour))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.env = append(p.env, "TLS_CA="+ca.CA(), "TLS_CERT="+cert, "TLS_KEY="+key)
+	p.copyFiles("bench/e2e/clients/testdata/python")
+	out := p.run("python3 -m unittest " + modules + " 2>&1")
+	p.t.Log(regexp.MustCompile(`Ran \d+ tests`).FindString(out))
+}

@@ -1,0 +1,73 @@
+// What the manual's example does not show of the Express middleware. The Go test runs that example.
+
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import http from "node:http"
+import { test } from "node:test"
+import express from "express"
+import { Client } from "stint-limiter"
+import { rateLimit } from "stint-limiter/express"
+import { NODE, PATIENCE, fakeNode, listen, refusingNode } from "./support.mjs"
+
+/**
+ * Sends one request through handlers that are mounted at /v1.
+ * @param {import("express").RequestHandler[]} handlers
+ */
+async function get(...handlers) {
+  const app = express().set("env", "test") // does not log errors
+  app.use("/v1", ...handlers, (req, res) => res.send(res.locals.stint.via))
+  const request = http.get(`http://${await listen(http.createServer(app))}/v1/a?q=1`, { agent: false })
+  const [response] = await once(request, "response")
+  let body = ""
+  for await (const part of response.setEncoding("utf8")) body += part
+  return { status: response.statusCode, headers: response.headers, body }
+}
+
+test("a handler sees the decision", async () => {
+  const { status, body } = await get(rateLimit(new Client([NODE], { timeout: PATIENCE })))
+  assert.deepEqual([status, body], [200, "holder"])
+})
+
+test("the check has the whole path, and the denial keeps its text", async () => {
+  /** @type {import("stint-limiter").Check} */
+  let seen = {}
+  const node = await fakeNode((check) => {
+    seen = check
+    return { allowed: false, status: 420, headers: { "X-Plan": "€" }, body: "€" }
+  })
+  const client = new Client([node], { timeout: PATIENCE })
+  const { status, headers, body } = await get(rateLimit(client, { policy: "p", attributes: async () => ({ ip: "192.0.2.1" }) }))
+  assert.deepEqual([seen.policy, seen.attributes?.path, seen.attributes?.ip], ["p", "/v1/a?q=1", "192.0.2.1"])
+  assert.deepEqual([status, Buffer.from(headers["x-plan"], "latin1").toString(), body], [420, "€", "€"])
+})
+
+test("without nodes, the middleware fails open or closed", async () => {
+  const down = [await refusingNode()]
+  assert.equal((await get(rateLimit(new Client(down)))).status, 200)
+  assert.equal((await get(rateLimit(new Client(down, { onError: "deny" })))).status, 503)
+})
+
+test("an error in attributes reaches the error handler", async () => {
+  const attributes = () => Promise.reject(new Error("no session"))
+  assert.equal((await get(rateLimit(new Client([NODE]), { attributes }))).status, 500)
+})
+
+test("a request whose client has disconnected does not pass without an address", async () => {
+  const limit = rateLimit(new Client([NODE], { timeout: PATIENCE }), {
+    attributes: () => assert.fail("the request was checked without an address"),
+  })
+  /** @type {unknown[]} */
+  const passed = []
+  /** @type {import("express").RequestHandler} */
+  const disconnect = (req, res) => {
+    req.socket.destroy()
+    limit(req, res, (/** @type {unknown} */ error) => passed.push(error))
+  }
+  await assert.rejects(get(disconnect), /socket hang up/)
+  assert.deepEqual(passed, [])
+})
+
+test("the middleware needs a client", () => {
+  // @ts-expect-error: the options are the second argument
+  assert.throws(() => rateLimit({ policy: "api" }), /needs a client/)
+})

@@ -1,0 +1,118 @@
+"""The blocking client. These tests run with the copied file and with the installed package."""
+
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import stint
+from support import (
+    ALLOWED, NODE, PATIENCE, FakeNode, SilentNode, fail_first_settlement, refusing_node, response, trusted_context, unique,
+)
+
+
+class RealNodeTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.limiter = stint.Client([NODE], timeout=PATIENCE)
+        self.key = unique()
+
+    def test_policy_response(self) -> None:
+        request = {"method": "POST", "path": "/login", "ip": "203.0.113.77"}
+        remaining = [self.limiter.check(request, render=True)["headers"]["X-RateLimit-Remaining"] for _ in range(5)]
+        self.assertEqual(remaining, ["4", "3", "2", "1", "0"])
+        status, headers, body = self.limiter.check(request, render=True).answer()
+        self.assertEqual(status, 429)
+        self.assertIn("Retry-After", headers)
+        self.assertIn("429", body)
+
+    def test_charge_exceeds_the_limit(self) -> None:
+        decision = self.limiter.allow(self.key, "10/1h", hits=11, charge=True)
+        self.assertEqual((bool(decision), decision["remaining"]), (True, 0))
+
+    def test_threads_share_a_client(self) -> None:
+        with ThreadPoolExecutor(8) as pool:
+            allowed = list(pool.map(lambda _: bool(self.limiter.allow(self.key, "100/1h")), range(200)))
+        self.assertEqual(allowed.count(True), 100)
+
+    def test_job_waits_for_a_slot_and_releases_it_on_an_exception(self) -> None:
+        limit = "1 concurrent max=5m"
+        first = self.limiter.acquire(self.key, limit)
+        with self.assertRaises(stint.Denied) as denied:
+            self.limiter.acquire(self.key, limit)
+        self.assertEqual(denied.exception.decision.retry_after, 1)
+        threading.Timer(0.1, first.settle).start()
+        with self.assertRaises(KeyError), self.limiter.acquire(self.key, limit, wait=PATIENCE):
+            raise KeyError
+        self.assertTrue(self.limiter.acquire(self.key, limit).settle()["settled"])
+
+    def test_invalid_check_is_denied_without_an_exception(self) -> None:
+        for key in ("k" * 513, "\udcff"):
+            with self.subTest(key=ascii(key[:5])), self.assertLogs("stint"):
+                self.assertEqual(self.limiter.allow(key, "1/1m", wait=3600).answer()[0], 400)
+
+    def test_does_not_wait_in_vain(self) -> None:
+        self.assertFalse(self.limiter.allow(self.key, "1/1m", hits=2, wait=3600))
+        self.assertTrue(self.limiter.allow(self.key, "1/1h"))
+        self.assertFalse(self.limiter.allow(self.key, "1/1h", wait=600))
+
+    def test_batch(self) -> None:
+        decisions = self.limiter.batch([{"key": self.key + "'; \"é\n\x00", "limits": ["1/1m"]}] * 2)
+        self.assertEqual([d["allowed"] for d in decisions], [True, False])
+        self.assertEqual(self.limiter.batch([]), [])
+        with self.assertRaises(ValueError):
+            self.limiter.batch([{"key": self.key, "limits": ["10/60"]}])
+
+
+class FailureTest(unittest.TestCase):
+    def test_failover(self) -> None:
+        dropping = FakeNode(self, lambda _: b"")
+        for _ in range(10):  # each client has its own order of nodes
+            limiter = stint.Client([refusing_node(self), dropping.address, NODE], timeout=PATIENCE)
+            self.assertEqual(limiter.allow(unique(), "1/1h")["via"], "holder")
+
+    def test_fails_open_or_closed_and_then_fast(self) -> None:
+        silent = SilentNode(self)
+        failing = [refusing_node(self), silent.address]
+        closed = stint.Client(failing, timeout=0.1, on_error="deny")
+        for _ in range(20):
+            decision = closed.allow("a", "1/1m")
+            self.assertEqual((decision.answer()[0], decision["remaining"], decision["headers"]), (503, 0, {}))
+            self.assertIn("failed", decision["error"])
+        self.assertIn(silent.connections(), range(1, 12))
+        self.assertTrue(stint.Client(failing, timeout=0.1).allow("a", "1/1m"))
+
+    def test_malformed_response_is_a_node_failure(self) -> None:
+        for body in (b"{", b"[]", b'{"decisions":[]}'):
+            with self.subTest(body):
+                decision = stint.Client([FakeNode(self, lambda _: response(body)).address]).allow("a", "1/1m")
+                self.assertEqual((decision["allowed"], decision["via"]), (True, "unavailable"))
+
+    def test_retries_of_a_check_that_may_have_counted(self) -> None:
+        for field, value, want in (("hits", -1, 1), ("hits", 1, 2), ("id", "x", 3)):
+            with self.subTest(field=field, value=value):
+                node = FakeNode(self, lambda _: b"")
+                stint.Client([node.address] * 3, timeout=PATIENCE).batch([{"key": "a", "limits": ["1/1m"], field: value}])
+                self.assertEqual(node.checks.qsize(), want)
+
+    def test_closed_connection_is_not_reused(self) -> None:
+        node = FakeNode(self, lambda _: response(ALLOWED), keep_alive=False)
+        limiter = stint.Client([node.address], token="s3cret", timeout=5)
+        for _ in range(3):  # a refund is never sent twice, so it would be lost on a closed connection
+            self.assertEqual(limiter.allow("a", "1/1m", hits=-1)["via"], "holder")
+            check = node.next_check()
+            self.assertEqual((check["token"], check["hits"]), ("s3cret", -1))
+            self.assertLess(check["timeout_ms"], 5000)
+            self.assertTrue(node.closed.acquire(timeout=PATIENCE))
+
+    def test_settlement_is_retried(self) -> None:
+        node = FakeNode(self, fail_first_settlement())
+        job = stint.Client([node.address], timeout=PATIENCE).acquire("a", "100/1m", hits=30)
+        self.assertEqual(job.settle(8)["via"], "unavailable")
+        reserved = node.next_check()
+        for check in (node.next_check(), node.next_check()):
+            self.assertEqual((check["id"], check["hits"], check["settle"]), (reserved["id"], 8, True))
+
+    def test_tls(self) -> None:
+        node = FakeNode(self, lambda _: response(ALLOWED), tls=True)
+        trusting = stint.Client([node.address], timeout=PATIENCE, tls=trusted_context())
+        self.assertEqual(trusting.allow("a", "1/1m")["via"], "holder")
+        self.assertIn("CERTIFICATE_VERIFY_FAILED", stint.Client([node.address], timeout=PATIENCE).allow("a", "1/1m")["error"])

@@ -1,0 +1,127 @@
+"""HTTP/1.1 connections for the asyncio client. The standard library has no asynchronous HTTP client."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import re
+import ssl
+import time
+
+from stint import _IDLE_SECONDS, _Batch, _Node, _NothingSpent, _Response
+
+# A burst of tasks must not exhaust the file descriptors. Further requests wait, within their timeout.
+MAX_CONNECTIONS = 64
+
+
+class Pool:
+    """The connections of the running event loop to one node."""
+
+    def __init__(self, node: _Node, tls: ssl.SSLContext | None) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._node = node
+        self._tls = tls if node.https else None
+        self._idle: list[_Connection] = []
+        self._available = asyncio.Semaphore(MAX_CONNECTIONS)
+
+    async def post(self, batch: _Batch, deadline: float) -> _Response:
+        """Sends the batch's pending checks. Raises OSError if the node fails."""
+        sent = False
+
+        async def exchange() -> _Response:
+            nonlocal sent
+            async with self._available:
+                connection = self._reuse() or await self._connect()
+                sent = True
+                try:
+                    response = await connection.exchange(self._encode(batch.cluster.headers, batch.body(deadline)))
+                except BaseException:  # including cancellation: the next caller must not read this response
+                    connection.close()
+                    raise
+                self._idle.append(connection)
+                return response
+
+        try:
+            return await asyncio.wait_for(exchange(), deadline - time.monotonic())
+        except asyncio.TimeoutError as error:
+            raise (OSError if sent else _NothingSpent)("timed out") from error
+
+    def close(self) -> None:
+        while self._idle:
+            self._idle.pop().close()
+
+    def _encode(self, headers: dict[str, str], body: bytes) -> bytes:
+        host = f"[{self._node.host}]" if ":" in self._node.host else self._node.host
+        headers = {"Host": f"{host}:{self._node.port}", "Content-Length": str(len(body)), **headers}
+        head = "POST /v1/check HTTP/1.1\r\n"
+        for name, value in headers.items():
+            if re.search(r"[\r\n]", value):
+                raise ValueError(f"the header {name} contains a line break")
+            head += f"{name}: {value}\r\n"
+        return head.encode("latin-1") + b"\r\n" + body
+
+    def _reuse(self) -> _Connection | None:
+        while self._idle:
+            connection = self._idle.pop()
+            if connection.is_reusable():
+                return connection
+            connection.close()
+        return None
+
+    async def _connect(self) -> _Connection:
+        try:
+            return _Connection(*await asyncio.open_connection(self._node.host, self._node.port, ssl=self._tls))
+        except OSError as error:
+            raise _NothingSpent(str(error)) from error
+
+
+class _Connection:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader = reader
+        self._writer = writer
+        self._last_used = time.monotonic()
+
+    def is_reusable(self) -> bool:
+        closed = self._reader.at_eof() or self._writer.is_closing()
+        return not closed and time.monotonic() - self._last_used < _IDLE_SECONDS
+
+    def close(self) -> None:
+        with contextlib.suppress(RuntimeError):  # its event loop is closed
+            self._writer.transport.abort()
+
+    async def exchange(self, request: bytes) -> _Response:
+        self._writer.write(request)
+        try:
+            return await self._read_response()
+        except asyncio.IncompleteReadError as error:
+            raise OSError("the connection closed before the response was complete") from error
+        except (ValueError, IndexError, asyncio.LimitOverrunError) as error:
+            raise OSError(f"malformed response: {error}") from error
+
+    async def _read_response(self) -> _Response:
+        head = await self._reader.readuntil(b"\r\n\r\n")
+        status_line, *lines = head.decode("latin-1").lower().split("\r\n")
+        status = int(status_line.split()[1])
+        headers = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        if "chunked" in headers.get("transfer-encoding", ""):  # a proxy in front of the node may send it
+            body = await self._read_chunks()
+        elif "content-length" in headers:
+            body = await self._reader.readexactly(int(headers["content-length"]))
+        else:
+            body = await self._reader.read()
+        if "close" in headers.get("connection", "") or status_line.startswith("http/1.0"):
+            self.close()
+        self._last_used = time.monotonic()
+        return _Response(status, headers.get("content-type", ""), body)
+
+    async def _read_chunks(self) -> bytes:
+        body = b""
+        while True:
+            size_line = await self._reader.readuntil(b"\r\n")
+            size = int(size_line.partition(b";")[0], 16)
+            if size == 0:
+                break
+            body += (await self._reader.readexactly(size + 2))[:size]
+        while await self._reader.readuntil(b"\r\n") != b"\r\n":  # trailers
+            pass
+        return body
