@@ -20,8 +20,9 @@ type compiled struct {
 	applyOverrides func(*transport.Check) // set by SetOverrides, or nil
 	// needsAddress is set by SetAddresses. If it is nil, no check needs an address.
 	needsAddress func() bool
-	blocks       atomic.Pointer[Blocks] // set by SetBlocks
-	requestRules []*rule                // the rules that have limits and no descriptor
+	blocks       atomic.Pointer[Blocks]        // set by SetBlocks
+	senders      atomic.Pointer[SenderSampler] // set by SetSenderSampler
+	requestRules []*rule                       // the rules that have limits and no descriptor
 	// enforcedRules and shadowRules partition requestRules.
 	enforcedRules, shadowRules []*rule
 	// byName includes the pseudo-rule transport.Inline, for limits that come with a request whose

@@ -65,6 +65,7 @@ type Plan struct {
 	keyText        []byte
 	scratch        []byte
 	finder         blockFinder
+	sender         sender
 	origin         string // the request's CORS origin, if denials may name it
 }
 
@@ -102,6 +103,7 @@ func (p *Policy) Plan(r *Request, now bucket.Instant, plan *Plan) error {
 	plan.lookup.Now = now
 	err := plan.match(r, now)
 	plan.applyBlocks()
+	plan.pickSender()
 	return err
 }
 

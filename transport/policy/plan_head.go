@@ -51,6 +51,7 @@ func (p *Policy) PlanHead(r *Request, now bucket.Instant, plan *Plan) (Head, err
 		head = HeadBlocked
 	}
 	plan.applyBlocks()
+	plan.pickSender()
 	return head, err
 }
 

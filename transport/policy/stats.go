@@ -33,6 +33,7 @@ type ruleCounters struct {
 // Tally records a request in the rule statistics. Call it after [Policy.Render], once per decided
 // request and not for peeks. It is safe for concurrent use and does not allocate.
 func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
+	p.reportSender(plan, a.Allowed)
 	if a.By != nil && !a.Allowed {
 		p.byName[a.By.Rule].counters.denied.Add(1)
 	}

@@ -1,0 +1,72 @@
+package policy
+
+import "github.com/stint-limiter/stint/transport/policy/internal/callers"
+
+// A SenderSampler receives a sample of the credentials and addresses behind the keys that rules
+// count by. Its methods must be safe for concurrent use.
+type SenderSampler interface {
+	// Pick decides whether a request is in the sample. It returns the number of requests that this
+	// one represents, or 0. It is called for every request.
+	Pick() (weight uint32)
+	// Add records one key of a picked request. secret is the request's first secret attribute, such
+	// as api_key=sha256:1ec1c26b50d5d3c5, and address is its ip attribute. Either may be empty. Add
+	// must not retain them.
+	Add(key, secret, address []byte, weight uint32, allowed bool)
+}
+
+// SetSenderSampler makes [Policy.Tally] report the requests that the sampler picks.
+func (p *Policy) SetSenderSampler(sampler SenderSampler) { p.senders.Store(&sampler) }
+
+// A sender is kept from Plan, which has the request, until Tally, which has the verdict.
+type sender struct {
+	weight          uint32 // 0 if the request is not in the sample
+	secret, address []byte
+}
+
+func (plan *Plan) pickSender() {
+	s := &plan.sender
+	s.weight = 0
+	sampler := plan.policy.senders.Load()
+	if sampler == nil || len(plan.Checks) == 0 {
+		return
+	}
+	s.weight = (*sampler).Pick()
+	if s.weight == 0 {
+		return
+	}
+	s.address, _ = plan.lookup.AppendKey(s.address[:0], &byAddress, nil, false)
+	s.secret = plan.appendSecret(s.secret[:0])
+}
+
+// appendSecret appends the first secret attribute by which an operator can block the request.
+func (plan *Plan) appendSecret(dst []byte) []byte {
+	l := &plan.lookup
+	for i := range l.Attributes {
+		if a := &l.Attributes[i]; !a.Secret || a.DependsOnPath || l.NeedsBody(i) {
+			continue
+		}
+		key, ok := l.AppendKey(dst, &callers.Alternative{Parts: callers.Key{i}}, nil, false)
+		if !ok {
+			continue
+		}
+		if hashed := plan.policy.HashedKey(key[len(dst):]); hashed != nil { // it came from a plain source
+			return append(dst, hashed...)
+		}
+		return key
+	}
+	return dst
+}
+
+func (p *Policy) reportSender(plan *Plan, allowed bool) {
+	s := &plan.sender
+	if s.weight == 0 {
+		return
+	}
+	sampler := *p.senders.Load()
+	for i := range plan.Checks {
+		if key := plan.Checks[i].Key; !hasKey(plan.Checks[:i], key) {
+			sampler.Add(key, s.secret, s.address, s.weight, allowed)
+		}
+	}
+	s.weight = 0
+}
