@@ -63,6 +63,8 @@ type Config struct {
 	// Usage returns the cluster's usage in the last minute. If records are given, it reports only
 	// the keys to which one of them applies.
 	Usage func(context.Context, []Record) Usage
+	// Live returns the current rates, with the same filter as Usage.
+	Live func(context.Context, []Record) Live
 	// History returns earlier usage.
 	History func(context.Context, *usagehistory.Query) History
 	// HistoryStats returns the counters of the history on disk, or nil without one.
@@ -142,6 +144,7 @@ func (a *api) routes() map[string]http.Handler {
 		"POST /v1/forget":      jsonHandler(a.forget),
 		"GET /v1/explain":      jsonHandler(a.explain),
 		"GET /v1/top":          jsonHandler(a.usage),
+		"GET /v1/live":         jsonHandler(a.live),
 		"GET /v1/usage":        jsonHandler(a.history),
 		"POST /v1/notify/test": jsonHandler(a.testWebhooks),
 		"GET /v1/steering":     http.HandlerFunc(a.listRecords),

@@ -7,15 +7,10 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
-	"github.com/stint-limiter/stint/transport/caller"
 )
 
-const (
-	// A network is listed if it has at least minAddresses, and at most maxNetworks are listed.
-	minAddresses, maxNetworks = 5, 5
-	// These prefix lengths are typical for a company or a hosted server.
-	bitsIPv4, bitsIPv6 = 24, 48
-)
+// A network is listed if it has at least minAddresses, and at most maxNetworks are listed.
+const minAddresses, maxNetworks = 5, 5
 
 // networksOf returns the networks with the most requests. The entries are sorted, the busiest
 // first. Several rules may have counted an address: its first entry counts.
@@ -24,16 +19,11 @@ func networksOf(entries []usage.Entry) []Network {
 	for i := range entries {
 		e := &entries[i]
 		address := e.Key[strings.LastIndex(e.Key, ",")+1:] // after any other attributes
-		at, ok := caller.Address([]byte(address))
+		of, _, ok := usage.NetworkOf(address)
 		if !ok || seen[address] {
 			continue
 		}
 		seen[address] = true
-		bits := bitsIPv6
-		if at.Addr().Is4() {
-			bits = bitsIPv4
-		}
-		of := netip.PrefixFrom(at.Addr(), bits).Masked()
 		if networks[of] == nil {
 			networks[of] = &Network{Network: of.String()}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/node/internal/operator/portal"
+	"github.com/stint-limiter/stint/node/internal/operator/senders"
 	"github.com/stint-limiter/stint/node/internal/operator/status"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
@@ -122,10 +123,13 @@ func (s *Server) startChecker() {
 }
 
 func (s *Server) newReporter() *status.Reporter {
+	sampler := new(senders.Sampler)
+	s.policies.SampleSenders(sampler)
 	return &status.Reporter{
 		Name:            s.c.Name,
 		Node:            s.node,
 		Recorder:        s.usage,
+		Senders:         sampler,
 		Notifier:        s.notifier,
 		Certificate:     s.cert,
 		CertificatePath: s.c.TLSCert,

@@ -294,6 +294,7 @@ func (s *Server) open(ports listeners) {
 		MissingSince: s.notifier.MissingSince,
 		Webhooks:     s.notifier,
 		Usage:        s.status.Usage,
+		Live:         s.status.Live,
 		History:      s.History,
 		HistoryStats: s.history.Stats,
 		ReloadFailed: s.policies.Failed,

@@ -31,6 +31,7 @@ const (
 	QueryHistory   QueryKind = 6 // usage by minute, hour and day
 	QueryEvents    QueryKind = 7 // webhook events for the member to deliver
 	QueryReserved  QueryKind = 8 // how many hits of some counters are reserved; JSON
+	QueryLive      QueryKind = 9 // current request rates and their senders; JSON
 )
 
 const (

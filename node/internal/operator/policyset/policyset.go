@@ -38,6 +38,7 @@ type Set struct {
 	own      []*policy.Policy          // from the local files
 	pushed   *overrides.Record         // nil if the local files apply
 	onChange func([]peer.PolicyDigest) // nil until Subscribe
+	senders  policy.SenderSampler      // nil until SampleSenders
 }
 
 // A PolicyError reports invalid policy files.
@@ -104,6 +105,23 @@ func (s *Set) Reload() {
 	}
 }
 
+// SampleSenders makes the active policies, and all later ones, report to a sampler.
+func (s *Set) SampleSenders(sampler policy.SenderSampler) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.senders = sampler
+	s.attachSampler(s.All())
+}
+
+func (s *Set) attachSampler(policies []*policy.Policy) {
+	if s.senders == nil {
+		return
+	}
+	for _, p := range policies {
+		p.SetSenderSampler(s.senders)
+	}
+}
+
 // Failed reports whether the last Reload failed.
 func (s *Set) Failed() bool { return s.failed.Load() }
 
@@ -147,6 +165,7 @@ func (s *Set) apply() {
 
 // use activates policies. push is their number, or 0 for the local files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
+	s.attachSampler(policies)
 	s.active.Store(&policies)
 	if push > 0 {
 		s.pushedBytes.Store(bytesOf(policies))

@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/operator/notify"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/senders"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/certificate"
@@ -19,6 +20,7 @@ type Reporter struct {
 	Name     string
 	Node     *node.Node
 	Recorder *usage.Recorder
+	Senders  *senders.Sampler
 	Notifier *notify.Notifier
 	// Certificate is nil without TLS.
 	Certificate     *certificate.Certificate
@@ -41,4 +43,5 @@ type Reporter struct {
 // HandleQueries makes the node respond to its peers' usage queries.
 func (s *Reporter) HandleQueries(server *peer.Server) {
 	server.HandleQuery(peer.QueryUsage, peerjson.Handler(peerjson.MaxValues, s.handleRequest))
+	server.HandleQuery(peer.QueryLive, peerjson.Handler(peerjson.MaxValues, s.handleLiveRequest))
 }

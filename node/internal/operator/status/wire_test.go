@@ -8,4 +8,5 @@ import (
 
 func TestRecordedMessages(t *testing.T) {
 	wiretest.JSON[nodeReport](t, "usage-response")
+	wiretest.JSON[liveReport](t, "live-response")
 }

@@ -9,4 +9,5 @@
 //	Sums       are the counts of one slice, or of any other period
 //	Total      adds up the Sums of several periods or nodes; the errors add up too
 //	Report     is the traffic of the last minute
+//	Live       has the rates of the last seconds, by rule, key and network
 package usage

@@ -51,6 +51,7 @@ type Recorder struct {
 	ended  []Slice     // the newest last
 	totals []RuleTotal // of all ended slices
 	denied streaks
+	onsets onsets
 	began  time.Time // the start of the current slice
 }
 
@@ -158,6 +159,7 @@ func (r *Recorder) Rotate(now time.Time) Slice {
 	r.totals = addRules(r.totals, s.Rules)
 	recent := Slice{s.Begins, s.Ends, s.heaviest(recentEntries)}
 	recent.trim(MaxEntries)
+	r.onsets = r.onsets.next(&recent)
 	r.ended = append(r.ended, recent)
 	if len(r.ended) > recentSlices {
 		r.ended = append([]Slice(nil), r.ended[1:]...)

@@ -55,8 +55,8 @@ var budgetSpecs = []budgetSpec{
 }
 
 const (
-	// programBytes is what a node needs apart from its ports and its table: the program, and the
-	// garbage between two collections.
+	// programBytes is what a node needs apart from its ports and its table: the program, the
+	// fixed-size sample of senders, and the garbage between two collections.
 	programBytes = 56 << 20
 	// Of the rest, the ports get their minimum, capped at maxPortsPercent, or usualPortsPercent if
 	// that is more.

@@ -1,0 +1,84 @@
+package senders
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+)
+
+// maxSenders bounds a report.
+const maxSenders = 200
+
+// A Sender is the traffic of one key with one credential from one network.
+type Sender struct {
+	Key string `json:"key"`
+	// Secret is the credential as a key, with its value hashed. It is empty if there was none.
+	Secret string `json:"secret,omitempty"`
+	// Network is empty if the client's address is unknown.
+	Network string `json:"network,omitempty"`
+	usage.Addresses
+	usage.Rate
+	// Only the admin API sets these.
+	SecretBlocked  bool `json:"secret_blocked,omitempty"`
+	NetworkBlocked bool `json:"network_blocked,omitempty"`
+}
+
+// Report returns the busiest senders of the last 5 to 10 seconds, and keeps the sampler running. If
+// of is not nil, it selects samples by their key, secret or address.
+func (s *Sampler) Report(now time.Time, of func(key string) bool) []Sender {
+	samples, seconds := s.snapshot(now)
+	var list []Sender
+	for _, one := range samples {
+		if of != nil && !of(one.key) && !of(one.secret) && !of(one.address) {
+			continue
+		}
+		sender := Sender{Key: one.key, Secret: one.secret}
+		if network, addresses, ok := usage.NetworkOf(one.address); ok {
+			sender.Network, sender.Addresses = network.String(), addresses
+		}
+		if one.allowed {
+			sender.Allowed = float64(one.weight) / seconds
+		} else {
+			sender.Denied = float64(one.weight) / seconds
+		}
+		list = append(list, sender)
+	}
+	return Merge(list)
+}
+
+type copiedSample struct {
+	key, secret, address string
+	weight               uint32
+	allowed              bool
+}
+
+// snapshot copies the samples, so that requests do not wait while they are evaluated.
+func (s *Sampler) snapshot(now time.Time) (samples []copiedSample, seconds float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watch(now)
+	for _, one := range slices.Concat(s.previous, s.current) {
+		samples = append(samples, copiedSample{string(one.key), string(one.secret), string(one.address), one.weight, one.allowed})
+	}
+	covered := min(now.Sub(s.watchedFrom), now.Sub(s.slice)+usage.SliceTime)
+	return samples, max(covered.Seconds(), 1)
+}
+
+// Merge adds up equal senders, such as those of several nodes. It returns the busiest first.
+func Merge(list []Sender) []Sender {
+	merged, index := []Sender{}, map[[3]string]int{}
+	for _, sender := range list {
+		id := [3]string{sender.Key, sender.Secret, sender.Network}
+		if i, ok := index[id]; ok {
+			merged[i].Rate.Add(sender.Rate)
+			merged[i].Addresses.Add(sender.Addresses)
+			continue
+		}
+		index[id] = len(merged)
+		merged = append(merged, sender)
+	}
+	slices.SortStableFunc(merged, func(a, b Sender) int { return cmp.Compare(b.Requests(), a.Requests()) })
+	return merged[:min(len(merged), maxSenders)]
+}

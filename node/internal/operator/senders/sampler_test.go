@@ -1,0 +1,80 @@
+package senders
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func send(s *Sampler, key, secret, address string) {
+	if weight := s.Pick(); weight > 0 {
+		s.Add([]byte(key), []byte(secret), []byte(address), weight, true)
+	}
+}
+
+func TestSamplesOnlyWhileWatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Sampler
+		if got := s.Pick(); got != 0 {
+			t.Errorf("Pick before the first report = %d, want 0", got)
+		}
+		s.Report(time.Now(), nil)
+		if got := s.Pick(); got != 1 {
+			t.Errorf("Pick after a report = %d, want 1", got)
+		}
+		time.Sleep(watchTime + time.Second)
+		send(&s, "user=1", "", "ip=192.0.2.1")
+		if got := s.Pick(); got != 0 || s.current != nil {
+			t.Errorf("Pick long after the report = %d, with %d samples; want 0 and none", got, len(s.current))
+		}
+	})
+}
+
+// A flood of made-up credentials neither grows the sample nor hides a leaked key.
+func TestFindsALeakedKeyAmongManyOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Sampler
+		s.Report(time.Now(), nil)
+		for i := range 100_000 {
+			send(&s, "customer=acme", "api_key=leaked", fmt.Sprintf("ip=203.0.113.%d", i%3))
+			send(&s, "ip=192.0.2.1", fmt.Sprint("api_key=", i), "ip=192.0.2.1")
+		}
+		for _, one := range s.current {
+			// The sample that causes a halving was picked at the previous interval.
+			if want := s.interval.Load(); one.weight != want && one.weight != want/2 {
+				t.Fatalf("a sample represents %d requests, want %d or half of that", one.weight, want)
+			}
+		}
+		time.Sleep(8 * time.Second)
+		list := s.Report(time.Now(), nil)
+		if len(list) > maxSenders || cap(s.previous) != samplesPerSlice {
+			t.Errorf("%d senders from %d samples, want at most %d from %d", len(list), cap(s.previous), maxSenders, samplesPerSlice)
+		}
+		const want = 100_000 / 8 // the tolerance is about eight standard deviations
+		got := list[0]
+		if got.Secret != "api_key=leaked" || got.Network != "203.0.113.0/24" || got.Count != 3 || math.Abs(got.Allowed-want) > want/2 {
+			t.Errorf("the busiest sender is %+v, want the leaked key from 3 addresses at about %d per second", got, want)
+		}
+		time.Sleep(10 * time.Second)
+		if list := s.Report(time.Now(), nil); len(list) != 0 {
+			t.Errorf("after the flood there are %d senders, want none", len(list))
+		}
+	})
+}
+
+func TestReportSelectsByKeySecretOrAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Sampler
+		s.Report(time.Now(), nil)
+		send(&s, "customer=acme", "api_key=a", "ip=2001:db8:1:2::/64")
+		send(&s, "customer=globex", "api_key=b", "ip=192.0.2.1")
+		for _, name := range []string{"customer=acme", "api_key=a", "ip=2001:db8:1:2::/64"} {
+			got := s.Report(time.Now(), func(key string) bool { return key == name })
+			if len(got) != 1 || got[0].Network != "2001:db8:1::/48" {
+				t.Errorf("the senders of %s are %+v, want one from 2001:db8:1::/48", name, got)
+			}
+		}
+	})
+}

@@ -1,0 +1,55 @@
+package status
+
+import (
+	"context"
+	"time"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/internal/operator/overrides"
+	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
+	"github.com/stint-limiter/stint/node/internal/operator/senders"
+	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// A liveReport is the response to peer.QueryLive.
+type liveReport struct {
+	usage.Live
+	Senders []senders.Sender `json:"senders"`
+}
+
+func (s *Reporter) handleLiveRequest(_ peer.Member, of *[]overrides.Record) (liveReport, error) {
+	return s.localLive(*of), nil
+}
+
+func (s *Reporter) localLive(of []overrides.Record) liveReport {
+	now, applies := time.Now(), overrides.Applies(of)
+	return liveReport{s.Recorder.Live(now, applies), s.Senders.Report(now, applies)}
+}
+
+// Live returns the cluster's current rates, and the senders behind its keys. With records, it covers
+// only keys that match one.
+func (s *Reporter) Live(ctx context.Context, of []overrides.Record) admin.Live {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	others := s.LivePeers()
+	reports, errs := peerjson.QueryAll[liveReport](ctx, s.Node.Query, others, peer.QueryLive, of, peerjson.MaxValues)
+	here := s.localLive(of)
+	rates, sampled := []usage.Live{here.Live}, here.Senders
+	var missing []string
+	for i, report := range reports {
+		if errs[i] != nil {
+			missing = append(missing, others[i])
+			continue
+		}
+		rates = append(rates, report.Live)
+		sampled = append(sampled, report.Senders...)
+	}
+	return admin.Live{
+		Now:     time.Now().UnixMilli(),
+		Nodes:   len(rates),
+		Missing: missing,
+		Live:    usage.MergeLive(rates),
+		Senders: senders.Merge(sampled),
+	}
+}

@@ -1,0 +1,45 @@
+package usage
+
+import (
+	"math/bits"
+	"net/netip"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport/caller"
+)
+
+// These prefix lengths are typical for a company or a hosted server.
+const bitsIPv4, bitsIPv6 = 24, 48
+
+// Addresses counts the distinct addresses of a network, in a form that nodes can merge. In an IPv6
+// network it counts /64 prefixes, and at most 256 of them.
+type Addresses struct {
+	Count int `json:"addresses"`
+	// Bitmap is sent only between nodes.
+	Bitmap [4]uint64 `json:"address_bitmap,omitzero"`
+}
+
+// Add makes a the union of both sets.
+func (a *Addresses) Add(other Addresses) {
+	a.Count = 0
+	for i := range a.Bitmap {
+		a.Bitmap[i] |= other.Bitmap[i]
+		a.Count += bits.OnesCount64(a.Bitmap[i])
+	}
+}
+
+// NetworkOf returns the network of a key that ends in an address, and that address as a set.
+func NetworkOf(key string) (network netip.Prefix, address Addresses, ok bool) {
+	at, ok := caller.Address([]byte(key[strings.LastIndex(key, ",")+1:]))
+	if !ok {
+		return network, address, false
+	}
+	ip := at.Addr().As16()
+	length, bit := bitsIPv6, ip[6]^ip[7]
+	if at.Addr().Is4() {
+		length, bit = bitsIPv4, ip[15]
+	}
+	address.Count = 1
+	address.Bitmap[bit/64] = 1 << (bit % 64)
+	return netip.PrefixFrom(at.Addr(), length).Masked(), address, true
+}
