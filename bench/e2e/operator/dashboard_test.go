@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"strings"
 	"sync/atomic"
@@ -67,7 +66,7 @@ func TestDashboardSaysWhatWentWrong(t *testing.T) {
 			"n2":{"coming":12,"move":"n2 is taking over 12 partitions: 12 from n0.","faults":[]}}}`,
 	}
 	text := show(dashboardOver(t, "", func(path string) string { return answers[path] }))
-	for _, want := range []string{"Partitions are moving.", "n2 is taking over 12 partitions: 12 from n0.", "<li>The log lost &lt;i&gt;2&lt;/i&gt; lines.</li>", "No faults on n0 (since Nov ", "No report from old ("} {
+	for _, want := range []string{"Partitions are moving.", "n2 is taking over 12 partitions: 12 from n0.", "<li>The log lost &lt;i&gt;2&lt;/i&gt; lines.</li>", "No faults on n0 (since 14 Nov 2023 ", "No report from old ("} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q", want)
 		}
@@ -92,10 +91,7 @@ const (
 // dashboardOver serves the dashboard with fake API responses and an extra script. It returns the
 // page's URL.
 func dashboardOver(t *testing.T, script string, answer func(path string) string) string {
-	page, err := os.ReadFile("../../../node/admin/dashboard/index.html")
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, page := kit.AdminPage(t, kit.StartCluster(t, 1).Nodes[0], "/")
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
 			fmt.Fprintf(w, "%s<script>%s</script>", page, script)
@@ -135,7 +131,7 @@ func TestDashboardCountsRemovedNodes(t *testing.T) {
 		"/v1/members": `{"ring":"52065a2e","members":[{"name":"n0","state":"alive","serving":true,"self":true},{"name":"n1","state":"forgotten"}]}`,
 	}
 	text := chromium(t)(dashboardOver(t, "", func(path string) string { return answers[path] }))
-	if !strings.Contains(text, ">1 node, 1 removed, ring") {
+	if !strings.Contains(text, ">1 node, 1 removed<") {
 		t.Errorf("the page does not say that a node was removed:\n%s", text)
 	}
 }
@@ -162,7 +158,7 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 		"/v1/usage": fmt.Sprintf(`{"to":%q,"periods":[%s]}`, now.Format(time.RFC3339), strings.Join(minutes, ",")),
 	}
 	text := chromium(t)(dashboardOver(t, useDashboard+`
-		const button = () => document.querySelector("#trouble button");
+		const button = () => document.querySelector("#trouble [data-block]");
 		while (!button()) await wait(100);
 		const said = [document.querySelector("#trouble").innerText], pressed = button();
 		pressed.focus(); pressed.click(); said.push(button().innerText); // at once
@@ -175,7 +171,7 @@ func TestDashboardNamesFloodsAndSilentNodes(t *testing.T) {
 		}
 		return answers[path]
 	}))
-	for _, want := range []string{"20 addresses in 203.0.113.0/24 are sending 1,000 requests per second (since ", "Block 203.0.113.0/24 for an hour", "n1 has been unreachable since 14 Nov 2023. Cannot connect to 10.0.0.3:7071.",
+	for _, want := range []string{"20 addresses in 203.0.113.0/24 are sending 1,000 requests per second.", "Block 203.0.113.0/24 for an hour", "n1 has been unreachable since 14 Nov 2023 ", "Cannot connect to 10.0.0.3:7071.",
 		"Blocking 203.0.113.0/24… 203.0.113.0/24 is blocked. the focus stays"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q", want)
@@ -219,7 +215,7 @@ func TestDashboardOnAPhone(t *testing.T) {
 		"/v1/top": topWith(`{"key":"customer=a-long-name-of-somebody,ip=203.0.113.255","policy":"shop","rule":"search-by-name-and-place","allowed":600000,"denied":600000,"limit":10000,"remaining":0}`),
 	}
 	text := chromium(t)(dashboardOver(t, useDashboard+`
-		const denied = [...document.querySelectorAll("#top th")].find(h => h.innerText === "Denied/s");
+		const denied = [...document.querySelectorAll("#top th")].find(h => h.textContent === "Denied/s");
 		report([innerWidth, document.documentElement.scrollWidth > innerWidth, denied.getBoundingClientRect().right < innerWidth].join());
 	})`, func(path string) string { return answers[path] }) + "/phone")
 	if want := `data-report="390,false,true"`; !strings.Contains(text, want) {
@@ -256,7 +252,7 @@ func chromium(t *testing.T) (show func(url string) string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a busy machine is slow to start it
 		defer cancel()
 		page, err := exec.CommandContext(ctx, browser, "--headless=new", "--no-sandbox", "--disable-gpu", "--user-data-dir="+t.TempDir(),
-			"--virtual-time-budget=10000", "--dump-dom", url).Output()
+			"--disable-background-networking", "--virtual-time-budget=10000", "--dump-dom", url).Output()
 		if err != nil {
 			t.Fatalf("%s: %v", browser, err)
 		}

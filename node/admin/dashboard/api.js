@@ -1,0 +1,53 @@
+// Calls the admin API. An error has a status if the node responded.
+"use strict";
+
+// A stalled node accepts connections and never responds, so every call needs a timeout.
+const READ_TIMEOUT = 6 * SECOND;
+const SLOW_TIMEOUT = 30 * SECOND;
+
+let tokenOwner; // from /v1/members
+
+async function call(url, options, timeout) {
+  let response;
+  let text;
+  try {
+    response = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(timeout), ...options });
+    text = await response.text();
+  } catch (error) {
+    const timedOut = error.name === "TimeoutError";
+    throw new Error(timedOut ? `The node did not respond within ${timeout / SECOND} seconds.` : "Cannot connect to the node.");
+  }
+  const body = parseJSON(text);
+  if (!response.ok || !body) {
+    const message = body?.detail ?? `Unexpected response with status ${response.status}.`;
+    throw Object.assign(new Error(message), { status: response.status });
+  }
+  return body;
+}
+
+// parseJSON returns null for anything else, such as the error page of a proxy.
+function parseJSON(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}
+
+const get = (path, query = {}, timeout = READ_TIMEOUT) => call(`${path}?${new URLSearchParams(query)}`, {}, timeout);
+
+async function getHistory(query) {
+  const history = await get("/v1/usage", query, SLOW_TIMEOUT);
+  return { ...history, periods: history.periods ?? [] };
+}
+
+function send(method, path, change) {
+  const body = JSON.stringify({ ...change, author: tokenOwner || "dashboard" });
+  return call(path, { method, body, headers: { "Content-Type": "application/json" } }, SLOW_TIMEOUT);
+}
+
+// caveatsOf returns what the response to a change says that an operator may not expect, or "".
+function caveatsOf(result) {
+  const behind = [...(result.missed ?? []), ...(result.older ?? [])];
+  return (behind.length ? ` Not yet active on ${behind.join(", ")}.` : "") + (result.note ? ` Note: ${result.note}.` : "");
+}

@@ -1,0 +1,81 @@
+// The form that overrides, blocks or resets the key in the panel.
+"use strict";
+
+const DURATION_UNITS = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };
+
+// parseDuration returns milliseconds, or 0 for a permanent change.
+function parseDuration(input) {
+  const text = input.trim().toLowerCase();
+  if (/^(|permanent|permanently|forever|for good|no expiry)$/.test(text)) return 0;
+  const compact = text.replaceAll(" ", "");
+  const parts = /^(\d+[smhd])+$/.test(compact) ? [...compact.matchAll(/(\d+)([smhd])/g)] : [];
+  const ms = sumOf(parts, ([, count, unit]) => count * DURATION_UNITS[unit]);
+  if (ms === 0) throw new Error(`Invalid duration "${input}". Use a value such as 30m, 24h or 7d, or "permanent".`);
+  return ms;
+}
+
+// parseLimits splits at commas, and at spaces before the next COUNT/WINDOW. Other spaces belong to
+// a limit, as in "200000/month fixed_window". A comma between digits is left for the node to judge.
+function parseLimits(input) {
+  const limits = input.split(/(?<!\d),|,(?!\d)|\s+(?=\d[^\s,]*\/)/).map(limit => limit.trim()).filter(Boolean);
+  if (limits.length === 0) throw new Error("Enter the new limits, such as 1000/1m.");
+  return limits;
+}
+
+const UNTIL_REMOVED = "until someone removes it. For a temporary one, cancel and enter a duration.";
+
+// Each change has its route, the fields of its request, and the question to ask if it is permanent.
+const CHANGES = {
+  override: {
+    path: "/v1/overrides",
+    done: "Override applied.",
+    fields: form => ({ limits: parseLimits(form.limits.value), for_ms: parseDuration(form.for.value) }),
+    confirmation: ({ key, limits }) => ({
+      question: `Override the limits of ${key} permanently?`,
+      consequence: `The override (${limits.join(", ")}) stays ${UNTIL_REMOVED}`,
+      action: "Override permanently",
+    }),
+  },
+  block: {
+    path: "/v1/blocks",
+    done: "Blocked.",
+    fields: form => ({ for_ms: parseDuration(form.for.value) }),
+    confirmation: ({ key }) => ({
+      question: `Block ${key} permanently?`,
+      consequence: `All of its requests are denied. The block stays ${UNTIL_REMOVED}`,
+      action: "Block permanently",
+    }),
+  },
+  reset: {
+    path: "/v1/reset",
+    done: "Counters reset.",
+    fields: () => ({}),
+    confirmation: ({ key }) => ({
+      question: `Reset the counters of ${key}?`,
+      consequence: "It gets its full quotas back. This cannot be undone.",
+      action: "Reset counters",
+    }),
+  },
+};
+
+function describeReach(reached) {
+  if (reached === undefined) return "";
+  if (reached === 0) return " No matching caller was seen in the last minute.";
+  return ` This matches ${plural(reached, "caller")} seen in the last minute.`;
+}
+
+$("change").onsubmit = async event => {
+  event.preventDefault();
+  const change = CHANGES[event.submitter.value];
+  try {
+    const request = { key: panelKey, reason: event.target.reason.value, ...change.fields(event.target) };
+    if (!request.for_ms && !await confirmed(change.confirmation(request))) return;
+    showResult("Sending…", "soft");
+    const result = await send("PUT", change.path, request);
+    const caveats = caveatsOf(result);
+    showResult(change.done + describeReach(result.reached) + caveats, caveats || result.reached === 0 ? "denied" : "allowed");
+    refresh();
+  } catch (error) {
+    showResult(error.message, "denied");
+  }
+};

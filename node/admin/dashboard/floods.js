@@ -1,0 +1,73 @@
+// Finds floods, and says who sends them.
+"use strict";
+
+const MIN_FLOOD_RATE = 10;
+const MIN_FLOOD_ADDRESSES = 5;
+const MAX_FLOODS = 5;
+const MIN_BASELINE_MINUTES = 10;
+
+let usualRate = 0; // requests per second in a quiet minute, or 0 if there is too little history
+
+async function loadUsualRate() {
+  const history = await getHistory({ by: "rule", per: "minute", since: "100m" }).catch(() => null);
+  if (!history) return;
+  const ended = history.periods.slice(0, -1);
+  const rates = ended.map(period => busiestRule(period.entries ?? [], row => row.allowed + row.denied) / 60);
+  rates.sort((a, b) => a - b);
+  usualRate = rates.length < MIN_BASELINE_MINUTES ? 0 : rates[Math.floor(rates.length / 4)];
+}
+
+// floodWarnings reports the networks and keys that send more than all others together, and more than
+// twice the usual rate. It also reports networks whose requests are mostly denied.
+function floodWarnings(rates) {
+  const threshold = Math.max(2 * usualRate, busiestRule(rates.rules, requestRate) / 2, MIN_FLOOD_RATE);
+  const isFlood = flow => requestRate(flow) > threshold;
+  const isMostlyDenied = flow => flow.denied_per_s > Math.max(requestRate(flow) / 2, MIN_FLOOD_RATE);
+  const networks = rates.networks.filter(n => n.addresses >= MIN_FLOOD_ADDRESSES && (isFlood(n) || isMostlyDenied(n)));
+  const keys = rates.keys.filter(flow => isFlood(flow) && !networks.some(n => n.key === networkOf(flow.key)));
+  const byKey = Map.groupBy([...networks, ...keys], flow => flow.key);
+  return [...byKey.values()].slice(0, MAX_FLOODS).map(([flow]) => floodWarning(flow, rates.senders));
+}
+
+function floodWarning(flow, senders) {
+  const name = flow.addresses ? flow.key.slice("ip=".length) : flow.key;
+  const rate = `${formatRate(requestRate(flow))} requests per second`;
+  const since = flow.onset_ms ? ` (since ${formatTime(flow.onset_ms)})` : "";
+  const denied = flow.denied_per_s ? `${formatRate(flow.denied_per_s)} per second are denied.` : "None are denied.";
+  const who = flow.addresses ? [`${flow.addresses} addresses in `, keyLink(flow.key, name), " are"] : [keyLink(flow.key), " is"];
+  const text = el("p", {}, ...who, ` sending ${rate}${since}. ${denied}`);
+
+  const reason = `sent ${rate}`;
+  const suspects = flow.blocked ? [] : suspectsOf(flow.key, senders);
+  text.append(...suspects.map(suspect => " " + suspect.text));
+  const targets = [...suspects, { key: flow.key, name, isBlocked: flow.blocked }];
+  const buttons = targets.map(target => el("span", { dataset: { id: target.key } }, blockButton({ ...target, reason })));
+  return el("div", { dataset: { id: flow.key } }, text, el("div", { className: "buttons" }, ...buttons));
+}
+
+// suspectsOf returns the credential and the network that send most of a key's requests, if any do.
+function suspectsOf(key, senders) {
+  const own = senders.filter(sender => sender.key === key && !networkOf(key));
+  const suspects = [];
+  const secret = majority(own, sender => sender.secret);
+  if (secret && secret.value !== key) {
+    const text = `${formatPercent(secret.share)} use ${secret.value}.`;
+    suspects.push({ key: secret.value, isBlocked: secret.senders[0].secret_blocked, text });
+  }
+  const network = majority(own, sender => sender.network);
+  if (network) {
+    const addresses = plural(Math.max(...network.senders.map(sender => sender.addresses)), "address", "addresses");
+    const text = `${formatPercent(network.share)} come from ${addresses} in ${network.value}.`;
+    suspects.push({ key: "ip=" + network.value, name: network.value, isBlocked: network.senders[0].network_blocked, text });
+  }
+  return suspects;
+}
+
+function majority(all, valueOf) {
+  const total = sumOf(all, requestRate);
+  for (const [value, senders] of Map.groupBy(all, valueOf)) {
+    const share = sumOf(senders, requestRate) / total;
+    if (value && share > 0.5) return { value, senders, share };
+  }
+  return null;
+}

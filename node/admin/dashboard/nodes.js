@@ -1,0 +1,110 @@
+// The state of the nodes: the header, warnings, the table, moving partitions and past faults.
+"use strict";
+
+const PARTITIONS = 4093;
+const MAX_MOVES = 5;
+const MAX_FAULTY_NODES = 10;
+
+function stateOf(member) {
+  if (isStale()) return "unknown";
+  if (member.leaving) return "leaving";
+  return member.state === "alive" && !member.serving ? "starting" : member.state;
+}
+
+function stateCell(member) {
+  const state = stateOf(member);
+  return span({ alive: "allowed", left: "soft", unknown: "soft" }[state] ?? "denied", state);
+}
+
+const membersTable = new Table("members", [
+  textColumn("Name", member => member.name + (member.self ? " (self)" : "")),
+  { ...textColumn("State", stateOf), cell: stateCell },
+  {
+    label: "Partitions",
+    className: "right",
+    cell: member => formatPercent(member.partitions / PARTITIONS),
+    sortBy: member => member.partitions,
+  },
+  textColumn("Version", member => member.version || "?"),
+], { rowID: member => member.name, sortedBy: "Name" });
+
+function clusterSummary(cluster, hasProblems) {
+  const count = state => cluster.members.filter(member => member.state === state).length;
+  const push = cluster.members.find(member => member.self)?.policies?.push;
+  const parts = [plural(count("alive"), "node")];
+  if (count("forgotten")) parts.push(`${count("forgotten")} removed`);
+  if (push) parts.push(`policy push ${push}`);
+  return (hasProblems || count("forgotten") ? "" : "Healthy. ") + parts.join(", ");
+}
+
+function clusterWarnings(cluster, top) {
+  const self = cluster.members.find(member => member.self);
+  const each = (list, text) => (list ?? []).map(text);
+  return [
+    ...each(cluster.not_ready, obstacle => `This node is not ready: ${obstacle.text}.`),
+    ...each(cluster.warnings, warning => warning.text),
+    ...cluster.members.flatMap(member => memberWarnings(member, self)),
+    ...each(cluster.policy_differences, d => `Policy ${d.policy} differs between nodes. Run stint members for details.`),
+    ...each(cluster.open, port => `Unauthenticated access: ${port}.`),
+    ...each(cluster.refused, peer => `Rejected peer ${peer.name} at ${peer.addr}: ${peer.why}`),
+    ...each(top.missing, name => `${name} did not report its usage, so its requests are not included.`),
+  ].map(text => el("p", {}, text));
+}
+
+function memberWarnings(member, self) {
+  const { name, state, patience } = member;
+  const warnings = [];
+  if (state === "dead" || state === "suspect") {
+    const since = member.silent_since_ms;
+    const silence = since ? `has been unreachable since ${formatTime(since)}` : "is unreachable";
+    warnings.push(`${name} ${silence}. ${member.why ?? ""} Other nodes take over its partitions. ` +
+      `If it will not come back, run: stint forget ${name}`);
+  }
+  if (member.policies?.refused) warnings.push(`${name} rejected the latest policy push: ${member.policies.refused}`);
+  if (patience && self?.patience && patience !== self.patience && (state === "alive" || state === "suspect")) {
+    warnings.push(`${name} has --patience ${patience}, but this node has ${self.patience}. Use the same value on all nodes.`);
+  }
+  if (member.misread) warnings.push(`${name} and this node use incompatible protocols. Run the same release on all nodes.`);
+  return warnings;
+}
+
+function drawNodes(cluster, conditions) {
+  membersTable.show(cluster.members, "");
+  const alive = cluster.members.filter(member => member.state === "alive");
+  const reporting = alive.filter(member => conditions[member.name]).map(member => ({ ...member, ...conditions[member.name] }));
+  const silent = alive.filter(member => !conditions[member.name]);
+  drawMoves(reporting, silent);
+  drawFaults(reporting, silent);
+}
+
+function drawMoves(reporting, silent) {
+  const moving = reporting.filter(node => node.coming);
+  const moves = (moving.length ? moving : reporting).map(node => node.move).filter(Boolean);
+  let summary = silent.length ? "No node reports moving partitions." : "No partitions are moving.";
+  if (moving.length) summary = "Partitions are moving.";
+  const details = moves.slice(0, MAX_MOVES);
+  if (moves.length > MAX_MOVES) details.push(`and ${moves.length - MAX_MOVES} more nodes`);
+  render($("moves"), el("p", {}, summary), ...details.map(note));
+}
+
+function drawFaults(reporting, silent) {
+  const started = node => formatTime(node.start_id / 1e6);
+  const faulty = reporting.filter(node => node.faults?.length);
+  const healthy = reporting.filter(node => !node.faults?.length);
+  const parts = faulty.slice(0, MAX_FAULTY_NODES).flatMap(node => [
+    el("h3", {}, node.name, span("soft", ` since ${started(node)}`)),
+    el("ul", {}, ...node.faults.map(fault => el("li", {}, (fault.now ? "Ongoing: " : "") + fault.text))),
+  ]);
+  if (faulty.length > MAX_FAULTY_NODES) {
+    parts.push(note(`${faulty.length - MAX_FAULTY_NODES} more nodes have faults. Run stint members for details.`));
+  }
+  if (healthy.length) {
+    const names = formatNames(healthy.map(node => `${node.name} (since ${started(node)})`));
+    parts.push(note(`No faults on ${names}.`));
+  }
+  if (silent.length) {
+    const names = formatNames(silent.map(node => node.name));
+    parts.push(note(`No report from ${names} (not responding, or running an older release).`));
+  }
+  render($("faults"), ...parts);
+}

@@ -1,0 +1,103 @@
+// The panel of one key: its limits, its graph and its senders.
+"use strict";
+
+let panelKey = "";
+let panelSenders = null; // null until they are loaded
+let panelRequest = 0; // counts requests, so that a late response is dropped
+
+// explained has what remains of the panel's limits, by flowID, so that the list shows the same.
+const explained = new Map();
+const keyGraph = new Graph("key-traffic");
+
+const limitsTable = new Table("limits", [
+  { label: "Rule", cell: ruleName },
+  { label: "Next request", cell: verdictCell },
+  { label: "Remaining", className: "right", cell: limit => formatCount(limit.remaining ?? 0) },
+  { label: "Spent", className: "right optional", cell: limit => formatCount(limit.spent ?? 0) },
+  { label: "Limit", cell: limit => (limit.depends_on ? "at most " : "") + limit.limit },
+], {});
+
+function verdictCell(limit) {
+  if (limit.allowed) return span("allowed", limit.depends_on ? `depends on ${limit.depends_on}` : "allowed");
+  return span("denied", `${limit.locked_out ? "locked out" : "denied"} for another ${Math.ceil(limit.retry_ms / SECOND)} s`);
+}
+
+function showResult(text, className) {
+  $("result").textContent = text;
+  $("result").className = className;
+}
+
+function setPanelKey(key) {
+  panelKey = key;
+  $("panel-key").textContent = key;
+  history.replaceState(null, "", "#" + encodeURIComponent(key));
+}
+
+function openPanel(key) {
+  setPanelKey(key);
+  showResult("", "");
+  explained.clear();
+  panelSenders = null;
+  shownSenders = [];
+  $("change").reset();
+  $("holder").textContent = "";
+  limitsTable.show([], "Loading…");
+  sendersTable.show([], "Loading…");
+  if (!$("panel").open) $("panel").showModal();
+  keyGraph.select(key);
+  refreshPanel();
+}
+
+async function refreshPanel() {
+  if (!$("panel").open) return;
+  const request = ++panelRequest;
+  const query = { key: panelKey };
+  const [explanation, live] = await Promise.allSettled([get("/v1/explain", query), get("/v1/live", query)]);
+  if (request !== panelRequest || !$("panel").open) return;
+  if (explanation.value) {
+    drawExplanation(explanation.value);
+  } else if (explanation.reason.status) {
+    limitsTable.show([], explanation.reason.message);
+  }
+  if (live.value) {
+    keyGraph.update({ ...live.value, now: live.value.now_ms });
+    panelSenders = live.value.senders;
+  }
+  const missing = live.value?.missing;
+  const failure = live.reason && `Cannot load the traffic: ${live.reason.message}`;
+  $("panel-gap").textContent = failure || (missing ? `The traffic of ${formatNames(missing)} is not included.` : "");
+  redraw();
+}
+
+function drawExplanation(explanation) {
+  // The node's spelling has a secret hashed, so the secret does not stay in the address bar.
+  setPanelKey(explanation.key);
+  const limits = explanation.limits ?? [];
+  limitsTable.show(limits, "No policy has counted this key yet. Limits that checks carry themselves are not shown here.");
+  const records = (explanation.operators ?? []).map(r => ` ${r.key} ${r.kind === "block" ? "is blocked" : "has an override"}.`);
+  $("holder").textContent = `Held by ${explanation.holder || "no node yet"}.${records.join("")}`;
+  explained.clear();
+  for (const limit of limits) {
+    const id = flowID({ ...limit, key: limit.key || explanation.key });
+    explained.set(id, Math.min(limit.remaining ?? 0, explained.get(id) ?? Infinity));
+  }
+}
+
+// openLinkedKey follows a link such as #user=42.
+function openLinkedKey() {
+  let key = location.hash.slice(1);
+  try {
+    key = decodeURIComponent(key);
+  } catch {
+    // The link has an unescaped %, so it is taken as it is.
+  }
+  if (key) openPanel(key);
+}
+
+$("panel-close").onclick = () => $("panel").close();
+$("panel").onclose = () => {
+  if ($("panel").open) return; // another key was opened before the event arrived
+  explained.clear();
+  history.replaceState(null, "", location.pathname);
+};
+addEventListener("hashchange", openLinkedKey);

@@ -1,0 +1,63 @@
+// The list of overrides and blocks, a page at a time.
+"use strict";
+
+const RECORDS_PER_PAGE = 100;
+
+const pageCursors = []; // of the pages after the first, up to the one that is shown
+
+function limitsOfRecord(record) {
+  if (record.kind === "block") return "blocked";
+  return record.limits.join(", ") + (record.keep_others ? " (others kept)" : "");
+}
+
+const recordsTable = new Table("records", [
+  { ...textColumn("Key", record => record.key, "key"), cell: record => keyLink(record.key) },
+  {
+    ...textColumn("Limits", limitsOfRecord),
+    cell: record => span(record.kind === "block" ? "denied" : "", limitsOfRecord(record)),
+  },
+  { label: "", cell: record => el("button", { onclick: () => removeRecord(record) }, "Remove") },
+  textColumn("Rule", record => ruleName(record) || "all"),
+  {
+    label: "Expires",
+    cell: record => record.expires_ms ? formatTime(record.expires_ms) : "never",
+    sortBy: record => record.expires_ms || Infinity,
+    ascending: true,
+  },
+  textColumn("Author", record => record.author ?? ""),
+  textColumn("Reason", record => record.reason ?? ""),
+], { rowID: record => record.kind + flowID(record) });
+
+const loadRecords = () => get("/v1/steering", { limit: RECORDS_PER_PAGE, after: pageCursors.at(-1) ?? "" });
+
+function drawRecords(page) {
+  recordsTable.show(page.records, "No overrides or blocks. Click a key above to add one.");
+  $("pager").hidden = !page.next && pageCursors.length === 0;
+  $("previous").disabled = pageCursors.length === 0;
+  $("next").disabled = !page.next || page.next === pageCursors.at(-1);
+  $("position").textContent = `Page ${pageCursors.length + 1}, ${page.total} in total. Each page is sorted on its own.`;
+  $("previous").onclick = () => {
+    pageCursors.pop();
+    refresh();
+  };
+  $("next").onclick = () => {
+    $("next").disabled = true;
+    pageCursors.push(page.next);
+    refresh();
+  };
+}
+
+async function removeRecord({ kind, key, policy, rule }) {
+  const question = `Remove the ${kind} of ${key}?`;
+  if (!await confirmed({ question, consequence: "The usual limits apply again at once.", action: "Remove" })) return;
+  let message;
+  try {
+    message = caveatsOf(await send("DELETE", `/v1/${kind}s`, { key, policy, rule }));
+    quickBlocks.delete(key);
+  } catch (error) {
+    message = `Cannot remove the ${kind} of ${key}: ${error.message}`;
+  }
+  $("records-error").textContent = message;
+  $("records-error").hidden = !message;
+  refresh();
+}
