@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -134,7 +135,7 @@ func routesTable(t *testing.T) string {
 	for _, route := range slices.Sorted(maps.Keys(access.Routes)) {
 		r := access.Routes[route]
 		role := "none"
-		does := summaries[route]
+		does := cmp.Or(summaries[route], summaries[strings.TrimSuffix(route, "{$}")])
 		if !r.Open {
 			role = "`" + r.Needs.String() + "`"
 		}

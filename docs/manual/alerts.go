@@ -25,6 +25,8 @@ var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces be
 	{"a token file is invalid", "StintTokensNotReloaded"},
 	{"a certificate expires soon", "StintCertificateEnds"},
 	{"an older release rejects pushed policies", "StintPushRefused"},
+	{"checks are slow", "StintChecksSlow"},
+	{"the reader of the access log stalls", "StintAccessLogDrops"},
 	{"a node's clock is skewed", "StintClockWrong"},
 	{"a node's event loop stalls", "StintLoopStalls"},
 }

@@ -82,6 +82,47 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="StintPushRefused",alertstate="firing",job="stint",instance="n1",severity="ticket"}', value: 1 }
 
+  - name: checks are slow
+    interval: 1m
+    input_series:
+      # 0.5% are slow.
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="check",le="0.001"}', values: '0+900x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="check",le="0.05"}', values: '0+995x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="check",le="0.1"}', values: '0+1000x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="check",le="+Inf"}', values: '0+1000x20' }
+      - { series: 'stint_check_duration_seconds_count{job="stint",instance="n0",door="check"}', values: '0+1000x20' }
+      # 5% are slow.
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="proxy",le="0.001"}', values: '0+900x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="proxy",le="0.05"}', values: '0+950x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="proxy",le="0.1"}', values: '0+1000x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n0",door="proxy",le="+Inf"}', values: '0+1000x20' }
+      - { series: 'stint_check_duration_seconds_count{job="stint",instance="n0",door="proxy"}', values: '0+1000x20' }
+      # All are slow, but there are too few to judge.
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n1",door="check",le="0.001"}', values: '0+0x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n1",door="check",le="0.05"}', values: '0+0x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n1",door="check",le="0.1"}', values: '0+6x20' }
+      - { series: 'stint_check_duration_seconds_bucket{job="stint",instance="n1",door="check",le="+Inf"}', values: '0+6x20' }
+      - { series: 'stint_check_duration_seconds_count{job="stint",instance="n1",door="check"}', values: '0+6x20' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StintChecksSlow",alertstate="firing",job="stint",instance="n0",door="proxy",severity="ticket"}', value: 1 }
+
+  - name: the reader of the access log stalls
+    interval: 1m
+    input_series:
+      - { series: 'stint_proxy_access_log_lines_total{job="stint",instance="n0",result="written"}', values: '0+600x10' }
+      - { series: 'stint_proxy_access_log_lines_total{job="stint",instance="n0",result="dropped"}', values: '0 9x10' }
+      - { series: 'stint_proxy_access_log_lines_total{job="stint",instance="n1",result="dropped"}', values: '0+600x10' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StintAccessLogDrops",alertstate="firing",job="stint",instance="n1",result="dropped",severity="ticket"}', value: 1 }
+
   - name: rates are recorded separately for each cluster
     interval: 30s
     input_series:

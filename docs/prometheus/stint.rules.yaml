@@ -60,6 +60,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot gossip over UDP'
           description: Changes of membership take longer to spread. Open the gossip port for UDP between all nodes. stint health names the peers.
+      - alert: StintChecksSlow
+        expr: histogram_quantile(0.99, rate(stint_check_duration_seconds_bucket[2m])) > 0.05 and rate(stint_check_duration_seconds_count[2m]) > 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is deciding checks slowly'
+          description: More than 1% of the requests to one integration, named by the door label, wait over 50 ms for their decision. Check the CPU of all nodes and the network between them. If the nodes are this far apart by design, raise the threshold.
+      - alert: StintAccessLogDrops
+        expr: rate(stint_proxy_access_log_lines_total{result="dropped"}[2m]) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is dropping access log lines'
+          description: Requests are not affected. Check the disk that holds --access-log, or the program that reads it.
       - alert: StintMostDenied
         expr: (cluster_allowed:stint_checks:rate2m{allowed="false"} > 10) > ignoring (allowed) cluster_allowed:stint_checks:rate2m{allowed="true"}
         for: 5m

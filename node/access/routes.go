@@ -60,4 +60,8 @@ var Routes = map[string]Route{
 	"DELETE /v1/policies":  {Needs: Steer},
 	"POST /v1/notify/test": {Needs: Steer}, // it sends messages to other servers
 	"POST /v1/forget":      {Needs: Admin},
+
+	// Profiles reveal the internals of the process, and recording one slows it down.
+	"GET /debug/pprof/{$}":       {Needs: Admin},
+	"GET /debug/pprof/{profile}": {Needs: Admin},
 }

@@ -48,6 +48,9 @@ type Config struct {
 	Peers func() PeerStats
 	// LogDropped returns how many log lines were dropped. nil: nobody counts them.
 	LogDropped func() uint64
+	// Telemetry returns the latency histograms and the counters of the access log and of spans. It
+	// may be nil.
+	Telemetry func() Telemetry
 	// Guard authorizes requests to the admin API.
 	Guard *access.Guard
 	// Access says who may use the node's ports, for /v1/members and metrics.
@@ -158,6 +161,9 @@ func (a *api) routes() map[string]http.Handler {
 		"GET /v1/policies":     http.HandlerFunc(a.pushedPolicies),
 		"PUT /v1/policies":     a.push(false),
 		"DELETE /v1/policies":  a.push(true),
+
+		"GET /debug/pprof/{$}":       http.HandlerFunc(listProfiles),
+		"GET /debug/pprof/{profile}": http.HandlerFunc(serveProfile),
 	}
 }
 
@@ -202,13 +208,18 @@ type jsonHandler func(*http.Request) (any, error)
 func (page jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response, err := page(r)
 	if err != nil {
-		no := problem(http.StatusBadRequest, err.Error())
-		errors.As(err, &no)
-		no.Respond(w)
+		respondWithError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(response)
+}
+
+// respondWithError responds with status 400, unless err is a problem with another status.
+func respondWithError(w http.ResponseWriter, err error) {
+	no := problem(http.StatusBadRequest, err.Error())
+	errors.As(err, &no)
+	no.Respond(w)
 }
 
 func problem(status int, detail string) *transport.Problem {

@@ -32,6 +32,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectMembers(to)
 	c.collectNode(to)
 	c.collectPorts(to)
+	c.collectTelemetry(to)
 	c.collectPolicies(to)
 }
 

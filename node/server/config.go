@@ -175,6 +175,11 @@ type Config struct {
 	Log *slog.Logger
 	// LogDropped returns how many log lines were dropped, for metrics. It may be nil.
 	LogDropped func() uint64
+	// AccessLog is the path of the proxy's access log, or "-" for standard output. If it is empty,
+	// there is none. [Server.Reload] reopens the file.
+	AccessLog string
+	// Tracing records the decisions of all integrations as spans. It may be nil.
+	Tracing Tracing
 }
 
 // With less than minPatience, ordinary delays of the scheduler look like faults. With more than

@@ -20,10 +20,11 @@ import (
 // A doorSet has the integrations of a node.
 type doorSet struct {
 	door.Config // shared by all doors
+	telemetry   *telemetry
 
 	check *native.Door
 	auth  *forwardauth.Door
-	rls   *envoyrls.Door
+	rls   *envoyrls.Door   // nil without Config.GRPC
 	guber *gubernator.Door // nil without Config.GRPC
 	envoy *envoy.Door      // nil without Config.GRPC
 
@@ -31,11 +32,12 @@ type doorSet struct {
 }
 
 // newDoors creates the doors. missing reports whether a peer has a policy that this node lacks.
-func newDoors(c door.Config, missing func(policy string) bool) *doorSet {
-	d := &doorSet{Config: c, check: native.New(c), auth: forwardauth.New(c), rls: envoyrls.New(c)}
+func newDoors(c door.Config, missing func(policy string) bool, t *telemetry) *doorSet {
+	d := &doorSet{Config: c, telemetry: t}
+	d.check = native.New(t.instrument("check", c))
+	d.auth = forwardauth.New(t.instrument("auth", c))
 	d.check.Missing = missing
 	d.auth.Missing = missing
-	d.rls.Missing = missing
 	return d
 }
 
@@ -53,9 +55,12 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 // openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the
 // check port.
 func (d *doorSet) openGRPC(health func() gubernator.Health) {
-	d.envoy = envoy.New(d.Config)
+	d.envoy = envoy.New(d.telemetry.instrument("ext-authz", d.Config))
 	d.envoy.Missing = d.check.Missing
-	d.guber = gubernator.New(door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log}) // it uses no policies
+	d.rls = envoyrls.New(d.telemetry.instrument("envoy-rls", d.Config))
+	d.rls.Missing = d.check.Missing
+	withoutPolicies := door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log}
+	d.guber = gubernator.New(d.telemetry.instrument("gubernator", withoutPolicies))
 	d.guber.Health = health
 }
 

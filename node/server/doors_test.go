@@ -41,7 +41,8 @@ func TestResetsFollowACorrectedWallClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := newDoors(door.Config{Policies: policies.All, Checker: in30s{}, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }).routes()
+	unobserved := &telemetry{latency: map[string]*door.Histogram{}}
+	routes := newDoors(door.Config{Policies: policies.All, Checker: in30s{}, Clock: transport.NewClockBy(func() time.Time { return wall }), Log: slog.New(slog.DiscardHandler)}, func(string) bool { return false }, unobserved).routes()
 	for _, correction := range []time.Duration{0, time.Hour, -3578 * time.Second} {
 		wall = wall.Add(correction)
 		want := strconv.FormatInt(wall.Unix()+30, 10)

@@ -81,7 +81,7 @@ func TestOpenAPIDescribesTheNode(t *testing.T) {
 	routes := slices.Collect(maps.Keys(s.doors.routes()))
 	for route := range access.Routes {
 		if strings.Contains(route, " ") && route != "GET /{$}" { // the admin port's, but for the dashboard
-			routes = append(routes, route)
+			routes = append(routes, strings.TrimSuffix(route, "{$}"))
 		}
 	}
 	for _, route := range routes {
@@ -138,9 +138,12 @@ func request(t *testing.T, method, address string, operation *openapi3.Operation
 				query.Add(p.Name, fmt.Sprint(one))
 			}
 		default:
-			if p.In == "header" {
+			switch p.In {
+			case "header":
 				r.Header.Set(p.Name, fmt.Sprint(example))
-			} else {
+			case "path":
+				r.URL.Path = strings.Replace(r.URL.Path, "{"+p.Name+"}", fmt.Sprint(example), 1)
+			default:
 				query.Set(p.Name, fmt.Sprint(example))
 			}
 		}

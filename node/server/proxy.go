@@ -59,7 +59,10 @@ func (s *Server) openProxy() {
 	if s.doors.portal != nil {
 		own.Intercept = s.doors.portal.Intercept
 	}
-	s.proxy = proxy.New(own, middleware.Config{
+	if s.telemetry.accessLog != nil {
+		own.AccessLog = s.telemetry.accessLog
+	}
+	s.proxy = proxy.New(own, s.telemetry.instrument("proxy", middleware.Config{
 		Checker:     s.checker,
 		Policies:    s.policies.All,
 		Clock:       s.clock,
@@ -67,7 +70,7 @@ func (s *Server) openProxy() {
 		Log:         s.logger("proxy"),
 		Bodies:      s.budgets.Of(resources.API, resources.Messages),
 		MaxBody:     s.c.MaxBody,
-	})
+	}))
 	s.node.SetOpening(true)
 	s.serve("the proxy", func() error {
 		if !s.canDecide() {

@@ -17,6 +17,7 @@ func (s *Server) openRESP(l net.Listener) {
 		IdleTimeout: s.c.IdleTimeout,
 		Connections: s.budgets.Of(resources.RESP, resources.Connections),
 		Log:         s.logger("resp"),
+		Latency:     s.telemetry.latencyOf("resp"),
 	}
 	if s.access.tokens != nil {
 		c.Guard = func(token string) *transport.Problem {

@@ -58,6 +58,7 @@ type Server struct {
 	history     *historyservice.Service
 	status      *status.Reporter
 	portal      *portal.Backend // nil without Config.CustomerPages
+	telemetry   *telemetry
 	budgets     resources.Shares
 	stateBudget *resources.State
 	cert        *certificate.Certificate // nil without TLS
@@ -123,11 +124,21 @@ func Start(c Config) (_ *Server, err error) {
 			}
 		}()
 	}
+	s.telemetry, err = c.newTelemetry()
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = s.telemetry.close() // nothing was logged
+		}
+	}()
 	watch := resources.NewWatch(&resources.Config{
 		Open:           c.isOpen,
 		MaxBody:        c.MaxBody,
 		MaxEntries:     c.MaxLines,
 		ExtraUsageKeys: c.UsageKeys - DefaultUsageKeys,
+		TelemetryBytes: s.telemetry.reservedBytes(),
 		OwnsProcess:    c.OwnsProcess,
 		Log:            c.Log,
 	})
@@ -154,7 +165,7 @@ func Start(c Config) (_ *Server, err error) {
 		FailureMode: c.FailureMode,
 		Log:         s.logger("doors"),
 		MaxBody:     c.MaxBody,
-	}, s.node.Missing)
+	}, s.node.Missing, s.telemetry)
 	if c.GRPC {
 		s.doors.openGRPC(s.healthForGubernator)
 	}
@@ -301,6 +312,7 @@ func (s *Server) open(ports listeners) {
 		Peers:        s.peerStats,
 		Certificate:  s.certificateStats,
 		LogDropped:   s.c.LogDropped,
+		Telemetry:    s.telemetry.stats,
 		Version:      s.c.Version,
 		Log:          s.logger("admin"),
 		Requests:     s.budgets.Of(resources.Admin, resources.Requests),
@@ -381,8 +393,9 @@ func (s *Server) Failed() <-chan error { return s.failed }
 
 // Reload rereads the policy files, the token file, the TLS certificate and the CAs of the proxy's
 // backends. If a file is invalid, the error is logged and the previous version stays active. Pushed
-// policies also stay active.
+// policies also stay active. Reload also reopens the access log.
 func (s *Server) Reload() {
+	s.telemetry.reload()
 	s.policies.Reload()
 	s.access.reload(s.log)
 	if s.checks != nil {

@@ -64,6 +64,7 @@ func (s *Server) Stop(drain time.Duration) error {
 		keep(s.admin.Shutdown(ctx))
 	}
 	s.saving.Wait()
+	keep(s.telemetry.close())
 	return errors.Join(errs...)
 }
 

@@ -31,7 +31,7 @@ rules:
 		t.Fatal(err)
 	}
 	// The seed does not exist.
-	s, err := Start(Config{Name: "a", Port: freeBasePort(t), Join: []string{hostPort(DefaultBind, freeBasePort(t))}, JoinWait: time.Hour, Policies: []string{file}, Log: quiet})
+	s, err := Start(Config{Name: "a", Port: freeBasePort(t), Join: []string{hostPort(DefaultBind, freeBasePort(t))}, JoinWait: time.Hour, Policies: []string{file}, GRPC: true, Log: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,6 +49,10 @@ type Config struct {
 	MaxBody int64
 	// Log receives messages for operators. If nil, they are discarded.
 	Log *slog.Logger
+	// Latency receives the time that the Checker takes for each request. It may be nil.
+	Latency *Histogram
+	// Tracer records a span for each decision. It may be nil.
+	Tracer Tracer
 }
 
 // Filled returns c with defaults for its unset fields. It panics if Checker is nil.

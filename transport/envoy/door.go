@@ -3,6 +3,8 @@ package envoy
 import (
 	"cmp"
 	"context"
+	"net/http"
+	"strings"
 	"time"
 
 	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
@@ -13,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -65,10 +68,26 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 		return nil, d.refuse(err)
 	}
 	c.Timeout = decisionTimeout(ctx)
+	start := d.gate.SpanStart()
 	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
 		return nil, d.refuse(err)
 	}
+	if d.gate.Tracer != nil {
+		d.gate.TraceCall(ctx, traceHeaders(ctx, c.Request.Header), start, c)
+	}
 	return checkResponse(c), nil
+}
+
+// traceHeaders returns the headers with the trace context. If Envoy traces requests, the call's
+// metadata names its span. Otherwise the client's own headers may name one.
+func traceHeaders(ctx context.Context, ofClient func(name string) []string) func(name string) string {
+	ofCall := grpcmeta.Header(ctx)
+	return func(name string) string {
+		if value := ofCall(name); value != "" {
+			return value
+		}
+		return strings.Join(ofClient(http.CanonicalHeaderKey(name)), ",")
+	}
 }
 
 // refuse counts an invalid call and returns its error. Nothing was spent.

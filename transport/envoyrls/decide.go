@@ -82,6 +82,7 @@ func (c *call) collectChecks() {
 // the charges.
 func (c *call) decide() bool {
 	c.round.Decide(c.gate.Checker)
+	c.gate.RecordLatency(&c.round)
 	if transport.AllAllowed(c.round.Decisions) {
 		return true
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -46,15 +47,26 @@ func (d *Door) Register(r grpc.ServiceRegistrar) {
 // ShouldRateLimit decides one call from Envoy.
 func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	c := newCall()
-	c.gate, c.round.Deadline = &d.gate, deadline(ctx, time.Now())
+	start := time.Now()
+	c.gate, c.round.Deadline = &d.gate, deadline(ctx, start)
 	out, err := c.handle(in, d.Missing)
 	if err != nil {
 		d.gate.Count.Bad.Add(1)
+	} else if d.gate.Tracer != nil {
+		d.gate.Tracer.Trace(ctx, grpcmeta.Header(ctx), start, c.verdict(out))
 	}
 	if !c.inUse {
 		c.release()
 	}
 	return out, err
+}
+
+// verdict summarizes a call that got the response out.
+func (c *call) verdict(out *rls.RateLimitResponse) *door.Verdict {
+	v := c.round.Verdict(c.gate.Policies())
+	v.Allowed = out.GetOverallCode() == rls.RateLimitResponse_OK
+	v.Unavailable = v.Unavailable || len(c.first) == 0 // no check was planned
+	return v
 }
 
 // deadline returns the deadline for the decision. It reserves a quarter of the caller's timeout for

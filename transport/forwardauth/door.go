@@ -1,6 +1,9 @@
 package forwardauth
 
 import (
+	"context"
+	"time"
+
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
@@ -62,8 +65,10 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	if err := read(ctx, &c.Request); err != nil {
 		return err
 	}
+	start := d.gate.SpanStart()
 	if o.headOnly {
 		if d.gate.DeniesBeforeBody(c, o.policy) {
+			d.trace(ctx, start, c)
 			writeResponse(ctx, o, c)
 		}
 		return nil
@@ -71,8 +76,15 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	if err := d.gate.DecideByName(c, o.policy, d.Missing); err != nil {
 		return err
 	}
+	d.trace(ctx, start, c)
 	writeResponse(ctx, o, c)
 	return nil
+}
+
+func (d *Door) trace(ctx *fasthttp.RequestCtx, start time.Time, c *admission.Call) {
+	if d.gate.Tracer != nil {
+		d.gate.TraceCall(context.Background(), admission.HeaderOf(ctx), start, c)
+	}
 }
 
 // writeResponse writes the result of c, with a status that the proxy interprets correctly.

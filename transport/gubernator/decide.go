@@ -67,6 +67,7 @@ func (c *call) decide(d *Door, deadline time.Time) (err error) {
 	}
 	c.round.Deadline = deadline
 	c.round.Decide(d.gate.Checker)
+	d.gate.RecordLatency(&c.round)
 	if len(c.drains) > 0 {
 		c.drainAll(d)
 	}

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"time"
 
+	"github.com/valyala/fasthttp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -13,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 )
 
 // Service is the name of the gRPC service.
@@ -85,7 +87,8 @@ func method(name string, handle handler) grpc.MethodHandler {
 
 // getRateLimits decides the items of a request.
 func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
-	if err := c.decide(d, deadline(ctx, time.Now())); err != nil {
+	start := time.Now()
+	if err := c.decide(d, deadline(ctx, start)); err != nil {
 		return nil, status.Error(d.refuse(err), err.Error())
 	}
 	const typical = 32 // bytes per item
@@ -96,7 +99,25 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 		out = a.appendProto(out)
 	}
 	d.count(c)
+	if d.gate.Tracer != nil {
+		d.trace(ctx, start, c)
+	}
 	return &message{Bytes: out}, nil
+}
+
+// trace records the span of a request over gRPC or HTTP.
+func (d *Door) trace(ctx context.Context, start time.Time, c *call) {
+	v := c.round.Verdict(nil)
+	for i := range c.items {
+		if it := &c.items[i]; it.err == nil && it.terms.limit == 0 { // it is denied without a check
+			v.Allowed = false
+		}
+	}
+	header := grpcmeta.Header(ctx)
+	if request, isHTTP := ctx.(*fasthttp.RequestCtx); isHTTP {
+		ctx, header = context.Background(), admission.HeaderOf(request)
+	}
+	d.gate.Tracer.Trace(ctx, header, start, v)
 }
 
 // deadline returns the deadline for the decision. It reserves a tenth of the caller's timeout for

@@ -111,7 +111,11 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
 		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
 	}
+	start := l.SpanStart()
 	l.Decide(c, policies...)
+	if l.Tracer != nil {
+		l.TraceCall(r.Context(), r.Header.Get, start, c)
+	}
 	delete(r.Header, WouldDeny)
 	if len(c.WouldDeny) > 0 {
 		r.Header.Set(WouldDeny, strings.Join(c.WouldDeny, ", "))
@@ -119,6 +123,7 @@ func (l *limiter) decide(w http.ResponseWriter, r *http.Request, body *body, c *
 	if own, ok := w.(policyHeaders); ok {
 		own.SetPolicyHeaders(c.Headers, c.Unplanned)
 		own.SetWaited(int(c.Waited))
+		own.LogDecision(c)
 	} else {
 		for _, h := range c.Headers {
 			w.Header().Set(h.Name, h.Value)
@@ -151,4 +156,6 @@ type policyHeaders interface {
 	SetWaited(how int)
 	// SetQuotaPage reports that the response is the policy's quota_page.
 	SetQuotaPage()
+	// LogDecision reports a decided call, which is valid only until LogDecision returns.
+	LogDecision(c *admission.Call)
 }

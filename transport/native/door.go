@@ -2,6 +2,7 @@ package native
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -87,6 +88,9 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	c.decide()
+	if tracer := d.gate.Tracer; tracer != nil {
+		tracer.Trace(context.Background(), admission.HeaderOf(ctx), receivedAt, c.verdict())
+	}
 	r := &ctx.Response
 	if status := c.writeResponse(json); status != fasthttp.StatusOK {
 		r.SetStatusCode(status)
@@ -96,7 +100,8 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 		r.Header.SetContentType(wire.TypeJSON)
 	} else {
 		r.Header.SetContentType(wire.TypeMsgpack)
-		if k, ok := ctx.Conn().(door.Keeper); ok {
+		// The fast path does not see the headers, which carry the trace context.
+		if k, ok := ctx.Conn().(door.Keeper); ok && d.gate.Tracer == nil {
 			k.Keep(&ctx.Request.Header, d)
 		}
 	}
@@ -180,6 +185,7 @@ func (c *call) parse(body []byte, json bool) error {
 func (c *call) decide() {
 	c.round.Deadline = c.receivedAt.Add(c.timeout)
 	c.round.Decide(c.door.gate.Checker)
+	c.door.gate.RecordLatency(&c.round)
 }
 
 // refuse responds to an invalid request, and identifies the offending check.

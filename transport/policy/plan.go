@@ -238,7 +238,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 	if len(c.limits) == 0 {
 		return
 	}
-	c.cost = c.rule.cost.HitsOf(&plan.lookup, c.limits, m)
+	c.cost = plan.costOf(&c, m)
 	if c.limits[0].Text == Blocked {
 		c.cost = blockedCost.Hits
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -70,6 +71,9 @@ type Config struct {
 	// Intercept, if set, sees each request before the policies do. If it returns true, it has
 	// written the response, and the request is neither counted nor forwarded.
 	Intercept func(http.ResponseWriter, *http.Request) bool
+	// AccessLog, if set, receives an accesslog.Line in JSON for each request, in one call of Write.
+	// It must not block, and must be safe for concurrent use.
+	AccessLog io.Writer
 
 	checkEvery    time.Duration  // the health check interval; 0 means defaultCheckInterval
 	cas           *caBundle      // set by Fill

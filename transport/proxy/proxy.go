@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
@@ -22,6 +23,7 @@ type Proxy struct {
 	door      middleware.Config
 	limited   http.Handler
 	intercept func(http.ResponseWriter, *http.Request) bool // may be nil
+	accessLog io.Writer                                     // may be nil
 	reverse   *httputil.ReverseProxy
 	backends  *balancer
 	via       string // this proxy's name in the Via header
@@ -56,6 +58,7 @@ func New(c Config, door middleware.Config) *Proxy {
 	p.conns.certs = newClientCerts(c.ClientCerts, door.Log)
 	p.life, p.end = context.WithCancelCause(context.Background())
 	p.intercept = c.Intercept
+	p.accessLog = c.AccessLog
 	p.clientTimeout = c.ClientTimeout
 	p.backends = newBalancer(&c, door.Log)
 	p.conns.onClose = p.backends.clientClosed
@@ -85,12 +88,21 @@ func (p *Proxy) Close() { p.backends.close() }
 
 // ServeHTTP applies the policies to r and forwards it if it is allowed.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if p.accessLog != nil {
+		p.serveLogged(w, r)
+	} else {
+		p.serve(w, r, nil)
+	}
+}
+
+// serve handles one request. logged is nil without an access log.
+func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWriter) {
 	held, ok := p.admit(w, r)
 	if !ok {
 		return
 	}
 	defer p.leave(held)
-	a := &responseWriter{ResponseWriter: w, proxy: p, interim: acceptsInterim(r)}
+	a := &responseWriter{ResponseWriter: w, proxy: p, logged: logged, interim: acceptsInterim(r)}
 	a.untrustedPeer = p.isBehindLoadBalancer(r)
 	r = a.watchStalls(r, held)
 	defer a.stopWatchingStalls(r)
@@ -118,6 +130,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	p.passed.Add(1)
 	a := unwrapWriter(w)
 	a.forwarded = true
+	if a.logged != nil {
+		a.logged.forwarded = time.Now()
+	}
 	if r.ProtoMajor == 1 && r.Body != nil && r.Body != http.NoBody {
 		// The backend may respond before the upload has ended. Without full duplex, the server
 		// would first consume the rest of the upload.

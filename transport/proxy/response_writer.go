@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -24,6 +25,7 @@ type responseWriter struct {
 	policyHeaders map[string]policy.Header // by canonical name
 	left          int64                    // the body bytes still to be written, if the length is known
 
+	logged *loggedWriter        // nil without an access log
 	stream interface{ Watch() } // notified when a streaming response begins; may be nil
 
 	client     *conn       // nil: there is no server, as in a test
@@ -58,6 +60,13 @@ func (a *responseWriter) SetPolicyHeaders(headers []policy.Header, unplanned boo
 func (a *responseWriter) SetWaited(how int) {
 	if how > 0 {
 		a.proxy.waited[how].Add(1)
+	}
+}
+
+// LogDecision is called by the middleware.
+func (a *responseWriter) LogDecision(c *admission.Call) {
+	if a.logged != nil {
+		a.logged.recordDecision(c)
 	}
 }
 

@@ -121,6 +121,7 @@ func (b *batch) decide(d *Door) {
 	if r := &b.round; len(r.Checks) > 0 {
 		r.Deadline = time.Now().Add(transport.DefaultTimeout)
 		r.Decide(d.gate.Checker)
+		d.gate.RecordLatency(r)
 		for i := range r.Decisions {
 			b.out = append(b.out, b.replies[from:b.offsets[i]]...)
 			from = b.offsets[i]

@@ -32,6 +32,9 @@ type Config struct {
 	Connections *budget.Share
 	// Log receives messages for operators. If nil, nothing is logged.
 	Log *slog.Logger
+	// Latency receives the time that the Checker takes for each batch of pipelined commands. It may
+	// be nil.
+	Latency *door.Histogram
 }
 
 // A Server serves Redis clients. Create one with [New]. It is safe for concurrent use.
@@ -48,7 +51,7 @@ func New(c Config) *Server {
 	share := cmp.Or(c.Connections, budget.NewShare("resp", "connections", 8192, c.Log))
 	return &Server{
 		door: Door{
-			gate:   admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log}.Filled()},
+			gate:   admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}.Filled()},
 			limits: transport.NewLimitCache(),
 			guard:  c.Guard,
 		},

@@ -175,7 +175,7 @@ func TestAlerts(t *testing.T) { // not parallel, because stalled nodes are a fau
 const givenUp, takeover, lasting = 4, 10, 60
 
 // starved are the alerts for nodes that lack CPU. They can also fire when other tests run in parallel.
-var starved = []string{"StintUndecided", "StintDown", "StintMembersMissing", "StintLoopStalls", "StintCopiesLate", "StintCountsLost"}
+var starved = []string{"StintUndecided", "StintDown", "StintMembersMissing", "StintLoopStalls", "StintCopiesLate", "StintCountsLost", "StintChecksSlow"}
 
 // A scrapedCluster is a set of nodes that Prometheus scrapes.
 type scrapedCluster struct {

@@ -34,12 +34,18 @@ attributes:
   api_key: { header: X-Api-Key, secret: true }
   token: { bearer: Authorization }
   session: { cookie: sid }
+  hook: { path: hook, secret: true }
+  signature: { query: signature, secret: true }
+  email: { json: email, secret: true }
+  password: { json: password }
   plan: { table: customers, by: api_key, column: plan }
 notify:
   - { url: %q, at: [50%%, denied, blocked] }
 rules:
   pro: { key: [api_key], when: { plan: pro }, limits: 2/1h }
   others: { key: [api_key, token, session], when: { plan: { not: pro } }, limits: 1/1h }
+  hooks: { match: "POST /hooks/{hook}", key: [hook+signature, hook], limits: 1/1h }
+  login: { match: POST /login, when: "size(password) > 8", key: [email], limits: 1/1h }
 `
 
 // A haystack collects everything in which no secret may appear.
@@ -105,8 +111,8 @@ func secretsIn(text []byte) (found []string) {
 	return slices.Compact(found)
 }
 
-// Secrets in requests, tables, pushes and commands reach no log, data file, metric, webhook event
-// or response to the read role.
+// Secrets in requests, tables, pushes and commands reach no log, access log, span, data file,
+// metric, webhook event or response to the read role.
 func TestMarkerSecretsStaySecret(t *testing.T) {
 	t.Parallel()
 	seen := &haystack{texts: map[string][]byte{}}
@@ -131,11 +137,16 @@ func TestMarkerSecretsStaySecret(t *testing.T) {
 		tokenFile += line + "\n"
 	}
 	data := t.TempDir()
-	args := []string{"serve", "--patience", "5", "--drain", "0", "--data", data, "--log-level", "debug", "--log-denials", "100", "--notify-private",
+	backend := httptest.NewServer(http.NotFoundHandler())
+	defer backend.Close()
+	collector := kit.NewCollector(t)
+	env := append(collector.OverHTTP(), "OTEL_EXPORTER_OTLP_HEADERS=authorization="+marker+"-collector,"+marker+"-malformed")
+	args := []string{"proxy", backend.URL, "--patience", "5", "--drain", "0", "--data", data, "--log-level", "debug", "--log-denials", "100", "--notify-private",
 		"--policy", policyWith(marker + "-local-table,pro\n"), "--token-file", kit.TempFile(t, "tokens", tokenFile),
 		"--secret-file", kit.TempFile(t, "secret", marker+"-of-the-cluster"), "--hash-key-file", kit.TempFile(t, "key", marker+"-hash-key"),
 		"--customer-pages", "https://limits.example.com"}
-	nodes := startPair(t, args, tokens[access.Read])
+	accessLogs := t.TempDir()
+	nodes, proxies := startPair(t, args, env, accessLogs, tokens[access.Read])
 
 	call := func(role access.Role, method, url, body string, header ...string) []byte {
 		t.Helper()
@@ -161,8 +172,15 @@ func TestMarkerSecretsStaySecret(t *testing.T) {
 				{"Authorization", "Bearer " + marker + "-bearer"}, {"Cookie", "sid=" + marker + "-cookie"},
 			} {
 				call(access.Admin, "GET", checks+"/v1/auth", "", append(header, "X-Forwarded-Uri", "/", "X-Forwarded-Method", "GET", "X-Forwarded-For", "192.0.2.1")...)
+				call(access.Read, "GET", proxies[i%2]+"/?undeclared="+marker+"-query", "", header...)
 			}
 			call(access.Admin, "POST", checks+"/v1/check", `{"checks":[{"attributes":{"api_key":"`+marker+`-attribute"}}]}`)
+			proxy := proxies[i%2]
+			call(access.Read, "POST", proxy+"/hooks/"+marker+"-path?signature="+marker+"-signature", "")
+			call(access.Read, "GET", proxy+"/hooks/"+marker+"-path-with-another-method", "")
+			call(access.Read, "POST", proxy+"/hooks/"+marker+"-path-of-an-invalid-request%00", "")
+			call(access.Read, "POST", proxy+"/login", `{"email":"`+marker+`-email","password":"`+marker+`-password"}`,
+				"Content-Type", "application/json")
 		}
 	}
 	adminToken := kit.TempFile(t, "admin.token", tokens[access.Admin])
@@ -217,6 +235,15 @@ func TestMarkerSecretsStaySecret(t *testing.T) {
 		seen.add("the log of "+n.Name, []byte(n.Tail(1<<20)))
 	}
 	seen.addFiles(t, data)
+	seen.addFiles(t, accessLogs)
+	seen.add("the spans", collector.Bytes())
+	for _, where := range []string{"the file n0.json", "the spans"} {
+		for _, key := range []string{"api_key=sha256:", "token=sha256:", "session=sha256:", "hook=sha256:", "email=sha256:"} {
+			if !seen.has(where, key) {
+				t.Errorf("%s has no key %s…, want the callers that the test has planted", where, key)
+			}
+		}
+	}
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	for where, text := range seen.texts {
@@ -226,18 +253,22 @@ func TestMarkerSecretsStaySecret(t *testing.T) {
 	}
 }
 
-// startPair starts two nodes that need tokens, and waits until they are one cluster.
-func startPair(t *testing.T, args []string, readToken string) (nodes []*proc.Node) {
+// startPair starts two proxies that need tokens, and waits until they are one cluster. It also
+// returns their URLs.
+func startPair(t *testing.T, args, env []string, logDir, readToken string) (nodes []*proc.Node, proxies []string) {
 	t.Helper()
 	group := kit.NewGroup(t)
 	for i, port := range kit.FreePorts(t, 2) {
 		n := &proc.Node{Name: fmt.Sprint("n", i), Host: "127.0.0.1", Port: port}
 		own := slices.Concat(args, []string{"--name", n.Name, "--port", fmt.Sprint(port)})
+		listen := kit.Loopback(kit.FreePorts(t, 1)[0])
+		own = append(own, "--listen", listen, "--access-log", filepath.Join(logDir, n.Name+".json"))
+		proxies = append(proxies, "http://"+listen)
 		if i > 0 {
 			own = append(own, "--join", nodes[0].Gossip())
 		}
 		var err error
-		n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: own})
+		n.Process, err = group.Start(proc.Spec{Name: n.Name, Path: kit.Binary, Args: own, Env: env})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -247,5 +278,5 @@ func startPair(t *testing.T, args []string, readToken string) (nodes []*proc.Nod
 	for _, n := range nodes {
 		kit.WaitFor(t, "two members at "+n.Name, func() bool { return kit.MembersAt("read:"+readToken+"@"+n.Admin()).Alive == 2 })
 	}
-	return nodes
+	return nodes, proxies
 }

@@ -15,4 +15,5 @@
 //	forecast.go   predicts how long a request would wait
 //	blocks.go     reports when the caller of a running request is blocked
 //	counters.go   counts responses for metrics
+//	observe.go    summarizes a decision for histograms, traces and access logs
 package admission

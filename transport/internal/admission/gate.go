@@ -98,6 +98,7 @@ func (g *Gate) Decide(c *Call, policies ...*policy.Policy) {
 	if head != policy.HeadComplete {
 		if err == nil && head != policy.HeadInsufficient && g.deniesHead(c) {
 			c.BodyUnread = true
+			g.RecordLatency(&c.round)
 			c.render(g.Clock.Now())
 			return
 		}
@@ -126,6 +127,7 @@ func (g *Gate) Decide(c *Call, policies ...*policy.Policy) {
 		c.reject(p)
 		return
 	}
+	g.RecordLatency(&c.round)
 	if c.RepeatDenial && !c.forceDenial() {
 		c.respondUnmatched()
 		return

@@ -76,6 +76,7 @@ func (g *Gate) DeniesBeforeBody(c *Call, name string) bool {
 		return false
 	}
 	c.BodyUnread = true
+	g.RecordLatency(&c.round)
 	c.render(g.Clock.Now())
 	g.Count.Denied.Add(1)
 	return true

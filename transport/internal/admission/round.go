@@ -30,6 +30,8 @@ type Round struct {
 	peekPlans      []peekPlan          // the plans that only peek
 	refundableKeys map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
 
+	latency time.Duration // spent in Decide since Reset
+
 	batch, refunds transport.Request // reused for each batch and for its refunds
 }
 
@@ -68,6 +70,7 @@ func (r *Round) Reset() {
 	r.batch.Checks = nil
 	r.batch.Decisions = nil
 	r.Waits = false
+	r.latency = 0
 }
 
 // Add appends the checks of a plan, multiplied by the number of requests, as Checks[from:to]. With
@@ -97,6 +100,7 @@ func (r *Round) Decide(c transport.Checker) {
 	if n == 0 {
 		return
 	}
+	start := time.Since(epoch)
 	from, begun := 0, 0 // the next batch starts with Checks[from] and groups[begun]
 	next := 0           // the next group
 	whole := len(r.groups) == 1 && r.groups[0] == group{0, n}
@@ -125,6 +129,7 @@ func (r *Round) Decide(c transport.Checker) {
 		}
 		transport.LookCosts(c, costs, r.Decisions, r.Deadline)
 	}
+	r.latency += time.Since(epoch) - start
 }
 
 // decide decides Checks[from:to] in one batch, and refunds what its denied groups spent.

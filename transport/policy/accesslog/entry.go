@@ -20,6 +20,8 @@ type Entry struct {
 	Client netip.Addr
 	Status int   // 0 if not logged
 	Size   int64 // response size in bytes; 0 if empty or not logged
+	// Stint is the whole line if stint proxy wrote it, and otherwise nil. It stays valid.
+	Stint *Line
 
 	headers []header        // headers that have a dedicated field in the format
 	fields  []string        // all fields of a line of text, for Field

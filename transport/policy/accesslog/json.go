@@ -22,6 +22,9 @@ func (p *parser) readJSON(line string, e *Entry) error {
 		return p.read(strings.TrimSpace(s), e) // Docker wraps the container's line
 	}
 	e.object = o
+	if isStintLine(o) {
+		return readStint(line, e)
+	}
 	return p.readNamed(e, func(of *part) string { return jsonText(findPart(o, of)) })
 }
 

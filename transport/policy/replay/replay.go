@@ -121,6 +121,17 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 	return nil
 }
 
+// Allowed reports whether the last request was allowed.
+func (r *Replay) Allowed() bool { return r.trial.Answer.Allowed }
+
+// NotBefore returns t, or the time of the last request if that is later.
+func (r *Replay) NotBefore(t time.Time) time.Time {
+	if t.Before(r.to) {
+		return r.to
+	}
+	return t
+}
+
 // record records the decision of one rule, whose limits are [from:to] of the check.
 func (r *Replay) record(at bucket.Instant, key table.KeyHash, check, from, to int) {
 	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/accesslog"
 	"github.com/stint-limiter/stint/transport/policy/replay"
 )
@@ -35,9 +36,9 @@ func newPolicyReplay() *cobra.Command {
 Report what each rule would have denied, and the lowest limits that 99% of callers would have stayed
 within.
 
-Supported formats are nginx, Apache, Caddy, Traefik, Envoy, HAProxy, AWS load balancers, IIS,
-CloudFront and JSON lines, optionally compressed with gzip. Logs can be given in any order. Use -
-for standard input.`,
+Supported formats are stint proxy, nginx, Apache, Caddy, Traefik, Envoy, HAProxy, AWS load
+balancers, IIS, CloudFront and JSON lines, optionally compressed with gzip. Logs can be given in any
+order. Use - for standard input.`,
 		Example: `  stint policy replay api.yaml /var/log/nginx/access.log*
 
   # Read the user attribute from a field of a JSON log
@@ -95,7 +96,7 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 		return err
 	}
 	defer in.Close()
-	out, err := f.replay(replay.New(p), in, fields, shown)
+	out, err := f.replay(p, in, fields, shown)
 	if err != nil {
 		return err
 	}
@@ -104,6 +105,9 @@ func (f *replayFlags) run(cmd *cobra.Command, file string, paths []string) error
 		why := "no line could be parsed"
 		if len(out.unread) == 0 {
 			why = "the input is empty"
+		}
+		if out.proxy.unchecked > 0 {
+			why = "stint proxy applied no policy to any of them"
 		}
 		return exit.Failed.With(fmt.Errorf("no requests in %s: %s", strings.Join(paths, ", "), why))
 	}
@@ -126,8 +130,9 @@ func isYAML(path string) bool {
 }
 
 // replay replays all logs.
-func (f *replayFlags) replay(run *replay.Replay, in *accesslog.Merged, fields *logFields, shown *progress) (*replayResult, error) {
-	out := &replayResult{fields: fields}
+func (f *replayFlags) replay(p *policy.Policy, in *accesslog.Merged, fields *logFields, shown *progress) (*replayResult, error) {
+	run := replay.New(p)
+	out := &replayResult{fields: fields, proxy: &proxyReplay{run: run, policy: p, seen: map[string]bool{}}}
 	for {
 		entry, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -140,17 +145,32 @@ func (f *replayFlags) replay(run *replay.Replay, in *accesslog.Merged, fields *l
 		if err != nil {
 			return nil, err
 		}
-		run.Size = entry.Size
-		if err := run.Add(entry.Time, fields.requestOf(entry), entry.Status); err != nil {
+		if err := out.add(run, entry); err != nil {
 			return nil, err
 		}
 		shown.count()
+	}
+	if err := out.proxy.flush(); err != nil {
+		return nil, err
 	}
 	shown.print("computing proposed limits")
 	out.Report = run.Report(f.percentile, int(f.top))
 	shown.print("")
 	out.backwardJumps, out.backwardTotal = in.SetBack()
 	return out, nil
+}
+
+// add replays one line.
+func (r *replayResult) add(run *replay.Replay, e *accesslog.Entry) error {
+	request := r.fields.requestOf(e)
+	if e.Stint != nil {
+		return r.proxy.add(e, request)
+	}
+	if err := r.proxy.flush(); err != nil {
+		return err
+	}
+	run.Size = e.Size
+	return run.Add(run.NotBefore(e.Time), request, e.Status)
 }
 
 // logsOf returns the logs of the command line.

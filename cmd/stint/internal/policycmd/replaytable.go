@@ -17,6 +17,7 @@ import (
 type replayResult struct {
 	*replay.Report
 	fields        *logFields
+	proxy         *proxyReplay
 	unread        parseFailures
 	backwardJumps int
 	backwardTotal time.Duration
@@ -70,7 +71,10 @@ func (r *replayResult) writeNotes(w io.Writer) {
 
 // notes returns the caveats of the report.
 func (r *replayResult) notes() []string {
-	out := r.fields.missing()
+	out := r.proxy.notes()
+	if r.Requests > r.proxy.replayed { // other logs have headers instead of attributes
+		out = append(out, r.fields.missing()...)
+	}
 	out.addIf(r.Uncounted > 0, "%s not counted: exempt, or no rule matches", show.Plural(r.Uncounted, "request"))
 	out.addIf(r.fields.limited > 0, "%s got a 429, so a rate limit was already active. "+
 		"The logs may include retries that it caused", show.Plural(uint64(r.fields.limited), "request"))

@@ -57,6 +57,9 @@ The --listen port opens once the node can decide checks. After SIGTERM the proxy
 	cli.AddFlags(cmd.Flags(), "Proxy", func(fl *pflag.FlagSet) {
 		proxyFlags(fl, &p)
 		f.clientCertFlags(fl)
+		fl.StringVar(&f.AccessLog, "access-log", "",
+			"`FILE` Append one line of JSON per request to this file, or to standard output with -. "+
+				"Secrets are hashed. SIGHUP reopens the file. (default: no access log)")
 	})
 	f.register(cmd.Flags())
 	return cmd

@@ -43,7 +43,9 @@ A node listens on consecutive ports, starting at --port:
 SIGTERM or Ctrl-C starts a graceful shutdown: the node drains (--drain), hands its counters off to
 the other nodes and leaves the cluster. SIGHUP reloads policies, tokens, certificates and the cluster
 secret. With --reload-interval, so does a change to one of their files. If a file is invalid, its
-previous version stays active.`,
+previous version stays active.
+
+Set OTEL_EXPORTER_OTLP_ENDPOINT to export a span for each decision with OpenTelemetry.`,
 		Example: `  # Run a single node with a policy
   stint serve --policy api.yaml
 
@@ -105,6 +107,8 @@ func (f *serveFlags) serve(fl *pflag.FlagSet) error {
 	if err := f.completeConfig(); err != nil {
 		return err
 	}
+	stopTracing := f.startTracing()
+	defer stopTracing()
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(end)

@@ -111,7 +111,7 @@ func planFor(memory, files int64, c *Config) plan {
 			minTotal += p.min * p.bytes
 		}
 	}
-	rest := max(memory-programBytes, 0)
+	rest := max(memory-programBytes-c.TelemetryBytes, 0)
 	forPorts := max(rest/100*usualPortsPercent, min(minTotal, rest/100*maxPortsPercent))
 	byMemory := divide(memory, forPorts, rows, func(p budgetSpec) int64 { return p.bytes })
 	byFiles := divide(files, max(files-reservedFiles, files/2), rows, func(p budgetSpec) int64 { return p.files })

@@ -37,7 +37,8 @@ type Config struct {
 	MaxEntries int                    // 0: as many as fit
 	// OwnsProcess means that nothing else runs in the process, so the garbage collector may be tuned.
 	OwnsProcess    bool
-	ExtraUsageKeys int // by how much --usage-keys exceeds its default
+	ExtraUsageKeys int   // by how much --usage-keys exceeds its default
+	TelemetryBytes int64 // for the queues of the access log and of spans
 	Log            *slog.Logger
 
 	members int   // of the cluster, rounded up; 0: they are few

@@ -129,6 +129,9 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 		l.finish(v, a.Lower, a.Secret)
 		return
 	}
+	if l.Request.Recorded != nil && l.readRecorded(v, a) {
+		return
+	}
 	for i := range a.Sources {
 		s := &a.Sources[i]
 		value, unclear := l.compute(a, s, m)
@@ -173,7 +176,9 @@ func (l *Lookup) finish(v *AttributeValue, lower, secret bool) {
 		return
 	}
 	v.State, v.raw = request.Present, v.From
-	if secret {
+	if l.Request.Recorded != nil && isHashed(string(l.Text[v.From:])) {
+		v.asIs = true
+	} else if secret {
 		from := v.From
 		v.From, v.asIs = len(l.Text), true
 		l.Text = l.Hash.append(l.Text, from)

@@ -22,6 +22,7 @@ func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
 // withoutGatewayHeaders returns a request without those of the sources that a gateway sets.
 func withoutGatewayHeaders(sent *request.Request, sources []request.Source) *request.Request {
 	stripped := *sent
+	stripped.Recorded = nil // its values were computed with the headers
 	stripped.Header = func(name string) []string {
 		isClaimed := func(s request.Source) bool { return s.Name == name && isSetByGateway(&s) }
 		if sent.Header == nil || slices.ContainsFunc(sources, isClaimed) {

@@ -60,6 +60,9 @@ type Request struct {
 	Descriptor []Entry
 	// Limit, if set, replaces all limits for the descriptor. A Count of 0 denies every request.
 	Limit bucket.Limit
+	// Recorded is set if the request comes from an access log of stint proxy. Attributes takes
+	// precedence.
+	Recorded *Recorded
 }
 
 // OfDescriptor returns the Request for an Envoy descriptor.

@@ -1,0 +1,42 @@
+package pattern
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Redact returns the path of t with the values of secret wildcards replaced by what hash returns.
+// ok is false if the path has none. The method and the host are ignored, because a request that
+// gets them wrong still contains the secret.
+func (p *Pattern) Redact(t *Target, ignoreCase bool, hash func(name, value string) (string, bool)) (path string, ok bool) {
+	if !t.hasPath || !p.matchPath(t, ignoreCase) {
+		return "", false
+	}
+	segments := slices.Clone(t.segs)
+	for i := range p.Segments {
+		s := &p.Segments[i]
+		if !s.Wild {
+			continue
+		}
+		value := segments[i][len(s.Before) : len(segments[i])-len(s.After)]
+		if hashed, isSecret := hash(s.Text, value); isSecret {
+			segments[i], ok = s.Before+hashed+s.After, true
+		}
+	}
+	if fixed := len(p.Segments); p.End == endRest && len(segments) > fixed {
+		if hashed, isSecret := hash(p.Rest, strings.Join(segments[fixed:], "/")); isSecret {
+			segments, ok = append(segments[:fixed], hashed), true
+		}
+	}
+	if !ok {
+		return "", false
+	}
+	for _, segment := range segments {
+		path += "/" + url.PathEscape(segment)
+	}
+	if t.trailingSlash {
+		path += "/"
+	}
+	return path, true
+}

@@ -1,0 +1,13 @@
+package request
+
+// Recorded holds what one policy read from a request, without secrets. An access log stores it in
+// place of the headers, the query and the body, so that a replay gets the same keys and costs.
+type Recorded struct {
+	// Attributes has the values by name, with secrets hashed. An empty value is an expression or a
+	// table lookup without a result.
+	Attributes map[string]string `json:"attributes,omitempty"`
+	// Unreadable lists the attributes that were sent but had no clear value.
+	Unreadable []string `json:"unreadable,omitempty"`
+	// Costs has the cost under each rule that reads it from the request.
+	Costs map[string]uint32 `json:"costs,omitempty"`
+}

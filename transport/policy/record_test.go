@@ -1,0 +1,100 @@
+package policy
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+const recordedPolicy = `name: shop
+attributes:
+  hook: { path: hook, secret: true }
+  file: { path: file, secret: true }
+  legacy: { header: X-Auth-Token }
+  user: { header: X-User-Id }
+  unused: { header: X-Unused }
+rules:
+  hooks: { match: "POST /hooks/{hook}.json", key: [hook], limits: 1/1h }
+  files: { match: "/files/{file...}", key: [file], limits: 1/1h }
+  legacy: { match: /legacy, key: [legacy], limits: 1/1h }
+  users: { match: /users, key: [user], limits: 1/1h }
+`
+
+func parseRecordedPolicy(t *testing.T, text string) *Policy {
+	t.Helper()
+	p, problems := Parse("shop.yaml", []byte(text))
+	if p == nil {
+		t.Fatal(problems)
+	}
+	return p
+}
+
+func keysOfRequest(t *testing.T, p *Policy, r *Request, plan *Plan) (keys []string) {
+	t.Helper()
+	if err := p.Plan(r, 0, plan); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range plan.Checks {
+		keys = append(keys, string(c.Key))
+	}
+	return keys
+}
+
+// A recorded request has no secret, and has the keys of the original.
+func TestRecordedRequestHasTheSameKeys(t *testing.T) {
+	p := parseRecordedPolicy(t, recordedPolicy)
+	for name, c := range map[string]struct {
+		path  string
+		users []string
+	}{
+		"wildcard":           {path: "/hooks/hunter2.json"},
+		"escaped wildcard":   {path: "/hooks/hunter2%20x.json"},
+		"dot segments":       {path: "/a/../hooks//hunter2.json"},
+		"encoded slash":      {path: "/hooks%2Fhunter2.json"},
+		"rest of the path":   {path: "/files/a/hunter2"},
+		"plain value":        {"/users", []string{`ann "a,b=c"`}},
+		"long value":         {"/users", []string{strings.Repeat("hunter2", 30)}},
+		"conflicting values": {"/users", []string{"ann", "bob"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var plan Plan
+			header := http.Header{"X-User-Id": c.users, "X-Auth-Token": {"hunter2"}, "X-Unused": {"for later"}}
+			live := &Request{Method: "POST", URI: c.path, Header: header.Values, Peer: netip.MustParseAddr("192.0.2.1")}
+			want := keysOfRequest(t, p, live, &plan)
+			recorded := plan.Record(live)
+			logged, err := json.Marshal(recorded)
+			path := p.PathForLog(c.path)
+			if err != nil || strings.Contains(path+string(logged), "hunter2") || recorded.Attributes["unused"] != "for later" {
+				t.Errorf("recorded %s %s (%v), want the unused attribute and no secret", path, logged, err)
+			}
+			got := keysOfRequest(t, p, &Request{Method: "POST", URI: path, Peer: live.Peer, Recorded: &recorded}, &plan)
+			if len(want) != 1 || len(got) != 1 || got[0] != want[0] {
+				t.Errorf("the recorded request has the keys %q, want the one key %q", got, want)
+			}
+		})
+	}
+}
+
+func TestKeyForLogHashesUnmarkedCredentials(t *testing.T) {
+	p := parseRecordedPolicy(t, recordedPolicy)
+	if got := p.KeyForLog([]byte("legacy=hunter2")); !strings.HasPrefix(got, "sha256:") {
+		t.Errorf("KeyForLog(legacy=hunter2) = %q, want a hash", got)
+	}
+	if got := p.KeyForLog([]byte("user=ann")); got != "user=ann" {
+		t.Errorf("KeyForLog(user=ann) = %q, want it unchanged", got)
+	}
+}
+
+func TestPathForLogHashesAPathThatAnExpressionReads(t *testing.T) {
+	p := parseRecordedPolicy(t, `name: shop
+attributes:
+  token: { expr: "request.path.split('/')[1]", secret: true }
+rules:
+  all: { key: [token], limits: 1/1h }
+`)
+	if got := p.PathForLog("/hunter2/items"); !strings.HasPrefix(got, "/sha256:") || strings.Contains(got, "hunter2") {
+		t.Errorf("PathForLog(/hunter2/items) = %q, want one hash", got)
+	}
+}
