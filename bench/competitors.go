@@ -167,18 +167,19 @@ func (l *testbed) caddy() *server {
 	})
 }
 
-// stintProxy starts a cluster of `stint proxy` in front of the API.
-func (l *testbed) stintProxy() *server {
+// stintProxy starts a cluster of `stint proxy` in front of the API. c may have flags and an
+// environment.
+func (l *testbed) stintProxy(c proc.ClusterConfig) *server {
 	listen := map[string]string{} // by the node's name
 	var addrs []string
 	for i := range l.of.variant.nodes {
 		addr := try.Get(proc.FreeAddr())
 		listen[fmt.Sprint("n", i)], addrs = addr, append(addrs, addr)
 	}
-	s := l.cluster(proc.ClusterConfig{
-		Proxy: true, Args: []string{l.policy(), "--backend=http://" + l.api()},
-		ArgsOf: func(name string) []string { return []string{"--listen=" + listen[name]} },
-	})
+	c.Proxy = true
+	c.Args = append(c.Args, l.policy(), "--backend=http://"+l.api())
+	c.ArgsOf = func(name string) []string { return []string{"--listen=" + listen[name]} }
+	s := l.cluster(c)
 	s.target = l.open(&load.API, addrs...)
 	return s
 }

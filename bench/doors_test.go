@@ -21,7 +21,8 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	servers := []string{"stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz", "backend",
-		"reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive"}
+		"reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive",
+		"stint-traced", "stint-unsampled", "stint-proxy-traced", "stint-proxy-logged"}
 	file := filepath.Join(dir, "x.json")
 	out := bench(t, "run --stint-flags=--patience=20 --nodes 1 --workloads over --duration 100ms --rounds 1 --callers "+
 		"4 --servers "+strings.Join(servers, ",")+" --json "+file+" --stint "+binary)

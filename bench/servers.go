@@ -69,7 +69,11 @@ func (l *testbed) start(name string) *server {
 		"backend":               l.backend,
 		"reverseproxy":          func() *server { return l.self("reverseproxy", &load.API, nil, "--backend", "http://"+l.api()) },
 		"caddy":                 l.caddy,
-		"stint-proxy":           l.stintProxy,
+		"stint-proxy":           func() *server { return l.stintProxy(proc.ClusterConfig{}) },
+		"stint-proxy-logged":    l.loggedProxy,
+		"stint-proxy-traced":    l.tracedProxy,
+		"stint-traced":          func() *server { return l.traced("always_on") },
+		"stint-unsampled":       func() *server { return l.traced("parentbased_always_off") },
 		"stint-nginx":           func() *server { return l.nginx("stint-nginx", false) },
 		"stint-nginx-keepalive": func() *server { return l.nginx("stint-nginx-keepalive", true) },
 	}
@@ -132,7 +136,7 @@ func (l *testbed) cluster(c proc.ClusterConfig) *server {
 	c.Binary = l.o.stint
 	c.Nodes = v.nodes
 	c.Port = l.o.port
-	c.Env = maxProcsEnv(l.o.processors)
+	c.Env = append(c.Env, maxProcsEnv(l.o.processors)...)
 	c.Args = slices.Concat(v.args(), strings.Fields(l.o.stintFlags), c.Args)
 	if l.net != nil {
 		c.Hosts = l.net.ClusterHosts()
@@ -202,8 +206,13 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o.servers = doorServers
 	f.DurationVar(&o.duration, "duration", time.Second, "length of one measured interval")
 	f.StringVar(&o.workloads, "workloads", "uniform", "what to measure through each integration; see help")
+	observe := f.Bool("observe", false, "measure the cost of the access log and of tracing instead, on one node")
 	parse(f, args, 0)
 	o.check(f)
+	if *observe {
+		o.run(ctx, commandLine(f, args), []group{observeGroup(parsePlan(o.workloads))})
+		return
+	}
 	o.run(ctx, commandLine(f, args), []group{
 		o.groups()[0],
 		{name: "proxies, 1 node", servers: strings.Split(proxyServers, ","), variant: variant{nodes: 1}, plan: parsePlan(proxyPlan)},
