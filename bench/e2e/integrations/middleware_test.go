@@ -40,7 +40,9 @@ func TestMiddlewareRecipe(t *testing.T) {
 	}
 	dir := t.TempDir()
 	kit.WriteFile(t, filepath.Join(dir, "main.go"), program)
-	kit.WriteFile(t, filepath.Join(dir, "api.yaml"), kit.RecipeBlock(t, "../clients/README.md", "yaml", 0))
+	_, policy, _ := strings.Cut(manual.Section(t, "docs/clients/README.md", "Go middleware"), "```yaml\n")
+	policy, _, _ = strings.Cut(policy, "```")
+	kit.WriteFile(t, filepath.Join(dir, "api.yaml"), policy)
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "app"), filepath.Join(dir, "main.go"))
 	build.Dir = manual.Root(t) // the program is part of this module, whatever its directory is
 	if out, err := build.CombinedOutput(); err != nil {
