@@ -3,6 +3,8 @@
 package deploy
 
 import (
+	"crypto/tls"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
@@ -131,6 +134,46 @@ func TestChartProxies(t *testing.T) {
 	k.upgrade(values(strings.Replace(policy, "100/1h", "many", 1)))
 	k.awaitLog("policy reload failed", 1)
 	requestEachPod(200)
+}
+
+// With a certificate, the probes succeed over HTTPS without a token, and the metrics need the token of
+// Prometheus. The node also accepts the flags that the chart makes from settings.
+func TestChartServesTLS(t *testing.T) {
+	t.Parallel()
+	m := renderChart(t, `
+replicaCount: 1
+tls: { secretName: stint-tls }
+resp: { enabled: true }
+settings: { max-counters: 1000000, leases: false, allowed-hosts: [a.example.com, b.example.com] }
+`, nil)
+	ca := kit.NewCA(t, "ca")
+	certFile, keyFile, err := ca.Sign("stint", time.Now().AddDate(1, 0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, certErr := os.ReadFile(certFile)
+	key, keyErr := os.ReadFile(keyFile)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		t.Fatal(err)
+	}
+	m.files["Secret/stint-tls"] = map[string][]byte{"tls.crt": cert, "tls.key": key}
+	d := kit.NewDocker(t)
+	k := startPods(t, d, newNetwork(t, d), m)
+	d.Run(t, "docker", "exec", k.container(0), "/stint", "health", "--wait", "1m")
+
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}}}
+	t.Cleanup(client.CloseIdleConnections)
+	anonymous, prometheus := k.ports[0]["admin"], k.addresses("admin", m.token("prometheus"))[0]
+	for url, want := range map[string]int{
+		anonymous + "/livez":    http.StatusOK,
+		anonymous + "/readyz":   http.StatusOK,
+		anonymous + "/metrics":  http.StatusUnauthorized,
+		prometheus + "/metrics": http.StatusOK,
+	} {
+		if got, _ := kit.Fetch(t, client, "https://"+url); got != want {
+			t.Errorf("GET https://%s = %d, want %d", url, got, want)
+		}
+	}
 }
 
 // The plain manifest runs with the Secret that the manual creates. A changed ConfigMap takes effect,
