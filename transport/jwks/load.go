@@ -1,0 +1,153 @@
+package jwks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// A Location says where an issuer's keys are. Without URL and SecretFile, they are found by OpenID
+// Connect discovery.
+type Location struct {
+	Issuer     string
+	URL        string
+	SecretFile string
+	// Algorithm is the algorithm of secrets, or of RSA keys that name none. It may be "".
+	Algorithm string
+}
+
+// ErrForbidden wraps the errors of [Fetcher.Guard].
+var ErrForbidden = errors.New("the address is not allowed")
+
+// load makes one attempt to get the keys at a location.
+func (f *Fetcher) load(ctx context.Context, at Location) (*Set, error) {
+	if at.SecretFile != "" {
+		set, err := readSecrets(at.SecretFile, at.Algorithm)
+		if err != nil {
+			return nil, fmt.Errorf("secret_file %s: %w", at.SecretFile, err)
+		}
+		return set, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	address := at.URL
+	if address == "" {
+		var err error
+		address, err = f.discover(ctx, at.Issuer)
+		if err != nil {
+			return nil, fmt.Errorf("OpenID Connect discovery at %s: %w", Host(at.Issuer), err)
+		}
+	}
+	var set *Set
+	text, err := f.get(ctx, address)
+	if err == nil {
+		set, err = Parse(text, at.Algorithm)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the key set at %s: %w", Host(address), err)
+	}
+	return set, nil
+}
+
+func readSecrets(path, algorithm string) (*Set, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	if !info.Mode().IsRegular() { // opening a FIFO would block
+		return nil, errors.New("it is not a regular file")
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, MaxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	return ParseSecrets(text, algorithm)
+}
+
+// discover returns the URL of an issuer's key set (OpenID Connect Discovery 1.0, section 4).
+func (f *Fetcher) discover(ctx context.Context, issuer string) (string, error) {
+	text, err := f.get(ctx, strings.TrimSuffix(issuer, "/")+"/.well-known/openid-configuration")
+	if err != nil {
+		return "", err
+	}
+	var document struct {
+		Issuer string `json:"issuer"`
+		Keys   string `json:"jwks_uri"`
+	}
+	switch {
+	case json.Unmarshal(text, &document) != nil || document.Keys == "":
+		return "", errors.New("the response has no jwks_uri: set jwks_url")
+	case document.Issuer != issuer:
+		return "", fmt.Errorf("the provider's issuer is %.200q: issuer must be exactly that", document.Issuer)
+	case strings.HasPrefix(issuer, "https:") && !strings.HasPrefix(document.Keys, "https:"):
+		return "", errors.New("its jwks_uri is not an https URL")
+	}
+	return document.Keys, nil
+}
+
+func (f *Fetcher) get(ctx context.Context, address string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return nil, errors.New("the URL is invalid")
+	}
+	request.Header.Set("Accept", "application/json")
+	request.Header.Set("User-Agent", "stint")
+	response, err := f.client().Do(request)
+	if err != nil {
+		return nil, errors.Unwrap(err) // the outer error has the whole URL
+	}
+	defer response.Body.Close()
+	switch status := response.StatusCode; {
+	case status >= 300 && status < 400:
+		return nil, fmt.Errorf("the response is %d, and redirects are not followed", status)
+	case status != http.StatusOK:
+		return nil, fmt.Errorf("the response is %d %s", status, http.StatusText(status))
+	}
+	return io.ReadAll(io.LimitReader(response.Body, MaxBytes+1))
+}
+
+// client returns a client that keeps no connections, because fetches are minutes apart.
+func (f *Fetcher) client() *http.Client {
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: MaxBytes}
+	switch {
+	case f.Guard != nil: // without a proxy, which would hide the destination from the guard
+		transport.DialContext = (&net.Dialer{Control: f.control}).DialContext
+	case f.Dial != nil:
+		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return f.Dial(ctx, address) }
+	default:
+		transport.Proxy = http.ProxyFromEnvironment
+	}
+	return &http.Client{
+		Transport:     transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+func (f *Fetcher) control(network, address string, c syscall.RawConn) error {
+	if err := f.Guard(network, address, c); err != nil {
+		return fmt.Errorf("%w: %w", ErrForbidden, err)
+	}
+	return nil
+}
+
+// Host returns the part of a URL that is safe to show.
+func Host(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return "an invalid URL"
+	}
+	return u.Scheme + "://" + u.Host
+}
