@@ -1,0 +1,25 @@
+package jwt
+
+import "time"
+
+const (
+	// MaxToken is the size of the longest token, in bytes.
+	MaxToken = 32 << 10
+	// notBeforeLeeway allows for an issuer whose clock is ahead, so that a new token is valid at once.
+	notBeforeLeeway = time.Minute
+
+	// DefaultCacheBytes is the size of a Cache unless it is set.
+	DefaultCacheBytes = 64 << 20
+	// cacheShards is the number of locks of a Cache.
+	cacheShards = 16
+	// maxForgeries bounds the tokens with an invalid signature that one shard remembers.
+	maxForgeries = 64
+
+	// budgetRate is the CPU time per second that each of the two budgets allows for invalid
+	// signatures. It is also the burst.
+	budgetRate = 100 * time.Millisecond
+	// suspicionPeriod is how long a client network stays suspect after an invalid signature.
+	suspicionPeriod = time.Minute
+	// networkSlots is the number of groups into which client networks are hashed.
+	networkSlots = 1 << 16
+)
