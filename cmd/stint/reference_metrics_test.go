@@ -28,6 +28,7 @@ var metricGroups = []metricGroup{
 		"clock_*", "log_*", "spans_*"}},
 	{"Checks and requests", []string{"checks_total", "check_*", "http_*", "jobs_total", "job_*", "ids_*"}},
 	{"Rules and policies", []string{"rule_*", "policy_*"}},
+	{"JSON Web Tokens", []string{"jwt_*"}},
 	{"Reverse proxy", []string{"proxy_*", "backend_*"}},
 	{"Counters and memory", []string{"lines", "lines_max", "lines_bytes", "lines_fill_*", "lines_expired_total",
 		"lines_evicted_total", "lines_left_*", "checks_full_total"}},

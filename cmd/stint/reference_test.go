@@ -75,8 +75,8 @@ func referenceTables(t *testing.T) map[string]string {
 	}{
 		{[]byte(manual.Page(t, "docs/policy.schema.json")), map[string]string{
 			"policy": "", "rule": "definitions/rule", "source": "definitions/source", "cost": "definitions/cost",
-			"override": "definitions/override",
-			"denied":   "definitions/denied", "notify": "properties/notify/items",
+			"override": "definitions/override", "issuer": "definitions/issuer",
+			"denied": "definitions/denied", "notify": "properties/notify/items",
 		}},
 		{openapi.Checks, map[string]string{
 			"request": "components/schemas/Request", "check by key": "components/schemas/KeyCheck",

@@ -123,6 +123,36 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="StintAccessLogDrops",alertstate="firing",job="stint",instance="n1",result="dropped",severity="ticket"}', value: 1 }
 
+  - name: an identity provider is down, and a node that restarts has no keys
+    interval: 1m
+    input_series:
+      - { series: 'stint_jwt_keys_failing{job="stint",instance="n0",policy="api",issuer="id"}', values: '0 1x15' }
+      - { series: 'stint_jwt_keys{job="stint",instance="n0",policy="api",issuer="id"}', values: '2x16' }
+      - { series: 'stint_jwt_keys_failing{job="stint",instance="n1",policy="api",issuer="id"}', values: '0 1x15' }
+      - { series: 'stint_jwt_keys{job="stint",instance="n1",policy="api",issuer="id"}', values: '2 0x15' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="StintJWTKeysMissing",instance="n1"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="StintJWTKeysFailing",instance="n0"}', value: 1 }
+          - { labels: '{alertname="StintJWTKeysMissing",instance="n1"}', value: 1 }
+
+  - name: a flood of invalid tokens exhausts the CPU budget of one node
+    interval: 30s
+    input_series:
+      - { series: 'stint_jwt_tokens_total{job="stint",instance="n0",policy="api",result="throttled"}', values: '0+600x20' }
+      - { series: 'stint_jwt_tokens_total{job="stint",instance="n1",policy="api",result="throttled"}', values: '7x20' }
+      - { series: 'stint_jwt_tokens_total{job="stint",instance="n1",policy="api",result="expired"}', values: '0+600x20' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="StintJWTThrottled",instance="n0"}', value: 1 }
+
   - name: rates are recorded separately for each cluster
     interval: 30s
     input_series:

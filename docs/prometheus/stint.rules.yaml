@@ -153,6 +153,27 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} needs a new TLS certificate'
           description: The certificate has expired or expires soon, or new TLS files failed to load. See the node's log for details.
+      - alert: StintJWTKeysFailing
+        expr: stint_jwt_keys_failing > 0 and stint_jwt_keys > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} cannot refresh the JWT keys of {{ $labels.issuer }}'
+          description: It uses the last good keys, so tokens that are signed with a new key have no claims. Run stint health to see the error.
+      - alert: StintJWTKeysMissing
+        expr: stint_jwt_keys == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} has no JWT keys for {{ $labels.issuer }}'
+          description: The tokens of this issuer have no claims, so its callers are counted as anonymous. Run stint health to see the error.
+      - alert: StintJWTThrottled
+        expr: rate(stint_jwt_tokens_total{result="throttled"}[2m]) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} is receiving a flood of invalid tokens'
+          description: Its CPU budget for invalid signatures is exhausted, so some new tokens are not verified at once. Find the sender with stint top, and block it in front of Stint.
       - alert: StintPushRefused
         expr: stint_policy_push_refused > 0
         for: 1m

@@ -39,6 +39,10 @@ type Config struct {
 	Proxy func() *proxy.Stats
 	// Rules returns the counters of the policies' rules, for metrics.
 	Rules func() []policy.RuleStats
+	// Policies returns the active policies. It may be nil.
+	Policies func() []*policy.Policy
+	// TokenCacheBytes returns the memory of the cached JSON Web Tokens. It is required with Policies.
+	TokenCacheBytes func() int64
 	// ReloadFailed reports whether the last reload of the policies was refused.
 	ReloadFailed func() bool
 	// Certificate returns when the TLS certificate expires (zero if there is none), whether it is

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // maxStall is how long the node's loop may stall before /livez fails, which restarts the process.
@@ -57,6 +58,9 @@ func (a *api) writeWarnings(w io.Writer) {
 	if text := a.aloneWarning(); text != "" {
 		fmt.Fprintf(w, "alone: %s\n", text)
 	}
+	for _, text := range KeyWarnings(a.activePolicies()) {
+		fmt.Fprintf(w, "jwt-keys: %s\n", text)
+	}
 	if end, _, _ := a.Certificate(); !end.IsZero() && end.Before(time.Now()) {
 		fmt.Fprintf(w,
 			"certificate: This node's TLS certificate expired on %s, so clients reject it. "+
@@ -79,4 +83,29 @@ func (a *api) aloneWarning() string {
 	})
 	return strings.TrimSpace("This node has not reached any member named in --join, " +
 		"so it does not share counters with them. " + strings.Join(reasons, "; "))
+}
+
+func (a *api) activePolicies() []*policy.Policy {
+	if a.Policies == nil {
+		return nil
+	}
+	return a.Policies()
+}
+
+// KeyWarnings returns a warning for each issuer of JSON Web Tokens whose keys cannot be loaded.
+func KeyWarnings(policies []*policy.Policy) []string {
+	var warnings []string
+	for _, p := range policies {
+		for _, i := range p.Issuers() {
+			if i.Err == nil {
+				continue
+			}
+			effect := "The last good keys stay in use, but tokens that are signed with a new key have no claims."
+			if i.Keys == 0 {
+				effect = "This node has no keys for it, so its tokens have no claims."
+			}
+			warnings = append(warnings, fmt.Sprintf("Policy %s cannot load the keys of issuer %s: %v. %s", p.Name, i.Issuer, i.Err, effect))
+		}
+	}
+	return warnings
 }

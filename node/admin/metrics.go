@@ -34,6 +34,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectPorts(to)
 	c.collectTelemetry(to)
 	c.collectPolicies(to)
+	c.collectJWT(to)
 }
 
 // A scrape receives the values of all metrics.

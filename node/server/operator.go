@@ -78,8 +78,9 @@ func (s *Server) loadOperatorState(startID uint64) (err error) {
 	s.directory.Table = records
 	s.directory.Policies = s.policies.All
 	s.policies.Follow(records.Policies)
+	s.policies.WaitForKeys()
 	// What the node starts with is never rejected, so the budget applies only from here on.
-	s.stateBudget.Track(records.Bytes, s.policies.Bytes)
+	s.stateBudget.Track(records.Bytes, s.policies.Bytes, s.tokens.Cache.Bytes)
 	records.SetBudget(s.stateBudget.Admit)
 	s.policies.SetBudget(s.stateBudget)
 	s.notifier = notify.New(notify.Config{
@@ -137,6 +138,7 @@ func (s *Server) newReporter() *status.Reporter {
 		Programs:        s.doors.programs,
 		HistoryStats:    s.history.Stats,
 		ProxyStats:      s.proxyStats,
+		Policies:        s.policies.All,
 		FailedReloads:   s.failedReloads,
 		LogDropped:      s.c.LogDropped,
 	}

@@ -47,6 +47,7 @@ type Server struct {
 	clock       *transport.Clock
 	limits      *transport.LimitCache
 	policies    *policyset.Set
+	tokens      *policyset.Tokens
 	doors       *doorSet
 	node        *node.Node
 	manager     *manage.Manager
@@ -152,7 +153,9 @@ func Start(c Config) (_ *Server, err error) {
 		s.access.warn(c.Log)
 		c.logPublicHashKey()
 	}
+	s.startTokens()
 	if err := s.startNode(seeds, watch.MaxEntries()); err != nil {
+		s.tokens.Close()
 		ports.close()
 		return nil, err
 	}
@@ -289,35 +292,37 @@ func (s *Server) open(ports listeners) {
 		Bodies:      s.budgets.Of(resources.Checks, resources.Messages),
 	})
 	s.admin = admin.NewServer(admin.Config{
-		Node:         s.node,
-		Guard:        s.access.guards[resources.Admin],
-		Access:       s.access.report(),
-		Callers:      s.doors.callers,
-		Misspelt:     s.doors.misspelt,
-		Override:     s.checker.Override,
-		Hash:         s.directory.Hash,
-		Doors:        s.doorStats,
-		Proxy:        s.proxyStats,
-		Rules:        s.doors.rules,
-		Store:        s.manager,
-		PortalLink:   s.portalLink,
-		Persistent:   s.c.Data != "",
-		MissingSince: s.notifier.MissingSince,
-		Webhooks:     s.notifier,
-		Usage:        s.status.Usage,
-		Live:         s.status.Live,
-		History:      s.History,
-		HistoryStats: s.history.Stats,
-		ReloadFailed: s.policies.Failed,
-		Peers:        s.peerStats,
-		Certificate:  s.certificateStats,
-		LogDropped:   s.c.LogDropped,
-		Telemetry:    s.telemetry.stats,
-		Version:      s.c.Version,
-		Log:          s.logger("admin"),
-		Requests:     s.budgets.Of(resources.Admin, resources.Requests),
-		Messages:     s.budgets.Of(resources.Admin, resources.Messages),
-		Shares:       s.budgetStats,
+		Node:            s.node,
+		Guard:           s.access.guards[resources.Admin],
+		Access:          s.access.report(),
+		Callers:         s.doors.callers,
+		Misspelt:        s.doors.misspelt,
+		Override:        s.checker.Override,
+		Hash:            s.directory.Hash,
+		Doors:           s.doorStats,
+		Proxy:           s.proxyStats,
+		Rules:           s.doors.rules,
+		Policies:        s.policies.All,
+		TokenCacheBytes: s.tokens.Cache.Bytes,
+		Store:           s.manager,
+		PortalLink:      s.portalLink,
+		Persistent:      s.c.Data != "",
+		MissingSince:    s.notifier.MissingSince,
+		Webhooks:        s.notifier,
+		Usage:           s.status.Usage,
+		Live:            s.status.Live,
+		History:         s.History,
+		HistoryStats:    s.history.Stats,
+		ReloadFailed:    s.policies.Failed,
+		Peers:           s.peerStats,
+		Certificate:     s.certificateStats,
+		LogDropped:      s.c.LogDropped,
+		Telemetry:       s.telemetry.stats,
+		Version:         s.c.Version,
+		Log:             s.logger("admin"),
+		Requests:        s.budgets.Of(resources.Admin, resources.Requests),
+		Messages:        s.budgets.Of(resources.Admin, resources.Messages),
+		Shares:          s.budgetStats,
 	})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)

@@ -63,6 +63,7 @@ func (s *Server) Stop(drain time.Duration) error {
 	if !s.c.NoNetwork {
 		keep(s.admin.Shutdown(ctx))
 	}
+	s.tokens.Close()
 	s.saving.Wait()
 	keep(s.telemetry.close())
 	return errors.Join(errs...)

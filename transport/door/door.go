@@ -53,6 +53,8 @@ type Config struct {
 	Latency *Histogram
 	// Tracer records a span for each decision. It may be nil.
 	Tracer Tracer
+
+	fetchesKeys bool // Policies is already wrapped by fetchingKeys
 }
 
 // Filled returns c with defaults for its unset fields. It panics if Checker is nil.
@@ -69,6 +71,10 @@ func (c Config) Filled() Config {
 	c.Clock = c.Clock.Wall() // even if the program passes its node's clock
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
+	}
+	if !c.fetchesKeys {
+		c.Policies = fetchingKeys(c.Policies, c.Log)
+		c.fetchesKeys = true
 	}
 	return c
 }

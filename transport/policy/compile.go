@@ -68,6 +68,9 @@ func (p *Policy) SetAddresses(needed func() bool) { p.needsAddress = needed }
 
 func (p *Policy) compile() {
 	p.compileDenial(&p.denied)
+	if p.identity.JWT != nil {
+		p.identity.JWT.Compile()
+	}
 	inline := &rule{name: transport.Inline, mode: p.mode, onSplit: p.onSplit, alternatives: []callers.Alternative{{Whole: true}}}
 	p.byName = map[string]*rule{transport.Inline: inline}
 	p.renderer.Rules = map[string]response.RuleResponse{transport.Inline: {Denied: &p.denied}}

@@ -46,6 +46,7 @@ func (p *Policy) canonicalText() []byte {
 		m.line("client_ip headers", p.identity.ClientIP.Headers...)
 	}
 	m.unlessDefault("ipv6_prefix", strconv.Itoa(p.identity.Attributes[0].Sizes.IPv6), "64")
+	m.issuers(p)
 	for _, a := range sorted(p.identity.Attributes[1:], func(a *callers.Attribute) string { return a.Name }) {
 		m.line("attribute", a.Name)
 		for _, s := range a.Sources {

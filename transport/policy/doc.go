@@ -35,8 +35,9 @@
 // # Scope
 //
 // The package makes no rate limit decisions and opens no sockets. It reads the clock only to detect
-// expired overrides ([Parse]) and to start a dry run. It does not send webhook events: package
-// A node sends them to the webhooks that [Policy.Notify] returns.
+// expired overrides ([Parse]), to start a dry run and to limit the CPU time for invalid tokens. It
+// does not send webhook events: a node sends them to the webhooks that [Policy.Notify] returns. Nor
+// does it fetch the keys for JSON Web Tokens; see [Policy.FetchKeys].
 //
 // # Design notes
 //

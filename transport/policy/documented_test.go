@@ -21,7 +21,7 @@ var (
 // Every complete policy in the manual parses without warnings, and behaves as the table after it
 // says, if there is one.
 func TestPoliciesOfTheManual(t *testing.T) {
-	for page, minCount := range map[string]int{"policy.md": 3, "limits.md": 1, "policy-examples.md": 16} {
+	for page, minCount := range map[string]int{"policy.md": 3, "limits.md": 1, "identity.md": 1, "policy-examples.md": 16} {
 		src := string(read(t, "../../docs/"+page))
 		blocks := yamlBlock.FindAllStringSubmatchIndex(src, -1)
 		if len(blocks) < minCount {

@@ -26,6 +26,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	t.explainToken(r, "", w)
 	if p.ShowsQuota(r) {
 		fmt.Fprint(w, "no rule counts this request: it is for the quota_page, which stint proxy and the Go middleware serve directly\n")
 		return t.showQuota(r, w)
@@ -212,6 +213,7 @@ func Keys(p *Policy, o TryOptions, w io.Writer) error {
 	if err := t.evaluate(r, true); err != nil {
 		return err
 	}
+	t.explainToken(r, "# ", w)
 	plan := &t.Plan
 	for _, c := range plan.Checks {
 		fmt.Fprintf(w, "%s\n", c.Key)

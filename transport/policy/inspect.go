@@ -71,6 +71,8 @@ func (p *Policy) Sources() []Source {
 			switch s.Kind {
 			case request.FromIP, request.FromRequest: // always available
 			case request.FromAttribute, request.FromTable: // the attribute it refers to has its own entry
+			case request.FromClaim:
+				out = append(out, p.claimSources(name, &s)...)
 			case request.FromExpr:
 				for i := range s.Of {
 					add(cmp.Or(s.Of[i].Name, "request.json"), s.Of[i:i+1], cost)

@@ -28,6 +28,7 @@ func (d *parser) lint() {
 	d.lintSpoofableExemptions()
 	d.lintPlanHeaders()
 	d.lintPlanQueries()
+	d.lintJWT()
 	d.lintExemptsAll()
 	d.lintKeyCount()
 	d.lintIntegrations()

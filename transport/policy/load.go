@@ -137,7 +137,7 @@ func (l *Loader) HashSecrets(now time.Time, files []File, hashKey []byte) (Hashe
 	return result, problems
 }
 
-// SplitFiles separates policy files from the tables that they name.
+// SplitFiles separates policy files from the tables and key sets that they name.
 func SplitFiles(files []File) (policies, tables []File) { return fileset.Split(files) }
 
 // WithTables returns policies followed by the tables they refer to, read from each policy's

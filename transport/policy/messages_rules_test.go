@@ -104,7 +104,7 @@ func TestMessagesLimits(t *testing.T) {
 }
 
 func TestMessagesOverrides(t *testing.T) {
-	head := strings.Replace(top, "key: [ip]", "key: [user, token, ip]", 1) +
+	head := strings.NewReplacer("key: [ip]", "key: [user, token, ip]", "bearer: Authorization", "cookie: sid").Replace(top) +
 		"rules:\n  used: { key: [ip], limits: 5/1m }\n  x:\n    limits: [50/1m, 1000/1h, 10000/1d]\n    overrides:\n"
 	runMessages(t, []messageCase{
 		{"another window", head + "      - { key: { user: 42 }, limits: 500/2m }\n",

@@ -118,8 +118,8 @@ func TestMessagesNotYAML(t *testing.T) {
 			[]string{`2:6+1 invalid YAML: control character U+0001 | inside double quotes, write it as \x and two hex digits`}},
 		{"not UTF-8", "name: a\n# \xff\n",
 			[]string{`2:3+1 invalid YAML: the file is not valid UTF-8 | save it as UTF-8`}},
-		{"a list", "- name: a\n", []string{`1:1+1 a policy must be a map with the fields: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`}},
-		{"a text", "hello\n", []string{`1:1+5 a policy must be a map with the fields: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`}},
+		{"a list", "- name: a\n", []string{`1:1+1 a policy must be a map with the fields: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, jwt, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`}},
+		{"a text", "hello\n", []string{`1:1+5 a policy must be a map with the fields: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, jwt, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`}},
 	})
 }
 
@@ -139,7 +139,7 @@ func TestMessagesShape(t *testing.T) {
 		{"unknown fields", top + "rules:\n" + rest + "  x: { limits: 5/1m, zebra: 1 }\ndry_run: true\nendpoints: x\n",
 			[]string{
 				`7:22+5 unknown field "zebra" | known: match, descriptor, replaces, envoy_name, when, exempt, key, shadow, shared, failure_mode, on_split, limits, renews_on, lockout, cost, outcomes, delay, overrides, denied`,
-				`8:1+7 unknown field "dry_run" | known: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`,
+				`8:1+7 unknown field "dry_run" | known: name, domain, method_override, ignore_case, count_denied, time_zone, failure_mode, on_split, client_ip, tables, jwt, attributes, key, headers, denied, exempt, rules, notify, quota_page, customer_page`,
 				`9:1+9 unknown field "endpoints" | did you mean "rules"?`}},
 		{"foreign words", top + "rules:\n" + rest + "  x: { rate: 5/1m, route: /a, dry_run: true, requests_per_unit: 3 }\n",
 			[]string{
@@ -209,7 +209,7 @@ func TestMessagesCallers(t *testing.T) {
 		{"sources", "name: a\nclient_ip: { trusted_proxies: [] }\nattributes:\n  a: { bearer: Authorization, secret: false }\n  b: X-User\n  c: {}\n  d:\n  e: []\n  f: { path: \"{id}\" }\n  g: { header: X User }\n  h: { lower: true }\n  I: { header: X }\nkey: [ip]\nrules: { x: { limits: 5/1m } }\n",
 			[]string{
 				`4:39+5 attribute "a": a bearer is always secret`,
-				`5:6+6 attribute "b": a source must be a map with the fields: header, bearer, query, cookie, path, json, form, basic, descriptor, ip, expr, table, certificate, secret, lower, scheme, by, column | { header: X-User }`,
+				`5:6+6 attribute "b": a source must be a map with the fields: header, bearer, query, cookie, path, json, form, basic, descriptor, ip, expr, table, certificate, claim, secret, lower, scheme, by, column | { header: X-User }`,
 				`6:6+1 attribute "c": missing source | { header: X-User-Id }`,
 				`7:3+1 attribute "d" has no source`,
 				`8:3+1 attribute "e" has no source`,
@@ -282,7 +282,8 @@ func TestMessagesCallers(t *testing.T) {
 		{"headers that nobody may send", "name: a\nclient_ip: { headers: [X-Real-Ip] }\nattributes: { user: { header: X } }\nrules: { x: { key: user, limits: 5/1m } }\n",
 			[]string{`2:14+7 warning: headers has no effect: these headers are read only from trusted_proxies, which is not set | trusted_proxies: [10.0.0.7], the address of your proxy`}},
 		{"an unverified key without an ip rule", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { bearer: Authorization } }\nrules:\n  global: { key: [token, ip], limits: 5/1m }\n",
-			[]string{`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
+			[]string{`3:15+5 note: token is a bearer token, so a refreshed token starts a new count | for JWTs, add a jwt section and count by user: { claim: sub }`,
+				`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
 		{"an unverified key with an ip rule for fewer requests", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { query: t } }\nrules:\n  global: { key: [token, ip], limits: 5/1m }\n  some: { match: /a/, key: [ip], limits: 5/1m }\n",
 			[]string{`5:19+5 warning: rule "global": a caller can evade it by sending a new token with each request; add a rule with key: [ip], or take the key from a header your gateway sets`}},
 		{"an unverified key with an ip rule", "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { token: { cookie: t } }\nrules:\n  some: { match: /a/b, key: [token, ip], limits: 5/1m }\n  more: { match: /a/, key: [ip], limits: 50/1m }\n", nil},

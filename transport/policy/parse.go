@@ -115,6 +115,7 @@ var policyFields = []yamlfile.Field[*parser, *Policy]{
 		transport.SplitFull, transport.SplitShare, transport.SplitDeny),
 	yamlfile.MapKey("client_ip", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadClientIP(val) }),
 	yamlfile.MapKey("tables", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadTables(val, d.tables) }),
+	yamlfile.MapKey("jwt", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadJWT(key, val, d.tables) }),
 	yamlfile.MapKey("attributes", func(d *parser, p *Policy, key, val *yaml.Node) { d.ReadAttributes(val) }),
 	yamlfile.MapKey("key", func(d *parser, p *Policy, key, val *yaml.Node) { d.defaultKey, d.defaultKeyAt = d.Keys(val) }),
 	yamlfile.MapKey("headers", func(d *parser, p *Policy, key, val *yaml.Node) {

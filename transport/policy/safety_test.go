@@ -172,7 +172,7 @@ rules:
 		"{ limits: 1/1m, overrides: [{ key: { ip: 192.0.2.1, user: 42 }, limits: unlimited }] }":        "this override never applies",
 	} {
 		_, ps := Parse("p.yaml", []byte(head+"  x: "+rule+"\n"))
-		if got := text(ps); ps.Err() || (want != "" && !strings.Contains(got, want)) || (want == "" && strings.Contains(got, "never applies")) || (want == "" && strings.Contains(got, "claim")) {
+		if got := text(ps); ps.Err() || (want != "" && !strings.Contains(got, want)) || (want == "" && strings.Contains(got, "never applies")) || (want == "" && strings.Contains(got, "can claim")) {
 			t.Errorf("%s: want %q in\n%s", rule, want, got)
 		}
 	}

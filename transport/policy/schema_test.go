@@ -48,6 +48,7 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/properties/customer_page/properties/rules/additionalProperties": names(ruleLabelFields),
 
 		"/definitions/source":     append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
+		"/definitions/issuer":     names(callers.IssuerFields),
 		"/definitions/rule":       names(ruleFields),
 		"/definitions/override":   names(overrideFields),
 		"/definitions/denied":     names(response.DeniedFields),

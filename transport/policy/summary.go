@@ -82,6 +82,9 @@ func (p *Policy) Summary() string {
 	for _, t := range p.tables {
 		fmt.Fprintf(&b, "  %s\n", tableLine(t))
 	}
+	for _, i := range p.issuers() {
+		fmt.Fprintf(&b, "  %s\n", issuerLine(i))
+	}
 	if p.quotaPage != "" {
 		fmt.Fprintf(&b, "  GET %s returns the caller's usage and is not counted\n", p.quotaPage)
 	}

@@ -58,7 +58,8 @@ func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Resul
 	}
 	options := TryOptions{Method: s.Method, URL: s.URL, Header: header, Body: s.Body, Descriptor: s.Descriptor, From: s.From}
 	options.Certificate = s.Certificate
-	request, err := options.request()
+	options.Claims = s.Claims
+	request, err := options.request(trial.policy)
 	if err != nil {
 		return nil, err
 	}

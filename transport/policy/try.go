@@ -30,6 +30,8 @@ type TryOptions struct {
 	Body   []byte
 	// Certificate is the client certificate, which counts as verified. It may be nil.
 	Certificate Certificate
+	// Claims is a JSON object that stands for the payload of a valid token. It may be nil.
+	Claims []byte
 	// Descriptor is an Envoy descriptor. If it is set, the fields above are ignored.
 	Descriptor []Entry
 	From       netip.Addr // the peer address; default: 192.0.2.1
@@ -59,11 +61,14 @@ const MaxTry = 200_000
 func (o *TryOptions) trial(p *Policy) (*Trial, *Request, error) {
 	now := bucket.Instant(cmp.Or(o.Now, time.Now()).UnixMicro())
 	t := &Trial{policy: p, node: local.New(now, 1, 1<<16)}
-	r, err := o.request()
+	r, err := o.request(p)
 	return t, r, err
 }
 
-func (o *TryOptions) request() (*Request, error) {
+func (o *TryOptions) request(p *Policy) (*Request, error) {
+	if err := p.checkClaims(o.Claims); err != nil {
+		return nil, err
+	}
 	if len(o.Descriptor) > 0 {
 		r := OfDescriptor(o.Descriptor)
 		return &r, nil
@@ -79,6 +84,7 @@ func (o *TryOptions) request() (*Request, error) {
 		Peer:   peer,
 		Host:   cmp.Or(o.Header.Get("Host"), u.Host),
 		Header: o.Header.Values,
+		Claims: o.Claims,
 	}
 	r.Certificate = o.Certificate
 	if len(o.Body) > 0 {
@@ -103,6 +109,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	a := &t.Answer
 	sent := 0
 	allowed := 0
+	t.explainToken(r, "# ", w)
 	if p.ShowsQuota(r) {
 		fmt.Fprintln(w, "# this is the quota_page: stint proxy and the Go middleware serve it directly, and it is not counted")
 		return t.showQuota(r, w)

@@ -188,7 +188,11 @@ func (c *cluster) push(p model.Policy) error {
 	if c.isTwin {
 		p = p.WithoutShadowRules()
 	}
+	p = p.WithoutExternalKeys()
 	files := []admin.PolicyFile{{Name: "policy.yaml", Text: p.YAML()}}
+	if p.JWT != nil {
+		files = append(files, admin.PolicyFile{Name: model.KeySetFile, Text: model.KeySet()})
+	}
 	for _, table := range p.Tables {
 		files = append(files, admin.PolicyFile{Name: table.FileName(), Text: table.CSV()})
 	}

@@ -58,6 +58,9 @@ func load(p *model.Policy, now time.Time) (*policy.Policy, error) {
 	for _, table := range p.Tables {
 		files = append(files, policy.File{Name: table.FileName(), Src: []byte(table.CSV())})
 	}
+	if p.JWT != nil {
+		files = append(files, policy.File{Name: model.KeySetFile, Src: []byte(model.KeySet())})
+	}
 	policies, problems := policy.ParseAll(now, files)
 	if len(policies) == 0 {
 		return nil, fmt.Errorf("%v", problems)

@@ -149,6 +149,7 @@ func loadPolicy(path, hashKeyFile string, plaintextSecrets bool) (*policy.Policy
 	if problems.Err() {
 		return nil, exit.Failed.With(problems.Of(policy.Error).WriteText(os.Stderr))
 	}
+	p.FetchKeys(lazyKeys())
 	return p, nil
 }
 

@@ -28,6 +28,7 @@ type tryFlags struct {
 	principal   string
 	headers     []string
 	data        string
+	claims      string
 	hashKeyFile string
 	descriptors []string
 	domain      string
@@ -44,6 +45,7 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 				"or @- for standard input. Repeatable.")
 		fl.StringVarP(&f.data, "data", "d", "",
 			"`BODY` Send this request body, or the contents of @FILE. The method then defaults to POST.")
+		fl.StringVar(&f.claims, "claims", "", "`JSON` Treat the request as if it had a valid JWT with these claims, or those in @FILE.")
 		fl.StringVar(&f.from, "from", "", "`IP` Send the request from this address. (default: 192.0.2.1)")
 		fl.StringVar(&f.certFile, "client-cert", "", "`FILE` Present the client certificate in this PEM file. It counts as verified.")
 		fl.StringVar(&f.principal, "principal", "", "`NAME` Present a client certificate that Envoy reports only by this source.principal.")
@@ -83,6 +85,9 @@ func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 	}
 	if f.certFile != "" || f.principal != "" {
 		return o, errors.New("--descriptor cannot be combined with --client-cert or --principal; add the attribute to the descriptor")
+	}
+	if f.claims != "" {
+		return o, errors.New("--descriptor cannot be combined with --claims: add the attributes to the descriptor instead")
 	}
 	var err error
 	o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0])
@@ -124,6 +129,10 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 		return o, err
 	}
 	o.Body, err = cli.TextOrFile("-d", f.data)
+	if err != nil {
+		return o, err
+	}
+	o.Claims, err = cli.TextOrFile("--claims", f.claims)
 	if err != nil {
 		return o, err
 	}

@@ -13,6 +13,8 @@ type value struct {
 	texts []string
 	// unreadable is set if the value may be in a body that cannot be parsed.
 	unreadable bool
+	// items is set for a claim that is a list.
+	items []string
 }
 
 func valueOf(texts ...string) value {
@@ -129,6 +131,8 @@ func (r evaluation) readRaw(s Source) value {
 		return valueOf(r.descriptor.Values(s.Name)...)
 	case FromExpression:
 		return Expressions[s.Name](r)
+	case FromClaim:
+		return r.claim(s.Name)
 	case FromTable:
 		return r.lookUp(s)
 	}
@@ -166,7 +170,7 @@ func (p *Policy) cell(s Source, key string) string {
 
 // AttributesOf describes r as a caller of /v1/check does: by the values that the policy would read.
 func (p *Policy) AttributesOf(r *Request) Fields {
-	var fields Fields
+	fields := p.JWT.Carrier(r)
 	in := evaluation{policy: p, request: *r, via: CheckAPI}
 	for _, attribute := range p.Attributes {
 		if attribute.IsDerived() {

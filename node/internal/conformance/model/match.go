@@ -75,6 +75,9 @@ func (r evaluation) mayHoldAsSent(c Condition) bool {
 	if v.isAbsent() {
 		return c.holdsFor("")
 	}
+	if len(v.items) > 0 {
+		return c.holdsForList(v.items)
+	}
 	return v.unreadable || slices.ContainsFunc(v.texts, c.holdsFor)
 }
 

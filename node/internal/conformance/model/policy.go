@@ -10,6 +10,7 @@ type Policy struct {
 	Name           string
 	Domain         string
 	ClientIP       *ClientIP
+	JWT            *JWT
 	Attributes     []Attribute
 	Key            Key
 	Tables         []Table
@@ -69,6 +70,7 @@ const (
 	FromDescriptor SourceKind = "descriptor"
 	FromExpression SourceKind = "expr"
 	FromTable      SourceKind = "table"
+	FromClaim      SourceKind = "claim"
 )
 
 // A Source is a part of the request, or a way to derive a value.
@@ -226,6 +228,6 @@ func (p *Policy) Attribute(name string) *Attribute {
 
 // IsDerived reports whether Stint computes the attribute, so that no caller of /v1/check sends it.
 func (a *Attribute) IsDerived() bool {
-	derived := []SourceKind{FromTable, FromExpression, FromNetwork, FromPath}
+	derived := []SourceKind{FromClaim, FromTable, FromExpression, FromNetwork, FromPath}
 	return slices.Contains(derived, a.Sources[0].Kind)
 }

@@ -71,6 +71,7 @@ func (p *Policy) YAML() string {
 	file.set("name", p.Name)
 	file.set("domain", p.Domain)
 	file.set("client_ip", p.ClientIP.yaml())
+	file.set("jwt", p.JWT.yaml())
 	var tables, attributes, rules mapping
 	for _, t := range p.Tables {
 		tables.set(t.Name, t.FileName())

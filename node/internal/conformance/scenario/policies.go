@@ -31,6 +31,7 @@ func (g *generator) generatePolicy() {
 	p.Domain = sometimes(g, 10, "edge")
 	p.ClientIP = g.clientIP()
 	g.generateAttributes()
+	g.generateJWT()
 	p.Key = g.key()
 	if g.chance(25) {
 		p.Exempt = several(g, 1, 2, g.exemption)

@@ -80,6 +80,7 @@ func (g *generator) request() model.Request {
 	add(&r.Query, 8, "user", valuesOf["user"]...)
 	g.addToken(&r)
 	g.addCertificate(&r)
+	g.addJWT(&r)
 	if r.Method != "POST" {
 		return r
 	}

@@ -34,6 +34,7 @@ type Set struct {
 	state                 atomic.Pointer[overrides.Running]
 
 	mu       sync.Mutex                // protects the following fields, and writes to active and state
+	tokens   *Tokens                   // nil until SetTokens
 	budget   Budget                    // nil: memory is not limited
 	own      []*policy.Policy          // from the local files
 	pushed   *overrides.Record         // nil if the local files apply
@@ -98,6 +99,7 @@ func (s *Set) Reload() {
 			"file", p.File, "line", p.Line, "column", p.Col, "error", p.Message, "hint", p.Hint)
 	}
 	if !problems.Err() {
+		s.loadKeys(policies, false)
 		s.setOwn(policies)
 	}
 	if s.pushed != nil || !problems.Err() {
@@ -166,6 +168,7 @@ func (s *Set) apply() {
 // use activates policies. push is their number, or 0 for the local files.
 func (s *Set) use(policies []*policy.Policy, push int64) {
 	s.attachSampler(policies)
+	s.fetchKeys(policies, push > 0)
 	s.active.Store(&policies)
 	if push > 0 {
 		s.pushedBytes.Store(bytesOf(policies))

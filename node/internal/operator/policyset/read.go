@@ -97,6 +97,9 @@ func (s *Set) Try(files []overrides.File) error {
 	if err != nil {
 		return err
 	}
+	if err := s.tryKeys(policies); err != nil {
+		return err
+	}
 	return s.admitPush(policies, files)
 }
 
@@ -117,6 +120,9 @@ func (s *Set) HashSecrets(files []overrides.File) (hashed []overrides.File, inCl
 	result, problems := s.loader(recordBytes(files)).HashSecrets(time.Now(), policyFiles(files), s.hashKey)
 	if problems.Err() {
 		return nil, nil, &PolicyError{problems.Of(policy.Error)}
+	}
+	if err := s.tryKeys(result.Policies); err != nil {
+		return nil, nil, err
 	}
 	for _, f := range result.Files {
 		hashed = append(hashed, overrides.File{Name: f.Name, Text: f.Src})

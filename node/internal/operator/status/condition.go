@@ -42,6 +42,9 @@ func (s *Reporter) condition() *admin.Condition {
 	if text := CertificateWarning(s.Certificate, s.CertificatePath, time.Now()); text != "" {
 		faults = append(faults, admin.Fault{Cause: "certificate", Now: true, Count: 1, Text: text})
 	}
+	for _, text := range admin.KeyWarnings(s.Policies()) {
+		faults = append(faults, admin.Fault{Cause: "jwt-keys", Now: true, Count: 1, Text: text})
+	}
 	for files, refused := range s.FailedReloads() {
 		if refused {
 			faults = append(faults, admin.Fault{

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/node/internal/sys/certificate"
 	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
@@ -34,6 +35,8 @@ type Reporter struct {
 	HistoryStats func() *usagehistory.Stats
 	// ProxyStats returns nil without a proxy.
 	ProxyStats func() *proxy.Stats
+	// Policies returns the active policies.
+	Policies func() []*policy.Policy
 	// FailedReloads says for each kind of file whether its last reload failed.
 	FailedReloads func() map[string]bool
 	// LogDropped returns how many log lines were dropped. It may be nil.

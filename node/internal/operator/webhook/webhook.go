@@ -59,7 +59,7 @@ type Sender struct{ client http.Client }
 func NewSender(private bool) *Sender {
 	dialer := net.Dialer{Timeout: timeout / 3}
 	if !private {
-		dialer.Control = guard
+		dialer.Control = Guard
 	}
 	return &Sender{http.Client{
 		Timeout: timeout,
@@ -74,9 +74,9 @@ func NewSender(private bool) *Sender {
 
 var public = ssrf.New(ssrf.WithAnyPort())
 
-// guard prevents SSRF by rejecting connections to addresses that are not public. It runs after name
+// Guard prevents SSRF by rejecting connections to addresses that are not public. It runs after name
 // resolution, for each address. A NAT64 address is as public as the IPv4 address that it embeds.
-func guard(network, address string, c syscall.RawConn) error {
+func Guard(network, address string, c syscall.RawConn) error {
 	err := public.Safe(network, address, c)
 	if to, bad := netip.ParseAddrPort(address); bad == nil && ssrf.IPv6NAT64Prefix.Contains(to.Addr()) {
 		inside := to.Addr().As16()

@@ -134,8 +134,8 @@ func TestGuard(t *testing.T) {
 		if address[0] == '[' {
 			network = "tcp6"
 		}
-		if err := guard(network, address, nil); (err == nil) != public {
-			t.Errorf("guard(%s) = %v; want allowed = %v", address, err, public)
+		if err := Guard(network, address, nil); (err == nil) != public {
+			t.Errorf("Guard(%s) = %v; want allowed = %v", address, err, public)
 		}
 	}
 }

@@ -16,6 +16,8 @@ const (
 	// loadHeadroom is what loading a policy may use beyond the budget. It comes out of the
 	// allowance for garbage in programBytes, so the collector runs more often while it is in use.
 	loadHeadroom = 24 << 20
+	// A verified token takes about 300 bytes.
+	minTokenCacheBytes, maxTokenCacheBytes = 256 << 10, 64 << 20
 )
 
 // A State is the memory budget for what operators configure: policies with their tables, overrides
@@ -51,6 +53,11 @@ func (s *State) Admit(bytes int64) error {
 
 // LoadCapacity returns how many bytes loading a policy may use temporarily.
 func (s *State) LoadCapacity() int64 { return max(s.maxBytes.Load()-s.used(), 0) + loadHeadroom }
+
+// TokenCacheBytes returns how much of the budget the cache of verified tokens may use.
+func (s *State) TokenCacheBytes() int64 {
+	return min(max(s.maxBytes.Load()/4, minTokenCacheBytes), maxTokenCacheBytes)
+}
 
 // CountRefusal records that something did not fit.
 func (s *State) CountRefusal() {

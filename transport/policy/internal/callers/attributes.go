@@ -32,6 +32,7 @@ import (
 type Config struct {
 	ClientIP   request.ClientIP
 	Attributes []Attribute // `ip` first, then those of the file in order
+	JWT        *JWT        // nil without a `jwt` section
 	IgnoreCase bool
 	// MethodOverride says that the application honours headers such as X-HTTP-Method-Override.
 	MethodOverride  bool
@@ -69,8 +70,9 @@ type Lookup struct {
 	knownBits int              // how many bits of the address an operator has named
 	Text      []byte           // the buffer that Values point into
 	Now       bucket.Instant   // for expressions
-	cell      []byte           // the last value from a table
-	address   netip.Addr       // the client's; invalid until it is read
+	cell      []byte           // the last value from a table or a token
+	token     Token
+	address   netip.Addr // the client's; invalid until it is read
 }
 
 // Begin resets the Lookup for a request. Call End when the request is planned.
@@ -86,6 +88,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	}
 	l.Text, l.address = l.Text[:0], netip.Addr{}
 	l.scope = wholeRequest
+	l.token = Token{}
 }
 
 // End drops the references to the request.
@@ -142,7 +145,7 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 		v.From = len(l.Text)
 		ok := true
 		switch s.Kind {
-		case request.FromExpr, request.FromTable:
+		case request.FromExpr, request.FromTable, request.FromClaim:
 			l.Text = append(l.Text, value...)
 		case request.FromIP:
 			ok = l.appendNetwork(s.PrefixLengths)
@@ -277,7 +280,7 @@ func isSpoofable(s *request.Source) bool {
 	switch s.Kind {
 	case request.FromRequest:
 		return s.Name != "now" && s.Name != "source.address"
-	case request.FromCertificate:
+	case request.FromCertificate, request.FromClaim:
 		return false
 	case request.FromHeader, request.FromDescriptor:
 		return s.Secret || slices.Contains(clientControlledHeaders, s.Name)

@@ -57,6 +57,9 @@ func (l *Lookup) HoldsAsSent(c *Condition, m *pattern.Pattern, sure certainty) b
 	text, _, ok := l.Value(c.Attribute, m)
 	switch {
 	case ok:
+		if items := l.listItems(c.Attribute); items != nil {
+			return l.hasItem(c, items) != c.Not
+		}
 		return (l.hasValue(c, text) || l.hasAsSent(c)) != c.Not
 	case !l.IsUnclear(c.Attribute):
 		return c.Absent != c.Not

@@ -87,14 +87,17 @@ func (p *Config) leafSources(sources []request.Source) (list []request.Source) {
 	return list
 }
 
-// compute returns the value of an expression or table source. unclear means that it depends on
+// compute returns the value of an expression, table or claim source. unclear means that it depends on
 // something that cannot be read.
 func (l *Lookup) compute(a *Attribute, s *request.Source, m *pattern.Pattern) (out []byte, unclear bool) {
-	if s.Kind == request.FromTable {
+	switch s.Kind {
+	case request.FromTable:
 		return l.tableValue(s, m)
-	} else if s.Kind != request.FromExpr {
-		return nil, false
+	case request.FromClaim:
+		return l.claimValue(s)
+	case request.FromExpr:
+		result, err := l.Evaluate(s, m)
+		return result.Text, err != nil
 	}
-	result, err := l.Evaluate(s, m)
-	return result.Text, err != nil
+	return nil, false
 }

@@ -203,6 +203,8 @@ func (d *Reader) SourceName(s *request.Source, n *yaml.Node) bool {
 	switch {
 	case s.Name == "":
 		return d.Errorf(n, "", "%s: the name is empty", request.SourceKinds[s.Kind])
+	case s.Kind == request.FromClaim:
+		return d.claimSource(s, n)
 	case s.FindHeader():
 		return request.CheckHeaderName(d.Decoder, n)
 	case s.Kind == request.FromIP:
@@ -257,6 +259,7 @@ type Reader struct {
 	Budget          *table.Budget // for reading tables; nil: no limit
 	TableBytes      int           // the estimated memory that the policy keeps for its tables
 	Callers         *Config
+	JWTAt           *yaml.Node                 // the key of the `jwt` section, or nil
 	PlaintextHasher *secretHash                // hashes plaintext secrets in the file; if nil, they are errors
 	NameAt          []*yaml.Node               // by attribute: its name
 	Used            []bool                     // by attribute: a key, a condition or an override names it

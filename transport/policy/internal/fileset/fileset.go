@@ -1,5 +1,5 @@
 // Package fileset reads policy files together with the tables that they refer to, and tells the two
-// apart. It does not validate them.
+// apart. It does not validate them. The key set of a `jwks_file` counts as a table here.
 package fileset
 
 import (
@@ -37,7 +37,11 @@ func Split(files []yamlfile.File) (policies, tables []yamlfile.File) {
 
 // MayNameTables spares most tables from being parsed as policies.
 func MayNameTables(f yamlfile.File) bool {
-	return len(f.Src) <= yamlfile.MaxFile && bytes.Contains(yamlfile.UTF8(f.Src), []byte("tables"))
+	if len(f.Src) > yamlfile.MaxFile {
+		return false
+	}
+	text := yamlfile.UTF8(f.Src)
+	return bytes.Contains(text, []byte("tables")) || bytes.Contains(text, []byte("jwks_file"))
 }
 
 // tablePaths returns the paths of the tables that a file refers to.
@@ -46,9 +50,18 @@ func tablePaths(f yamlfile.File) (paths []string) {
 		return nil
 	}
 	d, none := yamlfile.Decoder{File: f.Name}, new(yaml.Node)
-	names := cmp.Or(yamlfile.ValueOf(cmp.Or(d.Open(f.Src, "policy"), none), "tables"), none)
+	root := cmp.Or(d.Open(f.Src, "policy"), none)
+	add := func(name *yaml.Node) {
+		paths = append(paths, filepath.Join(filepath.Dir(f.Name), filepath.Base(yamlfile.Deref(name).Value)))
+	}
+	names := cmp.Or(yamlfile.ValueOf(root, "tables"), none)
 	for i := 1; i < len(names.Content); i += 2 {
-		paths = append(paths, filepath.Join(filepath.Dir(f.Name), filepath.Base(names.Content[i].Value)))
+		add(names.Content[i])
+	}
+	for _, issuer := range d.Items(yamlfile.Deref(cmp.Or(yamlfile.ValueOf(root, "jwt"), none)), "jwt") {
+		if name := yamlfile.ValueOf(issuer, "jwks_file"); name != nil {
+			add(name)
+		}
 	}
 	return paths
 }

@@ -55,6 +55,9 @@ type Request struct {
 	// `method`, `path` and `host` in Method, URI and Host instead. `ip` is used as given, then
 	// truncated to ipv6_prefix; without it, the address comes from Peer and Header.
 	Attributes map[string]string
+	// Claims, if not nil, is a JSON object that stands for the payload of a valid token. Nothing
+	// about it is verified, and the request's own token is ignored.
+	Claims []byte
 	// Descriptor holds the entries of an Envoy descriptor, in order (see OfDescriptor). Each entry
 	// is also available as an attribute.
 	Descriptor []Entry

@@ -27,6 +27,7 @@ const (
 	FromExpr
 	FromTable
 	FromCertificate
+	FromClaim
 	// These are only in expressions.
 	FromAttribute
 	FromRequest // such as request.method
@@ -47,6 +48,7 @@ var SourceKinds = []string{
 	FromExpr:        "expr",
 	FromTable:       "table",
 	FromCertificate: "certificate",
+	FromClaim:       "claim",
 }
 
 // A Source is the part of a request from which a value is read.
@@ -66,6 +68,7 @@ type Source struct {
 	Attribute int
 	Rows      map[string]string // of the table: the value for each caller
 	Index     *RowIndex         // of the table
+	Claim     int               // for FromClaim: its index among the claims that the policy reads
 	// AlternateFormats are the attribute's sources that parse the body in the other format: forms
 	// for FromJSON, and JSON for FromForm.
 	AlternateFormats []Source
@@ -187,7 +190,7 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
-	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable, FromCertificate:
+	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable, FromCertificate, FromClaim:
 		return false
 	case FromForm:
 		if !q.readBody(s) || q.body.isObject() || q.body.isCompressed || q.body.pairs.invalid || len(s.AlternateFormats) > 0 {

@@ -44,6 +44,7 @@ type Step struct {
 	Method, URL string
 	Header      http.Header // a name without values removes the file's header
 	Body        []byte
+	Claims      []byte // a JSON object that stands for a valid token, or nil
 	Descriptor  []request.Entry
 	From        netip.Addr
 	Certificate request.Certificate
@@ -132,7 +133,7 @@ func (d *parser) step(n *yaml.Node) *Step {
 	if seen["request"] == nil && seen["descriptor"] == nil {
 		d.Errorf(yamlfile.FirstOf(n), "request: GET /items", "the step has no request")
 	}
-	for _, name := range []string{"request", "from", "certificate", "headers", "body", "response"} {
+	for _, name := range []string{"request", "from", "certificate", "headers", "claims", "body", "response"} {
 		if seen["descriptor"] != nil && seen[name] != nil {
 			d.Errorf(seen[name], "", "%s cannot be combined with descriptor, which is all that Envoy sends", name)
 		}
@@ -177,6 +178,7 @@ var testStepFields = []yamlfile.Field[*parser, *Step]{
 	}),
 	yamlfile.MapKey("certificate", func(d *parser, s *Step, _, val *yaml.Node) { s.Certificate = d.certificate(val) }),
 	yamlfile.MapKey("headers", func(d *parser, s *Step, _, val *yaml.Node) { s.Header = d.headers(val) }),
+	yamlfile.MapKey("claims", func(d *parser, s *Step, _, val *yaml.Node) { s.Claims = d.claims(val) }),
 	yamlfile.MapKey("body", func(d *parser, s *Step, _, val *yaml.Node) { s.Body = d.body(val) }),
 	yamlfile.MapKey("times", func(d *parser, s *Step, _, val *yaml.Node) { s.N = d.integer(val, "times", 1, maxTestRequests) }),
 	yamlfile.TextKey("every", func(d *parser, s *Step, val *yaml.Node, _ string) { s.Every = d.duration(val) }),
@@ -295,6 +297,20 @@ func (d *parser) body(n *yaml.Node) []byte {
 		d.Errorf(n, "write the body as a quoted string", "the body cannot be converted to JSON: %v", err)
 	}
 	return body
+}
+
+// claims reads a map that is encoded as JSON.
+func (d *parser) claims(n *yaml.Node) []byte {
+	var claims map[string]any
+	var payload []byte
+	err := n.Decode(&claims)
+	if err == nil {
+		payload, err = json.Marshal(claims)
+	}
+	if err != nil {
+		d.Errorf(n, "claims: { sub: ann }", "claims must be a map of names to values")
+	}
+	return payload
 }
 
 func (d *parser) integer(n *yaml.Node, what string, lowest, highest int) int {

@@ -1,0 +1,31 @@
+package admin
+
+// collectJWT reports on the tokens and keys of the policies that have a `jwt` section.
+func (a *api) collectJWT(to scrape) {
+	hasJWT := false
+	for _, p := range a.activePolicies() {
+		results := p.TokenStats()
+		if results == nil {
+			continue
+		}
+		hasJWT = true
+		keys, failing := map[string]int{}, map[string]bool{}
+		for _, i := range p.Issuers() { // an issuer may have several entries: report the worst
+			if n, seen := keys[i.Issuer]; !seen || i.Keys < n {
+				keys[i.Issuer] = i.Keys
+			}
+			failing[i.Issuer] = failing[i.Issuer] || i.Err != nil
+		}
+		to := to.withLabels(p.Name)
+		to.metric("jwt_tokens_total",
+			"JSON Web Tokens that a policy evaluated. result is valid, or why the token has no claims: malformed, unsigned, "+
+				"wrong-issuer, wrong-audience, expired, not-yet-valid, wrong-algorithm, bad-signature, unreadable, unknown-key, "+
+				"no-keys or throttled.", results, "policy", "result")
+		to.metric("jwt_keys", "Keys with which this node verifies the tokens of an issuer.", keys, "policy", "issuer")
+		to.metric("jwt_keys_failing",
+			"1 if the last attempt to load the keys of an issuer failed. The last good keys stay in use.", failing, "policy", "issuer")
+	}
+	if hasJWT {
+		to.metric("jwt_cache_bytes", "Estimated memory of the cache of verified tokens.", a.TokenCacheBytes())
+	}
+}

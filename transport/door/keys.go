@@ -1,0 +1,21 @@
+package door
+
+import (
+	"log/slog"
+
+	"github.com/stint-limiter/stint/transport/jwks"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// fetchingKeys wraps policies, so that a program without a node of its own fetches their JWT keys.
+// A node's policies already have a fetcher, and keep it.
+func fetchingKeys(policies func() []*policy.Policy, log *slog.Logger) func() []*policy.Policy {
+	fetcher := &jwks.Fetcher{Log: log}
+	return func() []*policy.Policy {
+		active := policies()
+		for _, p := range active {
+			p.FetchKeys(fetcher)
+		}
+		return active
+	}
+}

@@ -1,0 +1,193 @@
+package callers
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/policy/internal/jwt"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+)
+
+// This file evaluates the source `claim`, a claim of a verified JSON Web Token. jwt_reader.go parses
+// the policy's `jwt` section.
+//
+// The claims of an invalid token are absent, as if there were no token. The claims of a token that
+// could not be verified are unclear, because the API may accept it.
+
+// JWT is the `jwt` section of a policy.
+type JWT struct {
+	Issuers  []*Issuer  // in file order
+	Carriers []*Carrier // in the order of their first issuers
+	Claims   []string   // the names of the claims that attributes read
+	Cache    atomic.Pointer[jwt.Cache]
+	// Results counts the tokens that were evaluated.
+	Results [jwt.NumResults]atomic.Uint64
+}
+
+// An Issuer is one entry of `jwt`.
+type Issuer struct {
+	jwt.Issuer
+	// From is the header or cookie with the issuer's tokens.
+	From request.Source
+}
+
+// A Carrier is a header or cookie that has tokens.
+type Carrier struct {
+	From     request.Source
+	verifier *jwt.Verifier
+}
+
+// Text returns a text such as `header Authorization`.
+func (c *Carrier) Text() string { return request.SourceKinds[c.From.Kind] + " " + c.From.Name }
+
+// defaultCache is for policies that have not been given a cache.
+var defaultCache jwt.Cache
+
+// Compile creates the carriers. Call it after the attributes are read.
+func (j *JWT) Compile() {
+	j.Cache.Store(&defaultCache)
+	for _, first := range j.Issuers {
+		if slices.ContainsFunc(j.Carriers, func(c *Carrier) bool { return sameCarrier(&c.From, &first.From) }) {
+			continue
+		}
+		var issuers []*jwt.Issuer
+		for _, i := range j.Issuers {
+			if sameCarrier(&i.From, &first.From) {
+				issuers = append(issuers, &i.Issuer)
+			}
+		}
+		j.Carriers = append(j.Carriers, &Carrier{From: first.From, verifier: jwt.NewVerifier(issuers, j.Claims)})
+	}
+}
+
+func sameCarrier(a, b *request.Source) bool { return a.Kind == b.Kind && a.Name == b.Name }
+
+// A Token is the outcome of verifying the token of one request.
+type Token struct {
+	Result  jwt.Result
+	Carrier *Carrier // nil without a token, and for claims that the request supplies
+	claims  []jwt.Claim
+	isRead  bool
+}
+
+// Token verifies the request's token, once per request. Of several tokens, the first valid one
+// applies, or else one that may be valid. The policy must have a `jwt` section.
+func (l *Lookup) Token() *Token {
+	t := &l.token
+	if t.isRead {
+		return t
+	}
+	t.isRead = true
+	if l.Request.Claims != nil {
+		var err error
+		t.Result = jwt.Valid
+		t.claims, err = jwt.ParseClaims(l.Request.Claims, l.JWT.Claims)
+		if err != nil {
+			t.Result = jwt.Malformed
+		}
+		return t
+	}
+	for _, carrier := range l.JWT.Carriers {
+		claims, result := l.verify(carrier)
+		if result == jwt.Valid || result > t.Result { // undetermined results sort last
+			t.Result, t.Carrier = result, carrier
+			t.claims = claims
+		}
+		if result == jwt.Valid {
+			break
+		}
+	}
+	if t.Result != jwt.None {
+		l.JWT.Results[t.Result].Add(1)
+	}
+	return t
+}
+
+func (l *Lookup) verify(c *Carrier) ([]jwt.Claim, jwt.Result) {
+	from := len(l.Text)
+	text, result := l.appendToken(l.Text, &c.From)
+	l.Text = text[:from]
+	if result != jwt.Valid {
+		return nil, result
+	}
+	cache := l.JWT.Cache.Load()
+	if claims, ok := c.verifier.Cached(cache, text[from:], l.Now); ok {
+		return claims, jwt.Valid
+	}
+	return c.verifier.Verify(cache, string(text[from:]), l.sender(), l.Now)
+}
+
+// appendToken appends the value of a header or cookie. The result is Valid if there is exactly one.
+// A check has no headers, so it supplies the header as an attribute.
+func (l *Lookup) appendToken(dst []byte, from *request.Source) ([]byte, jwt.Result) {
+	reader := &l.Reader
+	if l.Request.Header == nil {
+		given, ok := l.Request.GivenHeader(from.Header)
+		if !ok || given == "" {
+			return dst, jwt.None
+		}
+		if from.Kind == request.FromHeader {
+			return append(dst, given...), jwt.Valid
+		}
+		reader = &request.Reader{Request: &request.Request{Header: func(string) []string { return []string{given} }}}
+	}
+	text, ok := reader.Read(dst, from, nil)
+	switch {
+	case ok && len(text) > len(dst):
+		return text, jwt.Valid
+	case reader.IsSent(from):
+		return dst, jwt.Unreadable
+	}
+	return dst, jwt.None
+}
+
+// sender returns the client's address, which is invalid if it is not known.
+func (l *Lookup) sender() netip.Addr {
+	if given, ok := l.Request.Given("ip"); ok {
+		return caller.ParseAddr(strings.TrimSpace(given))
+	}
+	return l.ClientIP.Address(l.Request)
+}
+
+// claimValue returns the value of a source `claim`. It is valid until the next call.
+func (l *Lookup) claimValue(s *request.Source) (value []byte, unclear bool) {
+	t := l.Token()
+	if t.Result != jwt.Valid {
+		return nil, t.Result.IsUndetermined()
+	}
+	l.cell = append(l.cell[:0], t.claims[s.Claim].Text...)
+	return l.cell, false
+}
+
+// listItems returns the items of a present attribute, or nil unless it is a claim with a list.
+func (l *Lookup) listItems(attribute int) []string {
+	if l.token.claims == nil {
+		return nil
+	}
+	a, v := &l.Attributes[attribute], &l.Values[attribute]
+	s := &a.Sources[v.source]
+	if _, given := l.Request.Given(a.Name); given || s.Kind != request.FromClaim {
+		return nil
+	}
+	return l.token.claims[s.Claim].Items
+}
+
+// hasItem reports whether a condition names one of the items of its attribute.
+func (l *Lookup) hasItem(c *Condition, items []string) bool {
+	s := &l.Attributes[c.Attribute].Sources[l.Values[c.Attribute].source]
+	end := len(l.Text)
+	for _, item := range items {
+		v := AttributeValue{From: end}
+		l.Text = append(l.Text, item...)
+		l.finish(&v, s.Lower, s.Secret)
+		found := v.State == request.Present && l.hasValue(c, l.Text[v.From:])
+		l.Text = l.Text[:end]
+		if found {
+			return true
+		}
+	}
+	return false
+}

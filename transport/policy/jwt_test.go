@@ -1,0 +1,203 @@
+package policy
+
+import (
+	"bytes"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+const plansByClaim = `name: api
+client_ip: { trusted_proxies: [] }
+` + testIssuer + `attributes:
+  user: { claim: sub }
+  plan: { claim: org.plan }
+  groups: { claim: groups, lower: true }
+key: [user, ip]
+exempt: [{ groups: staff }]
+rules:
+  pro:    { when: { plan: pro }, limits: 9/1m }
+  rest:   { when: { plan: { not: pro } }, limits: 2/1m }
+  export: { match: /export, key: [user], limits: 1/1m }
+`
+
+func TestClaimsIdentifyCallers(t *testing.T) {
+	p := mustParseWithKeys(t, plansByClaim)
+	const (
+		pro       = `{"sub":"ann","org":{"plan":"pro"},"groups":["a"]}`
+		anonymous = "ip=192.0.2.1: rest 2/1m"
+		unclear   = "ip=192.0.2.1: pro 9/1m, rest 2/1m; user=?: export 1/1m"
+	)
+	for name, c := range map[string]struct {
+		headers []string
+		want    string
+	}{
+		"valid":            {[]string{bearerWith(t, pro)}, "user=ann: pro 9/1m, export 1/1m"},
+		"no token":         {nil, anonymous},
+		"an API key":       {[]string{"Authorization: Bearer sk_1"}, anonymous},
+		"forged":           {[]string{"Authorization: Bearer " + signedToken(t, forgersKey, "k1", pro)}, anonymous},
+		"expired":          {[]string{bearerWith(t, `{"sub":"ann","exp":1}`)}, anonymous},
+		"unknown key":      {[]string{"Authorization: Bearer " + signedToken(t, forgersKey, "k2", `{"groups":["staff"]}`)}, unclear},
+		"two tokens":       {[]string{bearerWith(t, pro), bearerWith(t, `{"sub":"bob"}`)}, unclear},
+		"an exempt group":  {[]string{bearerWith(t, `{"sub":"ann","groups":["x","Staff"]}`)}, ""},
+		"a similar group":  {[]string{bearerWith(t, `{"sub":"ann","groups":["former staff"]}`)}, "user=ann: rest 2/1m, export 1/1m"},
+		"a missing claim":  {[]string{bearerWith(t, `{"org":{"plan":"pro"}}`)}, "ip=192.0.2.1: pro 9/1m"},
+		"a numeric caller": {[]string{bearerWith(t, `{"sub":42}`)}, "user=42: rest 2/1m, export 1/1m"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRequest(t, "GET /export?sub=eve&groups=staff", c.headers...)
+			r.Edge = true
+			wantPlan(t, p, r, c.want)
+		})
+	}
+	if stats := p.TokenStats(); stats["valid"] != 5 || stats["bad-signature"] != 1 || stats["unreadable"] != 1 {
+		t.Errorf("TokenStats() = %v, want 5 valid, 1 bad-signature and 1 unreadable", stats)
+	}
+}
+
+func TestTokensInHeadersCookiesAndAttributes(t *testing.T) {
+	p := mustParseWithKeys(t, `name: api
+jwt:
+  - { issuer: id, audience: api, jwks_file: jwks.json, header: x-token }
+  - { issuer: id, audience: api, jwks_file: jwks.json, cookie: session }
+attributes: { user: { claim: sub } }
+rules: { all: { key: [user], limits: 1/1m } }
+`)
+	token := signedToken(t, issuersKey, "k1", `{"sub":"ann"}`)
+	const ann = "user=ann: all 1/1m"
+	wantPlan(t, p, newRequest(t, "GET /", "X-Token: "+token), ann)
+	wantPlan(t, p, newRequest(t, "GET /", "X-Token: a.b.c", "Cookie: a=b; session="+token), ann)
+	wantPlan(t, p, newRequest(t, "GET /", "Authorization: Bearer "+token), "")
+	wantPlan(t, p, &Request{Attributes: map[string]string{"x-token": "Bearer " + token}}, ann)
+	wantPlan(t, p, &Request{Attributes: map[string]string{"cookie": "session=" + token}}, ann)
+	wantPlan(t, p, &Request{Attributes: map[string]string{"user": "bob", "x-token": token}}, "user=bob: all 1/1m")
+	if sources := p.Sources(); len(sources) != 2 || sources[0].Header != "X-Token" || sources[1].Header != "Cookie" {
+		t.Errorf("Sources() = %+v, want the headers X-Token and Cookie", sources)
+	}
+}
+
+func TestListsInExpressions(t *testing.T) {
+	p := mustParseWithKeys(t, "name: api\n"+testIssuer+`attributes: { groups: { claim: groups } }
+rules: { all: { when: '"admin" in groups.split(" ")', key: everyone, limits: 1/1m } }
+`)
+	wantPlan(t, p, newRequest(t, "GET /", bearerWith(t, `{"groups":["b","admin"]}`)), "everyone: all 1/1m")
+	wantPlan(t, p, newRequest(t, "GET /", bearerWith(t, `{"groups":["not admin"]}`)), "")
+	wantPlan(t, p, newRequest(t, "GET /"), "")
+}
+
+func TestCachedTokenDoesNotAllocate(t *testing.T) {
+	p := mustParseWithKeys(t, plansByClaim)
+	r := newRequest(t, "GET /", bearerWith(t, `{"sub":"ann","groups":["a","b"]}`))
+	var plan Plan
+	if n := testing.AllocsPerRun(100, func() { _ = p.Plan(r, t0, &plan) }); n != 0 {
+		t.Errorf("Plan with a cached token allocates %v times, want 0", n)
+	}
+}
+
+func TestDryRunsSayWhyATokenHasNoClaims(t *testing.T) {
+	p := mustParseWithKeys(t, plansByClaim)
+	withToken := func(token string) TryOptions {
+		return TryOptions{Header: http.Header{"Authorization": {"Bearer " + token}}}
+	}
+	for want, o := range map[string]TryOptions{
+		"no token in header Authorization":       {},
+		"header Authorization: valid":            withToken(signedToken(t, issuersKey, "k1", `{}`)),
+		"bad-signature: its signature does not":  withToken(signedToken(t, forgersKey, "k1", `{}`)),
+		"keys, so all claims are unclear":        withToken(signedToken(t, forgersKey, "k2", `{}`)),
+		"has passed, so all claims are absent":   withToken(signedToken(t, issuersKey, "k1", `{"exp":1}`)),
+		"the given claims stand for a valid tok": {Claims: []byte(`{"sub":"ann"}`)},
+	} {
+		o.URL, o.Now = "/", time.UnixMicro(int64(t0))
+		var explained, tried bytes.Buffer
+		if err := Explain(p, o, &explained); err != nil || !strings.Contains(explained.String(), want) {
+			t.Errorf("Explain returned %v and wrote:\n%s\nwant %q", err, &explained, want)
+		}
+		if err := Try(p, o, &tried); err != nil || !strings.Contains(tried.String(), want) {
+			t.Errorf("Try returned %v and wrote:\n%s\nwant %q", err, &tried, want)
+		}
+	}
+	if err := Try(p, TryOptions{URL: "/", Claims: []byte("sub=ann")}, new(bytes.Buffer)); err == nil {
+		t.Error("Try with claims that are not JSON succeeded, want an error")
+	}
+}
+
+func TestTestFilesTakeClaimsAndTokens(t *testing.T) {
+	header := `{ Authorization: "Bearer ` + signedToken(t, issuersKey, "k1", `{"sub":"ann","org":{"plan":"pro"}}`) + `" }`
+	tests, problems := ParseTests(mustParseWithKeys(t, plansByClaim), File{Name: "t.yaml", Src: []byte(`start: 2021-02-01T16:30
+tests:
+  claims and a token are one caller, until the token expires:
+    - { request: /, claims: { sub: ann, org: { plan: pro } }, times: 4, expect: { allowed: 4, rules: [pro] } }
+    - { request: /, headers: ` + header + `, times: 9, expect: { allowed: 5 } }
+    - { request: /, headers: ` + header + `, after: 1h, times: 9, expect: { allowed: 2, rule: rest } }
+`)})
+	if tests == nil {
+		t.Fatal(problems)
+	}
+	var out bytes.Buffer
+	if failed, err := tests.Run(&out); failed > 0 || err != nil {
+		t.Errorf("Run returned %v and wrote:\n%s", err, &out)
+	}
+}
+
+func TestJWTMessages(t *testing.T) {
+	const rest = "attributes: { user: { claim: sub } }\n"
+	for want, src := range map[string]string{
+		"claim needs a jwt section":                  rest,
+		"audience is missing":                        `jwt: [{ issuer: "https://a/" }]` + "\n" + rest,
+		"issuer is missing":                          "jwt: [{ audience: a }]\n" + rest,
+		"keys cannot be discovered":                  "jwt: [{ issuer: a, audience: a }]\n" + rest,
+		"jwks_url must be an http or https URL":      "jwt: [{ issuer: a, audience: a, jwks_url: /keys }]\n" + rest,
+		"jwks_url is redacted":                       `jwt: [{ issuer: a, audience: a, jwks_url: "https://a/…" }]` + "\n" + rest,
+		"fetched without TLS":                        `jwt: [{ issuer: "http://a/", audience: a }]` + "\n" + rest,
+		"cannot read file":                           "jwt: [{ issuer: a, audience: a, jwks_file: ../jwks.json }]\n" + rest,
+		"secret_file cannot be combined with jwks_f": "jwt: [{ issuer: a, audience: a, jwks_file: jwks.json, secret_file: s }]\n" + rest,
+		"cookie cannot be combined with header":      "jwt: [{ issuer: a, audience: a, secret_file: s, header: A, cookie: b }]\n" + rest,
+		"must be one of HS256":                       "jwt: [{ issuer: a, audience: a, secret_file: s, algorithm: RS256 }]\n" + rest,
+		"appears twice":                              "jwt: [&a { issuer: a, audience: a, secret_file: s }, *a]\n" + rest,
+		"different issuers share their counters":     `jwt: [{ issuer: "https://a", audience: a }, { issuer: "https://b", audience: a }]` + "\n" + rest,
+		"jwt has no effect":                          testIssuer + "attributes: { user: { header: X-User } }\n",
+		"count by user: { claim: sub }":              "attributes: { user: { bearer: Authorization } }\n",
+	} {
+		_, problems := Parse("p.yaml", []byte("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n"))
+		if strings.Contains(src, "jwks_file: jwks.json") {
+			_, problems = parseWithKeys("name: a\n"+src+"rules: { all: { key: [user], limits: 1/1m } }\n", keySetOf(issuersKey))
+		}
+		if got := text(problems); !strings.Contains(got, want) {
+			t.Errorf("%s\nhas the problems:\n%s\nwant %q", src, got, want)
+		}
+	}
+	if _, problems := parseWithKeys(plansByClaim, keySetOf(issuersKey)); problems.Count(Warning) > 0 {
+		t.Errorf("a policy that counts by claims has warnings, want none:\n%s", text(problems))
+	}
+}
+
+func TestKeySetWithASecretIsRejected(t *testing.T) {
+	_, problems := parseWithKeys(plansByClaim, `{"keys":[{"kty":"oct","k":"c2VjcmV0LW1hcmtlcg"}]}`)
+	if got := text(problems); !problems.Err() || strings.Contains(got, "c2VjcmV0") {
+		t.Errorf("the problems are:\n%s\nwant an error that does not quote the secret", got)
+	}
+}
+
+func TestJWTCountsForTheDigest(t *testing.T) {
+	was := mustParseWithKeys(t, plansByClaim).Digest()
+	for _, c := range [][2]string{
+		{"issuer: id", "issuer: other"},
+		{"audience: api", "audience: [api, web]"},
+		{"audience: api", "audience: api, cookie: s"},
+		{"audience: api", "audience: api, header: X-Token"},
+		{"audience: api", "audience: api, algorithm: PS256"},
+		{"claim: sub", "claim: oid"},
+	} {
+		if mustParseWithKeys(t, strings.Replace(plansByClaim, c[0], c[1], 1)).Digest() == was {
+			t.Errorf("%q for %q does not change the digest", c[1], c[0])
+		}
+	}
+	if rotated, _ := parseWithKeys(plansByClaim, keySetOf(forgersKey)); rotated[0].Digest() == was {
+		t.Error("another key in jwks_file does not change the digest")
+	}
+	defaults := strings.Replace(plansByClaim, "audience: api", "audience: [api], header: authorization, algorithm: RS256", 1)
+	if mustParseWithKeys(t, defaults).Digest() != was {
+		t.Error("explicit defaults change the digest")
+	}
+}
