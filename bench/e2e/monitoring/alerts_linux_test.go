@@ -128,6 +128,17 @@ var alertTrials = map[string]func(*scrapedCluster){
 		kit.WriteFile(w.T, tokens, "nonsense")
 		kit.SendSIGHUP(w.T, w.Nodes[0])
 	},
+	"an identity provider goes down": func(w *scrapedCluster) {
+		provider := w.startWithProvider(false)
+		w.watch(lasting)
+		provider.SetDown(true)
+		// An unknown key triggers a fetch.
+		kit.CheckPolicy(w.T, w.Nodes[0], 1, "authorization="+kit.TokenWithUnknownKey(provider.Issuer))
+	},
+	"a node starts while its identity provider is down": func(w *scrapedCluster) {
+		w.startWithProvider(true)
+		w.watch(lasting)
+	},
 	"a certificate expires soon": func(w *scrapedCluster) {
 		cert, key, err := kit.NewCA(w.T, "ca").Sign("node", time.Now().Add(5*time.Hour))
 		w.must(err)
@@ -142,6 +153,7 @@ var alertTrials = map[string]func(*scrapedCluster){
 var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
+	"a node starts while its identity provider is down",
 }
 
 // For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make
@@ -202,6 +214,14 @@ func (w *scrapedCluster) start(nodes int, flags ...string) {
 	w.Cluster, err = kit.NewGroup(w.T).StartCluster(w.Context(), w.config)
 	w.must(err)
 	w.Cleanup(w.Kill) // some cannot shut down gracefully
+}
+
+// startWithProvider starts one node whose policy verifies the tokens of an identity provider.
+func (w *scrapedCluster) startWithProvider(isDown bool) *kit.IdentityProvider {
+	provider := kit.NewIdentityProvider(w.T, "/")
+	provider.SetDown(isDown)
+	w.start(1, "--policy", kit.TempFile(w.T, "api.yaml", kit.PolicyByClaim(provider.Issuer)))
+	return provider
 }
 
 // startApart starts nodes on hosts of their own.
