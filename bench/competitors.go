@@ -170,6 +170,26 @@ func (l *testbed) caddy() *server {
 // stintProxy starts a cluster of `stint proxy` in front of the API. c may have flags and an
 // environment.
 func (l *testbed) stintProxy(c proc.ClusterConfig) *server {
+	return l.proxyWith(c, l.policy(), &load.API)
+}
+
+func (l *testbed) stintProxyHeader() *server {
+	return l.proxyWith(proc.ClusterConfig{}, l.policy(), &load.APIWithToken)
+}
+
+// stintProxyJWT counts by a claim of the token. Its baseline is stint-proxy-header, which gets the
+// same requests and counts by a plain header.
+func (l *testbed) stintProxyJWT() *server {
+	secret, policy := filepath.Join(l.Dir, "jwt.secret"), filepath.Join(l.Dir, "jwt.yaml")
+	try.To(os.WriteFile(secret, []byte(load.TokenSecret), 0o600))
+	try.To(os.WriteFile(policy, []byte(load.TokenPolicy(secret)), 0o600))
+	if exec.CommandContext(l.ctx, l.o.stint, "policy", "check", policy).Run() != nil {
+		try.To(load.Unsupported("this stint does not verify tokens"))
+	}
+	return l.proxyWith(proc.ClusterConfig{}, "--policy="+policy, &load.APIWithToken)
+}
+
+func (l *testbed) proxyWith(c proc.ClusterConfig, policyFlag string, protocol *load.Protocol) *server {
 	listen := map[string]string{} // by the node's name
 	var addrs []string
 	for i := range l.of.variant.nodes {
@@ -177,10 +197,10 @@ func (l *testbed) stintProxy(c proc.ClusterConfig) *server {
 		listen[fmt.Sprint("n", i)], addrs = addr, append(addrs, addr)
 	}
 	c.Proxy = true
-	c.Args = append(c.Args, l.policy(), "--backend=http://"+l.api())
+	c.Args = append(c.Args, policyFlag, "--backend=http://"+l.api())
 	c.ArgsOf = func(name string) []string { return []string{"--listen=" + listen[name]} }
 	s := l.cluster(c)
-	s.target = l.open(&load.API, addrs...)
+	s.target = l.open(protocol, addrs...)
 	return s
 }
 

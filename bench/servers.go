@@ -74,6 +74,8 @@ func (l *testbed) start(name string) *server {
 		"stint-proxy-traced":    l.tracedProxy,
 		"stint-traced":          func() *server { return l.traced("always_on") },
 		"stint-unsampled":       func() *server { return l.traced("parentbased_always_off") },
+		"stint-proxy-header":    l.stintProxyHeader,
+		"stint-proxy-jwt":       l.stintProxyJWT,
 		"stint-nginx":           func() *server { return l.nginx("stint-nginx", false) },
 		"stint-nginx-keepalive": func() *server { return l.nginx("stint-nginx-keepalive", true) },
 	}
@@ -196,6 +198,10 @@ const (
 	proxyServers = "backend,reverseproxy,caddy,stint-proxy,stint-nginx,stint-nginx-keepalive"
 	// proxyPlan shows CPU at full load, and latency where no queue hides it.
 	proxyPlan = "uniform,uniform@1000"
+	// tokenServers get the same requests, which have a JSON Web Token.
+	tokenServers = "backend,stint-proxy-header,stint-proxy-jwt"
+	// tokenPlan names the number of keys, so that every token is cached before the measurement.
+	tokenPlan = "uniform:10k"
 )
 
 // doorsCommand measures single checks through all doors, and then requests through proxies, with
@@ -216,6 +222,7 @@ func doorsCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	o.run(ctx, commandLine(f, args), []group{
 		o.groups()[0],
 		{name: "proxies, 1 node", servers: strings.Split(proxyServers, ","), variant: variant{nodes: 1}, plan: parsePlan(proxyPlan)},
+		{name: "tokens, 1 node", servers: strings.Split(tokenServers, ","), variant: variant{nodes: 1}, plan: parsePlan(tokenPlan)},
 	})
 }
 

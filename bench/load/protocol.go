@@ -54,6 +54,8 @@ type Protocol struct {
 	// check encodes one check, whose key contains the placeholder. It is nil if the connection does
 	// its own encoding.
 	check func(key string, t Terms) []byte
+	// finish appends what follows a check and depends on its key. It may be nil.
+	finish func(request []byte, prefix string, key uint32) []byte
 	// read fills in the replies from a response and its HTTP status.
 	read func(status int, response []byte, replies []Reply, via *ViaCounts) error
 }
@@ -121,13 +123,14 @@ type template struct {
 	prefix string // of the keys
 	terms  []Terms
 	begin  []byte
+	finish func(request []byte, prefix string, key uint32) []byte
 	parts  []part // of key k: parts[k % len(parts)]
 }
 
 type part struct{ before, after []byte }
 
 func (p *Protocol) template(prefix string, checks int, terms ...Terms) *template {
-	f := &template{prefix: prefix, terms: terms}
+	f := &template{prefix: prefix, terms: terms, finish: p.finish}
 	if p.begin != nil {
 		f.begin = p.begin(checks)
 	}
@@ -151,6 +154,9 @@ func (f *template) fill(b []byte, keys []uint32) []byte {
 			b[i] = byte('0' + k%10)
 		}
 		b = append(b, p.after...)
+		if f.finish != nil {
+			b = f.finish(b, f.prefix, k)
+		}
 	}
 	return b
 }
