@@ -102,7 +102,8 @@ func TestReplayAgreesWithTheAccessLog(t *testing.T) {
 	}()
 	<-arrived
 	p.send("GET", p.url+"/slow", "")
-	awaitWritten(t, p, 47)
+	p.send("GET", p.url+"/later", "") // so that the two requests for /slow are not adjacent in the log
+	awaitWritten(t, p, 48)
 	close(release)
 	if err := <-slow; err != nil {
 		t.Fatal(err)
@@ -122,13 +123,13 @@ func TestReplayAgreesWithTheAccessLog(t *testing.T) {
 		t.Errorf("the first line is %+v, want the durations of the check, the backend and the whole request", first)
 	}
 	out, code := kit.Stint(t, "policy", "replay", policy, log)
-	for _, want := range []string{"47 of 47 requests got the verdict that stint proxy logged", " 22 denied", "1 request skipped"} {
+	for _, want := range []string{"48 of 48 requests got the verdict that stint proxy logged", " 22 denied", "1 request skipped"} {
 		if code != kit.ExitOK || !strings.Contains(out, want) {
 			t.Errorf("stint policy replay exited with %d, want 0 and %q:\n%s", code, want, out)
 		}
 	}
 	kit.WriteFile(t, policy, strings.Replace(loggedPolicy, "3/1h", "4/1h", 1))
-	if out, _ := kit.Stint(t, "policy", "replay", policy, log); !strings.Contains(out, "46 of 47 requests") {
+	if out, _ := kit.Stint(t, "policy", "replay", policy, log); !strings.Contains(out, "47 of 48 requests") {
 		t.Errorf("with a higher limit, want one other verdict:\n%s", out)
 	}
 }
