@@ -26,7 +26,7 @@ func TestRedisPage(t *testing.T) {
 	t.Parallel()
 	cli := prereq.Program(t, "redis-cli")
 	n := kit.StartCluster(t, 1, "--resp").Nodes[0]
-	wait := regexp.MustCompile(`more in [0-9.]+s`)
+	wait := regexp.MustCompile(`more in \S+`)
 	commands := regexp.MustCompile(`(?m)^\$ (.*)\n((?:[^$\x60].*\n)*)`).FindAllStringSubmatch(manual.Section(t, "docs/integrations/redis-gubernator.md", "Redis clients"), -1)
 	if len(commands) != 2 {
 		t.Fatalf("the page has %d commands, want 2", len(commands))
