@@ -22,7 +22,8 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 	}
 	servers := []string{"stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz", "backend",
 		"reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive",
-		"stint-traced", "stint-unsampled", "stint-proxy-traced", "stint-proxy-logged"}
+		"stint-traced", "stint-unsampled", "stint-proxy-traced", "stint-proxy-logged",
+		"stint-proxy-header", "stint-proxy-jwt"}
 	file := filepath.Join(dir, "x.json")
 	out := bench(t, "run --stint-flags=--patience=20 --nodes 1 --workloads over --duration 100ms --rounds 1 --callers "+
 		"4 --servers "+strings.Join(servers, ",")+" --json "+file+" --stint "+binary)
@@ -53,6 +54,9 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 			r.Verdict.Requested <= r.Verdict.Due) {
 			t.Errorf("%s: %+v, want 4 keys of 100", r.Server, r.Verdict)
 		}
+	}
+	if !strings.Contains(out, "counted by a claim costs") {
+		t.Errorf("no ratio for tokens:\n%s", out)
 	}
 	_, table, ok := strings.Cut(out, "\nProxies")
 	if !ok || !strings.Contains(table, "stint-proxy") || !strings.Contains(table, "reverseproxy") {

@@ -50,6 +50,7 @@ func (r *Report) Print(w io.Writer) error {
 		b.WriteString("\nLatency of requests, and counts\n")
 		table(&b, latencies, r.Rows, (*Row).latencyCells)
 		r.proxyTable(&b)
+		r.tokenCosts(&b)
 		r.networkTable(&b)
 	}
 	for _, m := range r.Memory {
