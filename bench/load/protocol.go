@@ -150,8 +150,10 @@ func (f *template) fill(b []byte, keys []uint32) []byte {
 	for _, k := range keys {
 		p := &f.parts[int(k)%len(f.parts)]
 		b = append(append(b, p.before...), placeholder...)
-		for i := len(b) - 1; i >= len(b)-len(placeholder); i, k = i-1, k/10 {
-			b[i] = byte('0' + k%10)
+		digits := k
+		for i := len(b) - 1; i >= len(b)-len(placeholder); i-- {
+			b[i] = byte('0' + digits%10)
+			digits /= 10
 		}
 		b = append(b, p.after...)
 		if f.finish != nil {
