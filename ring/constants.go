@@ -13,15 +13,15 @@ const (
 	// Partitions is how many partitions the keys are divided into. It is prime, so that hashes with
 	// a pattern spread too. In the largest cluster each member is the home of four.
 	Partitions = 4093
-	// ReplicationFactor is the library's name for the number of virtual nodes per member. It is
-	// unrelated to replicas. More virtual nodes spread the partitions more evenly, but make a ring
-	// slower to build.
+	// ReplicationFactor is the name in github.com/buraksezer/consistent for the number of virtual
+	// nodes per member. It is unrelated to replicas. More virtual nodes spread the partitions more
+	// evenly, but make a ring slower to build.
 	ReplicationFactor = 100
 	// Load bounds the partitions per home at the average times Load, rounded up. A value closer to
 	// 1 is more even, but moves more partitions between the other members when one joins or leaves.
 	Load = 1.1
 
-	// MaxMembers bounds a ring. To build one, the whole circle is sorted once for each member: 1000
+	// MaxMembers bounds a ring. To build one, all virtual nodes are sorted once for each member: 1000
 	// members take seconds.
 	MaxMembers = 1000
 	// MaxName bounds a member's name, in bytes.

@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/cli"
 )
 
-// With the build tag pages, the program only generates the man pages and shell completions for the
+// With the build tag "pages", the program only generates the man pages and shell completions for the
 // release packages.
 //
 //	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) go run -tags pages ./cmd/stint DIR

@@ -85,8 +85,8 @@ func (g *Guard) allowOwner(r *Route, header func(name string) string) (name stri
 	return g.ownerOf(token, r.Needs)
 }
 
-// AllowToken decides by a token alone, for a door that does not speak HTTP. The token "" means that
-// the caller sent none. It returns nil if the owner has the required role.
+// AllowToken decides by a token alone, for an integration that does not speak HTTP. The token ""
+// means that the caller sent none. It returns nil if the owner has the required role.
 func (g *Guard) AllowToken(token string, needs Role) *transport.Problem {
 	if g.tokens == nil {
 		return nil
@@ -122,7 +122,7 @@ func (g *Guard) May(h http.Header, needs Role) bool {
 
 func (g *Guard) refuse(cause, status int, detail string) *transport.Problem {
 	g.refused[cause].Add(1)
-	return &transport.Problem{Status: status, Detail: detail, Check: -1}
+	return &transport.Problem{Status: status, Detail: detail, Check: -1} // -1: the whole request
 }
 
 // tokenOf returns the token that came with a request, or "".

@@ -44,7 +44,7 @@ func dashboardFile(name string) string {
 	return string(text)
 }
 
-// dashboard shows the whole cluster to a person.
+// dashboard serves the web dashboard of the cluster.
 func (*api) dashboard(w http.ResponseWriter, _ *http.Request) {
 	page, securityPolicy := dashboardPage()
 	h := w.Header()

@@ -28,7 +28,8 @@ const (
 )
 
 // appendCheck appends a check with a key and limits. It returns the offsets in out at which the key
-// and the limits end.
+// and the limits end. job has the check's operation, ID and distinct value, and is zero for a plain
+// check.
 func appendCheck(
 	b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, wantReceipt bool, job jobOf,
 ) (out []byte, keyEnd, limitsEnd int) {
@@ -55,7 +56,7 @@ func appendCheck(
 		case Settle:
 			implied = AsReserved
 		case Renew:
-			implied = hits // it spends none
+			implied = hits // a renewal spends no hits, so the field is omitted
 		}
 	}
 	b = appendHits(b, first, hits, implied)
@@ -117,9 +118,9 @@ func validAttributes(check *Check) error {
 		if !utf8.ValidString(name) { // values come from end users and may hold any bytes
 			return fmt.Errorf("attributes: the name %q is not UTF-8", name)
 		}
-		size += len(name) + len(value) + 10
+		size += len(name) + len(value) + 10 // at most 5 bytes of MessagePack header per string
 	}
-	if size > maxCheckBytes-128 {
+	if size > maxCheckBytes-128 { // 128 bytes are reserved for the other fields
 		return fmt.Errorf("attributes: %d bytes; the maximum is %d", size, maxCheckBytes-128)
 	}
 	return nil
@@ -131,7 +132,7 @@ func appendHits(b []byte, first int, hits, implied int64) []byte {
 		return b
 	}
 	b = appendField(b, first, "\xa4hits")
-	if hits < 0 {
+	if hits < 0 { // 0xd3 is the type byte of an int64
 		return binary.BigEndian.AppendUint64(append(b, 0xd3), uint64(hits))
 	}
 	return msgpack.AppendUint(b, uint64(hits))

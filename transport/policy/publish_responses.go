@@ -12,7 +12,8 @@ import (
 	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
-// This file renders the example responses of the public page, with the code that renders real ones.
+// This file renders the example responses of the public page, which documents a policy's limits for
+// the API's users (publish.go). It uses the code that renders real responses.
 
 // exampleTime is the time of all examples. It is fixed, so that the same policy always gives the
 // same page.
@@ -134,6 +135,7 @@ var amountWording = strings.NewReplacer(
 	"number of requests counted", "amount counted",
 )
 
+// advice returns the tips for clients on how to handle rate limits.
 func (p *Policy) advice() []string {
 	named := func(headers []response.HeaderTemplate, v response.Value) string {
 		if i := slices.IndexFunc(headers, func(h response.HeaderTemplate) bool { return h.Value.Uses(v) }); i >= 0 {
@@ -153,6 +155,8 @@ func (p *Policy) advice() []string {
 	return append(list, "Cache responses that rarely change.")
 }
 
+// describeSelection names the limit that a header value refers to. The default, the limit that
+// decided the request, needs no name.
 func describeSelection(p response.LimitSelector) string {
 	switch {
 	case p == response.Deciding:

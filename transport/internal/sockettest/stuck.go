@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Stuck returns a connection that delivers almost nothing before CheckLost. What is written waits
-// in the kernel's send buffer, as it does during a network partition.
+// Stuck returns a connection whose far end reads nothing until [Far.CheckLost] is called. What is
+// written waits in the kernel's send buffer, as it does during a network partition.
 func Stuck(t *testing.T, bufferSize int) (near net.Conn, far *Far) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,8 +35,8 @@ func Stuck(t *testing.T, bufferSize int) (near net.Conn, far *Far) {
 	return near, &Far{conn}
 }
 
-// PatientWrites returns c, changed so that its deadlines apply only to reads. A test can then let a
-// read time out soon, without the write before it timing out on a busy machine.
+// PatientWrites returns c, changed so that every write deadline is [Patience] from now. A test can
+// then let a read time out soon, without the write before it timing out on a busy machine.
 func PatientWrites(c net.Conn) net.Conn { return patientWriter{c.(abortable)} }
 
 // abortable is what socket.Abort needs.

@@ -20,7 +20,8 @@ type Entry struct {
 	Client netip.Addr
 	Status int   // 0 if not logged
 	Size   int64 // response size in bytes; 0 if empty or not logged
-	// Stint is the whole line if stint proxy wrote it, and otherwise nil. It stays valid.
+	// Stint is the parsed line if the log is that of `stint proxy`, and otherwise nil. Unlike the
+	// Entry, it stays valid after the next read.
 	Stint *Line
 
 	headers []header        // headers that have a dedicated field in the format
@@ -91,7 +92,7 @@ func (e *Entry) setRequest(s string) error {
 
 func isMethod(s string) bool {
 	for _, c := range []byte(s) {
-		if (c|0x20)-'a' >= 26 && c != '-' && c != '_' {
+		if (c|0x20)-'a' >= 26 && c != '-' && c != '_' { // c|0x20 is a letter in lower case
 			return false
 		}
 	}
@@ -109,7 +110,7 @@ func (e *Entry) setStatus(s string) {
 func (e *Entry) setSize(s string) { e.Size, _ = strconv.ParseInt(s, 10, 64) }
 
 // parseAddress parses an address with or without port and brackets. An absent value or a Unix
-// socket gives the zero Addr and true.
+// socket ("unix:" or "@") gives the zero Addr and true.
 func parseAddress(s string) (ip netip.Addr, ok bool) {
 	if isAbsent(s) || s == "unix:" || s == "@" {
 		return netip.Addr{}, true

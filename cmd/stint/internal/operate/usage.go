@@ -115,6 +115,7 @@ func (u *usageTable) write(w io.Writer) error {
 	t := show.NewTable(strings.ToUpper(u.Per), show.If(!u.byRule, "KEY"), "RULE", "ALLOWED", "DENIED", "HITS",
 		show.If(!u.byRule, "ERROR"),
 		show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
+	// Keys without a row are summarized: the most that any one of them had, and their total.
 	var unseen, unseenHits, unlisted int64
 	for i := range u.Periods {
 		p := &u.Periods[i]

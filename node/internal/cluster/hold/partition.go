@@ -8,7 +8,8 @@ import (
 )
 
 // A partition is the machine's state for one partition. Fields that only one state needs are in the
-// struct of that state, which transition.go zeroes in all other states.
+// struct of that state, which transition.go zeroes in all other states. README.md defines the terms
+// of the protocol, such as hold, epoch and round.
 type partition struct {
 	state        State
 	routeChanged bool // the partition is in Machine.changedRoutes
@@ -25,11 +26,11 @@ type partition struct {
 	pendingReturn // StateReturning
 
 	// This node as a voter (vote.go).
-	promise  promise
-	released released
+	promise  promise  // not to claim, nor to vote for another claimer
+	released released // a round that ended before its request arrived
 
 	// This node as a claimer (claim.go).
-	claim       *claim        // this node's round, nil if there is none
+	claim       *claim        // this node's round of voting, nil if there is none
 	nextClaimAt time.Duration // no new round before
 	// silentRounds counts consecutive rounds that were won without a reply from a member that may
 	// have the newest replica.
@@ -41,9 +42,9 @@ type partition struct {
 
 // A holder is the state of a partition that this node holds.
 type holder struct {
-	unsure     bool                 // it was paused or deaf, and must confirm its hold before it decides
-	needsRound bool                 // it is unsure, and a Confirm is not enough
-	generation table.GenerationName // that new hits are counted in
+	unsure     bool                 // it was paused or could not receive, so it must confirm its hold first
+	needsRound bool                 // it is unsure, and must win a round: a Confirm message is not enough
+	generation table.GenerationName // the generation in which new hits are counted
 	heldSince  time.Duration        // when this node got the hold
 	// claimedAt is when the partition was last claimed, or 0 for never. Hits from before may be
 	// missing.
@@ -62,7 +63,7 @@ type holder struct {
 type replicaState struct {
 	version       Version
 	fromBatch     uint64        // number of the batch that last updated them; 0: none
-	hasOwnEntries bool          // some were spent or restored here, so the next holder must get them
+	hasOwnEntries bool          // some were counted or restored here, so the next holder must get them
 	orphanedAt    time.Duration // when this node learned that the next holder has another replica; 0: it has not
 }
 

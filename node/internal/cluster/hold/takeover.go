@@ -7,8 +7,9 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 )
 
-// A round is won when no voter holds the partition or reaches its last holder. The member with the
-// newest replica then becomes the holder.
+// In a round, a claimer asks the other members to vote on its claim (claim.go). It is won when no
+// voter holds the partition or reaches its last holder. The member with the newest replica then
+// becomes the holder.
 
 // winRound makes this node the holder if its replica is the newest. Otherwise it nominates the
 // member that has the newest one.
@@ -31,9 +32,10 @@ func (m *Machine) winRound(i int) {
 			}
 		}
 	}
-	// A leaving node starts a round only to find a relay. It would have to hand the partition off
-	// again, so it lets another member claim. If all members leave, the last holder's snapshot must
-	// count, and not a generation that this node starts without it.
+	// A leaving node starts a round only to find a relay: a member that can reach the holder. If it
+	// won, it would have to hand the partition off again, so it lets another member claim. Also, if
+	// all members leave, the last holder's snapshot must be the one that is restored, not a
+	// generation that this node starts without it.
 	if !m.mayWinDespiteSilence(p, c) || (m.leaving && !p.holding()) {
 		m.retryClaim(i, m.timers.ClaimRetry)
 		return
@@ -136,7 +138,8 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	m.startHolding(i, msg.Epoch, replicas)
 }
 
-// startHolding makes this node the holder after a round.
+// startHolding makes this node the holder after a round. replicas names the other members that have
+// a replica, which is then stale.
 func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 	p := &m.partitions[i]
 	h := Hold{epoch, m.self.StartID, m.self.Name}
@@ -167,7 +170,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 			reason = ReasonClaimedWithoutReplica
 		}
 		x := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
-		if reason != ReasonInitial || m.alone {
+		if reason != ReasonInitial || m.alone { // a node that has met no member may not be the first holder
 			x.claimedAt = max(m.now, 1)
 		}
 		if p.handoff != nil {

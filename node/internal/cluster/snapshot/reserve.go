@@ -42,7 +42,7 @@ const retryEvery = 50 * time.Millisecond
 // same directory and node takes the lock over. If Reserve returns an error, the node must not
 // start: it would begin without the counts that are stored.
 //
-// If another process has the lock, it may be about to end. So Reserve waits for it for a while, and
+// If another process has the lock, it may be about to exit. So Reserve retries for up to wait, and
 // calls waiting once when it begins to wait.
 func Reserve(dir, node string, wait time.Duration, waiting func(*InUseError)) error {
 	p := &lockedFile{path: Path(dir, node)}

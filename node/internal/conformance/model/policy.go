@@ -21,10 +21,10 @@ type Policy struct {
 	CountDenied    bool
 	TimeZone       string
 	FailureMode    string
-	OnSplit        string
+	OnSplit        string // what each side of a network partition may allow
 	MethodOverride bool
 	IgnoreCase     bool
-	QuotaPage      string
+	QuotaPage      string // the path that serves the caller's limits
 	Notify         *Webhook
 	CustomerPage   *CustomerPage
 }
@@ -79,9 +79,9 @@ type Source struct {
 	// Name is the value of the field Kind: a header, a parameter, a table, or one of [Expressions].
 	Name       string
 	Scheme     string
-	By, Column string
+	By, Column string // for a table: the attribute that selects the row, and the column to read
 	Secret     bool
-	Lower      bool
+	Lower      bool // convert the value to lower case
 }
 
 // A Table is a lookup file. Its first column is the key.
@@ -144,7 +144,7 @@ type Rule struct {
 	Overrides   []Override
 	Delay       time.Duration
 	Shadow      bool
-	Shared      bool
+	Shared      bool // share counters with clients that send the same key and limit
 	FailureMode string
 	OnSplit     string
 	Denied      *Denied
@@ -153,10 +153,11 @@ type Rule struct {
 // A DescriptorEntry matches an entry of an Envoy descriptor. An empty Value matches any.
 type DescriptorEntry struct {
 	Name, Value string
-	Together    bool
+	Together    bool // all matching values share one counter
 }
 
-// A Quota is a limit whose COUNT comes from an attribute.
+// A Quota is a limit whose COUNT comes from the attribute From, capped by AtMost. Else applies if
+// the attribute is not a number.
 type Quota struct {
 	From         string
 	AtMost, Else Limit
@@ -169,7 +170,8 @@ type Cost struct {
 
 	From         *Source
 	Default, Max int64
-	// Answer is the field of `answer`: "header", "json", "size" or "expr".
+	// Answer says how the cost is read from the response. It is the field of `answer`: "header",
+	// "json", "size" or "expr".
 	Answer string
 }
 
@@ -179,7 +181,8 @@ type PatternCost struct {
 	Hits    int64
 }
 
-// Outcomes selects the responses that count, each as "401" or "5xx".
+// Outcomes selects the responses that count, each as "401" or "5xx". Those in Not do not count, and
+// those in Clear reset the counter.
 type Outcomes struct {
 	Count, Not, Clear []string
 }
@@ -201,7 +204,7 @@ type Header struct {
 type Denied struct {
 	Status  int
 	Headers []Header
-	Origin  string
+	Origin  string // the value of `cors`
 	Body    string
 }
 

@@ -15,7 +15,8 @@ const (
 	minForwardInterval = 2 * time.Second
 	maxForwardInterval = 30 * time.Second
 
-	// claimPause is the time between two claims of an event. After maxClaims without a response,
+	// Before it delivers an event, a node claims it, so that no other member delivers it too.
+	// claimPause is the time between two claims. After maxClaims without a response,
 	// the node delivers without confirmation.
 	claimPause = time.Second
 	maxClaims  = 15
@@ -32,13 +33,14 @@ const (
 	unknownWebhookPause    = 5 * time.Second
 	maxUnknownWebhookTries = 12
 
-	// The first peek at a key comes after a tenth of its window, within these bounds. The interval
-	// then grows by half each time.
+	// For a recovery event, a node peeks at the key's counter until the key has recovered. The
+	// first peek comes after a tenth of the window, within these bounds. The interval then grows by
+	// half each time.
 	minPeekInterval = time.Second
 	maxPeekInterval = 5 * time.Minute
 
 	// replicaLifetime is the minimum time for which a delivery is remembered. Members with a
-	// replica learn of the delivery within it.
+	// replica of the event learn of the delivery within it.
 	replicaLifetime = 10 * time.Minute
 )
 

@@ -8,14 +8,15 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 )
 
-// These prefix lengths are typical for a company or a hosted server.
+// Addresses are grouped into networks of these prefix lengths, which are typical for a company or a
+// hosted server.
 const bitsIPv4, bitsIPv6 = 24, 48
 
 // Addresses counts the distinct addresses of a network, in a form that nodes can merge. In an IPv6
 // network it counts /64 prefixes, and at most 256 of them.
 type Addresses struct {
 	Count int `json:"addresses"`
-	// Bitmap is sent only between nodes.
+	// Bitmap has one bit per address (see NetworkOf). It is sent only between nodes.
 	Bitmap [4]uint64 `json:"address_bitmap,omitzero"`
 }
 
@@ -35,6 +36,7 @@ func NetworkOf(key string) (network netip.Prefix, address Addresses, ok bool) {
 		return network, address, false
 	}
 	ip := at.Addr().As16()
+	// A /48 has 65,536 /64 prefixes and the bitmap has 256 bits, so the two bytes are XORed into one.
 	length, bit := bitsIPv6, ip[6]^ip[7]
 	if at.Addr().Is4() {
 		length, bit = bitsIPv4, ip[15]

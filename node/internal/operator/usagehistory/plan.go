@@ -9,10 +9,12 @@ import (
 	"time"
 )
 
-// A plan assigns each run to one node, its source, so that each request is counted once.
+// A plan decides which node reports what in a query. The usage of a run, the lifetime of one node
+// process, is replicated to other nodes. So the plan assigns each run to one node, its source, and
+// each request is counted once.
 type plan struct {
-	from, to int64
-	catalogs map[string]*catalog
+	from, to int64               // Unix seconds
+	catalogs map[string]*catalog // what each node stores, by its name
 	// older has the nodes of earlier releases. Each reports everything that it stores.
 	older map[string]*Response
 	runs  runSet
@@ -57,8 +59,9 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	return p, silent
 }
 
-// chooseSources assigns each run to the node that stores most of it. A live run has the newest
-// counts itself, so a replica is preferred only if it has more of the run's blocks.
+// chooseSources assigns each run to the node that stores most of its slices (five seconds of usage
+// each). A live run has the newest counts itself, so a replica is preferred only if it has more
+// slices.
 func (p *plan) chooseSources() {
 	maxSlices := map[RunID]int{}
 	for name, c := range p.catalogs {
@@ -68,7 +71,9 @@ func (p *plan) chooseSources() {
 		}
 		maxSlices[c.Self] = sumOf(c.holdingOf(c.Self).Slices)
 		if own := c.runOf(c.Self); own == nil || maxSlices[c.Self] >= sumOf(own.Slices) {
-			maxSlices[c.Self] = maxBlock // it lacks nothing, even if a later catalog has a newer block
+			// The node lacks nothing, so it stays the source even if a later catalog has a newer
+			// block. maxBlock serves only as a number that no count of slices reaches.
+			maxSlices[c.Self] = maxBlock
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.catalogs)) {
@@ -77,6 +82,7 @@ func (p *plan) chooseSources() {
 				continue // the node was rolled back, and reports these blocks itself
 			}
 			n, best := sumOf(held.Slices), p.sources[held.Run]
+			// On a tie, prefer the node whose per-minute blocks go back further.
 			keepsLonger := n == maxSlices[held.Run] && best != "" && held.Horizons[Minute] < p.catalogs[best].holdingOf(held.Run).Horizons[Minute]
 			if n > maxSlices[held.Run] || best == "" || keepsLonger {
 				p.sources[held.Run], maxSlices[held.Run] = name, n

@@ -18,8 +18,8 @@ import (
 const (
 	// entryBytes is the total cost of an entry: 64 bytes, plus the free slots of a growing table.
 	entryBytes = 96
-	// tablePercent is how much of what the ports leave the table may use. The rest is for incoming
-	// replicas, which are staged before they replace the old ones.
+	// tablePercent is the table's part of the memory that remains after the other budgets. The rest
+	// is for incoming replicas, which are staged before they replace the old ones.
 	tablePercent = 75
 	// usageKeyBytes is what a customer takes while its usage is recorded, summed and reported.
 	usageKeyBytes = 5 << 10
@@ -32,7 +32,7 @@ const (
 
 // A Config describes the node that the process runs.
 type Config struct {
-	Open       func(port string) bool // reports whether the node has a port
+	Open       func(port string) bool // reports whether the node listens on the named port
 	MaxBody    int64                  // the longest body of a request that policies read
 	MaxEntries int                    // 0: as many as fit
 	// OwnsProcess means that nothing else runs in the process, so the garbage collector may be tuned.
@@ -41,18 +41,18 @@ type Config struct {
 	TelemetryBytes int64 // for the queues of the access log and of spans
 	Log            *slog.Logger
 
-	members int   // of the cluster, rounded up; 0: they are few
+	members int   // cluster size, rounded up; 0: at most memberStep
 	state   int64 // bytes of policies, overrides and blocks, rounded down
 }
 
-// A Watch follows how much memory this process may use. The limit of a container can change while
+// A Watch tracks how much memory this process may use. The limit of a container can change while
 // it runs.
 type Watch struct {
-	Shares Shares
-	State  *State
+	Shares Shares // the resource budgets of the ports
+	State  *State // the memory budget for policies, overrides and blocks
 
 	cfg     *Config
-	files   int64 // how many the process may open; 0: not known
+	files   int64 // the file descriptor limit; 0: unknown
 	limit   int64 // the last known memory limit; 0: unknown
 	softSet bool  // the operator has set GOMEMLIMIT
 	plan    plan

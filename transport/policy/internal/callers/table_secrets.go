@@ -19,7 +19,7 @@ type ColumnUse struct {
 	secret bool
 	// hashable reports that the cells are only compared with a hashed attribute.
 	hashable bool
-	lower    bool
+	lower    bool // the attribute is converted to lower case before it is hashed
 }
 
 // ColumnUses adds the columns that the policy reads to uses, by the name of their file.
@@ -112,7 +112,8 @@ func (h *tableHasher) rewrite() []byte {
 	return w.Close()
 }
 
-// hashesOf returns the hash that a cell stands for. other is not empty if there are two.
+// hashesOf returns the hash of a cell, which may already be hashed. A cell of 64 hex digits is
+// ambiguous (see hashPair): hash then treats it as a secret, and other as a SHA-256.
 func (h *tableHasher) hashesOf(cell string, lower bool) (hash, other string) {
 	if hash := shortHash(cell); hash != "" {
 		return hash, ""
