@@ -71,9 +71,9 @@ func runLarge(t *testing.T, members int) {
 		s.ledger.mu.Lock()
 		slowest, failed := s.ledger.longest, s.ledger.failed-failedBefore
 		s.ledger.mu.Unlock()
-		t.Logf("%s: settled after %v, slowest check %v, %d failed, a loop stood still for %v (%s)", what, took.Round(time.Second/10), slowest, failed, still, why)
+		t.Logf("%s: settled after %v, slowest check %v, %d failed, a loop stalled for %v (%s)", what, took.Round(time.Second/10), slowest, failed, still, why)
 		if still > maxStall {
-			s.errorf("%s: a loop stood still for %v: %s", what, still, why)
+			s.errorf("%s: a loop stalled for %v: %s", what, still, why)
 		}
 		if longest > 0 && (slowest > longest || failed > 0) {
 			s.errorf("%s: a check took %v, %d failed", what, slowest, failed)

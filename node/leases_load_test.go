@@ -192,7 +192,7 @@ func TestDenialWhileHitsAreLeased(t *testing.T) {
 					}
 					out := borrower.Explain([]byte(key), nil).Leases[0]
 					if out.Left == 0 {
-						t.Fatalf("at the %s: nothing is lent: %+v", at, out)
+						t.Fatalf("at the %s: lease = %+v; want hits left", at, out)
 					}
 					spent := s.request(holder, check(key, 0, ls...))[0].Current
 					hits := int64(1000-spent) + int64(out.Left)/2 // half of the lease would be enough to allow it

@@ -39,7 +39,7 @@ func TestLeasesKeepEveryWindow(t *testing.T) {
 					leased++
 				}
 			}
-			t.Logf("%s: %d hits allowed, %d of %d checks, %d of them from loans", c.text, sum(allowed), len(allowed), checks, leased)
+			t.Logf("%s: %d hits allowed, %d of %d checks, %d of them from leases", c.text, sum(allowed), len(allowed), checks, leased)
 			if leased < len(allowed)/20 { // on a busy machine they are few
 				t.Errorf("%s: only %d of %d from leases", c.text, leased, len(allowed))
 			}

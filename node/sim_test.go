@@ -190,9 +190,9 @@ func (s *sim) checkLeased() {
 		}
 	}
 	s.ledger.mu.Unlock()
-	s.logf("%d of %d from loans; %d hits of loans are not returned", leased, allowed, s.unreturned())
+	s.logf("%d of %d from leases; %d leased hits are not returned", leased, allowed, s.unreturned())
 	if leased < allowed/20 { // in a network partition nothing is leased
-		s.errorf("COLD: %d of %d from loans", leased, allowed)
+		s.errorf("COLD: %d of %d from leases, want at least one in 20", leased, allowed)
 	}
 }
 
@@ -201,7 +201,7 @@ func (s *sim) checkLeased() {
 func (s *sim) checkReturned() {
 	time.Sleep(2 * lease.Term)
 	if lost := s.unreturned(); lost != 0 {
-		s.errorf("LENT: %d hits of loans were neither handed out nor taken back", lost)
+		s.errorf("LEASED: %d leased hits were neither spent nor returned", lost)
 	}
 }
 

@@ -1,5 +1,5 @@
-// Asks a node of Stint through gubernator's own client, and compares the answers with gubernator's. Apart from the product's modules, because
-// gubernator brings very many.
+// Compares Stint's responses with gubernator's, using gubernator's own client. It is a separate
+// module because gubernator has many dependencies.
 module github.com/stint-limiter/stint/ci/gubernator
 
 go 1.26.8

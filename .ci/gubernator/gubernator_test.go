@@ -1,5 +1,5 @@
-// Package gubernator asks a node of Stint through gubernator's own client. The same requests go to
-// gubernator, and the answers are compared.
+// Package gubernator sends the same requests to a Stint node and to gubernator, with gubernator's
+// own client, and compares the responses.
 package gubernator
 
 import (
@@ -30,13 +30,13 @@ const (
 	minute = gubernator.Minute
 )
 
-// A step is one request, and what Stint answers otherwise than gubernator.
+// A step is one request, and how Stint's response differs from gubernator's.
 type step struct {
 	hits  int64
-	with  func(*gubernator.RateLimitReq) // changes the request for this step; nil: nothing
-	own   *answer                        // Stint's own answer; nil: that of gubernator
-	late  bool                           // the reset is later: gubernator tells the one from before the request
-	never bool                           // Stint tells no reset, because the request will not pass later either
+	with  func(*gubernator.RateLimitReq) // changes the request for this step; nil: no change
+	own   *answer                        // Stint's response; nil: the same as gubernator's
+	late  bool                           // Stint's reset is later: gubernator reports the one from before the request
+	never bool                           // Stint reports no reset, because the request can never be allowed
 }
 
 type answer struct {
@@ -52,8 +52,8 @@ func limit(n int64) func(*gubernator.RateLimitReq) {
 	return func(r *gubernator.RateLimitReq) { r.Limit = n }
 }
 
-// The stories of one key each. Where own is set, docs/integrations/redis-gubernator.md names the
-// difference.
+// stories are the test scenarios, each with its own key. A Name or UniqueKey of "-" is sent empty.
+// Where own is set, docs/integrations/redis-gubernator.md documents the difference.
 var stories = map[string]struct {
 	request *gubernator.RateLimitReq
 	steps   []step
@@ -113,18 +113,18 @@ var stories = map[string]struct {
 	"no name":  {&gubernator.RateLimitReq{Limit: 2, Duration: minute, Name: "-"}, []step{{hits: 1}}},
 }
 
-// start starts a node, and returns its address for gRPC.
+// start starts a node, and returns its gRPC address.
 func start(t *testing.T) string {
 	t.Helper()
-	port := 12000 + 10*rand.IntN(2000) // below the ports that the kernel gives to clients
+	port := 12000 + 10*rand.IntN(2000) // below the ephemeral port range
 	grpc := net.JoinHostPort("127.0.0.1", strconv.Itoa(port+4))
 	node := exec.Command(*stint, "serve", "--grpc", "--port", strconv.Itoa(port))
-	node.Stderr = os.Stderr // its log, which says what is wrong
+	node.Stderr = os.Stderr // the node's log explains failures
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { node.Process.Kill(); node.Wait() })
-	for range 1000 { // a process gives no signal when its port is open
+	for range 1000 { // poll, because the process does not signal that it listens
 		if c, err := net.Dial("tcp", grpc); err == nil {
 			c.Close()
 			return grpc
@@ -135,7 +135,7 @@ func start(t *testing.T) string {
 	return ""
 }
 
-// free returns an address on which no program listens.
+// free returns an unused loopback address.
 func free(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -158,7 +158,7 @@ func TestAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// It is never closed: that waits for clients, and its own client cannot be closed.
+	// The daemon is never closed: Close waits for clients, and gubernator's client cannot be closed.
 	theirs.SetPeers([]gubernator.PeerInfo{{GRPCAddress: conf.GRPCListenAddress}})
 	clients := map[string]gubernator.V1Client{}
 	for name, addr := range map[string]string{"stint": start(t), "gubernator": grpc} {

@@ -134,7 +134,7 @@ func anyRequest(t *rapid.T) any {
 		some(30, "render", true, false, nil)
 		some(30, "hits", 0, 1, 7, -1, nil)
 	}
-	if rapid.IntRange(1, 30).Draw(t, "stranger") == 1 {
+	if rapid.IntRange(1, 30).Draw(t, "unknown field") == 1 {
 		check[rapid.SampledFrom([]string{"unknown", foreign}).Draw(t, "name")] = "x"
 	}
 	request := map[string]any{"checks": []any{check}}

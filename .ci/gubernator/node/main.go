@@ -1,6 +1,9 @@
-// Command node runs one node of gubernator that is told its peers: node GRPC HTTP PEER,PEER,… with
-// addresses of the form HOST:PORT. bench starts three of them. gubernator's own command can only
-// find peers through services that a test does not have.
+// Command node runs one gubernator node with a static list of peers:
+//
+//	node GRPC HTTP PEER,PEER,…
+//
+// Each address is HOST:PORT. bench starts three of these nodes. gubernator's own command finds peers
+// only through service discovery, which a test does not have.
 package main
 
 import (

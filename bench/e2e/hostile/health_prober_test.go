@@ -58,7 +58,7 @@ func (j *healthProber) check(what, page string) {
 func (j *healthProber) String() string {
 	text := fmt.Sprintf("health took %v at most", j.slowest.Round(time.Millisecond))
 	if j.stalls > 0 {
-		text += fmt.Sprintf(" (without %d of %d questions, at which the machine stood still)", j.stalls, j.probes)
+		text += fmt.Sprintf(" (excluding %d of %d probes, during which the machine stalled)", j.stalls, j.probes)
 	}
 	return text
 }

@@ -344,7 +344,7 @@ func (w *peerGenerator) query(r *rand.Rand, at *proc.Node) payload {
 	good := pack([]any{1, 2, name, 7, target}, []any{}) // a query for the node's policies
 	switch r.IntN(7) {
 	case 0:
-		return signed("query of a stranger", good)
+		return signed("query from a non-member", good)
 	case 1:
 		s := signed("query with more fields", pack([]any{1, 2, name, 7, target}, []any{r.IntN(4000), r.Uint64(), []any{string(random(r, 10)), fmt.Sprint(r.Uint32())}}))
 		s.bad = true

@@ -53,7 +53,7 @@ n1    alive  1           a:2     v1       ?         ?
 ring 52065a2e
 `},
 		// Whoever reaches the gossip port can send any name and any version.
-		{"a stranger writes to the terminal", `{"ring":"52065a2e","refused":[{"name":"n\u001b[2J","addr":"10.0.0.9:7072","why":"clock is \u001b]0;x\u0007 there"}],
+		{"an untrusted peer sends terminal escapes", `{"ring":"52065a2e","refused":[{"name":"n\u001b[2J","addr":"10.0.0.9:7072","why":"clock is \u001b]0;x\u0007 there"}],
 			"members":[{"name":"n0","state":"alive","partitions":1,"checks":"a:1","version":"v\u001b[31m"}]}`, `
 NAME  STATE  PARTITIONS  CHECKS  VERSION      POLICIES  SOURCE
 n0    alive  1           a:1     "v\x1b[31m"  ?         ?

@@ -33,7 +33,7 @@ var ruleNames = []struct {
 	{"home agrees", hold.RuleHomeAgrees},
 	{"trust found holder", hold.RuleTrustFoundHolder},
 	{"keep returned copy", hold.RuleKeepReturnedEntries},
-	{"await loans", hold.RuleAwaitLeases},
+	{"await leases", hold.RuleAwaitLeases},
 	{"presence", hold.RulePresence},
 	{"first epoch", hold.RuleFirstEpoch},
 	{"measure round trip", hold.RuleMeasureRoundTrip},
@@ -56,7 +56,7 @@ var ruleWitnesses = []struct {
 	{"keep stale copy", "twocrash", 60},
 	{"newest copy claims", "reboot", 30},
 	{"whole copy first", "crash", 6},
-	{"await loans", "join", 6},
+	{"await leases", "join", 6},
 	{"presence", "closed", 6},
 }
 

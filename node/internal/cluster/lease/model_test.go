@@ -168,7 +168,7 @@ func runModel(t *testing.T, seed uint64) {
 	takeUnused()
 	s := p.Stats()
 	if s.Spent != spent || s.Granted != leased || s.Lost != lost || s.Granted != s.Spent+s.Returned+s.Lost || s.Live != 0 {
-		t.Errorf("%+v, want %d lent, %d spent, %d lost", s, leased, spent, lost)
+		t.Errorf("Stats() = %+v, want %d granted, %d spent, %d lost", s, leased, spent, lost)
 	}
 	if spent == 0 || s.Denied == 0 || s.Returned == 0 {
 		t.Errorf("nothing happened: %+v; want hits spent, denied and returned", s)
@@ -260,7 +260,7 @@ func BenchmarkDecide(b *testing.B) {
 	k := newFixture(b)
 	var o bucket.Outcome
 	var f HoldID
-	b.Run("loan", func(b *testing.B) {
+	b.Run("lease", func(b *testing.B) {
 		k.AddLease(k.StartRequest(k.now), k.now, k.limits, Grant{1 << 31, Term, 7, holder}, allowed(5000))
 		for b.Loop() {
 			k.Decide(k.now, k.limits, 1, &o, &f)
