@@ -33,7 +33,7 @@ const (
 func appendCheck(
 	b, key []byte, limits []transport.Limit, hits int64, receipt bucket.Receipt, wantReceipt bool, job jobOf,
 ) (out []byte, keyEnd, limitsEnd int) {
-	first := len(b)
+	mapStart := len(b)
 	b = append(b, "\x82\xa3key"...) // a map of two fields; appendField counts the others
 	b = msgpack.AppendString(b, key)
 	keyEnd = len(b)
@@ -51,7 +51,7 @@ func appendCheck(
 	limitsEnd = len(b)
 	implied := int64(1) // the server's default if hits is omitted
 	if job != (jobOf{}) {
-		b = job.append(b, first)
+		b = job.append(b, mapStart)
 		switch job.op {
 		case Settle:
 			implied = AsReserved
@@ -59,40 +59,40 @@ func appendCheck(
 			implied = hits // a renewal spends no hits, so the field is omitted
 		}
 	}
-	b = appendHits(b, first, hits, implied)
+	b = appendHits(b, mapStart, hits, implied)
 	switch {
 	case receipt != 0:
-		b = appendField(b, first, "\xa7receipt")
+		b = appendField(b, mapStart, "\xa7receipt")
 		var hex [16]byte
 		b = msgpack.AppendString(b, strconv.AppendUint(hex[:0], uint64(receipt), 16))
 	case wantReceipt:
-		b = appendField(b, first, "\xa7receipt\xc3")
+		b = appendField(b, mapStart, "\xa7receipt\xc3")
 	}
 	return b, keyEnd, limitsEnd
 }
 
 // appendField appends a field name to the map that starts at b[first], and increments the field
 // count in that byte.
-func appendField(b []byte, first int, field string) []byte {
-	b[first]++
+func appendField(b []byte, mapStart int, field string) []byte {
+	b[mapStart]++
 	return append(b, field...)
 }
 
 // appendAttributes appends a check that a policy decides.
 func appendAttributes(b []byte, check *Check, hits int64) []byte {
-	first := len(b)
+	mapStart := len(b)
 	b = append(b, "\x81\xaaattributes"...)
 	b = msgpack.AppendMap(b, len(check.Attributes))
 	for name, value := range check.Attributes {
 		b = msgpack.AppendString(b, name)
 		b = msgpack.AppendString(b, value)
 	}
-	b = appendHits(b, first, hits, 1)
+	b = appendHits(b, mapStart, hits, 1)
 	if check.Policy != "" {
-		b = msgpack.AppendString(appendField(b, first, "\xa6policy"), check.Policy)
+		b = msgpack.AppendString(appendField(b, mapStart, "\xa6policy"), check.Policy)
 	}
 	if check.Render {
-		b = appendField(b, first, "\xa6render\xc3")
+		b = appendField(b, mapStart, "\xa6render\xc3")
 	}
 	return b
 }
@@ -127,11 +127,11 @@ func validAttributes(check *Check) error {
 }
 
 // appendHits appends the hits field, unless it equals the implied default.
-func appendHits(b []byte, first int, hits, implied int64) []byte {
+func appendHits(b []byte, mapStart int, hits, implied int64) []byte {
 	if hits == implied {
 		return b
 	}
-	b = appendField(b, first, "\xa4hits")
+	b = appendField(b, mapStart, "\xa4hits")
 	if hits < 0 { // 0xd3 is the type byte of an int64
 		return binary.BigEndian.AppendUint64(append(b, 0xd3), uint64(hits))
 	}

@@ -61,16 +61,16 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 // exampleRules returns r, and the other rules for the same request whose limits the headers refer to.
 func (p *Policy) exampleRules(r *rule) []*rule {
 	rules := []*rule{r}
-	has := func(r *rule, of response.LimitSelector) bool {
-		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return of.Matches(&l) })
+	hasLimit := func(r *rule, selector response.LimitSelector) bool {
+		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return selector.Matches(&l) })
 	}
 	for _, h := range slices.Concat(p.renderer.Headers, p.denialOf(r).Headers) {
 		for _, part := range h.Value.Parts {
-			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return has(r, part.Of) }) {
+			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return hasLimit(r, part.Of) }) {
 				continue
 			}
 			for _, other := range p.publicRules() {
-				if has(other, part.Of) && !slices.ContainsFunc(rules, func(r *rule) bool { return !covers(r, other) && !covers(other, r) }) {
+				if hasLimit(other, part.Of) && !slices.ContainsFunc(rules, func(r *rule) bool { return !covers(r, other) && !covers(other, r) }) {
 					rules = append(rules, other)
 					break
 				}
@@ -88,8 +88,8 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 		if i >= len(p.renderer.Headers) {
 			when = "denied requests only: "
 		}
-		always := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
-		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.renderer.Headers, always) {
+		isAlwaysSent := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
+		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.renderer.Headers, isAlwaysSent) {
 			rows = append(rows, []string{document.Code(h.Name), when + meaning})
 		}
 	}
@@ -98,13 +98,13 @@ func (p *Policy) headerMeanings() (rows [][]string) {
 
 // describeHeader describes each value in a header. It returns "" if the header is constant.
 func (p *Policy) describeHeader(h *response.HeaderTemplate) string {
-	text, last := "", response.Deciding
+	text, lastLimit := "", response.Deciding
 	for _, part := range h.Value.Parts {
 		switch {
 		case part.Literal != "":
 			continue
-		case text != "" && part.Of != last:
-			text += describeSelection(last)
+		case text != "" && part.Of != lastLimit:
+			text += describeSelection(lastLimit)
 			fallthrough
 		case text != "":
 			text += ", and "
@@ -113,16 +113,16 @@ func (p *Policy) describeHeader(h *response.HeaderTemplate) string {
 		if p.countsAmounts(part.Of) {
 			meaning = amountWording.Replace(meaning)
 		}
-		text, last = text+meaning, part.Of
+		text, lastLimit = text+meaning, part.Of
 	}
-	return text + describeSelection(last)
+	return text + describeSelection(lastLimit)
 }
 
 // countsAmounts reports whether a selected limit counts costs, such as tokens, instead of requests.
-func (p *Policy) countsAmounts(of response.LimitSelector) bool {
+func (p *Policy) countsAmounts(selector response.LimitSelector) bool {
 	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
 		countsHits := func(l transport.Limit) bool {
-			return l.Unit == bucket.Hits && (of == response.Deciding || of.Matches(&l))
+			return l.Unit == bucket.Hits && (selector == response.Deciding || selector.Matches(&l))
 		}
 		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, countsHits)
 	})
@@ -137,19 +137,19 @@ var amountWording = strings.NewReplacer(
 
 // advice returns the tips for clients on how to handle rate limits.
 func (p *Policy) advice() []string {
-	named := func(headers []response.HeaderTemplate, v response.Value) string {
+	headerWith := func(headers []response.HeaderTemplate, v response.Value) string {
 		if i := slices.IndexFunc(headers, func(h response.HeaderTemplate) bool { return h.Value.Uses(v) }); i >= 0 {
 			return document.Code(headers[i].Name)
 		}
 		return ""
 	}
 	list := []string{"After a request is denied, wait before you retry.", "If the retry is denied too, use exponential backoff with jitter."}
-	if name := named(p.denied.Headers, response.ValueRetryAfter); name != "" {
+	if name := headerWith(p.denied.Headers, response.ValueRetryAfter); name != "" {
 		list[0] = "After a request is denied, wait the number of seconds given in " + name + ". Earlier retries are also denied."
-	} else if name := named(p.denied.Headers, response.ValueRetryAfterMs); name != "" {
+	} else if name := headerWith(p.denied.Headers, response.ValueRetryAfterMs); name != "" {
 		list[0] = "After a request is denied, wait the number of milliseconds given in " + name + ". Earlier retries are also denied."
 	}
-	if name := named(p.renderer.Headers, response.ValueRemaining); name != "" {
+	if name := headerWith(p.renderer.Headers, response.ValueRemaining); name != "" {
 		list = append(list, "Slow down when "+name+" is low, before you reach the limit.")
 	}
 	return append(list, "Cache responses that rarely change.")

@@ -63,9 +63,9 @@ type Far struct{ conn net.Conn }
 
 // CheckLost reads everything that can still arrive. The test fails if that is a whole request of
 // the given size.
-func (f *Far) CheckLost(t *testing.T, request int) {
+func (f *Far) CheckLost(t *testing.T, requestSize int) {
 	t.Helper()
-	if arrived, err := io.ReadAll(f.conn); err == nil || len(arrived) >= request {
-		t.Errorf("received %d of %d bytes and error %v; want a truncated request and a reset", len(arrived), request, err)
+	if arrived, err := io.ReadAll(f.conn); err == nil || len(arrived) >= requestSize {
+		t.Errorf("received %d of %d bytes and error %v; want a truncated request and a reset", len(arrived), requestSize, err)
 	}
 }

@@ -17,18 +17,18 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 	if err := e.readHead(head); err != nil {
 		return err
 	}
-	logged, rest, ok := strings.Cut(rest, "]")
+	timestamp, rest, ok := strings.Cut(rest, "]")
 	if !ok {
 		return errTruncated
 	}
-	e.Time, err = p.times.parseCommon(logged)
+	e.Time, err = p.times.parseCommon(timestamp)
 	if err != nil {
 		return err
 	}
-	e.fields = append(e.fields, logged)
-	behind := len(e.fields)
+	e.fields = append(e.fields, timestamp)
+	requestIndex := len(e.fields)
 	e.fields = appendFields(e.fields, rest)
-	f := e.fields[behind:]
+	f := e.fields[requestIndex:]
 	if len(f) < 2 {
 		return errTruncated
 	}
@@ -52,11 +52,11 @@ func (p *parser) readCommon(line string, e *Entry) (err error) {
 // a virtual host, which may also be an address. A user name may contain spaces.
 func (e *Entry) readHead(head string) error {
 	first, rest, _ := strings.Cut(head, " ")
-	if second, behind, ok := strings.Cut(rest, " "); ok && strings.Contains(behind, " ") {
+	if second, afterSecond, ok := strings.Cut(rest, " "); ok && strings.Contains(afterSecond, " ") {
 		if ip, ok := parseAddress(second); ok && ip.IsValid() {
 			e.Host = first
 			e.fields = append(e.fields, first)
-			first, rest = second, behind
+			first, rest = second, afterSecond
 		}
 	}
 	ident, user, ok := strings.Cut(rest, " ")

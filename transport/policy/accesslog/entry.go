@@ -119,8 +119,8 @@ func parseAddress(s string) (ip netip.Addr, ok bool) {
 		ip, err := netip.ParseAddr(s)
 		return ip.Unmap().WithZone(""), err == nil
 	}
-	if both, err := netip.ParseAddrPort(s); err == nil {
-		return both.Addr().Unmap().WithZone(""), true
+	if addrPort, err := netip.ParseAddrPort(s); err == nil {
+		return addrPort.Addr().Unmap().WithZone(""), true
 	}
 	ip, err := netip.ParseAddr(strings.Trim(s, "[]"))
 	return ip.Unmap().WithZone(""), err == nil

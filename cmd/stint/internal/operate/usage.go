@@ -116,20 +116,20 @@ func (u *usageTable) write(w io.Writer) error {
 		show.If(!u.byRule, "ERROR"),
 		show.If(u.denied, "WOULD DENY"), show.If(u.denied, "SINCE"))
 	// Keys without a row are summarized: the most that any one of them had, and their total.
-	var unseen, unseenHits, unlisted int64
+	var maxUnlistedRequests, maxUnlistedHits, totalUnlistedHits int64
 	for i := range u.Periods {
 		p := &u.Periods[i]
-		unseen, unseenHits = max(unseen, p.Unseen), max(unseenHits, p.UnseenHits)
+		maxUnlistedRequests, maxUnlistedHits = max(maxUnlistedRequests, p.Unseen), max(maxUnlistedHits, p.UnseenHits)
 		for _, e := range p.Entries {
-			missed := "0"
+			errorBound := "0"
 			if e.Error > 0 || e.HitsError > 0 {
-				missed = fmt.Sprintf("+%d", e.Error) + show.If(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
+				errorBound = fmt.Sprintf("+%d", e.Error) + show.If(e.HitsError != e.Error, fmt.Sprintf(", +%d hits", e.HitsError))
 			}
 			t.Row(p.From.Format(show.MinuteLayout), e.Key, ruleName(e.Policy, e.Rule.Rule), e.Allowed, e.Denied, e.Hits,
-				missed, e.WouldDeny, show.Since(e.Since))
+				errorBound, e.WouldDeny, show.Since(e.Since))
 		}
 		for _, r := range p.Unlisted {
-			unlisted += r.Hits
+			totalUnlistedHits += r.Hits
 		}
 	}
 	if err := t.Write(w); err != nil {
@@ -138,9 +138,9 @@ func (u *usageTable) write(w io.Writer) error {
 	fmt.Fprintln(w)
 	if !u.byRule {
 		fmt.Fprintf(w, "each unlisted key had at most %d requests and %d hits%s\n",
-			unseen, unseenHits, show.If(u.Per != "", " in any "+u.Per))
-		if unlisted > 0 {
-			fmt.Fprintf(w, "unlisted keys had %d hits in total\n", unlisted)
+			maxUnlistedRequests, maxUnlistedHits, show.If(u.Per != "", " in any "+u.Per))
+		if totalUnlistedHits > 0 {
+			fmt.Fprintf(w, "unlisted keys had %d hits in total\n", totalUnlistedHits)
 		}
 	}
 	u.writeNotes(w)

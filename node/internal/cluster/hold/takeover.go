@@ -78,7 +78,7 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 	if !m.ruleEnabled(RuleAnnounceReplica) {
 		return false
 	}
-	begins := !c.target.Known()
+	noKnownHolder := !c.target.Known()
 	seeksSecond := m.cfg.Replicas > 1 && m.ruleEnabled(RuleAwaitSecondReplica) && !foundCurrentReplica(p, c)
 	rounds := 0
 	for _, v := range c.voters {
@@ -89,8 +89,8 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
 		// It has been silent for longer than the rounds would wait.
-		case !begins && member != nil && m.isLongSilent(member):
-		case begins, v.name == p.replica && heardInRound:
+		case !noKnownHolder && member != nil && m.isLongSilent(member):
+		case noKnownHolder, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
 		case seeksSecond && m.hears(v.name, m.peers.startIDOf(v.name)):
 			rounds = maxSlowRounds
@@ -124,13 +124,13 @@ func foundCurrentReplica(p *partition, c *claim) bool {
 func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	i := msg.Partition()
 	p := &m.partitions[i]
-	q := p.promise
-	if q.claimer.StartID != from.StartID || q.epoch != msg.PromisedEpoch || msg.Target.less(p.hold) || msg.Epoch < p.floor {
+	promised := p.promise
+	if promised.claimer.StartID != from.StartID || promised.epoch != msg.PromisedEpoch || msg.Target.less(p.hold) || msg.Epoch < p.floor {
 		return
 	}
-	inTransit := max(msg.RoundTrip-(q.repliedAt-q.madeAt), 0)
+	inTransit := max(msg.RoundTrip-(promised.repliedAt-promised.madeAt), 0)
 	hasEntries := p.state == StateReplica || p.state == StateReturning
-	if m.now-q.madeAt+inTransit > m.timers.MaxClaimAge || !hasEntries || p.claim != nil {
+	if m.now-promised.madeAt+inTransit > m.timers.MaxClaimAge || !hasEntries || p.claim != nil {
 		return
 	}
 	p.promise = promise{}
@@ -146,20 +146,20 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 	p.claim = nil // it is won, so the voters keep their promises
 	if p.state == StateHeld {
 		// This node was unsure. The generation continues, so the replicas are still valid.
-		x := p.holder
-		x.unsure = false
-		x.needsRound = false
-		x.mayLease = false
-		x.leasesReturnedAt = 0
-		for _, rep := range x.replicas[min(1, len(x.replicas)):] {
+		held := p.holder
+		held.unsure = false
+		held.needsRound = false
+		held.mayLease = false
+		held.leasesReturnedAt = 0
+		for _, rep := range held.replicas[min(1, len(held.replicas)):] {
 			// Force an update with the new epoch, or the replica would consider itself orphaned:
 			// see markOrphaned.
 			rep.acked.Seq = 0
 		}
-		for _, o := range replicas {
-			x.staleReplicas = appendUnique(x.staleReplicas, o)
+		for _, name := range replicas {
+			held.staleReplicas = appendUnique(held.staleReplicas, name)
 		}
-		m.becomeHolder(i, h, x, StartHolding{ResumeGeneration: true, Reason: ReasonResumed})
+		m.becomeHolder(i, h, held, StartHolding{ResumeGeneration: true, Reason: ReasonResumed})
 	} else {
 		reason := ReasonClaimedWithReplica
 		switch {
@@ -169,15 +169,15 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 		case p.state == StateNone:
 			reason = ReasonClaimedWithoutReplica
 		}
-		x := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
+		held := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
 		if reason != ReasonInitial || m.alone { // a node that has met no member may not be the first holder
-			x.claimedAt = max(m.now, 1)
+			held.claimedAt = max(m.now, 1)
 		}
 		if p.handoff != nil {
-			x.refusedUntil = m.now + m.timers.RefusedPause
+			held.refusedUntil = m.now + m.timers.RefusedPause
 		}
 		p.replica = ""
-		m.becomeHolder(i, h, x, StartHolding{Reason: reason})
+		m.becomeHolder(i, h, held, StartHolding{Reason: reason})
 	}
 	m.announce(i)
 	m.handOver(i)

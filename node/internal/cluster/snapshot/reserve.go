@@ -35,8 +35,8 @@ func PrepareDir(dir string) error {
 // belongs to the whole process, so this is global too.
 var reserved sync.Map // string → *lockedFile
 
-// retryEvery is how often Reserve tries to lock a file that another process has locked.
-const retryEvery = 50 * time.Millisecond
+// lockRetryInterval is how often Reserve tries to lock a file that another process has locked.
+const lockRetryInterval = 50 * time.Millisecond
 
 // Reserve locks the snapshot of a node, and makes sure that all of it can be read. The Saver of the
 // same directory and node takes the lock over. If Reserve returns an error, the node must not
@@ -44,16 +44,16 @@ const retryEvery = 50 * time.Millisecond
 //
 // If another process has the lock, it may be about to exit. So Reserve retries for up to wait, and
 // calls waiting once when it begins to wait.
-func Reserve(dir, node string, wait time.Duration, waiting func(*InUseError)) error {
+func Reserve(dir, node string, wait time.Duration, onWait func(*InUseError)) error {
 	p := &lockedFile{path: Path(dir, node)}
 	began := time.Now()
 	err := p.acquire()
-	for used := (*InUseError)(nil); errors.As(err, &used) && time.Since(began) < wait; err = p.acquire() {
-		if waiting != nil {
-			waiting(used)
-			waiting = nil
+	for inUse := (*InUseError)(nil); errors.As(err, &inUse) && time.Since(began) < wait; err = p.acquire() {
+		if onWait != nil {
+			onWait(inUse)
+			onWait = nil
 		}
-		time.Sleep(retryEvery)
+		time.Sleep(lockRetryInterval)
 	}
 	if err != nil {
 		return err

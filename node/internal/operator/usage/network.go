@@ -31,17 +31,17 @@ func (a *Addresses) Add(other Addresses) {
 
 // NetworkOf returns the network of a key that ends in an address, and that address as a set.
 func NetworkOf(key string) (network netip.Prefix, address Addresses, ok bool) {
-	at, ok := caller.Address([]byte(key[strings.LastIndex(key, ",")+1:]))
+	prefix, ok := caller.Address([]byte(key[strings.LastIndex(key, ",")+1:]))
 	if !ok {
 		return network, address, false
 	}
-	ip := at.Addr().As16()
+	ip := prefix.Addr().As16()
 	// A /48 has 65,536 /64 prefixes and the bitmap has 256 bits, so the two bytes are XORed into one.
 	length, bit := bitsIPv6, ip[6]^ip[7]
-	if at.Addr().Is4() {
+	if prefix.Addr().Is4() {
 		length, bit = bitsIPv4, ip[15]
 	}
 	address.Count = 1
 	address.Bitmap[bit/64] = 1 << (bit % 64)
-	return netip.PrefixFrom(at.Addr(), length).Masked(), address, true
+	return netip.PrefixFrom(prefix.Addr(), length).Masked(), address, true
 }

@@ -23,7 +23,7 @@ type plan struct {
 }
 
 // makePlan fetches the catalogs of all nodes. It returns the names of those that fail.
-func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) (p *plan, silent []string) {
+func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) (p *plan, failed []string) {
 	p = &plan{
 		from:     from.Unix(),
 		to:       to.Unix() + 1,
@@ -46,7 +46,7 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				silent = append(silent, name)
+				failed = append(failed, name)
 			case response.Catalog == nil:
 				p.older[name] = &response
 			default:
@@ -56,7 +56,7 @@ func makePlan(ctx context.Context, nodes map[string]Source, from, to time.Time) 
 	}
 	all.Wait()
 	p.chooseSources()
-	return p, silent
+	return p, failed
 }
 
 // chooseSources assigns each run to the node that stores most of its slices (five seconds of usage

@@ -51,15 +51,15 @@ type Watch struct {
 	Shares Shares // the resource budgets of the ports
 	State  *State // the memory budget for policies, overrides and blocks
 
-	cfg     *Config
-	files   int64 // the file descriptor limit; 0: unknown
-	limit   int64 // the last known memory limit; 0: unknown
-	softSet bool  // the operator has set GOMEMLIMIT
-	plan    plan
+	cfg           *Config
+	files         int64 // the file descriptor limit; 0: unknown
+	limit         int64 // the last known memory limit; 0: unknown
+	hasGOMEMLIMIT bool  // the operator has set GOMEMLIMIT
+	plan          plan
 }
 
-// memoryEvery is how often the limit is read.
-const memoryEvery = 2 * time.Second
+// memoryPollInterval is how often the limit is read.
+const memoryPollInterval = 2 * time.Second
 
 // NewWatch reads the limits of the process, and tunes its garbage collector if the node owns it.
 func NewWatch(c *Config) *Watch {
@@ -67,7 +67,7 @@ func NewWatch(c *Config) *Watch {
 		tuneCollector()
 	}
 	limit := debug.SetMemoryLimit(-1)
-	w := &Watch{cfg: c, files: openFiles(), softSet: limit != math.MaxInt64 && limit != ownLimit.Load()}
+	w := &Watch{cfg: c, files: openFiles(), hasGOMEMLIMIT: limit != math.MaxInt64 && limit != ownLimit.Load()}
 	w.replan()
 	w.observeLimit(processMemory())
 	w.Shares = newShares(w.plan, c.Log)
@@ -85,7 +85,7 @@ var ownLimit atomic.Int64
 // observeLimit records the current memory limit, and reports whether it has changed. It warns if
 // the limit is below what a node needs, or too low for --max-counters.
 func (w *Watch) observeLimit(limit int64) bool {
-	if w.softSet {
+	if w.hasGOMEMLIMIT {
 		limit = lowerLimit(limit, debug.SetMemoryLimit(-1))
 	}
 	if limit == w.limit || limit == 0 {
@@ -134,7 +134,7 @@ func (w *Watch) followState() bool {
 // limitHeap sets the soft limit of the heap. It deducts the table's bytes, which the garbage
 // collector does not see.
 func (w *Watch) limitHeap(tableBytes int64) {
-	if !w.cfg.OwnsProcess || w.softSet || w.limit == 0 {
+	if !w.cfg.OwnsProcess || w.hasGOMEMLIMIT || w.limit == 0 {
 		return
 	}
 	heap := max(w.limit/100*softLimitPercent-tableBytes, programBytes/2)
@@ -151,7 +151,7 @@ func (w *Watch) MaxEntries() int { return cmp.Or(w.cfg.MaxEntries, w.plan.maxEnt
 // closed. tableBytes returns the table's memory, and members the size of the cluster.
 func (w *Watch) Follow(setMaxEntries func(int), tableBytes func() int64, members func() int, ended <-chan struct{}) {
 	w.limitHeap(tableBytes())
-	tick := time.NewTicker(memoryEvery)
+	tick := time.NewTicker(memoryPollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -175,8 +175,8 @@ func (w *Watch) Follow(setMaxEntries func(int), tableBytes func() int64, members
 // processMemory returns the lower of the cgroup's memory limit and the host's memory, or 0 if both
 // are unknown.
 func processMemory() (limit int64) {
-	for _, of := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
-		if n, err := of(); err == nil {
+	for _, provider := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
+		if n, err := provider(); err == nil {
 			limit = lowerLimit(limit, int64(min(n, math.MaxInt64)))
 		}
 	}

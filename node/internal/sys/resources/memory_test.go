@@ -22,7 +22,7 @@ func TestHeapHasWhatEntriesLeave(t *testing.T) {
 			t.Errorf("%d MiB of lines: the heap may have %d MiB, want %d", x.lines>>20, got>>20, x.want>>20)
 		}
 	}
-	for _, w := range []*Watch{{cfg: node, softSet: true, limit: 500 << 20}, {cfg: &Config{}, limit: 500 << 20}, {cfg: node}} {
+	for _, w := range []*Watch{{cfg: node, hasGOMEMLIMIT: true, limit: 500 << 20}, {cfg: &Config{}, limit: 500 << 20}, {cfg: node}} {
 		w.limitHeap(0)
 		if got := debug.SetMemoryLimit(-1); got != 800<<20 {
 			t.Errorf("%+v has set %d MiB; want 800", w, got>>20)
@@ -39,11 +39,11 @@ func TestSecondStartHasTheSameEntries(t *testing.T) {
 	first := NewWatch(c)
 	first.limit = 300 << 20
 	first.limitHeap(200 << 20)
-	if second := NewWatch(c); second.softSet || second.MaxEntries() != first.MaxEntries() {
-		t.Errorf("first %d entries, then %d; an operator's limit: %v; want the same capacity, and false", first.MaxEntries(), second.MaxEntries(), second.softSet)
+	if second := NewWatch(c); second.hasGOMEMLIMIT || second.MaxEntries() != first.MaxEntries() {
+		t.Errorf("first %d entries, then %d; an operator's limit: %v; want the same capacity, and false", first.MaxEntries(), second.MaxEntries(), second.hasGOMEMLIMIT)
 	}
 	debug.SetMemoryLimit(299 << 20)
-	if !NewWatch(c).softSet {
+	if !NewWatch(c).hasGOMEMLIMIT {
 		t.Error("the limit of an operator is taken for the node's own")
 	}
 }

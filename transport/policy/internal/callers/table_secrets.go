@@ -28,10 +28,10 @@ func (d *Reader) ColumnUses(uses map[string][]ColumnUse) {
 	for _, name := range slices.Sorted(maps.Keys(d.tables)) {
 		t := d.tables[name]
 		for _, c := range t.columns {
-			by := &d.Callers.Attributes[c.source.Attribute]
-			hashable := by.Secret && !slices.ContainsFunc(by.Sources, isPlain)
+			keyAttribute := &d.Callers.Attributes[c.source.Attribute]
+			hashable := keyAttribute.Secret && !slices.ContainsFunc(keyAttribute.Sources, isPlain)
 			uses[t.File] = append(uses[t.File],
-				ColumnUse{table: c.Table, column: c.key, secret: by.Secret, hashable: hashable, lower: by.Lower},
+				ColumnUse{table: c.Table, column: c.key, secret: keyAttribute.Secret, hashable: hashable, lower: keyAttribute.Lower},
 				ColumnUse{table: c.Table, column: c.value, secret: d.Callers.Attributes[c.attribute].Secret})
 		}
 	}
