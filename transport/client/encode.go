@@ -71,7 +71,7 @@ func appendCheck(
 	return b, keyEnd, limitsEnd
 }
 
-// appendField appends a field name to the map that starts at b[first], and increments the field
+// appendField appends a field name to the map that starts at b[mapStart], and increments the field
 // count in that byte.
 func appendField(b []byte, mapStart int, field string) []byte {
 	b[mapStart]++

@@ -70,7 +70,8 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 				continue
 			}
 			for _, other := range p.publicRules() {
-				if hasLimit(other, part.Of) && !slices.ContainsFunc(rules, func(r *rule) bool { return !covers(r, other) && !covers(other, r) }) {
+				if hasLimit(other, part.Of) &&
+					!slices.ContainsFunc(rules, func(r *rule) bool { return !covers(r, other) && !covers(other, r) }) {
 					rules = append(rules, other)
 					break
 				}

@@ -78,7 +78,7 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 	if !m.ruleEnabled(RuleAnnounceReplica) {
 		return false
 	}
-	noKnownHolder := !c.target.Known()
+	holderKnown := c.target.Known()
 	seeksSecond := m.cfg.Replicas > 1 && m.ruleEnabled(RuleAwaitSecondReplica) && !foundCurrentReplica(p, c)
 	rounds := 0
 	for _, v := range c.voters {
@@ -89,8 +89,8 @@ func (m *Machine) awaitReplica(p *partition, c *claim) bool {
 		heardInRound := member != nil && member.packetArrivedAt > c.sentAt
 		switch {
 		// It has been silent for longer than the rounds would wait.
-		case !noKnownHolder && member != nil && m.isLongSilent(member):
-		case noKnownHolder, v.name == p.replica && heardInRound:
+		case holderKnown && member != nil && m.isLongSilent(member):
+		case !holderKnown, v.name == p.replica && heardInRound:
 			rounds = maxSlowRounds
 		case seeksSecond && m.hears(v.name, m.peers.startIDOf(v.name)):
 			rounds = maxSlowRounds
@@ -125,7 +125,8 @@ func (m *Machine) onNominate(from Peer, msg *Nominate) {
 	i := msg.Partition()
 	p := &m.partitions[i]
 	promised := p.promise
-	if promised.claimer.StartID != from.StartID || promised.epoch != msg.PromisedEpoch || msg.Target.less(p.hold) || msg.Epoch < p.floor {
+	if promised.claimer.StartID != from.StartID || promised.epoch != msg.PromisedEpoch ||
+		msg.Target.less(p.hold) || msg.Epoch < p.floor {
 		return
 	}
 	inTransit := max(msg.RoundTrip-(promised.repliedAt-promised.madeAt), 0)
@@ -170,7 +171,7 @@ func (m *Machine) startHolding(i int, epoch uint64, replicas []string) {
 			reason = ReasonClaimedWithoutReplica
 		}
 		held := holder{generation: table.GenerationName{Epoch: h.Epoch, StartID: h.StartID}, staleReplicas: replicas}
-		if reason != ReasonInitial || m.alone { // a node that has met no member may not be the first holder
+		if reason != ReasonInitial || m.alone { // a lone node cannot know that it is the first holder
 			held.claimedAt = max(m.now, 1)
 		}
 		if p.handoff != nil {

@@ -43,7 +43,7 @@ const lockRetryInterval = 50 * time.Millisecond
 // start: it would begin without the counts that are stored.
 //
 // If another process has the lock, it may be about to exit. So Reserve retries for up to wait, and
-// calls waiting once when it begins to wait.
+// calls onWait once when it begins to wait.
 func Reserve(dir, node string, wait time.Duration, onWait func(*InUseError)) error {
 	p := &lockedFile{path: Path(dir, node)}
 	began := time.Now()
