@@ -52,11 +52,11 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	case r.Open:
 		return "", nil
 	}
-	from := program
+	clientKind := program
 	if !r.Forwarded { // otherwise the headers are those of the proxy's client, which may well be a browser
-		from = senderOf(method, host, header)
+		clientKind = senderOf(method, host, header)
 	}
-	if from == otherPage {
+	if clientKind == otherPage {
 		return "", g.refuse(byBrowser, http.StatusForbidden, "cross-site browser requests are not allowed")
 	}
 	if g.tokens != nil {
@@ -64,7 +64,7 @@ func (g *Guard) Allow(route, method, host string, header func(name string) strin
 	}
 	// This stops DNS rebinding (browser.go). Another site has no token, so with tokens any name is
 	// safe.
-	if from == ownPage && !g.hosts.has(host) {
+	if clientKind == ownPage && !g.hosts.has(host) {
 		return "", g.refuse(byBrowser, http.StatusForbidden,
 			fmt.Sprintf("host %.100q is not allowed for browser requests: use the node's IP address, "+
 				"or start it with --allowed-hosts or --token-file", host))
