@@ -68,7 +68,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 		case splitUnavailable:
 			return false
 		case splitNoShare:
-			s.denyNoShare(e.Limits, &a.Denied)
+			s.denyNoShare(e.Limits, &a.Outcome)
 			return true
 		}
 	}
@@ -77,30 +77,23 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	case e.ReturnsLease && e.Epoch != rt.epoch:
 		// An earlier hold granted this lease, and the current one may not have counted its hits.
 		// Refunding them could exceed the limit.
-		a.Granted, a.Denied = 0, bucket.Outcome{By: -1, Each: a.Denied.Each}
+		a.Outcome = bucket.Outcome{By: -1, Each: a.Outcome.Each}
 	case e.ReturnsLease:
-		if err = part.ReturnLease(now, e.Limits, uint32(-e.Hits), e.Receipt, &a.Allowed); err == nil {
+		if err = part.ReturnLease(now, e.Limits, uint32(-e.Hits), e.Receipt, &a.Outcome); err == nil {
 			n.stats.hitsReturned.Add(uint64(-e.Hits))
 		}
-		a.Granted = 1
-	case e.Times > 1:
-		a.Granted, err = part.TakeUpTo(now, e.Limits, uint32(e.Hits), e.Times, &a.Allowed, &a.Denied)
 	default:
-		err = decideOne(part, now, e.Limits, e.Job, e.Hits, e.Receipt, &a.Allowed)
-		a.Granted = 1
-		if err == nil && !a.Allowed.Allowed {
-			a.Granted, a.Denied = 0, a.Allowed
-		}
+		err = decideOne(part, now, e.Limits, e.Job, e.Hits, e.Receipt, &a.Outcome)
 	}
-	if err == nil && e.LeaseWanted > 0 && a.Granted == e.Times && s == nil && a.Via == transport.ViaHolder && rt.mayGrantLease {
+	if err == nil && e.LeaseWanted > 0 && a.Outcome.Allowed && s == nil && a.Via == transport.ViaHolder && rt.mayGrantLease {
 		n.grantLease(now, part, e, a)
 	}
 	return err == nil
 }
 
-// Relay forwards batch entries to their holders for a member that cannot reach them. It sends one
-// check per batch entry, even if the entry coalesces many. It implements peer.Decider, and blocks
-// until all holders have responded or the deadlines have passed. A check is relayed at most once.
+// Relay forwards batch entries to their holders for a member that cannot reach them. It implements
+// peer.Decider, and blocks until all holders have responded or the deadlines have passed. A check
+// is relayed at most once.
 func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()
@@ -114,7 +107,7 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 			}
 			continue
 		}
-		n.stats.relayedForOthers.Add(uint64(e.Times))
+		n.stats.relayedForOthers.Add(1)
 		c := &call.Checks[i]
 		c.Relayed = &batch[i]
 		c.Request = e.Request

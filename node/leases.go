@@ -295,14 +295,14 @@ func (n *Node) returnUnused(ctx context.Context) {
 // grantLease adds a lease to the response. It spends the hits first, so they stay spent if the
 // response is lost.
 func (n *Node) grantLease(now bucket.Instant, part *table.Partition, e *peer.Entry, a *peer.Result) {
-	if a.Allowed.By < 0 {
+	if a.Outcome.By < 0 {
 		return
 	}
 	members := 1
 	if r := n.ring.Load(); r != nil {
 		members = len(r.Names())
 	}
-	hits := lease.GrantSize(a.Allowed.Limit, a.Allowed.Remaining, e.LeaseWanted, uint32(e.Hits), members)
+	hits := lease.GrantSize(a.Outcome.Limit, a.Outcome.Remaining, e.LeaseWanted, uint32(e.Hits), members)
 	if hits == 0 {
 		return
 	}

@@ -148,7 +148,7 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		}
 	}
 	if reserved > 0 && !p.reserveEvicting(now, reqs, reserved) {
-		p.reportFull(out, 1)
+		p.reportFull(out)
 		return
 	}
 	for i := range reqs {

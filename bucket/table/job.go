@@ -87,7 +87,7 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 		return
 	}
 	if !p.reserveEvicting(now, reqs, 1) {
-		p.reportFull(out, 1)
+		p.reportFull(out)
 		return
 	}
 	p.refundAndReport(now, reqs, uint64(-hits), 0, out)

@@ -37,21 +37,13 @@ func TestDeniedCallersWaitForLeases(t *testing.T) {
 			if left := l.Most() - uint32(take(t, p, now, 0, w).Current); left > 0 {
 				allowed(t, p, now, left, w)
 			}
-			for _, out := range []bucket.Outcome{
-				denied(t, p, now, cost, w),
-				func() (no bucket.Outcome) {
-					p.TakeUpTo(now, []LimitRequest{w}, cost, 3, &bucket.Outcome{}, &no)
-					return no
-				}(),
-			} {
-				if maxRetry := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(maxRetry)*time.Microsecond || out.Reset > out.Retry {
-					t.Errorf("%s, %d hits: Retry = %v and Reset = %v, want both within the lease's return in %d µs", name, cost, out.Retry, out.Reset, maxRetry)
-				}
-				comeback := now.Add(out.Retry)
-				q := clone(p)
-				returnLease(t, q, end, got, leaseOutcome.Receipt, w)
-				allowed(t, q, comeback, cost, w)
+			out := denied(t, p, now, cost, w)
+			if maxRetry := end + leaseReturn - now; out.Retry <= 0 || out.Retry > time.Duration(maxRetry)*time.Microsecond || out.Reset > out.Retry {
+				t.Errorf("%s, %d hits: Retry = %v and Reset = %v, want both within the lease's return in %d µs", name, cost, out.Retry, out.Reset, maxRetry)
 			}
+			q := clone(p)
+			returnLease(t, q, end, got, leaseOutcome.Receipt, w)
+			allowed(t, q, now.Add(out.Retry), cost, w)
 			// If all hits were used, nothing is returned, and the wait is that of the window.
 			if out := denied(t, p, end+leaseGracePeriod, cost, w); out.Retry < time.Second {
 				t.Errorf("%s, %d hits: Retry after the grace period = %v, want at least 1s", name, cost, out.Retry)

@@ -173,8 +173,6 @@ func (h *timeline) step() {
 		h.peek(ws)
 	case 1:
 		h.refund(ws)
-	case 2:
-		h.takeUpTo(ws)
 	default:
 		h.take(ws, h.hits(ws))
 	}
@@ -318,50 +316,6 @@ func TestAgainstModel(t *testing.T) {
 			h.fail("%d entries are counted, %d exist", n, h.p.Len())
 		}
 	}
-}
-
-// takeUpTo compares TakeUpTo with as many calls of Take.
-func (h *timeline) takeUpTo(ws []LimitRequest) {
-	n, times := h.hits(ws), 1+uint32(h.r.IntN(20))
-	other := clone(h.p)
-	var want uint32
-	granted, denied := h.outcome(ws), h.outcome(ws)
-	var first, last bucket.Outcome
-	for range times {
-		o := h.outcome(ws)
-		other.Take(h.clock(), ws, n, &o)
-		h.judge(ws, n, o)
-		if o.Allowed {
-			want, last = want+1, o
-			for i, w := range ws {
-				if o.Shadowed&(1<<i) == 0 {
-					h.entries[i].spend(h.now, w.Limit, uint64(n))
-				}
-			}
-		} else if first.Each == nil {
-			first = o
-		}
-	}
-	got, err := h.p.TakeUpTo(h.clock(), ws, n, times, &granted, &denied)
-	h.log = append(h.log, fmt.Sprintf("%d take up to %d times %d of %s: %d\n  %+v\n  %+v", h.now, times, n, show(ws), got, granted, denied))
-	if err != nil || got != want {
-		h.fail("TakeUpTo: %d, %v; Take: %d", got, err, want)
-	}
-	if got > 0 && !sameOutcome(granted, last) {
-		h.fail("granted %+v\nwant    %+v", granted, last)
-	}
-	if got < times && !sameOutcome(denied, first) {
-		h.fail("denied %+v\nwant   %+v", denied, first)
-	}
-	for i := range h.p.own.size() {
-		a, b := *h.p.own.at(i), *other.own.at(i)
-		if a != b {
-			h.fail("entry %d is %+v\nwant %+v", i, a, b)
-		}
-	}
-	h.taken = nil
-	h.p.Take(h.clock(), ws, 0, &granted)
-	h.compare(ws, granted.Each)
 }
 
 func (t *entryTable) clone() entryTable {

@@ -1,10 +1,6 @@
 package table
 
-import (
-	"slices"
-
-	"github.com/stint-limiter/stint/bucket"
-)
+import "github.com/stint-limiter/stint/bucket"
 
 // Take decides one check. It spends the hits on every limit if all allow it, and on none otherwise.
 // With 0 hits it is a peek: it reports the state of the limits and whether one hit would be
@@ -71,7 +67,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	case !out.Allowed:
 		p.afterDenial(now, reqs, evs, n)
 	case !p.insertMissing(now, reqs, evs, auxEntries):
-		p.reportFull(out, 1)
+		p.reportFull(out)
 		return
 	default:
 		p.spend(now, 0, reqs, evs)
@@ -86,11 +82,11 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	p.writeAuxEntries(now, reqs, evs, job, hits, auxEntries)
 }
 
-// reportFull reports a full table, and counts it for `times` checks.
-func (p *Partition) reportFull(out *bucket.Outcome, times uint32) {
+// reportFull reports and counts a check that the full table could not decide.
+func (p *Partition) reportFull(out *bucket.Outcome) {
 	*out = bucket.Outcome{Each: out.Each, By: -1, Full: true}
 	clear(out.Each)
-	p.table.full.Add(uint64(times))
+	p.table.full.Add(1)
 }
 
 // insertMissing inserts all missing entries of the check, or none if the table is full. A shadow
@@ -267,34 +263,4 @@ func (p *Partition) insertIn(gen *generation, id ID, k kind) *entry {
 		p.table.bytes.Add(after - before)
 	}
 	return e
-}
-
-// TakeUpTo decides `times` identical checks, like consecutive calls of Take, and returns how many
-// were allowed. granted receives the outcome of the last allowed check, and denied that of the
-// first denied one. Each is unchanged if there is no such check.
-//
-// Only nodes of the previous release coalesce identical checks.
-func (p *Partition) TakeUpTo(
-	now bucket.Instant, reqs []LimitRequest, hits, times uint32, granted, denied *bucket.Outcome,
-) (allowed uint32, err error) {
-	if err := p.lockToDecide(reqs); err != nil {
-		return 0, err
-	}
-	defer p.mu.Unlock()
-	now = clamp(now)
-	next := bucket.Outcome{Each: make([]bucket.State, len(granted.Each))}
-	for done := range times {
-		p.takeLocked(now, reqs, hits, &next)
-		switch {
-		case next.Allowed:
-			allowed++
-			*granted, next.Each = next, granted.Each
-		case allowed == done:
-			*denied, next.Each = next, denied.Each
-			if !slices.ContainsFunc(reqs, func(req LimitRequest) bool { return req.CountDenied }) {
-				return allowed, nil // the others are denied as this one, and change nothing
-			}
-		}
-	}
-	return allowed, nil
 }

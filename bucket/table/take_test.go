@@ -226,7 +226,7 @@ func TestOldReceipts(t *testing.T) {
 
 func TestAccessStates(t *testing.T) {
 	p, reqs := openPartition(10), []LimitRequest{request(sliding(2, time.Minute), "k")}
-	var out, denied bucket.Outcome
+	var out bucket.Outcome
 	for _, c := range []struct {
 		access AccessState
 		want   error
@@ -237,9 +237,6 @@ func TestAccessStates(t *testing.T) {
 		}
 		if err := p.Refund(noon, reqs, 1, 0, &out); err != c.want {
 			t.Errorf("access state %v: Refund() = %v, want %v", c.access, err, c.want)
-		}
-		if _, err := p.TakeUpTo(noon, reqs, 0, 1, &out, &denied); err != c.want {
-			t.Errorf("access state %v: TakeUpTo() = %v, want %v", c.access, err, c.want)
 		}
 		if e, g := p.State(); e != 7 || g != c.access {
 			t.Errorf("access state %v: State() = %v, %v; want epoch 7 and that state", c.access, e, g)
@@ -364,7 +361,7 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 	}
 	for g := range workers {
 		wg.Go(func() {
-			var out, no bucket.Outcome
+			var out bucket.Outcome
 			for i := range keys * count {
 				k := (i + g) % keys
 				a := bucket.Algorithm(k % 4)
@@ -375,13 +372,7 @@ func TestConcurrentChecksAllowExactlyCount(t *testing.T) {
 				l.Algorithm = a
 				w := request(l, strconv.Itoa(k))
 				p := tab.Partition(w.ID.Partition(3))
-				if i%5 == 0 {
-					n, err := p.TakeUpTo(noon, []LimitRequest{w}, 1, 3, &out, &no)
-					if err != nil {
-						t.Error(err)
-					}
-					admitted[k].Add(int64(n))
-				} else if err := p.Take(noon, []LimitRequest{w}, 1, &out); err != nil {
+				if err := p.Take(noon, []LimitRequest{w}, 1, &out); err != nil {
 					t.Error(err)
 				} else if out.Allowed {
 					admitted[k].Add(1)

@@ -38,7 +38,6 @@ const (
 const (
 	MaxName   = frame.MaxName
 	MaxPacket = frame.MaxPacket
-	MaxTimes  = frame.MaxTimes
 )
 
 // An Auth holds the keys that are derived from the cluster secret. See [seal.Auth].

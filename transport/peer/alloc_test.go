@@ -95,12 +95,10 @@ func (mixed) Decide(_ bucket.Instant, e *Entry, a *Result) {
 	}
 	a.Code = Decided
 	a.Via = transport.ViaHolder
-	a.Granted = e.Times - e.Times/2
+	a.Outcome.Allowed = true
 	a.Lease = Lease{Hits: e.LeaseWanted, TTL: time.Second, Receipt: 1}
-	for _, o := range []*bucket.Outcome{&a.Allowed, &a.Denied} {
-		o.Limit, o.Remaining = 1000, 5
-		for i := range o.Each {
-			o.Each[i].Limit = 1000
-		}
+	a.Outcome.Limit, a.Outcome.Remaining = 1000, 5
+	for i := range a.Outcome.Each {
+		a.Outcome.Each[i].Limit = 1000
 	}
 }

@@ -20,9 +20,9 @@ type allowAll struct{ stubDecider }
 
 func (allowAll) Now() bucket.Instant { return 0 }
 
-func (allowAll) Decide(_ bucket.Instant, e *Entry, a *Result) {
-	a.Code, a.Granted = Decided, e.Times
-	a.Allowed.By, a.Allowed.Limit = 0, 1000
+func (allowAll) Decide(_ bucket.Instant, _ *Entry, a *Result) {
+	a.Code, a.Outcome.Allowed = Decided, true
+	a.Outcome.By, a.Outcome.Limit = 0, 1000
 }
 
 // This measures checks over TCP on loopback with 64 callers. A request has one check, or 33: of a

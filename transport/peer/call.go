@@ -228,11 +228,3 @@ type Check struct {
 	// must increment it first (queuedCheck.claim).
 	ticket uint32
 }
-
-// times returns how many identical checks this one stands for. See frame.Entry.Times.
-func (c *Check) times() uint32 {
-	if c.Relayed != nil {
-		return c.Relayed.Times
-	}
-	return 1
-}

@@ -168,7 +168,7 @@ func (c *Client) startStream(id uint8) *stream {
 // released. After Failed, its hits may then count twice.
 func (c *Client) Send(check *Check) {
 	check.Code, check.Lease = Pending, Lease{}
-	if err := check.Validate(c.cfg.Cluster.Partitions, check.times()); err != nil {
+	if err := check.Validate(c.cfg.Cluster.Partitions); err != nil {
 		// One invalid entry would make the server reject the whole batch.
 		if c.stats.Invalid.Add(1) == 1 {
 			c.log.Error("invalid check not sent to peer", "err", err, "hint", "further occurrences are counted, not logged")

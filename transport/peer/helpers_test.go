@@ -167,7 +167,7 @@ type counters struct {
 	stubDecider
 	mu     sync.Mutex
 	spent  map[table.ID]int64
-	log    []int64 // hits of the entries, in their order, times counted
+	log    []int64 // hits of the entries, in their order
 	before func(e *Entry)
 	after  func(e *Entry)
 }
@@ -175,7 +175,7 @@ type counters struct {
 func newCounters() *counters { return &counters{spent: make(map[table.ID]int64)} }
 
 // take decides one check.
-func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
+func (d *counters) take(e *Entry, out *bucket.Outcome) {
 	each := out.Each
 	*out = bucket.Outcome{Allowed: true, By: -1, Each: each}
 	smallest := int64(1 << 40)
@@ -217,7 +217,6 @@ func (d *counters) take(e *Entry, out *bucket.Outcome) bool {
 		}
 	}
 	out.Receipt = bucket.Receipt(len(e.Limits))
-	return out.Allowed
 }
 
 func (d *counters) Now() bucket.Instant { return 0 }
@@ -227,24 +226,11 @@ func (d *counters) Decide(_ bucket.Instant, e *Entry, a *Result) {
 		d.before(e)
 	}
 	d.mu.Lock()
-	for range e.Times {
-		d.log = append(d.log, e.Hits)
-	}
+	d.log = append(d.log, e.Hits)
 	a.Code = Decided
 	a.Via = transport.ViaHolder
 	a.HoldEpoch = e.Epoch + 1
-	denied := false
-	for range e.Times {
-		o := bucket.Outcome{Each: a.Allowed.Each}
-		if d.take(e, &o) {
-			a.Granted++
-			a.Allowed = o
-		} else if !denied {
-			denied = true
-			o.Each = append(a.Denied.Each[:0], o.Each...)
-			a.Denied = o
-		}
-	}
+	d.take(e, &a.Outcome)
 	d.mu.Unlock()
 	if d.after != nil {
 		d.after(e)

@@ -204,13 +204,13 @@ func (d everyResult) Decide(now bucket.Instant, e *Entry, a *Result) {
 	case 23:
 		*a = Result{Code: Unsent}
 	case 40:
-		a.Denied.LockedOut, a.Denied.Retry = true, time.Minute
+		a.Outcome.LockedOut, a.Outcome.Retry = true, time.Minute
 	case 41:
-		a.Allowed.Full, a.Allowed.Reset = true, time.Hour
+		a.Outcome.Full, a.Outcome.Reset = true, time.Hour
 	case 43:
-		a.Allowed.Repeat, a.Allowed.Shadowed = true, 1
+		a.Outcome.Repeat, a.Outcome.Shadowed = true, 1
 	case 44:
-		a.Allowed.Settled, a.Allowed.By = true, -1
+		a.Outcome.Settled, a.Outcome.By = true, -1
 	}
 }
 

@@ -17,10 +17,10 @@ func TestRefundableOnTheWire(t *testing.T) {
 		w := perMinute(3, 10)
 		w.Refundable = refundable
 		check := fill(c, 0, 3, 1, w)
-		if _, err := frame.ReadEntry(frame.AppendEntry(nil, &check.Request, 1, 1), &e, &limits); err != nil || e.Limits[0] != w {
+		if _, err := frame.ReadEntry(frame.AppendEntry(nil, &check.Request, 1), &e, &limits); err != nil || e.Limits[0] != w {
 			t.Errorf("ReadEntry returned %+v and error %v, want %+v", e.Limits, err, w)
 		}
-		older := frame.AppendEntry(nil, &withoutRefundable(check).Request, 1, 1)
+		older := frame.AppendEntry(nil, &withoutRefundable(check).Request, 1)
 		if flags := older[len(older)-1]; flags != 0 {
 			t.Errorf("a member of version 7 gets the flags %#x for Refundable %d, want none", flags, refundable)
 		}

@@ -117,27 +117,6 @@ func TestACheckIsRelayed(t *testing.T) {
 	})
 }
 
-// An entry with Times above 1 stays one entry on both hops, with one result.
-func TestAnEntryOfEqualChecksIsRelayedAsOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		first, second, holder, r := newChain(t)
-		c := GetCall(1)
-		a, result := fill(c, 0, 7, 1, perMinute(7, 10)), new(Result)
-		a.Relay, a.Relayed = true, &RelayItem{&Entry{Times: 100}, result}
-		first.client.Send(a)
-		c.Wait()
-		if a.Code != Decided || result.Granted != 10 || result.Allowed.Remaining != 0 || result.Denied.Allowed || result.Denied.By != 0 {
-			t.Errorf("code %d, %+v; want Decided with 10 granted", a.Code, result)
-		}
-		if len(r.seen) != 1 || r.seen[0].Times != 100 || second.client.Stats().Checks.Load() != 1 || holder.total(7) != 10 {
-			t.Errorf("%d entries, %d checks to the holder, %d spent; want 1, 1, 10", len(r.seen), second.client.Stats().Checks.Load(), holder.total(7))
-		}
-		c.Release()
-		first.close()
-		second.close()
-	})
-}
-
 // Where too much is being relayed already, nothing is decided, and the sender tries again.
 func TestRelayingHasABound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -66,7 +66,7 @@ type scratch struct {
 	entry  Entry  // the current entry
 	result Result // its result
 	limits [bucket.MaxWants]table.LimitRequest
-	states [2][bucket.MaxWants]bucket.State
+	states [bucket.MaxWants]bucket.State
 	out    []byte // the response, with its HTTP head
 
 	locations [table.MaxPrefetch]table.Location

@@ -15,8 +15,8 @@ import (
 type Decider interface {
 	// Decide decides one entry of a batch. It must not block or do I/O. It is called concurrently
 	// for different batches, and in order for the entries of one. It must not retain e, r or
-	// anything that they point to. If e.AllStates is set, Each of both outcomes is as long as
-	// e.Limits, and Decide may fill it.
+	// anything that they point to. If e.AllStates is set, r.Outcome.Each is as long as e.Limits,
+	// and Decide may fill it.
 	Decide(now bucket.Instant, e *Entry, r *Result)
 	// Now returns the instant at which the entries of a batch are decided. The server calls it once
 	// per batch, because reading the clock costs as much as finding a counter.
@@ -32,8 +32,8 @@ type Decider interface {
 	Policies() Policies
 }
 
-// A RelayItem is an entry to relay, and the destination of its result. The Each slices of its
-// outcomes are sized as for Decide.
+// A RelayItem is an entry to relay, and the destination of its result. Outcome.Each is sized as for
+// Decide.
 type RelayItem struct {
 	*Entry
 	*Result
@@ -86,10 +86,8 @@ func (s *Server) decide(x *scratch, entries []byte, count int) {
 		entries, _ = frame.ReadEntry(entries, &x.entry, &x.limits)
 		x.result = Result{}
 		if x.entry.AllStates {
-			n := len(x.entry.Limits)
-			x.result.Allowed.Each, x.result.Denied.Each = x.states[0][:n], x.states[1][:n]
-			clear(x.result.Allowed.Each)
-			clear(x.result.Denied.Each)
+			x.result.Outcome.Each = x.states[:len(x.entry.Limits)]
+			clear(x.result.Outcome.Each)
 		}
 		s.cfg.Decider.Decide(now, &x.entry, &x.result)
 		x.out = frame.AppendResult(x.out, &x.entry, &x.result)
@@ -125,7 +123,7 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 		entries, _ = frame.ReadEntry(entries, e, &x.limits)
 		e.Limits = slices.Clone(e.Limits)
 		if e.AllStates {
-			r.Allowed.Each, r.Denied.Each = make([]bucket.State, len(e.Limits)), make([]bucket.State, len(e.Limits))
+			r.Outcome.Each = make([]bucket.State, len(e.Limits))
 		}
 		items[i] = RelayItem{e, r}
 	}

@@ -49,7 +49,7 @@ func post(path string, body []byte) []byte {
 func batchTo(m Member, sequence uint64, checks ...*Check) []byte {
 	b := frame.AppendBatchHeader(nil, &frame.Header{Count: len(checks), Cluster: cluster.hash(), SenderStart: 100, ReceiverStart: m.StartID, Sequence: sequence, Name: []byte("n0")})
 	for _, a := range checks {
-		b = frame.AppendEntry(b, &a.Request, 1, 50)
+		b = frame.AppendEntry(b, &a.Request, 50)
 	}
 	return b
 }
@@ -316,7 +316,7 @@ func goodBatch(n int) []byte {
 			a.LeaseWanted = uint32(1) << r.IntN(32)
 		}
 		a.ReturnsLease = a.Receipt != 0 && r.IntN(2) == 0
-		b = frame.AppendEntry(b, &a.Request, 1, 77)
+		b = frame.AppendEntry(b, &a.Request, 77)
 	}
 	return b
 }

@@ -51,7 +51,7 @@ func (b *batch) reset(t *template, maxEntries int) {
 // the batch is full.
 func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	at := len(b.buf)
-	b.buf = frame.AppendEntry(b.buf, &check.Request, check.times(), left)
+	b.buf = frame.AppendEntry(b.buf, &check.Request, left)
 	if len(b.entries) >= b.maxEntries || len(b.buf)-b.template.frameAt > frame.MaxBatch {
 		b.buf = b.buf[:at]
 		return false
@@ -65,7 +65,6 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	}
 	expected := frame.Expected{
 		Limits:      len(check.Limits),
-		Times:       check.times(),
 		AllStates:   check.AllStates,
 		LeaseWanted: frame.RoundLease(check.LeaseWanted),
 	}

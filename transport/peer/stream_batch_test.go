@@ -144,8 +144,8 @@ func TestABatchKeepsTheOrderOnAKey(t *testing.T) {
 		t.Fatalf("%d entries: %+v; want 6", len(got), got)
 	}
 	for i, e := range got {
-		if b := (brief{e.Limits[0].ID.Key, e.Hits}); b != expect[i] || e.Times != 1 {
-			t.Errorf("entry %d: %+v, %d times, want %+v", i, b, e.Times, expect[i])
+		if b := (brief{e.Limits[0].ID.Key, e.Hits}); b != expect[i] {
+			t.Errorf("entry %d: %+v, want %+v", i, b, expect[i])
 		}
 	}
 }

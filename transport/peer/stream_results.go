@@ -16,7 +16,7 @@ func (s *stream) completeBatch(body []byte) (err error) {
 	defer func() { call.complete(completed) }()
 	for i := range s.batch.entries {
 		e, got := &s.batch.entries[i], &s.result
-		got.Allowed.Each, got.Denied.Each = s.states[0][:0], s.states[1][:0]
+		got.Outcome.Each = s.states[:0]
 		body, err = frame.ReadResult(body, e.Expected, got, &s.lastHolder)
 		if err != nil {
 			return err
@@ -41,11 +41,8 @@ func (s *stream) completeBatch(body []byte) (err error) {
 		switch {
 		case check.Relayed != nil:
 			check.Relayed.Result.CopyFrom(got)
-		case got.Code != Decided:
-		case got.Granted > 0:
-			frame.CopyOutcome(&check.Outcome, &got.Allowed)
-		default:
-			frame.CopyOutcome(&check.Outcome, &got.Denied)
+		case got.Code == Decided:
+			frame.CopyOutcome(&check.Outcome, &got.Outcome)
 		}
 		check.Code = got.Code
 		if queued.call != call {
@@ -72,10 +69,10 @@ func (s *stream) reportLate(e *batchEntry, got *Result) {
 			c.cfg.LateLease(b.lateLimits[e.limitsAt:][:e.Limits], got.Lease, got.HoldEpoch)
 		}
 	}
-	denied := got.Code == Decided && got.Granted == 0
+	denied := got.Code == Decided && !got.Outcome.Allowed
 	if denied && e.denialHits > 0 && c.cfg.LateDenial != nil && c.stalls.Load() == b.stalls {
 		sentAt := c.created.Add(time.Duration(b.builtAt))
-		c.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.Limits], e.denialHits, &got.Denied, got.HoldEpoch, sentAt)
+		c.cfg.LateDenial(b.lateLimits[e.limitsAt:][:e.Limits], e.denialHits, &got.Outcome, got.HoldEpoch, sentAt)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // The encoding of a batch, with the size of each field:
 //
 //	header     a Header whose type fields are: zero 1, stream 1, number of entries 2
-//	entry      partition 2, number of limit records 1, flags 1, times 4, milliseconds left 2,
+//	entry      partition 2, number of limit records 1, flags 1, the constant 1 in 4, milliseconds left 2,
 //	           lease wanted 1 (see leaseByte), operation 1, hits 8, epoch 8,
 //	           receipt or job ID 8, key 8, and then the limit records
 //	limit      entry ID 8, count 4, burst or distinct value 4, algorithm 1, flags 1
@@ -27,7 +27,7 @@ const (
 	LimitSize  = 18
 
 	// Offsets of fields in an entry.
-	entryTimes   = 4
+	entryChecks  = 4 // always 1: protocol version 6 could merge identical checks
 	entryLeft    = 8
 	entryLease   = 10
 	entryOp      = 11
@@ -96,14 +96,14 @@ func ReadBatchHeader(b []byte, h *Header) ([]byte, error) {
 }
 
 // AppendEntry appends an entry. left is the time until its deadline, in milliseconds.
-func AppendEntry(b []byte, r *Request, times uint32, left uint16) []byte {
+func AppendEntry(b []byte, r *Request, left uint16) []byte {
 	var e [EntrySize]byte
 	at := len(b)
 	binary.LittleEndian.PutUint16(e[0:], r.Partition)
 	e[2] = byte(len(r.Limits))
 	e[3] = byte(r.OnSplit)<<splitShift&splitMask | bit(r.AllStates, flagAllStates) | bit(r.HolderSilent, flagHolderSilent) |
 		bit(r.Relay, flagRelay) | bit(r.ReturnsLease, flagReturnsLease)
-	binary.LittleEndian.PutUint32(e[entryTimes:], times)
+	binary.LittleEndian.PutUint32(e[entryChecks:], 1)
 	binary.LittleEndian.PutUint16(e[entryLeft:], left)
 	e[entryLease] = leaseByte(r.LeaseWanted)
 	binary.LittleEndian.PutUint64(e[entryHits:], uint64(r.Hits))
@@ -157,12 +157,14 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 	if b[entryLease] > maxLeaseByte {
 		return nil, errLeaseWanted
 	}
+	if binary.LittleEndian.Uint32(b[entryChecks:]) != 1 {
+		return nil, errMerged
+	}
 	e.Partition = binary.LittleEndian.Uint16(b)
 	e.AllStates = b[3]&flagAllStates != 0
 	e.HolderSilent = b[3]&flagHolderSilent != 0
 	e.Relay = b[3]&flagRelay != 0
 	e.OnSplit = transport.OnSplit(b[3] & splitMask >> splitShift)
-	e.Times = binary.LittleEndian.Uint32(b[entryTimes:])
 	e.TimeLeft = time.Duration(binary.LittleEndian.Uint16(b[entryLeft:])) * time.Millisecond
 	e.LeaseWanted = leaseHits(b[entryLease])
 	e.ReturnsLease = b[3]&flagReturnsLease != 0
@@ -248,7 +250,7 @@ func ValidateBatch(b []byte, h *Header, partitions int, e *Entry, limits *[bucke
 		if e.Relay != (h.Stream == RelayStream) {
 			return errRelayStream
 		}
-		if err = e.Validate(partitions, e.Times); err != nil {
+		if err = e.Validate(partitions); err != nil {
 			return err
 		}
 	}

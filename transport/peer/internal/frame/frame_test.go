@@ -2,7 +2,6 @@ package frame
 
 import (
 	"bytes"
-	"encoding/binary"
 	"math/rand/v2"
 	"reflect"
 	"testing"
@@ -61,14 +60,14 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.Limits[0].Limit.Unit, a.Limits[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
 		b := AppendBatchHeader(nil, &Header{Stream: 1, Count: 1, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")})
-		h, got, err := readBatch(AppendEntry(b, a, 1, 1234))
+		h, got, err := readBatch(AppendEntry(b, a, 1234))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if h.Stream != 1 || h.Cluster != 3 || h.SenderStart != 100 || h.ReceiverStart != 200 || h.Sequence != 5 || string(h.Name) != "n0" {
 			t.Fatalf("header = %+v, want the one that was written", h)
 		}
-		want := Entry{Request: *a, Times: 1, TimeLeft: 1234 * time.Millisecond}
+		want := Entry{Request: *a, TimeLeft: 1234 * time.Millisecond}
 		if !reflect.DeepEqual(got[0], want) {
 			t.Fatalf("got %+v\nwant %+v", got[0], want)
 		}
@@ -82,10 +81,7 @@ func TestAResponseArrivesAsItWasSent(t *testing.T) {
 	}
 	for range 2000 {
 		limits := 1 + r.IntN(64)
-		e := Entry{Request: Request{Limits: make([]table.LimitRequest, limits), AllStates: r.IntN(2) == 0}, Times: 1 + uint32(r.IntN(3))}
-		if e.AllStates {
-			e.Times = 1
-		}
+		e := Entry{Request: Request{Limits: make([]table.LimitRequest, limits), AllStates: r.IntN(2) == 0}}
 		e.LeaseWanted = uint32(1) << r.IntN(32) * uint32(r.IntN(2))
 		outcome := func(allowed bool) bucket.Outcome {
 			o := bucket.Outcome{Allowed: allowed, Never: r.IntN(2) == 0, Full: r.IntN(2) == 0, Repeat: r.IntN(2) == 0, Settled: r.IntN(2) == 0, LockedOut: r.IntN(2) == 0, By: r.IntN(limits+1) - 1, State: state(),
@@ -98,16 +94,9 @@ func TestAResponseArrivesAsItWasSent(t *testing.T) {
 			return o
 		}
 		a := Result{Code: []Code{Decided, Decided, Moved, TryAgain, Failed, Unsent}[r.IntN(6)], Via: transport.Via(r.IntN(6)), HoldEpoch: r.Uint64(), Holder: []string{"", "n2"}[r.IntN(2)]}
-		none := bucket.Outcome{Each: []bucket.State{}}
-		a.Allowed, a.Denied = none, none
+		a.Outcome.Each = []bucket.State{}
 		if a.Code == Decided {
-			a.Granted = uint32(r.IntN(int(e.Times) + 1))
-			if a.Granted > 0 {
-				a.Allowed = outcome(true)
-			}
-			if a.Granted < e.Times {
-				a.Denied = outcome(false)
-			}
+			a.Outcome = outcome(r.IntN(2) == 0)
 			if e.LeaseWanted > 0 && r.IntN(2) == 0 {
 				a.Lease = Lease{1 + r.Uint32N(e.LeaseWanted), time.Duration(1+r.IntN(1e6)) * time.Microsecond, bucket.Receipt(r.Uint64())}
 			}
@@ -117,9 +106,9 @@ func TestAResponseArrivesAsItWasSent(t *testing.T) {
 			t.Fatalf("%d bytes, want at most %d", len(b), maxSize)
 		}
 		var got Result
-		got.Allowed.Each, got.Denied.Each = make([]bucket.State, 0, 64), make([]bucket.State, 0, 64)
+		got.Outcome.Each = make([]bucket.State, 0, 64)
 		got.Lease = Lease{5, 5, 5} // of the entry before
-		rest, err := ReadResult(b, Expected{limits, e.Times, e.AllStates, e.LeaseWanted}, &got, new(string))
+		rest, err := ReadResult(b, Expected{limits, e.AllStates, e.LeaseWanted}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Fatalf("%v, %d bytes left of %+v; want no error and 0", err, len(rest), a)
 		}
@@ -132,16 +121,16 @@ func TestAResponseArrivesAsItWasSent(t *testing.T) {
 // Impossible responses of a decider do not reach the wire. The sender would drop the whole batch for
 // them.
 func TestAnImpossibleResponseIsMadeHarmless(t *testing.T) {
-	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1)}, Times: 1}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1)}}
 	for _, a := range []Result{
 		{},
 		{Code: Shed},
-		{Code: Moved, Holder: string(make([]byte, MaxName+1)), Granted: 1},
-		{Code: Decided, Granted: 9, Allowed: bucket.Outcome{By: 5, Shadowed: 1 << 40, State: bucket.State{Reset: 1 << 62, Retry: -5}}},
-		{Code: Decided, Denied: bucket.Outcome{By: -7, Each: make([]bucket.State, 3)}},
+		{Code: Moved, Holder: string(make([]byte, MaxName+1)), Outcome: bucket.Outcome{Allowed: true}},
+		{Code: Decided, Outcome: bucket.Outcome{Allowed: true, By: 5, Shadowed: 1 << 40, State: bucket.State{Reset: 1 << 62, Retry: -5}}},
+		{Code: Decided, Outcome: bucket.Outcome{By: -7, Each: make([]bucket.State, 3)}},
 	} {
 		var got Result
-		rest, err := ReadResult(AppendResult(nil, &e, &a), Expected{1, 1, false, 0}, &got, new(string))
+		rest, err := ReadResult(AppendResult(nil, &e, &a), Expected{1, false, 0}, &got, new(string))
 		if err != nil || len(rest) != 0 {
 			t.Errorf("%+v: %v, want a sanitized result", a, err)
 		}
@@ -168,7 +157,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		a := newRequest(7, 1, perMinute(7, 10))
 		a.Receipt, a.Job = 0, table.Job{}
 		change(a)
-		return AppendEntry(AppendBatchHeader(nil, &Header{Count: 1, SenderStart: 1, ReceiverStart: 2, Sequence: 1, Name: []byte("n")}), a, 1, 1)
+		return AppendEntry(AppendBatchHeader(nil, &Header{Count: 1, SenderStart: 1, ReceiverStart: 2, Sequence: 1, Name: []byte("n")}), a, 1)
 	}
 	head := HeaderSize + 1
 	bytesAt := func(at int, v ...byte) func([]byte) []byte {
@@ -184,7 +173,6 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"good", func(a *Request) {}, as, nil},
 		{"token bucket", func(a *Request) { a.Limits[0] = token }, as, nil},
 		{"month", func(a *Request) { a.Limits[0] = month }, as, nil},
-		{"merged", func(a *Request) {}, bytesAt(head+4, 255), nil},
 		{"magic", func(a *Request) {}, bytesAt(0, 'G', 'E', 'T'), errMagic},
 		{"an earlier version", func(a *Request) {}, bytesAt(3, 1), errMagic},
 		{"a later version", func(a *Request) {}, bytesAt(3, 3), errMagic},
@@ -219,7 +207,6 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"a job", func(a *Request) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, as, nil},
 		{"no job", func(a *Request) {}, bytesAt(head+entryOp, byte(bucket.Once)), errJob},
 		{"an unknown operation", func(a *Request) { a.Job.ID = 5 }, bytesAt(head+entryOp, 99), errJob},
-		{"merged jobs", func(a *Request) { a.Job = table.Job{Op: bucket.Reserve, ID: 5} }, bytesAt(head+4, 2), errJob},
 		{"a job that refunds", func(a *Request) { a.Job, a.Hits = table.Job{Op: bucket.Reserve, ID: 5}, -1 }, as, errJob},
 		{"a lease for a job", func(a *Request) { a.Job, a.LeaseWanted = table.Job{Op: bucket.Once, ID: 5}, 1 }, as, errLeaseWanted},
 		{"a lease", func(a *Request) { a.LeaseWanted = 100 }, as, nil},
@@ -240,10 +227,8 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"negative hits", func(a *Request) { a.Hits = -1 << 32 }, as, errHits},
 		{"least hits", func(a *Request) { a.Hits = -1 << 63 }, as, errHits},
 		{"receipt", func(a *Request) { a.Receipt = 1 }, as, errReceipt},
-		{"no times", func(a *Request) {}, bytesAt(head+4, 0), errTimes},
-		{"too many times", func(a *Request) {}, bytesAt(head+4, 1, 0, 1), errTimes},
-		{"merged peek", func(a *Request) { a.Hits = 0 }, bytesAt(head+4, 2), errTimes},
-		{"merged states", func(a *Request) { a.AllStates = true }, bytesAt(head+4, 2), errTimes},
+		{"no check", func(a *Request) {}, bytesAt(head+entryChecks, 0), errMerged},
+		{"merged checks", func(a *Request) {}, bytesAt(head+entryChecks, 2), errMerged},
 		{"algorithm", func(a *Request) { a.Limits[0].Limit.Algorithm = 4 }, as, errAlgorithm},
 		{"count", func(a *Request) { a.Limits[0].Limit.Count = 0 }, as, errCount},
 		{"burst below count", func(a *Request) { a.Limits[0] = token; a.Limits[0].Limit.Burst = 9 }, as, nil},
@@ -261,9 +246,9 @@ func TestEachRuleOfAFrame(t *testing.T) {
 
 // longestResult returns the most bytes that the response to an entry takes.
 func longestResult(limits int, each bool) int {
-	n := resultSize + MaxName + leaseSize + 2*OutcomeSize
+	n := resultSize + MaxName + leaseSize + OutcomeSize
 	if each {
-		n += limits * stateSize // such an entry does not fold, and has one outcome
+		n += limits * stateSize
 	}
 	return n
 }
@@ -279,9 +264,9 @@ func TestNoResponseIsTooLong(t *testing.T) {
 
 // This breaks a good answer at one place at a time.
 func TestEachRuleOfAResponse(t *testing.T) {
-	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}, Times: 1}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2), AllStates: true, LeaseWanted: 256}}
 	good := func() []byte {
-		a := Result{Code: Decided, Granted: 1, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Allowed: bucket.Outcome{By: 1, Each: make([]bucket.State, 2)}}
+		a := Result{Code: Decided, Holder: "n2", Lease: Lease{256, 100 * time.Microsecond, 9}, Outcome: bucket.Outcome{Allowed: true, By: 1, Each: make([]bucket.State, 2)}}
 		b := AppendResponseHeader(nil, &ResponseHeader{Status: StatusOK, Count: 1, ReceiverStart: 1, SenderStart: 2, Sequence: 3})
 		return AppendResult(b, &e, &a)
 	}
@@ -313,8 +298,8 @@ func TestEachRuleOfAResponse(t *testing.T) {
 		{"a lease for too long", leaseAt + 4, []byte{0x41, 0x42, 0x0f}, errLease},
 		{"a lease for the longest", leaseAt + 4, []byte{0x40, 0x42, 0x0f}, nil},
 		{"long holder", entry + 3, []byte{65}, errCode},
-		{"more granted than asked", entry + 4, []byte{2}, errGranted},
-		{"granted where moved", entry, []byte{byte(Moved)}, errGranted},
+		{"two checks allowed", entry + 4, []byte{2}, errAllowed},
+		{"allowed where moved", entry, []byte{byte(Moved)}, errAllowed},
 		{"flags", outcome, []byte{32}, errFlags},
 		{"by", outcome + 1, []byte{2}, errBy},
 		{"one state of two", outcome + 2, []byte{1}, errStates},
@@ -329,10 +314,10 @@ func TestEachRuleOfAResponse(t *testing.T) {
 		for _, cut := range []int{0, 1} {
 			var h ResponseHeader
 			var got Result
-			got.Allowed.Each = make([]bucket.State, 0, 64)
+			got.Outcome.Each = make([]bucket.State, 0, 64)
 			rest, err := ReadResponseHeader(b[:len(b)-cut], &h)
 			if err == nil {
-				rest, err = ReadResult(rest, Expected{2, 1, true, 256}, &got, new(string))
+				rest, err = ReadResult(rest, Expected{2, true, 256}, &got, new(string))
 				if err == nil && len(rest) != 0 {
 					err = ErrTrailing // as the stream says
 				}
@@ -377,9 +362,7 @@ func FuzzBatch(f *testing.F) {
 		again := AppendBatchHeader(nil, &h)
 		for i := range entries {
 			x := &entries[i]
-			at := len(again)
-			again = AppendEntry(again, &x.Request, 1, uint16(x.TimeLeft/time.Millisecond))
-			binary.LittleEndian.PutUint32(again[at+entryTimes:], x.Times)
+			again = AppendEntry(again, &x.Request, uint16(x.TimeLeft/time.Millisecond))
 		}
 		if !bytes.Equal(b, again) {
 			t.Fatalf("read %x, wrote %x", b, again)
@@ -388,34 +371,29 @@ func FuzzBatch(f *testing.F) {
 }
 
 func FuzzResponse(f *testing.F) {
-	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}, Times: 3}
-	a := Result{Code: Decided, Granted: 2, Holder: "n2", Allowed: bucket.Outcome{By: 1, Shadowed: 2}}
+	e := Entry{Request: Request{Limits: make([]table.LimitRequest, 2)}}
+	a := Result{Code: Decided, Holder: "n2", Outcome: bucket.Outcome{Allowed: true, By: 1, Shadowed: 2}}
 	body := AppendResponseHeader(nil, &ResponseHeader{Status: StatusOK, Count: 1, ReceiverStart: 1, SenderStart: 2, Sequence: 3})
 	body = AppendResult(body, &e, &a)
-	f.Add(body, uint8(2), uint32(3), false, uint8(0))
+	f.Add(body, uint8(2), false, uint8(0))
 	e.LeaseWanted, a.Lease = 64, Lease{50, time.Second, 7}
-	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(3), false, leaseByte(64))
-	e.Times = 1
+	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), false, leaseByte(64))
 	e.AllStates = true
-	a.Granted = 0
-	a.Denied.Each = make([]bucket.State, 2)
-	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), uint32(1), true, leaseByte(64))
-	f.Add([]byte("Spa\x02"), uint8(1), uint32(1), true, uint8(0))
-	f.Fuzz(func(t *testing.T, b []byte, limits uint8, times uint32, each bool, borrow uint8) {
-		x := Expected{1 + int(limits)%bucket.MaxWants, 1 + times%MaxTimes, each, leaseHits(borrow % (maxLeaseByte + 1))}
-		if each {
-			x.Times = 1
-		}
-		var scratch [2][bucket.MaxWants]bucket.State
+	a.Outcome = bucket.Outcome{Each: make([]bucket.State, 2)}
+	f.Add(AppendResult(body[:ResponseHeaderSize:ResponseHeaderSize], &e, &a), uint8(2), true, leaseByte(64))
+	f.Add([]byte("Spa\x02"), uint8(1), true, uint8(0))
+	f.Fuzz(func(t *testing.T, b []byte, limits uint8, each bool, borrow uint8) {
+		x := Expected{1 + int(limits)%bucket.MaxWants, each, leaseHits(borrow % (maxLeaseByte + 1))}
+		var states [bucket.MaxWants]bucket.State
 		var ans Result
 		var lastHolder string
 		if n := allocatedBytes(func() {
 			var h ResponseHeader
 			rest, err := ReadResponseHeader(b, &h)
 			for i := 0; err == nil && i < h.Count; i++ {
-				ans.Allowed.Each, ans.Denied.Each = scratch[0][:0], scratch[1][:0]
+				ans.Outcome.Each = states[:0]
 				rest, err = ReadResult(rest, x, &ans, &lastHolder)
-				if err == nil && (ans.Granted > x.Times || ans.Allowed.By >= x.Limits || ans.Denied.By >= x.Limits || ans.Lease.Hits > x.LeaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
+				if err == nil && (ans.Outcome.By >= x.Limits || ans.Lease.Hits > x.LeaseWanted || ans.Lease.TTL > MaxLeaseTTL) {
 					t.Fatalf("result = %+v, want it within what was expected", ans)
 				}
 			}
@@ -434,7 +412,7 @@ func goodBatch(n int) []byte {
 			a.LeaseWanted = uint32(1) << r.IntN(32)
 		}
 		a.ReturnsLease = a.Receipt != 0 && r.IntN(2) == 0
-		b = AppendEntry(b, a, 1, 77)
+		b = AppendEntry(b, a, 77)
 	}
 	return b
 }

@@ -40,10 +40,10 @@ func TestAnImpossibleLeaseIsMadeHarmless(t *testing.T) {
 		{"rounded down", Decided, 8, Lease{8, 1999, 5}, Lease{8, time.Microsecond, 5}},
 		{"no hits", Decided, 8, Lease{0, MaxLeaseTTL, 5}, Lease{}},
 	} {
-		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.wanted}, Times: 1}
+		e := Entry{Request: Request{Limits: make([]table.LimitRequest, 1), LeaseWanted: x.wanted}}
 		got := Result{Lease: Lease{7, 7, 7}}
 		b := AppendResult(nil, &e, &Result{Code: x.code, Lease: x.granted})
-		rest, err := ReadResult(b, Expected{1, 1, false, x.wanted}, &got, new(string))
+		rest, err := ReadResult(b, Expected{1, false, x.wanted}, &got, new(string))
 		if err != nil || len(rest) != 0 || got.Lease != x.arrives {
 			t.Errorf("%s: %v, %+v; want no error and the table's lease", x.what, err, got.Lease)
 		}

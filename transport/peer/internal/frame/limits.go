@@ -11,8 +11,6 @@ const (
 	// MaxResponse bounds the bytes of the response to a batch. No batch within the two limits above
 	// has a longer one.
 	MaxResponse = 1 << 20
-	// MaxTimes bounds Entry.Times.
-	MaxTimes = 1 << 16
 	// MaxName bounds the bytes of a member's name.
 	MaxName = 64
 	// MaxStreams bounds a client's streams of checks. The server caches one response for each.

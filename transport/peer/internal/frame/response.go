@@ -14,8 +14,8 @@ import (
 //
 //	header   magic 4, status 1, stream 1, number of results 2, receiver's start ID 8,
 //	         sender's start ID 8, sequence 8
-//	result   code 1, via 1, flags 1, length of the holder's name 1, granted 4, hold epoch 8, name;
-//	         if decided: the lease with flagLease, the outcome if allowed, the outcome if denied
+//	result   code 1, via 1, flags 1, length of the holder's name 1, allowed (0 or 1) 4, hold epoch 8,
+//	         name; if decided: the lease with flagLease, and the outcome
 //	outcome  flags 1, by 1 (255 for none), number of states 1, zero 1, state 32, receipt 8,
 //	         shadowed 8, and then the state of each limit if AllStates was set
 //	state    limit 4, remaining 4, current 8, reset 8, retry 8
@@ -59,7 +59,7 @@ const (
 
 var (
 	errCode     = errors.New("peer: unknown code, via or holder in a response")
-	errGranted  = errors.New("peer: more checks granted than the entry has")
+	errAllowed  = errors.New("peer: a result must allow one decided check or none")
 	errBy       = errors.New("peer: outcome refers to a limit that the entry does not have")
 	errDuration = errors.New("peer: duration exceeds the longest window")
 	errStates   = errors.New("peer: outcome's states do not match the entry's limits")
@@ -115,14 +115,10 @@ func ReadResponseHeader(b []byte, h *ResponseHeader) ([]byte, error) {
 func AppendResult(b []byte, e *Entry, r *Result) []byte {
 	code := r.Code
 	holder := r.Holder
-	granted := min(r.Granted, e.Times)
 	switch code {
 	case Decided, Moved, TryAgain, Unsent:
 	default:
 		code = Failed
-	}
-	if code != Decided {
-		granted = 0
 	}
 	if len(holder) > MaxName {
 		holder = ""
@@ -136,19 +132,14 @@ func AppendResult(b []byte, e *Entry, r *Result) []byte {
 		}
 	}
 	b = append(b, byte(code), byte(r.Via), flags, byte(len(holder)))
-	b = binary.LittleEndian.AppendUint32(b, granted)
+	b = binary.LittleEndian.AppendUint32(b, uint32(bit(code == Decided && r.Outcome.Allowed, 1)))
 	b = binary.LittleEndian.AppendUint64(b, r.HoldEpoch)
 	b = append(b, holder...)
 	if lease.Hits > 0 {
 		b = appendLease(b, &lease)
 	}
 	if code == Decided {
-		if granted > 0 {
-			b = appendOutcome(b, e, &r.Allowed)
-		}
-		if granted < e.Times {
-			b = appendOutcome(b, e, &r.Denied)
-		}
+		b = appendOutcome(b, e, &r.Outcome)
 	}
 	return b
 }
@@ -199,13 +190,12 @@ func readState(b []byte, s *bucket.State) bool {
 // Expected is what the client knows about an entry. ReadResult validates the result against it.
 type Expected struct {
 	Limits      int
-	Times       uint32
 	AllStates   bool
 	LeaseWanted uint32
 }
 
 // ReadResult decodes the result of one entry, and returns the remaining bytes. The states go into
-// the Each slices of the outcomes, which must have capacity for bucket.MaxWants and are resliced.
+// r.Outcome.Each, which must have capacity for bucket.MaxWants and is resliced.
 // lastHolder caches the previous holder's name, so that a repeated name does not allocate.
 func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, error) {
 	if len(b) < resultSize {
@@ -221,7 +211,7 @@ func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, er
 		return nil, errFlags
 	}
 	n := int(b[3])
-	r.Granted = binary.LittleEndian.Uint32(b[4:])
+	allowed := binary.LittleEndian.Uint32(b[4:])
 	r.HoldEpoch = binary.LittleEndian.Uint64(b[8:])
 	b = b[resultSize:]
 	if n > MaxName {
@@ -238,8 +228,8 @@ func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, er
 		r.Holder = *lastHolder
 	}
 	b = b[n:]
-	if r.Granted > x.Times || (r.Code != Decided && r.Granted != 0) {
-		return nil, errGranted
+	if allowed > 1 || (r.Code != Decided && allowed != 0) {
+		return nil, errAllowed
 	}
 	r.Lease = Lease{}
 	if hasLease && (r.Code != Decided || x.LeaseWanted == 0) {
@@ -255,21 +245,8 @@ func ReadResult(b []byte, x Expected, r *Result, lastHolder *string) ([]byte, er
 			return nil, err
 		}
 	}
-	if r.Granted > 0 {
-		b, err = readOutcome(b, x, &r.Allowed)
-		if err != nil {
-			return nil, err
-		}
-		r.Allowed.Allowed = true
-	}
-	if r.Granted < x.Times {
-		b, err = readOutcome(b, x, &r.Denied)
-		if err != nil {
-			return nil, err
-		}
-		r.Denied.Allowed = false
-	}
-	return b, nil
+	r.Outcome.Allowed = allowed == 1
+	return readOutcome(b, x, &r.Outcome)
 }
 
 func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {

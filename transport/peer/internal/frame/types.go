@@ -64,9 +64,6 @@ type Request struct {
 // An Entry is a check as the server receives it. LeaseWanted is a power of two, or 0.
 type Entry struct {
 	Request
-	// Times is how many identical checks of Hits each the entry stands for. It is 1 unless Hits is
-	// positive. Only releases before cdada140 originate entries with more than 1.
-	Times uint32
 	// TimeLeft is the time until the sender's deadline when it built the batch, in whole milliseconds.
 	TimeLeft time.Duration
 }
@@ -77,23 +74,19 @@ type Result struct {
 	Via       transport.Via
 	HoldEpoch uint64
 	Holder    string // for Decided, the member that decided, or "" for this one; for Moved, where to retry
-	// Granted is how many of the entry's Times checks were allowed. Allowed is the outcome of the
-	// last allowed check, and Denied that of the first denied one. If Times is 1, only one of them
-	// is valid.
-	Granted         uint32
-	Allowed, Denied bucket.Outcome
+	// Outcome is valid only with Decided.
+	Outcome bucket.Outcome
 	// Lease is the granted lease, only with Decided. The server clamps it to Entry.LeaseWanted hits
 	// and to MaxLeaseTTL. Any excess stays spent.
 	Lease Lease
 }
 
-// CopyFrom copies another result, reusing the Each slices of r.
+// CopyFrom copies another result, reusing r.Outcome.Each.
 func (r *Result) CopyFrom(from *Result) {
-	allowed, denied := r.Allowed, r.Denied
+	outcome := r.Outcome
 	*r = *from
-	CopyOutcome(&allowed, &from.Allowed)
-	CopyOutcome(&denied, &from.Denied)
-	r.Allowed, r.Denied = allowed, denied
+	CopyOutcome(&outcome, &from.Outcome)
+	r.Outcome = outcome
 }
 
 // CopyOutcome copies an outcome, reusing the Each slice of to.

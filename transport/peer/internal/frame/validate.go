@@ -15,9 +15,9 @@ var (
 	errPartition = errors.New("peer: partition out of range, or not that of the key")
 	errLimits    = errors.New("peer: an entry must have 1 to 64 limits, all on one key")
 	errHits      = errors.New("peer: hits out of range")
-	errTimes     = errors.New("peer: an entry of several checks must have 1 to 65536 of them and spend without a receipt")
+	errMerged    = errors.New("peer: an entry must stand for exactly one check")
 	errReceipt   = errors.New("peer: a receipt is valid only in a refund")
-	errJob       = errors.New("peer: unknown operation, or a job, hits or times that are invalid for it")
+	errJob       = errors.New("peer: unknown operation, or a job or hits that are invalid for it")
 	errWindow    = errors.New("peer: window is out of range or does not match the counter")
 	errAlgorithm = errors.New("peer: unknown algorithm")
 	errCount     = errors.New("peer: a limit's count is at least 1")
@@ -26,8 +26,8 @@ var (
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
-// Validate checks a request, given the cluster's number of partitions and the entry's Times.
-func (q *Request) Validate(partitions int, times uint32) error {
+// Validate checks a request, given the cluster's number of partitions.
+func (q *Request) Validate(partitions int) error {
 	limits := q.Limits
 	hits := q.Hits
 	receipt := q.Receipt
@@ -44,11 +44,8 @@ func (q *Request) Validate(partitions int, times uint32) error {
 	if receipt != 0 && hits >= 0 {
 		return errReceipt
 	}
-	if job != (table.Job{}) && (!job.Valid(hits) || receipt != 0 || times != 1) {
+	if job != (table.Job{}) && (!job.Valid(hits) || receipt != 0) {
 		return errJob
-	}
-	if times < 1 || times > MaxTimes || (times > 1 && (hits <= 0 || q.AllStates)) {
-		return errTimes
 	}
 	if q.LeaseWanted > 0 && (hits <= 0 || receipt != 0 || job.Op != bucket.Ask || q.Relay) {
 		return errLeaseWanted
