@@ -45,6 +45,8 @@ type Outcome struct {
 	Receipt Receipt
 	// Shadowed has bit i set if limit i is a shadow limit that would have denied.
 	Shadowed uint64
+	// Share is the part of a fair limit that belongs to the check's tenant.
+	Share Share
 	// Each receives the state of every limit, if the caller gives it one element per limit.
 	Each []State
 }

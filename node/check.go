@@ -66,6 +66,9 @@ func (n *Node) Check(r *transport.Request) {
 	for i := range r.Decisions {
 		r.Decisions[i].Blocked = false // the memory may be reused from an earlier request
 		n.stats.count(&r.Decisions[i])
+		if r.Checks[i].Tenant != nil {
+			n.recordCutBack(now, &r.Checks[i], &r.Decisions[i])
+		}
 		if r.Checks[i].Op != bucket.Ask {
 			n.stats.countJob(&r.Checks[i], &r.Decisions[i])
 		}
@@ -213,14 +216,17 @@ func appendLimitRequests(
 		}
 		to = append(to, w)
 	}
+	if t := c.Tenant; t != nil {
+		table.SetTenant(to[len(to)-len(c.Limits):], table.Tenant{ID: key.Tenant(t.Name), Weight: t.Weight, Probe: t.Probe})
+	}
 	return to
 }
 
-// countsHits reports whether all limits count hits. Only such checks use the lease cache: a lease
-// is a number of hits, and a permit may be released at any moment.
-func countsHits(limits []table.LimitRequest) bool {
+// isCacheable reports whether the lease cache can decide checks under these limits. A lease is a
+// number of hits, a permit may be released at any moment, and only the holder can weigh tenants.
+func isCacheable(limits []table.LimitRequest) bool {
 	for i := range limits {
-		if limits[i].Limit.Unit != bucket.Hits {
+		if limits[i].Limit.Unit != bucket.Hits || limits[i].Tenant.ID != 0 {
 			return false
 		}
 	}

@@ -75,6 +75,11 @@ type LimitState struct {
 	// DependsOn names the attribute that sets the limit, if its value is not in the key. Limit is
 	// then the highest possible one.
 	DependsOn string `json:"depends_on,omitempty"`
+	// Tenant is the caller's tenant under a fair limit, and Share the part of the limit that it is
+	// entitled to now. CutBack reports that it is denied because it asks for more.
+	Tenant  string `json:"tenant,omitempty"`
+	Share   uint32 `json:"share,omitempty"`
+	CutBack bool   `json:"cut_back,omitempty"`
 	// CountsOnly: the holder runs an older release, which has no lockouts and no time zones, and
 	// counts each request instead of distinct values. Only nodes of cdada140 set it.
 	CountsOnly bool `json:"counts_only,omitempty"`
@@ -168,6 +173,10 @@ func (n *Node) appendLimitStates(list []LimitState, e *Explanation, peeks []tran
 		x.RetryMS = millisUp(d.Retry)
 		x.Via = d.Via.String()
 		x.LockedOut = d.LockedOut
+		if t := peeks[i].Tenant; t != nil && d.Share.Hits > 0 {
+			x.Tenant = string(t.Name)
+			x.Share, x.CutBack = d.Share.Hits, d.Share.CutBack
+		}
 		if x.Spent > 0 {
 			x.entry = entryRef{n.hasher.Load().Key([]byte(cmp.Or(x.Key, e.Key))).ID(l.Window, l.Scope), l.Text}
 		}

@@ -29,7 +29,7 @@ func (n *Node) mayUseCache(now bucket.Instant, c *transport.Check, key table.Key
 		return false
 	}
 	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
-	return countsHits(w.limits)
+	return isCacheable(w.limits)
 }
 
 // decideFromCache decides a check of a remote partition from the lease cache, if possible. If not,
@@ -128,7 +128,7 @@ func locksOut(checks []transport.Check) bool {
 
 // leaseToRequest returns the size of the lease to request with a check.
 func (n *Node) leaseToRequest(now bucket.Instant, c *transport.Check, limits []table.LimitRequest) uint32 {
-	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !countsHits(limits) {
+	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !isCacheable(limits) {
 		return 0
 	}
 	return n.leases.HitsToBorrow(now, limits, uint32(c.Hits))
@@ -141,7 +141,7 @@ func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 	case mayRefund(c) || c.Op == bucket.Charge: // a charge makes the wait longer
 		n.leases.ClearDenials(f.key.Key)
 		return
-	case c.Op != bucket.Ask || !countsHits(pc.Limits):
+	case c.Op != bucket.Ask || !isCacheable(pc.Limits):
 		return
 	}
 	o := &pc.Outcome
@@ -182,7 +182,7 @@ func (n *Node) returnLateLease(limits []table.LimitRequest, l peer.Lease, from l
 func (n *Node) storeLateDenial(
 	limits []table.LimitRequest, hits uint32, denial *bucket.Outcome, from lease.HoldID, sentAt time.Time,
 ) {
-	if denial.Remaining == 0 && countsHits(limits) && n.split.Load() == nil {
+	if denial.Remaining == 0 && isCacheable(limits) && n.split.Load() == nil {
 		n.leases.AddDenial(n.leases.StartRequest(n.clock.At(sentAt)), n.clock.Now(), limits, hits, denial, from)
 	}
 }

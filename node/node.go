@@ -17,6 +17,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/node/internal/cluster/watchdog"
+	"github.com/stint-limiter/stint/node/internal/operator/cutback"
 	"github.com/stint-limiter/stint/node/internal/operator/peerjson"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -62,7 +63,8 @@ type Node struct {
 	returning chan struct{}  // semaphore, held while unused hits are returned
 	unused    []lease.Unused // guarded by returning
 
-	workspaces sync.Pool // of *workspace
+	workspaces sync.Pool   // of *workspace
+	cutBacks   cutback.Log // the tenants that were cut back in the checks that this node has received
 	stats      sharedStats
 	published  atomic.Pointer[Stats] // the loop's last published stats
 
@@ -150,6 +152,7 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.server.HandleQuery(peer.QueryShares, peerjson.Handler(2, n.handleSharesQuery))
 	n.server.HandleQuery(peer.QueryReserved, peerjson.Handler(2+8*maxReservedEntries, n.handleReservedQuery))
 	n.saver = lp.newSaver()
 	if n.saver != nil {

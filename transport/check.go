@@ -117,6 +117,10 @@ type Check struct {
 	// Address is another key of the same request, such as the client's address "ip=203.0.113.9". A
 	// block of that key denies the check too. It is never sent to other nodes.
 	Address []byte
+	// Tenant makes the limits fair: the tenants of a key share them by weighted max-min fairness. It
+	// applies to the limits for which bucket.Limit.CanBeFair holds, and may be nil. A Checker that
+	// ignores it enforces the plain limits.
+	Tenant *Tenant
 }
 
 // GivesBack reports whether the check is a refund or undoes an earlier check.

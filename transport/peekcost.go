@@ -34,12 +34,17 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 	var indexes []int
 	for i := range checks {
 		d := &decisions[i]
-		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || (d.Allowed && int64(d.Remaining) >= checks[i].Hits) {
+		// What remains of a fair limit may be kept for other tenants.
+		fits := d.Allowed && int64(d.Remaining) >= checks[i].Hits && checks[i].Tenant == nil
+		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || fits {
 			continue
 		}
 		k := checks[i]
 		k.Op, k.Job = bucket.Ask, 0
 		k.Limits = WithoutAttempts(k.Limits)
+		if k.Tenant != nil {
+			k.Tenant = &Tenant{Name: k.Tenant.Name, Weight: k.Tenant.Weight, Probe: true}
+		}
 		k.Refundable = bucket.RefundableHits
 		again.Checks, indexes = append(again.Checks, k), append(indexes, i)
 	}
@@ -54,6 +59,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		locked := !peek.Allowed && checks[i].Limits[peek.By].LocksOut()
 		waitsLonger := !full.Allowed && (full.Never || full.Retry > peek.Retry)
 		switch {
+		case peek.Allowed && full.Allowed && checks[i].Tenant != nil: // the peek has the state before the hits
 		case locked && waitsLonger && full.By == peek.By:
 			peek.Retry, peek.Never = full.Retry, full.Never // nothing remains during the lockout
 		case !locked || waitsLonger:

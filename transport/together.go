@@ -81,10 +81,10 @@ type BlockWatcher interface {
 }
 
 // deniable reports whether the denial of one check makes the others unnecessary. It does not if a
-// check needs the state of all its limits, or counts denied attempts.
+// check needs the state of all its limits, or counts denied attempts or a tenant's demand.
 func deniable(checks []Check) bool {
 	for i := range checks {
-		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask {
+		if checks[i].Each || checks[i].Hits <= 0 || checks[i].Op != bucket.Ask || checks[i].Tenant != nil {
 			return false
 		}
 		for k := range checks[i].Limits {

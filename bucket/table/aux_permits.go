@@ -123,6 +123,7 @@ func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, 
 func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
 	e, added := p.writeAux(now, permitID(job, req), req.Limit.Window, 1)
 	e.setParam(firstHit) // see isJobAux
+	e.data[permitTenant] = uint64(req.Tenant.ID)
 	e.setDenying()
 	p.dropExpiredPermits(now, req)
 	return added

@@ -27,6 +27,7 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 		dropped += p.expireIn(&gen.entryTable, now)
 	}
 	p.dropEmptyGenerations()
+	p.expireTenants(now)
 	p.release(dropped)
 	p.table.expired.Add(uint64(dropped))
 	return dropped

@@ -74,6 +74,11 @@ func (k KeyHash) Value(value bucket.JobID) uint32 {
 	return uint32(notZero(uint64(uint32(k.Job(value)))))
 }
 
+// Tenant hashes the name of a tenant under this key.
+func (k KeyHash) Tenant(name []byte) uint32 {
+	return uint32(notZero(siphash.Hash(k.Key, k.rest, name) >> 32))
+}
+
 // notZero reserves 0, which means no job or no value.
 func notZero(x uint64) uint64 { return max(x, 1) }
 

@@ -129,6 +129,7 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 			if req := &reqs[i]; !isDuplicate(reqs, i) {
 				p.refundReserved(now, at, transferred, req, req.spends(hits), gen)
 				p.pending.removeReserved(at, req.ID, req.spends(hits))
+				p.endTenantReservation(req, req.spends(hits))
 				if req.Limit.Unit == bucket.Values {
 					p.refundValue(now, at, req, job)
 				}

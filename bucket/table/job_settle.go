@@ -93,6 +93,7 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 		at, transferred := p.auxWrittenAt(e)
 		p.dropEntry(now, gen, e)
 		p.pending.removeReserved(at, req.ID, reserved)
+		p.endTenantReservation(req, reserved)
 		found = true
 		if cost == bucket.AsReserved {
 			return
@@ -174,6 +175,7 @@ func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req
 	if e == nil || hits == 0 {
 		return
 	}
+	p.refundTenant(now, at, req, hits)
 	if req.Limit.Algorithm == bucket.TokenBucket && len(p.others) > 0 {
 		var buf [maxGenerations]*entry
 		if len(p.entriesOf(req.ID, tokenFamily, buf[:0])) > 1 {
@@ -224,4 +226,5 @@ func (p *Partition) charge(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		return
 	}
 	p.spend(now, 0, reqs, evs)
+	p.chargeTenants(now, reqs, evs)
 }

@@ -63,9 +63,9 @@ type Partition struct {
 	// freedWhilePrepared counts the entries removed since preparedCount rose above 0. The table
 	// still counts them, because the Prepareds may rely on their capacity.
 	freedWhilePrepared int
-	evictCursor        int          // the index at which the next eviction resumes
-	evaluationBuf      []evaluation // scratch memory for checks
-	_                  [8]byte      // fills the cache line
+	evictCursor        int                 // the index at which the next eviction resumes
+	evaluationBuf      []evaluation        // scratch memory for checks
+	fair               map[ID]*tenantTable // of the fair limits in this epoch; nil if there are none
 }
 
 // SetState opens, freezes or closes the partition, and sets its epoch. Take uses the same lock, so
@@ -76,6 +76,7 @@ func (p *Partition) SetState(g AccessState, epoch uint64) {
 	if epoch != p.epoch {
 		// Unused hits of these leases are returned under the old epoch, or not at all.
 		p.pending = nil
+		p.expireTenants(maxExpiry)
 	}
 	p.access, p.epoch = g, epoch
 }
@@ -120,6 +121,7 @@ func (p *Partition) clearLocked() int {
 	p.hasReplica = false
 	p.pending = nil
 	p.clearEvictHint()
+	p.expireTenants(maxExpiry)
 	return n
 }
 

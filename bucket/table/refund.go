@@ -70,6 +70,7 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 			p.refundValue(now, at, req, 0)
 		default:
 			p.refundLocked(now, at, req, req.amount(hits))
+			p.refundTenant(now, at, req, req.amount(hits))
 		}
 	}
 }
@@ -89,6 +90,7 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 		p.refundLocked(now, -1, req, math.MaxUint64)
 	}
 	p.resetViolations(now, req)
+	p.dropTenants(req.ID)
 }
 
 func (p *Partition) refundLocked(now, at bucket.Instant, req *LimitRequest, hits uint64) {

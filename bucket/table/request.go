@@ -22,6 +22,8 @@ type LimitRequest struct {
 	Value uint32
 	// Calendar is Limit.CalendarAt of the check's time.
 	Calendar bucket.Calendar
+	// Tenant is set if the limit is shared fairly. It requires Limit.CanBeFair.
+	Tenant Tenant
 }
 
 // validateRequests returns ErrBadLimits for what the caller should have rejected.

@@ -11,10 +11,12 @@ type Table struct {
 	// entries counts existing and reserved entries. It exceeds maxEntries briefly in reserve, and
 	// after SetMaxEntries until Trim has caught up. bytes is their memory, including gaps.
 	entries, bytes atomic.Int64
+	tenantEntries  atomic.Int64 // the part of entries that tenant tables have reserved
 	// These only increase; see Stats.
 	expired, evicted, full atomic.Uint64
 	compacted, jobsEvicted atomic.Uint64
 	skipped                atomic.Uint64
+	tenantsRefused         atomic.Uint64
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64
@@ -63,21 +65,24 @@ type Stats struct {
 	// JobsEvicted counts job records and tickets that were evicted early, because a partition had
 	// too many (maxJobEntries).
 	JobsEvicted uint64
-	Compacted   uint64 // compactions of two generations into one
+	// TenantsRefused counts the times that a tenant table could not be created or grown.
+	TenantsRefused uint64
+	Compacted      uint64 // compactions of two generations into one
 }
 
 // Stats returns the table's counters.
 func (t *Table) Stats() Stats {
 	return Stats{
-		Entries:     t.entries.Load(),
-		Max:         t.maxEntries.Load(),
-		Bytes:       t.bytes.Load(),
-		Expired:     t.expired.Load(),
-		Evicted:     t.evicted.Load(),
-		Full:        t.full.Load(),
-		Skipped:     t.skipped.Load(),
-		Compacted:   t.compacted.Load(),
-		JobsEvicted: t.jobsEvicted.Load(),
+		Entries:        t.entries.Load(),
+		Max:            t.maxEntries.Load(),
+		Bytes:          t.bytes.Load(),
+		Expired:        t.expired.Load(),
+		Evicted:        t.evicted.Load(),
+		Full:           t.full.Load(),
+		Skipped:        t.skipped.Load(),
+		Compacted:      t.compacted.Load(),
+		JobsEvicted:    t.jobsEvicted.Load(),
+		TenantsRefused: t.tenantsRefused.Load(),
 	}
 }
 

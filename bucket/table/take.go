@@ -31,6 +31,7 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	resetOutcome(out)
 	n := max(hits, 1)
 	exceeded, auxEntries := false, 0
+	hasTenant, isPeek := false, hits == 0 && job.Op != bucket.Reserve
 	if job.ID != 0 {
 		auxEntries = 1 // the job record
 	}
@@ -38,6 +39,10 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		req, ev := &reqs[i], &evs[i]
 		p.evaluate(now, req, job.ID, ev)
 		ev.fits = (ev.lockoutEnd == 0 && ev.used+req.amount(n) <= uint64(req.Limit.Most())) || job.Op == bucket.Charge
+		if req.Tenant.ID != 0 {
+			hasTenant = true
+			p.applyFairness(now, req, ev, i, job.Op, hits, out)
+		}
 		if ev.fits {
 			ev.amount = n
 			if req.Limit.Unit != bucket.Hits || job.Op == bucket.Reserve {
@@ -54,11 +59,11 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 			out.Allowed = false
 		}
 	}
-	if exceeded && (hits > 0 || job.Op == bucket.Reserve) {
+	if exceeded && !isPeek {
 		p.recordViolations(now, reqs, evs, job.Op, n)
 	}
 	switch {
-	case hits == 0 && job.Op != bucket.Reserve:
+	case isPeek:
 		p.report(now, reqs, evs, n, out)
 		if len(reqs) == 1 && reqs[0].Shadow {
 			out.LockedOut = evs[0].lockoutEnd != 0
@@ -72,6 +77,9 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 	default:
 		p.spend(now, 0, reqs, evs)
 		out.Receipt = receipt(now, p.epoch)
+	}
+	if hasTenant {
+		p.recordTenants(now, reqs, evs, job.Op, n, out.Allowed)
 	}
 	if auxEntries == 0 || !out.Allowed {
 		p.report(now, reqs, evs, n, out)

@@ -17,6 +17,9 @@ type evaluation struct {
 	amount      uint64                 // what to spend
 	ends        bucket.Instant         // when the first active permit or value expires
 	lockoutEnd  bucket.Instant         // the end of the caller's lockout, or 0
+	// fairWait is how long the tenant is cut back, or 0. If it is, hasRoom is fits without fairness.
+	fairWait time.Duration
+	hasRoom  bool
 	// slots is valid only if own has slots and is the only entry.
 	slots slotView
 }
@@ -31,7 +34,7 @@ func (p *Partition) evaluations(n int) []evaluation {
 
 // evaluate counts what is used under a limit, excluding the check's own permit or distinct value.
 func (gs *generationSet) evaluate(now bucket.Instant, req *LimitRequest, job bucket.JobID, ev *evaluation) {
-	ev.lockoutEnd = 0
+	ev.lockoutEnd, ev.fairWait = 0, 0
 	if req.Limit.LocksOut() {
 		ev.lockoutEnd = gs.lockedUntil(now, req)
 	}

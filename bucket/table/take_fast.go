@@ -11,6 +11,9 @@ func (p *Partition) takeFast(now bucket.Instant, req *LimitRequest, n uint64, ou
 	if n == 0 || req.Limit.Unit != bucket.Hits || req.Limit.LocksOut() || req.Shadow || req.CountDenied || len(p.others) > 0 || len(out.Each) == 1 {
 		return false
 	}
+	if req.Tenant.ID != 0 {
+		return false
+	}
 	e := p.own.find(req.ID, familyOf(req.Limit.Algorithm))
 	if e == nil {
 		return false

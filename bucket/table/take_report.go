@@ -23,9 +23,12 @@ func (p *Partition) report(now bucket.Instant, reqs []LimitRequest, evs []evalua
 		}
 		var s bucket.State
 		n := req.amount(n)
-		if req.Limit.Unit >= bucket.Places {
+		switch {
+		case ev.fairWait > 0:
+			p.cutBackState(now, req, ev, n, &s)
+		case req.Limit.Unit >= bucket.Places:
 			ev.permitState(req, now, &s)
-		} else {
+		default:
 			p.state(now, req, ev, n, &s)
 		}
 		if each {
@@ -118,6 +121,7 @@ func resetOutcome(o *bucket.Outcome) {
 	o.By = -1
 	o.State = bucket.State{}
 	o.Receipt, o.Shadowed = 0, 0
+	o.Share = bucket.Share{}
 }
 
 func setReplaced(o *bucket.Outcome, hits uint64) { o.Receipt = bucket.Receipt(hits + 1) }

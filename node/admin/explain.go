@@ -84,6 +84,9 @@ func (a *api) explain(r *http.Request) (any, error) {
 		}
 	}
 	a.denyBlocked(response.Limits, key, s.BlockedBy)
+	if q.Get("usage") != "false" {
+		response.CutBack = a.cutBackUnder(r.Context(), &response.Explanation)
+	}
 	return response, nil
 }
 

@@ -35,6 +35,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectTelemetry(to)
 	c.collectPolicies(to)
 	c.collectJWT(to)
+	c.collectShares(to)
 }
 
 // A scrape receives the values of all metrics.

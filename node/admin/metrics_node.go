@@ -157,6 +157,9 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("longest_freeze_seconds",
 		"Longest time that a partition was frozen, during a handoff or after a stall.", s.LongestFreeze)
 	to.metric("returns_merged_total", "Messages with hits from a partition's former holder that this node merged.", s.Merges)
+	to.metric("fair_memory_refused_total",
+		"Checks whose tenant could not be tracked as usual for lack of memory. The fair limit stays exact, but is less fair.",
+		s.Table.TenantsRefused)
 	to.metric("histories_folded_total",
 		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
 	to.metric("backup_pending",

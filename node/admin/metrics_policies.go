@@ -16,6 +16,10 @@ func (a *api) collectPolicies(to scrape) {
 		to.metric("rule_unclear_total",
 			"Requests that a rule counted under one shared key because their own key was ambiguous, "+
 				"such as two email addresses. This can indicate an attempt to evade the rule.", r.Unclear, "policy", "rule")
+		if r.Fair {
+			to.metric("rule_cut_back_total",
+				"Requests that a fair rule denied, or would have denied, because their tenant was above its share.", r.CutBack, "policy", "rule")
+		}
 		if r.Reserved > 0 {
 			to.metric("rule_running",
 				"In-flight requests that have a concurrency slot or a reservation under a rule. "+

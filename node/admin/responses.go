@@ -158,6 +158,8 @@ type Explanation struct {
 	node.Explanation
 	// the overrides and blocks of the keys by which this caller is counted
 	Operators []Record `json:"operators,omitempty"`
+	// the tenants that were cut back in the last minute under the caller's fair limits
+	CutBack []node.CutBackTenant `json:"cut_back,omitempty"`
 }
 
 // A Record is an override, a block, or a push of policies.

@@ -43,6 +43,10 @@ type Check struct {
 	// Value is what a distinct limit such as "5/1h distinct" counts, for example the account name
 	// in a login attempt: 1 to 512 bytes.
 	Value string
+	// Tenant shares the limits fairly among the tenants of Key, in proportion to Weight: 1 to 1000,
+	// or 0 for 1. Nodes of a release without fair limits reject it.
+	Tenant string
+	Weight uint16
 
 	// Attributes describe a request: method, path, ip, and any others that the policy uses. The
 	// node's policy selects the rules, keys and limits from them.

@@ -65,7 +65,7 @@ func (c *Client) Check(r *transport.Request) {
 		var is bool
 		if simple {
 			job, hits := c.jobOfCheck(check)
-			job.value = valueOf(check, check.Limits)
+			job.value, job.tenant = valueOf(check, check.Limits), c.tenantOf(check, check.Limits)
 			item := k.addCheck(c, check.Key, check.Limits, hits, check.Receipt, check.Hits > 0, job)
 			known, is = c.findDenial(k, item, now)
 		} else {
@@ -89,8 +89,8 @@ func sharesKey(r *transport.Request, held []int, check *transport.Check) bool {
 	return slices.ContainsFunc(held, func(i int) bool { return bytes.Equal(r.Checks[i].Key, check.Key) })
 }
 
-// maxPlainCheckBytes is an upper bound on the bytes of a check with a key and limits.
-const maxPlainCheckBytes = transport.MaxKey + transport.MaxLimits*(bucket.MaxLimitText+3) + 64
+// maxPlainCheckBytes is an upper bound on the bytes of a check with a key, limits and a tenant.
+const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + 64
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
 func isSimple(check *transport.Check) bool {
@@ -127,11 +127,11 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		}
 		key = appendRuleKey(key[:0], first, check.Key)
 		job, hits := c.jobOfCheck(check)
-		job.value = valueOf(check, limits)
+		job.value, job.tenant = valueOf(check, limits), c.tenantOf(check, limits)
 		item := k.addCheck(c, key, limits, hits, check.Receipt, check.Hits > 0, job)
 		item.part = p
 		if check.Op == bucket.Undo {
-			if more := c.addRequestRefund(k, key, limits, check.Job); more != nil {
+			if more := c.addRequestRefund(k, key, limits, check); more != nil {
 				more.part = p
 			}
 			continue
@@ -146,7 +146,8 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 	if check.Each {
 		for i := range check.Limits {
 			key = appendRuleKey(key[:0], &check.Limits[i], check.Key)
-			k.addCheck(c, key, check.Limits[i:i+1:i+1], 0, 0, false, jobOf{}).part = part{limits: 1 << i, peek: true}
+			one := check.Limits[i : i+1 : i+1]
+			k.addCheck(c, key, one, 0, 0, false, jobOf{tenant: c.tenantOf(check, one)}).part = part{limits: 1 << i, peek: true}
 		}
 	}
 	return Decision{}, false
@@ -177,7 +178,7 @@ func withoutLockouts(limits []transport.Limit) []transport.Limit {
 // addRequestRefund adds a check that refunds what a job spent under request limits, which settling
 // at 0 hits does not do. It returns nil if there are no such limits. The refund gets its own ID, so
 // that it is idempotent but not mistaken for a repeat of the job.
-func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, job bucket.JobID) *item {
+func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, check *transport.Check) *item {
 	var requests []transport.Limit
 	for _, l := range limits {
 		if l.Unit == bucket.Requests {
@@ -187,7 +188,8 @@ func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit,
 	if requests == nil {
 		return nil
 	}
-	return k.addCheck(c, key, requests, -1, 0, false, jobOf{numericID: max(^uint64(job), 1), fromCaller: true})
+	refund := jobOf{numericID: max(^uint64(check.Job), 1), fromCaller: true, tenant: c.tenantOf(check, requests)}
+	return k.addCheck(c, key, requests, -1, 0, false, refund)
 }
 
 // appendRuleKey appends the key under which the limits of a rule are counted.
@@ -206,7 +208,8 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call 
 	k.deadline = deadline
 	mine, err := c.roundTrip(context.Background(), k, c.now())
 	var back []transport.Check
-	for i := 0; i < len(k.items); {
+	isResent := err != nil && c.resendWithoutTenants(r, k, err)
+	for i := 0; i < len(k.items) && !isResent; {
 		of := k.items[i].index
 		n := 1
 		for i+n < len(k.items) && k.items[i+n].index == of {

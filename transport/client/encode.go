@@ -102,6 +102,8 @@ func validAttributes(check *Check) error {
 	switch {
 	case check.Key != "" || len(check.Limits) > 0:
 		return fmt.Errorf("cannot combine Attributes, Policy or Render with Key or Limits: the policy selects the keys and limits")
+	case check.Tenant != "" || check.Weight != 0:
+		return fmt.Errorf("a Tenant requires Key and Limits: with Attributes, a rule's fair selects the tenant")
 	case check.Value != "":
 		return fmt.Errorf("a Value requires Key and Limits: with Attributes, the policy selects the value to count")
 	case check.ID != "" || check.Op != Spend:

@@ -43,12 +43,14 @@ type jobOf struct {
 	fromCaller bool // numericID came from the caller and was not generated
 	// value is what a distinct limit counts.
 	value string
+	// tenant makes the limits fair, and may be nil.
+	tenant *transport.Tenant
 }
 
-// isExplicit reports whether the caller set an operation, an ID or a value. Such checks bypass the
+// isExplicit reports whether the caller set an operation, an ID, a value or a tenant. Such checks bypass the
 // denial cache.
 func (j *jobOf) isExplicit() bool {
-	return j.op != Spend || j.id != "" || j.fromCaller || j.value != ""
+	return j.op != Spend || j.id != "" || j.fromCaller || j.value != "" || j.tenant != nil
 }
 
 // isIdempotent reports whether the check is safe to resend after a node may have decided it.
@@ -56,8 +58,12 @@ func (j *jobOf) isIdempotent() bool { return j.id != "" || j.numericID != 0 }
 
 var opFields = map[Op]string{Charge: "\xa6charge\xc3", Reserve: "\xa7reserve\xc3", Settle: "\xa6settle\xc3", Renew: "\xa5renew\xc3"}
 
-// append appends the value, the id and the operation to the check that begins at b[first].
+// append appends the tenant, the value, the id and the operation to the check that begins at b[first].
 func (j *jobOf) append(b []byte, first int) []byte {
+	if t := j.tenant; t != nil {
+		b = msgpack.AppendString(appendField(b, first, "\xa6tenant"), string(t.Name))
+		b = binary.BigEndian.AppendUint16(appendField(b, first, "\xa6weight\xcd"), min(max(t.Weight, 1), bucket.MaxWeight))
+	}
 	if j.value != "" {
 		b = msgpack.AppendString(appendField(b, first, "\xa5value"), j.value)
 	}
@@ -87,6 +93,9 @@ func (c *Client) newID() string { return strconv.FormatUint(c.nextID(), 16) }
 // jobOf returns the job fields of a check, and generates an ID where retries need one.
 func (c *Client) jobOf(check *Check, hits int64) jobOf {
 	j := jobOf{op: check.Op, id: check.ID, value: check.Value}
+	if check.Tenant != "" {
+		j.tenant = &transport.Tenant{Name: []byte(check.Tenant), Weight: check.Weight}
+	}
 	if j.id == "" && hits > 0 && (j.op == Charge || (j.op == Spend && c.cfg.Retry == RetryCounted)) {
 		j.numericID = c.nextID()
 	}
@@ -134,6 +143,9 @@ func validJob(check *Check, limits []transport.Limit) error {
 		}
 	}
 	t := transport.Check{Limits: limits, Op: check.Op, Hits: check.Hits, Receipt: check.Receipt}
+	if err := validTenant(check); err != nil {
+		return err
+	}
 	if check.Value != "" {
 		if err := transport.ValidValue(check.Value); err != nil {
 			return err

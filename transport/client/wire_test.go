@@ -127,6 +127,7 @@ func TestEncode(t *testing.T) {
 		{Check{Attributes: long, Policy: "p", Render: true, Hits: 200}, check{Attributes: long, Policy: "p", Render: true, Hits: n(200)}},
 		{Check{Attributes: map[string]string{"a": "b"}}, check{Attributes: map[string]string{"a": "b"}}},
 		{Check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}, check{Key: "k", Limits: []string{"5/1h distinct"}, Value: "ann"}},
+		{Check{Key: "k", Limits: []string{"9/1s"}, Tenant: "acme", Weight: 300}, check{Key: "k", Limits: []string{"9/1s"}, Tenant: "acme", Weight: 300}},
 		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Charge}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Charge: true}},
 		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Reserve}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Reserve: true}},
 		{Check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Op: Settle}, check{Key: "k", Limits: []string{"1/1s"}, ID: "j", Settle: true, Hits: n(0)}},

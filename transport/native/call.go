@@ -23,6 +23,7 @@ type call struct {
 	items      []item          // one for each entry of the request's checks
 	round      admission.Round // the checks of all items
 	timeout    time.Duration
+	tenants    []transport.Tenant // of the checks that name one
 
 	texts [][]byte          // the limits of the check that is being read
 	attrs map[string]string // the attributes of the check that is being read

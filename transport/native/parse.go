@@ -50,6 +50,8 @@ const (
 	hasPolicy
 	hasAttributes
 	hasRender
+	hasTenant
+	hasWeight
 
 	hasJob = hasID | hasCharge | hasReserve | hasSettle | hasRenew
 )
@@ -83,12 +85,18 @@ func checkField(name []byte) fieldSet {
 		return hasAttributes
 	case "render":
 		return hasRender
+	case "tenant":
+		return hasTenant
+	case "weight":
+		return hasWeight
 	}
 	return 0
 }
 
 // read reads a whole request.
 func (c *call) read(s source) error {
+	clear(c.tenants)
+	c.tenants = c.tenants[:0]
 	if err := s.object(); err != nil {
 		return fmt.Errorf("the request: %w", err)
 	}
@@ -192,7 +200,7 @@ func (c *call) readCheck(s source) error {
 		bit := checkField(name)
 		if bit == 0 {
 			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, "+
-				"receipt, policy, attributes and render", door.Quote(name))
+				"receipt, tenant, weight, policy, attributes and render", door.Quote(name))
 		}
 		if seen&bit != 0 {
 			return fmt.Errorf("%s appears twice", name)
@@ -215,6 +223,8 @@ func (c *call) readCheck(s source) error {
 			err = c.readAttributes(s)
 		case hasRender:
 			it.render, err = s.boolean()
+		case hasTenant, hasWeight:
+			err = c.readTenant(s, bit, &check)
 		case hasReceipt:
 			if s.isBoolean() {
 				it.receipt, err = s.boolean()
@@ -259,6 +269,9 @@ func (c *call) readCheck(s source) error {
 	if check.Value != 0 && !slices.ContainsFunc(check.Limits, func(l transport.Limit) bool { return l.Unit == bucket.Values }) {
 		return errors.New("value requires a distinct limit, such as 5/1h distinct")
 	}
+	if err = validTenant(&check); err != nil {
+		return err
+	}
 	it.n = 1
 	c.attributeToRule(&check)
 	c.round.Checks = append(c.round.Checks, check)
@@ -284,6 +297,8 @@ func validateFields(has fieldSet, receipt bool, hits int64) error {
 			return errors.New("receipt requires key and limits, not attributes")
 		case has&hasValue != 0:
 			return errors.New("value requires key and limits; with attributes, the policy selects the value to count")
+		case has&(hasTenant|hasWeight) != 0:
+			return errors.New("tenant and weight require key and limits; with attributes, a rule's fair selects them")
 		case has&hasJob != 0:
 			return errors.New("id, charge, reserve, settle and renew require key and limits, not attributes")
 		}

@@ -75,7 +75,7 @@ type Client struct {
 	ended        atomic.Pointer[error] // why the client has stopped for good, or nil
 	lastHeard    atomic.Int64          // when the member last responded, by now(); 0 if never
 	stalls       atomic.Uint64         // number of calls of NodeStalled
-	refundable   atomic.Bool           // the member supports bucket.Refundable
+	hasVersion8  atomic.Bool           // the member supports protocol version 8
 
 	rtt        rttEstimator
 	spareConns spareConns
@@ -200,7 +200,7 @@ func (c *Client) Send(check *Check) {
 // SetWireVersions sets the protocol versions that the member supports, encoded like WireVersions.
 // Until it is called, the client sends only what every member understands.
 func (c *Client) SetWireVersions(versions uint8) {
-	c.refundable.Store(knowsRefundable(versions))
+	c.hasVersion8.Store(knowsVersion8(versions))
 }
 
 // Stats returns the client's counters.

@@ -25,13 +25,14 @@ type QueryKind uint8
 // The kinds of queries. A number is never reused. Kind 1 is reserved.
 const (
 	QueryPolicies  QueryKind = 2
-	QueryOverrides QueryKind = 3 // JSON; see node/internal/operator/overrides
-	QueryUsage     QueryKind = 4 // JSON; see node/internal/operator/usage
-	QueryTrial     QueryKind = 5 // whether a member can run policies that an operator wants to push
-	QueryHistory   QueryKind = 6 // usage by minute, hour and day
-	QueryEvents    QueryKind = 7 // webhook events for the member to deliver
-	QueryReserved  QueryKind = 8 // how many hits of some counters are reserved; JSON
-	QueryLive      QueryKind = 9 // current request rates and their senders; JSON
+	QueryOverrides QueryKind = 3  // JSON; see node/internal/operator/overrides
+	QueryUsage     QueryKind = 4  // JSON; see node/internal/operator/usage
+	QueryTrial     QueryKind = 5  // whether a member can run policies that an operator wants to push
+	QueryHistory   QueryKind = 6  // usage by minute, hour and day
+	QueryEvents    QueryKind = 7  // webhook events for the member to deliver
+	QueryReserved  QueryKind = 8  // how many hits of some counters are reserved; JSON
+	QueryLive      QueryKind = 9  // current request rates and their senders; JSON
+	QueryShares    QueryKind = 10 // the tenants that fair limits have cut back; JSON
 )
 
 const (

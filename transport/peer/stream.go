@@ -234,7 +234,7 @@ func (s *stream) buildBatch() (end int) {
 	now := s.client.now()
 	b := &s.batch
 	b.reset(&s.template, s.pacer.maxEntries)
-	refundable := s.client.refundable.Load()
+	hasVersion8 := s.client.hasVersion8.Load()
 	b.builtAt, b.stalls = now, s.client.stalls.Load()
 	for end = s.done; end < len(s.flight); end++ {
 		queued := &s.flight[end]
@@ -247,8 +247,8 @@ func (s *stream) buildBatch() (end int) {
 		}
 		left := uint16(min((queued.deadline-now)/int64(time.Millisecond), frame.MaxTimeLeft))
 		check := queued.check
-		if !refundable {
-			check = withoutRefundable(check)
+		if !hasVersion8 {
+			check = forVersion7(check)
 		}
 		if !b.add(check, end, queued.deadline, left) {
 			break

@@ -73,16 +73,18 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 	return true
 }
 
-// withoutRefundable downgrades a check for a member of protocol version 7, which treats every
-// reservation as an estimated cost. It does not modify check.
-func withoutRefundable(check *Check) *Check {
-	if !slices.ContainsFunc(check.Limits, func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits }) {
+// forVersion7 downgrades a check for a member of protocol version 7, which treats every
+// reservation as an estimated cost and enforces a fair limit as a plain one. It does not modify check.
+func forVersion7(check *Check) *Check {
+	isNewer := func(w table.LimitRequest) bool { return w.Refundable != bucket.RefundableHits || w.Tenant.ID != 0 }
+	if !slices.ContainsFunc(check.Limits, isNewer) {
 		return check
 	}
 	older := &Check{Request: check.Request, Relayed: check.Relayed}
 	older.Limits = slices.Clone(check.Limits)
 	for i := range older.Limits {
 		older.Limits[i].Refundable = bucket.RefundableHits
+		older.Limits[i].Tenant = table.Tenant{}
 	}
 	return older
 }

@@ -6,7 +6,7 @@ import "fmt"
 //
 //	version  what a member understands
 //	7        everything that release cdada140 sends
-//	8        also what the settlement of a reservation may refund (bucket.Refundable)
+//	8        also what the settlement of a reservation may refund (bucket.Refundable), and tenants
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -17,15 +17,13 @@ import "fmt"
 const (
 	oldestWire = 7
 	newestWire = 8
-
-	// wireVersionRefundable is the first version with bucket.Refundable.
-	wireVersionRefundable = 8
 )
 
-// knowsRefundable reports whether a member with these versions understands bucket.Refundable.
-func knowsRefundable(versions uint8) bool {
+// knowsVersion8 reports whether a member with these versions understands bucket.Refundable and
+// tenants.
+func knowsVersion8(versions uint8) bool {
 	_, newest := versionRange(versions)
-	return newest >= wireVersionRefundable
+	return newest >= 8
 }
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest

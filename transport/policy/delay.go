@@ -38,7 +38,7 @@ func (p *Policy) Delays() bool {
 
 // A Wait describes how a denied request can be queued until it is allowed.
 type Wait struct {
-	Line   string        // the ID of the wait queue; there is one per rule and key
+	Line   string        // the ID of the wait queue; there is one per rule, key and tenant
 	Next   time.Duration // time until the next attempt
 	Most   time.Duration // maximum total time in the queue
 	Places int           // capacity of the queue: how many requests can be allowed within Most
@@ -124,12 +124,17 @@ func (plan *Plan) Queue(check, limit int) (w Wait, ok bool) {
 	if rule.delay == 0 || l.Shadow || l.LocksOut() {
 		return Wait{}, false
 	}
-	return plan.queueOf(rule, l, c.Key), true
+	return plan.queueOf(rule, l, c), true
 }
 
-// queueOf returns the queue for a rule and key.
-func (plan *Plan) queueOf(r *rule, l *transport.Limit, key []byte) Wait {
-	return Wait{Line: plan.policy.Name + "\x00" + r.name + "\x00" + string(key), Most: r.delay, Places: queueCapacity(l, r.delay)}
+// queueOf returns the queue for a rule and the key of a check. Each tenant has its own, so that a
+// quiet one does not wait behind a loud one.
+func (plan *Plan) queueOf(r *rule, l *transport.Limit, c *transport.Check) Wait {
+	name := plan.policy.Name + "\x00" + r.name + "\x00" + string(c.Key)
+	if c.Tenant != nil {
+		name += "\x00" + string(c.Tenant.Name)
+	}
+	return Wait{Line: name, Most: r.delay, Places: queueCapacity(l, r.delay)}
 }
 
 // queueCapacity returns how many requests a limit can allow within delay.

@@ -122,6 +122,9 @@ func (m *canonicalWriter) rule(p *Policy, r *rule) {
 	m.flag("  not", r.outcomes.Not)
 	m.unlessDefault(" cleared", strings.Join(r.outcomes.Clear, " "), "")
 	m.flag(" delay "+r.delay.String(), r.delay > 0)
+	for _, a := range r.fair.attributes() {
+		m.line(" fair", p.identity.Attributes[a].Name)
+	}
 	m.flag(" shadow", r.shadow)
 	m.flag(" shared", r.shared)
 	m.unlessDefault(" failure_mode", r.mode.String(), transport.ByDefault.String())

@@ -120,6 +120,7 @@ func TestDigestHasEveryField(t *testing.T) {
 		"quota_page":      {{"name: shop\n", "name: shop\nquota_page: /a\n"}},
 		"renews_on":       {{"5000/1d fixed_window]", "5000/month fixed_window], renews_on: plan"}},
 		"customer_page":   {{"name: shop\n", "name: shop\ncustomer_page: { provider: A }\n"}, {"name: shop\n", "name: shop\ncustomer_page: { customer: plan }\n"}, {"name: shop\n", "name: shop\ncustomer_page: { rules: { all: { title: A } } }\n"}},
+		"fair":            {{"    key: ip\n", "    key: ip\n    fair: { by: user }\n"}},
 		"delay":           {{"    key: ip\n", "    key: ip\n    delay: 2s\n"}},
 		"notify":          {{"name: shop\n", "name: shop\nnotify: [{ url: \"https://a.example\" }]\n"}},
 	}

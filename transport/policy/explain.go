@@ -82,6 +82,9 @@ func (plan *Plan) checksText() string {
 	var s strings.Builder
 	for _, c := range plan.Checks {
 		fmt.Fprintf(&s, "key %s", c.Key)
+		if c.Tenant != nil {
+			fmt.Fprintf(&s, ", as %s with weight %d", c.Tenant.Name, c.Tenant.Weight)
+		}
 		if c.Hits != 1 {
 			fmt.Fprintf(&s, ", %d hits", c.Hits)
 		}
@@ -180,6 +183,9 @@ func (plan *Plan) explain(rule *rule, now bucket.Instant) (why string, matched b
 	why += "; counted by " + string(plan.keys[c.key].text)
 	if len(about) > 0 {
 		why += " (" + strings.Join(about, ", ") + ")"
+	}
+	if rule.fair != nil && len(c.limits) > 0 {
+		limits += "; " + plan.explainTenant(rule.fair, m)
 	}
 	if rule.delay > 0 {
 		limits += "; queues for up to " + rule.delay.String()

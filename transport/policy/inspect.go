@@ -89,7 +89,7 @@ func (p *Policy) Sources() []Source {
 		}
 	}
 	for i := range p.identity.Attributes {
-		counts := func(r *rule) bool { return r.keyWith(i) >= 0 }
+		counts := func(r *rule) bool { return r.keyWith(i) >= 0 || slices.Contains(r.fair.attributes(), i) }
 		if a := &p.identity.Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.rules, counts) {
 			add(a.Name, a.Sources, false)
 		}

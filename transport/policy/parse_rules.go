@@ -46,6 +46,7 @@ var ruleFields = []yamlfile.Field[*parser, *rule]{
 	yamlfile.MapKey("cost", func(d *parser, r *rule, key, val *yaml.Node) { r.cost.Read(d.Reader, r.limits, key, val) }),
 	yamlfile.MapKey("outcomes", func(d *parser, r *rule, key, val *yaml.Node) { r.outcomes.Read(d.Reader, val) }),
 	yamlfile.MapKey("delay", readDelay),
+	yamlfile.MapKey("fair", readFair),
 	yamlfile.MapKey("overrides", readOverrides),
 	yamlfile.MapKey("denied", func(d *parser, r *rule, key, val *yaml.Node) {
 		own := d.p.denied // omitted fields are inherited from the policy
@@ -99,6 +100,7 @@ func readRules(d *parser, p *Policy, key, val *yaml.Node) {
 		d.checkWildcards(r)
 		d.checkRenewal(r, seen["renews_on"])
 		r.applyOptions(r.limits, p.countDenied)
+		d.checkFair(r, seen["fair"])
 		p.rules = append(p.rules, r)
 	})
 	d.indexDescriptors()
@@ -156,6 +158,9 @@ func (d *parser) checkWildcards(r *rule) {
 		for _, a := range k {
 			check("key", a, r.keyAt(i))
 		}
+	}
+	for _, a := range r.fair.attributes() {
+		check("fair", a, r.at.name)
 	}
 	for _, c := range r.when {
 		check("when", c.Attribute, r.at.name)

@@ -63,6 +63,7 @@ type Plan struct {
 	concurrencyErr error // set if the integration cannot enforce a rule's concurrency limit
 	keys           []plannedKey
 	keyText        []byte
+	tenants        []transport.Tenant // of the rules with fair; their names are in keyText
 	scratch        []byte
 	finder         blockFinder
 	sender         sender
@@ -192,6 +193,7 @@ func (plan *Plan) begin(p *Policy, r *Request, seesResponse int) {
 	plan.applied = plan.applied[:0]
 	plan.keys = plan.keys[:0]
 	plan.keyText = plan.keyText[:0]
+	plan.tenants = plan.tenants[:0]
 }
 
 // matchesAny reports for which interpretations of the path a rule other than `otherwise` applies:
@@ -243,6 +245,9 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 		c.cost = blockedCost.Hits
 	}
 	c.settling = c.settling.ForRequest(&plan.lookup, m)
+	if c.rule.fair != nil {
+		c.tenant = plan.tenant(c.rule.fair, m)
+	}
 	key := &plan.keys[c.key]
 	key.rules++
 	key.enforced = key.enforced || !c.rule.shadow

@@ -125,6 +125,7 @@ func (plan *Plan) addCheck(key *plannedKey, c *combination, like *contribution) 
 		Limits:      c.limits,
 		Hits:        int64(like.cost),
 		Value:       like.value,
+		Tenant:      like.tenant,
 		Unavailable: c.mode,
 		OnSplit:     c.onSplit,
 		Each:        plan.policy.renderer.NeedsAllLimits,
@@ -175,14 +176,16 @@ type contribution struct {
 	cost         uint32       // hits
 	value        bucket.JobID // see Plan.distinctValue
 	settling     *cost.SettlementRule
-	billingDay   uint8 // see Plan.billingDay
-	unreadable   bool  // a part of the key was sent but cannot be parsed
-	dropped      bool  // a shadow rule whose key has too many limits
+	tenant       *transport.Tenant // nil without fair
+	billingDay   uint8             // see Plan.billingDay
+	unreadable   bool              // a part of the key was sent but cannot be parsed
+	dropped      bool              // a shadow rule whose key has too many limits
 }
 
-// sharesCheck reports whether two contributions to one key can go into the same check.
+// sharesCheck reports whether two contributions to one key can go into the same check. A rule with
+// fair has a check of its own.
 func (c *contribution) sharesCheck(o *contribution) bool {
-	return c.cost == o.cost && c.settling == o.settling && c.value == o.value
+	return c.cost == o.cost && c.settling == o.settling && c.value == o.value && c.tenant == o.tenant
 }
 
 // appendCacheKey appends the bytes that identify the contribution within its policy.

@@ -110,6 +110,9 @@ func (plan *Plan) dependsOnBody(c *contribution) bool {
 	if slices.ContainsFunc(r.distinct.Parts, l.DependsOnBody) || (r.quota != nil && l.DependsOnBody(r.quota.from)) {
 		return true
 	}
+	if f := r.fair; f != nil && (l.DependsOnBody(f.by.Parts[0]) || (f.weight != noWeight && l.DependsOnBody(f.weight))) {
+		return true
+	}
 	if r.renewal != nil && l.DependsOnBody(r.renewal.from) {
 		return true
 	}

@@ -62,6 +62,7 @@ type rule struct {
 	limits     []transport.Limit   // with scope, shadow and count_denied
 	quota      *quota              // nil unless the limit comes with the request
 	renewal    *renewal            // nil if months start on the same day for all callers
+	fair       *fairness           // nil unless tenants share the limits fairly
 	unlimited  bool                // `limits: unlimited`: matching requests are exempt from the whole policy
 	blocked    bool                // `limits: blocked`: matching requests are denied
 	lockout    bucket.Lockout      // how long a caller that exceeds a limit is locked out

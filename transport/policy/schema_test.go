@@ -47,9 +47,11 @@ func TestSchemaIsTheDecoder(t *testing.T) {
 		"/properties/customer_page": names(customerPageFields),
 		"/properties/customer_page/properties/rules/additionalProperties": names(ruleLabelFields),
 
-		"/definitions/source":     append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
-		"/definitions/issuer":     names(callers.IssuerFields),
-		"/definitions/rule":       names(ruleFields),
+		"/definitions/source":               append(slices.Clone(request.SourceKinds), callers.SourceFlags...),
+		"/definitions/issuer":               names(callers.IssuerFields),
+		"/definitions/rule":                 names(ruleFields),
+		"/definitions/rule/properties/fair": names(fairFields),
+
 		"/definitions/override":   names(overrideFields),
 		"/definitions/denied":     names(response.DeniedFields),
 		"/definitions/not":        names(callers.NotFields),

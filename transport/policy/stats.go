@@ -11,9 +11,11 @@ import (
 // RuleStats holds the statistics of one rule. They restart from zero when the policy is reloaded.
 type RuleStats struct {
 	Policy, Rule string
+	Fair         bool   // the rule has `fair`
 	Allowed      uint64 // counted by this rule and allowed by all rules, excluding WouldDeny
 	Denied       uint64 // denied by one of this rule's limits
 	WouldDeny    uint64 // would have been denied if this were not a shadow rule
+	CutBack      uint64 // the part of Denied and WouldDeny whose tenant was above its fair share
 	Unclear      uint64 // counted under a key with an unreadable part, such as email=?
 	// These apply to rules that need the API's response, in integrations that see it. Running is
 	// the number of requests in flight. Reserved is the estimated cost of all requests, and Settled
@@ -26,7 +28,7 @@ type RuleStats struct {
 
 type ruleCounters struct {
 	allowed, denied, wouldDeny, unreadable, reserved, settled atomic.Uint64
-	estimated                                                 atomic.Uint64
+	estimated, cutBack                                        atomic.Uint64
 	running                                                   atomic.Int64
 }
 
@@ -36,6 +38,11 @@ func (p *Policy) Tally(plan *Plan, decisions []transport.Decision, a *Answer) {
 	p.reportSender(plan, a.Allowed)
 	if a.By != nil && !a.Allowed {
 		p.byName[a.By.Rule].counters.denied.Add(1)
+	}
+	for i := range decisions[:min(len(decisions), len(plan.Checks))] {
+		if plan.Checks[i].Tenant != nil && decisions[i].Share.CutBack {
+			p.byName[plan.Checks[i].Limits[0].Rule].counters.cutBack.Add(1)
+		}
 	}
 	for i := range plan.applied {
 		if c := &plan.applied[i]; c.unreadable {
@@ -88,6 +95,8 @@ func (p *Policy) RuleStats() []RuleStats {
 			Allowed:   t.allowed.Load(),
 			Denied:    t.denied.Load(),
 			WouldDeny: t.wouldDeny.Load(),
+			Fair:      r.fair != nil,
+			CutBack:   t.cutBack.Load(),
 			Unclear:   t.unreadable.Load(),
 			Running:   t.running.Load(),
 			Reserved:  t.reserved.Load(),

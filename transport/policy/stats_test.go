@@ -39,7 +39,7 @@ rules:
 		p.Render(&plan, req.Decisions, m.Now, &a)
 		p.Tally(&plan, req.Decisions, &a)
 	}
-	want := "[{p all 3 2 0 0 0 0 0 0} {p write 1 0 0 0 0 0 0 0} {p quiet 1 0 4 0 0 0 0 0}]"
+	want := "[{p all false 3 2 0 0 0 0 0 0 0} {p write false 1 0 0 0 0 0 0 0 0} {p quiet false 1 0 4 0 0 0 0 0 0}]"
 	if got := fmt.Sprint(p.RuleStats()); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

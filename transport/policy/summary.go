@@ -133,6 +133,7 @@ func (p *Policy) summaryRows(r *rule) [][4]string {
 		{len(r.distinct.Parts) > 0, "counts distinct values of " + p.identity.KeyText(r.distinct.Parts)},
 		{r.cost.Text() != "" && !r.blocked, r.cost.Text()},
 		{len(r.outcomes.Statuses) > 0, strings.TrimPrefix(r.outcomes.Explained(), "; ")},
+		{r.fair != nil, p.fairText(r.fair)},
 		{r.delay > 0, "queues for up to " + r.delay.String()},
 		{r.shadow, "shadow: never denies"},
 		{r.shared, "shared"},

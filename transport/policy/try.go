@@ -160,6 +160,12 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if o.Answer == nil && slices.ContainsFunc(t.Plan.settlings, func(s *cost.SettlementRule) bool { return s != nil }) {
 		fmt.Fprintln(w, "# all of these requests are still in flight; use --answer STATUS to complete each one before the next")
 	}
+	for _, c := range t.Plan.Checks {
+		if c.Tenant != nil {
+			fmt.Fprintf(w, "# rule %s is fair: %s is the only tenant here, so it has the whole limit; "+
+				"policy test and policy replay can mix tenants\n", c.Limits[0].Rule, c.Tenant.Name)
+		}
+	}
 	_, err = fmt.Fprintf(w, "# %d sent, %d allowed, %d denied\n", sent, allowed, sent-allowed)
 	return err
 }

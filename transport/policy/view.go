@@ -98,6 +98,7 @@ func (plan *Plan) view(rule *rule, now bucket.Instant) *view {
 	plan.addCheck(key, added.combination, added)
 	v.check = plan.Checks[len(plan.Checks)-1]
 	v.check.Key = bytes.Clone(key.text)
+	v.check.Tenant = plan.knownTenant(rule.fair, v.check.Tenant)
 	v.Cost, v.Limits = v.check.Hits, added.limits
 	if v.DependsOn != "" && v.check.Limits[0].Text != added.limits[0].Text {
 		v.DependsOn = "" // an operator has set the limit
@@ -117,7 +118,12 @@ func (plan *Plan) knowsCost(rule *rule) bool {
 // appendPeeks appends a peek at each limit of the view.
 func (v *view) appendPeeks(all []transport.Check) []transport.Check {
 	if len(v.check.Limits) > 0 {
-		return appendPeeks(all, v.rule, v.check.Key, v.check.Limits)
+		from := len(all)
+		all = appendPeeks(all, v.rule, v.check.Key, v.check.Limits)
+		for i := range all[from:] {
+			all[from+i].Tenant = v.check.Tenant
+		}
+		return all
 	}
 	none := transport.Limit{Policy: v.Policy, Rule: v.Rule, Text: Unlimited, Shadow: v.rule.shadow}
 	return append(all, transport.Check{Key: v.check.Key, Limits: []transport.Limit{none}})

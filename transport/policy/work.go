@@ -64,6 +64,7 @@ func (plan *Plan) Work(decisions []transport.Decision) *Work {
 			holdsPermits: cost.HasConcurrencyLimit(c.Limits),
 		}
 		t.check.Key, t.check.Each = bytes.Clone(c.Key), false
+		t.check.Tenant = c.Tenant.Clone()
 		t.shadowed = decisions[i].Shadowed
 		if t.settling.Cost.Known() {
 			t.costReader = cost.NewReader(&t.settling.Cost)

@@ -31,6 +31,10 @@ type Check struct {
 	// Hits is the number of hits to spend. Zero is a peek, and a negative number is a refund. If
 	// nil, it is 1, or for a settlement the reserved amount.
 	Hits *int64 `json:"hits,omitempty"`
+
+	// Tenant makes the limits fair among the tenants of the key. Weight is from 1 to 1000.
+	Tenant string `json:"tenant,omitempty"`
+	Weight int    `json:"weight,omitempty"`
 	// Receipt is true to request a receipt, or the receipt of the hits to refund.
 	Receipt any `json:"receipt,omitempty"`
 

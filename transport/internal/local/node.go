@@ -55,6 +55,9 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 			Calendar:    l.CalendarAt(n.Now),
 		})
 	}
+	if t := c.Tenant; t != nil {
+		table.SetTenant(n.limits, table.Tenant{ID: key.Tenant(t.Name), Weight: t.Weight, Probe: t.Probe})
+	}
 	if c.Each {
 		d.Each = make([]bucket.State, len(c.Limits))
 	}

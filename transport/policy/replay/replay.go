@@ -48,6 +48,7 @@ type rule struct {
 	requests, denied uint64
 	deniedBy         []uint64 // by limit
 	callers          map[table.KeyHash]*caller
+	tenants          map[tenantID]*Tenant // of a rule with fair
 }
 
 // New returns an empty replay for p.
@@ -154,6 +155,9 @@ func (r *Replay) record(at bucket.Instant, key table.KeyHash, check, from, to in
 	of.requests++
 	if denied != 0 {
 		of.denied++
+	}
+	if c.Tenant != nil {
+		of.recordTenant(c, denied != 0, d.Share.CutBack)
 	}
 	caller := r.callers.find(of, key, denied != 0)
 	if caller == nil {

@@ -28,6 +28,8 @@ type Report struct {
 	Percentile float64  `json:"percentile"`
 	Rules      []Rule   `json:"rules"`
 	Top        []Caller `json:"top"`
+	// Tenants lists the busiest tenants of each rule with `fair`.
+	Tenants []Tenant `json:"tenants,omitempty"`
 }
 
 // A Rule describes what one rule would have done.
@@ -71,6 +73,7 @@ func (r *Replay) Report(percentile float64, top int) *Report {
 		Sample: r.callers.ratio(), Forgotten: r.trial.Forgotten(), Percentile: percentile, Rules: []Rule{}, Top: []Caller{}}
 	for _, of := range r.rules {
 		out.Rules = append(out.Rules, of.report(percentile, r.callers.ratio()))
+		out.Tenants = append(out.Tenants, of.busiestTenants(top)...)
 		for _, c := range of.callers {
 			if c.denied > 0 {
 				out.Top = append(out.Top, Caller{c.name, of.Name, c.requests, c.denied})

@@ -58,6 +58,11 @@ func nextDecision(l *node.LimitState) string {
 	case l.DependsOn != "":
 		text = fmt.Sprintf("depends on %s: add it to KEY, as in KEY,%[1]s=100", show.Plain(l.DependsOn))
 	}
+	if l.CutBack {
+		text += fmt.Sprintf(" (above its fair share of %d)", l.Share)
+	} else if l.Share > 0 {
+		text += fmt.Sprintf(" (its fair share is %d)", l.Share)
+	}
 	return text + show.If(l.Cost > 1, fmt.Sprintf(" (costs %d)", l.Cost)) +
 		show.If(l.Conditional && !l.Allowed, " (if the rule's condition holds)") +
 		show.If(l.Shadow, " (shadow rule: not enforced)") +
@@ -82,7 +87,7 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 		if !blocked {
 			fmt.Fprintf(w, "%s has no usage under any policy. For a limit that is sent with checks, add --limit\n", show.Plain(e.Key))
 		}
-		return nil
+		return writeCutBack(e.CutBack, w)
 	}
 	t := show.NewTable("KEY", "RULE", "LIMIT", "SPENT", "REMAINING", "NEXT REQUEST")
 	for _, l := range e.Limits {
@@ -101,6 +106,28 @@ func writeExplanation(e *admin.Explanation, w io.Writer) error {
 	}
 	if e.Holder != "" {
 		fmt.Fprintf(w, "%s is the holder of %s\n", show.Plain(e.Holder), show.Plain(e.Key))
+	}
+	return writeCutBack(e.CutBack, w)
+}
+
+// maxCutBackRows bounds the table of tenants. The JSON output has all of them.
+const maxCutBackRows = 20
+
+func writeCutBack(tenants []node.CutBackTenant, w io.Writer) error {
+	if len(tenants) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nTenants above their fair share in the last minute:")
+	t := show.NewTable("TENANT", "KEY", "RULE", "LIMIT", "WEIGHT", "SHARE", "DENIED")
+	for _, c := range tenants[:min(len(tenants), maxCutBackRows)] {
+		denied := fmt.Sprint(c.Denied) + show.If(c.Shadow, " (shadow rule: not enforced)")
+		t.Row(c.Tenant, c.Key, ruleName(c.Policy, c.Rule), c.Limit, fmt.Sprint(c.Weight), fmt.Sprint(c.Share), denied)
+	}
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	if more := len(tenants) - maxCutBackRows; more > 0 {
+		fmt.Fprintf(w, "and %d more; --json lists all\n", more)
 	}
 	return nil
 }

@@ -55,6 +55,16 @@ func (r *replayResult) write(w io.Writer) error {
 			return err
 		}
 	}
+	if len(r.Tenants) > 0 {
+		fmt.Fprintln(w)
+		t := show.NewTable("TENANT", "KEY", "RULE", "WEIGHT", "REQUESTS", "DENIED", "% DENIED", "ABOVE SHARE")
+		for _, c := range r.Tenants {
+			t.Row(c.Tenant, c.Key, c.Rule, c.Weight, c.Requests, c.Denied, percentage(c.Denied, c.Requests), c.CutBack)
+		}
+		if err := t.Write(w); err != nil {
+			return err
+		}
+	}
 	r.writeNotes(w)
 	return nil
 }

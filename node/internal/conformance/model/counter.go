@@ -21,17 +21,19 @@ type spend struct {
 	// expires is when the hits leave a window. It is zero for a token bucket and a concurrency slot.
 	expires time.Time
 	// count is the COUNT of the limit at the time.
-	count int64
-	value string
+	count  int64
+	value  string
+	tenant string // under a fair limit
 	// job is the request in flight that has reserved the hits, or nil.
 	job *Job
 }
 
 // A counter is everything that a caller has spent under one limit.
 type counter struct {
-	caller Caller
-	rule   *Rule
-	spends []spend
+	caller  Caller
+	rule    *Rule
+	spends  []spend
+	tenants map[string]*tenantRecord // of a fair limit
 	// deniedAt is when it last denied a request.
 	deniedAt              time.Time
 	deniedSize            int64

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -26,6 +27,8 @@ type limitRequest struct {
 	charge
 	limit   Limit
 	counter *counter
+	// cutBack is how long fairness denies the request, or 0.
+	cutBack time.Duration
 }
 
 func (d limitRequest) amount() int64 { return d.limit.amount(d.cost) }
@@ -45,13 +48,14 @@ func (m *Model) limitRequests(request Request, via Integration, now time.Time) [
 		}
 		for _, limit := range c.limits {
 			limit.billingDay = c.billingDay
-			limitRequests = m.addLimitRequest(limitRequests, limitRequest{c, limit, m.counterOf(c.rule, c.caller, limit)})
+			limitRequests = m.addLimitRequest(limitRequests, limitRequest{charge: c, limit: limit, counter: m.counterOf(c.rule, c.caller, limit)})
 		}
 	}
-	for _, d := range limitRequests {
-		if reason := d.counter.ambiguity(d.limit, now); reason != "" {
+	for i, d := range limitRequests {
+		if reason := cmp.Or(d.counter.ambiguity(d.limit, now), d.fairAmbiguity(now)); reason != "" {
 			m.Undetermined = reason
 		}
+		limitRequests[i].cutBack = d.cutBackFor(now)
 		m.trackMonth(d, now)
 	}
 	return limitRequests
@@ -99,7 +103,7 @@ type Decision struct {
 
 // PromisesToPass reports whether the request is denied with a wait after which it will be allowed.
 func (d Decision) PromisesToPass() bool {
-	isUnsure := func(s State) bool { return s.Denies && (s.Never || s.IsHint) }
+	isUnsure := func(s State) bool { return s.MayCutBack || (s.Denies && (s.Never || s.IsHint)) }
 	return !d.Allowed && !d.FailsClosed && !slices.ContainsFunc(d.States, isUnsure)
 }
 
@@ -115,6 +119,9 @@ func (m *Model) Decide(request Request, via Integration, now time.Time) Decision
 	if wait, isBlocked := m.blockOf(request, via, now); isBlocked {
 		return blockedDecision(limitRequests, wait)
 	}
+	if via.Queues() && isRetriedUnderFairLimit(limitRequests, now) {
+		m.Undetermined = "each attempt of a request under a rule with delay counts as its tenant's demand"
+	}
 	if queued := queue(limitRequests, now); queued != nil && via.Queues() {
 		return Decision{Queued: queued}
 	}
@@ -129,10 +136,11 @@ func (m *Model) decide(limitRequests []limitRequest, via Integration, now time.T
 			m.Undetermined = reason
 		}
 	}
+	hasTenant := recordDemand(limitRequests, decision.Allowed, now)
 	if decision.Allowed {
 		decision.Job = m.spend(limitRequests, via, now)
 	} else {
-		decision.LeavesTrace = m.recordDenial(limitRequests, now)
+		decision.LeavesTrace = m.recordDenial(limitRequests, now) || hasTenant
 		for _, d := range limitRequests {
 			if !d.passes(now) {
 				d.counter.deniedAt, d.counter.hasChangedSinceDenial = now, false
@@ -170,7 +178,7 @@ func (d limitRequest) others() *counter {
 }
 
 func (d limitRequest) passes(now time.Time) bool {
-	return d.fits(now) && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
+	return d.fits(now) && d.cutBack == 0 && d.counter.lockout(d.limit, d.rule.Lockout, now) == 0
 }
 
 // canNeverPass reports whether the request is denied however long it waits.
@@ -186,7 +194,7 @@ func (d limitRequest) isHeldByReservations(now time.Time) bool {
 func (m *Model) spend(limitRequests []limitRequest, via Integration, now time.Time) *Job {
 	job := &Job{}
 	for _, d := range limitRequests {
-		s := spend{hits: d.amount(), at: now, value: d.value}
+		s := spend{hits: d.amount(), at: now, value: d.value, tenant: d.tenant}
 		if via.SeesResponse() && d.needsResponse() {
 			s.job = job
 			job.limitRequests = append(job.limitRequests, d)

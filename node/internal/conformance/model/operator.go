@@ -91,7 +91,7 @@ func (m *Model) reset(c Command) {
 			continue
 		}
 		m.checkReset(counter)
-		counter.spends = nil
+		counter.spends, counter.tenants = nil, nil
 		counter.violations = 0
 		counter.exhaustedSize = 0
 		counter.hasChangedSinceDenial = true

@@ -143,6 +143,7 @@ type Rule struct {
 	Outcomes    *Outcomes
 	Overrides   []Override
 	Delay       time.Duration
+	Fair        *Fair
 	Shadow      bool
 	Shared      bool // share counters with clients that send the same key and limit
 	FailureMode string

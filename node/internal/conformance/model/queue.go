@@ -61,7 +61,7 @@ func (m *Model) Burst(request Request, via Integration, now time.Time, copies in
 			return true // rounding decides a turn at the very end of the delay
 		}
 		isPlain := d.limit.Unit != Distinct && !d.needsResponse() && !d.canNeverPass()
-		return !isExact || !isPlain
+		return !isExact || !isPlain || d.isFair()
 	}
 	_, isBlocked := m.blockOf(request, via, now)
 	if len(limitRequests) != 1 || limitRequests[0].rule.Delay == 0 || isBlocked || slices.ContainsFunc(limitRequests, isUnpredictable) {

@@ -20,6 +20,9 @@ type charge struct {
 	value string
 	// billingDay is the day on which monthly limits start.
 	billingDay int
+	// tenant and weight are set if the rule is fair.
+	tenant string
+	weight int64
 }
 
 // charges returns the policy's charges for a request, before operators' overrides and blocks.
@@ -147,6 +150,9 @@ func (r evaluation) chargeTo(rule *Rule, caller Caller) []charge {
 			limit = without
 		}
 		c.limits, c.blocked = []Limit{limit}, limit.Count == 0
+	}
+	if rule.Fair != nil {
+		c.tenant, c.weight = r.tenantOf(rule.Fair)
 	}
 	priced := c.limits
 	if c.blocked {

@@ -31,8 +31,9 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 		reserved.job = nil
 		c.hasChangedSinceDenial = c.hasChangedSinceDenial || d.limit.Unit != Concurrent
 		actual := d.actualCost(response)
+		d.correctDemand(*reserved, actual, now)
 		if actual > reserved.hits {
-			c.add(d.limit, spend{hits: actual - reserved.hits, at: now}, m.policy.TimeZone)
+			c.add(d.limit, spend{hits: actual - reserved.hits, at: now, tenant: d.tenant}, m.policy.TimeZone)
 		} else if actual < reserved.hits {
 			reserved.hits = actual
 			if d.limit.Algorithm == TokenBucket && c.spends[len(c.spends)-1].at.After(reserved.at) {
@@ -42,6 +43,7 @@ func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
 		if d.rule.Outcomes != nil && d.limit.Unit != Concurrent && hasStatus(d.rule.Outcomes.Clear, response.Status) {
 			m.checkReset(c)
 			c.spends, c.violations = nil, 0
+			c.tenants = nil
 		}
 		c.recordExhaustion(d.limit, now)
 	}

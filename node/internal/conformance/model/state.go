@@ -25,6 +25,8 @@ type State struct {
 	Wait Span
 	// IsHint is set if Wait only suggests when to retry, because other requests have to end first.
 	IsHint bool
+	// MayCutBack is set if a fair limit allows the request now, but may not after another limit's wait.
+	MayCutBack bool
 }
 
 // retryHint is the longest wait for a request that is denied only by requests in flight.
@@ -34,6 +36,7 @@ func (d limitRequest) state(now time.Time, isAllowed bool) State {
 	s := State{Rule: d.rule, Caller: d.caller, Limit: d.limit}
 	s.Denies = !isAllowed && !d.passes(now)
 	s.Never = d.canNeverPass()
+	s.MayCutBack = !s.Denies && d.hasOtherTenants(now)
 	if d.blocked {
 		return s
 	}
@@ -56,6 +59,9 @@ func (d limitRequest) state(now time.Time, isAllowed bool) State {
 	}
 	if !s.Denies {
 		return s
+	}
+	if d.cutBack > 0 {
+		return d.cutBackState(s, now)
 	}
 	s.Wait = d.span(timeUntil(now, d.fits), lockout)
 	if d.limit.Algorithm == TokenBucket {

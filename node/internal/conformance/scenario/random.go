@@ -19,6 +19,9 @@ func Generate(seed uint64, start time.Time) Scenario {
 	g := generator{random: rand.New(rand.NewPCG(seed, 0)), start: start}
 	g.generatePolicy()
 	g.generateSteps()
+	if g.chance(15) {
+		g.addFairRule()
+	}
 	return g.Scenario
 }
 

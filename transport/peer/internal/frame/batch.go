@@ -18,9 +18,10 @@ import (
 //	           receipt or job ID 8, key 8, and then the limit records
 //	limit      entry ID 8, count 4, burst or distinct value 4, algorithm 1, flags 1
 //	extension  lockout 6, calendar 8, zero 3, flags 1
+//	tenant     tenant 4, weight 2, probe 1, zero 10, flags 1
 //
-// An extension is a limit record that adds rarely used fields to the limit before it. The window of
-// a limit is not sent, because the entry ID contains it.
+// An extension or a tenant is a limit record that adds rarely used fields to the limit before it. No
+// limit has both. The window of a limit is not sent, because the entry ID contains it.
 const (
 	batchMagic = 'S' | 'p'<<8 | 'q'<<16 | frameVersion<<24
 	EntrySize  = 44
@@ -52,6 +53,7 @@ const (
 	flagExtension   = 16
 	refundableShift = 5 // two bits for bucket.Refundable
 	refundableMask  = 3 << refundableShift
+	flagTenant      = 128
 
 	// maxLimitRecords bounds the limits of an entry plus their extensions.
 	maxLimitRecords = 2 * bucket.MaxWants
@@ -129,6 +131,11 @@ func AppendEntry(b []byte, r *Request, left uint16) []byte {
 			b = append(b, x[:]...)
 			b[at+2]++ // the extension counts as a limit record
 		}
+		if w.Tenant.ID != 0 {
+			x = tenantRecord(w.Tenant)
+			b = append(b, x[:]...)
+			b[at+2]++
+		}
 	}
 	return b
 }
@@ -190,6 +197,12 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 			}
 			continue
 		}
+		if x[17] == flagTenant {
+			if i == 0 || !readTenant(x, &e.Limits[i-1]) {
+				return nil, errExtension
+			}
+			continue
+		}
 		if i == bucket.MaxWants {
 			return nil, errLimits
 		}
@@ -215,6 +228,7 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 		w.CountDenied = x[17]&flagCountDenied != 0
 		w.Lowered = false
 		w.Calendar = 0
+		w.Tenant = table.Tenant{}
 		w.Refundable = refundable
 	}
 	return b, nil
@@ -226,6 +240,21 @@ func readExtension(x []byte, w *table.LimitRequest) bool {
 	x = x[copy(w.Limit.Lockout[:], x):]
 	w.Calendar = bucket.Calendar(binary.LittleEndian.Uint64(x))
 	return (w.Limit.LocksOut() || w.Calendar != 0) && x[8]|x[9]|x[10] == 0
+}
+
+func tenantRecord(t table.Tenant) [LimitSize]byte {
+	x := [LimitSize]byte{6: bit(t.Probe, 1), LimitSize - 1: flagTenant}
+	binary.LittleEndian.PutUint32(x[0:], t.ID)
+	binary.LittleEndian.PutUint16(x[4:], t.Weight)
+	return x
+}
+
+// readTenant decodes a tenant into w, and reports whether it is well-formed. validLimit checks its
+// values.
+func readTenant(x []byte, w *table.LimitRequest) bool {
+	isFirst := w.Tenant.ID == 0
+	w.Tenant = table.Tenant{ID: binary.LittleEndian.Uint32(x), Weight: binary.LittleEndian.Uint16(x[4:]), Probe: x[6] == 1}
+	return isFirst && w.Tenant.ID != 0 && [LimitSize]byte(x) == tenantRecord(w.Tenant)
 }
 
 // ReadLocations reads the locations of the next entries, which must have been validated.

@@ -59,6 +59,9 @@ func TestACheckArrivesAsItWasSent(t *testing.T) {
 			a.LeaseWanted = 0
 			a.Limits[0].Limit.Unit, a.Limits[0].Limit.Lockout = bucket.Unit(r.IntN(3)), bucket.Lockout{}
 		}
+		if a.LeaseWanted == 0 && !a.ReturnsLease && r.IntN(2) == 0 {
+			table.SetTenant(a.Limits, table.Tenant{ID: r.Uint32() | 1, Weight: uint16(r.Uint32N(2000)), Probe: r.IntN(2) == 0})
+		}
 		b := AppendBatchHeader(nil, &Header{Stream: 1, Count: 1, Cluster: 3, SenderStart: 100, ReceiverStart: 200, Sequence: 5, Name: []byte("n0")})
 		h, got, err := readBatch(AppendEntry(b, a, 1234))
 		if err != nil {
@@ -86,6 +89,9 @@ func TestAResponseArrivesAsItWasSent(t *testing.T) {
 		outcome := func(allowed bool) bucket.Outcome {
 			o := bucket.Outcome{Allowed: allowed, Never: r.IntN(2) == 0, Full: r.IntN(2) == 0, Repeat: r.IntN(2) == 0, Settled: r.IntN(2) == 0, LockedOut: r.IntN(2) == 0, By: r.IntN(limits+1) - 1, State: state(),
 				Receipt: bucket.Receipt(r.Uint64()), Shadowed: r.Uint64() & limitMask(limits), Each: []bucket.State{}}
+			if r.IntN(2) == 0 {
+				o.Share = bucket.Share{Hits: r.Uint32() | 1, Limit: uint8(r.IntN(limits)), CutBack: r.IntN(2) == 0}
+			}
 			if e.AllStates {
 				for range limits {
 					o.Each = append(o.Each, state())
@@ -190,7 +196,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"to be relayed, in another stream", func(a *Request) { a.Relay = true }, as, errRelayStream},
 		{"not to be relayed, in that stream", func(a *Request) {}, bytesAt(5, RelayStream), errRelayStream},
 		{"to be relayed", func(a *Request) { a.Relay = true }, bytesAt(5, RelayStream), nil},
-		{"flags of a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, 128), errFlags},
+		{"flags of a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagTenant|flagShadow), errFlags},
 		{"what a limit may refund", func(a *Request) {}, bytesAt(head+EntrySize+17, 96), errFlags},
 		{"what else a limit has, without a limit", func(a *Request) {}, bytesAt(head+EntrySize+17, flagExtension), errExtension},
 		{"a lockout", func(a *Request) { a.Limits[0].Limit.Lockout = lockout }, as, nil},
@@ -227,6 +233,10 @@ func TestEachRuleOfAFrame(t *testing.T) {
 		{"negative hits", func(a *Request) { a.Hits = -1 << 32 }, as, errHits},
 		{"least hits", func(a *Request) { a.Hits = -1 << 63 }, as, errHits},
 		{"receipt", func(a *Request) { a.Receipt = 1 }, as, errReceipt},
+		{"tenant", func(a *Request) { a.Limits[0].Tenant = table.Tenant{ID: 1, Weight: 1} }, as, nil},
+		{"tenant without weight", func(a *Request) { a.Limits[0].Tenant = table.Tenant{ID: 1} }, as, errTenant},
+		{"tenant with a lease", func(a *Request) { a.Limits[0].Tenant, a.LeaseWanted = table.Tenant{ID: 1, Weight: 1}, 1 }, as, errTenant},
+		{"tenant of a month", func(a *Request) { a.Limits[0] = month; a.Limits[0].Tenant = table.Tenant{ID: 1, Weight: 1} }, as, errTenant},
 		{"no check", func(a *Request) {}, bytesAt(head+entryChecks, 0), errMerged},
 		{"merged checks", func(a *Request) {}, bytesAt(head+entryChecks, 2), errMerged},
 		{"algorithm", func(a *Request) { a.Limits[0].Limit.Algorithm = 4 }, as, errAlgorithm},
@@ -246,7 +256,7 @@ func TestEachRuleOfAFrame(t *testing.T) {
 
 // longestResult returns the most bytes that the response to an entry takes.
 func longestResult(limits int, each bool) int {
-	n := resultSize + MaxName + leaseSize + OutcomeSize
+	n := resultSize + MaxName + leaseSize + OutcomeSize + shareSize
 	if each {
 		n += limits * stateSize
 	}
@@ -300,7 +310,9 @@ func TestEachRuleOfAResponse(t *testing.T) {
 		{"long holder", entry + 3, []byte{65}, errCode},
 		{"two checks allowed", entry + 4, []byte{2}, errAllowed},
 		{"allowed where moved", entry, []byte{byte(Moved)}, errAllowed},
-		{"flags", outcome, []byte{32}, errFlags},
+		{"flags", outcome, []byte{128}, errFlags},
+		{"cut back without a share", outcome, []byte{flagCutBack}, errFlags},
+		{"share of a third limit", outcome, []byte{flagShare, 1, 2, 2}, errBy},
 		{"by", outcome + 1, []byte{2}, errBy},
 		{"one state of two", outcome + 2, []byte{1}, errStates},
 		{"shadowed", outcome + 44, []byte{4}, errBy},

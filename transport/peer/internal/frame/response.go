@@ -16,8 +16,9 @@ import (
 //	         sender's start ID 8, sequence 8
 //	result   code 1, via 1, flags 1, length of the holder's name 1, allowed (0 or 1) 4, hold epoch 8,
 //	         name; if decided: the lease with flagLease, and the outcome
-//	outcome  flags 1, by 1 (255 for none), number of states 1, zero 1, state 32, receipt 8,
-//	         shadowed 8, and then the state of each limit if AllStates was set
+//	outcome  flags 1, by 1 (255 for none), number of states 1, limit of the share 1, state 32,
+//	         receipt 8, shadowed 8, the share 4 with flagShare, and then the state of each limit
+//	         if AllStates was set
 //	state    limit 4, remaining 4, current 8, reset 8, retry 8
 //
 // Durations are in microseconds. No instants are sent, because the clocks of nodes differ.
@@ -27,6 +28,7 @@ const (
 	resultSize         = 16
 	OutcomeSize        = 52
 	stateSize          = 32
+	shareSize          = 4
 
 	// Flags of a result.
 	flagLease = 1
@@ -37,6 +39,8 @@ const (
 	flagRepeat    = 4 // only for the checks of a job, like flagSettled
 	flagSettled   = 8
 	flagLockedOut = 16
+	flagShare     = 32 // only for checks with a tenant, like flagCutBack
+	flagCutBack   = 64
 
 	byNone = 255
 )
@@ -160,7 +164,15 @@ func appendOutcome(b []byte, e *Entry, o *bucket.Outcome) []byte {
 	putState(x[4:], &o.State)
 	binary.LittleEndian.PutUint64(x[36:], uint64(o.Receipt))
 	binary.LittleEndian.PutUint64(x[44:], o.Shadowed&limitMask(len(e.Limits)))
+	hasShare := o.Share.Hits > 0 && int(o.Share.Limit) < len(e.Limits)
+	if hasShare {
+		x[0] |= flagShare | bit(o.Share.CutBack, flagCutBack)
+		x[3] = o.Share.Limit
+	}
 	b = append(b, x[:]...)
+	if hasShare {
+		b = binary.LittleEndian.AppendUint32(b, o.Share.Hits)
+	}
 	for i := range each {
 		putState(x[:], &each[i])
 		b = append(b, x[:stateSize]...)
@@ -253,7 +265,9 @@ func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {
 	if len(b) < OutcomeSize {
 		return nil, errShort
 	}
-	if b[0]&^(flagNever|flagFull|flagRepeat|flagSettled|flagLockedOut) != 0 || b[3] != 0 {
+	hasShare := b[0]&flagShare != 0
+	o.Share = bucket.Share{Limit: b[3], CutBack: b[0]&flagCutBack != 0}
+	if b[0] >= 2*flagCutBack || (!hasShare && o.Share != bucket.Share{}) {
 		return nil, errFlags
 	}
 	o.Never = b[0]&flagNever != 0
@@ -280,6 +294,15 @@ func readOutcome(b []byte, x Expected, o *bucket.Outcome) ([]byte, error) {
 		return nil, errDuration
 	}
 	b = b[OutcomeSize:]
+	if hasShare {
+		if len(b) < shareSize {
+			return nil, errShort
+		}
+		if int(o.Share.Limit) >= x.Limits {
+			return nil, errBy
+		}
+		o.Share.Hits, b = binary.LittleEndian.Uint32(b), b[shareSize:]
+	}
 	if n*stateSize > len(b) {
 		return nil, errShort
 	}

@@ -23,6 +23,7 @@ var (
 	errCount     = errors.New("peer: a limit's count is at least 1")
 	errBurst     = errors.New("peer: a token bucket has a burst, and no other limit has one")
 	errUnit      = errors.New("peer: unknown unit, concurrency limit out of range, or invalid lockout")
+	errTenant    = errors.New("peer: a tenant requires a valid weight, a limit that can be fair, and no lease")
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
@@ -61,6 +62,9 @@ func (q *Request) Validate(partitions int) error {
 		if err := validLimit(&limits[i]); err != nil {
 			return err
 		}
+		if limits[i].Tenant.ID != 0 && (q.LeaseWanted > 0 || q.ReturnsLease) {
+			return errTenant
+		}
 	}
 	return nil
 }
@@ -88,6 +92,9 @@ func validLimit(w *table.LimitRequest) error {
 	}
 	if w.Calendar != 0 && !w.Calendar.Fits(l) {
 		return errCalendar
+	}
+	if t := w.Tenant; t.ID != 0 && (t.Weight < 1 || t.Weight > bucket.MaxWeight || !l.CanBeFair()) {
+		return errTenant
 	}
 	return nil
 }

@@ -1,0 +1,185 @@
+package policy
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/policy/internal/cost"
+	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+)
+
+// A fairness divides the limits of a rule among the tenants that share a key:
+//
+//	fair: { by: tenant, weight: weight }
+//
+// The policy only names the tenant of a check. The key's holder decides (package table).
+type fairness struct {
+	by     callers.Alternative // of one attribute
+	weight int                 // the attribute with the weight, or noWeight
+}
+
+const (
+	noWeight = -1
+	fairHint = "fair: { by: tenant }"
+)
+
+var fairFields = []yamlfile.Field[*parser, *fairness]{
+	yamlfile.TextKey("by", func(d *parser, f *fairness, val *yaml.Node, _ string) {
+		if a, found := d.Attribute(val, "by"); found {
+			f.by.Parts = callers.Key{a}
+		}
+	}),
+	yamlfile.TextKey("weight", func(d *parser, f *fairness, val *yaml.Node, name string) {
+		if _, isNumber := cost.ParseHits([]byte(name)); isNumber {
+			d.Errorf(val, "look it up in a table, such as weight: { table: customers, by: tenant, column: weight }",
+				"weight must name the attribute that has the tenant's weight")
+			return
+		}
+		a, found := d.Attribute(val, "weight")
+		if !found {
+			return
+		}
+		if d.p.identity.Attributes[a].Secret {
+			d.Errorf(val, "", "weight: %s is secret, so its value cannot be read as a number", name)
+		}
+		d.p.identity.Attributes[a].Compared = true
+		f.weight = a
+	}),
+}
+
+func readFair(d *parser, r *rule, key, val *yaml.Node) {
+	if val.Kind != yaml.MappingNode {
+		d.Errorf(val, fairHint, "fair must be a map with the fields: by, weight")
+		return
+	}
+	f := &fairness{weight: noWeight}
+	if seen := yamlfile.Fields(d, val, "fair", fairFields, f); seen["by"] == nil {
+		d.Errorf(key, fairHint, "fair is missing by, the attribute that identifies a tenant")
+	}
+	if len(f.by.Parts) > 0 {
+		r.fair = f
+	}
+}
+
+// checkFair checks `fair` against the rest of its rule.
+func (d *parser) checkFair(r *rule, at *yaml.Node) {
+	if r.fair == nil || r.unlimited || d.Problems.Err() {
+		return
+	}
+	limits, by := r.allLimits(), r.fair.by.Parts[0]
+	canBeFair := func(l transport.Limit) bool { return l.CanBeFair() }
+	switch {
+	case r.blocked:
+		d.Errorf(at, "", "fair has no effect: a rule with limits: blocked denies every request")
+	case slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.LocksOut() }):
+		d.Errorf(at, "move the lockout to a rule that counts by the tenant",
+			"fair and lockout are mutually exclusive: one tenant would lock out all tenants of the key")
+	case r.shared:
+		d.Errorf(at, "", "fair and shared are mutually exclusive: a check that carries its own limits names no tenant")
+	case !slices.ContainsFunc(limits, canBeFair):
+		d.Errorf(at, "add a limit with a shorter window",
+			"fair has no effect: it applies to concurrency limits and to rates with a window of up to %v", bucket.MaxFairWindow)
+	case len(r.keys) > 0 && yamlfile.Every(r.keys, func(k *callers.Key) bool { return slices.Contains(*k, by) }):
+		d.Errorf(at, "key: everyone", "fair has no effect: the key includes %s, so no two tenants share a counter",
+			d.p.identity.Attributes[by].Name)
+	default:
+		for _, l := range slices.DeleteFunc(limits, canBeFair) {
+			d.At(Note, at, "", "rule %s: %s is not shared fairly, because fair applies only to concurrency limits "+
+				"and to rates with a window of up to %v", yamlfile.Quote(r.name), l.Text, bucket.MaxFairWindow)
+		}
+		d.lintFairAttributes(r.fair, at)
+	}
+}
+
+// lintFairAttributes warns if callers can get a larger share by inventing tenants or weights.
+func (d *parser) lintFairAttributes(f *fairness, at *yaml.Node) {
+	const hint = "take it from a verified token or certificate, from a table, or from a header that your gateway sets"
+	by, ip := &d.p.identity.Attributes[f.by.Parts[0]], &d.p.identity.ClientIP
+	switch {
+	case by.Spoofable:
+		d.At(Warning, at, hint, "%s is not verified: a caller gets another share for each %[1]s that it invents", by.Name)
+	case by.SetByGateway && !ip.TrustsAny():
+		d.At(Warning, at, "add your gateway to client_ip.trusted_proxies, and have it strip "+by.GatewayHeader()+" from client requests",
+			"%s is not verified: there are no trusted proxies, so a caller can invent tenants with %s", by.Name, by.GatewayHeader())
+	}
+	if f.weight != noWeight && d.p.spoofable(f.weight) {
+		d.At(Warning, at, hint, "any caller can spoof %s and choose its own weight", d.p.identity.Attributes[f.weight].Name)
+	}
+}
+
+// attributes returns the attributes that f reads. f may be nil.
+func (f *fairness) attributes() []int {
+	switch {
+	case f == nil:
+		return nil
+	case f.weight == noWeight:
+		return f.by.Parts
+	}
+	return []int{f.by.Parts[0], f.weight}
+}
+
+// fairText returns a text such as `fair by tenant, weighted by seats`, or "" for a rule without fair.
+func (p *Policy) fairText(f *fairness) string {
+	if f == nil {
+		return ""
+	}
+	text := "fair by " + p.identity.KeyText(f.by.Parts)
+	if f.weight != noWeight {
+		text += ", weighted by " + p.identity.Attributes[f.weight].Name
+	}
+	return text
+}
+
+// tenant returns the tenant of the request under a rule with fair. It is valid until the plan is
+// reused.
+//
+// Requests whose attribute is absent, unclear or from an untrusted header are all one tenant, such as
+// tenant=?, so that omitting or spoofing it gains nothing. Their weight is 1.
+func (plan *Plan) tenant(f *fairness, m *pattern.Pattern) *transport.Tenant {
+	l := &plan.lookup
+	by := f.by.Parts[0]
+	from := len(plan.keyText)
+	isKnown := false
+	if !l.KeyHasClaim(by) {
+		plan.keyText, isKnown = l.AppendKey(plan.keyText, &f.by, m, false)
+	}
+	weight := uint32(1)
+	if !isKnown {
+		plan.keyText = append(append(plan.keyText, l.Attributes[by].Name...), "=?"...)
+	} else if f.weight != noWeight && !l.IsClaim(&l.Attributes[f.weight]) {
+		if text, _, _ := l.Value(f.weight, m); len(text) > 0 { // a failure to parse would allocate
+			weight, _ = cost.ParseHits(text)
+		}
+	}
+	plan.tenants = append(plan.tenants, transport.Tenant{
+		Name:   slices.Clip(plan.keyText[from:]),
+		Weight: uint16(min(max(weight, 1), bucket.MaxWeight)),
+	})
+	return &plan.tenants[len(plan.tenants)-1]
+}
+
+// knownTenant returns a copy of the tenant of a view's check, or nil if the view's caller does not
+// identify one.
+func (plan *Plan) knownTenant(f *fairness, t *transport.Tenant) *transport.Tenant {
+	if f == nil || plan.lookup.IsUnknown(f.by.Parts[0]) {
+		return nil
+	}
+	return t.Clone()
+}
+
+// explainTenant says as which tenant a request counts.
+func (plan *Plan) explainTenant(f *fairness, m *pattern.Pattern) string {
+	t := plan.tenant(f, m)
+	text := fmt.Sprintf("shared fairly as %s with weight %d", t.Name, t.Weight)
+	if bytes.HasSuffix(t.Name, []byte("=?")) {
+		text += ", like all requests without a trusted " + plan.lookup.Attributes[f.by.Parts[0]].Name
+	}
+	return text
+}
