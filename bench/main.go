@@ -61,6 +61,7 @@ func commands() []command {
 		{"faults", "[--only NAME,…] [flags]", "kill, pause, isolate and restart nodes under load, and report the cost", faultsCommand},
 		{"handoff", "[--lines N] [flags]", "measure the handoff of counters when a node joins and leaves", handoffCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
+		{"fair", "[--plots DIR] [flags]", "share one limit among loud and quiet tenants, with and without fair", fairCommand},
 		{"refusals", "[flags]", "measure the cost of hostile request bodies from denied callers", refusalsCommand},
 		{"embed", "[--keys N] [flags]", "compare embedded Stint with httprate, go-limiter and x/time/rate", embedCommand},
 		{"compare", "OLD.json NEW.json", "compare the results of two runs with benchstat", compareCommand},
