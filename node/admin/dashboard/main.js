@@ -11,13 +11,14 @@ let refreshTimer;
 let lastRefresh = 0; // counts refreshes, so that a late response is dropped
 
 async function loadSnapshot() {
-  const [top, cluster, records, live] = await Promise.all([
+  const [top, cluster, records, live, shares] = await Promise.all([
     get("/v1/top"),
     get("/v1/members"),
     loadRecords(),
     get("/v1/live").catch(() => null), // see currentRates
+    get("/v1/shares").catch(() => ({ tenants: [] })), // the rest of the page works without it
   ]);
-  return { top, cluster, records, rates: currentRates(top, live), receivedAt: Date.now() };
+  return { top, cluster, records, shares, rates: currentRates(top, live), receivedAt: Date.now() };
 }
 
 async function refresh() {
@@ -48,6 +49,7 @@ function redraw() {
   drawProblems(problems);
   drawKeys(snapshot);
   drawNodes(cluster, top.conditions ?? {});
+  drawShares(snapshot.shares);
   drawRecords(records);
   if (!isStale()) $("status").textContent = clusterSummary(cluster, problems.length > 0);
   $("updated").textContent = `Updated ${formatTime(rates.now)} ${timeZoneName()}`;
