@@ -7,6 +7,7 @@ type Tenant struct {
 	// Weight is the size of its share relative to the others, from 1 to bucket.MaxWeight. 0 means 1.
 	Weight uint16
 	// Probe means that the check is sent only to learn its decision, and is not the tenant's demand.
+	// It has the weight of the tenant's latest check, if there is one.
 	Probe bool
 }
 

@@ -32,7 +32,7 @@ type contest struct {
 	// The max-min share is spare × weight / weights. spare is what the satisfied tenants leave of the
 	// limit, and weights is the sum over the rest.
 	spare, weights uint64
-	satisfied      uint64 // the demand of the satisfied tenants
+	hasSatisfied   bool // a satisfied tenant has demand
 	// guarantee is the tenant's part if the limit is split by weight alone.
 	guarantee uint64
 }
@@ -56,6 +56,9 @@ func (p *Partition) applyFairness(
 		c := contest{tenants: tenants, self: &newcomer, req: req, weight: uint64(req.Tenant.Weight), cost: cost}
 		if known := tenants.find(req.Tenant.ID); known != nil {
 			c.self = known
+			if req.Tenant.Probe {
+				c.weight = known.weight
+			}
 		}
 		c.free, c.headroom = uint64(ev.remaining(req)), headroom(req.Limit.Most())
 		c.debt = subSat(ev.used, uint64(req.Limit.Most()))
@@ -102,7 +105,7 @@ func (c *contest) computeShares() {
 			c.guarantee = min(count*c.weight/weights, capacity)
 		}
 		if spare == c.spare && weights == c.weights {
-			c.satisfied = capacity - spare
+			c.hasSatisfied = spare < capacity
 			return
 		}
 		c.spare, c.weights = spare, weights
@@ -130,8 +133,9 @@ func (c *contest) isWithinShare() bool {
 	if demand <= max(c.share(), c.guarantee) {
 		// A loud newcomer is within its share at first. It must not take the headroom that the
 		// satisfied tenants rely on.
-		isGrowing, reserve := t.used+c.cost > t.askedBefore+c.headroom/2, min(c.headroom/2, c.satisfied)
-		return !isGrowing || reserve == 0 || c.free >= c.cost+reserve
+		reserve := c.headroom / 2
+		isGrowing := t.used+c.cost > t.askedBefore+reserve
+		return !isGrowing || !c.hasSatisfied || reserve == 0 || c.free >= c.cost+reserve
 	}
 	// Random arrivals often exceed a small share by chance. Half of the headroom absorbs that.
 	isByChance := demand <= c.guarantee+min(c.guarantee, c.headroom/2) && min(t.askedBefore, t.askedEarlier) <= c.guarantee

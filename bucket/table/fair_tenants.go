@@ -13,6 +13,7 @@ type Tenant struct {
 	ID     uint32 // see KeyHash.Tenant; 0 if the limit is not fair
 	Weight uint16 // from 1 to bucket.MaxWeight
 	// Probe means that the check only finds out a decision, so it does not count for the tenant.
+	// It has the weight of the tenant's latest check, if there is one.
 	Probe bool
 }
 

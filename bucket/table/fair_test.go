@@ -50,6 +50,23 @@ func TestPeeksAndProbesAreNoDemand(t *testing.T) {
 	}
 }
 
+func TestFloodsThatStartTogetherLeaveHalfTheHeadroom(t *testing.T) {
+	limit := mustParse(t, "100/1h")
+	p, quiet, heavy := openPartition(1000), tenantRequest(limit, 1, 1), tenantRequest(limit, 2, 2)
+	allowed(t, p, noon, 1, quiet)
+	for range 120 {
+		take(t, p, noon, 1, heavy)
+		take(t, p, noon, 1, tenantRequest(limit, 3, 1))
+	}
+	heavy.Tenant.Weight, heavy.Tenant.Probe = 1, true
+	if share := take(t, p, noon, 0, heavy).Share.Hits; share != 59 {
+		t.Errorf("a probe reports a share of %d, want the 59 of the tenant's own weight", share)
+	}
+	if hits, _ := flood(t, p, noon, quiet); hits != 5 {
+		t.Errorf("the quiet tenant got %d more hits, want 5", hits)
+	}
+}
+
 func TestAShadowLimitReportsTheCutBack(t *testing.T) {
 	limit := mustParse(t, "100/1m")
 	p, loud := openPartition(1000), tenantRequest(limit, 1, 1)

@@ -171,7 +171,9 @@ func (plan *Plan) knownTenant(f *fairness, t *transport.Tenant) *transport.Tenan
 	if f == nil || plan.lookup.IsUnknown(f.by.Parts[0]) {
 		return nil
 	}
-	return t.Clone()
+	clone := t.Clone()
+	clone.Probe = f.weight != noWeight && plan.lookup.IsUnknown(f.weight) // the holder knows the weight
+	return clone
 }
 
 // explainTenant says as which tenant a request counts.

@@ -145,13 +145,10 @@ func (c contest) isWithinShare(remaining int64, now time.Time) bool {
 	if c.usage == 0 || demand > max(c.share, c.guarantee) {
 		return c.usage == 0 || isByChance
 	}
-	var satisfied int64
-	for _, r := range c.rivals {
-		if r.isSatisfied {
-			satisfied += r.demand
-		}
+	var reserve int64
+	if slices.ContainsFunc(c.rivals, func(r rival) bool { return r.isSatisfied }) {
+		reserve = c.headroom / 2
 	}
-	reserve := min(c.headroom/2, satisfied)
 	return c.usage+cost <= before+c.headroom/2 || reserve == 0 || remaining-cost >= reserve
 }
 
