@@ -301,10 +301,6 @@ func (h *timeline) handOver() {
 	}
 }
 
-func (h *timeline) outcome(ws []LimitRequest) bucket.Outcome {
-	return bucket.Outcome{Each: make([]bucket.State, len(ws))}
-}
-
 func TestAgainstModel(t *testing.T) {
 	for seed := range seeds(12000, 35887, 81031, 91020, 123094, 131305, 159170) {
 		h := newTimeline(t, rand.New(rand.NewPCG(uint64(seed), 1)))
