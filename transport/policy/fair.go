@@ -147,13 +147,13 @@ func (plan *Plan) tenant(f *fairness, m *pattern.Pattern) *transport.Tenant {
 	by := f.by.Parts[0]
 	from := len(plan.keyText)
 	isKnown := false
-	if !l.KeyHasClaim(by) {
+	if !l.KeyIsUntrusted(by) {
 		plan.keyText, isKnown = l.AppendKey(plan.keyText, &f.by, m, false)
 	}
 	weight := uint32(1)
 	if !isKnown {
 		plan.keyText = append(append(plan.keyText, l.Attributes[by].Name...), "=?"...)
-	} else if f.weight != noWeight && !l.IsClaim(&l.Attributes[f.weight]) {
+	} else if f.weight != noWeight && !l.IsUntrusted(&l.Attributes[f.weight]) {
 		if text, _, _ := l.Value(f.weight, m); len(text) > 0 { // a failure to parse would allocate
 			weight, _ = cost.ParseHits(text)
 		}

@@ -227,11 +227,11 @@ func (d *parser) checkUnlimited(r *rule, seen map[string]*yaml.Node) {
 // value.
 func (d *parser) lintSpoofableExemptions() {
 	for at, when := range d.Exempt {
-		claimed := func(c *callers.Condition) bool {
+		spoofable := func(c *callers.Condition) bool {
 			a := &d.p.identity.Attributes[c.Attribute]
 			return a.Spoofable && !a.DependsOnPath && (c.Not || c.Absent || !a.Secret || slices.Contains(c.Values, "*"))
 		}
-		if len(when) > 0 && yamlfile.Every(when, claimed) {
+		if len(when) > 0 && yamlfile.Every(when, spoofable) {
 			d.At(Warning, at, "also require ip, or an attribute that your gateway sets",
 				"any caller can bypass limits by sending a request where %s", d.p.identity.ConditionText(&when[0]))
 		}

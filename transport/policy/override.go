@@ -217,11 +217,11 @@ func (d *parser) lintOverrideKey(at *yaml.Node, o *override) {
 	}
 	// A secret cannot be spoofed without knowing it. A value from the path identifies the resource,
 	// not the caller.
-	claimed := func(c *callers.Condition) bool {
+	spoofable := func(c *callers.Condition) bool {
 		a := &d.p.identity.Attributes[c.Attribute]
 		return a.Spoofable && !a.Secret && !a.DependsOnPath
 	}
-	if len(o.match) > 0 && yamlfile.Every(o.match, claimed) {
+	if len(o.match) > 0 && yamlfile.Every(o.match, spoofable) {
 		first, be := o.match[0], "be"
 		if first.Not {
 			be = "be anything but"

@@ -261,7 +261,7 @@ func (plan *Plan) add(c contribution, m *pattern.Pattern) {
 func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instant, allowUntrusted bool) (c contribution, ok bool) {
 	for i := range 2 * len(rule.alternatives) {
 		a, unreadable := &rule.alternatives[i%len(rule.alternatives)], i >= len(rule.alternatives)
-		if !allowUntrusted && (unreadable || plan.lookup.KeyHasClaim(a.Parts...)) {
+		if !allowUntrusted && (unreadable || plan.lookup.KeyIsUntrusted(a.Parts...)) {
 			continue
 		}
 		k := plan.addKey(a, m, unreadable)
@@ -301,6 +301,6 @@ func (plan *Plan) contribution(rule *rule, m *pattern.Pattern, now bucket.Instan
 // values.
 func (plan *Plan) overrideApplies(o *override, a *callers.Alternative, m *pattern.Pattern) bool {
 	return len(o.match) > 0 && yamlfile.Every(o.match, func(c *callers.Condition) bool {
-		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyHasClaim(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
+		return slices.Contains(a.Parts, c.Attribute) && !plan.lookup.KeyIsUntrusted(c.Attribute) && plan.lookup.HoldsAsSent(c, m, callers.Certainly)
 	})
 }

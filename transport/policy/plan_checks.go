@@ -265,8 +265,8 @@ func (plan *Plan) addKey(a *callers.Alternative, m *pattern.Pattern, unreadable 
 		plan.keyText = plan.keyText[:from]
 		return i
 	}
-	claimed := plan.lookup.KeyHasClaim(a.Parts...)
-	plan.keys = append(plan.keys, plannedKey{text: text, spoofable: (a.Spoofable || claimed) && !unreadable, untrusted: claimed})
+	untrusted := plan.lookup.KeyIsUntrusted(a.Parts...)
+	plan.keys = append(plan.keys, plannedKey{text: text, spoofable: (a.Spoofable || untrusted) && !unreadable, untrusted: untrusted})
 	return len(plan.keys) - 1
 }
 

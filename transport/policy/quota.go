@@ -92,7 +92,7 @@ func (plan *Plan) applyQuota(c *contribution, m *pattern.Pattern) {
 		return
 	}
 	count = min(count, q.atMost.Count)
-	if l.IsClaim(&l.Attributes[q.from]) {
+	if l.IsUntrusted(&l.Attributes[q.from]) {
 		count = min(count, c.rule.limits[0].Count)
 	}
 	if count == 0 && plan.overridesZeroQuota(c) {

@@ -71,7 +71,7 @@ func followsBillingDay(l transport.Limit) bool { return l.IsMonthly() && l.Renew
 func (plan *Plan) billingDay(r *rule, m *pattern.Pattern) uint8 {
 	l := &plan.lookup
 	text, _, ok := l.Value(r.renewal.from, m)
-	if !ok || l.IsClaim(&l.Attributes[r.renewal.from]) {
+	if !ok || l.IsUntrusted(&l.Attributes[r.renewal.from]) {
 		return 0
 	}
 	return callers.BillingDay(text)

@@ -10,8 +10,8 @@ import (
 // An expression can yield anything when a header is absent. To learn what a request would get
 // without its claims (see IsClaim), the expression must be evaluated again without them.
 
-// WithoutClaims calls f while the gateway headers that a depends on are hidden from the request.
-func (l *Lookup) WithoutClaims(a *Attribute, f func()) {
+// WithoutUntrusted calls f while the gateway headers that a depends on are hidden from the request.
+func (l *Lookup) WithoutUntrusted(a *Attribute, f func()) {
 	sent, readings := l.Request, l.Values
 	defer func() { l.Request, l.Values = sent, readings }()
 
@@ -24,8 +24,8 @@ func withoutGatewayHeaders(sent *request.Request, sources []request.Source) *req
 	stripped := *sent
 	stripped.Recorded = nil // its values were computed with the headers
 	stripped.Header = func(name string) []string {
-		isClaimed := func(s request.Source) bool { return s.Name == name && isSetByGateway(&s) }
-		if sent.Header == nil || slices.ContainsFunc(sources, isClaimed) {
+		isHidden := func(s request.Source) bool { return s.Name == name && isSetByGateway(&s) }
+		if sent.Header == nil || slices.ContainsFunc(sources, isHidden) {
 			return nil
 		}
 		return sent.Header(name)
@@ -44,6 +44,6 @@ func (l *Lookup) holdsBothWays(c *Condition, m *pattern.Pattern, sure certainty)
 	if holds != bool(sure) { // the result as sent is already the stricter one
 		return holds
 	}
-	l.WithoutClaims(&l.Attributes[c.Attribute], func() { holds = l.HoldsAsSent(c, m, sure) })
+	l.WithoutUntrusted(&l.Attributes[c.Attribute], func() { holds = l.HoldsAsSent(c, m, sure) })
 	return holds
 }

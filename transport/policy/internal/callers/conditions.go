@@ -43,10 +43,10 @@ const (
 
 // Holds reports whether a condition is true for the request. See IsClaim for untrusted headers.
 func (l *Lookup) Holds(c *Condition, m *pattern.Pattern, sure certainty) bool {
-	if a := &l.Attributes[c.Attribute]; l.IsClaim(a) && a.IsExpression() {
+	if a := &l.Attributes[c.Attribute]; l.IsUntrusted(a) && a.IsExpression() {
 		return l.holdsBothWays(c, m, sure)
 	}
-	if without := c.Absent != c.Not; without != bool(sure) && l.IsClaim(&l.Attributes[c.Attribute]) {
+	if without := c.Absent != c.Not; without != bool(sure) && l.IsUntrusted(&l.Attributes[c.Attribute]) {
 		return without
 	}
 	return l.HoldsAsSent(c, m, sure)
@@ -207,7 +207,7 @@ func (c *Condition) AllValues() []string {
 	return c.Values
 }
 
-// IsClaim reports whether an attribute is a claim: it comes from a header that only a gateway may
+// IsUntrusted reports whether an attribute is a claim: it comes from a header that only a gateway may
 // set, such as X-Plan, but the request arrived at the edge from an untrusted peer.
 //
 // A request with a claim must never get more than it would without that header, so it is evaluated
@@ -219,18 +219,18 @@ func (c *Condition) AllValues() []string {
 //     unreadable value (Policy.Plan).
 //   - The cost is the larger of the two (Cost.HitsOf).
 //   - A rule that counts by a claim also counts by its next key without one (Plan.apply).
-func (l *Lookup) IsClaim(a *Attribute) bool {
+func (l *Lookup) IsUntrusted(a *Attribute) bool {
 	if !l.Request.Edge || !a.SetByGateway {
 		return false
 	}
 	return l.Request.UntrustedPeer || !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
 }
 
-// KeyHasClaim reports whether a part of a key is a claim. A policy without trusted_proxies does not
+// KeyIsUntrusted reports whether a part of a key is a claim. A policy without trusted_proxies does not
 // say what is in front of it, so its keys and overrides still trust the header. Otherwise all
 // customers behind a gateway would share one limit.
-func (l *Lookup) KeyHasClaim(parts ...int) bool {
-	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsClaim(&l.Attributes[*a]) })
+func (l *Lookup) KeyIsUntrusted(parts ...int) bool {
+	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsUntrusted(&l.Attributes[*a]) })
 }
 
 // A caller can send a value that the application can read but the limiter cannot, such as an email

@@ -62,14 +62,14 @@ func (l *Lookup) IsUnknown(attribute int) bool {
 // trust the peer, gateway headers are removed, because they could impersonate anybody.
 func (l *Lookup) KeepCallerOnly() {
 	l.scope = sameCaller
-	var claimed []request.Source
+	var untrusted []request.Source
 	for i := range l.Attributes {
-		if l.KeyHasClaim(i) {
-			claimed = append(claimed, l.Attributes[i].LeafSources...)
+		if l.KeyIsUntrusted(i) {
+			untrusted = append(untrusted, l.Attributes[i].LeafSources...)
 		}
 	}
-	if len(claimed) > 0 {
-		l.Request = withoutGatewayHeaders(l.Request, claimed)
+	if len(untrusted) > 0 {
+		l.Request = withoutGatewayHeaders(l.Request, untrusted)
 	}
 }
 

@@ -47,8 +47,8 @@ func (c *Cost) HitsOf(l *callers.Lookup, limits []transport.Limit, m *pattern.Pa
 		return c.ofPath(l)
 	}
 	hits := c.asSent(l, limits, m)
-	if c.From.Expr != nil && l.IsClaim(&c.Value) {
-		l.WithoutClaims(&c.Value, func() { hits = max(hits, c.asSent(l, limits, m)) })
+	if c.From.Expr != nil && l.IsUntrusted(&c.Value) {
+		l.WithoutUntrusted(&c.Value, func() { hits = max(hits, c.asSent(l, limits, m)) })
 	}
 	return hits
 }
@@ -58,13 +58,13 @@ func (c *Cost) asSent(l *callers.Lookup, limits []transport.Limit, m *pattern.Pa
 	hits, ok, partial := c.read(l, m)
 	_, given := l.Request.Given(c.From.Name)
 	misspelled := !given && !yamlfile.Every(c.Value.LeafSources, l.IsNamedExactly)
-	claimed := c.From.Expr == nil && l.IsClaim(&c.Value)
+	untrusted := c.From.Expr == nil && l.IsUntrusted(&c.Value)
 	switch {
 	case !ok:
 		return c.worstCase(limits)
 	case hits == 0:
 		return c.HitsOrOne()
-	case partial || misspelled || claimed:
+	case partial || misspelled || untrusted:
 		hits = max(hits, c.HitsOrOne()) // an application that finds no value takes its own default
 	}
 	if c.Max > 0 {

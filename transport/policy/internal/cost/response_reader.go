@@ -189,8 +189,8 @@ func (s *SettlementRule) ForRequest(l *callers.Lookup, m *pattern.Pattern) *Sett
 	own := *s
 	capture := func() { own.Cost.captured = append(own.Cost.captured, l.CaptureInputs(&s.Cost.Expr, m)) }
 	capture()
-	if l.IsClaim(s.Cost.requestInputs) {
-		l.WithoutClaims(s.Cost.requestInputs, capture)
+	if l.IsUntrusted(s.Cost.requestInputs) {
+		l.WithoutUntrusted(s.Cost.requestInputs, capture)
 	}
 	return &own
 }
