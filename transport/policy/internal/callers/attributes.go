@@ -217,7 +217,7 @@ type Attribute struct {
 	// request that no gateway sets or verifies. Plain headers and Envoy's descriptors count as set
 	// by a gateway; secret ones count as sent by the caller.
 	Spoofable bool
-	// SetByGateway means that the value comes only from a header that a gateway sets (see IsClaim).
+	// SetByGateway means that the value comes only from a header that a gateway sets (see IsUntrusted).
 	// API keys are excluded, because the API verifies them itself.
 	SetByGateway bool
 	// Secret means that at least one source is secret. Values supplied by name and values in

@@ -41,7 +41,7 @@ const (
 	Certainly certainty = true  // for exemptions: every value must be readable and match
 )
 
-// Holds reports whether a condition is true for the request. See IsClaim for untrusted headers.
+// Holds reports whether a condition is true for the request. See IsUntrusted for untrusted headers.
 func (l *Lookup) Holds(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	if a := &l.Attributes[c.Attribute]; l.IsUntrusted(a) && a.IsExpression() {
 		return l.holdsBothWays(c, m, sure)
@@ -207,18 +207,18 @@ func (c *Condition) AllValues() []string {
 	return c.Values
 }
 
-// IsUntrusted reports whether an attribute is a claim: it comes from a header that only a gateway may
+// IsUntrusted reports whether an attribute comes from a header that only a gateway may
 // set, such as X-Plan, but the request arrived at the edge from an untrusted peer.
 //
-// A request with a claim must never get more than it would without that header, so it is evaluated
+// A request with such a header must never get more than it would without it, so it is evaluated
 // both ways:
 //
-//   - A condition that limits holds if it holds with or without the claim. One that exempts must
+//   - A condition that limits holds if it holds with or without the header. One that exempts must
 //     hold both ways (Holds).
-//   - `match: otherwise` also applies if the other rules match only because of a claim or an
+//   - `match: otherwise` also applies if the other rules match only because of the header or an
 //     unreadable value (Policy.Plan).
 //   - The cost is the larger of the two (Cost.HitsOf).
-//   - A rule that counts by a claim also counts by its next key without one (Plan.apply).
+//   - A rule that counts by the header also counts by its next key without it (Plan.apply).
 func (l *Lookup) IsUntrusted(a *Attribute) bool {
 	if !l.Request.Edge || !a.SetByGateway {
 		return false
@@ -226,9 +226,9 @@ func (l *Lookup) IsUntrusted(a *Attribute) bool {
 	return l.Request.UntrustedPeer || !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
 }
 
-// KeyIsUntrusted reports whether a part of a key is a claim. A policy without trusted_proxies does not
-// say what is in front of it, so its keys and overrides still trust the header. Otherwise all
-// customers behind a gateway would share one limit.
+// KeyIsUntrusted reports whether a part of a key is untrusted. A policy without trusted_proxies
+// does not say what is in front of it, so its keys and overrides still trust the header. Otherwise
+// all customers behind a gateway would share one limit.
 func (l *Lookup) KeyIsUntrusted(parts ...int) bool {
 	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsUntrusted(&l.Attributes[*a]) })
 }

@@ -48,7 +48,7 @@ type responseCost struct {
 
 	minHits       uint32             // the default cost, charged if the response reports none
 	requestInputs *callers.Attribute // what Expr reads from the request; nil: nothing
-	captured      [][]any            // those values, as sent and without claims (see ForRequest)
+	captured      [][]any            // those values, as sent and without untrusted headers (see ForRequest)
 }
 
 func (c *responseCost) Known() bool {

@@ -123,7 +123,7 @@ func (a *Reader) isTruncated() bool {
 	return a.Interrupted && a.ReadsBody()
 }
 
-// evaluate returns the highest cost for the request's inputs, with and without claims.
+// evaluate returns the highest cost for the request's inputs, with and without untrusted headers.
 func (a *Reader) evaluate(status int, header func(name string) []string) (hits int64, reported bool) {
 	reported = true
 	readings := a.cost.captured

@@ -8,7 +8,7 @@ import (
 )
 
 // An expression can yield anything when a header is absent. To learn what a request would get
-// without its claims (see IsClaim), the expression must be evaluated again without them.
+// without its untrusted headers (see IsUntrusted), the expression must be evaluated again without them.
 
 // WithoutUntrusted calls f while the gateway headers that a depends on are hidden from the request.
 func (l *Lookup) WithoutUntrusted(a *Attribute, f func()) {
@@ -38,7 +38,7 @@ func (a *Attribute) IsExpression() bool {
 	return slices.ContainsFunc(a.Sources, func(s request.Source) bool { return s.Kind == request.FromExpr })
 }
 
-// holdsBothWays is Holds for an expression that depends on a claim.
+// holdsBothWays is Holds for an expression that depends on an untrusted header.
 func (l *Lookup) holdsBothWays(c *Condition, m *pattern.Pattern, sure certainty) bool {
 	holds := l.HoldsAsSent(c, m, sure)
 	if holds != bool(sure) { // the result as sent is already the stricter one
