@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -31,7 +32,8 @@ func (l *testbed) tracingEnv(sampler string) []string {
 		Handler:           http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }),
 		ReadHeaderTimeout: time.Minute,
 	}
-	go func() { _ = collector.Serve(listener) }() // it ends with the process
+	go func() { _ = collector.Serve(listener) }()
+	context.AfterFunc(l.ctx, func() { _ = collector.Close() })
 	return []string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://" + listener.Addr().String(), "OTEL_TRACES_SAMPLER=" + sampler}
 }
 
