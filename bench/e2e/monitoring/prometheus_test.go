@@ -57,8 +57,9 @@ func TestPrometheusQueries(t *testing.T) {
 	}
 	// Skip the names of recording rules.
 	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules, -1) {
-		// Some metrics appear late, so look them up in the manual.
-		if !strings.Contains(manual.Page(t, "docs/metrics.md"), "`"+name[1:]) {
+		// Some metrics appear late, so look them up in the manual. It lists a histogram once.
+		metric := strings.TrimSuffix(strings.TrimSuffix(name[1:], "_bucket"), "_count")
+		if !strings.Contains(manual.Page(t, "docs/metrics.md"), "`"+metric) {
 			t.Errorf("rules: there is no metric %s", name)
 		}
 	}
