@@ -45,9 +45,11 @@ func (p *Proxy) writeLine(l *loggedWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		line.Size = 0
 	}
+	line.ProxyProtocol = p.isBehindLoadBalancer(r)
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		peer := from.Addr().Unmap().WithZone("")
-		line.ClientIP = policy.ClientAddress(policies, &policy.Request{Header: r.Header.Values, Peer: peer})
+		request := policy.Request{Header: r.Header.Values, Peer: peer, UntrustedPeer: line.ProxyProtocol}
+		line.ClientIP = policy.ClientAddress(policies, &request)
 		if line.ClientIP != peer {
 			line.PeerIP = peer
 		}

@@ -34,9 +34,13 @@ type Line struct {
 	Format   string     `json:"format"`
 	ClientIP netip.Addr `json:"client_ip,omitzero"`
 	PeerIP   netip.Addr `json:"peer_ip,omitzero"` // only if it differs from ClientIP
-	Method   string     `json:"method"`
-	Host     string     `json:"host"`
-	Path     string     `json:"path"` // without the query
+	// ProxyProtocol means that the connection came from a TCP load balancer, so the client was not
+	// trusted as a proxy.
+	ProxyProtocol bool `json:"proxy_protocol,omitempty"`
+
+	Method string `json:"method"`
+	Host   string `json:"host"`
+	Path   string `json:"path"` // without the query
 
 	Status     int    `json:"status"`
 	GRPCStatus string `json:"grpc_status,omitempty"`
