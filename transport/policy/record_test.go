@@ -2,6 +2,7 @@ package policy
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -96,5 +97,47 @@ rules:
 `)
 	if got := p.PathForLog("/hunter2/items"); !strings.HasPrefix(got, "/sha256:") || strings.Contains(got, "hunter2") {
 		t.Errorf("PathForLog(/hunter2/items) = %q, want one hash", got)
+	}
+}
+
+// A condition compares the items of a list, which its value alone does not give.
+func TestRecordedRequestKeepsTheItemsOfAClaim(t *testing.T) {
+	hash := &parseRecordedPolicy(t, recordedPolicy).identity.Hash
+	longList := `["staff","` + strings.Repeat("x", 2000) + `"]`
+	for name, c := range map[string]struct{ options, groups, want string }{
+		"several items":        {"", `["a","staff"]`, "staff"},
+		"an item with a space": {"", `["former staff"]`, "former"},
+		"no list":              {"", `"a staff"`, "rest"},
+		"a long list":          {"", longList, "staff"},
+		"lower":                {", lower: true", `["A","Staff"]`, "staff"},
+		"secret":               {", secret: true", `["hunter2","staff"]`, "staff"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			staff, former := "staff", "former staff"
+			if name == "secret" {
+				staff, former = hash.Of([]byte(staff)), hash.Of([]byte(former))
+			}
+			p := mustParseWithKeys(t, "name: api\n"+testIssuer+fmt.Sprintf(`attributes: { groups: { claim: groups%s } }
+key: [ip]
+rules:
+  staff:  { when: { groups: %q }, limits: 9/1m }
+  former: { when: { groups: %q }, limits: 9/1m }
+  rest:   { match: otherwise, limits: 9/1m }
+`, c.options, staff, former))
+			var plan Plan
+			live := newRequest(t, "GET /", bearerWith(t, `{"groups":`+c.groups+`}`))
+			keysOfRequest(t, p, live, &plan)
+			logged, err := json.Marshal(plan.Record(live))
+			if err != nil || strings.Contains(string(logged), "hunter2") {
+				t.Fatalf("recorded %s (%v), want no secret", logged, err)
+			}
+			replayed := &Request{Method: "GET", URI: "/", Peer: live.Peer}
+			if err := json.Unmarshal(logged, &replayed.Recorded); err != nil {
+				t.Fatal(err)
+			}
+			want := "ip=192.0.2.1: " + c.want + " 9/1m"
+			wantPlan(t, p, live, want)
+			wantPlan(t, p, replayed, want)
+		})
 	}
 }

@@ -164,30 +164,49 @@ func (l *Lookup) claimValue(s *request.Source) (value []byte, unclear bool) {
 
 // listItems returns the items of a present attribute, or nil unless it is a claim with a list.
 func (l *Lookup) listItems(attribute int) []string {
-	if l.token.claims == nil {
+	recorded := l.Request.Recorded
+	if l.token.claims == nil && recorded == nil {
 		return nil
 	}
 	a, v := &l.Attributes[attribute], &l.Values[attribute]
-	s := &a.Sources[v.source]
-	if _, given := l.Request.Given(a.Name); given || s.Kind != request.FromClaim {
+	if _, given := l.Request.Given(a.Name); given {
 		return nil
 	}
-	return l.token.claims[s.Claim].Items
+	if recorded != nil {
+		return recorded.Lists[a.Name]
+	}
+	if s := &a.Sources[v.source]; s.Kind == request.FromClaim {
+		return l.token.claims[s.Claim].Items
+	}
+	return nil
 }
 
 // hasItem reports whether a condition names one of the items of its attribute.
-func (l *Lookup) hasItem(c *Condition, items []string) bool {
-	s := &l.Attributes[c.Attribute].Sources[l.Values[c.Attribute].source]
-	end := len(l.Text)
+func (l *Lookup) hasItem(c *Condition, items []string) (found bool) {
+	a := &l.Attributes[c.Attribute]
+	s := &a.Sources[l.Values[c.Attribute].source]
+	lower, secret := s.Lower, s.Secret
+	if l.Request.Recorded != nil { // the log does not say which source had the list
+		lower, secret = a.Lower, a.isAlwaysSecret()
+	}
 	for _, item := range items {
-		v := AttributeValue{From: end}
-		l.Text = append(l.Text, item...)
-		l.finish(&v, s.Lower, s.Secret)
-		found := v.State == request.Present && l.hasValue(c, l.Text[v.From:])
-		l.Text = l.Text[:end]
+		l.withValue(item, lower, secret, func(text []byte) { found = l.hasValue(c, text) })
 		if found {
 			return true
 		}
 	}
 	return false
+}
+
+// withValue calls f with a text that is normalized and hashed like an attribute's value, unless that
+// is empty.
+func (l *Lookup) withValue(text string, lower, secret bool, f func(text []byte)) {
+	end := len(l.Text)
+	v := AttributeValue{From: end}
+	l.Text = append(l.Text, text...)
+	l.finish(&v, lower, secret)
+	if v.State == request.Present {
+		f(l.Text[v.From:])
+	}
+	l.Text = l.Text[:end]
 }

@@ -43,6 +43,12 @@ func (l *Lookup) Record(r *request.Request, isCounted func(attribute int) bool) 
 			}
 			out.Attributes[a.recordedName()] = l.recordedValue(a, v)
 		}
+		if items := l.recordedItems(i); items != nil {
+			if out.Lists == nil {
+				out.Lists = map[string][]string{}
+			}
+			out.Lists[a.Name] = items
+		}
 	}
 	return out
 }
@@ -81,6 +87,26 @@ func (l *Lookup) recordedValue(a *Attribute, v *AttributeValue) string {
 		return l.Hash.Of(text)
 	}
 	return string(text)
+}
+
+// recordedItems returns the items of an attribute as conditions compare them, or nil unless it is a
+// claim with a list.
+func (l *Lookup) recordedItems(attribute int) (recorded []string) {
+	v := &l.Values[attribute]
+	if v.State != request.Present {
+		return nil
+	}
+	s := &l.Attributes[attribute].Sources[v.source]
+	for _, item := range l.listItems(attribute) {
+		l.withValue(item, s.Lower, s.Secret, func(text []byte) {
+			if len(text) > maxRecordedValue || !utf8.Valid(text) {
+				recorded = append(recorded, l.Hash.Of(text))
+			} else {
+				recorded = append(recorded, string(text))
+			}
+		})
+	}
+	return recorded
 }
 
 // readRecorded sets v to the recorded value of a. It returns false if there is none.

@@ -6,6 +6,8 @@ type Recorded struct {
 	// Attributes has the values by name, with secrets hashed. An empty value is an expression or a
 	// table lookup without a result.
 	Attributes map[string]string `json:"attributes,omitempty"`
+	// Lists has the items of each attribute that is a claim with a list, with secrets hashed.
+	Lists map[string][]string `json:"lists,omitempty"`
 	// Unreadable lists the attributes that were sent but had no clear value.
 	Unreadable []string `json:"unreadable,omitempty"`
 	// Costs has the cost under each rule that reads it from the request.
