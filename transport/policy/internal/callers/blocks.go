@@ -3,6 +3,7 @@ package callers
 import (
 	"slices"
 
+	"github.com/stint-limiter/stint/transport/policy/internal/jwt"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
@@ -63,11 +64,43 @@ func (l *Lookup) FindKey(dst []byte, parts Key, m *pattern.Pattern, wanted inter
 		return dst, false
 	}
 	a := &l.Attributes[parts[0]]
-	l.eachSentValue(a, func(text []byte) {
+	try := func(text []byte) {
 		if !found {
 			dst = l.appendValue(append(append(dst[:0], a.Name...), '='), text, a.Secret && isHashed(string(text)))
 			found = wanted.Blocked(dst)
 		}
-	})
+	}
+	l.eachSentValue(a, try)
+	l.eachSentClaim(a, try)
 	return dst, found
+}
+
+// eachSentClaim calls f with an attribute's value in each valid token of a request that has
+// conflicting tokens. It is for blocks: the API may read one token and ignore the others.
+func (l *Lookup) eachSentClaim(a *Attribute, f func(text []byte)) {
+	if !l.token.Result.IsUndetermined() { // not only Unreadable, because another carrier's result may hide that
+		return
+	}
+	for _, carrier := range l.JWT.Carriers {
+		for _, token := range jwt.Candidates(l.headerLines(carrier.From.Header), MaxSent) {
+			claims, result := carrier.verifier.Verify(l.JWT.Cache.Load(), token, l.sender(), l.Now)
+			if result != jwt.Valid {
+				continue
+			}
+			for i := range a.Sources {
+				if s := &a.Sources[i]; s.Kind == request.FromClaim {
+					l.withValue(claims[s.Claim].Text, s.Lower, s.Secret, f)
+				}
+			}
+		}
+	}
+}
+
+// headerLines returns the values of a header. A check supplies it as an attribute.
+func (l *Lookup) headerLines(name string) []string {
+	if l.Request.Header != nil {
+		return l.Request.Header(name)
+	}
+	given, _ := l.Request.GivenHeader(name)
+	return []string{given}
 }

@@ -17,11 +17,10 @@ import (
 
 // findToken returns the token in the value of a header or cookie, in its canonical form.
 //
-// It accepts whatever an API might: any scheme, further words, and any spelling of the signature.
+// It accepts whatever an API might: any scheme, further words, and any spelling of the base64.
 // Otherwise a caller could respell a valid token to be served without being identified. Each token
 // has one canonical form, so its spellings share one cache entry.
 func findToken(text string) (token string, result Result) {
-	isSeparator := func(r rune) bool { return r <= ' ' || r == ',' || r == 0x85 || r == 0xa0 }
 	for word := range strings.FieldsFuncSeq(text, isSeparator) {
 		if strings.Count(word, ".") < 2 {
 			continue
@@ -36,11 +35,34 @@ func findToken(text string) (token string, result Result) {
 	}
 	header, rest, _ := strings.Cut(token, ".")
 	payload, signature, _ := strings.Cut(rest, ".")
-	decoded, err := base64.RawURLEncoding.DecodeString(strings.Map(toBase64URL, signature))
-	if err != nil {
-		return "", Malformed
+	parts := []string{header, payload, strings.Map(toBase64URL, signature)}
+	for i, part := range parts { // encoding a part again clears its spare bits, which go-jose ignores
+		decoded, err := base64.RawURLEncoding.DecodeString(part)
+		if err != nil {
+			return "", Malformed
+		}
+		parts[i] = base64.RawURLEncoding.EncodeToString(decoded)
 	}
-	return header + "." + payload + "." + base64.RawURLEncoding.EncodeToString(decoded), Valid
+	return strings.Join(parts, "."), Valid
+}
+
+func isSeparator(r rune) bool { return r <= ' ' || r == ',' || r == 0x85 || r == 0xa0 }
+
+// Candidates returns the first words in the lines of a header that may be tokens, at most limit.
+// The header may be Cookie.
+func Candidates(lines []string, limit int) (tokens []string) {
+	endsWord := func(r rune) bool { return isSeparator(r) || r == ';' || r == '=' || r == '"' }
+	for _, line := range lines {
+		for word := range strings.FieldsFuncSeq(line, endsWord) {
+			if len(tokens) == limit {
+				return tokens
+			}
+			if strings.Count(word, ".") >= 2 {
+				tokens = append(tokens, word)
+			}
+		}
+	}
+	return tokens
 }
 
 // toBase64URL maps standard base64 to base64url, and drops padding and all other characters.
@@ -58,13 +80,10 @@ func toBase64URL(r rune) rune {
 
 var parsers fastjson.ParserPool
 
-// strictBase64 rejects spare bits. The JOSE library ignores them, so each token would have many forms.
-var strictBase64 = base64.RawURLEncoding.Strict()
-
 // parseObject decodes one part of a token. It returns nil unless that is a JSON object. The result
 // is valid until p is used again.
 func parseObject(p *fastjson.Parser, part string) *fastjson.Value {
-	text, err := strictBase64.DecodeString(part)
+	text, err := base64.RawURLEncoding.DecodeString(part)
 	if err != nil {
 		return nil
 	}

@@ -76,6 +76,21 @@ func TestSpellingsOfATokenShareOneEntry(t *testing.T) {
 	}
 }
 
+// An API that uses go-jose ignores the spare bits at the end of the header and the payload too.
+func TestSpareBitsDoNotHideAToken(t *testing.T) {
+	token := signWithHeader(issuersKey, `{"alg":"EdDSA","kid":"k1"}`, `{"iss":"id","aud":"api","sub":"anna"}`)
+	for i, name := range []string{"header", "payload", "signature"} {
+		parts := strings.Split(token, ".")
+		last := len(parts[i]) - 1
+		parts[i] = parts[i][:last] + string(rune(parts[i][last]+1))
+		respelled := strings.Join(parts, ".")
+		if !isSignedBy(&jwks.Key{Algorithm: "EdDSA", Material: issuersKey.Public()}, respelled) {
+			t.Fatalf("go-jose rejects the respelled %s, want a spelling that it accepts", name)
+		}
+		newFixture(t).want(t, "a respelled "+name, respelled, Valid)
+	}
+}
+
 func TestEachKeyHasOneAlgorithm(t *testing.T) {
 	must := func(key crypto.Signer, err error) crypto.Signer {
 		if err != nil {
@@ -155,10 +170,9 @@ func FuzzVerify(f *testing.F) {
 	valid := sign(issuersKey, usualClaims)
 	f.Add("Bearer " + valid)
 	f.Add(sign(forgersKey, `{"iss":"id","aud":["api"],"nbf":1.5,"sub":["a"]}`))
-	signedPart := valid[:strings.LastIndexByte(valid, '.')]
 	v := newFixture(f)
 	f.Fuzz(func(t *testing.T, text string) {
-		if v.result(text, someClient, now) == Valid && !strings.Contains(text, signedPart) {
+		if token, _ := findToken(text); v.result(text, someClient, now) == Valid && token != valid {
 			t.Errorf("%q is valid, but the issuer has not signed it", text)
 		}
 	})
