@@ -160,7 +160,7 @@ func (r *Report) notes() string {
 		v, claimed := cmp.Or(x.Verdict, &load.Verdict{}), x.shares()["claimed"]
 		late := median(x.known(func(r Round) float64 { return r.Late }))
 		sayIf(v.Bad != "", "%s", v.Bad)
-		sayIf(v.Leased > 0, "%s hits were denied while another node had them on loan, and admitted when asked for again",
+		sayIf(v.Leased > 0, "%s hits were denied while leased to another node, and admitted on retry",
 			thousands(v.Leased))
 		sayIf(claimed > 0 || x.Wakes > 0,
 			"nodes were starved for longer than their timers allow, %d times, and %.1f %% of the answers were claimed: "+
