@@ -40,11 +40,12 @@ func (p *Policy) RecordedAttributes() (names []string) {
 	return names
 }
 
-// countsBy reports whether an attribute selects a counter under some rule.
+// countsBy reports whether an attribute selects a counter or a tenant under some rule.
 func (p *Policy) countsBy(attribute int) bool {
 	return slices.ContainsFunc(p.rules, func(r *rule) bool {
 		isBillingDay := r.renewal != nil && r.renewal.from == attribute
-		return isBillingDay || r.keyWith(attribute) >= 0 || slices.Contains(r.distinct.Parts, attribute)
+		isTenant := r.fair != nil && slices.Contains(r.fair.by.Parts, attribute)
+		return isBillingDay || isTenant || r.keyWith(attribute) >= 0 || slices.Contains(r.distinct.Parts, attribute)
 	})
 }
 

@@ -141,3 +141,24 @@ rules:
 		})
 	}
 }
+
+// An attribute that is only the input of an expression or a table is not recorded. A tenant must be,
+// or a replay would take all requests for one tenant's.
+func TestRecordedRequestHasTheSameTenant(t *testing.T) {
+	p := parseRecordedPolicy(t, `name: shop
+attributes:
+  tenant: { header: X-Tenant }
+  weight: { expr: "tenant == 'acme' ? '3' : '1'" }
+rules:
+  capacity: { key: everyone, limits: 9/1s, fair: { by: tenant, weight: weight } }
+`)
+	var plan Plan
+	header := http.Header{"X-Tenant": {"acme"}}
+	live := &Request{Method: "GET", URI: "/", Header: header.Values, Peer: netip.MustParseAddr("192.0.2.1")}
+	keysOfRequest(t, p, live, &plan)
+	recorded := plan.Record(live)
+	keysOfRequest(t, p, &Request{Method: "GET", URI: "/", Peer: live.Peer, Recorded: &recorded}, &plan)
+	if got := plan.Checks[0].Tenant; string(got.Name) != "tenant=acme" || got.Weight != 3 {
+		t.Errorf("the recorded request is from %s with weight %d, want tenant=acme with weight 3", got.Name, got.Weight)
+	}
+}
