@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"hash/maphash"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,13 +72,17 @@ func (l *Log) Add(now bucket.Instant, c *transport.Check, share bucket.Share) {
 	if r.hash != hash || !r.isCurrent(now) {
 		*r = record{hash: hash}
 		r.Policy, r.Rule = limit.Policy, limit.Rule
-		r.Key, r.Tenant.Tenant = string(c.Key[c.Caller:]), string(c.Tenant.Name)
+		r.Key, r.Tenant.Tenant = labelValue(c.Key[c.Caller:]), labelValue(c.Tenant.Name)
 	}
 	r.Limit, r.Shadow = limit.Text, limit.Shadow
 	r.Weight, r.Share = max(c.Tenant.Weight, 1), share.Hits
 	r.Denied++
 	r.at = now
 }
+
+// labelValue returns a name as valid UTF-8, which metrics require. A program that embeds a node may
+// use any bytes.
+func labelValue(name []byte) string { return strings.ToValidUTF8(string(name), "\uFFFD") }
 
 // find returns the record with a hash, or else the one to replace.
 func find(set *[ways]record, hash uint64, now bucket.Instant) *record {

@@ -44,3 +44,16 @@ func TestMergeAddsDenialsAndKeepsTheLatestShare(t *testing.T) {
 		t.Errorf("Merge() = %+v, want %+v", got, want)
 	}
 }
+
+// A program that embeds a node may use any bytes. A metric panics if a label is not valid UTF-8.
+func TestKeysAndTenantsAreValidUTF8(t *testing.T) {
+	var log Log
+	for _, tenant := range []string{"a\xff", "a\xfe"} {
+		check := checkOf(tenant)
+		check.Key = []byte("k\x80")
+		log.Add(1, check, bucket.Share{Hits: 40, CutBack: true})
+	}
+	if got := log.Tenants(1); len(got) != 1 || got[0].Key != "k\uFFFD" || got[0].Tenant != "a\uFFFD" || got[0].Denied != 2 {
+		t.Errorf("Tenants() = %#v, want one with replacement characters and both denials", got)
+	}
+}
