@@ -4,6 +4,7 @@ package policies
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 )
@@ -68,6 +70,64 @@ func TestALoudTenantIsCutBackAtEveryNode(t *testing.T) {
 	}
 	if got := floodAs(t, c, "loud", 30); got != 7 {
 		t.Errorf("after the handoff, the loud tenant got %d more, want the 7 that the limit has left", got)
+	}
+}
+
+func TestAQuietTenantIsProtectedAgainAfterTheHolderCrashes(t *testing.T) {
+	t.Parallel()
+	c := kit.StartCluster(t, 3, "--policy", kit.TempFile(t, "api.yaml", fairPolicy), "--failure-mode", "deny")
+	holder := kit.Explain(t, c.Nodes[0], "key=everyone").Holder
+	at := slices.IndexFunc(c.Nodes, func(n *proc.Node) bool { return n.Name == holder })
+	if at < 0 {
+		t.Fatalf("the holder is %q, want one of the nodes", holder)
+	}
+	survivors := slices.Delete(slices.Clone(c.Nodes), at, at+1)
+	sumAtSurvivors := func(metric string) float64 {
+		return kit.Metric(t, survivors[0], metric) + kit.Metric(t, survivors[1], metric)
+	}
+
+	// One check creates the counter, so any replica of it has all 40 hits.
+	if !kit.CheckPolicy(t, survivors[0], 40, "tenant=loud").Allowed {
+		t.Fatal("the first 40 hits were denied, want them allowed")
+	}
+	kit.WaitFor(t, "a replica of the counter", func() bool { return sumAtSurvivors("stint_lines") > 0 })
+	mayBeLost := floodAs(t, c, "quiet", 1) + floodAs(t, c, "loud", 5)
+	c.Nodes[at].Kill()
+
+	// A handoff would drop the tenants again, so wait until the survivors have settled.
+	kit.WaitFor(t, "the failover", func() bool {
+		for _, n := range survivors {
+			if kit.CheckPolicy(t, n, 61, "tenant=loud").Allowed {
+				t.Fatalf("%s allowed 61 hits after the crash, want at most the 60 that the replica has left", n.Name)
+			}
+		}
+		held := sumAtSurvivors(`stint_partitions{state="held"}`)
+		return held == ring.Partitions && sumAtSurvivors("stint_backup_pending") == 0
+	})
+	left := int(kit.CheckPolicy(t, survivors[0], 0, "tenant=quiet").Remaining)
+	if left < 60-mayBeLost || left > 60 {
+		t.Fatalf("%d hits are left after the crash, want %d to 60", left, 60-mayBeLost)
+	}
+
+	// This denial puts the loud tenant above its share at once, even if a period ends during the flood.
+	kit.CheckPolicy(t, survivors[0], 100, "tenant=loud")
+	first, loud := floodAs(t, c, "quiet", 1), floodAs(t, c, "loud", 100)
+	if quiet := floodAs(t, c, "quiet", 20); first != 1 || loud != left-11 || quiet != 10 {
+		t.Errorf("of %d hits, the quiet tenant got %d, the loud one %d and the quiet one %d more, want 1, %d and the headroom of 10",
+			left, first, loud, quiet, left-11)
+	}
+}
+
+func TestASecretTenantIsShownOnlyAsItsHash(t *testing.T) {
+	t.Parallel()
+	policy := strings.Replace(fairPolicy, "X-Tenant", "X-Api-Key, secret: true", 1)
+	c := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", policy))
+	floodAs(t, c, "quiet", 1)
+	floodAs(t, c, "hunter2", 100)
+	for _, path := range []string{"/v1/shares", "/metrics", "/v1/explain?key=everyone"} {
+		if _, page := kit.AdminPage(t, c.Nodes[0], path); strings.Contains(page, "hunter2") || !strings.Contains(page, "tenant=sha256:") {
+			t.Errorf("%s is:\n%s\nwant the tenant's hash and not its secret", path, page)
+		}
 	}
 }
 
