@@ -25,6 +25,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/peer/peernet"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // memberlist may have a probe under way at the end, which lasts for up to a second.
@@ -84,7 +85,7 @@ func (expectingPeers) Alone() bool { return false }
 // the test makes them, however busy the host is.
 func onSimulatedNetwork(t *testing.T, f func(t *testing.T, nw *testNetwork)) {
 	t.Helper()
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := &testNetwork{
 			timers: hold.Patience(1),
 			timing: fastGossip,

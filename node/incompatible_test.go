@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A node names a member whose messages it cannot read, until that member restarts.
@@ -53,7 +54,7 @@ func TestUnreadable(t *testing.T) {
 // member is back with the right patience, nothing is wrong any more.
 func TestOtherPatienceIsLogged(t *testing.T) {
 	const words = "peer has a different patience"
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, false)
 		defer s.end()
 		s.patience = map[string]float64{"a": 1, "b": 1, "c": 2.5}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 var (
@@ -37,7 +38,7 @@ func TestLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(text, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { runLarge(t, members) })
+			bubble.Test(t, func(t *testing.T) { runLarge(t, members) })
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // The partitions of hot keys change hands in order, also several at once. Before a partition moves,
@@ -23,7 +24,7 @@ func TestHandoffsLoseNothing(t *testing.T) {
 		seeds = 3
 	}
 	for seed := range seeds {
-		inBubble(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			s := newSim(t, t.Name(), 1+seed, true)
 			defer s.end()
 			s.boot()

@@ -6,12 +6,13 @@ import (
 
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // inSim runs a test on a cluster of whole nodes, in simulated time.
 func inSim(t *testing.T, f func(s *sim)) {
 	t.Helper()
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, true)
 		defer s.end()
 		s.boot()
@@ -282,7 +283,7 @@ func TestNoStatesOfAnEarlierRequest(t *testing.T) {
 }
 
 func TestNoLeases(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, true)
 		s.noLeases = true
 		defer s.end()

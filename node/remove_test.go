@@ -14,6 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // Five of eight members die and never return. Those whose process was killed are removed, and stop
@@ -21,7 +22,7 @@ import (
 // until an operator removes them. None of them costs a connection.
 func TestTheDeadAreRemoved(t *testing.T) {
 	for _, silent := range []bool{false, true} {
-		inBubble(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			s := newSim(t, "forget", 1, false)
 			defer s.end()
 			s.first, s.names = 8, []string{"a", "b", "c", "d", "e", "f", "g", "h"}
@@ -118,7 +119,7 @@ func TestADeadMemberBehindAProxyIsRemoved(t *testing.T) {
 		"cut off": {10 * time.Second, members.Dead},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s := newSimOfThree(t, simDistance{patience: 4}) // most of the CPU time goes into ticks
 				defer s.end()
 				s.boot()

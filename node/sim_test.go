@@ -3,15 +3,14 @@ package node
 import (
 	"flag"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 var (
@@ -86,7 +85,7 @@ func runClasses(t *testing.T, d simDistance, list string, seeds int) {
 				t.Run(fmt.Sprint(*simFirst+uint64(i)), func(t *testing.T) {
 					began := time.Now()
 					defer func() { sum.real += time.Since(began) }() // the bubble's clock is another
-					inBubble(t, func(t *testing.T) { runSim(t, d, c, *simFirst+uint64(i), &sum) })
+					bubble.Test(t, func(t *testing.T) { runSim(t, d, c, *simFirst+uint64(i), &sum) })
 				})
 			}
 			t.Log(sum.String())
@@ -106,21 +105,6 @@ func (s *simSum) String() string {
 	return fmt.Sprintf("%d runs, %d bad; %d checks, %d failed, longest %v; %v simulated each, %v real each",
 		s.runs, s.bad, s.checks, s.failed, s.longest.Round(time.Millisecond), (s.simulated / time.Duration(max(s.runs, 1))).Round(time.Second),
 		(s.real / time.Duration(max(s.runs, 1))).Round(time.Millisecond))
-}
-
-// inBubble runs f in simulated time. With the race detector it uses one processor only.
-//
-// With two, the detector itself crashes in go1.26.8. Our reading of the runtime, not proven by a
-// smaller program: all timers of a bubble share one race context (runtime.(*timer).unlockAndRun).
-// If two goroutines run timers on two processors at once, both change the same shadow stack. One
-// push is lost, and later its depth is -1 (SIGSEGV in StackDepotBase::Put). One processor finds the
-// same data races.
-func inBubble(t *testing.T, f func(t *testing.T)) {
-	t.Helper()
-	if raceDetector {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	}
-	synctest.Test(t, f)
 }
 
 func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // aloneGossip is the gossip of a node without other members.
@@ -65,7 +66,7 @@ func askNode(n *Node, key string, hits int64, l transport.Limit) transport.Decis
 // Counts survive a stop of all nodes, here of the only one. This works several times in a row, so
 // restored entries are saved again.
 func TestSnapshotOutlivesAStop(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		l := limit(t, "5/1h")
 		n := startAlone(t, dir)
@@ -107,7 +108,7 @@ func TestSnapshotOutlivesAStop(t *testing.T) {
 
 // A node starts with a damaged snapshot, too. It restores what is intact, and keeps the file aside.
 func TestDamagedSnapshot(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		l := limit(t, "5/1h")
 		n := startAlone(t, dir)
@@ -142,7 +143,7 @@ func TestDamagedSnapshot(t *testing.T) {
 // A handoff may be refused while the last snapshot is written. The partition stays closed then,
 // because the snapshot would lack its hits.
 func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := startAlone(t, t.TempDir())
 		n.saveFinalSnapshot(t.Context())
 		n.callInLoop(forever, func(lp *loop) {
@@ -160,7 +161,7 @@ func TestNothingIsSpentAfterTheLastSnapshot(t *testing.T) {
 // it would not wait for them when the whole cluster starts again, and would begin without their
 // counts.
 func TestSnapshotOfALeave(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, false)
 		s.data = t.TempDir()
 		defer s.end()
@@ -178,7 +179,7 @@ func TestSnapshotOfALeave(t *testing.T) {
 // A leave that runs out of time still saves the snapshot, in the last quarter of its time. Here the
 // other members are dead, and cannot take the partitions.
 func TestSnapshotOfAHurriedLeave(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSim(t, t.Name(), 1, true)
 		s.data = t.TempDir()
 		defer s.end()

@@ -3,10 +3,10 @@ package transport
 import (
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A script is a Checker that returns prepared decisions, and records its requests.
@@ -74,7 +74,7 @@ func TestTogether(t *testing.T) {
 // A holder that responds at the deadline, or never, leaves no time. The other checks are refunded
 // anyway.
 func TestRefundAfterTheDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &script{responses: [][]Decision{{decided(true, ViaHolder, 7), decided(false, ViaUnavailable, 0)}}}
 		r := &Request{Deadline: time.Now()}
 		for _, k := range []string{"a", "b"} {

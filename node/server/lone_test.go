@@ -2,11 +2,12 @@ package server
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestNodeWithoutNetworkIsReadyAfterStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, err := Start(Config{NoNetwork: true, Log: quiet})
 		if err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -13,11 +12,12 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // cdada140 added record kinds to format 2 of the snapshot, format 2 of usage, and customer links.
 func withDataOfCdada140(t *testing.T, test func(t *testing.T, s *Server)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := openStored(t, "cdada140", Config{
 			Secret:        []byte("a secret of these tests alone"),
 			CustomerPages: "https://limits.example.com",

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	ratelimit "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -14,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // When no node can decide, one rule of a request fails open and another fails closed. The request
@@ -54,7 +54,7 @@ rules:
 
 // nginx repeats a denied request to get its body. The repeat is neither counted nor refunded.
 func TestUsageOfARepeatedDenial(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
 		if err := os.WriteFile(file, []byte(`name: api
 attributes: { user: { header: X-User } }
@@ -78,7 +78,7 @@ rules:
 // A shadow rule denies nobody. The usage shows whom it would deny and how often, and counts those
 // requests as allowed.
 func TestUsageNamesWhomAShadowWouldDeny(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "api.yaml")
 		if err := os.WriteFile(file, []byte(`name: api
 attributes: { user: { header: X-User } }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestConfig(t *testing.T) {
@@ -33,7 +34,7 @@ func TestConfig(t *testing.T) {
 }
 
 func TestAllow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		d := allowed(t, c, "account:42", "2/1m", "100/1h")
@@ -54,7 +55,7 @@ func TestAllow(t *testing.T) {
 }
 
 func TestDo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		do := func(k Check) Decision {
@@ -94,7 +95,7 @@ func TestDo(t *testing.T) {
 // The client refuses a bad check itself. A node would refuse the whole request, with the checks of
 // others.
 func TestInvalid(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1")
 		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}})
 		limits := []string{"1/1s"}
@@ -135,7 +136,7 @@ func TestInvalid(t *testing.T) {
 
 // Close ends all waiting calls at once, and later calls fail.
 func TestClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("n0:1", "n1:1")
 		gate := make(chan struct{})
 		nw.nodes["n0:1"].before = func(int) { <-gate }
@@ -165,7 +166,7 @@ func TestClose(t *testing.T) {
 func TestUndecided(t *testing.T) {
 	for _, node := range []bool{true, false} {
 		for _, mode := range []transport.Mode{transport.ByDefault, transport.Allow, transport.Deny} {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				nw := newNetwork("n0:1")
 				nw.nodes["n0:1"].counter.Answer = cannotDecide(node)
 				c := newTestClient(t, nw, Config{Addrs: []string{"n0:1"}, OnError: mode})

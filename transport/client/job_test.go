@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // withBuckets makes the network's nodes count in real buckets.
@@ -33,7 +33,7 @@ func used(t *testing.T, c *Client, key, limit string) uint32 {
 // inNetwork runs f with a client of two nodes, in simulated time.
 func inNetwork(t *testing.T, cfg Config, f func(t *testing.T, nw *network, c *Client)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nw := newNetwork("a:1", "b:1")
 		nw.withBuckets()
 		cfg.Addrs = []string{"a:1", "b:1"}

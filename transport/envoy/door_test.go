@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -23,6 +22,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/grpcserver"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -269,7 +269,7 @@ func TestNoNodeCanDecide(t *testing.T) {
 
 // Nodes get Envoy's remaining timeout, less the time that a denial needs for its refunds.
 func TestDecisionTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for timeout, want := range map[time.Duration]time.Duration{
 			0:                      90 * time.Millisecond,
 			defaultEnvoyTimeout:    90 * time.Millisecond,

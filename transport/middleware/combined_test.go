@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A site is a limited API in simulated time. Its responses have the status ?status= and take the
@@ -24,7 +25,7 @@ type site struct {
 
 func inSite(t *testing.T, name string, test func(s *site)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			test(&site{t: t, node: newNode()})
 			time.Sleep(time.Minute) // for the requests in flight
 		})

@@ -4,13 +4,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A handler that loses one of its permits keeps the others.
 func TestOnePermitLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		n := newNode()
 		h := New(n, parsed(t, "{ short: { match: GET /, limits: 1 concurrent max=6s } }"), parsed(t, "{ long: { limits: 1 concurrent max=1m } }"))(
 			http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

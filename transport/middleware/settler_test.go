@@ -2,16 +2,16 @@ package middleware
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // The retry queue stays bounded during an outage, even if requests end while a batch is in flight.
 func TestSettlementsThatWaitAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		nobody := doortest.New()
 		s := &settler{checker: nobody}
 		nobody.SkipBatches, nobody.Answer = true, func(k *transport.Check, d *transport.Decision) {

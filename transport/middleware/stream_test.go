@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A blockingNode reports the block of one key to its watchers.
@@ -54,7 +55,7 @@ func (n *blockingNode) block(key string) {
 }
 
 func TestABlockCancelsAStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		node, causes := &blockingNode{Node: newNode()}, make(chan error, 1)
 		h := New(node, parsed(t, "{ all: { key: [email], limits: 9/1m } }"))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			<-r.Context().Done()

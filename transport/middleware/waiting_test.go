@@ -15,6 +15,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A queue sends requests in order, and records when each gets its response.
@@ -52,7 +53,7 @@ func (q *queue) want(responses ...string) {
 }
 
 func waiting(t *testing.T, rules string, test func(q *queue)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		test(&queue{t: t, begun: time.Now(), h: New(newNode(), parsed(t, rules))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/slow") {
 				time.Sleep(720 * time.Millisecond)
@@ -77,7 +78,7 @@ func TestRequestsWaitInOrder(t *testing.T) {
 
 // Queued requests may use only a part of the request budget, and one caller only a part of that.
 func TestFewRequestsWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		api := []*policy.Policy{parsed(t, "{ all: { limits: 1/1s token_bucket, delay: 30s } }")}
 		c := Config{Checker: newNode(), Policies: func() []*policy.Policy { return api }, Requests: budget.NewShare("api", "requests", 64, nil)}
 		q := &queue{t: t, begun: time.Now(), h: With(c)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
@@ -25,7 +27,7 @@ func TestWithoutTheSecretNothingIsDecided(t *testing.T) {
 		{"server has none", secret, nil, false},
 	}
 	for _, x := range rows {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			d := newCounters()
 			p := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
 				pc.Auth, sc.Auth = x.client, x.server
@@ -63,7 +65,7 @@ func (c *tamper) Read(b []byte) (int, error) {
 }
 
 func TestAChangedResponseIsNotTrusted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, func(pc *ClientConfig, sc *ServerConfig) {
 			pc.Auth, sc.Auth = NewAuth([]byte("s"), nil), NewAuth([]byte("s"), nil)
@@ -91,7 +93,7 @@ func TestAClientSeals(t *testing.T) {
 
 func testSealing(t *testing.T, secret string) {
 	sealed := secret != ""
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newCounters()
 		const packet = "a packet that can be read"
 		var mu sync.Mutex

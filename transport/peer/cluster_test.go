@@ -2,7 +2,8 @@ package peer
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
@@ -16,7 +17,7 @@ func TestAMemberOfAnotherClusterDecidesNothing(t *testing.T) {
 		"one constant more": more,
 		"another hash key":  {Partitions: partitions, Constants: cluster.Constants, HashKey: 8},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			d := newCounters()
 			x := newPair(t, d, func(_ *ClientConfig, sc *ServerConfig) { sc.Cluster = remote })
 			defer x.close()

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // Deadlines, order and queues: what a caller can rely on, whatever the member does.
 
 func TestEachCheckIsServedByItsDeadlineThoughTheBatchHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newCounters()
 		hang := make(chan struct{})
 		d.before = func(*Entry) { <-hang }
@@ -66,7 +68,7 @@ func TestEachCheckIsServedByItsDeadlineThoughTheBatchHangs(t *testing.T) {
 }
 
 func TestWhatIsLateBeforeItIsSentIsNotSent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newCounters()
 		x := newPair(t, d, nil)
 		defer x.close()
@@ -89,7 +91,7 @@ func TestWhatIsLateBeforeItIsSentIsNotSent(t *testing.T) {
 
 // The checks of a call are decided in their order, whatever batches they go with.
 func TestTheOrderOfACallStays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newCounters()
 		r := rand.New(rand.NewPCG(1, 1))
 		var mu sync.Mutex
@@ -123,7 +125,7 @@ func TestTheOrderOfACallStays(t *testing.T) {
 }
 
 func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		d := newCounters()
 		d.before = func(*Entry) { <-hang }
@@ -152,7 +154,7 @@ func TestEachCheckIsLateByAtMostOneSweep(t *testing.T) {
 }
 
 func TestAFullQueueSheds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		d := newCounters()
 		d.before = func(*Entry) { <-hang }

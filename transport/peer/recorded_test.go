@@ -18,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
 	"github.com/stint-limiter/stint/transport/peer/internal/httpmsg"
 	"github.com/stint-limiter/stint/transport/peer/internal/seal"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A wireExchange is one request and its response.
@@ -62,7 +63,7 @@ func TestMessagesMatchThePreviousRelease(t *testing.T) {
 		for mode, secret := range map[string]string{"clear": "", "sealed": "secret"} {
 			t.Run(x.name+"/"+mode, func(t *testing.T) {
 				var got *recording
-				synctest.Test(t, func(t *testing.T) { got = x.record(t, secret) })
+				bubble.Test(t, func(t *testing.T) { got = x.record(t, secret) })
 				var want recording
 				_, line, _ := strings.Cut(string(file), x.name+" "+mode+" ")
 				if _, err := fmt.Sscanf(line, "%x %x", &want.sent, &want.received); err != nil {

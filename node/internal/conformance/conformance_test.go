@@ -6,7 +6,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -14,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/internal/conformance/scenario"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 var (
@@ -74,7 +74,7 @@ const warmUp = 2 * time.Minute
 // withClusters calls f in simulated time, at start, with three new clusters.
 func withClusters(t *testing.T, start time.Time, f func([]*cluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(start.Add(-warmUp)))
 		clusters := []*cluster{startCluster(t, "one node", 1), startCluster(t, "three nodes", scenario.Nodes), startCluster(t, "the twin", 1)}
 		clusters[2].isTwin = true

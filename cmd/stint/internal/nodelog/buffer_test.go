@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 // A stuckWriter blocks while it is locked.
@@ -84,7 +86,7 @@ func TestLogBufferBoundsBytes(t *testing.T) {
 }
 
 func TestLogBufferOutlivesItsReader(t *testing.T) {
-	synctest.Test(t, testLogBufferOutlivesItsReader)
+	bubble.Test(t, testLogBufferOutlivesItsReader)
 }
 
 func testLogBufferOutlivesItsReader(t *testing.T) {

@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members/gossipnet"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,10 +30,7 @@ type simulation struct {
 }
 
 func simulate(t *testing.T, f func(w *simulation)) {
-	// With the race detector and two processors, go1.26.8 can crash in a bubble with many tickers:
-	// see inBubble in package node.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &simulation{T: t}
 		defer func() {
 			for _, stop := range w.stops {

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
 func send(s *Sampler, key, secret, address string) {
@@ -15,7 +16,7 @@ func send(s *Sampler, key, secret, address string) {
 }
 
 func TestSamplesOnlyWhileWatched(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var s Sampler
 		if got := s.Pick(); got != 0 {
 			t.Errorf("Pick before the first report = %d, want 0", got)
@@ -34,7 +35,7 @@ func TestSamplesOnlyWhileWatched(t *testing.T) {
 
 // A flood of made-up credentials neither grows the sample nor hides a leaked key.
 func TestFindsALeakedKeyAmongManyOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var s Sampler
 		s.Report(time.Now(), nil)
 		for i := range 100_000 {
@@ -65,7 +66,7 @@ func TestFindsALeakedKeyAmongManyOthers(t *testing.T) {
 }
 
 func TestReportSelectsByKeySecretOrAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var s Sampler
 		s.Report(time.Now(), nil)
 		send(&s, "customer=acme", "api_key=a", "ip=2001:db8:1:2::/64")
