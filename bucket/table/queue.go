@@ -72,6 +72,8 @@ type place struct {
 	id      uint64
 	arrived bucket.Instant
 	expiry  bucket.Instant
+	// notBefore is when another limit of the check is predicted to allow the waiter, if that is later.
+	notBefore bucket.Instant
 	// dueAt is when the tenant's share allows the waiter, and isProtected says that it may use the
 	// headroom. They order the waiters of different tenants.
 	dueAt       bucket.Instant
@@ -126,7 +128,7 @@ func (q *queue) placeOf(now bucket.Instant, req *LimitRequest, op bucket.Op, hit
 		if hits == 0 && op != bucket.Reserve {
 			return known, i
 		}
-		w.arrived, w.dueAt = known.arrived, known.dueAt
+		w.arrived, w.notBefore, w.dueAt = known.arrived, known.notBefore, known.dueAt
 		return w, i
 	}
 	if q != nil {
@@ -174,14 +176,14 @@ func (p *Partition) spentAt(now bucket.Instant, req *LimitRequest, ev *evaluatio
 	if fullAt == 0 { // the entry is new
 		return now
 	}
-	return min(now, max(fullAt, ev.turn.place.arrived, now-maxLateness))
+	return min(now, max(fullAt, ev.turn.place.arrived, ev.turn.place.notBefore, now-maxLateness))
 }
 
 // updateQueues keeps the place of a check that can pass in time, and otherwise removes it. A peek only
 // keeps a place that it has.
 func (p *Partition) updateQueues(now bucket.Instant, reqs []LimitRequest, evs []evaluation, isPeek bool, out *bucket.Outcome) {
 	stays := (isPeek || !out.Allowed) && !out.Never
-	waits := isPeek
+	waits, longest := isPeek, time.Duration(0)
 	for i := range reqs {
 		req, ev := &reqs[i], &evs[i]
 		if req.Waiter.Left == 0 {
@@ -191,12 +193,15 @@ func (p *Partition) updateQueues(now bucket.Instant, reqs []LimitRequest, evs []
 		isLate := ev.turn.wait > time.Duration(req.Waiter.Left)*time.Microsecond
 		hasNoPlace := q.index(req.Waiter.ID) < 0 && (isPeek || (stays && !isLate && !p.hasRoomToWait(q)))
 		stays = stays && !isLate && !hasNoPlace
-		waits = waits || !ev.fits
+		waits, longest = waits || !ev.fits, max(longest, ev.turn.wait)
 	}
 	out.Turn = bucket.Refused
 	for i := range reqs {
 		if req := &reqs[i]; stays && waits && req.Waiter.Left > 0 {
 			out.Turn = bucket.Queued
+			if t := evs[i].turn; t.wait < longest {
+				t.place.notBefore = now + bucket.Instant(longest.Microseconds())
+			}
 			p.keepPlace(now, req.ID, evs[i].turn)
 		} else {
 			p.dropWaiters(req.ID, func(w place) bool { return w.id == req.Waiter.ID })

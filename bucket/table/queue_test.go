@@ -98,6 +98,21 @@ func TestLateWaitersDoNotDelayLaterTurns(t *testing.T) {
 	}
 }
 
+func TestAWaiterSpendsNoEarlierThanItsSlowestLimitAllows(t *testing.T) {
+	p := openPartition(1000)
+	tokens, window := request(mustParse(t, "1/1s token_bucket"), "k"), request(mustParse(t, "1/2s first_hit_window"), "k")
+	allowed(t, p, noon, 1, tokens, window)
+	const turn = 2_000_000
+	for at := bucket.Instant(0); at <= turn; at += waiterSilence / 4 {
+		if out := take(t, p, noon+at, 1, waiting(tokens, 1, time.Minute), waiting(window, 1, time.Minute)); out.Allowed != (at == turn) {
+			t.Fatalf("after %v the waiter gets %+v", at.Sub(0), out)
+		}
+	}
+	if out := denied(t, p, noon+turn, 1, tokens); out.Retry != time.Second {
+		t.Errorf("Retry = %v, want 1s: the token was spent just now", out.Retry)
+	}
+}
+
 func TestACheckThatDoesNotWaitLeavesRoomForWaiters(t *testing.T) {
 	p, req := openPartition(1000), request(mustParse(t, "1000/1s token_bucket"), "k")
 	allowed(t, p, noon, 1000, req)
