@@ -42,7 +42,7 @@ func (w *wait) outlook(decisions []transport.Decision) (o outlook) {
 			switch queue, ok := w.queueOf(check, limit); {
 			case !ok:
 				unqueuedWait = max(unqueuedWait, wait)
-			case wait > w.timeLeft(queue, k, limit), d.Turn == bucket.Refused && w.standsIn(queue):
+			case wait > w.timeLeft(queue, k, &k.Limits[limit]), d.Turn == bucket.Refused && w.standsIn(queue):
 				return outlook{}
 			case wait > o.wait:
 				o = outlook{check: check, limit: limit, queue: queue, wait: wait, hasPlace: d.Turn == bucket.Queued}

@@ -177,9 +177,9 @@ func (w *wait) queues(yield func(policy.Wait) bool) {
 func (w *wait) standsIn(queue policy.Wait) bool { return w.line == "" || w.line == queue.Line }
 
 // timeLeft returns how much longer the request may wait for a limit.
-func (w *wait) timeLeft(queue policy.Wait, k *transport.Check, limit int) time.Duration {
+func (w *wait) timeLeft(queue policy.Wait, k *transport.Check, l *transport.Limit) time.Duration {
 	left := queue.Most - time.Since(w.arrived)
-	if w.hasSlept && isPredictable(k, &k.Limits[limit]) {
+	if w.hasSlept && isPredictable(k, l) {
 		left += turnGrace
 	}
 	return left
@@ -191,7 +191,7 @@ func (w *wait) waiterOf(check int) *transport.Waiter {
 	k, waiter := &w.round.Checks[check], &transport.Waiter{ID: w.id, Waited: time.Since(w.arrived)}
 	for limit := range k.Limits {
 		if queue, ok := w.queueOf(check, limit); ok && w.standsIn(queue) {
-			waiter.Left = max(waiter.Left, w.timeLeft(queue, k, limit))
+			waiter.Left = max(waiter.Left, w.timeLeft(queue, k, &k.Limits[limit]))
 		} else {
 			waiter.Except |= 1 << limit
 		}
@@ -227,7 +227,7 @@ func (w *wait) awaitTurn(next *outlook) WaitResult {
 		atHead = nil
 	}
 	for {
-		left := w.timeLeft(next.queue, k, next.limit)
+		left := w.timeLeft(next.queue, k, &k.Limits[next.limit])
 		// A holder of an earlier release keeps no queue. Only the first of this node's waiters then asks.
 		isBehind := !next.hasPlace && atHead != nil
 		pause := min(time.Until(due), pollInterval)
@@ -251,7 +251,7 @@ func (w *wait) awaitTurn(next *outlook) WaitResult {
 		}
 		// If no node decides the peek, the failure mode applies at the predicted turn, not earlier.
 		wait, isKnown := w.peekTurn(next)
-		if (isKnown && (wait == 0 || wait > w.timeLeft(next.queue, k, next.limit))) || (!isKnown && isDue) {
+		if (isKnown && wait == 0) || (!isKnown && isDue) {
 			return NotQueued
 		}
 		if isKnown && (next.hasPlace || isDue) { // without a place, the peek is for one hit
@@ -261,7 +261,7 @@ func (w *wait) awaitTurn(next *outlook) WaitResult {
 }
 
 // peekTurn keeps the request's place, and returns the time until its turn. That is 0 if the turn has come,
-// or if only a real check can tell what has become of it.
+// if it would come too late, or if only a real check can tell what has become of it.
 func (w *wait) peekTurn(next *outlook) (wait time.Duration, isKnown bool) {
 	r := transport.Request{Checks: transport.AppendLooks(nil, w.round.Checks[next.check:next.check+1]), Deadline: w.deadline()}
 	peek := &r.Checks[0]
@@ -274,16 +274,21 @@ func (w *wait) peekTurn(next *outlook) (wait time.Duration, isKnown bool) {
 	}
 	peek.Waiter.Except = 0
 	w.gate.Checker.Check(&r)
-	switch d := &r.Decisions[0]; {
+	d := &r.Decisions[0]
+	switch {
 	case d.By < 0:
 		return 0, false
 	case d.Blocked || d.Turn == bucket.Refused:
 		return 0, true
 	case d.Turn == bucket.NoQueue && d.Allowed:
 		return 0, false
-	default:
-		return waitFor(&peek.Limits[d.By], d.Retry, d.Turn), true
 	}
+	// The limit in the way may have changed, and with it the grace.
+	by := &peek.Limits[d.By]
+	if wait = waitFor(by, d.Retry, d.Turn); wait > w.timeLeft(next.queue, &w.round.Checks[next.check], by) {
+		return 0, true
+	}
+	return wait, true
 }
 
 // sleep waits until wake is closed or the pause is over. It returns NotQueued if the wait goes on,
