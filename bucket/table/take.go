@@ -82,6 +82,9 @@ func (p *Partition) decide(now bucket.Instant, reqs []LimitRequest, job Job, hit
 		return
 	default:
 		p.spend(now, 0, reqs, evs)
+		if hits == 0 {
+			p.afterEmptyReservation(reqs, evs)
+		}
 		out.Receipt = receipt(now, p.epoch)
 	}
 	if hasTenant {
@@ -196,6 +199,16 @@ func (p *Partition) afterSpend(req *LimitRequest, ev *evaluation) {
 		p.clearEvictHint()
 	}
 	p.recordChange(ev.own)
+}
+
+// afterEmptyReservation updates the denying bits like a spend. The caller is told that hits remain, as
+// after COUNT was raised, so a denial under a lower COUNT is then no violation.
+func (p *Partition) afterEmptyReservation(reqs []LimitRequest, evs []evaluation) {
+	for i := range reqs {
+		if req, ev := &reqs[i], &evs[i]; req.Limit.Unit == bucket.Hits && ev.fits && ev.own != nil && ev.own.denying() {
+			p.afterSpend(req, ev)
+		}
+	}
 }
 
 // spentEarlier reports whether limit i shares its entry with an earlier limit that has already
