@@ -19,6 +19,8 @@ type workspace struct {
 
 	counts *decisionCounts
 	hasher *table.Hasher // hashed the keys of the request
+	// isHashed says that the request is from CheckHashed.
+	isHashed bool
 
 	// The hashes and locations of the next table.MaxPrefetch checks.
 	keys      [table.MaxPrefetch]table.KeyHash
@@ -68,6 +70,7 @@ func (n *Node) decide(r *transport.Request, w *workspace, hashes []table.KeyHash
 	w.remote = w.remote[:0]
 	w.remoteKeys = [8]uint64{}
 	w.hasher = n.hasher.Load()
+	w.isHashed = hashes != nil
 	n.prepareKeys(w, r.Checks, hashes, 0) // first, so that the memory loads while the clock is read
 	now := n.watchdog.Instant()
 	fresh := n.watchdog.IsFresh(now) // if not, the node may have stalled, and forward waits
@@ -127,6 +130,14 @@ func (n *Node) prefetchNext(w *workspace, checks []transport.Check) {
 	}
 }
 
+// jobOf returns the job of a check, as its holder knows it.
+func (w *workspace) jobOf(c *transport.Check, key table.KeyHash) table.Job {
+	if c.Job != 0 && w.isHashed {
+		return table.Job{Op: table.InSeries, ID: c.Job}
+	}
+	return table.Job{Op: c.Op, ID: key.Job(c.Job)}
+}
+
 // lastRemote returns the index in remote of the last check on the key, or -1.
 func (w *workspace) lastRemote(key table.KeyHash) int {
 	if w.remoteKeys[key.Key>>6%8]&(1<<(key.Key%64)) != 0 {
@@ -165,7 +176,7 @@ func (n *Node) decideHere(
 			return true
 		}
 	}
-	err := decideOne(part, now, w.limits, table.Job{Op: c.Op, ID: key.Job(c.Job)}, id, c.Hits, c.Receipt, &d.Outcome)
+	err := decideOne(part, now, w.limits, w.jobOf(c, key), id, c.Hits, c.Receipt, &d.Outcome)
 	if mayRefund(c) {
 		n.leases.ClearDenials(key.Key)
 	}

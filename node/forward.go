@@ -89,7 +89,7 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		pc.Receipt = c.Receipt
 		pc.Deadline = r.Deadline
 		pc.AllStates = c.Each
-		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), table.Job{Op: c.Op, ID: f.key.Job(c.Job)}
+		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), w.jobOf(c, f.key)
 		if pc.OnSplit == transport.SplitDeny {
 			setOnce(&n.rejoin.usesDeny)
 		}

@@ -13,8 +13,9 @@ func (n *Node) HashKey(key []byte) table.KeyHash { return n.hasher.Load().Key(ke
 // HashKeyFingerprint returns a number that is equal in clusters with the same hash key.
 func (n *Node) HashKeyFingerprint() uint64 { return n.hasher.Load().Fingerprint() }
 
-// CheckHashed is like Check, but takes the hash of each check's key instead of the key. The checks
-// are no requests of this node, so its statistics omit them, and it retries none in the background.
+// CheckHashed is like Check, but takes the hash of each check's key instead of the key, and job
+// IDs from table.JobInSeries. The checks are no requests of this node, so its statistics omit them,
+// and it retries none in the background.
 func (n *Node) CheckHashed(r *transport.Request, keys []table.KeyHash) {
 	w := n.workspaces.Get().(*workspace)
 	n.decide(r, w, keys)

@@ -144,6 +144,9 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 	for i := 0; i < len(p.others) && !v.enough(); i++ {
 		v.scan(&p.others[i].entryTable, &p.evictCursor)
 	}
+	if v.shouldEvictMark() {
+		v.candidate, v.candidateTable = v.mark, v.markTable
+	}
 	switch {
 	case v.dropped > 0:
 		p.table.expired.Add(uint64(v.dropped))
@@ -170,6 +173,9 @@ type eviction struct {
 	nextExpiry       bucket.Instant // when the first of the denying entries expires, or its lockout ends
 	candidate        *entry         // the best entry to evict so far
 	candidateTable   *entryTable    // and its table
+	marks            int            // marks scanned, which are no candidates (job_series.go)
+	mark             *entry         // the last of them
+	markTable        *entryTable    // and its table
 }
 
 func (v *eviction) enough() bool {
@@ -201,6 +207,9 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 			v.skippedRequested = true
 		case e.denying() && (e.lockoutEnd() == 0 || v.now < e.lockoutEnd()):
 			v.nextExpiry = min(v.nextExpiry, cmp.Or(e.lockoutEnd(), e.expiry()))
+		case e.isMark():
+			v.marks++
+			v.mark, v.markTable = e, t
 		case v.candidate == nil || e.evictBefore(v.candidate):
 			v.candidate, v.candidateTable = e, t
 		}

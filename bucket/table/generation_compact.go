@@ -127,6 +127,10 @@ func (e *entry) compactFixed(o *entry) {
 		e.compactViolations(o)
 		return
 	}
+	if e.isMark() {
+		e.compactMarks(o)
+		return
+	}
 	if e.isEnd() { // two sides have settled the same job
 		if o.fixedStart() > e.fixedStart() {
 			*e = *o

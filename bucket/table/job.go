@@ -20,13 +20,14 @@ var ErrBadJob = errors.New("bucket: invalid job: the operation needs a job ID or
 func (j Job) Valid(hits int64) bool {
 	minHits := int64(0)
 	switch j.Op {
-	case bucket.Once:
+	case bucket.Once, InSeries:
 		minHits = -bucket.MaxHits
 	case bucket.Settle:
 		minHits = bucket.AsReserved
 	}
 	hasID, needsID := j.ID != 0, j.Op != bucket.Ask
-	return j.Op.Known() && minHits <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
+	isKnown := j.Op.Known() || j.Op == InSeries
+	return isKnown && minHits <= hits && hits <= bucket.MaxHits && (hasID == needsID || j.Op == bucket.Charge)
 }
 
 // Do decides a check that belongs to a job. Like Take, it spends on all limits or on none. If the
@@ -60,6 +61,9 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	defer p.mu.Unlock()
 	now = clamp(now)
 	switch job.Op {
+	case InSeries:
+		p.spendInSeries(now, reqs, job.ID, hits, out)
+		return nil
 	case bucket.Settle:
 		p.settle(now, reqs, job.ID, hits, out)
 	case bucket.Renew:

@@ -75,19 +75,20 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 }
 
 // forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 9 keeps no queues, and has only the default headroom. Version 8 also takes a retry for a new
-// check. Version 7 also treats every reservation as an estimated cost, and enforces a fair limit as a
-// plain one.
+// Version 9 keeps no queues, has only the default headroom, and records each job of a series by itself.
+// Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
+// cost, and enforces a fair limit as a plain one.
 func forVersion(version int32, check *Check) *Check {
 	if version >= newestWire {
 		return check
 	}
 	isNewer := func(w table.LimitRequest) bool { return limitForVersion(version, w) != w }
 	limitsFit := !slices.ContainsFunc(check.Limits, isNewer)
-	if limitsFit && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
+	if limitsFit && check.Job.Op != table.InSeries && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
 		return check
 	}
 	older := &Check{Request: check.Request, Relayed: check.Relayed}
+	older.Job = check.Job.WithoutSeries(check.Hits)
 	if version < versionOfCheckIDs {
 		older.ID = frame.CheckID{}
 	}

@@ -9,7 +9,7 @@ import "fmt"
 //	8        also what the settlement of a reservation may refund (bucket.Refundable), and tenants
 //	9        also the ID of a check that is retried or relayed (frame.CheckID), and the control
 //	         messages that ask whether a member hears another
-//	10       also waiters, and the headroom of a fair limit
+//	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.

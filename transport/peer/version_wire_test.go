@@ -65,3 +65,22 @@ func TestAMemberOfVersion9GetsNoWaiterAndNoHeadroom(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberOfVersion9GetsAnOrdinaryJobForOneInASeries(t *testing.T) {
+	c := GetCall(1)
+	defer c.Release()
+	for _, step := range []struct {
+		version int32
+		hits    int64
+		want    bucket.Op
+	}{{10, 2, table.InSeries}, {10, -2, table.InSeries}, {9, 2, bucket.Charge}, {9, -2, bucket.Once}} {
+		check := fill(c, 0, 3, step.hits, perMinute(3, 10))
+		check.Job = table.Job{Op: table.InSeries, ID: table.JobInSeries(5, 6)}
+		var e Entry
+		sent := frame.AppendEntry(nil, &forVersion(step.version, check).Request, 1)
+		_, err := frame.ReadEntry(sent, &e, new([bucket.MaxWants]table.LimitRequest))
+		if want := (table.Job{Op: step.want, ID: check.Job.ID}); err != nil || e.Job != want || !e.Job.Valid(e.Hits) {
+			t.Errorf("a member of version %d reads %+v and error %v for %d hits, want %+v", step.version, e.Job, err, step.hits, want)
+		}
+	}
+}

@@ -37,7 +37,7 @@ var regionFaults = []regionFault{
 		after:  func(w *world, _ *rand.Rand) { w.losesResponses.Store(false) },
 	},
 	{
-		// The first blocks are applied, and are retried when their job records are gone.
+		// The first blocks are applied, and are retried when their marks are gone.
 		name: "long cut", nodes: 1,
 		before: func(w *world, _ *rand.Rand) { w.losesResponses.Store(true) },
 		after: func(w *world, _ *rand.Rand) {

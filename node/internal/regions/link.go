@@ -28,8 +28,9 @@ type link struct {
 	hasTried atomic.Bool  // the first comparison of records has ended
 	traffic  traffic
 
-	mu    sync.Mutex // protects the following fields, and those of the streams
-	queue charges.Queue
+	mu        sync.Mutex // protects the following fields, and those of the streams
+	queue     charges.Queue
+	numbering *charges.Numbering
 	// queuedSince is since when the queue has had charges that could be sent, or 0.
 	queuedSince bucket.Instant
 	expireAt    bucket.Instant
@@ -66,7 +67,7 @@ type stream struct {
 }
 
 func newLink(s *Service, r Region) *link {
-	l := &link{Region: r, service: s, queries: s.newTransport()}
+	l := &link{Region: r, service: s, queries: s.newTransport(), numbering: charges.NewNumbering(rand.Uint64())}
 	l.heardAt = l.now()
 	l.address.Store(rand.Uint32N(uint32(len(r.URLs))))
 	for range streamsPerLink {
@@ -137,7 +138,7 @@ func (l *link) seal(s *stream, now bucket.Instant) (hasMore bool) {
 		refundsUpTo = 0
 	}
 	s.block.Charges, s.since = l.queue.Take(now, charges.MaxCharges, refundsUpTo)
-	s.block.Sequence++
+	l.numbering.Assign(&s.block)
 	s.block.Sealed = now
 	hasMore = len(s.block.Charges) == charges.MaxCharges
 	if !hasMore {
@@ -186,6 +187,7 @@ func (l *link) finish(s *stream, response *blockResponse, err error) {
 		l.failure = errUndecided // the link works, so the next tick retries
 		return
 	}
+	l.numbering.Release(&s.block)
 	s.block.Charges = nil
 	l.traffic.sent.Add(uint64(sent))
 	l.failure, l.retryPause = nil, 0

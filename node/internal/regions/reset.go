@@ -25,6 +25,7 @@ func (s *Service) Resets(peeks []transport.Check) (records []overrides.Record) {
 			reset := charges.Reset(now, s.config.Node.HashKey(c.Key), &c.Limits[0])
 			block.Charges, ends = append(block.Charges, reset), max(ends, reset.Expires)
 		}
+		charges.NewNumbering(rand.Uint64()).Assign(&block)
 		records = append(records, overrides.Record{
 			Kind:     overrides.Reset,
 			Key:      strconv.FormatUint(block.Stream, 16),

@@ -9,7 +9,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A Node decides checks whose keys are hashed already.
+// A Node decides checks whose keys are hashed already, and whose jobs are in a series.
 type Node interface {
 	CheckHashed(r *transport.Request, keys []table.KeyHash)
 	HashKey(key []byte) table.KeyHash
@@ -29,7 +29,7 @@ type Result struct {
 	Full     int `json:"-"`
 }
 
-// lateAfter is the age from which the job records of a block may be gone. They last for a minute.
+// lateAfter is the age from which the marks of a block may be gone. They last for a minute.
 const lateAfter = 30 * time.Second
 
 // receiptLimit is that of the receipts. They exceed it, and a counter that denies is never evicted.
@@ -51,7 +51,6 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 	}
 	var all batch
 	limits := make([]transport.Limit, len(b.Charges))
-	first := jobOf(b.Stream, b.Sequence)
 	for i := range b.Charges {
 		switch c := &b.Charges[i]; {
 		case c.isEmpty():
@@ -59,11 +58,10 @@ func Apply(n Node, b *Block, now bucket.Instant, deadline time.Time) (result Res
 			result.Expired++
 		default:
 			limits[i] = transport.Limit{Limit: c.Limit, Scope: c.Scope}
-			all.addCharge(c, limits[i:i+1], first+bucket.JobID(2*i), i)
+			all.addCharge(c, limits[i:i+1], b.Sender, i)
 		}
 	}
-	// If some charges are retried, the receipt has grown, and this is another job.
-	job := jobOf(b.Stream, b.Sequence, b.Receipt)
+	job := table.JobInSeries(b.Stream, uint16(b.Sequence))
 	all.add(receiptKey, transport.Check{Limits: receiptLimit, Op: bucket.Charge, Job: job, Hits: 1}, -1)
 	for k, d := range all.decide(n, deadline) {
 		result.count(all.positions[k], &d)
@@ -119,6 +117,7 @@ func (b *Block) Acknowledge(r *Result) (isDone bool) {
 	}
 	if r.Receipt != 0 {
 		b.Receipt = r.Receipt
+		b.Sequence++ // also if some charges are retried, so that the receipt grows again
 	}
 	return r.Receipt != 0 && len(undecided) == 0
 }
@@ -140,15 +139,6 @@ func (b *Block) SetAge(now bucket.Instant) {
 	}
 }
 
-// jobOf returns a job ID that is followed by 2×MaxCharges others that are not 0.
-func jobOf(numbers ...uint64) bucket.JobID {
-	var text []byte
-	for _, n := range numbers {
-		text = binary.AppendUvarint(text, n)
-	}
-	return bucket.NewJobID(text)>>1 + 1
-}
-
 // A batch is checks with the hashes of their keys, and the positions of their charges.
 type batch struct {
 	checks    []transport.Check
@@ -161,13 +151,13 @@ func (b *batch) add(key table.KeyHash, c transport.Check, position int) {
 	b.checks, b.keys, b.positions = append(b.checks, c), append(b.keys, key), append(b.positions, position)
 }
 
-// addCharge adds the checks of a charge, which uses two job IDs.
-func (b *batch) addCharge(c *Charge, limit []transport.Limit, job bucket.JobID, position int) {
+// addCharge adds the checks of a charge.
+func (b *batch) addCharge(c *Charge, limit []transport.Limit, sender uint64, position int) {
 	if c.Clears {
-		reset := transport.Check{Limits: []transport.Limit{limit[0].WithAnyLockout()}, Op: bucket.Once, Job: job, Hits: -transport.MaxHits}
-		b.add(c.Key, reset, position)
+		limits := []transport.Limit{limit[0].WithAnyLockout()}
+		b.add(c.Key, transport.Check{Limits: limits, Op: bucket.Once, Job: c.Serial.clearJob(sender), Hits: -transport.MaxHits}, position)
 	}
-	check := transport.Check{Limits: limit, Op: bucket.Charge, Job: job + 1, Hits: c.Hits}
+	check := transport.Check{Limits: limit, Op: bucket.Charge, Job: c.Serial.job(sender), Hits: c.Hits}
 	if c.Hits < 0 {
 		check.Op = bucket.Once
 	}

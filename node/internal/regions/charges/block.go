@@ -21,6 +21,7 @@ type Charge struct {
 	Hits int64
 	// Expires is when the charge no longer counts, by the sender's clock.
 	Expires bucket.Instant
+	Serial  Serial
 }
 
 func (c *Charge) isEmpty() bool  { return c.Hits == 0 && !c.Clears }
@@ -38,12 +39,13 @@ func Reset(now bucket.Instant, key table.KeyHash, l *transport.Limit) Charge {
 	return c
 }
 
-// A Block is the charges of one message. Its stream, its sequence number and the position of a
-// charge identify that charge through all retries.
+// A Block is the charges of one message. Its sender and the serial of a charge identify that charge
+// through all retries.
 type Block struct {
-	Stream, Sequence uint64
-	// Receipt is the count of the stream's receipt, as the sender last saw it.
-	Receipt uint64
+	Sender, Stream uint64
+	// Receipt is the count of the stream's receipt, as the sender last saw it. Sequence is how often it
+	// has seen one.
+	Receipt, Sequence uint64
 	// Sealed is when the block was made, by the sender's clock. Age is how long ago that is.
 	Sealed  bucket.Instant
 	Age     time.Duration
@@ -64,8 +66,9 @@ const (
 
 // A block is encoded as follows. u is an unsigned varint, and s a signed one:
 //
-//	u format, u stream, u sequence, u receipt, u sealed, u age in µs, u number of charges
-//	for each charge: 16 bytes of the key's hash, u 2 × the index of its terms + clears, s hits
+//	u format, u sender, u stream, u sequence, u receipt, u sealed, u age in µs, u number of charges
+//	for each charge: 16 bytes of the key's hash, u 2 × the index of its terms + clears, s hits,
+//	                 u series, 2 bytes number
 //
 // Terms that are new in the block follow their charge: u scope, u expires, u length, the limit's text.
 
@@ -78,9 +81,9 @@ type terms struct {
 
 // Encode returns the block as a message.
 func (b *Block) Encode() []byte {
-	out := make([]byte, 0, 128+20*len(b.Charges))
+	out := make([]byte, 0, 128+24*len(b.Charges))
 	age := uint64(max(b.Age.Microseconds(), 0))
-	for _, n := range []uint64{format, b.Stream, b.Sequence, b.Receipt, uint64(b.Sealed), age, uint64(len(b.Charges))} {
+	for _, n := range []uint64{format, b.Sender, b.Stream, b.Sequence, b.Receipt, uint64(b.Sealed), age, uint64(len(b.Charges))} {
 		out = binary.AppendUvarint(out, n)
 	}
 	indexes := map[terms]uint64{}
@@ -100,6 +103,8 @@ func (b *Block) Encode() []byte {
 		out = append(out, key[:]...)
 		out = binary.AppendUvarint(out, reference)
 		out = binary.AppendVarint(out, c.Hits)
+		out = binary.AppendUvarint(out, uint64(c.Serial.Series))
+		out = binary.LittleEndian.AppendUint16(out, c.Serial.Number)
 		if !isKnown {
 			text := c.Limit.String()
 			out = binary.AppendUvarint(out, c.Scope)
@@ -119,7 +124,7 @@ func Decode(message []byte) (*Block, error) {
 	if f := r.uint(); f != format && r.err == nil {
 		return nil, fmt.Errorf("the block of charges has format %d, and this release reads format %d: upgrade this region", f, format)
 	}
-	b := &Block{Stream: r.uint(), Sequence: r.uint(), Receipt: r.uint(), Sealed: r.instant()}
+	b := &Block{Sender: r.uint(), Stream: r.uint(), Sequence: r.uint(), Receipt: r.uint(), Sealed: r.instant()}
 	b.Age = time.Duration(min(r.instant(), bucket.MaxWindow.Micros())) * time.Microsecond
 	n := r.uint()
 	if n > MaxCharges {
@@ -130,7 +135,7 @@ func Decode(message []byte) (*Block, error) {
 	for ; n > 0 && r.err == nil; n-- {
 		var key [16]byte
 		copy(key[:], r.bytes(uint64(len(key))))
-		reference, hits := r.uint(), r.int()
+		reference, hits, serial := r.uint(), r.int(), r.serial()
 		if reference/2 == uint64(len(known)) {
 			known = append(known, r.terms())
 		}
@@ -147,7 +152,9 @@ func Decode(message []byte) (*Block, error) {
 			return nil, errMalformed
 		}
 		of := Counter{table.KeyHashOf(key), t.scope}
-		b.Charges = append(b.Charges, Charge{Counter: of, Limit: t.limit, Clears: reference%2 == 1, Hits: hits, Expires: t.expires})
+		b.Charges = append(b.Charges, Charge{
+			Counter: of, Limit: t.limit, Clears: reference%2 == 1, Hits: hits, Expires: t.expires, Serial: serial,
+		})
 	}
 	if r.err == nil && len(r.rest) > 0 {
 		r.err = errMalformed
@@ -197,6 +204,13 @@ func (r *reader) skipVarint(n int) {
 }
 
 func (r *reader) instant() bucket.Instant { return bucket.Instant(min(r.uint(), maxInstant)) }
+
+func (r *reader) serial() Serial {
+	series := r.uint()
+	var number [2]byte
+	copy(number[:], r.bytes(uint64(len(number))))
+	return Serial{uint16(series), binary.LittleEndian.Uint16(number[:])}
+}
 
 func (r *reader) terms() terms {
 	t := terms{scope: r.uint(), expires: r.instant()}

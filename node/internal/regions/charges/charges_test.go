@@ -3,14 +3,17 @@ package charges
 import (
 	"bytes"
 	"encoding/binary"
+	"math/rand/v2"
 	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/operator/wiretest"
+	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/lifetime"
 )
@@ -151,6 +154,7 @@ func sampleBlock(t testing.TB) *Block {
 	}
 	distinct := limitOf(t, "9/1h distinct lockout=1h")
 	b.Charges = append(b.Charges, Reset(noon, hasher.Key([]byte("k")), &distinct))
+	NewNumbering(1 << 50).Assign(b)
 	return b
 }
 
@@ -180,7 +184,7 @@ func TestALimitOfALaterReleaseHoldsUpNoOther(t *testing.T) {
 // docs/guarantees.md has these figures.
 func TestBytesOfACharge(t *testing.T) {
 	l := limitOf(t, "9/1h")
-	for hits, want := range map[int64]int{1: 18, bucket.MaxHits: 22} {
+	for hits, want := range map[int64]int{1: 21, bucket.MaxHits: 25} {
 		b := new(Block)
 		for key := range 1000 {
 			s := sumOf(key, &l, hits, noon)
@@ -193,18 +197,22 @@ func TestBytesOfACharge(t *testing.T) {
 	}
 }
 
-// A tableNode decides on one partition, like a cluster of one node.
+// A tableNode decides like a cluster of one node.
 type tableNode struct {
 	t           testing.TB
 	now         bucket.Instant
-	partition   *table.Partition
+	table       *table.Table
 	unavailable map[table.KeyHash]bool
 }
 
 func newTableNode(t testing.TB) *tableNode {
-	n := &tableNode{t: t, now: noon, partition: table.NewTable(table.Config{Partitions: 1, MaxEntries: 1 << 16}).Partition(0)}
-	n.partition.SetState(table.Open, 1)
-	return n
+	return &tableNode{t: t, now: noon, table: table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: 1 << 16})}
+}
+
+func (n *tableNode) partitionOf(key table.KeyHash) *table.Partition {
+	p := n.table.Partition(key.Partition(ring.Partitions))
+	p.SetState(table.Open, 1)
+	return p
 }
 
 func (n *tableNode) HashKey(key []byte) table.KeyHash { return hasher.Key(key) }
@@ -217,7 +225,11 @@ func (n *tableNode) CheckHashed(r *transport.Request, keys []table.KeyHash) {
 			continue
 		}
 		limits := []table.LimitRequest{{ID: keys[i].ID(l.Window, l.Scope), Limit: l.Limit, Calendar: l.CalendarAt(n.now)}}
-		if err := n.partition.Do(n.now, limits, table.Job{Op: c.Op, ID: keys[i].Job(c.Job)}, c.Hits, &d.Outcome); err != nil {
+		job := table.Job{Op: c.Op, ID: c.Job}
+		if job.ID != 0 {
+			job.Op = table.InSeries
+		}
+		if err := n.partitionOf(keys[i]).Do(n.now, limits, job, c.Hits, &d.Outcome); err != nil {
 			n.t.Fatalf("the table rejects %+v: %v", c, err)
 		}
 	}
@@ -230,7 +242,7 @@ func (n *tableNode) spent(c *Charge) uint64 {
 	return r.Decisions[0].Current
 }
 
-// Responses are lost and one holder is away, for longer than a job's record lasts.
+// Responses are lost and one holder is away, for longer than a mark lasts.
 func TestApplyCountsOnce(t *testing.T) {
 	n, l := newTableNode(t), limitOf(t, "9/1d")
 	b := &Block{Stream: 1, Sequence: 1, Sealed: noon}
@@ -239,6 +251,7 @@ func TestApplyCountsOnce(t *testing.T) {
 		c, _ := s.charge(noon, s.of)
 		b.Charges = append(b.Charges, c)
 	}
+	NewNumbering(2).Assign(b)
 	attempt := func(after time.Duration) *Result {
 		n.now = n.now.Add(after)
 		b.Age = n.now.Sub(b.Sealed)
@@ -260,6 +273,101 @@ func TestApplyCountsOnce(t *testing.T) {
 		if got := n.spent(&b.Charges[i]); got != 20 {
 			t.Errorf("counter %d is %d, want 20", i, got)
 		}
+	}
+}
+
+// Six streams send blocks for one key with many limits, so one partition has far more charges in flight
+// than a mark tells apart. Each block is delayed, repeated and acknowledged at random.
+func TestBlocksInAnyOrderCountOnce(t *testing.T) {
+	n, l, numbering := newTableNode(t), limitOf(t, "9/1d"), NewNumbering(1)
+	random := rand.New(rand.NewPCG(1, 2))
+	chargeOf := func(scope int) Charge {
+		return Charge{Counter: Counter{hasher.Key([]byte("k")), uint64(scope)}, Limit: l.Limit, Expires: expiry(&l.Limit, noon)}
+	}
+	var streams [6]Block
+	var done []Block
+	var want [70]uint64
+	for range 3000 {
+		i := random.IntN(1 + random.IntN(len(streams))) // the last streams are slow
+		switch b := &streams[i]; {
+		case b.Charges == nil:
+			b.Stream, b.Sealed = uint64(i+1)<<20, noon
+			for scope := range 1 + random.IntN(len(want)) {
+				c := chargeOf(scope)
+				c.Hits = 1
+				b.Charges = append(b.Charges, c)
+				want[scope]++
+			}
+			numbering.Assign(b)
+		case len(done) > 0 && random.IntN(4) == 0:
+			Apply(n, &done[random.IntN(len(done))], noon, time.Time{})
+		case random.IntN(2) == 0:
+			Apply(n, b, noon, time.Time{})
+		default:
+			sent := *b
+			sent.Charges = slices.Clone(b.Charges)
+			if !b.Acknowledge(new(Apply(n, b, noon, time.Time{}))) {
+				t.Fatal("the block is not done")
+			}
+			numbering.Release(b)
+			b.Charges, done = nil, append(done, sent)
+		}
+	}
+	for i := range streams {
+		Apply(n, &streams[i], noon, time.Time{})
+	}
+	for scope := range want {
+		if got := n.spent(new(chargeOf(scope))); got != want[scope] {
+			t.Errorf("counter %d is %d, want %d", scope, got, want[scope])
+		}
+	}
+	if got := n.table.Stats().Entries; got > int64(len(want))+100 {
+		t.Errorf("the table has %d entries after %d blocks, want %d counters and a few marks", got, len(done), len(want))
+	}
+}
+
+// A reset is overtaken by as many charges as its series allows, and is repeated after the next hit.
+func TestARepeatedResetClearsOnce(t *testing.T) {
+	n, l, numbering := newTableNode(t), limitOf(t, "9/1d"), NewNumbering(1)
+	send := func(c Charge) *Block {
+		b := &Block{Stream: 1 << 20, Sealed: noon, Charges: []Charge{c}}
+		numbering.Assign(b)
+		return b
+	}
+	hit := Charge{Counter: Counter{hasher.Key([]byte("k")), 1}, Limit: l.Limit, Hits: 1, Expires: expiry(&l.Limit, noon)}
+	reset, otherReset := hit, hit
+	reset.Clears, otherReset.Clears, otherReset.Scope = true, true, 2
+	Apply(n, send(hit), noon, time.Time{})
+	late := send(reset)
+	for range table.SeriesWindow {
+		Apply(n, send(otherReset), noon, time.Time{})
+	}
+	Apply(n, late, noon, time.Time{})
+	Apply(n, send(hit), noon, time.Time{})
+	Apply(n, late, noon, time.Time{})
+	if got := n.spent(&hit); got != 2 {
+		t.Errorf("the counter is %d, want 2: the hit of the reset, and the one after it", got)
+	}
+}
+
+func TestManyKeysLeaveOneMarkInEachPartition(t *testing.T) {
+	const keys, rounds = 20_000, 5
+	n, l, numbering := newTableNode(t), limitOf(t, "9/1d"), NewNumbering(1)
+	b := &Block{Stream: 1 << 20, Sealed: noon}
+	for first := 0; first < rounds*keys; first += MaxCharges {
+		b.Charges = nil
+		for i := range MaxCharges {
+			s := sumOf((first+i)%keys, &l, 1, noon)
+			c, _ := s.charge(noon, s.of)
+			b.Charges = append(b.Charges, c)
+		}
+		numbering.Assign(b)
+		b.Acknowledge(new(Apply(n, b, noon, time.Time{})))
+		numbering.Release(b)
+	}
+	const receiptAndItsMark = 2
+	if got := n.table.Stats(); got.Entries > keys+ring.Partitions+receiptAndItsMark || got.Evicted > 0 {
+		t.Errorf("the table has %d entries and has evicted %d, want %d counters and a mark in each partition", got.Entries, got.Evicted, keys)
 	}
 }
 

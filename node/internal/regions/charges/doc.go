@@ -15,10 +15,11 @@
 // A block may be retried at any node of a region, at any later time. Two records make that safe. Both
 // are ordinary entries of the table, so they are replicated and move with their partitions:
 //
-//   - Each charge is a job. Its holder keeps the job's record for a minute, beside the counter.
+//   - A sender numbers the charges for each partition (numbering.go). The partition keeps one mark for
+//     each sender, with the latest numbers that it has counted, until a minute after the last one.
 //   - A sender has several streams, each with one block in flight. The region counts the blocks of a
 //     stream on a counter, its receipt, and each block carries the count that its sender last saw. A
-//     block that arrives too late for the job records was applied if the receipt has grown since.
+//     block that arrives too late for the marks was applied if the receipt has grown since.
 //
 // # Late hits
 //

@@ -1,0 +1,116 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// Other regions send a job for every hit that they admit. A record for each would soon outnumber the
+// counters. So their sender numbers the jobs that it sends to one partition, and the partition keeps
+// one mark for the whole series: the highest number that it has counted, and which of the numbers
+// just below. Anything older is a repeat. The sender must therefore not run more than SeriesWindow
+// numbers ahead of a job that it may still retry.
+//
+// A mark is an auxiliary entry, which lasts for a minute after its last job.
+
+const (
+	// SeriesWindow is how many consecutive numbers a mark tells apart.
+	SeriesWindow = 64 - numberBits
+
+	numberBits = 16
+	// markWindow is unlikely to be the window of a limit, which distinguishes marks from counters.
+	markWindow bucket.Window = jobRecordWindow + 1
+	markEntry                = uint64(markWindow)<<hashBits | 0x6d1b24f
+	// entriesPerMark leaves marks an eighth of a full table.
+	entriesPerMark = 8
+)
+
+// InSeries is the operation of a job in a series: a charge, or a refund if its hits are negative. No
+// caller can ask for it, so package bucket does not know it.
+const InSeries bucket.Op = 128
+
+// JobInSeries returns the ID of a job for InSeries. The low 47 bits of series must differ among all
+// senders. Numbers wrap around.
+func JobInSeries(series uint64, number uint16) bucket.JobID {
+	return bucket.JobID(1<<63 | series<<numberBits | uint64(number))
+}
+
+func markID(job bucket.JobID) ID {
+	// The multiplication spreads consecutive series over the partition's range of keys.
+	return ID{uint64(job>>numberBits) * 0x9e3779b97f4a7c15, markEntry}
+}
+
+func (e *entry) isMark() bool { return e.kind() == fixed && e.id.Entry == markEntry }
+
+// A mark has the highest number in its low bits. Bit numberBits+i says that the number i below it was
+// counted. The zero mark has no number.
+type mark uint64
+
+func markOf(job bucket.JobID) mark { return 1<<numberBits | mark(uint16(job)) }
+
+func (m mark) highest() uint16 { return uint16(m) }
+func (m mark) counted() uint64 { return uint64(m >> numberBits) }
+
+// has reports whether a job was counted, or is so old that its sender has given it up.
+func (m mark) has(job bucket.JobID) bool {
+	below := int16(m.highest() - uint16(job))
+	return m != 0 && below >= 0 && (below >= SeriesWindow || m.counted()>>below&1 != 0)
+}
+
+// union returns the mark that has the jobs of both.
+func (m mark) union(other mark) mark {
+	if m == 0 || other == 0 {
+		return m | other
+	}
+	if int16(m.highest()-other.highest()) < 0 {
+		m, other = other, m
+	}
+	return m | mark(other.counted()<<(m.highest()-other.highest())<<numberBits)
+}
+
+// spendInSeries is spendOnce for a job of a series.
+func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, hits int64, out *bucket.Outcome) {
+	id := markID(job)
+	var known mark
+	p.eachAux(now, id, func(_ *generation, e *entry) { known = known.union(mark(e.data[fixedHits])) })
+	if known.has(job) {
+		p.reportWithoutSpending(now, reqs, -1, out)
+		out.Repeat = true
+		return
+	}
+	if p.own.find(id, fixedFamily) == nil && !p.reserveEvicting(now, reqs, 1) {
+		p.reportFull(out)
+		return
+	}
+	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job))))
+	if hits < 0 {
+		p.refundAndReport(now, reqs, uint64(-hits), 0, out)
+		return
+	}
+	p.decide(now, reqs, Job{Op: bucket.Charge}, uint64(hits), out, p.evaluations(len(reqs)))
+}
+
+// WithoutSeries returns the job for a member of an earlier release, which keeps a record of it.
+func (j Job) WithoutSeries(hits int64) Job {
+	switch {
+	case j.Op != InSeries:
+	case hits < 0:
+		j.Op = bucket.Once
+	default:
+		j.Op = bucket.Charge
+	}
+	return j
+}
+
+// compactMarks adds the jobs of another generation's mark to e.
+func (e *entry) compactMarks(o *entry) {
+	both := mark(e.data[fixedHits]).union(mark(o.data[fixedHits]))
+	if o.fixedEnd() > e.fixedEnd() {
+		*e = *o
+	}
+	e.data[fixedHits] = uint64(both)
+}
+
+// shouldEvictMark reports whether a search should take a mark instead of its candidate. Without its
+// mark a retry counts twice, so marks stay while they are few. Beyond that they go first, so that
+// they cannot crowd the counters out of a small table.
+func (v *eviction) shouldEvictMark() bool {
+	return v.mark != nil && (v.candidate == nil || v.marks*entriesPerMark > v.seen)
+}
