@@ -143,6 +143,7 @@ func (s *Server) startChecker() {
 		AcceptedGaps: s.manager.Table().AcceptedGaps,
 		Region:       c.Region,
 		OtherRegions: otherRegions,
+		JoinedAt:     s.manager.Table().JoinedAt,
 		Log:          s.logger("usage"),
 	})
 	if s.regions != nil {

@@ -223,9 +223,48 @@ func TestRegionsForgetWhatWasReset(t *testing.T) {
 		w.isolated.Store(nil)
 		time.Sleep(healTime)
 		w.wantRemaining("a reset during a cut", "k", quota, 93)
-		query := server.HistoryQuery{From: time.Now().Add(-time.Hour), To: time.Now()}
-		if report := w.nodes[eu].History(context.Background(), &query); !strings.Contains(strings.Join(report.Warnings, ""), "region ap is empty") {
-			t.Errorf("the report warns of %q, want the empty history of ap", report.Warnings)
+	})
+}
+
+func TestRegionsNameALostHistory(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(12 * time.Hour)
+		w := startWorld(t, 3, 2, regionPolicy, http.NotFoundHandler(), "")
+		defer w.stop()
+		const eu, us, otherUS = 0, 1, 4
+		report := func(at int, since string) (r admin.History) {
+			w.operate(at, http.MethodGet, "/v1/usage?since="+since, nil, &r)
+			return r
+		}
+		w.check(us, "k", "9/1h", nil)
+		for _, node := range []int{us, otherUS} {
+			time.Sleep(healTime)
+			w.restart(node)
+		}
+		if r := report(eu, "1h"); !r.Complete {
+			t.Errorf("with a rolling restart of us, and ap idle, the gaps are %+v, want none", r.Gaps)
+		}
+
+		// us starts from nothing while it is cut off, so it takes itself for a new region.
+		w.isCut.Store(true)
+		w.nodes[otherUS].close()
+		w.restart(us)
+		w.restart(otherUS)
+		w.isCut.Store(false)
+		time.Sleep(3 * time.Minute)
+		for _, at := range []int{eu, us} {
+			r := report(at, "1h")
+			if r.Complete || len(r.Gaps) != 1 || !strings.Contains(r.Gaps[0].Reason, "region us have lost") || r.Gaps[0].MissingRegion() != "" {
+				t.Fatalf("a report in %s has the gaps %+v, want the lost history of us", regionNames[at], r.Gaps)
+			}
+		}
+		if r := report(eu, "1m"); !r.Complete {
+			t.Errorf("a report that begins after the loss has the gaps %+v, want none", r.Gaps)
+		}
+		w.operate(eu, http.MethodPut, "/v1/usage/gaps", fields{"key": report(eu, "1h").Gaps[0].ID}, nil)
+		if r := report(us, "1h"); !r.Complete || len(r.Accepted) != 1 {
+			t.Errorf("once it is accepted, the gaps are %+v and the accepted ones %+v", r.Gaps, r.Accepted)
 		}
 	})
 }

@@ -67,6 +67,22 @@ func (s *Service) handleTrial(q *trial) (trialResponse, error) {
 	return trialResponse{s.config.Manager.TryInRegion(s.running, q.Files)}, nil
 }
 
+// recordJoin tells all regions that this one has a usage history from now on, unless they know.
+func (s *Service) recordJoin() {
+	if !wait.Until(s.running, sendInterval, s.hasStarted) {
+		return
+	}
+	region := s.config.Region
+	if _, isKnown := s.config.Manager.Table().JoinedAt()[region]; isKnown {
+		return
+	}
+	// The key is new, because a region that has lost everything must not replace its first record.
+	record := overrides.Record{Kind: overrides.RegionJoined, Key: region + "/" + s.ownRun(), Region: region}
+	if _, err := s.config.Manager.Put(record); err != nil {
+		s.config.Log.Error("cannot record that the region has joined", "error", err)
+	}
+}
+
 // Usage returns the other regions as sources of a usage report.
 func (s *Service) Usage(ctx context.Context) []historyservice.Region {
 	list := make([]historyservice.Region, len(s.links))

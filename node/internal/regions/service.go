@@ -81,6 +81,7 @@ func (s *Service) SetCredentials(c *Credentials) { s.credentials.Store(c) }
 func (s *Service) Start(history *historyservice.Service) {
 	s.history = history
 	s.working.Go(s.watchMembers)
+	s.working.Go(s.recordJoin)
 	s.working.Go(func() {
 		tick := time.NewTicker(sendInterval)
 		defer tick.Stop()

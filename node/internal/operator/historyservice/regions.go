@@ -50,7 +50,7 @@ func (h *Service) Relay(ctx context.Context, node string, request []byte) ([]byt
 
 // withRegions returns a cluster that has the nodes of this region and of all others unless isLocal.
 func (h *Service) withRegions(ctx context.Context, here usagehistory.Cluster, isLocal bool) usagehistory.Cluster {
-	all := usagehistory.Cluster{Nodes: map[string]usagehistory.Source{}}
+	all := usagehistory.Cluster{Nodes: map[string]usagehistory.Source{}, JoinedAt: h.config.JoinedAt()}
 	all.AddRegion(h.config.Region, here.Nodes, here.Absent)
 	names := []string{h.config.Region}
 	var others []Region

@@ -54,7 +54,9 @@ type Config struct {
 	// OtherRegions is nil unless the cluster is joined with others. Region is then its name.
 	OtherRegions func(context.Context) []Region
 	Region       string
-	Log          *slog.Logger
+	// JoinedAt returns when each region was first joined.
+	JoinedAt func() map[string]time.Time
+	Log      *slog.Logger
 }
 
 // A signal wakes a goroutine. Sending never blocks.

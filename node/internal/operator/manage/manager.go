@@ -165,6 +165,9 @@ func (s *Manager) logRecord(r *overrides.Record, more ...any) {
 	if r.Kind == overrides.Reset {
 		what, args = "reset for all regions", []any{"region", r.Region}
 	}
+	if r.Kind == overrides.RegionJoined {
+		what, args = "region joined", []any{"region", r.Region}
+	}
 	if r.Removed {
 		what += " removed"
 	}

@@ -32,6 +32,8 @@ const (
 	AcceptedGap = "accepted-gap"
 	// Reset takes an operator's reset to other regions (package regions).
 	Reset = "reset"
+	// RegionJoined says that a region had a usage history at the record's stamp (gaps.go).
+	RegionJoined = "region-joined"
 )
 
 // A Record is one change by an operator. Its identity is Kind, Key, Policy and Rule. A later record
@@ -72,7 +74,7 @@ type Record struct {
 	// Node is the start ID of the node that created the record.
 	Node uint64 `json:"node,omitempty"`
 
-	// Counters are those of a Reset, and Region is where it was made.
+	// Counters are those of a Reset. Region is where a Reset or a RegionJoined was made.
 	Counters []byte `json:"counters,omitempty"`
 	Region   string `json:"region,omitempty"`
 }
@@ -138,7 +140,7 @@ func (r *Record) Valid() error {
 		return err
 	}
 	switch {
-	case !r.isCounted() && r.Kind != Policies && r.Kind != LinkEpoch && r.Kind != AcceptedGap && r.Kind != Reset:
+	case !r.isCounted() && !slices.Contains([]string{Policies, LinkEpoch, AcceptedGap, Reset, RegionJoined}, r.Kind):
 		return fmt.Errorf("kind %.20q: want override, block, revocation or policies", r.Kind)
 	case len(r.Reason) > maxReason:
 		return fmt.Errorf("reason: %d bytes; the maximum is %d", len(r.Reason), maxReason)

@@ -16,6 +16,8 @@ type catalog struct {
 	IsLoading bool `json:"loading,omitempty"`
 	// HasQuarters is set by releases that keep quarters of an hour.
 	HasQuarters bool `json:"quarters,omitempty"`
+	// Since is when the first run began that the node knows, in any range. It is 0 in earlier releases.
+	Since int64 `json:"since,omitempty"`
 }
 
 // A holding is the number of a run's slices that a node stores, by the start of their day.
@@ -30,6 +32,9 @@ func (h *History) catalog(from, to int64) (Response, error) {
 	from = Day.startOf(from)
 	h.mu.Lock()
 	c := catalog{Self: h.Self, Runs: h.runsSince(from), HasQuarters: true}
+	for _, r := range h.runs {
+		c.Since = earlier(c.Since, r.Began)
+	}
 	c.IsLoading = h.disk != nil && !h.saving.isLoaded
 	c.Held = h.holdings(from, Day.startOf(to)+secondsPerDay)
 	h.mu.Unlock()

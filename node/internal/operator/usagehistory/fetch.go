@@ -174,7 +174,6 @@ func (f *fetching) merge(name string, a *Response, s Span) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := &f.result
-	f.begins[name] = a.Begins
 	if begins := time.Unix(a.Begins, 0).UTC(); a.Begins > 0 && (r.Begins == nil || begins.Before(*r.Begins)) {
 		r.Begins = &begins
 	}

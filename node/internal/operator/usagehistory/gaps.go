@@ -74,19 +74,20 @@ func (g *Gap) subject() string {
 
 // The reasons of gaps.
 const (
-	reasonStopped   = "the node failed or is unreachable, and its last requests were not replicated"
-	reasonLost      = "no node that responded has all of its usage"
-	reasonOlder     = "the node ran an earlier release, which keeps no replicas, and its usage is gone"
-	reasonDamaged   = "its usage file was damaged, and no other node knows what it had"
-	reasonClock     = "its clock was set back, so some usage has a later time; restart the node"
-	reasonSilent    = "the node did not respond"
-	reasonExpired   = "usage by the %s is no longer kept; use a longer unit or start earlier"
-	reasonIdle      = "the node failed while it had no requests"
-	reasonOverflow  = "there were more customers than --usage-keys allows, so the least active are missing or too low"
-	reasonUnsettled = "settlements did not reach their reservations, so rows with a hits_error may still have their estimates"
-	reasonDiskRead  = "its disk cannot be read: %s"
-	reasonNoRow     = "their rows were removed from the table, so they lack their billing days and columns: %s"
-	reasonNoKeys    = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
+	reasonStopped    = "the node failed or is unreachable, and its last requests were not replicated"
+	reasonLost       = "no node that responded has all of its usage"
+	reasonOlder      = "the node ran an earlier release, which keeps no replicas, and its usage is gone"
+	reasonDamaged    = "its usage file was damaged, and no other node knows what it had"
+	reasonClock      = "its clock was set back, so some usage has a later time; restart the node"
+	reasonSilent     = "the node did not respond"
+	reasonExpired    = "usage by the %s is no longer kept; use a longer unit or start earlier"
+	reasonIdle       = "the node failed while it had no requests"
+	reasonOverflow   = "there were more customers than --usage-keys allows, so the least active are missing or too low"
+	reasonUnsettled  = "settlements did not reach their reservations, so rows with a hits_error may still have their estimates"
+	reasonDiskRead   = "its disk cannot be read: %s"
+	reasonNoRow      = "their rows were removed from the table, so they lack their billing days and columns: %s"
+	reasonRegionLost = "all nodes of region %s have lost their usage at once"
+	reasonNoKeys     = "the keys to verify some tokens were missing, so their requests were counted as anonymous"
 )
 
 // gaps returns what is known to be missing from the responses for some spans.

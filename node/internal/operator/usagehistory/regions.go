@@ -3,6 +3,7 @@ package usagehistory
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -15,7 +16,6 @@ func (c *Cluster) AddRegion(region string, nodes map[string]Source, absent []str
 		c.Absent = append(c.Absent, prefix+everyNode+" ("+noResponse+")")
 		return
 	}
-	c.regions = append(c.regions, region)
 	for name, source := range nodes {
 		c.Nodes[prefix+name] = withPrefix(prefix, source)
 	}
@@ -24,36 +24,37 @@ func (c *Cluster) AddRegion(region string, nodes map[string]Source, absent []str
 	}
 }
 
-// warnOfYoungRegions names the regions whose history begins within the report, and after that of another.
-// No node can tell whether such a region was idle or has lost its history.
-func (g *reporter) warnOfYoungRegions(regions []string) {
-	r := &g.result
-	if r.Begins == nil {
-		return
-	}
-	for _, region := range regions {
-		first := int64(0)
-		for name, begins := range g.begins {
-			if strings.HasPrefix(name, region+"/") && begins > 0 {
-				first = earlier(first, begins)
-			}
-		}
-		const cause = ": it had no requests before, or all its nodes have lost their usage"
-		switch at := time.Unix(first, 0).UTC(); {
-		case first == 0:
-			r.Warnings = append(r.Warnings, "the history of region "+region+" is empty"+cause)
-		case at.After(*r.Begins) && at.After(r.From):
-			r.Warnings = append(r.Warnings, "the history of region "+region+" begins at "+at.Format(time.RFC3339)+cause)
+// lostRegions returns a gap for each region whose nodes know no run from the time when it was joined.
+func (p *plan) lostRegions(joinedAt map[string]time.Time) (gaps []Gap) {
+	for region, joined := range joinedAt {
+		if since := p.historySince(region); since > joined.Unix() {
+			from, to := joined.Truncate(time.Second).UTC(), time.Unix(since, 0).UTC()
+			gaps = append(gaps, Gap{Node: region + "/" + everyNode, From: from, To: to, Reason: fmt.Sprintf(reasonRegionLost, region)})
 		}
 	}
+	return gaps
 }
 
-// everyNode stands for the nodes of a region that does not respond.
+// historySince returns when the history of a region begins, or 0 if its nodes cannot tell.
+func (p *plan) historySince(region string) (since int64) {
+	for name, c := range p.catalogs {
+		if !strings.HasPrefix(name, region+"/") {
+			continue
+		}
+		if c.IsLoading {
+			return 0 // that is a gap of its own, which ends
+		}
+		since = earlier(since, c.Since)
+	}
+	return since
+}
+
+// everyNode stands for all nodes of a region.
 const everyNode = "*"
 
 // MissingRegion returns the region that a gap is about because it did not respond, or "".
 func (g *Gap) MissingRegion() string {
-	if region, is := strings.CutSuffix(g.Node, "/"+everyNode); is {
+	if region, is := strings.CutSuffix(g.Node, "/"+everyNode); is && g.Reason == whySilent(g.Node) {
 		return region
 	}
 	return ""
@@ -61,7 +62,7 @@ func (g *Gap) MissingRegion() string {
 
 // whySilent returns the reason for the gap of a node or a region that does not respond.
 func whySilent(name string) string {
-	if region := (&Gap{Node: name}).MissingRegion(); region != "" {
+	if region, is := strings.CutSuffix(name, "/"+everyNode); is {
 		return "region " + region + " did not respond"
 	}
 	return reasonSilent

@@ -21,8 +21,8 @@ type Cluster struct {
 	Absent []string
 	// AcceptedGaps returns the IDs of the gaps that operators have accepted. It may be nil.
 	AcceptedGaps func() []string
-
-	regions []string // those of AddRegion that have responded
+	// JoinedAt says since when each region should have a history. It is nil without regions.
+	JoinedAt map[string]time.Time
 }
 
 // An Export is a query whose rows are streamed.
@@ -58,7 +58,6 @@ type reporter struct {
 
 	mu     sync.Mutex // protects result while nodes are queried in parallel
 	result Result
-	begins map[string]int64 // Response.Begins, by the node's name; protected by mu
 }
 
 const noResponse = "no response"
@@ -67,7 +66,7 @@ const noResponse = "no response"
 // of the keys at a time, so its memory does not grow with its rows. If the period cannot be given,
 // the error comes before the sink is called.
 func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, error) {
-	g := &reporter{Export: e, now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}, begins: map[string]int64{}}
+	g := &reporter{Export: e, now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
 	g.result.Failed = map[string]string{}
 	for _, member := range c.Absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
@@ -81,8 +80,8 @@ func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, 
 	if err != nil {
 		return Result{}, err
 	}
+	g.result.Gaps = append(g.result.Gaps, g.plan.lostRegions(c.JoinedAt)...)
 	g.nameGaps(spans, c.AcceptedGaps)
-	g.warnOfYoungRegions(c.regions)
 	r := &g.result
 	r.Nodes = len(g.nodes)
 	if len(r.Failed) == 0 {
