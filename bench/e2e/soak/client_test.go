@@ -43,13 +43,12 @@ func newClient(t *testing.T, s *site, book *ledger, seed uint64) *client {
 
 func (c *client) run(ctx context.Context) {
 	defer c.http.CloseIdleConnections()
-	rules := []string{"plain", "plain", "plain", "quota", "tokens", "tokens", "upload", "login", "queue", "socket"}
 	for ctx.Err() == nil {
 		user := userName(c.IntN(users))
 		if c.IntN(2) == 0 {
 			user = userName(c.IntN(3)) // the requests of these users overlap
 		}
-		if rule := rules[c.IntN(len(rules))]; rule == "socket" {
+		if rule := paths[c.IntN(len(paths))]; rule == "socket" {
 			c.sendMessages(user)
 		} else {
 			c.send(rule, user)
@@ -67,6 +66,18 @@ func (c *client) send(rule, user string) {
 	o := &order{rule: rule, user: user, status: http.StatusOK, work: c.upTo(100 * time.Millisecond)}
 	var body io.Reader
 	switch rule {
+	case "fixed-cost", "route-cost":
+		o.cost = fixedCost
+	case "header-cost", "query-cost", "json-answer", "size-answer":
+		o.cost = 1 + c.IntN(2*estimate)
+	case "json-cost":
+		o.cost = 1 + c.IntN(2*estimate)
+		body = strings.NewReader(fmt.Sprintf(`{"price":%d}`, o.cost))
+	case "form-cost":
+		o.cost = 1 + c.IntN(2*estimate)
+		body = strings.NewReader(fmt.Sprint("price=", o.cost))
+	case "blocked":
+		o.status = http.StatusForbidden
 	case "tokens":
 		o.cost = 1 + c.IntN(2*estimate)
 		if c.IntN(5) == 0 {
@@ -81,7 +92,8 @@ func (c *client) send(rule, user string) {
 			o.status = http.StatusUnauthorized
 		}
 	}
-	if c.IntN(10) == 0 {
+	// The size of an abandoned response includes the proxy's error body, which the backend does not know.
+	if c.IntN(10) == 0 && rule != "size-answer" {
 		o.leave = leave
 	}
 	id, withdraw := c.book.place(o)
@@ -89,6 +101,10 @@ func (c *client) send(rule, user string) {
 
 	request := c.newRequest(ctx, http.MethodPost, rule, user, body)
 	request.Header.Set(orderHeader, strconv.FormatInt(id, 10))
+	request.Header.Set("X-Price", strconv.Itoa(o.cost))
+	if rule == "query-cost" {
+		request.URL.RawQuery += fmt.Sprint("&price=", o.cost)
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		if o.leave == nil {
@@ -98,7 +114,7 @@ func (c *client) send(rule, user string) {
 	}
 	defer response.Body.Close()
 	io.Copy(io.Discard, response.Body)
-	mayBeDenied := rule != "plain" && rule != "upload"
+	mayBeDenied := rule == "quota" || rule == "tokens" || rule == "login" || rule == "queue"
 	if response.StatusCode != o.status && (response.StatusCode != http.StatusTooManyRequests || !mayBeDenied) {
 		c.t.Errorf("a request of %s to /%s got %s, want %d", user, rule, response.Status, o.status)
 	}
@@ -107,12 +123,26 @@ func (c *client) send(rule, user string) {
 func (c *client) newRequest(ctx context.Context, method, rule, user string, body io.Reader) *http.Request {
 	request, _ := http.NewRequestWithContext(ctx, method, "http://"+c.site.addressFor(c.IntN(nodes))+"/"+rule, body)
 	request.Header.Set("X-Tenant", fmt.Sprint("t", c.IntN(4)))
-	if rule == "login" {
+	request.Header.Set("X-Weight", strconv.Itoa(1+c.IntN(3)))
+	request.Header.Set("X-Forwarded-For", fmt.Sprintf("2001:db8:%x::1", c.IntN(50)))
+	request.Header.Set("Accept", []string{"*/*", "text/html"}[c.IntN(2)])
+	switch rule {
+	case "login", "json-cost":
 		request.Header.Set("Content-Type", "application/json")
+	case "form-cost":
+		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
-	if c.IntN(2) == 0 {
+	switch c.IntN(6) {
+	case 0:
+		request.Header.Set("X-User", strings.ToUpper(user))
+	case 1:
 		request.Header.Set("X-User", user)
-	} else {
+		request.URL.RawQuery = "session=of-" + user
+	case 2:
+		request.Header.Set("X-User", user)
+		request.Header.Set("Cookie", "session=of-"+user)
+		request.SetBasicAuth("key-of-"+user, "")
+	default:
 		request.Header.Set("Authorization", "Bearer "+newToken(user))
 	}
 	return request
@@ -143,6 +173,7 @@ func (c *client) sendMessages(user string) {
 		c.t.Errorf("a WebSocket of %s got the status %d and %v", user, status, err)
 		return
 	}
+	c.book.note("otherwise", user, 1) // no rule on requests matches the opening one
 	for range 1 + c.IntN(5) {
 		socket.Send(1 + c.IntN(1000))
 		if _, err := socket.ReadFrame(); err != nil {

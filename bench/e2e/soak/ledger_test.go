@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,19 +27,20 @@ const orderHeader = "X-Order"
 type order struct {
 	rule, user string
 	status     int
-	cost       int // what the response reports, or the size of an upload
+	cost       int // what the request or its response reports, or the size of either
 	work       time.Duration
 	leave      func() // if set, the client disconnects instead of getting a response
 }
 
 // hits returns what the manual charges for a request that has reached the backend.
 func (o *order) hits() int64 {
+	isPricedByResponse := o.rule == "tokens" || strings.HasSuffix(o.rule, "-answer")
 	switch {
-	case o.rule == "upload":
+	case o.rule == "upload" || strings.HasSuffix(o.rule, "-cost"):
 		return int64(o.cost)
-	case o.rule == "tokens" && o.leave != nil:
+	case isPricedByResponse && o.leave != nil:
 		return estimate
-	case o.rule == "tokens" && o.status == http.StatusOK:
+	case isPricedByResponse && o.status == http.StatusOK:
 		return int64(o.cost)
 	case o.rule == "tokens", o.rule == "login" && o.status == http.StatusOK && o.leave == nil:
 		return 0
@@ -98,7 +100,9 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	o := placed.(*order)
 	io.Copy(io.Discard, r.Body)
-	l.note(o.rule, o.user, o.hits())
+	if o.rule != "exempt" {
+		l.note(o.rule, o.user, o.hits())
+	}
 	time.Sleep(o.work)
 	if o.leave != nil {
 		o.leave()
@@ -106,7 +110,14 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("X-Cost", strconv.Itoa(o.cost))
+	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(o.status)
+	switch o.rule {
+	case "json-answer":
+		fmt.Fprintf(w, `{"cost":%d}`, o.cost)
+	case "size-answer":
+		io.WriteString(w, strings.Repeat("1", o.cost))
+	}
 }
 
 // audit compares the cluster with the ledger, after the load has ended. The last requests take a few
@@ -128,7 +139,7 @@ func (l *ledger) compareUsage(t *testing.T, s *site) error {
 	}
 	for _, period := range report.Periods {
 		for _, e := range period.Entries {
-			if a := (account{e.Rule.Rule, e.Key}); a.rule != "accounts" && a.rule != "free" {
+			if a := (account{e.Rule.Rule, e.Key}); !slices.Contains(sideRules, a.rule) {
 				got[a] = usage{got[a].allowed + e.Allowed, got[a].hits + e.Hits}
 			}
 		}
@@ -148,19 +159,22 @@ func (l *ledger) compareCounters(t *testing.T, s *site) error {
 	for i := range users {
 		key, spent := "user="+userName(i), map[string]int64{}
 		for _, limit := range kit.Explain(t, s.veteran(), "key=user%3D"+userName(i)).Limits {
-			if !strings.Contains(limit.Limit, "concurrent") {
+			switch {
+			case limit.Rule == "quota": // with count_denied, Spent includes its denials
+				spent[limit.Rule] = quota - int64(limit.Remaining)
+			case !strings.Contains(limit.Limit, "concurrent"):
 				spent[limit.Rule] = int64(limit.Spent)
-			} else if limit.Spent > 0 {
+			case limit.Spent > 0:
 				errs = append(errs, fmt.Errorf("%s has %d slots taken", key, limit.Spent))
 			}
 		}
-		for _, rule := range []string{"plain", "quota", "tokens", "upload", "socket"} {
+		for _, rule := range auditedRules {
 			if want := l.accounts[account{rule, key}].hits; spent[rule] != want {
 				errs = append(errs, fmt.Errorf("%s has spent %d under the rule %s, want %d", key, spent[rule], rule, want))
 			}
 		}
-		if spent["quota"] > quota {
-			errs = append(errs, fmt.Errorf("%s was served %d times under a quota of %d", key, spent["quota"], quota))
+		if served := l.accounts[account{"quota", key}].hits; served > quota {
+			errs = append(errs, fmt.Errorf("%s was served %d times under a quota of %d", key, served, quota))
 		}
 	}
 	return errors.Join(errs[:min(len(errs), 10)]...)

@@ -3,6 +3,7 @@
 package soak
 
 import (
+	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,36 +21,10 @@ const (
 	users = 200
 	// quota is the limit of the rule quota, and estimate what the rule tokens reserves.
 	quota, estimate = 5, 100
-	tokenSecret     = "the secret that signs the tokens of the soak test"
+	// fixedCost is the cost under the rules fixed-cost and route-cost.
+	fixedCost   = 7
+	tokenSecret = "the secret that signs the tokens of the soak test"
 )
-
-// The first rules have the name of their path. The windows of those whose counters are audited
-// outlast the run.
-const policyTemplate = `name: soak
-client_ip: { trusted_proxies: [private] }
-jwt: [{ issuer: "*", audience: "*", secret_file: %[1]q }]
-tables: { plans: plans.csv }
-attributes:
-  user:    [{ claim: sub }, { header: X-User }]
-  plan:    { table: plans, by: user, column: plan }
-  tenant:  { header: X-Tenant }
-  account: { json: account, secret: true }
-key: [user, ip]
-quota_page: /quota-page
-notify: [{ url: %[2]q, at: denied }]
-rules:
-  plain:  { match: /plain, limits: 100000000/30d }
-  quota:  { match: /quota, limits: %[3]d/30d }
-  tokens: { match: /tokens, limits: [100000000/30d, 3 concurrent max=10m], outcomes: 200, cost: { default: %[4]d, answer: { header: X-Cost } } }
-  upload: { match: /upload, limits: 1000000000/30d, cost: { expr: request.size } }
-  login:  { match: /login, limits: 3/10s, outcomes: 401, lockout: [2s, 5s] }
-  queue:  { match: /queue, key: everyone, limits: 10/1s token_bucket, delay: 300ms, fair: { by: tenant } }
-  socket: { match: /socket, per: message, limits: 100000000/30d }
-
-  accounts: { match: /login, limits: 3/10s distinct account }
-  free:     { when: { plan: free }, match: /plain, limits: 2/1s, shadow: true }
-  version:  { match: /unused, limits: %[5]d/1h }
-`
 
 // A site is the proxies, and a load balancer's view of them.
 type site struct {
@@ -62,12 +37,13 @@ type site struct {
 
 func startSite(t *testing.T, backend string) *site {
 	s := &site{dir: t.TempDir(), webhook: kit.NewWebhookReceiver(t).URL}
-	plans := []string{"user,plan"}
+	plans := []string{"user,plan,quota,day"}
 	for i := range users {
-		plans = append(plans, userName(i)+","+[]string{"free", "pro"}[i%2])
+		plans = append(plans, fmt.Sprintf("%s,%s,%d,%d", userName(i), []string{"free", "pro"}[i%2], 10_000_000+i, 1+i%31))
 	}
 	kit.WriteFile(t, filepath.Join(s.dir, "plans.csv"), strings.Join(plans, "\n")+"\n")
 	kit.WriteFile(t, filepath.Join(s.dir, "token.secret"), tokenSecret+"\n")
+	kit.WriteFile(t, filepath.Join(s.dir, "webhook.secret"), "whsec_"+base64.StdEncoding.EncodeToString([]byte(tokenSecret))+"\n")
 
 	addressOf := map[string]string{}
 	for i, port := range kit.FreePorts(t, nodes) {
@@ -110,7 +86,8 @@ func (s *site) addressFor(node int) string {
 
 func (s *site) writePolicy(t *testing.T, version int) (path string) {
 	path = filepath.Join(s.dir, "soak.yaml")
-	kit.WriteFile(t, path, fmt.Sprintf(policyTemplate, filepath.Join(s.dir, "token.secret"), s.webhook, quota, estimate, version))
+	tokenFile, webhookFile := filepath.Join(s.dir, "token.secret"), filepath.Join(s.dir, "webhook.secret")
+	kit.WriteFile(t, path, fmt.Sprintf(policyTemplate, tokenFile, s.webhook, quota, estimate, version, webhookFile, fixedCost))
 	return path
 }
 
