@@ -15,7 +15,7 @@ import (
 )
 
 // tokenFile writes a token file with a line for each role, and returns the tokens.
-func tokenFile(t *testing.T, path string, roles ...string) map[string]string {
+func tokenFile(t testing.TB, path string, roles ...string) map[string]string {
 	t.Helper()
 	tokens, file := map[string]string{}, ""
 	for _, text := range roles {

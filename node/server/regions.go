@@ -38,6 +38,11 @@ func (c *Config) fillRegions() (err error) {
 // readRegions returns the settings for other regions, or nil if there are none.
 func (c *Config) readRegions() (*regions.Config, error) {
 	if len(c.otherRegions) == 0 {
+		// It is no error, because a region may be the first of several, or the last one left.
+		if c.Region != "" || c.RegionTokenFile != "" || c.RegionCA != "" {
+			c.Log.Warn("the region settings have no effect, because --regions names no other region",
+				"hint", "this cluster counts its limits alone; add --regions NAME=URL to join another one")
+		}
 		return nil, nil
 	}
 	credentials, err := regions.ReadCredentials(c.RegionTokenFile, c.RegionCA)

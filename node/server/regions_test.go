@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,7 +19,7 @@ import (
 // The ledger test covers what joined regions count. These tests cover who may join.
 
 // regionConfig returns the settings of region eu, and its tokens by role.
-func regionConfig(t *testing.T, others ...string) (Config, map[string]string) {
+func regionConfig(t testing.TB, others ...string) (Config, map[string]string) {
 	dir := t.TempDir()
 	c := Config{
 		Name: "a", Port: freeBasePort(t), Region: "eu", Regions: others, HashKey: []byte("the hash key of all regions"),
@@ -80,6 +81,27 @@ func TestRegionSettingsAreChecked(t *testing.T) {
 		}
 		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Start = %v, want an invalid setting with %q", err, want)
+		}
+	}
+}
+
+func TestRegionSettingsWithoutOtherRegionsWarn(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]Config{
+		"":                    {},
+		"--region":            {Region: "eu"},
+		"only its own region": {Region: "eu", Regions: []string{regionURL("eu", 1)}},
+		"--region-token-file": {RegionTokenFile: "region.token"},
+		"--region-ca":         {RegionCA: "ca.pem"},
+	} {
+		var log strings.Builder
+		c.Log = slog.New(slog.NewTextHandler(&log, nil))
+		if err := c.fillRegions(); err != nil {
+			t.Fatal(err)
+		}
+		settings, err := c.readRegions()
+		if warns := strings.Contains(log.String(), "no effect"); settings != nil || err != nil || warns != (name != "") {
+			t.Errorf("with %q: readRegions = %v, %v and logs %q; want no regions, and a warning for any setting", name, settings, err, &log)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 var quiet = slog.New(slog.DiscardHandler)
 
 // start starts a node and waits until it is ready.
-func start(t *testing.T, c Config) *Server {
+func start(t testing.TB, c Config) *Server {
 	t.Helper()
 	c.Log = quiet
 	if !c.NoNetwork {
@@ -63,7 +63,7 @@ func allowed(t *testing.T, s *Server, key, limit string) bool {
 
 // freeBasePort returns a base port whose following ports are unused too. It is below the ephemeral
 // range, so no outgoing connection takes it before the node listens.
-func freeBasePort(t *testing.T) int {
+func freeBasePort(t testing.TB) int {
 	t.Helper()
 	bases, err := ports.Free(1)
 	if err != nil {
