@@ -163,6 +163,7 @@ func (a *api) set(kind string, o *ChangeRequest, s *subject) (any, error) {
 // remove removes an override or a block. For a block, it also ends the subject's lockouts.
 func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	var lockouts lockoutResult
+	var regionNote string
 	if kind == overrides.Block {
 		inline, err := s.inlinePeeks(o)
 		if err != nil {
@@ -171,17 +172,25 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 		for i := range inline {
 			inline[i].Limits[0] = inline[i].Limits[0].WithAnyLockout()
 		}
-		lockouts = a.endLockouts(append(a.limitsOf(s, o), inline...), s.Terms)
+		peeks := append(a.limitsOf(s, o), inline...)
+		lockouts = a.endLockouts(peeks, s.Terms)
+		if slices.ContainsFunc(peeks, func(c transport.Check) bool { return c.Limits[0].LocksOut() }) {
+			regionNote = a.lockoutNote()
+		}
 	}
 	records, err := a.findActive(kind, o, append(s.spellings(), a.asSecrets(s.text)...))
 	switch {
+	case err != nil && !lockouts.found() && regionNote != "":
+		return nil, fmt.Errorf("%w; %s", err, regionNote)
 	case err != nil && !lockouts.found():
 		return nil, err
 	case err != nil && lockouts.failure() != "":
 		return nil, problem(http.StatusServiceUnavailable, lockouts.failure())
 	case err != nil: // there was no block, but a lockout
 		ended := Record{Kind: kind, Key: withoutRule(lockouts.ended[0].Key), Removed: true}
-		return ChangeResult{Record: ended, Missed: []string{}, Note: lockouts.warning()}, nil
+		response := ChangeResult{Record: ended, Missed: []string{}, Note: lockouts.warning()}
+		response.addNote(regionNote)
+		return response, nil
 	}
 	for i := range records {
 		records[i].Removed = true
@@ -192,6 +201,7 @@ func (a *api) remove(kind string, o *ChangeRequest, s *subject) (any, error) {
 	}
 	response.addNote(lockouts.failure())
 	response.addNote(lockouts.warning())
+	response.addNote(regionNote)
 	return response, nil
 }
 
@@ -209,7 +219,7 @@ func (a *api) asSecrets(text string) []overrides.Record {
 
 // put stores the records of a request on all nodes.
 func (a *api) put(records []overrides.Record, o *ChangeRequest, s *subject) (*ChangeResult, error) {
-	response := &ChangeResult{Records: records}
+	response := &ChangeResult{Records: records, Region: a.region()}
 	for i := range records {
 		r := &records[i]
 		r.Policy, r.Rule = o.Policy, o.Rule

@@ -23,6 +23,8 @@ type Reach struct {
 	Share float64 `json:"share"`
 	// Note names the counters that a reset would take from other callers too.
 	Note string `json:"note,omitempty"`
+	// Region is where Callers and Share were counted, if the cluster is joined with other regions.
+	Region string `json:"region,omitempty"`
 }
 
 // sampleTime is how long the nodes sample senders before the callers of a shared key are counted.
@@ -53,6 +55,7 @@ func (a *api) reach(r *http.Request) (any, error) {
 	}
 
 	reach := Reach{Key: a.keyToStore(&s, s.Keys[0]), Callers: len(s.callers()), Share: a.shareOf(ctx, &s, &live), Note: note}
+	reach.Region = a.region()
 	if hidesCallers {
 		reach.Callers = max(reach.Callers, callersAmong(live.Senders))
 	} else if len(live.Senders) > 0 {

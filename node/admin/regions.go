@@ -101,6 +101,22 @@ func (a *api) regions() *Regions {
 	return a.Regions()
 }
 
+// region returns the name of this region, or "" unless the cluster is joined with others.
+func (a *api) region() string {
+	if r := a.regions(); r != nil {
+		return r.Self
+	}
+	return ""
+}
+
+// lockoutNote says that other regions keep their lockouts, or returns "" without regions.
+func (a *api) lockoutNote() string {
+	if a.region() == "" {
+		return ""
+	}
+	return "this ends lockouts only in region " + a.region() + ", whereas stint reset ends them in all regions"
+}
+
 // resetNote names the regions that a reset has yet to reach, or returns "". r may be nil.
 func (r *Regions) resetNote() string {
 	if r == nil {

@@ -31,7 +31,11 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 		err = nil
 	}
 	if len(peeks) == 0 && err == nil && s.Group && len(s.reached) == 0 {
-		err = fmt.Errorf("%s: no matching caller sent a request in the last minute. Specify a single caller", s.Keys[0])
+		where := ""
+		if a.region() != "" {
+			where = " to region " + a.region()
+		}
+		err = fmt.Errorf("%s: no matching caller sent a request%s in the last minute. Specify a single caller", s.Keys[0], where)
 	}
 	if len(peeks) == 0 && err == nil {
 		err = errors.New(s.noRule(o.Policy, o.Rule))
@@ -49,7 +53,10 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	}
 	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule,
 		"author", o.Author, "reason", o.Reason)
-	response := Reset{Key: key, Limits: len(peeks), Note: s.sharedCountersNote(o)}
+	response := Reset{Key: key, Limits: len(peeks), Note: s.sharedCountersNote(o), Region: a.region()}
+	if s.Group && response.Region != "" {
+		response.Note = "callers that only other regions have seen are not reset: repeat this there"
+	}
 	if note := a.regions().resetNote(); note != "" {
 		response.Note = strings.TrimPrefix(response.Note+"; "+note, "; ")
 	}

@@ -191,6 +191,8 @@ type ChangeResult struct {
 	Missed  []string `json:"missed"`          // nodes that did not respond
 	Older   []string `json:"older,omitempty"` // nodes of a release that is too old
 	Note    string   `json:"note,omitempty"`  // what the operator may not expect
+	// Region is where Reached was counted, if the cluster is joined with other regions.
+	Region string `json:"region,omitempty"`
 }
 
 // Reset is the response to a reset of counters.
@@ -199,6 +201,7 @@ type Reset struct {
 	Limits  int    `json:"limits"`            // how many were reset
 	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
 	Note    string `json:"note,omitempty"`    // names the counters that others share
+	Region  string `json:"region,omitempty"`  // as in ChangeResult
 }
 
 // Revoked is the response to a revocation of portal links.

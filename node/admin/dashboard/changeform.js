@@ -62,10 +62,10 @@ const CHANGES = {
   },
 };
 
-function describeMatches(reached) {
+function describeMatches({ reached, region }) {
   if (reached === undefined) return "";
-  if (reached === 0) return " No matching caller was seen in the last minute.";
-  return ` This matches ${plural(reached, "caller")} seen in the last minute.`;
+  if (reached === 0) return ` No matching caller was seen${inRegion(region)} in the last minute.`;
+  return ` This matches ${plural(reached, "caller")} seen${inRegion(region)} in the last minute.`;
 }
 
 // confirmationOf returns the question to ask before a change, or null if it needs none.
@@ -87,7 +87,7 @@ $("change").onsubmit = async event => {
     showResult("Sending…", "soft");
     const result = await change.apply({ ...request, key: target });
     const caveats = caveatsOf(result).replace("--keep-others", "“Keep the other limits”");
-    showResult(change.done + (shared ? "" : describeMatches(result.reached)) + caveats, caveats || result.reached === 0 ? "denied" : "allowed");
+    showResult(change.done + (shared ? "" : describeMatches(result)) + caveats, caveats || result.reached === 0 ? "denied" : "allowed");
     refresh();
   } catch (error) {
     showResult(error.message, "denied");

@@ -10,11 +10,16 @@ function isSharedKey(key) {
   return key === "everyone" || /=\?(,|$)/.test(key) || tenants.some(row => row.key === key && row.tenant !== key);
 }
 
-function describeReach({ callers, share }) {
+// inRegion qualifies a count that omits the other regions.
+function inRegion(region) {
+  return region ? ` in region ${region}` : "";
+}
+
+function describeReach({ callers, share, region }) {
   if (callers === undefined) return "The node did not say how many callers this hits.";
-  const traffic = `${formatPercent(share)} of the traffic`;
+  const traffic = `${formatPercent(share)} of the traffic${inRegion(region)}`;
   if (callers > 0) return `This hits at least ${plural(callers, "caller")}, with ${traffic}.`;
-  return share > 0 ? `This hits ${traffic}. Its callers cannot be told apart.` : "None of them could be identified in the recent traffic.";
+  return share > 0 ? `This hits ${traffic}. Its callers cannot be told apart.` : `None of them could be identified in the recent traffic${inRegion(region)}.`;
 }
 
 // reachConfirmation returns the question to ask before a change of a key, or null if the key is one

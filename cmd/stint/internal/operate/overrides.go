@@ -278,7 +278,7 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 	fmt.Fprintf(w, done, show.Plain(cmp.Or(response.Record.Key, response.Key, o.Key)))
 	fmt.Fprint(w, show.If(o.duration != "", " for "+o.duration))
 	if response.Reached != nil && (method != http.MethodDelete || *response.Reached > 0) {
-		fmt.Fprint(w, describeMatches(*response.Reached, o.sampledCallers))
+		fmt.Fprint(w, describeMatches(*response.Reached, o.sampledCallers, response.Region))
 	}
 	fmt.Fprintln(w)
 	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
@@ -287,15 +287,19 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 
 // describeMatches says how many recent callers a change matches. callers counts keys, so it is less
 // than sampled if a key is shared.
-func describeMatches(callers, sampled int) string {
+func describeMatches(callers, sampled int, region string) string {
+	seen := "seen" + inRegion(region) + " in the last minute"
 	if sampled > max(callers, 1) {
-		return fmt.Sprintf(": matches at least %d callers seen in the last minute", sampled)
+		return fmt.Sprintf(": matches at least %d callers %s", sampled, seen)
 	}
 	switch callers {
 	case 0:
-		return "\nno matching caller was seen in the last minute"
+		return "\nno matching caller was " + seen
 	case 1:
-		return ": matches 1 caller seen in the last minute"
+		return ": matches 1 caller " + seen
 	}
-	return fmt.Sprintf(": matches %d callers seen in the last minute", callers)
+	return fmt.Sprintf(": matches %d callers %s", callers, seen)
 }
+
+// inRegion qualifies a count that omits the other regions. It returns "" for a cluster without any.
+func inRegion(region string) string { return show.If(region != "", " in region "+show.Plain(region)) }

@@ -54,11 +54,12 @@ func describeReach(r *admin.Reach) string {
 	if r.Share > 0 && r.Share < 0.01 {
 		share = "under 1% of the traffic"
 	}
+	share += inRegion(r.Region)
 	switch {
 	case !r.Several:
 		return fmt.Sprintf("%s is one caller, with %s", key, share)
 	case r.Callers == 0:
-		return fmt.Sprintf("%s may cover several callers; none could be identified in the recent traffic", key)
+		return fmt.Sprintf("%s may cover several callers; none could be identified in the recent traffic%s", key, inRegion(r.Region))
 	}
 	return fmt.Sprintf("%s covers at least %s, with %s", key, show.Plural(uint64(r.Callers), "caller"), share)
 }
