@@ -25,6 +25,8 @@ type responseWriter struct {
 	readsBody bool  // a cost may be in the body
 	status    int   // 0: nothing was written yet
 	sent      int64 // body bytes written
+	// isProxyError means that the proxy responds in place of the API. Its body is no cost.
+	isProxyError bool
 
 	hasResponded bool               // the call knows the status
 	awaitsCode   bool               // it is a gRPC response, whose status comes in its trailers
@@ -53,6 +55,9 @@ func (a *responseWriter) begin(status int) {
 		return
 	}
 	a.status = status
+	if frontendOf(a.ResponseWriter) != nil && a.call.Ending() != lifetime.Answered {
+		a.isProxyError, a.readsBody = true, false
+	}
 	codes := a.Header()[grpcstatus.Header]
 	a.awaitsCode = status == http.StatusOK && len(codes) == 0 && grpcstatus.HasTrailers(a.Header().Get("Content-Type"))
 	if !a.awaitsCode {
@@ -240,7 +245,7 @@ type unsentReporter interface {
 // deliveredBytes returns how many body bytes the client received. If it has disconnected,
 // unacknowledged bytes do not count.
 func (a *responseWriter) deliveredBytes(r *http.Request) int64 {
-	if r.Method == http.MethodHead {
+	if r.Method == http.MethodHead || a.isProxyError {
 		return 0
 	}
 	if w, ok := a.ResponseWriter.(unsentReporter); ok && r.Context().Err() != nil {

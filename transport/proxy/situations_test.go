@@ -203,3 +203,24 @@ func TestBytesThatWereSent(t *testing.T) {
 		t.Errorf("a client that left after 100 KB was charged %d KB, want 98 to %d", got-304, maxBuffered)
 	}
 }
+
+func TestTheProxysOwnErrorIsNoResponseOfTheAPI(t *testing.T) {
+	for answer, want := range map[string]int{"size: B": 0, "json: status": 5} {
+		s := newSite(t, "rules: { all: { limits: 1000/1h, cost: { default: 5, answer: { "+answer+" } } } }", func(http.ResponseWriter, *http.Request) {
+			panic(http.ErrAbortHandler)
+		})
+		// The server sends so short a response only after the request has ended.
+		var remaining []int
+		for range 2 {
+			a, _ := s.send(t, "POST /", nil)
+			left, err := strconv.Atoi(a.Header.Get("X-RateLimit-Remaining"))
+			if a.StatusCode != http.StatusBadGateway || err != nil {
+				t.Fatalf("%s: got %d with %v, want 502 with a limit", answer, a.StatusCode, a.Header)
+			}
+			remaining = append(remaining, left)
+		}
+		if got := remaining[0] - remaining[1]; got != want {
+			t.Errorf("%s: a 502 of the proxy cost %d, want %d", answer, got, want)
+		}
+	}
+}

@@ -92,8 +92,7 @@ func (c *client) send(rule, user string) {
 			o.status = http.StatusUnauthorized
 		}
 	}
-	// The size of an abandoned response includes the proxy's error body, which the backend does not know.
-	if c.IntN(10) == 0 && rule != "size-answer" {
+	if c.IntN(10) == 0 {
 		o.leave = leave
 	}
 	id, withdraw := c.book.place(o)

@@ -38,6 +38,8 @@ func (o *order) hits() int64 {
 	switch {
 	case o.rule == "upload" || strings.HasSuffix(o.rule, "-cost"):
 		return int64(o.cost)
+	case o.rule == "size-answer" && o.leave != nil:
+		return 0
 	case isPricedByResponse && o.leave != nil:
 		return estimate
 	case isPricedByResponse && o.status == http.StatusOK:
