@@ -22,7 +22,9 @@ const helpWidth = 80
 const flagIndent = "        "
 
 const usageTemplate = `Usage:
-  {{if .HasAvailableSubCommands}}{{.CommandPath}} COMMAND{{else}}{{.UseLine}}{{end}}
+{{- range synopsis .}}
+  {{.}}
+{{- end}}
 {{- if .HasExample}}
 
 Examples:
@@ -42,6 +44,7 @@ Run "{{.CommandPath}} COMMAND --help" for more about a command.
 
 func init() {
 	cobra.EnableCommandSorting = false // the common commands are added first
+	cobra.AddTemplateFunc("synopsis", cli.Synopsis)
 	cobra.AddTemplateFunc("commandGroups", commandGroups)
 	cobra.AddTemplateFunc("flagGroups", flagGroups)
 }

@@ -54,6 +54,21 @@ func TestEveryCommandIsListedInAGroup(t *testing.T) {
 	})
 }
 
+func TestHelpShowsEachWayToCallACommand(t *testing.T) {
+	for command, want := range map[string]string{
+		"stint":         "  stint COMMAND",
+		"stint policy":  "  stint policy COMMAND",
+		"stint members": "  stint members [flags]",
+		"stint usage":   "  stint usage [flags]\n  stint usage COMMAND",
+	} {
+		_, got, _ := strings.Cut(helpOf(t, command), "Usage:\n")
+		got, _, _ = strings.Cut(got, "\n\n")
+		if got != want {
+			t.Errorf("%s --help shows the usage %q, want %q", command, got, want)
+		}
+	}
+}
+
 func TestEveryNodeFlagHasAGroup(t *testing.T) {
 	for name, wantFirst := range map[string]string{"serve": "Common", "proxy": "Proxy"} {
 		t.Run(name, func(t *testing.T) {

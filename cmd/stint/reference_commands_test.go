@@ -56,10 +56,7 @@ func commandFlags(cmd *cobra.Command) (own, connection []string) {
 }
 
 func commandSection(cmd *cobra.Command, flags []string, callsAdminPort bool) string {
-	usage := cmd.UseLine()
-	if cmd.HasAvailableSubCommands() {
-		usage = cmd.CommandPath() + " COMMAND"
-	}
+	usage := strings.Join(cli.Synopsis(cmd), "\n")
 	parts := []string{"## " + cmd.CommandPath() + "\n", codeBlock("text", usage), helpAsMarkdown(cmd)}
 	if cmd.Example != "" {
 		parts = append(parts, codeBlock("sh", cmd.Example))

@@ -17,7 +17,7 @@ func newCustomer() *cobra.Command {
 		Use:   "customer",
 		Short: "Give a customer a page with their own limits and usage",
 		Long: `Manage links to a page that shows one customer their own limits and usage, and
-nothing else. The nodes must run with --customer-pages.` + keyHelp,
+nothing else. The nodes must run with --customer-pages.` + singleKeyHelp,
 		Example: `  stint customer link user=42 --for 90d
   stint customer revoke user=42`,
 	})
@@ -31,7 +31,7 @@ func newCustomerLink() *cobra.Command {
 		Use:   "link KEY",
 		Short: "Create a link to a customer's page",
 		Long: `Create a link to a page with the limits and usage of one key. Anyone who has the
-link can open it, on any node, until it expires or is revoked.` + keyHelp,
+link can open it, on any node, until it expires or is revoked.` + singleKeyHelp,
 		Example: `  stint customer link user=42 --for 90d`,
 	}, "", "", "")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -63,11 +63,14 @@ func (o *change) withExpiryFlag(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// keyHelp is the last paragraph in the help of commands that take a KEY.
-const keyHelp = `
+// singleKeyHelp is the last paragraph in the help of commands whose KEY is one caller.
+const singleKeyHelp = `
 
 KEY identifies a caller, either as "stint top" shows it (user=42) or by its plain value: an IP
-address, an API key or an email address. A CIDR range (203.0.113.0/24) or a wildcard (user=corp-*)
+address, an API key or an email address.`
+
+// keyHelp is singleKeyHelp for commands that also take a group of callers.
+const keyHelp = singleKeyHelp + ` A CIDR range (203.0.113.0/24) or a wildcard (user=corp-*)
 matches many callers.`
 
 func newOverride() *cobra.Command {
