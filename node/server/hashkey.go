@@ -9,11 +9,12 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/snapshot"
 )
 
-// agreeOnHashKey returns the hash key with which the node starts. Config.HashKey comes first.
-// Without a secret the key is public, because anyone can read the traffic between nodes. Otherwise
-// it is the key of the stored counters, or is derived from the secret, and the peers may have a
-// different one.
-func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
+// initialHashKey returns the hash key with which the node starts.
+//
+// Two keys are fixed: Config.HashKey, and without a secret the public key, because anyone can then
+// read the traffic between nodes. Any other is a proposal, which that of a peer may replace: the
+// key of the stored counters, or else one that is derived from the secret.
+func (c *Config) initialHashKey(startID uint64) *hashkey.Agreement {
 	if len(c.HashKey) > 0 {
 		return hashkey.Fixed(table.NewHasher(c.HashKey))
 	}
@@ -22,11 +23,12 @@ func (c *Config) agreeOnHashKey(startID uint64) *hashkey.Agreement {
 	}
 	if c.Data != "" {
 		h, err := snapshot.ReadHeader(snapshot.Path(c.Data, c.Name), time.Now())
+		// h.HashKey is a fingerprint. It differs if the snapshot was written with a Config.HashKey.
 		if err == nil && h.HashKey == h.Key.Hasher().Fingerprint() {
 			return hashkey.FromData(h.Key, h.Written, startID)
 		}
 	}
-	if c.ownSecret { // the next run has a different secret
+	if c.ownSecret { // a key derived from a random secret would change with each start
 		return hashkey.FromPublic(startID)
 	}
 	return hashkey.FromSecret(c.Secret, startID)

@@ -217,7 +217,7 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 	if err := s.loadOperatorState(self.StartID); err != nil {
 		return err
 	}
-	hashKey := c.agreeOnHashKey(self.StartID)
+	hashKey := c.initialHashKey(self.StartID)
 	var gossip node.Gossip = newLoneGossip(self)
 	if !c.NoNetwork {
 		sockets, err := c.gossipTransport()

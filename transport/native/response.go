@@ -17,8 +17,8 @@ type view struct {
 	by        *transport.Limit // nil if no limit decided; it and the next four fields are then omitted
 	limit     uint32
 	remaining uint32
-	reset     int64 // milliseconds
-	retry     int64
+	reset     int64  // milliseconds
+	retry     int64  // milliseconds
 	via       string // omitted if empty: there was nothing to decide
 	policy    bool   // a policy decided: rule and current are written if a limit decided
 	rule      string
@@ -43,14 +43,14 @@ type requestStats struct {
 	via                  [transport.Vias]uint64
 }
 
-// count adds the stats of a request to n, and returns its HTTP status.
-func (t *requestStats) count(n *admission.Counters, checks int) (status int) {
+// addTo adds the stats of a request to n, and returns its HTTP status.
+func (s *requestStats) addTo(n *admission.Counters, checks int) (status int) {
 	n.Checks.AddAll(uint64(checks))
-	n.Allowed.AddAll(t.allowed)
-	for i, decisions := range t.via {
+	n.Allowed.AddAll(s.allowed)
+	for i, decisions := range s.via {
 		n.Via[i].AddAll(decisions)
 	}
-	if t.unavailable == uint64(checks) {
+	if s.unavailable == uint64(checks) {
 		n.Unavailable.Add(1)
 		return 503
 	}
@@ -60,10 +60,10 @@ func (t *requestStats) count(n *admission.Counters, checks int) (status int) {
 
 // writeResponse appends the response body to c.out and returns the HTTP status.
 func (c *call) writeResponse(json bool) int {
-	var t requestStats
+	var stats requestStats
 	for i := range c.round.Decisions {
-		if v := c.round.Decisions[i].Via; int(v) < len(t.via) {
-			t.via[v]++
+		if v := c.round.Decisions[i].Via; int(v) < len(stats.via) {
+			stats.via[v]++
 		}
 	}
 	var now bucket.Instant
@@ -73,7 +73,7 @@ func (c *call) writeResponse(json bool) int {
 	if json {
 		c.out = append(c.out, `{"decisions":[`...)
 	} else {
-		c.out = append(c.out, 0x81)
+		c.out = append(c.out, 0x81) // a map with one entry
 		c.out = msgpack.AppendString(c.out, "decisions")
 		c.out = msgpack.AppendArray(c.out, len(c.items))
 	}
@@ -82,22 +82,23 @@ func (c *call) writeResponse(json bool) int {
 		if json && i > 0 {
 			c.out = append(c.out, ',')
 		}
-		if it.policy == nil && !it.receipt && !it.job && !it.useFailureMode && c.waited == nil {
+		isOrdinary := it.policy == nil && !it.receipt && !it.job && !it.useFailureMode && c.waited == nil
+		if isOrdinary { // see responsefast.go
 			var written bool
 			d := &c.round.Decisions[it.first]
 			c.out, written = appendDecisionFast(c.out, d, limitOf(d, &c.round.Checks[it.first]), json)
 			if written {
 				if d.Allowed {
-					t.allowed++
+					stats.allowed++
 				}
 				continue
 			}
 		}
 		var v view
-		unavailable := true
+		unavailable := true // no node could decide
 		switch {
 		case it.useFailureMode:
-			t.via[transport.ViaUnavailable]++
+			stats.via[transport.ViaUnavailable]++
 			v = viewFailureMode(it)
 		case it.policy == nil:
 			unavailable = c.viewPlain(it, &v)
@@ -108,16 +109,16 @@ func (c *call) writeResponse(json bool) int {
 			v.waited, v.turn = milliseconds(c.waited[it.first]), c.turnOf(it)
 		}
 		if v.allowed {
-			t.allowed++
+			stats.allowed++
 		} else if unavailable {
-			t.unavailable++
+			stats.unavailable++
 		}
 		c.out = appendDecision(c.out, &v, json)
 	}
 	if json {
 		c.out = append(c.out, ']', '}')
 	}
-	return t.count(&c.door.gate.Count, len(c.items))
+	return stats.addTo(&c.door.gate.Count, len(c.items))
 }
 
 // viewPlain fills in the view of a check with its own key. It returns true if no node could decide.
@@ -126,7 +127,7 @@ func (c *call) viewPlain(it *item, v *view) bool {
 	v.allowed = d.Allowed
 	v.via = d.Via.String()
 	v.never = d.Never
-	v.state(d, limitOf(d, k))
+	v.setLimit(d, limitOf(d, k))
 	if it.receipt && d.Allowed && k.Hits > 0 {
 		v.receipt = d.Receipt
 	}
@@ -155,6 +156,7 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	checks, decisions := c.round.Checks[it.first:it.first+it.n], c.round.Decisions[it.first:it.first+it.n]
 	a := &c.rendered
 	it.policy.Render(it.plan, decisions, now, a)
+	// The rules' metrics leave out peeks, refunds, and a waiter that will ask again.
 	if !it.plan.Looks && len(checks) > 0 && checks[0].Hits > 0 && decisions[0].Turn != bucket.Queued {
 		it.policy.Tally(it.plan, decisions, a)
 	}
@@ -171,7 +173,7 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	}
 	v.via, v.never = d.Via.String(), d.Never && !a.Allowed
 	v.policy, v.rule = true, a.Rule
-	v.state(d, a.By)
+	v.setLimit(d, a.By)
 	c.shadow = c.shadow[:0]
 	for i := range decisions {
 		c.shadow = appendShadows(c.shadow, &decisions[i], checks[i].Limits)
@@ -180,8 +182,8 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	return d.Via == transport.ViaUnavailable
 }
 
-// state sets the fields of the limit that decided, if one did.
-func (v *view) state(d *transport.Decision, by *transport.Limit) {
+// setLimit sets the fields of the limit that decided, if one did.
+func (v *view) setLimit(d *transport.Decision, by *transport.Limit) {
 	if by == nil {
 		return
 	}

@@ -20,10 +20,10 @@ func (t *Trial) openStream(size int64) {
 }
 
 // admitMessage is admit for the next message of a stream. The proxy reads it only once the previous
-// one has passed, so its delay begins then. It returns that time.
-func (t *Trial) admitMessage(r *Request, sent bucket.Instant) (read bucket.Instant, err error) {
-	read = max(sent, t.node.Now)
-	return read, t.admit(r, read)
+// one has passed, so its delay begins at readAt.
+func (t *Trial) admitMessage(r *Request, sentAt bucket.Instant) (readAt bucket.Instant, err error) {
+	readAt = max(sentAt, t.node.Now)
+	return readAt, t.admit(r, readAt)
 }
 
 // tryMessages is Try for TryOptions.Messages. It writes what happens to the first message that waits
@@ -32,8 +32,9 @@ func (t *Trial) tryMessages(r *Request, o *TryOptions, w io.Writer) error {
 	t.openStream(o.MessageSize)
 	start := t.node.Now
 	sent, allowed, delayed := 0, 0, 0
+	// Without o.N, the run ends with the first message that waits or is denied.
 	for sent < cmp.Or(o.N, MaxTry) && (o.N > 0 || (allowed == sent && delayed == 0)) {
-		read, err := t.admitMessage(r, start.Add(time.Duration(sent)*o.Every))
+		readAt, err := t.admitMessage(r, start.Add(time.Duration(sent)*o.Every))
 		sent++
 		if err != nil {
 			return err
@@ -42,28 +43,31 @@ func (t *Trial) tryMessages(r *Request, o *TryOptions, w io.Writer) error {
 			_, err = fmt.Fprintln(w, "# no rule counts the messages of this stream: they are not limited")
 			return err
 		}
-		heading := fmt.Sprintf("# message %d, after %v", sent, read.Sub(start).Round(time.Millisecond))
+		heading := fmt.Sprintf("# message %d, after %v", sent, readAt.Sub(start).Round(time.Millisecond))
 		if !t.Answer.Allowed {
-			if sent == allowed+1 {
+			if denied := sent - allowed; denied == 1 {
 				fmt.Fprintf(w, "%s: the first denied%s\n%s\n", heading, t.deniedBy(), t.streamEnd())
 			}
 			continue
 		}
 		allowed++
-		if waited := t.node.Now.Sub(read); waited > 0 {
-			if delayed++; delayed == 1 {
+		if waited := t.node.Now.Sub(readAt); waited > 0 {
+			delayed++
+			if delayed == 1 {
 				fmt.Fprintf(w, "%s: the first that waits, for %v\n", heading, waited.Round(time.Millisecond))
 			}
 		}
 	}
-	if sent > allowed+1 {
+	denied := sent - allowed
+	if denied > 1 {
 		fmt.Fprintln(w, "# a denial ends the stream, so each further message comes on a new one")
 	}
 	_, err := fmt.Fprintf(w, "# %d messages of %d bytes sent in %v: %d allowed, %d of them after waiting; %d denied\n",
-		sent, o.MessageSize, t.node.Now.Sub(start).Round(time.Millisecond), allowed, delayed, sent-allowed)
+		sent, o.MessageSize, t.node.Now.Sub(start).Round(time.Millisecond), allowed, delayed, denied)
 	return err
 }
 
+// deniedBy returns the end of a heading, which names the cause of the last denial.
 func (t *Trial) deniedBy() string {
 	if t.Answer.By == nil {
 		return ", because " + failsClosedText

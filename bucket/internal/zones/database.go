@@ -36,6 +36,7 @@ var builtIn = sync.OnceValue(func() database {
 	return database{strings.TrimSpace(archiveVersion), files}
 })
 
+// active is the database that is in use.
 var active = sync.OnceValue(func() database {
 	return newest(os.DirFS(cmp.Or(os.Getenv("ZONEINFO"), "/usr/share/zoneinfo")))
 })
@@ -46,12 +47,13 @@ func Version() string { return active().version }
 // newest returns the host's database if it is newer than the built-in one. An operator can then
 // follow a change of law without waiting for a release of Stint.
 func newest(host fs.FS) database {
-	if version := versionOf(host); version > builtIn().version {
+	if version := versionOf(host); version > builtIn().version { // releases sort as text
 		return database{version, host}
 	}
 	return builtIn()
 }
 
+// versionLine matches the first line of tzdata.zi ("# version 2026f") or of +VERSION ("2026f").
 var versionLine = regexp.MustCompile(`^(?:# version )?(\d{4}[a-z])\b`)
 
 // versionOf returns the release in a zoneinfo directory, or "" if the directory does not say.
@@ -70,8 +72,8 @@ func versionOf(dir fs.FS) string {
 	return ""
 }
 
-// load returns the rules of a known zone. Some distributions leave out the older names of zones,
-// so the built-in database fills the gaps.
+// load returns the rules of a zone that zones.txt lists. Some distributions leave out the older
+// names of zones, so the built-in database fills the gaps.
 func (d database) load(name string) *time.Location {
 	location, err := d.read(name)
 	if err != nil {

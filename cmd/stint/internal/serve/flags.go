@@ -24,7 +24,7 @@ type serveFlags struct {
 	validate                     bool
 	waitForPolicies              bool
 	drain                        time.Duration
-	standalone                   bool // see settleBind
+	standalone                   bool // see resolveBind
 	reloadInterval               time.Duration
 	filesChanged                 chan []string // nil without --reload-interval
 	logFormat, logLevel          string

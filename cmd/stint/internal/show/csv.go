@@ -41,7 +41,7 @@ func (c *CSV) Row(cells ...any) error {
 		case Unencoded:
 			c.row = append(c.row, withoutFormula(string(value)))
 		default:
-			c.row = append(c.row, cell(fmt.Sprint(value)))
+			c.row = append(c.row, escapeCell(fmt.Sprint(value)))
 		}
 	}
 	return c.out.Write(c.row)

@@ -29,20 +29,21 @@ func Visible(s string) string {
 	}, s)
 }
 
-// cell escapes text against formula injection, wherever a spreadsheet splits cells.
+// escapeCell escapes text against formula injection, wherever a spreadsheet splits cells.
 //
 //   - Unprintable characters, the semicolon and the percent sign are percent-encoded, such as %09.
 //     Some spreadsheets start a new cell at a tab or a semicolon.
 //   - Text that starts like a formula, or with ', is prefixed with '.
 //
 // To recover the text, remove a leading ' and percent-decode the rest.
-func cell(text string) string {
+func escapeCell(text string) string {
 	var out strings.Builder
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
 		raw := text[:size]
 		text = text[size:]
-		if r != '%' && r != ';' && unicode.IsPrint(r) && (r != utf8.RuneError || size > 1) {
+		isInvalidUTF8 := r == utf8.RuneError && size == 1
+		if r != '%' && r != ';' && unicode.IsPrint(r) && !isInvalidUTF8 {
 			out.WriteString(raw)
 			continue
 		}
@@ -53,6 +54,8 @@ func cell(text string) string {
 	return withoutFormula(out.String())
 }
 
+// withoutFormula prefixes ' to text that starts like a formula, also after whitespace or in
+// full-width characters. Text that starts with ' gets one too, so that the prefix can be removed.
 func withoutFormula(text string) string {
 	first, _ := utf8.DecodeRuneInString(strings.TrimLeft(text, " \t\r\n"))
 	if strings.ContainsRune("=+-@'＝＋－＠", first) {

@@ -12,7 +12,7 @@ func TestCellsAreNoFormulas(t *testing.T) {
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@x": "'@x", "'x": "''x", " =1": "' =1", "＝1": "'＝1",
 		"\t=1": "%09=1", "\r=1": "%0D=1", "a;=1": "a%3B=1", "a\n=1": "a%0A=1", "100%": "100%25", "\x1b[2J": "%1B[2J", "é\xff": "é%FF",
 	} {
-		got := cell(text)
+		got := escapeCell(text)
 		if got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}

@@ -2,8 +2,8 @@ package control
 
 import "sync/atomic"
 
-// Stats counts the control messages of all members together. The counters only increase, and may be
-// read at any time.
+// Stats counts the control messages between this node and all other members. The counters only
+// increase, and may be read at any time. The arrays are indexed by Kind.
 type Stats struct {
 	Out       [KindCount]atomic.Uint64 // messages put into packets
 	In        [KindCount]atomic.Uint64 // messages delivered
@@ -17,10 +17,10 @@ type Stats struct {
 // per packet.
 type kindCounts [KindCount]uint64
 
-func (t *kindCounts) addTo(kinds *[KindCount]atomic.Uint64) {
-	for k, n := range t {
+func (c *kindCounts) addTo(totals *[KindCount]atomic.Uint64) {
+	for kind, n := range c {
 		if n > 0 {
-			kinds[k].Add(n)
+			totals[kind].Add(n)
 		}
 	}
 }

@@ -57,7 +57,8 @@ func (i *Issuer) validate(t *unverified, now bucket.Instant) Result {
 	return Valid
 }
 
-// isFrom reports whether the token names an issuer, which may be Any or a template.
+// isFrom reports whether the token names an issuer. That may be Any, or contain jwks.TenantID, which
+// stands for the token's tid claim.
 func (t *unverified) isFrom(issuer string) bool {
 	if !strings.Contains(issuer, jwks.TenantID) {
 		return issuer == Any || issuer == t.issuer
@@ -66,11 +67,12 @@ func (t *unverified) isFrom(issuer string) bool {
 	return jwks.IsID(tenant) && strings.ReplaceAll(issuer, jwks.TenantID, tenant) == t.issuer
 }
 
-// candidateKeys returns the keys that match a token's kid, alg and tenant.
+// candidateKeys returns the keys that match a token's kid, alg and tenant, or why there are none.
 func (i *Issuer) candidateKeys(keys *jwks.Set, t *unverified) ([]*jwks.Key, Result) {
 	if keys == nil && i.HasURLPerKey() {
-		return nil, UnknownKey
-	} else if keys == nil {
+		return nil, UnknownKey // such an issuer has no keys until a token names one
+	}
+	if keys == nil {
 		return nil, NoKeys
 	}
 	hasTenants := strings.Contains(i.Issuer, jwks.TenantID)
@@ -78,7 +80,7 @@ func (i *Issuer) candidateKeys(keys *jwks.Set, t *unverified) ([]*jwks.Key, Resu
 	refusal := UnknownKey
 	for k := range keys.Keys {
 		switch key := &keys.Keys[k]; {
-		case t.keyID != "" && key.ID != "" && key.ID != t.keyID:
+		case t.keyID != "" && key.ID != "" && key.ID != t.keyID: // the token names another key
 		case hasTenants && key.Issuer != "" && !t.isFrom(key.Issuer):
 			refusal = WrongIssuer
 		case key.Algorithm != t.algorithm:
@@ -93,8 +95,8 @@ func (i *Issuer) candidateKeys(keys *jwks.Set, t *unverified) ([]*jwks.Key, Resu
 	return candidates, Valid
 }
 
-// signedText returns the token as the issuer would have signed it. Its spellings share that text,
-// and so one cache entry.
+// signedText returns the token as the issuer would have signed it, without bytes after the
+// signature. Its spellings (see spelling.go) share that text, and so one cache entry.
 func (i *Issuer) signedText(t *unverified, key *jwks.Key) string {
 	input := t.asSent // a load balancer signs its padding too
 	if i.Signer == "" {
