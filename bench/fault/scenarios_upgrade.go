@@ -177,7 +177,7 @@ func (s *Harness) writeSecrets(node, sends, accepts string) {
 	try.To(errors.Join(os.WriteFile(data+".secret", []byte(sends), 0o600), os.WriteFile(data+".accept", []byte(accepts), 0o600)))
 }
 
-// rotateSecret rotates the cluster secret as docs/guides/cluster.md describes. Then it restarts a node,
+// rotateSecret rotates the cluster secret as docs/guides/security.md describes. Then it restarts a node,
 // which must join with the new secret.
 func (s *Harness) rotateSecret() {
 	for i, round := range []struct{ what, sends, accepts string }{

@@ -41,6 +41,7 @@ type Span struct {
 	Attributes              map[string]string
 }
 
+// NewCollector returns a Collector that does not listen yet.
 func NewCollector(t *testing.T) *Collector { return &Collector{t: t} }
 
 // promptExport replaces the default of five seconds between exports.

@@ -35,7 +35,7 @@ func nextRenewal(local time.Time, billingDay int) time.Time {
 }
 
 // trackMonth detects a change of the billing day in a month whose hits were all refunded, or were
-// never spent. Such a month may keep its end.
+// never spent. Such a month may keep its end, so the scenario becomes undetermined.
 func (m *Model) trackMonth(d limitRequest, now time.Time) {
 	if d.rule.RenewsOn == "" || d.limit.Window != Month || len(d.counter.live(now)) > 0 {
 		return
