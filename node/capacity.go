@@ -9,7 +9,8 @@ import (
 
 // When the table is full:
 //
-//   - Entries that are denying are always stored, and so are their replicas.
+//   - Entries that are denying are always stored, and so are their replicas. They recall the memory
+//     that the table has lent, if they must.
 //   - A partition that moves here evicts other entries, but none that is denying.
 //   - Replicas omit the entries that are not denying.
 //   - The log warns of evicted and omitted entries, and if a member's departure would cause them.
@@ -32,6 +33,10 @@ func (lp *loop) prepare(pr *table.Prepared, from string, partition int, entries 
 // SetMaxEntries changes the capacity of the table. Excess entries are evicted within seconds,
 // except those that are denying.
 func (n *Node) SetMaxEntries(entries int) { n.table.SetMaxEntries(entries) }
+
+// SetRecall names the function that gives back the capacity that SetMaxEntries has taken for a loan.
+// See [table.Table.SetRecall].
+func (n *Node) SetRecall(recall func(entries int64) bool) { n.table.SetRecall(recall) }
 
 // Entries returns how many entries the table has.
 func (n *Node) Entries() int64 { return n.table.Stats().Entries }

@@ -84,3 +84,47 @@ func TestNothingFitsBesideWhatDenies(t *testing.T) {
 		t.Errorf("Stats() = %+v, want 5 entries and none evicted", s)
 	}
 }
+
+// Only denying entries recall lent capacity, and only after all others are evicted.
+func TestWhatDeniesRecallsLentCapacity(t *testing.T) {
+	const spentHere, begunHere, spent, begun = 3, 2, 6, 4
+	for _, unlent := range []int64{spentHere + spent, spentHere + spent - 1} {
+		tab, from := openTable(2, spentHere+begunHere), openPartition(100)
+		tab.SetRecall(func(entries int64) bool {
+			if entries <= unlent {
+				tab.SetMaxEntries(int(entries))
+			}
+			return entries <= unlent
+		})
+		spend := func(p *Partition, name string, keys int, hits uint32) {
+			for i := range keys {
+				allowed(t, p, noon, hits, request(sliding(5, time.Hour), fmt.Sprint(name, i)))
+			}
+		}
+		spend(tab.Partition(1), "spent here", spentHere, 5)
+		spend(tab.Partition(1), "begun here", begunHere, 1)
+		spend(from, "spent", spent, 5)
+		spend(from, "begun", begun, 1)
+		to := tab.Partition(0)
+		to.SetState(Closed, 0)
+		var pr Prepared
+		err := to.PrepareWhatFits(&pr, noon, from.ExportAll(noon, false))
+		if unlent < spentHere+spent {
+			if !errors.Is(err, ErrFull) {
+				t.Errorf("with too little to recall, PrepareWhatFits() = %v, want ErrFull", err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		to.Replace(&pr)
+		to.SetState(Open, 1)
+		for i := range spent {
+			denied(t, to, noon, 1, request(sliding(5, time.Hour), fmt.Sprint("spent", i)))
+		}
+		if s := tab.Stats(); s.Entries != unlent || s.Max != unlent || s.Evicted != begunHere {
+			t.Errorf("Stats() = %+v, want %d entries, room for no more, and %d evicted", s, unlent, begunHere)
+		}
+	}
+}

@@ -234,6 +234,7 @@ func (pr *Prepared) Discard() {
 //
 //   - New entries that are not denying are skipped if they do not fit (Stats.Skipped).
 //   - New denying entries evict entries of any partition that are not denying.
+//   - If there are none, they recall the capacity that the table has lent (SetRecall).
 //
 // So it returns ErrFull only if the table is full of denying entries.
 func (p *Partition) PrepareWhatFits(pr *Prepared, now bucket.Instant, export *Export) error {
@@ -257,14 +258,33 @@ func (p *Partition) reserveNew(now bucket.Instant, pr *Prepared, whatFits bool) 
 			t.skipped.Add(uint64(n))
 			continue
 		}
-		for range lacking {
-			if n, _ := p.evict(now, nil); n == 0 && t.evictElsewhere(now, p) == 0 {
-				t.skipped.Add(uint64(pr.reserved))
-				return false
-			}
+		if !p.evictAnywhere(now, lacking) && !t.recallFor(pr.reserved) {
+			t.skipped.Add(uint64(pr.reserved))
+			return false
 		}
 	}
 	return false
+}
+
+// evictAnywhere evicts k entries of this partition or others, and reports whether it found that many.
+func (p *Partition) evictAnywhere(now bucket.Instant, k int) bool {
+	for range k {
+		if n, _ := p.evict(now, nil); n == 0 && p.table.evictElsewhere(now, p) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// SetRecall is for an owner that lowers the table's capacity to lend its memory. The table calls
+// recall before it refuses to import denying entries. recall must either raise the capacity to at
+// least entries, or return false. It runs under the lock of a partition.
+func (t *Table) SetRecall(recall func(entries int64) bool) { t.recall.Store(&recall) }
+
+// recallFor asks for the capacity for k more entries.
+func (t *Table) recallFor(k int) bool {
+	recall := t.recall.Load()
+	return recall != nil && (*recall)(t.entries.Load()+int64(k))
 }
 
 // skipEntries removes from pr up to k new entries that are not denying, and returns how many.

@@ -26,6 +26,8 @@ type Table struct {
 	expireCursor atomic.Uint64
 	trimCursor   atomic.Uint64 // the same for Trim
 	evict        evictState
+
+	recall atomic.Pointer[func(entries int64) bool] // see SetRecall; may be nil
 }
 
 // A Config configures a Table.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -20,7 +21,7 @@ import (
 type Conn interface {
 	comparable
 	// Waits returns the time, in Unix nanoseconds, since which the connection has been waiting for
-	// its client. Zero means that it is busy and must not be evicted.
+	// its client. Zero means that it is busy, and no other connection may evict it.
 	Waits() int64
 	// Unread reports whether input has arrived that the node has not read yet. It may return false
 	// if End still serves that input.
@@ -81,7 +82,7 @@ func NewConns[C Conn](share *Share) *Conns[C] {
 		share = NewShare("", "connections", 1<<40, nil)
 	}
 	s := &Conns[C]{share: share, open: map[C]bool{}, drained: make(chan struct{})}
-	share.onShortage(s.closeIdle)
+	share.onShortage(s)
 	return s
 }
 
@@ -176,11 +177,7 @@ func (s *Conns[C]) evictLongestIdle() bool {
 			}
 			s.idle = s.idle[1:]
 			if stillWaits {
-				s.open[w.conn] = false
-				if w.conn.End() {
-					delete(s.open, w.conn)
-				}
-				s.share.evicted.Add(1)
+				s.evict(w.conn)
 				return true
 			}
 		}
@@ -192,6 +189,15 @@ func (s *Conns[C]) evictLongestIdle() bool {
 			return false
 		}
 	}
+}
+
+// evict ends a connection. The caller holds s.mu, and inherits the connection's unit of the budget.
+func (s *Conns[C]) evict(c C) {
+	s.open[c] = false
+	if c.End() {
+		delete(s.open, c)
+	}
+	s.share.evicted.Add(1)
 }
 
 // evictIfIdleFor evicts the connection that has been idle longest, if that is longer than least.
@@ -214,6 +220,25 @@ func (s *Conns[C]) closeIdle(n int64, wait bool) (closed int64) {
 	defer s.mu.Unlock()
 	for ; closed < n && s.canEvict() && s.evictLongestIdle(); closed++ {
 		s.share.Give(1)
+	}
+	return closed
+}
+
+// closeFraction evicts a fraction (0 to 1) of the connections at random, even if they are busy. It
+// returns how many.
+func (s *Conns[C]) closeFraction(part float64) (closed int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wanted := int64(math.Ceil(part * float64(s.share.used.Load())))
+	for c, stays := range s.open {
+		if closed == wanted || !s.canEvict() {
+			break
+		}
+		if stays {
+			s.evict(c)
+			s.share.Give(1)
+			closed++
+		}
 	}
 	return closed
 }

@@ -8,8 +8,8 @@ import (
 // A Pool lets budgets borrow the memory that others do not use: first that of ports without a
 // client, then that of a [Lender]. It never promises more than these have.
 //
-// A loan is not recalled from a request in flight. When memory is short, the pool makes no new
-// loans, and closes the idle connections that hold borrowed memory.
+// When memory is short, the pool makes no new loans, and closes the idle connections that hold
+// borrowed memory. It closes busy connections only for memory that the lender has recalled.
 type Pool struct {
 	lender Lender
 
@@ -24,6 +24,8 @@ type Lender interface {
 	Spare() int64
 	// Lend tells it how many bytes are lent in all from now on.
 	Lend(bytes int64)
+	// Recalled returns how many of the lent bytes it could not do without, and already uses again.
+	Recalled() int64
 }
 
 // Terms are the sizes of a [Share] in a [Pool], in units. Kept ≤ Guaranteed ≤ Most.
@@ -41,9 +43,16 @@ type Terms struct {
 // A membership is what a Share has as part of a Pool. The pool's mu protects its fields.
 type membership struct {
 	Terms
+	conns connCloser // nil unless the Share counts connections
+}
+
+// A connCloser closes the connections that a Share counts.
+type connCloser interface {
 	// closeIdle closes up to n idle connections, and returns how many. If wait is false, it gives up
-	// rather than wait for a lock. It is nil unless the Share counts connections.
-	closeIdle func(n int64, wait bool) int64
+	// rather than wait for a lock.
+	closeIdle(n int64, wait bool) int64
+	// closeFraction closes a fraction (0 to 1) of all connections, and returns how many.
+	closeFraction(part float64) int64
 }
 
 const (
@@ -84,8 +93,36 @@ func (p *Pool) Repay() {
 	p.closeIdle(overdue, nil)
 
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.lend(p.demand(), p.lender.Spare())
+	p.mu.Unlock()
+	p.closeBusy(p.lender.Recalled())
+}
+
+// closeBusy frees recalled memory: each port that has borrowed loses the same fraction of its
+// connections. Connections differ in what they hold, so the next call may have to close more.
+func (p *Pool) closeBusy(bytes int64) {
+	if bytes <= 0 {
+		return
+	}
+	borrowers := map[*Share]connCloser{}
+	var inUse int64
+	p.mu.Lock()
+	for _, s := range p.shares {
+		if p.borrowedBytes(s.port) == 0 {
+			continue
+		}
+		inUse += s.used.Load() * s.member.LoanBytes
+		if s.member.conns != nil {
+			borrowers[s] = s.member.conns
+		}
+	}
+	p.mu.Unlock()
+	for s, conns := range borrowers {
+		if closed := conns.closeFraction(float64(bytes) / float64(max(inUse, bytes))); closed > 0 {
+			s.log.Warn("closed busy connections to make room for denying counters", "port", s.port, "connections", closed,
+				"hint", "raise the node's memory limit, or reserve room for counters with --max-counters")
+		}
+	}
 }
 
 // A demand is how many bytes the budgets of a pool need beyond the sum of their guarantees. It is
@@ -152,8 +189,8 @@ func (p *Pool) size(s *Share, used, spare int64) int64 {
 		return own
 	}
 	free := spare - connectionMargin - d.promised
-	if s.member.closeIdle != nil {
-		free = available - d.promised
+	if s.member.conns != nil {
+		free = max(p.lent-p.lender.Recalled(), spare) - d.promised
 	}
 	if !p.hasClients(s.port) { // the first client ends the loan of the port's guarantees
 		free -= p.lendableBytes(s.port)
@@ -208,10 +245,10 @@ func (p *Pool) closeIdle(bytes int64, claimant *Share) (closed bool) {
 	}
 	var borrowers []borrower
 	p.mu.Lock()
-	isForConnection := claimant != nil && claimant.member.closeIdle != nil
+	isForConnection := claimant != nil && claimant.member.conns != nil
 	for _, s := range p.shares {
 		beyond := s.used.Load() - s.member.Guaranteed
-		if beyond <= 0 || s.member.closeIdle == nil || s == claimant {
+		if beyond <= 0 || s.member.conns == nil || s == claimant {
 			continue
 		}
 		if !isForConnection || p.borrowedBytes(s.port) > p.borrowedBytes(claimant.port) {
@@ -224,7 +261,7 @@ func (p *Pool) closeIdle(bytes int64, claimant *Share) (closed bool) {
 			break
 		}
 		// A budget of connections calls with its own lock held, and two may call each other.
-		n := b.closeIdle(min(b.connections, (bytes+b.LoanBytes-1)/b.LoanBytes), !isForConnection)
+		n := b.conns.closeIdle(min(b.connections, (bytes+b.LoanBytes-1)/b.LoanBytes), !isForConnection)
 		bytes -= n * b.LoanBytes
 		closed = closed || n > 0
 	}
@@ -241,11 +278,11 @@ func (p *Pool) borrowedBytes(port string) (bytes int64) {
 	return bytes
 }
 
-// onShortage tells the pool of s, if it has one, how to close the idle connections that s counts.
-func (s *Share) onShortage(closeIdle func(n int64, wait bool) int64) {
+// onShortage tells the pool of s, if it has one, how to close the connections that s counts.
+func (s *Share) onShortage(conns connCloser) {
 	if s.pool != nil {
 		s.pool.mu.Lock()
 		defer s.pool.mu.Unlock()
-		s.member.closeIdle = closeIdle
+		s.member.conns = conns
 	}
 }

@@ -12,7 +12,17 @@ import (
 
 const mib = 1 << 20
 
-type testLender struct{ spare, lent atomic.Int64 }
+type testLender struct {
+	spare, lent atomic.Int64
+	isRecalling atomic.Bool // it uses all that is not spare
+}
+
+func (l *testLender) Recalled() int64 {
+	if !l.isRecalling.Load() {
+		return 0
+	}
+	return max(l.lent.Load()-l.spare.Load(), 0)
+}
 
 func (l *testLender) Spare() int64     { return l.spare.Load() }
 func (l *testLender) Lend(bytes int64) { l.lent.Store(bytes) }
@@ -144,6 +154,41 @@ func TestLenderIsRepaid(t *testing.T) {
 	pool.Repay()
 	if got := lender.lent.Load(); got != 0 {
 		t.Errorf("after the requests, %d MiB are lent, want none", got/mib)
+	}
+}
+
+// A streamConn is busy with one request until it is closed.
+type streamConn struct{ requests *Share }
+
+func (c *streamConn) Waits() int64 { return 0 }
+func (c *streamConn) Unread() bool { return false }
+func (c *streamConn) End() bool    { c.requests.Give(1); return true }
+
+func TestBusyConnectionsGiveWayOnlyToARecall(t *testing.T) {
+	pool, lender, a, b := newTestPool(100 * mib)
+	streams, others := NewConns[*streamConn](a.connections), NewConns[*streamConn](b.connections)
+	open := func(conns *Conns[*streamConn], p testPort, n int) {
+		for range n {
+			if !p.requests.Take(1) || !conns.Add(&streamConn{p.requests}) {
+				t.Fatal("a stream was refused")
+			}
+		}
+	}
+	open(others, b, 8)
+	open(streams, a, 56)
+	lender.spare.Store(60 * mib)
+	pool.Repay()
+	if streams.Len() != 56 {
+		t.Fatalf("without a recall, %d of 56 streams are open", streams.Len())
+	}
+	lender.isRecalling.Store(true)
+	pool.Repay()
+	if most := a.connections.Stats().Most; most > 40 {
+		t.Errorf("the port may have %d connections again, want at most 40", most)
+	}
+	pool.Repay()
+	if lent := lender.lent.Load(); lent != 60*mib || streams.Len() != 36 || others.Len() != 8 {
+		t.Errorf("%d MiB are lent to %d streams, beside %d of a port without a loan; want 60, 36 and 8", lent/mib, streams.Len(), others.Len())
 	}
 }
 

@@ -11,6 +11,7 @@ type Table interface {
 	Entries() int64
 	EntryBytes() int64
 	SetMaxEntries(entries int)
+	SetRecall(recall func(entries int64) bool)
 }
 
 const (
@@ -23,8 +24,9 @@ const (
 )
 
 // A tableLender lends the ports the memory that the table does not need, by lowering its capacity.
-// The capacity stays above the entries, so a loan evicts no counter. It is the budget.Lender of a
-// node. The zero value lends nothing.
+// The capacity stays above the entries, so a loan evicts no counter. Denying counters that arrive
+// from another node recall the loan if they do not fit. It is the budget.Lender of a node. The zero
+// value lends nothing.
 type tableLender struct {
 	mu         sync.Mutex // protects the following fields
 	table      Table      // nil until the node has started
@@ -32,8 +34,11 @@ type tableLender struct {
 	maxEntries int        // the operator's capacity, which is never lent; 0 if there is none
 	lent       int64
 	// By the last measurement of the process, mayLend bytes can be lent, and the table has room for
-	// mayHold entries.
-	mayLend, mayHold int64
+	// mayHold entries. The process is excess bytes above its soft limit.
+	mayLend, mayHold, excess int64
+	// recalledFor is the capacity that denying counters have needed, until the ports have returned its
+	// memory. It is 0 at other times.
+	recalledFor int64
 }
 
 // resize sets the memory of the table, and its capacity. bytes is 0 if memory has no known limit.
@@ -41,6 +46,7 @@ func (l *tableLender) resize(table Table, bytes int64, maxEntries int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.table, l.bytes, l.maxEntries = table, bytes, maxEntries
+	table.SetRecall(l.recall)
 	l.setCapacity()
 }
 
@@ -50,8 +56,40 @@ func (l *tableLender) observe(limit, live int64) {
 	defer l.mu.Unlock()
 	used := live + l.table.EntryBytes()
 	l.mayLend = l.lent + limit/100*lendingPercent - used
-	l.mayHold = l.table.Entries() + max(limit/100*softLimitPercent-used, 0)/entryBytes
+	l.excess = used - limit/100*softLimitPercent
+	l.mayHold = l.table.Entries() + max(-l.excess, 0)/entryBytes
+	if l.recalledBytes() == 0 {
+		l.recalledFor = 0
+	}
 	l.setCapacity()
+}
+
+// recall raises the capacity to entries, unless the table could not hold them without a loan either.
+// The ports return the memory afterward. Until then it comes out of what the soft limit leaves free.
+func (l *tableLender) recall(entries int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lent == 0 || l.maxEntries > 0 || entries > int64(entriesIn(l.bytes)) {
+		return false
+	}
+	l.recalledFor = max(l.recalledFor, entries)
+	l.setCapacity()
+	return true
+}
+
+// Recalled implements budget.Lender.
+func (l *tableLender) Recalled() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recalledBytes()
+}
+
+// recalledBytes returns the part of the loan that denying counters occupy. The caller holds l.mu.
+func (l *tableLender) recalledBytes() int64 {
+	if l.recalledFor == 0 {
+		return 0
+	}
+	return min(max(bytesFor(l.recalledFor)+l.lent-l.bytes, l.excess, 0), l.lent)
 }
 
 // Spare implements budget.Lender.
@@ -66,7 +104,7 @@ func (l *tableLender) Spare() int64 {
 		needed = max(l.bytes/tableKeptDivisor, bytesFor(max(l.table.Entries()*tableGrowthPercent/100, minEntries)))
 	}
 	// The table frees the memory of expired entries late.
-	needed = max(needed, l.table.EntryBytes())
+	needed = max(needed, l.table.EntryBytes(), bytesFor(l.recalledFor))
 	return max(min(l.bytes-needed, l.mayLend), 0)
 }
 
@@ -107,6 +145,7 @@ func (l *tableLender) capacity() int {
 	entries := entriesIn(l.bytes - l.lent)
 	if l.lent > 0 {
 		entries = min(entries, int(max(l.mayHold, minEntries)))
+		entries = max(entries, int(l.recalledFor))
 	}
 	return cmp.Or(l.maxEntries, entries)
 }

@@ -11,7 +11,12 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 )
 
-type fakeTable struct{ entries, capacity int64 }
+type fakeTable struct {
+	entries, capacity int64
+	recall            func(entries int64) bool
+}
+
+func (f *fakeTable) SetRecall(recall func(int64) bool) { f.recall = recall }
 
 func (f *fakeTable) Entries() int64      { return f.entries }
 func (f *fakeTable) EntryBytes() int64   { return f.entries * 75 }
@@ -64,6 +69,41 @@ func TestStreamsBorrowFromTheTable(t *testing.T) {
 	n.pool.Repay()
 	if n.table.capacity != whole {
 		t.Errorf("after the streams, there is room for %d counters, want %d again", n.table.capacity, whole)
+	}
+}
+
+// Denying counters get all the room that the table has without a loan, and the ports owe its memory.
+func TestDenyingCountersRecallTheLoan(t *testing.T) {
+	n := newTestNode(grpcProxy, 512<<20, 0, 0)
+	whole := n.table.capacity
+	n.openStreams(0)
+	lent, entries := n.lender.lentBytes(), n.table.capacity+100_000
+	if n.table.recall(whole+1) || n.lender.Recalled() != 0 {
+		t.Fatalf("the table got room for %d counters, want at most the %d that fit without a loan", whole+1, whole)
+	}
+	if !n.table.recall(entries) {
+		t.Fatalf("recall(%d) = false, want room for up to %d", entries, whole)
+	}
+	n.table.entries = entries
+	n.lender.observe(512<<20, 0)
+	if got, want := n.lender.Recalled(), bytesFor(100_000); n.table.capacity != entries || got < want-1024 || got > want+1024 {
+		t.Errorf("room for %d counters and %d bytes recalled, want %d and about %d", n.table.capacity, got, entries, want)
+	}
+	n.lender.observe(500<<20, 450<<20-n.table.EntryBytes())
+	if got := n.lender.Recalled(); got != 50<<20 {
+		t.Errorf("50 MiB above the soft limit, %d MiB are recalled, want 50", got>>20)
+	}
+	if !n.table.recall(whole) || n.lender.Recalled() < lent-1024 {
+		t.Errorf("for a table of denying counters, %d of %d bytes are recalled, want all", n.lender.Recalled(), lent)
+	}
+	n.table.entries = whole
+	for _, name := range []string{Connections, Requests} {
+		share := n.Shares.Of(API, name)
+		share.Give(share.Stats().Used)
+	}
+	n.pool.Repay()
+	if n.table.capacity != whole || n.lender.Recalled() != 0 {
+		t.Errorf("after the streams, there is room for %d counters and %d bytes are recalled, want %d and 0", n.table.capacity, n.lender.Recalled(), whole)
 	}
 }
 
