@@ -37,12 +37,13 @@ type backendConn struct {
 	early   []byte        // the part of waiting that in has not got yet
 	carrier *bufio.Reader // takes the buffer of in to responseReaders, so that await does not allocate
 
-	headerBudget int       // the header bytes still allowed; -1 while the body is read
-	began        bool      // the response to the current request has started
-	client       *conn     // the client that used it last
-	pinned       bool      // only that client may use it
-	empty        bool      // its last response had no body
-	since        time.Time // when it became idle; zero for a new connection
+	head         *responseHead // of the response whose headers are awaited, or nil
+	headerBudget int           // the header bytes still allowed; -1 while the body is read
+	began        bool          // the response to the current request has started
+	client       *conn         // the client that used it last
+	pinned       bool          // only that client may use it
+	empty        bool          // its last response had no body
+	since        time.Time     // when it became idle; zero for a new connection
 }
 
 // A connPool holds the idle connections to one backend.
@@ -75,12 +76,14 @@ func isShort(r *http.Request) bool {
 }
 
 // roundTrip sends a short request. wait is the timeout for the response headers.
-func (s *connPool) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
+func (s *connPool) roundTrip(r *http.Request, head *responseHead, wait time.Duration) (*http.Response, error) {
 	l, err := s.get(r)
 	if err != nil {
 		return nil, err
 	}
+	l.head = head
 	resp, err := l.roundTrip(r, wait)
+	l.head = nil
 	if err == nil {
 		return resp, nil
 	}
@@ -192,9 +195,13 @@ func (l *backendConn) Read(b []byte) (int, error) {
 	if l.headerBudget == 0 {
 		return 0, errHeaderTooLarge
 	}
+	if l.head != nil && !l.head.mayContinue() {
+		return 0, errNoHeadMemory
+	}
 	n, err := l.Conn.Read(b)
 	l.began = l.began || n > 0
-	if l.headerBudget > 0 {
+	if l.head != nil {
+		l.head.received(b[:n])
 		l.headerBudget = max(l.headerBudget-n, 0)
 	}
 	return n, err

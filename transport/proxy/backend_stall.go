@@ -48,6 +48,9 @@ func (b *balancer) upload(t *http.Transport, r *http.Request, body *trackedBody)
 // ownTCP returns the TCP connection if no other request shares it. Over HTTP/2, flow control is per
 // stream, so the connection's progress says nothing about one upload.
 func ownTCP(c net.Conn) *net.TCPConn {
+	if metered, ok := c.(*meteredConn); ok {
+		c = metered.Conn
+	}
 	if t, ok := c.(*tls.Conn); ok && t.ConnectionState().NegotiatedProtocol != "h2" {
 		c = t.NetConn()
 	}

@@ -34,8 +34,7 @@ type backend struct {
 	stats counters
 }
 
-// A balancer sends each request to the healthy backend with the fewest running requests. It is the
-// http.RoundTripper of the reverse proxy.
+// A balancer sends each request to the healthy backend with the fewest running requests.
 type balancer struct {
 	log             *slog.Logger
 	dialer          dialer
@@ -81,8 +80,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	}
 	b.dialer.freeDescriptor = b.freeDescriptor
 	b.http1 = &http.Transport{
-		DialContext:    b.dialer.connect,
-		DialTLSContext: b.dialer.connectHTTP1,
+		DialContext:    meterHeads(b.dialer.connect),
+		DialTLSContext: meterHeads(b.dialer.connectHTTP1),
 		// Connections are not reused; see backendConn. DisableKeepAlives would send Connection:
 		// close, and the backend might then abort an upload together with its response.
 		MaxIdleConnsPerHost:    -1,
@@ -142,9 +141,9 @@ func (b *balancer) pick(tried []*backend) *backend {
 	return best
 }
 
-// RoundTrip sends a request to a backend, and retries on another healthy one if that is safe. If
+// roundTrip sends a request to a backend, and retries on another healthy one if that is safe. If
 // there is none and the connection was dead, it retries the same backend once.
-func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b *balancer) roundTrip(r *http.Request, head *responseHead) (*http.Response, error) {
 	body, err := trackBody(r)
 	if err != nil {
 		return nil, err
@@ -153,7 +152,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	again, wasSent := false, false
 	for host := r.Host; ; r.Host = host {
 		to := b.pick(tried)
-		resp, err := b.try(to, r)
+		resp, err := b.try(to, r, head)
 		if err == nil {
 			return resp, nil
 		}
@@ -192,14 +191,20 @@ func (b *balancer) allDown(tried []*backend) bool {
 }
 
 // try sends a request to one backend.
-func (b *balancer) try(to *backend, r *http.Request) (*http.Response, error) {
+func (b *balancer) try(to *backend, r *http.Request, head *responseHead) (*http.Response, error) {
 	r.URL.Scheme, r.URL.Host = to.url.Scheme, to.url.Host
 	if to.url.Scheme == "https" && net.ParseIP(to.url.Hostname()) == nil {
 		r.Host = to.url.Host // a server that has a certificate for a name expects this name
 	}
 	to.running.Add(1)
 	begun := time.Now()
-	resp, err := b.send(to, r)
+	resp, err := b.send(to, r, head)
+	if err == nil && !head.arrived(resp) {
+		_ = resp.Body.Close()
+	}
+	if head.wasRefused() {
+		err = errNoHeadMemory
+	}
 	// net/http panics when it writes such a status.
 	if err == nil && (resp.StatusCode < 100 || resp.StatusCode > 999) {
 		_ = resp.Body.Close()
@@ -243,7 +248,7 @@ func (b *balancer) mayUseHTTP2(r *http.Request) bool {
 }
 
 // send sends a request over HTTP/2 or HTTP/1.1.
-func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
+func (b *balancer) send(to *backend, r *http.Request, head *responseHead) (*http.Response, error) {
 	if to.usesHTTP2(r) {
 		if !isIdempotent(r.Method) && !to.isAlive() {
 			if err := b.probe(r.Context(), to); err != nil {
@@ -260,9 +265,14 @@ func (b *balancer) send(to *backend, r *http.Request) (*http.Response, error) {
 		to.http1.Store(true)
 	}
 	if isShort(r) {
-		return to.connPool.roundTrip(r, b.responseTimeout)
+		return to.connPool.roundTrip(r, head, b.responseTimeout)
 	}
-	return b.sendVia(b.http1, r)
+	return b.sendHTTP1(r, head)
+}
+
+// sendHTTP1 sends a request over a new HTTP/1.1 connection.
+func (b *balancer) sendHTTP1(r *http.Request, head *responseHead) (*http.Response, error) {
+	return b.sendVia(b.http1, r.WithContext(context.WithValue(r.Context(), responseHeadKey{}, head)))
 }
 
 // sendVia sends a request through an http.Transport, and enforces the response timeout.
@@ -301,6 +311,8 @@ func (b *balancer) failed(to *backend, r *http.Request, err error) error {
 	switch {
 	case r.Context().Err() != nil || errors.As(err, &read):
 		return err // the client's failure, not the backend's
+	case errors.Is(err, errNoHeadMemory):
+		return err
 	case notConnected(err):
 		to.stats.failed.Add(1)
 		b.markDown(to, err)
@@ -325,7 +337,7 @@ func mayRetry(r *http.Request, body *trackedBody, err error) bool {
 	if notConnected(err) {
 		return true
 	}
-	return isIdempotent(r.Method) && !errors.Is(err, errResponseTimeout)
+	return isIdempotent(r.Method) && !errors.Is(err, errResponseTimeout) && !errors.Is(err, errNoHeadMemory)
 }
 
 // isIdempotent reports whether a method is idempotent (RFC 9110, 9.2.2).

@@ -19,7 +19,7 @@ type Shares struct {
 	// Reserve has further requests, each with the memory to forward it, for the time when the other
 	// budgets are full. One caller gets only a part of them. If nil, there are none.
 	Reserve *budget.Share
-	// Messages limits the memory for large headers, for request bodies that no backend has read yet,
+	// Messages limits the memory for large headers in both directions, for request bodies that no backend has read yet,
 	// and for HTTP/2 responses that no client has read yet. If nil, there is no limit.
 	Messages *budget.Share
 	// Buffers limits the memory for copying responses quickly. Beyond it, they are copied in smaller

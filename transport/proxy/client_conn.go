@@ -33,6 +33,8 @@ type conn struct {
 	since atomic.Int64 // Unix nanoseconds of the last change of phase
 	wrote atomic.Bool
 	head  arrivingHead
+	// unsentHead is what the headers of an HTTP/1 response hold of Shares.Messages after their handler.
+	unsentHead atomic.Int64
 
 	accepted       net.Conn     // the original, which Conn may wrap for speed
 	tcp            *net.TCPConn // nil if it is not TCP
@@ -177,10 +179,12 @@ func (s *conns) state(nc net.Conn, state http.ConnState) {
 		c.since.Store(time.Now().UnixNano())
 		c.phase.Store(idle)
 		c.endUploadTimer()
+		s.heads.Give(c.unsentHead.Swap(0))
 	case http.StateHijacked:
 		c.phase.Store(hijacked)
 	case http.StateClosed:
 		s.certs.recordHandshake(nc)
+		s.heads.Give(c.unsentHead.Swap(0))
 	}
 }
 

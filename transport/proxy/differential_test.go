@@ -35,7 +35,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 	address := b.serve(t)
 	const file = "rules: { all: { limits: 1000000/1m } }"
 	sites := []*site{newSite(t, file, address), newSite(t, file, address)}
-	sites[1].reverse.Transport = withoutBackendConns{sites[1].backends}
+	sites[1].roundTrip = withoutBackendConns{sites[1].backends}.roundTrip
 	// each request is from another client
 	c := &http.Client{Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true, DisableCompression: true}, Timeout: 10 * time.Second}
 	var got, saw [2]string
@@ -66,12 +66,12 @@ func compareBothWays(t *testing.T, seed uint64) {
 
 type withoutBackendConns struct{ *balancer }
 
-func (b withoutBackendConns) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b withoutBackendConns) roundTrip(r *http.Request, head *responseHead) (*http.Response, error) {
 	if _, err := trackBody(r); err != nil {
 		return nil, err
 	}
 	r.URL.Scheme, r.URL.Host = "http", b.backends[0].url.Host
-	a, err := b.sendVia(b.http1, r)
+	a, err := b.sendHTTP1(r, head)
 	if err == nil && a.StatusCode < 100 {
 		return nil, errors.New(a.Status)
 	}

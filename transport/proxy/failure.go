@@ -120,6 +120,8 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 		return problem(http.StatusBadRequest, "%v", policy.ErrContradiction)
 	case errors.As(err, &read):
 		return problem(http.StatusBadRequest, "the request body is incomplete")
+	case errors.Is(err, errNoHeadMemory):
+		return problem(http.StatusServiceUnavailable, "too many concurrent responses with large headers; the API has received the request")
 	case errors.Is(err, errResponseTimeout):
 		return problem(http.StatusGatewayTimeout, "the API did not respond in time. Operators: search the proxy's log for %q", logFailed)
 	case notConnected(err):

@@ -25,14 +25,24 @@ const (
 
 // headMemoryOf returns how much of Shares.Messages the headers of a request take.
 func headMemoryOf(r *http.Request) int64 {
-	text, fields := len(r.RequestURI)+len(r.Host), 0
-	for name, values := range r.Header {
+	return headMemory(len(r.RequestURI)+len(r.Host), r.Header)
+}
+
+// headMemory returns how much of Shares.Messages a header takes, together with so much other text.
+func headMemory(text int, header http.Header) int64 {
+	fields := 0
+	for name, values := range header {
 		for _, value := range values {
 			text += len(name) + len(value)
 			fields++
 		}
 	}
-	const clones = 2 // the request to the backend has its own map
+	return forwardedHeadMemory(text, fields)
+}
+
+// forwardedHeadMemory is headMemory for a header of this size.
+func forwardedHeadMemory(text, fields int) int64 {
+	const clones = 2 // what is forwarded has its own map
 	return int64(max(text*headCopies+fields*fieldBytes*clones-freeHeadMemory, 0))
 }
 

@@ -163,7 +163,7 @@ func (b *balancer) check(ctx context.Context, x *backend, path string) error {
 		r.Host = "localhost"
 	}
 	r.Header.Set("User-Agent", "stint-proxy-health")
-	resp, err := b.send(x, r)
+	resp, err := b.send(x, r, new(responseHead))
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type Proxy struct {
 	reverse   httputil.ReverseProxy                         // each relay completes a copy
 	buffers   buffers
 	backends  *balancer
+	roundTrip func(*http.Request, *responseHead) (*http.Response, error) // that of backends, except in a test
 	// messageGate decides the messages of streams. They end as they begin, and wait in queues of their own.
 	messageGate admission.Gate
 	via         string // this proxy's name in the Via header
@@ -74,12 +75,12 @@ func New(c Config, door middleware.Config) *Proxy {
 	p.tracer, _ = door.Tracer.(httpspan.Tracer)
 	p.clientTimeout = c.ClientTimeout
 	p.backends = newBalancer(&c, door.Log)
+	p.roundTrip = p.backends.roundTrip
 	p.conns.onClose = p.backends.clientClosed
 	p.buffers = buffers{p.shares.Buffers}
 	p.reverse = httputil.ReverseProxy{
-		Rewrite:   p.rewrite,
-		Transport: p.backends,
-		ErrorLog:  slog.NewLogLogger(door.Log.Handler(), slog.LevelDebug),
+		Rewrite:  p.rewrite,
+		ErrorLog: slog.NewLogLogger(door.Log.Handler(), slog.LevelDebug),
 	}
 	p.limited = middleware.With(door)(http.HandlerFunc(p.forward))
 	p.messageGate.Config = door

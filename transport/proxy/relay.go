@@ -15,7 +15,8 @@ import (
 type relay struct {
 	http.ResponseWriter
 	reverse httputil.ReverseProxy
-	buffers *buffers
+	proxy   *Proxy
+	head    responseHead
 
 	body  io.ReadCloser
 	chunk []byte // read but not yet written; a prefix of a borrowed buffer, or nil
@@ -28,10 +29,16 @@ type relay struct {
 
 // relay forwards a request and its response.
 func (p *Proxy) relay(w http.ResponseWriter, r *http.Request) {
-	x := &relay{ResponseWriter: w, reverse: p.reverse, buffers: &p.buffers}
-	x.reverse.BufferPool, x.reverse.ModifyResponse = x, x.takeBody
+	x := &relay{ResponseWriter: w, reverse: p.reverse, proxy: p, head: responseHead{share: p.shares.Messages}}
+	defer x.head.end(unwrapWriter(w), r)
+	x.reverse.Transport, x.reverse.BufferPool, x.reverse.ModifyResponse = x, x, x.takeBody
 	x.reverse.ErrorHandler = func(_ http.ResponseWriter, r *http.Request, err error) { p.fail(w, r, err) }
 	x.reverse.ServeHTTP(x, r)
+}
+
+// RoundTrip implements http.RoundTripper.
+func (x *relay) RoundTrip(r *http.Request) (*http.Response, error) {
+	return x.proxy.roundTrip(r, &x.head)
 }
 
 func (x *relay) takeBody(r *http.Response) error {
@@ -43,7 +50,7 @@ func (x *relay) takeBody(r *http.Response) error {
 		x.isStream = isStream(r.Header)
 		x.expectsEvent = x.isStream
 	} else if backend, ok := r.Body.(io.ReadWriteCloser); ok {
-		r.Body = &tunnelEnd{backend, x.buffers}
+		r.Body = &tunnelEnd{backend, &x.proxy.buffers}
 	}
 	return nil
 }
@@ -63,14 +70,14 @@ func (x *relay) Read([]byte) (int, error) {
 	}
 	var buffer []byte
 	if x.expectsEvent {
-		buffer = x.buffers.getSmall()
+		buffer = x.proxy.buffers.getSmall()
 	} else {
-		buffer = x.buffers.get()
+		buffer = x.proxy.buffers.get()
 	}
 	n, err := x.body.Read(buffer)
 	x.expectsEvent = x.isStream && n < smallBufferSize
 	if n == 0 {
-		x.buffers.put(buffer)
+		x.proxy.buffers.put(buffer)
 		return 0, err
 	}
 	x.chunk = buffer[:n]
@@ -81,7 +88,7 @@ func (x *relay) Read([]byte) (int, error) {
 func (x *relay) Write([]byte) (int, error) {
 	chunk := x.chunk
 	x.chunk = nil
-	defer x.buffers.put(chunk)
+	defer x.proxy.buffers.put(chunk)
 	if _, err := x.ResponseWriter.Write(chunk); err != nil {
 		return 0, err
 	}

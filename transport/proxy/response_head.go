@@ -1,0 +1,147 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+
+	"github.com/stint-limiter/stint/transport/budget"
+)
+
+// errNoHeadMemory fails a response whose headers do not fit in Shares.Messages. That is not the
+// backend's fault.
+var errNoHeadMemory = errors.New("no memory for the response headers")
+
+// A responseHead charges Shares.Messages for unusually large response headers, from their first bytes
+// until the client has them. Over HTTP/2 they are charged once they are complete, because a connection
+// receives only one header at a time.
+type responseHead struct {
+	share *budget.Share
+
+	mu           sync.Mutex // protects the following fields; http.Transport reads on a goroutine of its own
+	text, fields int        // of what has arrived
+	charged      int64
+	hasArrived   bool // further data belongs to the body
+	isRefused    bool
+}
+
+// received records what was read from an HTTP/1 backend.
+func (h *responseHead) received(data []byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.hasArrived {
+		h.text += len(data)
+		h.fields += bytes.Count(data, []byte{'\n'})
+	}
+}
+
+// mayContinue charges for what has arrived, before more is read. So a body that arrives in the same
+// read as the headers is never charged. It returns false if the budget is exhausted.
+func (h *responseHead) mayContinue() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.hasArrived || (!h.isRefused && h.charge(forwardedHeadMemory(h.text, h.fields)))
+}
+
+// arrived replaces the estimate with the memory of the final response's header. It returns false if
+// the budget is exhausted.
+func (h *responseHead) arrived(response *http.Response) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.hasArrived = true
+	return !h.isRefused && h.charge(headMemory(len(response.Status), response.Header))
+}
+
+// charge changes what h holds to so many bytes. The caller holds h.mu.
+func (h *responseHead) charge(bytes int64) bool {
+	if bytes < h.charged {
+		h.share.Give(h.charged - bytes)
+	} else if !h.share.Take(bytes - h.charged) {
+		h.isRefused = true
+		return false
+	}
+	h.charged = bytes
+	return true
+}
+
+// wasRefused reports whether the budget was exhausted. net/http may hide errNoHeadMemory behind a
+// syntax error in the line that was cut off.
+func (h *responseHead) wasRefused() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.isRefused
+}
+
+// end is called when the handler returns. The server may not have written the headers yet, and a client
+// that reads nothing can keep it from doing so. The memory is therefore released after that.
+func (h *responseHead) end(a *responseWriter, r *http.Request) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	bytes, share := h.charged, h.share
+	h.charged, h.hasArrived = 0, true
+	switch {
+	case bytes == 0:
+	case a.client == nil || a.client.phase.Load() == hijacked:
+		share.Give(bytes)
+	case r.ProtoMajor == 1:
+		a.client.unsentHead.Add(bytes)
+	default:
+		closed := streamClosed(a)
+		go func() {
+			<-closed
+			share.Give(bytes)
+		}()
+	}
+}
+
+// streamClosed returns a channel that receives when the HTTP/2 stream of a response is closed.
+func streamClosed(w http.ResponseWriter) <-chan bool {
+	for {
+		//nolint:staticcheck // its replacement, the request's context, ends before the response is written
+		if stream, ok := w.(http.CloseNotifier); ok {
+			return stream.CloseNotify()
+		}
+		w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
+	}
+}
+
+// responseHeadKey is the context key of the responseHead of a request that goes through balancer.http1.
+type responseHeadKey struct{}
+
+// meterHeads makes the connections of dial charge their response headers. Each must carry only the
+// request that it was dialed for.
+func meterHeads(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &meteredConn{c, ctx.Value(responseHeadKey{}).(*responseHead)}, nil
+	}
+}
+
+// A meteredConn is an HTTP/1 connection of http.Transport.
+type meteredConn struct {
+	net.Conn
+	head *responseHead
+}
+
+func (c *meteredConn) Read(b []byte) (int, error) {
+	if !c.head.mayContinue() {
+		return 0, errNoHeadMemory
+	}
+	n, err := c.Conn.Read(b)
+	c.head.received(b[:n])
+	return n, err
+}
+
+// CloseWrite is for upgraded connections.
+func (c *meteredConn) CloseWrite() error {
+	if half, ok := c.Conn.(halfWriter); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
