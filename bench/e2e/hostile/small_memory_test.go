@@ -5,6 +5,7 @@ package hostile
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -41,6 +42,15 @@ func (c *smallNode) holdInTurn(ports ...string) {
 	c.holdPorts("all ports", 3*hold, all)
 }
 
+// smallPolicy denies nothing, and reads the bodies of prompts.
+const smallPolicy = `name: api
+key: [ip]
+attributes: { user: { json: user } }
+rules:
+  prompts: { match: POST /prompt, key: [user], limits: 100000000/1m }
+  all: { limits: 100000000/1m }
+`
+
 // A smallNode runs in a container.
 type smallNode struct {
 	*proc.Node
@@ -57,7 +67,7 @@ type smallNode struct {
 
 // newSmallNode starts a node in a container with this memory limit. With every, it has all ports
 // and an API behind it.
-func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *smallNode {
+func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool, flags ...string) *smallNode {
 	events := new(stream.Events)
 	backend := slowAPIWith(t, events)
 	own := *d // the shared context expires too soon for this test
@@ -67,7 +77,7 @@ func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *small
 	d = &own
 	port := kit.FreePorts(t, 2)
 	dir := t.TempDir()
-	kit.WriteFile(t, filepath.Join(dir, "api.yaml"), "name: api\nkey: [ip]\nrules:\n  all: { limits: 100000000/1m }\n")
+	kit.WriteFile(t, filepath.Join(dir, "api.yaml"), smallPolicy)
 	data := filepath.Join(dir, "data")
 	if err := os.Mkdir(data, 0o777); err != nil {
 		t.Fatal(err)
@@ -93,6 +103,7 @@ func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool) *small
 	} else {
 		args = append(args, "serve")
 	}
+	args = append(args, flags...)
 	d.Run(t, "docker", append(args, "--policy", "/files/api.yaml", "--name", "small", "--port", strconv.Itoa(c.Port), "--secret-file", "/secret", "--data", "/files/data", "--patience", "5",
 		"--customer-pages", "https://limits.example.com")...)
 	kit.Within(t, 30*time.Second, func() error { return kit.Unless(kit.MembersAt(c.Admin()).Ready, "the node is not ready") })
@@ -130,8 +141,11 @@ func (c *smallNode) fill() {
 }
 
 // count spends a hit of n keys, which are the same in every call.
-func (c *smallNode) count(n int) {
-	var next atomic.Int64
+func (c *smallNode) count(n int) { c.countUnder("5/1h", n) }
+
+// countUnder is count for any limit. It returns how many hits were allowed.
+func (c *smallNode) countUnder(limit string, n int) int64 {
+	var next, allowed atomic.Int64
 	var all sync.WaitGroup
 	const batch = 1000
 	for range 4 {
@@ -145,14 +159,21 @@ func (c *smallNode) count(n int) {
 				for i := range keys {
 					keys[i] = fmt.Sprint("fill-", from+i)
 				}
-				if _, err := c.goodCaller.Check(keys, "5/1h"); err != nil {
+				got, err := c.goodCaller.Check(keys, limit)
+				if err != nil {
 					c.t.Errorf("fill the table: %v", err)
 					return
+				}
+				for _, d := range got.Decisions {
+					if d.Allowed {
+						allowed.Add(1)
+					}
 				}
 			}
 		})
 	}
 	all.Wait()
+	return allowed.Load()
 }
 
 // metric returns the value of a metric.
@@ -264,6 +285,11 @@ func slowAPIWith(t *testing.T, events http.Handler) (url string) {
 		switch r.URL.Path {
 		case "/events":
 			events.ServeHTTP(w, r)
+		case "/prompt":
+			_, _ = io.Copy(io.Discard, r.Body)
+			events.ServeHTTP(w, r)
+		case "/half-a-head", "/head":
+			sendLongHead(w, r.URL.Path == "/head")
 		case "/waits":
 			select {
 			case <-waits:
@@ -279,6 +305,29 @@ func slowAPIWith(t *testing.T, events http.Handler) (url string) {
 	}))
 	t.Cleanup(func() { close(waits); backend.CloseClientConnections(); backend.Close() })
 	return backend.URL
+}
+
+// longHead is the start of a response with nearly as many headers as the proxy accepts.
+var longHead = func() []byte {
+	head := []byte("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n")
+	for i := 0; len(head) < 900<<10; i++ {
+		head = fmt.Appendf(head, "H%x: %s\r\n", i, unfinished[:30])
+	}
+	return head
+}()
+
+// sendLongHead sends longHead, and then nothing until the proxy closes the connection.
+func sendLongHead(w http.ResponseWriter, isComplete bool) {
+	c, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	_, _ = c.Write(longHead)
+	if isComplete {
+		_, _ = io.WriteString(c, "\r\n")
+	}
+	_, _ = io.Copy(io.Discard, c)
 }
 
 // Requests that wait for a slow API over a few HTTP/2 connections leave file descriptors for other
