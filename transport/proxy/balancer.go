@@ -42,6 +42,7 @@ type balancer struct {
 	next            atomic.Uint64 // rotates the start of the search, so that ties are round-robin
 	http2           *http.Transport
 	grpc            *http.Transport // like http2, but without pings
+	downloads       *http.Transport // like http2, but with downloadWindow
 	http1           *http.Transport // HTTP/1.1 with a new connection for each request
 	checks          sync.WaitGroup
 	ctx             context.Context // ends the health checks
@@ -101,6 +102,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 	// detects a dead peer there.
 	b.grpc = b.http2.Clone()
 	b.http2.HTTP2.SendPingTimeout, b.http2.HTTP2.PingTimeout = pingInterval, pingTimeout
+	b.downloads = b.http2.Clone()
+	b.downloads.HTTP2.MaxReceiveBufferPerStream = downloadWindow
 	for i, address := range c.Backends {
 		u, _ := parseBackend(address) // Fill has checked it
 		x := &backend{name: nameOf(u), url: u}
@@ -255,7 +258,7 @@ func (b *balancer) send(to *backend, r *http.Request, head *responseHead) (*http
 				return nil, err
 			}
 		}
-		resp, err := b.sendVia(b.http2, r)
+		resp, err := b.sendVia(b.http2For(r), r)
 		if err != nil && !notConnected(err) && !isResponseTimeout(err) {
 			err = lostError{err} // the likely cause; net/http does not say
 		}
@@ -357,4 +360,5 @@ func (b *balancer) close() {
 	}
 	b.http2.CloseIdleConnections()
 	b.grpc.CloseIdleConnections()
+	b.downloads.CloseIdleConnections()
 }

@@ -56,6 +56,7 @@ type requestShares struct {
 	upload   *uploadShares // nil without a body; the request then holds 1 of requests itself
 	requests *budget.Share // Shares.Requests, or nil if the request is in the reserve
 
+	isDownload  bool // messages includes downloadWindow
 	isInReserve bool
 	client      netip.Addr // set if isInReserve
 }
@@ -77,6 +78,7 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShare
 			held.requests, forwarding = nil, 0
 		}
 	}
+	held.isDownload = forwarding == downloadWindow
 	if r.ContentLength == 0 {
 		ok = p.takeFor(r, held.requests, 1)
 	} else {
@@ -107,6 +109,9 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShare
 func (p *Proxy) forwardingMemoryOf(r *http.Request) int64 {
 	switch {
 	case p.backends.mayUseHTTP2(r):
+		if p.getsDownloadWindow(r) {
+			return downloadWindow
+		}
 		return backendWindow
 	case r.ContentLength < 0 || r.ContentLength > shortBody:
 		return transportConnBytes

@@ -119,6 +119,9 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 		return
 	}
 	defer p.leave(held)
+	if held.isDownload {
+		r = asDownload(r)
+	}
 	a := &responseWriter{ResponseWriter: w, proxy: p, logged: logged, interim: acceptsInterim(r)}
 	a.untrustedPeer = p.hasUntrustedPeer(r)
 	r = a.watchStalls(r, held.upload)
