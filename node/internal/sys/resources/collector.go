@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 // By default the garbage collector runs when the heap has doubled, which suits neither a small nor
@@ -28,13 +29,15 @@ const (
 // tuneCollector keeps the collector at this headroom from now on. It does nothing if the operator
 // has set GOGC.
 func tuneCollector() {
-	if os.Getenv("GOGC") != "" {
+	if hasGOGC() {
 		return
 	}
 	t := &collectorTuner{percent: 100}
 	t.sample[0].Name = "/gc/heap/live:bytes"
 	t.next()
 }
+
+func hasGOGC() bool { return os.Getenv("GOGC") != "" }
 
 // A collectorTuner adjusts GOGC after each collection.
 type collectorTuner struct {
@@ -60,5 +63,60 @@ func (t *collectorTuner) next() {
 // gcPercent returns GOGC for a live heap of the given size.
 func gcPercent(live uint64) int {
 	live = max(live, smallestHeap) // otherwise the first collection would come late
-	return max(int(min(max(live/headroomDivisor, minHeadroom), maxHeadroom)*100/live), minGCPercent)
+	return max(int(headroomFor(live)*100/live), minGCPercent)
+}
+
+func headroomFor(live uint64) uint64 { return min(max(live/headroomDivisor, minHeadroom), maxHeadroom) }
+
+const (
+	// idleAllocation is how much a node may allocate within memoryPollInterval, and still count as idle.
+	idleAllocation = 1 << 20
+	// idleGarbageDivisor sets the fraction of the headroom that an idle node may keep.
+	idleGarbageDivisor = 4
+)
+
+// An idleCollector returns the headroom to the system once a burst is over. The runtime would keep it
+// for the next burst.
+type idleCollector struct {
+	allocated uint64 // in all, at the last poll
+}
+
+// A heapSample is the state of the heap, in bytes.
+type heapSample struct {
+	allocated uint64 // since the process started
+	live      uint64 // at the last collection
+	resident  uint64 // objects, dead or alive, and free memory that the system has not got back
+}
+
+func sampleHeap() heapSample {
+	samples := [...]metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+	}
+	metrics.Read(samples[:])
+	return heapSample{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64() + samples[3].Value.Uint64()}
+}
+
+// isDue reports whether to collect now. Call it once per memoryPollInterval.
+func (c *idleCollector) isDue(heap heapSample) bool {
+	isIdle := heap.allocated-c.allocated < idleAllocation
+	c.allocated = heap.allocated
+	return isIdle && heap.resident > heap.live+headroomFor(heap.live)/idleGarbageDivisor
+}
+
+// run collects whenever it is due, until ended is closed. It needs a goroutine of its own, because a
+// collection of a large heap would delay the repayment of loans.
+func (c *idleCollector) run(ended <-chan struct{}) {
+	poll := time.NewTicker(memoryPollInterval)
+	defer poll.Stop()
+	for {
+		select {
+		case <-ended:
+			return
+		case <-poll.C:
+			if c.isDue(sampleHeap()) {
+				debug.FreeOSMemory()
+			}
+		}
+	}
 }

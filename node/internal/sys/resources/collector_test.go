@@ -44,3 +44,22 @@ func TestHeadroomFollowsTheHeap(t *testing.T) {
 	}
 	runtime.KeepAlive(large)
 }
+
+func TestIdleNodeReturnsItsGarbage(t *testing.T) {
+	const mib = 1 << 20
+	var c idleCollector
+	for _, step := range []struct {
+		when string
+		heap heapSample
+		want bool
+	}{
+		{"during a burst", heapSample{allocated: 100 * mib, live: 20 * mib, resident: 50 * mib}, false},
+		{"after it", heapSample{allocated: 100 * mib, live: 20 * mib, resident: 50 * mib}, true},
+		{"with little garbage", heapSample{allocated: 100 * mib, live: 20 * mib, resident: 25 * mib}, false},
+		{"with little for a large heap", heapSample{allocated: 100 * mib, live: 4000 * mib, resident: 4030 * mib}, false},
+	} {
+		if got := c.isDue(step.heap); got != step.want {
+			t.Errorf("%s: isDue(%+v) = %v, want %v", step.when, step.heap, got, step.want)
+		}
+	}
+}

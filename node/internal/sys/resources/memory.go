@@ -173,6 +173,9 @@ func (w *Watch) MaxEntries() int { return cmp.Or(w.cfg.MaxEntries, w.plan.maxEnt
 func (w *Watch) Follow(table Table, members func() int, ended <-chan struct{}) {
 	w.lender.resize(table, w.plan.tableBytes, w.cfg.MaxEntries)
 	w.rebalance(table)
+	if w.cfg.OwnsProcess && !hasGOGC() {
+		go new(idleCollector).run(ended)
+	}
 	go func() {
 		poll, repay := time.NewTicker(memoryPollInterval), time.NewTicker(repayInterval)
 		defer poll.Stop()
