@@ -170,7 +170,7 @@ type eviction struct {
 	seen             int            // entries scanned
 	dropped          int            // expired entries that were dropped
 	skippedRequested bool           // an entry of reqs was skipped, so the next search may find a candidate
-	nextExpiry       bucket.Instant // when the first of the denying entries expires, or its lockout ends
+	nextExpiry       bucket.Instant // when the first of the denying entries or marks expires, or its lockout ends
 	candidate        *entry         // the best entry to evict so far
 	candidateTable   *entryTable    // and its table
 	marks            int            // marks scanned, which are no candidates (job_series.go)
@@ -210,6 +210,7 @@ func (v *eviction) scan(t *entryTable, cursor *int) {
 		case e.isMark():
 			v.marks++
 			v.mark, v.markTable = e, t
+			v.nextExpiry = min(v.nextExpiry, e.expiry())
 		case v.candidate == nil || e.evictBefore(v.candidate):
 			v.candidate, v.candidateTable = e, t
 		}

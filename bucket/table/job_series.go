@@ -18,8 +18,9 @@ const (
 	// markWindow is unlikely to be the window of a limit, which distinguishes marks from counters.
 	markWindow bucket.Window = jobRecordWindow + 1
 	markEntry                = uint64(markWindow)<<hashBits | 0x6d1b24f
-	// entriesPerMark leaves marks an eighth of a full table.
-	entriesPerMark = 8
+	// entriesPerMark leaves marks half of a partition of a full table. Partitions differ in size, so
+	// that is what it takes to keep them all while they are an eighth of the table.
+	entriesPerMark = 2
 )
 
 // InSeries is the operation of a job in a series: a charge, or a refund if its hits are negative. No
@@ -112,5 +113,7 @@ func (e *entry) compactMarks(o *entry) {
 // mark a retry counts twice, so marks stay while they are few. Beyond that they go first, so that
 // they cannot crowd the counters out of a small table.
 func (v *eviction) shouldEvictMark() bool {
-	return v.mark != nil && (v.candidate == nil || v.marks*entriesPerMark > v.seen)
+	t := v.p.table
+	usualSample := min(int(t.maxEntries.Load())/len(t.partitions), evictSample) // a partition may be nearly empty by chance
+	return v.marks*entriesPerMark > max(v.seen, usualSample)
 }

@@ -84,8 +84,25 @@ func TestAFloodOfKeysEvictsNoMark(t *testing.T) {
 	}
 }
 
+// The share of marks varies widely among partitions of 16 entries.
+func TestAFloodEvictsNoMarkFromSmallPartitions(t *testing.T) {
+	const partitions, senders = 200, 2
+	table, random := openTable(partitions, 8*senders*partitions), rand.New(rand.NewPCG(1, 0))
+	w := scoped(sliding(1, time.Hour), "k")
+	for _, isRetry := range []bool{false, true} {
+		for i := range partitions * senders {
+			if got := do(t, table.Partition(i/senders), noon, inSeries(i%senders, 1), 1, w).Repeat; got != isRetry {
+				t.Fatalf("partition %d: Repeat = %v, want %v", i/senders, got, isRetry)
+			}
+		}
+		for i := range 20_000 {
+			allowed(t, table.Partition(random.IntN(partitions)), noon, 1, request(sliding(10, time.Hour), fmt.Sprint(i)))
+		}
+	}
+}
+
 func TestMarksLeaveASmallTableToItsCounters(t *testing.T) {
-	const capacity, counters = 64, 48
+	const capacity, counters = 64, 30
 	p, w := openPartition(capacity), scoped(sliding(1, time.Hour), "k")
 	counter := func(i int) LimitRequest { return request(sliding(10, 10*time.Second), fmt.Sprint(i)) }
 	for i := range counters {
