@@ -30,7 +30,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c.ctx = ctx
 	work := workingMemory(len(ctx.Request.Body()))
 	if work > 0 {
-		s.scheduler.wait()
+		s.scheduler.Wait()
 	}
 	if s.takeWork(ctx, work) {
 		c.work = work

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
+	"github.com/stint-limiter/stint/transport/internal/yield"
 )
 
 // MaxHeader is the maximum size of the request line and headers. Each active connection has a
@@ -76,7 +77,7 @@ type Server struct {
 	config    Config // with its defaults
 	fast      *fasthttp.Server
 	routeList string // all route paths, for the 404 response
-	scheduler yieldQueue
+	scheduler yield.Queue
 	conns     *budget.Conns[*conn]
 	refusals  budget.Refusals
 
@@ -102,7 +103,7 @@ func New(c Config) *Server {
 	s := &Server{
 		config:    c,
 		routeList: strings.Join(slices.Sorted(maps.Keys(c.Routes)), ", "),
-		scheduler: make(yieldQueue, runtime.GOMAXPROCS(0)),
+		scheduler: make(yield.Queue, runtime.GOMAXPROCS(0)),
 		conns:     budget.NewConns[*conn](c.Connections),
 		refusals:  budget.NewRefusals(),
 	}
