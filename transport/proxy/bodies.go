@@ -16,7 +16,8 @@ type trackedBody struct {
 	short []byte
 	begun atomic.Bool
 	// stall times how long the backend takes to accept more of a long body.
-	stall *stallTimer
+	stall   *stallTimer
+	yielder yielder
 }
 
 // trackBody replaces the body of a request. It returns nil if there is none.
@@ -53,6 +54,7 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	b.stall.end()
 	defer b.stall.begin()
 	n, err := b.ReadCloser.Read(p)
+	b.yielder.copied(n)
 	if err != nil && err != io.EOF {
 		err = &readError{err}
 	}

@@ -109,8 +109,13 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.uploadTimedOut.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
-	if c.awaitsRequest() && !c.head.mayContinue(c) {
-		_ = c.Conn.Close() // otherwise the server would blame the client with a 400
+	if c.awaitsRequest() {
+		switch {
+		case !c.head.mayContinue(c):
+			_ = c.Conn.Close() // otherwise the server would blame the client with a 400
+		case c.head.isLarge():
+			copyQueue.Wait() // it takes milliseconds to parse
+		}
 	}
 	n, err := c.read(b)
 	if c.awaitsRequest() {

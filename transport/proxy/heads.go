@@ -95,6 +95,13 @@ func (h *arrivingHead) mayContinue(c *conn) bool {
 	return h.transfer.Take(more)
 }
 
+// isLarge reports whether the headers have needed the budget.
+func (h *arrivingHead) isLarge() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.charged > 0
+}
+
 // close ends the charges. Over HTTP/2, another goroutine may still read.
 func (h *arrivingHead) close() {
 	h.mu.Lock()

@@ -119,6 +119,9 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, logged *loggedWrit
 		return
 	}
 	defer p.leave(held)
+	if p.running.Load() > crowdedRequests { // only now, because a request must not wait with uncharged headers
+		requestQueue.Wait()
+	}
 	if held.isDownload {
 		r = asDownload(r)
 	}

@@ -18,9 +18,10 @@ type relay struct {
 	proxy   *Proxy
 	head    responseHead
 
-	body  io.ReadCloser
-	chunk []byte // read but not yet written; a prefix of a borrowed buffer, or nil
-	token [1]byte
+	body    io.ReadCloser
+	chunk   []byte // read but not yet written; a prefix of a borrowed buffer, or nil
+	token   [1]byte
+	yielder yielder
 
 	isStream bool
 	// expectsEvent says that a small buffer will do. Thousands of streams may get an event at once.
@@ -81,6 +82,7 @@ func (x *relay) Read([]byte) (int, error) {
 		return 0, err
 	}
 	x.chunk = buffer[:n]
+	x.yielder.copied(n)
 	return 1, err
 }
 

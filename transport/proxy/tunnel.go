@@ -23,6 +23,7 @@ type tunnelEnd struct {
 // suggests that more has arrived.
 func (t *tunnelEnd) WriteTo(w io.Writer) (written int64, err error) {
 	waiting := make([]byte, waitingSize)
+	var yielder yielder
 	for hasMore := false; err == nil; {
 		buffer := waiting
 		if hasMore {
@@ -41,6 +42,7 @@ func (t *tunnelEnd) WriteTo(w io.Writer) (written int64, err error) {
 			t.buffers.put(buffer)
 		}
 		hasMore = n == len(buffer)
+		yielder.copied(n)
 	}
 	if err == io.EOF {
 		return written, nil
