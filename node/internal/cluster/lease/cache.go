@@ -33,6 +33,9 @@ type Cache struct {
 	// tags has a byte for each entry of a set: some bits of its key, or 0 if the entry is free. Has
 	// reads them without a lock.
 	tags []atomic.Uint64
+	// leased counts the leases in each set, so that Sweep skips the sets without one. A count changes
+	// under the lock of its set.
+	leased []atomic.Int32
 
 	closed atomic.Bool // Close was called: no leases are accepted any more
 	// dropCount is the number of calls of Drop. The response to a request that was sent before the
@@ -46,7 +49,10 @@ type Cache struct {
 
 // A set holds the entries of the keys that fall into it. All shapes of a key are in one set.
 type set struct {
-	mu      sync.Mutex // protects following field
+	mu sync.Mutex // protects following fields
+	// keys has the lower half of each entry's key. It shares a cache line with the lock, so a search
+	// reads no entry in vain.
+	keys    [setEntries]uint32
 	entries [setEntries]entry
 }
 
@@ -75,7 +81,7 @@ func New(entries int) *Cache {
 	for n*setEntries < entries {
 		n *= 2
 	}
-	return &Cache{sets: make([]atomic.Pointer[set], n), tags: make([]atomic.Uint64, n)}
+	return &Cache{sets: make([]atomic.Pointer[set], n), tags: make([]atomic.Uint64, n), leased: make([]atomic.Int32, n)}
 }
 
 // setOf returns the index of a key's set.
@@ -197,7 +203,7 @@ func (c *Cache) DecideFromDenial(
 // matters.
 func (s *set) find(limits []table.LimitRequest) *entry {
 	for i := range s.entries {
-		if e := &s.entries[i]; slices.Equal(e.limits, limits) {
+		if e := &s.entries[i]; s.keys[i] == uint32(limits[0].ID.Key) && slices.Equal(e.limits, limits) {
 			return e
 		}
 	}
@@ -263,6 +269,7 @@ func (c *Cache) lockEntry(now bucket.Instant, limits []table.LimitRequest) (*set
 		e = &s.entries[i]
 		c.clearEntry(now, k, i, e)
 		e.limits = append(e.limits, limits...)
+		s.keys[i] = uint32(limits[0].ID.Key)
 		c.setTag(k, i, tag(limits[0].ID.Key))
 		c.stats.entries.Add(1)
 	}

@@ -148,7 +148,13 @@ func (c *Cache) AddLease(start RequestStart, now bucket.Instant, limits []table.
 		// The holder leased this many hits, so it would no longer deny them.
 		e.denial.hits = 0
 	}
-	c.stats.live.Add(1)
+	c.countLeases(e, 1)
+}
+
+// countLeases records that an entry has gained or lost a lease. Its set must be locked.
+func (c *Cache) countLeases(e *entry, delta int32) {
+	c.leased[c.setOf(e.limits[0].ID.Key)].Add(delta)
+	c.stats.live.Add(int64(delta))
 }
 
 // LeaseRefused records that the holder responded to a lease request without a lease. It does
@@ -178,21 +184,30 @@ func (c *Cache) endLease(e *entry) {
 		c.queueUnused(Unused{Hits: l.left, Receipt: l.receipt, From: l.from, limits: slices.Clone(e.limits)})
 	}
 	l.left, l.granted = 0, 0
-	c.stats.live.Add(-1)
+	c.countLeases(e, -1)
 }
 
 // Sweep ends the expired leases. It reports whether there are hits to return.
 func (c *Cache) Sweep(now bucket.Instant) bool {
 	if c.stats.live.Load() > 0 {
-		c.eachEntry(func(e *entry) {
+		c.endExpired(now)
+	}
+	c.unusedMu.Lock()
+	defer c.unusedMu.Unlock()
+	return len(c.unused) > 0
+}
+
+func (c *Cache) endExpired(now bucket.Instant) {
+	for i := range c.sets {
+		if c.leased[i].Load() == 0 {
+			continue
+		}
+		c.sets[i].Load().each(func(e *entry) {
 			if now >= e.lease.ends {
 				c.endLease(e)
 			}
 		})
 	}
-	c.unusedMu.Lock()
-	defer c.unusedMu.Unlock()
-	return len(c.unused) > 0
 }
 
 // Close ends all leases, and accepts no more. What is left of them, and of those that still come,
