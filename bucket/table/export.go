@@ -141,6 +141,7 @@ func (gen *generation) eachChanged(ranges *keyRanges, f func(*entry)) {
 	if gen.count == 0 {
 		return
 	}
+	ranges.each(func(first, _ uint64) { gen.prefetchEntry(first) }) // so that the cache misses overlap
 	ranges.each(func(first, last uint64) {
 		for i := gen.search(ID{Key: first}); i < gen.size(); i++ {
 			e := gen.at(i)

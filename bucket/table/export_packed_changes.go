@@ -192,6 +192,7 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	if len(b) < changesHeaderSize || get(b[packedHeaderSize:]) != seq {
 		return false
 	}
+	p.prefetch() // it loads while the changes are decoded
 	if !x.readReceived(b[changesHeaderSize:], now) || binary.LittleEndian.Uint32(b) != uint32(len(x.received))|packedChanges {
 		return false
 	}
@@ -201,6 +202,9 @@ func (x *Packed) Apply(k int, p *Partition, seq uint64, now bucket.Instant) bool
 	reserved := len(x.received) // as if all of them were new
 	if p.own.name != name || p.own.seq >= seq || p.entryCount()+reserved > MaxPartitionEntries {
 		return false
+	}
+	for i := range x.received {
+		p.own.prefetchEntry(x.received[i].id.Key)
 	}
 	if !p.table.reserve(reserved) {
 		reserved = (&preparedGeneration{entries: x.received}).missing(&p.own)

@@ -47,6 +47,8 @@ type Partition struct {
 	exportAllNext bool
 	// hasReplica keeps expired entries until their last change is exported.
 	hasReplica bool
+	// mayHaveQueues is set while pending has a queue. It spares other checks the cache miss on pending.
+	mayHaveQueues bool
 	generationSet
 	epoch uint64 // of this node's hold; receipts carry its low bits
 	// nothingToEvictUntil is the instant until which all entries are denying, or 0 if unknown. Code

@@ -49,14 +49,17 @@ const (
 
 // prefetch prefetches what a check touches of the partition itself.
 func (p *Partition) prefetch() {
-	for entry := range uintptr(partitionCacheLines) {
-		prefetch.Line(unsafe.Add(unsafe.Pointer(p), entry*cacheLine))
+	for line := range uintptr(partitionCacheLines) {
+		prefetch.Line(unsafe.Add(unsafe.Pointer(p), line*cacheLine))
 	}
 }
 
-// prefetchEntry prefetches the entry at a key's home.
+// prefetchEntry prefetches the entry at a key's home, and the next one, to which a collision moves it.
+// The array has slack after its last home.
 func (t *entryTable) prefetchEntry(key uint64) {
 	if t.count > 0 {
-		prefetch.Line(unsafe.Pointer(t.at(t.home(key))))
+		home := t.home(key)
+		prefetch.Line(unsafe.Pointer(t.at(home)))
+		prefetch.Line(unsafe.Pointer(t.at(home + 1)))
 	}
 }

@@ -99,7 +99,7 @@ type queue struct {
 
 // queueOf returns the queue of a counter, or nil if nobody waits.
 func (p *Partition) queueOf(id ID) *queue {
-	if p.pending == nil {
+	if !p.mayHaveQueues || p.pending == nil {
 		return nil
 	}
 	return p.pending.queues[id]
@@ -234,6 +234,7 @@ func (p *Partition) keepPlace(now bucket.Instant, id ID, t *turn) {
 			p.pending.queues = map[ID]*queue{}
 		}
 		p.pending.queues[id] = q
+		p.mayHaveQueues = true
 	}
 	q.places = slices.Insert(q.places, min(t.position, len(q.places)), w)
 	p.table.waiters.Add(1)
@@ -252,6 +253,7 @@ func (p *Partition) dropWaiters(id ID, leaves func(place) bool) {
 	}
 	if len(q.places) == 0 {
 		delete(p.pending.queues, id)
+		p.mayHaveQueues = len(p.pending.queues) > 0
 	}
 }
 
