@@ -59,7 +59,7 @@ type Server struct {
 	directory   *enforce.Directory
 	notifier    *notify.Notifier
 	access      *accessSet
-	checker     enforce.Checker // the node with overrides and blocks applied
+	checker     *enforce.Checker // the node with overrides and blocks applied
 	usage       *usage.Recorder
 	history     *historyservice.Service
 	status      *status.Reporter

@@ -47,8 +47,8 @@ type Config struct {
 }
 
 // New returns a Checker.
-func New(c Config) Checker {
-	return Checker{
+func New(c Config) *Checker {
+	return &Checker{
 		Node:      c.Node,
 		Directory: c.Directory,
 		usage:     c.Usage,
@@ -61,12 +61,12 @@ func New(c Config) Checker {
 }
 
 // Targets returns the sample of what the recorded requests hit.
-func (s Checker) Targets() *targets.Sampler { return s.targets }
+func (s *Checker) Targets() *targets.Sampler { return s.targets }
 
-var _ lifetime.Node = Checker{}
+var _ lifetime.Node = (*Checker)(nil)
 
 // Check decides a request. Unless it is Unrecorded, each of its checks is recorded at once.
-func (s Checker) Check(r *transport.Request) {
+func (s *Checker) Check(r *transport.Request) {
 	if len(r.Checks) == 1 && !r.Unrecorded {
 		s.usage.Prefetch(r.Checks[0].Key) // its cache miss overlaps with that of the table
 	}
@@ -80,7 +80,7 @@ func (s Checker) Check(r *transport.Request) {
 }
 
 // check denies the blocked checks, and passes the others to the node.
-func (s Checker) check(r *transport.Request) {
+func (s *Checker) check(r *transport.Request) {
 	s.overrideClientChecks(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
@@ -107,7 +107,7 @@ func (s Checker) check(r *transport.Request) {
 }
 
 // decide calls the node. Webhooks may need the state of every limit.
-func (s Checker) decide(r *transport.Request) {
+func (s *Checker) decide(r *transport.Request) {
 	if w := s.notifier.Watcher(); w != nil {
 		w.Check(s.Node, r)
 		return
@@ -117,7 +117,7 @@ func (s Checker) decide(r *transport.Request) {
 
 // Denied implements transport.Denier. A block is a denial that needs no holder, so a blocked caller
 // spends nothing from the request's other keys.
-func (s Checker) Denied(r *transport.Request) bool {
+func (s *Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
 	if denied && !r.Unrecorded {
 		s.recordDirect(r)
@@ -125,7 +125,7 @@ func (s Checker) Denied(r *transport.Request) bool {
 	return denied
 }
 
-func (s Checker) knownDenied(r *transport.Request) bool {
+func (s *Checker) knownDenied(r *transport.Request) bool {
 	s.overrideClientChecks(r.Checks)
 	blocks := s.blocks(r.Checks)
 	if blocks == nil {
@@ -143,7 +143,7 @@ func (s Checker) knownDenied(r *transport.Request) bool {
 }
 
 // match returns the overrides and blocks of a check's caller and of its whole key, or nil.
-func (s Checker) match(c *transport.Check) *overrides.Match {
+func (s *Checker) match(c *transport.Check) *overrides.Match {
 	if s.Table.Empty() {
 		return nil
 	}
@@ -170,7 +170,7 @@ func shownKey(c *transport.Check) []byte {
 }
 
 // blockedKey returns the key whose block has denied a check: its own, or another key of its request.
-func (s Checker) blockedKey(c *transport.Check) []byte {
+func (s *Checker) blockedKey(c *transport.Check) []byte {
 	if len(c.Address) > 0 {
 		if now := time.Now(); s.match(c).BlockAt(now) == nil && s.forPolicyKey(c.Address).BlockAt(now) != nil {
 			return c.Address
@@ -181,7 +181,7 @@ func (s Checker) blockedKey(c *transport.Check) []byte {
 
 // overrideClientChecks applies overrides to the checks of clients that evaluate a policy
 // themselves. This node's own policies apply them while planning (policy.Policy.SetOverrides).
-func (s Checker) overrideClientChecks(checks []transport.Check) {
+func (s *Checker) overrideClientChecks(checks []transport.Check) {
 	for i := range checks {
 		if c := &checks[i]; c.Caller > 0 && c.Limits[0].Policy != "" {
 			s.Override(c)
@@ -191,7 +191,7 @@ func (s Checker) overrideClientChecks(checks []transport.Check) {
 
 // blocks returns the active block of each check, or nil if no check is blocked. Refunds and
 // settlements of admitted work are never blocked.
-func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
+func (s *Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 	if s.Table.Empty() {
 		return nil
 	}
@@ -212,7 +212,7 @@ func (s Checker) blocks(checks []transport.Check) (blocks []*overrides.Record) {
 
 // blockOf returns the block that denies a check, or nil. match has the records of the check's own
 // key. A block on the caller's address also denies it.
-func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Time) *overrides.Record {
+func (s *Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Time) *overrides.Record {
 	if b := match.BlockAt(now); b != nil || len(c.Address) == 0 {
 		return b
 	}
@@ -221,7 +221,7 @@ func (s Checker) blockOf(c *transport.Check, match *overrides.Match, now time.Ti
 
 // Override applies a key's overrides to a check from a policy. If the key is blocked and has only
 // shadow limits, the first one becomes enforcing, so that the block still denies.
-func (s Checker) Override(c *transport.Check) {
+func (s *Checker) Override(c *transport.Check) {
 	if s.Table.Empty() {
 		return
 	}

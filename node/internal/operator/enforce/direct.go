@@ -15,7 +15,7 @@ import (
 // the middleware see whole requests, and make no corrections.
 
 // recordDirect records the checks of a caller that keeps no record itself.
-func (s Checker) recordDirect(r *transport.Request) {
+func (s *Checker) recordDirect(r *transport.Request) {
 	if r.Undo {
 		s.recordUndo(r.Checks)
 		return
@@ -33,7 +33,7 @@ func (s Checker) recordDirect(r *transport.Request) {
 }
 
 // recordUndo takes requests out of the usage, for the refunds of transport.Together.
-func (s Checker) recordUndo(refunds []transport.Check) {
+func (s *Checker) recordUndo(refunds []transport.Check) {
 	for i := range refunds {
 		if c := &refunds[i]; c.GivesBack() {
 			s.recordCorrection(c, usage.Decision{Undone: true, Hits: max(c.Hits, -c.Hits)})
@@ -46,7 +46,7 @@ func (s Checker) recordUndo(refunds []transport.Check) {
 func isCorrection(c *transport.Check) bool { return c.Op == bucket.Settle || c.GivesBack() }
 
 // recordCorrection adds a correction to each rule of a check.
-func (s Checker) recordCorrection(c *transport.Check, correction usage.Decision) {
+func (s *Checker) recordCorrection(c *transport.Check, correction usage.Decision) {
 	if correction.Hits == 0 && correction.Estimated == 0 && !correction.Undone {
 		return
 	}
@@ -60,7 +60,7 @@ func (s Checker) recordCorrection(c *transport.Check, correction usage.Decision)
 }
 
 // correctionOf returns by how many hits a settlement or a refund changed the cost.
-func (s Checker) correctionOf(c *transport.Check, d *transport.Decision) (a usage.Decision) {
+func (s *Checker) correctionOf(c *transport.Check, d *transport.Decision) (a usage.Decision) {
 	replaced, isKnown := d.Replaced()
 	if c.Op == bucket.Settle && !d.Repeat && slices.ContainsFunc(c.Limits, countsHits) {
 		a.Estimated = -replaced

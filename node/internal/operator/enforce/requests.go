@@ -12,7 +12,7 @@ import (
 )
 
 // recordRequests counts each request of a record once, and offers it to the sample of targets.
-func (s Checker) recordRequests(r *lifetime.Record) {
+func (s *Checker) recordRequests(r *lifetime.Record) {
 	var n usage.Requests
 	isWatched := s.targets.IsWatched()
 	count := func(from, to int, isAllowed bool) {
@@ -70,7 +70,7 @@ func repeatsKey(r *lifetime.Record, check int) bool {
 }
 
 // sample adds the request with Checks[from:to] to the sample, if it is picked.
-func (s Checker) sample(r *lifetime.Record, from, to int, isAllowed bool) {
+func (s *Checker) sample(r *lifetime.Record, from, to int, isAllowed bool) {
 	weight := s.targets.Pick()
 	if weight == 0 {
 		return
@@ -95,7 +95,7 @@ func (s Checker) sample(r *lifetime.Record, from, to int, isAllowed bool) {
 	s.targets.Add(picked, weight)
 }
 
-func (s Checker) denialOf(c *transport.Check, d *transport.Decision, by *transport.Limit) *targets.Denial {
+func (s *Checker) denialOf(c *transport.Check, d *transport.Decision, by *transport.Limit) *targets.Denial {
 	denial := &targets.Denial{Time: time.Now().UnixMilli(), Key: string(shownKey(c)), Rule: ruleOf(by), Limit: by.Text}
 	switch {
 	case d.Blocked || by.Text == transport.Blocked:

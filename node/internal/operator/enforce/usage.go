@@ -13,7 +13,7 @@ import (
 
 // Record reports a request to the usage, other regions, the denial log and the webhooks. It
 // implements lifetime.Node.
-func (s Checker) Record(r *lifetime.Record) {
+func (s *Checker) Record(r *lifetime.Record) {
 	if r.FoundQueueFull {
 		s.CountRefusedWaiter()
 	}
@@ -35,22 +35,23 @@ func (s Checker) Record(r *lifetime.Record) {
 }
 
 // Running counts the allowed requests that have no record yet. See lifetime.Node.
-func (s Checker) Running(delta int) { s.usage.Running(delta) }
+func (s *Checker) Running(delta int) { s.usage.Running(delta) }
 
 // decisionBuffers are for records with many checks, because the recorder is faster with a batch.
 var decisionBuffers = sync.Pool{New: func() any { return new([128]usage.Decision) }}
 
-// recordUsage counts each check under its rules. buffer is empty, and is cleared before recordUsage
-// returns, so that the pool retains no keys.
-func (s Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
-	add := func(a usage.Decision, isRepeat bool) {
-		a.IsRepeat = isRepeat
+// recordUsage counts each check under its rules. buffer is empty, and zero up to its capacity.
+// recordUsage leaves it so, which also keeps the pool from retaining keys.
+func (s *Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
+	// next returns a zero decision to fill in place. Copying one would cost as much as counting it.
+	next := func() *usage.Decision {
 		if len(buffer) == cap(buffer) {
 			s.usage.AddAll(buffer)
 			clear(buffer)
 			buffer = buffer[:0]
 		}
-		buffer = append(buffer, a)
+		buffer = buffer[:len(buffer)+1]
+		return &buffer[len(buffer)-1]
 	}
 	for i := range r.Checks {
 		c, d := &r.Checks[i], &r.Decisions[i]
@@ -60,22 +61,26 @@ func (s Checker) recordUsage(buffer []usage.Decision, r *lifetime.Record) {
 		case !isRequest(c, d):
 		case !d.Allowed:
 			if by := denyingLimit(c, d); by >= 0 {
-				add(s.recordDenial(c, d, by), i > 0 && repeatsKey(r, i))
+				a := next()
+				*a = s.recordDenial(c, d, by)
+				a.IsRepeat = i > 0 && repeatsKey(r, i)
 			}
 		case r.Ending.WasAllowed(): // otherwise another check has denied the request
 			for from, to := 0, 0; from < len(c.Limits); from = to {
 				to = from + len(firstRuleLimits(c.Limits[from:]))
-				a := allowedUnder(c, d, from, to, r.Hits(i))
+				a := next()
+				setAllowed(a, c, d, from, to)
+				a.Hits = r.Hits(i)
 				a.Corrects = r.Scope == lifetime.Fragment
 				if isEstimate(r, i) {
 					a.Estimated = a.Hits
 				}
-				add(a, from > 0 || (i > 0 && repeatsKey(r, i)))
+				a.IsRepeat = from > 0 || (i > 0 && repeatsKey(r, i))
 			}
 		}
 	}
 	for _, u := range r.Unlimited {
-		add(usage.Decision{Key: u.Key, Rule: usage.Rule{Policy: u.Policy, Rule: u.Rule}, Allowed: true, Hits: u.Hits}, u.IsRepeat)
+		*next() = usage.Decision{Key: u.Key, Rule: usage.Rule{Policy: u.Policy, Rule: u.Rule}, Allowed: true, Hits: u.Hits, IsRepeat: u.IsRepeat}
 	}
 	s.usage.AddAll(buffer)
 	clear(buffer)
@@ -99,20 +104,21 @@ func isRequest(c *transport.Check, d *transport.Decision) bool {
 	return spends && !isRepeat && d.Turn != bucket.Queued
 }
 
-// allowedUnder returns the usage of an allowed check under the rule that has Limits[from:to].
-func allowedUnder(c *transport.Check, d *transport.Decision, from, to int, hits int64) usage.Decision {
-	a := usage.Decision{Key: shownKey(c), Rule: ruleOf(&c.Limits[from]), Allowed: true, Hits: hits}
+// setAllowed describes in a the usage of an allowed check under the rule that has Limits[from:to].
+func setAllowed(a *usage.Decision, c *transport.Check, d *transport.Decision, from, to int) {
+	a.Key = shownKey(c)
+	a.Rule = ruleOf(&c.Limits[from])
+	a.Allowed = true
 	if from <= d.By && d.By < to {
 		a.Limit, a.Remaining = d.Limit, d.Remaining
 	}
 	limitsOfRule := uint64(1)<<to - uint64(1)<<from
 	a.WouldDeny = d.Shadowed&limitsOfRule != 0
-	return a
 }
 
 // recordDenial reports a denied check to the denial log, and a block to the webhooks. It returns
 // the usage under the rule of the denying limit.
-func (s Checker) recordDenial(c *transport.Check, d *transport.Decision, by int) usage.Decision {
+func (s *Checker) recordDenial(c *transport.Check, d *transport.Decision, by int) usage.Decision {
 	key := shownKey(c)
 	if d.Blocked {
 		key = s.blockedKey(c)
@@ -124,7 +130,7 @@ func (s Checker) recordDenial(c *transport.Check, d *transport.Decision, by int)
 	return usage.Decision{Key: key, Rule: ruleOf(&c.Limits[by]), Limit: d.Limit, Remaining: d.Remaining}
 }
 
-func (s Checker) notifyBlocked(c *transport.Check, key []byte) {
+func (s *Checker) notifyBlocked(c *transport.Check, key []byte) {
 	w := s.notifier.Watcher()
 	if w == nil {
 		return

@@ -9,10 +9,10 @@ import (
 )
 
 // Blocks implements transport.Blocker.
-func (s Checker) Blocks(checks []transport.Check) bool { return s.blocks(checks) != nil }
+func (s *Checker) Blocks(checks []transport.Check) bool { return s.blocks(checks) != nil }
 
 // WatchBlocks implements transport.BlockWatcher.
-func (s Checker) WatchBlocks(changed func()) (stop func()) {
+func (s *Checker) WatchBlocks(changed func()) (stop func()) {
 	stop = s.watchers.add(changed)
 	if !s.Table.Empty() {
 		changed() // a block may have been added since the request was decided

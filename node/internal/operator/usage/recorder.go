@@ -74,9 +74,11 @@ type part struct {
 	_       [40]byte // avoids false sharing with the next part
 }
 
-// A cellHint says where the cells of a part are, for one rule. It is immutable, and may be outdated.
+// A cellHint says what a part reads to count a decision of one rule. It is immutable, and may be
+// outdated. Only the addresses of cells and total are used.
 type cellHint struct {
-	cells []cell // only their addresses are used
+	cells []cell
+	total *Counts
 	salt  uint64
 }
 
@@ -124,21 +126,35 @@ func (r *Recorder) Add(a *Decision) {
 	i := partOf(a.Key, hash)
 	p := &r.parts[i]
 	p.mu.Lock()
-	s := p.current
-	s.add(hash, a)
-	if hint := r.hints[i].Load(); hint == nil || &hint.cells[0] != &s.cells[0] {
-		r.hints[i].Store(&cellHint{s.cells, s.rules[s.last].salt})
-	}
+	p.current.add(hash, a)
+	r.updateHint(i)
 	p.mu.Unlock()
 	r.wake()
+}
+
+// updateHint follows the cells of a part, which must be locked and must have counted a decision.
+func (r *Recorder) updateHint(part int) {
+	s := r.parts[part].current
+	if hint := r.hints[part].Load(); hint == nil || &hint.cells[0] != &s.cells[0] {
+		rule := &s.rules[s.last]
+		r.hints[part].Store(&cellHint{s.cells, &rule.Counts, rule.salt})
+	}
+}
+
+func (h *cellHint) prefetchCell(hash uint64) {
+	table.PrefetchAt(unsafe.Pointer(&h.cells[cellOf(hash^h.salt, h.cells)]))
 }
 
 // Prefetch starts to load what Add will read for a key into the CPU cache, and does not wait for it.
 // It assumes the first rule of the slice; a wrong guess is harmless.
 func (r *Recorder) Prefetch(key []byte) {
 	hash := maphash.Bytes(r.seed, key)
-	if hint := r.hints[partOf(key, hash)].Load(); hint != nil {
-		table.PrefetchAt(unsafe.Pointer(&hint.cells[cellOf(hash^hint.salt, hint.cells)]))
+	i := partOf(key, hash)
+	if hint := r.hints[i].Load(); hint != nil {
+		hint.prefetchCell(hash)
+		// Another processor has probably written these last.
+		table.PrefetchAt(unsafe.Pointer(&r.parts[i]))
+		table.PrefetchAt(unsafe.Pointer(hint.total))
 	}
 }
 
@@ -178,7 +194,11 @@ func (r *Recorder) AddAll(decisions []Decision) {
 		var of [parts]uint64 // has a bit for each decision of a part
 		for i := range some {
 			hashes[i] = maphash.Bytes(r.seed, some[i].Key)
-			of[partOf(some[i].Key, hashes[i])] |= 1 << i
+			part := partOf(some[i].Key, hashes[i])
+			of[part] |= 1 << i
+			if hint := r.hints[part].Load(); hint != nil {
+				hint.prefetchCell(hashes[i])
+			}
 		}
 		for i, left := range of {
 			if left == 0 {
@@ -186,11 +206,12 @@ func (r *Recorder) AddAll(decisions []Decision) {
 			}
 			p := &r.parts[i]
 			p.mu.Lock()
-			p.current.prefetch(&hashes, left)
+			p.current.prefetchCounters(&hashes, left)
 			for ; left != 0; left &= left - 1 {
 				k := bits.TrailingZeros64(left)
 				p.current.add(hashes[k], &some[k])
 			}
+			r.updateHint(i)
 			p.mu.Unlock()
 		}
 		r.wake()

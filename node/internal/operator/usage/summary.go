@@ -149,16 +149,13 @@ func (s *summary) add(hash uint64, a *Decision) {
 	}
 }
 
-// prefetch loads what add will read into the CPU cache. of has a bit for each hash that will be
+// prefetchCounters loads the counters that add will read. of has a bit for each hash that will be
 // added. It assumes that all decisions are of the last rule; a wrong guess is harmless.
-func (s *summary) prefetch(hashes *[64]uint64, of uint64) {
+func (s *summary) prefetchCounters(hashes *[64]uint64, of uint64) {
 	if s.last >= len(s.rules) {
 		return
 	}
 	salt := s.rules[s.last].salt
-	for left := of; left != 0; left &= left - 1 {
-		table.PrefetchAt(unsafe.Pointer(&s.cells[s.cell(hashes[bits.TrailingZeros64(left)]^salt)]))
-	}
 	for left := of; left != 0; left &= left - 1 {
 		id := hashes[bits.TrailingZeros64(left)] ^ salt
 		if cell := &s.cells[s.cell(id)]; cell.filter&filterBit(id) != 0 && cell.first > 0 {

@@ -161,6 +161,11 @@ func (sel selection) sum(blocks []content) (sums usage.Sums, dropped bool, err e
 			add(total, b.shards[shard])
 		}
 		s := total.All()
+		if sums.Entries == nil {
+			// Shards are of about equal size, and growing in steps would copy megabytes many times.
+			expected := len(s.Entries) * len(wanted)
+			sums.Entries = slices.Grow(sums.Entries, expected+expected/8)
+		}
 		sums.Join(&s)
 		sums.Rules = s.Rules
 		dropped = dropped || total.HasDropped()
