@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+	"weak"
 
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/peer/internal/frame"
@@ -77,13 +78,7 @@ func (s *controlStream) run() {
 		s.buf = s.client.cfg.NextPacket(id, append(s.buf[:0], s.template.bytes...))
 		n := len(s.buf) - len(s.template.bytes)
 		if n <= 0 {
-			if cap(s.buf) > keepPacketBytes {
-				s.buf = nil // the next packet may come much later
-			}
-			select {
-			case <-s.ready:
-			case <-s.client.ctx.Done():
-			}
+			s.awaitPacket()
 			continue
 		}
 		if err := s.deliver(n); err != nil {
@@ -94,6 +89,23 @@ func (s *controlStream) run() {
 			continue
 		}
 		s.client.stats.Delivered.Add(1)
+	}
+}
+
+// awaitPacket waits until there is something to send. A large buffer is left to the garbage collector
+// meanwhile, because the next packet may come much later. A busy stream gets it back.
+func (s *controlStream) awaitPacket() {
+	var large weak.Pointer[[]byte]
+	if cap(s.buf) > keepPacketBytes {
+		large = weak.Make(new(s.buf))
+		s.buf = nil
+	}
+	select {
+	case <-s.ready:
+	case <-s.client.ctx.Done():
+	}
+	if buf := large.Value(); buf != nil {
+		s.buf = *buf
 	}
 }
 
