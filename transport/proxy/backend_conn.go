@@ -256,7 +256,7 @@ func (b *pooledBody) Close() error {
 	}
 	b.done = true
 	if b.stop() && b.ended && !b.last && b.backendConn.in.Buffered() == 0 {
-		b.backendConn.from.newSite(b.backendConn)
+		b.backendConn.from.put(b.backendConn)
 		return nil
 	}
 	return b.backendConn.Close()
@@ -312,8 +312,8 @@ func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
 	return nil
 }
 
-// newSite returns a connection to the pool.
-func (s *connPool) newSite(l *backendConn) {
+// put returns a connection to the pool.
+func (s *connPool) put(l *backendConn) {
 	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
 		giveUpAfter(tcp, deadConnTimeout)
 	}
