@@ -92,7 +92,7 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShare
 		budget.Refuse(w, r, "too many concurrent requests; retry shortly")
 		return held, false
 	}
-	messages := headMemoryOf(r) + forwarding
+	messages := headMemoryOf(r) + trailerMemoryOf(r) + forwarding
 	if ok = p.takeFor(r, p.shares.Messages, messages); ok {
 		held.messages = messages
 		ok = held.upload == nil || held.upload.memory.Take(bufferedOf(r))

@@ -105,6 +105,7 @@ func (p *Proxy) Close() { p.backends.close() }
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.running.Add(1)
 	defer p.running.Add(-1)
+	r = dropUnannouncedTrailers(r)
 	if p.accessLog != nil || p.tracer != nil {
 		p.serveObserved(w, r)
 	} else {
