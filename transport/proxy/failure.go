@@ -128,7 +128,7 @@ func problemOf(r *http.Request, err error) *transport.Problem {
 		return problem(http.StatusServiceUnavailable, "the API is unreachable. Operators: search the proxy's log for %q", logDown)
 	}
 	return problem(http.StatusBadGateway,
-		"the API closed the connection without a complete response. Operators: search the proxy's log for %q",
+		"the response of the API is missing, incomplete or invalid. Operators: search the proxy's log for %q",
 		logFailed)
 }
 
