@@ -194,8 +194,7 @@ func (e *entry) exactFromRecord(last bucket.Instant, n uint64) bool {
 }
 
 // slotsFromRecord maps the record's slots to this node's clock. Each becomes a local slot that
-// starts at the same time, or up to 1/128 of a slot later, because the phase is rounded up. A last
-// hit before that start moves to the start of its slot.
+// starts at the same time, or up to 1/128 of a slot later, because the phase is rounded up.
 func (e *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	span := e.span()
 	width := slotring.New(e.kind().slotSize(), uint64(span), 0).Width
@@ -211,7 +210,17 @@ func (e *entry) slotsFromRecord(last bucket.Instant, into uint64) {
 	// back by s+1 slots, which is (n-1)*(s+1) forward.
 	e.data = g.Rotated(&e.data, (g.SlotCount()-1)*(s+1))
 	e.header = e.header&(denyingMask|kindMask) | phase<<paramShift
-	e.setExpiry(max(last, g.Start(s)) + span)
+	if last < g.Start(s) {
+		// All hits of the newest slot precede its new start, so they belong to the slot before. Only
+		// if they do not fit there is the last hit delayed, which can make a wait exceed the window.
+		if both := g.Hits(&e.data, s-1) + g.Hits(&e.data, s); both <= g.MaxHits() {
+			g.SetHits(&e.data, s-1, both)
+			g.SetHits(&e.data, s, 0)
+		} else {
+			last = g.Start(s)
+		}
+	}
+	e.setExpiry(last + span)
 }
 
 // fixedFromRecord preserves an end that is unaligned on this node's clock. If it is in the second

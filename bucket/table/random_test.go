@@ -264,9 +264,7 @@ func (h *timeline) refund(ws []LimitRequest) {
 		h.taken = nil // their hits may no longer be there
 	}
 	h.p.Take(h.clock(), ws, 0, &out)
-	if true {
-		h.compare(ws, out.Each)
-	}
+	h.compare(ws, out.Each)
 }
 
 func (h *timeline) clock() bucket.Instant { return h.now + h.shift }
@@ -302,7 +300,7 @@ func (h *timeline) handOver() {
 }
 
 func TestAgainstModel(t *testing.T) {
-	for seed := range seeds(12000, 35887, 81031, 91020, 123094, 131305, 159170) {
+	for seed := range seeds(12000, 5439, 35887, 81031, 91020, 123094, 131305, 159170) {
 		h := newTimeline(t, rand.New(rand.NewPCG(uint64(seed), 1)))
 		h.log = append(h.log, fmt.Sprintf("seed %d", seed))
 		for i := 0; i < 60 && h.now < 4e15; i++ { // until 2096: instants end in 2112
