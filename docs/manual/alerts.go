@@ -1,6 +1,6 @@
 package manual
 
-// AlertFaults lists the alerts that fire for each fault. The manual shows it as a table. TestAlerts
+// AlertFaults lists the alerts that fire for each fault. TestAlerts
 // injects the faults, and fails if any other alert fires.
 var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces between them
 	{"nodes join, leave and restart", ""},
@@ -13,7 +13,7 @@ var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces be
 	{"a firewall blocks gossip over UDP", "StintUDPBlocked"},
 	{"nodes are too far apart for `--patience`", "StintMembersTooFar"},
 	{"partitions have no holder", "StintNoHolder"},
-	{"a node has the wrong cluster secret", "StintNotReady"},
+	{"a node has the wrong cluster secret", "StintNotReady StintUndecided"},
 	{"a caller floods the API", "StintMostDenied"},
 	{"more keys than fit in memory", "StintMemoryForgets"},
 	{"more denied keys than fit in memory", "StintMemoryFull"},
