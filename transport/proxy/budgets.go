@@ -71,11 +71,13 @@ type uploadShares struct {
 // admit charges a request to the budgets, until leave. If one is exhausted, it responds with 503.
 func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShares, ok bool) {
 	forwarding := p.forwardingMemoryOf(r)
+	head := headMemoryOf(r) + trailerMemoryOf(r)
 	held.requests = p.shares.Requests
-	if !p.shares.Requests.Has(1) || !p.shares.Messages.Has(forwarding) {
+	margin := p.missingMargin(head + forwarding)
+	if !p.shares.Requests.Has(1) || margin > 0 {
 		held.client = p.clientOf(r)
 		if held.isInReserve = p.reserve.Take(held.client); held.isInReserve {
-			held.requests, forwarding = nil, 0
+			held.requests, forwarding, margin = nil, 0, 0
 		}
 	}
 	held.isDownload = forwarding == downloadWindow
@@ -92,9 +94,9 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShare
 		budget.Refuse(w, r, "too many concurrent requests; retry shortly")
 		return held, false
 	}
-	messages := headMemoryOf(r) + trailerMemoryOf(r) + forwarding
-	if ok = p.takeFor(r, p.shares.Messages, messages); ok {
-		held.messages = messages
+	if ok = p.takeFor(r, p.shares.Messages, head+forwarding+margin); ok {
+		p.shares.Messages.Give(margin)
+		held.messages = head + forwarding
 		ok = held.upload == nil || held.upload.memory.Take(bufferedOf(r))
 	}
 	if !ok {
@@ -102,6 +104,19 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) (held requestShare
 		budget.Refuse(w, r, "too many concurrent large requests; retry shortly")
 	}
 	return held, ok
+}
+
+// reserveMargin is how much of Shares.Messages the open requests leave free, so that the headers and
+// bodies of the requests in Shares.Reserve can still arrive.
+const reserveMargin = 1 << 20
+
+// missingMargin returns reserveMargin if a request that keeps so many bytes of Shares.Messages would
+// leave less than that, and otherwise 0. The request must then make room for both, or use the reserve.
+func (p *Proxy) missingMargin(kept int64) int64 {
+	if kept == 0 || p.shares.Reserve == nil || p.shares.Messages.Has(kept+reserveMargin) {
+		return 0
+	}
+	return reserveMargin
 }
 
 // forwardingMemoryOf returns how much of Shares.Messages the way to the backend takes, until the

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -133,5 +134,37 @@ func TestOneCallerCannotTakeAllRequests(t *testing.T) {
 			c.Close()
 		}
 		sockettest.Until(t, func() bool { return shares.Reserve.Stats().Used == 0 && shares.Requests.Stats().Used == 0 })
+	})
+}
+
+func TestOneCallerCannotTakeAllMessages(t *testing.T) {
+	sockettest.Simulate(t, func(t *testing.T) {
+		shares := Shares{Messages: budget.NewShare("api", "messages", 2<<20, nil), Reserve: budget.NewShare("api", "reserve", 16, nil)}
+		s := newSite(t, behindBalancer, Config{Shares: shares}, func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if r.URL.Path == "/waits" {
+				<-r.Context().Done()
+			}
+		})
+		prompt := strings.Repeat("x", 20000)
+		var flood []sockettest.Conn
+		for range 100 {
+			c, _ := s.raw(t, "POST /waits HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\nContent-Length: 20000\r\n\r\n"+prompt)
+			flood = append(flood, c)
+			synctest.Wait()
+		}
+		if shares.Messages.Stats().Refused == 0 {
+			t.Error("no request of the flood was refused, want a full budget")
+		}
+		for _, cookie := range []string{"a", prompt} {
+			a, text := s.send(t, "POST /", strings.NewReader(prompt), "X-Forwarded-For", "192.0.2.2", "Cookie", cookie)
+			if a.StatusCode != 200 {
+				t.Errorf("another caller with a cookie of %d bytes: got %d %s, want 200", len(cookie), a.StatusCode, text)
+			}
+		}
+		for _, c := range flood {
+			c.Close()
+		}
+		sockettest.Until(t, func() bool { return shares.Reserve.Stats().Used == 0 && shares.Messages.Stats().Used == 0 })
 	})
 }
