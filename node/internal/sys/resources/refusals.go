@@ -46,7 +46,8 @@ func (w *Watch) Refusals(now time.Time, derived ...*budget.Share) (all []Refusal
 	}
 	if capacity, lent, isFull := w.lender.fullByLoan(); isFull {
 		text := fmt.Sprintf("The counter table is full at %d counters, because the ports have borrowed %d MiB of its memory. "+
-			"Counters that are not denying are evicted. %s, or reserve room for counters with --max-counters.", capacity, lent>>20, moreMemory)
+			"Counters that are not denying are evicted. If all are denying, --on-full decides for new keys, which are not counted. "+
+			"%s, or reserve room for counters with --max-counters.", capacity, lent>>20, moreMemory)
 		all = append(all, Refusal{Count: 1, IsRecent: true, Text: text})
 	}
 	return all
