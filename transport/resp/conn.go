@@ -3,7 +3,6 @@ package resp
 import (
 	"crypto/tls"
 	"net"
-	"runtime"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -78,7 +77,7 @@ func (c *conn) processInput() (end, sent bool) {
 		if used+len(b.out) > initialBufferSize {
 			// Without yielding, a client that pipelines continuously would hold a processor for 10
 			// ms at a time.
-			runtime.Gosched()
+			c.server.pipelines.Wait()
 		}
 	}
 	return end, true

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/socket"
+	"github.com/stint-limiter/stint/transport/internal/yield"
 )
 
 // A Config configures a [Server]. Only Checker is required.
@@ -46,6 +48,8 @@ type Server struct {
 	share *budget.Share
 	conns *budget.Conns[*conn]
 	ids   atomic.Int64 // of connections
+	// pipelines keeps thousands of pipelining clients out of the run queue.
+	pipelines yield.Queue
 }
 
 // New returns a server. Call [Server.Serve] to start it. New panics if c.Checker is nil.
@@ -62,6 +66,8 @@ func New(c Config) *Server {
 		idle:  cmp.Or(c.IdleTimeout, 75*time.Minute),
 		share: share,
 		conns: budget.NewConns[*conn](share),
+
+		pipelines: make(yield.Queue, 2*runtime.GOMAXPROCS(0)),
 	}
 }
 
