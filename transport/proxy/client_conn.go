@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,10 @@ type conn struct {
 
 	hasPinnedConns atomic.Bool // a backendConn is or was pinned to this client
 	closed         atomic.Bool
+
+	// ended is closed by End. The connection's memory is then no longer charged, so it must not wait.
+	ended   chan struct{}
+	endOnce sync.Once
 }
 
 // The phases of a connection.
@@ -101,7 +106,10 @@ func (c *conn) Unread() bool {
 }
 
 // End implements budget.Conn.
-func (c *conn) End() bool { return c.Conn.Close() == nil }
+func (c *conn) End() bool {
+	defer c.endOnce.Do(func() { close(c.ended) })
+	return c.Conn.Close() == nil
+}
 
 // Read fails after an upload has timed out. Otherwise the server could parse the rest of the upload
 // as a request.
@@ -114,12 +122,16 @@ func (c *conn) Read(b []byte) (int, error) {
 		case !c.head.mayContinue(c):
 			_ = c.Conn.Close() // otherwise the server would blame the client with a 400
 		case c.head.isLarge():
-			copyQueue.Wait() // it takes milliseconds to parse
+			copyQueue.WaitUnless(c.ended) // it takes milliseconds to parse
 		}
 	}
 	n, err := c.read(b)
 	if c.awaitsRequest() {
 		c.head.received(b[:n])
+		if c.head.isDense(b[:n]) && !c.head.mayContinue(c) {
+			_ = c.Conn.Close()
+			return 0, net.ErrClosed
+		}
 	}
 	return n, err
 }
@@ -221,7 +233,7 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 func (s *conns) open(nc net.Conn) *conn {
-	c := &conn{Conn: socket.Direct(nc), accepted: nc, from: s}
+	c := &conn{Conn: socket.Direct(nc), accepted: nc, from: s, ended: make(chan struct{})}
 	c.head.share = s.heads
 	c.tcp, _ = nc.(*net.TCPConn)
 	c.preamble = s.proxyProtocol.newPreamble(c.Conn)

@@ -72,8 +72,18 @@ func (h *arrivingHead) received(data []byte) {
 	h.memory = min(h.memory+int64(len(data)*headCopies+fields*fieldBytes), most)
 }
 
-// mayContinue charges for what has arrived, before c reads more. So headers that arrive in one read
-// need no budget here. It returns false if the budget is exhausted.
+// isDense reports whether data has so many header lines that it must be charged before it is parsed.
+// Otherwise thousands of connections could each wait for the budget with 15 times what they have read.
+func (h *arrivingHead) isDense(data []byte) bool {
+	if h.isEncrypted {
+		return false
+	}
+	lines, _, _ := bytes.Cut(data, []byte("\r\n\r\n"))
+	return bytes.Count(lines, []byte{'\n'})*fieldBytes > freeHeadMemory
+}
+
+// mayContinue charges for what has arrived, before c reads more. So ordinary headers that arrive in one
+// read need no budget here. It returns false if the budget is exhausted.
 func (h *arrivingHead) mayContinue(c *conn) bool {
 	free := int64(freeHeadMemory)
 	if h.isEncrypted {

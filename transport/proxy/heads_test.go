@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -69,4 +70,35 @@ func TestUnfinishedHeadersLoseTheirMemory(t *testing.T) {
 			t.Errorf("got %d %s after %d evictions, want 200 after 1", a.StatusCode, text, messages.Stats().Ended)
 		}
 	})
+}
+
+// headConn returns a client connection on which a request with many headers is arriving.
+func headConn(t *testing.T, messages *budget.Share) *conn {
+	client, server := net.Pipe()
+	t.Cleanup(func() { client.Close() })
+	go io.WriteString(client, unfinishedHead("/", 4000))
+	return (&conns{heads: messages}).open(server)
+}
+
+func TestManyFieldsAreChargedBeforeTheyAreParsed(t *testing.T) {
+	c := headConn(t, budget.NewShare("api", "messages", 1, nil))
+	if n, err := c.Read(make([]byte, 4096)); n != 0 || err == nil {
+		t.Errorf("Read without memory = %d, %v; want 0 and an error", n, err)
+	}
+}
+
+// Its headers are no longer charged, so it must let go of them at once.
+func TestAnEvictedConnectionLeavesTheQueue(t *testing.T) {
+	c, buffer := headConn(t, nil), make([]byte, 4096)
+	if _, err := c.Read(buffer); err != nil {
+		t.Fatal(err)
+	}
+	for range cap(copyQueue) {
+		copyQueue <- struct{}{}
+		t.Cleanup(func() { <-copyQueue })
+	}
+	go c.End()
+	if n, err := c.Read(buffer); err == nil {
+		t.Errorf("Read after the eviction = %d, want an error", n)
+	}
 }

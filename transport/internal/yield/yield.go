@@ -14,3 +14,13 @@ func (q Queue) Wait() {
 	runtime.Gosched()
 	<-q
 }
+
+// WaitUnless is like Wait, but gives up its place when canceled is closed.
+func (q Queue) WaitUnless(canceled <-chan struct{}) {
+	select {
+	case q <- struct{}{}:
+		runtime.Gosched()
+		<-q
+	case <-canceled:
+	}
+}
