@@ -22,10 +22,17 @@ func TestNextNodeMayDie(t *testing.T) {
 				s.boot()
 				stop := s.clients()
 				time.Sleep(time.Second)
+				var dead []string
 				for len(s.live()) > 2 {
 					nodes := s.live()
 					s.waitForReplicas()
-					s.crashCosting(nodes[s.rng.IntN(len(nodes))], s.rng.IntN(2) == 0, false)
+					victim := nodes[s.rng.IntN(len(nodes))]
+					s.crashCosting(victim, s.rng.IntN(2) == 0, false)
+					dead = append(dead, victim.name)
+					if len(dead) >= len(s.live()) { // at most half of the members are never settled
+						s.forgetDead(dead)
+						dead = nil
+					}
 				}
 				s.waitForReplicas()
 				stop()
@@ -33,6 +40,16 @@ func TestNextNodeMayDie(t *testing.T) {
 				s.checkLedger()
 			})
 		})
+	}
+}
+
+// forgetDead removes members as an operator would, once gossip has declared them dead.
+func (s *sim) forgetDead(names []string) {
+	time.Sleep(15 * time.Second)
+	for _, name := range names {
+		if err := s.live()[0].Forget(name); err != nil {
+			s.errorf("%v", err)
+		}
 	}
 }
 
