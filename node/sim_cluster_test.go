@@ -81,8 +81,10 @@ type simNode struct {
 	server  *peer.Server
 	dead    atomic.Bool // it has crashed, and its answers reach no caller
 	leaving atomic.Bool
-	paused  atomic.Bool
-	pauses  atomic.Int64
+	// leaveBegan is the time of the simulation at which Leave was called.
+	leaveBegan atomic.Int64
+	paused     atomic.Bool
+	pauses     atomic.Int64
 	// clocksStopped is how long its clocks have been stopped, in ns.
 	clocksStopped *atomic.Int64
 }
@@ -344,6 +346,7 @@ func (s *sim) leaveWithin(x *simNode, within time.Duration) time.Duration {
 	}
 	x.Drain()
 	began := s.now()
+	x.leaveBegan.Store(int64(began))
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	err := x.Leave(ctx)
@@ -368,6 +371,17 @@ func (s *sim) leaveWithin(x *simNode, within time.Duration) time.Duration {
 	return took
 }
 
+// hasDeparted reports whether a node has handed off everything, and so announces that it has left.
+// Leave returns up to a second later.
+func (x *simNode) hasDeparted() bool {
+	select {
+	case <-x.allReleased:
+		return true
+	default:
+		return false
+	}
+}
+
 // cutOneWay cuts the way from one host to another, for gossip and for peers.
 func (s *sim) cutOneWay(from, to string) {
 	s.mu.Lock()
@@ -378,6 +392,11 @@ func (s *sim) cutOneWay(from, to string) {
 
 // heal repairs all ways.
 func (s *sim) heal() {
+	for _, x := range s.live() {
+		if x.hasDeparted() { // leaveWithin would look for this split only after the healing
+			s.recordSplit(time.Duration(x.leaveBegan.Load()))
+		}
+	}
 	s.mu.Lock()
 	cuts := len(s.cut)
 	clear(s.cut)
@@ -403,7 +422,8 @@ func (s *sim) parts() int {
 	nodes := s.live()
 	reach := func(a, b *simNode) bool {
 		return s.connected(a.name, b.name) || slices.ContainsFunc(nodes, func(r *simNode) bool {
-			return r != a && r != b && !r.paused.Load() && r.Phase() != Starting && s.connected(a.name, r.name) && s.connected(r.name, b.name)
+			serves := !r.paused.Load() && r.Phase() != Starting && !r.hasDeparted()
+			return r != a && r != b && serves && s.connected(a.name, r.name) && s.connected(r.name, b.name)
 		})
 	}
 	// The largest set of nodes that do not reach each other. One partition cannot have more holders.
