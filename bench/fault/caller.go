@@ -105,11 +105,11 @@ func (l *Load) request(check wire.Check, to *target, last bool) []byte {
 func parseDecision(response *fasthttp.Response, proxied bool) (wire.Decision, error) {
 	status, body := response.StatusCode(), response.Body()
 	if proxied {
-		storedName := len(response.Header.Peek("X-RateLimit-Limit")) > 0
-		if status == http.StatusTooManyRequests || (status == http.StatusOK && storedName) {
+		isCounted := len(response.Header.Peek("X-RateLimit-Limit")) > 0
+		if status == http.StatusTooManyRequests || (status == http.StatusOK && isCounted) {
 			return wire.Decision{Allowed: status == http.StatusOK, Via: "proxy"}, nil
 		}
-		return wire.Decision{}, fmt.Errorf("the proxy responded with status %d; request counted: %v", status, storedName)
+		return wire.Decision{}, fmt.Errorf("the proxy responded with status %d; request counted: %v", status, isCounted)
 	}
 	var decoded wire.Answer
 	if err := json.Unmarshal(body, &decoded); err != nil || len(decoded.Decisions) != 1 || decoded.Decisions[0].Via == "" {

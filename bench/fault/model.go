@@ -21,7 +21,6 @@ type limitState struct {
 	// n counts violations for a lockout, is a bit set for distinct values, and counts hits otherwise.
 	n         int
 	hit, last time.Duration // times of the latest admitted hit and the latest violation
-	cleared   bool          // hits were cleared since the network partition began
 }
 
 // A modelCheck is a check for such a key.
@@ -96,18 +95,15 @@ var limitModels = [...]*limitModel{
 		decide: func(m limitState, a modelCheck, _ time.Duration) (outcome, limitState) {
 			switch {
 			case a.hits < 0:
-				return allowed, limitState{cleared: true}
+				return allowed, limitState{}
 			case m.n >= modelCount:
 				return deniedLong, m
 			}
-			return allowed, limitState{n: m.n + 1, cleared: m.cleared}
+			return allowed, limitState{n: m.n + 1}
 		},
-		// The other side adds what it admitted during the network partition. If it cleared hits,
-		// that may also clear the holder's.
+		// The other side adds what it admitted during the network partition. For clears, see
+		// keyModel.sinceClear.
 		merge: func(a, b limitState) (all []limitState) {
-			if b.cleared {
-				return []limitState{{n: b.n}, {n: a.n + b.n}}
-			}
 			for n := a.n; n <= a.n+b.n; n++ {
 				all = append(all, limitState{n: n})
 			}
@@ -139,6 +135,11 @@ type keyModel struct {
 	holder   int         // the side that had the holder
 	past     []pastState // earlier states, to which a crash may revert
 	account  modelAccount
+
+	// A clear also removes what the other side had counted until then. So sinceClear has the possible
+	// hits of both sides since the last one. wasCleared says that one was acknowledged during the split.
+	sinceClear []limitState
+	wasCleared bool
 }
 
 type pastState struct {
@@ -160,6 +161,7 @@ func newKeyModel(kind *limitModel, begins time.Duration) *keyModel {
 // observe compares a decision with the model, and updates the possible states. The node decided at
 // some time between from and till.
 func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got outcome) {
+	m.countSinceClear(a, got)
 	var fits, all, before []limitState
 	mildest, strictest := deniedLong, allowed
 	for _, was := range m.possible[side] {
@@ -206,6 +208,26 @@ func (m *keyModel) observe(side int, a modelCheck, from, till time.Duration, got
 	}
 }
 
+func (m *keyModel) countSinceClear(a modelCheck, got outcome) {
+	var next []limitState
+	switch got {
+	case deniedBriefly, deniedLong:
+		return
+	case noResponse: // it may have had no effect
+		next = slices.Clone(m.sinceClear)
+	case allowed:
+		m.wasCleared = m.wasCleared || a.hits < 0
+	}
+	if a.hits < 0 {
+		m.sinceClear = appendNew(next, limitState{})
+		return
+	}
+	for _, was := range m.sinceClear {
+		next = appendNew(next, limitState{n: was.n + 1})
+	}
+	m.sinceClear = next
+}
+
 func (m *keyModel) changed(before []limitState, at time.Duration) {
 	for _, was := range before {
 		m.past = append(m.past, pastState{was, at})
@@ -236,9 +258,7 @@ func (m *keyModel) allowLoss(since time.Duration) bool {
 // replica.
 func (m *keyModel) split(of int, copied bool) {
 	known := slices.Clone(m.possible[0])
-	for i := range known {
-		known[i].cleared = false
-	}
+	m.sinceClear, m.wasCleared = nil, false
 	m.holder = of
 	m.possible[of], m.possible[1-of] = known, []limitState{{}}
 	if copied {
@@ -248,7 +268,11 @@ func (m *keyModel) split(of int, copied bool) {
 
 // heal ends the network partition.
 func (m *keyModel) heal() {
-	var all []limitState
+	all := slices.Clone(m.sinceClear)
+	if m.wasCleared {
+		m.possible = [2][]limitState{all, nil}
+		return
+	}
 	for _, a := range m.possible[m.holder] {
 		for _, b := range m.possible[1-m.holder] {
 			for _, both := range m.merge(a, b) {
@@ -285,6 +309,18 @@ func (c *caller) checkModeled(k *Key, to *target) {
 		got = deniedBriefly
 	}
 	m.observe(to.side, a, r.Start, r.End, got)
+}
+
+// failedClears returns how many clears got no decision. Only they have no hits.
+func (l *Load) failedClears() (n uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.records {
+		if r.Reply == load.Failed && r.Hits == 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // NewModeledKeys adds n keys with stateful limits, equally many of each kind. They come into use

@@ -13,6 +13,7 @@ import (
 type fakeNode struct {
 	limitState
 	before limitState // the last change
+	clears int
 }
 
 // simulate checks a key for some seconds.
@@ -25,6 +26,9 @@ func simulate(m *keyModel, r *rand.Rand, side int, p *fakeNode, from, till time.
 		said, then := m.decide(p.limitState, a, now+time.Duration(r.IntN(20))*ms)
 		if then != p.limitState {
 			p.before, p.limitState = p.limitState, then
+		}
+		if a.hits < 0 {
+			p.clears++
 		}
 		m.observe(side, a, now, now+20*ms, said)
 	}
@@ -98,11 +102,20 @@ func TestNetworkPartitionKeepsState(t *testing.T) {
 				other = fakeNode{}
 			}
 			m.split(0, seed%2 == 1)
+			p.clears, other.clears = 0, 0
+			copiedHits := other.n
 			simulate(m, r, 0, p, 8*time.Second, 16*time.Second)
 			simulate(m, r, 1, &other, 16*time.Second, 24*time.Second)
 			both := m.merge(p.limitState, other.limitState)
 			m.heal()
-			p.limitState = both[len(both)-1]
+			switch { // all checks of the other side came after those of the holder
+			case other.clears > 0:
+				p.limitState = other.limitState
+			case p.clears > 0:
+				p.n += other.n - copiedHits
+			default:
+				p.limitState = both[len(both)-1]
+			}
 			if seed%4 > 1 {
 				p.limitState = limitState{} // the heal has cost them all
 			}

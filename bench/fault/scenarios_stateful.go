@@ -64,6 +64,7 @@ func memoryKill(s *Harness) {
 	s.Load.Resume()
 	s.agree()
 	s.rest(14, 10)
+	s.allowFailedClears()
 }
 
 func memoryJoin(s *Harness) {
@@ -107,9 +108,6 @@ func memorySplit(s *Harness) {
 	}
 	s.Load.target(name).side = 1
 	s.Step("two sides")
-	// Refunds in flight may fail. A node does not resend one that got no response, because it could
-	// count twice.
-	s.row.Bounds.Failed = 3
 	s.Load.Resume()
 	s.rest(12, 9)
 	s.Load.Pause()
@@ -125,4 +123,9 @@ func memorySplit(s *Harness) {
 	s.row.check(copied > 0, "both sides knew %d of %d keys", copied, len(s.Keys))
 	s.Load.Resume()
 	s.rest(10, 8)
+	s.allowFailedClears()
 }
+
+// allowFailedClears excuses the few clears that were sent to a holder as it failed. A node does not
+// resend a refund that got no response, because it could count twice.
+func (s *Harness) allowFailedClears() { s.row.Bounds.Failed = min(s.Load.failedClears(), 3) }
