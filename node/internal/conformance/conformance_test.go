@@ -141,6 +141,9 @@ func TestClustersAgreeWithModel(t *testing.T) {
 					continue
 				}
 				totals.policies++
+				if totals.policies%500 == 0 {
+					t.Logf("%d of %d policies", totals.policies, *policyCount)
+				}
 				if err := runOnClusters(&s, clusters, &totals); err != nil {
 					failed = &failure{seed, start, s, err}
 				}
