@@ -47,6 +47,7 @@ func TestJavaScriptPackage(t *testing.T) {
 	p.run("mv " + newRepository(t) + "/stint .")
 	p.run(examples(t, javaScriptGuide, "sh", "# JavaScript and TypeScript"))
 	p.run("rm -rf stint") // the installed package does not need the checkout
+	p.run("npm ci")
 	p.run("ln -s " + express + " node_modules; cd node_modules/stint-limiter; ls LICENSE stint.d.mts javascript/express.d.mts")
 	p.write("required.cjs", `const { Client } = require("stint-limiter"), { rateLimit } = require("stint-limiter/express")
 const limiter = new Client([process.env.NODE_ADDRESS], { timeout: 30_000 })
