@@ -245,6 +245,7 @@ func TestAnswers(t *testing.T) {
 	}
 	for name, story := range stories {
 		t.Run(name, func(t *testing.T) {
+			began := time.Now()
 			for i, s := range story.steps {
 				want, got := ask(t, "gubernator", name, story.request, s), ask(t, "stint", name, story.request, s)
 				if s.own != nil {
@@ -262,7 +263,9 @@ func TestAnswers(t *testing.T) {
 					}
 					continue
 				}
-				if off := got.ResetTime - want.ResetTime; (off < -100 || off > 100) != s.late {
+				// The two servers get their requests at different moments of the story.
+				tolerance := 100 + time.Since(began).Milliseconds()
+				if off := got.ResetTime - want.ResetTime; (off < -tolerance || off > tolerance) != s.late {
 					t.Errorf("step %d, %d hits: the reset is %d ms from gubernator's: %v, want %v", i, s.hits, off, got, want)
 				}
 			}
