@@ -334,6 +334,7 @@ func TestRenderAllocatesNothingTheSecondTime(t *testing.T) {
 
 func FuzzRender(f *testing.F) {
 	f.Add(true, false, 0, uint32(5), uint32(4), int64(1e9), int64(0), uint8(0))
+	f.Add(false, true, 0, uint32(5), uint32(4), int64(1e9), int64(0), uint8(0))
 	f.Add(false, true, -1, uint32(5), uint32(0), int64(-1), int64(1<<62), uint8(5))
 	p := mustParse(f, twoKeys)
 	f.Fuzz(func(t *testing.T, ok, never bool, by int, limit, remaining uint32, reset, retry int64, via uint8) {
@@ -353,7 +354,7 @@ func FuzzRender(f *testing.F) {
 		}
 		if !ok {
 			after := headerOf(&a, "Retry-After")
-			if n, err := strconv.Atoi(after); (err != nil || n < 1) && !(never && after == "") {
+			if n, err := strconv.Atoi(after); (err != nil || n < 1) && !(never && after == "-") {
 				t.Fatalf("%+v: got %s\nwant a positive Retry-After", d, describe.Response(&a))
 			}
 		}
