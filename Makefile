@@ -47,12 +47,12 @@ long: ## the end-to-end tests that take minutes each: every alert, and the harne
 	$(GO) test -count=1 -tags e2e,long -p 1 -timeout 1h ./bench ./bench/e2e/monitoring
 
 sim: MEMBERS ?= 24,100
-sim: ## the tests with the tag long: the counter models at their full count, CEL conformance, SEEDS (default 300) schedules per fault class, then clusters of MEMBERS (default 24,100) nodes (5 h; 45 min with SEEDS=20). MEMBERS=300 PATIENCE=3.5 RESTART=0 restarts all of 300 nodes and takes hours
+sim: ## the tests with the tag long: the counter models at their full count, CEL conformance, SEEDS (default 300) schedules per fault class, then clusters of MEMBERS (default 24,100) nodes (5 h; about 1 h with SEEDS=20). MEMBERS=300 PATIENCE=3.5 RESTART=0 restarts all of 300 nodes and takes hours
 	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/policy/internal/expr
 	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold -sim.seeds $(or $(SEEDS),300)
 	$(GO) test -tags long -timeout 12h ./node -v -sim.seeds $(or $(SEEDS),300) -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
 
-conformance: ## compare POLICIES (default 20000) generated policies with the reference model (40 min)
+conformance: ## compare POLICIES (default 20000) generated policies with the reference model (50 min)
 	$(GO) test -v -timeout 3h ./node/internal/conformance -policies $(or $(POLICIES),20000)
 
 ledger: ## audit SEEDS (default 2000) simulations of overlapping requests against the ledger of their clients and backend, and FAULT_SEEDS (300) for each class of fault (30 min)
@@ -61,7 +61,7 @@ ledger: ## audit SEEDS (default 2000) simulations of overlapping requests agains
 soak: ## three real proxies under mixed load, restarts and pushes for SOAK (default 1h), audited against their backend's ledger
 	$(GO) test -count=1 -tags e2e,long -v -timeout 0 ./bench/e2e/soak -duration $(or $(SOAK),1h)
 
-faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (default 3; 40 min a run; partitions need root)
+faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (default 3; 30 min a run; partitions need root)
 	$(GO) run ./bench faults -stint bin/stint -runs $(or $(RUNS),3)
 
 hostile: ## floods of connections and request bodies against nodes in small containers, and malformed input on every port for HOSTILE (default 1m) each
