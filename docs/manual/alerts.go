@@ -1,7 +1,7 @@
 package manual
 
-// AlertFaults lists the alerts that fire for each fault. TestAlerts
-// injects the faults, and fails if any other alert fires.
+// AlertFaults lists the alerts that fire for each fault. TestAlerts injects the faults, and fails if
+// any other alert fires.
 var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces between them
 	{"nodes join, leave and restart", ""},
 	{"a node is killed", "StintDown"},

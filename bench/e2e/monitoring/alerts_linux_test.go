@@ -54,7 +54,7 @@ var alertTrials = map[string]func(*scrapedCluster){
 	},
 	"a network partition with `on_split: deny`": func(w *scrapedCluster) {
 		links := w.startApart(3, "--on-split", "deny")
-		w.watch(givenUp)
+		w.watch(takeover)
 		w.must(links.CutBoth(w.Context(), []int{2}, []int{0, 1}))
 	},
 	"a firewall blocks the peer port": func(w *scrapedCluster) {

@@ -125,7 +125,7 @@ func (m *Machine) homeNotHeld(i int) bool {
 // ReplicationLag returns how many partitions have changes that no replica has, and the age of the
 // oldest such change. seq returns a partition's current sequence number, as in ReplicationDue.
 func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int, oldest time.Duration) {
-	if len(m.peers.names) == 0 {
+	if !m.hasLivePeer() {
 		return 0, 0
 	}
 	for i := range m.partitions {
@@ -138,9 +138,21 @@ func (m *Machine) ReplicationLag(seq func(partition int) uint64) (partitions int
 	return partitions, oldest
 }
 
+// hasLivePeer reports whether gossip lists another member, or one was heard recently. The list of
+// names does not tell, because a member that falls silent stays in it until the next view.
+func (m *Machine) hasLivePeer() bool {
+	return slices.ContainsFunc(m.peers.names, func(name string) bool {
+		member := m.peers.byName[name]
+		return member.inGossip || m.heardRecently(member)
+	})
+}
+
 // requiredReplicas returns how many replicas a partition that this node holds should have. The
 // number of eligible members limits it.
 func (m *Machine) requiredReplicas() int {
+	if !m.hasLivePeer() {
+		return 0
+	}
 	count := 0
 	for _, name := range m.peers.names {
 		if m.peers.canHold(name) && count < m.cfg.Replicas {
@@ -153,7 +165,7 @@ func (m *Machine) requiredReplicas() int {
 // isUnderReplicated reports whether fewer than due other members are known to have this node's
 // counters of the partition.
 func (m *Machine) isUnderReplicated(p *partition, due int) bool {
-	if m.cfg.NoReplicas || len(m.peers.names) == 0 {
+	if m.cfg.NoReplicas || due == 0 {
 		return false
 	}
 	switch p.state {

@@ -209,6 +209,27 @@ func TestRefusedUpdatesCountAsLag(t *testing.T) {
 	}
 }
 
+// With a high patience, gossip declares members dead while they still count as heard recently. No
+// later view follows.
+func TestLastMemberReportsNoLag(t *testing.T) {
+	for _, silence := range []time.Duration{0, 5 * time.Second} {
+		x := settled(t)
+		pass := func(d time.Duration) {
+			for end := x.now + d; x.now < end; {
+				x.due()
+			}
+		}
+		x.change(1)
+		pass(silence)
+		x.step(hold.ViewChanged{Home: func(int) string { return "b" }, Successors: func(int) [2]string { return [2]string{} }, MayHold: true})
+		pass(5 * time.Second)
+		behind, lag := x.m.ReplicationLag(x.count)
+		if pending := x.m.Counts().UnderReplicated; behind != 0 || lag != 0 || pending != 0 {
+			t.Errorf("the others are declared dead after %v: %d partitions lag by %v, and %d are under-replicated; want none", silence, behind, lag, pending)
+		}
+	}
+}
+
 // A batch without a reply is lost, and all its entries become dirty again. A late reply changes
 // nothing.
 func TestLostBatch(t *testing.T) {
