@@ -49,6 +49,7 @@ const (
 	// EncryptedType is also the first byte of an encrypted response.
 	EncryptedType = 10
 	crcType       = 12
+	labelType     = 0xf4
 )
 
 var (
@@ -57,7 +58,7 @@ var (
 	errCompression = errors.New("invalid message compression")
 )
 
-// An validator checks messages before memberlist reads them.
+// A validator checks messages before memberlist reads them.
 type validator struct {
 	keyring *memberlist.Keyring // nil: the cluster has no secret
 }
@@ -176,7 +177,8 @@ func checkPlaintext(in *bufio.Reader) (io.Reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		if first[0] == compressType { // memberlist would decompress it again
+		// memberlist would decompress it again, or skip the label and read an unchecked message.
+		if first[0] == compressType || first[0] == labelType {
 			return nil, errCompression
 		}
 	}

@@ -64,6 +64,20 @@ func TestDeclaredLengthsAreChecked(t *testing.T) {
 	}
 }
 
+// memberlist reads a compressed message in its decompressed form. It would take a label at the
+// start of that form for the stream's own, and read the message behind it.
+func TestLabelInsideCompressionIsRefused(t *testing.T) {
+	for what, message := range map[string][]byte{
+		"a million members": gossiptest.StateHeader(1<<20, 0),
+		"30 MB, compressed": gossiptest.Compress(make([]byte, 30<<20)),
+	} {
+		stream := gossiptest.Compress(gossiptest.WithLabel(message))
+		if _, err := (validator{}).checkStream(bytes.NewReader(stream)); err != errCompression {
+			t.Errorf("checkStream(%s behind a compressed label) = %v, want %v", what, err, errCompression)
+		}
+	}
+}
+
 func TestPacketsAreDecompressedOnce(t *testing.T) {
 	ping := []byte{0, 0x81, 0xa5, 'S', 'e', 'q', 'N', 'o', 7}
 	two := func(a, b []byte) []byte {
@@ -100,27 +114,45 @@ func FuzzGossip(f *testing.F) {
 	f.Add(gossiptest.WithLabel(gossiptest.Compress(gossiptest.StateHeader(3, 5))))
 	f.Add(gossiptest.StateHeader(1<<20, 5))
 	f.Add(gossiptest.Compress([]byte{compoundType, 1, 0, 1, 0}))
+	f.Add(gossiptest.WithLabel(gossiptest.StateHeader(1<<20, 5)))
+	f.Add(append([]byte("\xf4\x05other"), compressType))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var u validator
-		_ = u.checkPacket(b)
-		in, err := u.checkStream(bytes.NewReader(b))
-		if err != nil {
-			return
-		}
-		out, _ := io.ReadAll(in)
-		rest, _, err := memberlist.RemoveLabelHeaderFromPacket(out)
-		if err != nil || len(rest) == 0 {
-			return
-		}
-		if rest[0] == compressType {
-			t.Error("memberlist would inflate it")
-		}
-		if rest[0] != pushPullType {
-			return
-		}
-		var head struct{ Nodes, UserStateLen int }
-		if err := msgpack.Unmarshal(rest[1:], &head); err == nil && (head.Nodes > maxStates || head.UserStateLen > maxUserData) {
-			t.Errorf("%+v passed", head)
+		// Mutation hardly ever produces valid compression, so each input is also compressed.
+		compressed := gossiptest.Compress(b)
+		for _, input := range [][]byte{b, compressed, gossiptest.WithLabel(compressed)} {
+			_ = validator{}.checkPacket(input)
+			expectBoundedStream(t, input)
 		}
 	})
+}
+
+// expectBoundedStream fails if the validator passes on a stream for which memberlist would allocate
+// without a bound.
+func expectBoundedStream(t *testing.T, input []byte) {
+	t.Helper()
+	in, err := validator{}.checkStream(bytes.NewReader(input))
+	if err != nil {
+		return
+	}
+	out, _ := io.ReadAll(in)
+	message, label, err := memberlist.RemoveLabelHeaderFromPacket(out)
+	if err != nil || len(message) == 0 {
+		return
+	}
+	if label != "" && label != Label {
+		return // memberlist discards it unread
+	}
+	if message[0] == compressType {
+		t.Errorf("checkStream(%q) passed a message that memberlist would inflate", input)
+	}
+	if message[0] != pushPullType {
+		return
+	}
+	var head struct{ Nodes, UserStateLen int }
+	if err := msgpack.Unmarshal(message[1:], &head); err != nil {
+		return
+	}
+	if head.Nodes > maxStates || head.UserStateLen > maxUserData {
+		t.Errorf("checkStream(%q) passed the header %+v", input, head)
+	}
 }
