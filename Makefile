@@ -58,7 +58,7 @@ conformance: ## compare POLICIES (default 20000) generated policies with the ref
 ledger: ## audit SEEDS (default 2000) simulations of overlapping requests against the ledger of their clients and backend, and FAULT_SEEDS (300) for each class of fault (30 min)
 	$(GO) test -timeout 3h ./node/internal/ledger -seeds $(or $(SEEDS),2000) -fault-seeds $(or $(FAULT_SEEDS),300) -region-seeds 25 -cut 1h
 
-soak: ## three real proxies under mixed load, restarts and pushes for SOAK (default 1h), audited against their backend's ledger
+soak: ## real proxies in two joined regions under mixed load, restarts and pushes for SOAK (default 1h), audited against their backend's ledger
 	$(GO) test -count=1 -tags e2e,long -v -timeout 0 ./bench/e2e/soak -duration $(or $(SOAK),1h)
 
 faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (default 3; 30 min a run; partitions need root)

@@ -6,12 +6,13 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -28,7 +29,7 @@ const (
 	patience = time.Minute
 )
 
-// A client sends random requests, one after another.
+// A client sends random requests, one after another. Half of the clients use HTTP/2.
 type client struct {
 	*rand.Rand
 	t    *testing.T
@@ -38,7 +39,8 @@ type client struct {
 }
 
 func newClient(t *testing.T, s *site, book *ledger, seed uint64) *client {
-	return &client{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, site: s, book: book, http: &http.Client{Transport: new(http.Transport)}}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.regions.roots}, ForceAttemptHTTP2: seed%2 == 0}
+	return &client{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, site: s, book: book, http: &http.Client{Transport: transport}}
 }
 
 func (c *client) run(ctx context.Context) {
@@ -120,7 +122,11 @@ func (c *client) send(rule, user string) {
 }
 
 func (c *client) newRequest(ctx context.Context, method, rule, user string, body io.Reader) *http.Request {
-	request, _ := http.NewRequestWithContext(ctx, method, "http://"+c.site.addressFor(c.IntN(nodes))+"/"+rule, body)
+	node := c.IntN(nodes)
+	if slices.Contains(homeRules, rule) {
+		node = c.IntN(homeNodes)
+	}
+	request, _ := http.NewRequestWithContext(ctx, method, "https://"+c.site.addressFor(node)+"/"+rule, body)
 	request.Header.Set("X-Tenant", fmt.Sprint("t", c.IntN(4)))
 	request.Header.Set("X-Weight", strconv.Itoa(1+c.IntN(3)))
 	request.Header.Set("X-Forwarded-For", fmt.Sprintf("2001:db8:%x::1", c.IntN(50)))
@@ -160,7 +166,7 @@ func newToken(user string) string {
 // sendMessages opens a WebSocket, waits for the echo of each message, and disconnects without a Close frame.
 func (c *client) sendMessages(user string) {
 	request := c.newRequest(context.Background(), http.MethodGet, "socket", user, nil)
-	conn, err := net.Dial("tcp", request.Host)
+	conn, err := tls.Dial("tcp", request.Host, &tls.Config{RootCAs: c.site.regions.roots})
 	if err != nil {
 		c.t.Error(err)
 		return

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/transport/testing/websocket"
 )
@@ -125,12 +126,14 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // audit compares the cluster with the ledger, after the load has ended. The last requests take a few
 // seconds to reach the usage history.
 func (l *ledger) audit(t *testing.T, s *site) {
-	kit.Within(t, time.Minute, func() error { return errors.Join(l.compareUsage(t, s), l.compareCounters(t, s)) })
-	t.Logf("the usage report and the counters equal the ledger: %d requests and messages in %d accounts", l.served(), len(l.accounts))
+	kit.Within(t, time.Minute, func() error {
+		return errors.Join(l.compareUsage(t, s), l.compareCounters(t, homeRegion, s.veteran()), l.compareCounters(t, remoteRegion, s.remote()))
+	})
+	t.Logf("the usage report and the counters of both regions equal the ledger: %d requests and messages in %d accounts", l.served(), len(l.accounts))
 }
 
 func (l *ledger) compareUsage(t *testing.T, s *site) error {
-	out, _ := kit.Stint(t, "usage", "--json", "--admin="+s.veteran().Admin())
+	out, _ := kit.Stint(t, s.command("usage", "--json")...)
 	var report admin.History
 	if err := json.Unmarshal([]byte(out), &report); err != nil || !report.Complete {
 		return fmt.Errorf("stint usage: %v, with the gaps %v: %.300s", err, report.Gaps, out)
@@ -156,23 +159,27 @@ func (l *ledger) compareUsage(t *testing.T, s *site) error {
 }
 
 // compareCounters requires that no slot is taken, and that each long window has the ledger's hits.
-func (l *ledger) compareCounters(t *testing.T, s *site) error {
+func (l *ledger) compareCounters(t *testing.T, region string, n *proc.Node) error {
 	var errs []error
 	for i := range users {
 		key, spent := "user="+userName(i), map[string]int64{}
-		for _, limit := range kit.Explain(t, s.veteran(), "key=user%3D"+userName(i)).Limits {
+		for _, limit := range kit.Explain(t, n, "key=user%3D"+userName(i)).Limits {
 			switch {
 			case limit.Rule == "quota": // with count_denied, Spent includes its denials
 				spent[limit.Rule] = quota - int64(limit.Remaining)
 			case !strings.Contains(limit.Limit, "concurrent"):
 				spent[limit.Rule] = int64(limit.Spent)
 			case limit.Spent > 0:
-				errs = append(errs, fmt.Errorf("%s has %d slots taken", key, limit.Spent))
+				errs = append(errs, fmt.Errorf("%s has %d slots taken in the region %s", key, limit.Spent, region))
 			}
 		}
 		for _, rule := range auditedRules {
-			if want := l.accounts[account{rule, key}].hits; spent[rule] != want {
-				errs = append(errs, fmt.Errorf("%s has spent %d under the rule %s, want %d", key, spent[rule], rule, want))
+			want := l.accounts[account{rule, key}].hits
+			if rule == "fixed-cost" && region == remoteRegion {
+				want = 0 // the rule has regions: local
+			}
+			if spent[rule] != want {
+				errs = append(errs, fmt.Errorf("%s has spent %d under the rule %s in the region %s, want %d", key, spent[rule], rule, region, want))
 			}
 		}
 		if served := l.accounts[account{"quota", key}].hits; served > quota {

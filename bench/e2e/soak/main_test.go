@@ -1,8 +1,9 @@
 //go:build e2e && long
 
-// Package soak runs three real proxies for a long time, under a policy with all features. Requests
-// overlap and are abandoned, nodes restart, and an operator pushes. Afterward the usage report and the
-// counters must equal the ledger of the backend, and the node that ran throughout must not have grown.
+// Package soak runs three real proxies, and a fourth in a joined region, for a long time under a policy
+// with all features. Requests overlap and are abandoned, nodes restart, and an operator pushes. Afterward
+// the usage report and the counters of both regions must equal the ledger of the backend, and the node
+// that ran throughout must not have grown.
 package soak
 
 import (
@@ -47,7 +48,7 @@ func TestSoak(t *testing.T) {
 		case 3:
 			s.push(t, round)
 		case 8:
-			s.restart(t, 1+round/10%2)
+			s.restart(t, 1+round/10%(nodes-1))
 		}
 		t.Logf("%v of %v: %d served; %v", time.Since(start).Round(time.Second), *duration, book.served(), samples[len(samples)-1])
 	}

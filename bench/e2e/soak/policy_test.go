@@ -89,6 +89,10 @@ var auditedRules = []string{
 	"json-answer", "size-answer", "unreserved", "from-table", "overridden", "otherwise",
 }
 
+// homeRules get requests only in the home region. Two regions at once may exceed a quota, and
+// fixed-cost has regions: local.
+var homeRules = []string{"quota", "fixed-cost"}
+
 // sideRules apply beside the rule of a path, and the ledger does not follow them.
 var sideRules = []string{"accounts", "free", "items"}
 
