@@ -66,8 +66,11 @@ func (plan *Plan) buildChecks() error {
 		case key.rules == 0: // an override removes all its limits for this caller, or the key was dropped
 		case key.rules == 1:
 			plan.addCheck(key, plan.applied[key.last].combination, &plan.applied[key.last])
-		case plan.combineRules(k):
-			err = ErrLimits
+		default:
+			cut := plan.combineRules(k)
+			if cut {
+				err = ErrLimits
+			}
 		}
 	}
 	return err

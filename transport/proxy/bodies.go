@@ -13,8 +13,8 @@ import (
 // from it.
 type trackedBody struct {
 	io.ReadCloser
-	short []byte
-	begun atomic.Bool
+	short []byte      // the whole body; nil if it is long
+	begun atomic.Bool // a backend has read from a long body
 	// stall times how long the backend takes to accept more of a long body.
 	stall   *stallTimer
 	yielder yielder
