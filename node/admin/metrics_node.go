@@ -174,7 +174,8 @@ func collectPartitions(s *node.Stats, to scrape) {
 	to.metric("histories_folded_total",
 		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)
 	to.metric("backup_pending",
-		"Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now.",
+		"Partitions with fewer complete replicas than --replicas requires. Their counters may be lost if this node crashes now. "+
+			"It is 0 on a node without a live peer.",
 		c.UnderReplicated)
 	to.metric("backup_lag_seconds",
 		"Replication lag: the age of the oldest change that no other member has acknowledged.", s.ReplicationLag)
