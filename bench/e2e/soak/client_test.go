@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -27,6 +28,8 @@ const (
 	maxPause = 200 * time.Millisecond
 	// patience bounds a request. Only a fault reaches it.
 	patience = time.Minute
+	// statusClientLeft is the proxy's response to a request whose client has left.
+	statusClientLeft = 499
 )
 
 // A client sends random requests, one after another. Half of the clients use HTTP/2.
@@ -114,6 +117,10 @@ func (c *client) send(rule, user string) {
 		return
 	}
 	defer response.Body.Close()
+	// Over TLS, a client announces its close first, and can still read the proxy's reaction.
+	if hasLeft := errors.Is(ctx.Err(), context.Canceled); hasLeft && response.StatusCode == statusClientLeft {
+		return
+	}
 	io.Copy(io.Discard, response.Body)
 	mayBeDenied := rule == "quota" || rule == "tokens" || rule == "login" || rule == "queue"
 	if response.StatusCode != o.status && (response.StatusCode != http.StatusTooManyRequests || !mayBeDenied) {
