@@ -110,7 +110,7 @@ func (d *Decoder) Finish() Problems {
 	return d.Problems
 }
 
-var letter = regexp.MustCompile(`[^\r\n\x{85}\x{2028}\x{2029}]`)
+var letter = regexp.MustCompile(`[^` + breakChars + `]`)
 
 // clip shortens a very long line to the part around a column.
 func clip(line string, col int) (part string, shift int) {

@@ -90,8 +90,8 @@ func (p *source) ValueOffsets(n *yaml.Node) []int {
 		size := 1
 		length := 1
 		blank := strings.IndexByte(" \t\r\n", c) >= 0
-		for !blank && s < len(p.src) && strings.IndexByte(" \t\r\n", p.src[s]) >= 0 {
-			s++
+		if !blank {
+			s = p.skipBlanks(s, c)
 		}
 		switch rest := p.src[min(s, len(p.src)):]; {
 		case double && strings.HasPrefix(rest, `\`):
@@ -112,9 +112,34 @@ func (p *source) ValueOffsets(n *yaml.Node) []int {
 	return append(at, min(s, len(p.src)))
 }
 
-// properties matches `&anchor` and `!tag` in front of a value. An anchor ends like a name: `&a?x`
-// is the value ?x.
-var properties = regexp.MustCompile(`^(?:&[\w-]*\s*|!\S*\s+)*`)
+// skipBlanks returns the offset after the white space at offset at. It stops at a line break that
+// starts with the byte next, because a value keeps the Unicode line and paragraph separators.
+func (p *source) skipBlanks(at int, next byte) int {
+	for at < len(p.src) && p.src[at] != next {
+		size := lineBreak(p.src[at:])
+		if p.src[at] == ' ' || p.src[at] == '\t' {
+			size = 1
+		}
+		if size == 0 {
+			break
+		}
+		at += size
+	}
+	return at
+}
+
+const (
+	// anchorPattern follows the scanner: a name is printable ASCII without the flow indicators, and
+	// does not end in a colon.
+	anchorPattern = `&(?::*[^[:^graph:],\[\]{}:])+`
+	tagPattern    = `![[:graph:]]*`
+	// gapPattern matches white space and comments.
+	gapPattern = `(?:[ \t` + breakChars + `]|#[^` + breakChars + `]*)*`
+	breakChars = `\r\n\x{85}\x{2028}\x{2029}`
+)
+
+// properties matches `&anchor` and `!tag` in front of a value.
+var properties = regexp.MustCompile(`^(?:(?:` + anchorPattern + `|` + tagPattern + `)` + gapPattern + `)*`)
 
 // unescape returns the size of one escape of a double-quoted value, and how many bytes it stands for.
 func unescape(s string) (size, length int) {

@@ -16,6 +16,10 @@ func TestValueOffsets(t *testing.T) {
 		"a: é \u3042 §wrong§\n",
 		"a: !!str &x §wrong§\n",
 		"a: &x\n  \"b §wrong§\"\n",
+		"a: &keys.v2/eu:1 §wrong§\n",
+		"a: &x # a comment\n  # another\n  §wrong§\n",
+		"a: !!str # a comment\n  '§wrong§'\n",
+		"a: one\u0085\u0085  two\u2028  §wrong§\n",
 		"a: one\n  two\n\n  §wrong§ three\n",
 		"a: 'one\n\n\n  two §wrong§'\n",
 		"a: \"one\\\n   two\n  §wrong§\"\n",
@@ -53,6 +57,16 @@ func TestValueOffsets(t *testing.T) {
 	}
 }
 
+func TestSecretBehindAnAnchorIsMasked(t *testing.T) {
+	var d Decoder
+	value := d.Open([]byte("token: &keys.v2 s3cret\n"), "policy").Content[1]
+	d.Hide(value)
+	d.Errorf(value, "", "a mistake")
+	if got, want := d.Finish()[0].Source, "token: &keys.v2 ******"; got != want {
+		t.Errorf("the problem shows the line %q, want %q", got, want)
+	}
+}
+
 func TestPositions(t *testing.T) {
 	p := NewSource("é1\r\n2\u0085\u20283\n")
 	for _, c := range []struct {
@@ -71,7 +85,8 @@ func TestPositions(t *testing.T) {
 
 // For every scalar of any YAML file, ValueOffsets points at the source of each byte.
 func FuzzSpread(f *testing.F) {
-	for _, s := range []string{"a: &a5?**L", "[\nb " + strings.Repeat("\\", 2000) + " *rb", "name: \"\\u00e9\\\n  x\"", "a: >\n x\n\n  y\n z", "a: |+\n x\n\n", "a: 'x''y'", "name: a\rrules: b\r"} {
+	for _, s := range []string{"a: &a5?**L", "&\" 0", "a: \"x\u0085\u2028 y\\ \\t z\"", "a: >\u0085 x\u2029\u0085 y",
+		"[\nb " + strings.Repeat("\\", 2000) + " *rb", "name: \"\\u00e9\\\n  x\"", "a: >\n x\n\n  y\n z", "a: |+\n x\n\n", "a: 'x''y'", "name: a\rrules: b\r"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, src []byte) {
@@ -94,6 +109,9 @@ func FuzzSpread(f *testing.F) {
 					if at[i] < 0 || at[i] > len(p.src) || (i > 0 && at[i] < at[i-1]) {
 						t.Fatalf("offsets of %q = %v, want them ascending and within the source", n.Value, at)
 					}
+				}
+				if at[0] == at[len(n.Value)] && strings.TrimSpace(n.Value) != "" {
+					t.Fatalf("%q is said to take no space in the source, so Hide would not mask it", n.Value)
 				}
 				// in a plain scalar, all bytes but white space are written as they are
 				if n.Style&^yaml.TaggedStyle == 0 {
