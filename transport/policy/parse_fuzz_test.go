@@ -26,6 +26,7 @@ func seeds(f *testing.F) {
 	}
 	for _, s := range []string{
 		"", "\n", "---\n", "a: &a [*a]", "a: b: c", "{ match: GET /a/{id} }", "\tname: a", "name: a\n---\nname: b", "\xff\xfe", "\ufeffname: a",
+		"\xff\x00me: My API\nclient_ip:\n  ", // read as UTF-16
 		"a: &a5?**L", "[\nb " + strings.Repeat("\\", 2000) + " *rb", "name: \"\\u00e9\\\n  x\"", "a: >\n x\n\n  y\n z", "a: |+\n x\n\n", "? [a]\n: b", "<<: {a: 1}", "a: 'x''y'", "name: a\rrules: b\r",
 		top + "rules:\n" + rest + "headers: { X: \"${limit}\", Y: ~ }\nnotify: [ { url: \"http://a\", at: 80% } ]\n",
 		top + "rules: { x: { limits: [5/1m, 5/1h], overrides: [ { key: { token: abc }, limits: unlimited, until: 2026-01-01 } ] } }\n",
@@ -51,7 +52,7 @@ func FuzzParse(f *testing.F) {
 		if (p == nil) != ps.Err() {
 			t.Fatalf("policy: %v, errors: %v; want exactly one of them", p != nil, ps.Err())
 		}
-		page := yamlfile.NewSource(strings.TrimPrefix(string(src), "\ufeff"))
+		page := yamlfile.NewSource(string(yamlfile.UTF8(src)))
 		for i, pr := range ps {
 			if pr.Line < 0 || pr.Line > len(page.Lines) || (pr.Line > 0 && (pr.Col < 1 || pr.Len < 1)) || pr.Message == "" || !utf8.ValidString(pr.Source) {
 				t.Errorf("problem %d = %+v, want a valid position, message and source", i, pr)

@@ -96,7 +96,7 @@ func TestClientOfALog(t *testing.T) {
 // Whatever is in the header, the client is the peer or an address that a trusted proxy has named:
 // all entries to the right of it are trusted.
 func FuzzClientIP(f *testing.F) {
-	for _, s := range []string{"1.2.3.4", "1.2.3.4, 10.0.0.1", "[::1]:80,,x", "::ffff:1.2.3.4%z", ",", "[", "[]:", "1.2.3.4:"} {
+	for _, s := range []string{"1.2.3.4", "1.2.3.4, 10.0.0.1", "[::1]:80,,x", "::ffff:1.2.3.4%z", ",", "[", "[]:", "1.2.3.4:", "\r1.2.3.4"} {
 		f.Add(s, "10.0.0.2")
 	}
 	c := ClientIP{Trusted: PrivateRanges, Headers: []string{"X-Forwarded-For"}}
@@ -114,7 +114,7 @@ func FuzzClientIP(f *testing.F) {
 			if i < 0 {
 				t.Fatalf("%q, %q: Address() = %v, want an address from the header", one, two, ip)
 			}
-			e := strings.Trim(entries[i], " \t")
+			e := strings.Trim(entries[i], " \t\r\n")
 			if a := caller.ParseAddr(e); a == ip {
 				return
 			} else if e != "" && !c.Trusts(a, 2) {
