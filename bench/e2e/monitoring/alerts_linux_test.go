@@ -60,6 +60,9 @@ var alertTrials = map[string]func(*scrapedCluster){
 	"a firewall blocks the peer port": func(w *scrapedCluster) {
 		links := w.startApart(3)
 		w.watch(givenUp)
+		// Replication lags only if the node admits a hit after the block, before it stops deciding. The
+		// shared caller may spend that time waiting for another node.
+		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, customers)
 		w.must(links.SetFirewall(w.Context(), 2, fault.Firewall{In: []string{"tcp dport 7071 drop"}}))
 	},
 	"a node has the wrong cluster secret": func(w *scrapedCluster) {
