@@ -55,6 +55,11 @@ var alertTrials = map[string]func(*scrapedCluster){
 	"a network partition with `on_split: deny`": func(w *scrapedCluster) {
 		links := w.startApart(3, "--on-split", "deny")
 		w.watch(takeover)
+		// The isolated node claims partitions only for the checks that arrive before it notices the
+		// split. With many keys in flight, it lacks the replica for some of them.
+		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, func(int) string {
+			return checks(40, "1000000/1m", func(j int) string { return fmt.Sprint("busy:", j) })
+		})
 		w.must(links.CutBoth(w.Context(), []int{2}, []int{0, 1}))
 	},
 	"a firewall blocks the peer port": func(w *scrapedCluster) {
