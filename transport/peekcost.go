@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ func AppendLooks(to, checks []Check) []Check {
 //
 // Only the holder can compute the retry time for a cost that does not fit, so LookCosts sends the
 // real check when it expects a denial. If a concurrent refund lets that check through, its hits are
-// refunded.
+// refunded. Under a lockout the check is a reservation, because hits that look final until then would
+// turn another request's denial into a violation.
 func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Time) {
 	again := Request{Deadline: deadline, Unrecorded: true, Undo: true} // Undo for Checkers that predate Unrecorded
 	var indexes []int
@@ -39,15 +41,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 		if checks[i].Hits <= 1 || d.By < 0 || d.Via == ViaUnavailable || fits {
 			continue
 		}
-		k := checks[i]
-		k.Op, k.Job = bucket.Ask, 0
-		k.Limits = WithoutAttempts(k.Limits)
-		if k.Tenant != nil {
-			probe := *k.Tenant
-			probe.Probe, k.Tenant = true, &probe
-		}
-		k.Refundable = bucket.RefundableHits
-		again.Checks, indexes = append(again.Checks, k), append(indexes, i)
+		again.Checks, indexes = append(again.Checks, probeOf(checks[i])), append(indexes, i)
 	}
 	if indexes == nil {
 		return
@@ -67,9 +61,36 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 			*peek = *full
 		}
 	}
-	if refunds := AppendGiveBack(nil, again.Checks, again.Decisions); len(refunds) > 0 {
+	if refunds := refundsOfProbes(&again); len(refunds) > 0 {
 		c.Check(&Request{Checks: refunds, Deadline: GiveBackBy(deadline), Unrecorded: true})
 	}
+}
+
+// probeOf returns a check that gets the decision of k, but is no attempt and no demand of its tenant.
+func probeOf(k Check) Check {
+	k.Op, k.Job, k.Refundable = bucket.Ask, 0, bucket.RefundableHits
+	if slices.ContainsFunc(k.Limits, func(l Limit) bool { return l.LocksOut() }) {
+		k.Op, k.Job, k.Refundable = bucket.Reserve, bucket.JobID(max(rand.Uint64(), 1)), bucket.RefundableAll
+	}
+	k.Limits = WithoutAttempts(k.Limits)
+	if k.Tenant != nil {
+		probe := *k.Tenant
+		probe.Probe, k.Tenant = true, &probe
+	}
+	return k
+}
+
+// refundsOfProbes returns the checks that take back what probes have spent. A reservation without a
+// decision may have taken a concurrency slot, or may still do so. A settlement cancels it either way.
+func refundsOfProbes(r *Request) []Check {
+	refunds := AppendGiveBack(nil, r.Checks, r.Decisions)
+	for i, k := range r.Checks {
+		if k.Op == bucket.Reserve && r.Decisions[i].Via == ViaUnavailable {
+			k.Op, k.Hits, k.Each, k.Waiter = bucket.Settle, 0, false, nil
+			refunds = append(refunds, k)
+		}
+	}
+	return refunds
 }
 
 // WithoutAttempts returns limits with CountDenied and Lockout cleared, for a check that must not

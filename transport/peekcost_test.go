@@ -1,0 +1,79 @@
+package transport_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/local"
+)
+
+// An interleaved node calls `after` between a request and its response, as if other clients were
+// active then.
+type interleaved struct {
+	*local.Node
+	after func(r *transport.Request)
+}
+
+func (n *interleaved) Check(r *transport.Request) {
+	n.Node.Check(r)
+	n.after(r)
+}
+
+func (n *interleaved) decide(k transport.Check) transport.Decision {
+	r := transport.Request{Checks: []transport.Check{k}}
+	n.Node.Check(&r)
+	return r.Decisions[0]
+}
+
+// lookDuringRefund peeks at a cost of 6 while 6 of 10 hits are spent. They are refunded right after
+// the peek, so the holder allows the check that was to find the retry time. It calls meanwhile before
+// that check's response arrives. Afterwards nothing may be spent, taken or locked out.
+func lookDuringRefund(t *testing.T, meanwhile func(n *interleaved, k transport.Check, d *transport.Decision)) {
+	t.Helper()
+	k := transport.Check{Key: []byte("user=ann"), Hits: 6}
+	for _, text := range []string{"10/1h lockout=1h", "100 concurrent max=5m"} {
+		l, err := bucket.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.Limits = append(k.Limits, transport.NewLimit("api", "calls", l))
+	}
+	n := &interleaved{Node: local.New(bucket.Instant(time.Now().UnixMicro()), 1, 100), after: func(*transport.Request) {}}
+	checks := []transport.Check{k}
+	spent := n.decide(k)
+	peek := transport.Request{Checks: transport.AppendLooks(nil, checks)}
+	n.Check(&peek)
+	n.decide(transport.AppendGiveBack(nil, checks, []transport.Decision{spent})[0])
+
+	wasAllowed := false
+	n.after = func(r *transport.Request) {
+		n.after = func(*transport.Request) {}
+		wasAllowed = r.Decisions[0].Allowed
+		meanwhile(n, k, &r.Decisions[0])
+	}
+	transport.LookCosts(n, checks, peek.Decisions, time.Now().Add(time.Second))
+	if !wasAllowed {
+		t.Fatal("LookCosts sent no check that was allowed")
+	}
+	k.Hits, k.Each = 0, true
+	if d := n.decide(k); d.LockedOut || d.Each[0].Current != 0 || d.Each[1].Current != 0 {
+		t.Errorf("locked out: %v, %d hits and %d slots; want nothing", d.LockedOut, d.Each[0].Current, d.Each[1].Current)
+	}
+}
+
+func TestLookCostsStartsNoLockout(t *testing.T) {
+	lookDuringRefund(t, func(n *interleaved, k transport.Check, _ *transport.Decision) {
+		if n.decide(k).Allowed {
+			t.Error("12 of 10 hits were allowed")
+		}
+	})
+}
+
+func TestLookCostsKeepsNothingAfterALostResponse(t *testing.T) {
+	lookDuringRefund(t, func(_ *interleaved, _ transport.Check, d *transport.Decision) {
+		*d = transport.Decision{Via: transport.ViaUnavailable}
+		d.By = -1
+	})
+}
