@@ -51,8 +51,16 @@ func (g *Gate) expectsDenial(c *Call) bool {
 	return !c.newWait(g).outlook(peek.Decisions).mayWait
 }
 
-// confirmDenial sends the real checks, because a peek starts no lockout and counts no attempt.
+// confirmDenial sends the real checks, because a peek starts no lockout and counts no attempt. None
+// of their hits become final, so the exposed ones are sent as guards (staging.go).
 func (g *Gate) confirmDenial(c *Call) bool {
+	planned := slices.Clone(c.round.Checks)
+	defer copy(c.round.Checks, planned)
+	for i := range planned {
+		if isExposed(&planned[i]) {
+			c.round.Checks[i] = guardOf(planned[i])
+		}
+	}
 	c.round.AllOrNothing(0)
 	if !c.try(g) {
 		return true

@@ -1,0 +1,81 @@
+package admission
+
+import (
+	"net/http"
+	"net/netip"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/local"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// An interleaved node runs one of its steps after each request, as if other clients were active then.
+type interleaved struct {
+	*local.Node
+	steps []func(r *transport.Request)
+}
+
+func (n *interleaved) Check(r *transport.Request) {
+	n.Node.Check(r)
+	if len(n.steps) > 0 {
+		step := n.steps[0]
+		n.steps = n.steps[1:]
+		step(r)
+	}
+}
+
+// The check that confirms a denial may pass after all. It is then rolled back, so it must not lock
+// the caller out meanwhile.
+func TestConfirmingADenialStartsNoLockout(t *testing.T) {
+	p, problems := policy.Parse("api.yaml", []byte(`
+name: api
+attributes: { model: { json: model } }
+rules:
+  calls: { key: [ip], limits: 1/1h, lockout: 1h }
+  models: { key: [model], limits: 9/1h }
+`))
+	if problems.Err() {
+		t.Fatal(problems)
+	}
+	node := &interleaved{Node: newLocal()}
+	config := door.Config{Checker: node, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
+	g := &Gate{Config: config.Filled()}
+	deniesBeforeBody := func() bool {
+		c := NewCall()
+		defer c.Release()
+		c.Request.Method, c.Request.URI, c.Request.Peer = "POST", "/", netip.MustParseAddr("192.0.2.1")
+		c.Request.Header = http.Header{"Content-Type": {"application/json"}}.Values
+		return g.DeniesBeforeBody(c, "")
+	}
+	var other transport.Check // another request of the caller
+	send := func(hits int64) transport.Decision {
+		other.Hits = hits
+		r := transport.Request{Checks: []transport.Check{other}}
+		node.Node.Check(&r)
+		return r.Decisions[0]
+	}
+
+	node.steps = append(node.steps, func(peek *transport.Request) { other = detached(peek.Checks[0]) })
+	deniesBeforeBody()
+	send(1)
+	node.steps = append(node.steps,
+		func(*transport.Request) { send(-1) },
+		func(confirmation *transport.Request) {
+			if !confirmation.Decisions[0].Allowed || send(1).Allowed {
+				t.Error("the confirmation has not taken the refunded hit")
+			}
+		})
+	if deniesBeforeBody() || len(node.steps) > 0 {
+		t.Fatalf("the request was denied, or %d steps did not run", len(node.steps))
+	}
+	if d := send(0); d.LockedOut || d.Current != 0 {
+		t.Errorf("locked out: %v, with %d hits; want no lockout and no hits", d.LockedOut, d.Current)
+	}
+
+	send(1)
+	if !deniesBeforeBody() || !send(0).LockedOut {
+		t.Error("a confirmed denial has started no lockout")
+	}
+}
