@@ -54,6 +54,11 @@ func (o Options) patience() float64 {
 	return max(p, 1)
 }
 
+// scaled converts a time that holds for --patience 1 to the nodes' --patience.
+func (o Options) scaled(d time.Duration) time.Duration {
+	return time.Duration(o.patience() * float64(d))
+}
+
 // Run starts a cluster, runs the scenario and returns its row. It returns an error only if ctx is
 // done. All other errors are in the row.
 func Run(ctx context.Context, c Scenario, o Options) (*Row, error) {
@@ -159,7 +164,7 @@ func (s *Harness) execute(c Scenario) {
 	s.Load = NewLoad(s.Callers, s.Rate)
 	defer s.Load.Close()
 	defer s.cluster.Kill() // measuring is over, so callers need not wait for responses
-	s.Load.Wait = min(time.Duration(s.patience()*float64(defaultWait)), longestWait)
+	s.Load.Wait = min(s.scaled(defaultWait), longestWait)
 	for _, n := range s.cluster.Nodes {
 		s.Load.Up(n.Name, n.Checks())
 	}

@@ -77,7 +77,7 @@ func TestPrint(t *testing.T) {
 func TestCallersAreAsPatientAsNodes(t *testing.T) {
 	for flags, want := range map[string]float64{"": 1, "--patience 3": 3, "--leases=false --patience=2.5": 2.5,
 		"--patience 0.5": 1, "--patience": 1} {
-		if got := (Options{Flags: strings.Fields(flags)}).patience(); got != want {
+		if got := (Options{Flags: strings.Fields(flags)}).scaled(time.Second).Seconds(); got != want {
 			t.Errorf("%q: %v, want %v", flags, got, want)
 		}
 	}

@@ -163,7 +163,7 @@ func Scenarios() (all []Scenario) {
 	// Members that crash (scenarios_crash.go).
 	add("kill-idle", "kill -9 of one of four after half a second without load; no check takes over 300 ms, plus eight round trips",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(25, 20), checksUsage: true, run: killIdle})
-	add("lose-machine", "the machine of one of three goes dark, so no connection is refused; all its keys have a new holder within 2 s",
+	add("lose-machine", "the machine of one of three goes dark, so no connection is refused; all its keys have a new holder within 2 s times --patience",
 		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(25, 20), run: loseMachine})
 	add("quick-restart", "the same, and it is started again within 200 ms",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(20, 15), checksUsage: true, run: quickRestart})

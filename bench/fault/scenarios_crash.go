@@ -30,7 +30,7 @@ func loseMachine(s *Harness) {
 	try.To(s.Net.CutBoth(s.ctx, []int{host}, others))
 	at, _ := s.kill(lost)
 	s.Load.Resume()
-	_ = s.expectWithin("taken over", at, 2*time.Second, func() error {
+	_ = s.expectWithin("taken over", at, s.scaled(2*time.Second), func() error {
 		if held := s.held(lost, s.cluster.Nodes[others[0]]); len(held) > 0 {
 			return fmt.Errorf("%s still holds %d keys", lost.Name, len(held))
 		}
@@ -59,7 +59,7 @@ func quickRestart(s *Harness) {
 // So does distance, because a change waits for the acknowledgement of the previous message. It
 // cannot be observed more precisely from outside.
 func (s *Harness) unacknowledged() time.Duration {
-	return time.Duration(s.patience()*float64(100*time.Millisecond)) + 3*s.Distance.RTT
+	return s.scaled(100*time.Millisecond) + 3*s.Distance.RTT
 }
 
 func killLoad(s *Harness, nodes ...*proc.Node) {
