@@ -37,7 +37,7 @@ type node struct {
 	undecidedErr atomic.Pointer[Error]
 
 	spareConn atomic.Pointer[nodeConn] // the last probe's connection, kept for the next request, or nil
-	wake      chan struct{}            // interrupts the backoff between probes
+	wake      chan struct{}            // shortens the backoff between probes
 
 	// Client.healthMu protects these.
 	why     error // why it is not up, or nil
@@ -114,7 +114,7 @@ func (n *node) markUnable(probeCheck []byte) {
 	n.setState(unable, errUnable)
 }
 
-// wakeProbe interrupts the backoff between probes.
+// wakeProbe shortens the backoff between probes; see pause.
 func (n *node) wakeProbe() {
 	select {
 	case n.wake <- struct{}{}:
@@ -150,8 +150,8 @@ func (c *Client) bestState() int32 {
 // changeState sets a node's state. The caller holds c.healthMu.
 //
 // When the last working node fails, the client's view of the others may be seconds old, so it
-// probes them immediately. If all nodes are down, calls also try them without waiting for the
-// probes. Otherwise calls would fail during a rolling restart:
+// probes them as soon as Config.Backoff allows. If all nodes are down, calls also try them without
+// waiting for the probes. Otherwise calls would fail during a rolling restart:
 //
 //  1. Node a restarts. The client marks it down and probes it every few seconds.
 //  2. Node a recovers, but has not been probed yet. Node b stops.
@@ -163,15 +163,14 @@ func (c *Client) changeState(n *node, state int32) {
 			now = min(now, other.state.Load())
 		}
 	}
-	at := c.now()
 	if now == down && before != down {
-		c.allDownAt.Store(at)
+		c.allDownAt.Store(c.now())
 	}
 	n.state.Store(state)
 	c.noNodeErr.Store(nil)
 	for _, other := range c.nodes {
 		other.undecidedErr.Store(nil)
-		mayHaveRecovered := other.state.Load() >= unable && other.failedAt.Load() <= at-int64(c.cfg.Backoff)
+		mayHaveRecovered := other != n && other.state.Load() >= unable
 		if now >= unable && now > before && mayHaveRecovered {
 			other.failures.Store(0)
 			other.wakeProbe()

@@ -29,16 +29,7 @@ func (n *node) probe() {
 		if c.bestState() == unable {
 			wait = min(wait, maxUnablePause)
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-n.wake:
-			t.Stop()
-		case <-c.ctx.Done():
-			t.Stop()
-			return
-		}
-		if n.stopIfUp() {
+		if !n.pause(wait) || n.stopIfUp() {
 			return
 		}
 		state, why := n.sendProbe()
@@ -48,6 +39,29 @@ func (n *node) probe() {
 		n.setState(state, why)
 		if n.stopIfUp() {
 			return
+		}
+	}
+}
+
+// pause waits between two probes. It returns false if the client is closed meanwhile.
+func (n *node) pause(wait time.Duration) bool {
+	c := n.c
+	t := time.NewTimer(wait)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			return true
+		case <-c.ctx.Done():
+			return false
+		case <-n.wake:
+			// Backoff passes between a failure and the next probe. Otherwise two nodes that pass
+			// probes but fail real checks would wake each other's probes with every call.
+			left := c.cfg.Backoff - time.Duration(c.now()-n.failedAt.Load())
+			if left <= 0 || n.state.Load() == up {
+				return true
+			}
+			t.Reset(left)
 		}
 	}
 }

@@ -274,34 +274,75 @@ func TestMissingPolicy(t *testing.T) {
 	}
 }
 
-// While the only responsive node cannot decide, the client probes the others more often.
+// While the only responsive node cannot decide, the client probes the others more often. That
+// includes a node whose long pause has only just begun.
 func TestOtherNodesAreProbedOften(t *testing.T) {
-	for _, back := range []time.Duration{0, 17 * time.Second} { // after the first node became unable
-		bubble.Test(t, func(t *testing.T) {
-			nw := newNetwork("n0:1", "n1:1")
-			n0, n1 := nw.nodes["n0:1"], nw.nodes["n1:1"]
-			n0.refuse = true
-			c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, MaxBackoff: time.Hour})
-			for range 600 { // a minute
+	const backoff = 100 * time.Millisecond
+	for _, x := range []struct {
+		name   string
+		probed time.Duration // how long before the second node becomes unable the first failed a probe
+		back   time.Duration // how long afterward the first node recovers
+		found  time.Duration // how long the client may then take to notice
+	}{
+		{"back before", backoff, 0, 0},
+		{"back later", backoff, 17 * time.Second, maxUnablePause},
+		{"just probed, back before", 0, 0, backoff},
+		{"just probed, back later", 0, 17 * time.Second, maxUnablePause},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				nw := newNetwork("n0:1", "n1:1")
+				n0, n1 := nw.nodes["n0:1"], nw.nodes["n1:1"]
+				n0.refuse = true
+				c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Backoff: backoff, MaxBackoff: time.Hour})
 				allowed(t, c, "k", "1000/1m")
-				time.Sleep(100 * time.Millisecond)
-			}
-			n1.unable(false, false)
-			if back == 0 {
+				// The pause after this many probes is longer than the rest of the test.
+				for dials, _ := n0.seen(); dials < 11; dials, _ = n0.seen() {
+					time.Sleep(backoff / 10)
+					synctest.Wait()
+				}
+				time.Sleep(x.probed)
+				n1.unable(false, false)
+				if x.back == 0 {
+					n0.set(func(f *fakeNode) { f.refuse = false })
+				}
+				if _, err := c.Allow(context.Background(), "k", "1000/1m"); !errors.Is(err, ErrUndecided) {
+					t.Error(err)
+				}
+				time.Sleep(x.back)
 				n0.set(func(f *fakeNode) { f.refuse = false })
-			}
-			if _, err := c.Allow(context.Background(), "k", "1000/1m"); !errors.Is(err, ErrUndecided) {
-				t.Error(err)
-			}
-			synctest.Wait()
-			if back > 0 {
-				time.Sleep(back)
-				n0.set(func(f *fakeNode) { f.refuse = false })
-				time.Sleep(time.Second)
-			}
-			allowed(t, c, "k", "1000/1m")
-			c.Close()
-			nw.close()
+				time.Sleep(x.found)
+				synctest.Wait()
+				allowed(t, c, "k", "1000/1m")
+				c.Close()
+				nw.close()
+			})
 		})
 	}
+}
+
+// Two nodes that pass probes but fail real checks do not wake each other's probes with every call.
+func TestWokenProbesRespectBackoff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const backoff, lasts = 100 * time.Millisecond, 2 * time.Second
+		nw := newNetwork("n0:1", "n1:1")
+		for _, n := range nw.nodes {
+			n.after = func(int) bool { return true }
+		}
+		c := newTestClient(t, nw, Config{Addrs: []string{"n0:1", "n1:1"}, Backoff: backoff})
+		for range lasts / time.Millisecond {
+			if _, err := c.Allow(context.Background(), "k", "1000/1m"); err == nil {
+				t.Fatal("Allow() has a decision, although both nodes hang up")
+			}
+			time.Sleep(time.Millisecond)
+		}
+		for addr, n := range nw.nodes {
+			const most = int(lasts / (backoff / 2)) // the jitter can halve a pause
+			if _, probes := n.seen(); probes == 0 || probes > most {
+				t.Errorf("%s got %d probes in %v, want 1 to %d", addr, probes, lasts, most)
+			}
+		}
+		c.Close()
+		nw.close()
+	})
 }
