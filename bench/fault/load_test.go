@@ -95,6 +95,7 @@ func TestHitsWithoutResponseExcuseUnder(t *testing.T) {
 }
 
 func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
+	const callers = 4
 	f := newFake(t, 2)
 	asked, goOn := make(chan struct{}, 100), make(chan struct{})
 	f.wrong = func(node int, _ string) string {
@@ -107,25 +108,29 @@ func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
 		}
 		return "holder"
 	}
-	l := NewLoad(4, 0)
+	l := NewLoad(callers, 0)
 	defer l.Close()
 	l.Up("n0", f.addr(0))
 	l.Up("n1", f.addr(1))
 	keys := l.NewKeys("k", 20, 30)
 	l.Use(keys)
 	l.Resume()
-	<-asked
+	// Wait for all callers. One that has chosen the node, but not yet sent, would be neither in
+	// flight nor stopped.
+	for range callers {
+		<-asked
+	}
 	l.Lose("n1")
 	close(goOn)
 	<-f.ready
 	l.Pause()
 	at := l.outages[0].from
 	a := finish(t, l, keys)
-	if a.Lost == 0 || a.Lost > 4 || a.Failed != 0 || a.Over != 0 || a.Under != 0 {
-		t.Errorf("account = %+v, want 1 to 4 lost, and none failed, over or under", a)
+	if a.Lost != callers || a.Failed != 0 || a.Over != 0 || a.Under != 0 {
+		t.Errorf("account = %+v, want %d lost, and none failed, over or under", a, callers)
 	}
-	if n := l.InFlight(at, at); n < a.Lost {
-		t.Errorf("InFlight() = %d, want at least the %d lost", n, a.Lost)
+	if n := l.InFlight(at, at); n != callers {
+		t.Errorf("InFlight() = %d, want %d", n, callers)
 	}
 	late := 0
 	for _, r := range l.records {
@@ -133,7 +138,7 @@ func TestChecksInFlightToADeadNodeAreLost(t *testing.T) {
 			late++
 		}
 	}
-	if late > 4 { // each caller may have chosen the node just before
+	if late > 0 {
 		t.Errorf("%d checks were sent to a node that was lost", late)
 	}
 }
