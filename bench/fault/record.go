@@ -49,6 +49,28 @@ func (l *Load) AdmittedOn(keys map[int]bool, from, till time.Duration) (n uint64
 	return n
 }
 
+// SpanOfLast returns how long before a moment the last n hits on some keys began to be admitted.
+// A check counts as decided halfway between its start and its end.
+func (l *Load) SpanOfLast(n uint64, keys map[int]bool, at time.Duration) time.Duration {
+	age := func(c Record) time.Duration { return at - (c.Start+c.End)/2 }
+	var admitted []Record
+	for _, c := range l.records {
+		if c.Reply == load.Admitted && keys[int(c.Key)] && age(c) >= 0 {
+			admitted = append(admitted, c)
+		}
+	}
+	slices.SortFunc(admitted, func(a, b Record) int { return cmp.Compare(age(a), age(b)) })
+	var hits uint64
+	var span time.Duration
+	for _, c := range admitted {
+		if hits >= n {
+			break
+		}
+		hits, span = hits+uint64(c.Hits), age(c)
+	}
+	return span
+}
+
 // Median returns the median latency of the checks sent to one node during a period.
 func (l *Load) Median(node uint8, from, till time.Duration) time.Duration {
 	took := []time.Duration{}

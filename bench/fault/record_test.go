@@ -73,3 +73,19 @@ func TestCountsAtAGivenTime(t *testing.T) {
 		t.Errorf("AdmittedOn(another key) = %d, want 0", got)
 	}
 }
+
+func TestSpanOfTheLastHits(t *testing.T) {
+	l := &Load{records: []Record{
+		{Start: 80 * ms, End: 100 * ms, Hits: 1, Reply: load.Admitted},
+		{Start: 10 * ms, End: 30 * ms, Hits: 1, Reply: load.Admitted},
+		{Start: 40 * ms, End: 60 * ms, Hits: 2, Reply: load.Admitted},
+		{Start: 90 * ms, End: 96 * ms, Hits: 1, Reply: load.Denied},
+		{Start: 90 * ms, End: 96 * ms, Hits: 1, Reply: load.Admitted, Key: 1},
+		{Start: 95 * ms, End: 350 * ms, Hits: 1, Reply: load.Admitted}, // decided after the moment
+	}}
+	for n, want := range []time.Duration{0, 10 * ms, 50 * ms, 50 * ms, 80 * ms, 80 * ms} {
+		if got := l.SpanOfLast(uint64(n), map[int]bool{0: true}, 100*ms); got != want {
+			t.Errorf("SpanOfLast(%d) = %v, want %v", n, got, want)
+		}
+	}
+}

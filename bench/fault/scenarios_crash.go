@@ -3,6 +3,7 @@ package fault
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bench/proc"
@@ -78,6 +79,10 @@ func killLoad(s *Harness, nodes ...*proc.Node) {
 		s.row.Bounds.Under = max(1, s.Load.InFlight(from, till))
 		s.row.check(true, "%d keys held there; over is bounded by what was admitted on them in the last %v",
 			len(held), s.unacknowledged())
+		// With leases, unused leased hits stay spent, and hide the lost ones.
+		if slices.Contains(s.Flags, "--leases=false") {
+			s.row.check(true, "over equals the hits of the last %v", s.Load.SpanOfLast(s.row.Over, held, from).Round(time.Millisecond))
+		}
 	})
 	s.agree()
 }
