@@ -159,13 +159,16 @@ func runSim(t *testing.T, d simDistance, c simClass, seed uint64, sum *simSum) {
 	s.checkLedger()
 }
 
-// checkLeased checks that leases answered for hot keys. Otherwise a hot run shows nothing.
+// checkLeased checks that leases answered for hot keys. Otherwise a hot run shows nothing. It ignores
+// the checks from the first network partition on, because nothing is leased until the sides have merged.
 func (s *sim) checkLeased() {
 	s.ledger.mu.Lock()
 	leased, allowed := 0, 0
 	for _, k := range s.ledger.keys {
 		for i := range k.entries {
-			if e := &k.entries[i]; e.result == simAllowed && e.hits > 0 {
+			e := &k.entries[i]
+			beforeSplit := s.ledger.sides == 1 || e.to < s.ledger.splitAt
+			if e.result == simAllowed && e.hits > 0 && beforeSplit {
 				allowed++
 				if e.via == transport.ViaLease {
 					leased++
@@ -175,7 +178,7 @@ func (s *sim) checkLeased() {
 	}
 	s.ledger.mu.Unlock()
 	s.logf("%d of %d from leases; %d leased hits are not returned", leased, allowed, s.unreturned())
-	if leased < allowed/20 { // in a network partition nothing is leased
+	if leased < allowed/20 {
 		s.errorf("COLD: %d of %d from leases, want at least one in 20", leased, allowed)
 	}
 }
