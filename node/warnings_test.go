@@ -150,6 +150,28 @@ func TestPartitionsWithoutAHolderAreReported(t *testing.T) {
 	})
 }
 
+// After a long network partition, the sides exchange packets and partitions seconds before gossip
+// lists their members again. These holders decide, so nothing is missing.
+func TestUnlistedHoldersAreNotReported(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newSimOfThree(t, simDistance{})
+		defer s.end()
+		s.boot()
+		for _, other := range []string{"b", "c"} {
+			s.cutOneWay("a", other)
+			s.cutOneWay(other, "a")
+		}
+		time.Sleep(14 * time.Second)
+		s.peers.Heal() // gossip stays cut
+		time.Sleep(8 * time.Second)
+		for _, x := range s.live() {
+			if unheld := x.Stats().Unheld; unheld > 0 || s.logged(x.name, "have no holder") {
+				t.Errorf("%s sees %d partitions without a holder, and warns %q; want neither", x.name, unheld, x.warning(WarnNoHolder))
+			}
+		}
+	})
+}
+
 // Callers wait for less than a round trip, as Envoy does by default. The holder's denials come too
 // late for their checks, but not for the next ones.
 func TestALateDenialIsCached(t *testing.T) {

@@ -98,11 +98,17 @@ func (m *Machine) Unheld() (n int) {
 		p := &m.partitions[i]
 		switch {
 		case p.holding() && !p.unsure:
-		case !p.hold.Known(), p.hold.StartID == m.self.StartID, m.isGone(p.hold):
+		case !p.hold.Known(), p.hold.StartID == m.self.StartID, m.isGone(p.hold) && !m.exchangesPackets(p.hold):
 			n++
 		}
 	}
 	return n
+}
+
+// exchangesPackets reports whether packets pass to and from a holder. After a network partition they
+// do so seconds before gossip lists it again.
+func (m *Machine) exchangesPackets(h Hold) bool {
+	return m.hears(h.Holder, h.StartID) && m.acceptsPackets(m.peers.byName[h.Holder])
 }
 
 // IncomingByHolder counts the partitions of Counts.HomeNotHeld by holder. The key "" means that the
