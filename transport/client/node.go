@@ -149,8 +149,8 @@ func (c *Client) bestState() int32 {
 
 // changeState sets a node's state. The caller holds c.healthMu.
 //
-// When the last working node fails, the client's view of the others may be seconds old, so it
-// probes them as soon as Config.Backoff allows. If all nodes are down, calls also try them without
+// When the last working node fails or leaves, the client's view of the others may be seconds old, so
+// it probes them as soon as Config.Backoff allows. If all nodes are down, calls also try them without
 // waiting for the probes. Otherwise calls would fail during a rolling restart:
 //
 //  1. Node a restarts. The client marks it down and probes it every few seconds.
@@ -171,7 +171,7 @@ func (c *Client) changeState(n *node, state int32) {
 	for _, other := range c.nodes {
 		other.undecidedErr.Store(nil)
 		mayHaveRecovered := other != n && other.state.Load() >= unable
-		if now >= unable && now > before && mayHaveRecovered {
+		if now > before && mayHaveRecovered {
 			other.failures.Store(0)
 			other.wakeProbe()
 		}
