@@ -17,7 +17,8 @@ import (
 // reads a reply late.
 const clockWarnAt = time.Second
 
-// A probeReply is the payload of a member's reply to a probe. Later builds may append fields.
+// A probeReply begins the payload of a member's reply to a probe. A checksum follows (repair.go), and
+// later builds may append more.
 type probeReply struct {
 	Version       uint8
 	StartID       uint64

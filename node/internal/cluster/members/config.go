@@ -185,8 +185,8 @@ func (m *Members) memberlistConfig(t memberlist.NodeAwareTransport) *memberlist.
 	// Nearly all packets are too small to benefit, and compression costs 5% of an idle node's CPU time.
 	c.EnableCompression = false
 	// Each gossip packet goes to three random members. With memberlist's default of 4, one metadata
-	// change in 300 misses a member of a cluster of five. That member learns of the change 30 s
-	// later, from the full state exchange, and until then gives a new member no partitions.
+	// change in 300 misses a member of a cluster of five. That member learns of the change seconds
+	// later (repair.go), and until then gives a new member no partitions.
 	c.RetransmitMult = 8
 	c.PushPullInterval = m.cfg.Timing.PushPull
 	c.TCPTimeout = m.cfg.Timing.Dial

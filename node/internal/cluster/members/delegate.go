@@ -23,6 +23,7 @@ func (d delegate) NotifyJoin(n *memberlist.Node)   { d.memberSeen(n) }
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.memberSeen(n) }
 
 func (d delegate) memberSeen(n *memberlist.Node) {
+	d.checksum.set(n.Name, n.Meta)
 	if n.Name == d.cfg.Name {
 		applied := string(n.Meta)
 		d.applied.Store(&applied)
@@ -45,6 +46,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if n.Name == d.cfg.Name {
 		return
 	}
+	d.checksum.remove(n.Name)
 	d.table.setGone(n.Name)
 	signal(d.tableChanged)
 }
@@ -191,12 +193,14 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, took time.Duration, pay
 		signal(d.tableChanged)
 	}
 	d.recordClocks(n.Name, a, took)
+	d.compareChecksum(hostPort(n.Addr, n.Port), payload)
 }
 
 // AckPayload returns the payload of the reply when another member has probed this node by its name.
 func (d delegate) AckPayload() []byte {
 	d.heard(&d.heardUDP)
-	return probeReply{probeReplyVersion, d.cfg.StartID, d.cfg.now().UnixMicro(), d.cfg.Clock()}.encode()
+	reply := probeReply{probeReplyVersion, d.cfg.StartID, d.cfg.now().UnixMicro(), d.cfg.Clock()}
+	return d.checksum.appendTo(reply.encode())
 }
 
 // NodeMeta returns this node's metadata whenever memberlist announces this node.

@@ -11,6 +11,8 @@
 //     would never heal. This node keeps trying to join its seeds and all dead members (join.go).
 //   - Graceful leaves. memberlist reports a leave and a crash in the same way. So a leaving node
 //     first notifies every member, and the members tell each other (leave.go).
+//   - Missed gossip. memberlist repairs a missed broadcast only every 30 s. Here probe replies reveal
+//     it within seconds (repair.go).
 //   - Suspects. memberlist does not report them. Here a member is suspect from a failed direct probe
 //     until the next successful one.
 //   - Diagnosis. memberlist describes a failed join in a line of text. A [Seed] has the cause, and

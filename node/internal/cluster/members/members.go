@@ -38,6 +38,9 @@ type Members struct {
 
 	recentLogs recentLogs // what logOnce has logged
 
+	checksum metaChecksum    // of what memberlist's callbacks reported
+	compared chan comparison // to repairLoop; buffers one
+
 	view    atomic.Pointer[View]   // never nil after New
 	applied atomic.Pointer[string] // this node's metadata as memberlist has it now; never nil after New
 	// respondsAtOwnAddr is true if a ping to addr has reached this node itself, although addr is
@@ -79,6 +82,7 @@ func New(cfg Config) (*Members, error) {
 		memberJoined: make(chan struct{}, 1),
 		selfChanged:  make(chan struct{}, 1),
 		fatal:        make(chan error, 1),
+		compared:     make(chan comparison, 1),
 		joinSlots:    make(chan struct{}, maxJoins),
 		self: meta{
 			Local:   Local{Unreached: true}, // until SetLocal says otherwise
@@ -109,6 +113,7 @@ func New(cfg Config) (*Members, error) {
 	m.wg.Go(m.joinLoop)
 	m.wg.Go(m.greetLoop)
 	m.wg.Go(m.udpLoop)
+	m.wg.Go(m.repairLoop)
 	return m, nil
 }
 

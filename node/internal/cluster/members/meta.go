@@ -65,8 +65,8 @@ const (
 	//     briefly empty while the last message is taken out and put back.
 	//   - So two messages of one length may get the same number, and one replaces the other before
 	//     it is sent.
-	//   - The members then learn of the lost change, such as a new ring ID, only 30 s later, from
-	//     the full state exchange.
+	//   - The members then learn of the lost change, such as a new ring ID, only seconds later
+	//     (repair.go).
 	maxPad = 127
 )
 

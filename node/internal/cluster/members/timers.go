@@ -33,7 +33,7 @@ func (t Timing) withDefaults() Timing {
 	t.FirstRejoin = cmp.Or(t.FirstRejoin, time.Second)
 	t.Dial = cmp.Or(t.Dial, 2*time.Second)
 	// With a longer time, gossip about a node that is back under its name would be ignored
-	// meanwhile. Some members would then learn of it 30 s later, from the full state exchange.
+	// meanwhile. Some members would then learn of it only seconds later (repair.go).
 	t.Reclaim = cmp.Or(t.Reclaim, time.Millisecond)
 	t.Debounce = cmp.Or(t.Debounce, 50*time.Millisecond)
 	return t

@@ -11,6 +11,7 @@ func TestMessagesMatchRecordedBytes(t *testing.T) {
 	m := &Members{cfg: Config{Name: "n1"}}
 	runs := []endedRun{{"n1", 0x0102, false}, {"n22", 0x0304, true}}
 	reply := probeReply{probeReplyVersion, 0x0102, 0x0304, -2}
+	m.checksum.set("n1", []byte("metadata"))
 	tests := []struct {
 		name string
 		got  []byte
@@ -21,6 +22,7 @@ func TestMessagesMatchRecordedBytes(t *testing.T) {
 		{"UDP is blocked", m.greetingMessage(greetNoUDP, 0x0102), "0302" + "0000000000000102" + "6e31"},
 		{"TCP is blocked", m.greetingMessage(greetNoTCP, 0x0102), "0303" + "0000000000000102" + "6e31"},
 		{"probe reply", reply.encode(), "01" + "0000000000000102" + "0000000000000304" + "fffffffffffffffe"},
+		{"checksum of metadata", m.checksum.appendTo(nil), "5e7047608bd4c465"},
 		{"encryption key", gossipKey([]byte("a secret")), "a75a62a61c70f17e503c6de4494015c1cce8c1760f647400aee9ce5986f29f32"},
 		{"label", []byte(m.memberlistConfig(nil).Label), "7374696e74"},
 	}
