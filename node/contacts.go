@@ -122,11 +122,18 @@ func (cs *contacts) connect(m peer.Member, addr string) error {
 	return nil
 }
 
-// closeAllBut closes the links to all members that are not in the set.
-func (cs *contacts) closeAllBut(keep map[string]bool) {
+// closeAll closes all links. Requests in flight on them fail.
+func (cs *contacts) closeAll() { cs.closeAllBut(nil, func() {}) }
+
+// closeAllBut removes the links to all members that are not in the set. Each one gets no more
+// requests, and closes when drain has returned.
+func (cs *contacts) closeAllBut(keep map[string]bool, drain func()) {
 	cs.eachLink(func(c *contact, l *peerLink) {
 		if !keep[c.name] && c.link.CompareAndSwap(l, nil) {
-			cs.closing.Go(l.client.Close)
+			cs.closing.Go(func() {
+				drain()
+				l.client.Close()
+			})
 		}
 	})
 }

@@ -34,7 +34,7 @@ func (lp *loop) changeHashKey(k hashkey.Choice) {
 	lp.hashKey = k
 	lp.hasher.Store(&k.Hasher)
 	lp.server.SetCluster(ClusterID(k.Hasher))
-	lp.contacts.closeAllBut(nil) // the connections carry the old ClusterID
+	lp.contacts.closeAll() // the connections carry the old ClusterID
 	if lp.saver != nil {
 		lp.saver.SetCluster(lp.snapshotCluster())
 	}

@@ -136,7 +136,17 @@ func (lp *loop) updateLinks() {
 			l.client.SetWireVersions(m.Wire)
 		}
 	}
-	lp.contacts.closeAllBut(keep)
+	lp.contacts.closeAllBut(keep, lp.awaitResponses)
+}
+
+// awaitResponses waits as long as the checks in flight on a link may take: for the batch ahead of
+// them, and for their own. A member that has announced its leave still responds. Without the
+// response a refund would fail, and another check could count twice.
+func (n *Node) awaitResponses() {
+	select {
+	case <-time.After(2 * n.cfg.Timers.CheckTimeout):
+	case <-n.stop:
+	}
 }
 
 // ringMembers returns the members of the ring: all that are live, reachable and not leaving.

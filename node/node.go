@@ -228,7 +228,7 @@ func (n *Node) Close() error {
 	n.background.Wait()
 	n.phase.Store(int32(Closed))
 	n.watchdog.Stop()
-	n.contacts.closeAllBut(nil)
+	n.contacts.closeAll()
 	n.contacts.closing.Wait()
 	n.clientUsers.Wait()
 	return n.cfg.Gossip.Close()
