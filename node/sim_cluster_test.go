@@ -81,10 +81,8 @@ type simNode struct {
 	server  *peer.Server
 	dead    atomic.Bool // it has crashed, and its answers reach no caller
 	leaving atomic.Bool
-	// leaveBegan is the time of the simulation at which Leave was called.
-	leaveBegan atomic.Int64
-	paused     atomic.Bool
-	pauses     atomic.Int64
+	paused  atomic.Bool
+	pauses  atomic.Int64
 	// clocksStopped is how long its clocks have been stopped, in ns.
 	clocksStopped *atomic.Int64
 }

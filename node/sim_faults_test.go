@@ -107,7 +107,13 @@ func (s *sim) leaveWithin(x *simNode, within time.Duration) time.Duration {
 	}
 	x.Drain()
 	began := s.now()
-	x.leaveBegan.Store(int64(began))
+	s.inBackground(func() {
+		select {
+		case <-x.allReleased:
+			s.recordSplit(began) // it is no relay any more, although Leave has not returned
+		case <-x.stopped:
+		}
+	})
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	err := x.Leave(ctx)
@@ -153,11 +159,6 @@ func (s *sim) cutOneWay(from, to string) {
 
 // heal repairs all ways.
 func (s *sim) heal() {
-	for _, x := range s.live() {
-		if x.hasDeparted() { // leaveWithin would look for this split only after the healing
-			s.recordSplit(time.Duration(x.leaveBegan.Load()))
-		}
-	}
 	s.mu.Lock()
 	cuts := len(s.cut)
 	clear(s.cut)
