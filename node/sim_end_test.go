@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/cluster/lease"
 	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
@@ -138,7 +139,7 @@ func (s *sim) checkLedger() {
 	for i, k := range s.ledger.keys {
 		at := func() *simNode { i++; return nodes[i%len(nodes)] }
 		var counted int64
-		var reset, peekedAt time.Duration // of the peek before
+		var refill, peekedAt time.Duration // of the peek before
 		for j, x := range nodes {
 			began := s.now()
 			d := s.sendCheck(x, k, 0)
@@ -146,14 +147,13 @@ func (s *sim) checkLedger() {
 				s.errorf("UNANSWERED: %s at %s: via %v", k.name, x.name, d.Via)
 				return
 			}
-			// A token may have been refilled between two peeks. The earlier one has announced that
-			// in Reset.
-			back := int64(d.Current) == counted-1 && s.now()-peekedAt >= reset
+			// A token may have been refilled between two peeks, if the earlier one has announced that.
+			back := int64(d.Current) == counted-1 && s.now()-peekedAt >= refill
 			if j > 0 && int64(d.Current) != counted && !back {
-				s.errorf("TWO ANSWERS: %s has %d spent at %s, %d at %s", k.name, counted, nodes[0].name, d.Current, x.name)
+				s.errorf("TWO ANSWERS: %s has %d spent at %s, %d at %s", k.name, counted, nodes[j-1].name, d.Current, x.name)
 			}
 			counted = int64(d.Current)
-			reset = d.Reset
+			refill = k.nextRefill(d.State)
 			peekedAt = began
 		}
 		b := s.ledger.balance(k, s.now(), lost)
@@ -189,6 +189,16 @@ func (s *sim) checkLedger() {
 		}
 		s.report(k, b, wrong)
 	}
+}
+
+// nextRefill returns the time until the key's count next falls. Reset is the time until Remaining grows.
+// That is later for a token bucket that the two sides of a network partition have overdrawn.
+func (k *simKey) nextRefill(s bucket.State) time.Duration {
+	if k.limit.Algorithm != bucket.TokenBucket {
+		return s.Reset
+	}
+	overdrawn := max(int64(s.Current)-int64(s.Limit), 0)
+	return s.Reset - time.Duration(overdrawn)*k.limit.Window.Longest()/time.Duration(k.limit.Count)
 }
 
 // unreturned returns how many leased hits were neither used nor returned.
