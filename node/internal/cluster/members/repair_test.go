@@ -10,14 +10,22 @@ import (
 // withoutPushPull leaves only the repair to bring a member up to date.
 func withoutPushPull(c *Config) { c.Timing.PushPull = time.Hour }
 
-// startWithoutPushPull starts n0 to n2, and waits until their gossip has ended.
-func startWithoutPushPull(w *simulation) []*Members {
-	all := []*Members{w.start("n0", 0, withoutPushPull), w.start("n1", 1, withoutPushPull, 0), w.start("n2", 2, withoutPushPull, 0)}
+// withFastGossip ends a member's broadcasts within tens of milliseconds.
+func withFastGossip(c *Config) {
+	withoutPushPull(c)
+	c.Timing.GossipInterval = 5 * time.Millisecond
+}
+
+// startThree starts n0 and n1 with the given change and n2 without periodic state exchanges. It
+// waits until their gossip has ended.
+func startThree(w *simulation, change func(*Config)) []*Members {
+	all := []*Members{w.start("n0", 0, change), w.start("n1", 1, change, 0), w.start("n2", 2, withoutPushPull, 0)}
 	time.Sleep(10 * time.Second)
 	return all
 }
 
-// A member misses a broadcast while packets to it are lost. Probes over TCP keep it alive.
+// A member misses a broadcast while packets to it are lost. The loss is shorter than a probe's
+// timeout: after a longer one, the test for blocked UDP would exchange the full state.
 func TestMissedGossipIsRepaired(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -31,30 +39,24 @@ func TestMissedGossipIsRepaired(t *testing.T) {
 		},
 		{
 			"join",
-			func(w *simulation, _ []*Members) { w.start("n3", 3, withoutPushPull, 0) },
+			func(w *simulation, _ []*Members) { w.start("n3", 3, withFastGossip, 0) },
 			hasState("n3", Alive),
 		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			missed := 0
-			for range 10 {
-				simulate(t, func(w *simulation) {
-					all := startWithoutPushPull(w)
-					w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { return tcp || to != at(2) })
-					test.change(w, all)
-					time.Sleep(time.Second)
-					w.net.Ports(nil)
-					time.Sleep(time.Second)
-					if !test.knows(all[2].View()) {
-						missed++
-					}
-					await(t, all[2], 4*time.Second, test.knows)
-				})
-			}
-			if missed == 0 {
-				t.Error("n2 never missed the broadcast, so the test shows nothing")
-			}
+			simulate(t, func(w *simulation) {
+				all := startThree(w, withFastGossip)
+				w.net.Ports(func(_, to netip.AddrPort, tcp bool) bool { return tcp || to != at(2) })
+				test.change(w, all)
+				time.Sleep(100 * time.Millisecond)
+				w.net.Ports(nil)
+				time.Sleep(100 * time.Millisecond)
+				if test.knows(all[2].View()) {
+					w.Fatal("n2 did not miss the broadcast, so the test shows nothing")
+				}
+				await(w, all[2], 4*time.Second, test.knows)
+			})
 		})
 	}
 }
@@ -62,7 +64,7 @@ func TestMissedGossipIsRepaired(t *testing.T) {
 // Changes that gossip delivers cause no state exchange, and neither does a member that has left.
 func TestDeliveredGossipNeedsNoRepair(t *testing.T) {
 	simulate(t, func(w *simulation) {
-		all := startWithoutPushPull(w)
+		all := startThree(w, withoutPushPull)
 		if err := all[2].Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
