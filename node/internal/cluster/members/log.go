@@ -60,7 +60,10 @@ func (w memberlistLog) Write(b []byte) (int, error) {
 	}
 	text = strings.TrimPrefix(text, "memberlist: ")
 	// This node has logged its refusals itself, and NotifyConflict reports conflicts.
-	if level == "[ERR" && !strings.Contains(text, refusalPrefix) && !strings.HasPrefix(text, "Conflicting address") {
+	reported := strings.Contains(text, refusalPrefix) || strings.HasPrefix(text, "Conflicting address")
+	// A probe that is in progress during Close fails on the closed socket.
+	closed := w.ctx.Err() != nil
+	if level == "[ERR" && !reported && !closed {
 		w.warn(lineKind(text), "gossip error", "what", text)
 	} else {
 		w.cfg.Log.Debug("gossip", "what", text)
