@@ -57,8 +57,9 @@ func (p *Partition) SetGeneration(name GenerationName) {
 		p.others = slices.Delete(p.others, i, i+1)
 	}
 	if was.count > 0 {
+		// The previous holder may still spend in its generation, so that one is not compacted yet.
+		p.limitOthers(maxGenerations - 2)
 		p.others = append(p.others, &was)
-		p.limitGenerations()
 	} else {
 		p.retire(&was)
 	}
@@ -96,11 +97,14 @@ func (p *Partition) dropEmptyGenerations() {
 }
 
 // limitGenerations compacts the oldest generations until there are at most maxGenerations.
-func (p *Partition) limitGenerations() {
-	if len(p.others) >= maxGenerations {
+func (p *Partition) limitGenerations() { p.limitOthers(maxGenerations - 1) }
+
+// limitOthers compacts the oldest of the other generations until there are at most n.
+func (p *Partition) limitOthers(n int) {
+	if len(p.others) > n {
 		p.dropEmptyGenerations()
 	}
-	for len(p.others) >= maxGenerations {
+	for len(p.others) > n {
 		p.compactOldest()
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // If a partition has too many generations, the two oldest are compacted into one, entry by entry.
 // That happens if it is claimed repeatedly within one window, or after a network partition. The own
-// generation is never compacted.
+// generation is never compacted, and a claim spares the one before it.
 //
 // Compared with the two separate entries, the compacted one has these properties:
 //   - No hit expires sooner.

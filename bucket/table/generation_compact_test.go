@@ -204,8 +204,8 @@ func TestCompactionOfWhatIsCompactedElsewhere(t *testing.T) {
 	p.Merge(prepare(t, p, noon, q.ExportAll(noon, true)))
 	copied := openPartition(100)
 	copied.Replace(prepare(t, copied, noon, p.ExportAll(noon, true)))
-	if out := take(t, copied, noon, 0, w); out.Current < 4 || p.table.Stats().Entries != int64(p.Len()) {
-		t.Errorf("Current = %d in %v, Stats().Entries = %d; want at least 4, and Len() entries", out.Current, p.Generations(), p.table.Stats().Entries)
+	if out := take(t, copied, noon, 0, w); out.Current != 4 || p.table.Stats().Entries != int64(p.Len()) {
+		t.Errorf("Current = %d in %v, Stats().Entries = %d; want 4, and Len() entries", out.Current, p.Generations(), p.table.Stats().Entries)
 	}
 }
 

@@ -1,6 +1,9 @@
 package table
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A RetiredGeneration was removed from its partition, because all its entries expired or because it
 // was compacted. A late export of it is ignored unless it has a higher Seq.
@@ -11,15 +14,17 @@ type RetiredGeneration struct {
 	Seq uint64
 }
 
+func (x RetiredGeneration) compacted() bool { return x.Seq == compactedSeq }
+
 // maxRetired bounds the retired generations of a partition. An export is late if it was in flight,
-// or on a member behind a network partition. Four generations can be live at a time, so eight
-// retired ones reach back far enough.
+// or on a member behind a network partition. Eight cover four compactions. Older generations are
+// then recognized only by their epoch (mayHaveCompacted).
 const maxRetired = 8
 
 // compactedSeq is the Seq of a generation that was retired by compaction.
 const compactedSeq = 1<<64 - 1
 
-// A retiredList has the latest maxRetired retired generations, oldest first, each name once.
+// A retiredList has up to maxRetired retired generations, each name once.
 type retiredList []RetiredGeneration
 
 func (list *retiredList) add(retired ...RetiredGeneration) {
@@ -28,11 +33,22 @@ func (list *retiredList) add(retired ...RetiredGeneration) {
 			continue
 		}
 		*list = slices.DeleteFunc(*list, func(y RetiredGeneration) bool { return y.Name == x.Name })
-		if len(*list) == maxRetired {
-			*list = slices.Delete(*list, 0, 1)
-		}
 		*list = append(*list, x)
+		if len(*list) > maxRetired {
+			i := slices.Index(*list, slices.MinFunc(*list, compareImportance))
+			*list = slices.Delete(*list, i, i+1)
+		}
 	}
+}
+
+// compareImportance orders retired generations for removal from a full list. Empty ones go first,
+// because only a forgotten compacted one could count twice. Then the oldest goes. That is not the
+// first one added: a merge adds old names from the other side.
+func compareImportance(a, b RetiredGeneration) int {
+	if a.compacted() != b.compacted() {
+		return cmp.Compare(a.Seq, b.Seq)
+	}
+	return a.Name.compare(b.Name)
 }
 
 // seq returns the Seq of a retired generation, or 0.
@@ -43,4 +59,24 @@ func (list *retiredList) seq(name GenerationName) uint64 {
 		}
 	}
 	return 0
+}
+
+// reaches reports whether a generation of this epoch or a later one was compacted.
+func (list *retiredList) reaches(name GenerationName) bool {
+	return slices.ContainsFunc(*list, func(x RetiredGeneration) bool { return x.compacted() && x.Name.Epoch >= name.Epoch })
+}
+
+// mayHaveCompacted reports whether the generation was compacted, or is so old that the list would no
+// longer have it.
+func (list *retiredList) mayHaveCompacted(name GenerationName) bool {
+	if list.seq(name) == compactedSeq {
+		return true
+	}
+	wouldBeKept := func(x RetiredGeneration) bool { return compareImportance(x, RetiredGeneration{name, compactedSeq}) < 0 }
+	return len(*list) == maxRetired && !slices.ContainsFunc(*list, wouldBeKept)
+}
+
+// overlaps reports whether a generation that the other list has as compacted may be so in this one.
+func (list *retiredList) overlaps(other retiredList) bool {
+	return slices.ContainsFunc(other, func(x RetiredGeneration) bool { return x.compacted() && list.mayHaveCompacted(x.Name) })
 }

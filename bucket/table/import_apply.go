@@ -1,6 +1,10 @@
 package table
 
-import "github.com/stint-limiter/stint/bucket"
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+)
 
 // Replace, Apply and Merge are the second step of an import. PrepareInto has validated the entries
 // and reserved their capacity, so these cannot fail.
@@ -89,8 +93,9 @@ func (p *Partition) applyEntry(gen *generation, e *entry, now bucket.Instant, ne
 
 // Merge adds what another node has spent to a partition that has its own generation. Generations
 // with new names are added, and known ones are replaced if the export is newer. If there are then
-// too many, the oldest are compacted (generation_compact.go). What either side has released, settled,
-// refunded or reset stays so (end_merge.go).
+// too many, the oldest are compacted (generation_compact.go). Hits that only one side has compacted
+// count once (generation_overlap.go). What either side has released, settled, refunded or reset stays
+// so (end_merge.go).
 //
 // Merge ignores the own generation, late exports of retired generations, and exports that are not full.
 func (p *Partition) Merge(pr *Prepared) {
@@ -100,10 +105,11 @@ func (p *Partition) Merge(pr *Prepared) {
 		return
 	}
 	localEnds, importedEnds := p.endsOfBothSides(pr)
+	overlap := p.overlapWith(pr)
 	var taken []*generation
 	added := 0
 	for _, c := range pr.generations {
-		if !pr.full || c.name == p.own.name || c.seq <= p.retired.seq(c.name) {
+		if !pr.full || c.name == p.own.name || c.seq <= p.retired.seq(c.name) || slices.Contains(overlap.ignored, c.name) {
 			continue
 		}
 		gen := p.generationNamed(c.name)
@@ -126,10 +132,8 @@ func (p *Partition) Merge(pr *Prepared) {
 		return
 	}
 	p.exchangeEnds(pr.asOf, localEnds, importedEnds, taken)
-	for _, x := range pr.retired {
-		if x.Seq == compactedSeq && p.generationNamed(x.Name) == nil {
-			p.retired.add(x)
-		}
+	if overlap.takesPast {
+		p.adoptPast(pr, overlap.replaced)
 	}
 	p.limitGenerations()
 	p.own.seq++

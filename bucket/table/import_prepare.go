@@ -26,7 +26,7 @@ type Prepared struct {
 	seq         uint64         // the sender's sequence number
 	full        bool           // see Export.Full
 	generations []preparedGeneration
-	retired     []RetiredGeneration
+	retired     retiredList
 	reserved    int // entries that the table counts for this Prepared
 }
 
@@ -61,7 +61,7 @@ func (p *Partition) prepare(pr *Prepared, now bucket.Instant, export *Export, wh
 	*pr = Prepared{asOf: now, seq: export.Seq, full: export.Full, retired: retired, generations: pr.generations[:0]}
 	for i := range export.Generations {
 		c := &export.Generations[i]
-		if slices.ContainsFunc(pr.generations, func(o preparedGeneration) bool { return o.name == c.Name }) {
+		if pr.has(c.Name) {
 			return fmt.Errorf("prepare generation %v twice: %w", c.Name, ErrBadRecord)
 		}
 		x := pr.add(c)

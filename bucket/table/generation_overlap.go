@@ -1,0 +1,71 @@
+package table
+
+import "slices"
+
+// The sides of a merge compact independently, so generations with different names can have the same
+// hits. One side may still have a and b, which the other has compacted into c.
+//
+// A name does not tell whether a generation is compacted. But that has the epoch of its later part,
+// which is retired. So the past of a side are its other generations up to the last epoch that it has
+// compacted. Only those can contain other generations, and the retired names tell which. If the past
+// of an import overlaps with the partition, the merge keeps whichever has more changes. Hits that
+// only the other one has are lost.
+
+// An overlap is how a merge avoids counting a hit twice.
+type overlap struct {
+	ignored   []GenerationName // of the import
+	replaced  []*generation    // of the partition
+	takesPast bool
+}
+
+func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
+	hasPast := slices.ContainsFunc(p.others, p.isPast)
+	var past []GenerationName
+	var importedSeq, localSeq uint64 // the Seq of a compacted generation is the sum of those of its parts
+	for i, c := range pr.generations {
+		switch {
+		case p.generationNamed(c.name) != nil || len(c.entries) == 0:
+		case c.seq <= p.retired.seq(c.name), hasPast && p.retired.mayHaveCompacted(c.name):
+			o.ignored = append(o.ignored, c.name)
+		case i > 0 && pr.retired.reaches(c.name):
+			past, importedSeq = append(past, c.name), addSat(importedSeq, c.seq)
+		}
+	}
+	if len(past) == 0 {
+		return o
+	}
+	commonPast := p.retired.overlaps(pr.retired) || pr.retired.overlaps(p.retired)
+	for gen := range p.generations {
+		if !pr.has(gen.name) && (pr.retired.mayHaveCompacted(gen.name) || commonPast && p.isPast(gen)) {
+			o.replaced, localSeq = append(o.replaced, gen), addSat(localSeq, gen.seq)
+		}
+	}
+	if importedSeq <= localSeq || slices.Contains(o.replaced, &p.own) {
+		return overlap{ignored: append(o.ignored, past...)}
+	}
+	o.takesPast = true
+	return o
+}
+
+// isPast reports whether the generation may be the result of a compaction.
+func (p *Partition) isPast(gen *generation) bool { return gen != &p.own && p.retired.reaches(gen.name) }
+
+// has reports whether the import has a generation with this name.
+func (pr *Prepared) has(name GenerationName) bool {
+	return slices.ContainsFunc(pr.generations, func(c preparedGeneration) bool { return c.name == name })
+}
+
+// adoptPast completes a merge that took the past of the import. It removes the generations that this
+// past replaces, and records what it contains.
+func (p *Partition) adoptPast(pr *Prepared, replaced []*generation) {
+	for _, gen := range replaced {
+		p.release(gen.count)
+		p.freeEntries(gen)
+	}
+	p.others = slices.DeleteFunc(p.others, func(gen *generation) bool { return slices.Contains(replaced, gen) })
+	for _, x := range pr.retired {
+		if x.compacted() && p.generationNamed(x.Name) == nil {
+			p.retired.add(x)
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package table
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+var overlapRequest = request(sliding(10000, time.Hour), "k")
+
+// claimAndSpend starts a generation for each epoch, and spends one hit in it.
+func claimAndSpend(t *testing.T, p *Partition, epochs ...uint64) *Partition {
+	t.Helper()
+	for _, epoch := range epochs {
+		p.SetGeneration(GenerationName{Epoch: epoch, StartID: 7})
+		allowed(t, p, noon, 1, overlapRequest)
+	}
+	return p
+}
+
+func replicaOf(t *testing.T, p *Partition) *Partition {
+	t.Helper()
+	replica := openPartition(1000)
+	replica.Replace(prepare(t, replica, noon, p.Snapshot(noon, true)))
+	return replica
+}
+
+// wantMerged merges from into to, three times as after lost replies, and checks the hits each time.
+func wantMerged(t *testing.T, to, from *Partition, hits uint64) {
+	t.Helper()
+	to = replicaOf(t, to)
+	for i := range 3 {
+		to.Merge(prepare(t, to, noon, from.Snapshot(noon, true)))
+		if got := take(t, to, noon, 0, overlapRequest).Current; got != hits {
+			t.Fatalf("Current = %d after merge %d, want %d; generations %v", got, i+1, hits, to.Generations())
+		}
+		if n := to.table.Stats().Entries; n != int64(to.Len()) {
+			t.Fatalf("%d entries are counted, %d exist", n, to.Len())
+		}
+	}
+}
+
+func epochsFrom(first uint64, n int) (epochs []uint64) {
+	for i := range uint64(n) {
+		epochs = append(epochs, first+i)
+	}
+	return epochs
+}
+
+// Two sides share a past, and only one has compacted it since. Either side may be the one that merges.
+func TestMergeOfACompactedPast(t *testing.T) {
+	for shared := 1; shared <= 12; shared++ {
+		for claims := 1; claims <= 12; claims++ {
+			t.Run(fmt.Sprintf("%d shared, %d more", shared, claims), func(t *testing.T) {
+				behind := claimAndSpend(t, openPartition(1000), epochsFrom(3, shared)...)
+				ahead := claimAndSpend(t, replicaOf(t, behind), epochsFrom(20, claims)...)
+				claimAndSpend(t, behind, 40)
+				wantMerged(t, behind, ahead, uint64(shared+claims+1))
+				wantMerged(t, ahead, behind, uint64(shared+claims+1))
+			})
+		}
+	}
+}
+
+// The sides have compacted one generation with different ones. The merge keeps only one of the results.
+func TestMergeOfDifferentCompactions(t *testing.T) {
+	one := claimAndSpend(t, openPartition(1000), 3)
+	other := claimAndSpend(t, replicaOf(t, one), 6, 8, 10, 12)
+	claimAndSpend(t, one, 5, 7, 9, 11)
+	wantMerged(t, one, other, 8) // of 9
+}
+
+// Claims without hits must not make a partition forget what it has compacted.
+func TestEmptyGenerationsDoNotDisplaceCompactedOnes(t *testing.T) {
+	behind := claimAndSpend(t, openPartition(1000), 3, 4)
+	ahead := claimAndSpend(t, replicaOf(t, behind), 5, 6, 7, 8)
+	for _, epoch := range epochsFrom(9, 2*maxRetired) {
+		ahead.SetGeneration(GenerationName{Epoch: epoch})
+		ahead.SetSeq(epoch)
+	}
+	wantMerged(t, ahead, behind, 6)
+}
+
+// A claim does not compact the previous holder's generation, even if that is the oldest one. The
+// previous holder may still be spending in it.
+func TestClaimKeepsThePreviousGeneration(t *testing.T) {
+	holder := claimAndSpend(t, openPartition(1000), 3)
+	holder.Merge(prepare(t, holder, noon, claimAndSpend(t, openPartition(1000), 5, 7, 9).Snapshot(noon, true)))
+	claimer := claimAndSpend(t, replicaOf(t, holder), 11)
+	allowed(t, holder, noon, 10, overlapRequest)
+	wantMerged(t, claimer, holder, 15)
+}
+
+// A node that started alone has epoch 1. Its hits are lost only if the partition can no longer tell
+// whether it has compacted them.
+func TestMergeOfALoneGeneration(t *testing.T) {
+	lone := claimAndSpend(t, openPartition(1000), 1)
+	wantMerged(t, claimAndSpend(t, openPartition(1000), epochsFrom(3, 7)...), lone, 8)
+	cluster := claimAndSpend(t, openPartition(1000), epochsFrom(3, 8)...)
+	wantMerged(t, cluster, lone, 8)
+	refund(t, cluster, noon, 8, 0, overlapRequest)
+	cluster.table.Expire(noon+minute, 1)
+	wantMerged(t, cluster, lone, 1)
+}
+
+// Members claim, copy and merge in any order. Each hit has its own key, and must never count twice.
+func TestNoOrderOfMergesCountsAHitTwice(t *testing.T) {
+	for seed := range uint64(randomRuns(600)) {
+		r := rand.New(rand.NewPCG(seed, 11))
+		members := []*Partition{openPartition(1000), openPartition(1000), openPartition(1000)}
+		var hits []LimitRequest
+		for step := range uint64(50) {
+			i := r.IntN(len(members))
+			other := members[(i+1+r.IntN(len(members)-1))%len(members)]
+			switch r.IntN(3) {
+			case 0:
+				members[i] = replicaOf(t, other)
+			case 1:
+				members[i].Merge(prepare(t, members[i], noon, other.Snapshot(noon, true)))
+			}
+			p := members[i]
+			p.SetGeneration(GenerationName{Epoch: 3 + step, StartID: uint64(i)})
+			if r.IntN(4) > 0 {
+				hits = append(hits, request(sliding(100, time.Hour), fmt.Sprint("k", step)))
+				allowed(t, p, noon, 1, hits[len(hits)-1])
+			}
+			for _, w := range hits {
+				if n := take(t, p, noon, 0, w).Current; n > 1 {
+					t.Fatalf("seed %d, step %d: a hit counts %d times in %v", seed, step, n, p.Generations())
+				}
+			}
+		}
+	}
+}
