@@ -118,7 +118,7 @@ func (m *Machine) runTimersOf(i int) {
 		m.runClaimTimers(i)
 	}
 	if p.promise.probe != 0 && m.now >= m.probeDeadline(p.promise.request.Target.Holder, p.promise.madeAt) {
-		m.endProbe(i, VerdictPromise, "")
+		m.probeTimedOut(i)
 	}
 	if p.handoff != nil && p.claim == nil {
 		m.runHandoffTimers(i)

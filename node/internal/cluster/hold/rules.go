@@ -33,6 +33,7 @@ const (
 	// with two replicas, a claimer that has found no current replica waits for all voters
 	RuleAwaitSecondReplica
 	RuleReachIsNoPromise // a voter that reaches the holder promises nothing in that round
+	RuleVoterHearsHolder // a probe without a reply is no reason to promise while the holder is in contact
 )
 
 // ruleEnabled reports whether a rule is on. Only tests turn rules off.

@@ -39,6 +39,7 @@ var ruleNames = []struct {
 	{"measure round trip", hold.RuleMeasureRoundTrip},
 	{"await second replica", hold.RuleAwaitSecondReplica},
 	{"reach is no promise", hold.RuleReachIsNoPromise},
+	{"voter hears holder", hold.RuleVoterHearsHolder},
 }
 
 // ruleWitnesses lists the rules whose absence a class of fault schedules reveals: the class, and

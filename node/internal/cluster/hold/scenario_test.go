@@ -50,7 +50,7 @@ func TestScenarios(t *testing.T) {
 }
 
 // droppable are the messages that a scenario can drop, by the lower-case name of their type.
-var droppable = []string{"claimreply", "handoff", "handoffreply", "holderinfo", "replicabatch"}
+var droppable = []string{"claimreply", "handoff", "handoffreply", "holderinfo", "probe", "replicabatch"}
 
 func ruleNamed(t *testing.T, name string) hold.Rules {
 	for _, r := range ruleNames {

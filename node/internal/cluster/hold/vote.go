@@ -125,6 +125,22 @@ func (m *Machine) endProbe(i int, v Verdict, denied string) {
 	}
 }
 
+// probeTimedOut replies to the ClaimRequest although the target has not replied to the probe. If the
+// target has been in contact since, only a packet was lost, and the claimer must ask again. A target
+// that sends but accepts nothing stops deciding after a while (liveness.go).
+func (m *Machine) probeTimedOut(i int) {
+	q := &m.partitions[i].promise
+	target := m.peers.byName[q.request.Target.Holder]
+	inContact := target != nil && target.StartID == q.request.Target.StartID &&
+		max(target.packetArrivedAt, target.packetAcceptedAt) > q.madeAt &&
+		m.now-target.packetAcceptedAt < m.deafHolderStopsAfter()
+	if inContact && m.ruleEnabled(RuleVoterHearsHolder) {
+		m.endProbe(i, VerdictBusy, "")
+		return
+	}
+	m.endProbe(i, VerdictPromise, "")
+}
+
 // onProbe tells a voter whether this node still decides. If it does not, it also refuses any later
 // handoff under an epoch that low.
 func (m *Machine) onProbe(from Peer, probe *Probe) {
