@@ -44,27 +44,27 @@ func (p *Partition) endsOfBothSides(pr *Prepared) (local, imported endSet) {
 }
 
 // exchangeEnds completes a merge. taken are the generations that came from the import.
-func (p *Partition) exchangeEnds(now bucket.Instant, local, imported endSet, taken []*generation) {
+func (p *Partition) exchangeEnds(now bucket.Instant, local, imported endSet, taken []*generation, o *overlap) {
 	var kept []*generation
 	for gen := range p.generations {
-		if !slices.Contains(taken, gen) {
+		if !slices.Contains(taken, gen) && !slices.Contains(o.replaced, gen) {
 			kept = append(kept, gen)
 		}
 	}
 	for id, written := range local {
 		if !imported.has(id, written) {
-			p.applyEnd(now, id, taken)
+			p.applyEnd(now, id, taken, o)
 		}
 	}
 	for id, written := range imported {
 		if !local.has(id, written) {
-			p.applyEnd(now, id, kept)
+			p.applyEnd(now, id, kept, o)
 		}
 	}
 }
 
 // applyEnd applies the end record with this ID to some generations.
-func (p *Partition) applyEnd(now bucket.Instant, id ID, to []*generation) {
+func (p *Partition) applyEnd(now bucket.Instant, id ID, to []*generation, o *overlap) {
 	var record entry // a copy, because applying it moves entries
 	p.eachAux(now, id, func(_ *generation, e *entry) {
 		if e.fixedStart() > record.fixedStart() {
@@ -79,6 +79,9 @@ func (p *Partition) applyEnd(now bucket.Instant, id ID, to []*generation) {
 	payer, before := x.payer, record.fixedStart()+x.kind.grace()
 	for _, gen := range to {
 		targets := gen.targetsOf(x, id)
+		if len(targets) > 0 && o.succeeds(gen, x.payer) {
+			x.payer = gen.tag()
+		}
 		switch x.kind {
 		case endVoid, endVoidKey, endRelease:
 			for _, target := range targets {

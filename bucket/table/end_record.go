@@ -85,9 +85,9 @@ func endOf(value uint64) end {
 func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endWindow }
 
 // tag returns a short hash of the generation's name, which is never 0.
-func (gen *generation) tag() uint16 {
-	return uint16(gen.name.hash()%(1<<payerBits-1)) + 1
-}
+func (gen *generation) tag() uint16 { return gen.name.tag() }
+
+func (n GenerationName) tag() uint16 { return uint16(n.hash()%(1<<payerBits-1)) + 1 }
 
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
 

@@ -16,6 +16,16 @@ type overlap struct {
 	ignored   []GenerationName // of the import
 	replaced  []*generation    // of the partition
 	takesPast bool
+	// successors may have the hits of the ignored and the replaced generations.
+	successors []GenerationName
+}
+
+// succeeds reports whether gen takes the place of a generation with this tag, which the merge
+// discards. An end that was applied to that one must then be applied to gen.
+func (o *overlap) succeeds(gen *generation, tag uint16) bool {
+	isIgnored := slices.ContainsFunc(o.ignored, func(name GenerationName) bool { return name.tag() == tag })
+	isReplaced := slices.ContainsFunc(o.replaced, func(r *generation) bool { return r.tag() == tag })
+	return (isIgnored || isReplaced) && slices.Contains(o.successors, gen.name)
 }
 
 func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
@@ -25,25 +35,28 @@ func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
 	for i, c := range pr.generations {
 		switch {
 		case p.generationNamed(c.name) != nil || len(c.entries) == 0:
-		case c.seq <= p.retired.seq(c.name), hasPast && p.retired.mayHaveCompacted(c.name):
+		case p.retired.seq(c.name) == compactedSeq, hasPast && p.retired.mayHaveCompacted(c.name):
 			o.ignored = append(o.ignored, c.name)
-		case i > 0 && pr.retired.reaches(c.name):
+		case i > 0 && c.seq > p.retired.seq(c.name) && pr.retired.reaches(c.name):
 			past, importedSeq = append(past, c.name), addSat(importedSeq, c.seq)
 		}
 	}
-	if len(past) == 0 {
-		return o
-	}
 	commonPast := p.retired.overlaps(pr.retired) || pr.retired.overlaps(p.retired)
+	var overlapping []*generation
 	for gen := range p.generations {
-		if !pr.has(gen.name) && (pr.retired.mayHaveCompacted(gen.name) || commonPast && p.isPast(gen)) {
-			o.replaced, localSeq = append(o.replaced, gen), addSat(localSeq, gen.seq)
+		inImport := !pr.has(gen.name) && (pr.retired.mayHaveCompacted(gen.name) || commonPast && p.isPast(gen))
+		if inImport {
+			overlapping, localSeq = append(overlapping, gen), addSat(localSeq, gen.seq)
+		}
+		if inImport || p.isPast(gen) {
+			o.successors = append(o.successors, gen.name)
 		}
 	}
-	if importedSeq <= localSeq || slices.Contains(o.replaced, &p.own) {
-		return overlap{ignored: append(o.ignored, past...)}
+	if importedSeq <= localSeq || slices.Contains(overlapping, &p.own) {
+		o.ignored = append(o.ignored, past...)
+		return o
 	}
-	o.takesPast = true
+	o.takesPast, o.replaced, o.successors = true, overlapping, append(o.successors, past...)
 	return o
 }
 

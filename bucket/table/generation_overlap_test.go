@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/stint-limiter/stint/bucket"
 )
 
 var overlapRequest = request(sliding(10000, time.Hour), "k")
@@ -132,4 +134,35 @@ func TestNoOrderOfMergesCountsAHitTwice(t *testing.T) {
 			}
 		}
 	}
+}
+
+// fourGenerations begin with that of newSides, and end before that of its claimer.
+var fourGenerations = []GenerationName{{1, 1}, {1, 2}, {1, 3}, {2, 1}}
+
+// One side refunds hits of a generation that the other side compacts.
+func TestRefundSurvivesACompactionOnTheOtherSide(t *testing.T) {
+	for _, l := range endLimits[:2] {
+		s, hits := newSides(t), scoped(l, "k")
+		for _, name := range fourGenerations {
+			s.old.SetGeneration(name)
+			allowed(t, s.old, s.now, 5, hits)
+		}
+		s.cut()
+		refund(t, s.old, s.now, 2, 0, hits)
+		refund(t, s.claimer, s.now, 3, 0, hits)
+		s.wantUsed(hits, 15)
+	}
+}
+
+// The cost of a job stays spent although the other side compacts the generation with its ticket.
+func TestSettlementSurvivesACompactionOnTheOtherSide(t *testing.T) {
+	s, hits := newSides(t), scoped(endLimits[0], "k")
+	do(t, s.old, s.now, Job{bucket.Reserve, 1}, 500, hits)
+	for _, name := range fourGenerations[1:] {
+		s.old.SetGeneration(name)
+		allowed(t, s.old, s.now, 1, hits)
+	}
+	s.cut()
+	do(t, s.old, s.now, Job{bucket.Settle, 1}, 100, hits)
+	s.wantUsed(hits, 103)
 }

@@ -131,7 +131,7 @@ func (p *Partition) Merge(pr *Prepared) {
 	if len(taken) == 0 {
 		return
 	}
-	p.exchangeEnds(pr.asOf, localEnds, importedEnds, taken)
+	p.exchangeEnds(pr.asOf, localEnds, importedEnds, taken, &overlap)
 	if overlap.takesPast {
 		p.adoptPast(pr, overlap.replaced)
 	}
