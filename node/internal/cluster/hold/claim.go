@@ -256,6 +256,7 @@ func (m *Machine) endRound(i int) {
 		m.relayThrough(c.target.Holder, relay)
 		p.foundHold, p.foundUntil = c.target, m.now+m.timers.TrustHolder
 	case busy && m.ruleEnabled(RulePromise):
+		m.recordUnreached(c) // the voters may be waiting for a deaf holder too
 		m.retryClaim(i, m.timers.ClaimRetry/6+m.jitter(m.timers.ClaimRetry*5/6))
 	case m.now-c.sentAt > m.timers.MaxClaimAge:
 		m.retryClaim(i, m.jitter(m.timers.ClaimRetry/2))

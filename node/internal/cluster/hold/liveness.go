@@ -154,20 +154,33 @@ func (m *Machine) mayWinDespiteSilence(p *partition, c *claim) bool {
 	if m.mayBeHeld(p, c) {
 		return false
 	}
+	m.recordUnreached(c)
 	may := true
 	m.forEachRequiredVoter(c, func(member *peer) {
 		switch {
 		case member.packetAcceptedAt > c.sentAt:
 			may = false
-			return
-		case member.packetArrivedAt == 0 || member.packetArrivedAt+m.slack(member) <= c.sentAt:
-			return
-		case member.unreachedSince == 0 || member.packetAcceptedAt > member.unreachedSince:
-			member.unreachedSince = c.sentAt
+		case m.heardInRound(member, c):
+			may = may && m.now-member.unreachedSince >= m.deafHolderStopsAfter()
 		}
-		may = may && m.now-member.unreachedSince >= m.deafHolderStopsAfter()
 	})
 	return may
+}
+
+// recordUnreached records since when the silent voters of a round send packets but accept none.
+func (m *Machine) recordUnreached(c *claim) {
+	m.forEachRequiredVoter(c, func(member *peer) {
+		unreached := member.packetAcceptedAt <= c.sentAt && m.heardInRound(member, c)
+		if unreached && (member.unreachedSince == 0 || member.packetAcceptedAt > member.unreachedSince) {
+			member.unreachedSince = c.sentAt
+		}
+	})
+}
+
+// heardInRound reports whether a packet of the member has arrived during the round. Slow heartbeats
+// count for longer.
+func (m *Machine) heardInRound(member *peer, c *claim) bool {
+	return member.packetArrivedAt != 0 && member.packetArrivedAt+m.slack(member) > c.sentAt
 }
 
 // mayBeHeld reports whether a voter may know a holder that it has not reported yet: it is serving,

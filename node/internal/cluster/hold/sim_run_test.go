@@ -86,6 +86,7 @@ func TestSimulationRegressions(t *testing.T) {
 	}{
 		{"closed", []uint64{1337, 1606}, "nobody reaches the holder, but it reaches others: so the next holder knows all that was spent there"},
 		{"idle", []uint64{1017, 2309}, "the same"},
+		{"closed", []uint64{63, 84}, "the claimer's wait for a deaf holder runs during that of the voters"},
 		{"atonce", []uint64{77, 359, 686}, "a claimer asks a voter again whose other claimer gives way, also while that one probes the holder"},
 		{"link_join", []uint64{813}, "a node asks a holder through another one also if gossip does not know that holder yet"},
 		{"link_leave", []uint64{53, 906}, "a home that does not hear its handoff tells the voters that it does not decide: the old holder need not wait until it must be deaf"},
