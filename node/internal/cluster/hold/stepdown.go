@@ -12,11 +12,12 @@ func (m *Machine) learnHold(i int, h Hold) {
 		return
 	}
 	m.recordTakeover(p.hold, h)
+	wasClaimer := p.promise.claimer.StartID == h.StartID
+	resumed := wasClaimer && p.hold.StartID == h.StartID // after a pause, with all its entries
 	p.hold = h
 	p.floor = max(p.floor, h.Epoch)
 	p.silentRounds = 0
 	m.markRouteChanged(i)
-	wasClaimer := p.promise.claimer.StartID == h.StartID
 	if wasClaimer {
 		p.promise = promise{} // the claimer has become the holder
 	}
@@ -37,10 +38,10 @@ func (m *Machine) learnHold(i int, h Hold) {
 		m.becomeReturning(i)
 	case p.state == StateReturning:
 		m.becomeReturning(i) // to another member
-	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !wasClaimer)):
+	case p.state == StateReplica && m.ruleEnabled(RuleKeepReturnedEntries) && (p.hasOwnEntries || (p.replica == m.self.Name && !resumed)):
 		// The new holder may lack entries that this node has. Either they were spent or restored
 		// here, and at most an earlier holder got them. Or this node was the replica, and the new
-		// holder claimed without polling it.
+		// holder may have claimed without its reply. A promise does not show that the reply arrived.
 		m.becomeReturning(i)
 	}
 }
