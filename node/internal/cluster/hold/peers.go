@@ -7,6 +7,8 @@ type peer struct {
 	Peer
 	inGossip bool          // gossip lists it as alive
 	heardAt  time.Duration // when its last message came, 0: never
+	// pausedFor is how long this node was paused since then. That does not count as silence.
+	pausedFor time.Duration
 
 	packetArrivedAt    time.Duration // when its last packet arrived here: see liveness.go
 	needsAnnouncements bool          // its last packet ended a silence: see PacketArrived
@@ -39,8 +41,12 @@ type peer struct {
 const heardRecentlyTicks = 100
 
 func (m *Machine) heardRecently(member *peer) bool {
-	at := max(member.heardAt, member.packetArrivedAt)
-	return at > 0 && m.now-at < heardRecentlyTicks*m.timers.Tick
+	arrived := member.packetArrivedAt > 0 && m.now-member.packetArrivedAt < heardRecentlyTicks*m.timers.Tick
+	return arrived || m.sentMessageRecently(member)
+}
+
+func (m *Machine) sentMessageRecently(member *peer) bool {
+	return member.heardAt > 0 && m.now-member.heardAt-member.pausedFor < heardRecentlyTicks*m.timers.Tick
 }
 
 // avoid suspends replication and handoffs to a member for the duration d.
@@ -121,7 +127,7 @@ func (m *Machine) heardFrom(name string, start uint64) bool {
 	if !m.heardRecently(member) {
 		m.peers.markReturned(member)
 	}
-	member.heardAt = m.now + 1
+	member.heardAt, member.pausedFor = m.now+1, 0
 	return true
 }
 

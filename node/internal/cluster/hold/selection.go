@@ -13,8 +13,7 @@ func (m *Machine) votersFor(target Hold, replica string) []string {
 	var list []string
 	for _, name := range m.peers.names {
 		member := m.peers.byName[name]
-		heard := member.heardAt > 0 && m.now-member.heardAt < heardRecentlyTicks*m.timers.Tick
-		if member.StartID > m.peers.gone[name] && (member.inGossip || heard) {
+		if member.StartID > m.peers.gone[name] && (member.inGossip || m.sentMessageRecently(member)) {
 			list = append(list, name)
 		}
 	}

@@ -60,6 +60,9 @@ func (m *Machine) restored(e Restored) {
 // another member could have claimed, and receives no handoff, so it keeps its connections.
 func (m *Machine) paused(late time.Duration) {
 	m.lastPauseAt = m.now
+	for _, member := range m.peers.byName {
+		member.pausedFor += late
+	}
 	if !m.mayHold {
 		return
 	}
