@@ -12,7 +12,8 @@ import (
 // only one side had to the generations that come from the other side. Each end then takes effect
 // once in every generation, in any order of merges.
 
-// An endSet has the end records of one side, and when each was written.
+// An endSet has the end records of one side, and for a settlement when it was written. Other records
+// have unique IDs. Their times must not be compared, because a late export makes them look newer.
 type endSet map[ID]bucket.Instant
 
 // has reports whether the side has a record. A job ID may be used again, so an earlier record with
@@ -25,9 +26,15 @@ func (s endSet) has(id ID, written bucket.Instant) bool {
 // addFrom adds the end records among the entries.
 func (s endSet) addFrom(entries []entry) {
 	for i := range entries {
-		if e := &entries[i]; e.isEnd() {
-			s[e.id] = max(s[e.id], e.fixedStart())
+		e := &entries[i]
+		if !e.isEnd() {
+			continue
 		}
+		var written bucket.Instant
+		if kind := endOf(e.data[fixedHits]).kind; kind == endSettle || kind == endCharge {
+			written = e.fixedStart()
+		}
+		s[e.id] = max(s[e.id], written)
 	}
 }
 

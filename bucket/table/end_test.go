@@ -206,6 +206,20 @@ func TestRefundSurvivesMergesOnce(t *testing.T) {
 	}
 }
 
+// An export has durations, so its records look newer by the time that it was in transit.
+func TestLateReturnRepeatsNoRefund(t *testing.T) {
+	s, hits := newSides(t), scoped(endLimits[0], "k")
+	allowed(t, s.old, s.now, 7, hits)
+	s.old.SetGeneration(GenerationName{2, 1})
+	refund(t, s.old, s.now, 2, 0, hits)
+	s.cut()
+	arrives := s.now + 3*maxTransferSkew
+	s.claimer.Merge(prepare(t, s.claimer, arrives, s.old.Snapshot(s.now, true)))
+	if got := take(t, s.claimer, arrives, 0, hits).Current; got != 5 {
+		t.Errorf("Current = %d after the merge, want 5", got)
+	}
+}
+
 func TestResetSurvivesMerges(t *testing.T) {
 	for _, l := range append([]bucket.Limit{sliding(10, time.Hour)}, endLimits...) {
 		t.Run(l.String(), func(t *testing.T) {
