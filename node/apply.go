@@ -159,6 +159,7 @@ func (lp *loop) resumeAfterPause(e hold.WasPaused) {
 	lp.log.Warn("node stalled", "for", e.For.Round(time.Millisecond),
 		"hint", "it confirms its partitions with its peers before it decides again; if this recurs, "+
 			"give it more CPU or raise --patience on all nodes")
+	lp.excuseSilence()
 	lp.leases.Drop()
 	lp.inbox.Clear()
 	lp.server.NodeStalled()

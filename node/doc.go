@@ -57,7 +57,7 @@
 //   - The node stalled, because its host was suspended or it got no CPU. Other members may have
 //     claimed its partitions, so it decides nothing until it has queried them (package watchdog).
 //   - There is a network partition, called a split in code. The node counts the members that it
-//     reaches, and applies on_split (split.go, links.go, rejoin.go).
+//     reaches, and applies on_split (split.go, links.go, rejoin.go, catchup.go).
 //   - The other members cannot reach this node. It holds nothing, is not ready, and reports why
 //     (reachability.go, ready.go).
 //

@@ -72,6 +72,7 @@ type loop struct {
 	healing      healing                    // split.go
 	reachability reachability               // reachability.go
 	minority     minority                   // rejoin.go
+	resumedAt    time.Duration              // when rejoin.resumed was set
 	failedLinks  map[failedLink]linkFailure // links.go
 	nextHelper   int                        // rotates the members that get a control.Seek
 

@@ -98,6 +98,10 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.answerSeek(it.From, m)
 	case *control.Seen:
 		lp.recordSeen(it.From, m)
+	case *control.CatchUp:
+		lp.post(it.From, lp.replyToCatchUp(it.StartID, m))
+	case *control.CatchUpReply:
+		lp.recordCatchUpReply(it.From, m)
 	case *hold.ReplicaBatch:
 		lp.handleReplicas(it, m)
 	default:

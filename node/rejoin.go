@@ -21,9 +21,15 @@ import (
 // So a rejoining node does not wait for the end of the healing. It decides in each partition as soon
 // as that has caught up: it has what the majority has spent. Until then, checks wait, and the node
 // does not hand the partition to the majority, which would decide at once.
+//
+// A partition has caught up when the other side hands it off or returns its entries, or when no
+// member has any to return (catchup.go).
 
-// A rejoin is the state of a minority that checks read. Only the loop writes rejoining and caughtUp.
+// A rejoin is the state of a minority that checks read. Only the loop writes its first fields.
 type rejoin struct {
+	// resumed says that a stall has just ended. The silence of the others may be only this node's
+	// own, so checks wait as they do while it rejoins.
+	resumed   atomic.Bool
 	rejoining atomic.Bool // Node.split is a minority, but the node hears a majority again
 	caughtUp  [ring.Partitions]atomic.Bool
 
@@ -37,11 +43,10 @@ type minority struct {
 	since time.Duration
 	// apart has the start IDs of the members on the other side, by name. It is nil for a node that
 	// began alone, and does not know them.
-	apart map[string]uint64
-	// heardAt is when the node began to rejoin. caughtUpAt is when a partition last caught up.
-	heardAt, caughtUpAt time.Duration
-	knowsHolds          bool // since heardAt, it has learned all holds of the other side
-	abstains            bool
+	apart      map[string]uint64
+	caughtUpAt time.Duration // when a partition last caught up
+	round      *catchUpRound // nil: none is in flight
+	abstains   bool
 }
 
 // setOnce sets a flag that many goroutines share, without writing to it again.
@@ -58,7 +63,7 @@ func (r *rejoin) refuses(s *split, o transport.OnSplit) bool {
 		return false
 	}
 	setOnce(&r.usesDeny)
-	return !r.rejoining.Load()
+	return !r.rejoining.Load() && !r.resumed.Load()
 }
 
 // effectOf returns what a split means for a check of a partition that this node holds, and lowers the
@@ -75,8 +80,20 @@ func (r *rejoin) effectOf(s *split, o transport.OnSplit, partition int, limits [
 	return splitWait
 }
 
+// excuseSilence gives the members time to respond after a stall of this node, unless it was cut off
+// from them before.
+func (lp *loop) excuseSilence() {
+	if !lp.split.Load().isMinority() || lp.rejoin.rejoining.Load() {
+		lp.resumedAt = lp.lastTick
+		lp.rejoin.resumed.Store(true)
+	}
+}
+
 // updateRejoin follows the split.
 func (lp *loop) updateRejoin() {
+	if lp.rejoin.resumed.Load() && lp.lastTick-lp.resumedAt > lp.wholeCluster.maxSilence {
+		lp.rejoin.resumed.Store(false)
+	}
 	m, isMinority := &lp.minority, lp.split.Load().isMinority()
 	switch {
 	case !isMinority && m.since == 0:
@@ -92,25 +109,32 @@ func (lp *loop) updateRejoin() {
 		lp.rejoin.hasDecided.Store(false)
 	}
 	hearsMajority := lp.hearsMajority()
+	usesDeny := lp.cfg.OnSplit == transport.SplitDeny || lp.rejoin.usesDeny.Load()
 	if hearsMajority {
-		lp.catchUp()
+		lp.rejoin.rejoining.Store(true)
+		if usesDeny { // no other check waits for a partition to catch up
+			lp.catchUp()
+		}
 	} else {
 		lp.stayApart()
 	}
-	onlyDeny := (lp.cfg.OnSplit == transport.SplitDeny || lp.rejoin.usesDeny.Load()) && !lp.rejoin.hasDecided.Load()
-	lp.setAbstains(!hearsMajority && onlyDeny)
+	lp.setAbstains(!hearsMajority && usesDeny && !lp.rejoin.hasDecided.Load())
 }
 
 // hearsMajority reports whether most members respond. They exchange holds and entries from then on,
 // although gossip may list them as dead for seconds longer.
 func (lp *loop) hearsMajority() bool {
-	responding := 0
+	return !lp.beganAlone && 2*(1+len(lp.respondingMembers())) > len(lp.wholeCluster.members)
+}
+
+// respondingMembers returns the other members of the whole cluster that respond to this node.
+func (lp *loop) respondingMembers() (names []string) {
 	for name := range lp.wholeCluster.members {
-		if name == lp.cfg.Name || lp.responds(name) {
-			responding++
+		if name != lp.cfg.Name && lp.responds(name) {
+			names = append(names, name)
 		}
 	}
-	return !lp.beganAlone && 2*responding > len(lp.wholeCluster.members)
+	return names
 }
 
 func (lp *loop) responds(name string) bool {
@@ -124,38 +148,13 @@ func (lp *loop) stayApart() {
 	if wasRejoining := lp.rejoin.rejoining.Swap(false); wasRejoining || lp.lastTick-m.caughtUpAt > lp.cfg.Timers.AnnounceEvery {
 		lp.forgetCaughtUp()
 	}
-	m.heardAt, m.knowsHolds = 0, false
+	m.round = nil
 	for _, name := range lp.wholeCluster.missing {
 		if m.apart == nil {
 			m.apart = map[string]uint64{}
 		}
 		if member, _ := lp.view.Get(name); m.apart[name] == 0 {
 			m.apart[name] = max(member.StartID, 1)
-		}
-	}
-}
-
-// catchUp runs while the node hears a majority again.
-func (lp *loop) catchUp() {
-	m := &lp.minority
-	if !lp.rejoin.rejoining.Swap(true) {
-		m.heardAt = lp.lastTick
-	}
-	if m.knowsHolds || m.apart == nil {
-		return
-	}
-	for name := range m.apart {
-		if lp.responds(name) && lp.machine.HoldsKnownAt(name) < m.heardAt {
-			return
-		}
-	}
-	// A claim of the other side would be higher than a hold from before the split, and this node
-	// would have stepped down by now.
-	m.knowsHolds = true
-	splitBegan := m.since - 3*lp.wholeCluster.maxSilence
-	for p := range ring.Partitions {
-		if lp.holds(p) && lp.machine.HeldSince(p) < splitBegan {
-			lp.setCaughtUp(p)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 // Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
 // cost, and enforces a fair limit as a plain one.
 func forVersion(version int32, check *Check) *Check {
-	if version >= newestWire {
+	if version >= versionOfWaiters {
 		return check
 	}
 	isNewer := func(w table.LimitRequest) bool { return limitForVersion(version, w) != w }

@@ -10,6 +10,7 @@ import "fmt"
 //	9        also the ID of a check that is retried or relayed (frame.CheckID), and the control
 //	         messages that ask whether a member hears another
 //	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
+//	11       also the control messages with which a node catches up after a network partition
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -19,7 +20,7 @@ import "fmt"
 // support nothing newer can then not join a cluster with this build.
 const (
 	oldestWire = 7
-	newestWire = 10
+	newestWire = 11
 )
 
 // The first versions with a feature.
@@ -28,12 +29,20 @@ const (
 	versionOfCheckIDs = 9
 	versionOfSeek     = 9
 	versionOfWaiters  = 10
+	versionOfCatchUp  = 11
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.
 func KnowsSeek(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= versionOfSeek
+}
+
+// KnowsCatchUp reports whether a member with these WireVersions can be asked whether it has entries
+// to return.
+func KnowsCatchUp(versions uint8) bool {
+	_, newest := versionRange(versions)
+	return newest >= versionOfCatchUp
 }
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest

@@ -38,6 +38,8 @@ const (
 	KindConfirmed
 	KindSeek
 	KindSeen
+	KindCatchUp
+	KindCatchUpReply
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -113,7 +115,8 @@ func (k Kind) stream() peer.ControlStream {
 // again.
 func (k Kind) onlyLatest() bool {
 	switch k {
-	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed:
+	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed,
+		KindCatchUp, KindCatchUpReply:
 		return true
 	}
 	return false

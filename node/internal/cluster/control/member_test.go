@@ -51,4 +51,22 @@ var memberMessages = []testMessage{
 	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &Seen{Name: "n" + fmt.Sprint(r.IntN(9)), Ago: time.Duration(r.IntN(1e9))}
 	}},
+	{KindCatchUp, map[string]hold.Message{
+		"catch up": &CatchUp{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		m := &CatchUp{Round: r.Uint64()}
+		for range r.IntN(5) {
+			m.Holds = append(m.Holds, hold.ConfirmedHold{PartitionID: p, Epoch: r.Uint64() >> r.IntN(64)})
+		}
+		return m
+	}},
+	{KindCatchUpReply, map[string]hold.Message{
+		"caught up": &CatchUpReply{Round: 12, Responding: 3, Pending: []hold.PartitionID{7, 4092}},
+	}, func(r random, p hold.PartitionID) hold.Message {
+		m := &CatchUpReply{Round: r.Uint64(), Responding: r.Uint64() >> r.IntN(64)}
+		for range r.IntN(5) {
+			m.Pending = append(m.Pending, p)
+		}
+		return m
+	}},
 }

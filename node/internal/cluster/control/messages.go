@@ -40,6 +40,28 @@ type Seen struct {
 // Partition returns 0: a Seen is about no partition.
 func (Seen) Partition() int { return 0 }
 
+// A CatchUp is sent by a node that was in the minority of a network partition. It asks for which of
+// its holds the receiver may have entries that it lacks. Package node handles it, and its reply.
+type CatchUp struct {
+	Round uint64 // the reply repeats it
+	Holds []hold.ConfirmedHold
+}
+
+// Partition returns 0: a CatchUp is about no single partition.
+func (CatchUp) Partition() int { return 0 }
+
+// A CatchUpReply is the reply to a CatchUp.
+type CatchUpReply struct {
+	Round uint64
+	// Responding is the number of members that respond to the sender, including itself.
+	Responding uint64
+	// Pending has the partitions for which the sender knows another hold, or has entries to return.
+	Pending []hold.PartitionID
+}
+
+// Partition returns 0: a CatchUpReply is about no single partition.
+func (CatchUpReply) Partition() int { return 0 }
+
 // maxStaleReplicas limits the members that a Nominate names. They are the replicas of one
 // partition: two or three members, and more only after many consecutive failures. A member that is
 // omitted keeps its replica until the next DropReplica.
@@ -94,10 +116,7 @@ var codecs = [KindCount]codec{
 	// A member that was paused confirms its holds.
 	KindConfirm: newCodec("confirm", func(f *visitor, x *hold.Confirm) {
 		f.fixed(&x.Round)
-		partitionList(f, &x.Holds, 3, func(x *hold.ConfirmedHold) {
-			f.partition(&x.PartitionID)
-			f.number(&x.Epoch)
-		})
+		f.ownHolds(&x.Holds)
 	}),
 	KindConfirmed: newCodec("confirmed", func(f *visitor, x *hold.Confirmed) {
 		f.fixed(&x.Round)
@@ -175,6 +194,15 @@ var codecs = [KindCount]codec{
 	KindSeen: newCodec("seen", func(f *visitor, x *Seen) {
 		f.name(&x.Name)
 		f.duration(&x.Ago)
+	}),
+	KindCatchUp: newCodec("catch up", func(f *visitor, x *CatchUp) {
+		f.fixed(&x.Round)
+		f.ownHolds(&x.Holds)
+	}),
+	KindCatchUpReply: newCodec("caught up", func(f *visitor, x *CatchUpReply) {
+		f.fixed(&x.Round)
+		f.number(&x.Responding)
+		partitionList(f, &x.Pending, 2, f.partition)
 	}),
 }
 

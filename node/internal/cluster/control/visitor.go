@@ -255,6 +255,14 @@ func partitionList[T any](f *visitor, v *[]T, minSize int, entry func(*T)) {
 	}
 }
 
+// ownHolds visits a list of the sender's holds.
+func (f *visitor) ownHolds(v *[]hold.ConfirmedHold) {
+	partitionList(f, v, 3, func(x *hold.ConfirmedHold) {
+		f.partition(&x.PartitionID)
+		f.number(&x.Epoch)
+	})
+}
+
 // The bits of the byte before an export.
 const (
 	flagEntries = 1 // an export follows

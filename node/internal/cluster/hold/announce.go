@@ -89,9 +89,6 @@ func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
 		}
 	}
 	member.checksumDiff = difference
-	if difference == 0 {
-		member.holdsKnownAt = m.now
-	}
 }
 
 // holdChecksums has the sum of holdHash over each member's holds, as this node knows them. A change

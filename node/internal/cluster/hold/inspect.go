@@ -34,14 +34,6 @@ func (m *Machine) Hold(i int) (Hold, State) { return m.partitions[i].hold, m.par
 // HeldSince returns when this node acquired its hold of a partition that it holds.
 func (m *Machine) HeldSince(i int) time.Duration { return m.partitions[i].heldSince }
 
-// HoldsKnownAt returns when a member's heartbeat last showed that this node knows all its holds, or 0.
-func (m *Machine) HoldsKnownAt(name string) time.Duration {
-	if member := m.peers.byName[name]; member != nil {
-		return member.holdsKnownAt
-	}
-	return 0
-}
-
 // ReplicaVersion returns the version of this node's entries of a partition, for a snapshot, or zero
 // if it has none. For a partition that this node holds, Seq is 0, because only the table knows it.
 func (m *Machine) ReplicaVersion(i int) Version {

@@ -16,7 +16,6 @@ type peer struct {
 	packetAcceptedAt   time.Duration // when it last accepted a packet from this node
 	pace               Pace          // from its last heartbeat
 	checksumDiff       uint64        // its checksum of holds minus this node's, at its last heartbeat
-	holdsKnownAt       time.Duration // when checksumDiff was last found to be 0
 	queriedAt          time.Duration // when this node last sent it a HolderQuery; 0: never
 	// replacedAt is when this node last learned that a partition of the member was claimed; 0: never.
 	replacedAt time.Duration

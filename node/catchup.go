@@ -1,0 +1,104 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/ring"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// A rejoining node (rejoin.go) gets no entries for a partition that the other side has not held: the
+// split was short, or it was only a stall, or the node's hold has begun or resumed since the healing.
+// So it asks all members that respond whether any entries are still to come:
+//
+//	rejoining ──CatchUp: my holds that have not caught up────────────────────────────► each member
+//	rejoining ◄──CatchUpReply: of these, I know another hold or have entries to return── each member
+//
+// A partition that no member names has caught up. The next round asks about the others again.
+
+// A catchUpRound is a CatchUp that awaits its replies.
+type catchUpRound struct {
+	sentAt     time.Duration  // also identifies the round
+	responding uint64         // the members that responded when it was sent, including this node
+	awaited    []string       // the members that have not replied
+	epochs     map[int]uint64 // by partition: the holds that no reply has named
+}
+
+// catchUp starts a round, unless one is in flight. It runs while the node hears a majority again.
+func (lp *loop) catchUp() {
+	m := &lp.minority
+	if m.apart == nil || (m.round != nil && lp.lastTick-m.round.sentAt < lp.machine.Timers().RoundTimeout) {
+		return
+	}
+	m.round = nil
+	members := lp.respondingMembers()
+	for _, name := range members {
+		if member, _ := lp.view.Get(name); !peer.KnowsCatchUp(member.Wire) {
+			return // the checks wait for the end of the healing
+		}
+	}
+	round := &catchUpRound{sentAt: lp.lastTick, responding: uint64(1 + len(members)), awaited: members, epochs: map[int]uint64{}}
+	query := &control.CatchUp{Round: uint64(round.sentAt)}
+	for p := range ring.Partitions {
+		if h, _ := lp.machine.Hold(p); lp.holds(p) && !lp.rejoin.caughtUp[p].Load() {
+			round.epochs[p] = h.Epoch
+			query.Holds = append(query.Holds, hold.ConfirmedHold{PartitionID: hold.PartitionID(p), Epoch: h.Epoch})
+		}
+	}
+	if len(query.Holds) == 0 {
+		return
+	}
+	m.round = round
+	for _, name := range members {
+		lp.post(name, query)
+	}
+}
+
+// replyToCatchUp tells a rejoining member which of its partitions may still get entries from this
+// node. A node that knows the member's hold no longer decides, and has begun any return.
+func (lp *loop) replyToCatchUp(startID uint64, query *control.CatchUp) *control.CatchUpReply {
+	reply := &control.CatchUpReply{Round: query.Round, Responding: uint64(1 + len(lp.respondingMembers()))}
+	for _, x := range query.Holds {
+		known, state := lp.machine.Hold(x.Partition())
+		if known.Epoch != x.Epoch || known.StartID != startID || state == hold.StateReturning {
+			reply.Pending = append(reply.Pending, x.PartitionID)
+		}
+	}
+	return reply
+}
+
+// recordCatchUpReply ends the round with its last reply.
+func (lp *loop) recordCatchUpReply(from string, reply *control.CatchUpReply) {
+	m := &lp.minority
+	round := m.round
+	if round == nil || reply.Round != uint64(round.sentAt) {
+		return
+	}
+	for _, id := range reply.Pending {
+		delete(round.epochs, id.Partition())
+	}
+	if reply.Responding > round.responding {
+		// The sender hears a member that was not asked. That member may hold a partition that this
+		// node has claimed, at a lower epoch. Against a hold from before the split its epoch would
+		// be higher, and the sender would know it.
+		splitBegan := m.since - 3*lp.wholeCluster.maxSilence
+		for p := range round.epochs {
+			if lp.machine.HeldSince(p) >= splitBegan {
+				delete(round.epochs, p)
+			}
+		}
+	}
+	round.awaited = slices.DeleteFunc(round.awaited, func(name string) bool { return name == from })
+	if len(round.awaited) > 0 {
+		return
+	}
+	m.round = nil
+	for p, epoch := range round.epochs {
+		if h, _ := lp.machine.Hold(p); lp.holds(p) && h.Epoch == epoch {
+			lp.setCaughtUp(p)
+		}
+	}
+}
