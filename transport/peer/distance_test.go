@@ -1,9 +1,12 @@
 package peer
 
 import (
+	"context"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,6 +109,37 @@ func TestALostPacketCostsMillisecondsAndCountsOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The first attempt cannot connect, and the response to the hedged one is late. That is a timeout of
+// a member that still responds: another member would count the hits again.
+func TestALostConnectionRequestDoesNotFailAHedgedBatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var loseNext atomic.Bool
+		x := newDistantPair(t, 10*time.Millisecond, func(pc *ClientConfig, _ *ServerConfig) {
+			dial := pc.Dial
+			pc.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				if loseNext.Swap(false) {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return dial(ctx, addr)
+			}
+		})
+		defer x.close()
+		x.d.before = func(*Entry) {
+			time.Sleep(BatchTimeout / 4)
+			x.out.put(x.client, ControlUrgent, "x")
+			time.Sleep(BatchTimeout)
+		}
+		loseNext.Store(true)
+		if a := sendCheck(t, x.client, 7, 1, 10); a.Code != Decided || x.d.total(7) != 1 {
+			t.Errorf("the check has code %d and has spent %d hits, want Decided and 1", a.Code, x.d.total(7))
+		}
+		if opened := x.client.Stats().CircuitOpened.Load(); opened != 0 {
+			t.Errorf("the circuit has opened %d times, want never", opened)
+		}
+	})
 }
 
 func TestALostControlPacketIsDeliveredOnce(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 // failure it returns the code for the pending checks: Unsent if certainly no member decided them,
 // and otherwise Failed.
 //
-//   - If it cannot connect, it gives up and opens the circuit.
+//   - If it cannot connect, it gives up and opens the circuit. But if another attempt has sent the
+//     batch, a connection that times out is treated like a response that does.
 //   - If the connection breaks, it retries on a new one. The batch may or may not have been decided.
 //     An idle connection that the server has closed looks the same.
 //   - If the response is late, it hedges (client_hedge.go).
@@ -78,7 +79,7 @@ func (s *stream) send() ([]byte, Code, error) {
 			}
 			began, stalls = c.now(), c.stalls.Load()
 			continue
-		case errors.Is(err, errConnect):
+		case errors.Is(err, errConnect) && (code == Unsent || !socket.IsTimeout(err)):
 			c.openCircuit(err)
 			return nil, code, err
 		}
