@@ -30,7 +30,7 @@ type catchUpRound struct {
 // catchUp starts a round, unless one is in flight. It runs while the node hears a majority again.
 func (lp *loop) catchUp() {
 	m := &lp.minority
-	if m.apart == nil || (m.round != nil && lp.lastTick-m.round.sentAt < lp.machine.Timers().RoundTimeout) {
+	if m.beganAlone || (m.round != nil && lp.lastTick-m.round.sentAt < lp.machine.Timers().RoundTimeout) {
 		return
 	}
 	m.round = nil
@@ -55,6 +55,17 @@ func (lp *loop) catchUp() {
 	for _, name := range members {
 		lp.post(name, query)
 	}
+}
+
+// respondingMembers returns the other members that respond to this node. It includes those that have
+// joined during the split, because they hold partitions too.
+func (lp *loop) respondingMembers() (names []string) {
+	lp.contacts.eachLink(func(c *contact, _ *peerLink) {
+		if lp.responds(c.name) {
+			names = append(names, c.name)
+		}
+	})
+	return names
 }
 
 // replyToCatchUp tells a rejoining member which of its partitions may still get entries from this

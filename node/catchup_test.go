@@ -154,3 +154,28 @@ func TestCatchUpIsPendingForAnUnknownHold(t *testing.T) {
 		<-done
 	})
 }
+
+// After a long network partition, a node responds seconds before gossip lists it again. If another
+// node stalls meanwhile, the third counts as a minority although it always hears a majority.
+func TestSplitDenyDecidesBeforeGossipListsTheReturnedNode(t *testing.T) {
+	inSimOf(t, 3, func(s *sim) {
+		nodes := s.live()
+		ask := func(i int) transport.Decision { return s.askUnderDeny(nodes[2], i%denyKeys) }
+		s.isolate(nodes[0])
+		s.callFor(10*time.Second, func(i int) { ask(i) })
+		s.peers.Heal() // gossip stays cut
+		time.Sleep(1500 * time.Millisecond)
+		s.pause(nodes[1], time.Second)
+		var undecided atomic.Int64
+		s.callFor(3*time.Second, func(i int) {
+			if ask(i).Via == transport.ViaUnavailable {
+				undecided.Add(1)
+			}
+		})
+		if undecided.Load() > 0 {
+			s.t.Errorf("%d checks got no decision, want none", undecided.Load())
+		}
+		s.heal()
+		s.settle(maxSettleTime)
+	})
+}

@@ -41,8 +41,10 @@ type rejoin struct {
 // is not.
 type minority struct {
 	since time.Duration
-	// apart has the start IDs of the members on the other side, by name. It is nil for a node that
-	// began alone, and does not know them.
+	// beganAlone says that the node started alone, and does not know whom to ask for entries.
+	beganAlone bool
+	// apart has the start IDs of the members on the other side, by name. It is nil if the node began
+	// alone, or has heard a majority all along.
 	apart      map[string]uint64
 	caughtUpAt time.Duration // when a partition last caught up
 	round      *catchUpRound // nil: none is in flight
@@ -105,7 +107,7 @@ func (lp *loop) updateRejoin() {
 		*m = minority{}
 		return
 	case m.since == 0:
-		m.since = max(lp.lastTick, 1)
+		m.since, m.beganAlone = max(lp.lastTick, 1), lp.beganAlone
 		lp.rejoin.hasDecided.Store(false)
 	}
 	hearsMajority := lp.hearsMajority()
@@ -124,17 +126,13 @@ func (lp *loop) updateRejoin() {
 // hearsMajority reports whether most members respond. They exchange holds and entries from then on,
 // although gossip may list them as dead for seconds longer.
 func (lp *loop) hearsMajority() bool {
-	return !lp.beganAlone && 2*(1+len(lp.respondingMembers())) > len(lp.wholeCluster.members)
-}
-
-// respondingMembers returns the other members of the whole cluster that respond to this node.
-func (lp *loop) respondingMembers() (names []string) {
+	responding := 0
 	for name := range lp.wholeCluster.members {
-		if name != lp.cfg.Name && lp.responds(name) {
-			names = append(names, name)
+		if name == lp.cfg.Name || lp.responds(name) {
+			responding++
 		}
 	}
-	return names
+	return !lp.beganAlone && 2*responding > len(lp.wholeCluster.members)
 }
 
 func (lp *loop) responds(name string) bool {
