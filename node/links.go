@@ -19,6 +19,9 @@ import (
 //
 //	a ──Seek b──► c      b has not responded to a for half the time that makes it missing
 //	a ◄──Seen b── c      only if b responds to c
+//
+// Returns are not relayed. After a failover or a split, the entries that one end of a failed link
+// has for the other wait until the link works. So the nodes expect merges for as long as it does not.
 
 // maxSeekHelpers is how many members are asked about a silent one at a time. They are picked anew
 // each time.
@@ -33,6 +36,9 @@ type linkFailure struct {
 	relay       string
 	since, last time.Duration // when the relay first and last reported that it hears the member
 }
+
+// persists reports whether the failure is more than a slow response, or a connection being opened.
+func (f linkFailure) persists() bool { return f.last-f.since >= reportFaultAfter }
 
 // lastResponse returns when a member last responded to this node, or the zero time. While heartbeats
 // are slow, the time is later by as much as the member may be silent.
@@ -110,12 +116,21 @@ func (lp *loop) isRepaired(f linkFailure) bool {
 	return lp.lastTick-f.last > lp.wholeCluster.maxSilence
 }
 
+func (lp *loop) hasFailedLink() bool {
+	for _, f := range lp.failedLinks {
+		if f.persists() {
+			return true
+		}
+	}
+	return false
+}
+
 // linkWarning names the links that have failed for reportFaultAfter, and forgets the repaired ones.
 func (lp *loop) linkWarning() string {
 	maps.DeleteFunc(lp.failedLinks, func(_ failedLink, f linkFailure) bool { return lp.isRepaired(f) })
 	var list []string
 	for link, f := range lp.failedLinks {
-		if f.last-f.since >= reportFaultAfter {
+		if f.persists() {
 			to, _ := lp.view.Get(link.to)
 			list = append(list, fmt.Sprintf("%s cannot reach %s at %s, so %s relays its checks",
 				link.from, link.to, cmp.Or(to.PeerAddr, "its peer port"), f.relay))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -71,6 +72,36 @@ func TestAFailedLinkOfAnIdleClusterIsNoPartition(t *testing.T) {
 			s.heal()
 		}
 	})
+}
+
+// A network partition heals except for one link. The entries that must cross that link are returned
+// only when it works again, however much later that is.
+func TestEndsSurviveAReturnOverARepairedLink(t *testing.T) {
+	for name, stillCut := range map[string][][2]string{
+		"both ways":       {{"a", "c"}, {"c", "a"}},
+		"to the holder":   {{"a", "c"}},
+		"from the holder": {{"c", "a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
+				keys, limits := s.keysHeldBy(a, 60), jobLimits(s.t)
+				s.isolate(a)
+				eachAtOnce(keys, 0, func(key string) { s.request(a, jobCheck(key, bucket.Reserve, 500, limits)) })
+				eachAtOnce(keys, 0, func(key string) { s.request(b, check(key, 1, limits[1])) })
+				time.Sleep(2 * time.Second)
+				s.heal()
+				for _, link := range stillCut {
+					s.cutOneWay(link[0], link[1])
+				}
+				time.Sleep(mergeHorizon + 20*time.Second)
+				eachAtOnce(keys, 0, func(key string) { s.request(b, jobCheck(key, bucket.Settle, 10, limits)) })
+				time.Sleep(5 * time.Second)
+				s.heal()
+				s.settle(maxSettleTime)
+				s.wantEnded(b, keys, 11)
+			})
+		})
+	}
 }
 
 func TestWarningsNameMissingMembers(t *testing.T) {

@@ -203,7 +203,7 @@ func (lp *loop) updateSplit() {
 	if lp.beganAlone {
 		s = splitAlone(lp.view.OtherSeeds)
 	}
-	if s != nil || was != nil {
+	if s != nil || was != nil || lp.hasFailedLink() {
 		lp.expectMerges()
 	}
 	if !lp.healing.mayReplace(lp.watchdog.Now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {
