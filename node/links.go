@@ -140,6 +140,11 @@ func (lp *loop) linkWarning() string {
 		return ""
 	}
 	slices.Sort(list)
-	return fmt.Sprintf("A network link has failed: %s. Limits stay exact, but those checks take longer. "+
-		"Check the routes and the firewall between these nodes.", textlist.Join(list, 3, "; "))
+	effect := "Those checks take longer"
+	if waiting := lp.machine.Counts().Returning; waiting > 0 {
+		effect += fmt.Sprintf(". The holders of %d partitions have not merged this node's counters, "+
+			"so their limits can be exceeded", waiting)
+	}
+	return fmt.Sprintf("A network link has failed: %s. %s. Check the routes and the firewall between these nodes.",
+		textlist.Join(list, 3, "; "), effect)
 }

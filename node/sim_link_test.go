@@ -44,7 +44,7 @@ func TestAFailedLinkIsNoPartition(t *testing.T) {
 					s.t.Errorf("%d of 90 first checks were denied, want none", denied.Load())
 				}
 				time.Sleep(8 * time.Second) // heartbeats slow down
-				s.wantWarning(a, "link", "a cannot reach b", "c relays")
+				s.wantWarning(a, "link", "a cannot reach b", "c relays", "take longer. Check the routes")
 				s.wantWarning(b, "link", "b cannot reach a", "c relays")
 				s.wantWarning(c, "link", "a cannot reach b", "b cannot reach a")
 				s.heal()
@@ -94,6 +94,7 @@ func TestEndsSurviveAReturnOverARepairedLink(t *testing.T) {
 					s.cutOneWay(link[0], link[1])
 				}
 				time.Sleep(mergeHorizon + 20*time.Second)
+				s.wantWarning(a, "link", "a cannot reach c", "limits can be exceeded")
 				eachAtOnce(keys, 0, func(key string) { s.request(b, jobCheck(key, bucket.Settle, 10, limits)) })
 				time.Sleep(5 * time.Second)
 				s.heal()
