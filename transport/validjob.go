@@ -39,7 +39,7 @@ func (c *Check) ValidJob() error {
 	case c.Job == 0 && c.Op != bucket.Charge:
 		return fmt.Errorf("%v needs an id", c.Op)
 	case c.Receipt != 0:
-		return errors.New("receipt and id are mutually exclusive: an id already identifies its hits")
+		return errors.New("receipt and id are mutually exclusive: send only one; a refund's id must differ from the original check's")
 	case c.Hits < 0 && c.Op != bucket.Once && (c.Op != bucket.Settle || c.Hits != bucket.AsReserved):
 		return fmt.Errorf("%v does not accept negative hits; hits is the cost of the job", c.Op)
 	case c.Op == bucket.Renew && concurrency < 0:
