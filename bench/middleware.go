@@ -35,11 +35,13 @@ func middlewareCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	usageErrorIf(*turn < 100*time.Millisecond, "--turn is at least 100ms")
 	usageErrorIf(*rounds < 1, "--rounds is at least 1")
 	try.To(apps.Missing())
+	frameworks := try.Get(apps.FetchFrameworks(ctx))
+	fmt.Println(frameworks.Versions)
 	g, binary := setUp(ctx, *stint)
 	defer try.Finally(g.Close)
 
 	dir, file := filepath.Join(g.Dir, "apps"), filepath.Join(g.Dir, "api.yaml")
-	try.To(apps.Install(ctx, dir))
+	try.To(frameworks.Install(ctx, dir))
 	try.To(os.WriteFile(file, []byte(middlewarePolicy), 0o644))
 	cluster := try.Get(g.StartCluster(ctx, proc.ClusterConfig{Binary: binary, Nodes: 3, Args: []string{"--policy", file}}))
 

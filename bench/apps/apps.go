@@ -1,5 +1,6 @@
 // Package apps runs one small API in Flask, Django, FastAPI and Express, with or without Stint's
-// middleware. The frameworks are Debian's, and the packages are those of the checkout.
+// middleware. The frameworks are the newest that the machine supports, and the packages are
+// those of the checkout.
 //
 // The query of a request says what the API does:
 //
@@ -22,7 +23,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -34,44 +34,35 @@ import (
 //go:embed source
 var source embed.FS
 
-const (
-	// Python sees Debian's packages, which another python3 on the PATH may not.
-	Python = "/usr/bin/python3"
-	// nodeModules is where Debian installs Node.js packages.
-	nodeModules = "/usr/share/nodejs"
-)
-
-// An App is the API in one framework. In its command, PORT stands for the port.
+// An App is the API in one framework. Its command runs in a directory of Install, and PORT stands for the port.
 type App struct{ Name, Middleware, command string }
 
-// The applications.
+// The commands of the Python servers, without the application.
+const (
+	gunicorn = "venv/bin/python3 -m gunicorn --bind 127.0.0.1:PORT --threads 8 --no-control-socket "
+	uvicorn  = "venv/bin/python3 -m uvicorn --port PORT --no-access-log --no-proxy-headers "
+)
+
+// The applications. Callers use a name as a user's ID, so none may start with another.
 var (
-	Flask   = App{"Flask", "WSGI", Python + " -m gunicorn --bind 127.0.0.1:PORT --threads 8 flask_app:app"}
-	Django  = App{"Django", "WSGI", Python + " -m gunicorn --bind 127.0.0.1:PORT --threads 8 django_app:app"}
-	FastAPI = App{"FastAPI", "ASGI", Python + " -m uvicorn --port PORT --no-access-log --no-proxy-headers fastapi_app:app"}
+	Flask   = App{"Flask", "WSGI", gunicorn + "flask_app:app"}
+	Django  = App{"Django", "WSGI", gunicorn + "django_app:app"}
+	FastAPI = App{"FastAPI", "ASGI", uvicorn + "fastapi_app:app"}
 	Express = App{"Express", "Express", "node express_app.mjs PORT"}
 
 	All = []App{Flask, Django, FastAPI, Express}
 )
 
-// Missing returns an error if a framework is not installed.
-func Missing() error {
-	const find = "import importlib.util as u; assert all(map(u.find_spec, ['flask', 'django', 'fastapi', 'gunicorn', 'uvicorn']))"
-	if _, err := os.Stat(filepath.Join(nodeModules, "express")); err != nil || exec.Command(Python, "-c", find).Run() != nil {
-		return fmt.Errorf("the applications need Flask, Django, FastAPI, Gunicorn, Uvicorn and Express: on Debian, run .ci/clients/install")
-	}
-	return nil
-}
-
-// Install writes the applications and the packages into a directory.
-func Install(ctx context.Context, dir string) (err error) {
+// Install writes the applications and the packages into a directory, and links the frameworks there.
+func (f Frameworks) Install(ctx context.Context, dir string) (err error) {
 	defer try.Return(&err)
 	clients := filepath.Join(try.Get(proc.ModuleRoot(ctx)), "docs", "clients")
 	try.To(os.CopyFS(dir, try.Get(fs.Sub(source, "source"))))
 	try.To(os.CopyFS(filepath.Join(dir, "stint"), os.DirFS(filepath.Join(clients, "python"))))
 	try.To(os.WriteFile(filepath.Join(dir, "stint", "__init__.py"), try.Get(os.ReadFile(filepath.Join(clients, "stint.py"))), 0o644))
 	try.To(os.CopyFS(filepath.Join(dir, "node_modules", "stint-limiter"), os.DirFS(clients)))
-	return os.Symlink(filepath.Join(nodeModules, "express"), filepath.Join(dir, "node_modules", "express"))
+	try.To(os.Symlink(filepath.Join(f.dir, "venv"), filepath.Join(dir, "venv")))
+	return f.LinkNodeModules(dir)
 }
 
 // Options configure the middleware. Without Nodes there is none.
@@ -86,7 +77,7 @@ func (a App) Start(ctx context.Context, g *proc.Group, dir string, o Options) (u
 	addr := try.Get(proc.FreeAddr())
 	_, port, _ := net.SplitHostPort(addr)
 	command := strings.Fields(strings.ReplaceAll(a.command, "PORT", port))
-	env := []string{"NODES=" + strings.Join(o.Nodes, ","), fmt.Sprint("TIMEOUT=", o.Timeout.Seconds()), "NODE_PATH=" + nodeModules}
+	env := []string{"NODES=" + strings.Join(o.Nodes, ","), fmt.Sprint("TIMEOUT=", o.Timeout.Seconds())}
 	p = try.Get(g.Serve(ctx, proc.Spec{Name: a.Name + "-" + port, Path: command[0], Args: command[1:], Env: env, Dir: dir}, addr))
 	loading, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

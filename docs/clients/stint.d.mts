@@ -151,7 +151,7 @@ export class Job {
      * responds, the client retries for a minute.
      * @param {number} [cost]
      */
-    settle(cost?: number | undefined): Promise<Decision>;
+    settle(cost?: number): Promise<Decision>;
     #private;
 }
 /**

@@ -24,7 +24,7 @@ app.use(express.raw({ type: () => true, limit: "50mb" }), (req, res) => {
   const parts = query.has("part") ? query.getAll("part") : ["hello"]
   parts[0] = parts[0].repeat(Number(query.get("repeat") ?? 1))
   res.status(Number(query.get("status") ?? 200)).type("json")
-  res.set("X-Received", String(req.body.length > 0 ? crc32(req.body) : 0))
+  res.set("X-Received", String(req.body?.length > 0 ? crc32(req.body) : 0))
   res.set("X-Seen", `${req.get("Accept-Encoding") ?? "-"} ${req.get("Stint-Would-Deny") ?? "-"}`)
   if (query.has("cost")) res.set("X-Cost", query.get("cost"))
   if (query.has("slow")) whenExists(query.get("until")).then(() => res.send(parts[0]))

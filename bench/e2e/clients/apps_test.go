@@ -24,14 +24,26 @@ import (
 // patience is a timeout that a busy machine does not reach.
 const patience = 10 * time.Second
 
-func installApps(t *testing.T) (g *proc.Group, dir string) {
+// frameworks returns the current frameworks, and logs their versions.
+func frameworks(t *testing.T) apps.Frameworks {
 	t.Helper()
 	if err := apps.Missing(); err != nil {
 		prereq.Missing(t, "%v", err)
 	}
+	f, err := apps.FetchFrameworks(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(f.Versions)
+	return f
+}
+
+func installApps(t *testing.T) (g *proc.Group, dir string) {
+	t.Helper()
+	f := frameworks(t)
 	g = kit.NewGroup(t)
 	dir = filepath.Join(g.Dir, "apps")
-	if err := apps.Install(t.Context(), dir); err != nil {
+	if err := f.Install(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	return g, dir
@@ -103,12 +115,12 @@ func TestMiddlewareWithReleasedNode(t *testing.T) {
 	if err != nil {
 		prereq.Missing(t, "%v", err)
 	}
-	policy := kit.TempFile(t, "api.yaml", "name: api\nrules: { all: { match: GET /items, key: [ip], limits: 12/1h } }\n")
+	policy := kit.TempFile(t, "api.yaml", "name: api\nrules: { all: { match: GET /items, key: [ip], limits: 100/1h } }\n")
 	cluster, err := g.StartCluster(t.Context(), proc.ClusterConfig{Binary: released, Nodes: 1, Args: []string{"--patience", "5", "--policy", policy}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	left := 12
+	left := 100
 	for _, app := range apps.All {
 		url, p, err := app.Start(t.Context(), g, dir, apps.Options{Nodes: cluster.Checks(), Timeout: patience})
 		if err != nil {

@@ -3,8 +3,6 @@
 package clients
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,9 +11,6 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/docs/manual"
 )
-
-// systemModules is where Debian installs Node.js packages.
-const systemModules = "/usr/share/nodejs"
 
 // javaScriptStubs defines what the examples call but do not show.
 const javaScriptStubs = `const ask = async () => ({ tokens: 812 })
@@ -35,20 +30,18 @@ func TestJavaScriptFile(t *testing.T) {
 
 func TestJavaScriptPackage(t *testing.T) {
 	t.Parallel()
-	prereq.Program(t, "npm")
-	express := filepath.Join(systemModules, "express")
-	if _, err := os.Stat(express); err != nil {
-		prereq.Missing(t, "Express is not installed: run .ci/clients/install")
-	}
+	f := frameworks(t)
 	p := newProject(t)
-	p.env = append(p.env, "NODE_PATH="+systemModules,
-		"npm_config_offline=true", "npm_config_audit=false", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
+	p.env = append(p.env, "npm_config_offline=true", "npm_config_audit=false", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
 	p.write("package.json", "{}")
 	p.run("mv " + newRepository(t) + "/stint .")
 	p.run(examples(t, javaScriptGuide, "sh", "# JavaScript and TypeScript"))
 	p.run("rm -rf stint") // the installed package does not need the checkout
 	p.run("npm ci")
-	p.run("ln -s " + express + " node_modules; cd node_modules/stint-limiter; ls LICENSE stint.d.mts javascript/express.d.mts")
+	if err := f.LinkNodeModules(p.dir); err != nil {
+		t.Fatal(err)
+	}
+	p.run("cd node_modules/stint-limiter; ls LICENSE stint.d.mts javascript/express.d.mts")
 	p.write("required.cjs", `const { Client } = require("stint-limiter"), { rateLimit } = require("stint-limiter/express")
 const limiter = new Client([process.env.NODE_ADDRESS], { timeout: 30_000 })
 rateLimit(limiter)

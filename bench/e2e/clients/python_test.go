@@ -4,7 +4,6 @@ package clients
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,9 +14,6 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/docs/manual"
 )
-
-// systemPython sees Debian's packages, which another python3 on the PATH may not.
-const systemPython = "/usr/bin/python3"
 
 // pythonStubs defines what the examples call but do not show.
 const pythonStubs = `from types import SimpleNamespace
@@ -36,11 +32,6 @@ func TestPythonFile(t *testing.T) {
 
 func TestPythonPackage(t *testing.T) {
 	t.Parallel()
-	for _, module := range []string{"flask", "mypy", "pip", "setuptools", "starlette", "uvicorn", "venv", "wheel"} {
-		if exec.Command(systemPython, "-c", "import importlib.util as u; assert u.find_spec('"+module+"')").Run() != nil {
-			prereq.Missing(t, "%s lacks the module %s: run .ci/clients/install", systemPython, module)
-		}
-	}
 	parent := newRepository(t)
 	fromCheckout := installPython(t, "cd "+parent+" && "+examples(t, pythonGuide, "sh", "# Python"))
 	line := regexp.MustCompile("`(pip install \"git[^`]+)`").FindStringSubmatch(manual.Page(t, pythonGuide))
@@ -98,14 +89,14 @@ print(next(f for f in files("stint-limiter") if f.name == "LICENSE").read_text()
 }
 
 // installPython runs a pip command in a new virtual environment, and returns that environment.
-// pip uses the system's setuptools and no package index.
+// It then also sees the frameworks.
 func installPython(t *testing.T, command string) string {
 	t.Helper()
-	venv := filepath.Join(t.TempDir(), "venv")
-	kit.Output(t, systemPython, "-m", "venv", "--without-pip", "--system-site-packages", venv)
+	packages := frameworks(t).SitePackages()
 	p := &project{t: t, dir: t.TempDir()}
-	p.run(`pip() { ` + venv + `/bin/python3 -m pip "$@" --no-index --no-build-isolation --no-cache-dir; }; ` + command)
-	return venv
+	p.run("python3 -m venv venv; . venv/bin/activate; " + command)
+	p.run(`cd venv/lib/python3*/site-packages; echo "` + packages + `" >frameworks.pth`)
+	return filepath.Join(p.dir, "venv")
 }
 
 func pythonExample(t *testing.T, headings ...string) string {

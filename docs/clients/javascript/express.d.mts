@@ -15,8 +15,8 @@ export function rateLimit<R extends Request>(client: Pick<import("../stint.mjs")
     policy?: string | undefined;
     attributes?: ((req: R) => Attributes | Promise<Attributes>) | undefined;
 }): (req: R, res: Response, next: (error?: unknown) => void) => void;
-export type Request = import("http").IncomingMessage & {
-    ip?: string | undefined;
+export type Request = import("node:http").IncomingMessage & {
+    ip?: string;
     originalUrl: string;
     get(name: string): string | undefined;
 };
