@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
 )
 
@@ -139,34 +138,27 @@ func TestFewFileDescriptors(t *testing.T) {
 
 // In a container the default of --max-lines fits the memory limit, even if the limit is lowered
 // while the node runs. Denied keys stay denied under a flood of new ones.
-func TestSmallContainer(t *testing.T) {
-	t.Parallel()
+func TestSmallContainer(t *testing.T) { // not parallel: see kit.NewMemoryGroup
 	const small, fits = 96 << 20, 200_000
-	dir, limit := memoryGroup(t)
-	setLimit := func(bytes int64) {
-		if err := os.WriteFile(limit, []byte(strconv.FormatInt(bytes, 10)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	group := kit.NewMemoryGroup(t, small)
 	start := func() *proc.Node {
-		n := startInShell(t, `echo $$ > '`+dir+`/cgroup.procs'; exec "$@"`)
+		n := startInShell(t, group.Enter()+`; exec "$@"`)
 		checkDecides(t, n)
 		return n
 	}
-	setLimit(small)
 	n := start()
 	if most := kit.Metric(t, n, "stint_lines_max"); most > fits {
 		t.Errorf("with %d MB, stint_lines_max = %g, want at most %d", small>>20, most, fits)
 	}
 	checkStops(t, n)
 
-	setLimit(500 << 20)
+	group.SetLimit(500 << 20)
 	n = start()
 	spent := spentKeys(t, n.Checks())
 	if most := kit.Metric(t, n, "stint_lines_max"); most <= fits {
 		t.Errorf("with 500 MB, stint_lines_max = %g, want more than fits the small container", most)
 	}
-	setLimit(small)
+	group.SetLimit(small)
 	kit.WaitFor(t, "the node knows the new limit", func() bool { return kit.Metric(t, n, "stint_lines_max") <= fits })
 	flood(t, n, 600_000) // more than fits in memory
 	if again, failed := countAdmitted(t, n.Checks(), spent); again > 0 || failed > 0 {
@@ -188,27 +180,4 @@ func flood(t *testing.T, n *proc.Node, keys int) {
 			t.Fatalf("after %d keys: %v\n%s", i, err, n.Tail(5))
 		}
 	}
-}
-
-// memoryGroup creates a cgroup and returns its directory and the file with its memory limit. It
-// skips the test where that is not permitted.
-func memoryGroup(t *testing.T) (dir, limit string) {
-	t.Helper()
-	for _, g := range []struct{ mount, file string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {
-		dir, err := os.MkdirTemp(g.mount, "stint-test-")
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { os.Remove(dir) })
-		if limit := filepath.Join(dir, g.file); exists(limit) {
-			return dir, limit
-		}
-	}
-	prereq.Missing(t, "no control group for memory can be made here")
-	return "", ""
-}
-
-func exists(name string) bool {
-	_, err := os.Stat(name)
-	return err == nil
 }

@@ -105,12 +105,12 @@ func (c *smallNode) reload(files ...admin.PolicyFile) error {
 			c.t.Fatal(err)
 		}
 	}
-	since := time.Now().Format(time.RFC3339Nano)
-	c.d.Run(c.t, "docker", "kill", "--signal", "HUP", c.container)
+	logged := len(c.log())
+	kit.SendSIGHUP(c.t, c.Node)
 	var refusal error
 	kit.Within(c.t, time.Minute, func() error {
 		c.checkAlive()
-		for line := range strings.Lines(c.d.Run(c.t, "docker", "logs", "--tail", "200", "--since", since, c.container)) {
+		for line := range strings.Lines(c.log()[logged:]) {
 			if strings.Contains(line, "policy reload failed") {
 				refusal = errors.New(line)
 				return nil
@@ -124,11 +124,13 @@ func (c *smallNode) reload(files ...admin.PolicyFile) error {
 	return refusal
 }
 
-func (c *smallNode) checkAlive() {
+func (c *smallNode) log() string {
 	c.t.Helper()
-	if now := c.state(); now != c.pid {
-		c.t.Fatalf("the container's state (running, OOM-killed, PID) is %s, want %s", now, c.pid)
+	text, err := os.ReadFile(c.Log)
+	if err != nil {
+		c.t.Fatal(err)
 	}
+	return string(text)
 }
 
 // withTable returns a policy that looks up plans by API key, and its table.

@@ -39,17 +39,17 @@ func TestSizeLimits(t *testing.T) {
 	if lines := strings.Count(table, "\n|") - headerLines; len(rows) != lines || len(rows) != len(sizeLimits) {
 		t.Fatalf("the manual has %d rows, of which %d can be read, want one for each of the %d tests", lines, len(rows), len(sizeLimits))
 	}
-	d := kit.NewDocker(t)
 	for _, row := range rows {
 		name, _, _ := strings.Cut(row[1], ", with ")
 		t.Run(name, func(t *testing.T) {
 			limit, ok := sizeLimits[name]
 			maximum, err := strconv.Atoi(strings.ReplaceAll(row[2], ",", ""))
-			if !ok || err != nil {
+			mib, mibErr := strconv.Atoi(row[4])
+			if !ok || err != nil || mibErr != nil {
 				t.Fatalf("there is no test for the row %s", row[0])
 			}
 			maximum <<= map[string]int{"KiB": 10, "MiB": 20}[row[3]]
-			c := newSmallNode(t, d, row[4]+"m", limit.everyPort)
+			c := newSmallNode(t, mib, limit.everyPort)
 			if err := limit.try(c, maximum); err != nil {
 				t.Errorf("at %d: %v, want it accepted", maximum, err)
 			}

@@ -51,70 +51,79 @@ rules:
   all: { limits: 100000000/1m }
 `
 
-// A smallNode runs in a container.
+const smallSecret = "a secret of this test alone"
+
+// A smallNode runs under a memory limit.
 type smallNode struct {
 	*proc.Node
 	t          *testing.T
-	d          *kit.Docker
-	container  string
+	limit      *kit.MemoryGroup
+	args       []string
 	dir        string // the node's files
+	secretFile string
 	api        string
 	spent      []string
 	goodCaller *kit.Checker
-	pid        string
 	events     *stream.Events // the API's /events
 }
 
-// newSmallNode starts a node in a container with this memory limit. With every, it has all ports
-// and an API behind it.
-func newSmallNode(t *testing.T, d *kit.Docker, memory string, every bool, flags ...string) *smallNode {
-	events := new(stream.Events)
-	backend := slowAPIWith(t, events)
-	own := *d // the shared context expires too soon for this test
-	var cancel context.CancelFunc
-	own.Ctx, cancel = context.WithTimeout(context.Background(), 20*time.Minute)
-	t.Cleanup(cancel)
-	d = &own
+// newSmallNode starts a node with a memory limit in MiB. With every, it has all ports and an API
+// behind it.
+func newSmallNode(t *testing.T, mib int, every bool, flags ...string) *smallNode {
 	port := kit.FreePorts(t, 2)
-	dir := t.TempDir()
-	kit.WriteFile(t, filepath.Join(dir, "api.yaml"), smallPolicy)
-	data := filepath.Join(dir, "data")
-	if err := os.Mkdir(data, 0o777); err != nil {
-		t.Fatal(err)
+	policy := kit.TempFile(t, "api.yaml", smallPolicy)
+	c := &smallNode{
+		Node:       &proc.Node{Name: "small", Host: "127.0.0.1", Port: port[0]},
+		t:          t,
+		limit:      kit.NewMemoryGroup(t, int64(mib)<<20),
+		dir:        filepath.Dir(policy),
+		secretFile: kit.TempFile(t, "secret", smallSecret),
+		api:        kit.Loopback(port[1]),
+		events:     new(stream.Events),
 	}
-	for path, mode := range map[string]os.FileMode{dir: 0o755, filepath.Join(dir, "api.yaml"): 0o644, data: 0o777} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c := &smallNode{t: t, d: d, dir: dir, events: events, container: fmt.Sprintf("stint-small-%d-%s-%v", os.Getpid(), memory, every), api: kit.Loopback(port[1]),
-		Node: &proc.Node{Name: "small", Host: "127.0.0.1", Port: port[0]}}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(c.d.Run(t, "docker", "logs", "--tail", "30", c.container))
-		}
-		c.d.Run(t, "docker", "rm", "-f", c.container)
-	})
-	args := []string{"run", "-d", "--name", c.container, "--network", "host", "--memory", memory, "--memory-swap", memory,
-		"-v", kit.ContainerSecret(t) + ":/secret:ro", "-v", dir + ":/files",
-		"-v", kit.Binary + ":/stint:ro", kit.Image} // another checkout may have rebuilt the image
+	command := []string{"serve"}
 	if every {
-		args = append(args, "proxy", backend, "--listen", c.api, "--grpc", "--resp")
-	} else {
-		args = append(args, "serve")
+		command = []string{"proxy", slowAPIWith(t, c.events), "--listen", c.api, "--grpc", "--resp"}
 	}
-	args = append(args, flags...)
-	d.Run(t, "docker", append(args, "--policy", "/files/api.yaml", "--name", "small", "--port", strconv.Itoa(c.Port), "--secret-file", "/secret", "--data", "/files/data", "--patience", "5",
-		"--customer-pages", "https://limits.example.com")...)
-	kit.Within(t, 30*time.Second, func() error { return kit.Unless(kit.MembersAt(c.Admin()).Ready, "the node is not ready") })
+	c.args = slices.Concat(command, flags, []string{
+		"--policy", policy, "--name", c.Name, "--port", strconv.Itoa(c.Port), "--secret-file", c.secretFile,
+		"--data", filepath.Join(c.dir, "data"), "--patience", "5", "--customer-pages", "https://limits.example.com",
+	})
+	c.start()
+	kit.BecomesReady(t, c.Node)
+	const entryBytes = 64
+	if entries := c.metric("stint_lines_max"); entries*entryBytes > float64(mib<<20) {
+		t.Fatalf("the node has room for %.0f counters, want it to detect its limit of %d MiB", entries, mib)
+	}
 	c.goodCaller = kit.NewChecker(t, c.Checks(), true)
-	c.pid = c.state()
 	return c
 }
 
-// state returns the container's process, and whether it was killed.
-func (c *smallNode) state() string {
-	return c.d.Run(c.t, "docker", "inspect", "-f", "{{.State.Running}} {{.State.OOMKilled}} {{.State.Pid}}", c.container)
+func (c *smallNode) start() { startInMemory(c.t, c.Node, c.limit, c.args...) }
+
+// startInMemory starts the process of a node under a memory limit. It is killed when the test ends.
+func startInMemory(t *testing.T, n *proc.Node, limit *kit.MemoryGroup, args ...string) {
+	t.Helper()
+	args = append([]string{"-c", limit.Enter() + `; exec "$0" "$@"`, kit.Binary}, args...)
+	p, err := kit.NewGroup(t).Start(proc.Spec{Name: n.Name, Path: "/bin/sh", Args: args})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.Process = p
+	t.Cleanup(func() {
+		p.Kill() // a graceful stop would wait for the connections that the test holds
+		if t.Failed() {
+			t.Log(p.Tail(30))
+		}
+	})
+}
+
+// checkAlive fails the test if the node has ended. The kernel kills it when it exceeds its limit.
+func (c *smallNode) checkAlive() {
+	c.t.Helper()
+	if !c.Running() {
+		c.t.Fatalf("the node has ended (%v), want it running", c.Err())
+	}
 }
 
 // exhaustKeys exhausts the limits of some keys.
@@ -199,7 +208,7 @@ func (c *smallNode) metric(name string) float64 {
 
 // memory returns the current and peak resident memory of the process.
 func (c *smallNode) memory() string {
-	status, err := os.ReadFile("/proc/" + strings.Fields(c.pid)[2] + "/status")
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.PID()))
 	if err != nil {
 		return err.Error()
 	}
@@ -260,9 +269,7 @@ func (c *smallNode) holdPorts(what string, hold time.Duration, ports map[string]
 	all.Wait()
 	c.t.Logf("%-30s %5d clients; %v; %d of %d checks got no response; %s",
 		what, sum(clients), health, refused, asked, c.memory())
-	if now := c.state(); now != c.pid {
-		c.t.Fatalf("%s: the container was %s and is %s, want the same process", what, c.pid, now)
-	}
+	c.checkAlive()
 	if _, held := ports["checks"]; refused > 0 && !held {
 		c.t.Errorf("%s: %d of %d checks got no response, want none while their port is not held", what, refused, asked)
 	}

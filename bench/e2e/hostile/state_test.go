@@ -60,7 +60,7 @@ func wantNoMemory(t *testing.T, what string, err error) {
 func TestRecordsInSmallMemory(t *testing.T) {
 	for path, limits := range map[string][]string{"/v1/blocks": nil, "/v1/overrides": {"10/1s", "1000/1h"}} {
 		t.Run(strings.TrimPrefix(path, "/v1/"), func(t *testing.T) {
-			c := newSmallNode(t, kit.NewDocker(t), "256m", false)
+			c := newSmallNode(t, 256, false)
 			c.fill()
 			polling, stop := context.WithCancel(t.Context())
 			var poller sync.WaitGroup
@@ -98,7 +98,7 @@ func TestRecordsInSmallMemory(t *testing.T) {
 // A small node with a full counter table replaces a table with the maximum number of rows, by push
 // and by reload.
 func TestTablesInSmallMemory(t *testing.T) {
-	c := newSmallNode(t, kit.NewDocker(t), "256m", false)
+	c := newSmallNode(t, 256, false)
 	c.fill()
 	asJSONTable := withTable("t.json", `[["api_key","plan"]`+hashedRows(100_000, `,["%s","pro"]`)+"]")
 	asYAML := withTable("t.yaml", "- [api_key, plan]\n"+hashedRows(100_000, "- [%s, pro]\n"))

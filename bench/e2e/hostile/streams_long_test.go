@@ -23,7 +23,7 @@ func TestThousandsOfStreamsInSmallMemory(t *testing.T) {
 
 func holdThousandsOfStreams(t *testing.T, keysFirst bool) {
 	const streams, keys, tooMany = 3000, 500_000, 3000
-	c := newSmallNode(t, kit.NewDocker(t), "512m", true)
+	c := newSmallNode(t, 512, true)
 	capacity := c.metric("stint_lines_max")
 	ctx, closeAll := context.WithCancel(t.Context())
 	defer closeAll()
@@ -67,9 +67,7 @@ func holdThousandsOfStreams(t *testing.T, keysFirst bool) {
 		return kit.Unless(c.metric("stint_lines_max") >= capacity, "the table has not regained its capacity")
 	})
 	c.fill()
-	if now := c.state(); now != c.pid {
-		t.Fatalf("the container was %s and is %s, want the same process", c.pid, now)
-	}
+	c.checkAlive()
 }
 
 // A node whose streams have borrowed all that they can takes over more denying counters than it has
@@ -77,10 +75,10 @@ func holdThousandsOfStreams(t *testing.T, keysFirst bool) {
 func TestHandoffRecallsTheLoan(t *testing.T) {
 	const keys = 1_600_000
 	cluster := []string{"--bind", "127.0.0.1", "--replicas", "0"}
-	c := newSmallNode(t, kit.NewDocker(t), "512m", true, cluster...)
+	c := newSmallNode(t, 512, true, cluster...)
 	other, err := kit.NewGroup(t).Start(proc.Spec{Name: "other", Path: kit.Binary, Args: append([]string{
 		"serve", "--name", "other", "--port", fmt.Sprint(kit.FreePorts(t, 1)[0]), "--join", c.Gossip(), "--patience", "5",
-		"--secret-file", kit.ContainerSecret(t), "--policy", kit.TempFile(t, "api.yaml", smallPolicy),
+		"--secret-file", c.secretFile, "--policy", kit.TempFile(t, "api.yaml", smallPolicy),
 	}, cluster...)})
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +114,7 @@ func TestLargeMessagesInSmallMemory(t *testing.T) {
 	const clients, promptBytes = 400, 4 << 20
 	prompt := `{"text":"` + strings.Repeat("x", promptBytes) + `","user":"a"}`
 	post := fmt.Sprintf("POST /prompt HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(prompt), prompt)
-	c := newSmallNode(t, kit.NewDocker(t), "512m", true)
+	c := newSmallNode(t, 512, true)
 	c.exhaustKeys()
 	c.count(500_000)
 	for _, w := range []holdMethod{
@@ -133,9 +131,7 @@ func TestLargeMessagesInSmallMemory(t *testing.T) {
 // checkWithinLimit fails the test if the node was killed, or has ever reached its memory limit.
 func (c *smallNode) checkWithinLimit(mib int) {
 	c.t.Helper()
-	if now := c.state(); now != c.pid {
-		c.t.Fatalf("the container was %s and is %s, want the same process", c.pid, now)
-	}
+	c.checkAlive()
 	var peak int
 	if _, err := fmt.Sscanf(c.memory(), "VmHWM: %d kB", &peak); err != nil || peak >= mib<<10 {
 		c.t.Errorf("the node has used %d MiB (%v), want less than %d", peak>>10, err, mib)

@@ -47,13 +47,14 @@ func writeDamagedUsage(t *testing.T, path string) {
 
 // A small node starts with a usage file whose last page claims a billion overflow pages.
 func TestDamagedUsageInSmallMemory(t *testing.T) {
-	c := newSmallNode(t, kit.NewDocker(t), "256m", false)
+	c := newSmallNode(t, 256, false)
 	kit.CheckPolicy(t, c.Node, 1, "ip=192.0.2.1")
-	c.d.Run(t, "docker", "stop", c.container)
+	if err := c.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	path := filepath.Join(c.dir, "data", "small.usage")
 	writeDamagedUsage(t, path)
-	c.d.Run(t, "docker", "start", c.container)
-	c.pid = c.state()
+	c.start()
 	kit.Within(t, 90*time.Second, func() error {
 		c.checkAlive()
 		aside, _ := filepath.Glob(path + ".damaged-*")
