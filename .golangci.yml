@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, long, screenshots]
+  build-tags: [containers, e2e, long, screenshots]
 
 linters:
   default: standard

@@ -15,7 +15,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help build run test e2e race lint flaky long sim conformance faults hostile fuzz gubernator reference screenshots version docs manifest kubernetes release vulncheck bench bench-all image compose clean
-.PHONY: ledger soak everything
+.PHONY: containers ledger soak everything
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t12
@@ -33,6 +33,10 @@ test: ## unit tests, models and simulations, then a smoke test of three real nod
 
 e2e: ## end-to-end tests with real processes
 	$(GO) test -count=1 -tags e2e -p 1 -timeout 20m ./bench/...
+
+containers: ## the deployment tests, including those that run the image, the Compose files and the chart in Docker
+	@docker info >/dev/null || { echo "make containers needs a Docker engine, and docker info has failed" >&2; exit 1; }
+	$(GO) test -count=1 -tags e2e,containers -timeout 20m ./bench/e2e/deploy
 
 race: ## unit tests with the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $(PACKAGES)
@@ -64,7 +68,7 @@ soak: ## real proxies in two joined regions under mixed load, restarts and pushe
 faults: build ## crashes, stalls, network partitions and restarts under load, RUNS times each (default 3; 30 min a run; partitions need root)
 	$(GO) run ./bench faults -stint bin/stint -runs $(or $(RUNS),3)
 
-hostile: ## floods of connections and request bodies against nodes in small containers, and malformed input on every port for HOSTILE (default 1m) each
+hostile: ## floods of connections and request bodies against nodes with small memory limits (needs root), and malformed input on every port for HOSTILE (default 1m) each
 	STINT_HOSTILE=$(or $(HOSTILE),1m) $(GO) test -count=1 -tags e2e,long -v -timeout 40m ./bench/e2e/hostile
 
 fuzz: ## run every fuzz target for FUZZTIME (default 20s)
@@ -74,7 +78,7 @@ gubernator: build ## call a node through gubernator's own client, and compare it
 	cd .ci/gubernator && $(GO) vet ./... && $(GO) test -count=1 -timeout 1m . -args -stint ../../bin/stint
 
 everything: ## run all checks that a release needs, or those in TARGETS; the same command resumes (11 h; needs root and Docker)
-	@.ci/all $(or $(TARGETS),lint docs test race e2e conformance ledger sim faults hostile fuzz long gubernator manifest kubernetes soak release)
+	@.ci/all $(or $(TARGETS),lint docs test race e2e containers conformance ledger sim faults hostile fuzz long gubernator manifest kubernetes soak release)
 
 reference: ## regenerate the manual's tables of settings, metrics, routes and policy fields
 	STINT_REFERENCE=write $(GO) test -count=1 -p 1 -run 'TestReference|TestPlanIsDocumented|TestCapacityIsDocumented' ./cmd/stint ./node/internal/sys/resources

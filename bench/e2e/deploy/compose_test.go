@@ -1,4 +1,4 @@
-//go:build e2e
+//go:build e2e && containers
 
 package deploy
 
@@ -71,7 +71,7 @@ func TestComposeRunsTheProxy(t *testing.T) {
 	startAPI(t, d, project+"_default")
 	compose("start")
 	for _, p := range ports {
-		awaitThreeMembers(t, kit.Loopback(p+3))
+		kit.AwaitMembers(t, kit.Loopback(p+3), 3)
 	}
 	for i, p := range ports {
 		checkProxied(t, kit.Loopback(p+1), 100, 99-i)
@@ -105,7 +105,7 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 	up("up", "-d")
 
 	for _, admin := range admins {
-		awaitThreeMembers(t, admin)
+		kit.AwaitMembers(t, admin, 3)
 	}
 	checkSharedLimit(t, checks)
 	// `stint health` is the containers' health check.
@@ -130,23 +130,4 @@ func testComposeFile(t *testing.T, d *kit.Docker, compose []string, file string)
 			t.Errorf("a container has the privileges %s, want it read-only, unprivileged and without capabilities", got)
 		}
 	}
-}
-
-// checkNoSecretWarning fails the test if a node warns that it has no secret, or that its secret is
-// world-readable.
-func checkNoSecretWarning(t *testing.T, log string) {
-	t.Helper()
-	for line := range strings.Lines(log) {
-		if strings.Contains(line, `"level":"WARN"`) && strings.Contains(line, "secret") && (os.Getuid() == 0 || strings.Contains(line, "there is no")) {
-			t.Errorf("the log has %s, want no warning about the secret", line)
-		}
-	}
-}
-
-func awaitThreeMembers(t *testing.T, admin string) {
-	t.Helper()
-	kit.Within(t, 2*time.Minute, func() error {
-		view := kit.MembersAt(admin)
-		return kit.Unless(view.Ready && view.Alive == 3, "members at %s: got %+v, want it ready with three", admin, view)
-	})
 }

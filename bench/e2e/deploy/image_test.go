@@ -1,23 +1,16 @@
-//go:build e2e
+//go:build e2e && containers
 
 package deploy
 
 import (
-	"crypto/x509"
 	"debug/buildinfo"
-	"encoding/pem"
 	"fmt"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	_ "golang.org/x/crypto/x509roots/fallback" // as cmd/stint does; see TestRootCAs
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 )
@@ -95,46 +88,32 @@ func TestImageHasLicences(t *testing.T) {
 	}
 }
 
-// systemCAsOnlyEnv names the variable that TestRootCAs sets when it reruns itself. It says whether
-// only the system's CAs should be trusted.
-const systemCAsOnlyEnv = "STINT_TEST_AUTHORITIES"
-
-// On a system without CAs, such as the image, the program trusts the public ones. Otherwise it
-// trusts only the system's.
-func TestRootCAs(t *testing.T) {
-	if want := os.Getenv(systemCAsOnlyEnv); want != "" {
-		pool, err := x509.SystemCertPool()
-		if err != nil {
-			t.Fatal(err)
-		}
-		own := x509.NewCertPool()
-		if pem, err := os.ReadFile(os.Getenv("SSL_CERT_FILE")); err == nil {
-			own.AppendCertsFromPEM(pem)
-		}
-		if got := pool.Equal(own); fmt.Sprint(got) != want {
-			t.Errorf("only the system's CAs are trusted: %v, want %s", got, want)
-		}
-		return
-	}
+func TestImageRunsTheReadmeExample(t *testing.T) {
 	t.Parallel()
-	// The pool of CAs cannot be seen from outside. So this test binary links the same fallback as
-	// stint, and runs again with and without system CAs.
-	info, err := buildinfo.ReadFile(kit.Binary)
-	if err != nil {
+	d := kit.NewDocker(t)
+	network := d.NewNetwork(t)
+	startAPI(t, d, network)
+	policy := filepath.Join(t.TempDir(), "api.yaml")
+	if err := os.WriteFile(policy, []byte(readmePolicy(t)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	const fallback = "golang.org/x/crypto/x509roots/fallback"
-	if !slices.ContainsFunc(info.Deps, func(m *debug.Module) bool { return m.Path == fallback }) {
-		t.Errorf("stint does not link %s", fallback)
-	}
-	server := httptest.NewTLSServer(nil)
-	defer server.Close()
-	one := kit.TempFile(t, "one.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
-	for authorities, alone := range map[string]string{"/no/such/file": "false", one: "true"} {
-		again := exec.Command(os.Args[0], "-test.run", "^TestRootCAs$")
-		again.Env = append(os.Environ(), systemCAsOnlyEnv+"="+alone, "SSL_CERT_FILE="+authorities, "SSL_CERT_DIR="+t.TempDir())
-		if out, err := again.CombinedOutput(); err != nil {
-			t.Errorf("rerun with the CAs %s: %v\n%s", authorities, err, out)
-		}
-	}
+	name, address := network+"-proxy", kit.Loopback(kit.FreePorts(t, 1)[0])
+	// Patience: other tests run meanwhile, and a node that is starved follows its failure mode.
+	command := strings.NewReplacer(
+		"--rm", "-d -e STINT_PATIENCE=20 --name "+name, "shop", network, "8080:8080", address+":8080",
+		"$PWD/api.yaml", policy, `"`, "", " stint ", " "+kit.Image+" ",
+	).Replace(find(t, "docs/start/install.md", `(?m)^docker (run .* stint proxy .*)$`))
+	d.Run(t, "docker", strings.Fields(command)...)
+	t.Cleanup(func() { d.Run(t, "docker", "rm", "-f", name) })
+	d.Run(t, "docker", "exec", name, "/stint", "health", "--wait", "1m")
+	checkReadmeExample(t, address)
+}
+
+// startAPI runs the server of apiURL in a container.
+func startAPI(t *testing.T, d *kit.Docker, network string) {
+	t.Helper()
+	name := network + "-api"
+	d.Run(t, "docker", append([]string{"run", "-d", "--name", name, "--network", network, "--network-alias", "api", kit.Image}, apiArgs...)...)
+	t.Cleanup(func() { d.Run(t, "docker", "rm", "-f", name) })
+	d.Run(t, "docker", append([]string{"exec", name, "/stint"}, awaitAPIArgs...)...)
 }

@@ -25,8 +25,15 @@ import (
 // These tests run the README's example, `stint proxy`, outside the checkout and in each form in which
 // Stint is installed.
 
-// apiURL is the address of the container that startAPI runs.
+// apiURL is the address of an HTTP server beside the proxies. The image has no other program, so it is
+// a node's admin port.
 const apiURL = "http://api:3000"
+
+// The arguments with which stint serves apiURL, and with which it waits for that on the same host.
+var (
+	apiArgs      = []string{"serve", "--admin-bind", "0.0.0.0", "--port", strconv.Itoa(3000 - server.AdminOffset)}
+	awaitAPIArgs = []string{"health", "--wait", "1m", "--admin", "127.0.0.1:3000"}
+)
 
 // find returns the first group of a pattern's first match in a page of the manual.
 func find(t *testing.T, page, pattern string) string {
@@ -39,24 +46,6 @@ func find(t *testing.T, page, pattern string) string {
 }
 
 func readmePolicy(t *testing.T) string { return find(t, "README.md", "(?s)```yaml\n(.*?)```") }
-
-func newNetwork(t *testing.T, d *kit.Docker) string {
-	t.Helper()
-	name := fmt.Sprint("stint", os.Getpid(), strings.ToLower(t.Name()))
-	d.Run(t, "docker", "network", "create", name)
-	t.Cleanup(func() { d.Run(t, "docker", "network", "rm", name) })
-	return name
-}
-
-// startAPI runs an HTTP server at apiURL. The image has no other program, so it is a node's admin port.
-func startAPI(t *testing.T, d *kit.Docker, network string) {
-	t.Helper()
-	name := network + "-api"
-	d.Run(t, "docker", "run", "-d", "--name", name, "--network", network, "--network-alias", "api", kit.Image,
-		"serve", "--admin-bind", "0.0.0.0", "--port", strconv.Itoa(3000-server.AdminOffset))
-	t.Cleanup(func() { d.Run(t, "docker", "rm", "-f", name) })
-	d.Run(t, "docker", "exec", name, "/stint", "health", "--wait", "1m", "--admin", "127.0.0.1:3000")
-}
 
 // checkProxied sends one request through a proxy, and expects the API's response with these figures.
 func checkProxied(t *testing.T, address string, limit, remaining int) {
@@ -81,27 +70,6 @@ func checkReadmeExample(t *testing.T, address string) {
 	if status, body := kit.Fetch(t, http.DefaultClient, "http://"+address); status != http.StatusTooManyRequests {
 		t.Errorf("request 101 = %d %s, want 429", status, body)
 	}
-}
-
-func TestImageRunsTheReadmeExample(t *testing.T) {
-	t.Parallel()
-	d := kit.NewDocker(t)
-	network := newNetwork(t, d)
-	startAPI(t, d, network)
-	policy := filepath.Join(t.TempDir(), "api.yaml")
-	if err := os.WriteFile(policy, []byte(readmePolicy(t)), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	name, address := network+"-proxy", kit.Loopback(kit.FreePorts(t, 1)[0])
-	// Patience: other tests run meanwhile, and a node that is starved follows its failure mode.
-	command := strings.NewReplacer(
-		"--rm", "-d -e STINT_PATIENCE=20 --name "+name, "shop", network, "8080:8080", address+":8080",
-		"$PWD/api.yaml", policy, `"`, "", " stint ", " "+kit.Image+" ",
-	).Replace(find(t, "docs/start/install.md", `(?m)^docker (run .* stint proxy .*)$`))
-	d.Run(t, "docker", strings.Fields(command)...)
-	t.Cleanup(func() { d.Run(t, "docker", "rm", "-f", name) })
-	d.Run(t, "docker", "exec", name, "/stint", "health", "--wait", "1m")
-	checkReadmeExample(t, address)
 }
 
 // The files of the .deb are unpacked into a directory that stands for the root. After the manual's

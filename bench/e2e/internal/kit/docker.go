@@ -1,16 +1,14 @@
-//go:build e2e
+//go:build e2e && containers
 
 package kit
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,37 +31,6 @@ func ContainerSecret(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return path
-}
-
-// MembersAt returns the members that an admin port reports. An unreachable node counts as not ready.
-func MembersAt(admin string) (v struct {
-	Ready bool
-	Alive int
-}) {
-	client := http.Client{Timeout: 2 * time.Second}
-	defer client.CloseIdleConnections()
-	ready, err := client.Get("http://" + admin + "/readyz")
-	if err != nil {
-		return v
-	}
-	ready.Body.Close()
-	v.Ready = ready.StatusCode == http.StatusOK
-	resp, err := client.Get("http://" + admin + "/v1/members")
-	if err != nil {
-		return v
-	}
-	defer resp.Body.Close()
-	var page struct{ Members []struct{ State string } }
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if json.Unmarshal(b, &page) != nil {
-		return v
-	}
-	for _, m := range page.Members {
-		if m.State == "alive" {
-			v.Alive++
-		}
-	}
-	return v
 }
 
 // A Docker runs docker commands in the module's root until the test ends.
@@ -144,4 +111,13 @@ func (d *Docker) Run(t *testing.T, name string, args ...string) string {
 		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 	}
 	return string(out)
+}
+
+// NewNetwork creates a network that is removed when the test ends, and returns its name.
+func (d *Docker) NewNetwork(t *testing.T) string {
+	t.Helper()
+	name := fmt.Sprint("stint", os.Getpid(), strings.ToLower(strings.ReplaceAll(t.Name(), "/", "-")))
+	d.Run(t, "docker", "network", "create", name)
+	t.Cleanup(func() { d.Run(t, "docker", "network", "rm", name) })
+	return name
 }
