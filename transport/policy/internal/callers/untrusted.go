@@ -3,9 +3,40 @@ package callers
 import (
 	"slices"
 
+	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
+
+// IsUntrusted reports whether an attribute comes from a header that only a gateway may
+// set, such as X-Plan, but the request arrived at the edge from an untrusted peer.
+//
+// A request with such a header must never get more than it would without it, so it is evaluated
+// both ways:
+//
+//   - A condition that limits holds if it holds with or without the header. One that exempts must
+//     hold both ways (Holds).
+//   - `match: otherwise` also applies if the other rules match only because of the header or an
+//     unreadable value (Policy.Plan).
+//   - The cost is the larger of the two (Cost.HitsOf).
+//   - A rule that counts by the header also counts by its next key without it (Plan.apply).
+func (l *Lookup) IsUntrusted(a *Attribute) bool {
+	if !l.Request.Edge || !a.SetByGateway {
+		return false
+	}
+	if _, given := l.Request.Given(a.Name); given && !a.Computed {
+		return false // the application has supplied it, not the caller
+	}
+	return l.Request.UntrustedPeer || !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
+}
+
+// KeyIsUntrusted reports whether a part of a key is untrusted. A policy without trusted_proxies
+// does not say what is in front of it, so its keys and overrides still trust the header. Otherwise
+// all customers behind a gateway would share one limit.
+func (l *Lookup) KeyIsUntrusted(parts ...int) bool {
+	return l.Request.Edge && l.ClientIP.Configured && !yamlfile.Every(parts, func(a *int) bool { return !l.IsUntrusted(&l.Attributes[*a]) })
+}
 
 // An expression can yield anything when a header is absent. To learn what a request would get
 // without its untrusted headers (see IsUntrusted), the expression must be evaluated again without them.
