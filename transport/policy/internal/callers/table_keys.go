@@ -90,6 +90,19 @@ func (c *tableColumn) isData(row table.Row) bool {
 	return key != ""
 }
 
+// checkNetworkShape warns of single addresses that seem to stand for networks.
+func (c *tableColumn) checkNetworkShape() {
+	doubt := c.Doubt
+	if name := c.NetworkColumn(c.key); name != "" {
+		doubt = "the column " + yamlfile.Quote(name) + " is ignored, so each row matches only one address"
+	}
+	message := "table " + yamlfile.Quote(c.file.Name) + ": " + yamlfile.Printable(doubt)
+	if doubt != "" && !c.file.reported[message] {
+		c.file.reported[message] = true
+		c.d.At(yamlfile.Warning, c.at, "write each network as in 203.0.113.0/24, and a single address as in 203.0.113.7/32", "%s", message)
+	}
+}
+
 // networkKey returns the key of a row for an address or a network, or "" if the cell is neither. An
 // address without a prefix length stands for the caller that has it, such as its /64.
 func (c *tableColumn) networkKey(row table.Row, sizes request.PrefixLengths, index *request.RowIndex) string {

@@ -140,6 +140,9 @@ func (d *Reader) tableSource(s *request.Source, at *yaml.Node, fields map[string
 	if !ok {
 		return false
 	}
+	if d.Callers.Attributes[s.Attribute].IsNetwork() {
+		c.checkNetworkShape()
+	}
 	kept := c.keptBytes(d.Callers.Attributes[s.Attribute].Secret)
 	if c.keepsNumbers(s) {
 		kept += numberBytes * len(c.Rows)

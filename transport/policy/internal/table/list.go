@@ -17,7 +17,11 @@ import (
 // line without exactly one becomes a row as it is, for the caller to report.
 func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, error) {
 	if f.json != nil {
-		return f.list(name, f.jsonStrings(func(s string) bool { return isNetwork(s) || looksLikeAddress.MatchString(s) }))
+		rows, doubt, err := f.jsonNetworks(func(s string) bool { return isNetwork(s) || looksLikeAddress.MatchString(s) })
+		if err != nil {
+			return nil, err
+		}
+		return &Table{Header: Row{Cells: []string{name}}, Rows: rows, Separator: f.separators[0], Doubt: doubt}, nil
 	}
 	var rows []Row
 	lines := splitLines(f.text)
@@ -60,7 +64,7 @@ func (f *File) Keys(name string) (*Table, error) {
 		if len(f.json) > 1 || f.json[0][0] != '[' || slices.ContainsFunc(itemsOf(f.json[0]), isNested) {
 			return nil, nil
 		}
-		return f.list(name, f.jsonStrings(func(string) bool { return true }))
+		return f.list(name, f.jsonStrings())
 	}
 	lines := splitLines(f.text)
 	for i, line := range lines {
@@ -74,8 +78,8 @@ func (f *File) Keys(name string) (*Table, error) {
 	return f.list(name, rows)
 }
 
-// jsonStrings returns a row for each string or number that is wanted.
-func (f *File) jsonStrings(wanted func(string) bool) (rows []Row) {
+// jsonStrings returns a row for each string or number.
+func (f *File) jsonStrings() (rows []Row) {
 	for _, value := range f.json {
 		in := json.NewDecoder(bytes.NewReader(value))
 		in.UseNumber()
@@ -84,7 +88,7 @@ func (f *File) jsonStrings(wanted func(string) bool) (rows []Row) {
 			if number, ok := token.(json.Number); ok {
 				text = string(number)
 			}
-			if text = trim(text); text != "" && wanted(text) {
+			if text = trim(text); text != "" {
 				rows = append(rows, Row{Number: len(rows) + 1, Cells: []string{text}})
 			}
 		}

@@ -74,6 +74,8 @@ type Table struct {
 	Header    Row
 	Rows      []Row
 	Separator byte // 0 for YAML and JSON
+	// Doubt says where a list of networks may have been misread, or is empty.
+	Doubt string
 
 	titles []Row // above the header
 }

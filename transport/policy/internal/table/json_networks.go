@@ -1,0 +1,280 @@
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file finds the networks in JSON of any shape. A string that is an address stands for itself,
+// unless its object says that it is a part of a network:
+//
+//	{"start_ip": "192.0.2.10", "end_ip": "192.0.2.20"}
+//	{"network": "192.0.2.0", "prefix_length": 24}
+//	{"network": "192.0.2.0", "netmask": "255.255.255.0"}
+
+// A networkFinder collects the networks of a file in one pass.
+type networkFinder struct {
+	in     *json.Decoder
+	wanted func(text string) bool // it is a network, or is meant to be one
+	found  []string
+	doubt  string // the first place where single addresses may stand for more
+	err    error
+}
+
+// A member is a string or a number in an object or a list.
+type member struct {
+	name, text string
+	address    netip.Addr // invalid unless text is a single address
+}
+
+// jsonNetworks returns a row for each network. doubt is a warning, or "".
+func (f *File) jsonNetworks(wanted func(string) bool) (rows []Row, doubt string, err error) {
+	finder := networkFinder{wanted: wanted}
+	for _, value := range f.json {
+		finder.in = json.NewDecoder(bytes.NewReader(value))
+		finder.in.UseNumber()
+		finder.keep(finder.value("", len(f.json) > 1))
+	}
+	for i, network := range finder.found {
+		rows = append(rows, Row{Number: i + 1, Cells: []string{network}})
+	}
+	return rows, finder.doubt, finder.err
+}
+
+// value reads the next value, and returns the members that its container must interpret.
+func (n *networkFinder) value(name string, isInList bool) []member {
+	token, _ := n.in.Token() // the JSON is valid
+	switch token := token.(type) {
+	case string:
+		address, _ := netip.ParseAddr(trim(token))
+		return []member{{name, trim(token), address}}
+	case json.Number:
+		return []member{{name: name, text: string(token)}}
+	case json.Delim:
+		if token == '{' {
+			return n.object(name)
+		}
+		n.list(isInList)
+	}
+	return nil
+}
+
+func (n *networkFinder) list(isInList bool) {
+	var addresses []netip.Addr // the first three
+	for n.in.More() {
+		members := n.value("", true)
+		n.keep(members)
+		if len(members) == 1 && members[0].address.IsValid() && len(addresses) < 3 {
+			addresses = append(addresses, members[0].address)
+		}
+	}
+	_, _ = n.in.Token()
+	if isInList && len(addresses) == 2 {
+		n.doubtPair(addresses[0], addresses[1])
+	}
+}
+
+// object reads the rest of an object. One such as "start": {"ip": …} passes its address on.
+func (n *networkFinder) object(name string) []member {
+	var members []member
+	for n.in.More() {
+		token, _ := n.in.Token()
+		key, _ := token.(string)
+		n.keep([]member{{text: trim(key)}})
+		members = append(members, n.value(key, false)...)
+	}
+	_, _ = n.in.Token()
+	members = n.takeMask(n.takeRanges(members))
+	addresses := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return !m.address.IsValid() })
+	if role, _ := roleOf(name); len(addresses) == 1 && role != noRole {
+		n.keep(slices.DeleteFunc(members, func(m member) bool { return m.address.IsValid() }))
+		return []member{{name, addresses[0].text, addresses[0].address}}
+	}
+	if len(addresses) == 2 {
+		n.doubtPair(addresses[0].address, addresses[1].address)
+	}
+	if i := slices.IndexFunc(members, isCount); i >= 0 && len(addresses) == 1 && n.doubt == "" {
+		n.doubt = fmt.Sprintf("%s is read as one address, although its %.64s is %s", addresses[0].text, members[i].name, members[i].text)
+	}
+	n.keep(members)
+	return nil
+}
+
+func (n *networkFinder) keep(members []member) {
+	for _, m := range members {
+		if m.text != "" && n.wanted(m.text) {
+			n.add(m.text)
+		}
+	}
+}
+
+// add stops after MaxRows, because a short file can have long ranges.
+func (n *networkFinder) add(network string) {
+	if len(n.found) < MaxRows {
+		n.found = append(n.found, network)
+	} else if n.err == nil {
+		n.err = fmt.Errorf("the file has more than %d addresses and networks, which is the maximum", MaxRows)
+	}
+}
+
+func (n *networkFinder) doubtPair(a, b netip.Addr) {
+	if a.BitLen() == b.BitLen() && a.Less(b) && n.doubt == "" {
+		n.doubt = fmt.Sprintf("%s and %s are read as two addresses, not as a range", a, b)
+	}
+}
+
+// takeRanges adds the ranges among the members of an object, and returns the other members.
+func (n *networkFinder) takeRanges(members []member) []member {
+	ends := map[string]int{} // by the rest of their name, such as ipv6 for ipv6_end
+	for i, m := range members {
+		if !m.address.IsValid() {
+			continue
+		}
+		if role, rest := roleOf(m.name); role == rangeEnd {
+			ends[rest] = i
+		}
+	}
+	if len(ends) == 0 {
+		return members
+	}
+	for i, first := range members {
+		role, rest := roleOf(first.name)
+		end, hasEnd := ends[rest]
+		if first.address.IsValid() && role == rangeStart && hasEnd {
+			n.addRange(first.address, members[end].address)
+			members[i], members[end] = member{}, member{}
+			delete(ends, rest)
+		}
+	}
+	return members
+}
+
+// addRange adds the fewest networks that have exactly the addresses from first to last.
+func (n *networkFinder) addRange(first, last netip.Addr) {
+	first, last = first.Unmap().WithZone(""), last.Unmap().WithZone("")
+	if first.BitLen() != last.BitLen() || last.Less(first) {
+		n.err = fmt.Errorf("%s to %s is not a range of addresses", first, last)
+		return
+	}
+	for first.IsValid() && !last.Less(first) && n.err == nil {
+		network := netip.PrefixFrom(first, first.BitLen())
+		for network.Bits() > 0 {
+			wider := netip.PrefixFrom(first, network.Bits()-1)
+			if wider != wider.Masked() || last.Less(lastOf(wider)) {
+				break
+			}
+			network = wider
+		}
+		n.add(network.String())
+		first = lastOf(network).Next()
+	}
+}
+
+func lastOf(network netip.Prefix) netip.Addr {
+	octets := network.Addr().AsSlice()
+	for bit := network.Bits(); bit < 8*len(octets); bit++ {
+		octets[bit/8] |= 0x80 >> (bit % 8)
+	}
+	last, _ := netip.AddrFromSlice(octets)
+	return last
+}
+
+// takeMask adds the network of an object with one address and its mask, and returns the other members.
+func (n *networkFinder) takeMask(members []member) []member {
+	mask := slices.IndexFunc(members, func(m member) bool { return prefixLength(m) >= 0 })
+	if mask < 0 {
+		return members
+	}
+	length := prefixLength(members[mask])
+	members[mask] = member{}
+	isAddress := func(m member) bool { return m.address.IsValid() }
+	at := slices.IndexFunc(members, isAddress)
+	switch {
+	case at < 0:
+	case !slices.ContainsFunc(members[at+1:], isAddress):
+		n.add(members[at].text + "/" + strconv.Itoa(length))
+		members[at] = member{}
+	case n.doubt == "":
+		n.doubt = fmt.Sprintf("%s is read as one address, because its object has a mask and several addresses", members[at].text)
+	}
+	return members
+}
+
+var (
+	maskName  = regexp.MustCompile(`^(ipv[46])?((net|subnet|cidr)?(mask|prefix)(bits|len|length|size)?|cidr|bits)$`)
+	countName = regexp.MustCompile(`^(num|number|ip|address|host)?(of)?(count|size|length|addresses|hosts|ips)$`)
+)
+
+// prefixLength returns the length that a member such as "prefix": 24 gives its network, or -1.
+func prefixLength(m member) int {
+	length, err := strconv.ParseUint(strings.TrimPrefix(m.text, "/"), 10, 8)
+	if (err != nil && !m.address.IsValid()) || !maskName.MatchString(Fold(m.name)) {
+		return -1
+	}
+	if err == nil {
+		return int(length)
+	}
+	ones, bits := net.IPMask(m.address.AsSlice()).Size()
+	if bits == 0 || ones == 0 { // it is an address, as in "prefix": "192.0.2.0"
+		return -1
+	}
+	return ones
+}
+
+func isCount(m member) bool {
+	count, err := strconv.ParseUint(m.text, 10, 64)
+	return err == nil && count > 1 && countName.MatchString(Fold(m.name))
+}
+
+// A rangeRole is what the name of a field says about its address.
+type rangeRole uint8
+
+const (
+	noRole rangeRole = iota
+	rangeStart
+	rangeEnd
+)
+
+var (
+	startName = regexp.MustCompile(`^(ip(?:v[46])?|addr|address|ipaddress|range|iprange)?(?:start|begin|first|from|min|lower|low)(ip(?:v[46])?|addr|address|ipaddr|ipaddress|range|bound)?$`)
+	endName   = regexp.MustCompile(`^(ip(?:v[46])?|addr|address|ipaddress|range|iprange)?(?:end|stop|last|to|max|upper|high)(ip(?:v[46])?|addr|address|ipaddr|ipaddress|range|bound)?$`)
+)
+
+// roleOf splits a name such as start_ip into its role and the rest.
+func roleOf(name string) (role rangeRole, rest string) {
+	name = Fold(name)
+	if m := startName.FindStringSubmatch(name); m != nil {
+		return rangeStart, m[1] + m[2]
+	}
+	if m := endName.FindStringSubmatch(name); m != nil {
+		return rangeEnd, m[1] + m[2]
+	}
+	return noRole, name
+}
+
+// NetworkColumn returns the heading of a column that seems to have the end or the mask of the network
+// in another column, or "".
+func (t *Table) NetworkColumn(key int) string {
+	for column, name := range t.Header.Cells {
+		role, _ := roleOf(name)
+		if column == key || (role != rangeEnd && !maskName.MatchString(Fold(name))) {
+			continue
+		}
+		for _, row := range t.Rows {
+			m := member{name: name, text: row.Cell(column)}
+			m.address, _ = netip.ParseAddr(m.text)
+			extends := prefixLength(m) >= 0 || (role == rangeEnd && m.address.IsValid())
+			if extends && !strings.Contains(row.Cell(key), "/") {
+				return name
+			}
+		}
+	}
+	return ""
+}
