@@ -52,7 +52,7 @@ func (p *Policy) canonicalText() []byte {
 		for _, s := range a.Sources {
 			m.line(" "+request.SourceKinds[s.Kind], s.Name)
 			if s.Rows != nil {
-				m.line("  by", p.identity.Attributes[s.Attribute].Name, strconv.FormatUint(callers.RowsDigest(s.Rows), 16))
+				m.line("  by", p.identity.Attributes[s.Attribute].Name, strconv.FormatUint(callers.RowsDigest(&s), 16))
 			}
 			m.flag("  secret", s.Secret)
 			m.flag("  lower", s.Lower)

@@ -74,7 +74,7 @@ func (plan *Plan) billingDay(r *rule, m *pattern.Pattern) uint8 {
 	if !ok || l.IsUntrusted(&l.Attributes[r.renewal.from]) {
 		return 0
 	}
-	return callers.BillingDay(text)
+	return l.BillingDayOf(r.renewal.from, text)
 }
 
 // renew makes the monthly limits of a contribution start on a day. Day 0 leaves them as they are.
@@ -109,7 +109,7 @@ func (plan *Plan) explainRenewal(r *rule, m *pattern.Pattern) string {
 	if day := plan.billingDay(r, m); day != 0 {
 		return "renews on day " + strconv.Itoa(int(day)) + ", because " + shown
 	}
-	if text, _, ok := l.Value(r.renewal.from, m); ok && callers.BillingDay(text) == 0 {
+	if text, _, ok := l.Value(r.renewal.from, m); ok && l.BillingDayOf(r.renewal.from, text) == 0 {
 		shown += " is not a day or a date"
 	} else if ok {
 		shown += " is not from a trusted proxy"

@@ -173,8 +173,6 @@ rules:
 		{"cost: { answer: { expr: response.tokens.total * double(n) } }", "0,25", "0.25", ""},
 		{"cost: { expr: int(n) }", "5,00", "5", ""},
 		{"cost: { expr: int(n) }", "2,5", "2.5", "has a fraction"},
-		{"when: 'now < timestamp(n)'", "15.01.2026", "2026-01-15T00:00:00Z", ""},
-		{"when: 'now < timestamp(n)'", "2026-01-15 09:30:00+01", "2026-01-15T09:30:00+01:00", ""},
 		{"when: 'now < timestamp(n)'", "15-Jan", "15-Jan", "is not a date"},
 	} {
 		p, problems := loadTable(begin+c.use+" }\n", "user;n\na;"+c.cell+"\n")
@@ -182,5 +180,93 @@ rules:
 		if got := p.identity.Attributes[2].Sources[0].Rows["a"]; got != c.value {
 			t.Errorf("with %s, %q is read as %q, want %q", c.use, c.cell, got, c.value)
 		}
+	}
+}
+
+// Each use of a date gets its own form, whichever other uses the attribute has.
+func TestDateWithSeveralUses(t *testing.T) {
+	const policy = `name: a
+tables: { customers: customers.csv }
+key: [user]
+attributes:
+  user: { header: X-User }
+  started: { table: customers, by: user, column: started }
+  lower: { table: customers, by: user, column: started, lower: true }
+  same: { expr: 'started.orValue("2000-01-01T00:00:00Z")' }
+rules:
+  quota: { limits: 5/month fixed_window, renews_on: RENEWS }
+  other: { when: CONDITION, limits: 7/1m }
+`
+	const midnight = ` == timestamp("2026-01-15T00:00:00Z")'`
+	for _, c := range []struct{ cell, holds, fails string }{
+		{"2026-01-15", "'timestamp(started)" + midnight, `'now > timestamp(started) + duration("8760h")'`},
+		{"15.01.2026", "'timestamp(started)" + midnight, `'now > timestamp(started) + duration("8760h")'`},
+		{"15 Jan 2026", "'timestamp(lower)" + midnight, "'now < timestamp(lower)'"},
+		{"15 Jan 2026", "'timestamp(same)" + midnight, "'now < timestamp(same)'"},
+		{"15 Jan 2026", `'timestamp(attr["started"].orValue("2000-01-01T00:00:00Z"))` + midnight, "'now < timestamp(started.trim())'"},
+		{"2026-01-15", `'timestamp(started + "T00:00:00Z")` + midnight, `'now < timestamp(started + "T00:00:00Z")'`},
+		{"2026-01-15 09:30:00+01", `'timestamp(started) == timestamp("2026-01-15T08:30:00Z")'`, "'now < timestamp(started)'"},
+		{"2026-01-15T23:30:00-08:00", `'timestamp(started) == timestamp("2026-01-16T07:30:00Z")'`, "'now < timestamp(started)'"},
+		{"2026-01-15", `'started == "2026-01-15" && now > timestamp(started)'`, `'started.endsWith("Z") || now < timestamp(started)'`},
+		{"2026/01/15", `{ started: "2026/*" }`, "{ started: 15 }"},
+		{"1768435200", "'int(started) == 1768435200'", "'int(started) < 100'"},
+		{"1768435200", "'timestamp(int(started))" + midnight, "'now < timestamp(int(started))'"},
+	} {
+		for _, renews := range []string{"started", "lower", "same"} {
+			for condition, other := range map[string]string{c.holds: ", other 7/1m", c.fails: ""} {
+				text := strings.NewReplacer("RENEWS", renews, "CONDITION", condition).Replace(policy)
+				text = strings.ReplaceAll(text, "now ", `timestamp("2026-06-01T00:00:00Z") `)
+				p, problems := loadTable(text, "user;started\na;"+c.cell+"\n")
+				if p == nil {
+					t.Fatalf("%s does not load: %s", text, problems)
+				}
+				want := "user=a: quota 5/month fixed_window renews_on=15" + other
+				if got := mustPlan(t, p, newRequest(t, "GET /", "X-User: a")); got != want {
+					t.Errorf("%q in renews_on: %s and when: %s is planned as %s, want %s", c.cell, renews, condition, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestRangesInListsOfNetworks(t *testing.T) {
+	for _, table := range []string{
+		`[{"start_ip": "198.51.100.8", "end_ip": "198.51.100.23", "name": "office"}]`,
+		`{"ranges": [{"endIpAddress": "198.51.100.23", "startIpAddress": "198.51.100.8"}]}`,
+		`{"office": {"from": "198.51.100.8", "to": "198.51.100.23"}}`,
+		`{"first": "198.51.100.8", "last": "198.51.100.15"}` + "\n" + `{"first": "198.51.100.16", "last": "198.51.100.23"}`,
+		`[{"start": {"ip": "198.51.100.8"}, "end": {"ip": "198.51.100.23"}}]`,
+		`[{"ipv4_start": "198.51.100.8", "ipv6_start": "2001:db8::", "ipv4_end": "198.51.100.23", "ipv6_end": "2001:db8::ff"}]`,
+		`[{"network": "198.51.100.8", "prefix_length": 29}, {"network": "198.51.100.16", "netmask": "255.255.255.248"}]`,
+		`[{"prefix": "198.51.100.8", "mask": "/29"}, {"cidr": "198.51.100.16/29", "prefix": 29}]`,
+	} {
+		p, problems := loadNamedTable(withList, "t.json", table)
+		if p == nil || problems != "" {
+			t.Errorf("%s has the problems: %s", table, problems)
+			continue
+		}
+		for last, want := range map[string]string{"7": "1/1m", "8": "9/1m", "15": "9/1m", "16": "9/1m", "23": "9/1m", "24": "1/1m"} {
+			wantTableLimit(t, p, "from 198.51.100."+last, want)
+		}
+	}
+	p, _ := loadNamedTable(withList, "t.yaml", "- { start: 0.0.0.1, end: 255.255.255.255 }\n- { start: '2001:db8::5', end: '2001:db8:7::' }\n")
+	for address, want := range map[string]string{"255.255.255.255": "9/1m", "2001:db8:3::1": "9/1m", "2001:db8:7:1::": "1/1m"} {
+		wantTableLimit(t, p, "from "+address, want)
+	}
+	for table, want := range map[string]string{
+		`[{"start": "198.51.100.9", "end": "198.51.100.1"}]`:       "198.51.100.9 to 198.51.100.1 is not a range",
+		`[{"start": "198.51.100.9", "end": "2001:db8::"}]`:         "is not a range",
+		`[{"start": "198.51.100.9", "end": "198.51.100.300"}]`:     "is not an address",
+		`[{"network": "198.51.100.0", "prefix": 33}]`:              "is not an address",
+		`[{"von": "198.51.100.1", "bis": "198.51.100.9"}]`:         "are read as two addresses, not as a range",
+		`[["198.51.100.1", "198.51.100.9", "office"]]`:             "are read as two addresses, not as a range",
+		`[{"start": "198.51.100.0", "count": 256}]`:                "is read as one address, although its count is 256",
+		`[{"ip": "198.51.100.0", "netmask": "255.255.255.0"}]`:     `the column "netmask" is ignored`,
+		"ip,end_ip\n198.51.100.1,198.51.100.9\n":                   `the column "end_ip" is ignored`,
+		`["198.51.100.1", "198.51.100.9"]`:                         "",
+		`[{"v4": "198.51.100.1", "v6": "2001:db8::1", "port": 8}]`: "",
+	} {
+		_, problems := loadTable(withList, table)
+		wantMessage(t, problems, want)
 	}
 }

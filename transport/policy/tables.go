@@ -52,6 +52,10 @@ func (p *Policy) usesOf(attribute int) callers.AttributeUses {
 	addSources := func(sources []request.Source) {
 		reads := func(s request.Source) bool { return s.Kind == request.FromAttribute && s.Attribute == attribute }
 		for _, s := range sources {
+			for i, of := range s.Of {
+				isConverted := of.Kind == request.FromAttribute && s.Expr.Inputs[i].AsTime
+				uses.Timestamp = uses.Timestamp || (isConverted && p.takesValueOf(of.Attribute, attribute))
+			}
 			if s.Kind == request.FromTable && s.Attribute == attribute {
 				uses.Identifies = true
 			} else if slices.ContainsFunc(s.Of, reads) {

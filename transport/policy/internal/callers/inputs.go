@@ -58,7 +58,7 @@ func (in *inputs) Value(i int) any {
 	s := &in.source.Of[i]
 	switch s.Kind {
 	case request.FromAttribute:
-		return in.attribute(s.Attribute, in.source.Expr.Inputs[i].Unhashed)
+		return in.attribute(s.Attribute, &in.source.Expr.Inputs[i])
 	case request.FromRequest:
 		if in.isOutOfScope(s) {
 			return expr.Unclear
@@ -109,7 +109,7 @@ func absentIfEmpty(s string) any {
 	return s
 }
 
-func (in *inputs) attribute(index int, unhashed bool) any {
+func (in *inputs) attribute(index int, input *expr.Input) any {
 	l := in.Lookup
 	text, _, ok := l.Value(index, in.m)
 	v := &l.Values[index]
@@ -118,10 +118,14 @@ func (in *inputs) attribute(index int, unhashed bool) any {
 		return expr.Unclear
 	case !ok:
 		return expr.Absent
-	case unhashed && v.raw < v.From:
+	case input.Unhashed && v.raw < v.From:
 		return string(l.Text[v.raw:v.From])
-	case unhashed && isHashed(string(text)): // an operator has named the caller by its hash
+	case input.Unhashed && isHashed(string(text)): // an operator has named the caller by its hash
 		return expr.Unclear
+	case input.AsTime:
+		if at, isDate := l.timeOf(index, text); isDate {
+			return at
+		}
 	}
 	return string(text)
 }

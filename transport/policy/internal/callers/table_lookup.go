@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
@@ -93,10 +94,21 @@ func (l *Lookup) longestPrefix(s *request.Source, key []byte) string {
 }
 
 // RowsDigest returns the part of a policy's digest that stands for the rows of a source.
-func RowsDigest(rows map[string]string) uint64 {
+func RowsDigest(s *request.Source) uint64 {
 	h := sha256.New()
-	for _, key := range slices.Sorted(maps.Keys(rows)) {
-		fmt.Fprintf(h, "%q %q\n", key, rows[key])
+	for _, key := range slices.Sorted(maps.Keys(s.Rows)) {
+		fmt.Fprintf(h, "%q %q\n", key, meaningOf(s.Rows[key], s.Index))
 	}
 	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
+// meaningOf returns a date in the form of its only use, so that its notation is not in the digest.
+func meaningOf(value string, index *request.RowIndex) string {
+	if day, ok := index.Days[value]; ok && index.Times == nil {
+		return strconv.Itoa(int(day))
+	}
+	if at, ok := index.Times[value]; ok && index.Days == nil {
+		return at
+	}
+	return value
 }

@@ -7,14 +7,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport/policy/internal/table"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
-// This file replaces the formatted numbers and dates of a column by plain ones, for every feature
+// This file replaces the formatted numbers of a column by plain ones, for every feature
 // that reads one. A cell that the policy names, as in `when: { quota: custom }`, stays as it is.
 
 var unlimitedCell = regexp.MustCompile(`^(?i:unlimited|no limit|infinit[ey]|inf|∞)$`)
@@ -22,10 +21,7 @@ var unlimitedCell = regexp.MustCompile(`^(?i:unlimited|no limit|infinit[ey]|inf|
 // highestCount is more than any `at_most`, which caps it.
 const highestCount = "4294967295"
 
-const (
-	numberHint = "write a number, or leave the cell empty"
-	dateHint   = "format the column as YYYY-MM-DD, such as 2027-01-15"
-)
+const numberHint = "write a number, or leave the cell empty"
 
 // readNumbers reads the column as numbers. integers says that an expression converts it with int().
 func (c *tableColumn) readNumbers(uses AttributeUses, integers bool) {
@@ -78,35 +74,4 @@ func (c *tableColumn) checkNumber(row table.Row, number string, uses AttributeUs
 		return number
 	}
 	return strconv.FormatFloat(value, 'f', 0, 64)
-}
-
-// readDates reads the column as billing days, or else as the times that timestamp() takes.
-func (c *tableColumn) readDates(uses AttributeUses, instants bool) {
-	dates, names := c.Dates(c.value), uses.names()
-	for _, e := range c.entries {
-		cell := e.row.Cell(c.value)
-		if cell == "" || (!instants && BillingDay([]byte(cell)) != 0) {
-			continue
-		}
-		date, err := dates.Read(cell)
-		at, isComplete := date.Time()
-		shown := yamlfile.Quote(cell)
-		if date.IsSerial { // some workbooks count from 1904
-			c.report(yamlfile.Warning, e.row, c.value, dateHint, "%s is read as a spreadsheet's number for %s", shown, at.Format(time.DateOnly))
-		}
-		switch {
-		case errors.Is(err, table.ErrAmbiguousDate):
-			c.report(yamlfile.Error, e.row, c.value, dateHint,
-				"%s is ambiguous: the order of its day, month and year is not known", shown)
-		case err == nil && !instants:
-			c.source.Rows[e.key] = strconv.Itoa(date.Day)
-		case err == nil && isComplete:
-			c.source.Rows[e.key] = at.Format(time.RFC3339Nano)
-		case !instants:
-			c.report(yamlfile.Warning, e.row, c.value, "write a day from 1 to 31, or a date such as 2027-01-15",
-				"%s is not a billing day, so the quota renews on the 1st", shown)
-		case !slices.Contains(names, cell):
-			c.report(yamlfile.Warning, e.row, c.value, "write a date such as 2027-01-15", "%s is not a date, but an expression converts it to one", shown)
-		}
-	}
 }

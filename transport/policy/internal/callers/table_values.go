@@ -20,6 +20,7 @@ type AttributeUses struct {
 	Identifies  bool        // it is in a key or selects a row, so most values are not named anywhere
 	AtMost      string      // the `at_most` of a limit that is taken from it, or ""
 	BillingDay  bool        // a rule has it in `renews_on`
+	Timestamp   bool        // an expression converts it with timestamp()
 	Weight      bool        // a rule has it as the weight of `fair`
 }
 
@@ -36,12 +37,16 @@ func (c *tableColumn) checkValues(uses AttributeUses) {
 		call := regexp.MustCompile(`\b` + function + `\(\s*(?:` + a.Name + `\b|attr\[.` + a.Name + `.\])`)
 		return slices.ContainsFunc(uses.Expressions, call.MatchString)
 	}
-	switch integers, instants := converts("u?int"), converts("timestamp"); {
-	case uses.BillingDay || instants:
-		c.readDates(uses, !uses.BillingDay)
-	case uses.AtMost != "" || uses.Weight || integers || converts("double"):
+	integers := converts("u?int")
+	hasNumbers := uses.AtMost != "" || uses.Weight || integers || converts("double")
+	hasDates := uses.BillingDay || uses.Timestamp
+	if hasNumbers {
 		c.readNumbers(uses, integers)
-	default:
+	}
+	if hasDates {
+		c.readDates(uses)
+	}
+	if !hasNumbers && !hasDates {
 		c.checkNames(uses)
 	}
 }

@@ -146,7 +146,7 @@ func (l *Language) Compile(text string, kind Kind, names []string) (*Expression,
 			return nil, fault
 		}
 	}
-	w := walker{editor: newEditor(tree.NativeRep()), text: text, attributes: names}
+	w := walker{editor: newEditor(tree.NativeRep()), text: text, attributes: names, times: map[int64]bool{}}
 	w.isSecret = func(attribute string) bool { return l.IsSecret != nil && l.IsSecret(attribute) }
 	w.use(w.tree.Expr(), everything)
 	if w.fault != nil {

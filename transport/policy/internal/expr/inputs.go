@@ -26,6 +26,9 @@ type Input struct {
 	// Unhashed asks for a secret attribute as it was sent. It is set only where the expression
 	// tests the secret, so the secret cannot become part of the result.
 	Unhashed bool
+	// AsTime says that the value is the argument of timestamp(), so a table's date in any notation can
+	// stand for it.
+	AsTime bool
 }
 
 func (in *Input) Text() string {
@@ -59,6 +62,7 @@ type walker struct {
 
 	locals  map[string]*Shape // the variables of macros such as exists
 	testing bool              // the current part is only tested, so it may see secrets
+	times   map[int64]bool    // the parts whose value goes to timestamp() unchanged, by ID
 
 	inputs []Input
 	fault  *yamlfile.Fault
@@ -151,6 +155,7 @@ func (w *walker) useCall(e ast.Expr, need *Shape) {
 		defer func() { w.testing = false }()
 	}
 	name, args := functionOf(e), operandsOf(e)
+	w.markTimes(e, name, args)
 	switch name {
 	case operators.Conditional:
 		w.use(args[0], everything)
@@ -195,6 +200,22 @@ func (w *walker) useCall(e ast.Expr, need *Shape) {
 			w.requireLiteral(name, args[len(args)-1])
 		}
 		w.useAll(args, everything)
+	}
+}
+
+// markTimes notes the operands of a call that become the argument of timestamp().
+func (w *walker) markTimes(call ast.Expr, function string, operands []ast.Expr) {
+	switch {
+	case function == overloads.TypeConvertTimestamp:
+	case !w.times[call.ID()]:
+		return
+	case function == operators.Conditional:
+		operands = operands[1:]
+	case function != orValueFunction && function != optionalOrValueFunction && function != overloads.TypeConvertString && function != "trim":
+		return
+	}
+	for _, operand := range operands {
+		w.times[operand.ID()] = true
 	}
 }
 
@@ -337,7 +358,10 @@ func (w *walker) read(e ast.Expr, in Input, need *Shape) {
 		w.fail(e, "the pseudo-header "+in.Name+" is not available", `use :method, :authority, :path or request.headers["x-forwarded-proto"]`)
 	}
 	in.Unhashed = w.testing && w.isSecret(in.Var)
-	at := slices.IndexFunc(w.inputs, func(o Input) bool { return o.Var == in.Var && o.Name == in.Name && o.Unhashed == in.Unhashed })
+	in.AsTime = w.times[e.ID()] && slices.Contains(w.attributes, in.Var)
+	at := slices.IndexFunc(w.inputs, func(o Input) bool {
+		return o.Var == in.Var && o.Name == in.Name && o.Unhashed == in.Unhashed && o.AsTime == in.AsTime
+	})
 	if at < 0 {
 		at = len(w.inputs)
 		w.inputs = append(w.inputs, in)

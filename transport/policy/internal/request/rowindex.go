@@ -17,6 +17,10 @@ type RowIndex struct {
 	// Numbers has the number of each row in File, by its key. It is nil unless the keys are secrets.
 	Numbers map[string]int32
 	File    string
+	// Days has the billing day of each value that is a date in another notation than renews_on takes,
+	// and Times each date as timestamp() takes it. Each is nil unless the policy has that use.
+	Days  map[string]uint8
+	Times map[string]string
 }
 
 // AddLength records the prefix length of a row.
