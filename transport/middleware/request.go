@@ -12,6 +12,7 @@ import (
 // requestOf converts an HTTP request for the policies.
 func requestOf(r *http.Request) policy.Request {
 	out := policy.Request{Method: r.Method, Host: r.Host, URI: r.RequestURI, Header: r.Header.Values, Peer: peerOf(r)}
+	out.Attributes = attributesOf(r)
 	out.Certificate = policy.CertificateOf(r.TLS)
 	out.ContentLength, out.HasContentLength = lengthOf(r), true
 	if out.URI == "" { // the request did not come from a server, as in a test

@@ -93,6 +93,10 @@ func (p *Policy) compile() {
 		r.index, p.byName[r.name] = i, r
 		for _, k := range r.keys {
 			r.alternatives = append(r.alternatives, callers.Alternative{Parts: k, Spoofable: slices.ContainsFunc(k, p.spoofable)})
+			p.identity.MarkIdentifying(k)
+		}
+		if r.fair != nil {
+			p.identity.MarkIdentifying(r.fair.by.Parts)
 		}
 		if len(r.descriptor) > 0 {
 			if r.keys == nil {

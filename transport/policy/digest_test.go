@@ -98,6 +98,7 @@ func TestDigestHasEveryField(t *testing.T) {
 		"denied": {{"denied: { status: 429 }", "denied: { status: 430 }"}}, "status": {{"status: 503", "status: 504"}}, "cors": {{"body: no", "body: no, cors: [\"https://a.example\"]"}}, "body": {{"body: no", "body: nein"}},
 		"rules": {{"  all:", "  most:"}}, "match": {{"POST /login", "GET /login"}, {"/login", "/login/"}, {"a.example", "b.example"}, {"{id}", "id"}, {"{id}", "{id...}"}, {"{id}", "{id}.php"}},
 		"when":        {{"  login:\n", "  login:\n    exempt: { when: user == '7' }\n"}, {"free", "paid"}, {"trial*", "trial"}, {"user: 7", "user: 8"}},
+		"application": {{"query: t", "application: true"}},
 		"certificate": {{"query: t", "certificate: subject"}},
 		"shadow":      {{"shadow: true", "shadow: false"}},
 		"regions":     {{"shadow: true", "shadow: true\n    regions: local"}},

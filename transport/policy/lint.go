@@ -33,6 +33,7 @@ func (d *parser) lint() {
 	d.lintKeyCount()
 	d.lintIntegrations()
 	d.lintCertificates()
+	d.lintApplication()
 	d.lintRedundantLimits()
 	d.lintConflicts()
 	d.lintTimeZone()

@@ -49,6 +49,8 @@ func (d *parser) lintPlanHeaders() {
 		}
 		header, at := d.p.identity.Attributes[a].GatewayHeader(), d.Reader.NameAt[a]
 		hint := "add your gateway to client_ip.trusted_proxies, and have it strip " + header + " from client requests"
+		application := "if your application supplies the value, write " + d.suppliedAttribute(a) + ": { application: true }"
+		hint += "; or, " + application
 		table := "look the value up in a table, such as tables: { customers: customers.csv }; or " + hint
 		counts := func(r *rule) bool { return r.keyWith(a) >= 0 }
 		switch chosen := d.p.identity.Attributes[a].Compared; {
@@ -56,11 +58,14 @@ func (d *parser) lintPlanHeaders() {
 			d.At(Note, at, hint, "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy also counts them by the rule's next key, if there is one", header)
 			continue
+		case !chosen && !ip.Configured && slices.ContainsFunc(d.p.rules, counts):
+			d.At(Note, at, hint, "trusted_proxies is not set, so any client can choose its key with %s", header)
+			continue
 		case !chosen:
 			continue
 		case slices.Contains(reported, header):
 		case ip.TrustsAny():
-			d.At(Note, at, "", "%s selects limits: a caller that can set this header can choose its own limits", header)
+			d.At(Note, at, application, "%s selects limits: a caller that can set this header can choose its own limits", header)
 		case ip.Configured:
 			d.At(Warning, at, table, "there are no trusted proxies, so callers can spoof %s: "+
 				"stint proxy does not let it raise limits, but other integrations do", header)
@@ -69,6 +74,22 @@ func (d *parser) lintPlanHeaders() {
 		}
 		reported = append(reported, header)
 	}
+}
+
+// suppliedAttribute returns the name of the attribute through which another one reads its gateway's
+// header. A plan may come from a table, for example, but it is the customer that comes from the header.
+func (d *parser) suppliedAttribute(derived int) string {
+	id := &d.p.identity
+	header := id.Attributes[derived].GatewayHeader()
+	for i := range id.Attributes[:derived] {
+		if a := &id.Attributes[i]; a.SetByGateway && a.GatewayHeader() == header && id.DependOn(callers.Key{derived}, i) {
+			return a.Name
+		}
+	}
+	if id.Attributes[derived].Computed { // a `when` expression has no name
+		return "plan"
+	}
+	return id.Attributes[derived].Name
 }
 
 // keyWith returns the index of the first key with an attribute, or -1.

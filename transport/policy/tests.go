@@ -63,6 +63,7 @@ func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Resul
 	options := TryOptions{Method: s.Method, URL: s.URL, Header: header, Body: s.Body, Descriptor: s.Descriptor, From: s.From}
 	options.Certificate = s.Certificate
 	options.Claims = s.Claims
+	options.Attributes = s.Attributes
 	request, err := options.request(trial.policy)
 	if err != nil {
 		return nil, err

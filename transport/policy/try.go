@@ -34,6 +34,8 @@ type TryOptions struct {
 	Certificate Certificate
 	// Claims is a JSON object that stands for the payload of a valid token. It may be nil.
 	Claims []byte
+	// Attributes are values that the application supplies by name. Each must be an attribute of the policy.
+	Attributes map[string]string
 	// Descriptor is an Envoy descriptor. If it is set, the fields above are ignored.
 	Descriptor []Entry
 	From       netip.Addr // the peer address; default: 192.0.2.1
@@ -76,6 +78,9 @@ func (o *TryOptions) request(p *Policy) (*Request, error) {
 	if err := p.checkClaims(o.Claims); err != nil {
 		return nil, err
 	}
+	if err := p.checkSupplied(o.Attributes); err != nil {
+		return nil, err
+	}
 	if len(o.Descriptor) > 0 {
 		r := OfDescriptor(o.Descriptor)
 		return &r, nil
@@ -99,6 +104,7 @@ func (o *TryOptions) request(p *Policy) (*Request, error) {
 	}
 	r.ContentLength, r.HasContentLength = length, true
 	r.Certificate = o.Certificate
+	r.Attributes = o.Attributes
 	if len(o.Body) > 0 {
 		r.Stream = WholeBody(o.Body)
 	}

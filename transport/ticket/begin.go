@@ -36,6 +36,7 @@ func (r *Request) validate() error {
 	if host, ok := r.Attributes["host"]; ok {
 		r.Headers["Host"] = []string{host}
 	}
+	r.hasNames = len(r.Attributes) > 0
 	for _, own := range [...]string{"method", "path", "host"} {
 		delete(r.Attributes, own)
 	}
@@ -72,7 +73,7 @@ func (d *Door) begin(r *Request, timeout time.Duration) Verdict {
 			return d.quotaPage(p, &request, timeout)
 		}
 	}
-	b := &beginning{call: admission.NewCall(), headers: r.Headers, warnings: d.warnings(r, policies)}
+	b := &beginning{call: admission.NewCall(), headers: r.Headers, warnings: d.warnings(r, &request, policies)}
 	b.call.Request, b.call.Timeout = request, timeout
 	d.setBody(b, r)
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
@@ -127,6 +128,11 @@ func (d *Door) requestOf(r *Request, policies []*policy.Policy) policy.Request {
 		Method: r.Method, URI: r.Path, Host: r.Headers.first("Host"), Header: r.Headers.values,
 		Peer: caller.ParseAddr(r.Peer), Attributes: r.Attributes, Edge: true,
 	}
+	if r.hasNames {
+		out.Callback = hooks.NamingCallback
+	} else if r.Attributes != nil {
+		out.Callback = hooks.SilentCallback
+	}
 	_, hasIP := r.Attributes["ip"]
 	switch {
 	case out.Peer.IsValid() || hasIP:
@@ -144,12 +150,15 @@ func trustsLoopback(policies []*policy.Policy) bool {
 }
 
 // warnings names what has no effect on a request from middleware, and logs each of them once.
-func (d *Door) warnings(r *Request, policies []*policy.Policy) (all []string) {
+func (d *Door) warnings(r *Request, request *policy.Request, policies []*policy.Policy) (all []string) {
 	if _, hasIP := r.Attributes["ip"]; r.Peer == "" && !hasIP && !trustsLoopback(policies) {
 		all = append(all, "requests have no client address, as on a Unix socket, so rules that count by ip skip them: "+
 			"list 127.0.0.1 in the policy's client_ip.trusted_proxies, or supply ip as an attribute")
 	}
 	for _, p := range policies {
+		if text := hooks.Policy(p).CallbackWarning(request); text != "" {
+			all = append(all, text)
+		}
 		if p.ReadsCertificate() {
 			all = append(all, fmt.Sprintf("policy %s reads client certificates, which middleware does not send: supply those attributes by name", p.Name))
 		}

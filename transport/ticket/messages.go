@@ -27,10 +27,13 @@ type Request struct {
 	Content
 	// TooLong takes the place of a body that is longer than Verdict.SendBody.
 	TooLong bool `json:"too_long,omitempty"`
-	// Attributes take precedence over what the policy reads from the request.
-	Attributes map[string]string `json:"attributes,omitempty"`
+	// Attributes take precedence over what the policy reads from the request. An empty map says that the
+	// application has a function that supplies attributes, and nil that it has none.
+	Attributes map[string]string `json:"attributes,omitzero"`
 	// Policy names the policy to apply. Without it, all apply.
 	Policy string `json:"policy,omitempty"`
+
+	hasNames bool // Attributes had an entry when it was sent
 }
 
 // Content is a body, or a part of one.

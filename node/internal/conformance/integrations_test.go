@@ -19,6 +19,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/conformance/model"
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/ticket/tickettest"
 )
 
@@ -42,6 +43,10 @@ func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id 
 		request.RemoteAddr = netip.AddrPortFrom(r.Peer, 1).String()
 		request.RequestURI = request.URL.RequestURI()
 		request.TLS = connectionState(r)
+		if r.HasCallback {
+			request = middleware.WithAttributes(request, r.SuppliedAttributes())
+			request = tickettest.WithAttributes(request, r.SuppliedAttributes())
+		}
 		recorder := httptest.NewRecorder()
 		n.handler(via).ServeHTTP(recorder, request)
 		return model.Response{Status: recorder.Code, Headers: recorder.Header(), Body: recorder.Body.String()}, nil

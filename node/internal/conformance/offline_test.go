@@ -57,6 +57,7 @@ func httpSends(s *scenario.Scenario) []*scenario.Send {
 func policyRequest(r model.Request) *policy.Request {
 	request := &policy.Request{Method: r.Method, Host: r.Host, URI: targetOf(r), Peer: r.Peer, Header: httpRequest(r).Header.Values}
 	request.Certificate = certificateOf(r)
+	request.Attributes = r.SuppliedAttributes()
 	request.ContentLength, request.HasContentLength = httpRequest(r).ContentLength, true
 	if body, _ := r.Body(); body != "" {
 		request.Stream = policy.WholeBody(body)
@@ -191,8 +192,15 @@ func tryOptions(r model.Request, now time.Time) policy.TryOptions {
 	body, _ := r.Body()
 	return policy.TryOptions{
 		Method: r.Method, URL: "http://" + r.Host + targetOf(r), From: r.Peer, Header: httpRequest(r).Header, Body: []byte(body),
-		Certificate: certificateOf(r), Now: now,
+		Certificate: certificateOf(r), Attributes: suppliedUser(r), Now: now,
 	}
+}
+
+// suppliedUser omits what no policy has, because the commands refuse it.
+func suppliedUser(r model.Request) map[string]string {
+	attributes := r.SuppliedAttributes()
+	delete(attributes, "language")
+	return attributes
 }
 
 func TestPolicyExplainAgreesWithModel(t *testing.T) { forEachScenario(t, checkPolicyExplain) }
@@ -272,6 +280,9 @@ func testStep(send *scenario.Send, pause time.Duration, allowed bool) map[string
 	}
 	if r.Certificate != nil {
 		step["certificate"] = certificatePEM(r)
+	}
+	if r.HasCallback {
+		step["attributes"] = suppliedUser(r)
 	}
 	if pause > 0 {
 		step["after"] = fmt.Sprintf("%dms", pause.Milliseconds())

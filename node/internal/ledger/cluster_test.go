@@ -102,7 +102,7 @@ func (c *cluster) startNode(index int, backend http.Handler) *node {
 	}
 	n.close = sync.OnceValue(n.Close)
 	limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: log, MaxBody: maxBody})
-	c.serve(n.address(embeddedPort), limited(backend))
+	c.serve(n.address(embeddedPort), authenticate(limited(backend)))
 	return n
 }
 

@@ -100,6 +100,7 @@ func (g generator) burst(s *scenario, path string, rules []rule) []request {
 	first := request{At: millis(g.IntN(trafficTime)), Path: path, IP: g.ip(), User: g.user(), Embedded: g.oneIn(3)}
 	first.Uploads = slices.ContainsFunc(rules, func(r rule) bool { return r.BySize })
 	first.Ticketed = first.Embedded && first.At%2 == 0
+	first.SignedIn = first.Embedded && first.At%4 < 2
 	spread, isCalm := pick(g, 1, 1, 20, 500), g.oneIn(2)
 	size := pick(g, 1, 3, 3, 8, 24)
 	if rules[0].Count > 10_000 {

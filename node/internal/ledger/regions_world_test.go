@@ -106,7 +106,7 @@ func startWorld(t *testing.T, regions, nodesEach int, policy string, backend htt
 		w.nodes = append(w.nodes, n)
 		w.mu.Unlock()
 		limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: regionLog(n.ip), MaxBody: maxBody})
-		w.serve(n.address(embeddedPort), limited(backend))
+		w.serve(n.address(embeddedPort), authenticate(limited(backend)))
 		time.Sleep(time.Millisecond) // start IDs are times
 	}
 	time.Sleep(warmUp)

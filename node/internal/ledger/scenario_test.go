@@ -53,6 +53,8 @@ type request struct {
 	Embedded bool   `json:"embedded,omitempty"` // through the Go middleware instead of the proxy
 	// Ticketed makes that middleware use /v1/begin at its node, and /v1/end at the next.
 	Ticketed bool `json:"ticketed,omitempty"`
+	// SignedIn makes the application supply the user to that middleware, beside a forged header.
+	SignedIn bool `json:"signed_in,omitempty"`
 	// Waits makes the application ask /v1/check itself, with this wait_ms. It cannot settle.
 	Waits   millis `json:"waits,omitempty"`
 	Path    string `json:"path"`

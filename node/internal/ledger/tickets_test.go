@@ -23,7 +23,7 @@ func init() { new(fasthttp.ResponseHeader).Header() }
 // one returns its tickets to another node, which has to relay them.
 func (c *cluster) serveTicketed(nodes int, backend http.Handler) {
 	for i, n := range c.nodes[:nodes] {
-		c.serve(n.address(ticketedPort), tickettest.Middleware(c.poster(n), c.poster(c.nodes[i-i%2]), backend))
+		c.serve(n.address(ticketedPort), authenticate(tickettest.Middleware(c.poster(n), c.poster(c.nodes[i-i%2]), backend)))
 	}
 }
 

@@ -74,6 +74,9 @@ func (b *book) send(c *cluster, index int) {
 		request.Body, request.ContentLength = io.NopCloser(strings.NewReader(strings.Repeat("x", uploadSize))), -1
 	}
 	request.Header.Set("X-User", e.User)
+	if e.SignedIn && (e.Embedded || e.Ticketed) && e.Waits == 0 {
+		signIn(request, e.User)
+	}
 	request.Header.Set("X-Entry", strconv.Itoa(index))
 	if e.Waits > 0 {
 		request.Header.Set(waitHeader, strconv.Itoa(int(e.Waits)))

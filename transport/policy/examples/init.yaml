@@ -9,6 +9,7 @@ client_ip:
 
 attributes:                        # values extracted from each request; `ip` is built in
   user: { header: X-User-Id }      # your gateway must set this header and strip it from client requests
+  # user: { application: true }    # instead, if your application's middleware supplies the user
 
 key: [user, ip]                    # count per user, or per IP address if there is no user
 

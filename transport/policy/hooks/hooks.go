@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
 	"github.com/stint-limiter/stint/transport/policy/internal/jwt"
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
 // Policy returns the hooks of a policy. It does not allocate.
@@ -18,6 +19,12 @@ func Policy(p *policy.Policy) bridge.Policy { return bridge.OfPolicy(p) }
 
 // Plan returns the hooks of a plan. It does not allocate.
 func Plan(plan *policy.Plan) bridge.Plan { return bridge.OfPlan(plan) }
+
+// The values of policy.Request.Callback, other than the zero value.
+const (
+	SilentCallback = request.SilentCallback
+	NamingCallback = request.NamingCallback
+)
 
 // A Stream is what the policies know of a WebSocket or a gRPC stream.
 type Stream = bridge.Stream

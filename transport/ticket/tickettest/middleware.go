@@ -5,6 +5,7 @@ package tickettest
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -49,9 +50,17 @@ func Middleware(begin, report Post, next http.Handler) http.Handler {
 	})
 }
 
+type attributesKey struct{}
+
+// WithAttributes returns a copy of r for which the middleware's callback returns these attributes.
+func WithAttributes(r *http.Request, attributes map[string]string) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), attributesKey{}, attributes))
+}
+
 func decide(begin, report Post, r *http.Request) (v ticket.Verdict, err error) {
 	request := ticket.Request{Method: r.Method, Path: r.URL.RequestURI(), Headers: ticket.Headers{"Host": {r.Host}}, Size: r.ContentLength}
 	maps.Copy(request.Headers, r.Header)
+	request.Attributes, _ = r.Context().Value(attributesKey{}).(map[string]string)
 	request.Peer, _, _ = net.SplitHostPort(r.RemoteAddr)
 	v, err = call[ticket.Verdict](begin, ticket.BeginPath, "requests", request)
 	if err == nil && v.SendBody > 0 {

@@ -30,9 +30,9 @@ Each test starts with empty counters. A test file looks like this:
         request: POST /login
         expect: { status: 200 }
 
-A step has request or descriptor, and optionally from, certificate, headers, claims, body, times,
-every, after, at, response and expect. expect can have allowed, denied, status, rule, rules, delay,
-headers and body_contains.
+A step has request or descriptor, and optionally from, certificate, headers, claims, attributes,
+body, times, every, after, at, response and expect. expect can have allowed, denied, status, rule,
+rules, delay, headers and body_contains.
 
 Exit status: 0 all tests passed, 1 a test failed or a file has errors, 2 usage error.`,
 		Example: `  # Run the tests of a policy

@@ -29,6 +29,7 @@ type tryFlags struct {
 	headers     []string
 	data        string
 	claims      string
+	attributes  []string
 	hashKeyFile string
 	descriptors []string
 	domain      string
@@ -48,6 +49,7 @@ func (f *tryFlags) register(cmd *cobra.Command) {
 		fl.StringVarP(&f.data, "data", "d", "",
 			"`BODY` Send this request body, or the contents of @FILE. The method then defaults to POST.")
 		fl.StringVar(&f.claims, "claims", "", "`JSON` Treat the request as if it had a valid JWT with these claims, or those in @FILE.")
+		fl.StringArrayVar(&f.attributes, "attribute", nil, "`NAME=VALUE` Supply an attribute, as an application's middleware does. Repeatable.")
 		fl.StringVar(&f.from, "from", "", "`IP` Send the request from this address. (default: 192.0.2.1)")
 		fl.StringVar(&f.certFile, "client-cert", "", "`FILE` Present the client certificate in this PEM file. It counts as verified.")
 		fl.StringVar(&f.principal, "principal", "", "`NAME` Present a client certificate that Envoy reports only by this source.principal.")
@@ -96,6 +98,9 @@ func (f *tryFlags) descriptorOptions() (policy.TryOptions, error) {
 	}
 	if f.claims != "" {
 		return o, errors.New("--descriptor cannot be combined with --claims: add the attributes to the descriptor instead")
+	}
+	if len(f.attributes) > 0 {
+		return o, errors.New("--descriptor cannot be combined with --attribute: add the attributes to the descriptor instead")
 	}
 	var err error
 	o.Descriptor, err = policy.ParseDescriptor(f.descriptors[0])
@@ -148,6 +153,10 @@ func (f *tryFlags) options(args []string) (policy.TryOptions, error) {
 		return o, err
 	}
 	o.Claims, err = cli.TextOrFile("--claims", f.claims)
+	if err != nil {
+		return o, err
+	}
+	o.Attributes, err = attributesOf(f.attributes)
 	if err != nil {
 		return o, err
 	}

@@ -45,6 +45,8 @@ type evaluation struct {
 	descriptor Fields
 	// wildcards has the values of the wildcards of the pattern that matched.
 	wildcards Fields
+	// ignored has the headers that were removed because the application may be responsible for them.
+	ignored []string
 }
 
 func (r evaluation) isHTTP() bool { return len(r.request.Descriptors) == 0 }
@@ -60,6 +62,9 @@ func (r evaluation) attribute(name string) value {
 	attribute := r.policy.Attribute(name)
 	if attribute == nil {
 		return value{}
+	}
+	if supplied := r.request.Supplied.Values(name); r.request.HasCallback && len(supplied) > 0 {
+		return valueOf(supplied...)
 	}
 	var unclear value
 	for _, source := range r.sourcesForBody(attribute.Sources) {
@@ -127,6 +132,8 @@ func (r evaluation) readRaw(s Source) value {
 			return value{}
 		}
 		return valueOf(maskAs(r.policy.ClientAddress(request, r.via), s.Name))
+	case FromApplication:
+		return value{}
 	case FromCertificate:
 		return r.certificateField(s.Name)
 	case FromDescriptor:
@@ -176,6 +183,10 @@ func (p *Policy) AttributesOf(r *Request) Fields {
 	in := evaluation{policy: p, request: *r, via: CheckAPI}
 	for _, attribute := range p.Attributes {
 		if attribute.IsDerived() {
+			continue
+		}
+		if supplied := r.Supplied.Values(attribute.Name); r.HasCallback && len(supplied) > 0 {
+			fields = append(fields, Field{attribute.Name, supplied[0]})
 			continue
 		}
 		for _, source := range attribute.Sources {

@@ -10,7 +10,7 @@ import (
 // deniesForMissingKey reports whether failure_mode denies a request because the key to verify its
 // token is missing. Otherwise such a request counts as one without a token.
 func (m *Model) deniesForMissingKey(request Request, via Integration, now time.Time) bool {
-	r := evaluation{policy: m.policy, request: request, via: via, now: now}
+	r := m.policy.evaluate(request, via, now)
 	if m.policy.JWT == nil || !r.isHTTP() {
 		return false
 	}

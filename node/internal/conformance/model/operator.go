@@ -163,7 +163,7 @@ const blockRetry = time.Minute
 // blockOf reports whether an operator has blocked the caller of a request, and returns the wait to
 // report. If several blocks match, the response may come from any of them.
 func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
-	r := evaluation{policy: m.policy, request: request, via: via, now: now}
+	r := m.policy.evaluate(request, via, now)
 	wait := Span{Min: forever}
 	for _, block := range m.blocks {
 		isNamed := func(text string) bool { return matchesValue(block.Key.Value, text) }

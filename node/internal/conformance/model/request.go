@@ -86,6 +86,9 @@ type Request struct {
 	Cookies Fields
 	// Certificate is the client certificate, or nil.
 	Certificate *Certificate
+	// HasCallback says that the application has a function for attributes, which returns Supplied.
+	HasCallback bool
+	Supplied    Fields
 	// The body is a JSON object or a form. MalformedJSON replaces it with invalid JSON.
 	JSON, Form    Fields
 	MalformedJSON bool

@@ -29,7 +29,7 @@ type charge struct {
 
 // charges returns the policy's charges for a request, before operators' overrides and blocks.
 func (p *Policy) charges(request Request, via Integration, now time.Time) []charge {
-	r := evaluation{policy: p, request: request, via: via, now: now}
+	r := p.evaluate(request, via, now)
 	if !r.isHTTP() {
 		return r.chargesOfDescriptors()
 	}
@@ -221,6 +221,9 @@ func (r evaluation) callerBy(alternative string, acceptUnclear bool) (Caller, bo
 	var caller Caller
 	for name := range strings.SplitSeq(alternative, "+") {
 		v := r.attribute(name)
+		if v.isAbsent() && r.lacksIgnoredHeader(name) {
+			v.unreadable = true
+		}
 		if v.isAbsent() || (v.isUnclear() && !acceptUnclear) {
 			return nil, false
 		}

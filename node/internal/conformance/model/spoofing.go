@@ -7,6 +7,9 @@ var GatewayHeaders = []string{"X-User-Id", "X-Plan", "X-Quota", "X-Org", "X-Cost
 
 // isFromUntrustedClient reports whether the gateway headers of the request may be spoofed.
 func (r evaluation) isFromUntrustedClient() bool {
+	if r.hasSilentCallback() {
+		return true
+	}
 	return (r.via == Proxy || r.via == BeginEnd) && !r.policy.ClientIP.trusts(r.request.Peer, 1)
 }
 
@@ -32,14 +35,11 @@ func (r evaluation) variantsForKeys() []evaluation {
 
 // isSpoofableKey reports whether an untrusted client could choose this attribute of its key.
 func (r evaluation) isSpoofableKey(name string) bool {
-	attribute := r.policy.Attribute(name)
-	if attribute == nil || r.policy.ClientIP == nil || !r.isFromUntrustedClient() {
+	if r.policy.ClientIP == nil || !r.isFromUntrustedClient() {
 		return false
 	}
-	return slices.ContainsFunc(attribute.Sources, func(s Source) bool {
-		isGatewayHeader := s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name)
-		return isGatewayHeader || s.Name == OrgWithPrefix
-	})
+	isSent := func(header string) bool { return r.request.Headers.Get(header) != "" }
+	return slices.ContainsFunc(r.policy.gatewayHeadersOf(name, r.request.Supplied), isSent)
 }
 
 // KnownToQuotaPage returns the parts of r by which the quota page identifies its caller.

@@ -133,7 +133,11 @@ func (c *ClientIP) yaml() string {
 
 func (s Source) yaml() mapping {
 	var m mapping
-	m.set(string(s.Kind), scalar(s.Name))
+	if s.Kind == FromApplication {
+		m.set(string(s.Kind), flag(true))
+	} else {
+		m.set(string(s.Kind), scalar(s.Name))
+	}
 	m.set("scheme", s.Scheme)
 	m.set("by", s.By)
 	m.set("column", s.Column)

@@ -94,6 +94,7 @@ func (g *generator) generateAttributes() {
 		from(model.FromJSON, "user"),
 		slices.Concat(from(model.FromQuery, "user"), from(model.FromForm, "user")))
 	g.takeUserFromCertificate()
+	g.takeUserFromApplication()
 	g.define(60, "token",
 		from(model.FromBearer, "Authorization"),
 		from(model.FromCookie, "sid"),
@@ -117,6 +118,11 @@ func (g *generator) generateAttributes() {
 		quotas = append(quotas, fromTable("customers", "token", "quota"))
 		orgs = append(orgs, fromTable("customers", "token", "org"))
 	}
+	if g.userHasAccount() {
+		days = append(days, fromTable("accounts", "user", "day"))
+		plans = append(plans, fromTable("accounts", "user", "plan"))
+		quotas = append(quotas, fromTable("accounts", "user", "quota"))
+	}
 	g.define(50, "plan", plans...)
 	g.define(35, "quota", quotas...)
 	g.define(30, "org", orgs...)
@@ -130,11 +136,15 @@ func (g *generator) generateTables() {
 	for _, token := range valuesOf["token"][:2] {
 		customers.Rows = append(customers.Rows, []string{token, cell("plan"), cell("quota"), cell("org"), cell("day")})
 	}
+	accounts := model.Table{Name: "accounts", Columns: []string{"user", "plan", "quota", "day"}}
+	for _, user := range valuesOf["user"][:2] {
+		accounts.Rows = append(accounts.Rows, []string{user, cell("plan"), cell("quota"), cell("day")})
+	}
 	networks := model.Table{Name: "networks", Columns: []string{"ip", "plan"}}
 	for _, network := range []string{"203.0.113.0/24", "203.0.113.6", "2001:db8::/32"} {
 		networks.Rows = append(networks.Rows, []string{network, cell("plan")})
 	}
-	for _, table := range []model.Table{customers, networks} {
+	for _, table := range []model.Table{customers, accounts, networks} {
 		isUsed := slices.ContainsFunc(g.Policy.Attributes, func(a model.Attribute) bool { return a.Sources[0].Name == table.Name })
 		if isUsed {
 			g.Policy.Tables = append(g.Policy.Tables, table)

@@ -71,7 +71,7 @@ func simplifications(v reflect.Value) []func() {
 			if !declared.IsExported() || field.IsZero() || isIndivisible {
 				continue
 			}
-			if field.Kind() == reflect.Bool || slices.Contains(optionalFields, declared.Name) {
+			if (field.Kind() == reflect.Bool && declared.Name != "HasCallback") || slices.Contains(optionalFields, declared.Name) {
 				edits = append(edits, field.SetZero)
 			}
 			if declared.Name == "Count" && field.Kind() == reflect.Int64 && field.Int() > 1 {

@@ -35,6 +35,9 @@ func (g *generator) generateSteps() {
 
 func (g *generator) send(r model.Request) *Send {
 	integrations := []model.Integration{model.Proxy, model.Proxy, model.Middleware, model.Middleware, model.BeginEnd, model.ForwardAuth, model.ExtAuthz}
+	if r.HasCallback {
+		integrations = []model.Integration{model.Middleware, model.BeginEnd, model.BeginEnd, model.BeginEnd}
+	}
 	if len(r.Descriptors) > 0 {
 		integrations = []model.Integration{model.EnvoyRLS}
 	} else if !r.NeedsHTTP() {
@@ -81,6 +84,7 @@ func (g *generator) request() model.Request {
 	add(&r.Query, 8, "user", valuesOf["user"]...)
 	g.addToken(&r)
 	g.addCertificate(&r)
+	g.addCallback(&r)
 	g.addJWT(&r)
 	if r.Method != "POST" {
 		return r

@@ -46,6 +46,13 @@ type Policy interface {
 	// key. No rule then counts by the key, but it has usage.
 	HasUnlimitedPlan(key string) bool
 
+	// ApplicationAttributes returns the names of the attributes that have `application: true`.
+	ApplicationAttributes() []string
+
+	// CallbackWarning says what to change if the policy and the middleware that has sent r disagree about
+	// who supplies an attribute. Otherwise it returns "".
+	CallbackWarning(r *request.Request) string
+
 	// LocalRules returns the names of the rules that have `regions: local`.
 	LocalRules() []string
 

@@ -38,10 +38,11 @@ type Config struct {
 	MethodOverride  bool
 	Hash            secretHash
 	Names           request.BodyFields
-	descriptors     descriptorNode // the rules' descriptors, as a tree
-	descriptorNames []string       // all entry names in that tree
-	secrets         *secretIndexes // nil: no table is looked up by a secret
-	hasEveryoneKey  bool           // a rule has the key `everyone`
+	descriptors     descriptorNode   // the rules' descriptors, as a tree
+	descriptorNames []string         // all entry names in that tree
+	secrets         *secretIndexes   // nil: no table is looked up by a secret
+	hasEveryoneKey  bool             // a rule has the key `everyone`
+	identityHeaders []request.Source // the gateway's headers that rules count by
 }
 
 // An AttributeValue is the evaluation of one attribute for one request.
@@ -75,13 +76,18 @@ type Lookup struct {
 	MessageSize int64
 	cell        []byte // the last value from a table or a token
 	token       Token
-	address     netip.Addr // the client's; invalid until it is read
+	address     netip.Addr       // the client's; invalid until it is read
+	ignored     []request.Source // the headers that are hidden from Request (application.go)
 }
 
 // Begin resets the Lookup for a request. Call End when the request is planned.
 func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.Config = p
 	l.Request = r
+	l.ignored = p.ignoredHeaders(r)
+	if len(l.ignored) > 0 {
+		l.Request = withoutGatewayHeaders(r, l.ignored)
+	}
 	l.Reader.BodyFields = &p.Names
 	l.ReadTargets(r, p.MethodOverride)
 	l.Values = slices.Grow(l.Values[:0], len(p.Attributes))[:len(p.Attributes)]
@@ -283,7 +289,7 @@ func isSpoofable(s *request.Source) bool {
 	switch s.Kind {
 	case request.FromRequest:
 		return s.Name != "now" && s.Name != "source.address"
-	case request.FromCertificate, request.FromClaim:
+	case request.FromCertificate, request.FromClaim, request.FromApplication:
 		return false
 	case request.FromHeader, request.FromDescriptor:
 		return s.Secret || slices.Contains(clientControlledHeaders, s.Name)

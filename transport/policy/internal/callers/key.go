@@ -133,13 +133,15 @@ func (d *Reader) unknownAttributeHint(what, name string) string {
 		if own == "" || slices.Contains(request.SourceKinds, own) {
 			own = "user"
 		}
-		return "attributes: { " + own + ": " + likelySource(name) + " }"
+		return "attributes: { " + own + ": " + likelySource(name) + " }, or { application: true } if your application supplies it"
 	}
 }
 
 // likelySource guesses the source that a word refers to, for a hint. It falls back to an example.
 func likelySource(word string) string {
 	switch {
+	case word == "application":
+		return "{ application: true }"
 	case strings.HasPrefix(word, "ip/"):
 		return "{ ip: 24/48 }"
 	case strings.EqualFold(word, "Authorization"):
@@ -241,7 +243,7 @@ func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, uncle
 	}
 	for i, attribute := range a.Parts {
 		text, asIs, ok := l.Value(attribute, m)
-		if !ok && unclear && l.IsUnclear(attribute) && !l.IsUnknown(attribute) {
+		if !ok && unclear && l.sharesKey(attribute) {
 			text = unclearValue
 			asIs = true
 			ok = true
@@ -255,6 +257,14 @@ func (l *Lookup) AppendKey(dst []byte, a *Alternative, m *pattern.Pattern, uncle
 		dst = l.appendValue(append(append(dst, l.Attributes[attribute].Name...), '='), text, asIs)
 	}
 	return l.Hash.shorten(dst, from), true
+}
+
+// sharesKey reports whether an attribute without a value is written as a question mark.
+func (l *Lookup) sharesKey(attribute int) bool {
+	if l.lacksIgnoredHeader(attribute) {
+		return true
+	}
+	return l.IsUnclear(attribute) && !l.IsUnknown(attribute)
 }
 
 // appendValue appends a value in key syntax, and hashes a long one.

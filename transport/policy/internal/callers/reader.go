@@ -86,12 +86,17 @@ func (d *Reader) ReadAttributes(val *yaml.Node) {
 		var sources []request.Source
 		what, list := "attribute "+yamlfile.Quote(name.Value), []*yaml.Node(nil)
 		if yamlfile.IsNull(from) || (from.Kind == yaml.SequenceNode && len(from.Content) == 0) {
-			d.Errorf(name, "", "%s has no source", what)
+			d.Errorf(name, name.Value+": { application: true } if your application supplies it", "%s has no source", what)
 		} else {
 			list = d.Items(from, what)
 		}
 		for _, n := range list {
-			if s, ok := d.source(n, name.Value); ok {
+			s, ok := d.source(n, name.Value)
+			if ok && s.Kind == request.FromApplication && len(list) > 1 {
+				ok = d.Errorf(n, "define a second attribute for the other source, and list both in the key",
+					"%s: application cannot be combined with other sources, because only the application supplies the value", what)
+			}
+			if ok {
 				sources = append(sources, s)
 			}
 		}
@@ -145,6 +150,8 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 			d.Errorf(key, "[{ "+from.Value+": ... }, { "+word+": ... }]",
 				"%s and %s cannot be in one source: use a list; the first source present is used", from.Value, word)
 			return
+		case request.SourceKind(kind) == request.FromApplication:
+			s, ok = d.applicationSource(val, of)
 		case val.Kind == yaml.SequenceNode:
 			asSource := func(n **yaml.Node) string { return "{ " + word + ": " + (*n).Value + " }" }
 			list := yamlfile.Join(val.Content[:min(len(val.Content), 3)], ", ", asSource)
@@ -179,6 +186,15 @@ func (d *Reader) source(n *yaml.Node, of string) (s request.Source, ok bool) {
 		s.Secret = true
 	}
 	return s, ok
+}
+
+// applicationSource reads { application: true } for the attribute of this name.
+func (d *Reader) applicationSource(val *yaml.Node, attribute string) (s request.Source, ok bool) {
+	if val.Kind != yaml.ScalarNode || !slices.Contains([]string{"true", "True", "TRUE"}, val.Value) {
+		return s, d.Errorf(val, attribute+": { application: true }",
+			"attribute %s: application must be true; the application supplies the value under the attribute's name", yamlfile.Quote(attribute))
+	}
+	return request.Source{Kind: request.FromApplication, Name: attribute}, true
 }
 
 func (d *Reader) scheme(s *request.Source, n *yaml.Node, what string) bool {

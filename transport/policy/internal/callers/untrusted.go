@@ -10,7 +10,7 @@ import (
 )
 
 // IsUntrusted reports whether an attribute comes from a header that only a gateway may
-// set, such as X-Plan, but the request arrived at the edge from an untrusted peer.
+// set, such as X-Plan, but an untrusted peer has sent it to the edge.
 //
 // A request with such a header must never get more than it would without it, so it is evaluated
 // both ways:
@@ -22,13 +22,52 @@ import (
 //   - The cost is the larger of the two (Cost.HitsOf).
 //   - A rule that counts by the header also counts by its next key without it (Plan.apply).
 func (l *Lookup) IsUntrusted(a *Attribute) bool {
-	if !l.Request.Edge || !a.SetByGateway {
+	if !a.SetByGateway || l.trustsHeaders(l.Request) {
 		return false
 	}
-	if _, given := l.Request.Given(a.Name); given && !a.Computed {
-		return false // the application has supplied it, not the caller
+	isRecorded := l.Request.Recorded != nil // an access log does not say which headers were sent
+	return l.readsHeader(a, func(s *request.Source) bool { return isRecorded || l.IsSent(s) })
+}
+
+// trustsHeaders reports whether the gateway's headers in r are known to come from a gateway.
+func (p *Config) trustsHeaders(r *request.Request) bool {
+	switch {
+	case !r.Edge:
+		return true
+	case r.UntrustedPeer:
+		return false
+	case r.Callback == request.SilentCallback && !p.HasApplicationAttribute():
+		return false // a trusted proxy strips only the headers that it sets itself
 	}
-	return l.Request.UntrustedPeer || !l.ClientIP.Trusts(caller.PlainAddr(l.Request.Peer), 1)
+	return p.ClientIP.Trusts(caller.PlainAddr(r.Peer), 1)
+}
+
+// readsHeader reports whether an attribute depends on a gateway's header that passes a test. A value
+// that is supplied by name depends on none, and neither does what is derived from it.
+func (l *Lookup) readsHeader(a *Attribute, test func(*request.Source) bool) bool {
+	if _, given := l.Request.Given(a.Name); given && !a.Computed {
+		return false
+	}
+	for i := range a.Sources {
+		if l.sourceReadsHeader(&a.Sources[i], test) {
+			return true
+		}
+	}
+	return false
+}
+
+func (l *Lookup) sourceReadsHeader(s *request.Source, test func(*request.Source) bool) bool {
+	switch s.Kind {
+	case request.FromAttribute, request.FromTable:
+		return l.readsHeader(&l.Attributes[s.Attribute], test)
+	case request.FromExpr:
+		for i := range s.Of {
+			if l.sourceReadsHeader(&s.Of[i], test) {
+				return true
+			}
+		}
+	}
+	return isSetByGateway(s) && test(s)
 }
 
 // KeyIsUntrusted reports whether a part of a key is untrusted. A policy without trusted_proxies

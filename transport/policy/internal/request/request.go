@@ -59,6 +59,10 @@ type Request struct {
 	// `method`, `path` and `host` in Method, URI and Host instead. `ip` is used as given, then
 	// truncated to ipv6_prefix; without it, the address comes from Peer and Header.
 	Attributes map[string]string
+	// Callback says whether Attributes come from the callback of an application's middleware.
+	//
+	// Unstable: exported for Stint's own packages. See "Stability" in the documentation of package policy.
+	Callback Callback
 	// Claims, if not nil, is a JSON object that stands for the payload of a valid token. Nothing
 	// about it is verified, and the request's own token is ignored.
 	Claims []byte
@@ -71,6 +75,19 @@ type Request struct {
 	// precedence.
 	Recorded *Recorded
 }
+
+// A Callback is what is known of the function with which an application supplies attributes.
+type Callback uint8
+
+const (
+	// NoCallback means that all attributes come from the request, or from a check.
+	NoCallback Callback = iota
+	// SilentCallback means that there is a function, but it has never named an attribute. So any
+	// attribute may be one that it has left out.
+	SilentCallback
+	// NamingCallback means that the function has named attributes.
+	NamingCallback
+)
 
 // OfDescriptor returns the Request for an Envoy descriptor.
 func OfDescriptor(entries []Entry) Request {

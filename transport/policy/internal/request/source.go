@@ -28,6 +28,7 @@ const (
 	FromTable
 	FromCertificate
 	FromClaim
+	FromApplication // it reads nothing: the value is in Request.Attributes, or absent
 	// These are only in expressions.
 	FromAttribute
 	FromRequest // such as request.method
@@ -50,6 +51,7 @@ var SourceKinds = []string{
 	FromTable:       "table",
 	FromCertificate: "certificate",
 	FromClaim:       "claim",
+	FromApplication: "application",
 }
 
 // A Source is the part of a request from which a value is read.
@@ -125,6 +127,7 @@ func (q *Reader) End() {
 // matched, or nil.
 func (q *Reader) Read(dst []byte, s *Source, m *pattern.Pattern) (out []byte, ok bool) {
 	switch s.Kind {
+	case FromApplication:
 	case FromQuery:
 		return appendPair(dst, q.Targets[0].Query, s.Name)
 	case FromPath:
@@ -197,7 +200,7 @@ func (q *Reader) IsNamedExactly(s *Source) bool {
 func (q *Reader) Each(s *Source, f func(read func(dst []byte) ([]byte, bool)) bool) bool {
 	text := q.Targets[0].Query
 	switch s.Kind {
-	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable, FromCertificate, FromClaim:
+	case FromPath, FromDescriptor, FromJSON, FromIP, FromExpr, FromTable, FromCertificate, FromClaim, FromApplication:
 		return false
 	case FromForm:
 		if !q.readBody(s) || q.body.isObject() || q.body.isCompressed || q.body.pairs.invalid || len(s.AlternateFormats) > 0 {

@@ -44,7 +44,8 @@ type Step struct {
 	Method, URL string
 	Header      http.Header // a name without values removes the file's header
 	Body        []byte
-	Claims      []byte // a JSON object that stands for a valid token, or nil
+	Claims      []byte            // a JSON object that stands for a valid token, or nil
+	Attributes  map[string]string // what the application supplies
 	Descriptor  []request.Entry
 	From        netip.Addr
 	Certificate request.Certificate
@@ -137,7 +138,7 @@ func (d *parser) step(n *yaml.Node) *Step {
 	if seen["request"] == nil && seen["descriptor"] == nil {
 		d.Errorf(yamlfile.FirstOf(n), "request: GET /items", "the step has no request")
 	}
-	for _, name := range []string{"request", "from", "certificate", "headers", "claims", "body", "message", "response"} {
+	for _, name := range []string{"request", "from", "certificate", "headers", "claims", "attributes", "body", "message", "response"} {
 		if seen["descriptor"] != nil && seen[name] != nil {
 			d.Errorf(seen[name], "", "%s cannot be combined with descriptor, which is all that Envoy sends", name)
 		}
@@ -188,6 +189,7 @@ var testStepFields = []yamlfile.Field[*parser, *Step]{
 	yamlfile.MapKey("certificate", func(d *parser, s *Step, _, val *yaml.Node) { s.Certificate = d.certificate(val) }),
 	yamlfile.MapKey("headers", func(d *parser, s *Step, _, val *yaml.Node) { s.Header = d.headers(val) }),
 	yamlfile.MapKey("claims", func(d *parser, s *Step, _, val *yaml.Node) { s.Claims = d.claims(val) }),
+	yamlfile.MapKey("attributes", func(d *parser, s *Step, _, val *yaml.Node) { s.Attributes = d.attributes(val) }),
 	yamlfile.MapKey("body", func(d *parser, s *Step, _, val *yaml.Node) { s.Body = d.body(val) }),
 	yamlfile.MapKey("message", func(d *parser, s *Step, _, val *yaml.Node) {
 		s.Message = &Message{Size: int64(len(val.Value))}
@@ -316,6 +318,22 @@ func (d *parser) body(n *yaml.Node) []byte {
 		d.Errorf(n, "write the body as a quoted string", "the body cannot be converted to JSON: %v", err)
 	}
 	return body
+}
+
+// attributes reads a map of names to values. ~ is an absent value.
+func (d *parser) attributes(n *yaml.Node) map[string]string {
+	if n.Kind != yaml.MappingNode {
+		d.Errorf(n, "attributes: { user: ann }", "attributes must be a map of names to values")
+		return nil
+	}
+	attributes := map[string]string{}
+	d.Entries(n, "attributes", "attribute ", func(name, val *yaml.Node) {
+		attributes[name.Value] = ""
+		if !yamlfile.IsNull(val) {
+			attributes[name.Value], _ = d.Text(val, "attribute "+yamlfile.Quote(name.Value))
+		}
+	})
+	return attributes
 }
 
 // claims reads a map that is encoded as JSON.

@@ -1,0 +1,147 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/transport/policy/internal/request"
+)
+
+// shopPolicy gives customers their plan and billing day from a table.
+const shopPolicy = `name: a
+CLIENT_IP
+tables: { customers: customers.csv }
+attributes:
+  customer: SOURCE
+  plan: [{ table: customers, by: customer, column: plan }, { header: X-Plan }]
+  day: { table: customers, by: customer, column: day }
+  paying: { expr: plan == "pro" }
+key: [customer, ip]
+rules:
+  free: { when: { paying: { not: true } }, limits: 5/1h }
+  pro: { when: plan == "pro", limits: 50/month fixed_window, renews_on: day }
+`
+
+func loadShop(t *testing.T, clientIP, source string) *Policy {
+	t.Helper()
+	text := strings.NewReplacer("CLIENT_IP", clientIP, "SOURCE", source).Replace(shopPolicy)
+	p, problems := loadTable(text, "customer,plan,day\nann,pro,15\nbob,free,\n")
+	if p == nil {
+		t.Fatalf("%s does not load: %s", text, problems)
+	}
+	return p
+}
+
+// fromApplication returns a request as middleware with a callback sends it.
+func fromApplication(t *testing.T, attributes map[string]string, more ...string) *Request {
+	r := newRequest(t, "GET /", more...)
+	r.Edge, r.Attributes, r.Callback = true, attributes, request.NamingCallback
+	if len(attributes) == 0 {
+		r.Callback = request.SilentCallback
+	}
+	return r
+}
+
+var clientIPSections = []string{"", "client_ip: { trusted_proxies: [] }", "client_ip: { trusted_proxies: [192.0.2.1] }"}
+
+func TestSuppliedAttributeAndWhatFollowsFromItAreTrusted(t *testing.T) {
+	for _, clientIP := range clientIPSections {
+		for _, source := range []string{"{ header: X-Customer }", "{ application: true }"} {
+			p := loadShop(t, clientIP, source)
+			for _, header := range []string{"X-Other: 1", "X-Customer: bob"} {
+				wantPlan(t, p, fromApplication(t, map[string]string{"customer": "ann"}, header), "customer=ann: pro 50/month fixed_window renews_on=15")
+			}
+			wantPlan(t, p, fromApplication(t, map[string]string{"customer": "bob"}, "X-Customer: ann"), "customer=bob: free 5/1h")
+		}
+	}
+}
+
+func TestVisitorCannotNameACustomer(t *testing.T) {
+	const visitor = "ip=192.0.2.1: free 5/1h"
+	for _, clientIP := range clientIPSections {
+		for _, source := range []string{"{ header: X-Customer }", `{ expr: 'request.headers["x-customer"]' }`, "{ application: true }"} {
+			p := loadShop(t, clientIP, source)
+			wantPlan(t, p, fromApplication(t, map[string]string{"customer": ""}, "X-Customer: ann"), visitor)
+			wantPlan(t, p, fromApplication(t, map[string]string{}, "X-Customer: ann"), visitor)
+			leftOut := fromApplication(t, map[string]string{"language": "en"}, "X-Customer: ann", "from 192.0.2.2")
+			wantPlan(t, p, leftOut, "ip=192.0.2.2: free 5/1h")
+		}
+	}
+}
+
+func TestApplicationAttributeIsNeverRead(t *testing.T) {
+	p := loadShop(t, clientIPSections[2], "{ application: true }")
+	r := newRequest(t, "POST /?customer=ann", "Customer: ann", "X-Customer: ann", "Cookie: customer=ann", `body {"customer":"ann"}`)
+	wantPlan(t, p, r, "ip=192.0.2.1: free 5/1h")
+}
+
+func TestGatewayAndCallbackTogether(t *testing.T) {
+	const pro = "pro 50/month fixed_window"
+	byHeader := loadShop(t, clientIPSections[2], "{ header: X-Customer }")
+	wantPlan(t, byHeader, fromApplication(t, map[string]string{"language": "en"}, "X-Customer: bob"), "customer=bob: free 5/1h")
+	wantPlan(t, byHeader, fromApplication(t, map[string]string{"customer": "new"}, "X-Plan: pro"), "customer=new: "+pro)
+	// The callback may be responsible for the plan too, unless the policy says which attributes are its own.
+	wantPlan(t, byHeader, fromApplication(t, map[string]string{}, "X-Plan: pro"), "ip=192.0.2.1: free 5/1h, "+pro)
+	declared := loadShop(t, clientIPSections[2], "{ application: true }")
+	wantPlan(t, declared, fromApplication(t, map[string]string{}, "X-Plan: pro"), "ip=192.0.2.1: "+pro)
+}
+
+// An ignored header lifts no limit and lowers no cost, and credentials still identify their caller.
+func TestCallbackFreesNothing(t *testing.T) {
+	p := mustParse(t, `name: a
+attributes:
+  device: { header: X-Device }
+  api_key: { header: X-Api-Key }
+  batch: { header: X-Batch }
+rules:
+  devices: { key: [device], limits: 5/1h }
+  keys: { key: [api_key], limits: 500/1h, cost: { expr: int(batch) } }
+`)
+	wantPlan(t, p, fromApplication(t, map[string]string{}), "")
+	wantPlan(t, p, fromApplication(t, map[string]string{}, "X-Device: 7"), "device=?: devices 5/1h")
+	wantPlan(t, p, fromApplication(t, map[string]string{"device": ""}, "X-Device: 7"), "")
+	var plan Plan
+	if err := p.Plan(fromApplication(t, map[string]string{}, "X-Api-Key: k", "X-Batch: 40"), t0, &plan); err != nil {
+		t.Fatal(err)
+	}
+	if got := planText(&plan); got != "api_key=k: keys 500/1h" || plan.Checks[0].Hits != 40 {
+		t.Errorf("a batch of 40 is planned as %s with the checks %+v, want 40 hits of api_key=k", got, plan.Checks)
+	}
+}
+
+func TestCallbackWarnings(t *testing.T) {
+	byHeader, declared := loadShop(t, clientIPSections[2], "{ header: X-Customer }"), loadShop(t, clientIPSections[2], "{ application: true }")
+	for _, c := range []struct {
+		policy  *Policy
+		request *Request
+		want    string
+	}{
+		{byHeader, newRequest(t, "GET /", "X-Customer: ann"), ""},
+		{byHeader, fromApplication(t, map[string]string{}), ""},
+		{byHeader, fromApplication(t, map[string]string{}, "X-Customer: ann"), "does not accept the header X-Customer"},
+		{byHeader, fromApplication(t, map[string]string{}, "X-Plan: pro"), "does not accept the header X-Plan"},
+		{byHeader, fromApplication(t, map[string]string{"customer": "ann"}), "declare customer: { application: true }"},
+		{declared, fromApplication(t, map[string]string{"customer": "ann"}, "X-Customer: bob"), ""},
+		{declared, newRequest(t, "GET /"), "the middleware has no attributes function"},
+	} {
+		wantMessage(t, policyHooks{c.policy}.CallbackWarning(c.request), c.want)
+	}
+}
+
+func TestMessagesApplication(t *testing.T) {
+	policy := func(source string) string {
+		return "name: a\nclient_ip: { trusted_proxies: [] }\nattributes: { user: " + source + " }\nrules: { x: { key: [user, ip], limits: 5/1m } }\n"
+	}
+	const note = "3:15+4 note: user comes from the middleware's attributes or from a check; at stint proxy and /v1/auth it is absent"
+	const notTrue = ` attribute "user": application must be true; the application supplies the value under the attribute's name | user: { application: true }`
+	runMessages(t, []messageCase{
+		{"declared", policy("{ application: true }"), []string{note}},
+		{"with flags", policy("{ application: true, secret: true, lower: true }"), []string{note}},
+		{"false", policy("{ application: false }"), []string{"3:36+5" + notTrue}},
+		{"a name", policy("{ application: user_id }"), []string{"3:36+7" + notTrue}},
+		{"with a fallback", policy("[{ application: true }, { header: X }]"), []string{
+			`3:22+1 attribute "user": application cannot be combined with other sources, because only the application supplies the value | ` +
+				"define a second attribute for the other source, and list both in the key",
+		}},
+	})
+}
