@@ -22,8 +22,10 @@ const defaultPeriod = 24 * time.Hour
 // A historyRequest is what the parameters of /v1/usage ask for.
 type historyRequest struct {
 	usagehistory.Query
-	hasTimeZone bool
-	billing     string // lastBillingPeriod, currentBillingPeriod, or "" for the query's range
+	// isFromExact and isToExact are false for a duration.
+	isFromExact, isToExact bool
+	hasTimeZone            bool
+	billing                string // lastBillingPeriod, currentBillingPeriod, or "" for the query's range
 	// timeZoneFrom and columns name attributes of the customers.
 	timeZoneFrom string
 	columns      []string
@@ -35,13 +37,11 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = q.Check()
 	}
-	if err == nil {
-		err = a.checkRuleExists(ctx, &q.Query, now)
-	}
 	if err != nil {
 		respondWithError(w, err)
 		return
 	}
+	unknownRule := a.checkRuleExists(ctx, &q.Query, now)
 	out, lookup := newHistoryWriter(w, now), customers(a.activePolicies())
 	if len(q.columns) > 0 {
 		out.columns = func(row *usagehistory.Row) map[string]string { return lookup.values(row.Key, row.Rule, q.columns) }
@@ -61,7 +61,7 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	defer func() { <-semaphore }()
-	export := usagehistory.Export{Query: q.Query, Sink: out, MayCount: lookup.mayCount}
+	export := usagehistory.Export{Query: q.Query, IsFromExact: q.isFromExact, IsToExact: q.isToExact, Sink: out, MayCount: lookup.mayCount}
 	if q.To.Equal(now) {
 		export.To = time.Now() // it may have waited
 	}
@@ -70,6 +70,9 @@ func (a *api) history(w http.ResponseWriter, r *http.Request) {
 		export.LacksRow = lookup.lacksRow(now)
 	}
 	result, err := a.ExportHistory(ctx, &export)
+	if unknownRule != nil {
+		result.Inexact, result.Warnings = true, append(result.Warnings, unknownRule.Error())
+	}
 	out.end(&result, q, err)
 }
 
@@ -88,9 +91,15 @@ func (a *api) readHistoryRequest(ctx context.Context, v url.Values, now time.Tim
 		q.hasTimeZone = true
 		return err
 	})
-	read("until", func(text string) (err error) { q.To, err = parseTime(text, now, q.TimeZone); return err })
+	read("until", func(text string) (err error) {
+		q.To, q.isToExact, err = parseTime(text, now, q.TimeZone)
+		return err
+	})
 	q.From = q.To.Add(-defaultPeriod)
-	read("since", func(text string) (err error) { q.From, err = parseTime(text, now, q.TimeZone); return err })
+	read("since", func(text string) (err error) {
+		q.From, q.isFromExact, err = parseTime(text, now, q.TimeZone)
+		return err
+	})
 	read("denied", func(text string) (err error) {
 		q.Denied, err = strconv.ParseBool(text)
 		if err != nil {
@@ -184,10 +193,11 @@ func ParseDuration(text string) (time.Duration, error) {
 const maxAgo = 3650 * 24 * time.Hour
 
 // parseTime parses a duration ago (90m, 24h, 7d), a date (2027-03-01, at midnight), or a
-// timestamp (2027-03-01T12:00:00Z). A time without an offset is in the zone.
-func parseTime(text string, now time.Time, zone bucket.TimeZone) (time.Time, error) {
+// timestamp (2027-03-01T12:00:00Z). A time without an offset is in the zone. All but a duration are
+// exact.
+func parseTime(text string, now time.Time, zone bucket.TimeZone) (t time.Time, isExact bool, err error) {
 	ago, err := ParseDuration(text)
-	t, isDuration := now.Add(-ago), err == nil
+	t, isExact = now.Add(-ago), err != nil
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
 		if err != nil {
 			t, err = time.ParseInLocation(layout, strings.Replace(text, " ", "+", 1), zone.Location()) // in a URL, a + is a space
@@ -200,16 +210,13 @@ func parseTime(text string, now time.Time, zone bucket.TimeZone) (time.Time, err
 	}
 	switch {
 	case err == nil && ago != 0 && ago < time.Minute:
-		return now, fmt.Errorf("%q: must be at least a minute ago", text)
+		return now, false, fmt.Errorf("%q: must be at least a minute ago", text)
 	case err != nil:
-		return now, fmt.Errorf("%q: must be a duration such as 90m, 24h or 7d, or a date such as 2027-03-01", text)
+		return now, false, fmt.Errorf("%q: must be a duration such as 90m, 24h or 7d, or a date such as 2027-03-01", text)
 	case t.After(now):
-		return now, fmt.Errorf("%q: is in the future; give an earlier time, or omit until to report up to now", text)
+		return now, false, fmt.Errorf("%q: is in the future; give an earlier time, or omit until to report up to now", text)
 	case now.Sub(t) > maxAgo:
-		return now, fmt.Errorf("%q: must be within the last ten years", text)
-	case !isDuration && !t.Truncate(time.Minute).Equal(t):
-		return now, fmt.Errorf("%q: usage is kept by the minute; the nearest time that can be given is %s",
-			text, t.Truncate(time.Minute).Format(time.RFC3339))
+		return now, false, fmt.Errorf("%q: must be within the last ten years", text)
 	}
-	return t, nil
+	return t, isExact, nil
 }

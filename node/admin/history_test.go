@@ -26,7 +26,7 @@ func TestTimeOfHistory(t *testing.T) {
 		"since=5000d":                       {says: "must be within the last ten years"},
 		"since=2027-03-06":                  {says: "is in the future"},
 		"until=2027-03-06":                  {says: "is in the future"},
-		"since=2027-03-01T12:00:30":         {says: "the nearest time that can be given is 2027-03-01T12:00:00Z"},
+		"since=2027-03-01T12:00:30":         {from: at(3, 1, 12).Add(30 * time.Second), to: now},
 		"since=2027-03-01T12:00:00":         {from: at(3, 1, 12), to: now},
 		"since=yesterday":                   {says: "such as 90m, 24h or 7d"},
 	} {

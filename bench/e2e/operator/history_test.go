@@ -258,12 +258,48 @@ func TestEachCustomerIsBilledForTheirOwnPeriod(t *testing.T) {
 	if want := hitsBetween(requests, from, now)["user=globex"] + 1; len(current) != 1 || current[0]["hits"] != fmt.Sprint(want) || current[0]["id"] != "" {
 		t.Errorf("the current period has %v, want %d hits and no ID", current, want)
 	}
-	kit.Expect(t, kit.ExitUse, `unknown rule "cals"`, "usage", "--rule", "cals", "--admin="+n.Admin())
 	kit.Expect(t, kit.ExitUse, "is not an attribute", "usage", "--column", "iban", "--admin="+n.Admin())
-	kit.Expect(t, kit.ExitUse, "nearest period that can be given", "usage", "--admin="+n.Admin(),
-		"--since", requests[40].at.Truncate(15*time.Minute).Add(time.Minute).Format(time.RFC3339))
 
 	t.Run("the manual's recipe for Lago", func(t *testing.T) { runLagoRecipe(t, n, wantEvents) })
+}
+
+// A request that cannot be met exactly gets a report and a warning in every format. Only --strict fails.
+func TestAnInexactReportSaysSo(t *testing.T) {
+	t.Parallel()
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -5) // its minutes have expired
+	text := func(sinceMidnight time.Duration) string { return day.Add(sinceMidnight).Format(time.RFC3339) }
+	data := generateHistory(t, []pastRequest{
+		{day.Add(10*time.Hour + time.Minute), "calls", "user=ann", 7},
+		{day.Add(12 * time.Hour), "calls", "user=ann", 100},
+	})
+	n := kit.StartCluster(t, 1, "--data", data).Nodes[0]
+	usage := func(args ...string) []string { return append([]string{"usage", "--admin=" + n.Admin()}, args...) }
+	kit.Within(t, time.Minute, func() error {
+		out, status := kit.Stint(t, usage("--since", "7d", "--strict")...)
+		return kit.Unless(status == kit.ExitOK && strings.Contains(out, "user=ann"), "%s", out)
+	})
+
+	expired := []string{"--since", text(10*time.Hour + 7*time.Minute), "--until", text(10*time.Hour + 51*time.Minute + time.Second)}
+	from, to := text(10*time.Hour), text(11*time.Hour)
+	for warning, args := range map[string][]string{
+		"the report covers " + from + " to " + to: expired,
+		"usage is kept by the minute":             {"--until", time.Now().Add(-time.Minute).UTC().Format("2006-01-02T15:04") + ":01Z"},
+		`unknown rule "cals"`:                     {"--rule", "cals"},
+		`unknown policy "shp"`:                    {"--policy", "shp"},
+	} {
+		for _, format := range []string{"--csv=false", "--csv", "--json"} {
+			kit.Expect(t, kit.ExitOK, warning, append(usage(args...), format)...)
+		}
+		kit.Expect(t, kit.ExitFailed, "not exactly", append(usage(args...), "--strict")...)
+	}
+	for format, want := range map[string]string{
+		"--csv=false": day.Format(time.DateOnly) + " 10:00 to " + day.Format(time.DateOnly) + " 11:00 UTC",
+		"--csv":       from + ",user=ann,shop,calls,1,0,7,0,0,0,0,0,,," + to,
+		"--json":      `"from":"` + from + `","to":"` + to + `"`,
+	} {
+		kit.Expect(t, kit.ExitOK, want, append(usage(expired...), format)...)
+	}
+	kit.Expect(t, kit.ExitOK, "user=ann", usage("--since", from, "--until", to, "--strict")...)
 }
 
 // runLagoRecipe runs the recipe twice against a server that takes events as Lago's reference describes

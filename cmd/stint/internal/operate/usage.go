@@ -43,8 +43,8 @@ func newUsage() *cobra.Command {
 		Short: "Report usage per key over hours, days or months",
 		Long: `Report how many requests of each key were allowed and denied across all nodes, and
 how many hits the allowed requests cost. A key has one row for each rule that counts it. Times are
-in UTC, or in --time-zone. A date or a time of day is taken exactly. A duration is rounded to what
-is kept of that time.`,
+in UTC, or in --time-zone. A duration is rounded down to what is kept of that time. A date or a time
+of day is taken exactly, or else the report covers a longer period and says so.`,
 		Example: `  # Show the busiest keys of the last 24 hours
   stint usage
 
@@ -86,7 +86,8 @@ is kept of that time.`,
 	f.UintVar(&o.rows, "rows", 0, "`N` List this many keys per period. (default: 20 in the table; all with --csv, --json or --strict)")
 	f.BoolVar(&o.asCSV, "csv", false, "Print the report as CSV.")
 	f.BoolVar(&o.attributes, "attributes", false, "Add a column to the CSV for each attribute of the keys, with its plain value.")
-	f.BoolVar(&o.strict, "strict", false, "Exit with status 1 if the report is incomplete or not exact for every customer.")
+	f.BoolVar(&o.strict, "strict", false, "Exit with status 1 if the report is incomplete, is not exact for every customer, "+
+		"covers a longer period than you asked for, or is for an unknown rule.")
 	nodeapi.JSONFlag(cmd, "")
 	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	cmd.MarkFlagsMutuallyExclusive("strict", "rows")
@@ -143,6 +144,9 @@ func (o *usageFlags) run(cmd *cobra.Command, _ []string) error {
 	}
 	if err == nil && o.strict && !u.Complete {
 		return exit.Failed.With(errors.New("the report is incomplete, or comes from a node whose release cannot tell"))
+	}
+	if err == nil && o.strict && u.Inexact {
+		return exit.Failed.With(errors.New("the report is not exactly the one that you asked for: see the warning"))
 	}
 	return err
 }

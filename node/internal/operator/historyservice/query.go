@@ -30,8 +30,8 @@ func (h *Service) handleRequest(_ peer.Member, request []byte) ([]byte, error) {
 	return h.history.HandleEncoded(ctx, request, maxResponseBytes)
 }
 
-// Query queries the usage history of all members. If the query is invalid, or its period cannot be
-// given, the result's Failed field has the error.
+// Query queries the usage history of all members. If the query is invalid, the
+// result's Failed field has the error.
 func (h *Service) Query(ctx context.Context, q *usagehistory.Query) usagehistory.Result {
 	return usagehistory.Collect(q, h.config.Name, func(sink usagehistory.Sink) (usagehistory.Result, error) {
 		return h.Export(ctx, &usagehistory.Export{Query: *q, Sink: sink})

@@ -64,6 +64,9 @@ func (d *Door) readBilling(ctx context.Context, p *cachedUsage, key string, now 
 // fill takes the counts of a rule from a result. It returns false if the history cannot give the period,
 // or begins after it.
 func (b *BillingPeriod) fill(result *usagehistory.Result, rule usage.Rule) bool {
+	if result.Inexact {
+		return false
+	}
 	for _, period := range result.Periods {
 		if i := slices.IndexFunc(period.Entries, func(e usagehistory.Row) bool { return e.Rule == rule }); i >= 0 {
 			b.Counts = period.Entries[i].Counts

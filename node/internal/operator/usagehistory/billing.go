@@ -3,7 +3,6 @@ package usagehistory
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -145,9 +144,8 @@ func (g *reporter) sum(ctx context.Context, w window, keys part) (usage.Sums, er
 	from, to := w.times()
 	spans := spansOf(from, minTime(to, g.now), g.now)
 	if !g.plan.keeps(spans, g.now) {
-		q := Query{From: from, To: to}
-		_, _, err := q.available(g.plan, from, minTime(to, g.now), g.now)
-		return usage.Sums{}, fmt.Errorf("a billing period needs usage that has expired: %w", cmp.Or(err, errExpired))
+		return usage.Sums{}, fmt.Errorf("a billing period needs usage that has expired: %s is no longer kept in such detail. "+
+			"Report it with since and until, which give the nearest period", describeRange(from, to))
 	}
 	totals, err := g.fetch(ctx, interval{from: from, to: to, spans: spans}, keys)
 	if total := totals[w.from]; total != nil {
@@ -155,5 +153,3 @@ func (g *reporter) sum(ctx context.Context, w window, keys part) (usage.Sums, er
 	}
 	return usage.Sums{}, err
 }
-
-var errExpired = errors.New("only whole days in UTC are kept")

@@ -1,8 +1,6 @@
 package usagehistory
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -73,36 +71,6 @@ func WindowAround(t time.Time, quota bucket.Limit) (from, to time.Time) {
 // counting as a slightly longer one.
 const maxRequestDelay = time.Minute
 
-func isWholeMinute(t time.Time) bool { return Minute.begin(t).Equal(t) }
-
-// round returns the time that stands for one that is not exact. See Query.From.
-func (q *Query) round(t, now time.Time) time.Time {
-	if isWholeMinute(t) {
-		return t.UTC()
-	}
-	u := q.Unit
-	if !q.Each || u == Month {
-		u = Minute
-		for u < Day && now.Sub(t) > units[u].inMemory+maxRequestDelay { // even nodes without a disk have it
-			u++
-		}
-	}
-	from, _ := PeriodAround(t, u, q.TimeZone)
-	return from
-}
-
-// rounded returns the range of the query. It ends at now, or at a whole minute before.
-func (q *Query) rounded(now time.Time) (from, to time.Time) {
-	from, to = q.round(q.From, now), q.round(q.To, now)
-	if !q.To.Before(now) || (!isWholeMinute(q.To) && now.Sub(q.To) < maxRequestDelay) {
-		return from, now.UTC()
-	}
-	if !from.Before(to) {
-		return Minute.begin(q.From), Minute.end(q.To)
-	}
-	return from, to
-}
-
 // An interval is the part of a query that is added up together.
 type interval struct {
 	from, to time.Time
@@ -148,67 +116,6 @@ func (s Span) halves() (first, second Span) {
 }
 
 func (s Span) isOneUnit() bool { return s.To.Sub(s.From) <= s.Unit.Length() }
-
-// available returns the range if the nodes can give exactly that. It moves an end that need not be
-// exact. Otherwise the error names the nearest range that they can give.
-func (q *Query) available(p *plan, from, to, now time.Time) (time.Time, time.Time, error) {
-	if q.Each && q.Unit < Day {
-		return from, to, nil // a gap names the minutes or hours that have expired
-	}
-	nearFrom := nearest(from, isWholeMinute(q.From), func(t time.Time) bool {
-		return p.keeps(spansOf(t, minTime(Day.end(t), to), now), now)
-	})
-	nearTo := to
-	if to.Before(now) {
-		nearTo = nearest(to, isWholeMinute(q.To), func(t time.Time) bool {
-			return p.keeps(spansOf(maxTime(Day.begin(t), nearFrom), t, now), now)
-		})
-	}
-	for _, in := range q.intervals(nearFrom, nearTo, now) {
-		if !p.keeps(in.spans, now) {
-			nearFrom = in.to // the time zone's days begin where nothing fine enough is kept
-		}
-	}
-	isMoved := func(asked, given time.Time) bool { return isWholeMinute(asked) && !given.Equal(asked) }
-	if !nearFrom.Before(nearTo) {
-		return from, to, q.expiredError(from, to, Day.begin(from), Day.end(to), now, "without a time zone")
-	}
-	if isMoved(q.From, nearFrom) || (to.Before(now) && isMoved(q.To, nearTo)) {
-		return from, to, q.expiredError(from, to, nearFrom, nearTo, now, "")
-	}
-	return nearFrom, nearTo, nil
-}
-
-// nearest rounds t to ever coarser units until isKept accepts it. A day is always accepted.
-func nearest(t time.Time, isExact bool, isKept func(time.Time) bool) (rounded time.Time) {
-	for _, u := range slices.Backward(coarsestFirst) {
-		rounded = u.begin(t)
-		if isExact {
-			rounded = t.Round(u.Length())
-		}
-		if isKept(rounded) {
-			break
-		}
-	}
-	return rounded
-}
-
-func (q *Query) expiredError(from, to, nearFrom, nearTo, now time.Time, condition string) error {
-	text := func(t time.Time) string {
-		if !t.Before(now) {
-			return "now"
-		}
-		return t.UTC().Format(time.RFC3339)
-	}
-	if condition != "" && q.TimeZone != 0 {
-		condition = ", " + condition
-	} else {
-		condition = ""
-	}
-	return fmt.Errorf("cannot report exactly %s to %s (%s): the usage of that time is no longer kept in such detail. "+
-		"The nearest period that can be given is %s to %s%s",
-		text(from), text(to), cmp.Or(q.TimeZone.String(), "UTC"), text(nearFrom), text(nearTo), condition)
-}
 
 func minTime(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
 func maxTime(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

@@ -3,7 +3,8 @@ package usagehistory
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"math"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,24 +87,89 @@ func TestReportsAreExactInEveryTimeZone(t *testing.T) {
 	}
 }
 
-func TestAnExpiredBoundaryNamesTheNearestPeriod(t *testing.T) {
-	h, sent, now := steadyHistory(t, 70, "user=1")
+func TestAPeriodGrowsToWhatIsKept(t *testing.T) {
+	h, sent, now := steadyHistory(t, 70, "user=1") // now is 05-10 10:00:07
 	at := func(text string) time.Time {
-		parsed, _ := time.Parse("2006-01-02 15:04", "2027-"+text)
+		parsed, err := time.Parse(time.DateTime, "2027-"+text)
+		if err != nil {
+			t.Fatal(err)
+		}
 		return parsed
 	}
-	for _, x := range []struct{ from, to, wantFrom, wantTo string }{
-		{"04-01 08:07", "04-10 08:11", "04-01 08:00", "04-10 08:15"}, // minutes are kept for two days
-		{"03-02 08:00", "04-01 07:00", "03-02 00:00", "04-01 07:00"}, // hours for two months
+	kolkata := zoneOf(t, "Asia/Kolkata")
+	for name, x := range map[string]struct {
+		from, to, wantFrom, wantTo string
+		Query
+		wantReason string // "": the report is exact
+	}{
+		"kept minutes":           {"05-09 08:07:00", "05-10 08:11:00", "05-09 08:07:00", "05-10 08:11:00", Query{}, ""},
+		"seconds":                {"05-09 08:07:50", "05-10 08:11:01", "05-09 08:07:00", "05-10 08:12:00", Query{}, "by the minute"},
+		"within one minute":      {"05-10 08:07:10", "05-10 08:07:20", "05-10 08:07:00", "05-10 08:08:00", Query{}, "by the minute"},
+		"a moment ago":           {"05-10 08:00:00", "05-10 10:00:06", "05-10 08:00:00", "05-10 10:00:07", Query{}, "by the minute"},
+		"a month's last second":  {"03-01 00:00:00", "03-31 23:59:59", "03-01 00:00:00", "04-01 00:00:00", Query{}, "by the minute"},
+		"expired minutes":        {"04-01 08:14:00", "04-10 08:01:00", "04-01 08:00:00", "04-10 08:15:00", Query{}, "such detail"},
+		"expired hours":          {"03-02 20:00:00", "03-04 01:00:00", "03-02 00:00:00", "03-05 00:00:00", Query{}, "such detail"},
+		"within an expired day":  {"03-02 08:00:00", "03-02 09:00:00", "03-02 00:00:00", "03-03 00:00:00", Query{}, "such detail"},
+		"per hour":               {"04-01 08:14:30", "04-01 18:01:30", "04-01 08:00:00", "04-01 18:15:00", Query{Each: true, Unit: Hour}, "such detail"},
+		"per day":                {"03-02 08:14:30", "04-01 18:01:30", "03-02 00:00:00", "04-01 18:15:00", Query{Each: true, Unit: Day}, "such detail"},
+		"per minute":             {"05-08 11:00:30", "05-10 10:00:00", "05-08 11:00:00", "05-10 10:00:00", Query{Each: true, Unit: Minute}, "by the minute"},
+		"expired days of a zone": {"03-01 18:30:00", "03-20 18:30:00", "03-01 00:00:00", "03-21 00:00:00", Query{Each: true, Unit: Day, TimeZone: kolkata}, "whole days in UTC"},
 	} {
-		r := runQuery(t, now, Query{From: at(x.from), To: at(x.to)}, h)
-		want := fmt.Sprintf("can be given is %s to %s", at(x.wantFrom).Format(time.RFC3339), at(x.wantTo).Format(time.RFC3339))
-		if !strings.Contains(r.Failed[""], want) || r.Complete || len(r.Periods) > 0 {
-			t.Errorf("%s to %s: %d periods and the error %q, want only an error with %q", x.from, x.to, len(r.Periods), r.Failed, want)
+		e := Export{Query: x.Query, IsFromExact: true, IsToExact: true}
+		e.From, e.To = at(x.from), at(x.to)
+		r := Collect(&e.Query, "", func(sink Sink) (Result, error) {
+			e.Sink = sink
+			return Cluster{Nodes: map[string]Source{"n0": sourceOf(h)}}.Report(t.Context(), &e, now)
+		})
+		if !r.From.Equal(at(x.wantFrom)) || !r.To.Equal(at(x.wantTo)) || !r.Complete {
+			t.Errorf("%s: the report covers %v to %v (gaps %v, failed %v), want all of %s to %s", name, r.From, r.To, r.Gaps, r.Failed, x.wantFrom, x.wantTo)
 		}
-		r = runQuery(t, now, Query{From: at(x.wantFrom), To: at(x.wantTo)}, h)
-		if got, _ := hits(&r.Periods[0]); got != sent.hits(r.From, r.To) || !r.Complete {
-			t.Errorf("the nearest period has %d hits and the gaps %v, want %d and none", got, r.Gaps, sent.hits(r.From, r.To))
+		var total int64
+		for i := range r.Periods {
+			p := &r.Periods[i]
+			got, _ := hits(p)
+			total += got
+			if want := sent.hits(p.From, p.To); got != want {
+				t.Errorf("%s: %v to %v has %d hits, want %d", name, p.From, p.To, got, want)
+			}
+		}
+		if want := sent.hits(r.From, r.To); total != want {
+			t.Errorf("%s: the report has %d hits, want %d", name, total, want)
+		}
+		warnings := strings.Join(r.Warnings, "\n")
+		statesRange := strings.Contains(warnings, "covers "+describeRange(r.From, r.To))
+		if isInexact := x.wantReason != ""; r.Inexact != isInexact || statesRange != isInexact || !strings.Contains(warnings, x.wantReason) {
+			t.Errorf("%s: Inexact = %v with the warnings %q, want the range and the reason %q", name, r.Inexact, warnings, x.wantReason)
+		}
+	}
+}
+
+// Whatever the times are, a report has exactly the usage of the range that it states.
+func TestEveryRangeGivesAReport(t *testing.T) {
+	h, sent, now := steadyHistory(t, 70, "user=1")
+	random := rand.New(rand.NewPCG(1, 2))
+	upTo := func() time.Duration { // as often seconds as months
+		return time.Duration(math.Pow((80*day).Seconds(), random.Float64())) * time.Second
+	}
+	for range 300 {
+		e := Export{IsFromExact: random.IntN(2) == 0, IsToExact: random.IntN(2) == 0}
+		e.To = now.Add(-upTo())
+		e.From = e.To.Add(-upTo())
+		e.Each, e.Unit = random.IntN(2) == 0, []Unit{Day, Month}[random.IntN(2)]
+		e.TimeZone = zoneOf(t, []string{"UTC", "Asia/Kathmandu"}[random.IntN(2)])
+		r := Collect(&e.Query, "", func(sink Sink) (Result, error) {
+			e.Sink = sink
+			return Cluster{Nodes: map[string]Source{"n0": sourceOf(h)}}.Report(t.Context(), &e, now)
+		})
+		var total int64
+		for i := range r.Periods {
+			got, _ := hits(&r.Periods[i])
+			total += got
+		}
+		isCut := (e.IsFromExact && r.From.After(e.From)) || (e.IsToExact && r.To.Before(e.To))
+		if want := sent.hits(r.From, r.To); total != want || !r.Complete || !r.From.Before(r.To) || r.To.After(now) || isCut {
+			t.Errorf("%+v: %v to %v has %d hits (gaps %v, failed %v), want %d in a range that includes the exact times",
+				e, r.From, r.To, total, r.Gaps, r.Failed, want)
 		}
 	}
 }
@@ -141,8 +207,8 @@ func TestQuartersInAMixedCluster(t *testing.T) {
 	for daysAgo, isKept := range map[int]bool{0: true, 5: false} {
 		q := Query{From: Day.begin(now).AddDate(0, 0, -daysAgo).Add(-330 * time.Minute), To: now}
 		r := q.Ask(t.Context(), now, map[string]Source{"n0": previous}, nil)
-		if r.Complete != isKept || (isKept && r.Periods[0].Entries[0].Hits != sent.hits(q.From, now)) {
-			t.Errorf("since %v: %+v; want it exact: %v, or else an error", q.From, r, isKept)
+		if !r.Complete || r.Inexact == isKept || r.From.Equal(q.From) != isKept || r.Periods[0].Entries[0].Hits != sent.hits(r.From, now) {
+			t.Errorf("since %v: %+v; want it exact: %v, or else for a longer range", q.From, r, isKept)
 		}
 	}
 }

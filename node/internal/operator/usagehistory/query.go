@@ -14,7 +14,8 @@ import (
 type Query struct {
 	// From and To are exact if they are whole minutes. Any other time is rounded down: to a minute
 	// in the last two hours, to an hour in the last seven days, and otherwise to a day. With Each,
-	// it is rounded to a Unit of up to a day. The present is not rounded.
+	// it is rounded to a Unit of up to a day. The present is not rounded. If the detail for an exact
+	// time has expired, the result covers a longer range, and is Inexact.
 	From, To time.Time
 	// TimeZone is where the hours, days and months of Each begin.
 	TimeZone bucket.TimeZone
@@ -56,6 +57,8 @@ type Result struct {
 	// Accepted has the gaps that leave the result complete: an operator has accepted them, or a node
 	// failed while it had no requests.
 	Accepted []Gap `json:"accepted_gaps,omitempty"`
+	// Inexact is true if the result is not for exactly what the query names. Warnings says why.
+	Inexact bool `json:"inexact,omitempty"`
 	// Warnings name what may be wrong, but leaves the result complete.
 	Warnings []string       `json:"warnings,omitempty"`
 	Periods  []ResultPeriod `json:"periods"`
@@ -101,7 +104,7 @@ func (q *Query) Check() error {
 }
 
 // Ask queries all nodes, and adds up their responses. absent lists the members that cannot be
-// queried, each as "NAME (STATE)". If the period cannot be given, Failed has the error.
+// queried, each as "NAME (STATE)". If the query is invalid, Failed has the error.
 func (q *Query) Ask(ctx context.Context, now time.Time, nodes map[string]Source, absent []string) Result {
 	return Collect(q, "", func(sink Sink) (Result, error) {
 		return Cluster{Nodes: nodes, Absent: absent}.Report(ctx, &Export{Query: *q, Sink: sink}, now)

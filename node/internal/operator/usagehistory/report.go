@@ -28,6 +28,9 @@ type Cluster struct {
 // An Export is a query whose rows are streamed.
 type Export struct {
 	Query
+	// IsFromExact and IsToExact say that the time is meant exactly even if it has seconds. The range
+	// then includes the whole minute.
+	IsFromExact, IsToExact bool
 	// BillingPeriod, if it is set, gives each row its own period in place of From and To.
 	BillingPeriod BillingPeriod
 	// LacksRow reports whether the table with the billing days lacks a customer, and whether it is
@@ -50,11 +53,11 @@ type Sink interface {
 
 // A reporter is the state of a running report.
 type reporter struct {
-	*Export
-	now    time.Time
-	plan   *plan
-	nodes  map[string]Source // a node that has failed is not queried again
-	absent map[string]string // the states of the members that do not respond
+	*Export // a copy, whose time zone may change
+	now     time.Time
+	plan    *plan
+	nodes   map[string]Source // a node that has failed is not queried again
+	absent  map[string]string // the states of the members that do not respond
 
 	mu     sync.Mutex // protects result while nodes are queried in parallel
 	result Result
@@ -63,10 +66,10 @@ type reporter struct {
 const noResponse = "no response"
 
 // Report streams a report to its sink, and returns the rest of it, without Periods. It holds one part
-// of the keys at a time, so its memory does not grow with its rows. If the period cannot be given,
+// of the keys at a time, so its memory does not grow with its rows. If the query is invalid,
 // the error comes before the sink is called.
 func (c Cluster) Report(ctx context.Context, e *Export, now time.Time) (Result, error) {
-	g := &reporter{Export: e, now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
+	g := &reporter{Export: new(*e), now: now, nodes: maps.Clone(c.Nodes), absent: map[string]string{}}
 	g.result.Failed = map[string]string{}
 	for _, member := range c.Absent {
 		name, state, _ := strings.Cut(strings.TrimSuffix(member, ")"), " (")
@@ -106,12 +109,7 @@ func (g *reporter) reportRange(ctx context.Context) (spans []Span, err error) {
 	if err := g.Check(); err != nil {
 		return nil, err
 	}
-	from, to := g.rounded(g.now)
-	g.begin(ctx, from, to)
-	g.result.From, g.result.To, err = g.available(g.plan, from, to, g.now)
-	if err != nil {
-		return nil, err
-	}
+	g.chooseRange(ctx)
 	if g.Each {
 		g.result.Per = g.Unit.String()
 	}
