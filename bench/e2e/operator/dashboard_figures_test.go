@@ -3,9 +3,12 @@
 package operator
 
 import (
+	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/proc"
@@ -51,6 +54,77 @@ rules:
 	}
 	b.click("#top .link", "3 rules")
 	b.waitFor("#top", "shop/month", " of 900,000")
+}
+
+// Neither a gateway, a direct check nor the middleware reports the response to these allowed requests.
+func TestDashboardCountsUnreportedStatuses(t *testing.T) {
+	t.Parallel()
+	const policy = `name: shop
+client_ip: { trusted_proxies: [127.0.0.1] }
+key: ip
+rules:
+  items: { match: /items/, limits: 100000/1h }
+  admin: { match: /admin, limits: blocked }
+`
+	for name, send := range map[string]func(n *proc.Node, path string){
+		"forward auth": func(n *proc.Node, path string) {
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Checks()+"/v1/auth", nil)
+			request.Header = http.Header{"X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {path}, "X-Forwarded-For": {"192.0.2.1"}}
+			kit.ResponseTo(request)
+		},
+		"check": func(n *proc.Node, path string) {
+			body := checksBody{Checks: []params{{"attributes": params{"method": "GET", "path": path, "ip": "192.0.2.1"}}}}
+			proc.Call(t.Context(), http.MethodPost, "http://"+n.Checks()+"/v1/check", body, nil)
+		},
+		"middleware": func(n *proc.Node, path string) {
+			body := params{"requests": []params{{"method": "GET", "path": path, "peer": "192.0.2.1"}}}
+			if err := proc.Call(t.Context(), http.MethodPost, "http://"+n.Checks()+"/v1/begin", body, nil); err != nil {
+				t.Error(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := kit.StartCluster(t, 2, "--policy", kit.TempFile(t, "shop.yaml", policy))
+			b := openBrowser(t, c.Nodes[0].AdminURL())
+			kit.Within(t, 30*time.Second, func() error {
+				for _, path := range []string{"/items/1", "/no-rule", "/admin"} {
+					send(c.Nodes[1], path)
+				}
+				var live admin.Live
+				if err := proc.Call(t.Context(), http.MethodGet, c.Nodes[0].AdminURL()+"/v1/live", nil, &live); err != nil {
+					return err
+				}
+				byStatus, byRoute := live.Targets.Unreported.Requests(), 0.0
+				for _, s := range live.Targets.Statuses {
+					byStatus += s.Requests()
+				}
+				for _, r := range live.Targets.Routes {
+					byRoute += r.Requests()
+				}
+				addsUp := len(live.Targets.Routes) == 3 && math.Abs(byStatus-byRoute) < 0.001*byRoute
+				shown := b.text("#statuses")
+				return kit.Unless(addsUp && strings.Contains(shown, "Not reported"),
+					"the page shows %q for %+v, want three routes, and statuses that add up to them", shown, live.Targets)
+			})
+		})
+	}
+}
+
+// The list has room for eight rows, which still add up to all requests.
+func TestDashboardSumsRareStatuses(t *testing.T) {
+	t.Parallel()
+	var statuses []string
+	for i := range 9 {
+		statuses = append(statuses, fmt.Sprintf(`{"status":%d,"allowed_per_s":%d,"denied_per_s":0}`, 400+i, 900-100*i))
+	}
+	answers := map[string]string{
+		"/v1/steering": `{"records":[]}`, "/v1/members": calmMembers, "/v1/top": topWith(), "/v1/usage": `{"periods":[]}`,
+		"/v1/live": `{"now_ms":1700000000000,"rules":[],"keys":[],"points":[],"senders":[],
+			"requests":{"allowed_per_s":4620,"denied_per_s":1,"callers":[],"networks":[],"steps":[]},
+			"targets":{"statuses":[` + strings.Join(statuses, ",") + `],"status_unreported":{"allowed_per_s":120,"denied_per_s":1}}}`,
+	}
+	b := openBrowser(t, dashboardOver(t, "", func(path string) string { return answers[path] }))
+	b.waitFor("#statuses", "400 900", "405 400", "Others 600", "Not reported 121")
 }
 
 // No caller stands out, but the traffic is far above the usual.

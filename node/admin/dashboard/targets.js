@@ -16,10 +16,32 @@ const requestsColumn = { label: "Requests/s", className: "right", cell: row => f
 const routesTable = new Table("routes", [textColumn("Route", row => row.route, "text"), deniedColumn, requestsColumn],
   { rowID: row => row.route, sortedBy: "Requests/s" });
 
+// A row's status is a number, or one of these texts.
+const UNREPORTED = "Not reported";
+const OTHER_STATUSES = "Others";
+
 const statusesTable = new Table("statuses", [
-  { ...textColumn("Status", row => String(row.status)), cell: row => span(row.status >= 400 ? "denied" : "", String(row.status)) },
+  { ...textColumn("Status", row => String(row.status)), cell: statusCell },
   requestsColumn,
 ], { rowID: row => row.status, sortedBy: "Requests/s" });
+
+function statusCell({ status }) {
+  if (typeof status === "string") return span("soft", status);
+  return span(status >= 400 ? "denied" : "", String(status));
+}
+
+// statusRows returns rows that add up to all requests, so that no status looks more common than it is.
+function statusRows(statuses, unreported) {
+  const last = unreported ? [{ ...unreported, status: UNREPORTED }] : [];
+  const room = MAX_TARGET_ROWS - last.length;
+  if (statuses.length <= room) return [...statuses, ...last];
+  const others = { status: OTHER_STATUSES, allowed_per_s: 0, denied_per_s: 0 };
+  for (const row of statuses.slice(room - 1)) {
+    others.allowed_per_s += row.allowed_per_s;
+    others.denied_per_s += row.denied_per_s;
+  }
+  return [...statuses.slice(0, room - 1), others, ...last];
+}
 
 const DENIAL_REASONS = {
   limit: denial => `over ${denial.limit}`,
@@ -43,9 +65,10 @@ function denialID(denial) {
 }
 
 function drawTargets({ targets, older }) {
-  const { routes = [], statuses = [], denials = [] } = targets ?? {};
+  const { routes = [], statuses = [], status_unreported: unreported, denials = [] } = targets ?? {};
   routesTable.show(routes.slice(0, MAX_TARGET_ROWS), "No request with a path in the last 10 seconds.");
-  statusesTable.show(statuses.slice(0, MAX_TARGET_ROWS), "None seen. Only the proxy sees every response.");
+  statusesTable.show(statusRows(statuses, unreported), "No request in the last 10 seconds.");
+  $("statuses-note").textContent = unreported ? "Gateways and direct checks report no responses. Middleware reports those that a rule needs." : "";
   $("routes-note").textContent = older ? `${formatNames(older)} must be upgraded to report routes, statuses and denials.` : "";
 
   // The nodes forget a denial after 10 seconds, so the page keeps it. Rows do not move under the pointer.

@@ -19,7 +19,9 @@ type Report struct {
 	Seconds  float64  `json:"seconds"`
 	Routes   []Route  `json:"routes"`
 	Statuses []Status `json:"statuses"`
-	Tenants  []Tenant `json:"tenants"`
+	// Unreported is the traffic whose status no integration has reported. With Statuses, it is all requests.
+	Unreported usage.Rate `json:"status_unreported,omitzero"`
+	Tenants    []Tenant   `json:"tenants"`
 	// Denials has the last denial of each caller under each rule, the newest first.
 	Denials []Denial `json:"denials"`
 }
@@ -49,6 +51,7 @@ func Merge(reports []Report) Report {
 		all.Seconds = min(all.Seconds, r.Seconds)
 		all.Routes = append(all.Routes, r.Routes...)
 		all.Statuses = append(all.Statuses, r.Statuses...)
+		all.Unreported.Add(r.Unreported)
 		all.Tenants = append(all.Tenants, r.Tenants...)
 		all.Denials = append(all.Denials, r.Denials...)
 	}

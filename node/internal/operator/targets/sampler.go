@@ -37,6 +37,8 @@ func (s *Sampler) Report(now time.Time) Report {
 		}
 		if r.Status != 0 {
 			all.Statuses = append(all.Statuses, Status{r.Status, rate})
+		} else {
+			all.Unreported.Add(rate)
 		}
 		for _, id := range r.Tenants {
 			all.Tenants = append(all.Tenants, Tenant{id, rate})
