@@ -4,7 +4,7 @@ VERSION ?= $(shell cat cmd/stint/version.txt)
 LDFLAGS  = -s -w -X main.version=$(VERSION)
 IMAGE   ?= stint:latest
 # The files that repeat the version.
-VERSIONED = docs/deploy/chart/Chart.yaml docs/clients/pyproject.toml docs/clients/package.json
+VERSIONED = docs/deploy/chart/Chart.yaml docs/clients/pyproject.toml docs/clients/package.json package.json
 # bench is a module of its own, which ./... does not match.
 PACKAGES = ./... ./bench/...
 # The Compose plugin if it is installed, else the older standalone program.

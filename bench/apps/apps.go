@@ -1,6 +1,6 @@
-// Package apps runs one small API in Flask, Django, FastAPI and Express, with or without Stint's
-// middleware. The frameworks are the newest that the machine supports, and the packages are
-// those of the checkout.
+// Package apps runs one small API in Flask, Django, FastAPI, Express, Fastify and Hono, with or
+// without Stint's middleware. The frameworks are the newest that the machine supports, and the
+// packages are those of the checkout.
 //
 // The query of a request says what the API does:
 //
@@ -49,8 +49,10 @@ var (
 	Django  = App{"Django", "WSGI", gunicorn + "django_app:app"}
 	FastAPI = App{"FastAPI", "ASGI", uvicorn + "fastapi_app:app"}
 	Express = App{"Express", "Express", "node express_app.mjs PORT"}
+	Fastify = App{"Fastify", "Fastify", "node fastify_app.mjs PORT"}
+	Hono    = App{"Hono", "Hono", "node hono_app.mjs PORT"}
 
-	All = []App{Flask, Django, FastAPI, Express}
+	All = []App{Flask, Django, FastAPI, Express, Fastify, Hono}
 )
 
 // Install writes the applications and the packages into a directory, and links the frameworks there.

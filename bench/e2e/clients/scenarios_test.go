@@ -75,7 +75,7 @@ func scenarios() []scenario {
 	return []scenario{
 		{"only failed logins count", func(c *caller) {
 			for _, status := range []string{"200", "200", "200", "401", "401", "200"} {
-				c.note(c.post("/login?status="+status, "", ""))
+				c.note(c.post("/login?status="+status, "text/plain", ""))
 			}
 		}, []string{"200 1", "200 1", "200 1", "401 1", "401 0", "429 0"}},
 		{"a key from the body", func(c *caller) {

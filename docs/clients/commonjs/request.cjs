@@ -1,35 +1,32 @@
 // Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
 "use strict"
 
-// Reads a request for /v1/begin, and leaves it as it was for the application.
+// Reads a request of Node.js, and leaves it as it was for the application.
 
-function describe(req, trace) {
-  const headers = { ...headerObject(req.headers), ...trace }
-  const path = req.originalUrl.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
-  return { method: req.method, path, headers, peer: req.ip, size: declaredSize(req) }
-}
-
-function headerObject(headers) {
-  const present = Object.entries(headers).filter(([, value]) => value !== undefined && value !== null)
-  return Object.fromEntries(present.map(([name, value]) => [name, Array.isArray(value) ? value.map(utf8) : utf8(value)]))
-}
-
-function utf8(value) {
-  const text = String(value)
-  if (!/[\x80-\xff]/.test(text)) return text
-  const bytes = Buffer.from(text, "latin1")
-  return Buffer.from(bytes.toString()).equals(bytes) ? bytes.toString() : { latin1: bytes.toString("latin1") }
+function incomingRequest(req, res, { path, peer, parsed }) {
+  const size = declaredSize(req)
+  const encoded = () => (req.readableEnded ? encodeParsed(parsed(), req.headers["content-type"]) : {})
+  return {
+    method: req.method,
+    path,
+    headers: req.headers,
+    peer,
+    size,
+    readAhead: async (wanted) => (req.readableEnded || req.readableFlowing ? encoded() : readAhead(req, wanted)),
+    received: size >= 0 ? () => size : countBody(req, encoded().bytes?.length ?? req.readableLength),
+    hasClientLeft: () => Boolean(res.destroyed || req.socket.destroyed),
+    isAnswered: () => res.headersSent,
+  }
 }
 
 function declaredSize(req) {
-  const length = Number(req.headers["content-length"] ?? 0)
-  return req.headers["transfer-encoding"] || !Number.isSafeInteger(length) || length < 0 ? -1 : length
+  const isChunked = req.headers["transfer-encoding"]
+  const hasFrames = req.httpVersionMajor > 1 && !Reflect.get(req, "stream")?.endAfterHeaders // HTTP/2 need not declare a body
+  const length = Number(req.headers["content-length"] ?? (hasFrames ? -1 : 0))
+  return isChunked || !Number.isSafeInteger(length) || length < 0 ? -1 : length
 }
 
-function countBody(req) {
-  const declared = declaredSize(req)
-  if (declared >= 0) return () => declared
-  let size = req.readableEnded ? parsedBody(req).bytes?.length ?? 0 : req.readableLength
+function countBody(req, size) {
   const push = req.push
   req.push = (part, encoding) => {
     size += part?.length ?? 0
@@ -38,8 +35,11 @@ function countBody(req) {
   return () => size
 }
 
+function hasReceivedEnd(stream) {
+  return Reflect.get(stream, "_readableState").ended
+}
+
 async function readAhead(req, wanted) {
-  if (req.readableEnded || req.readableFlowing) return parsedBody(req)
   if (req.destroyed) return undefined
   return new Promise((resolve) => {
     const parts = []
@@ -51,32 +51,38 @@ async function readAhead(req, wanted) {
         parts.push(typeof part === "string" ? Buffer.from(part, req.readableEncoding ?? undefined) : part)
         size += parts[parts.length - 1].length
       }
-      if (!req.complete && size < wanted) return false
+      if (!hasReceivedEnd(req) && size < wanted) return false
       req.off("readable", read).off("close", leave)
       const bytes = Buffer.concat(parts)
       if (size > 0) req.unshift(bytes) // in the same turn as the last read, so the stream does not end
-      resolve({ bytes })
+      resolve(req.aborted ? undefined : { bytes }) // HTTP/2 also ends a body that was cut
       return true
     }
     if (!read()) req.on("readable", read).on("close", leave)
   })
 }
 
-function parsedBody({ body, headers, readableEnded }) {
+function encodeParsed(body, type) {
   const plain = { "content-encoding": undefined }
-  if (!readableEnded || body === undefined) return {}
+  if (body === undefined) return {}
   if (Buffer.isBuffer(body)) return { bytes: body, headers: plain }
-  const isJSON = Boolean(headers["content-type"]?.includes("json"))
   if (typeof body === "string") return { bytes: Buffer.from(body), headers: plain }
-  if (isJSON) return { bytes: Buffer.from(JSON.stringify(body)), headers: { ...plain, "content-type": "application/json" } }
-  const form = new URLSearchParams()
-  const add = (name, value) => {
-    if (!value || typeof value !== "object") form.append(name, String(value))
-    else if (Array.isArray(value)) value.forEach((one) => add(name, one))
-    else Object.entries(value).forEach(([key, one]) => add(name ? `${name}[${key}]` : key, one))
+  if (type?.includes("json")) {
+    return { bytes: Buffer.from(JSON.stringify(body)), headers: { ...plain, "content-type": "application/json" } }
   }
-  add("", body)
+  const form = new URLSearchParams()
+  const add = (name, value, parents) => {
+    if (!value || typeof value !== "object") {
+      form.append(name, String(value))
+      return true
+    }
+    if (parents.includes(value)) return false // these are a parser's own objects, not the fields of a form
+    const path = [...parents, value]
+    if (Array.isArray(value)) return value.every((one) => add(name, one, path))
+    return Object.entries(value).every(([key, one]) => add(name ? `${name}[${key}]` : key, one, path))
+  }
+  if (!add("", body, [])) return {}
   return { bytes: Buffer.from(form.toString()), headers: { ...plain, "content-type": "application/x-www-form-urlencoded" } }
 }
 
-module.exports = { describe, headerObject, countBody, readAhead }
+module.exports = { incomingRequest, hasReceivedEnd, encodeParsed }

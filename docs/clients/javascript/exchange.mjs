@@ -1,86 +1,81 @@
-// Reports the response to a request that has a ticket.
+// Follows a response of Node.js for a request that has a ticket.
 
-import { headerObject } from "./request.mjs"
+import { latin1Headers, setHeaders } from "./headers.mjs"
 
-/**
- * @typedef {import("../stint.mjs").Decision & {
- *   send_body?: number, queued?: boolean, unsupported?: boolean, warnings?: string[], request_headers?: Record<string, string>,
- *   ticket?: string, owner?: unknown, renew_ms?: number, report_start?: boolean, report_body?: boolean, drain?: boolean,
- *   state?: string, slot_lost?: boolean }} Verdict an answer of /v1/begin, /v1/wait or /v1/end
- */
+/** @typedef {import("./ticket.mjs").Ticket} Ticket */
 
 /**
- * @typedef {object} Cluster what the middleware uses of a client
- * @property {(route: string, fields: object, options?: object) => Promise<Verdict>} call
- * @property {(check: object, verdict: Verdict) => Verdict} count
- * @property {() => Record<string, string> | undefined} trace
- * @property {(text: string) => void} warnOnce
+ * Gives the response of an allowed request the policy's headers, and reports it if the request has a ticket.
+ * @param {import("node:http").IncomingMessage} req
+ * @param {import("node:http").ServerResponse} res
+ * @param {import("./ticket.mjs").Verdict} verdict
+ * @param {Ticket} [ticket]
  */
-
-const PART_BYTES = 256 * 1024 // of a response body in one report
-const MAX_DRAIN = 600_000 // how long a response that counts tokens goes on after its client has left
-const MAX_DRAIN_PAUSE = 30_000 // after that long without a write, its handler is taken to have stopped
-const REPEAT_FOR = 60_000 // how long an end that has failed is sent again
+export function followResponse(req, res, verdict, ticket) {
+  if (ticket) new Exchange(ticket, req, res).observe()
+  setHeaders(res, verdict.headers)
+}
 
 /**
  * Stands between a handler and its response. The node learns the status before the client does, and the end before the
  * client has the last byte. So a client's next request never runs into the reservation of its previous one.
  *
- * A handler's calls do not wait, so they are held, in order, while a report is on its way.
+ * A handler's calls do not wait, so they are held, in order, while a report is on its way. Other middleware wraps the same
+ * methods. What was added later sees a held call as made. What was added earlier sees nothing of it until it is made.
  */
-export class Exchange {
+class Exchange {
   /** @type {"open" | "held" | "passed"} */
   #head = "open"
-  #status = 0
-  /** @type {object | undefined} */
-  #headers
-  #length = Infinity // the response's Content-Length
   /** @type {(() => unknown)[]} */
   #held = []
   #isReporting = false
+  #isDestroyed = false // by the application
   #owesDrain = false // a held write has returned false
+  /**
+   * The listeners for "drain" that earlier middleware has moved to a stream of its own, as `compression` does.
+   * @type {Set<() => void>}
+   */
+  #movedListeners = new Set()
+  /**
+   * The events that would tell the handler that its client has left.
+   * @type {(() => unknown)[]}
+   */
+  #withheld = []
 
-  /** @type {Buffer[]} */
-  #unreported = []
-  #offset = 0 // of the first unreported byte
-  #written = 0
-  #sent = 0 // of the written bytes, those before the client left
-  #isStartDue
-  /** @type {string | undefined} */
-  #ending
-  #hasEnded = false // the ending was reported
-  #hasClientLeft = false
-  /** @type {NodeJS.Timeout[]} */
-  #timers = []
-  /** @type {NodeJS.Timeout | undefined} */
-  #drainPause
-  #afterEnd = () => {}
-
-  #cluster
-  #verdict
+  #ticket
   #req
   #res
-  #received
 
   /**
-   * @param {Cluster} cluster
-   * @param {Verdict} verdict
+   * @param {Ticket} ticket
    * @param {import("node:http").IncomingMessage} req
    * @param {import("node:http").ServerResponse} res
-   * @param {() => number} received returns the size of the request's body
    */
-  constructor(cluster, verdict, req, res, received) {
-    this.#cluster = cluster
-    this.#verdict = verdict
+  constructor(ticket, req, res) {
+    this.#ticket = ticket
     this.#req = req
     this.#res = res
-    this.#received = received
-    this.#isStartDue = Boolean(verdict.report_start)
   }
 
   observe() {
+    this.#wrapOutput()
+    this.#wrapImplicitHead()
+    this.#wrapEvents()
+    for (const name of ["setHeader", "appendHeader", "removeHeader"]) {
+      this.#wrap(name, (pass, ...args) => {
+        if (this.#head !== "held") return pass(...args)
+        throw Object.assign(new Error("Cannot change headers after they are sent"), { code: "ERR_HTTP_HEADERS_SENT" })
+      })
+    }
+    this.#wrap("destroy", (pass, ...args) => {
+      this.#isDestroyed = true
+      this.#release()
+      return pass(...args)
+    })
+  }
+
+  #wrapOutput() {
     const res = this.#res
-    this.#timers.push(setInterval(() => this.#send({ running: true }), this.#verdict.renew_ms).unref())
     let isImplicit = false
     const commit = () => {
       if (this.#head !== "open") return
@@ -96,39 +91,69 @@ export class Exchange {
       commit()
       this.#forward(pass)
     })
+    this.#wrap("flush", (pass, ...args) => { // middleware that buffers adds it
+      this.#forward(() => pass(...args))
+    })
     this.#wrap("write", (pass, ...args) => {
       commit()
-      this.#note(args[0], args[1])
+      this.#ticket.write(args[0], args[1])
       return this.#write(() => pass(...args), args.at(-1))
     })
     this.#wrap("end", (pass, ...args) => {
       commit()
-      if (args[0] && typeof args[0] !== "function") this.#note(args[0], args[1])
-      this.#ending ??= "answered"
+      if (args[0] && typeof args[0] !== "function") this.#ticket.write(args[0], args[1])
+      this.#ticket.end("answered")
       Object.defineProperty(res, "writableEnded", { value: true, configurable: true })
-      this.#forward(() => pass(...args))
+      this.#forward(() => {
+        Reflect.deleteProperty(res, "writableEnded")
+        return pass(...args)
+      })
       return res
     })
-    for (const name of ["setHeader", "removeHeader"]) {
-      this.#wrap(name, (pass, ...args) => {
-        if (this.#head !== "held") return pass(...args)
-        throw Object.assign(new Error("Cannot change headers after they are sent"), { code: "ERR_HTTP_HEADERS_SENT" })
-      })
-    }
-    this.#wrap("destroy", (pass, ...args) => {
-      this.#release()
-      return pass(...args)
-    })
-    this.#wrap("emit", (pass, event, ...args) => (event === "close" ? this.#close(() => pass(event)) : pass(event, ...args)))
   }
 
   /**
-   * @param {string} name a method of the response
+   * Earlier middleware may have kept `write` or `end`, and call it past this class. Node.js then asks for the head, and
+   * sends the body at once. Later middleware asks for the head too, but its body comes through this class.
+   */
+  #wrapImplicitHead() {
+    const res = this.#res
+    const { write, end } = res
+    this.#wrap("_implicitHeader", (pass) => {
+      if (this.#head === "passed" || res.write !== write || res.end !== end) return pass()
+      pass()
+      this.#release()
+    })
+  }
+
+  #wrapEvents() {
+    const res = this.#res
+    this.#wrap("emit", (pass, event, ...args) => {
+      const emit = () => pass(event, ...args)
+      return event === "close" || event === "finish" ? this.#close(emit) : emit() // HTTP/2 emits both if the client leaves
+    })
+    for (const name of ["on", "addListener"]) {
+      this.#wrap(name, (pass, event, listener) => {
+        const result = pass(event, listener)
+        if (event === "drain" && !res.rawListeners(event).includes(listener)) this.#movedListeners.add(listener)
+        return result
+      })
+    }
+    for (const name of ["off", "removeListener"]) {
+      this.#wrap(name, (pass, event, listener) => {
+        if (event === "drain") this.#movedListeners.delete(listener)
+        return pass(event, listener)
+      })
+    }
+  }
+
+  /**
+   * @param {string} name a method that the response may have
    * @param {(pass: (...args: any[]) => any, ...args: any[]) => unknown} wrapper
    */
   #wrap(name, wrapper) {
-    const pass = Reflect.get(this.#res, name).bind(this.#res)
-    Reflect.set(this.#res, name, (/** @type {any[]} */ ...args) => wrapper(pass, ...args))
+    const pass = Reflect.get(this.#res, name)?.bind(this.#res)
+    if (pass) Reflect.set(this.#res, name, (/** @type {any[]} */ ...args) => wrapper(pass, ...args))
   }
 
   /**
@@ -143,11 +168,10 @@ export class Exchange {
     setGivenHeaders(res, rest.find((argument) => argument && typeof argument === "object") ?? {})
     res.statusCode = status
     this.#head = "held"
-    this.#status = this.#hasClientLeft && status >= 500 ? 499 : Math.trunc(status) // it may have failed for that reason alone
-    this.#headers = headerObject(res.getHeaders())
-    this.#length = Number(res.getHeader("content-length") ?? Infinity)
+    this.#ticket.start(status, res.getHeaders())
     Object.defineProperty(res, "headersSent", { value: true, configurable: true })
     this.#held.push(() => {
+      Reflect.deleteProperty(res, "headersSent")
       res.statusCode = status
       writeHead?.(status)
     })
@@ -155,30 +179,11 @@ export class Exchange {
   }
 
   /**
-   * @param {string | Uint8Array} part
-   * @param {unknown} encoding
-   */
-  #note(part, encoding) {
-    if (typeof part !== "string" && !(part instanceof Uint8Array)) throw new TypeError("a body must be a string or a Buffer")
-    const known = typeof encoding === "string" ? /** @type {BufferEncoding} */ (encoding) : undefined
-    const size = Buffer.byteLength(part, known)
-    this.#written += size
-    if (this.#req.method !== "HEAD" && !this.#hasClientLeft) this.#sent += size
-    if (this.#verdict.report_body && !this.#hasEnded) {
-      this.#unreported.push(typeof part === "string" ? Buffer.from(part, known) : Buffer.from(part))
-    } else {
-      this.#offset = this.#written
-    }
-    if (this.#written >= this.#length) this.#ending ??= "answered"
-    this.#drainPause?.refresh()
-  }
-
-  /**
    * @param {() => boolean} write
    * @param {unknown} callback
    */
   #write(write, callback) {
-    const isDiscarded = () => this.#hasClientLeft && this.#verdict.drain
+    const isDiscarded = () => this.#ticket.hasClientLeft && this.#ticket.verdict.drain
     const deliver = () => {
       if (!isDiscarded()) return write()
       if (typeof callback === "function") process.nextTick(callback)
@@ -195,15 +200,10 @@ export class Exchange {
    * @param {() => T} call
    */
   #forward(call) {
-    if (!this.#isReporting && !this.#isReportDue()) return call()
+    if (!this.#isReporting && !this.#ticket.isReportDue()) return call()
     this.#held.push(call)
     this.#reportSoon()
     return undefined
-  }
-
-  #isReportDue() {
-    if (this.#hasEnded) return false
-    return Boolean(this.#ending) || (this.#isStartDue && this.#status > 0) || this.#written - this.#offset >= PART_BYTES
   }
 
   async #reportSoon() {
@@ -212,7 +212,7 @@ export class Exchange {
     const unguard = this.#guardSocket()
     await undefined // most handlers write the whole response at once, and one report does for all of it
     try {
-      while (this.#isReportDue()) await this.#report()
+      while (this.#ticket.isReportDue()) this.#revise(await this.#ticket.report())
       this.#isReporting = false
       unguard()
       this.#release()
@@ -226,6 +226,7 @@ export class Exchange {
    * @returns {() => void} ends the guard
    */
   #guardSocket() {
+    if (this.#req.httpVersionMajor > 1) return () => {} // its socket is a stand-in, on which a guard would stay
     const { socket } = this.#req
     const { destroy } = socket
     const guard = (/** @type {Error | undefined} */ error) => {
@@ -241,43 +242,18 @@ export class Exchange {
   #release() {
     if (this.#head === "held") this.#head = "passed"
     let hasRoom = true
-    for (const call of this.#held.splice(0)) hasRoom = call() !== false
-    if (this.#hasEnded) this.#afterEnd()
+    for (const call of this.#held.splice(0)) if (call() === false) hasRoom = false
+    if (this.#ticket.isEndReported) for (const emit of this.#withheld.splice(0)) emit()
     const owesDrain = this.#owesDrain && hasRoom // without room, Node.js emits it
     this.#owesDrain = false
-    if (owesDrain) this.#res.emit("drain")
+    if (owesDrain) this.#emitDrain()
   }
 
-  /** Brings the node up to date. */
-  async #report() {
-    const [ending, body, offset] = [this.#ending, Buffer.concat(this.#unreported.splice(0)), this.#offset]
-    this.#isStartDue &&= this.#status === 0
-    this.#offset = this.#written
-    this.#hasEnded = Boolean(ending)
-    if (ending) for (const timer of this.#timers) clearTimeout(timer)
-    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#received() }
-    for (let at = 0; at === 0 || at < body.length; at += PART_BYTES) {
-      const state = ending && at + PART_BYTES >= body.length ? { ending } : { running: true }
-      const part = body.length > 0 ? body.subarray(at, at + PART_BYTES) : undefined
-      this.#revise((await this.#send({ ...report, ...state, offset: offset + at }, part)).headers)
-    }
-  }
-
-  /**
-   * Sends a report. An end that fails is repeated in the background.
-   * @param {{ running?: boolean, ending?: string, offset?: number }} report
-   * @param {Buffer} [attached]
-   */
-  async #send(report, attached, until = performance.now() + REPEAT_FOR) {
-    const { ticket, owner } = this.#verdict
-    const result = await this.#cluster.call("end", { ticket, ...report }, { attached, first: owner })
-    if (report.ending && [result.via, result.state].includes("unavailable") && performance.now() < until) {
-      setTimeout(() => this.#send(report, attached, until), 1000).unref()
-    }
-    if (result.slot_lost && !this.#hasEnded) {
-      this.#cluster.warnOnce("a request has lost its concurrency slot, because it was not renewed within the limit's max")
-    }
-    return result
+  #emitDrain() {
+    const own = this.#res.rawListeners("drain") // `compression` moves them back if it does not compress
+    const moved = [...this.#movedListeners].filter((listener) => !own.includes(listener))
+    this.#res.emit("drain")
+    for (const listener of moved) listener.call(this.#res)
   }
 
   /**
@@ -286,7 +262,8 @@ export class Exchange {
    */
   #revise(headers) {
     if (this.#head !== "held") return
-    const isOurs = (/** @type {string} */ name) => this.#res.getHeader(name) === latin1(this.#verdict.headers[name] ?? "")
+    const ours = latin1Headers(this.#ticket.verdict.headers)
+    const isOurs = (/** @type {string} */ name) => this.#res.getHeader(name) === (ours[name] ?? "")
     this.#head = "passed"
     setHeaders(this.#res, Object.fromEntries(Object.entries(headers).filter(([name]) => isOurs(name))))
     this.#head = "held"
@@ -297,23 +274,28 @@ export class Exchange {
    * @param {() => boolean} emit
    */
   #close(emit) {
-    if (this.#ending) return emit()
-    this.#hasClientLeft = true
-    const abandon = () => {
-      this.#ending ??= "abandoned"
+    const ticket = this.#ticket
+    if (this.#withheld.length > 0) {
+      this.#withheld.push(emit)
+      return true
+    }
+    if (ticket.ending) return emit()
+    const end = (/** @type {"answered" | "abandoned"} */ ending) => {
+      ticket.end(ending)
       this.#reportSoon()
     }
-    if (!this.#verdict.drain || !this.#req.complete) {
-      abandon()
+    if (this.#res.writableEnded) { // by earlier middleware
+      end("answered")
       return emit()
     }
-    this.#afterEnd = () => {
-      this.#afterEnd = () => {}
-      emit()
+    ticket.hasClientLeft = true
+    if (!ticket.verdict.drain || !this.#req.complete || this.#isDestroyed) {
+      end("abandoned")
+      return emit()
     }
-    this.#drainPause = setTimeout(abandon, MAX_DRAIN_PAUSE).unref()
-    this.#timers.push(this.#drainPause, setTimeout(abandon, MAX_DRAIN).unref())
-    this.#res.emit("drain") // the handler may be waiting for the client to read
+    this.#withheld.push(emit)
+    ticket.limitDrain(() => end("abandoned"))
+    this.#emitDrain() // the handler may be waiting for the client to read
     return true
   }
 }
@@ -335,20 +317,4 @@ function setGivenHeaders(res, given) {
     res.setHeader(flat[i], seen.has(name) ? [res.getHeader(name), flat[i + 1]].flat() : flat[i + 1])
     seen.add(name)
   }
-}
-
-/**
- * @param {import("node:http").ServerResponse} res
- * @param {Record<string, string>} headers
- */
-export function setHeaders(res, headers) {
-  for (const [name, value] of Object.entries(headers)) res.setHeader(name, latin1(value))
-}
-
-/**
- * Node.js writes a header as Latin-1, and throws on other characters. A policy's headers are UTF-8.
- * @param {string} value
- */
-function latin1(value) {
-  return Buffer.from(value).toString("latin1")
 }

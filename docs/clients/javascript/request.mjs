@@ -1,54 +1,47 @@
-// Reads a request for /v1/begin, and leaves it as it was for the application.
+// Reads a request of Node.js, and leaves it as it was for the application.
 
-/** @typedef {import("node:http").IncomingMessage & { ip?: string, originalUrl: string, body?: unknown }} Request */
-/** @typedef {Record<string, unknown>} Headers */
+/** @typedef {import("node:http").IncomingMessage} Request */
+/** @typedef {import("./admission.mjs").Body} Body */
 
 /**
- * Returns a request in the API's format.
  * @param {Request} req
- * @param {Record<string, string>} [trace]
+ * @param {import("node:http").ServerResponse} res
+ * @param {object} framework what the framework knows better than Node.js
+ * @param {string} framework.path
+ * @param {string | undefined} framework.peer
+ * @param {() => unknown} framework.parsed returns the body, if the framework has parsed it
+ * @returns {import("./admission.mjs").Incoming}
  */
-export function describe(req, trace) {
-  const headers = { ...headerObject(req.headers), ...trace }
-  const path = req.originalUrl.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
-  return { method: req.method, path, headers, peer: req.ip, size: declaredSize(req) }
-}
-
-/**
- * Returns headers in the API's format.
- * @param {import("node:http").OutgoingHttpHeaders} headers
- * @returns {Headers}
- */
-export function headerObject(headers) {
-  const present = Object.entries(headers).filter(([, value]) => value !== undefined && value !== null)
-  return Object.fromEntries(present.map(([name, value]) => [name, Array.isArray(value) ? value.map(utf8) : utf8(value)]))
-}
-
-/**
- * Node.js reads the bytes of a header as Latin-1.
- * @param {unknown} value
- */
-function utf8(value) {
-  const text = String(value)
-  if (!/[\x80-\xff]/.test(text)) return text
-  const bytes = Buffer.from(text, "latin1")
-  return Buffer.from(bytes.toString()).equals(bytes) ? bytes.toString() : { latin1: bytes.toString("latin1") }
+export function incomingRequest(req, res, { path, peer, parsed }) {
+  const size = declaredSize(req)
+  const encoded = () => (req.readableEnded ? encodeParsed(parsed(), req.headers["content-type"]) : {})
+  return {
+    method: req.method,
+    path,
+    headers: req.headers,
+    peer,
+    size,
+    readAhead: async (wanted) => (req.readableEnded || req.readableFlowing ? encoded() : readAhead(req, wanted)),
+    received: size >= 0 ? () => size : countBody(req, encoded().bytes?.length ?? req.readableLength),
+    hasClientLeft: () => Boolean(res.destroyed || req.socket.destroyed),
+    isAnswered: () => res.headersSent,
+  }
 }
 
 /** @param {Request} req */
 function declaredSize(req) {
-  const length = Number(req.headers["content-length"] ?? 0)
-  return req.headers["transfer-encoding"] || !Number.isSafeInteger(length) || length < 0 ? -1 : length
+  const isChunked = req.headers["transfer-encoding"]
+  const hasFrames = req.httpVersionMajor > 1 && !Reflect.get(req, "stream")?.endAfterHeaders // HTTP/2 need not declare a body
+  const length = Number(req.headers["content-length"] ?? (hasFrames ? -1 : 0))
+  return isChunked || !Number.isSafeInteger(length) || length < 0 ? -1 : length
 }
 
 /**
  * Returns a function that says how many bytes the body has had so far.
  * @param {Request} req
+ * @param {number} size the bytes that it has already had
  */
-export function countBody(req) {
-  const declared = declaredSize(req)
-  if (declared >= 0) return () => declared
-  let size = req.readableEnded ? parsedBody(req).bytes?.length ?? 0 : req.readableLength
+function countBody(req, size) {
   const push = req.push
   req.push = (part, encoding) => {
     size += part?.length ?? 0
@@ -58,13 +51,22 @@ export function countBody(req) {
 }
 
 /**
+ * Says whether a stream has received its last byte. No public property does so before that byte is read, except
+ * `complete` with HTTP/1.
+ * @param {import("node:stream").Readable} stream
+ * @returns {boolean}
+ */
+export function hasReceivedEnd(stream) {
+  return Reflect.get(stream, "_readableState").ended
+}
+
+/**
  * Reads at least `wanted` bytes of the body, or all of it, and puts them back.
  * @param {Request} req
  * @param {number} wanted
- * @returns {Promise<{ bytes?: Buffer, headers?: Headers } | undefined>} nothing if the client leaves first
+ * @returns {Promise<Body | undefined>} nothing if the client leaves first
  */
-export async function readAhead(req, wanted) {
-  if (req.readableEnded || req.readableFlowing) return parsedBody(req)
+async function readAhead(req, wanted) {
   if (req.destroyed) return undefined
   return new Promise((resolve) => {
     /** @type {Buffer[]} */
@@ -77,11 +79,11 @@ export async function readAhead(req, wanted) {
         parts.push(typeof part === "string" ? Buffer.from(part, req.readableEncoding ?? undefined) : part)
         size += parts[parts.length - 1].length
       }
-      if (!req.complete && size < wanted) return false
+      if (!hasReceivedEnd(req) && size < wanted) return false
       req.off("readable", read).off("close", leave)
       const bytes = Buffer.concat(parts)
       if (size > 0) req.unshift(bytes) // in the same turn as the last read, so the stream does not end
-      resolve({ bytes })
+      resolve(req.aborted ? undefined : { bytes }) // HTTP/2 also ends a body that was cut
       return true
     }
     if (!read()) req.on("readable", read).on("close", leave)
@@ -89,24 +91,31 @@ export async function readAhead(req, wanted) {
 }
 
 /**
- * Encodes the body that an earlier middleware has parsed.
- * @param {Request} req
- * @returns {{ bytes?: Buffer, headers?: Headers }}
+ * Encodes a body that the framework has parsed.
+ * @param {unknown} body
+ * @param {string | undefined} type its Content-Type
+ * @returns {Body}
  */
-function parsedBody({ body, headers, readableEnded }) {
+export function encodeParsed(body, type) {
   const plain = { "content-encoding": undefined }
-  if (!readableEnded || body === undefined) return {}
+  if (body === undefined) return {}
   if (Buffer.isBuffer(body)) return { bytes: body, headers: plain }
-  const isJSON = Boolean(headers["content-type"]?.includes("json"))
   if (typeof body === "string") return { bytes: Buffer.from(body), headers: plain }
-  if (isJSON) return { bytes: Buffer.from(JSON.stringify(body)), headers: { ...plain, "content-type": "application/json" } }
-  const form = new URLSearchParams()
-  /** @type {(name: string, value: unknown) => void} */
-  const add = (name, value) => {
-    if (!value || typeof value !== "object") form.append(name, String(value))
-    else if (Array.isArray(value)) value.forEach((one) => add(name, one))
-    else Object.entries(value).forEach(([key, one]) => add(name ? `${name}[${key}]` : key, one))
+  if (type?.includes("json")) {
+    return { bytes: Buffer.from(JSON.stringify(body)), headers: { ...plain, "content-type": "application/json" } }
   }
-  add("", body)
+  const form = new URLSearchParams()
+  /** @type {(name: string, value: unknown, parents: unknown[]) => boolean} */
+  const add = (name, value, parents) => {
+    if (!value || typeof value !== "object") {
+      form.append(name, String(value))
+      return true
+    }
+    if (parents.includes(value)) return false // these are a parser's own objects, not the fields of a form
+    const path = [...parents, value]
+    if (Array.isArray(value)) return value.every((one) => add(name, one, path))
+    return Object.entries(value).every(([key, one]) => add(name ? `${name}[${key}]` : key, one, path))
+  }
+  if (!add("", body, [])) return {}
   return { bytes: Buffer.from(form.toString()), headers: { ...plain, "content-type": "application/x-www-form-urlencoded" } }
 }

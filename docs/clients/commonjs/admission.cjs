@@ -1,0 +1,92 @@
+// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+"use strict"
+
+// Asks the nodes whether a request may proceed. It is the same for all frameworks.
+
+const { SuppliedAttributes } = require("./attributes.cjs")
+const { headerObject } = require("./headers.cjs")
+const { Ticket } = require("./ticket.cjs")
+
+const MAX_NEW_TURNS = 2 // how often a request begins again after it has lost its place in a queue
+const COMPRESSED_BYTES = 8 << 20 // what a compressed body is taken to weigh, because the node inflates it
+
+class Admission {
+  #client
+  #cluster
+  #policy
+  #attributes
+  #supplied = new SuppliedAttributes()
+
+  constructor(client, policy, attributes) {
+    if (typeof client?.check !== "function") throw new TypeError("rateLimit needs a client: use rateLimit(new Client([…]))")
+    this.#client = client
+    this.#cluster = Reflect.get(client, Symbol.for("stint.cluster")) // a test's stand-in for the client has none
+    this.#policy = policy
+    this.#attributes = attributes
+  }
+
+  async decide(request, incoming) {
+    // A closed socket has no address. Without this test, a client could avoid its limit by disconnecting.
+    if (incoming.peer === undefined && incoming.hasClientLeft()) return undefined
+    const returned = await this.#attributes?.(request)
+    const cluster = this.#cluster
+    const verdict = await (cluster ? this.#begin(cluster, incoming, returned) : this.#check(incoming, returned))
+    if (!verdict) return undefined
+    if (!cluster || !verdict.ticket) return incoming.isAnswered() ? undefined : { verdict }
+    if (verdict.queued || incoming.isAnswered() || incoming.hasClientLeft()) {
+      await cluster.call("end", { ticket: verdict.ticket, ending: "not_forwarded" }, { first: verdict.owner })
+      return undefined
+    }
+    return { verdict, ticket: new Ticket(cluster, verdict, incoming) }
+  }
+
+  warnOnce(text) {
+    this.#cluster?.warnOnce(text)
+  }
+
+  async #begin(cluster, incoming, returned) {
+    // Even empty attributes tell the node that the application identifies the caller.
+    const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
+    let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
+    let content = {}
+    let verdict = await cluster.call("begin", request)
+    if (verdict.send_body) {
+      const body = await incoming.readAhead(verdict.send_body + 1) // the last byte shows whether it is longer
+      if (!body) return undefined
+      if (!body.bytes) cluster.warnOnce("a rule reads a body that other middleware has consumed: add rateLimit before it")
+      const isTooLong = !body.bytes || body.bytes.length > verdict.send_body
+      request = { ...request, headers: { ...request.headers, ...body.headers }, ...(isTooLong && { too_long: true }) }
+      const weight = incoming.headers["content-encoding"] ? COMPRESSED_BYTES : undefined
+      if (!isTooLong) content = { attached: body.bytes, weight }
+      verdict = await cluster.call("begin", request, content)
+    }
+    for (let newTurns = 0; verdict.queued && !incoming.hasClientLeft(); ) {
+      verdict = await cluster.call("wait", { ticket: verdict.ticket }, { first: verdict.owner })
+      if (verdict.error && newTurns++ < MAX_NEW_TURNS) verdict = await cluster.call("begin", request, content)
+    }
+    if (verdict.unsupported) {
+      cluster.warnOnce("a node is older than 0.5.0, so its policy sees no headers, bodies or responses: " +
+        "outcomes, concurrency limits, costs from responses, tokens, delay and quota_page need an upgrade")
+      return this.#check(incoming, returned)
+    }
+    for (const text of verdict.warnings ?? []) cluster.warnOnce(text)
+    return cluster.count({}, verdict)
+  }
+
+  #check({ method, path, peer, headers }, returned) {
+    const { origin, "content-type": type } = headers // they shape a denial
+    const request = { method, path, host: hostOf(headers), ip: peer, origin, "content-type": type }
+    return this.#client.check(this.#supplied.complete(returned, request), { policy: this.#policy, render: true })
+  }
+}
+
+function describe({ method, path, headers, peer, size }, trace) {
+  const escaped = path.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`)
+  return { method, path: escaped, headers: { ...headerObject({ ...headers, host: hostOf(headers) }), ...trace }, peer, size }
+}
+
+function hostOf(headers) {
+  return headers[":authority"]?.toString() ?? headers.host // HTTP/2 has the former
+}
+
+module.exports = { Admission }

@@ -1,0 +1,33 @@
+// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+"use strict"
+
+// Converts headers between the API, which has UTF-8, and Node.js, which has Latin-1.
+
+function headerObject(headers) {
+  const present = Object.entries(headers).filter(([name, value]) => name[0] !== ":" && value !== undefined && value !== null)
+  return Object.fromEntries(present.map(([name, value]) => [name, Array.isArray(value) ? value.map(utf8) : utf8(value)]))
+}
+
+function utf8(value) {
+  const text = String(value)
+  if (!/[\x80-\xff]/.test(text)) return text
+  const bytes = Buffer.from(text, "latin1")
+  return Buffer.from(bytes.toString()).equals(bytes) ? bytes.toString() : { latin1: bytes.toString("latin1") }
+}
+
+function latin1Headers(headers) {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]))
+}
+
+function setHeaders(res, headers) {
+  for (const [name, value] of Object.entries(latin1Headers(headers))) res.setHeader(name, value)
+}
+
+function replaceRequestHeaders(headers, verdict) {
+  for (const [name, value] of Object.entries(verdict.request_headers ?? {})) {
+    if (value) headers[name.toLowerCase()] = value
+    else delete headers[name.toLowerCase()]
+  }
+}
+
+module.exports = { headerObject, latin1Headers, setHeaders, replaceRequestHeaders }

@@ -1,0 +1,111 @@
+// Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
+"use strict"
+
+// Reports to the nodes what happens to a request that has a ticket.
+
+const { headerObject } = require("./headers.cjs")
+
+const PART_BYTES = 256 * 1024 // of a response body in one report
+const MAX_DRAIN = 600_000 // how long a response that counts tokens goes on after its client has left
+const MAX_DRAIN_PAUSE = 30_000 // after that long without a write, its handler is taken to have stopped
+const REPEAT_FOR = 60_000 // how long an end that has failed is sent again
+
+class Ticket {
+  hasClientLeft = false
+  ending
+  isEndReported = false
+
+  #status = 0
+  #headers
+  #length = Infinity // the response's Content-Length
+  #isStartDue
+  #unreported = []
+  #offset = 0 // of the first unreported byte
+  #written = 0
+  #sent = 0 // of the written bytes, those before the client left
+  #timers = []
+  #drainPause
+  #lastReport = Promise.resolve()
+
+  #cluster
+  #incoming
+
+  constructor(cluster, verdict, incoming) {
+    this.verdict = verdict
+    this.#cluster = cluster
+    this.#incoming = incoming
+    this.#isStartDue = Boolean(verdict.report_start)
+    this.#timers.push(setInterval(() => this.#send({ running: true }), verdict.renew_ms).unref())
+  }
+
+  start(status, headers) {
+    this.#status = this.hasClientLeft && status >= 500 ? 499 : Math.trunc(status) // it may have failed for that reason alone
+    this.#headers = headerObject(headers)
+    this.#length = Number(headers["content-length"] ?? Infinity)
+  }
+
+  write(part, encoding) {
+    if (typeof part !== "string" && !(part instanceof Uint8Array)) throw new TypeError("a body must be a string or a Buffer")
+    const known = typeof encoding === "string" ? /** @type {BufferEncoding} */ (encoding) : undefined
+    const size = Buffer.byteLength(part, known)
+    this.#written += size
+    if (this.#incoming.method !== "HEAD" && !this.hasClientLeft) this.#sent += size
+    if (this.verdict.report_body && !this.isEndReported) {
+      this.#unreported.push(typeof part === "string" ? Buffer.from(part, known) : Buffer.from(part))
+    } else {
+      this.#offset = this.#written
+    }
+    if (this.#written >= this.#length) this.end("answered")
+    this.#drainPause?.refresh()
+  }
+
+  end(ending) {
+    this.ending ??= ending
+  }
+
+  limitDrain(giveUp) {
+    this.#drainPause = setTimeout(giveUp, MAX_DRAIN_PAUSE).unref()
+    this.#timers.push(this.#drainPause, setTimeout(giveUp, MAX_DRAIN).unref())
+  }
+
+  isReportDue() {
+    if (this.isEndReported) return false
+    return Boolean(this.ending) || (this.#isStartDue && this.#status > 0) || this.#written - this.#offset >= PART_BYTES
+  }
+
+  report() {
+    const report = this.#lastReport.then(() => (this.isReportDue() ? this.#report() : {}))
+    this.#lastReport = report
+    return report
+  }
+
+  async #report() {
+    const [ending, body, offset] = [this.ending, Buffer.concat(this.#unreported.splice(0)), this.#offset]
+    this.#isStartDue &&= this.#status === 0
+    this.#offset = this.#written
+    this.isEndReported = Boolean(ending)
+    if (ending) for (const timer of this.#timers) clearTimeout(timer)
+    const report = { status: this.#status, headers: this.#headers, sent: this.#sent, received: this.#incoming.received() }
+    const revised = {}
+    for (let at = 0; at === 0 || at < body.length; at += PART_BYTES) {
+      const state = ending && at + PART_BYTES >= body.length ? { ending } : { running: true }
+      const part = body.length > 0 ? body.subarray(at, at + PART_BYTES) : undefined
+      Object.assign(revised, (await this.#send({ ...report, ...state, offset: offset + at }, part)).headers)
+    }
+    return revised
+  }
+
+  async #send(report, attached, until = performance.now() + REPEAT_FOR) {
+    const { ticket, owner } = this.verdict
+    const result = await this.#cluster.call("end", { ticket, ...report }, { attached, first: owner })
+    if (report.ending && [result.via, result.state].includes("unavailable") && performance.now() < until) {
+      setTimeout(() => this.#send(report, attached, until), 1000).unref()
+    }
+    if (result.slot_lost && !this.isEndReported) {
+      this.#cluster.warnOnce("a request has lost its concurrency slot, because it was not renewed within the limit's max")
+    }
+    return result
+  }
+}
+
+module.exports = { Ticket }
