@@ -3,7 +3,9 @@
 package clients
 
 import (
+	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,6 +17,8 @@ import (
 // javaScriptStubs defines what the examples call but do not show.
 const javaScriptStubs = `const ask = async () => ({ tokens: 812 })
 const runExport = async ({ signal }) => signal.throwIfAborted()
+const checkPassword = async ({ name, password }) => (password === "right" ? { id: name } : undefined)
+const findUser = async (authorization) => (authorization ? { id: authorization } : undefined)
 `
 
 func TestJavaScriptFile(t *testing.T) {
@@ -28,35 +32,64 @@ func TestJavaScriptFile(t *testing.T) {
 	runJavaScriptTests(p, "client.test.mjs")
 }
 
-func TestJavaScriptPackage(t *testing.T) {
-	t.Parallel()
-	f := frameworks(t)
-	p := newProject(t)
-	p.env = append(p.env, "npm_config_offline=true", "npm_config_audit=false", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
-	p.write("package.json", "{}")
-	p.run("mv " + newRepository(t) + "/stint .")
-	p.run(examples(t, javaScriptGuide, "sh", "# JavaScript and TypeScript"))
-	p.run("rm -rf stint") // the installed package does not need the checkout
-	p.run("npm ci")
-	if err := f.LinkNodeModules(p.dir); err != nil {
-		t.Fatal(err)
+// installJavaScript runs an npm command in a project that has a copy of the repository, and then adds the frameworks.
+func installJavaScript(p *project, command string) {
+	p.t.Helper()
+	f := frameworks(p.t)
+	p.env = append(p.env, "npm_config_audit=false", "npm_config_update_notifier=false", "npm_config_cache="+p.t.TempDir())
+	if major, _ := strconv.Atoi(strings.Split(p.run("npm --version"), ".")[0]); major >= 12 {
+		p.env = append(p.env, "npm_config_allow_git=root") // as the guide says
 	}
-	p.run("cd node_modules/stint-limiter; ls LICENSE stint.d.mts javascript/express.d.mts")
-	p.write("required.cjs", `const { Client } = require("stint-limiter"), { rateLimit } = require("stint-limiter/express")
+	p.write("package.json", "{}")
+	p.run("mv " + newRepository(p.t) + "/stint .")
+	p.run(strings.ReplaceAll(command, "/path/to", p.dir))
+	if err := f.LinkNodeModules(p.dir); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func installFromGit(t *testing.T) string {
+	t.Helper()
+	return examples(t, javaScriptGuide, "sh", "# JavaScript and TypeScript")
+}
+
+func TestJavaScriptInstall(t *testing.T) {
+	t.Parallel()
+	archive := regexp.MustCompile("`(npm pack [^`]+)`").FindStringSubmatch(manual.Page(t, javaScriptGuide))
+	if archive == nil {
+		t.Fatal("the page does not say how to install an archive")
+	}
+	for name, command := range map[string]string{
+		"git":     installFromGit(t) + "npm ci; rm -rf stint",
+		"archive": archive[1] + "; rm -rf stint; npm ci",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t)
+			installJavaScript(p, command)
+			p.run("cd node_modules/stint-limiter; test -f LICENSE; test ! -e go.mod")
+			p.write("required.cjs", `const { Client } = require("stint-limiter")
 const limiter = new Client([process.env.NODE_ADDRESS], { timeout: 30_000 })
-rateLimit(limiter)
+for (const name of ["express", "fastify", "hono", "websocket"]) {
+  require("stint-limiter/" + name).rateLimit(limiter)
+  import("stint-limiter/" + name).then(({ rateLimit }) => rateLimit(limiter))
+}
 limiter.allow("required", "5/1h")
 if (!require.resolve("stint-limiter").endsWith(".cjs")) throw new Error("it needs a Node.js that can require ES modules")
 `)
-	p.run("node required.cjs")
-	p.expectSpent("required", "5/1h", 1)
+			p.run("node required.cjs")
+			p.expectSpent("required", "5/1h", 1)
+			p.copyFiles("bench/e2e/clients/testdata/javascript/types.*")
+			p.run("node_modules/typescript/bin/tsc --strict --noEmit --module nodenext --target es2022 --skipLibCheck types.mts types.cts")
+		})
+	}
+}
 
+func TestJavaScriptPackage(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	installJavaScript(p, installFromGit(t))
 	runJavaScriptExample(p, javaScriptExample(t, "## The client", "## Jobs"))
-
-	addr := kit.Loopback(kit.FreePorts(t, 1)[0])
-	p.write("server.mjs", strings.Replace(javaScriptExample(t, "## Express middleware"), "8080", kit.PortOf(addr), 1))
-	p.serve(addr, "node server.mjs")
-	p.expectMiddleware(addr)
 
 	p.copyFiles("bench/e2e/clients/testdata/javascript")
 	runJavaScriptTests(p, "client.test.mjs express.test.mjs")
@@ -79,4 +112,15 @@ func runJavaScriptTests(p *project, files string) {
 	p.t.Helper()
 	out := p.run("node --test " + files)
 	p.t.Log(regexp.MustCompile(`pass \d+`).FindString(out))
+}
+
+// The adapters run in their real frameworks, over HTTP/1, HTTP/2, WebSockets and the frameworks' test clients.
+func TestJavaScriptAdapters(t *testing.T) {
+	t.Parallel()
+	const tests = "bench/e2e/clients/testdata/adapters"
+	_, dir := installApps(t)
+	node := kit.StartCluster(t, 1, "--policy", filepath.Join(manual.Root(t), tests, "policy.yaml")).Nodes[0]
+	p := &project{t: t, dir: dir, node: node, env: []string{"NODE_ADDRESS=" + node.Checks()}}
+	p.copyFiles(tests, "bench/e2e/clients/testdata/javascript/support.mjs")
+	runJavaScriptTests(p, "*.test.mjs")
 }

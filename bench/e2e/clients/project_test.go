@@ -48,10 +48,11 @@ type project struct {
 
 func newProject(t *testing.T) *project {
 	t.Helper()
-	policy := examples(t, pythonGuide, "yaml", "## ASGI middleware")
-	if other := examples(t, javaScriptGuide, "yaml", "## Express middleware"); other != policy {
-		t.Fatalf("the JavaScript guide has the policy\n%swant that of the Python guide:\n%s", other, policy)
-	}
+	return newProjectWith(t, examples(t, pythonGuide, "yaml", "## ASGI middleware"))
+}
+
+func newProjectWith(t *testing.T, policy string) *project {
+	t.Helper()
 	policy += "denied: { cors: [https://app.example.com] }\n"
 	node := kit.StartCluster(t, 1, "--policy", kit.TempFile(t, "api.yaml", policy)).Nodes[0]
 	return &project{t: t, dir: t.TempDir(), node: node, env: []string{"NODE_ADDRESS=" + node.Checks()}}
@@ -98,13 +99,13 @@ func withTestTimeout(code, option string) string {
 	return strings.ReplaceAll(code, `:7070"])`, `:7070"], `+option+`)`)
 }
 
-// newRepository commits the checkout's docs/clients to a new repository named stint, and returns
+// newRepository commits the checkout's packages to a new repository named stint, and returns
 // its parent directory. Installing from it tests uncommitted changes and leaves the checkout clean.
 func newRepository(t *testing.T) string {
 	t.Helper()
 	parent := t.TempDir()
 	repository := filepath.Join(parent, "stint")
-	for _, path := range checkoutFiles(t, "docs/clients", ".gitignore") {
+	for _, path := range checkoutFiles(t, "docs/clients", ".gitignore", "package.json", "LICENSE", "go.mod") {
 		if err := os.MkdirAll(filepath.Join(repository, filepath.Dir(path)), 0o755); err != nil {
 			t.Fatal(err)
 		}

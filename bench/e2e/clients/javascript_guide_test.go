@@ -1,0 +1,79 @@
+//go:build e2e
+
+package clients
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/docs/manual"
+)
+
+// The guide's applications run with the guide's policy, from the installed package.
+func TestJavaScriptGuideApplications(t *testing.T) {
+	t.Parallel()
+	chat := regexp.MustCompile("`(\\{ match: GET /chat[^`]+)`").FindStringSubmatch(manual.Page(t, javaScriptGuide))
+	if chat == nil {
+		t.Fatal("the page has no rule for WebSockets")
+	}
+	p := newProjectWith(t, examples(t, javaScriptGuide, "yaml", "## Express middleware")+"  chat: "+chat[1]+"\n")
+	installJavaScript(p, installFromGit(t))
+	p.env = append(p.env, "SESSION_SECRET=test")
+	start := func(heading string) *caller {
+		addr := kit.Loopback(kit.FreePorts(t, 1)[0])
+		p.write("server.mjs", javaScriptStubs+strings.Replace(javaScriptExample(t, heading), "8080", kit.PortOf(addr), 1))
+		p.serve(addr, "node server.mjs")
+		return &caller{t: t, user: "ann", url: "http://" + addr} // every request claims in X-User-Id to be ann's
+	}
+	expect := func(what string, c *caller, want ...string) {
+		t.Helper()
+		if !slices.Equal(c.notes, want) {
+			t.Errorf("%s: got %q, want %q", what, c.notes, want)
+		}
+		c.notes = nil
+	}
+
+	// The applications share the node, so ann has one counter in all of them, and the visitors another.
+	express := start("## Express middleware")
+	login := func(path, password string) *http.Request {
+		return express.post(path, "application/json", `{"name":"ann","password":"`+password+`"}`)
+	}
+	loggedIn := express.open(login("/login", "right"))
+	express.finish(loggedIn)
+	cookie, _, _ := strings.Cut(loggedIn.Header.Get("Set-Cookie"), ";")
+	express.note(express.get("/", "Cookie", cookie))
+	express.note(express.get("/"))
+	expect("Express, for ann and for a visitor", express, "200 99", "200 98")
+	for i, heading := range []string{"## Fastify", "## Hono"} {
+		c := start(heading)
+		c.note(c.get("/", "Authorization", "ann"))
+		c.note(c.get("/"))
+		expect(heading+", for ann and for a visitor", c, fmt.Sprint("200 ", 98-i), fmt.Sprint("200 ", 97-i))
+	}
+
+	for _, path := range []string{"/login", "/login?next=%2F", "/LOGIN", "/login/", "/login", "/%6Cogin"} {
+		express.noteStatus(login(path, "wrong"))
+	}
+	expect("wrong passwords", express, "401", "401", "401", "401", "401", "429")
+	fromBrowser := login("/login", "right")
+	fromBrowser.Header.Set("Origin", "https://app.example.com")
+	if got := express.note(fromBrowser).Get("Access-Control-Allow-Origin"); got != "https://app.example.com" {
+		t.Errorf("a denial allows the origin %q, want the request's", got)
+	}
+
+	sockets := start("## WebSockets")
+	for _, user := range []string{"ann", "ann", "ann", "bob"} {
+		handshake := sockets.get("/chat", "Authorization", user, "Connection", "Upgrade", "Upgrade", "websocket",
+			"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ==")
+		handshake.Close = false
+		response := sockets.open(handshake)
+		t.Cleanup(func() { response.Body.Close() })
+		sockets.notes = append(sockets.notes, fmt.Sprint(response.StatusCode))
+	}
+	expect("three handshakes of ann and one of bob", sockets, "101", "101", "429", "101")
+}
