@@ -42,6 +42,12 @@ var storedReleases = []storedRelease{
 		revokedLink: "BleO1FB7YLAx5ILBOcD4YVrT7JG1O7UkhegD2vPh3Sa8C9zAlmODPyDElUj-ApD15IrLnNVOIG8-uA",
 		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
 	},
+	{ // It added end records, quarters of an hour, accepted gaps and the row numbers of pushed tables.
+		commit:      "add7aed7",
+		validLink:   "BleO1FB7YLCm90i0spGozTEIJuSXQV4uEp0PcCY1mv5lp5Cn4t7BvD3sGLehN6qwE3ZL5nKyv5SIQA",
+		revokedLink: "BleO1FB7YLBGPIV8j-ZpZ_zirIOUtSHAo-crsejupp7Epk1bnVu0rpF7aXWclcOcbwR1iCDEjop_xw",
+		usage:       map[string][2]uint64{"user=7 free": {2, 1}, "user=8 pro": {2, 0}, "api_key=sha256:f8dc9db173eec64b monthly": {2, 0}},
+	},
 }
 
 func withDataOf(t *testing.T, commit string, test func(t *testing.T, s *Server)) {
@@ -156,8 +162,14 @@ func TestCustomerLinksOfReleases(t *testing.T) {
 	})
 }
 
-func TestPolicyDataOf9ba4bdf0Opens(t *testing.T) {
-	withDataOf(t, "9ba4bdf0", func(t *testing.T, s *Server) {
+func TestPolicyDataOfReleasesOpens(t *testing.T) {
+	for _, release := range storedReleases[1:] { // the first has no billing days
+		t.Run(release.commit, func(t *testing.T) { testPolicyDataOf(t, release.commit) })
+	}
+}
+
+func testPolicyDataOf(t *testing.T, commit string) {
+	withDataOf(t, commit, func(t *testing.T, s *Server) {
 		api := middleware.With(middleware.Config{Checker: s, Policies: s.Policies})(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		// send returns how many of ten requests pass.
 		send := func(header, value string) (passed int) {
@@ -187,6 +199,54 @@ func TestPolicyDataOf9ba4bdf0Opens(t *testing.T) {
 		}
 		if records := s.manager.Table().List(time.Now()); !slices.ContainsFunc(records, isOverride) {
 			t.Errorf("the records are %+v, want 50/1m for user=9 under the rule pro, with the others kept", records)
+		}
+	})
+}
+
+func TestARefundOfAdd7aed7Opens(t *testing.T) {
+	withDataOf(t, "add7aed7", func(t *testing.T, s *Server) {
+		limits, err := s.limits.LimitsOf([]string{"10/1d"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := transport.Request{Checks: []transport.Check{{Key: []byte("refunded"), Limits: limits}}, Deadline: time.Now().Add(time.Second)}
+		s.Check(&request)
+		if got := request.Decisions[0].Remaining; got != 3 {
+			t.Errorf("a key that spent 10 of 10 and got 3 back has %d left, want 3", got)
+		}
+	})
+}
+
+func TestQuartersOfAdd7aed7Open(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		// The minutes have expired by then, so only the quarters can split the hour.
+		time.Sleep(time.Until(storedAt["add7aed7"].AddDate(0, 0, 3)))
+		s := openStored(t, "add7aed7", Config{Secret: []byte("a secret of these tests alone")})
+		defer s.Close()
+		time.Sleep(2 * time.Minute)
+		busy := time.Date(2026, 12, 29, 13, 0, 0, 0, time.UTC)
+		if got := s.History(t.Context(), &usagehistory.Query{From: busy, To: busy.Add(8 * time.Minute)}); !got.Inexact {
+			t.Fatalf("the usage of eight minutes is %+v, want that no minute is left", got)
+		}
+		for from, want := range map[time.Time]int{busy: 3, busy.Add(15 * time.Minute): 0} {
+			to := from.Add(15 * time.Minute)
+			got := s.History(t.Context(), &usagehistory.Query{From: from, To: to, Policy: "shop"})
+			keys := 0
+			for _, period := range got.Periods {
+				keys += len(period.Entries)
+			}
+			if !got.From.Equal(from) || !got.To.Equal(to) || keys != want {
+				t.Errorf("the usage from %v is %+v, want exactly that quarter, with %d keys", from, got, want)
+			}
+		}
+	})
+}
+
+func TestAnAcceptedGapOfAdd7aed7Opens(t *testing.T) {
+	withDataOf(t, "add7aed7", func(t *testing.T, s *Server) {
+		got := s.History(t.Context(), &usagehistory.Query{From: time.Now().Add(-time.Hour), To: time.Now()})
+		if !got.Complete || len(got.Accepted) != 1 {
+			t.Errorf("the report has the gaps %+v and the accepted gaps %+v, want only the accepted one of a crash", got.Gaps, got.Accepted)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 // testdata/stored has what nodes of released versions left in --data. Every format must always open
 // completely, so neither the files nor these tests' expectations may change. A new format gets its
-// own directory.
+// own directory, which testdata/stored/record.sh writes.
 
 // storedLimits were spent completely, except for the key "left".
 var storedLimits = map[string]string{
@@ -32,12 +32,23 @@ var storedAt = map[string]time.Time{
 	"format2":  time.Date(2026, 12, 22, 1, 0, 0, 0, time.UTC),
 	"cdada140": time.Date(2026, 12, 25, 23, 30, 0, 0, time.UTC),
 	"9ba4bdf0": time.Date(2026, 12, 26, 11, 53, 0, 0, time.UTC),
+	"add7aed7": time.Date(2026, 12, 29, 13, 17, 0, 0, time.UTC),
+
+	"add7aed7-region": time.Date(2026, 12, 29, 13, 7, 0, 0, time.UTC),
 }
 
 // openStored starts a node on the files of a format, on the day on which they were written.
 func openStored(t *testing.T, format string, c Config) *Server {
 	t.Helper()
-	c.Name, c.Data, c.NoNetwork = "n0", t.TempDir(), true
+	c.Name, c.Data, c.NoNetwork = "n0", unpackStored(t, format), true
+	time.Sleep(time.Until(storedAt[format]))
+	return start(t, c)
+}
+
+// unpackStored returns a data directory with the files of a format.
+func unpackStored(t *testing.T, format string) string {
+	t.Helper()
+	data := t.TempDir()
 	files, err := filepath.Glob(filepath.Join("testdata", "stored", format, "*.gz"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("stored files = %v, %v; want at least one", files, err)
@@ -56,12 +67,11 @@ func openStored(t *testing.T, format string, c Config) *Server {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(c.Data, strings.TrimSuffix(filepath.Base(path), ".gz")), b, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(data, strings.TrimSuffix(filepath.Base(path), ".gz")), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(time.Until(storedAt[format]))
-	return start(t, c)
+	return data
 }
 
 // spent checks that the exhausted counters still deny, and that the partly spent one has its remainder.

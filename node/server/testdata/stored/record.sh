@@ -1,0 +1,146 @@
+#!/usr/bin/env bash
+# record.sh BINARY COMMIT lets the binary of a release write the files that stored_releases_test.go
+# opens: COMMIT/ for a single node, and COMMIT-region/ for a node whose other region is away. It prints
+# what the test needs to know. It runs until the quarter of an hour has ended, so that the usage has one.
+set -euo pipefail
+stint=$(realpath "$1") commit=$2 out=$(realpath "$(dirname "$0")")
+port=7900 eu=7910 us=7920 provider=7930 # the test knows the provider's
+work=$(mktemp -d)
+trap 'jobs -p | xargs -r kill; wait; rm -r "$work"' EXIT
+cd "$work"
+export STINT_DRAIN=0 STINT_PATIENCE=5 STINT_AUTHOR=ann
+printf 'a secret of these tests alone' > secret
+
+# serve DATA PORT FLAG... starts a node, and leaves its process ID in $node.
+serve() {
+  "$stint" serve --name n0 --first --secret-file secret --data "$1" --port "$2" "${@:3}" 2>> "$1.log" &
+  node=$!
+  "$stint" health --wait 60s --admin "127.0.0.1:$(($2 + 3))" > /dev/null
+}
+stop() { kill "$1" && wait "$1"; }
+# keep DATA DIRECTORY compresses the files of a node that has stopped.
+keep() {
+  mkdir -p "$out/$2"
+  for file in "$1"/n0.{snapshot,steering,notices,usage,jwks,regions}; do
+    [[ ! -e $file ]] || gzip -9n < "$file" > "$out/$2/${file##*/}.gz"
+  done
+}
+check() { curl -fsS -o /dev/null "127.0.0.1:$port/v1/check" -d "{\"checks\":[{$1}]}"; }
+spend() { check "\"key\":\"$1\",\"limits\":[\"$2\"]${3:+,$3}"; }
+request() { check "\"attributes\":{\"method\":\"GET\",\"path\":\"/\",\"$1\":\"$2\"}"; }
+operate() { "$stint" "$@" --admin "127.0.0.1:$((port + 3))"; }
+
+record_region() {
+  printf 'the hash key of all regions' > hash-key
+  "$stint" token regions region --out region.token > tokens 2> /dev/null
+  "$stint" token shop check --out shop.token >> tokens 2> /dev/null
+  openssl req -x509 -newkey ed25519 -nodes -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem 2> /dev/null
+  mkdir provider
+  echo '{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k1","x":"kYx5dlw7-h0unU7zsxOLGDGZ2ianBozKtRxniTnoHTc"}]}' > provider/keys.json
+  python3 -m http.server --bind 127.0.0.1 --directory provider "$provider" &> /dev/null &
+  curl -fs -o /dev/null --retry 30 --retry-connrefused "127.0.0.1:$provider/keys.json"
+  cat > api.yaml << END
+name: api
+jwt: [{ issuer: "https://id.example.com/", audience: api, jwks_url: "http://127.0.0.1:$provider/keys.json" }]
+attributes: { user: { claim: sub } }
+rules: { all: { key: [user], limits: 3/1d } }
+END
+  local flags=(--policy api.yaml --hash-key-file hash-key --token-file tokens --tls-cert cert.pem --tls-key key.pem
+    --region-token-file region.token --region-ca cert.pem --regions "eu=https://127.0.0.1:$eu,us=https://127.0.0.1:$us")
+  spend_at() { "$stint" check "$2" 100/1d --hits "$3" --addr "127.0.0.1:$1" --token-from shop.token --tls-ca cert.pem > /dev/null; }
+  serve us "$us" --region us "${flags[@]}"
+  local other=$node
+  serve eu "$eu" --region eu "${flags[@]}"
+  spend_at "$us" received 7
+  sleep 10
+  stop "$other"
+  spend_at "$eu" sent 20 # its block goes out, and is never acknowledged
+  for i in {1..20}; do
+    sleep 0.3
+    spend_at "$eu" queued "$((i % 2 + 1))"
+  done
+  stop "$node"
+  keep eu "$commit-region"
+}
+
+record_counters() {
+  local key limit
+  while read -r key limit; do
+    spend "$key" "$limit" "\"hits\":${limit%%/*}"
+  done << END
+sliding-few 3/1d
+sliding-many 300/30d
+sliding-most 70000/1h
+fixed-few 5/360d fixed_window
+fixed-many 5000/360d fixed_window
+calendar 12/month fixed_window
+bucket-few 2/366d token_bucket
+bucket-many 4000/366d token_bucket
+first-hit 3/1d first_hit_window
+zoned 3/month fixed_window time_zone=Asia/Shanghai
+END
+  spend left 10/1d '"hits":4'
+  for _ in 1 2 3; do spend locked '1/1s lockout=3d'; done
+  for value in ann bob; do spend logins '2/1d distinct' "\"value\":\"$value\""; done
+  spend exports '1 concurrent max=1d' '"reserve":true,"id":"april"'
+  spend tokens 1000/1d '"reserve":true,"id":"chat","hits":800'
+  spend refunded 10/1d '"hits":10'
+  spend refunded 10/1d '"hits":-3,"id":"refund"'
+}
+
+record_operator_data() {
+  cat > shop.yaml << END
+name: shop
+tables: { plans: plans.csv, keys: keys.csv }
+attributes:
+  user: { header: X-User }
+  plan: { table: plans, by: user, column: plan }
+  api_key: { header: X-Api-Key, secret: true }
+  day: { table: keys, by: api_key, column: day }
+key: [user]
+notify: [{ url: "http://127.0.0.1:$provider/hook", at: [denied] }]
+rules:
+  free: { when: { plan: free }, limits: 2/30d }
+  pro: { when: { plan: pro }, limits: 5/30d }
+  monthly: { key: [api_key], limits: 3/month fixed_window, renews_on: day }
+END
+  printf 'user,plan\n7,free\n8,pro\n9,pro\n' > plans.csv
+  printf 'api_key,day\n# a comment, which a push drops\nsk-live-1,15\n' > keys.csv
+  operate policy push shop.yaml > /dev/null
+  sleep 2 # until the webhook's triggers are active
+  for user in 7 7 7 8 8; do request user "$user"; done
+  for _ in 1 2; do request api_key sk-live-1; done
+  operate block user=13 --reason "guesses passwords" --author bob > /dev/null
+  operate block ip=203.0.113.0/24 --author bob > /dev/null
+  operate override set user=9 50/1m --rule pro --keep-others > /dev/null
+  echo "valid link:   $(operate customer link user=7 | grep -o 'link=.*')"
+  echo "revoked link: $(operate customer link user=8 | grep -o 'link=.*')"
+  operate customer revoke user=8 > /dev/null
+}
+
+# record_gap crashes the node while it has requests, and accepts the gap in its usage.
+record_gap() {
+  serve single "$port" "$@"
+  for _ in {1..14}; do
+    spend before-the-crash 100/1m
+    sleep 0.5
+  done
+  kill -KILL "$node"
+  wait "$node" 2> /dev/null || true
+  serve single "$port" "$@"
+  sleep 6 # until the gap has its final end
+  operate usage accept "$(operate usage --json | grep -o -m1 'n0@[0-9-]*' | head -1)" --reason "kernel panic" > /dev/null
+}
+
+record_region
+record_gap --notify-private --customer-pages https://limits.example.com
+began=$(date +%s)
+record_counters
+record_operator_data
+quarter=$((began / 900 * 900))
+((quarter + 900 > $(date +%s))) || { echo "the requests fell into two quarters of an hour: run this again" >&2 && exit 1; }
+echo "the quarter began at $(date -u -d "@$quarter" +%FT%TZ); waiting for its end"
+sleep $((quarter + 900 + 30 - $(date +%s)))
+stop "$node"
+keep single "$commit"
+echo "stored at $(date -u +%FT%TZ)"
