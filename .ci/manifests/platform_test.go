@@ -100,15 +100,21 @@ func TestGracePeriod(t *testing.T) {
 
 // With --reuse-values, the values that a released chart lacks have no defaults.
 func TestDefaultsOfTheReleasedChartGiveTheSameObjects(t *testing.T) {
+	for _, version := range []string{"0.4.0", "0.5.0"} {
+		t.Run(version, func(t *testing.T) { testDefaultsOf(t, version) })
+	}
+}
+
+func testDefaultsOf(t *testing.T, version string) {
 	for name, r := range releases(t) {
 		t.Run(name, func(t *testing.T) {
-			if !strings.Contains(r.values, "leaveTimeoutSeconds") {
+			if version == "0.4.0" && !strings.Contains(r.values, "leaveTimeoutSeconds") {
 				r.values += "\nleaveTimeoutSeconds: 10\n" // the only default that has changed
 			}
 			r.values = strings.Replace(r.values, "namespaceOverride: edge", "", 1) // the fake cluster has one namespace
 			r.installed = mustRender(t, r).text                                    // for the same secrets
 			want := mustRender(t, r)
-			r.defaults = readFile(t, "testdata/defaults-0.4.0.yaml")
+			r.defaults = readFile(t, "testdata/defaults-"+version+".yaml")
 			got := mustRender(t, r)
 			if want.validation != nil { // its name has a hash of the values
 				got.text = strings.ReplaceAll(got.text, got.validation.Name, want.validation.Name)

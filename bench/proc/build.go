@@ -93,7 +93,7 @@ func ModuleRoot(ctx context.Context) (string, error) {
 
 // Released is the commit of the latest release. Its nodes must interoperate with current ones, and
 // each must be replaceable by the other under load.
-const Released = "9ba4bdf0"
+const Released = "add7aed7"
 
 var ErrNoRelease = errors.New("no released build here")
 
@@ -101,6 +101,23 @@ var ErrNoRelease = errors.New("no released build here")
 // The error wraps ErrNoRelease if git or the commit is missing, as in a shallow clone.
 func BuildReleased(ctx context.Context, dir string) (string, error) {
 	return BuildRelease(ctx, Released, dir)
+}
+
+// BuildSharedRelease builds a commit below bin/e2e, unless an earlier test has, and returns the
+// binary's path. The commit must be a hash, because the binary is kept under that name.
+func BuildSharedRelease(ctx context.Context, commit string) (path string, err error) {
+	defer try.Return(&err)
+	dir := filepath.Join(try.Get(ModuleRoot(ctx)), "bin", "e2e", commit)
+	try.To(os.MkdirAll(dir, 0o755))
+	lock := flock.New(filepath.Join(dir, "lock"))
+	try.To(lock.Lock())
+	defer lock.Close()
+	path = filepath.Join(dir, "stint")
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	try.To(os.RemoveAll(filepath.Join(dir, "released"))) // an interrupted run may have left its clone
+	return path, os.Rename(try.Get(BuildRelease(ctx, commit, dir)), path)
 }
 
 // BuildRelease is like BuildReleased, for the release with any commit.
