@@ -5,20 +5,16 @@ from __future__ import annotations
 import contextlib
 import http.client
 import io
-import os
-import select
-import threading
 import time
-import weakref
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from stint import _END, _SETTLE_SECONDS, Client, Decision, _Batch, _Item, _Node
+from stint import _END, Client, Decision, _Batch
+from stint._environ import Input, describe_environ, has_client_left, read_ahead
 from stint._middleware import (
-    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, describe, must_repeat, policy_headers, target_of,
-    with_policy_headers,
+    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, policy_headers, with_policy_headers,
 )
+from stint._reporter import Reporter
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -46,10 +42,10 @@ class RateLimitMiddleware:
         self._client = client
         self._policy = policy
         self._attributes = attributes
-        self._reporter = _Reporter(client)
+        self._reporter = Reporter(client)
 
     def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
-        request = _describe(environ)
+        request = describe_environ(environ)
         verdict = environ["stint.decision"] = self._begin(environ, request)
         if not verdict:
             status, headers, body = denial(verdict, request["method"])
@@ -75,73 +71,14 @@ class RateLimitMiddleware:
         while call := admission.call:
             admission.record(call, self._client._call(_Batch(cluster, call.route, [call.item], call.first)))
             if admission.wanted_bytes:
-                body = _read_ahead(environ, request["size"], admission.wanted_bytes)
+                body = read_ahead(environ, request["size"], admission.wanted_bytes)
                 if body is None:
                     return Decision(_INCOMPLETE)
                 admission.attach(body)
-            elif admission.verdict.get("queued") and _has_client_left(environ):
+            elif admission.verdict.get("queued") and has_client_left(environ):
                 self._client._call(_Batch(cluster, _END, [cancellation(admission.verdict)], admission.verdict._node))
                 return Decision(_INCOMPLETE)
         return admission.verdict
-
-
-def _describe(environ: dict[str, Any]) -> dict[str, Any]:
-    headers = [(key[5:].replace("_", "-"), str(value)) for key, value in environ.items() if key.startswith("HTTP_")]
-    for key in ("CONTENT_TYPE", "CONTENT_LENGTH"):
-        if environ.get(key) and "HTTP_" + key not in environ:
-            headers.append((key.replace("_", "-"), str(environ[key])))
-    path = (environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")).encode("latin-1")
-    query = environ.get("QUERY_STRING", "").encode("latin-1")
-    raw_path = (environ.get("RAW_URI") or environ.get("REQUEST_URI") or "").encode("latin-1", "replace").partition(b"?")[0]
-    target = target_of(path, raw_path, query)
-    return describe(environ["REQUEST_METHOD"], target, headers, environ.get("REMOTE_ADDR"), may_stream=False)
-
-
-def _has_client_left(environ: dict[str, Any]) -> bool:
-    """WSGI has no way to ask, but Gunicorn and Werkzeug show their socket, and Linux says when its peer has closed it."""
-    connection = environ.get("gunicorn.socket") or environ.get("werkzeug.socket")
-    if connection is None or not hasattr(select, "POLLRDHUP") or not hasattr(select, "poll") or connection.fileno() < 0:
-        return False
-    poll = select.poll()
-    poll.register(connection, select.POLLRDHUP)
-    return bool(poll.poll(0))
-
-
-def _read_ahead(environ: dict[str, Any], size: int, wanted: int) -> bytes | None:
-    """Returns the start of the body, and leaves all of it for the application. Returns None if it is incomplete."""
-    if size < 0 and not environ.get("wsgi.input_terminated"):  # the server has not decoded the chunks
-        size = int(environ["CONTENT_LENGTH"]) if str(environ.get("CONTENT_LENGTH")).isdecimal() else 0
-    source, start = environ["wsgi.input"], bytearray()
-    goal = wanted if size < 0 else min(size, wanted)
-    try:
-        while len(start) < goal and (part := source.read(min(goal - len(start), 1 << 16))):
-            start += part
-    except OSError:
-        return None
-    if len(start) < goal and size >= 0:
-        return None
-    body = bytes(start)
-    environ["wsgi.input"] = io.BytesIO(body) if len(body) < wanted else io.BufferedReader(_Input(body, source))
-    return body
-
-
-class _Input(io.RawIOBase):
-    """A request body whose start may have been read already."""
-
-    def __init__(self, start: bytes, rest: Any, ticket: Ticket | None = None) -> None:
-        self._start = io.BytesIO(start)
-        self._rest = rest
-        self._ticket = ticket
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        part = self._start.read(len(buffer)) or self._rest.read(len(buffer))
-        buffer[:len(part)] = part
-        if self._ticket:
-            self._ticket.received += len(part)
-        return len(part)
 
 
 class _Response:
@@ -151,7 +88,7 @@ class _Response:
     next request never runs into the reservation of its previous one.
     """
 
-    def __init__(self, reporter: _Reporter, ticket: Ticket, environ: dict[str, Any], start_response: Callable[..., Any]) -> None:
+    def __init__(self, reporter: Reporter, ticket: Ticket, environ: dict[str, Any], start_response: Callable[..., Any]) -> None:
         self._environ = environ
         self._reporter = reporter
         self._ticket = ticket
@@ -165,7 +102,7 @@ class _Response:
         environ = self._environ
         self._reporter.keep(self._ticket)
         if size < 0 and environ.get("wsgi.input_terminated"):
-            environ["wsgi.input"] = io.BufferedReader(_Input(b"", environ["wsgi.input"], self._ticket))
+            environ["wsgi.input"] = io.BufferedReader(Input(b"", environ["wsgi.input"], self._ticket))
         else:
             self._ticket.received = max(size, 0)
         with self._failure_ends_it():
@@ -225,7 +162,7 @@ class _Response:
             self._server_write = self._start_response(head[0], with_policy_headers(head[1], ticket.verdict), head[2])
 
     def _look_for_client(self) -> None:
-        self._ticket.has_client_left = self._ticket.has_client_left or _has_client_left(self._environ)
+        self._ticket.has_client_left = self._ticket.has_client_left or has_client_left(self._environ)
 
     @contextlib.contextmanager
     def _failure_ends_it(self) -> Iterator[None]:
@@ -235,72 +172,3 @@ class _Response:
             self._look_for_client()
             self._reporter.report(self._ticket, "cut")
             raise
-
-
-class _Reporter:
-    """Sends reports. One background thread renews the open tickets, and repeats the ends that have failed."""
-
-    _TICK_SECONDS = 0.05
-    _MAX_FAILED = 256
-
-    def __init__(self, client: Client) -> None:
-        self._client = client
-        self._renewals: weakref.WeakKeyDictionary[Ticket, float] = weakref.WeakKeyDictionary()  # with the time of the next
-        self._failed: deque[tuple[_Item, _Node | None, float]] = deque(maxlen=self._MAX_FAILED)  # with the time to give up
-        self._has_work = threading.Event()
-        self._running_in: dict[int, object] = {}  # has the ID of the process once its thread has started
-
-    def keep(self, ticket: Ticket) -> None:
-        """Renews a ticket until it ends, or until the server drops its response without closing it."""
-        self._renewals[ticket] = time.monotonic() + ticket.renew_seconds
-        self._wake()
-
-    def report(self, ticket: Ticket, ending: str | None = None) -> None:
-        if ticket.has_ended:
-            return
-        for item in ticket.reports(ending):
-            result = self._send(item, ticket.verdict._node)
-            ticket.record(self._client._cluster, result)
-            if "ending" in item.fields and must_repeat(result):
-                self._failed.append((item, ticket.verdict._node, time.monotonic() + _SETTLE_SECONDS))
-                self._wake()
-        if ending:
-            self._renewals.pop(ticket, None)
-
-    def _send(self, item: _Item, first: _Node | None) -> Decision:
-        return self._client._call(_Batch(self._client._cluster, _END, [item], first))
-
-    def _wake(self) -> None:
-        claim = object()
-        if self._running_in.setdefault(os.getpid(), claim) is claim:  # no thread survives a fork
-            with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
-                threading.Thread(target=self._run, name="stint-tickets", daemon=True).start()
-        if not self._has_work.is_set():
-            self._has_work.set()
-
-    def _run(self) -> None:
-        has_work, repeated = self._has_work, 0.0
-        while has_work.wait():
-            time.sleep(self._TICK_SECONDS)
-            has_work.clear()
-            self._renew()
-            if time.monotonic() - repeated >= 1:
-                self._repeat()
-                repeated = time.monotonic()
-            if self._renewals or self._failed:
-                has_work.set()
-
-    def _renew(self) -> None:
-        for reference in self._renewals.keyrefs():
-            ticket, now = reference(), time.monotonic()
-            if ticket and not ticket.has_ended and self._renewals.get(ticket, now + 1) <= now:
-                result = self._send(ticket.renewal(), ticket.verdict._node)
-                ticket.record(self._client._cluster, result)
-                self._renewals[ticket] = now + min(ticket.renew_seconds, 1 if must_repeat(result) else ticket.renew_seconds)
-
-    def _repeat(self) -> None:
-        for _ in range(len(self._failed)):
-            item, node, until = self._failed.popleft()
-            if time.monotonic() < until and must_repeat(self._send(item, node)):
-                self._failed.append((item, node, until))
-                return  # the renewals must not wait for the others
