@@ -52,7 +52,11 @@ var (
 	Fastify = App{"Fastify", "Fastify", "node fastify_app.mjs PORT"}
 	Hono    = App{"Hono", "Hono", "node hono_app.mjs PORT"}
 
-	All = []App{Flask, Django, FastAPI, Express, Fastify, Hono}
+	ClassWSGI  = App{"ClassWSGI", "Django's class", gunicorn + "django_class_app:wsgi"}
+	ClassASGI  = App{"ClassASGI", "Django's class", uvicorn + "--lifespan off django_class_app:asgi"}
+	Dependency = App{"Dependency", "FastAPI's dependency", uvicorn + "fastapi_app:with_dependency"}
+
+	All = []App{Flask, Django, ClassWSGI, ClassASGI, FastAPI, Dependency, Express, Fastify, Hono}
 )
 
 // Install writes the applications and the packages into a directory, and links the frameworks there.

@@ -217,7 +217,7 @@ func (d *parser) lintCertificates() {
 	isCertificate := func(s request.Source) bool { return s.Kind == request.FromCertificate }
 	for i := range d.p.identity.Attributes {
 		if a := &d.p.identity.Attributes[i]; slices.ContainsFunc(a.Sources, isCertificate) {
-			d.At(Note, d.Reader.NameAt[i], "", "the ASGI, WSGI and Express middleware do not see client certificates: "+
+			d.At(Note, d.Reader.NameAt[i], "", "the Python and JavaScript middleware do not see client certificates: "+
 				"there, %s is absent unless the application supplies it by name", a.Name)
 			return
 		}

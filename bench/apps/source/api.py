@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import time
 import zlib
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 from urllib.parse import parse_qs
 
@@ -44,4 +45,12 @@ class Plan:
         while self.must_wait():
             time.sleep(0.01)
             yield " "  # a server notices only in a write that its client has left
+        yield self.parts[-1]
+
+    async def async_stream(self) -> AsyncIterator[str]:
+        for part in self.parts[:-1]:
+            yield part
+        while self.must_wait():
+            await asyncio.sleep(0.01)
+            yield " "
         yield self.parts[-1]

@@ -1,7 +1,8 @@
-"""What the ASGI and WSGI middleware share: the calls to /v1/begin, /v1/wait and /v1/end, without I/O."""
+"""What all middleware shares: the calls to /v1/begin, /v1/wait and /v1/end, without I/O."""
 
 from __future__ import annotations
 
+import re
 import string
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -14,6 +15,9 @@ _PART_BYTES = 256 << 10  # of a response body in one report
 _COMPRESSED_BYTES = 8 << 20  # what a compressed body is taken to weigh, because the node inflates it
 _CLIENT_LEFT = 499
 _MAX_NEW_TURNS = 2  # how often a request begins again after it has lost its place in a queue
+_MAX_ATTRIBUTES = 64  # that a node accepts
+_ATTRIBUTE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,31}")
+_PARTS_OF_REQUEST = ("method", "path", "host", "ip")
 
 Headers = list[tuple[str, str]]  # with the bytes as Latin-1, as WSGI has them
 
@@ -24,20 +28,49 @@ class Call(NamedTuple):
     first: _Node | None = None
 
 
+class Supplied:
+    """Remembers the attributes that an application's function has supplied. Threads can share it.
+
+    The function is responsible for them. Where it leaves one out, as for a visitor who has not logged in, the node must
+    not read it from the request instead.
+    """
+
+    def __init__(self) -> None:
+        self._names: dict[str, None] = {}
+
+    def complete(self, values: Mapping[str, object] | None) -> dict[str, str]:
+        """Returns the attributes to send for the function's result. An empty one is absent."""
+        if values is not None and not hasattr(values, "items"):
+            raise TypeError(f"the attributes function returned a {type(values).__name__}: return a dict such as {{'user': 42}}")
+        attributes: dict[str, str] = {}
+        for name, text in _texts(values or {}).items():
+            is_part_of_request = name in _PARTS_OF_REQUEST
+            if text or not is_part_of_request:
+                attributes[name] = text or ""
+            is_new = name not in self._names and not is_part_of_request
+            if is_new and len(self._names) < _MAX_ATTRIBUTES and _ATTRIBUTE_NAME.fullmatch(name):
+                self._names[name] = None
+        for name in list(self._names):
+            if len(attributes) < _MAX_ATTRIBUTES:
+                attributes.setdefault(name, "")
+        return attributes
+
+
 class Admission:
     """One request until it has a verdict. While `call` is set, send it and pass the answer to `record`.
 
     If `wanted_bytes` is then set, read that much of the body, or all of it, and pass it to `attach`.
+    `attributes` is None if the application has no function for them.
     """
 
-    def __init__(self, cluster: _Cluster, request: dict[str, Any], attributes: Mapping[str, object], policy: str | None) -> None:
+    def __init__(self, cluster: _Cluster, request: dict[str, Any], attributes: dict[str, str] | None, policy: str | None) -> None:
         self._cluster = cluster
         self._request = request
         self._new_turns = 0
         self._has_body = False
         request["headers"].update(cluster.trace())
-        if attributes:
-            request["attributes"] = _texts(attributes)
+        if attributes is not None:
+            request["attributes"] = attributes
         if policy:
             request["policy"] = policy
         self._begin = Call(_BEGIN, _Item.of(request))
@@ -61,8 +94,9 @@ class Admission:
             self.call = None
             self._finish(answer)
 
-    def attach(self, body: bytes) -> None:
-        if len(body) >= self.wanted_bytes:  # policies cannot read it
+    def attach(self, body: bytes | None) -> None:
+        """Takes the start of the body, or None if the application has consumed it."""
+        if body is None or len(body) >= self.wanted_bytes:  # policies cannot read it
             item = _Item.of({**self._request, "too_long": True})
         else:
             item = _Item.of(self._request, body, _COMPRESSED_BYTES if "content-encoding" in self._request["headers"] else 0)

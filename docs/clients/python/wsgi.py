@@ -7,28 +7,24 @@ import http.client
 import io
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, Optional
 
-from stint import _END, Client, Decision, _Batch
-from stint._environ import Input, describe_environ, has_client_left, read_ahead
-from stint._middleware import (
-    MAX_DRAIN_SECONDS, Admission, Headers, Ticket, cancellation, denial, policy_headers, with_policy_headers,
-)
-from stint._reporter import Reporter
+from stint import Client
+from stint._blocking import Reporter, decide
+from stint._environ import Input, change_headers, describe_environ, has_client_left, read_ahead
+from stint._middleware import MAX_DRAIN_SECONDS, Admission, Headers, Supplied, Ticket, denial, with_policy_headers
 
 __all__ = ["RateLimitMiddleware"]
 
 _Application = Callable[[dict[str, Any], Any], Iterable[bytes]]
-_Attributes = Callable[[dict[str, Any]], Mapping[str, object]]
-
-_INCOMPLETE = Decision(allowed=False, status=400, headers={"Content-Type": "text/plain"}, body="the request is incomplete\n")
+_Attributes = Callable[[dict[str, Any]], Optional[Mapping[str, object]]]
 
 
 class RateLimitMiddleware:
     """Applies the nodes' policies to each request, as stint proxy does.
 
     policy:     the name of the policy to apply; by default, all of them
-    attributes: a function of the environ. Its result takes precedence over what the policy reads from the request.
+    attributes: a function of the environ, which returns the attributes that the application supplies
 
     The application finds the decision in environ["stint.decision"].
     """
@@ -42,20 +38,23 @@ class RateLimitMiddleware:
         self._client = client
         self._policy = policy
         self._attributes = attributes
+        self._supplied = Supplied()
         self._reporter = Reporter(client)
 
     def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
         request = describe_environ(environ)
-        verdict = environ["stint.decision"] = self._begin(environ, request)
+        attributes = self._supplied.complete(self._attributes(environ)) if self._attributes else None
+        verdict = environ["stint.decision"] = decide(
+            self._client,
+            Admission(self._client._cluster, request, attributes, self._policy),
+            read_body=lambda wanted: read_ahead(environ, request["size"], wanted),
+            has_client_left=lambda: has_client_left(environ),
+        )
         if not verdict:
             status, headers, body = denial(verdict, request["method"])
             start_response(f"{status} {http.client.responses.get(status, 'Denied')}", headers)
             return [body]
-        for name, value in policy_headers(verdict.get("request_headers", {})):
-            key = "HTTP_" + name.upper().replace("-", "_")
-            environ.pop(key, None)
-            if value:
-                environ[key] = value
+        change_headers(environ, verdict)
         if "ticket" in verdict:
             response = _Response(self._reporter, Ticket(verdict, request["method"]), environ, start_response)
             return response.run(self.app, request["size"])
@@ -64,21 +63,6 @@ class RateLimitMiddleware:
             return start_response(status, with_policy_headers(headers, verdict), exc_info)
 
         return self.app(environ, start_with_headers)
-
-    def _begin(self, environ: dict[str, Any], request: dict[str, Any]) -> Decision:
-        cluster = self._client._cluster
-        admission = Admission(cluster, request, self._attributes(environ) if self._attributes else {}, self._policy)
-        while call := admission.call:
-            admission.record(call, self._client._call(_Batch(cluster, call.route, [call.item], call.first)))
-            if admission.wanted_bytes:
-                body = read_ahead(environ, request["size"], admission.wanted_bytes)
-                if body is None:
-                    return Decision(_INCOMPLETE)
-                admission.attach(body)
-            elif admission.verdict.get("queued") and has_client_left(environ):
-                self._client._call(_Batch(cluster, _END, [cancellation(admission.verdict)], admission.verdict._node))
-                return Decision(_INCOMPLETE)
-        return admission.verdict
 
 
 class _Response:

@@ -1,4 +1,4 @@
-"""Reports the responses of requests that have a ticket, over the blocking client."""
+"""Makes the middleware's calls over the blocking client."""
 
 from __future__ import annotations
 
@@ -8,9 +8,34 @@ import threading
 import time
 import weakref
 from collections import deque
+from collections.abc import Callable
 
 from stint import _END, _SETTLE_SECONDS, Client, Decision, _Batch, _Item, _Node
-from stint._middleware import Ticket, must_repeat
+from stint._middleware import Admission, Ticket, cancellation, must_repeat
+
+_INCOMPLETE = Decision(allowed=False, status=400, headers={"Content-Type": "text/plain"}, body="the request is incomplete\n")
+
+
+def decide(
+    client: Client, admission: Admission, read_body: Callable[[int], bytes | None], has_client_left: Callable[[], bool]
+) -> Decision:
+    """Returns the verdict of a request. read_body raises OSError if the body is incomplete."""
+    while call := admission.call:
+        admission.record(call, client._call(_Batch(client._cluster, call.route, [call.item], call.first)))
+        if admission.wanted_bytes:
+            try:
+                admission.attach(read_body(admission.wanted_bytes))
+            except OSError:
+                return Decision(_INCOMPLETE)
+        elif admission.verdict.get("queued") and has_client_left():
+            cancel(client, admission.verdict)
+            return Decision(_INCOMPLETE)
+    return admission.verdict
+
+
+def cancel(client: Client, verdict: Decision) -> None:
+    """Ends a request with a ticket that the application will never get."""
+    client._call(_Batch(client._cluster, _END, [cancellation(verdict)], verdict._node))
 
 
 class Reporter:
