@@ -71,7 +71,9 @@ type smallNode struct {
 // behind it.
 func newSmallNode(t *testing.T, mib int, every bool, flags ...string) *smallNode {
 	port := kit.FreePorts(t, 2)
-	policy := kit.TempFile(t, "api.yaml", smallPolicy)
+	// t.TempDir has the test's name, and --policy would split it at a comma.
+	policy := filepath.Join(kit.NewGroup(t).Dir, "api.yaml")
+	kit.WriteFile(t, policy, smallPolicy)
 	c := &smallNode{
 		Node:       &proc.Node{Name: "small", Host: "127.0.0.1", Port: port[0]},
 		t:          t,
