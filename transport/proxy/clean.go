@@ -46,9 +46,7 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	if agents := h["User-Agent"]; len(agents) > 1 {
 		h["User-Agent"] = agents[:1] // net/http forwards only the first
 	}
-	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
-	trusted := slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.TrustsPeer(peer.Addr()) })
-	trusted = trusted && !p.hasUntrustedPeer(r)
+	trusted := p.trustsPeer(r, policies)
 	cleanNames(h, policies, trusted)
 	p.conns.certs.setHeader(r)
 	if len(r.Trailer) > 0 {
@@ -60,6 +58,13 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 		r.Body = &trailedBody{r.Body, drop}
 	}
 	return nil
+}
+
+// trustsPeer reports whether a request comes from a proxy that one of the policies trusts.
+func (p *Proxy) trustsPeer(r *http.Request, policies []*policy.Policy) bool {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
+	isListed := slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.TrustsPeer(peer.Addr()) })
+	return isListed && !p.hasUntrustedPeer(r)
 }
 
 // withoutHost returns the path and query of an absolute URI, such as http://shop/items. Its host

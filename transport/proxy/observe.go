@@ -3,6 +3,8 @@ package proxy
 import (
 	"net/http"
 	"net/netip"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/httpspan"
@@ -17,7 +19,7 @@ func (p *Proxy) serveObserved(w http.ResponseWriter, r *http.Request) {
 	l := &loggedWriter{ResponseWriter: w, arrived: time.Now()}
 	l.line.Time, l.line.Verdict = l.arrived, accesslog.Unchecked
 	if p.tracer != nil {
-		r = r.WithContext(p.tracer.StartRequest(r, pathForLog(r, p.door.Policies())))
+		r = r.WithContext(p.tracer.StartRequest(r, p.clientScheme(r), pathForLog(r, p.door.Policies())))
 		l.line.TraceID = p.tracer.TraceID(r.Context())
 		defer p.endSpan(l, r)
 	}
@@ -39,6 +41,29 @@ func (p *Proxy) endSpan(l *loggedWriter, r *http.Request) {
 	default:
 	}
 	p.tracer.EndRequest(r.Context(), &result)
+}
+
+// forwardedProto finds the scheme in the first element of a Forwarded header (RFC 7239).
+var forwardedProto = regexp.MustCompile(`(?i)^(?:[^,]*;)?\s*proto="?(\w+)`)
+
+// clientScheme returns the scheme that the client has used. A trusted proxy reports it in a header.
+func (p *Proxy) clientScheme(r *http.Request) string {
+	if p.trustsPeer(r, p.door.Policies()) {
+		reported, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",")
+		if m := forwardedProto.FindStringSubmatch(r.Header.Get("Forwarded")); reported == "" && m != nil {
+			reported = m[1]
+		}
+		switch strings.ToLower(strings.TrimSpace(reported)) {
+		case "https", "wss":
+			return "https"
+		case "http", "ws":
+			return "http"
+		}
+	}
+	if r.TLS != nil {
+		return "https"
+	}
+	return "http"
 }
 
 // addressesOf returns the address of a request's client, and that of the connection's peer.

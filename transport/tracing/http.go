@@ -43,19 +43,16 @@ func (t *tracer) methodInName(method string) string {
 	return "HTTP"
 }
 
-func (t *tracer) StartRequest(r *http.Request, path string) context.Context {
+func (t *tracer) StartRequest(r *http.Request, scheme, path string) context.Context {
 	// tracestate may have several lines.
 	header := headerCarrier(func(name string) string { return strings.Join(r.Header.Values(name), ",") })
 	ctx, _ := t.spans.Start(t.propagator.Extract(r.Context(), header), t.methodInName(r.Method),
-		trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(t.requestAttributes(r, path)...))
+		trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(t.requestAttributes(r, scheme, path)...))
 	return ctx
 }
 
-func (t *tracer) requestAttributes(r *http.Request, path string) []attribute.KeyValue {
-	scheme, version := "http", strconv.Itoa(r.ProtoMajor)
-	if r.TLS != nil {
-		scheme = "https"
-	}
+func (t *tracer) requestAttributes(r *http.Request, scheme, path string) []attribute.KeyValue {
+	version := strconv.Itoa(r.ProtoMajor)
 	if r.ProtoMajor < 2 {
 		version += "." + strconv.Itoa(r.ProtoMinor)
 	}

@@ -82,3 +82,28 @@ rules:
 		t.Error("a span has a secret from the path or the query")
 	}
 }
+
+// A span has the client's scheme if a trusted proxy reports it.
+func TestSpanHasTheOriginalScheme(t *testing.T) {
+	t.Parallel()
+	for trusted, reported := range map[string]string{"[127.0.0.1]": "https", "[]": "http"} {
+		policy := "name: shop\nclient_ip: { trusted_proxies: " + trusted + " }\nrules: { all: { key: [ip], limits: 100/1h } }\n"
+		collector := kit.NewCollector(t)
+		p := startObserved(t, http.NotFoundHandler(), kit.TempFile(t, "shop.yaml", policy), collector.OverHTTP())
+		cases := []struct{ header, value, want string }{
+			{"X-Forwarded-Proto", "https", reported},
+			{"X-Forwarded-Proto", "HTTPS, http", reported},
+			{"Forwarded", `for=192.0.2.1;proto="https", for=192.0.2.2;proto=http`, reported},
+			{"Forwarded", "for=192.0.2.1, for=192.0.2.2;proto=https", "http"},
+			{"X-Forwarded-Proto", "<script>", "http"},
+		}
+		for i, c := range cases {
+			p.send("GET", p.url+"/", "", "Traceparent", sampledParent(traceID(i)), c.header, c.value)
+		}
+		for i, c := range cases {
+			if got := awaitSpans(t, collector, traceID(i), 2)[1].Attributes["url.scheme"]; got != c.want {
+				t.Errorf("with trusted_proxies: %s and %s: %s, url.scheme = %q, want %s", trusted, c.header, c.value, got, c.want)
+			}
+		}
+	}
+}

@@ -11,8 +11,8 @@ import (
 // A Tracer is a door.Tracer that also records HTTP server spans.
 type Tracer interface {
 	// StartRequest starts the span of a request, and returns a context that has it. path is the
-	// request's path with its secrets hashed.
-	StartRequest(r *http.Request, path string) context.Context
+	// request's path with its secrets hashed, and scheme the one that the client has used.
+	StartRequest(r *http.Request, scheme, path string) context.Context
 	// Inject writes the context of the span into the headers for a backend.
 	Inject(ctx context.Context, header http.Header)
 	// EndRequest ends the span.
