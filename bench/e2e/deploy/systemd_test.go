@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
 	"github.com/stint-limiter/stint/bench/internal/prereq"
@@ -50,6 +51,20 @@ func TestUnitRunsUnattended(t *testing.T) {
 		if !strings.Contains(unit, "\n"+line+"\n") {
 			t.Errorf("stint.service has no line %s", line)
 		}
+	}
+}
+
+// The unit lets the node write where the manual puts the access log, and waits for its handover.
+func TestUnitFitsTheManual(t *testing.T) {
+	unit := deployFile(t, "stint.service")
+	logs := find(t, "docs/guides/observability.md", `(?m)^/var/log/(.+)/access\.json`)
+	if line := "LogsDirectory=" + logs; !strings.Contains(unit, "\n"+line+"\n") {
+		t.Errorf("stint.service has no line %s", line)
+	}
+	const fullHistoryOnSlowDisk = 1000 * time.Second // 1 GB at 1 MiB a second
+	text := find(t, "docs/deploy/stint.service", `(?m)^TimeoutStopSec=(.+)$`)
+	if timeout, err := time.ParseDuration(strings.TrimSuffix(text, "in")); err != nil || timeout < fullHistoryOnSlowDisk {
+		t.Errorf("TimeoutStopSec is %s (%v), want at least %v", text, err, fullHistoryOnSlowDisk)
 	}
 }
 
