@@ -182,6 +182,32 @@ tests:
         exp_samples:
           - { labels: '{alertname="StintJWTThrottled",instance="n0"}', value: 1 }
 
+  - name: a gateway sends no token, or a stranger probes the port
+    interval: 30s
+    input_series: # n1 is probed for a minute, and n2 requires no token
+      - { series: 'stint_checks_refused_total{job="stint",instance="n0",door="auth",cause="token",authenticated="false"}', values: '0+9000x20' }
+      - { series: 'stint_checks_refused_total{job="stint",instance="n1",door="auth",cause="token",authenticated="false"}', values: '0 9000 18000x18' }
+      - { series: 'stint_checks_refused_total{job="stint",instance="n2",door="auth",cause="policy",authenticated="false"}', values: '0+9000x20' }
+      - { series: 'stint_checks_refused_total{job="stint",instance="n3",door="auth",cause="request",authenticated="true"}', values: '0+9000x20' }
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="StintChecksRefused",instance="n0",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="StintChecksRefused",instance="n2",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="StintChecksRefused",instance="n3",severity="ticket"}', value: 1 }
+
+  - name: a gateway names an unknown policy
+    interval: 30s
+    input_series: # n1 gets the policy a minute after the gateway has begun to name it
+      - { series: 'stint_checks_refused_total{job="stint",instance="n0",door="envoy-rls",cause="policy",authenticated="true"}', values: '0+3x20' }
+      - { series: 'stint_checks_refused_total{job="stint",instance="n1",door="envoy-rls",cause="policy",authenticated="true"}', values: '0 3 6x18' }
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="StintPolicyUnknown",instance="n0",severity="page"}', value: 1 }
+
   - name: more customers than `--usage-keys`
     interval: 30s
     input_series:

@@ -18,6 +18,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is failing open or closed'
           description: No node could decide some checks in time, so failure_mode applied, which usually allows them. The cluster is overloaded, or nodes cannot reach each other. A node crash causes this too briefly to fire the alert.
+      - alert: StintPolicyUnknown
+        expr: rate(stint_checks_refused_total{cause="policy",authenticated="true"}[2m]) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} lacks the policy that the callers of {{ $labels.door }} ask for'
+          description: Their checks are refused, so they probably let requests through without a limit. Run stint health on the node to see the caller and the name. Load that policy, or correct the name.
+      - alert: StintChecksRefused
+        expr: rate(stint_checks_refused_total[2m]) > 0 unless stint_checks_refused_total{cause="policy",authenticated="true"}
+        for: 5m
+        labels: { severity: ticket } # any host that reaches the port can cause it
+        annotations:
+          summary: '{{ $labels.instance }} refuses checks at {{ $labels.door }} because of their {{ $labels.cause }}'
+          description: If the caller is your gateway, it probably lets requests through without a limit. Run stint health on the node to see the caller and the fix. Most often the gateway does not send its token.
       - alert: StintDown
         expr: up{job="stint"} == 0
         for: 2m

@@ -16,6 +16,14 @@ type Access struct {
 	Guards map[string]*access.Guard
 }
 
+// RefusedChecks counts the checks that one integration has refused to decide for one cause.
+type RefusedChecks struct {
+	Door, Cause string
+	// Authenticated means that their callers had a valid token or client certificate.
+	Authenticated bool
+	Count         uint64
+}
+
 // RequireClientCertificate rejects requests without a verified client certificate. The health
 // routes are exempt, because Kubernetes probes have no certificate.
 func RequireClientCertificate(pages http.Handler) http.Handler {

@@ -80,6 +80,9 @@ type Config struct {
 	ExportHistory func(context.Context, *usagehistory.Export) (History, error)
 	// BudgetFaults names the resource budgets that have refused something. It may be nil.
 	BudgetFaults func() []Fault
+	// RefusalFaults describes the checks that are being refused, and RefusedChecks counts them. Both may be nil.
+	RefusalFaults func() []Fault
+	RefusedChecks func() []RefusedChecks
 	// HistoryOverflow says whether it has had too many customers. It may be nil.
 	HistoryOverflow func() usagehistory.Overflow
 	// HistoryStats returns the counters of the history on disk, or nil without one.

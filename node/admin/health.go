@@ -71,6 +71,11 @@ func (a *api) writeWarnings(w io.Writer) {
 	for _, text := range RejectionWarnings(a.activePolicies()) {
 		fmt.Fprintf(w, "jwt-rejected: %s\n", text)
 	}
+	if a.RefusalFaults != nil {
+		for _, fault := range a.RefusalFaults() {
+			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
+		}
+	}
 	if a.BudgetFaults != nil {
 		for _, fault := range a.BudgetFaults() {
 			if fault.Now {

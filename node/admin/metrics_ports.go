@@ -1,6 +1,10 @@
 package admin
 
-import "github.com/stint-limiter/stint/node/access"
+import (
+	"strconv"
+
+	"github.com/stint-limiter/stint/node/access"
+)
 
 // These metrics describe the traffic on the node's ports.
 
@@ -69,6 +73,15 @@ func (a *api) collectPorts(to scrape) {
 		to.metric("http_unplanned_total",
 			"Requests or checks to which the policy could not be fully applied: they had more than 8 keys or 64 limits, "+
 				"a concurrency limit on an integration that does not see the response, or a token whose key is missing.", d.Unplanned, "door")
+	}
+
+	if a.RefusedChecks != nil {
+		for _, c := range a.RefusedChecks() {
+			to.withLabels(c.Door, c.Cause, strconv.FormatBool(c.Authenticated)).metric("checks_refused_total",
+				"Calls with checks that were not decided, so that their callers may have failed open. cause is token, policy (unknown) "+
+					"or request (malformed). authenticated is true if the caller had a valid token or client certificate.",
+				c.Count, "door", "cause", "authenticated")
+		}
 	}
 
 	peers := a.Peers()

@@ -2,11 +2,13 @@ package server
 
 import (
 	"maps"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/operator/portal"
+	"github.com/stint-limiter/stint/node/internal/operator/refusals"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/envoy"
@@ -23,6 +25,7 @@ import (
 type doorSet struct {
 	door.Config // shared by all doors
 	telemetry   *telemetry
+	refusals    *refusals.Monitor
 
 	check *native.Door
 	auth  *forwardauth.Door
@@ -37,14 +40,21 @@ type doorSet struct {
 // newDoors creates the doors. missing reports whether a peer has a policy that this node lacks.
 // connections is the budget of the check port, of which each request that waits holds one.
 func newDoors(c door.Config, missing func(policy string) bool, connections *budget.Share, t *telemetry) *doorSet {
-	d := &doorSet{Config: c, telemetry: t}
-	check := t.instrument("check", c)
+	d := &doorSet{Config: c, telemetry: t, refusals: refusals.New(c.Log, time.Now)}
+	check := d.instrument("check", c)
 	check.Requests = connections
 	d.check = native.New(check)
-	d.auth = forwardauth.New(t.instrument("auth", c))
+	d.auth = forwardauth.New(d.instrument("auth", c))
 	d.check.Missing = missing
 	d.auth.Missing = missing
 	return d
+}
+
+// instrument returns the configuration for the door with a name.
+func (d *doorSet) instrument(name string, c door.Config) door.Config {
+	c = d.telemetry.instrument(name, c)
+	c.Refused = d.refusals.Door(name)
+	return c
 }
 
 func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
@@ -62,12 +72,12 @@ func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 // openGRPC creates the doors that need Config.GRPC. The gubernator door also serves HTTP on the
 // check port.
 func (d *doorSet) openGRPC(health func() gubernator.Health) {
-	d.envoy = envoy.New(d.telemetry.instrument("ext-authz", d.Config))
+	d.envoy = envoy.New(d.instrument("ext-authz", d.Config))
 	d.envoy.Missing = d.check.Missing
-	d.rls = envoyrls.New(d.telemetry.instrument("envoy-rls", d.Config))
+	d.rls = envoyrls.New(d.instrument("envoy-rls", d.Config))
 	d.rls.Missing = d.check.Missing
 	withoutPolicies := door.Config{Checker: d.Checker, Clock: d.Clock, Log: d.Log}
-	d.guber = gubernator.New(d.telemetry.instrument("gubernator", withoutPolicies))
+	d.guber = gubernator.New(d.instrument("gubernator", withoutPolicies))
 	d.guber.Health = health
 }
 

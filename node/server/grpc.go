@@ -16,14 +16,15 @@ import (
 // openGRPC serves the gRPC port. Like the check port, it waits until the node can decide.
 func (s *Server) openGRPC(l net.Listener) {
 	c := grpcserver.Config{
-		Services:    []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber},
-		Ready:       s.node.Ready,
-		IdleTimeout: s.c.IdleTimeout,
-		Log:         s.logger("doors"),
-		Connections: s.budgets.Of(resources.GRPC, resources.Connections),
-		Requests:    s.budgets.Of(resources.GRPC, resources.Requests),
-		Messages:    s.budgets.Of(resources.GRPC, resources.Messages),
-		TLS:         s.cert.Settings(resources.GRPC),
+		Services:     []grpcserver.Service{s.doors.envoy, s.doors.rls, s.doors.guber},
+		Ready:        s.node.Ready,
+		IdleTimeout:  s.c.IdleTimeout,
+		Log:          s.logger("doors"),
+		Connections:  s.budgets.Of(resources.GRPC, resources.Connections),
+		Requests:     s.budgets.Of(resources.GRPC, resources.Requests),
+		Messages:     s.budgets.Of(resources.GRPC, resources.Messages),
+		Unauthorized: s.reportUnauthorized,
+		TLS:          s.cert.Settings(resources.GRPC),
 	}
 	// Without tokens no guard is needed, because a web page cannot make a browser send gRPC.
 	if s.access.tokens != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/sys/acceptqueue"
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/resp"
 )
 
@@ -20,8 +21,13 @@ func (s *Server) openRESP(l net.Listener) {
 		Latency:     s.telemetry.latencyOf("resp"),
 	}
 	if s.access.tokens != nil {
+		report := s.doors.refusals.Door("resp")
 		c.Guard = func(token string) *transport.Problem {
-			return s.access.guards[resources.RESP].AllowToken(token, access.Check)
+			problem := s.access.guards[resources.RESP].AllowToken(token, access.Check)
+			if problem != nil {
+				report(refusal.Check{Cause: refusal.Token, Reason: problem.Detail})
+			}
+			return problem
 		}
 	}
 	s.resp = resp.New(c)

@@ -304,15 +304,16 @@ func (s *Server) startNode(seeds []string, maxLines int) (err error) {
 // open serves the ports.
 func (s *Server) open(ports listeners) {
 	s.checks = httpserver.New(s.withRegionRoutes(httpserver.Config{
-		Routes:      s.doors.routes(),
-		Below:       s.doors.below(),
-		Screen:      s.doors.auth.Screen,
-		MaxBody:     int(s.c.MaxBody),
-		Guard:       s.access.guards[resources.Checks].Check,
-		IdleTimeout: s.c.IdleTimeout,
-		Log:         s.logger("doors"),
-		Connections: s.budgets.Of(resources.Checks, resources.Connections),
-		Bodies:      s.budgets.Of(resources.Checks, resources.Messages),
+		Routes:       s.doors.routes(),
+		Below:        s.doors.below(),
+		Screen:       s.doors.auth.Screen,
+		MaxBody:      int(s.c.MaxBody),
+		Guard:        s.access.guards[resources.Checks].Check,
+		Unauthorized: s.reportUnauthorized,
+		IdleTimeout:  s.c.IdleTimeout,
+		Log:          s.logger("doors"),
+		Connections:  s.budgets.Of(resources.Checks, resources.Connections),
+		Bodies:       s.budgets.Of(resources.Checks, resources.Messages),
 	}))
 	s.admin = admin.NewServer(admin.Config{
 		Node:            s.node,
@@ -350,6 +351,8 @@ func (s *Server) open(ports listeners) {
 		Messages:        s.budgets.Of(resources.Admin, resources.Messages),
 		Shares:          s.budgetStats,
 		BudgetFaults:    s.budgetFaults,
+		RefusalFaults:   s.refusalFaults,
+		RefusedChecks:   s.refusedChecks,
 	})
 	if s.c.TLSClientCA != "" {
 		s.admin.Handler = admin.RequireClientCertificate(s.admin.Handler)

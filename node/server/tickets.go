@@ -13,7 +13,7 @@ import (
 
 // openTickets creates the door for middleware in other processes.
 func (s *Server) openTickets() {
-	c := ticket.Config{Config: s.telemetry.instrument("begin", s.doors.Config), Name: s.c.Name, StartID: s.startID, Query: s.queryOwner}
+	c := ticket.Config{Config: s.doors.instrument("begin", s.doors.Config), Name: s.c.Name, StartID: s.startID, Query: s.queryOwner}
 	c.Bodies = s.budgets.Of(resources.Checks, resources.Messages)
 	s.doors.begin = ticket.New(c)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/refusal"
 )
 
 // A Config configures an integration. Only Checker is required.
@@ -53,6 +54,10 @@ type Config struct {
 	Latency *Histogram
 	// Tracer records a span for each decision. It may be nil.
 	Tracer Tracer
+	// Refused is told of each request that is not decided because it is invalid. It may be nil.
+	//
+	// Unstable: exported for Stint's own packages. See "Stability" in the documentation of package policy.
+	Refused refusal.Func
 
 	fetchesKeys bool // Policies is already wrapped by fetchingKeys
 }
@@ -82,6 +87,14 @@ func (c Config) Filled() Config {
 // Pick returns the policy with the given name. An empty name selects the only loaded policy. Errors
 // list up to ten of the loaded policies.
 func Pick(policies []*policy.Policy, name string) (*policy.Policy, error) {
+	p, err := pick(policies, name)
+	if err != nil {
+		return nil, refusal.OfPolicy(err)
+	}
+	return p, nil
+}
+
+func pick(policies []*policy.Policy, name string) (*policy.Policy, error) {
 	if len(policies) == 0 {
 		return nil, fmt.Errorf("no policy is loaded; start the server with --policy FILE")
 	}

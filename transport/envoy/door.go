@@ -59,18 +59,25 @@ func (d *Door) MaxMessage() int64 {
 	return cmp.Or(d.gate.MaxBody, policy.DefaultMaxBody) + transport.MaxRequest
 }
 
+// TokenOf implements grpcserver.TokenService. Contour and Envoy Gateway cannot add metadata to a call,
+// but they can add context extensions. A client of Envoy cannot.
+func (d *Door) TokenOf(message any) string {
+	in, _ := message.(*auth.CheckRequest)
+	return strings.TrimSpace(in.GetAttributes().GetContextExtensions()[tokenExtension]) // a Secret made from a file ends with a line break
+}
+
 // Check implements envoy.service.auth.v3.Authorization.
 func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckResponse, error) {
 	c := admission.NewCall()
 	defer c.Release()
 	name, err := read(in.GetAttributes(), &c.Request)
 	if err != nil {
-		return nil, d.refuse(err)
+		return nil, d.refuse(ctx, err)
 	}
 	c.Timeout = decisionTimeout(ctx)
 	start := d.gate.SpanStart()
 	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
-		return nil, d.refuse(err)
+		return nil, d.refuse(ctx, err)
 	}
 	if d.gate.Tracer != nil {
 		d.gate.TraceCall(ctx, traceHeaders(ctx, c.Request.Header), start, c)
@@ -91,8 +98,9 @@ func traceHeaders(ctx context.Context, ofClient func(name string) []string) func
 }
 
 // refuse counts an invalid call and returns its error. Nothing was spent.
-func (d *Door) refuse(err error) error {
+func (d *Door) refuse(ctx context.Context, err error) error {
 	d.gate.Count.Bad.Add(1)
+	d.gate.Refused.Report(grpcmeta.Peer(ctx), err)
 	return status.Error(codes.InvalidArgument, err.Error())
 }
 

@@ -16,8 +16,11 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// policyExtension is the context extension that names the policy. All others are attributes.
-const policyExtension = "policy"
+// These context extensions name the policy, and carry the node's token. All others are attributes.
+const (
+	policyExtension = "policy"
+	tokenExtension  = "stint-token"
+)
 
 // read fills in the client's request, and returns the name of the policy, or "".
 func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) {
@@ -57,6 +60,9 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	for key, value := range a.ContextExtensions {
 		if key == policyExtension {
 			name = value
+			continue
+		}
+		if key == tokenExtension {
 			continue
 		}
 		if r.Attributes == nil {

@@ -2,6 +2,7 @@ package envoyrls
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -15,6 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/refusal"
 )
 
 // Timeout is the time allowed for deciding a call that has no deadline. It leaves 5ms of Envoy's
@@ -51,7 +53,7 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 	c.gate, c.round.Deadline = &d.gate, deadline(ctx, start)
 	out, err := c.handle(in, d.Missing)
 	if err != nil {
-		d.gate.Count.Bad.Add(1)
+		err = d.refuse(ctx, err)
 	} else if d.gate.Tracer != nil {
 		d.gate.Tracer.Trace(ctx, grpcmeta.Header(ctx), start, c.verdict(out))
 	}
@@ -59,6 +61,16 @@ func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*
 		c.release()
 	}
 	return out, err
+}
+
+// refuse counts a call that was not decided, and returns its status.
+func (d *Door) refuse(ctx context.Context, err error) error {
+	d.gate.Count.Bad.Add(1)
+	d.gate.Refused.Report(grpcmeta.Peer(ctx), err)
+	if refusal.CauseOf(err) == refusal.Policy {
+		return status.Error(codes.NotFound, err.Error())
+	}
+	return status.Error(codes.InvalidArgument, err.Error())
 }
 
 // verdict summarizes a call that got the response out.
@@ -84,7 +96,7 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool) (*rls.RateLimitResponse, error) {
 	g := c.gate
 	if err := c.read(in); err != nil {
-		return nil, status.Error(codes.InvalidArgument, err.Error())
+		return nil, err
 	}
 	policies := g.Policies()
 	p := policyOf(policies, in.Domain)
@@ -92,7 +104,7 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 		if g.Lacks(in.Domain, missing) {
 			return c.failureModeResponse(g.FailureMode), nil
 		}
-		return nil, status.Errorf(codes.NotFound, "no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies))
+		return nil, refusal.OfPolicy(fmt.Errorf("no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies)))
 	}
 	err := p.PlanAll(c.requests, g.Clock.Now(), c.plans)
 	g.Count.Unplanned.AddIf(err != nil || c.partlyInvalid)

@@ -43,6 +43,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx,
 func (d *Door) refuseBad(ctx *fasthttp.RequestCtx, err error) {
 	if err != nil {
 		d.gate.Count.Bad.Add(1)
+		d.gate.Refused.Report(door.Peer(ctx), err)
 		door.Refuse(ctx, &transport.Problem{Status: fasthttp.StatusBadRequest, Detail: err.Error(), Check: -1})
 	}
 }

@@ -10,13 +10,19 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 )
 
 // interceptUnary adds authorization and panic recovery to unary calls.
 func (s *Server) interceptUnary(
 	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (response any, err error) {
-	if err := s.guard(ctx, info.FullMethod); err != nil {
+	token := ""
+	if service, ok := info.Server.(TokenService); ok {
+		token = service.TokenOf(request)
+	}
+	if err := s.guard(ctx, info.FullMethod, token); err != nil {
 		return nil, err
 	}
 	s.calls.Add(1)
@@ -28,7 +34,7 @@ func (s *Server) interceptUnary(
 // interceptStream adds authorization, budgets and panic recovery to streaming calls: the health
 // service's Watch, and reflection.
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	if err := s.guard(stream.Context(), info.FullMethod); err != nil {
+	if err := s.guard(stream.Context(), info.FullMethod, ""); err != nil {
 		return err
 	}
 	if err := s.checkBudget(s.Requests.Take(1)); err != nil {
@@ -45,8 +51,11 @@ func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.S
 	return handler(srv, budgetedStream{stream, s})
 }
 
-// guard returns an error if the call is not authorized.
-func (s *Server) guard(ctx context.Context, method string) error {
+// tokenHeader is the name under which Guard looks for a token.
+const tokenHeader = "Stint-Token"
+
+// guard returns an error if the call is not authorized. token is that of its message, or "".
+func (s *Server) guard(ctx context.Context, method, token string) error {
 	if s.Guard == nil {
 		return nil
 	}
@@ -54,10 +63,16 @@ func (s *Server) guard(ctx context.Context, method string) error {
 		if values := metadata.ValueFromIncomingContext(ctx, strings.ToLower(name)); len(values) > 0 {
 			return values[0]
 		}
+		if name == tokenHeader {
+			return token
+		}
 		return ""
 	})
 	if no == nil {
 		return nil
+	}
+	if s.Unauthorized != nil {
+		s.Unauthorized(method, grpcmeta.Peer(ctx), no)
 	}
 	code := codes.PermissionDenied
 	if no.Status == http.StatusUnauthorized {

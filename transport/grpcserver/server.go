@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,13 @@ type Service interface {
 	Register(grpc.ServiceRegistrar)
 }
 
+// A TokenService is a [Service] whose messages can carry the token, for callers that cannot set metadata.
+type TokenService interface {
+	Service
+	// TokenOf returns the token in the message of a unary call, or "".
+	TokenOf(message any) string
+}
+
 // A Config configures a [Server]. Only Services is required.
 type Config struct {
 	// Services lists the integrations to serve.
@@ -53,6 +61,8 @@ type Config struct {
 	// such as /grpc.health.v1.Health/Check. header returns a value from the call's metadata, or "".
 	// If Guard is nil, all calls are accepted.
 	Guard func(method string, header func(name string) string) *transport.Problem
+	// Unauthorized is told of each call that Guard rejects. It may be nil.
+	Unauthorized func(method string, from netip.Addr, problem *transport.Problem)
 	// Ready provides the status of the health service. If nil, the server is always ready.
 	Ready func() bool
 	// TLS configures TLS. If nil, connections are plaintext.

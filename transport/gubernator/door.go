@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"hash/maphash"
+	"net/netip"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -89,7 +90,7 @@ func method(name string, handle handler) grpc.MethodHandler {
 func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 	start := time.Now()
 	if err := c.decide(d, deadline(ctx, start)); err != nil {
-		return nil, status.Error(d.refuse(err), err.Error())
+		return nil, status.Error(d.refuse(ctx, err), err.Error())
 	}
 	const typical = 32 // bytes per item
 	out := make([]byte, 0, len(c.items)*typical)
@@ -98,7 +99,7 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 		a := c.respond(&c.items[i], now)
 		out = a.appendProto(out)
 	}
-	d.count(c)
+	d.count(ctx, c)
 	if d.gate.Tracer != nil {
 		d.trace(ctx, start, c)
 	}
@@ -134,13 +135,22 @@ func deadline(ctx context.Context, now time.Time) time.Time {
 }
 
 // refuse counts an invalid request and returns its status code.
-func (d *Door) refuse(err error) codes.Code {
+func (d *Door) refuse(ctx context.Context, err error) codes.Code {
+	d.gate.Refused.Report(peerOf(ctx), err)
 	if errors.Is(err, errTooMany) {
 		d.gate.Count.TooLarge.Add(1)
 		return codes.OutOfRange
 	}
 	d.gate.Count.Bad.Add(1)
 	return codes.InvalidArgument
+}
+
+// peerOf returns the caller's address for a request over gRPC or HTTP.
+func peerOf(ctx context.Context) netip.Addr {
+	if request, isHTTP := ctx.(*fasthttp.RequestCtx); isHTTP {
+		return door.Peer(request)
+	}
+	return grpcmeta.Peer(ctx)
 }
 
 // healthCheck reports the node's health. As in gubernator, an unhealthy node returns an error.
@@ -162,12 +172,13 @@ func (d *Door) health() Health {
 }
 
 // count counts a served request.
-func (d *Door) count(c *call) {
+func (d *Door) count(ctx context.Context, c *call) {
 	counter := &d.gate.Count.OK
 	for i := range c.items {
 		it := &c.items[i]
 		if it.err != nil {
 			d.gate.Count.Bad.Add(1)
+			d.gate.Refused.Report(peerOf(ctx), it.err)
 			return
 		}
 		if it.check >= 0 && c.round.Decisions[it.check].Via == transport.ViaUnavailable {

@@ -47,7 +47,7 @@ func (d *Door) route(verb, name string, handle handler) fasthttp.RequestHandler 
 		defer c.release()
 		if verb == fasthttp.MethodPost {
 			if err := c.readJSON(ctx.Request.Body()); err != nil {
-				fail(ctx, d.refuse(err), err.Error())
+				fail(ctx, d.refuse(ctx, err), err.Error())
 				return
 			}
 		}

@@ -41,6 +41,9 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	c.guardVersion = s.guardVersion.Load()
 	name, to := s.route(ctx.Path(), &ctx.Request.Header)
 	if no := s.refusal(name, to, &ctx.Request.Header); no != nil {
+		if to != nil && s.config.Unauthorized != nil {
+			s.config.Unauthorized(string(name), door.Peer(ctx), no)
+		}
 		refuse(ctx, no)
 	} else {
 		to(ctx)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strings"
@@ -41,6 +42,8 @@ type Config struct {
 	// the path and headers, so a large body is rejected before it is read. If nil, all requests are
 	// accepted. Call Server.Forget when its rules change.
 	Guard func(path []byte, h *fasthttp.RequestHeader) *transport.Problem
+	// Unauthorized is told of each request that Guard rejects. route is its key in Routes. It may be nil.
+	Unauthorized func(route string, from netip.Addr, problem *transport.Problem)
 	// Screen sees the head of a request for a route in Below whose body exceeds
 	// transport.MaxRequest or would leave less than half of the memory for bodies. If it writes a
 	// response and returns true, the body is not read and the connection closes. It may be nil.

@@ -203,5 +203,6 @@ func (d *Door) refuse(ctx *fasthttp.RequestCtx, c *call, err error) {
 	} else {
 		d.gate.Count.Bad.Add(1)
 	}
+	d.gate.Refused.Report(door.Peer(ctx), err)
 	door.Refuse(ctx, p)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -61,10 +62,13 @@ func (r *Request) validate() error {
 }
 
 // begin decides a request, or says what must happen first.
-func (d *Door) begin(r *Request, timeout time.Duration) Verdict {
+func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict {
 	policies, err := d.policiesFor(r)
 	if err != nil {
 		d.gate.Count.Unavailable.Add(1)
+		if refusal.CauseOf(err) == refusal.Policy {
+			d.gate.Refused.Report(from, err)
+		}
 		return d.cannotDecide(err)
 	}
 	request := d.requestOf(r, policies)
@@ -104,9 +108,6 @@ func (d *Door) policiesFor(r *Request) ([]*policy.Policy, error) {
 	}
 	p, err := door.Pick(all, r.Policy)
 	if err != nil {
-		d.warnOften.Do(func() {
-			d.gate.Log.Warn("middleware needs a policy that this node lacks", "error", err, "hint", "its on_error setting decides these requests")
-		})
 		return nil, err
 	}
 	return []*policy.Policy{p}, nil

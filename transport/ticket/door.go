@@ -20,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/refusal"
 )
 
 // Config configures a [Door].
@@ -43,7 +44,6 @@ type Door struct {
 
 	stopping    chan struct{} // closed by Shutdown
 	warned      sync.Map      // the warnings that were logged
-	warnOften   rate.Sometimes
 	warnExpired rate.Sometimes
 
 	reports map[State]*admission.Counter
@@ -58,7 +58,6 @@ func New(c Config) *Door {
 		self:        owner{c.Name, c.StartID},
 		relay:       relay{query: c.Query},
 		stopping:    make(chan struct{}),
-		warnOften:   rate.Sometimes{Interval: time.Minute},
 		warnExpired: rate.Sometimes{Interval: time.Minute},
 		reports:     map[State]*admission.Counter{Running: {}, Ended: {}, Unknown: {}, Orphaned: {}, Unavailable: {}},
 	}
@@ -122,13 +121,14 @@ func (d *Door) isStopping() bool {
 }
 
 func (d *Door) handleBegin(ctx *fasthttp.RequestCtx) {
-	b := read(ctx, "requests", (*Request).validate, &d.gate.Count.Bad)
+	b := read(ctx, "requests", (*Request).validate, &d.gate.Count.Bad, d.gate.Refused)
 	if b == nil {
 		return
 	}
+	from := door.Peer(ctx)
 	verdicts := make([]Verdict, len(b.items))
 	if !hasLeft(ctx) {
-		inParallel(len(b.items), func(i int) { verdicts[i] = d.begin(&b.items[i], b.timeout) })
+		inParallel(len(b.items), func(i int) { verdicts[i] = d.begin(&b.items[i], from, b.timeout) })
 	}
 	d.respondWithVerdicts(ctx, verdicts, b.timeout)
 }
@@ -160,13 +160,13 @@ func (d *Door) respondWithVerdicts(ctx *fasthttp.RequestCtx, verdicts []Verdict,
 }
 
 func (d *Door) handleWait(ctx *fasthttp.RequestCtx) {
-	if b := read(ctx, "tickets", func(*string) error { return nil }, &d.gate.Count.Bad); b != nil {
+	if b := read(ctx, "tickets", func(*string) error { return nil }, &d.gate.Count.Bad, nil); b != nil {
 		d.respondWithVerdicts(ctx, d.await(b.items, b.timeout), b.timeout)
 	}
 }
 
 func (d *Door) handleEnd(ctx *fasthttp.RequestCtx) {
-	b := read(ctx, "reports", (*Report).validate, &d.badEnds)
+	b := read(ctx, "reports", (*Report).validate, &d.badEnds, nil)
 	if b == nil {
 		return
 	}
@@ -181,7 +181,7 @@ func (d *Door) handleEnd(ctx *fasthttp.RequestCtx) {
 }
 
 // read returns the batch of a call. If the call is invalid, it responds and returns nil.
-func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error, bad *admission.Counter) *batch[T] {
+func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error, bad *admission.Counter, refused refusal.Func) *batch[T] {
 	if !ctx.IsPost() {
 		bad.Add(1)
 		door.Refuse(ctx, &transport.Problem{
@@ -200,6 +200,7 @@ func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error,
 	}
 	if problem != nil {
 		bad.Add(1)
+		refused.Report(door.Peer(ctx), errors.New(problem.Detail))
 		door.Refuse(ctx, problem)
 	}
 	return b

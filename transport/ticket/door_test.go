@@ -397,6 +397,8 @@ type leavingConn struct {
 	asked, stays int
 }
 
+func (*leavingConn) RemoteAddr() net.Addr { return &net.TCPAddr{} }
+
 func (c *leavingConn) HasClientLeft() bool {
 	c.asked++
 	return c.asked > c.stays

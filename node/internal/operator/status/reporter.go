@@ -41,6 +41,8 @@ type Reporter struct {
 	IsHistoryReplicated func() bool
 	// BudgetFaults names the resource budgets that have refused something.
 	BudgetFaults func() []admin.Fault
+	// RefusalFaults describes the checks that are being refused.
+	RefusalFaults func() []admin.Fault
 	// ProxyStats returns nil without a proxy.
 	ProxyStats func() *proxy.Stats
 	// Regions returns nil without other regions.

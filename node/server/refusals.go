@@ -1,0 +1,51 @@
+package server
+
+import (
+	"net/netip"
+
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/forwardauth"
+	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/refusal"
+	"github.com/stint-limiter/stint/transport/ticket"
+)
+
+// doorOfRoute names the door behind each route that decides checks: HTTP paths, and gRPC methods.
+var doorOfRoute = map[string]string{
+	native.Path:         "check",
+	forwardauth.Path:    "auth",
+	ticket.BeginPath:    "begin",
+	"/v1/GetRateLimits": "gubernator",
+
+	"/pb.gubernator.V1/GetRateLimits":                              "gubernator",
+	"/envoy.service.auth.v3.Authorization/Check":                   "ext-authz",
+	"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit": "envoy-rls",
+}
+
+// reportUnauthorized reports a request that a port's guard has rejected, if it is a check.
+func (s *Server) reportUnauthorized(route string, from netip.Addr, problem *transport.Problem) {
+	// Without tokens, a guard rejects only the requests of web pages.
+	if door, isCheck := doorOfRoute[route]; isCheck && s.access.tokens != nil {
+		s.doors.refusals.Door(door)(refusal.Check{Cause: refusal.Token, From: from, Reason: problem.Detail})
+	}
+}
+
+// refusalFaults returns a fault for each ongoing streak of refused checks.
+func (s *Server) refusalFaults() (faults []admin.Fault) {
+	for _, w := range s.doors.refusals.Warnings() {
+		faults = append(faults, admin.Fault{Cause: "refused", Now: true, Count: w.Count, Text: w.Text})
+	}
+	return faults
+}
+
+// refusedChecks returns the counts of refused checks.
+func (s *Server) refusedChecks() (all []admin.RefusedChecks) {
+	callersAuthenticate := s.access.tokens != nil || s.c.TLSClientCA != ""
+	for _, c := range s.doors.refusals.Counts() {
+		all = append(all, admin.RefusedChecks{
+			Door: c.Door, Cause: c.Cause.String(), Authenticated: callersAuthenticate && c.Cause != refusal.Token, Count: c.Total,
+		})
+	}
+	return all
+}
