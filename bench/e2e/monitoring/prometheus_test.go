@@ -45,7 +45,8 @@ func TestPrometheusQueries(t *testing.T) {
 	}
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			query := strings.NewReplacer("$job", "stint", "$__rate_interval", "10s").Replace(target.Expr)
+			query := strings.ReplaceAll(target.Expr, "$job", "stint")
+			checkRanges(t, query)
 			if n, err := series(query); err != nil || n == 0 {
 				t.Errorf("panel query %s: %d series, %v; want at least one", query, n, err)
 			}
@@ -56,11 +57,11 @@ func TestPrometheusQueries(t *testing.T) {
 		t.Errorf("the dashboard has %d queries, want at least 10", len(queries))
 	}
 	// Skip the names of recording rules.
-	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules, -1) {
+	for _, name := range regexp.MustCompile(`[ (]stint_\w+`).FindAllString(rules+" "+strings.Join(queries, " "), -1) {
 		// Some metrics appear late, so look them up in the manual. It lists a histogram once.
 		metric := strings.TrimSuffix(strings.TrimSuffix(name[1:], "_bucket"), "_count")
 		if !strings.Contains(manual.Page(t, "docs/reference/metrics.md"), "`"+metric) {
-			t.Errorf("rules: there is no metric %s", name)
+			t.Errorf("the rules or the dashboard use %s, which is no metric", name)
 		}
 	}
 	var loaded struct {
@@ -84,6 +85,18 @@ func TestPrometheusQueries(t *testing.T) {
 	for _, r := range loaded.Groups[0].Rules {
 		if r.Health != "ok" || r.State == "firing" {
 			t.Errorf("rule %s has health %s and state %s, want ok and not firing: %s", r.Name, r.Health, r.State, r.LastError)
+		}
+	}
+}
+
+// checkRanges fails unless each range of a query has two samples at Prometheus's default scrape
+// interval. Grafana's $__rate_interval assumes a shorter one.
+func checkRanges(t *testing.T, query string) {
+	t.Helper()
+	const defaultScrapeInterval = time.Minute
+	for _, m := range regexp.MustCompile(`\[([^\]]*)\]`).FindAllStringSubmatch(query, -1) {
+		if length, err := time.ParseDuration(m[1]); err != nil || length < 2*defaultScrapeInterval {
+			t.Errorf("panel query %s has the range %s, want at least %v", query, m[1], 2*defaultScrapeInterval)
 		}
 	}
 }
