@@ -57,7 +57,7 @@ var alertTrials = map[string]func(*scrapedCluster){
 		w.watch(takeover)
 		// The isolated node claims partitions only for the checks that arrive before it notices the
 		// split. With many keys in flight, it lacks the replica for some of them.
-		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, func(int) string {
+		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, "", func(int) string {
 			return checks(40, "1000000/1m", func(j int) string { return fmt.Sprint("busy:", j) })
 		})
 		w.must(links.CutBoth(w.Context(), []int{2}, []int{0, 1}))
@@ -67,7 +67,7 @@ var alertTrials = map[string]func(*scrapedCluster){
 		w.watch(givenUp)
 		// Replication lags only if the node admits a hit after the block, before it stops deciding. The
 		// shared caller may spend that time waiting for another node.
-		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, customers)
+		go sendSteadily(w.Context(), []string{w.Nodes[2].Checks()}, "", customers)
 		w.must(links.SetFirewall(w.Context(), 2, fault.Firewall{In: []string{"tcp dport 7071 drop"}}))
 	},
 	"a node has the wrong cluster secret": func(w *scrapedCluster) {
@@ -125,16 +125,20 @@ var alertTrials = map[string]func(*scrapedCluster){
 		kit.SendSIGHUP(w.T, w.Nodes[0])
 	},
 	"a token file is invalid": func(w *scrapedCluster) {
-		token, line, err := access.New("prometheus", access.Read)
-		w.must(err)
-		tokens := kit.TempFile(w.T, "tokens", line+"\n")
-		w.start(1)
-		w.Nodes[0].Args, w.token = []string{"--token-file", tokens}, token
-		w.must(errors.Join(w.Nodes[0].Stop(proc.StopTimeout), w.Restart(w.Nodes[0])))
-		kit.BecomesReady(w.T, w.Nodes[0])
+		tokens := w.startWithToken()
 		w.watch(lasting)
 		kit.WriteFile(w.T, tokens, "nonsense")
 		kit.SendSIGHUP(w.T, w.Nodes[0])
+	},
+	"a gateway sends no token, or a stranger probes the port": func(w *scrapedCluster) {
+		w.startWithToken()
+		w.watch(lasting)
+		go sendSteadily(w.Context(), w.Checks(), "", customers)
+	},
+	"a gateway names an unknown policy": func(w *scrapedCluster) {
+		w.startWithToken()
+		w.watch(lasting)
+		go sendSteadily(w.Context(), w.Checks(), w.token, func(int) string { return `{"checks":[{"policy":"shop","attributes":{"path":"/"}}]}` })
 	},
 	"an identity provider goes down": func(w *scrapedCluster) {
 		provider := w.startWithProvider(false)
@@ -171,6 +175,7 @@ var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
 	"a node starts while its identity provider is down", "a policy names the wrong audience",
+	"a gateway sends no token, or a stranger probes the port", "a gateway names an unknown policy",
 }
 
 // For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make
@@ -241,6 +246,18 @@ func (w *scrapedCluster) startWithProvider(isDown bool) *kit.IdentityProvider {
 	return provider
 }
 
+// startWithToken starts one node that requires the token of Prometheus and of the load, and returns its token file.
+func (w *scrapedCluster) startWithToken() string {
+	token, line, err := access.New("test", access.Read|access.Check)
+	w.must(err)
+	tokens := kit.TempFile(w.T, "tokens", line+"\n")
+	w.start(1)
+	w.Nodes[0].Args, w.token = []string{"--token-file", tokens}, token
+	w.must(errors.Join(w.Nodes[0].Stop(proc.StopTimeout), w.Restart(w.Nodes[0])))
+	kit.BecomesReady(w.T, w.Nodes[0])
+	return tokens
+}
+
 // startApart starts nodes on hosts of their own.
 func (w *scrapedCluster) startApart(nodes int, flags ...string) *fault.Net {
 	links, err := fault.NewNet(w.Context(), nodes)
@@ -278,7 +295,7 @@ func (w *scrapedCluster) watch(faster int) {
 	w.prometheus = prometheusFor(w.T, rules, 500*time.Millisecond, w.token, w.Nodes...)
 	ctx, stop := context.WithCancel(w.Context())
 	w.Cleanup(stop)
-	go sendSteadily(ctx, w.Checks(), w.requestBody)
+	go sendSteadily(ctx, w.Checks(), w.token, w.requestBody)
 	w.awaitEvaluation()
 }
 
@@ -356,12 +373,14 @@ func newKeys(limit string) func(i int) string {
 }
 
 // sendSteadily sends 50 requests a second to the nodes in turn.
-func sendSteadily(ctx context.Context, nodes []string, body func(i int) string) {
+func sendSteadily(ctx context.Context, nodes []string, token string, body func(i int) string) {
 	client := http.Client{Timeout: time.Second}
 	pace := time.NewTicker(20 * time.Millisecond)
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil; i++ {
-		if resp, err := client.Post("http://"+nodes[i%len(nodes)]+"/v1/check", "application/json", strings.NewReader(body(i))); err == nil {
+		request, _ := http.NewRequest(http.MethodPost, "http://"+nodes[i%len(nodes)]+"/v1/check", strings.NewReader(body(i)))
+		request.Header.Set(access.TokenHeader, token)
+		if resp, err := client.Do(request); err == nil {
 			io.Copy(io.Discard, resp.Body)
 			resp.Body.Close()
 		}
