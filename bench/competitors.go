@@ -60,6 +60,10 @@ func (l *testbed) ratelimit() *server {
 	if redis == nil {
 		try.To(load.Unsupported("it needs the redis of this run: --servers echo,redis,ratelimit,stint"))
 	}
+	return l.ratelimitOn(redis)
+}
+
+func (l *testbed) ratelimitOn(redis *server) *server {
 	binary := ratelimitBinary()
 	l.buildOnce(binary, os.TempDir(), // in no module
 		"install", "github.com/envoyproxy/ratelimit/src/service_cmd@"+ratelimitVersion)

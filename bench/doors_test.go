@@ -23,7 +23,7 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 	servers := []string{"stint-auth", "stint-resp", "stint-gubernator", "stint-rls", "stint-ext-authz", "backend",
 		"reverseproxy", "caddy", "stint-proxy", "stint-nginx", "stint-nginx-keepalive",
 		"stint-traced", "stint-unsampled", "stint-proxy-traced", "stint-proxy-logged",
-		"stint-proxy-header", "stint-proxy-jwt"}
+		"stint-proxy-header", "stint-proxy-jwt", "envoy", "stint-envoy-rls", "stint-envoy-ext-authz"}
 	file := filepath.Join(dir, "x.json")
 	out := bench(t, "run --stint-flags=--patience=20 --nodes 1 --workloads over --duration 100ms --rounds 1 --callers "+
 		"4 --servers "+strings.Join(servers, ",")+" --json "+file+" --stint "+binary)
@@ -37,7 +37,7 @@ func TestDoorsAndProxiesCount(t *testing.T) {
 			t.Run(name, func(t *testing.T) { prereq.Missing(t, "%s", why) })
 		}
 		// other programs, which may be absent
-		return skipped && (name == "caddy" || strings.HasPrefix(name, "stint-nginx"))
+		return skipped && (name == "caddy" || strings.HasPrefix(name, "stint-nginx") || strings.Contains(name, "envoy"))
 	})
 	if len(rep.Rows) != len(servers) {
 		t.Fatalf("got %d rows, want %d; skipped: %v", len(rep.Rows), len(servers), rep.Skipped)

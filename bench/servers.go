@@ -81,6 +81,11 @@ func (l *testbed) start(name string) *server {
 		"stint-proxy-jwt":       l.stintProxyJWT,
 		"stint-nginx":           func() *server { return l.nginx("stint-nginx", false) },
 		"stint-nginx-keepalive": func() *server { return l.nginx("stint-nginx-keepalive", true) },
+
+		"envoy":                 l.envoyAlone,
+		"envoy-ratelimit":       l.envoyWithRatelimit,
+		"stint-envoy-rls":       func() *server { return l.envoyWithStint(name, ratelimitFilter) },
+		"stint-envoy-ext-authz": func() *server { return l.envoyWithStint(name, extAuthzFilter) },
 	}
 	usageErrorIf(starts[name] == nil, "no server is called %q; run -h lists them", name)
 	s := starts[name]()

@@ -51,6 +51,7 @@ func (r *Report) Print(w io.Writer) error {
 		table(&b, latencies, r.Rows, (*Row).latencyCells)
 		r.proxyTable(&b)
 		r.tokenCosts(&b)
+		r.envoyCosts(&b)
 		r.networkTable(&b)
 		r.baselineTable(&b)
 	}
