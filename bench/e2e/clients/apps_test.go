@@ -108,10 +108,11 @@ func TestFloodAllowsExactlyTheLimit(t *testing.T) {
 }
 
 // The middleware was written for nodes with /v1/begin, but must enforce what it did on older ones.
-func TestMiddlewareWithReleasedNode(t *testing.T) {
+func TestMiddlewareWithOlderNode(t *testing.T) {
 	t.Parallel()
+	const lastWithoutBegin = "9ba4bdf0"
 	g, dir := installApps(t)
-	released, err := proc.BuildReleased(t.Context(), t.TempDir())
+	released, err := proc.BuildSharedRelease(t.Context(), lastWithoutBegin)
 	if err != nil {
 		prereq.Missing(t, "%v", err)
 	}
