@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -91,6 +92,13 @@ func differingFields(older, newer answer, took time.Duration) (names []string) {
 // changes reports whether a field has these texts at the older and at the newer side.
 func (m *mismatch) changes(field, older, newer string) bool {
 	return m.older.fields[field].text == older && m.newer.fields[field].text == newer
+}
+
+// counts returns the numbers in a field. An absent one is 0.
+func (m *mismatch) counts(field string) (older, newer int) {
+	older, _ = strconv.Atoi(m.older.fields[field].text)
+	newer, _ = strconv.Atoi(m.newer.fields[field].text)
+	return older, newer
 }
 
 // transcript returns the files, and the first steps with the answers of the older side.

@@ -5,7 +5,6 @@ package oracle
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -61,10 +60,24 @@ var differencesFrom040 = []*difference{
 	},
 	{
 		after:  "9ba4bdf0",
+		reason: "stint usage --strict fails for a period that it cannot cover exactly.",
+		accepts: func(m *mismatch, field string) bool {
+			return m.changes(field, "0", "1") && strings.Contains(m.newer.remark, "not exactly the one that you asked for")
+		},
+	},
+	{
+		after:  "9ba4bdf0",
+		reason: "A shadow rule books no request that a rule with another key denies.",
+		accepts: func(m *mismatch, field string) bool {
+			older, newer := m.counts(field)
+			return strings.HasSuffix(field, ": would_deny") && newer < older
+		},
+	},
+	{
+		after:  "9ba4bdf0",
 		reason: "A usage report includes unlimited customers.",
 		accepts: func(m *mismatch, field string) bool {
-			older, _ := strconv.Atoi(m.older.fields[field].text)
-			newer, _ := strconv.Atoi(m.newer.fields[field].text)
+			older, newer := m.counts(field)
 			return m.scenario.mentions("unlimited") && newer > older && (strings.HasSuffix(field, ": allowed") || strings.HasSuffix(field, ": hits"))
 		},
 	},

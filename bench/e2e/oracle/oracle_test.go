@@ -83,7 +83,7 @@ func (o *oracle) test(t *testing.T, number int) {
 	}
 	// A rewrite has matched if the sides disagree without it.
 	for _, d := range r.rewrites {
-		if o.hasMatched(d) {
+		if !o.auditsList() || o.hasMatched(d) {
 			continue
 		}
 		others := slices.DeleteFunc(slices.Clone(o.known), func(other *difference) bool { return other == d })
@@ -127,6 +127,13 @@ func (o *oracle) run(t *testing.T, number int, known []*difference) *result {
 	}
 }
 
+// auditsList reports whether every known difference must match. With a release between the sides, a
+// later change may have undone an earlier one.
+func (o *oracle) auditsList() bool {
+	return *seed == defaultSeed && *scenarios >= defaultScenarios &&
+		!slices.ContainsFunc(o.known, func(d *difference) bool { return d.after != o.older.commit })
+}
+
 func (o *oracle) hasMatched(d *difference) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -164,11 +171,8 @@ func (o *oracle) checkCoverage(t *testing.T) {
 			t.Errorf("the statuses at %s are %v, want at least %d allowed and denied requests", via, n, enough)
 		}
 	}
-	if slices.ContainsFunc(o.known, func(d *difference) bool { return d.after != o.older.commit }) {
-		return // a release in between may have undone a change
-	}
 	for _, d := range o.known {
-		if !o.matched[d] {
+		if o.auditsList() && !o.matched[d] {
 			t.Errorf("no answer differs for this reason any more, so remove it from the list: %s", d.reason)
 		}
 	}
