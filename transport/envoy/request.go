@@ -113,7 +113,7 @@ func (h headers) values(name string) (values []string) {
 		}
 	}
 	if joined, ok := h.Headers[strings.ToLower(name)]; ok {
-		values = split(values, joined)
+		values = admission.SplitJoined(values, joined)
 	}
 	if name == "X-Forwarded-For" {
 		return h.withoutPeer(values)
@@ -124,19 +124,6 @@ func (h headers) values(name string) (values []string) {
 // length returns Content-Length, or else Transfer-Encoding, for [admission.DeclaredLength].
 func (h headers) length() string {
 	return strings.Join(append(h.values("Content-Length"), h.values("Transfer-Encoding")...), ",")
-}
-
-// split appends the values that Envoy has joined with commas. Envoy puts no space after the comma,
-// whereas a single value usually has one. Without splitting, a client that repeats a header would
-// be one caller to the policy and another to the API, which reads only one of the values.
-func split(values []string, joined string) []string {
-	from := 0
-	for i := range len(joined) - 1 {
-		if joined[i] == ',' && joined[i+1] != ' ' {
-			values, from = append(values, joined[from:i]), i+1
-		}
-	}
-	return append(values, joined[from:])
 }
 
 // withoutPeer removes the last address of X-Forwarded-For if it is the peer's. Envoy appends it

@@ -61,10 +61,21 @@ func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 		r.Host = string(h.Host())
 		r.URI = string(target[slash:])
 		readCommon(ctx, r)
+		r.Header = splitting(r.Header)
 		if r.Stream != nil && string(h.Peek(admission.PartialBody)) == "true" {
 			r.Stream = policy.CutBody
 			r.ContentLength, r.HasContentLength = -1, true // Content-Length is that of the part
 		}
 		return nil
 	})
+}
+
+// splitting separates the values of a repeated header, which Envoy sends on one line.
+func splitting(header func(name string) []string) func(name string) []string {
+	return func(name string) (values []string) {
+		for _, joined := range header(name) {
+			values = admission.SplitJoined(values, joined)
+		}
+		return values
+	}
 }

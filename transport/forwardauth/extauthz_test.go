@@ -56,6 +56,17 @@ func TestEnvoy(t *testing.T) {
 	expect(t, login("d", ""), 429, "0", "59", `{"error":"slow down","rule":"login"}`)
 }
 
+// Envoy joins a repeated header. A client must not become a new user by adding a value.
+func TestEnvoyJoinsRepeatedHeaders(t *testing.T) {
+	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
+	for i, want := range []int{200, 200, 429} {
+		users := fmt.Sprint("X-User-Id: ann,", i)
+		if r := below(t, d, "GET /v1/auth/assets", "", "X-Forwarded-For: 192.0.2.1", users); r.StatusCode() != want {
+			t.Errorf("%s: status %d, want %d", users, r.StatusCode(), want)
+		}
+	}
+}
+
 // Envoy treats a 5xx as a failure, and may then fail open.
 func TestEnvoyNeverGets5xx(t *testing.T) {
 	c := doortest.New()
