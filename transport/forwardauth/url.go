@@ -48,8 +48,10 @@ func readURL(h *fasthttp.RequestHeader) (u originalURL, err error) {
 	return u, nil
 }
 
-// sameHost compares two hosts as rules do: without ports, and ignoring case.
-func sameHost(a, b string) bool { return strings.EqualFold(withoutPort(a), withoutPort(b)) }
+// sameHost compares two hosts as rules do: without ports and final dots, and ignoring case.
+func sameHost(a, b string) bool {
+	return strings.EqualFold(strings.TrimSuffix(withoutPort(a), "."), strings.TrimSuffix(withoutPort(b), "."))
+}
 
 func withoutPort(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && strings.IndexByte(host[i:], ']') < 0 {

@@ -25,6 +25,7 @@ func TestIngressNginx(t *testing.T) {
 		{ingress("GET", "http://shop.example:8443/assets"), true},
 		{ingress("GET", "https://shop.example/assets", "X-Original-URI: /assets"), true},
 		{ingress("GET", "https://shop.example/assets", "X-Forwarded-Uri: /assets", "X-Forwarded-Host: SHOP.example:443"), true},
+		{ingress("GET", "https://shop.example./assets", "X-Forwarded-Host: shop.example"), true},
 		{ingress("GET", "http:///assets"), true}, // HTTP/1.0 without a Host
 		{ingress("GET", "https://shop.example//assets?a=http://b/c"), true},
 		{ingress("GET", "/assets"), true},
