@@ -7,7 +7,14 @@ for name in ([[connection keep-alive proxy-connection te trailer transfer-encodi
 	own[name] = true
 end
 
+-- The check has a few more headers than the request, and must fit HAProxy's default limits of 101
+-- headers and 15 kB. Beyond them the check fails, and HAProxy 2.6 can crash.
+local max_headers, max_bytes = 90, 12000
+
 core.register_action("ask-stint", { "http-req" }, function(txn)
+	if txn.f:req_fhdr_cnt() > max_headers or #txn.sf:req_hdrs() + #txn.sf:pathq() > max_bytes then
+		return txn:done(txn:reply{ status = 431 })
+	end
 	local headers = {
 		["x-forwarded-method"] = { txn.sf:method() },
 		["x-forwarded-uri"]    = { txn.sf:pathq() },
@@ -15,7 +22,7 @@ core.register_action("ask-stint", { "http-req" }, function(txn)
 		["x-forwarded-for"]    = { txn.sf:src() },
 	}
 	for name, values in pairs(txn.http:req_get_headers()) do
-		if not own[name] then
+		if not own[name] or name == "content-type" then -- it identifies gRPC callers
 			headers[name] = {}
 			for _, value in pairs(values) do
 				table.insert(headers[name], value)

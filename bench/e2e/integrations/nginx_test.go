@@ -3,12 +3,9 @@
 package integrations
 
 import (
-	"bytes"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -16,57 +13,6 @@ import (
 	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
 )
-
-func TestNginxRecipe(t *testing.T) {
-	t.Parallel()
-	nginx := prereq.Program(t, "nginx", "/usr/sbin/nginx")
-	if out, err := exec.Command(nginx, "-V").CombinedOutput(); err != nil || !bytes.Contains(out, []byte("http_auth_request_module")) {
-		prereq.Missing(t, "this nginx has no auth_request (%v)", err)
-	}
-	p := kit.Recipe(t, kit.RecipeBlock(t, "nginx.md", "nginx", 0), "listen 80;", "listen %s;", kit.RunNginx(t, nginx))
-	p.Check(t, true)
-	p.Node.Kill()
-	if got := p.Get(t, http.MethodPost, "/activate"); got.Status != http.StatusOK {
-		t.Errorf("with no node up, the recipe's @stint_down should let requests pass: %v", got)
-	}
-}
-
-// Uploads are as large as the application's location allows, and websockets reach the application.
-func TestNginxPassesUploadsAndUpgrades(t *testing.T) {
-	t.Parallel()
-	nginx := prereq.Program(t, "nginx", "/usr/sbin/nginx")
-	site := replaceOnce(t, kit.RecipeBlock(t, "nginx.md", "nginx", 0), "    location / {\n", "    location / {\n        client_max_body_size 100m;\n")
-	p := kit.Recipe(t, site, "listen 80;", "listen %s;", kit.RunNginx(t, nginx))
-	upload := func(chunked bool) int {
-		body := io.Reader(strings.NewReader(strings.Repeat("x", 2<<20)))
-		if chunked {
-			body = io.MultiReader(body) // hides the length from package http
-		}
-		r, err := http.NewRequest(http.MethodPost, p.URL+"/activate", body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return kit.Status(t, r)
-	}
-	for i := range 31 {
-		want := http.StatusOK
-		if i == 30 {
-			want = http.StatusTooManyRequests
-		}
-		if got := upload(i%2 == 0); got != want {
-			t.Fatalf("upload %d: %d, want %d", i+1, got, want)
-		}
-	}
-	if got := p.Get(t, http.MethodGet, "/about", "Connection", "Upgrade", "Upgrade", "websocket"); got.Header.Get("Asked-For") != "upgrade websocket" {
-		t.Errorf("got %v, want the upgrade to reach the application", got)
-	}
-}
-
-func TestCaddyRecipe(t *testing.T) {
-	t.Parallel()
-	caddy := prereq.Program(t, "caddy")
-	kit.Recipe(t, kit.RecipeBlock(t, "caddy.md", "caddyfile", 0), "api.example.com {", "http://%s {", kit.RunCaddy(t, caddy)).Check(t, true)
-}
 
 // An nginx that already authenticates users forwards requests to the server with the limits. Each
 // caller still has its own limit.
@@ -99,7 +45,7 @@ server {
         proxy_set_header Content-Length "";
     }
 }
-`, "listen 80;", "listen %s;", kit.RunNginx(t, nginx))
+`, "listen 80;", "listen %s;", func(dir, site string) proc.Spec { return kit.NginxSpec(t, nginx, dir, site) })
 	if got := p.Get(t, http.MethodPost, "/activate"); got.Status != http.StatusUnauthorized || p.Reached.Count() > 0 {
 		t.Errorf("without a login: %v, want 401 and no request at the application", got)
 	}
@@ -123,4 +69,13 @@ server {
 		}
 		client.CloseIdleConnections()
 	}
+}
+
+// replaceOnce replaces a text that must occur exactly once in a recipe.
+func replaceOnce(t *testing.T, text, old, with string) string {
+	t.Helper()
+	if n := strings.Count(text, old); n != 1 {
+		t.Fatalf("the recipe has %q %d times, want once:\n%s", old, n, text)
+	}
+	return strings.Replace(text, old, with, 1)
 }

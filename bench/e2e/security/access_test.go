@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
-	"github.com/stint-limiter/stint/bench/internal/prereq"
 	"github.com/stint-limiter/stint/bench/proc"
 	"github.com/stint-limiter/stint/docs/manual"
 	"github.com/stint-limiter/stint/node/server"
@@ -123,73 +122,4 @@ func TestPagesOfOtherSites(t *testing.T) {
 	if out, code := kit.Stint(t, "check", "--addr", n.Checks(), "k", "1/1h"); code != kit.ExitOK {
 		t.Errorf("stint check = %s, want it allowed because the page spent nothing", out)
 	}
-}
-
-// With the lines of docs/guides/security.md in its recipe, a proxy authenticates to the node. The proxy's
-// clients need no token, and one that they send has no effect.
-func TestProxiesSendAToken(t *testing.T) {
-	t.Parallel()
-	page := manual.Page(t, "docs/guides/security.md")
-	for _, c := range []struct {
-		proxy, page, language, listen, with string
-		after                               string // the line of the recipe that the new one follows
-		run                                 func(*testing.T, string) func(dir, site string) proc.Spec
-	}{
-		{"nginx", "nginx.md", "nginx", "listen 80;", "listen %s;", "proxy_set_header X-Original-URI     $request_uri;\n", kit.RunNginx},
-		{"caddy", "caddy.md", "caddyfile", "api.example.com {", "http://%s {", "header_up -X-Original-URI\n", kit.RunCaddy},
-	} {
-		t.Run(c.proxy, func(t *testing.T) {
-			path := prereq.Program(t, c.proxy, "/usr/sbin/"+c.proxy)
-			dir := t.TempDir()
-			made, err := exec.CommandContext(t.Context(), kit.Binary, "token", c.proxy, "check", "--out", filepath.Join(dir, "token")).Output()
-			if err != nil {
-				t.Fatal(err)
-			}
-			token, err := os.ReadFile(filepath.Join(dir, "token"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			line := regexp.MustCompile("(?i)\\| " + c.proxy + " \\| `([^`]*)`").FindStringSubmatch(page)
-			if line == nil {
-				t.Fatal("the page has no line for this proxy")
-			}
-			site := strings.ReplaceAll(kit.RecipeBlock(t, c.page, c.language, 0), c.after, c.after+strings.Replace(line[1], "TOKEN", strings.TrimSpace(string(token)), 1)+"\n")
-			p := kit.Recipe(t, site, c.listen, c.with, c.run(t, path))
-			if got := p.Get(t, http.MethodPost, "/activate"); got.Status != http.StatusOK {
-				t.Errorf("while the node requires no token: %v, want it allowed", got)
-			}
-			if err := p.Node.Stop(proc.StopTimeout); err != nil {
-				t.Fatal(err)
-			}
-			p.Node.Args = []string{"--token-file", kit.TempFile(t, "tokens", string(made))}
-			if err := p.Cluster.Restart(p.Node); err != nil {
-				t.Fatal(err)
-			}
-			kit.BecomesReady(t, p.Node)
-			got := p.Get(t, http.MethodPost, "/activate", "Stint-Token", "a client's own", "Authorization", "Bearer of-a-client", "Sec-Fetch-Site", "cross-site", "Origin", "https://other.example")
-			if got.Status != http.StatusOK {
-				t.Errorf("a request through the proxy: %v, want 200", got)
-			}
-			if status := callAuth(t, p.Node); status != http.StatusUnauthorized {
-				t.Errorf("without the proxy's token: status %d, want 401", status)
-			}
-		})
-	}
-}
-
-// callAuth calls /v1/auth as a proxy without a token does.
-func callAuth(t *testing.T, n *proc.Node) int {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Checks()+"/v1/auth", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("X-Forwarded-Method", "GET")
-	req.Header.Set("X-Forwarded-Uri", "/activate")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	return resp.StatusCode
 }

@@ -3,7 +3,7 @@ local http = require "resty.http"
 -- Headers that are not copied: hop-by-hop headers, and those that the check sets itself.
 local own = {}
 for name in ([[connection keep-alive proxy-connection te trailer transfer-encoding upgrade expect
-  host content-length content-type date stint-via
+  host content-length content-type date stint-via stint-token
   x-forwarded-method x-forwarded-uri x-forwarded-host x-forwarded-for
   x-original-method x-original-uri x-original-url x-original-host]]):gmatch("%S+") do
   own[name] = true
@@ -28,6 +28,8 @@ function Stint:access(conf)
     return kong.response.exit(431, "too many headers")  -- the caller's token could be in a dropped header
   end
   local headers = without_own(all)
+  headers["Stint-Token"] = conf.token
+  headers["Content-Type"] = all["content-type"]        -- identifies gRPC callers
   headers["X-Forwarded-Method"] = kong.request.get_method()
   headers["X-Forwarded-Uri"] = kong.request.get_path_with_query()
   headers["X-Forwarded-Host"] = kong.request.get_host()

@@ -5,6 +5,7 @@ package chart
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -61,6 +62,19 @@ func NewProcesses(t *testing.T) Runtime {
 		}
 	})
 	return &processes{t: t, hosts: network.Hosts, claims: t.TempDir(), running: map[string]*processPod{}}
+}
+
+// HostAddress returns the IP address at which the pods of NewProcesses reach the test, and from
+// which they see it connect.
+func HostAddress(t *testing.T, r Runtime) string {
+	t.Helper()
+	// Connecting a UDP socket picks the route, and sends nothing.
+	conn, err := net.Dial("udp", kit.HostPort(r.(*processes).hosts[0].IP, 9))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	return conn.LocalAddr().(*net.UDPAddr).IP.String()
 }
 
 func (r *processes) Start(pod Pod) map[string]string {

@@ -1,0 +1,56 @@
+//go:build e2e
+
+package gateways
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
+)
+
+// Kong and APISIX are nginx with its Lua module. No package of either can be installed, so their
+// recipes run in Debian's build of that module, with the stand-ins of testdata/lua.
+
+// runLua starts nginx with a stand-in, which gets the page's configuration.
+func (s *setup) runLua(standIn string, config object) proc.Spec {
+	s.t.Helper()
+	modules, err := filepath.Abs("testdata/lua")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	kit.WriteFile(s.t, filepath.Join(s.dir, "config.json"), toJSON(s.t, config))
+	site := replace(s.t, testdata(s.t, "lua/nginx.conf"), "MODULES", modules, "DIRECTORY", s.dir, "STAND_IN", standIn)
+	spec := kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
+	file := filepath.Join(s.dir, "nginx.conf")
+	conf, err := os.ReadFile(file)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	load := "load_module " + filepath.Join(filepath.Dir(luaModule), "ndk_http_module.so") + ";\nload_module " + luaModule + ";\n"
+	kit.WriteFile(s.t, file, load+string(conf))
+	return spec
+}
+
+func kong(s *setup) proc.Spec {
+	page := replace(s.t, s.block("yaml", 0), "stint:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000")
+	config := at(parse(s.t, page), "plugins", 0, "config")
+	if s.failsClosed {
+		merge(s.t, config, s.advice("fail_open: false"))
+	}
+	handler := replace(s.t, kit.RecipeFile(s.t, "kong/handler.lua"), "set_timeouts(250, 1000, 2000)", "set_timeouts(10000, 10000, 10000)")
+	kit.WriteFile(s.t, filepath.Join(s.dir, "handler.lua"), handler)
+	kit.WriteFile(s.t, filepath.Join(s.dir, "schema.lua"), kit.RecipeFile(s.t, "kong/schema.lua"))
+	return s.runLua("kong", config)
+}
+
+func apisix(s *setup) proc.Spec {
+	page := replace(s.t, s.block("yaml", 0),
+		"127.0.0.1:7070/v1/auth", s.services["checks"].Address+"/v1/auth?timeout_ms=9000", "timeout: 1000", "timeout: 10000")
+	route := at(parse(s.t, page), "routes", 0)
+	if s.variant == forBodies {
+		merge(s.t, at(route, "plugins", "forward-auth"), s.advice("request_method: POST"))
+	}
+	return s.runLua("apisix", route)
+}

@@ -1,0 +1,61 @@
+//go:build e2e
+
+package gateways
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/bench/e2e/internal/kit"
+	"github.com/stint-limiter/stint/bench/proc"
+)
+
+// nginxSite applies what all configurations for nginx need.
+func (s *setup) nginxSite(site string) string {
+	s.t.Helper()
+	listen := "listen " + s.address
+	if s.variant == forGRPC {
+		listen += " http2"
+		site = replace(s.t, site, "proxy_pass http://127.0.0.1:3000;", "grpc_pass grpc://127.0.0.1:3000;")
+	}
+	site = replace(s.t, site, "listen 80", listen, "127.0.0.1:3000", s.app.address)
+	return strings.NewReplacer(
+		"deny_status=403", "deny_status=403&timeout_ms=9000",
+		"proxy_connect_timeout 250ms", "proxy_connect_timeout 10s", "proxy_read_timeout 2s", "proxy_read_timeout 10s",
+	).Replace(site)
+}
+
+func nginx(s *setup) proc.Spec {
+	s.advice("grpc_pass grpc://127.0.0.1:3000;")
+	site := s.block("nginx", 0)
+	server := lineWith(s.t, site, "127.0.0.1:7070")
+	site = replace(s.t, site, server, s.eachPod(server, "127.0.0.1:7070", "checks"))
+	return kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
+}
+
+// ingressNginx translates the page's annotations as the controller does.
+func ingressNginx(withSnippets bool) func(*setup) proc.Spec {
+	return func(s *setup) proc.Spec {
+		ingress, configMap, _ := strings.Cut(s.block("yaml", 0), "---\n")
+		annotations := at(parse(s.t, ingress), "metadata", "annotations")
+		if withSnippets {
+			merge(s.t, annotations, s.block("yaml", 1))
+		}
+		annotation := func(name string) string {
+			value, _ := annotations["nginx.ingress.kubernetes.io/"+name].(string)
+			return value
+		}
+		data := at(parse(s.t, configMap), "data")
+		var headers string
+		for _, name := range slices.Sorted(maps.Keys(data)) {
+			headers += fmt.Sprintf("proxy_set_header %q %q;\n", name, data[name])
+		}
+		site := replace(s.t, testdata(s.t, "ingress-nginx.conf"),
+			"SERVER_SNIPPET", annotation("server-snippet"), "CONFIGURATION_SNIPPET", annotation("configuration-snippet"),
+			"AUTH_SNIPPET", annotation("auth-snippet"), "AUTH_HEADERS", headers, "AUTH_URL", annotation("auth-url"),
+			"stint.default.svc.cluster.local:7070", s.services["checks"].Address)
+		return kit.NginxSpec(s.t, s.path, s.dir, s.nginxSite(site))
+	}
+}
