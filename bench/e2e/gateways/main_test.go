@@ -42,6 +42,11 @@ func TestProxy(t *testing.T) {
 
 // run starts all recipes in front of one deployment. They go through its restart and outage together.
 func run(t *testing.T, d *deployment, recipes []recipe) {
+	defer func() {
+		if n := d.app.tokensSeen(); n > 0 {
+			t.Errorf("%d requests reached the application with the token, want none", n)
+		}
+	}()
 	var gateways []*gateway
 	for _, r := range recipes {
 		if r.isInstalled(t) {
@@ -65,7 +70,4 @@ func run(t *testing.T, d *deployment, recipes []recipe) {
 	// The pods that these restart belong to the whole test, so they are not subtests.
 	rollingRestart(t, d, gateways)
 	outage(t, d, gateways)
-	if n := d.app.tokensSeen(); n > 0 {
-		t.Errorf("%d requests reached the application with the token, want none", n)
-	}
 }
