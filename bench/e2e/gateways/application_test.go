@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +19,12 @@ import (
 
 // idHeader identifies a request, so that a test can tell whether it has reached the application.
 const idHeader = "Test-Request"
+
+const maxIDLength = 32
+
+var idPattern = regexp.MustCompile(`request-id\d+-end`)
+
+func newRequestID() string { return "request-" + unique() + "-end" }
 
 // An application is the API behind the gateways. It speaks HTTP/1.1, gRPC and WebSocket.
 type application struct {
@@ -38,7 +46,7 @@ func startApplication(t *testing.T, host string) *application {
 	server := &http.Server{Handler: a, Protocols: new(http.Protocols), ReadHeaderTimeout: time.Minute}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	go func() { _ = server.Serve(listener) }()
+	go func() { _ = server.Serve(watchedListener{listener, a}) }()
 	t.Cleanup(func() { server.Close() })
 	return a
 }
@@ -78,6 +86,45 @@ func (a *application) record(r *http.Request) {
 	a.received[r.Header.Get(idHeader)] = r.Header
 	if strings.Contains(fmt.Sprint(r.RequestURI, r.Header), a.token) {
 		a.withToken++
+	}
+}
+
+// Package http rejects a malformed request before the handler sees it, but other servers would serve
+// it. The application therefore also looks for IDs in the bytes that it reads.
+type watchedListener struct {
+	net.Listener
+	app *application
+}
+
+func (l watchedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &watchedConn{Conn: conn, app: l.app}, nil
+}
+
+type watchedConn struct {
+	net.Conn
+	app  *application
+	tail []byte // the end of the last read, where an ID may have begun
+}
+
+func (c *watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	text := slices.Concat(c.tail, p[:n])
+	for _, id := range idPattern.FindAll(text, -1) {
+		c.app.recordID(string(id))
+	}
+	c.tail = text[max(0, len(text)-maxIDLength):]
+	return n, err
+}
+
+func (a *application) recordID(id string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.received[id] == nil {
+		a.received[id] = http.Header{}
 	}
 }
 

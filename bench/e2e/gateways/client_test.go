@@ -115,7 +115,7 @@ func (c client) send(requests ...request) (last response) {
 	defer conn.Close()
 	reader := bufio.NewReader(conn)
 	for _, r := range requests {
-		id := unique()
+		id := newRequestID()
 		// A gateway may respond before it has read the request.
 		go func() { _, _ = io.WriteString(conn, r.encode(id)) }()
 		last = readResponse(reader, r.method)
