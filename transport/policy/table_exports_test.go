@@ -238,6 +238,7 @@ func TestRangesInListsOfNetworks(t *testing.T) {
 		`[{"start": {"ip": "198.51.100.8"}, "end": {"ip": "198.51.100.23"}}]`,
 		`[{"ipv4_start": "198.51.100.8", "ipv6_start": "2001:db8::", "ipv4_end": "198.51.100.23", "ipv6_end": "2001:db8::ff"}]`,
 		`[{"network": "198.51.100.8", "prefix_length": 29}, {"network": "198.51.100.16", "netmask": "255.255.255.248"}]`,
+		`[{"ip": "198.51.100.8", "netmask": "255.255.255.248"}, {"ip": "198.51.100.16", "netmask": "255.255.255.248"}]`,
 		`[{"prefix": "198.51.100.8", "mask": "/29"}, {"cidr": "198.51.100.16/29", "prefix": 29}]`,
 	} {
 		p, problems := loadNamedTable(withList, "t.json", table)
@@ -261,7 +262,14 @@ func TestRangesInListsOfNetworks(t *testing.T) {
 		`[{"von": "198.51.100.1", "bis": "198.51.100.9"}]`:         "are read as two addresses, not as a range",
 		`[["198.51.100.1", "198.51.100.9", "office"]]`:             "are read as two addresses, not as a range",
 		`[{"start": "198.51.100.0", "count": 256}]`:                "is read as one address, although its count is 256",
-		`[{"ip": "198.51.100.0", "netmask": "255.255.255.0"}]`:     `the column "netmask" is ignored`,
+		"ip,netmask\n198.51.100.0,255.255.255.0\n":                 `the column "netmask" is ignored`,
+		`[{"address": "198.51.100.10", "prefix_length": 0}]`:       "is read as one address, although its prefix length is 0",
+		`[{"address": "198.51.100.0", "netmask": "0.0.0.255"}]`:    "the netmask 0.0.0.255 is not read",
+		`[{"start_ip": 1, "end_ip": 9}, "198.51.100.1"]`:           "the end_ip 9 is not read",
+		"198.51.100.0 255.255.255.0\n":                             "is not read as a range or a network",
+		"198.51.100.10 198.51.100.20\n":                            "is not read as a range or a network",
+		"203.0.113.1\n198.51.100.0 /24 office\n":                   "is not read as a range or a network",
+		"198.51.100.1 198.51.100.2 198.51.100.3\n":                 "",
 		"ip,end_ip\n198.51.100.1,198.51.100.9\n":                   `the column "end_ip" is ignored`,
 		`["198.51.100.1", "198.51.100.9"]`:                         "",
 		`[{"v4": "198.51.100.1", "v6": "2001:db8::1", "port": 8}]`: "",

@@ -168,7 +168,11 @@ func (t *tableFile) rowsFor(by *Attribute, column *yaml.Node) (*table.Table, err
 	}
 	rows, err := t.content.Table(names...)
 	if err == nil && len(rows.Columns(by.Name)) > 0 {
-		return rows, nil
+		// Only a list can put an address together with its mask.
+		isList := column == nil && by.IsNetwork() && t.content.IsJSON() && rows.NetworkColumn(rows.Columns(by.Name)[0]) != ""
+		if !isList {
+			return rows, nil
+		}
 	}
 	if !by.IsNetwork() {
 		if list, listErr := t.content.Keys(by.Name); column == nil && (list != nil || listErr != nil) {

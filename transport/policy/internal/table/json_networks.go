@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -190,6 +191,7 @@ func lastOf(network netip.Prefix) netip.Addr {
 func (n *networkFinder) takeMask(members []member) []member {
 	mask := slices.IndexFunc(members, func(m member) bool { return prefixLength(m) >= 0 })
 	if mask < 0 {
+		n.doubtUnusable(members)
 		return members
 	}
 	length := prefixLength(members[mask])
@@ -198,6 +200,8 @@ func (n *networkFinder) takeMask(members []member) []member {
 	at := slices.IndexFunc(members, isAddress)
 	switch {
 	case at < 0:
+	case length == 0 && !members[at].address.IsUnspecified(): // an export may write 0 for "not set"
+		n.doubt = cmp.Or(n.doubt, members[at].text+" is read as one address, although its prefix length is 0")
 	case !slices.ContainsFunc(members[at+1:], isAddress):
 		n.add(members[at].text + "/" + strconv.Itoa(length))
 		members[at] = member{}
@@ -205,6 +209,18 @@ func (n *networkFinder) takeMask(members []member) []member {
 		n.doubt = fmt.Sprintf("%s is read as one address, because its object has a mask and several addresses", members[at].text)
 	}
 	return members
+}
+
+// doubtUnusable notes a field that is named like a mask or the end of a range, but has no such value.
+func (n *networkFinder) doubtUnusable(members []member) {
+	for _, m := range members {
+		role, rest := roleOf(m.name)
+		isWildcard := m.address.Is4() && m.address.As4()[0] == 0 && strings.HasSuffix(Fold(m.name), "mask")
+		isNumber := role == rangeEnd && strings.Contains(rest, "ip") && m.text != "" && strings.Trim(m.text, "0123456789") == ""
+		if (isWildcard || isNumber) && n.doubt == "" {
+			n.doubt = fmt.Sprintf("the %.64s %.64s is not read as a part of a network", m.name, m.text)
+		}
+	}
 }
 
 var (

@@ -25,7 +25,7 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 	}
 	var rows []Row
 	lines := splitLines(f.text)
-	hasHeading := false
+	hasHeading, doubt := false, ""
 	for i, line := range lines {
 		line = trim(listComment.ReplaceAllString(line, ""))
 		words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;|"'`, r) })
@@ -39,22 +39,34 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 		default:
 			found = []string{line}
 		}
+		if doubt == "" && addressWithExtent.MatchString(line) {
+			doubt = fmt.Sprintf("%.80s is not read as a range or a network", line)
+		}
 		for _, network := range found {
 			rows = append(rows, Row{Number: i + 1, Cells: []string{network}})
 		}
 	}
-	return f.list(name, rows)
+	list, err := f.list(name, rows)
+	if err == nil {
+		list.Doubt = doubt
+	}
+	return list, err
 }
 
 var (
 	listComment      = regexp.MustCompile(`(?:#|(?:^|\s)(?:;|//)).*`)
 	keyComment       = regexp.MustCompile(`^(\s*(?:"[^"]*"|[^\s"#][^"]*?))\s+#(?:\D.*)?$`) // "Shop #1" is a key
 	looksLikeAddress = regexp.MustCompile(`^\d+\.\d+\.\d+\.\d+`)
+	// addressWithExtent is an address, a space, and then a prefix length, a mask or another address.
+	addressWithExtent = regexp.MustCompile(`^[\da-fA-F:.]*[:.][\da-fA-F]*\s+(?:/\s*\d+(?:\s.*)?|\d+\.\d+\.\d+\.\d+)$`)
 )
 
 func splitLines(text string) []string {
 	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(text, "\r\n")), "\n")
 }
+
+// IsJSON reports whether the file is JSON or YAML.
+func (f *File) IsJSON() bool { return f.json != nil }
 
 // Keys returns a file with one key on each line, or a list of strings, as a table with one column of
 // that name. It returns nil if the file has another shape.
