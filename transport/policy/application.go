@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
@@ -24,24 +23,44 @@ func (p policyHooks) ApplicationAttributes() (names []string) {
 
 // CallbackWarning implements [bridge.Policy].
 func (p policyHooks) CallbackWarning(r *Request) string {
-	if r.Callback == request.NoCallback {
-		names := p.ApplicationAttributes()
-		if len(names) == 0 {
-			return ""
+	if names := p.ApplicationAttributes(); len(names) > 0 {
+		const expects = "policy %s takes %s from the application, but "
+		if r.Callback == nil && r.Attributes == nil {
+			return fmt.Sprintf(expects+"the middleware sends no attributes: pass it an attributes function", p.Name, strings.Join(names, ", "))
 		}
-		return fmt.Sprintf("policy %s takes %s from the application, but the middleware has no attributes function: pass one",
-			p.Name, strings.Join(names, ", "))
+		if p.suppliesOnlyOthers(r, names) {
+			return fmt.Sprintf(expects+"its attributes function returns other names: check their spelling", p.Name, strings.Join(names, ", "))
+		}
 	}
 	if header := p.identity.DoubtedHeader(r); header != "" {
-		return fmt.Sprintf("policy %s does not accept the header %s, because the application may be responsible for its value: "+
-			"declare the application's attributes with { application: true }, and list a gateway that sets the header in "+
-			"client_ip.trusted_proxies", p.Name, header)
+		return fmt.Sprintf("policy %s does not accept the header %s until the application's attributes function has returned a name, "+
+			"because the function may be responsible for its value: declare the application's attributes with { application: true }",
+			p.Name, header)
+	}
+	if attribute := p.identity.UndefinedAttribute(r); attribute != "" {
+		return fmt.Sprintf("policy %s does not read %s from the request, because the application returns it as undefined: "+
+			"leave the name out to have it read, or declare it with { application: true }", p.Name, attribute)
 	}
 	if attribute, header := p.identity.ReplacedHeader(r); attribute != "" {
 		return fmt.Sprintf("the application supplies %[2]s, which policy %[1]s reads from the header %[3]s: "+
 			"declare %[2]s: { application: true }, so that no client can send it", p.Name, attribute, header)
 	}
 	return ""
+}
+
+// suppliesOnlyOthers reports whether the callback of r has never returned one of the names, and returns one
+// that the policy lacks.
+func (p policyHooks) suppliesOnlyOthers(r *Request, names []string) bool {
+	if r.Callback == nil {
+		return false
+	}
+	returned := slices.Concat(slices.Collect(maps.Keys(r.Attributes)), r.Callback.Undefined)
+	isExpected := func(name string) bool { return slices.Contains(names, name) }
+	if slices.ContainsFunc(returned, isExpected) || slices.ContainsFunc(r.Callback.LeftOut, isExpected) {
+		return false
+	}
+	known := p.identity.AttributeNames()
+	return slices.ContainsFunc(returned, func(name string) bool { return !slices.Contains(known, name) })
 }
 
 // checkSupplied returns an error if a simulated request supplies a value that the policy would ignore.

@@ -35,12 +35,18 @@ func loadShop(t *testing.T, clientIP, source string) *Policy {
 // fromApplication returns a request as middleware with a callback sends it.
 func fromApplication(t *testing.T, attributes map[string]string, more ...string) *Request {
 	r := newRequest(t, "GET /", more...)
-	r.Edge, r.Attributes, r.Callback = true, attributes, request.NamingCallback
-	if len(attributes) == 0 {
-		r.Callback = request.SilentCallback
-	}
+	r.Edge, r.Attributes, r.Callback = true, attributes, &request.Callback{IsSilent: len(attributes) == 0}
 	return r
 }
+
+func withCallback(t *testing.T, c request.Callback, line string, more ...string) *Request {
+	r := newRequest(t, line, more...)
+	r.Edge, r.Attributes, r.Callback = true, map[string]string{}, &c
+	return r
+}
+
+func leftOut(names ...string) request.Callback   { return request.Callback{LeftOut: names} }
+func undefined(names ...string) request.Callback { return request.Callback{Undefined: names} }
 
 var clientIPSections = []string{"", "client_ip: { trusted_proxies: [] }", "client_ip: { trusted_proxies: [192.0.2.1] }"}
 
@@ -63,9 +69,44 @@ func TestVisitorCannotNameACustomer(t *testing.T) {
 			p := loadShop(t, clientIP, source)
 			wantPlan(t, p, fromApplication(t, map[string]string{"customer": ""}, "X-Customer: ann"), visitor)
 			wantPlan(t, p, fromApplication(t, map[string]string{}, "X-Customer: ann"), visitor)
-			leftOut := fromApplication(t, map[string]string{"language": "en"}, "X-Customer: ann", "from 192.0.2.2")
-			wantPlan(t, p, leftOut, "ip=192.0.2.2: free 5/1h")
+			wantPlan(t, p, withCallback(t, leftOut("customer"), "GET /", "X-Customer: ann"), visitor)
+			wantPlan(t, p, withCallback(t, undefined("customer"), "GET /", "X-Customer: ann", "X-Customer: bob"), visitor)
 		}
+	}
+}
+
+func TestTableAppliesWhereTheCallbackHasNoValue(t *testing.T) {
+	for _, clientIP := range clientIPSections {
+		p := loadShop(t, clientIP, "{ application: true }")
+		for _, c := range []request.Callback{leftOut("plan"), undefined("plan")} {
+			for customer, want := range map[string]string{"ann": "pro 50/month fixed_window renews_on=15", "new": "free 5/1h"} {
+				r := withCallback(t, c, "GET /", "X-Plan: pro")
+				r.Attributes["customer"] = customer
+				wantPlan(t, p, r, "customer="+customer+": "+want)
+			}
+		}
+	}
+}
+
+// A callback that knows only sessions leaves other callers to the policy. An undefined name is its own.
+func TestSourcesThatClientsChoose(t *testing.T) {
+	for _, source := range []string{"{ json: user }", "{ query: user }", "{ header: X-Api-Key }", `{ expr: 'request.query["user"]' }`} {
+		p := mustParse(t, "name: a\nattributes: { user: "+source+" }\nrules: { all: { key: [user, ip], limits: 3/1h } }\n")
+		sent := []string{"X-Api-Key: ann", "Content-Type: application/json", `body {"user":"ann"}`}
+		wantPlan(t, p, withCallback(t, leftOut("user"), "POST /?user=ann", sent...), "user=ann: all 3/1h")
+		wantPlan(t, p, withCallback(t, undefined("user"), "POST /?user=ann", sent...), "ip=192.0.2.1: all 3/1h")
+	}
+}
+
+// Once the callback has returned a name, the headers of other attributes count as they do without one.
+func TestOtherHeadersStillIdentifyTheCaller(t *testing.T) {
+	for _, clientIP := range clientIPSections {
+		p := mustParse(t, "name: a\n"+clientIP+`
+attributes: { user: { header: X-User }, tenant: { header: X-Tenant } }
+rules: { all: { key: [tenant], limits: 5/1h } }
+`)
+		wantPlan(t, p, withCallback(t, leftOut("user"), "GET /", "X-Tenant: a"), "tenant=a: all 5/1h")
+		wantPlan(t, p, fromApplication(t, map[string]string{"user": "ann"}, "X-Tenant: a"), "tenant=a: all 5/1h")
 	}
 }
 
@@ -122,7 +163,12 @@ func TestCallbackWarnings(t *testing.T) {
 		{byHeader, fromApplication(t, map[string]string{}, "X-Plan: pro"), "does not accept the header X-Plan"},
 		{byHeader, fromApplication(t, map[string]string{"customer": "ann"}), "declare customer: { application: true }"},
 		{declared, fromApplication(t, map[string]string{"customer": "ann"}, "X-Customer: bob"), ""},
-		{declared, newRequest(t, "GET /"), "the middleware has no attributes function"},
+		{declared, newRequest(t, "GET /"), "the middleware sends no attributes"},
+		{declared, fromApplication(t, map[string]string{"customerId": "ann"}), "check their spelling"},
+		{declared, fromApplication(t, map[string]string{"plan": "pro", "ip": "192.0.2.9"}), ""},
+		{declared, fromApplication(t, map[string]string{"customer": "", "language": "en"}), ""},
+		{byHeader, withCallback(t, undefined("customer", "plan"), "GET /"), ""},
+		{loadShop(t, "", "{ json: customer }"), withCallback(t, undefined("customer"), "GET /"), "does not read customer from the request"},
 	} {
 		wantMessage(t, policyHooks{c.policy}.CallbackWarning(c.request), c.want)
 	}

@@ -37,7 +37,7 @@ func (r *Request) validate() error {
 	if host, ok := r.Attributes["host"]; ok {
 		r.Headers["Host"] = []string{host}
 	}
-	r.hasNames = len(r.Attributes) > 0
+	r.takeCallback()
 	for _, own := range [...]string{"method", "path", "host"} {
 		delete(r.Attributes, own)
 	}
@@ -59,6 +59,30 @@ func (r *Request) validate() error {
 		}
 	}
 	return nil
+}
+
+// takeCallback moves the entries that describe the application's function out of the attributes.
+func (r *Request) takeCallback() {
+	leftOut, hasLeftOut := r.Attributes[LeftOutEntry]
+	undefined, hasUndefined := r.Attributes[UndefinedEntry]
+	if !hasLeftOut && !hasUndefined {
+		return
+	}
+	delete(r.Attributes, LeftOutEntry)
+	delete(r.Attributes, UndefinedEntry)
+	c := &hooks.Callback{LeftOut: namesIn(leftOut), Undefined: namesIn(undefined)}
+	c.IsSilent = len(r.Attributes)+len(c.LeftOut)+len(c.Undefined) == 0
+	r.callback = c
+}
+
+// namesIn returns at most wire.MaxAttributes names, because each source of a policy is looked up in them.
+func namesIn(entry string) (names []string) {
+	for name := range strings.FieldsSeq(entry) {
+		if names = append(names, name); len(names) == wire.MaxAttributes {
+			break
+		}
+	}
+	return names
 }
 
 // begin decides a request, or says what must happen first.
@@ -127,12 +151,7 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 func (d *Door) requestOf(r *Request, policies []*policy.Policy) policy.Request {
 	out := policy.Request{
 		Method: r.Method, URI: r.Path, Host: r.Headers.first("Host"), Header: r.Headers.values,
-		Peer: caller.ParseAddr(r.Peer), Attributes: r.Attributes, Edge: true,
-	}
-	if r.hasNames {
-		out.Callback = hooks.NamingCallback
-	} else if r.Attributes != nil {
-		out.Callback = hooks.SilentCallback
+		Peer: caller.ParseAddr(r.Peer), Attributes: r.Attributes, Callback: r.callback, Edge: true,
 	}
 	_, hasIP := r.Attributes["ip"]
 	switch {
@@ -188,8 +207,8 @@ func (d *Door) setBody(b *beginning, r *Request) {
 	request := &b.call.Request
 	request.ContentLength, request.HasContentLength = r.Size, true
 	switch {
-	case r.isGiven():
-		request.Stream, request.ContentLength = policy.WholeBody(r.bytes), int64(len(r.bytes))
+	case r.isGiven(): // a form that the application has parsed comes without its files
+		request.Stream, request.ContentLength = policy.WholeBody(r.bytes), max(int64(len(r.bytes)), r.Size)
 	case r.TooLong || r.Size > d.gate.MaxBody:
 		request.Stream, b.received = longBody{}, d.gate.MaxBody+1
 		request.ContentLength = cmp.Or(r.Size, -1)

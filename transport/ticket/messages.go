@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/textproto"
 	"unicode"
+
+	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // The paths of the routes.
@@ -27,14 +29,23 @@ type Request struct {
 	Content
 	// TooLong takes the place of a body that is longer than Verdict.SendBody.
 	TooLong bool `json:"too_long,omitempty"`
-	// Attributes take precedence over what the policy reads from the request. An empty map says that the
-	// application has a function that supplies attributes, and nil that it has none.
-	Attributes map[string]string `json:"attributes,omitzero"`
+	// Attributes take precedence over what the policy reads from the request. See also [LeftOutEntry].
+	Attributes map[string]string `json:"attributes,omitempty"`
 	// Policy names the policy to apply. Without it, all apply.
 	Policy string `json:"policy,omitempty"`
 
-	hasNames bool // Attributes had an entry when it was sent
+	callback *hooks.Callback // from the entries of Attributes that describe it
 }
+
+// These entries of Request.Attributes describe the application's function that supplies the others. Each
+// has names, separated by spaces. They are not fields, because a node of 0.5.0 refuses an unknown one.
+const (
+	// LeftOutEntry has the names that the function has returned only for earlier requests. Middleware with
+	// such a function always sends it.
+	LeftOutEntry = "(left out)"
+	// UndefinedEntry has the names that the function has returned without a value.
+	UndefinedEntry = "(undefined)"
+)
 
 // Content is a body, or a part of one.
 type Content struct {

@@ -29,11 +29,13 @@ var differences = []*difference{
 	},
 	{
 		after:  "add7aed7",
-		reason: "A name that the callback has returned, even without a value, is never read from the request.",
+		reason: "A name that the callback returns as undefined is not read from the request, nor one that it leaves out from a header.",
 		rewrite: func(forOlder, _ *scenario) {
 			forOlder.eachWithNames(func(r *request, named map[string]bool) {
 				for name := range named {
-					if r.session[name] == nil {
+					if value, isReturned := r.session[name]; !isReturned {
+						delete(r.headers, headerOf[name])
+					} else if value == nil {
 						r.unsend(name)
 					}
 				}
@@ -42,7 +44,7 @@ var differences = []*difference{
 	},
 	{
 		after:  "add7aed7",
-		reason: "With a callback, a key takes a header only from a trusted proxy, and no proxy is trusted before the callback's first name.",
+		reason: "Before the callback's first name, a key takes no header, and no proxy is trusted.",
 		rewrite: func(forOlder, forNewer *scenario) {
 			for _, s := range []*scenario{forOlder, forNewer} {
 				if len(s.supplied) == 0 {
@@ -52,8 +54,7 @@ var differences = []*difference{
 				s.eachWithNames(func(r *request, named map[string]bool) {
 					for name, header := range headerOf {
 						isKey := name == "customer" || (name == "plan" && isPlanAKey)
-						isDoubted := (isKey && !s.trustsClient()) || (len(named) == 0 && s.trustsClient())
-						if isDoubted && !named[name] {
+						if len(named) == 0 && (isKey || s.trustsClient()) {
 							delete(r.headers, header)
 						}
 					}

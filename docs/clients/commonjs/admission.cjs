@@ -3,7 +3,7 @@
 
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.
 
-const { SuppliedAttributes } = require("./attributes.cjs")
+const { SuppliedAttributes, nameOfObject, valuesOf } = require("./attributes.cjs")
 const { headerObject } = require("./headers.cjs")
 const { Ticket } = require("./ticket.cjs")
 
@@ -45,7 +45,8 @@ class Admission {
   }
 
   async #begin(cluster, incoming, returned) {
-    // Even empty attributes tell the node that the application identifies the caller.
+    const object = nameOfObject(returned)
+    if (object) cluster.warnOnce(`the attribute ${object} is an object or a promise, so all callers share it: return a string`)
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
     let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
     let content = {}
@@ -76,7 +77,7 @@ class Admission {
   #check({ method, path, peer, headers }, returned) {
     const { origin, "content-type": type } = headers // they shape a denial
     const request = { method, path, host: hostOf(headers), ip: peer, origin, "content-type": type }
-    return this.#client.check(this.#supplied.complete(returned, request), { policy: this.#policy, render: true })
+    return this.#client.check({ ...request, ...valuesOf(returned) }, { policy: this.#policy, render: true })
   }
 }
 

@@ -1,7 +1,7 @@
 // Generated from the ES module by `.ci/clients/lint --write`. Do not edit.
 "use strict"
 
-// What the application's `attributes` callback supplies, and what it leaves absent.
+// What the application's `attributes` callback supplies, and what it leaves without a value.
 
 const MAX_ATTRIBUTES = 64 // that a node accepts for one request
 const VALID_NAME = /^[a-z][a-z0-9_-]{0,31}$/
@@ -10,25 +10,30 @@ const REQUEST_FIELDS = ["method", "path", "host", "ip"] // without a value from 
 class SuppliedAttributes {
   #names = new Set()
 
-  complete(returned, others = {}) {
-    const entries = Object.entries(returned ?? {}).filter(([name, value]) => !REQUEST_FIELDS.includes(name) || hasText(value))
-    const names = entries.map(([name]) => name).filter((name) => VALID_NAME.test(name) && !REQUEST_FIELDS.includes(name))
+  complete(returned) {
+    const names = Object.keys(returned ?? {}).filter((name) => VALID_NAME.test(name))
     for (const name of names) if (this.#names.size < MAX_ATTRIBUTES) this.#names.add(name)
 
-    const values = new Map(entries.filter(([, value]) => hasValue(value)))
-    const absent = [...names, ...this.#names].filter((name) => !values.has(name))
-    const sent = new Map([...Object.entries(others).filter(([, value]) => hasValue(value)), ...values])
-    for (const name of absent) if (sent.has(name) || sent.size < MAX_ATTRIBUTES) sent.set(name, "")
-    return Object.fromEntries(sent)
+    const sent = valuesOf(returned)
+    const isMissing = (/** @type {string} */ name) => !Object.hasOwn(sent, name)
+    const hasRoom = () => Object.keys(sent).length < MAX_ATTRIBUTES
+    const undefinedNames = names.filter((name) => isMissing(name) && !REQUEST_FIELDS.includes(name))
+    const leftOut = [...this.#names].filter((name) => isMissing(name) && !undefinedNames.includes(name))
+    if (undefinedNames.length > 0 && hasRoom()) sent["(undefined)"] = undefinedNames.join(" ")
+    if (hasRoom()) sent["(left out)"] = leftOut.join(" ")
+    return sent
   }
 }
 
-function hasValue(value) {
-  return value !== undefined && value !== null
+function valuesOf(returned) {
+  const entries = Object.entries(returned ?? {}).filter(([, value]) => value !== undefined)
+  const values = entries.map(([name, value]) => /** @type {const} */ ([name, value ?? ""]))
+  return Object.fromEntries(values.filter(([name, value]) => value !== "" || !REQUEST_FIELDS.includes(name)))
 }
 
-function hasText(value) {
-  return hasValue(value) && value !== ""
+function nameOfObject(returned) {
+  const hasNoText = (/** @type {unknown} */ value) => Object(value).toString === Object.prototype.toString
+  return Object.entries(returned ?? {}).find(([, value]) => value && hasNoText(value))?.[0]
 }
 
-module.exports = { SuppliedAttributes }
+module.exports = { SuppliedAttributes, valuesOf, nameOfObject }

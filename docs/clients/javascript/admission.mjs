@@ -1,6 +1,6 @@
 // Asks the nodes whether a request may proceed. It is the same for all frameworks.
 
-import { SuppliedAttributes } from "./attributes.mjs"
+import { SuppliedAttributes, nameOfObject, valuesOf } from "./attributes.mjs"
 import { headerObject } from "./headers.mjs"
 import { Ticket } from "./ticket.mjs"
 
@@ -86,7 +86,8 @@ export class Admission {
    * @returns {Promise<Verdict | undefined>} nothing if the client leaves before its body is complete
    */
   async #begin(cluster, incoming, returned) {
-    // Even empty attributes tell the node that the application identifies the caller.
+    const object = nameOfObject(returned)
+    if (object) cluster.warnOnce(`the attribute ${object} is an object or a promise, so all callers share it: return a string`)
     const attributes = this.#attributes ? this.#supplied.complete(returned) : undefined
     let request = { ...describe(incoming, cluster.trace()), attributes, policy: this.#policy }
     let content = {}
@@ -123,7 +124,7 @@ export class Admission {
   #check({ method, path, peer, headers }, returned) {
     const { origin, "content-type": type } = headers // they shape a denial
     const request = { method, path, host: hostOf(headers), ip: peer, origin, "content-type": type }
-    return this.#client.check(this.#supplied.complete(returned, request), { policy: this.#policy, render: true })
+    return this.#client.check({ ...request, ...valuesOf(returned) }, { policy: this.#policy, render: true })
   }
 }
 

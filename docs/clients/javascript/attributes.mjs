@@ -1,4 +1,4 @@
-// What the application's `attributes` callback supplies, and what it leaves absent.
+// What the application's `attributes` callback supplies, and what it leaves without a value.
 
 /** @typedef {import("../stint.mjs").Attributes} Attributes */
 
@@ -7,38 +7,49 @@ const VALID_NAME = /^[a-z][a-z0-9_-]{0,31}$/
 const REQUEST_FIELDS = ["method", "path", "host", "ip"] // without a value from the callback, the request's own applies
 
 /**
- * Knows the attributes that a callback is responsible for. A node reads from the request any attribute that it is not
- * sent, so a visitor could choose its value. An empty value tells the node that the attribute is absent.
+ * Remembers the names that a callback has returned. A node reads from the request any attribute that it is not sent, so a
+ * visitor could choose the value of one that the callback is responsible for.
  */
 export class SuppliedAttributes {
   /** @type {Set<string>} */
   #names = new Set()
 
   /**
-   * Returns the attributes to send.
+   * Returns the attributes to send to /v1/begin, with the entries that list the names without a value.
    * @param {Attributes | null | undefined} returned the callback's result
-   * @param {Attributes} [others] what is sent with it, unless the callback is responsible for the name
    * @returns {Attributes}
    */
-  complete(returned, others = {}) {
-    const entries = Object.entries(returned ?? {}).filter(([name, value]) => !REQUEST_FIELDS.includes(name) || hasText(value))
-    const names = entries.map(([name]) => name).filter((name) => VALID_NAME.test(name) && !REQUEST_FIELDS.includes(name))
+  complete(returned) {
+    const names = Object.keys(returned ?? {}).filter((name) => VALID_NAME.test(name))
     for (const name of names) if (this.#names.size < MAX_ATTRIBUTES) this.#names.add(name)
 
-    const values = new Map(entries.filter(([, value]) => hasValue(value)))
-    const absent = [...names, ...this.#names].filter((name) => !values.has(name))
-    const sent = new Map([...Object.entries(others).filter(([, value]) => hasValue(value)), ...values])
-    for (const name of absent) if (sent.has(name) || sent.size < MAX_ATTRIBUTES) sent.set(name, "")
-    return Object.fromEntries(sent)
+    const sent = valuesOf(returned)
+    const isMissing = (/** @type {string} */ name) => !Object.hasOwn(sent, name)
+    const hasRoom = () => Object.keys(sent).length < MAX_ATTRIBUTES
+    const undefinedNames = names.filter((name) => isMissing(name) && !REQUEST_FIELDS.includes(name))
+    const leftOut = [...this.#names].filter((name) => isMissing(name) && !undefinedNames.includes(name))
+    if (undefinedNames.length > 0 && hasRoom()) sent["(undefined)"] = undefinedNames.join(" ")
+    if (hasRoom()) sent["(left out)"] = leftOut.join(" ")
+    return sent
   }
 }
 
-/** @param {unknown} value */
-function hasValue(value) {
-  return value !== undefined && value !== null
+/**
+ * Returns the values in a callback's result. An empty one tells the node that the attribute is absent.
+ * @param {Attributes | null | undefined} returned
+ * @returns {Attributes}
+ */
+export function valuesOf(returned) {
+  const entries = Object.entries(returned ?? {}).filter(([, value]) => value !== undefined)
+  const values = entries.map(([name, value]) => /** @type {const} */ ([name, value ?? ""]))
+  return Object.fromEntries(values.filter(([name, value]) => value !== "" || !REQUEST_FIELDS.includes(name)))
 }
 
-/** @param {unknown} value */
-function hasText(value) {
-  return hasValue(value) && value !== ""
+/**
+ * Returns the name of a value that has no text of its own, such as a promise. All callers would share it.
+ * @param {Attributes | null | undefined} returned
+ */
+export function nameOfObject(returned) {
+  const hasNoText = (/** @type {unknown} */ value) => Object(value).toString === Object.prototype.toString
+  return Object.entries(returned ?? {}).find(([, value]) => value && hasNoText(value))?.[0]
 }

@@ -111,6 +111,7 @@ export function encodeParsed(body, type) {
       form.append(name, String(value))
       return true
     }
+    if (ArrayBuffer.isView(value)) return true // a file, which policies do not read
     if (parents.includes(value)) return false // these are a parser's own objects, not the fields of a form
     const path = [...parents, value]
     if (Array.isArray(value)) return value.every((one) => add(name, one, path))

@@ -18,6 +18,7 @@ _MAX_NEW_TURNS = 2  # how often a request begins again after it has lost its pla
 _MAX_ATTRIBUTES = 64  # that a node accepts
 _ATTRIBUTE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,31}")
 _PARTS_OF_REQUEST = ("method", "path", "host", "ip")
+_LEFT_OUT = "(left out)"  # the entry of the attributes that lists such names
 
 Headers = list[tuple[str, str]]  # with the bytes as Latin-1, as WSGI has them
 
@@ -29,10 +30,10 @@ class Call(NamedTuple):
 
 
 class Supplied:
-    """Remembers the attributes that an application's function has supplied. Threads can share it.
+    """Remembers the names that an application's function has returned. Threads can share it.
 
     The function is responsible for them. Where it leaves one out, as for a visitor who has not logged in, the node must
-    not read it from the request instead.
+    not take it from a header instead.
     """
 
     def __init__(self) -> None:
@@ -44,15 +45,12 @@ class Supplied:
             raise TypeError(f"the attributes function returned a {type(values).__name__}: return a dict such as {{'user': 42}}")
         attributes: dict[str, str] = {}
         for name, text in _texts(values or {}).items():
-            is_part_of_request = name in _PARTS_OF_REQUEST
-            if text or not is_part_of_request:
+            if text or name not in _PARTS_OF_REQUEST:
                 attributes[name] = text or ""
-            is_new = name not in self._names and not is_part_of_request
-            if is_new and len(self._names) < _MAX_ATTRIBUTES and _ATTRIBUTE_NAME.fullmatch(name):
+            if len(self._names) < _MAX_ATTRIBUTES and _ATTRIBUTE_NAME.fullmatch(name):
                 self._names[name] = None
-        for name in list(self._names):
-            if len(attributes) < _MAX_ATTRIBUTES:
-                attributes.setdefault(name, "")
+        if len(attributes) < _MAX_ATTRIBUTES:
+            attributes[_LEFT_OUT] = " ".join(name for name in list(self._names) if name not in attributes)
         return attributes
 
 
@@ -115,6 +113,7 @@ class Admission:
             value = value[0] if isinstance(value, list) else value
             attributes[name] = value["latin1"] if isinstance(value, dict) else value
         attributes.update(request.get("attributes", {}))
+        attributes.pop(_LEFT_OUT, None)
         return Call(_CHECK, _Item.of({"attributes": attributes, "policy": request.get("policy"), "render": True}))
 
     def _finish(self, verdict: Decision) -> None:

@@ -45,7 +45,9 @@ func (n *node) send(p *model.Policy, r model.Request, via model.Integration, id 
 		request.TLS = connectionState(r)
 		if r.HasCallback {
 			request = middleware.WithAttributes(request, r.SuppliedAttributes())
-			request = tickettest.WithAttributes(request, r.SuppliedAttributes())
+			request = tickettest.WithCallback(request, tickettest.Callback{
+				Attributes: r.SuppliedAttributes(), Undefined: r.Undefined, LeftOut: r.LeftOut,
+			})
 		}
 		recorder := httptest.NewRecorder()
 		n.handler(via).ServeHTTP(recorder, request)

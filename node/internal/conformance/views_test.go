@@ -143,7 +143,7 @@ func (r *run) checkQuotaPage(n *node, send *scenario.Send) error {
 	states, isBlocked := r.model.Peek(next, send.Via, time.Now())
 	page := model.Request{Method: "GET", Host: next.Host, Path: r.policy.QuotaPage, Peer: next.Peer, Headers: send.Request.Headers, Cookies: next.Cookies}
 	page.Certificate = next.Certificate
-	page.HasCallback, page.Supplied = next.HasCallback, next.Supplied
+	page.HasCallback, page.Supplied, page.Undefined, page.LeftOut = next.HasCallback, next.Supplied, next.Undefined, next.LeftOut
 	response, err := n.send(r.policy, page, send.Via, "")
 	var got struct {
 		Limits  []quotaRow

@@ -22,7 +22,7 @@ func authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user := r.Header.Get(sessionHeader); user != "" {
 			attributes := map[string]string{"user": user}
-			r = tickettest.WithAttributes(middleware.WithAttributes(r, attributes), attributes)
+			r = tickettest.WithCallback(middleware.WithAttributes(r, attributes), tickettest.Callback{Attributes: attributes})
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -20,11 +20,8 @@ func Policy(p *policy.Policy) bridge.Policy { return bridge.OfPolicy(p) }
 // Plan returns the hooks of a plan. It does not allocate.
 func Plan(plan *policy.Plan) bridge.Plan { return bridge.OfPlan(plan) }
 
-// The values of policy.Request.Callback, other than the zero value.
-const (
-	SilentCallback = request.SilentCallback
-	NamingCallback = request.NamingCallback
-)
+// A Callback describes the function with which an application supplies attributes.
+type Callback = request.Callback
 
 // A Stream is what the policies know of a WebSocket or a gRPC stream.
 type Stream = bridge.Stream

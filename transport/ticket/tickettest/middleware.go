@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/transport/lifetime"
@@ -52,8 +53,16 @@ func Middleware(begin, report Post, next http.Handler) http.Handler {
 
 type attributesKey struct{}
 
-// WithAttributes returns a copy of r for which the middleware's callback returns these attributes.
-func WithAttributes(r *http.Request, attributes map[string]string) *http.Request {
+// A Callback is the result of the middleware's function for attributes.
+type Callback struct {
+	Attributes         map[string]string
+	Undefined, LeftOut []string
+}
+
+// WithCallback returns a copy of r for which the middleware's function has this result.
+func WithCallback(r *http.Request, c Callback) *http.Request {
+	attributes := map[string]string{ticket.LeftOutEntry: strings.Join(c.LeftOut, " "), ticket.UndefinedEntry: strings.Join(c.Undefined, " ")}
+	maps.Copy(attributes, c.Attributes)
 	return r.WithContext(context.WithValue(r.Context(), attributesKey{}, attributes))
 }
 

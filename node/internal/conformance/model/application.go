@@ -12,11 +12,11 @@ const FromApplication SourceKind = "application"
 // evaluate returns the evaluation of a request, without the headers that the middleware ignores.
 func (p *Policy) evaluate(request Request, via Integration, now time.Time) evaluation {
 	r := evaluation{policy: p, request: request, via: via, now: now}
-	if via != BeginEnd || !request.HasCallback || !r.isFromUntrustedClient() {
+	if !r.hasSilentCallback() {
 		return r
 	}
 	for _, name := range p.identifyingAttributes() {
-		for _, header := range p.gatewayHeadersOf(name, nil) {
+		for _, header := range r.gatewayHeadersOf(name) {
 			if r.request.Headers.Get(header) != "" {
 				r.request.Headers = r.request.Headers.Without(header)
 				r.ignored = append(r.ignored, header)
@@ -29,7 +29,21 @@ func (p *Policy) evaluate(request Request, via Integration, now time.Time) evalu
 // hasSilentCallback reports whether the callback may be responsible for any attribute.
 func (r evaluation) hasSilentCallback() bool {
 	declares := slices.ContainsFunc(r.policy.Attributes, func(a Attribute) bool { return a.Sources[0].Kind == FromApplication })
-	return r.via == BeginEnd && r.request.HasCallback && len(r.request.Supplied) == 0 && !declares
+	names := len(r.request.Supplied) + len(r.request.Undefined) + len(r.request.LeftOut)
+	return r.via == BeginEnd && r.request.HasCallback && names == 0 && !declares
+}
+
+// sourcesOf returns the sources of an attribute, without those that the callback keeps from being read.
+func (r evaluation) sourcesOf(a *Attribute) []Source {
+	if r.via != BeginEnd || !r.request.HasCallback {
+		return a.Sources
+	}
+	return slices.DeleteFunc(slices.Clone(a.Sources), func(s Source) bool {
+		if slices.Contains(r.request.Undefined, a.Name) {
+			return !slices.Contains([]SourceKind{FromTable, FromClaim, FromCertificate}, s.Kind)
+		}
+		return slices.Contains(r.request.LeftOut, a.Name) && s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name)
+	})
 }
 
 // identifyingAttributes returns the attributes by which rules count requests or tenants.
@@ -51,17 +65,17 @@ func (p *Policy) identifyingAttributes() (names []string) {
 
 // gatewayHeadersOf returns the gateway's headers on which an attribute depends. One that is supplied
 // depends on none.
-func (p *Policy) gatewayHeadersOf(name string, supplied Fields) (headers []string) {
-	attribute := p.Attribute(name)
-	if attribute == nil || len(supplied.Values(name)) > 0 {
+func (r evaluation) gatewayHeadersOf(name string) (headers []string) {
+	attribute := r.policy.Attribute(name)
+	if attribute == nil || (r.request.HasCallback && len(r.request.Supplied.Values(name)) > 0) {
 		return nil
 	}
-	for _, s := range attribute.Sources {
+	for _, s := range r.sourcesOf(attribute) {
 		switch {
 		case s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name):
 			headers = append(headers, s.Name)
 		case s.Kind == FromTable:
-			headers = append(headers, p.gatewayHeadersOf(s.By, supplied)...)
+			headers = append(headers, r.gatewayHeadersOf(s.By)...)
 		case s.Name == OrgWithPrefix:
 			headers = append(headers, "X-Org")
 		}
@@ -72,7 +86,7 @@ func (p *Policy) gatewayHeadersOf(name string, supplied Fields) (headers []strin
 // lacksIgnoredHeader reports whether an attribute depends on a header that was sent, but ignored.
 func (r evaluation) lacksIgnoredHeader(name string) bool {
 	isIgnored := func(header string) bool { return slices.Contains(r.ignored, header) }
-	return slices.ContainsFunc(r.policy.gatewayHeadersOf(name, r.request.Supplied), isIgnored)
+	return slices.ContainsFunc(r.gatewayHeadersOf(name), isIgnored)
 }
 
 // SuppliedAttributes returns what the application's callback returns, or nil without a callback.

@@ -67,7 +67,7 @@ func (r evaluation) attribute(name string) value {
 		return valueOf(supplied...)
 	}
 	var unclear value
-	for _, source := range r.sourcesForBody(attribute.Sources) {
+	for _, source := range r.sourcesForBody(r.sourcesOf(attribute)) {
 		v := r.read(source)
 		if v.text() != "" {
 			return v

@@ -89,6 +89,9 @@ type Request struct {
 	// HasCallback says that the application has a function for attributes, which returns Supplied.
 	HasCallback bool
 	Supplied    Fields
+	// Undefined has the names that the function returns without a value, and LeftOut those that it has
+	// returned only earlier. The Go middleware knows neither.
+	Undefined, LeftOut []string
 	// The body is a JSON object or a form. MalformedJSON replaces it with invalid JSON.
 	JSON, Form    Fields
 	MalformedJSON bool

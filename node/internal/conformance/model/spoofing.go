@@ -39,7 +39,7 @@ func (r evaluation) isSpoofableKey(name string) bool {
 		return false
 	}
 	isSent := func(header string) bool { return r.request.Headers.Get(header) != "" }
-	return slices.ContainsFunc(r.policy.gatewayHeadersOf(name, r.request.Supplied), isSent)
+	return slices.ContainsFunc(r.gatewayHeadersOf(name), isSent)
 }
 
 // KnownToQuotaPage returns the parts of r by which the quota page identifies its caller.

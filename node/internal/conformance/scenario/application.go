@@ -19,20 +19,27 @@ func (g *generator) userHasAccount() bool {
 }
 
 // addCallback sometimes lets the request pass an application that knows its user. The callback names
-// the user, says that there is none, or leaves the name out.
+// the user, says in one of three ways that there is none, or has never returned the name.
 func (g *generator) addCallback(r *model.Request) {
-	if !g.userHasAccount() {
+	if !g.has("user") {
 		return
 	}
-	isDeclared := g.Policy.Attribute("user").Sources[0].Kind == model.FromApplication
-	r.HasCallback = g.chance(20) || (isDeclared && g.chance(75))
+	r.HasCallback = g.chance(10) || (g.userHasAccount() && g.chance(40))
 	switch {
 	case !r.HasCallback:
-	case g.chance(60):
-		r.Supplied = model.Fields{{Name: "user", Value: pick(g, valuesOf["user"]...)}}
-	case g.chance(30):
-		r.Supplied = model.Fields{{Name: "user"}}
 	case g.chance(40):
+		r.Supplied = model.Fields{{Name: "user", Value: pick(g, valuesOf["user"]...)}}
+	case g.chance(10):
+		r.Supplied = model.Fields{{Name: "user"}}
+	case g.chance(25):
+		r.Undefined = []string{"user"}
+	case g.chance(30):
+		r.LeftOut = []string{"user"}
+	case g.chance(20):
 		r.Supplied = model.Fields{{Name: "language", Value: "en"}}
+	}
+	if r.HasCallback && g.has("plan") && g.chance(10) {
+		names := pick(g, &r.Undefined, &r.LeftOut)
+		*names = append(*names, "plan")
 	}
 }

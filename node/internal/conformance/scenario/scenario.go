@@ -107,7 +107,7 @@ func (s *Send) String() string {
 	add(len(r.Query) > 0, "query %v", r.Query)
 	add(len(r.Cookies) > 0, "cookies %v", r.Cookies)
 	add(r.Certificate != nil, "certificate %+v", r.Certificate)
-	add(r.HasCallback, "the application supplies %v", r.Supplied)
+	add(r.HasCallback, "the application supplies %v, has %v undefined and leaves out %v", r.Supplied, r.Undefined, r.LeftOut)
 	add(len(r.JSON) > 0, "JSON %v", r.JSON)
 	add(len(r.Form) > 0, "form %v", r.Form)
 	add(r.MalformedJSON, "malformed JSON")

@@ -4,16 +4,17 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // An application's middleware can have a callback that supplies attributes by name, such as the user
 // of a session. A policy declares them with `application: true`, or else gives them a header that is
 // never meant to be read.
 //
-// In the second case, the policy does not say which headers those are. A callback that leaves out the
-// user of an anonymous visitor must not let that visitor name one. So with a callback, a gateway's
-// header identifies the caller only if it is known to come from a gateway (trustsHeaders). Otherwise
-// it is ignored.
+// In the second case, the policy does not say which attributes those are. A callback that has no user
+// for an anonymous visitor must not let that visitor name one. So the middleware reports the names that
+// its callback has returned, and some of their sources are withheld. Until it has returned one, no
+// gateway's header identifies the caller.
 
 // ComesFromApplication reports whether the policy declares that only the application supplies a.
 func (a *Attribute) ComesFromApplication() bool {
@@ -37,10 +38,44 @@ func (p *Config) MarkIdentifying(parts Key) {
 	}
 }
 
+// isWithheld reports whether a source of a is not read, because the callback is responsible for a.
+//
+// A name that is merely left out loses only its gateway's headers. The callback may leave it to the policy
+// on purpose, as for callers with an API key instead of a session.
+func (l *Lookup) isWithheld(a *Attribute, s *request.Source) bool {
+	switch callback := l.Request.Callback; {
+	case callback == nil || a.Computed:
+		return false
+	case slices.Contains(callback.Undefined, a.Name):
+		return readsDirectly(s, isChosenByClient)
+	default:
+		return slices.Contains(callback.LeftOut, a.Name) && readsDirectly(s, isSetByGateway)
+	}
+}
+
+// readsDirectly reports whether s, or an input of its expression, passes a test.
+func readsDirectly(s *request.Source, test func(*request.Source) bool) bool {
+	if s.Kind != request.FromExpr {
+		return test(s)
+	}
+	return !yamlfile.Every(s.Of, func(input *request.Source) bool { return !test(input) })
+}
+
+// isChosenByClient reports whether s is a part of the request that Stint does not verify.
+func isChosenByClient(s *request.Source) bool {
+	isDerived := s.Kind == request.FromTable || s.Kind == request.FromAttribute
+	return !isDerived && (s.Kind == request.FromHeader || isSpoofable(s))
+}
+
+// isAnyAttributeInDoubt reports whether the callback of r may be responsible for any attribute.
+func (p *Config) isAnyAttributeInDoubt(r *request.Request) bool {
+	return r.Callback != nil && r.Callback.IsSilent && !p.HasApplicationAttribute()
+}
+
 // ignoredHeaders returns the sources of the headers that r has, but that do not identify its caller
 // because the application's callback may be responsible for them.
 func (p *Config) ignoredHeaders(r *request.Request) (ignored []request.Source) {
-	if r.Callback == request.NoCallback || p.trustsHeaders(r) {
+	if !p.isAnyAttributeInDoubt(r) {
 		return nil
 	}
 	for _, s := range p.identityHeaders {
@@ -54,10 +89,7 @@ func (p *Config) ignoredHeaders(r *request.Request) (ignored []request.Source) {
 // DoubtedHeader returns a gateway's header that r has, but that is not accepted in full because the
 // application's callback may be responsible for it. It returns "" if there is none.
 func (p *Config) DoubtedHeader(r *request.Request) string {
-	if ignored := p.ignoredHeaders(r); len(ignored) > 0 {
-		return ignored[0].Name
-	}
-	if r.Callback != request.SilentCallback || r.Header == nil || p.trustsHeaders(r) {
+	if !p.isAnyAttributeInDoubt(r) || r.Header == nil {
 		return ""
 	}
 	for i := range p.Attributes {
@@ -65,6 +97,21 @@ func (p *Config) DoubtedHeader(r *request.Request) string {
 			if isSetByGateway(&s) && len(r.Header(s.Header)) > 0 {
 				return s.Name
 			}
+		}
+	}
+	return ""
+}
+
+// UndefinedAttribute returns an attribute that the callback of r leaves undefined, although the policy
+// expects clients to send it. It returns "" if there is none.
+func (p *Config) UndefinedAttribute(r *request.Request) string {
+	isSentByClient := func(s request.Source) bool {
+		return isChosenByClient(&s) && s.Kind != request.FromExpr && !isSetByGateway(&s)
+	}
+	for i := range p.Attributes {
+		a := &p.Attributes[i]
+		if r.Callback != nil && slices.Contains(r.Callback.Undefined, a.Name) && slices.ContainsFunc(a.Sources, isSentByClient) {
+			return a.Name
 		}
 	}
 	return ""

@@ -146,6 +146,9 @@ func (l *Lookup) ReadAttribute(v *AttributeValue, a *Attribute, m *pattern.Patte
 	}
 	for i := range a.Sources {
 		s := &a.Sources[i]
+		if l.isWithheld(a, s) {
+			continue
+		}
 		value, unclear := l.compute(a, s, m)
 		if unclear {
 			v.sent = request.Present

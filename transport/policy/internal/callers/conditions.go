@@ -110,6 +110,9 @@ func (l *Lookup) eachSentValue(a *Attribute, f func(text []byte)) bool {
 	sent := 0
 	for i := range a.Sources {
 		s := &a.Sources[i]
+		if l.isWithheld(a, s) {
+			continue
+		}
 		apart := l.Each(s, func(read func(dst []byte) ([]byte, bool)) bool {
 			sent++
 			if sent > MaxSent {
@@ -225,8 +228,10 @@ func (l *Lookup) IsUnclear(attribute int) bool {
 	if v.sent == request.Unread {
 		v.sent = request.Absent
 		_, empty := l.Request.Given(a.Name)
-		if !empty && slices.ContainsFunc(a.Sources, func(s request.Source) bool { return l.isOutOfScope(&s) || l.IsSent(&s) }) {
-			v.sent = request.Present
+		for i := 0; i < len(a.Sources) && !empty && v.sent == request.Absent; i++ {
+			if s := &a.Sources[i]; !l.isWithheld(a, s) && (l.isOutOfScope(s) || l.IsSent(s)) {
+				v.sent = request.Present
+			}
 		}
 	}
 	return v.sent == request.Present

@@ -36,7 +36,7 @@ func (p *Config) trustsHeaders(r *request.Request) bool {
 		return true
 	case r.UntrustedPeer:
 		return false
-	case r.Callback == request.SilentCallback && !p.HasApplicationAttribute():
+	case p.isAnyAttributeInDoubt(r):
 		return false // a trusted proxy strips only the headers that it sets itself
 	}
 	return p.ClientIP.Trusts(caller.PlainAddr(r.Peer), 1)
@@ -49,7 +49,7 @@ func (l *Lookup) readsHeader(a *Attribute, test func(*request.Source) bool) bool
 		return false
 	}
 	for i := range a.Sources {
-		if l.sourceReadsHeader(&a.Sources[i], test) {
+		if s := &a.Sources[i]; !l.isWithheld(a, s) && l.sourceReadsHeader(s, test) {
 			return true
 		}
 	}

@@ -59,10 +59,11 @@ type Request struct {
 	// `method`, `path` and `host` in Method, URI and Host instead. `ip` is used as given, then
 	// truncated to ipv6_prefix; without it, the address comes from Peer and Header.
 	Attributes map[string]string
-	// Callback says whether Attributes come from the callback of an application's middleware.
+	// Callback describes the function from which an application's middleware has Attributes. It is nil
+	// if there is none, or if the middleware does not say.
 	//
 	// Unstable: exported for Stint's own packages. See "Stability" in the documentation of package policy.
-	Callback Callback
+	Callback *Callback
 	// Claims, if not nil, is a JSON object that stands for the payload of a valid token. Nothing
 	// about it is verified, and the request's own token is ignored.
 	Claims []byte
@@ -77,17 +78,14 @@ type Request struct {
 }
 
 // A Callback is what is known of the function with which an application supplies attributes.
-type Callback uint8
-
-const (
-	// NoCallback means that all attributes come from the request, or from a check.
-	NoCallback Callback = iota
-	// SilentCallback means that there is a function, but it has never named an attribute. So any
-	// attribute may be one that it has left out.
-	SilentCallback
-	// NamingCallback means that the function has named attributes.
-	NamingCallback
-)
+type Callback struct {
+	// Undefined has the names that it has returned for this request without a value.
+	Undefined []string
+	// LeftOut has the names that it has returned only for earlier requests.
+	LeftOut []string
+	// IsSilent means that it has never returned a name. So any attribute may be one that it leaves out.
+	IsSilent bool
+}
 
 // OfDescriptor returns the Request for an Envoy descriptor.
 func OfDescriptor(entries []Entry) Request {

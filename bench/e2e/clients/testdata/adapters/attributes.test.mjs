@@ -21,32 +21,42 @@ async function sentFor(t, results, hasTickets = true) {
 
 const numbered = (prefix, count, value) => Object.fromEntries(Array.from({ length: count }, (_, i) => [prefix + i, value]))
 
+const silent = { "(left out)": "" }
+
 test("attributes are sent if and only if there is a callback", options, async (t) => {
   assert.deepEqual(await sentFor(t, undefined), [undefined])
-  assert.deepEqual(await sentFor(t, [undefined, null, {}]), [{}, {}, {}])
+  assert.deepEqual(await sentFor(t, [undefined, null, {}]), [silent, silent, silent])
 })
 
-test("a name without a value is absent, also when it is left out later", options, async (t) => {
-  const sent = await sentFor(t, [{ user: undefined, plan: null, seats: 0 }, { user: 7 }, undefined])
-  const absent = { user: "", plan: "", seats: "" }
-  assert.deepEqual(sent, [{ ...absent, seats: "0" }, { ...absent, user: "7" }, absent])
+test("names without a value are listed, also when they are left out later", options, async (t) => {
+  assert.deepEqual(await sentFor(t, [{ user: undefined, plan: null, seats: 0 }, { user: 7 }, undefined]), [
+    { plan: "", seats: "0", "(undefined)": "user", "(left out)": "" },
+    { user: "7", "(left out)": "plan seats" },
+    { "(left out)": "user plan seats" },
+  ])
 })
 
-test("the request's own fields and invalid names are not remembered", options, async (t) => {
-  const own = { method: "PUT", path: "/b", host: "x", ip: "192.0.2.1", userId: "7" }
-  assert.deepEqual(await sentFor(t, [own, {}, { method: null, path: undefined, ip: "", userId: undefined }]), [own, {}, {}])
+test("the request's own fields are never empty, and invalid names are not remembered", options, async (t) => {
+  const own = { method: "PUT", ip: "192.0.2.1", userId: "7" }
+  const sent = await sentFor(t, [own, { method: null, ip: "", userId: undefined }])
+  assert.deepEqual(sent, [{ ...own, ...silent }, { "(left out)": "method ip" }])
 })
 
-for (const hasTickets of [true, false]) {
-  test(`absent names never exceed the maximum of ${hasTickets ? "/v1/begin" : "/v1/check"}`, options, async (t) => {
-    const sent = await sentFor(t, [numbered("a", 50, "1"), numbered("b", 50, "1"), { ...numbered("c", 99), user: 7 }], hasTickets)
-    assert.deepEqual(sent.slice(1).map((attributes) => Object.keys(attributes).length), [64, 64])
-    assert.deepEqual([sent[1].b49, sent[1].a0, sent[2].c0, sent[2].user], ["1", "", "", "7"])
-  })
-}
+test("the lists never exceed the maximum of attributes", options, async (t) => {
+  const sent = await sentFor(t, [numbered("a", 64, "1"), { ...numbered("b", 63, "1"), user: undefined }, {}])
+  assert.deepEqual(sent.map((attributes) => Object.keys(attributes).length), [64, 64, 1])
+  assert.equal(sent[2]["(left out)"], Object.keys(sent[0]).join(" "))
+})
 
-test("an old node gets the same, with the request's own fields", options, async (t) => {
+test("an old node gets the values, with the request's own fields", options, async (t) => {
   const own = { method: "GET", path: "/a", host: "h", ip: "127.0.0.1" }
   const sent = await sentFor(t, [{ user: 7, ip: "192.0.2.1" }, { ip: undefined, plan: null }], false)
-  assert.deepEqual(sent, [{ ...own, user: "7", ip: "192.0.2.1" }, { ...own, user: "", plan: "" }])
+  assert.deepEqual(sent, [{ ...own, user: "7", ip: "192.0.2.1" }, { ...own, plan: "" }])
+})
+
+test("a value without a text of its own is reported", options, async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {})
+  await sentFor(t, [{ since: new Date(0), id: 7n }, { user: Promise.resolve("ann") }, { team: { id: 1 } }])
+  const names = warn.mock.calls.map((call) => /attribute (\w+) is an object/.exec(call.arguments.join(" "))?.[1])
+  assert.deepEqual(names, ["user", "team"])
 })

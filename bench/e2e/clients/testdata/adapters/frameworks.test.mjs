@@ -1,6 +1,7 @@
 // Every adapter, over every way in which its framework takes requests, against a real node.
 
 import assert from "node:assert/strict"
+import { Blob } from "node:buffer"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
 import http from "node:http"
@@ -9,6 +10,7 @@ import { Readable, pipeline } from "node:stream"
 import { test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { createAdaptorServer } from "@hono/node-server"
+import multipart from "@fastify/multipart"
 import express from "express"
 import Fastify from "fastify"
 import { Hono } from "hono"
@@ -228,6 +230,22 @@ test("Fastify: a denied client that leaves during onSend does not reach the hand
   request.destroy()
   await closed
   assert.equal(handled, 2)
+})
+
+test("Fastify: a rule reads a form with a file that was parsed before it, and the file has its size", options, async (t) => {
+  const app = await Fastify().register(multipart, { attachFieldsToBody: "keyValues", limits: { fileSize: 5e6 } })
+  app.addHook("preHandler", fastifyLimit(limiter)).post("/v1/*", async (request) => request.body.file.length)
+  t.after(() => app.close())
+  const [url, body] = [await app.listen({ host: "127.0.0.1", port: 0 }), new FormData()]
+  body.set("email", `${randomUUID()}@example.com`)
+  body.set("file", new Blob([Buffer.alloc(300_000)]), "photo.jpg")
+  const remaining = async (path) => {
+    const response = await fetch(url + path, { method: "POST", body })
+    assert.equal(await response.text(), "300000")
+    return Number(response.headers.get("x-ratelimit-remaining"))
+  }
+  assert.deepEqual([await remaining("/v1/account"), await remaining("/v1/upload")], [1, 1000 - 301])
+  assert.equal((await limiter.check({ method: "POST", path: "/v1/account", email: body.get("email") })).remaining, 0)
 })
 
 test("Hono: a rule reads a form that was parsed before it", options, async () => {

@@ -51,7 +51,10 @@ class SuppliedTest(unittest.TestCase):
     """Every middleware tells the node which attributes its function is responsible for."""
 
     RESULTS: list[Any] = [{}, None, {"user": 7, "ip": "192.0.2.1"}, {}, {"plan": None, "ip": None, "host": None}]
-    SENT = [{}, {}, {"user": "7", "ip": "192.0.2.1"}, {"user": ""}, {"user": "", "plan": ""}]
+    SENT = [
+        {"(left out)": ""}, {"(left out)": ""}, {"user": "7", "ip": "192.0.2.1", "(left out)": ""},
+        {"(left out)": "user ip"}, {"plan": "", "(left out)": "user ip host"},
+    ]
 
     def ways(self, node: FakeNode, function: Any) -> dict[str, Callable[[], object]]:
         wsgi = stint.wsgi.RateLimitMiddleware(wsgi_app, stint.Client([node.address], timeout=PATIENCE), attributes=function)
@@ -68,7 +71,7 @@ class SuppliedTest(unittest.TestCase):
             "FastAPI": lambda: TestClient(app).get("/"),
         }
 
-    def test_a_name_that_is_left_out_is_absent(self) -> None:
+    def test_names_that_are_left_out_are_listed(self) -> None:
         node, results = allowing_node(self), iter(self.RESULTS * 4)
         for name, request in self.ways(node, lambda _: next(results)).items():
             for want in self.SENT:
@@ -86,8 +89,9 @@ class SuppliedTest(unittest.TestCase):
         request = self.ways(node, lambda _: next(results))["WSGI"]
         request()
         request()
-        _, sent = (node.next_check()["attributes"] for _ in range(2))
-        self.assertEqual((len(sent), sent["b"], sent["a0"]), (64, "1", ""))
+        full, later = (node.next_check()["attributes"] for _ in range(2))
+        self.assertEqual(len(full), 64)
+        self.assertEqual(later, {"b": "1", "Not valid": "1", "(left out)": " ".join(full)})
 
 
 class PathTest(unittest.TestCase):
@@ -181,7 +185,7 @@ class DependencyTest(unittest.TestCase):
         client = self.app(node)
         self.assertEqual(client.get("/free").status_code, 200)
         allowed, denied = (client.get("/items", headers={"X-Session": "ann"}) for _ in range(2))
-        self.assertEqual(node.next_check()["attributes"], {"user": "ann"})
+        self.assertEqual(node.next_check()["attributes"], {"user": "ann", "(left out)": ""})
         self.assertEqual((allowed.json(), allowed.headers["X-Left"]), ("holder", "4"))
         self.assertEqual((denied.status_code, denied.text), (402, "pay"))
 
