@@ -19,7 +19,8 @@ import (
 // forwarded.
 //
 // It removes the headers with which a client could bypass a limit:
-//   - Those that Connection names. They are hop-by-hop, so the API would not receive them.
+//   - Those that Connection names. They are hop-by-hop, so the API would not receive them. A trusted
+//     proxy may pass on its client's Connection, so what it says of the caller is kept.
 //   - Ambiguous names: CGI, WSGI, PHP and Rack read X_Api_Key and X.Api.Key as X-Api-Key.
 //   - Forwarding headers, unless the peer is a trusted proxy. Frameworks differ in which ones they
 //     trust for the client's address and the original path.
@@ -34,7 +35,8 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 		r.RequestURI = withoutHost(r.RequestURI)
 	}
 	h, policies := r.Header, p.door.Policies()
-	keepEndToEnd(h)
+	trusted := p.trustsPeer(r, policies)
+	keepEndToEnd(h, func(name string) bool { return trusted && describesCaller(name, policies) })
 	hasBody := r.Body != nil && r.Body != http.NoBody
 	if to := h["Upgrade"]; to != nil && (!r.ProtoAtLeast(1, 1) || hasBody || !strings.EqualFold(to[0], "websocket")) {
 		// HTTP/1.0 has no upgrades. An upgrade with a body would have two goroutines reading the
@@ -46,7 +48,6 @@ func (p *Proxy) clean(r *http.Request) *transport.Problem {
 	if agents := h["User-Agent"]; len(agents) > 1 {
 		h["User-Agent"] = agents[:1] // net/http forwards only the first
 	}
-	trusted := p.trustsPeer(r, policies)
 	cleanNames(h, policies, trusted)
 	p.conns.certs.setHeader(r)
 	if len(r.Trailer) > 0 {
@@ -111,14 +112,18 @@ var hopByHopHeaders = []string{
 }
 
 // keepEndToEnd removes the hop-by-hop headers of a request or response. It keeps an upgrade and
-// `TE: trailers`, because the proxy supports both.
-func keepEndToEnd(h http.Header) {
+// `TE: trailers`, because the proxy supports both. Connection cannot name a header for which isKept,
+// if not nil, returns true.
+func keepEndToEnd(h http.Header, isKept func(name string) bool) {
 	named, upgrade := h["Connection"], h["Upgrade"]
 	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(named, "Upgrade")
 	trailers := httpguts.HeaderValuesContainsToken(h["Te"], "trailers")
 	for _, line := range named {
 		for name := range strings.SplitSeq(line, ",") {
-			h.Del(strings.Trim(name, " \t"))
+			name = http.CanonicalHeaderKey(strings.Trim(name, " \t"))
+			if _, isSent := h[name]; isSent && (isKept == nil || !isKept(name)) {
+				delete(h, name)
+			}
 		}
 	}
 	for _, name := range hopByHopHeaders {
@@ -130,6 +135,13 @@ func keepEndToEnd(h http.Header) {
 	if trailers {
 		h["Te"] = []string{"trailers"}
 	}
+}
+
+// describesCaller reports whether a header is a forwarding header, or one that a policy reads.
+func describesCaller(name string, policies []*policy.Policy) bool {
+	return isForwardingHeader(name) || slices.ContainsFunc(policies, func(p *policy.Policy) bool {
+		return slices.Contains(p.ClientHeaders(), name) || slices.ContainsFunc(p.Sources(), func(s policy.Source) bool { return s.Header == name })
+	})
 }
 
 // cleanNames removes ambiguous header names and, for an untrusted peer, forwarding headers.

@@ -62,6 +62,23 @@ func TestUntrustedForwardingHeaders(t *testing.T) {
 	}
 }
 
+// HAProxy passes on a client's Connection header, which must not remove what HAProxy has set.
+func TestConnectionCannotNameHeadersOfATrustedProxy(t *testing.T) {
+	const policy = `client_ip: { trusted_proxies: [private] }
+attributes: { user: { header: X-User-Id } }
+rules: { all: { key: [user, ip], limits: 1/1h } }`
+	s := newSite(t, policy, names)
+	for _, header := range []string{"X-Forwarded-For: 203.0.113.7", "X-User-Id: ann"} {
+		for i, connection := range []string{"X-Own", "x-own, x-user-id, x-forwarded-for"} {
+			_, in := s.raw(t, "GET / HTTP/1.1\r\nHost: a\r\nX-Own: 1\r\nConnection: "+connection+"\r\n"+header+"\r\n\r\n")
+			a, body := readResponse(t, in, "GET")
+			if want := []int{200, 429}[i]; a.StatusCode != want || strings.Contains(body, "X-Own") {
+				t.Errorf("with %s and Connection: %s: got %d %s, want %d without X-Own", header, connection, a.StatusCode, body, want)
+			}
+		}
+	}
+}
+
 // A framework may take the method from a header. The API gets the request as it came, and the
 // policy counts it under both methods.
 func TestMethodInAHeader(t *testing.T) {

@@ -263,7 +263,7 @@ func modifyResponse(r *http.Response) error {
 // cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101
 // response. httputil.ReverseProxy would keep them.
 func (a *responseWriter) cleanUpgradeResponse(h http.Header) {
-	keepEndToEnd(h)
+	keepEndToEnd(h, nil)
 	for name := range a.policyHeaders {
 		delete(h, name)
 	}
