@@ -16,6 +16,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2 # for Traefik
       # As root, the script installs the programs that the tests need, and can create network namespaces.
       - run: |
           sudo git config --system --add safe.directory "$PWD"
