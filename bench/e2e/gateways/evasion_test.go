@@ -165,7 +165,7 @@ func ruleForOneHost(t *testing.T, g *gateway) {
 			t.Errorf("%s evades the limit of a host: %v", name, got)
 		}
 	}
-	for _, name := range []string{"API.example.com", host + ":80", host + ":1", host + "."} {
+	for _, name := range []string{"API.example.com", host + ":80", host + ":1", host + ".", host + ":80:80", "u@" + host, "u:p@" + host} {
 		if got := c.send(request{target: "/reports", host: name}); got.passed() {
 			t.Errorf("the host %q evades the limit of %s: %v", name, host, got)
 		}

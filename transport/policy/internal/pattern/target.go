@@ -78,6 +78,37 @@ func IsAmbiguous(uri string) bool {
 	return false
 }
 
+// IsAmbiguousHost reports whether a Host header has user information or a malformed port. HTTP allows
+// neither, but Envoy and HAProxy pass them on.
+func IsAmbiguousHost(host string) bool {
+	_, port, _ := strings.Cut(host[ipv6Length(host):], ":")
+	return strings.IndexByte(host, '@') >= 0 || strings.ContainsAny(port, ":]")
+}
+
+// ipv6Length returns the length of the address in brackets with which a host begins, or 0.
+func ipv6Length(host string) int {
+	if !strings.HasPrefix(host, "[") {
+		return 0
+	}
+	return strings.IndexByte(host, ']') + 1
+}
+
+// hostAs returns an interpretation of an ambiguous Host header. Express ends the name at the first
+// colon (Lenient). A URL parser begins it after the last @ (Unresolved).
+func hostAs(host string, as Interpretation) string {
+	if as == Standard || !IsAmbiguousHost(host) {
+		return host
+	}
+	if as == Unresolved {
+		host = host[strings.LastIndexByte(host, '@')+1:]
+	}
+	afterAddress := ipv6Length(host)
+	if colon := strings.IndexByte(host[afterAddress:], ':'); colon >= 0 {
+		host = host[:afterAddress+colon]
+	}
+	return host[strings.LastIndexByte(host, '@')+1:]
+}
+
 // Parse reads a URI. host is the Host header.
 func (t *Target) Parse(uri, host string, as Interpretation) {
 	t.segs = t.segs[:0]
@@ -85,6 +116,7 @@ func (t *Target) Parse(uri, host string, as Interpretation) {
 	t.trailingSlash = false
 	t.hasPath = false
 	t.HasDotDot = false
+	host = hostAs(host, as)
 	t.Host = host
 	t.Query = ""
 	if uri == "" {

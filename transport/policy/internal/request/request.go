@@ -198,11 +198,13 @@ type Entry struct{ Name, Value string }
 // DELETE. Rails, Laravel, Symfony, Express and ASP.NET can honor them.
 var methodOverrideHeaders = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 
-// readPaths adds a target with this method for each interpretation of the path.
+// readPaths adds a target with this method for each interpretation of the path and the host.
 func (l *Reader) readPaths(r *Request, method string) {
 	up := false // a `..` was resolved
+	hasAmbiguousHost := pattern.IsAmbiguousHost(r.Host)
 	for _, as := range [...]pattern.Interpretation{pattern.Standard, pattern.Lenient, pattern.Unresolved} {
-		if (as == pattern.Lenient && !pattern.IsAmbiguous(r.URI)) || (as == pattern.Unresolved && !up) {
+		isSamePath := (as == pattern.Lenient && !pattern.IsAmbiguous(r.URI)) || (as == pattern.Unresolved && !up)
+		if isSamePath && !hasAmbiguousHost {
 			continue
 		}
 		l.Targets = slices.Grow(l.Targets, 1)[:len(l.Targets)+1]

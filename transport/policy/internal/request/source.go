@@ -162,7 +162,13 @@ func (q *Reader) header(name string) []string {
 	switch {
 	case name == "Host" && q.Targets[0].Host != "":
 		q.host[0] = strings.ToLower(pattern.PlainHost(q.Targets[0].Host))
-		return q.host[:]
+		hosts := q.host[:]
+		for i := 1; i < len(q.Targets); i++ {
+			if other := q.Targets[i].Host; other != q.Targets[0].Host { // the host is ambiguous
+				hosts = append(hosts, strings.ToLower(pattern.PlainHost(other)))
+			}
+		}
+		return hosts
 	case name == "Host" || name == "" || q.Request.Header == nil:
 		return nil
 	}
