@@ -59,8 +59,8 @@ func TestEnvoy(t *testing.T) {
 // Envoy joins a repeated header. A client must not become a new user by adding a value.
 func TestEnvoyJoinsRepeatedHeaders(t *testing.T) {
 	d := New(Config{Checker: doortest.New(), Policies: doortest.Policies(t, shop)})
-	for i, want := range []int{200, 200, 429} {
-		users := fmt.Sprint("X-User-Id: ann,", i)
+	for i, want := range []int{200, 200, 429, 429} {
+		users := fmt.Sprint("X-User-Id: ann,", []string{"0", "1", "2", ""}[i])
 		if r := below(t, d, "GET /v1/auth/assets", "", "X-Forwarded-For: 192.0.2.1", users); r.StatusCode() != want {
 			t.Errorf("%s: status %d, want %d", users, r.StatusCode(), want)
 		}

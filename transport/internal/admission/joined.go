@@ -5,8 +5,8 @@ package admission
 // would be one caller to the policy and another to the API, which reads only one of the values.
 func SplitJoined(values []string, joined string) []string {
 	from := 0
-	for i := range len(joined) - 1 {
-		if joined[i] == ',' && joined[i+1] != ' ' {
+	for i := range len(joined) {
+		if joined[i] == ',' && (i+1 == len(joined) || joined[i+1] != ' ') {
 			values, from = append(values, joined[from:i]), i+1
 		}
 	}
