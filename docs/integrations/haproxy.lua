@@ -15,9 +15,10 @@ core.register_action("ask-stint", { "http-req" }, function(txn)
 	if txn.f:req_fhdr_cnt() > max_headers or #txn.sf:req_hdrs() + #txn.sf:pathq() > max_bytes then
 		return txn:done(txn:reply{ status = 431 })
 	end
+	local target = txn.sf:pathq() -- empty for OPTIONS *, and for a URL without a path
 	local headers = {
 		["x-forwarded-method"] = { txn.sf:method() },
-		["x-forwarded-uri"]    = { txn.sf:pathq() },
+		["x-forwarded-uri"]    = { target ~= "" and target or "/" },
 		["x-forwarded-host"]   = { txn.sf:req_hdr("host") },
 		["x-forwarded-for"]    = { txn.sf:src() },
 	}
