@@ -142,6 +142,8 @@ type Condition struct {
 // A Fault is something that has gone wrong once or more since the node started, or that is wrong now.
 type Fault struct {
 	Cause string `json:"cause"` // from a small fixed set
+	// Kind tells apart the faults of a node that have the same cause. It may be "".
+	Kind  string `json:"kind,omitempty"`
 	Count uint64 `json:"count"`
 	// Text says what happened, what it means for limits, and what to do.
 	Text string `json:"text"`

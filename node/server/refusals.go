@@ -34,7 +34,7 @@ func (s *Server) reportUnauthorized(route string, from netip.Addr, problem *tran
 // refusalFaults returns a fault for each ongoing streak of refused checks.
 func (s *Server) refusalFaults() (faults []admin.Fault) {
 	for _, w := range s.doors.refusals.Warnings() {
-		faults = append(faults, admin.Fault{Cause: "refused", Now: true, Count: w.Count, Text: w.Text})
+		faults = append(faults, admin.Fault{Cause: "refused", Kind: w.Kind, Now: true, Count: w.Count, Text: w.Text})
 	}
 	return faults
 }

@@ -117,7 +117,7 @@ func TestRefusedChecksAreReported(t *testing.T) {
 			c.send()
 		}
 		code, health := use(t, n.Server, "GET /readyz?verbose", "", "")
-		if code != http.StatusOK || strings.Count(health, "refused: 10 checks") != i+1 || !strings.Contains(health, c.text) {
+		if code != http.StatusOK || strings.Count(health, "are refused (10 so far)") != i+1 || !strings.Contains(health, c.text) {
 			t.Fatalf("%s, %s: /readyz = %d %s, want 200 and %d warnings, one with %q", c.door, c.cause, code, health, i+1, c.text)
 		}
 		series := fmt.Sprintf(`stint_checks_refused_total{authenticated="%v",cause="%s",door="%s"} 10`, c.cause != "token", c.cause, c.door)
@@ -127,5 +127,7 @@ func TestRefusedChecksAreReported(t *testing.T) {
 	}
 	if _, top := use(t, n.Server, "GET /v1/top", n.tokens["read"], ""); strings.Count(top, `"refused"`) != len(cases) {
 		t.Errorf("the dashboard gets %s, want %d faults with the cause refused", top, len(cases))
+	} else if !strings.Contains(top, `"kind":"ext-authz/policy"`) {
+		t.Errorf("the dashboard gets %s, want the kind of each refusal", top)
 	}
 }

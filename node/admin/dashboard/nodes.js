@@ -81,7 +81,7 @@ function clusterWarnings(cluster, top) {
 function faultWarnings(conditions) {
   const faults = Object.entries(conditions).flatMap(([name, condition]) => (condition?.faults ?? []).map(fault => ({ ...fault, name })));
   const urgent = faults.filter(fault => fault.now && ["jwt-keys", "jwt-rejected", "budget", "refused"].includes(fault.cause));
-  return [...Map.groupBy(urgent, fault => fault.cause).values()].map(same => (
+  return [...Map.groupBy(urgent, fault => `${fault.cause} ${fault.kind}`).values()].map(same => (
     `On ${formatNames([...new Set(same.map(fault => fault.name))])}: ${same[0].text}`));
 }
 

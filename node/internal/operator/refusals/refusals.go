@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,8 +21,8 @@ const (
 	// quietTime without a refusal ends a streak. It is also the interval between log messages.
 	quietTime = time.Minute
 	// minStreak is the number of refusals from which a streak is a warning. Fewer may be a probe, or
-	// somebody who tries the API.
-	minStreak = 10
+	// somebody who tries the API. Neither names a policy, so an unknown one is a warning at once.
+	minStreak = 3
 	// maxReason bounds the text that is kept of a reason, in characters.
 	maxReason = 300
 )
@@ -87,7 +88,7 @@ func (m *Monitor) add(s *streak, c refusal.Check) {
 
 	if isLogDue {
 		m.log.Warn("checks are refused", "door", s.door, "cause", c.Cause.String(), "count", count, "from", sender(c),
-			"reason", reason(c), "hint", "their caller may be letting requests through without a limit. "+remedy(s.door, c.Cause))
+			"reason", reason(c), "hint", "their caller lets requests through without a limit, or fails them. "+remedy(s.door, c.Cause))
 	}
 }
 
@@ -111,6 +112,7 @@ func (m *Monitor) Counts() []Count {
 
 // A Warning describes a streak that has not ended.
 type Warning struct {
+	Kind  string // the door and the cause
 	Count uint64
 	Text  string
 }
@@ -121,12 +123,12 @@ func (m *Monitor) Warnings() (warnings []Warning) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.streaks {
-		if s.count < minStreak || now.Sub(s.at) >= quietTime {
+		if (s.count < minStreak && s.cause != refusal.Policy) || now.Sub(s.at) >= quietTime {
 			continue
 		}
-		text := fmt.Sprintf("%d checks for %s were refused, so their caller may be letting requests through without a limit. "+
-			"The latest came from %s: %s. %s", s.count, doorNames[s.door], sender(s.latest), reason(s.latest), remedy(s.door, s.cause))
-		warnings = append(warnings, Warning{s.count, text})
+		text := fmt.Sprintf("Checks for %s are refused (%d so far), so their caller lets requests through without a limit, or fails them. "+
+			"The latest came from %s: %s. %s", doorNames[s.door], s.count, sender(s.latest), reason(s.latest), remedy(s.door, s.cause))
+		warnings = append(warnings, Warning{s.door + "/" + s.cause.String(), s.count, text})
 	}
 	return warnings
 }
@@ -143,8 +145,11 @@ var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*("|$)`)
 // reason omits what a malformed check had, because that may be a client's secret.
 func reason(c refusal.Check) string {
 	text := fmt.Sprintf("%.*s", maxReason, c.Reason)
-	if c.Cause == refusal.Request {
-		return quoted.ReplaceAllLiteralString(text, "…")
+	switch c.Cause {
+	case refusal.Request:
+		text = quoted.ReplaceAllLiteralString(text, "…")
+	case refusal.Token: // the remedy says where this door takes it
+		text, _, _ = strings.Cut(text, ": send ")
 	}
 	return text
 }

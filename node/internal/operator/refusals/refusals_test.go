@@ -36,16 +36,18 @@ func TestOnlyAStreakIsAWarning(t *testing.T) {
 	expect("after occasional probes", 0, 21)
 	refuse(70, time.Second)
 	expect("while a gateway lacks its token", 1, 22)
-	for _, part := range []string{"71 checks for Envoy's ext_authz", "192.0.2.7: a token is required", "stint-token in the context extensions"} {
+	for _, part := range []string{"Envoy's ext_authz are refused (71 so far)", "192.0.2.7: a token is required", "stint-token in the context extensions"} {
 		if text := m.Warnings()[0].Text; !strings.Contains(text, part) {
 			t.Errorf("the warning is %q, want it to have %q", text, part)
 		}
 	}
 	now = now.Add(quietTime)
 	expect("after the fix", 0, 22)
-	if got, want := m.Counts()[refusal.Token], (Count{"ext-authz", refusal.Token, 99}); got != want {
+	if got, want := m.Counts()[refusal.Token], (Count{"ext-authz", refusal.Token, 92}); got != want {
 		t.Errorf("the count is %+v, want %+v", got, want)
 	}
+	report(refusal.Check{Cause: refusal.Policy, From: gateway, Reason: "unknown policy"})
+	expect("after one unknown policy", 1, 23)
 }
 
 func TestInputOfAMalformedCheckIsNotKept(t *testing.T) {

@@ -38,7 +38,7 @@ func remedy(door string, cause refusal.Cause) string {
 	case refusal.Token:
 		return "If the caller is yours, have it send a token with the role check " + tokenPlaces[door] + "."
 	case refusal.Policy:
-		return "Load that policy on the nodes, or correct " + policyPlaces[door] + "."
+		return "Set " + policyPlaces[door] + " to a policy that the nodes have, or load the missing one."
 	default:
 		return "If the caller is yours, compare its configuration with its guide in the manual."
 	}
