@@ -14,7 +14,7 @@ var AlertFaults = []struct{ Fault, Alerts string }{ // the alerts with spaces be
 	{"nodes are too far apart for `--patience`", "StintMembersTooFar"},
 	{"partitions have no holder", "StintNoHolder"},
 	{"a node has the wrong cluster secret", "StintNotReady StintUndecided"},
-	{"a gateway sends no token, or a stranger probes the port", "StintChecksRefused"},
+	{"a gateway sends no token, or a scanner probes the port", "StintChecksRefused"},
 	{"a gateway names an unknown policy", "StintPolicyUnknown"},
 	{"a caller floods the API", "StintMostDenied"},
 	{"more keys than fit in memory", "StintMemoryForgets"},

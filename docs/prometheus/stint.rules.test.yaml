@@ -182,7 +182,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="StintJWTThrottled",instance="n0"}', value: 1 }
 
-  - name: a gateway sends no token, or a stranger probes the port
+  - name: a gateway sends no token, or a scanner probes the port
     interval: 30s
     input_series: # n1 is probed for a minute, and n2 requires no token
       - { series: 'stint_checks_refused_total{job="stint",instance="n0",door="auth",cause="token",authenticated="false"}', values: '0+9000x20' }

@@ -130,7 +130,7 @@ var alertTrials = map[string]func(*scrapedCluster){
 		kit.WriteFile(w.T, tokens, "nonsense")
 		kit.SendSIGHUP(w.T, w.Nodes[0])
 	},
-	"a gateway sends no token, or a stranger probes the port": func(w *scrapedCluster) {
+	"a gateway sends no token, or a scanner probes the port": func(w *scrapedCluster) {
 		w.startWithToken()
 		w.watch(lasting)
 		go sendSteadily(w.Context(), w.Checks(), "", customers)
@@ -175,7 +175,7 @@ var quickAlerts = []string{
 	"a node is killed", "a network partition", "a node has the wrong cluster secret", "a caller floods the API", "more keys than fit in memory",
 	"more denied keys than fit in memory", "a policy file is invalid", "a token file is invalid", "a certificate expires soon",
 	"a node starts while its identity provider is down", "a policy names the wrong audience",
-	"a gateway sends no token, or a stranger probes the port", "a gateway names an unknown policy",
+	"a gateway sends no token, or a scanner probes the port", "a gateway names an unknown policy",
 }
 
 // For each fault of real nodes, a real Prometheus fires the matching alerts and no others. `make

@@ -47,7 +47,8 @@ func (r *result) compare(known []*difference) (unexplained []*mismatch, accepted
 	for i := range min(len(r.older), len(r.newer)) {
 		compared++
 		m := &mismatch{scenario: r.scenario, index: i, step: r.scenario.steps[i], older: r.older[i], newer: r.newer[i]}
-		if m.fields = differingFields(m.older, m.newer, r.took); len(m.fields) == 0 {
+		m.fields = differingFields(m.older, m.newer, r.took)
+		if len(m.fields) == 0 {
 			continue
 		}
 		m.fields = slices.DeleteFunc(m.fields, func(field string) bool {

@@ -121,7 +121,8 @@ func (o *oracle) run(t *testing.T, number int, known []*difference) *result {
 			t.Fatalf("the scenario did not run.\n%s: %v\n%s: %v\n%s", o.older, olderErr, o.newer, newerErr, forNewer.describeFiles())
 		}
 		ended := time.Now().UTC()
-		if r.took = ended.Sub(began); ended.Truncate(time.Hour).Equal(began.Truncate(time.Hour)) {
+		r.took = ended.Sub(began)
+		if ended.Truncate(time.Hour).Equal(began.Truncate(time.Hour)) {
 			return r
 		}
 	}

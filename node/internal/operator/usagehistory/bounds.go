@@ -114,7 +114,8 @@ func (g *reporter) chooseRange(ctx context.Context) {
 	}
 	isFromMoved := g.isFromExact() && !r.From.Equal(g.From)
 	isToMoved := g.isToExact() && g.To.Before(g.now) && !r.To.Equal(g.To)
-	if r.Inexact = isFromMoved || isToMoved || !isAvailable; r.Inexact {
+	r.Inexact = isFromMoved || isToMoved || !isAvailable
+	if r.Inexact {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the report covers %s instead of %s, because %s",
 			describeRange(r.From, r.To), describeRange(g.From, g.To), reason))
 	}
