@@ -62,12 +62,13 @@ func (n *networkFinder) value(name string, isInList bool) []member {
 		if token == '{' {
 			return n.object(name)
 		}
-		n.list(isInList)
+		n.list(isInList || strings.HasSuffix(Fold(name), "range"))
 	}
 	return nil
 }
 
-func (n *networkFinder) list(isInList bool) {
+// list reads the rest of a list. mayBeRange says that two addresses in it may stand for a range.
+func (n *networkFinder) list(mayBeRange bool) {
 	var addresses []netip.Addr // the first three
 	for n.in.More() {
 		members := n.value("", true)
@@ -77,7 +78,7 @@ func (n *networkFinder) list(isInList bool) {
 		}
 	}
 	_, _ = n.in.Token()
-	if isInList && len(addresses) == 2 {
+	if mayBeRange && len(addresses) == 2 {
 		n.doubtPair(addresses[0], addresses[1])
 	}
 }
@@ -89,7 +90,11 @@ func (n *networkFinder) object(name string) []member {
 		token, _ := n.in.Token()
 		key, _ := token.(string)
 		n.keep([]member{{text: trim(key)}})
+		before := len(n.found)
 		members = append(members, n.value(key, false)...)
+		if len(n.found) > before && exceptName.MatchString(Fold(key)) {
+			n.doubt = cmp.Or(n.doubt, fmt.Sprintf("the networks under %.64s are listed too", key))
+		}
 	}
 	_, _ = n.in.Token()
 	members = n.takeMask(n.takeRanges(members))
@@ -200,8 +205,8 @@ func (n *networkFinder) takeMask(members []member) []member {
 	at := slices.IndexFunc(members, isAddress)
 	switch {
 	case at < 0:
-	case length == 0 && !members[at].address.IsUnspecified(): // an export may write 0 for "not set"
-		n.doubt = cmp.Or(n.doubt, members[at].text+" is read as one address, although its prefix length is 0")
+	case isHostOf(members[at].address, length): // an inventory has the mask of each host's subnet
+		n.doubt = cmp.Or(n.doubt, fmt.Sprintf("%s is read as one address, because no /%d begins with it", members[at].text, length))
 	case !slices.ContainsFunc(members[at+1:], isAddress):
 		n.add(members[at].text + "/" + strconv.Itoa(length))
 		members[at] = member{}
@@ -211,21 +216,28 @@ func (n *networkFinder) takeMask(members []member) []member {
 	return members
 }
 
-// doubtUnusable notes a field that is named like a mask or the end of a range, but has no such value.
+// isHostOf reports whether an address has bits beyond a valid prefix length.
+func isHostOf(address netip.Addr, length int) bool {
+	network := netip.PrefixFrom(address, length)
+	return network.IsValid() && network != network.Masked()
+}
+
+// doubtUnusable notes a field that seems to be a mask or the end of a range, but is not read as one.
 func (n *networkFinder) doubtUnusable(members []member) {
 	for _, m := range members {
 		role, rest := roleOf(m.name)
-		isWildcard := m.address.Is4() && m.address.As4()[0] == 0 && strings.HasSuffix(Fold(m.name), "mask")
+		isMask := m.address.Is4() && !m.address.IsUnspecified() && (m.address.As4()[0] == 0 || m.address.As4()[0] == 255)
 		isNumber := role == rangeEnd && strings.Contains(rest, "ip") && m.text != "" && strings.Trim(m.text, "0123456789") == ""
-		if (isWildcard || isNumber) && n.doubt == "" {
+		if (isMask || isNumber) && n.doubt == "" {
 			n.doubt = fmt.Sprintf("the %.64s %.64s is not read as a part of a network", m.name, m.text)
 		}
 	}
 }
 
 var (
-	maskName  = regexp.MustCompile(`^(ipv[46])?((net|subnet|cidr)?(mask|prefix)(bits|len|length|size)?|cidr|bits)$`)
-	countName = regexp.MustCompile(`^(num|number|ip|address|host)?(of)?(count|size|length|addresses|hosts|ips)$`)
+	maskName   = regexp.MustCompile(`^(ipv[46])?((net|subnet|cidr)?(mask|prefix)(bits|len|length|size)?|cidr|bits)$`)
+	exceptName = regexp.MustCompile(`^(except|exclude)`)
+	countName  = regexp.MustCompile(`^(num|number|ip|address|host)?(of)?(count|size|len|length|addresses|hosts|ips)$`)
 )
 
 // prefixLength returns the length that a member such as "prefix": 24 gives its network, or -1.

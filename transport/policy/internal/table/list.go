@@ -35,6 +35,9 @@ func (f *File) Networks(name string, isNetwork func(cell string) bool) (*Table, 
 			continue
 		case len(found) == 0 && len(rows) == 0 && !hasHeading && !looksLikeAddress.MatchString(line):
 			hasHeading = true
+			if i := slices.IndexFunc(words, namesExtent); i > 0 {
+				doubt = fmt.Sprintf("the column %.64q is ignored, so each row matches only one address", words[i])
+			}
 		case len(found) == 1 || (len(lines) == 1 && len(found) == len(words)):
 		default:
 			found = []string{line}
@@ -60,6 +63,12 @@ var (
 	// addressWithExtent is an address, a space, and then a prefix length, a mask or another address.
 	addressWithExtent = regexp.MustCompile(`^[\da-fA-F:.]*[:.][\da-fA-F]*\s+(?:/\s*\d+(?:\s.*)?|\d+\.\d+\.\d+\.\d+)$`)
 )
+
+// namesExtent reports whether a heading is that of a prefix length or a mask.
+func namesExtent(heading string) bool {
+	name := Fold(heading)
+	return maskName.MatchString(name) && !strings.HasSuffix(name, "cidr") && !strings.HasSuffix(name, "prefix") // those may be networks
+}
 
 func splitLines(text string) []string {
 	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(text, "\r\n")), "\n")
