@@ -34,7 +34,8 @@ func (p policyHooks) CallbackWarning(r *Request) string {
 	}
 	if header := p.identity.DoubtedHeader(r); header != "" {
 		return fmt.Sprintf("policy %s does not accept the header %s until the application's attributes function has returned a name, "+
-			"because the function may be responsible for its value: declare the application's attributes with { application: true }",
+			"because the function may be responsible for its value: have it return its names even without a value, "+
+			"or declare them with { application: true }",
 			p.Name, header)
 	}
 	if attribute := p.identity.UndefinedAttribute(r); attribute != "" {

@@ -88,6 +88,48 @@ func TestTableAppliesWhereTheCallbackHasNoValue(t *testing.T) {
 	}
 }
 
+func TestVisitorCannotNameACustomerThroughATable(t *testing.T) {
+	for _, clientIP := range clientIPSections {
+		p, problems := loadTable("name: a\n"+clientIP+`
+tables: { customers: customers.csv }
+attributes: { user: { header: X-User }, org: { table: customers, by: user, column: org } }
+rules: { all: { key: [org, ip], limits: 5/1h } }
+`, "user,org\nann,red\n")
+		if p == nil {
+			t.Fatal(problems)
+		}
+		for _, c := range []request.Callback{leftOut("org"), undefined("org")} {
+			wantPlan(t, p, withCallback(t, c, "GET /", "X-User: ann", "from 192.0.2.2"), "ip=192.0.2.2: all 5/1h")
+			if p.TrustsPeer(newRequest(t, "GET /").Peer) { // the gateway vouches for the user
+				wantPlan(t, p, withCallback(t, c, "GET /", "X-User: ann"), "org=red: all 5/1h")
+			}
+		}
+	}
+}
+
+// oneBlock blocks a key with one attribute.
+type oneBlock struct{ attribute, value string }
+
+func (b oneBlock) Attributes() map[string][][]string {
+	return map[string][][]string{b.attribute: {{b.attribute}}}
+}
+
+func (b oneBlock) Blocked(key []byte) bool { return string(key) == b.attribute+"="+b.value }
+
+func TestBlockSeesAnIgnoredHeader(t *testing.T) {
+	p := loadShop(t, clientIPSections[2], "{ header: X-Customer }")
+	p.SetBlocks(oneBlock{"customer", "bob"})
+	for customer, want := range map[string]string{"bob": "customer=bob", "ann": ""} {
+		var plan Plan
+		if err := p.Plan(fromApplication(t, map[string]string{}, "X-Customer: "+customer), t0, &plan); err != nil {
+			t.Fatal(err)
+		}
+		if got := string(plan.Checks[0].Address); got != want || planText(&plan) != "ip=192.0.2.1: free 5/1h" {
+			t.Errorf("%s is planned as %s, and blocked by %q; want a visitor that is blocked by %q", customer, planText(&plan), got, want)
+		}
+	}
+}
+
 // A callback that knows only sessions leaves other callers to the policy. An undefined name is its own.
 func TestSourcesThatClientsChoose(t *testing.T) {
 	for _, source := range []string{"{ json: user }", "{ query: user }", "{ header: X-Api-Key }", `{ expr: 'request.query["user"]' }`} {

@@ -119,6 +119,15 @@ func (plan *Plan) findBlock(sendsChecks bool) []byte {
 	if sendsChecks && !slices.ContainsFunc(plan.Checks, plan.isShadow) {
 		plan.finder.checked = plan.Checks
 	}
+	key := plan.findBlockAmong(blocked)
+	if key == nil { // a client that forges the header of a blocked caller harms only itself
+		plan.lookup.WithIgnoredHeaders(func() { key = plan.findBlockAmong(blocked) })
+	}
+	return key
+}
+
+// findBlockAmong takes the result of [Blocks.Attributes].
+func (plan *Plan) findBlockAmong(blocked map[string][][]string) []byte {
 	l := &plan.lookup
 	for i := range l.Attributes {
 		for _, names := range blocked[l.Attributes[i].Name] {

@@ -39,8 +39,13 @@ func (r evaluation) sourcesOf(a *Attribute) []Source {
 		return a.Sources
 	}
 	return slices.DeleteFunc(slices.Clone(a.Sources), func(s Source) bool {
+		isNamed := slices.Contains(r.request.Undefined, a.Name) || slices.Contains(r.request.LeftOut, a.Name)
+		isSent := func(header string) bool { return r.request.Headers.Get(header) != "" }
+		if isNamed && s.Kind == FromTable {
+			return r.isFromUntrustedClient() && slices.ContainsFunc(r.gatewayHeadersOf(s.By), isSent)
+		}
 		if slices.Contains(r.request.Undefined, a.Name) {
-			return !slices.Contains([]SourceKind{FromTable, FromClaim, FromCertificate}, s.Kind)
+			return !slices.Contains([]SourceKind{FromClaim, FromCertificate}, s.Kind)
 		}
 		return slices.Contains(r.request.LeftOut, a.Name) && s.Kind == FromHeader && slices.Contains(GatewayHeaders, s.Name)
 	})

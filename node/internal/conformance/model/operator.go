@@ -164,10 +164,12 @@ const blockRetry = time.Minute
 // report. If several blocks match, the response may come from any of them.
 func (m *Model) blockOf(request Request, via Integration, now time.Time) (Span, bool) {
 	r := m.policy.evaluate(request, via, now)
+	asSent := evaluation{policy: m.policy, request: request, via: via, now: now} // blocks also see ignored headers
 	wait := Span{Min: forever}
 	for _, block := range m.blocks {
 		isNamed := func(text string) bool { return matchesValue(block.Key.Value, text) }
-		if !block.isActive(now) || !slices.ContainsFunc(r.attribute(block.Key.Name).texts, isNamed) {
+		texts := slices.Concat(r.attribute(block.Key.Name).texts, asSent.attribute(block.Key.Name).texts)
+		if !block.isActive(now) || !slices.ContainsFunc(texts, isNamed) {
 			continue
 		}
 		left := blockRetry

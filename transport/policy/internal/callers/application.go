@@ -43,14 +43,18 @@ func (p *Config) MarkIdentifying(parts Key) {
 // A name that is merely left out loses only its gateway's headers. The callback may leave it to the policy
 // on purpose, as for callers with an API key instead of a session.
 func (l *Lookup) isWithheld(a *Attribute, s *request.Source) bool {
-	switch callback := l.Request.Callback; {
-	case callback == nil || a.Computed:
+	callback := l.Request.Callback
+	if callback == nil || a.Computed {
 		return false
-	case slices.Contains(callback.Undefined, a.Name):
-		return readsDirectly(s, isChosenByClient)
-	default:
-		return slices.Contains(callback.LeftOut, a.Name) && readsDirectly(s, isSetByGateway)
 	}
+	isForbidden := isSetByGateway
+	if slices.Contains(callback.Undefined, a.Name) {
+		isForbidden = isChosenByClient
+	} else if !slices.Contains(callback.LeftOut, a.Name) {
+		return false
+	}
+	// A client could also choose the value through the key of a table, or an expression's input.
+	return readsDirectly(s, isForbidden) || (!l.trustsHeaders(l.Request) && l.sourceReadsHeader(s, l.IsSent))
 }
 
 // readsDirectly reports whether s, or an input of its expression, passes a test.
@@ -84,6 +88,18 @@ func (p *Config) ignoredHeaders(r *request.Request) (ignored []request.Source) {
 		}
 	}
 	return ignored
+}
+
+// WithIgnoredHeaders calls f while the request has the headers that are otherwise ignored, if there are any.
+func (l *Lookup) WithIgnoredHeaders(f func()) {
+	if len(l.ignored) == 0 {
+		return
+	}
+	stripped, readings := l.Request, l.Values
+	defer func() { l.Request, l.Values = stripped, readings }()
+
+	l.Request, l.Values = l.asSent, make([]AttributeValue, len(readings))
+	f()
 }
 
 // DoubtedHeader returns a gateway's header that r has, but that is not accepted in full because the

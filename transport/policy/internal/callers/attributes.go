@@ -78,6 +78,7 @@ type Lookup struct {
 	token       Token
 	address     netip.Addr       // the client's; invalid until it is read
 	ignored     []request.Source // the headers that are hidden from Request (application.go)
+	asSent      *request.Request // Request with those headers, if there are any
 }
 
 // Begin resets the Lookup for a request. Call End when the request is planned.
@@ -86,7 +87,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 	l.Request = r
 	l.ignored = p.ignoredHeaders(r)
 	if len(l.ignored) > 0 {
-		l.Request = withoutGatewayHeaders(r, l.ignored)
+		l.Request, l.asSent = withoutGatewayHeaders(r, l.ignored), r
 	}
 	l.Reader.BodyFields = &p.Names
 	l.ReadTargets(r, p.MethodOverride)
@@ -102,7 +103,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 
 // End drops the references to the request.
 func (l *Lookup) End() {
-	l.Parts, l.Hashed = nil, false
+	l.Parts, l.Hashed, l.asSent = nil, false, nil
 	l.Reader.End()
 }
 
