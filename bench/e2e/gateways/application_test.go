@@ -83,7 +83,9 @@ func echo(method, target string, size int) string { return fmt.Sprint(method, " 
 func (a *application) record(r *http.Request) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.received[r.Header.Get(idHeader)] = r.Header
+	headers := r.Header.Clone()
+	headers.Set("Host", r.Host)
+	a.received[r.Header.Get(idHeader)] = headers
 	if strings.Contains(fmt.Sprint(r.RequestURI, r.Header), a.token) {
 		a.withToken++
 	}

@@ -165,9 +165,15 @@ func ruleForOneHost(t *testing.T, g *gateway) {
 			t.Errorf("%s evades the limit of a host: %v", name, got)
 		}
 	}
-	for _, name := range []string{"API.example.com", host + ":80", host + ":1", host + ".", host + ":80:80", "u@" + host, "u:p@" + host} {
+	for _, name := range []string{"API.example.com", host + ":80", host + ":1", host + ".", host + ":80:80", "u@" + host} {
 		if got := c.send(request{target: "/reports", host: name}); got.passed() {
 			t.Errorf("the host %q evades the limit of %s: %v", name, host, got)
+		}
+	}
+	// To nginx this is the host u, and the application gets another one. It must not get the original.
+	if got := c.send(request{target: "/reports", host: "u:p@" + host}); got.passed() {
+		if seen := got.atApplication.Get("Host"); seen == "" || strings.Contains(seen, host) {
+			t.Errorf("a host with a password evades the limit of %s: %v", host, got)
 		}
 	}
 	if got := c.send(request{target: "http://" + host + "/reports", host: "other.example.com"}); got.passed() {
