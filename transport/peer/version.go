@@ -11,6 +11,7 @@ import "fmt"
 //	         messages that ask whether a member hears another
 //	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
 //	11       also the control messages with which a node catches up after a network partition
+//	12       also control messages that are relayed through a third member, and the roster of members
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -20,7 +21,7 @@ import "fmt"
 // support nothing newer can then not join a cluster with this build.
 const (
 	oldestWire = 7
-	newestWire = 11
+	newestWire = 12
 )
 
 // The first versions with a feature.
@@ -30,6 +31,7 @@ const (
 	versionOfSeek     = 9
 	versionOfWaiters  = 10
 	versionOfCatchUp  = 11
+	versionOfRelay    = 12
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.
@@ -43,6 +45,13 @@ func KnowsSeek(versions uint8) bool {
 func KnowsCatchUp(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= versionOfCatchUp
+}
+
+// KnowsRelay reports whether a member with these WireVersions can pass on a relayed control message,
+// and can receive one.
+func KnowsRelay(versions uint8) bool {
+	_, newest := versionRange(versions)
+	return newest >= versionOfRelay
 }
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest
