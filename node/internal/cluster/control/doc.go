@@ -23,9 +23,10 @@
 // # Limits
 //
 // Queued bytes are bounded for each stream: outbound for each member, inbound for all members
-// together. Messages beyond the limit are dropped and counted. The inbox validates a packet before
-// it keeps any of it: each length against the remaining bytes, and each partition, code, flag and
-// name against its range. A packet with one unreadable message is rejected as a whole.
+// together. Relayed messages may fill a quarter of an outbox. Messages beyond a limit are dropped and
+// counted. The inbox validates a packet before it keeps any of it: each length against the remaining
+// bytes, and each partition, code, flag and name against its range. A packet with one unreadable
+// message is rejected as a whole.
 //
 // # Adding a message
 //

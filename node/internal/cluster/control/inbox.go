@@ -74,7 +74,7 @@ func (in *Inbox) Deliver(from peer.Member, packet []byte) error {
 	var charged [2]int64 // by stream
 	var t kindCounts
 	err := readPacket(packet, in.partitions, func(kind Kind, m hold.Message, fields int) error {
-		stream, size := kind.stream(), int64(itemSize+fields)
+		stream, size := StreamOf(m), int64(itemSize+fields)
 		charged[stream] += size
 		if in.bytes[stream].Add(size) > maxInboxBytes {
 			return fmt.Errorf("%w: %d MiB queued; the sender will retry", ErrInboxFull, maxInboxBytes>>20)

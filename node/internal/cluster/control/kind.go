@@ -40,6 +40,7 @@ const (
 	KindSeen
 	KindCatchUp
 	KindCatchUpReply
+	KindRelayed
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -101,15 +102,6 @@ func (k Kind) String() string {
 	return codecs[k].name
 }
 
-// stream returns the stream of a kind. Messages that may be large and can wait are bulk. A Handoff
-// is urgent although it has entries, because its partition is frozen until it arrives.
-func (k Kind) stream() peer.ControlStream {
-	if k == KindReplicaBatch || k == KindReturn {
-		return peer.ControlBulk
-	}
-	return peer.ControlUrgent
-}
-
 // onlyLatest reports whether a message of this kind supersedes a queued one about the same
 // partition. The sender of a ReplicaBatch has abandoned the older batch, and sends its entries
 // again.
@@ -122,5 +114,14 @@ func (k Kind) onlyLatest() bool {
 	return false
 }
 
-// StreamOf returns the stream that a message is sent on.
-func StreamOf(m hold.Message) peer.ControlStream { return KindOf(m).stream() }
+// StreamOf returns the stream that a message is sent on. Messages that may be large and can wait are
+// bulk. A Handoff is urgent although it has entries, because its partition is frozen until it arrives.
+func StreamOf(m hold.Message) peer.ControlStream {
+	switch m := m.(type) {
+	case *hold.ReplicaBatch, *hold.Return:
+		return peer.ControlBulk
+	case *Relayed:
+		return StreamOf(m.Message)
+	}
+	return peer.ControlUrgent
+}

@@ -23,7 +23,7 @@ type testMessage struct {
 	random func(r random, p hold.PartitionID) hold.Message
 }
 
-var testMessages = slices.Concat(claimMessages, holderMessages, replicationMessages, handoffMessages, memberMessages)
+var testMessages = slices.Concat(claimMessages, holderMessages, replicationMessages, handoffMessages, memberMessages, relayedMessages)
 
 var sentKinds = Kinds()
 

@@ -204,6 +204,9 @@ var codecs = [KindCount]codec{
 		f.number(&x.Responding)
 		partitionList(f, &x.Pending, 2, f.partition)
 	}),
+
+	// A message that goes through a third member.
+	KindRelayed: newCodec("relayed", relayedFields),
 }
 
 // EntriesIn returns the entries of a Handoff or Return. It returns nil if there are none, and for

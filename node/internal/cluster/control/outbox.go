@@ -17,6 +17,9 @@ const (
 	// maxPackets limits what is queued for one member on a stream, in packets: about 80,000 urgent
 	// messages, which is twenty for each partition, or a million entries.
 	maxPackets = 16
+	// maxRelayedPackets is how much of that relayed messages may take. The rest stays free for this
+	// node's own messages, however much other members ask it to pass on.
+	maxRelayedPackets = 4
 
 	// itemSize is about what a message takes in memory, apart from its entries and names.
 	itemSize = 160
@@ -42,6 +45,7 @@ type outQueue struct {
 	waiting []outMessage      // the oldest first
 	taken   int               // how many were taken before: waiting[0] has this number
 	bytes   int               // the sum of size + itemSize of the queued messages
+	relayed int               // the part of bytes that has KindRelayed
 	latest  map[dedupeKey]int // the numbers of those with Kind.onlyLatest
 }
 
@@ -72,8 +76,8 @@ func NewOutbox(stats *Stats) *Outbox { return &Outbox{stats: stats} }
 //
 // After Put, notify the peer's client that StreamOf(m) has messages.
 func (o *Outbox) Put(m hold.Message) bool {
-	kind := KindOf(m)
-	l, size := &o.streams[kind.stream()], sizeOf(kind, m)
+	kind, stream := KindOf(m), StreamOf(m)
+	l, size := &o.streams[stream], sizeOf(kind, m)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	about := dedupeKey{kind, m.Partition()}
@@ -86,11 +90,16 @@ func (o *Outbox) Put(m hold.Message) bool {
 		o.stats.Replaced.Add(1)
 		return true
 	}
-	if l.bytes+size+itemSize > maxPackets*packetSize(kind.stream()) {
+	full := l.bytes+size+itemSize > maxPackets*packetSize(stream)
+	fullForRelayed := l.relayed+size+itemSize > maxRelayedPackets*packetSize(stream)
+	if full || (kind == KindRelayed && fullForRelayed) {
 		o.stats.Full[kind].Add(1)
 		return false
 	}
 	l.bytes += size + itemSize
+	if kind == KindRelayed {
+		l.relayed += size + itemSize
+	}
 	if kind.onlyLatest() {
 		if l.latest == nil {
 			l.latest = map[dedupeKey]int{}
@@ -144,6 +153,9 @@ func (l *outQueue) take(maxBytes int) []outMessage {
 			break
 		}
 		l.bytes -= m.size + itemSize
+		if m.kind == KindRelayed {
+			l.relayed -= m.size + itemSize
+		}
 		delete(l.latest, dedupeKey{m.kind, m.m.Partition()})
 		n++
 	}
@@ -176,6 +188,7 @@ func (o *Outbox) Clear() {
 		l.mu.Lock()
 		l.waiting = nil
 		l.bytes = 0
+		l.relayed = 0
 		l.latest = nil
 		l.mu.Unlock()
 	}

@@ -40,7 +40,7 @@ var (
 
 // visitorPool avoids an allocation per message. After a pause, a node encodes and decodes thousands
 // of messages at once.
-var visitorPool = sync.Pool{New: func() any { return &visitor{index: map[string]byte{}} }}
+var visitorPool = sync.Pool{New: func() any { return &visitor{codecs: &codecs, index: map[string]byte{}} }}
 
 // withVisitor calls use with a visitor that starts at the given bytes.
 func withVisitor(how mode, b []byte, use func(f *visitor)) {

@@ -18,6 +18,8 @@ import (
 // A method modifies a field only when decoding, because the same message may be encoded for several
 // members at once.
 type visitor struct {
+	codecs *[KindCount]codec // for enclosed messages; a codec cannot name the variable that it is part of
+
 	mode mode
 	b    []byte // writing: the packet so far; reading: what has not been read
 	size int    // upper bound on the message's encoded size so far, and about its size in memory
