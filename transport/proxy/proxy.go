@@ -44,6 +44,7 @@ type Proxy struct {
 	life          context.Context // the parent of all request contexts
 	end           context.CancelCauseFunc
 	stopQueues    func()       // rejects the requests that are queued by `delay`
+	accepting     atomic.Int64 // calls of Serve
 	running       atomic.Int64 // calls of ServeHTTP; one can outlast its connection
 	draining      atomic.Bool  // each response closes its connection
 

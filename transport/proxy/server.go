@@ -63,6 +63,8 @@ func (p *Proxy) Serve(l net.Listener, settings *tls.Config) error {
 		in.refuse, in.isEncrypted = nil, true
 	}
 	from := net.Listener(in)
+	p.accepting.Add(1)
+	defer p.accepting.Add(-1)
 	if !p.conns.Serves(in) {
 		return l.Close()
 	}
@@ -91,6 +93,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.draining.Store(true)
 	p.conns.CloseListeners()
 	p.stopQueues()
+	p.awaitListeners(ctx)
 	err := p.conns.wait(ctx, (*conn).busy)
 	left := p.conns.count((*conn).busy)
 	p.end(errStopping)
@@ -106,6 +109,14 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 		return fmt.Errorf("wait for proxied requests: %d were aborted: %w", left, err)
 	}
 	return nil
+}
+
+// awaitListeners waits for the connections that a closed listener still returns. Their clients have
+// sent a request already.
+func (p *Proxy) awaitListeners(ctx context.Context) {
+	for p.accepting.Load() > 0 && ctx.Err() == nil {
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // awaitHandlers gives the aborted requests time to settle and to be recorded.

@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -168,6 +169,52 @@ func TestIdleConnectionIsEvicted(t *testing.T) {
 		}
 		if n := s.Stats().Connections; n != 2 {
 			t.Errorf("Connections = %d, want 2", n)
+		}
+	})
+}
+
+// A lateListener returns one more connection some time after it is closed, as a node's listener does
+// with the connections in the kernel's queue.
+type lateListener struct {
+	net.Listener
+	closed chan struct{}
+	queued net.Conn
+}
+
+func (l *lateListener) Accept() (net.Conn, error) {
+	<-l.closed
+	time.Sleep(time.Millisecond)
+	conn := l.queued
+	if l.queued = nil; conn == nil {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+
+func (l *lateListener) Close() error {
+	select {
+	case <-l.closed:
+	default:
+		close(l.closed)
+	}
+	return nil
+}
+
+func TestStoppingServesAConnectionThatWasQueued(t *testing.T) {
+	sockettest.Simulate(t, func(t *testing.T) {
+		s := newSite(t, plenty, func(http.ResponseWriter, *http.Request) {})
+		client, queued := net.Pipe()
+		defer client.Close()
+		go s.Serve(&lateListener{sockettest.Listen(t), make(chan struct{}), queued}, nil)
+		time.Sleep(time.Millisecond)
+		go io.WriteString(client, "GET / HTTP/1.1\r\nHost: api\r\n\r\n")
+		stopped := make(chan error)
+		go func() { stopped <- s.Shutdown(t.Context()) }()
+		if got, err := io.ReadAll(client); !strings.HasPrefix(string(got), "HTTP/1.1 200") {
+			t.Errorf("got %q, %v; want a response with the status 200", got, err)
+		}
+		if err := <-stopped; err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -3,10 +3,13 @@ package acceptqueue
 
 import (
 	"errors"
+	"math"
 	"net"
 	"os"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // A queueListener serves the connections that came just before it was closed. The kernel completes
@@ -70,8 +73,9 @@ func (l *queueListener) Close() error {
 }
 
 // drainQueue accepts all connections in a listening socket's queue, and then makes the kernel
-// refuse new ones. A connection that arrives between the two steps is still reset.
+// refuse new ones.
 func drainQueue(listening int) (fds []int) {
+	ignoreNewConnections(listening)
 	for {
 		fd, _, err := syscall.Accept4(listening, syscall.SOCK_CLOEXEC|syscall.SOCK_NONBLOCK)
 		if errors.Is(err, syscall.EINTR) || errors.Is(err, syscall.ECONNABORTED) {
@@ -83,4 +87,18 @@ func drainQueue(listening int) (fds []int) {
 		}
 		fds = append(fds, fd)
 	}
+}
+
+// ignoreNewConnections makes a listening socket drop SYN segments. Otherwise a connection that arrives
+// after the last accept would be reset. Its client sends the segment again, and is then refused.
+func ignoreNewConnections(listening int) {
+	const flagsOffset, syn = 13, 0x02 // the filter of a TCP socket reads from the TCP header
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: flagsOffset},
+		{Code: unix.BPF_JMP | unix.BPF_JSET | unix.BPF_K, K: syn, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
+		{Code: unix.BPF_RET | unix.BPF_K, K: math.MaxUint32},
+	}
+	// Some sandboxes have no filters. There a connection can still be reset, within microseconds.
+	_ = unix.SetsockoptSockFprog(listening, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // Connections that are in the queue of a listener when it is closed are served; later ones are refused.
@@ -58,5 +59,27 @@ func TestTheQueueOfAClosedListener(t *testing.T) {
 	}
 	if err := l.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// While the queue is emptied, no connection may enter it.
+func TestNewConnectionsAreIgnored(t *testing.T) {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // as on a node's ports
+	l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	raw, err := l.(*net.TCPListener).SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { ignoreNewConnections(int(fd)) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = net.DialTimeout("tcp", l.Addr().String(), 100*time.Millisecond)
+	if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() {
+		t.Errorf("got %v, want a timeout", err)
 	}
 }
