@@ -53,7 +53,7 @@ const (
 	// Requests counts each check that spends hits as one, regardless of its cost.
 	Requests
 	// Places makes the limit a concurrency limit. Count is the number of concurrency slots, and
-	// Window is how long a job keeps its slot unless it releases or renews it.
+	// Window is the longest that a job keeps its slot unless it releases or renews it.
 	Places
 	// Values counts distinct values, such as the accounts that an IP address tries. A value stops
 	// counting once it has not been seen for a window.

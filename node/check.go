@@ -270,6 +270,8 @@ func appendLimitRequests(
 			w.Limit.Unit = bucket.Hits
 		case l.Unit == bucket.Values:
 			w.Value = key.Value(c.Value)
+		case l.Unit == bucket.Places:
+			w.Renewer = c.Renewer
 		}
 		to = append(to, w)
 	}

@@ -109,6 +109,11 @@ type Check struct {
 	Op bucket.Op
 	// Refundable says what the settlement of a bucket.Reserve may refund.
 	Refundable bucket.Refundable
+	// Renewer says who renews the concurrency slots of a bucket.Reserve or a bucket.Renew. It is not
+	// sent by a client.
+	//
+	// Unstable: exported for Stint's own packages.
+	Renewer bucket.Renewer
 	// Each requests the state of every limit, not only of the deciding one.
 	Each bool
 	// Caller is the offset in Key at which the caller's identity starts. Any bytes before it name a

@@ -8,7 +8,8 @@ import (
 
 // A concurrency limit, such as "20 concurrent max=5m", has one permit for each running job
 // (aux_entries.go). Users know a permit as a concurrency slot. A job releases its permit when it is
-// settled. If its caller has crashed, the permit expires.
+// settled. If its caller has crashed, the permit expires after its term (bucket.Renewer). The term
+// is only the end of the entry. Its ID depends on max, so all jobs and all releases share one count.
 //
 // The permits of a limit are adjacent in the table, and each check counts them. A check that
 // acquires a permit also removes expired ones, once their last change is replicated. Permits are
@@ -119,14 +120,14 @@ func countNewPermits(now bucket.Instant, reqs []LimitRequest, evs []evaluation, 
 	for i := range reqs {
 		if req, ev := &reqs[i], &evs[i]; ev.fits && ((req.Limit.Unit == bucket.Places && op == bucket.Reserve) || req.Limit.Unit == bucket.Values) {
 			ev.used++
-			ev.ends = min(ev.ends, now+req.Limit.Window.Micros())
+			ev.ends = min(ev.ends, now+req.term().Micros())
 		}
 	}
 }
 
 // writePermit grants the job a permit, or restarts its timeout. It reports whether it added an entry.
 func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) (added bool) {
-	e, added := p.writeAux(now, permitID(job, req), req.Limit.Window, 1)
+	e, added := p.writeAux(now, permitID(job, req), req.term(), 1)
 	e.setParam(firstHit) // see isJobAux
 	e.data[permitTenant] = uint64(req.Tenant.ID)
 	e.setDenying()
@@ -134,23 +135,27 @@ func (p *Partition) writePermit(now bucket.Instant, req *LimitRequest, job bucke
 	return added
 }
 
-// renew restarts the timeout of a job's permits. If one has expired, it is denied with Never,
-// because another job may have acquired that permit.
+// renew restarts the timeout of a job's permits. If one is gone and cannot be restored, it is denied
+// with Never, because another job may have acquired that permit.
 func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.JobID, out *bucket.Outcome) {
-	reserved := 0 // for permits that exist only in other generations, which are not written
+	var renewed uint64 // bit i stands for reqs[i]
+	reserved := 0      // for permits that the own generation lacks
 	for i := range reqs {
 		req := &reqs[i]
 		if req.Limit.Unit != bucket.Places {
 			continue
 		}
 		id := permitID(job, req)
-		switch has := p.hasAux(now, id); {
-		case !has && !req.Shadow:
+		switch {
+		case p.hasAux(now, id) || p.mayRestorePermit(now, req, job):
+			renewed |= 1 << i
+			if p.own.find(id, fixedFamily) == nil {
+				reserved++
+			}
+		case !req.Shadow:
 			p.reportWithoutSpending(now, reqs, i, out)
 			out.Never, out.Retry = true, 0
 			return
-		case has && p.own.find(id, fixedFamily) == nil:
-			reserved++
 		}
 	}
 	if reserved > 0 && !p.reserveEvicting(now, reqs, reserved) {
@@ -158,12 +163,24 @@ func (p *Partition) renew(now bucket.Instant, reqs []LimitRequest, job bucket.Jo
 		return
 	}
 	for i := range reqs {
-		if req := &reqs[i]; req.Limit.Unit == bucket.Places && p.hasAux(now, permitID(job, req)) && p.writePermit(now, req, job) {
+		if renewed&(1<<i) != 0 && p.writePermit(now, &reqs[i], job) {
 			reserved--
 		}
 	}
 	p.table.release(reserved)
 	p.reportAllowed(now, reqs, out)
+}
+
+// mayRestorePermit reports whether a renewal gets a permit that the partition does not have. A node
+// renews only for a request that still runs, and cutting that is pointless while a permit is free.
+// A permit that was released or reset stays so.
+func (p *Partition) mayRestorePermit(now bucket.Instant, req *LimitRequest, job bucket.JobID) bool {
+	if req.Renewer != bucket.RenewedByNode {
+		return false
+	}
+	var ev evaluation
+	p.countPermits(now, req, job, &ev)
+	return ev.used < uint64(req.Limit.Count) && !p.hasEndOf(now, permitID(job, req))
 }
 
 // permitState fills in the state of a concurrency limit or a limit on distinct values.

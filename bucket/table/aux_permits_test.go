@@ -127,3 +127,69 @@ func TestShadowPermits(t *testing.T) {
 		t.Errorf("repeated Reserve = %+v, want Repeat and Current 15", out)
 	}
 }
+
+func renewedBy(r bucket.Renewer, req LimitRequest) LimitRequest {
+	req.Renewer = r
+	return req
+}
+
+// A permit lasts for its renewer's term, also at the next holder, and all renewers share one count.
+func TestTheTermOfAPermit(t *testing.T) {
+	for _, c := range []struct {
+		renewer   bucket.Renewer
+		max, want time.Duration
+	}{
+		{bucket.RenewedByCaller, time.Hour, time.Hour},
+		{bucket.RenewedByTicket, time.Hour, time.Minute},
+		{bucket.RenewedByNode, time.Hour, 45 * time.Second},
+		{bucket.RenewedByTicket, 10 * time.Second, 10 * time.Second},
+		{bucket.RenewedByNode, 10 * time.Second, 10 * time.Second},
+	} {
+		p, other := openPartition(100), scoped(concurrencyLimit(1, c.max), "k")
+		own := renewedBy(c.renewer, other)
+		if out := do(t, p, noon, Job{bucket.Reserve, 1}, 1, own); out.Reset != c.want {
+			t.Errorf("%+v: Reserve = %+v, want the term as Reset", c, out)
+		}
+		renewed := noon.Add(c.want) - 1
+		do(t, p, renewed, Job{bucket.Renew, 1}, 0, own)
+		p.SetGeneration(GenerationName{Epoch: 1})
+		ends := renewed.Add(c.want)
+		if out := do(t, p, ends-second/2, Job{bucket.Reserve, 2}, 1, other); out.Allowed || out.Retry != time.Second/2 {
+			t.Errorf("%+v: Reserve before the end of the term = %+v, want a denial with Retry 500ms", c, out)
+		}
+		if out := do(t, p, ends, Job{bucket.Reserve, 2}, 1, other); !out.Allowed {
+			t.Errorf("%+v: Reserve at the end of the term = %+v, want it allowed", c, out)
+		}
+	}
+}
+
+func TestWhenARenewalRestoresAPermit(t *testing.T) {
+	w := scoped(concurrencyLimit(1, time.Hour), "k")
+	const later = noon + minute // the permit has expired by then
+	for _, c := range []struct {
+		name    string
+		renewer bucket.Renewer
+		before  func(p *Partition)
+		want    bool
+	}{
+		{"it is free", bucket.RenewedByNode, func(*Partition) {}, true},
+		{"a ticket may be old or forged", bucket.RenewedByTicket, func(*Partition) {}, false},
+		{"another job has it", bucket.RenewedByNode, func(p *Partition) { do(t, p, later, Job{bucket.Reserve, 2}, 1, w) }, false},
+		{"it was reset", bucket.RenewedByNode, func(p *Partition) { refund(t, p, noon, bucket.MaxHits, 0, w) }, false},
+		{"it was released during a failover", bucket.RenewedByNode, func(p *Partition) {
+			p.table.ExpectMerges(later)
+			do(t, p, noon, Job{bucket.Settle, 1}, bucket.AsReserved, w)
+		}, false},
+		{"another job was released during a failover", bucket.RenewedByNode, func(p *Partition) {
+			p.table.ExpectMerges(later)
+			do(t, p, noon, Job{bucket.Settle, 2}, bucket.AsReserved, w)
+		}, true},
+	} {
+		p, own := openPartition(100), renewedBy(c.renewer, w)
+		do(t, p, noon, Job{bucket.Reserve, 1}, 1, own)
+		c.before(p)
+		if out := do(t, p, later, Job{bucket.Renew, 1}, 0, own); out.Allowed != c.want || out.Never == c.want || (c.want && out.Current != 1) {
+			t.Errorf("%s: Renew = %+v, want it restored: %v", c.name, out, c.want)
+		}
+	}
+}

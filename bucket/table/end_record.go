@@ -20,8 +20,9 @@ import (
 // copy. A merge applies the records of each side to the generations of the other (end_merge.go). A
 // record lasts as long as what it takes back could.
 //
-// Records are written only if they may be needed: the end edited another generation, or the node
-// expects a merge (Table.ExpectMerges). They use spare capacity, and are evicted before counters.
+// Records are written only if they may be needed: the end edited another generation, the node
+// expects a merge (Table.ExpectMerges), or the end resets permits. They use spare capacity, and are
+// evicted before counters.
 //
 // A record is an auxiliary entry (aux_entries.go) with the window endWindow, so older releases store
 // and transfer it. Its ID.Key is the job's hash for a settlement, and otherwise unique. It is too
@@ -101,6 +102,8 @@ func targetHash(k endKind, target ID) uint64 {
 	return x * 0x9e3779b97f4a7c15 >> (64 - hashBits)
 }
 
+func keyPrefixOf(target ID) uint32 { return uint32(target.Key >> (64 - keyPrefixBits)) }
+
 // ExpectMerges tells the table that until the given instant, other nodes may have entries of its
 // partitions that they will return. It never shortens that time.
 func (t *Table) ExpectMerges(until bucket.Instant) {
@@ -132,7 +135,7 @@ func (p *Partition) recordEnd(now, until bucket.Instant, x end, target ID, job b
 		// Each record increases seq, and only one node at a time writes to a generation.
 		key = permitKey(ID{bits.RotateLeft64(p.own.name.hash(), 32), p.own.seq})
 	}
-	x.keyPrefix = uint32(target.Key >> (64 - keyPrefixBits))
+	x.keyPrefix = keyPrefixOf(target)
 	id := ID{key, uint64(endWindow)<<hashBits | targetHash(x.kind, target)}
 	lasts := min(bucket.Window((until+maxTransferSkew-now)/1000), 2*endWindow)
 	e, added := p.writeAux(now, id, lasts, x.value())
@@ -177,9 +180,27 @@ func (p *Partition) recordReset(now bucket.Instant, req *LimitRequest) {
 	if l := &req.Limit; l.Algorithm == bucket.TokenBucket {
 		until = max(until, now+refillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros())))
 	}
-	if p.needsEndRecord(now, foreign) {
+	// Even without a merge, a renewal would restore a permit (mayRestorePermit).
+	if req.Limit.Unit == bucket.Places || p.needsEndRecord(now, foreign) {
 		p.recordEnd(now, until+x.kind.grace(), x, target, 0)
 	}
+}
+
+// hasEndOf reports whether an end record applies to an auxiliary entry. It scans the whole partition.
+func (gs *generationSet) hasEndOf(now bucket.Instant, target ID) bool {
+	for gen := range gs.generations {
+		for i := range gen.size() {
+			e := gen.at(i)
+			if !e.isEnd() || !e.auxActive(now) {
+				continue
+			}
+			x := endOf(e.data[fixedHits])
+			if x.keyPrefix == keyPrefixOf(target) && e.id.Entry&hashMask == targetHash(x.kind, target) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // recordRefund records that hits were refunded from a generation's counter. payer is nil if no

@@ -20,6 +20,8 @@ type LimitRequest struct {
 	// Value is the hash of the value that a limit on Values counts. With 0, the check has no value
 	// and only peeks.
 	Value uint32
+	// Renewer is set only on a concurrency limit.
+	Renewer bucket.Renewer
 	// Calendar is Limit.CalendarAt of the check's time.
 	Calendar bucket.Calendar
 	// Tenant is set if the limit is shared fairly. It requires Limit.CanBeFair.
@@ -41,6 +43,9 @@ func validateRequests(reqs []LimitRequest) error {
 	}
 	return nil
 }
+
+// term returns how long a permit or a distinct value lasts after it was written.
+func (req *LimitRequest) term() bucket.Window { return req.Renewer.Term(&req.Limit) }
 
 // Bounds returns the start and the exclusive end of the aligned window that contains t.
 func (req *LimitRequest) Bounds(t bucket.Instant) (start, end bucket.Instant) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
@@ -49,7 +50,7 @@ func With(c Config) func(http.Handler) http.Handler {
 	if len(c.Policies()) == 0 {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
-	l := &limiter{Gate: admission.Gate{Config: c, Settles: true}}
+	l := &limiter{Gate: admission.Gate{Config: c, Settles: true, Renewer: bucket.RenewedByNode}}
 	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
@@ -14,7 +15,7 @@ import (
 )
 
 // ErrPlaceLost is the cause (see [context.Cause]) with which a request's context is canceled when
-// its concurrency slot expires. Another request may now hold the slot.
+// its concurrency slot expires, or an operator frees it. Another request may now hold the slot.
 var ErrPlaceLost = errors.New("the request's concurrency slot expired: no node renewed it in time")
 
 // run calls the handler for a request that holds a reservation, and ends the request.
@@ -90,8 +91,13 @@ func (l *limiter) keepPermits(r *http.Request, work *work.Work) (own *http.Reque
 	ctx, lose := context.WithCancelCause(r.Context())
 	// Renewal must outlast a client disconnect, because the handler may keep running.
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
-	go l.renew(running, lose, work, every)
-	return r.WithContext(ctx), func() { ended(); lose(nil) }
+	var renewer sync.WaitGroup
+	renewer.Go(func() { l.renew(running, lose, work, every) })
+	return r.WithContext(ctx), func() {
+		ended()
+		lose(nil)
+		renewer.Wait() // a renewal that arrived after the release would acquire the permit again
+	}
 }
 
 // renew renews a request's permits until running is done. If one is lost, it cancels the request's

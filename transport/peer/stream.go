@@ -253,10 +253,7 @@ func (s *stream) buildBatch() (end int) {
 		if check.Relay && check.ID.Batch == 0 && len(b.entries) < b.maxEntries {
 			check.ID = frame.CheckID{Batch: b.id, Index: uint16(len(b.entries)) | frame.ExplicitID}
 		}
-		if version < versionOfWaiters {
-			check = forVersion(version, check)
-		}
-		if !b.add(check, end, queued.deadline, left) {
+		if !b.add(forVersion(version, check), end, queued.deadline, left) {
 			break
 		}
 	}

@@ -75,20 +75,24 @@ func (b *batch) add(check *Check, index int, deadline int64, left uint16) bool {
 }
 
 // forVersion downgrades a check for a member of an older protocol version. It does not modify check.
-// Version 9 keeps no queues, has only the default headroom, and records each job of a series by itself.
+// Version 11 keeps every concurrency slot for its max.
+// Version 9 also keeps no queues, has only the default headroom, and records each job of a series by itself.
 // Version 8 also takes a retry for a new check. Version 7 also treats every reservation as an estimated
 // cost, and enforces a fair limit as a plain one.
 func forVersion(version int32, check *Check) *Check {
-	if version >= versionOfWaiters {
+	if version >= newestWire {
 		return check
 	}
 	isNewer := func(w table.LimitRequest) bool { return limitForVersion(version, w) != w }
 	limitsFit := !slices.ContainsFunc(check.Limits, isNewer)
-	if limitsFit && check.Job.Op != table.InSeries && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
+	jobFits := version >= versionOfWaiters || check.Job.Op != table.InSeries
+	if limitsFit && jobFits && (version >= versionOfCheckIDs || check.ID.Batch == 0) {
 		return check
 	}
 	older := &Check{Request: check.Request, Relayed: check.Relayed}
-	older.Job = check.Job.WithoutSeries(check.Hits)
+	if !jobFits {
+		older.Job = check.Job.WithoutSeries(check.Hits)
+	}
 	if version < versionOfCheckIDs {
 		older.ID = frame.CheckID{}
 	}
@@ -103,6 +107,9 @@ func forVersion(version int32, check *Check) *Check {
 }
 
 func limitForVersion(version int32, w table.LimitRequest) table.LimitRequest {
+	if version < versionOfRenewers {
+		w.Renewer = bucket.RenewedByCaller
+	}
 	if version < versionOfWaiters {
 		w.Waiter, w.Tenant.Headroom = table.Waiter{}, 0
 	}

@@ -11,7 +11,8 @@ import "fmt"
 //	         messages that ask whether a member hears another
 //	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
 //	11       also the control messages with which a node catches up after a network partition
-//	12       also control messages that are relayed through a third member, and the roster of members
+//	12       also control messages that are relayed through a third member, the roster of members, and who
+//	         renews a concurrency slot (bucket.Renewer)
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -32,6 +33,7 @@ const (
 	versionOfWaiters  = 10
 	versionOfCatchUp  = 11
 	versionOfRelay    = 12
+	versionOfRenewers = 12
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.

@@ -84,3 +84,24 @@ func TestAMemberOfVersion9GetsAnOrdinaryJobForOneInASeries(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberOfVersion11GetsNoRenewer(t *testing.T) {
+	c := GetCall(1)
+	defer c.Release()
+	older := perMinute(3, 10)
+	older.Limit.Algorithm, older.Limit.Unit = bucket.SlidingWindow, bucket.Places
+	newer := older
+	newer.Renewer = bucket.RenewedByNode
+	check := fill(c, 0, 3, 1, newer)
+	var limits [bucket.MaxWants]table.LimitRequest
+	for _, step := range []struct {
+		version int32
+		want    table.LimitRequest
+	}{{12, newer}, {11, older}} {
+		var e Entry
+		_, err := frame.ReadEntry(frame.AppendEntry(nil, &forVersion(step.version, check).Request, 1), &e, &limits)
+		if err != nil || e.Limits[0] != step.want {
+			t.Errorf("a member of version %d reads %+v and error %v, want %+v", step.version, e.Limits, err, step.want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
@@ -54,7 +55,7 @@ type Door struct {
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
 	d := &Door{
-		gate:        admission.Gate{Config: c.Filled(), Settles: true},
+		gate:        admission.Gate{Config: c.Filled(), Settles: true, Renewer: bucket.RenewedByTicket},
 		self:        owner{c.Name, c.StartID},
 		relay:       relay{query: c.Query},
 		stopping:    make(chan struct{}),

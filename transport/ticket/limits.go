@@ -13,7 +13,8 @@ const (
 	// defaultMemory stands in for Config.Bodies.
 	defaultMemory = 64 << 20
 
-	// Lifetime is how long the ticket of a running request is valid after its last report.
+	// Lifetime is how long the ticket of a running request is valid after its last report. Its slots
+	// last no longer (bucket.RenewedByTicket), so that they expire with it even if its owner is gone.
 	Lifetime = time.Minute
 	// renewEvery lets two renewals fail before a ticket expires.
 	renewEvery = Lifetime / 3

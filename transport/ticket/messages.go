@@ -182,7 +182,7 @@ type Result struct {
 	State State `json:"state"`
 	// Headers replace those of the verdict, if the response has reported a cost in a header.
 	Headers map[string]string `json:"headers,omitempty"`
-	// SlotLost means that a concurrency slot has expired, so another request may hold it.
+	// SlotLost means that a concurrency slot has expired or was freed, so another request may hold it.
 	SlotLost bool `json:"slot_lost,omitempty"`
 }
 

@@ -93,7 +93,7 @@ func slotChecks(text []byte, op bucket.Op) (checks []transport.Check) {
 		return nil
 	}
 	for _, s := range slots {
-		c := transport.Check{Key: s.Key, Job: s.Job, Tenant: s.Tenant, Op: op}
+		c := transport.Check{Key: s.Key, Job: s.Job, Tenant: s.Tenant, Op: op, Renewer: bucket.RenewedByTicket}
 		if op == bucket.Settle {
 			c.Hits = bucket.AsReserved
 		}

@@ -22,6 +22,8 @@ type Gate struct {
 	// Settles means that the integration sees the API's response and reports it with Call.End.
 	// Otherwise estimates stay spent, and concurrency limits cannot be applied.
 	Settles bool
+	// Renewer says who renews the concurrency slots of a gate that Settles.
+	Renewer bucket.Renewer
 	// Count counts the integration's responses.
 	Count Counters
 	// Queues holds the waiting requests of an integration that sets Call.OnWait.
@@ -188,6 +190,7 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 		if hooks.Plan(&part.plan).LackedSize() {
 			g.warnOfMissingSize(p)
 		}
+		g.setRenewer(part.plan.Checks)
 		head = max(head, own)
 		part.from, part.to = c.round.Add(&part.plan, requests)
 		if err != nil {
@@ -198,6 +201,15 @@ func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head po
 		}
 	}
 	return head, nil
+}
+
+// setRenewer names the renewer in reservations. Behind a client, the gate is a caller like any other.
+func (g *Gate) setRenewer(checks []transport.Check) {
+	for i := range checks {
+		if checks[i].Op == bucket.Reserve && g.hasNode() {
+			checks[i].Renewer = g.Renewer
+		}
+	}
 }
 
 // warnOfMissingSize logs, at most once a minute, that a quota on bytes is not counting them.

@@ -174,7 +174,7 @@ func (w *Work) RenewEvery() (every time.Duration) {
 			if !r.Decided || !isConcurrencyLimit(l) {
 				continue
 			}
-			if d := l.Window.Longest() / renewalsPerTimeout; every == 0 || d < every {
+			if d := r.Check.Renewer.Term(&l.Limit).Longest() / renewalsPerTimeout; every == 0 || d < every {
 				every = d
 			}
 		}

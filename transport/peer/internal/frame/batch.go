@@ -3,6 +3,7 @@ package frame
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -16,7 +17,7 @@ import (
 //	entry      partition 2, number of limit records 1, flags 1, the constant 1 in 4, milliseconds left 2,
 //	           lease wanted 1 (see leaseByte), operation 1, hits 8, epoch 8,
 //	           receipt or job ID 8, key 8, and then the limit records
-//	limit      entry ID 8, count 4, burst or distinct value 4, algorithm 1, flags 1
+//	limit      entry ID 8, count 4, burst, distinct value or renewer 4, algorithm 1, flags 1
 //	extension  lockout 6, calendar 8, zero 3, flags 1
 //	tenant     tenant 4, weight 2, probe 1, headroom 4, zero 6, flags 1
 //	waiter     ID 8, microseconds waited 4, microseconds left 4, zero 1, flags 1
@@ -125,7 +126,7 @@ func AppendEntry(b []byte, r *Request, left uint16) []byte {
 		var x [LimitSize]byte
 		binary.LittleEndian.PutUint64(x[0:], w.ID.Entry)
 		binary.LittleEndian.PutUint32(x[8:], w.Limit.Count)
-		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value) // one of them is 0
+		binary.LittleEndian.PutUint32(x[12:], w.Limit.Burst|w.Value|uint32(w.Renewer)) // at most one of them is set
 		x[16] = byte(w.Limit.Algorithm)
 		x[17] = byte(w.Limit.Unit)<<unitShift | bit(w.Shadow, flagShadow) | bit(w.CountDenied, flagCountDenied)
 		x[17] |= byte(w.Refundable) << refundableShift
@@ -248,9 +249,12 @@ func ReadEntry(b []byte, e *Entry, limits *[bucket.MaxWants]table.LimitRequest) 
 			Algorithm: bucket.Algorithm(x[16]),
 			Unit:      bucket.Unit(x[17] & unitMask >> unitShift),
 		}
-		w.Value = 0
-		if w.Limit.Unit == bucket.Values {
+		w.Value, w.Renewer = 0, bucket.RenewedByCaller
+		switch {
+		case w.Limit.Unit == bucket.Values:
 			w.Value, w.Limit.Burst = w.Limit.Burst, 0
+		case w.Limit.Unit == bucket.Places && w.Limit.Burst <= math.MaxUint8: // a larger one is an invalid burst
+			w.Renewer, w.Limit.Burst = bucket.Renewer(w.Limit.Burst), 0
 		}
 		w.Shadow = x[17]&flagShadow != 0
 		w.CountDenied = x[17]&flagCountDenied != 0

@@ -25,6 +25,7 @@ var (
 	errUnit      = errors.New("peer: unknown unit, concurrency limit out of range, or invalid lockout")
 	errTenant    = errors.New("peer: a tenant requires a valid weight, a limit that can be fair, and no lease")
 	errWaiter    = errors.New("peer: a waiter must be the same on all limits, and excludes a lease")
+	errRenewer   = errors.New("peer: unknown renewer, or not on a concurrency limit")
 	errCalendar  = errors.New("peer: calendar does not match the limit")
 )
 
@@ -93,6 +94,9 @@ func validLimit(w *table.LimitRequest) error {
 	}
 	if (l.Unit != bucket.Hits || l.LocksOut()) && !l.Valid() {
 		return errUnit
+	}
+	if w.Renewer != bucket.RenewedByCaller && (!w.Renewer.Known() || l.Unit != bucket.Places) {
+		return errRenewer
 	}
 	if w.Calendar != 0 && !w.Calendar.Fits(l) {
 		return errCalendar
