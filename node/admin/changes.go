@@ -28,8 +28,8 @@ type RecordStore interface {
 	// Find returns those that apply to a key, the most exact first, and the block that denies it.
 	// nil: it is not blocked.
 	Find(key string) (list []overrides.Record, blocked *overrides.Record)
-	// Reset resets counters. Each peek has a key and one limit. It returns the peeks whose holder
-	// did not respond.
+	// Reset resets counters, and frees concurrency slots. Each peek has a key and one limit. It returns
+	// the peeks whose holder did not respond.
 	Reset(peeks []transport.Check) (missed []transport.Check)
 	// EndLockouts is like Reset, but leaves what was spent.
 	EndLockouts(peeks []transport.Check) (missed []transport.Check)
@@ -58,6 +58,8 @@ type ChangeRequest struct {
 	// OwnOnly makes a reset leave the counters that the caller shares with others, such as those of
 	// an API key's customer.
 	OwnOnly bool `json:"own_only,omitempty" want:"true or false"`
+	// Slots makes a reset free the concurrency slots too.
+	Slots bool `json:"slots,omitempty" want:"true or false"`
 	// IfStamp refuses the change of an override or a block unless the active one has this stamp.
 	IfStamp int64 `json:"if_stamp,omitempty" want:"the stamp of a record"`
 	// Groups means that the key is a network or has a wildcard. It has no effect, except that a

@@ -43,6 +43,10 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; if the checks carry their own limits, specify those limits too", err)
 	}
+	slots := a.countSlots(peeks)
+	if !o.Slots {
+		peeks = slices.DeleteFunc(peeks, isConcurrencyPeek)
+	}
 	if missed := a.Store.Reset(peeks); len(missed) > 0 {
 		return nil, problem(http.StatusServiceUnavailable,
 			fmt.Sprintf("the holder of %q did not respond, so the key may not have been reset: try again", missed[0].Key))
@@ -51,19 +55,28 @@ func (a *api) reset(o *ChangeRequest, s *subject, err error) (any, error) {
 	if len(s.Own) == 0 && len(s.Derived) > 0 && !s.Group {
 		key = string(s.Derived[0].Key)
 	}
-	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule,
+	a.Log.Info("operator: reset", "key", a.keyToStore(s, key), "policy", o.Policy, "rule", o.Rule, "slots", o.Slots,
 		"author", o.Author, "reason", o.Reason)
 	response := Reset{Key: key, Limits: len(peeks), Note: s.sharedCountersNote(o), Region: a.region()}
 	if s.Group && response.Region != "" {
 		response.Note = "callers that only other regions have seen are not reset: repeat this there"
 	}
-	if note := a.regions().resetNote(); note != "" {
-		response.Note = strings.TrimPrefix(response.Note+"; "+note, "; ")
+	response.addNote(a.regions().resetNote())
+	if o.Slots {
+		slots.reportFreed(&response)
+	} else {
+		slots.reportTaken(&response)
 	}
 	if !s.isUncounted() {
 		response.Reached = new(len(s.callers()))
 	}
 	return response, nil
+}
+
+func (r *Reset) addNote(note string) {
+	if note != "" {
+		r.Note = strings.TrimPrefix(r.Note+"; "+note, "; ")
+	}
 }
 
 // sharedCountersNote names the counters that a reset takes although they are not the subject's own,

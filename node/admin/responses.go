@@ -202,8 +202,11 @@ type Reset struct {
 	Key     string `json:"key"`
 	Limits  int    `json:"limits"`            // how many were reset
 	Reached *int   `json:"reached,omitempty"` // how many callers of the last minute the key names
-	Note    string `json:"note,omitempty"`    // names the counters that others share
+	Note    string `json:"note,omitempty"`    // names the counters that others share, and what was not reset
 	Region  string `json:"region,omitempty"`  // as in ChangeResult
+
+	SlotsFreed int `json:"slots_freed"` // concurrency slots that were taken until now
+	SlotsTaken int `json:"slots_taken"` // those that stay taken, because the request did not ask for them
 }
 
 // Revoked is the response to a revocation of portal links.

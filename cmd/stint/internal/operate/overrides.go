@@ -224,20 +224,29 @@ func newUnblock() *cobra.Command {
 	return cmd
 }
 
+const resetPath = "/v1/reset"
+
 func newReset() *cobra.Command {
 	var o change
 	cmd := o.withRuleFlags(o.command(&cobra.Command{
 		Use:   "reset KEY",
 		Short: "Reset a key's counters",
 		Long: `Reset the counters of a key, so that its full quota is available immediately.
-Without --rule, this applies to every rule that counts by the key.` + keyHelp,
+Without --rule, this applies to every rule that counts by the key.
+
+Concurrency slots stay taken unless you add --slots.` + keyHelp,
 		Example: `  stint reset user=42
+
+  # Also free the slots of its running requests, streams and jobs
+  stint reset user=42 --slots
 
   # Reset a limit that clients send with their checks
   stint reset account:42 --limit 100/1m`,
-	}, http.MethodPut, "/v1/reset", "%s has been reset"))
+	}, http.MethodPut, resetPath, "%s has been reset"))
 	cmd.Flags().StringSliceVar(&o.Limits, "limit", nil,
 		"`LIMIT` Reset a limit that is sent with checks instead of defined in a policy, such as 100/1m. Repeatable.")
+	cmd.Flags().BoolVar(&o.Slots, "slots", false,
+		"Free the key's concurrency slots too, in this region. A request or job that still holds one loses it, and may be cut.")
 	return o.withReach(cmd, true)
 }
 
@@ -260,6 +269,10 @@ func (o *change) call(method, path string, response any) error {
 		return exit.Usage.With(errors.New("this node's release does not support --keep-others; " +
 			"point --admin at a newer node, or upgrade this one"))
 	}
+	if err != nil && o.Slots && strings.Contains(err.Error(), `unknown field "slots"`) {
+		return exit.Usage.With(errors.New("nothing was reset: this node's release does not support --slots; " +
+			"point --admin at a newer node, or upgrade this one"))
+	}
 	return err
 }
 
@@ -267,7 +280,9 @@ func (o *change) call(method, path string, response any) error {
 func (o *change) send(w io.Writer, method, path, done string) error {
 	var response struct {
 		admin.ChangeResult
-		Key string // of a reset
+		// These are the fields of a reset. Older releases do not count slots.
+		Key        string
+		SlotsFreed *int `json:"slots_freed"`
 	}
 	if err := o.call(method, path, &response); err != nil {
 		return err
@@ -284,6 +299,13 @@ func (o *change) send(w io.Writer, method, path, done string) error {
 		fmt.Fprint(w, describeMatches(*response.Reached, o.sampledCallers, response.Region))
 	}
 	fmt.Fprintln(w)
+	switch {
+	case path != resetPath:
+	case response.SlotsFreed == nil:
+		nodeapi.WriteNotes(w, "this node's release does not report concurrency slots, so some may stay taken", nil, nil)
+	case o.Slots:
+		fmt.Fprintf(w, "freed %s\n", show.Plural(uint64(*response.SlotsFreed), "concurrency slot"))
+	}
 	nodeapi.WriteNotes(w, response.Note, response.Missed, response.Older)
 	return nil
 }

@@ -15,13 +15,13 @@ const resetTimeout = 2 * time.Second
 // Reset clears counters and ends their lockouts. Each peek has a key and one limit. It returns the
 // peeks whose holder does not respond.
 //
-// Concurrency slots stay taken. They belong to running requests, which would end at their next
-// renewal.
+// Under a concurrency limit it frees all slots, and the requests that hold them end at their next
+// renewal. Each region has its own slots, so that stays in this one.
 func (s *Manager) Reset(peeks []transport.Check) (missed []transport.Check) {
-	peeks = slices.DeleteFunc(slices.Clone(peeks), func(c transport.Check) bool { return c.Limits[0].Unit == bucket.Places })
 	missed = s.sendForEach(peeks, func(c *transport.Check) { c.Hits = -transport.MaxHits })
 	if s.regions != nil {
-		s.resetInRegions(peeks)
+		isLocal := func(c transport.Check) bool { return c.Limits[0].Unit == bucket.Places }
+		s.resetInRegions(slices.DeleteFunc(slices.Clone(peeks), isLocal))
 	}
 	return missed
 }
