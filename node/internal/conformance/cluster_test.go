@@ -216,6 +216,9 @@ func (n *node) run(command model.Command) error {
 	if command.For > 0 {
 		body["for_ms"] = command.For.Milliseconds()
 	}
+	if command.Slots {
+		body["slots"] = true
+	}
 	if command.KeepOthers {
 		body["keep_others"] = true
 	}

@@ -228,7 +228,7 @@ func (a *audit) checkConcurrency(c *account) {
 		running := 0
 		for _, o := range c.entries {
 			// The backend learns of a cancellation later than Stint does.
-			if o.wasServed && o.served <= e.served && e.served < o.finished-messageTime {
+			if o.wasServed && o.served <= e.served && e.served < o.finished-messageTime && !a.mayBeFreed(c.rule, o, e.served) {
 				running++
 			}
 		}
@@ -237,6 +237,14 @@ func (a *audit) checkConcurrency(c *account) {
 			return
 		}
 	}
+}
+
+// mayBeFreed reports whether an operator may have freed a request's slot of a rule, up to some time.
+func (a *audit) mayBeFreed(r *rule, e *entry, until time.Duration) bool {
+	return r.Path == e.Path && r.Concurrent > 0 && r.Key == "user" && slices.ContainsFunc(a.Events, func(event event) bool {
+		at := event.At.duration()
+		return event.Slots && event.User == e.User && e.sent <= at+messageTime+a.faultDelay() && at <= min(until, e.lastMoment())
+	})
 }
 
 func (a *audit) mayBeBlocked(e *entry) bool {
@@ -290,7 +298,8 @@ func (a *audit) checkResponse(e *entry) {
 		return
 	}
 	hadOutage := slices.ContainsFunc(a.Events, func(event event) bool { return event.Verb == backendDown })
-	if (!e.wasServed && hadOutage) || a.wasUndecided(e) || a.mayLoseSlot(e) {
+	wasFreed := slices.ContainsFunc(a.Rules, func(r rule) bool { return !r.Shadow && a.mayBeFreed(&r, e, e.ended) })
+	if (!e.wasServed && hadOutage) || a.wasUndecided(e) || a.mayLoseSlot(e) || (wasFreed && e.status == e.Status) {
 		return
 	}
 	if e.status != e.Status || !e.complete {

@@ -133,7 +133,7 @@ func (c *cluster) apply(s *scenario, e event, version int) {
 	key := "user=" + e.User
 	switch e.Verb {
 	case reset:
-		if !c.put(c.nodes[e.Node], "/v1/reset", map[string]any{"key": key}) {
+		if !c.put(c.nodes[e.Node], "/v1/reset", map[string]any{"key": key, "slots": e.Slots}) {
 			c.failedResets.Add(1)
 		}
 	case block:

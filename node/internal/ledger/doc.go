@@ -16,7 +16,10 @@
 // Scenarios also run under each class of fault between the nodes (faults_test.go). The audit then
 // allows what docs/guarantees.md does (bounds_test.go). Usage stays exact, and no slot may stay taken.
 //
-// They also run on three joined regions, whose links repeat blocks, lose responses and are cut, and
+// slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
+// failovers, the death of their node and a reset.
+//
+// Scenarios also run on three joined regions, whose links repeat blocks, lose responses and are cut, and
 // whose holders crash (regions_test.go). Each region must then have counted every request once.
 //
 // The audit shares no logic with the product, and predicts no single response. Where the ledger

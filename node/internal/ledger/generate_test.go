@@ -34,13 +34,15 @@ func generate(seed uint64) *scenario {
 		}
 	}
 	for range g.IntN(4) {
-		s.Events = append(s.Events, event{
+		e := event{
 			At:   millis(g.IntN(trafficTime)),
 			Verb: pick(g, reset, reset, block, push, backendDown),
 			Node: g.IntN(s.Nodes),
 			User: g.user(),
 			For:  millis(g.between(100, 1500)),
-		})
+		}
+		e.Slots = e.Verb == reset && e.At%2 == 0
+		s.Events = append(s.Events, e)
 	}
 	if g.oneIn(2) {
 		g.addSockets(s)

@@ -91,6 +91,8 @@ type event struct {
 	Node int    `json:"node,omitempty"`
 	User string `json:"user,omitempty"`
 	For  millis `json:"for,omitempty"`
+	// Slots makes a reset free the concurrency slots too.
+	Slots bool `json:"slots,omitempty"`
 }
 
 type verb string

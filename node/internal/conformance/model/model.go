@@ -13,6 +13,8 @@ type Model struct {
 	blocks    []Command
 	usage     map[string]*Usage // by rule
 	denied    int64
+	// mayBeCut has the running requests whose slots were freed, and from when each may be cut.
+	mayBeCut map[*Job]time.Time
 
 	// Verdict returns whether the product allows the current request. It is called only if the shares of
 	// a fair limit decide. If it is nil, the results are undetermined from then on.
@@ -24,7 +26,7 @@ type Model struct {
 
 // New returns a model in which nothing is spent.
 func New(p *Policy) *Model {
-	return &Model{policy: p, counters: map[counterID]*counter{}, usage: map[string]*Usage{}}
+	return &Model{policy: p, counters: map[counterID]*counter{}, usage: map[string]*Usage{}, mayBeCut: map[*Job]time.Time{}}
 }
 
 // A limitRequest is one limit of a charge, with its counter.
@@ -59,6 +61,7 @@ func (d limitRequest) upFront() int64 {
 
 // limitRequests returns every limit that a request has to pass.
 func (m *Model) limitRequests(request Request, via Integration, now time.Time) []limitRequest {
+	m.checkCuts(now)
 	var limitRequests []limitRequest
 	for _, c := range m.policy.charges(request, via, now) {
 		if c.unlimited {

@@ -26,6 +26,8 @@ type Command struct {
 	Limits []Limit
 	// KeepOthers keeps the limits with other windows active.
 	KeepOthers bool
+	// Slots makes a reset free the concurrency slots too.
+	Slots bool
 	// For is how long an override or a block lasts. 0 means that it never expires.
 	For time.Duration
 
@@ -87,14 +89,40 @@ func (m *Model) Run(c Command, now time.Time) {
 
 func (m *Model) reset(c Command) {
 	for id, counter := range m.counters {
-		if id.unit == Concurrent || !m.reaches(c, counter.rule, counter.caller) {
-			continue // running requests keep their slots
+		switch {
+		case !m.reaches(c, counter.rule, counter.caller), id.unit == Concurrent && !c.Slots:
+			continue
+		case id.unit == Concurrent:
+			m.freeSlots(counter)
+		default:
+			m.checkReset(counter)
 		}
-		m.checkReset(counter)
 		counter.spends, counter.tenants = nil, nil
 		counter.violations = 0
 		counter.exhaustedSize = 0
 		counter.hasChangedSinceDenial = true
+	}
+}
+
+// firstRenewal is how long a request runs before its slot is renewed ("Concurrency limits" in
+// docs/reference/limits.md).
+const firstRenewal = 15 * time.Second
+
+// freeSlots notes the requests that lose a slot. Each runs on until a renewal.
+func (m *Model) freeSlots(c *counter) {
+	for _, s := range c.spends {
+		if s.job != nil {
+			m.mayBeCut[s.job] = s.at.Add(firstRenewal)
+		}
+	}
+}
+
+// checkCuts gives up once a request without its slot may have been cut. The ledger test covers that.
+func (m *Model) checkCuts(now time.Time) {
+	for _, from := range m.mayBeCut {
+		if !now.Before(from) {
+			m.Undetermined = "a request may have been cut, because its slot was freed"
+		}
 	}
 }
 

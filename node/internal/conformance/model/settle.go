@@ -21,6 +21,8 @@ func (d limitRequest) needsResponse() bool {
 
 // Settle replaces the reservations of a job with what its response has cost.
 func (m *Model) Settle(job *Job, response APIResponse, now time.Time) {
+	m.checkCuts(now)
+	delete(m.mayBeCut, job)
 	m.recordSettled(job, response)
 	for _, d := range job.limitRequests {
 		c := d.counter

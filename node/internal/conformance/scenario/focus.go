@@ -187,7 +187,8 @@ func (g *generator) focusOnResponses() func() Step {
 		case g.chance(25):
 			return Step{Finish: true}
 		case hasSlots && g.chance(20):
-			return Step{Command: &model.Command{Verb: model.Reset, Key: model.Field{Name: "ip", Value: focusedClient}, Rule: "slots"}}
+			key := model.Field{Name: "ip", Value: focusedClient}
+			return Step{Command: &model.Command{Verb: model.Reset, Key: key, Rule: "slots", Slots: g.chance(50)}}
 		}
 		send := g.sendVia(gatewayRequest("/a"), model.Proxy, model.Middleware)
 		send.StaysInFlight, send.ChecksViews = g.chance(50), g.chance(25)

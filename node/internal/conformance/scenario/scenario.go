@@ -83,6 +83,9 @@ func describeCommand(c *model.Command) string {
 	if c.Rule != "" {
 		text += " --rule " + c.Rule
 	}
+	if c.Slots {
+		text += " --slots"
+	}
 	if c.KeepOthers {
 		text += " --keep-others"
 	}

@@ -172,6 +172,7 @@ func (g *generator) command() *model.Command {
 	if (c.Verb == model.SetOverride || c.Verb == model.Reset) && !rule.Shadow {
 		c.Rule = sometimes(g, 50, rule.Name)
 	}
+	c.Slots = c.Verb == model.Reset && len(g.Steps)%2 == 0
 	if c.Verb == model.SetOverride {
 		c.Limits, c.KeepOthers = g.replacementFor(&rule), g.chance(25)
 	}

@@ -1,0 +1,209 @@
+package ledger
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/admin"
+	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/testing/bubble"
+	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/wire"
+)
+
+const (
+	slotPolicy = `name: slots
+client_ip: { trusted_proxies: [] }
+attributes: { user: { header: X-User } }
+rules:
+  streams: { match: /stream, key: [user], limits: [1000/1h, 1 concurrent max=1h] }
+`
+	// streamTime is longer than any slot lasts without a renewal, unless it lasts for max.
+	streamTime millis = 80_000
+)
+
+// A slotRun has one long stream for each of many users, so that every node holds some of their keys.
+type slotRun struct {
+	*cluster
+	book    *book
+	clients sync.WaitGroup
+}
+
+// withStreams starts streams at one node of a cluster, and calls test a second later.
+func withStreams(t *testing.T, s *scenario, node int, test func(*testing.T, *slotRun)) {
+	var requests []request
+	for i := range 36 {
+		requests = append(requests, request{
+			Node: node, Embedded: i%3 > 0, Ticketed: i%3 == 2,
+			Path: "/stream", IP: "198.51.100.1", User: fmt.Sprint("u", i), Status: http.StatusOK, Stream: streamTime,
+		})
+	}
+	bubble.Test(t, func(t *testing.T) {
+		r := &slotRun{book: newBook(requests)}
+		r.cluster = startCluster(t, s, r.book)
+		defer time.Sleep(2 * time.Minute) // the middleware repeats its last report for a minute
+		defer r.stop()
+		r.push(slotPolicy)
+		time.Sleep(warmUp)
+		r.book.start = time.Now()
+		for i := range requests {
+			r.clients.Go(func() { r.book.send(r.cluster, i) })
+		}
+		time.Sleep(time.Second)
+		r.wantTaken("at first", func(*entry) bool { return true })
+		test(t, r)
+	})
+}
+
+// isTaken reports whether the slot of a user is taken, as the first node sees it.
+func (c *cluster) isTaken(user string) bool {
+	n := c.nodes[0]
+	peeks := n.Policies()[0].PeeksOf("user="+user, bucket.Instant(time.Now().UnixMicro()))
+	peeks = slices.DeleteFunc(peeks, func(c transport.Check) bool { return c.Limits[0].Unit != bucket.Places })
+	d := transport.Peek(n, peeks, time.Now().Add(time.Second))[0]
+	if d.Via == transport.ViaUnavailable {
+		c.t.Errorf("no node knows the slots of %s", user)
+	}
+	return d.Current > 0
+}
+
+func (r *slotRun) wantTaken(when string, want func(*entry) bool) {
+	r.t.Helper()
+	for _, e := range r.book.entries {
+		if got := r.isTaken(e.User); got != want(e) {
+			r.t.Errorf("%s, the slot of %+v is taken: %v, want %v", when, e.request, got, !got)
+		}
+	}
+}
+
+func (r *slotRun) sleepUntil(at time.Duration) { time.Sleep(at - r.book.now()) }
+
+// Each fault covers the first renewal, and the slots are read when only renewals can have kept them.
+func TestARunningStreamKeepsItsSlot(t *testing.T) {
+	for _, class := range []faultClass{partition, join, leave, stall, crash} {
+		t.Run(string(class), func(t *testing.T) {
+			t.Parallel()
+			f := fault{Class: class, Node: 2, Peer: 1, For: 5000}
+			s := &scenario{Nodes: 3, Faults: []fault{f}}
+			withStreams(t, s, 2, func(t *testing.T, r *slotRun) {
+				r.sleepUntil(12 * time.Second)
+				r.inject(s, f)
+				r.sleepUntil(streamTime.duration() - time.Second)
+				r.wantTaken("before the streams end", func(*entry) bool { return true })
+				r.clients.Wait()
+				for _, e := range r.book.entries {
+					if !e.complete {
+						t.Errorf("%+v was cut after %v", e.request, e.ended)
+					}
+				}
+				time.Sleep(time.Second)
+				r.wantTaken("after the streams", func(*entry) bool { return false })
+			})
+		})
+	}
+}
+
+// The machine dies with the applications on it. Others have begun a request or a job there, and live on.
+func TestOnlyTheSlotsOfTheDeadAreFreeAMinuteAfterACrash(t *testing.T) {
+	t.Parallel()
+	s := &scenario{Nodes: 3}
+	withStreams(t, s, 2, func(t *testing.T, r *slotRun) {
+		dying, other := r.poster(r.nodes[2]), r.poster(r.nodes[0])
+		var begun struct{ Verdicts []ticket.Verdict }
+		request := ticket.Request{Method: http.MethodGet, Path: "/stream", Headers: ticket.Headers{"X-User": {"survivor"}}}
+		if err := dying(ticket.BeginPath, fields{"requests": []any{request}}, &begun); err != nil {
+			t.Fatal(err)
+		}
+		reserves := func(post func(string, any, any) error, id string) bool {
+			var response struct{ Decisions []wire.Decision }
+			check := fields{"key": "job", "limits": []string{"1 concurrent max=1h"}, "id": id, "reserve": true}
+			if err := post("/v1/check", fields{"checks": []any{check}}, &response); err != nil {
+				t.Fatal(err)
+			}
+			return response.Decisions[0].Allowed
+		}
+		if !reserves(dying, "first") {
+			t.Fatal("the first job was denied")
+		}
+		time.Sleep(time.Second)
+
+		crashed := r.book.now()
+		r.clients.Go(func() { r.inject(s, fault{Class: crash}) }) // of the last node
+		time.Sleep(time.Second)
+		for i := range 3 {
+			var ended struct{ Results []ticket.Result }
+			report := ticket.Report{Ticket: begun.Verdicts[0].Ticket, Running: true}
+			if err := other(ticket.EndPath, fields{"reports": []any{report}}, &ended); err != nil || ended.Results[0].SlotLost {
+				t.Errorf("a report of the surviving application got %+v and error %v, want its slot renewed", ended, err)
+			}
+			r.sleepUntil(crashed + time.Duration(i+1)*20*time.Second)
+		}
+		r.wantTaken("a minute after the crash", func(*entry) bool { return false })
+		if !r.isTaken("survivor") {
+			t.Error("the slot of an application that still reports is free")
+		}
+		if reserves(other, "second") {
+			t.Error("the slot of a job is free before its max")
+		}
+		time.Sleep(41 * time.Second)
+		if r.isTaken("survivor") {
+			t.Error("the slot of an application is taken a minute after its last report")
+		}
+	})
+}
+
+func TestAResetFreesSlotsOnlyOnRequestAndForGood(t *testing.T) {
+	t.Parallel()
+	withStreams(t, &scenario{Nodes: 3}, 2, func(t *testing.T, r *slotRun) {
+		isFreed := func(e *entry) bool { return len(e.User) == 2 }
+		for _, e := range r.book.entries {
+			r.put(r.nodes[1], "/v1/reset", fields{"key": "user=" + e.User, "slots": isFreed(e)})
+		}
+		r.wantTaken("after the resets", func(e *entry) bool { return !isFreed(e) })
+		time.Sleep(25 * time.Second)
+		r.wantTaken("after a renewal", func(e *entry) bool { return !isFreed(e) })
+		r.clients.Wait()
+		for _, e := range r.book.entries {
+			if isCut := isFreed(e) && !e.Ticketed; e.complete == isCut { // an application is only told
+				t.Errorf("%+v is complete: %v, want %v", e.request, e.complete, !isCut)
+			}
+		}
+	})
+}
+
+func TestAResetFreesOnlyTheSlotsOfItsRegion(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		w := startWorld(t, 2, 1, regionPolicy, http.NotFoundHandler(), "")
+		defer time.Sleep(time.Minute)
+		defer w.stop()
+		const limit = "2 concurrent max=1h"
+		for _, n := range w.nodes {
+			check := fields{"key": "k", "limits": []string{limit}, "id": "job", "reserve": true}
+			w.call(n, 0, http.MethodPost, "/v1/check", fields{"checks": []any{check}}, nil)
+		}
+		for _, step := range []struct {
+			node  int
+			slots bool
+			want  admin.Reset
+		}{
+			{0, true, admin.Reset{Limits: 1, SlotsFreed: 1, Region: "eu", Note: "each region has its own concurrency slots, and only those in eu were freed"}},
+			{0, false, admin.Reset{Region: "eu", Note: "concurrency slots in regions other than eu are neither counted nor freed"}},
+			{1, false, admin.Reset{SlotsTaken: 1, Region: "us", Note: "1 concurrency slot stays taken: stint reset --slots frees it, " +
+				"even if its request still runs; concurrency slots in regions other than us are neither counted nor freed"}},
+		} {
+			var got admin.Reset
+			w.call(w.nodes[step.node], server.AdminOffset, http.MethodPut, "/v1/reset", fields{"key": "k", "limits": []string{limit}, "slots": step.slots}, &got)
+			if got.Key, got.Reached = "", nil; got != step.want {
+				t.Errorf("a reset at node %d with slots=%v returned %+v, want %+v", step.node, step.slots, got, step.want)
+			}
+			time.Sleep(healTime)
+		}
+	})
+}
