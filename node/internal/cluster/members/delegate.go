@@ -206,9 +206,9 @@ func (d delegate) AckPayload() []byte {
 // NodeMeta returns this node's metadata whenever memberlist announces this node.
 func (d delegate) NodeMeta(int) []byte { return d.selfMeta() }
 
-// NotifyMsg receives greetings and leave messages.
+// NotifyMsg receives greetings, lists of dead members and leave messages.
 func (d delegate) NotifyMsg(b []byte) {
-	if !d.handleGreeting(b) {
+	if !d.handleGreeting(b) && !d.handleDeadList(b) {
 		d.handleEndedRuns(b)
 	}
 }

@@ -9,6 +9,7 @@
 //     run of a node has a start ID. A known name with a new start ID counts as a crash and a join.
 //   - Long network partitions. memberlist forgets a dead member after 30 s, so a longer partition
 //     would never heal. This node keeps trying to join its seeds and all dead members (join.go).
+//     A new node learns of those from the others (deadlist.go).
 //   - Graceful leaves. memberlist reports a leave and a crash in the same way. So a leaving node
 //     first notifies every member, and the members tell each other (leave.go).
 //   - Missed gossip. memberlist repairs a missed broadcast only every 30 s. Here probe replies reveal

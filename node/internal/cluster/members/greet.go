@@ -35,7 +35,7 @@ const (
 	disputeWarnAfter = 2 * time.Second
 )
 
-// greetLoop greets new members, and warns if none of their gossip arrives at this node.
+// greetLoop greets new members, tells them of dead ones, and warns if none of their gossip arrives at this node.
 func (m *Members) greetLoop() {
 	tick := time.NewTicker(greetPause)
 	defer tick.Stop()
@@ -49,6 +49,7 @@ func (m *Members) greetLoop() {
 			return
 		case <-m.memberJoined:
 		case <-tick.C:
+			m.sendDeadList()
 			if !m.View().NoGossip {
 				silentSince = time.Now()
 			} else if time.Since(silentSince) >= greetWarnAfter {

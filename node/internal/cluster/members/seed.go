@@ -111,7 +111,13 @@ func (m *Members) describeSeeds(v *View) {
 	defer m.seedsMu.Unlock()
 	v.Alone = true
 	others, known := map[netip.AddrPort]bool{}, true // true for an address that a seed still has
+	silent := map[netip.AddrPort]bool{}
 	for _, s := range m.seeds {
+		for _, a := range s.addrs {
+			if state := s.outcomes[a].State; (state == SeedUntried || state == SeedSilent) && m.isOther(a) && m.table.memberAt(a) == "" {
+				silent[a] = true
+			}
+		}
 		v.Seeds = append(v.Seeds, m.seedState(s))
 		v.Alone = v.Alone && s.fixed && s.addrs != nil && !slices.ContainsFunc(s.addrs, m.isOther)
 		known = known && len(s.outcomes) > 0
@@ -121,6 +127,7 @@ func (m *Members) describeSeeds(v *View) {
 			}
 		}
 	}
+	v.SilentSeeds = len(silent)
 	if !known {
 		return
 	}

@@ -64,6 +64,7 @@ type peer struct {
 	addrDisputed bool
 	clocks       []clockOffset // the last two measurements
 	noUDP        bool          // it is suspect, but responds over TCP (udpcheck.go)
+	toldDeath    uint64        // the departure of the last dead member of which this node has told it (deadlist.go)
 	greeted      bool          // this node greets it, or leaves that to others (greet.go)
 }
 
@@ -113,7 +114,7 @@ func (t *table) setLive(name string, addr netip.AddrPort, m meta) {
 	}
 	*p = peer{addr: addr, addrDisputed: disputed, meta: m, latestStart: max(was.latestStart, was.meta.startID)}
 	if sameRun {
-		p.clocks, p.noUDP = was.clocks, was.noUDP
+		p.clocks, p.noUDP, p.toldDeath = was.clocks, was.noUDP, was.toldDeath
 		if was.state == Suspect || was.state == Left { // a leave is final
 			p.state = was.state
 		}

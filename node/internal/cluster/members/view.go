@@ -75,6 +75,9 @@ type View struct {
 	OtherSeeds int
 	// FormerSeeds is how many of those addresses DNS no longer has.
 	FormerSeeds int
+	// SilentSeeds is how many current addresses of seeds have no live member, and have not refused a
+	// connection either. A node may run there, behind a network partition.
+	SilentSeeds int
 	// Alone: this node has no other node to join. It has no seeds, or each seed is an address of
 	// this node. A DNS name never makes a node alone, because each of two pods that start together
 	// may find only itself in DNS.
@@ -91,7 +94,7 @@ type View struct {
 // equal reports whether two views differ at most in Seq.
 func (v *View) equal(o *View) bool {
 	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
-		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds &&
+		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds &&
 		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 
