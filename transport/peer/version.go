@@ -34,6 +34,7 @@ const (
 	versionOfCatchUp  = 11
 	versionOfRelay    = 12
 	versionOfRenewers = 12
+	versionOfRoster   = 12
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.
@@ -54,6 +55,12 @@ func KnowsCatchUp(versions uint8) bool {
 func KnowsRelay(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= versionOfRelay
+}
+
+// KnowsRoster reports whether a member with these WireVersions keeps a roster of the members.
+func KnowsRoster(versions uint8) bool {
+	_, newest := versionRange(versions)
+	return newest >= versionOfRoster
 }
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest

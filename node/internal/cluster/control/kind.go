@@ -41,6 +41,7 @@ const (
 	KindCatchUp
 	KindCatchUpReply
 	KindRelayed
+	KindRoster
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount
@@ -108,7 +109,7 @@ func (k Kind) String() string {
 func (k Kind) onlyLatest() bool {
 	switch k {
 	case KindHolderInfo, KindHolderQuery, KindReplicaBatch, KindHeartbeat, KindPing, KindConfirm, KindConfirmed,
-		KindCatchUp, KindCatchUpReply:
+		KindCatchUp, KindCatchUpReply, KindRoster:
 		return true
 	}
 	return false

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 )
 
 var memberMessages = []testMessage{
@@ -50,6 +51,24 @@ var memberMessages = []testMessage{
 		"seen": &Seen{Name: "node-3", Ago: 1500 * time.Microsecond},
 	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &Seen{Name: "n" + fmt.Sprint(r.IntN(9)), Ago: time.Duration(r.IntN(1e9))}
+	}},
+	{KindRoster, map[string]hold.Message{
+		"roster": &Roster{roster.Message{
+			Roster: roster.Roster{
+				Origin:    1763780000123456789,
+				Seats:     []roster.Seat{{Term: 1, Holder: "node-1"}, {Term: 2, Handovers: 300, Holder: "node-2", Away: true}, {Term: 3}},
+				Proposals: []roster.Proposal{{Index: 2, Term: 4, Holder: "node-3"}},
+			},
+			HasQuorum: true, Yours: 0x0123456789abcdef, Absences: []roster.Absence{{Name: "node-2", For: time.Second}},
+		}},
+	}, func(r random, _ hold.PartitionID) hold.Message {
+		m := &Roster{roster.Message{Roster: roster.Roster{Origin: r.Uint64()}, HasQuorum: r.bool(), Leaving: r.bool(), Yours: r.Uint64(), Unseen: r.bool()}}
+		for range r.IntN(5) {
+			m.Roster.Seats = append(m.Roster.Seats, roster.Seat{Term: r.number(), Handovers: r.number(), Holder: r.name(), Away: r.bool()})
+			m.Roster.Proposals = append(m.Roster.Proposals, roster.Proposal{Index: r.number(), Term: r.number(), Holder: r.name()})
+			m.Absences = append(m.Absences, roster.Absence{Name: r.name(), For: r.duration()})
+		}
+		return m
 	}},
 	{KindCatchUp, map[string]hold.Message{
 		"catch up": &CatchUp{Round: 12, Holds: []hold.ConfirmedHold{{PartitionID: 7, Epoch: 300}, {PartitionID: 4092, Epoch: 3}}},

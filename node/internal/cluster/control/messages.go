@@ -204,6 +204,7 @@ var codecs = [KindCount]codec{
 		f.number(&x.Responding)
 		partitionList(f, &x.Pending, 2, f.partition)
 	}),
+	KindRoster: newCodec("roster", rosterFields),
 
 	// A message that goes through a third member.
 	KindRelayed: newCodec("relayed", relayedFields),

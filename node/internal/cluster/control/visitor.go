@@ -243,10 +243,15 @@ func (f *visitor) nameList(v *[]string, limit int) {
 // partitionList visits a list with at most one element for each partition. An encoded element takes
 // at least minSize bytes.
 func partitionList[T any](f *visitor, v *[]T, minSize int, entry func(*T)) {
+	boundedList(f, v, f.partitions, minSize, entry)
+}
+
+// boundedList visits a list of at most limit elements.
+func boundedList[T any](f *visitor, v *[]T, limit, minSize int, entry func(*T)) {
 	n := uint64(len(*v))
 	f.number(&n)
 	if f.mode == reading && n > 0 {
-		if n > uint64(f.partitions) || n > uint64(len(f.b)/minSize) {
+		if n > uint64(limit) || n > uint64(len(f.b)/minSize) {
 			f.fail(errList)
 			return
 		}

@@ -1,0 +1,231 @@
+package roster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// A missing member may be deciding behind a network partition, with the share of its seat. So while
+// one is missing, the number of seats does not grow, and the shares of the sides add up to at most
+// one. That ends when the majority gives the member up.
+const (
+	// RemoveAfter is how long a member keeps its seat while it is missing or away.
+	RemoveAfter = 10 * time.Minute
+	// ReplaceAfter is how long it keeps its seat while a new member waits for one. It outlasts the
+	// time for which a deploy runs a new node beside the old one.
+	ReplaceAfter = 20 * time.Second
+)
+
+// advanceTimers adds the time since the last step. A member's absence counts only while this node has
+// a quorum. Otherwise a side whose network partition heals would remove the members that it hears last.
+func (k *Keeper) advanceTimers(elapsed time.Duration, members Members) {
+	maps.DeleteFunc(k.absentFor, func(name string, _ time.Duration) bool { return members[name].Heard || !k.HasSeat(name) })
+	for name := range k.seats {
+		if !members[name].Heard && k.hasQuorum {
+			k.absentFor[name] += elapsed
+		}
+	}
+	waits := func(name string) bool { return k.mayTakeSeat(name, members) && members[name].Heard && !k.HasSeat(name) }
+	maps.DeleteFunc(k.waitingFor, func(name string, _ time.Duration) bool { return !waits(name) })
+	for name := range members {
+		if waits(name) {
+			k.waitingFor[name] += elapsed
+		}
+	}
+	if !k.hasQuorum && k.Count(members, members.responds).IsMajority() {
+		k.stuckFor += elapsed
+	} else {
+		k.stuckFor = 0
+	}
+}
+
+func (k *Keeper) mayTakeSeat(name string, members Members) bool {
+	m, e := members[name], k.exchanges[name]
+	return m.Serving && !m.Leaving && (e == nil || !e.isLeaving)
+}
+
+// Newcomers returns the members that serve without a seat, the one that has waited longest first.
+func (k *Keeper) Newcomers() []string {
+	return slices.SortedFunc(maps.Keys(k.waitingFor), func(a, b string) int {
+		return cmp.Or(cmp.Compare(k.waitingFor[b], k.waitingFor[a]), cmp.Compare(a, b))
+	})
+}
+
+// change makes the changes that are up to this node.
+func (k *Keeper) change(members Members) {
+	self := members[k.cfg.Self]
+	if self.Leaving {
+		k.leave(members)
+		return
+	}
+	if !self.Serving {
+		return
+	}
+	k.resumeOwnSeats()
+	k.handOverSpareSeat(members)
+	switch {
+	case k.stuckFor >= k.cfg.Settle:
+		k.foundWithoutTheGone(members)
+	case k.hasQuorum && len(k.roster.Proposals) == 0:
+		if holders := k.dueChanges(members); len(holders) > 0 {
+			k.set(k.roster.propose(holders))
+		}
+	}
+}
+
+func (k *Keeper) ownSeats() (indexes []int) {
+	for i, seat := range k.roster.Seats {
+		if seat.Holder == k.cfg.Self {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+func (k *Keeper) resumeOwnSeats() {
+	for _, i := range k.ownSeats() {
+		if k.roster.Seats[i].Away {
+			k.set(k.roster.handOver(i, k.cfg.Self, false))
+		}
+	}
+}
+
+// handOverSpareSeat gives a newcomer a seat that this node has inherited. It waits until the other
+// members hear the newcomer too. Otherwise they would count the seat for the other side.
+func (k *Keeper) handOverSpareSeat(members Members) {
+	own := k.ownSeats()
+	if len(own) < 2 {
+		return
+	}
+	for _, name := range k.Newcomers() {
+		if members[name].Responds && k.waitingFor[name] >= k.cfg.Settle {
+			k.set(k.roster.handOver(own[len(own)-1], name, false))
+			return
+		}
+	}
+}
+
+// leave gives this node's seats to members that stay. It keeps them if none stays, or if that costs
+// the others nothing. Then the node counts when it returns, even if they have lost a member meanwhile.
+func (k *Keeper) leave(members Members) {
+	keeps := k.mayKeepSeat(members)
+	for _, i := range k.ownSeats() {
+		if heir := k.heir(members); heir != "" && !keeps {
+			k.set(k.roster.handOver(i, heir, false))
+		} else if !k.roster.Seats[i].Away {
+			k.set(k.roster.handOver(i, k.cfg.Self, true))
+		}
+	}
+}
+
+// mayKeepSeat reports whether the others need no more seats for a majority with this node's seat than
+// without it, and are all there.
+func (k *Keeper) mayKeepSeat(members Members) bool {
+	isAbsent := func(seat Seat) bool {
+		return seat.Holder != "" && seat.Holder != k.cfg.Self && (seat.Away || !members[seat.Holder].Heard)
+	}
+	size := k.roster.size()
+	return size%2 == 1 && size > 1 && len(k.seats) == size && len(k.roster.Proposals) == 0 &&
+		!slices.ContainsFunc(k.roster.Seats, isAbsent)
+}
+
+// heir returns the member that stays and has the fewest seats, or "". It picks a member that the others
+// may not hear yet only if there is no other. A member whose release has no roster could not pass a
+// seat on.
+func (k *Keeper) heir(members Members) string {
+	candidates := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(name string) bool {
+		isAway := slices.ContainsFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name && seat.Away })
+		m := members[name]
+		return !k.mayTakeSeat(name, members) || !m.Responds || m.Legacy || isAway
+	})
+	if len(candidates) == 0 {
+		return ""
+	}
+	isNew := func(name string) bool { return !k.HasSeat(name) && k.waitingFor[name] < k.cfg.Settle }
+	return slices.MinFunc(candidates, func(a, b string) int {
+		return cmp.Or(compareFlags(isNew(a), isNew(b)), cmp.Compare(k.seats[a], k.seats[b]))
+	})
+}
+
+// foundWithoutTheGone starts a new roster, because the members that are gone cannot agree to their
+// own removal. Missing members keep their seats.
+func (k *Keeper) foundWithoutTheGone(members Members) {
+	var holders []string
+	for _, seat := range k.roster.agree().Seats {
+		if seat.Holder != "" && !members.isGone(seat) {
+			holders = append(holders, seat.Holder)
+		}
+	}
+	if len(holders) == 0 {
+		holders = []string{k.cfg.Self}
+	}
+	k.Found(holders)
+	k.stuckFor = 0
+}
+
+// dueChanges returns the seats that a quorum should change now, with their new holders.
+func (k *Keeper) dueChanges(members Members) map[int]string {
+	if len(k.absentFor) == 0 && len(k.waitingFor) == 0 && len(k.seats) == k.roster.size() {
+		return nil
+	}
+	isWhole := k.Count(members, func(name string) bool { return members[name].Heard }).IsWhole()
+	changes, newcomers, replaced := map[int]string{}, k.Newcomers(), map[string]bool{}
+	for i, seat := range k.roster.Seats {
+		switch {
+		case seat.Holder == "" || members[seat.Holder].Heard:
+		case len(newcomers) > 0 && k.untilReplaced(seat, newcomers[0], members, isWhole) <= 0:
+			changes[i], replaced[seat.Holder] = newcomers[0], true
+			newcomers = newcomers[1:]
+		case replaced[seat.Holder], members.isGone(seat), k.absentFor[seat.Holder] >= RemoveAfter:
+			changes[i] = ""
+		}
+	}
+	if isWhole && len(changes) == 0 {
+		return k.resize(members, newcomers)
+	}
+	return changes
+}
+
+// resize returns the changes that give each member one seat. No member is missing.
+func (k *Keeper) resize(members Members, newcomers []string) map[int]string {
+	changes, seen := map[int]string{}, map[string]bool{}
+	var vacant, away []int
+	for i, seat := range k.roster.Seats {
+		switch {
+		case seat.Holder == "":
+			vacant = append(vacant, i)
+		case seat.Away || !members[seat.Holder].Heard:
+			away = append(away, i)
+		case seen[seat.Holder]:
+			changes[i] = ""
+		default:
+			seen[seat.Holder] = true
+		}
+	}
+	if len(away) > 1 || (len(away) == 1 && len(seen)%2 == 1) { // these seats would raise the majority
+		clear(changes) // the quorum for their removal may need the spare seats
+		for _, i := range away {
+			changes[i] = ""
+		}
+	}
+	for i := len(k.roster.Seats); len(vacant) < len(newcomers) && i < MaxSeats; i++ {
+		vacant = append(vacant, i)
+	}
+	for i := range min(len(vacant), len(newcomers)) {
+		changes[vacant[i]] = newcomers[i]
+	}
+	return changes
+}
+
+// untilReplaced returns how long a newcomer has yet to wait for the seat of a member that is not heard.
+func (k *Keeper) untilReplaced(seat Seat, newcomer string, members Members, isWhole bool) time.Duration {
+	switch {
+	case isWhole:
+		return 0
+	case seat.Away, members.isGone(seat), members[seat.Holder].Exited: // the holder is not deciding
+		return k.cfg.Settle - k.waitingFor[newcomer]
+	}
+	return ReplaceAfter - min(k.absentFor[seat.Holder], k.waitingFor[newcomer])
+}

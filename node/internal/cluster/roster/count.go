@@ -1,0 +1,70 @@
+package roster
+
+import (
+	"slices"
+	"time"
+)
+
+// A Count is the size of one side of a network partition. Members that are gone count for no side.
+type Count struct {
+	Ours, Whole int // seats
+	// Missing has the members that may be on another side, sorted. A member that is away is in it
+	// only if this side is no majority.
+	Missing []string
+}
+
+// IsWhole reports whether no member is missing.
+func (c Count) IsWhole() bool { return len(c.Missing) == 0 }
+
+// IsMajority reports whether no other side can have as many seats.
+func (c Count) IsMajority() bool { return c.IsWhole() || 2*c.Ours > c.Whole }
+
+// Count counts a side.
+func (k *Keeper) Count(members Members, isOnSide func(name string) bool) Count {
+	ours, theirs := k.roster.tally(isOnSide, members.isGone)
+	c := Count{Ours: ours, Whole: ours + theirs}
+	if theirs == 0 {
+		return c
+	}
+	k.roster.eachSeat(func(versions []Seat) {
+		for _, seat := range versions {
+			if seat.Holder != "" && !members.isGone(seat) && !isOnSide(seat.Holder) && (!seat.Away || ours <= theirs) {
+				c.Missing = append(c.Missing, seat.Holder)
+			}
+		}
+	})
+	slices.Sort(c.Missing)
+	c.Missing = slices.Compact(c.Missing)
+	if c.IsWhole() {
+		c.Whole = c.Ours
+	}
+	return c
+}
+
+// A Removal says when a missing member will lose its seat.
+type Removal struct {
+	Name string
+	// IsPlanned is false while this side has no quorum. It then removes nobody.
+	IsPlanned   bool
+	In          time.Duration
+	Replacement string // the newcomer that waits for the seat, or ""
+}
+
+// Removals returns the plan for each of the missing members.
+func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
+	newcomers := k.Newcomers()
+	for _, name := range missing {
+		i := slices.IndexFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name })
+		r := Removal{Name: name, IsPlanned: k.hasQuorum && !members[name].Heard}
+		if r.IsPlanned {
+			r.In = RemoveAfter - k.absentFor[name]
+		}
+		if r.IsPlanned && i >= 0 && len(newcomers) > 0 {
+			r.Replacement, newcomers = newcomers[0], newcomers[1:]
+			r.In = min(r.In, k.untilReplaced(k.roster.Seats[i], r.Replacement, members, false))
+		}
+		r.In = max(r.In, 0)
+		list = append(list, r)
+	}
+	return list
+}

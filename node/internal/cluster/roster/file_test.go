@@ -1,0 +1,47 @@
+package roster
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+const format1 = `{"format":1,"origin":7,"seats":[{"term":1,"handovers":2,"holder":"a"},{"term":0,"handovers":0,"holder":""}],` +
+	`"proposals":[{"index":1,"term":1,"holder":"b"}]}` + "\n"
+
+func TestTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a"+FileSuffix)
+	if r, err := Load(path); err != nil || r.Exists() {
+		t.Errorf("without a file: %+v, %v; want no roster", r, err)
+	}
+	r := newRoster(7, []string{"a"}).handOver(0, "a", false).handOver(0, "a", true).propose(map[int]string{1: "b"})
+	if err := Save(path, r); err != nil {
+		t.Fatal(err)
+	}
+	if text, _ := os.ReadFile(path); string(text) != format1 {
+		t.Errorf("got %s, want %s", text, format1)
+	}
+	r.Seats[0].Away = false
+	if got, err := Load(path); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("Load() = %+v, %v; want %+v", got, err, r)
+	}
+}
+
+func TestABadFileIsRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"":           "EOF",
+		format1[:40]: "EOF",
+		strings.Replace(format1, `"format":1`, `"format":2`, 1): "format 2",
+		strings.Replace(format1, `"index":1`, `"index":2`, 1):   "inconsistent",
+	} {
+		path := filepath.Join(t.TempDir(), "a"+FileSuffix)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := Load(path); err == nil || !strings.Contains(err.Error(), want) || r.Exists() {
+			t.Errorf("%q: %+v, %v; want an error with %q", text, r, err, want)
+		}
+	}
+}

@@ -1,0 +1,229 @@
+package roster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// A Member is what a node knows of a member now. The zero value is a member that it has never met.
+type Member struct {
+	StartID  uint64 // of the run that messages go to
+	Responds bool   // to this node
+	Heard    bool   // by this node, or by a member that it has asked
+	Serving  bool   // it may hold partitions
+	Leaving  bool
+	Legacy   bool // its release has no roster
+	Exited   bool // its process has certainly ended, but may restart
+	Left     bool // it has left gracefully
+	Removed  bool // by an operator, or because its process has not restarted
+}
+
+// Members has the members by name, including the node itself.
+type Members map[string]Member
+
+func (ms Members) responds(name string) bool { return ms[name].Responds }
+
+// isGone reports whether a seat's holder is certainly not deciding, and is not expected back.
+func (ms Members) isGone(seat Seat) bool {
+	m := ms[seat.Holder]
+	return m.Removed || (m.Left && !seat.Away)
+}
+
+// A Message tells a member the sender's roster.
+type Message struct {
+	Roster    Roster
+	HasQuorum bool // the sender reaches a quorum of its roster
+	Leaving   bool // the sender must get no seat; gossip says so only later
+	// Yours is the digest of the receiver's roster as the sender last saw it, and Unseen says that
+	// it has seen none. The receiver replies if that is out of date.
+	Yours  uint64
+	Unseen bool
+	// Absences spares a node that has restarted from waiting for a missing member all over again.
+	Absences []Absence
+}
+
+// An Absence is how long a member has not been heard while the others had a quorum.
+type Absence struct {
+	Name string
+	For  time.Duration
+}
+
+// A Config configures a Keeper.
+type Config struct {
+	Self string
+	// Settle is how long it takes until all members have noticed a change. It also is the longest
+	// pause between two calls of Step that counts as time in which the node has listened.
+	Settle time.Duration
+	// NewOrigin returns a Roster.Origin that is not 0, and that no other node picks.
+	NewOrigin func() uint64
+}
+
+// A Keeper has the roster of one node. Call Step several times a second.
+type Keeper struct {
+	cfg    Config
+	roster Roster
+	digest uint64         // of roster
+	seats  map[string]int // roster.seatsByHolder
+
+	lastStep  time.Duration
+	hasQuorum bool
+	exchanges map[string]*exchange
+
+	absentFor  map[string]time.Duration // by holder: see Absence
+	waitingFor map[string]time.Duration // by member that serves without a seat
+	stuckFor   time.Duration            // how long only members that are gone have prevented a quorum
+}
+
+// An exchange is the state of the messages with one run of a member.
+type exchange struct {
+	startID     uint64
+	hasReported bool
+	isLeaving   bool
+	reported    uint64 // the digest of the roster that it last sent
+	sent        uint64 // the digest of the roster that it was last sent
+	sentAt      time.Duration
+	needsReply  bool
+}
+
+// NewKeeper returns a Keeper that starts with a stored roster, or with the zero value.
+func NewKeeper(cfg Config, stored Roster) *Keeper {
+	k := &Keeper{cfg: cfg, exchanges: map[string]*exchange{}, absentFor: map[string]time.Duration{}, waitingFor: map[string]time.Duration{}}
+	k.set(stored)
+	return k
+}
+
+func (k *Keeper) set(r Roster) { k.roster, k.digest, k.seats = r, r.digest(), r.seatsByHolder() }
+
+// Roster returns the current roster, and a digest that changes whenever it does.
+func (k *Keeper) Roster() (r Roster, digest uint64) { return k.roster, k.digest }
+
+// Exists reports whether the node has a roster.
+func (k *Keeper) Exists() bool { return k.roster.Exists() }
+
+// HasSeat reports whether a member holds a seat, or is proposed for one.
+func (k *Keeper) HasSeat(name string) bool { return k.seats[name] > 0 }
+
+// Holders returns the members for which HasSeat is true, sorted.
+func (k *Keeper) Holders() []string { return slices.Sorted(maps.Keys(k.seats)) }
+
+// HasQuorum reports whether the node could change the roster at the last Step.
+func (k *Keeper) HasQuorum() bool { return k.hasQuorum }
+
+// HasReported reports whether a member has told its roster, or that it has none.
+func (k *Keeper) HasReported(name string) bool {
+	e := k.exchanges[name]
+	return e != nil && e.hasReported
+}
+
+// Found replaces the roster with a new one of these members, which must respond.
+func (k *Keeper) Found(holders []string) {
+	k.set(newRoster(k.cfg.NewOrigin(), holders))
+	k.hasQuorum = true
+}
+
+func (k *Keeper) exchangeWith(name string, startID uint64) *exchange {
+	e := k.exchanges[name]
+	if e == nil || e.startID < startID {
+		e = &exchange{startID: startID, needsReply: true}
+		k.exchanges[name] = e
+	}
+	return e
+}
+
+// Receive handles a member's message. The next Step replies to it.
+func (k *Keeper) Receive(from string, startID uint64, m *Message) {
+	e := k.exchangeWith(from, startID)
+	if e.startID != startID || !m.Roster.isValid() {
+		return
+	}
+	e.hasReported, e.reported = true, m.Roster.digest()
+	e.isLeaving = m.Leaving
+	switch {
+	case e.reported == k.digest:
+	case m.Roster.Origin == k.roster.Origin:
+		k.set(k.roster.merge(m.Roster))
+	case k.prefers(m):
+		k.set(m.Roster.merge(m.Roster)) // sorts its proposals
+		k.hasQuorum = m.HasQuorum
+	}
+	e.needsReply = e.needsReply || m.Unseen || m.Yours != k.digest
+	for _, a := range m.Absences {
+		if k.HasSeat(a.Name) && m.Roster.Origin == k.roster.Origin {
+			k.absentFor[a.Name] = max(k.absentFor[a.Name], a.For)
+		}
+	}
+}
+
+// prefers reports whether a roster of another origin replaces the node's own. A roster that is in use
+// wins against one from an old disk. Of two that are in use, the larger and then the older one wins.
+func (k *Keeper) prefers(m *Message) bool {
+	return cmp.Or(compareFlags(m.Roster.Exists(), k.roster.Exists()), compareFlags(m.HasQuorum, k.hasQuorum),
+		cmp.Compare(m.Roster.size(), k.roster.size()), cmp.Compare(k.roster.Origin, m.Roster.Origin)) > 0
+}
+
+// Step makes the changes that are due, and sends the roster to the members that may lack it.
+func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m *Message)) {
+	elapsed := min(now-k.lastStep, k.cfg.Settle)
+	k.lastStep = now
+	maps.DeleteFunc(k.exchanges, func(name string, _ *exchange) bool { _, known := members[name]; return !known })
+	for name, m := range members {
+		if name != k.cfg.Self && m.Responds && !m.Legacy {
+			k.exchangeWith(name, m.StartID)
+		}
+	}
+	if k.roster.Exists() {
+		k.hasQuorum = k.roster.isQuorum(members.responds)
+		k.advanceTimers(elapsed, members)
+		k.change(members)
+		k.agreeIfConfirmed(members)
+	}
+	k.sendRoster(now, members, send)
+}
+
+// hasSameRoster reports whether a member is known to have this node's roster. A member whose release
+// has no roster counts as long as it responds, because it could never confirm a change.
+func (k *Keeper) hasSameRoster(name string, members Members) bool {
+	if m := members[name]; name == k.cfg.Self || m.Legacy {
+		return m.Responds
+	}
+	return k.HasReported(name) && k.exchanges[name].reported == k.digest
+}
+
+func (k *Keeper) agreeIfConfirmed(members Members) {
+	if len(k.roster.Proposals) > 0 && k.roster.isQuorum(func(name string) bool { return k.hasSameRoster(name, members) }) {
+		k.set(k.roster.agree())
+	}
+}
+
+// IsKnownToAll reports whether all members that respond have this node's roster.
+func (k *Keeper) IsKnownToAll(members Members) bool {
+	for name, m := range members {
+		if m.Responds && !k.hasSameRoster(name, members) {
+			return false
+		}
+	}
+	return true
+}
+
+// resendsPerSettle is how often in Config.Settle a message is repeated until it has had its effect.
+const resendsPerSettle = 4
+
+func (k *Keeper) sendRoster(now time.Duration, members Members, send func(to string, m *Message)) {
+	for name, e := range k.exchanges {
+		if m := members[name]; !m.Responds || m.Legacy {
+			continue
+		}
+		isDue := e.sent != k.digest || now-e.sentAt >= k.cfg.Settle/resendsPerSettle
+		if !e.needsReply && (!isDue || k.hasSameRoster(name, members)) {
+			continue
+		}
+		e.needsReply, e.sent, e.sentAt = false, k.digest, now
+		m := &Message{Roster: k.roster, HasQuorum: k.hasQuorum, Leaving: members[k.cfg.Self].Leaving, Yours: e.reported, Unseen: !e.hasReported}
+		for absent, duration := range k.absentFor {
+			m.Absences = append(m.Absences, Absence{absent, duration})
+		}
+		send(name, m)
+	}
+}
