@@ -95,7 +95,7 @@ func (lp *loop) recordCatchUpReply(from string, reply *control.CatchUpReply) {
 		// The sender hears a member that was not asked. That member may hold a partition that this
 		// node has claimed, at a lower epoch. Against a hold from before the split its epoch would
 		// be higher, and the sender would know it.
-		splitBegan := m.since - 3*lp.wholeCluster.maxSilence
+		splitBegan := m.since - 3*lp.maxSilence
 		for p := range round.epochs {
 			if lp.machine.HeldSince(p) >= splitBegan {
 				delete(round.epochs, p)

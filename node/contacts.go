@@ -33,8 +33,9 @@ type contact struct {
 	// closedRun is the StartID of the last run that closed its connections in order. exitedRun is
 	// the last such run at whose address nothing listened afterwards: see remove.go.
 	closedRun, exitedRun uint64
-	closedAt             time.Duration
+	closedAt, refusedAt  time.Duration
 	heardAt              time.Duration // when its last packet arrived
+	excusedUntil         time.Duration // it is new in the roster, and not missing before then: see roster.go
 	seenByOthersAt       time.Time     // when it last responded to a member that this node asked: see links.go
 }
 
@@ -154,7 +155,7 @@ func (lp *loop) dropContacts() {
 	unused := map[*contact]bool{}
 	for _, c := range lp.contacts.byName.Range {
 		c := c.(*contact)
-		if _, known := lp.view.Get(c.name); !known && !lp.wholeCluster.members[c.name] && c.link.Load() == nil {
+		if _, known := lp.view.Get(c.name); !known && !lp.roster.HasSeat(c.name) && c.link.Load() == nil {
 			unused[c] = true
 		}
 	}

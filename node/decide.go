@@ -98,7 +98,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	default:
 		err = decideOne(part, now, e.Limits, e.Job, e.ID.Hash(), e.Hits, e.Receipt, &a.Outcome)
 	}
-	if err == nil && e.LeaseWanted > 0 && a.Outcome.Allowed && s == nil && a.Via == transport.ViaHolder && rt.mayGrantLease {
+	if err == nil && e.LeaseWanted > 0 && a.Outcome.Allowed && s.allowsLeases(n.onSplit(e.OnSplit)) && a.Via == transport.ViaHolder && rt.mayGrantLease {
 		n.grantLease(now, part, e, a)
 	}
 	return err == nil

@@ -56,8 +56,9 @@
 //     node goes on to deliver it in the background (ends.go).
 //   - The node stalled, because its host was suspended or it got no CPU. Other members may have
 //     claimed its partitions, so it decides nothing until it has queried them (package watchdog).
-//   - There is a network partition, called a split in code. The node counts the members that it
-//     reaches, and applies on_split (split.go, links.go, rejoin.go, catchup.go).
+//   - There is a network partition, called a split in code. The node counts the members of the
+//     roster that it reaches, and applies on_split (roster.go, split.go, links.go, rejoin.go, catchup.go).
+//   - A member is lost. The majority replaces or removes it (package roster, remove.go).
 //   - The other members cannot reach this node. It holds nothing, is not ready, and reports why
 //     (reachability.go, ready.go).
 //

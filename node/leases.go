@@ -17,15 +17,21 @@ import (
 // that holders have leased to this node, and denials that cannot have changed yet. The node uses it
 // only if
 //
-//   - the last tick is fresh, and no member is missing: otherwise another member may have claimed
-//     the partition;
+//   - the last tick is fresh: otherwise another member may have claimed the partition;
+//   - on_split neither lowers the check's limits nor forbids a decision;
 //   - no earlier check on the same key in the request is in flight (workspace.lastRemote): that may
 //     be a refund, which this check must see.
+
+// allowsLeases reports whether missing members leave the check's limits as they are.
+func (n *Node) allowsLeases(c *transport.Check) bool {
+	s := n.split.Load()
+	return s == nil || s.allowsLeases(n.onSplit(c.OnSplit))
+}
 
 // mayUseCache reports whether the lease cache may be able to decide the check. If so, it leaves the
 // check's limit requests in w.
 func (n *Node) mayUseCache(now bucket.Instant, c *transport.Check, key table.KeyHash, w *workspace) bool {
-	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || n.split.Load() != nil {
+	if c.Hits <= 0 || c.Op != bucket.Ask || !n.leases.Has(key.Key) || !n.allowsLeases(c) {
 		return false
 	}
 	w.limits = appendLimitRequests(w.limits[:0], now, c, key)
@@ -58,7 +64,7 @@ func (n *Node) decideFromCache(
 // decideFromLease decides a check that the holder has denied although this node still has a lease:
 // the check was forwarded only to renew it.
 func (n *Node) decideFromLease(c *transport.Check, f *forwardedCheck, d *transport.Decision) bool {
-	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || n.split.Load() != nil {
+	if f.leaseWanted == 0 || f.peerCheck.Outcome.Allowed || !n.allowsLeases(c) {
 		return false
 	}
 	now := n.watchdog.Instant()
@@ -128,7 +134,7 @@ func locksOut(checks []transport.Check) bool {
 
 // leaseToRequest returns the size of the lease to request with a check.
 func (n *Node) leaseToRequest(now bucket.Instant, c *transport.Check, limits []table.LimitRequest) uint32 {
-	if c.Hits <= 0 || c.Op != bucket.Ask || n.split.Load() != nil || !isCacheable(limits) {
+	if c.Hits <= 0 || c.Op != bucket.Ask || !n.allowsLeases(c) || !isCacheable(limits) {
 		return 0
 	}
 	return n.leases.HitsToBorrow(now, limits, uint32(c.Hits))
@@ -154,7 +160,7 @@ func (n *Node) cacheResponse(c *transport.Check, f *forwardedCheck) {
 		return // only responses that come straight from the holder are cached
 	}
 	if !o.Allowed {
-		if n.split.Load() == nil && isStableDenial(c.Limits, o) && !mayBeOutlasted(c, o) {
+		if n.allowsLeases(c) && isStableDenial(c.Limits, o) && !mayBeOutlasted(c, o) {
 			n.leases.AddDenial(f.requestStart, n.clock.Now(), pc.Limits, uint32(pc.Hits), o, from)
 		}
 	} else if known {

@@ -53,9 +53,9 @@ func (lp *loop) lastResponse(c *contact) time.Time {
 func (lp *loop) isQuiet(name string) bool {
 	silence := time.Since(lp.lastResponse(lp.contacts.get(name)))
 	if lp.machine.SlackEndsSoon() { // the reply must be there before it does
-		silence = min(silence, lp.wholeCluster.maxSilence) + lp.machine.HeartbeatSlack() // min prevents an overflow
+		silence = min(silence, lp.maxSilence) + lp.machine.HeartbeatSlack() // min prevents an overflow
 	}
-	return silence > lp.wholeCluster.maxSilence/2
+	return silence > lp.maxSilence/2
 }
 
 // seekQuietMembers asks other members about those that gossip lists as live, but that are silent.
@@ -113,7 +113,7 @@ func (lp *loop) recordFailedLink(link failedLink, relay string) {
 }
 
 func (lp *loop) isRepaired(f linkFailure) bool {
-	return lp.lastTick-f.last > lp.wholeCluster.maxSilence
+	return lp.lastTick-f.last > lp.maxSilence
 }
 
 func (lp *loop) hasFailedLink() bool {

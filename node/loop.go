@@ -8,6 +8,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/cluster/hashkey"
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/cluster/startup"
 	"github.com/stint-limiter/stint/ring"
 )
@@ -64,11 +65,14 @@ type loop struct {
 	lastStartCheck     time.Duration
 	servingSince       time.Time
 	beganAlone         bool   // the node began to serve alone, and has met no member since
+	beganFirst         bool   // the node had no member to join
 	release            func() // closes allReleased
 	finalSnapshotBegun bool   // the final snapshot has begun
 
 	// Connectivity to the other members.
-	wholeCluster wholeCluster               // split.go
+	maxSilence   time.Duration              // a member that is silent for longer is missing
+	roster       rosterState                // roster.go
+	side         roster.Count               // this node's side, as of the last updateSplit
 	healing      healing                    // split.go
 	reachability reachability               // reachability.go
 	minority     minority                   // rejoin.go
@@ -109,6 +113,7 @@ type loop struct {
 // Otherwise a tick would be late, and the node would appear stalled.
 func (lp *loop) run() {
 	defer close(lp.stopped)
+	defer lp.roster.file.close()
 	defer lp.publishStats()
 	t := &lp.cfg.Timers
 	tick := time.NewTicker(t.Tick)
@@ -143,6 +148,7 @@ func (lp *loop) run() {
 				lp.followRoundTrips()
 				lp.checkReachability()
 				lp.seekQuietMembers()
+				lp.updateRoster()
 				lp.updateSplit()
 				lp.updateRejoin()
 				lp.resendRecentEnds()
@@ -180,7 +186,7 @@ func (lp *loop) due(last *time.Duration, every time.Duration) bool {
 
 // housekeep polls slowly changing state, and reports it to the operator.
 func (lp *loop) housekeep() {
-	lp.removeExited()
+	lp.removeDeadMembers()
 	lp.updateLinks()
 	lp.dropContacts()
 	lp.logEvents()

@@ -43,7 +43,7 @@ func (lp *loop) updateView() {
 	if lp.Phase() == Starting && slices.Equal(r.Names(), names) && lp.reachability.mayServe(lp.contactState()) {
 		how := lp.startup.Decide(lp.watchdog.Now(), lp.view, uint64(r.ID()))
 		// Begin fails if the next view has another hash key.
-		if how != startup.Wait && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
+		if how != startup.Wait && lp.hasInheritedRoster() && lp.cfg.HashKey.Begin(lp.hashKey.Hasher) {
 			lp.beginServing(how)
 		}
 	}
@@ -124,7 +124,9 @@ func (lp *loop) updateLinks() {
 		} else if c.goneAt == 0 {
 			c.goneAt = max(lp.lastTick, 1)
 		}
-		if m.Name == lp.cfg.Name || m.State == members.Left || c.removed || (c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink) {
+		// The refusals at the address of a process that has exited show that it has not restarted.
+		isLongDead := c.goneAt != 0 && lp.lastTick-c.goneAt > keepLink && c.exitedRun != m.StartID
+		if m.Name == lp.cfg.Name || m.State == members.Left || c.removed || isLongDead {
 			continue
 		}
 		keep[m.Name] = true

@@ -124,7 +124,7 @@ func New(cfg Config) (*Node, error) {
 			NobodyToJoin: func() bool { return cfg.First || cfg.Gossip.Alone() },
 			JoinWait:     cfg.JoinWait,
 		},
-		wholeCluster: wholeCluster{self: cfg.Name, maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout},
+		maxSilence: maxSilentAttempts * cfg.Timers.CheckTimeout,
 	}
 	lp.machine = hold.New(hold.Config{
 		Name:       cfg.Name,
@@ -165,6 +165,7 @@ func New(cfg Config) (*Node, error) {
 		lp.restore()
 		n.background.Go(func() { n.saver.Run(n.stop) })
 	}
+	lp.startRoster()
 	lp.publishStats()
 	n.clientUsers.Go(n.deliverEnds)
 	go lp.run()

@@ -45,19 +45,20 @@ func (lp *loop) updatePhase() {
 			lp.log.Info("ready", "holds", lp.loopStats.Held, "after", time.Since(lp.servingSince).Round(time.Millisecond))
 		}
 	case Leaving:
-		if lp.machine.MayQuit() {
+		if lp.hasHandedOverSeats() && lp.machine.MayQuit() {
 			lp.release()
 		}
 	}
 }
 
 // hasWaitedForHome reports whether a serving node may become ready. The wait is bounded for
-// partitions that other members hold, but not for those that have no holder.
+// partitions that other members hold, or that it leaves to a majority, but not for those that have no
+// holder.
 func (lp *loop) hasWaitedForHome() bool {
 	if lp.machine.Counts().HomeNotHeld == 0 {
 		return true
 	}
-	return time.Since(lp.servingSince) >= maxHomeWait && lp.machine.Unheld() == 0
+	return time.Since(lp.servingSince) >= maxHomeWait && (lp.machine.Unheld() == 0 || lp.minority.abstains)
 }
 
 // beginServing ends startup. From now on the node may hold partitions.
@@ -65,12 +66,13 @@ func (lp *loop) beginServing(how startup.Mode) {
 	lp.phase.Store(int32(Serving))
 	lp.cannotDecide.Store(false)
 	lp.servingSince = time.Now()
-	lp.beganAlone = how == startup.Alone
+	lp.beganAlone, lp.beganFirst = how == startup.Alone, how == startup.First
+	lp.replaceStaleRoster(how)
+	lp.updateSplit()
 	if lp.beganAlone {
 		lp.log.Warn("no seed reachable, serving alone", "on_split", lp.cfg.OnSplit.String(),
 			"hint", "the node acts as one side of a network partition")
 		lp.mayWarn(stillAlone, 0) // suppresses an immediate repeat
-		lp.updateSplit()
 		return
 	}
 	lp.log.Info("serving", "as", how.String())

@@ -72,7 +72,7 @@ func (lp *loop) recordHeard(m peer.Member) {
 // recordUnreachable records that no process listens at the address of this run of a member.
 func (lp *loop) recordUnreachable(m peer.Member) {
 	if c := lp.contacts.get(m.Name); c.closedRun == m.StartID {
-		c.exitedRun = m.StartID
+		c.exitedRun, c.refusedAt = m.StartID, lp.lastTick
 	}
 	lp.step(hold.Unreachable{Name: m.Name, StartID: m.StartID})
 }
@@ -82,7 +82,7 @@ func (lp *loop) recordUnreachable(m peer.Member) {
 func (lp *loop) recordHungUp(m peer.Member) {
 	c := lp.contacts.get(m.Name)
 	if c.closedRun == m.StartID && c.closedAt-c.heardAt <= lp.cfg.Timers.AnnounceEvery {
-		c.exitedRun = m.StartID
+		c.exitedRun, c.refusedAt = m.StartID, lp.lastTick
 	}
 }
 
@@ -94,6 +94,8 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.deliver(it, true)
 	case *control.Forget:
 		lp.removeMember(m.Name, m.StartID, byOther)
+	case *control.Roster:
+		lp.roster.Receive(it.From, it.StartID, &m.Message)
 	case *control.Seek:
 		lp.answerSeek(it.From, m)
 	case *control.Seen:

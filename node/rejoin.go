@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -51,6 +53,9 @@ type minority struct {
 	abstains   bool
 }
 
+// unknownRun stands for the start ID of a member that this node knows only from the roster.
+const unknownRun = math.MaxUint64
+
 // setOnce sets a flag that many goroutines share, without writing to it again.
 func setOnce(flag *atomic.Bool) {
 	if !flag.Load() {
@@ -93,7 +98,7 @@ func (lp *loop) excuseSilence() {
 
 // updateRejoin follows the split.
 func (lp *loop) updateRejoin() {
-	if lp.rejoin.resumed.Load() && lp.lastTick-lp.resumedAt > lp.wholeCluster.maxSilence {
+	if lp.rejoin.resumed.Load() && lp.lastTick-lp.resumedAt > lp.maxSilence {
 		lp.rejoin.resumed.Store(false)
 	}
 	m, isMinority := &lp.minority, lp.split.Load().isMinority()
@@ -126,17 +131,12 @@ func (lp *loop) updateRejoin() {
 // hearsMajority reports whether most members respond. They exchange holds and entries from then on,
 // although gossip may list them as dead for seconds longer.
 func (lp *loop) hearsMajority() bool {
-	responding := 0
-	for name := range lp.wholeCluster.members {
-		if name == lp.cfg.Name || lp.responds(name) {
-			responding++
-		}
-	}
-	return !lp.beganAlone && 2*responding > len(lp.wholeCluster.members)
+	isOnSide := func(name string) bool { return name == lp.cfg.Name || lp.responds(name) }
+	return !lp.beganAlone && lp.roster.Exists() && lp.roster.Count(lp.roster.members, isOnSide).IsMajority()
 }
 
 func (lp *loop) responds(name string) bool {
-	return time.Since(lp.lastResponse(lp.contacts.get(name))) <= lp.wholeCluster.maxSilence
+	return time.Since(lp.lastResponse(lp.contacts.get(name))) <= lp.maxSilence
 }
 
 // stayApart runs while the node hears no majority.
@@ -147,12 +147,12 @@ func (lp *loop) stayApart() {
 		lp.forgetCaughtUp()
 	}
 	m.round = nil
-	for _, name := range lp.wholeCluster.missing {
+	for _, name := range lp.side.Missing {
 		if m.apart == nil {
 			m.apart = map[string]uint64{}
 		}
-		if member, _ := lp.view.Get(name); m.apart[name] == 0 {
-			m.apart[name] = max(member.StartID, 1)
+		if member, _ := lp.view.Get(name); m.apart[name] == 0 && (member.Serving || !member.Live()) { // one that starts has no entries
+			m.apart[name] = cmp.Or(member.StartID, unknownRun)
 		}
 	}
 }
@@ -182,7 +182,8 @@ func (lp *loop) forgetCaughtUp() {
 // withholds reports whether a partition must not be handed to a member yet. It is
 // hold.Config.Withholds. A member that has restarted has nothing to return.
 func (lp *loop) withholds(partition int, to hold.Peer) bool {
-	return lp.minority.apart[to.Name] == to.StartID && !lp.rejoin.caughtUp[partition].Load()
+	run := lp.minority.apart[to.Name]
+	return (run == to.StartID || run == unknownRun) && !lp.rejoin.caughtUp[partition].Load()
 }
 
 func (lp *loop) setAbstains(abstains bool) {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
@@ -13,6 +14,7 @@ import (
 // partition, so on_split applies. It stops counting as missing once it is removed:
 //
 //   - An operator declares that it will not return.
+//   - The majority gives its seat to a new member, or has missed it for long (package roster).
 //   - Its process has certainly exited, and has not restarted within removeAfter.
 //
 // A process has certainly exited if it closed its connections in order, and its host then refused a
@@ -32,12 +34,25 @@ const (
 	byOther    = "removed by another node"
 )
 
-// removeExited removes the members whose process has exited. It notifies the other members, which
-// may have lost their connections in the middle of a message and cannot tell.
-func (lp *loop) removeExited() {
+// maxRefusalAge is how long a refused connection shows that a process has not restarted, in
+// Timers.AnnounceEvery. After that its host may be behind a network partition.
+const maxRefusalAge = 5
+
+// removeDeadMembers removes the dead members that have no seat in the roster, and those whose process
+// has exited. It notifies the other members of the latter, because they may have lost their
+// connections in the middle of a message and cannot tell.
+func (lp *loop) removeDeadMembers() {
 	for _, m := range lp.view.Members {
-		if c := lp.contacts.get(m.Name); m.State == members.Dead && c.exitedRun == m.StartID && !c.removed && lp.lastTick-c.goneAt > removeAfter {
+		c := lp.contacts.get(m.Name)
+		if lp.lastTick-c.refusedAt > maxRefusalAge*lp.cfg.Timers.AnnounceEvery {
+			c.exitedRun = 0
+		}
+		switch {
+		case m.State != members.Dead || c.removed || lp.responds(m.Name):
+		case c.exitedRun == m.StartID && lp.lastTick-c.goneAt > removeAfter:
 			lp.removeEverywhere(m.Name, m.StartID, "its process exited and did not restart")
+		case lp.roster.HasQuorum() && !lp.roster.HasSeat(m.Name):
+			lp.removeMember(m.Name, m.StartID, "it is not in the majority's roster")
 		}
 	}
 }
@@ -46,7 +61,10 @@ func (lp *loop) removeExited() {
 // longer counts as missing. Forget fails if the member is live or unknown.
 func (n *Node) Forget(name string) error {
 	m, ok := n.cfg.Gossip.View().Get(name)
+	isMissing := func(missing MissingMember) bool { return missing.Name == name }
 	switch {
+	case !ok && slices.ContainsFunc(n.Stats().Missing, isMissing):
+		m.StartID = unknownRun
 	case !ok:
 		return fmt.Errorf("forget %q: unknown member; see /v1/members", name)
 	case m.Live() || name == n.cfg.Name:

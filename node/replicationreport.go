@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/stint-limiter/stint/node/internal/sys/textlist"
 )
 
 // This file reports whether the cluster can lose another node. A crash loses only the last moments
@@ -49,6 +51,9 @@ func (n *Node) Unsettled(reports map[string]*ReplicationReport) []string {
 	if s := n.split.Load(); s.isMinority() && len(reports) > 1 {
 		why = append(why, fmt.Sprintf("%s reaches only %d of %d members, and the others may be deciding behind a network partition "+
 			"(if they are gone for good, remove them with `stint forget`)", n.cfg.Name, s.visible, s.whole))
+	}
+	if newcomers := n.published.Load().Newcomers; len(newcomers) > 0 && !n.split.Load().isMinority() {
+		why = append(why, "the majority does not count "+textlist.Names(newcomers)+" yet")
 	}
 	for _, m := range n.cfg.Gossip.View().Members {
 		if _, responded := reports[m.Name]; m.Live() && !responded {

@@ -42,7 +42,8 @@ type sim struct {
 	hasher table.Hasher // of the cluster that began with the first secret
 	ledger *ledger
 
-	data     string // a directory for snapshots; "": none
+	data     string   // a directory for snapshots; "": none
+	seeds    []string // the hosts in --join of the next nodes that start; nil: a sample of all
 	noLeases bool
 	patience map[string]float64 // what nodes say of their timers, by name
 	// what the nodes of a large cluster share; nil: each node has its own, and work takes no time
@@ -151,6 +152,12 @@ func (s *sim) start(name string, first bool) *simNode {
 	var seeds []string
 	for i := range 8 { // of all names, so that not all seeds are restarted at once
 		seeds = append(seeds, netip.AddrPortFrom(s.addr(s.names[i*len(s.names)/8]), 7072).String())
+	}
+	if s.seeds != nil {
+		seeds = nil
+		for _, seed := range s.seeds {
+			seeds = append(seeds, netip.AddrPortFrom(s.addr(seed), 7072).String())
+		}
 	}
 	transport, err := s.gossip.Listen(netip.AddrPortFrom(ip, 7072))
 	s.must(err)

@@ -115,7 +115,7 @@ func TestWarningsNameMissingMembers(t *testing.T) {
 		s.settle(maxSettleTime)
 		s.crash(c, false)
 		time.Sleep(12 * time.Second)
-		s.wantWarning(a, "missing-members", "from c (dead", "2 of 3", "stint forget")
+		s.wantWarning(a, "missing-members", "from c (dead", "2 of 3", "c will be removed in")
 	})
 }
 

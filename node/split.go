@@ -6,22 +6,20 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
 	"github.com/stint-limiter/stint/transport"
 )
 
-// A split is a suspected network partition: members are missing. The whole cluster is the
-// membership from the last time that none was missing. Members that join in the meantime do not
-// count.
+// A split is a suspected network partition: members of the roster (roster.go) are missing.
 //
 // Gossip needs seconds to detect a missing member. The peer clients detect it sooner: a member that
 // has not responded for half a second is missing. Heartbeats (heartbeat.go) make sure that idle
 // clients get responses too. If other members hear all the silent ones, only links have failed, and
 // there is no split (links.go).
 type split struct {
-	visible int // reachable members of the whole cluster, including this node; below whole, unless that is 0
-	whole   int // 0: unknown, because the node began alone and has no other member's address
+	visible int // the seats of the members that this node reaches, and its own; below whole, unless that is 0
+	whole   int // all seats; 0: unknown, because the node began alone and has no other member's address
 }
 
 // isMinority reports whether this side has at most half of the members. s may be nil.
@@ -37,6 +35,23 @@ func (s *split) decidesNothing(o transport.OnSplit) bool {
 		return s.whole == 0
 	}
 	return false
+}
+
+// allowsLeases reports whether checks with this on_split are decided as if no member were missing. s
+// may be nil.
+func (s *split) allowsLeases(o transport.OnSplit) bool {
+	return s == nil || o == transport.SplitFull || (o == transport.SplitDeny && !s.isMinority())
+}
+
+// exceeds reports whether s has a larger share than o. Either may be nil.
+func (s *split) exceeds(o *split) bool {
+	switch {
+	case s == nil || o == nil:
+		return o != nil
+	case o.whole == 0:
+		return s.whole > 0 && s.visible > o.visible
+	}
+	return s.whole > 0 && s.visible*o.whole > o.visible*s.whole
 }
 
 const (
@@ -102,46 +117,34 @@ func (s *split) denyNoShare(limits []table.LimitRequest, o *bucket.Outcome) {
 	o.Retry, o.Reset = time.Second, time.Second
 }
 
-// wholeCluster remembers the membership from before a network partition. Only the loop uses it.
-type wholeCluster struct {
-	self       string
-	maxSilence time.Duration   // a member that is silent for longer is missing
-	members    map[string]bool // all members when none was missing, without those that have left since
-	missing    []string        // the missing members at the last findSplit, sorted
+// countSide counts this node's side against the roster.
+func (lp *loop) countSide() roster.Count {
+	all := lp.roster.members
+	isLive := func(name string) bool { // a member that gossip has declared dead is missing until it is back in the ring
+		m, known := lp.view.Get(name)
+		return m.Live() && known
+	}
+	count := lp.roster.Count(all, func(name string) bool {
+		return all[name].Heard && (isLive(name) || lp.lastTick < lp.contacts.get(name).excusedUntil)
+	})
+	if count.IsWhole() {
+		return count
+	}
+	// In a split only direct responses count. Otherwise two nodes that no relay connects could both
+	// count a majority.
+	return lp.roster.Count(all, func(name string) bool { return name == lp.cfg.Name || (lp.responds(name) && isLive(name)) })
 }
 
-// findSplit returns nil if no member is missing. heard returns when a member last responded, and
-// whether it was removed. A removed member is not missing.
-func (c *wholeCluster) findSplit(now time.Time, v *members.View, heard func(name string) (at time.Time, removed bool)) *split {
-	present, next := map[string]bool{c.self: true}, map[string]bool{c.self: true}
-	for _, m := range v.Members {
-		if m.State == members.Left {
-			delete(c.members, m.Name)
-		}
-		if at, _ := heard(m.Name); m.Name != c.self && m.Live() && now.Sub(at) <= c.maxSilence {
-			present[m.Name] = true
-			// A new member does not count yet. If the others could not reach it, they would take it
-			// for a missing member that may be deciding.
-			if c.members[m.Name] || (m.Serving && !m.Unreached) {
-				next[m.Name] = true
-			}
-		}
+// findSplit returns nil if no member is missing.
+func (lp *loop) findSplit() *split {
+	switch responding := lp.countResponding(); {
+	case !lp.side.IsWhole():
+		return &split{lp.side.Ours, lp.side.Whole}
+	case lp.beganAlone:
+		return splitAlone(lp.view.OtherSeeds)
+	case !lp.roster.Exists() && responding <= lp.view.SilentSeeds && !lp.beganFirst:
+		return &split{responding, responding + lp.view.SilentSeeds}
 	}
-	c.missing = nil
-	for name := range c.members {
-		switch _, removed := heard(name); {
-		case present[name]:
-		case removed:
-			delete(c.members, name)
-		default:
-			c.missing = append(c.missing, name)
-		}
-	}
-	slices.Sort(c.missing)
-	if len(c.missing) > 0 {
-		return &split{len(c.members) - len(c.missing), len(c.members)}
-	}
-	c.members = next
 	return nil
 }
 
@@ -175,34 +178,19 @@ type healing struct {
 // mayReplace reports whether split s may replace split was; nil means that no member is missing. A
 // loss of members takes effect immediately, a gain only after the time t.
 func (h *healing) mayReplace(now, t time.Duration, s, was *split) bool {
-	more := was != nil && (s == nil || s.visible > was.visible)
+	more := s.exceeds(was)
 	heard := h.moreHeard.Observe(now, more)
 	return !more || (heard >= t && (h.lastMerge == 0 || now-h.lastMerge >= t))
 }
 
 // updateSplit looks for missing members, and publishes the result in Node.split.
 func (lp *loop) updateSplit() {
-	heard := func(name string) (at time.Time, removed bool) {
-		c := lp.contacts.get(name)
-		return lp.lastResponse(c), c.removed
+	if lp.Phase() == Starting {
+		return // it has yet to connect to the members, and the holders apply on_split to its checks
 	}
-	heardByAny := func(name string) (at time.Time, removed bool) {
-		at, removed = heard(name)
-		if seen := lp.contacts.get(name).seenByOthersAt; seen.After(at) {
-			at = seen
-		}
-		return at, removed
-	}
-	s, was := lp.wholeCluster.findSplit(time.Now(), lp.view, heardByAny), lp.split.Load()
-	if s != nil {
-		// In a split only direct responses count. Otherwise two nodes that no relay connects could
-		// both count a majority.
-		s = lp.wholeCluster.findSplit(time.Now(), lp.view, heard)
-	}
-	lp.beganAlone = lp.beganAlone && len(lp.wholeCluster.members) == 1
-	if lp.beganAlone {
-		s = splitAlone(lp.view.OtherSeeds)
-	}
+	lp.beganAlone = lp.beganAlone && len(lp.servingMembers()) == 1
+	lp.side = lp.countSide()
+	s, was := lp.findSplit(), lp.split.Load()
 	if s != nil || was != nil || lp.hasFailedLink() {
 		lp.expectMerges()
 	}
@@ -213,11 +201,11 @@ func (lp *loop) updateSplit() {
 	case s == nil && was == nil, s != nil && was != nil && *s == *was:
 		return
 	case s == nil:
-		lp.log.Info("all members are reachable, counters merged", "members", len(lp.wholeCluster.members))
+		lp.log.Info("all members are reachable, counters merged", "members", lp.side.Whole)
 	case lp.beganAlone: // already logged
 	case lp.Phase() == Leaving: // most likely the whole cluster is stopping
 	default:
-		lp.log.Warn("members are unreachable", "missing", lp.wholeCluster.missing, "heard", s.visible, "of", s.whole,
+		lp.log.Warn("members are unreachable", "missing", lp.side.Missing, "heard", s.visible, "of", s.whole,
 			"without_one", lp.cfg.OnSplit.String(),
 			"hint", "this may be a network partition; each rule's on_split applies")
 	}

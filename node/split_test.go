@@ -1,103 +1,13 @@
 package node
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
-	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport"
 )
-
-func TestFindSplit(t *testing.T) {
-	now := time.Unix(1000, 0)
-	c := wholeCluster{self: "a", maxSilence: 500 * time.Millisecond}
-	at := map[string]time.Time{}
-	removed := map[string]bool{}
-	view := func(names string, dead string, left string) *members.View {
-		v := &members.View{Members: []members.Member{{Name: "a"}}}
-		for s, list := range map[members.State]string{members.Alive: names, members.Dead: dead, members.Left: left} {
-			for _, n := range list {
-				v.Members = append(v.Members, members.Member{Name: string(n), State: s, Serving: true})
-			}
-		}
-		return v
-	}
-	heard := func(names string) {
-		now = now.Add(time.Second)
-		for _, n := range names {
-			at[string(n)] = now
-		}
-	}
-	for _, step := range []struct {
-		what           string
-		heard          string
-		alive          string
-		dead, left     string
-		forget         string
-		visible, whole int // 0: no member is missing
-	}{
-		{"alone", "", "", "", "", "", 0, 0},
-		{"b joins, and was not heard yet", "", "b", "", "", "", 0, 0},
-		{"b is heard", "b", "b", "", "", "", 0, 0},
-		{"c joins", "bc", "bc", "", "", "", 0, 0},
-		{"c falls silent, gossip has not noticed", "b", "bc", "", "", "", 2, 3},
-		{"gossip has", "b", "b", "c", "", "", 2, 3},
-		{"d joins meanwhile: on neither side", "bd", "bd", "c", "", "", 2, 3},
-		{"b falls silent too: d does not stand in for it", "d", "bd", "c", "", "", 1, 3},
-		{"both are back", "bcd", "bcd", "", "", "", 0, 0},
-		{"d is one of the whole by now", "bc", "bcd", "", "", "", 3, 4},
-		{"d says goodbye", "bc", "bc", "", "d", "", 0, 0},
-		{"c dies", "b", "b", "c", "", "", 2, 3},
-		{"an operator gives it up", "b", "b", "c", "", "c", 0, 0},
-		{"a member of two is missing", "", "b", "", "", "c", 1, 2},
-	} {
-		heard(step.heard)
-		clear(removed)
-		for _, n := range step.forget {
-			removed[string(n)] = true
-		}
-		s := c.findSplit(now, view(step.alive, step.dead, step.left), func(n string) (time.Time, bool) { return at[n], removed[n] })
-		want := (*split)(nil)
-		if step.whole != 0 {
-			want = &split{step.visible, step.whole}
-		}
-		if (s == nil) != (want == nil) || (s != nil && *s != *want) {
-			t.Errorf("%s: %+v, want %+v", step.what, s, want)
-		}
-		if s != nil && (len(c.missing) != s.whole-s.visible || (step.what == "b falls silent too: d does not stand in for it" && !slices.Equal(c.missing, []string{"b", "c"}))) {
-			t.Errorf("%s: %v are missing", step.what, c.missing)
-		}
-	}
-}
-
-// A node that starts and is never reached by gossip goes away again. It has decided nothing, so
-// nobody is missing. A member that starts again still is one.
-func TestANewcomerIsNotMissing(t *testing.T) {
-	now := time.Unix(1000, 0)
-	c := wholeCluster{self: "a", maxSilence: time.Second}
-	missing := func(b ...members.Member) int {
-		s := c.findSplit(now, &members.View{Members: append(b, members.Member{Name: "a"})}, func(string) (time.Time, bool) { return now, false })
-		if s == nil {
-			return 0
-		}
-		return s.whole - s.visible
-	}
-	starting := members.Member{Name: "b"}
-	unreached := members.Member{Name: "b", Serving: true, Unreached: true}
-	serving := members.Member{Name: "b", Serving: true}
-	dead := members.Member{Name: "b", State: members.Dead}
-	for _, step := range []struct {
-		b    members.Member
-		want int
-	}{{starting, 0}, {dead, 0}, {unreached, 0}, {dead, 0}, {serving, 0}, {dead, 1}, {starting, 0}, {dead, 1}} {
-		if got := missing(step.b); got != step.want {
-			t.Errorf("%+v: %d missing, want %d", step.b, got, step.want)
-		}
-	}
-}
 
 // A side's share falls at once. It rises only after the other members are heard for a while, and no
 // returned entries come in any more.

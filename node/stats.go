@@ -145,6 +145,10 @@ type Stats struct {
 	ReplicationLag time.Duration
 	// Visible is how many of the Whole cluster's members this node reaches now.
 	Visible, Whole int
+	// Missing has the members of the roster that do not respond, and Newcomers the members that serve
+	// but are not in the roster yet.
+	Missing   []MissingMember
+	Newcomers []string
 
 	Table   table.Stats
 	Control *control.Stats
@@ -184,7 +188,8 @@ func (lp *loop) publishStats() {
 		s.Unheld = lp.machine.Unheld()
 	}
 	_, s.ReplicationLag = lp.machine.ReplicationLag(lp.changes)
-	s.Whole = len(lp.wholeCluster.members)
+	s.Missing, s.Newcomers = lp.missingMembers(), lp.roster.Newcomers()
+	s.Whole = max(lp.side.Whole, 1)
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {
 		s.Visible, s.Whole = x.visible, x.whole

@@ -93,11 +93,16 @@ func (lp *loop) updateWarnings() {
 }
 
 func (lp *loop) missingWarning() string {
-	missing, whole := lp.wholeCluster.missing, len(lp.wholeCluster.members)
-	if lp.warningTimers.missing.Observe(lp.lastTick, len(missing) > 0) < reportFaultAfter/2 || lp.Phase() != Serving {
+	missing, lacksRoster := lp.side.Missing, !lp.roster.Exists() && !lp.beganAlone && lp.findSplit() != nil
+	if lp.warningTimers.missing.Observe(lp.lastTick, len(missing) > 0 || lacksRoster) < reportFaultAfter/2 || lp.Phase() != Serving {
 		return ""
 	}
-	s := &split{whole - len(missing), whole}
+	if lacksRoster {
+		return fmt.Sprintf("%d addresses in --join do not respond, and only %d nodes have started. They count as the minority of "+
+			"a network partition, so each rule's on_split applies. Start the other nodes, repair the network, or correct --join.",
+			lp.view.SilentSeeds, lp.countResponding())
+	}
+	s := &split{lp.side.Ours, lp.side.Whole}
 	effect := "Each rule's on_split applies"
 	if s.isMinority() {
 		effect = "It is in the minority, so it decides no checks with on_split deny, and only a share with on_split share"
@@ -106,9 +111,16 @@ func (lp *loop) missingWarning() string {
 	if !slices.ContainsFunc(missing, func(name string) bool { return lp.contacts.get(name).exitedRun == 0 }) {
 		cause = "dead, the process has exited"
 	}
-	return fmt.Sprintf("No response from %s (%s). This node reaches %d of %d members. %s. "+
-		"Restart the missing nodes or repair the network. Remove a node that will not return with `stint forget`.",
-		textlist.Names(missing), cause, s.visible, s.whole, effect)
+	remedy := "Restart the missing nodes or repair the network. Remove a node that will not return with `stint forget`."
+	if !s.isMinority() {
+		var outlooks []string
+		for _, m := range lp.missingMembers() {
+			outlooks = append(outlooks, m.Outlook())
+		}
+		remedy = "Restart or replace the missing nodes, or repair the network. " + textlist.Join(outlooks, 3, "; ") + "."
+	}
+	return fmt.Sprintf("No response from %s (%s). This node reaches %d of %d members. %s. %s",
+		textlist.Names(missing), cause, s.visible, s.whole, effect, remedy)
 }
 
 func (lp *loop) roundTripWarning() string {

@@ -1,0 +1,230 @@
+package node
+
+import (
+	"hash/fnv"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
+	"github.com/stint-limiter/stint/node/internal/cluster/members"
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
+	"github.com/stint-limiter/stint/node/internal/cluster/startup"
+	"github.com/stint-limiter/stint/node/internal/sys/condtimer"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// This file connects package roster to gossip and to the peer clients. split.go counts against the
+// roster.
+
+// rosterState is the loop's part of the roster.
+type rosterState struct {
+	*roster.Keeper
+	members roster.Members // as of the last updateRoster
+	holders []string       // Keeper.Holders when digest was current
+	digest  uint64
+	file    *rosterFile // nil without Config.Data
+
+	awaited     condtimer.Timer // a starting node lacks only the roster
+	unconfirmed condtimer.Timer // a member lacks the roster of a leaving node
+}
+
+// newcomerGrace is how long a new holder of a seat does not count as missing, in Timers.AnnounceEvery.
+// The roster may travel faster than the gossip that has the member's address.
+const newcomerGrace = 3
+
+// startRoster loads the stored roster. A node that has nobody to join is a cluster of its own,
+// whatever it was before.
+func (lp *loop) startRoster() {
+	var stored roster.Roster
+	if lp.cfg.Data != "" {
+		lp.roster.file, stored = openRosterFile(lp.cfg.Data, lp.cfg.Name, lp.log)
+	}
+	if lp.startup.NobodyToJoin() {
+		stored = roster.Roster{}
+	}
+	lp.roster.Keeper = roster.NewKeeper(roster.Config{Self: lp.cfg.Name, Settle: lp.cfg.Timers.AnnounceEvery, NewOrigin: lp.newOrigin}, stored)
+	lp.roster.members = roster.Members{}
+}
+
+// newOrigin returns the time, with a hash of the node's name in its lowest bits.
+func (n *Node) newOrigin() uint64 {
+	h := fnv.New32a()
+	h.Write([]byte(n.cfg.Name))
+	return uint64(time.Now().UnixNano())&^math.MaxUint16 | uint64(h.Sum32()&math.MaxUint16) | 1
+}
+
+// updateRoster makes the changes of the roster that are due, and exchanges it with the members.
+func (lp *loop) updateRoster() {
+	r := &lp.roster
+	lp.followRoster()
+	lp.describeMembers()
+	if !r.Exists() && lp.mayFoundRoster() {
+		r.Found(lp.servingMembers())
+	}
+	r.Step(lp.lastTick, r.members, func(to string, m *roster.Message) { lp.post(to, &control.Roster{Message: *m}) })
+	lp.followRoster()
+}
+
+// describeMembers fills rosterState.members.
+func (lp *loop) describeMembers() {
+	all, now := lp.roster.members, time.Now()
+	clear(all)
+	for _, name := range lp.roster.holders { // gossip may not know them, for example after a restart of all nodes
+		c := lp.contacts.get(name)
+		all[name] = roster.Member{Heard: lp.lastTick < c.excusedUntil, Removed: c.removed}
+	}
+	for _, m := range lp.view.Members {
+		c, responds := lp.contacts.get(m.Name), lp.responds(m.Name)
+		member := roster.Member{
+			StartID:  m.StartID,
+			Responds: responds,
+			Heard:    responds || now.Sub(c.seenByOthersAt) <= lp.maxSilence || lp.lastTick < c.excusedUntil,
+			Serving:  m.Live() && m.Serving && !m.Unreached,
+			Leaving:  m.Leaving,
+			Legacy:   !peer.KnowsRoster(m.Wire),
+			Exited:   c.exitedRun == m.StartID,
+			Left:     m.State == members.Left,
+			Removed:  c.removed || (m.State == members.Left && lp.lastTick-c.goneAt > removeAfter),
+		}
+		if l := c.link.Load(); l != nil && l.StartID != m.StartID { // gossip does not list this run yet
+			member.Serving, member.Legacy = false, false
+			member.Responds = false // its release is unknown, so it gets no roster
+		}
+		all[m.Name] = member
+	}
+	all[lp.cfg.Name] = roster.Member{Responds: true, Heard: true, Leaving: lp.Phase() == Leaving,
+		Serving: lp.Phase() == Serving && !lp.beganAlone && !lp.reachability.outOfRings}
+}
+
+// followRoster acts on a change of the roster.
+func (lp *loop) followRoster() {
+	r := &lp.roster
+	current, digest := r.Roster()
+	if digest == r.digest {
+		return
+	}
+	r.digest = digest
+	r.file.save(current)
+	was, holders := r.holders, r.Holders()
+	if r.holders = holders; slices.Equal(was, holders) {
+		return
+	}
+	lp.log.Info("roster", "members", holders)
+	if lp.Phase() != Serving || lp.split.Load() != nil {
+		return
+	}
+	for _, name := range holders {
+		if _, found := slices.BinarySearch(was, name); !found && !lp.responds(name) {
+			lp.contacts.get(name).excusedUntil = lp.lastTick + newcomerGrace*lp.cfg.Timers.AnnounceEvery
+		}
+	}
+}
+
+// servingMembers returns this node, and the members that serve and respond to it.
+func (lp *loop) servingMembers() []string {
+	names := []string{lp.cfg.Name}
+	for name, m := range lp.roster.members {
+		if name != lp.cfg.Name && m.Serving && m.Responds {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// countResponding returns how many members respond, including this node and those that are starting.
+func (lp *loop) countResponding() (n int) {
+	for _, m := range lp.roster.members {
+		if m.Responds {
+			n++
+		}
+	}
+	return n
+}
+
+// mayFoundRoster reports whether a node without a roster may found one. A node that is alone founds
+// none, so it accepts that of the first member that it meets. Nodes that have all restarted behind a
+// network partition found none either: they know the other side only as seeds that do not respond.
+func (lp *loop) mayFoundRoster() bool {
+	return lp.Phase() == Serving && len(lp.servingMembers()) > 1 && lp.countResponding() > lp.view.SilentSeeds && lp.haveAllReported()
+}
+
+// haveAllReported reports whether each member that responds has told its roster, or has none to tell.
+func (lp *loop) haveAllReported() bool {
+	for name, m := range lp.roster.members {
+		if name != lp.cfg.Name && m.Responds && !m.Legacy && !lp.roster.HasReported(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasInheritedRoster reports whether a starting node knows on which side of a network partition it
+// is. It waits briefly for members that gossip lists, but that have not responded yet.
+func (lp *loop) hasInheritedRoster() bool {
+	lp.updateRoster()
+	isSilent := func(m members.Member) bool { return m.Live() && !lp.roster.members[m.Name].Responds }
+	isComplete := lp.haveAllReported() && !slices.ContainsFunc(lp.view.Members, isSilent)
+	return isComplete || lp.roster.awaited.Observe(max(lp.lastTick, 1), true) >= 2*lp.maxSilence
+}
+
+// replaceStaleRoster founds a roster when the node begins to serve, if a stored one cannot describe
+// the cluster.
+func (lp *loop) replaceStaleRoster(how startup.Mode) {
+	serving := lp.servingMembers()
+	keepsRoster := func(name string) bool { return name != lp.cfg.Name && !lp.roster.members[name].Legacy }
+	isFirstUpgraded := how == startup.Joined && len(serving) > 1 && !slices.ContainsFunc(serving, keepsRoster)
+	// No node runs at any other seed, so the absent members were stopped or have other names now.
+	isWholeCluster := how == startup.Cold && lp.view.SilentSeeds == 0 && 2*lp.countResponding() > 1+lp.view.OtherSeeds-lp.view.FormerSeeds
+	if isFirstUpgraded || (isWholeCluster && !lp.countSide().IsMajority()) {
+		lp.roster.Found(serving)
+		lp.followRoster()
+	}
+}
+
+// hasHandedOverSeats reports whether the members know what became of a leaving node's seats, or have
+// had the time for it.
+func (lp *loop) hasHandedOverSeats() bool {
+	lp.updateRoster()
+	isKnown := lp.roster.IsKnownToAll(lp.roster.members)
+	return lp.roster.unconfirmed.Observe(lp.lastTick, !isKnown) >= lp.cfg.Timers.AnnounceEvery || isKnown
+}
+
+// A MissingMember is a member of the roster that does not respond.
+type MissingMember struct {
+	Name string `json:"name"`
+	// RemovedInMS is the time until the majority removes it. It is omitted if this node is not in the
+	// majority, which removes nobody.
+	RemovedInMS *int64 `json:"removed_in_ms,omitempty"`
+	// Replacement is the new member that will take its place then.
+	Replacement string `json:"replacement,omitempty"`
+}
+
+func (lp *loop) missingMembers() (list []MissingMember) {
+	for _, r := range lp.roster.Removals(lp.roster.members, lp.side.Missing) {
+		m := MissingMember{Name: r.Name, Replacement: r.Replacement}
+		if c := lp.contacts.get(r.Name); c.exitedRun != 0 && c.goneAt != 0 && r.Replacement == "" {
+			left := max(removeAfter-(lp.lastTick-c.goneAt), 0)
+			if !r.IsPlanned || left < r.In {
+				r.IsPlanned, r.In = true, left
+			}
+		}
+		if r.IsPlanned {
+			m.RemovedInMS = new(r.In.Milliseconds())
+		}
+		list = append(list, m)
+	}
+	return list
+}
+
+// Outlook says for an operator what will become of the member.
+func (m MissingMember) Outlook() string {
+	if m.RemovedInMS == nil {
+		return m.Name + " will not be removed automatically, because this node is not in the majority"
+	}
+	in := (time.Duration(*m.RemovedInMS)*time.Millisecond + time.Second - 1).Truncate(time.Second)
+	if m.Replacement != "" {
+		return m.Name + " will be replaced by " + m.Replacement + " in " + in.String()
+	}
+	return m.Name + " will be removed in " + in.String() + ", or sooner if a new node joins"
+}

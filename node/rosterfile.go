@@ -1,0 +1,58 @@
+package node
+
+import (
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
+	"github.com/stint-limiter/stint/node/internal/sys/datafile"
+	"github.com/stint-limiter/stint/node/internal/sys/saver"
+)
+
+// retryRosterSave is the time until a failed save of the roster is repeated.
+const retryRosterSave = 10 * time.Second
+
+// A rosterFile keeps the roster under Config.Data. It may be nil.
+type rosterFile struct {
+	unsaved atomic.Pointer[roster.Roster]
+	saver   *saver.Saver
+}
+
+// openRosterFile also returns the stored roster, if there is one that can be read.
+func openRosterFile(dir, name string, log *slog.Logger) (*rosterFile, roster.Roster) {
+	path := filepath.Join(dir, name+roster.FileSuffix)
+	stored, err := roster.Load(path)
+	if err != nil {
+		aside, _ := datafile.SetAside(path, "damaged", time.Now()) // if that fails, the next save reports the disk
+		log.Warn("cannot read the roster", "error", err, "renamed_to", aside, "hint", "the node takes the roster from the other members")
+	}
+	f := &rosterFile{}
+	f.saver = saver.Start("the roster", retryRosterSave, func(time.Time, bool) error {
+		r := f.unsaved.Load()
+		if r == nil {
+			return nil
+		}
+		err := roster.Save(path, *r)
+		if err == nil {
+			f.unsaved.CompareAndSwap(r, nil)
+		}
+		return err
+	}, log)
+	return f, stored
+}
+
+// save does not wait for the disk.
+func (f *rosterFile) save(r roster.Roster) {
+	if f != nil {
+		f.unsaved.Store(&r)
+		f.saver.SaveNow()
+	}
+}
+
+func (f *rosterFile) close() {
+	if f != nil {
+		f.saver.Stop(saver.StopTimeout)
+	}
+}
