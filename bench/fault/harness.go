@@ -114,7 +114,7 @@ type Harness struct {
 }
 
 // maxJoining is how many nodes a scenario may add.
-const maxJoining = 2
+const maxJoining = 3
 
 var modes = [...]string{"full", "share", "deny"}
 

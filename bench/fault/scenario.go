@@ -182,6 +182,13 @@ func Scenarios() (all []Scenario) {
 	add("two-kills", "a node is killed, and a minute later the one that has taken over from it, while all keys deny",
 		Scenario{Nodes: 4, losesLeases: true, Lasts: span(100, 35), run: twoKills})
 
+	// Faults that overlap with restarts (scenarios_roster.go).
+	add("lose-all", "each machine of three goes dark under load, and a new one replaces it; then all are restarted; no operator acts",
+		Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: span(130, 130), run: loseAll})
+	add("split-deploy", "a node on each side of a 3/2 network partition restarts, with on_split deny; the sides stay what they are",
+		Scenario{Nodes: 5, Cuts: true, Flags: []string{"--on-split", "deny", "--copies", "2"}, losesLeases: true,
+			Lasts: span(50, 50), run: splitDeploy})
+
 	// Failed links, stalled members and network partitions (scenarios_partition.go,
 	// scenarios_crash.go).
 	add("link", "the link between two of three is cut; the ring does not change",

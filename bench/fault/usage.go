@@ -84,7 +84,7 @@ func (s *Harness) compareUsage() {
 
 func replace(s *Harness) {
 	s.rest(6, 3)
-	for i := range maxJoining {
+	for i := range 2 {
 		s.serve(try.Get(s.cluster.Add()))
 		s.agree()
 		s.leave(s.node(i))
