@@ -38,14 +38,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} is down'
-          description: Prometheus cannot scrape it. The other nodes take over its partitions. If it will not come back, remove it with stint forget.
+          description: Prometheus cannot scrape it. The other nodes take over its partitions. Restart or replace it.
       - alert: StintMembersMissing
         expr: stint_split_members{which="whole"} > ignoring (which) stint_split_members{which="visible"} unless on (job, cluster, namespace) up == 0
         for: 2m
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} cannot reach all members'
-          description: Prometheus can scrape every node, so either there is a network partition or a member is permanently gone. Each side of a network partition decides independently, according to on_split. Run stint members to see which nodes are missing. Remove a node that will not come back with stint forget.
+          description: Prometheus can scrape every node, so either there is a network partition or a member is permanently gone. Each side of a network partition decides independently, according to on_split. Run stint members to see which nodes are missing, and when they will be removed.
       - alert: StintNotReady
         expr: stint_ready == 0
         for: 5m

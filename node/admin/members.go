@@ -24,6 +24,7 @@ func (a *api) members(request *http.Request) (any, error) {
 		NotReady: a.Node.Obstacles(),
 		Warnings: a.Node.Warnings(),
 		Members:  []Member{},
+		Missing:  a.Node.Stats().Missing,
 		You:      access.Owner(request),
 		Open:     a.Access.Open,
 		Regions:  a.regions(),
@@ -97,10 +98,15 @@ func (a *api) forget(r *http.Request) (any, error) {
 	if name == "" {
 		return nil, errors.New("missing member name: use POST /v1/forget?name=NAME")
 	}
+	result := Forgotten{Name: name}
+	if s := a.Node.Stats(); 2*s.Visible <= s.Whole {
+		result.Warning = fmt.Sprintf("this node reached only %d of %d members. If %s is deciding behind a network partition, "+
+			"both sides may now count as the majority, and each admits the whole limit", s.Visible, s.Whole, name)
+	}
 	if err := a.Node.Forget(name); err != nil {
 		return nil, problem(http.StatusConflict, err.Error())
 	}
-	return Forgotten{name}, nil
+	return result, nil
 }
 
 const (

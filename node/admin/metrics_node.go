@@ -186,7 +186,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 			"it confirmed its partitions with the other members before it decided checks again.", s.Pauses)
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)
 	to.metric("split_members",
-		"Members of the whole cluster (whole), and members that this node can reach (visible). "+
+		"Members in the cluster's roster (whole), and members that this node can reach (visible). "+
 			"The two are equal unless a member is missing.", map[string]int{"whole": s.Whole, "visible": s.Visible}, "which")
 }
 

@@ -20,6 +20,8 @@ type Members struct {
 	// Warnings has the faults of the network or the cluster that this node sees now.
 	Warnings []node.Warning `json:"warnings,omitempty"`
 	Members  []Member       `json:"members"`
+	// Missing has the members that this node counts but does not reach, and when they will be removed.
+	Missing []node.MissingMember `json:"missing,omitempty"`
 	// PolicyDifferences has the policies that are not the same on all members.
 	PolicyDifferences []policydiff.Difference `json:"policy_differences,omitempty"`
 	// Open lists the ports of this node that any host that reaches them may use.
@@ -86,6 +88,8 @@ type RefusedPeer struct {
 // Forgotten names the member that was removed.
 type Forgotten struct {
 	Name string `json:"forgotten"`
+	// Warning is set if this node was not in the majority.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Usage is the whole cluster's usage in the last minute.

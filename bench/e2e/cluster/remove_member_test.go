@@ -42,7 +42,10 @@ func TestRemoveMember(t *testing.T) {
 	}
 	becomes(time.Minute, 0, "dead")
 	becomes(time.Minute, 1, "dead")
-	if out, code := forget("n2"); code != kit.ExitOK || !strings.Contains(out, "n2 was removed from the cluster") {
+	if out, _ := kit.Stint(t, "members", "--admin", c.Nodes[0].Admin()); !strings.Contains(out, "n2 will be removed in ") {
+		t.Errorf("stint members does not say when n2 will be removed:\n%s", out)
+	}
+	if out, code := forget("n2"); code != kit.ExitOK || strings.TrimSpace(out) != "n2 was removed from the cluster" {
 		t.Fatalf("forget n2: exit %d: %s; want it removed", code, out)
 	}
 	becomes(10*time.Second, 0, "forgotten")
@@ -50,4 +53,10 @@ func TestRemoveMember(t *testing.T) {
 	if out, code := forget("n2"); code != kit.ExitOK {
 		t.Errorf("second forget n2: exit %d: %s; want 0", code, out)
 	}
+	c.Nodes[1].Kill()
+	kit.Within(t, time.Minute, func() error {
+		out, code := forget("n1")
+		return kit.Unless(code == kit.ExitOK && strings.Contains(out, "warning: this node reached only 1 of 2 members"),
+			"forget n1 in a minority: exit %d: %s; want a warning", code, out)
+	})
 }

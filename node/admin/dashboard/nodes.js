@@ -91,8 +91,7 @@ function memberWarnings(member, self) {
   if (state === "dead" || state === "suspect") {
     const since = member.silent_since_ms;
     const silence = since ? `has been unreachable since ${formatTime(since)}` : "is unreachable";
-    warnings.push(`${name} ${silence}. ${member.why ?? ""} Other nodes take over its partitions. ` +
-      `If it will not come back, run: stint forget ${name}`);
+    warnings.push(`${name} ${silence}. ${member.why ?? ""} Other nodes take over its partitions.`);
   }
   if (member.policies?.refused) warnings.push(`${name} rejected the latest policy push: ${member.policies.refused}`);
   if (patience && self?.patience && patience !== self.patience && (state === "alive" || state === "suspect")) {

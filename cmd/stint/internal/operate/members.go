@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/cmd/stint/internal/exit"
 	"github.com/stint-limiter/stint/cmd/stint/internal/nodeapi"
 	"github.com/stint-limiter/stint/cmd/stint/internal/show"
+	"github.com/stint-limiter/stint/node"
 	"github.com/stint-limiter/stint/node/admin"
 )
 
@@ -72,17 +73,12 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		}
 	}
 	for _, m := range v.Members {
-		if m.State == "dead" {
-			began := show.If(m.SilentSince != 0, " since "+show.Since(m.SilentSince)+" UTC")
-			why := show.If(m.Why != "", show.Plain(m.Why)+" ")
-			fmt.Fprintf(w, "%s is unreachable%s, and other nodes have taken over its partitions. "+
-				"%sIf it will not return, run: stint forget %[1]s\n", show.Plain(m.Name), began, why)
-		}
 		if m.Incompatible {
 			fmt.Fprintf(w, "%s and this node cannot parse each other's messages, so a crash of either loses counters: "+
 				"run the same release on all nodes\n", m.Name)
 		}
 	}
+	writeMissing(v, w)
 	for _, m := range v.Members {
 		if m.CountsOnly {
 			fmt.Fprintf(w, "%s runs an older release: it does not enforce lockouts, "+
@@ -97,6 +93,30 @@ func writeMembers(v *admin.Members, w io.Writer) error {
 		fmt.Fprintf(w, "refused to admit %s at %s: %s\n", show.Plain(r.Name), show.Plain(r.Addr), show.Plain(r.Why))
 	}
 	return nil
+}
+
+// writeMissing writes a line for each member that is dead or missing, with what will become of it.
+func writeMissing(v *admin.Members, w io.Writer) {
+	outlooks := map[string]string{}
+	for _, m := range v.Missing {
+		outlooks[m.Name] = " " + show.Plain(m.Outlook()) + "."
+	}
+	remedy := func(name string) string {
+		isPlanned := func(m node.MissingMember) bool { return m.Name == name && m.RemovedInMS != nil }
+		return show.If(!slices.ContainsFunc(v.Missing, isPlanned), " If it will not return, run: stint forget "+show.Plain(name))
+	}
+	for _, m := range v.Members {
+		if m.State == "dead" {
+			began := show.If(m.SilentSince != 0, " since "+show.Since(m.SilentSince)+" UTC")
+			why := show.If(m.Why != "", " "+show.Plain(m.Why))
+			fmt.Fprintf(w, "%s is unreachable%s, and other nodes have taken over its partitions.%s%s%s\n",
+				show.Plain(m.Name), began, why, outlooks[m.Name], remedy(m.Name))
+			delete(outlooks, m.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(outlooks)) {
+		fmt.Fprintf(w, "%s is missing.%s%s\n", show.Plain(name), outlooks[name], remedy(name))
+	}
 }
 
 // writeRegions writes a table of the queried node's links to other regions. r may be nil.
@@ -204,9 +224,12 @@ func newForget() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget NAME…",
 		Short: "Remove dead members from the cluster",
-		Long: `Remove members that crashed and will not return, so that the other nodes stop
-contacting them and waiting for them. With on_split: share, their share of each limit goes to the
-remaining nodes after 3 seconds (multiplied by --patience), as when a network partition heals.
+		Long: `Remove members that crashed and will not return. The majority of a cluster does that by itself,
+so this is needed only after half of the members or more were lost, or to shorten the wait.
+With on_split: share, their share of each limit goes to the remaining nodes after 3 seconds
+(multiplied by --patience), as when a network partition heals.
+
+Do not run it on the smaller side of a network partition. Both sides would count as the majority.
 
 A member that is alive, or was until a few seconds ago, cannot be removed. A removed member that
 returns joins the cluster again.`,
@@ -215,7 +238,8 @@ returns joins the cluster again.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, name := range args {
-				_, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, nil)
+				var result admin.Forgotten
+				_, err := nodeapi.JSON(nodeapi.ShortWait, http.MethodPost, "/v1/forget?name="+url.QueryEscape(name), nil, &result)
 				if exit.Of(err).Code == exit.Failed {
 					return exit.Usage.With(err) // naming a live member is a usage error
 				}
@@ -223,6 +247,9 @@ returns joins the cluster again.`,
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s was removed from the cluster\n", name)
+				if result.Warning != "" {
+					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", show.Plain(result.Warning))
+				}
 			}
 			return nil
 		},

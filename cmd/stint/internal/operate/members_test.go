@@ -46,6 +46,15 @@ n2 has --patience 3 and this node has 1, so two nodes may decide for the same ke
 n3 and this node disagree about membership: if this lasts more than a few seconds, check the network between them
 refused to admit n9 at 10.0.0.9:7072: it speaks version 9
 `},
+		{"members are missing", `{"ring":"52065a2e","members":[{"name":"n1","state":"dead","checks":"a:1","version":"v1"}],
+			"missing":[{"name":"n1","removed_in_ms":14200,"replacement":"n4"},{"name":"n2","removed_in_ms":570000},{"name":"n3"}]}`, `
+NAME  STATE  PARTITIONS  CHECKS  VERSION  POLICIES  SOURCE
+n1    dead   0           a:1     v1       ?         ?
+ring 52065a2e
+n1 is unreachable, and other nodes have taken over its partitions. n1 will be replaced by n4 in 15s.
+n2 is missing. n2 will be removed in 9m30s, or sooner if a new node joins.
+n3 is missing. n3 will not be removed automatically, because this node is not in the majority. If it will not return, run: stint forget n3
+`},
 		{"zones", `{"ring":"52065a2e","members":[{"name":"n0","state":"alive","partitions":1,"checks":"a:1","version":"v1","zone":"eu-1a"},{"name":"n1","state":"alive","partitions":1,"checks":"a:2","version":"v1"}]}`, `
 NAME  STATE  PARTITIONS  CHECKS  VERSION  POLICIES  SOURCE  ZONE
 n0    alive  1           a:1     v1       ?         ?       eu-1a
