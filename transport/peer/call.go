@@ -123,6 +123,7 @@ func (c *Call) Flush() {
 }
 
 // Wait blocks until every sent check has a result, at most a few milliseconds past the latest deadline.
+// Stalls of this node extend the deadlines.
 func (c *Call) Wait() {
 	c.Flush()
 	n := c.sent
@@ -171,7 +172,7 @@ func (c *Call) Release() {
 // atomic operations may write it.
 func (c *Check) reset() {
 	c.Request = Request{}
-	c.Deadline = time.Time{}
+	c.Deadline, c.Stalled = time.Time{}, 0
 	c.Relayed = nil
 	c.KeepLateDenial = false
 	c.Code = Pending
@@ -205,6 +206,8 @@ func (c *Call) flushLater(s *stream) {
 type Check struct {
 	Request
 	Deadline time.Time
+	// Stalled is what ClientConfig.Stalled returned when Deadline was set. Later stalls extend it.
+	Stalled time.Duration
 	// Relayed is set if this node relays the check for another member. The whole result is then
 	// written to the item, and Outcome is left unchanged.
 	Relayed *RelayItem

@@ -30,6 +30,10 @@ type ClientConfig struct {
 	MaxQueue int
 	// BatchTimeout and CircuitOpen default to the constants of these names.
 	BatchTimeout, CircuitOpen time.Duration
+	// Stalled returns for how long this node has not run, from its start until now. That time does not
+	// count against the deadlines of checks. It is called for each batch, so it must be cheap. It may
+	// be nil.
+	Stalled func(now time.Time) time.Duration
 
 	// LateLease receives a lease whose check expired before it arrived, so that the hits can be
 	// refunded. limits are the check's limits, and are valid only during the call. If LateLease is
@@ -164,8 +168,8 @@ func (c *Client) startStream(id uint8) *stream {
 // Send queues a check. It never blocks. When Call.Wait returns, the check has a Code other than
 // Pending. Send itself may already set Failed, Unsent or Shed.
 //
-// A check with any code except Expired may be sent again, through any client, before the call is
-// released. After Failed it has an ID, so its hits count twice only if another member decides it.
+// A check may be sent again, through any client, before the call is released. After Failed it has an
+// ID, so its hits count twice only if another member decides it. After Expired they may count twice.
 func (c *Client) Send(check *Check) {
 	check.Code, check.Lease = Pending, Lease{}
 	if err := check.Validate(c.cfg.Cluster.Partitions); err != nil {
@@ -251,6 +255,17 @@ func (c *Client) NodeStalled() {
 
 // now returns the nanoseconds since the client was created.
 func (c *Client) now() int64 { return int64(time.Since(c.created)) }
+
+// stalled returns the nanoseconds for which this node had not run at a time by now().
+func (c *Client) stalled(at int64) int64 {
+	if c.cfg.Stalled == nil {
+		return 0
+	}
+	return int64(c.cfg.Stalled(c.created.Add(time.Duration(at))))
+}
+
+// runTime converts a time by now() to the clock of deadlines, which stops while this node is stalled.
+func (c *Client) runTime(at int64) int64 { return at - c.stalled(at) }
 
 // The circuit breaker makes checks fail fast. It is closed while the member responds. It opens for
 // ClientConfig.CircuitOpen when the member does not, and permanently when the client has ended.

@@ -187,3 +187,44 @@ func TestAFullQueueSheds(t *testing.T) {
 		x.close()
 	})
 }
+
+// The batch times out before the node's loop has noticed the stall, so NodeStalled is not called.
+func TestOwnStallDoesNotCountAgainstDeadlines(t *testing.T) {
+	for _, stall := range []time.Duration{60 * time.Millisecond, 3 * BatchTimeout} {
+		bubble.Test(t, func(t *testing.T) {
+			const earlier = time.Hour // the stalls before the checks were sent
+			d := newCounters()
+			began := time.Now()
+			d.before = func(*Entry) { time.Sleep(time.Until(began.Add(stall))) }
+			stalled := func(now time.Time) time.Duration { return earlier + min(now.Sub(began), stall) }
+			x := newPair(t, d, func(pc *ClientConfig, _ *ServerConfig) { pc.Stalled = stalled })
+			defer x.close()
+			c := GetCall(2)
+			defer c.Release()
+			for i := range c.Checks { // the first is in flight, the second is queued
+				check := fill(c, i, 1, 1, perMinute(1, 10))
+				check.Deadline, check.Stalled = began.Add(20*time.Millisecond), earlier
+				x.client.Send(check)
+				c.Flush()
+				synctest.Wait()
+			}
+			c.Wait()
+			if first, second := c.Checks[0].Code, c.Checks[1].Code; first != Decided || second != Decided || d.total(1) != 2 {
+				t.Errorf("stall of %v: codes %d and %d, %d hits spent; want Decided twice, and 2", stall, first, second, d.total(1))
+			}
+			if n := x.client.Stats().CircuitOpened.Load(); n != 0 {
+				t.Errorf("stall of %v: the circuit opened %d times, want 0", stall, n)
+			}
+
+			// Stalls that have ended extend no later check.
+			d.before = func(*Entry) { time.Sleep(BatchTimeout / 2) }
+			check := &c.Checks[0]
+			check.Deadline, check.Stalled = time.Now().Add(20*time.Millisecond), stalled(time.Now())
+			x.client.Send(check)
+			c.Wait()
+			if check.Code != Expired {
+				t.Errorf("after a stall of %v: code %d, want Expired", stall, check.Code)
+			}
+		})
+	}
+}

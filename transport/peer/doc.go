@@ -86,6 +86,8 @@
 // server keeps the connections and responds with StatusAgain. A member that is still waiting then
 // sends the same bytes again.
 //
+// The time of a stall does not count against the deadlines of checks: see ClientConfig.Stalled.
+//
 // # Why not net/http
 //
 // HTTP provides well-known framing and tools. But a general HTTP client retries some requests

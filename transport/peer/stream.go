@@ -77,7 +77,7 @@ type stream struct {
 type queuedCheck struct {
 	check    *Check
 	call     *Call
-	deadline int64  // by Client.now
+	deadline int64  // by Client.runTime
 	ticket   uint32 // the check's ticket when it was queued; any other value means that it is complete
 }
 
@@ -119,7 +119,7 @@ func (s *stream) push(check *Check, deadline int64) Code {
 		return Shed
 	}
 	ticket := atomic.AddUint32(&check.ticket, 1)
-	s.queue = append(s.queue, queuedCheck{check, check.call, deadline, ticket})
+	s.queue = append(s.queue, queuedCheck{check, check.call, deadline - int64(check.Stalled), ticket})
 	if s.sweepAt == 0 || deadline < s.sweepAt {
 		s.arm(deadline)
 	}
@@ -160,10 +160,12 @@ func (s *stream) run() {
 		var took int64
 		if len(s.batch.entries) > 0 {
 			results, code, err := s.send()
-			t := s.client.now() - s.pacer.sentAt
+			now := s.client.now()
+			t := now - s.pacer.sentAt
 			inTime := err == nil && t < int64(s.limit)
-			// otherwise the arrival time of the response is unknown
-			if inTime || s.timedOut || socket.IsTimeout(err) {
+			// Otherwise the arrival time of the response is unknown. And a stall of this node must
+			// not look like a slow member, or checks would be shed.
+			if (inTime || s.timedOut || socket.IsTimeout(err)) && s.client.stalled(now) <= s.batch.stalled {
 				took = t
 				s.client.stats.Latency.Add(time.Duration(took))
 			}
@@ -239,16 +241,18 @@ func (s *stream) buildBatch() (end int) {
 	version := s.client.version.Load()
 	b.id = frame.BatchID(s.senderID, s.sequence+1)
 	b.builtAt, b.stalls = now, s.client.stalls.Load()
+	b.stalled = s.client.stalled(now)
+	runTime := now - b.stalled
 	for end = s.done; end < len(s.flight); end++ {
 		queued := &s.flight[end]
 		if atomic.LoadUint32(&queued.check.ticket) != queued.ticket {
 			continue
 		}
-		if queued.deadline <= now {
+		if queued.deadline <= runTime {
 			s.fail(s.flight[end:end+1], Expired)
 			continue
 		}
-		left := uint16(min((queued.deadline-now)/int64(time.Millisecond), frame.MaxTimeLeft))
+		left := uint16(min((queued.deadline-runTime)/int64(time.Millisecond), frame.MaxTimeLeft))
 		check := queued.check
 		if check.Relay && check.ID.Batch == 0 && len(b.entries) < b.maxEntries {
 			check.ID = frame.CheckID{Batch: b.id, Index: uint16(len(b.entries)) | frame.ExplicitID}

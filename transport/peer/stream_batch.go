@@ -22,8 +22,9 @@ type batch struct {
 	lateLimits []table.LimitRequest
 	builtAt    int64  // by Client.now
 	stalls     uint64 // Client.stalls at that time
+	stalled    int64  // Client.stalled at that time
 	maxEntries int    // at most frame.MaxEntries
-	latest     int64  // the latest deadline of the checks, by Client.now
+	latest     int64  // the latest deadline of the checks, by Client.runTime
 }
 
 // A batchEntry is what the stream needs to complete the check of an entry.

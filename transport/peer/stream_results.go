@@ -143,21 +143,23 @@ func (s *stream) sweep() {
 	}
 	s.sweepAt = 0
 	now := s.client.now()
+	stalled := s.client.stalled(now)
 	lists, next := [][]queuedCheck{s.queue, s.flight[s.done:]}, int64(0)
 	if s.building {
 		lists, next = lists[:1], now
 	}
 	for k, slots := range lists {
 		for i := range slots {
-			switch queued := &slots[i]; {
+			queued := &slots[i]
+			switch due := queued.deadline + stalled; {
 			case atomic.LoadUint32(&queued.check.ticket) != queued.ticket:
-			case queued.deadline <= now:
+			case due <= now:
 				if inFlight := k == 1 && i < s.sent-s.done; inFlight {
 					s.markAbandoned()
 				}
 				s.fail(slots[i:i+1], Expired)
-			case next == 0 || queued.deadline < next:
-				next = queued.deadline
+			case next == 0 || due < next:
+				next = due
 			}
 		}
 	}

@@ -32,6 +32,7 @@ import (
 func (s *stream) send() ([]byte, Code, error) {
 	c, b := s.client, &s.batch
 	began, stalls := c.now(), c.stalls.Load()
+	stalled := b.stalled
 	code, sends := Unsent, 0
 	s.limit, s.timedOut = s.timeLimit(), false
 	for try := 1; ; try++ {
@@ -73,11 +74,14 @@ func (s *stream) send() ([]byte, Code, error) {
 		case errors.As(err, new(httpmsg.StatusError)):
 			c.openCircuit(err)
 			return nil, code, err
-		case c.stalls.Load() != stalls: // after a stall, a failed dial says nothing about the member
+		case c.stalls.Load() != stalls, c.stalled(c.now())-stalled > int64(s.timeout/2):
+			// After a stall, a timeout or a failed dial says nothing about the member. The stream may
+			// run before the node's loop has called NodeStalled.
 			if code == Unsent || !s.resendAfterStall(try) {
 				return nil, code, errStalled
 			}
 			began, stalls = c.now(), c.stalls.Load()
+			stalled = c.stalled(began)
 			continue
 		case errors.Is(err, errConnect) && (code == Unsent || !socket.IsTimeout(err)):
 			c.openCircuit(err)
@@ -104,7 +108,8 @@ func (s *stream) send() ([]byte, Code, error) {
 		blame := !late || (s.stream != frame.RelayStream && !heardSince)
 		stillResponds := late && s.stream != frame.RelayStream && heardSince
 		now = c.now()
-		if stillResponds && now >= until && now < b.latest && try < maxTries {
+		isAwaited := c.runTime(now) < b.latest
+		if stillResponds && now >= until && isAwaited && try < maxTries {
 			// The member is alive and may have decided the batch. Failing over to another member
 			// would count its hits twice.
 			began = now
@@ -113,7 +118,7 @@ func (s *stream) send() ([]byte, Code, error) {
 			continue
 		}
 		timeIsOver := try == maxTries || now >= until
-		if timeIsOver || now >= b.latest {
+		if timeIsOver || !isAwaited {
 			if blame && (timeIsOver || late) {
 				c.openCircuit(err)
 			}
@@ -136,7 +141,7 @@ func (s *stream) send() ([]byte, Code, error) {
 // it decides new batches only if it still does.
 func (s *stream) resendAfterStall(try int) bool {
 	now := s.client.now()
-	if try == maxTries || now >= s.batch.latest {
+	if try == maxTries || s.client.runTime(now) >= s.batch.latest {
 		return false
 	}
 	s.mu.Lock()
