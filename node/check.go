@@ -17,6 +17,8 @@ type workspace struct {
 	remote     []forwardedCheck     // checks that this node did not decide at once, in the request's order
 	remoteKeys [8]uint64            // one-hash Bloom filter of the keys in remote
 
+	deadline deadline // of the checks in remote
+
 	counts *decisionCounts
 	hasher *table.Hasher // hashed the keys of the request
 	// isHashed says that the request is from CheckHashed.
@@ -29,11 +31,10 @@ type workspace struct {
 
 // Check decides the checks of a request. It decides those of this node's partitions locally, and
 // forwards the others. It implements transport.Checker. A zero deadline means
-// transport.DefaultTimeout.
+// transport.DefaultTimeout. Stalls of this node extend the deadline.
 func (n *Node) Check(r *transport.Request) {
 	if n.ends.HasUndos() {
-		setDefaultDeadline(r)
-		n.ends.AwaitUndos(r.Checks, r.Deadline)
+		n.awaitUndos(r)
 	}
 	w := n.workspaces.Get().(*workspace)
 	now := n.decide(r, w, nil)

@@ -110,6 +110,8 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 	call := peer.GetCall(len(batch))
 	defer call.Release()
+	began := time.Now()
+	stalled := n.stalledBy(began)
 	for i := range batch {
 		e, a := batch[i].Entry, batch[i].Result
 		rt := n.routes[e.Partition].Load()
@@ -124,7 +126,7 @@ func (n *Node) Relay(now bucket.Instant, batch []peer.RelayItem) {
 		c := &call.Checks[i]
 		c.Relayed = &batch[i]
 		c.Request = e.Request
-		c.Deadline = time.Now().Add(e.TimeLeft)
+		c.Deadline, c.Stalled = began.Add(e.TimeLeft), stalled
 		c.Epoch, c.Relay = max(e.Epoch, rt.epoch), false
 		rt.holder.send(c)
 	}

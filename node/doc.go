@@ -56,6 +56,7 @@
 //     node goes on to deliver it in the background (ends.go).
 //   - The node stalled, because its host was suspended or it got no CPU. Other members may have
 //     claimed its partitions, so it decides nothing until it has queried them (package watchdog).
+//     Checks wait for that, because the stall extends their deadlines (deadline.go).
 //   - There is a network partition, called a split in code. The node counts the members of the
 //     roster that it reaches, and applies on_split (roster.go, split.go, links.go, rejoin.go, catchup.go).
 //   - A member is lost. The majority replaces or removes it (package roster, remove.go).

@@ -75,6 +75,7 @@ const (
 // forward sends checks to their holders in parallel, and waits for the responses. It retries
 // undecided checks until the deadline, and then applies failure_mode.
 func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
+	w.deadline = n.newDeadline(now, r)
 	call := peer.GetCall(len(w.remote))
 	for k := range w.remote {
 		f, pc := &w.remote[k], &call.Checks[k]
@@ -87,7 +88,6 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		pc.Partition = uint16(f.partition)
 		pc.Hits = c.Hits
 		pc.Receipt = c.Receipt
-		pc.Deadline = r.Deadline
 		pc.AllStates = c.Each
 		pc.OnSplit, pc.Job = n.onSplit(c.OnSplit), w.jobOf(c, f.key)
 		if pc.OnSplit == transport.SplitDeny {
@@ -97,13 +97,14 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		if f.leaseWanted == 0 {
 			f.leaseWanted = n.leaseToRequest(now, c, pc.Limits)
 		}
-		if f.leaseWanted > 0 && time.Until(r.Deadline) < minTimeForLease {
+		if f.leaseWanted > 0 && time.Until(w.deadline.at) < minTimeForLease {
 			f.leaseWanted = 0
 		}
 	}
 	retried := false
 	for first := true; ; first = false {
 		now := n.watchdog.Instant()
+		n.extend(&w.deadline, now)
 		for k := range w.remote {
 			if f := &w.remote[k]; !f.decided {
 				f.sentAs = notSent
@@ -118,14 +119,14 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		call.Wait()
 		left, retryNow := 0, true
 		// If the hash key has changed, a retry would count against another key's entries.
-		late := !time.Now().Before(r.Deadline) || n.hasher.Load() != w.hasher || n.Phase() == Closed
+		late := n.hasPassed(&w.deadline) || n.hasher.Load() != w.hasher || n.Phase() == Closed
 		for k := range w.remote {
 			f := &w.remote[k]
 			if f.decided {
 				continue
 			}
 			if f.sentAs != notSent {
-				n.handleResponse(r, f)
+				n.handleResponse(r, w, f)
 			}
 			if !f.decided && late {
 				n.applyFailureMode(&r.Checks[f.index], &r.Decisions[f.index])
@@ -142,10 +143,13 @@ func (n *Node) forward(now bucket.Instant, r *transport.Request, w *workspace) {
 		retried = true
 		n.stats.retried.Add(uint64(left))
 		if !retryNow {
-			time.Sleep(min(retryPause, max(time.Until(r.Deadline), 0)))
+			n.pause(&w.deadline)
 		}
 	}
 	call.Release()
+	if w.deadline.isExtended && !time.Now().Before(r.Deadline) {
+		n.stats.extended.Add(uint64(len(w.remote)))
+	}
 	if retried {
 		n.undoUnanswered(r, w)
 	}
@@ -193,6 +197,7 @@ func (n *Node) send(r *transport.Request, w *workspace, f *forwardedCheck, now b
 		f.reportedToSuccessorAt = time.Time{}
 	}
 	f.peerCheck.Epoch = max(f.peerCheck.Epoch, rt.epoch)
+	f.peerCheck.Deadline, f.peerCheck.Stalled = w.deadline.at, w.deadline.stalled
 	f.requestStart = n.leases.StartRequest(now)
 	switch {
 	case rt.here():
@@ -252,7 +257,7 @@ func (f *forwardedCheck) sendTo(to *contact, how sendKind) {
 }
 
 // handleResponse sets the decision, or prepares the next attempt.
-func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
+func (n *Node) handleResponse(r *transport.Request, w *workspace, f *forwardedCheck) {
 	c, d := &r.Checks[f.index], &r.Decisions[f.index]
 	switch pc := f.peerCheck; pc.Code {
 	case peer.Decided:
@@ -288,17 +293,8 @@ func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 			}
 		}
 	case peer.Failed, peer.Unsent:
-		// The member may have counted the check before the response was lost. It recognizes a retry,
-		// but its successor does not. The check then counts twice, which admits less. A refund that
-		// counted twice would admit more, so it is retried only if it was never sent. A check for a
-		// job is idempotent.
-		if pc.Code == peer.Failed && c.Hits < 0 && c.Job == 0 {
-			n.applyFailureMode(c, d)
-			f.decided = true
-			return
-		}
-		if pc.Code == peer.Failed && !f.unanswered {
-			f.unanswered, f.unansweredEpoch = true, pc.Epoch
+		if pc.Code == peer.Failed {
+			n.handleUnanswered(c, f, d)
 		}
 		// The next attempt goes to another member.
 		switch f.sentAs {
@@ -314,9 +310,28 @@ func (n *Node) handleResponse(r *transport.Request, f *forwardedCheck) {
 				n.queue.checkFailed(f.partition, rt.epoch)
 			}
 		}
-	default: // the deadline has passed, or the client's queue is full
+	case peer.Expired: // forward retries it only if a stall has extended the deadline since it was sent
+		n.handleUnanswered(c, f, d)
+	default:
+		// The client has shed it. After a stall, the long queue is this node's own doing.
+		if !w.deadline.isRecovering {
+			n.applyFailureMode(c, d)
+			f.decided = true
+		}
+	}
+}
+
+// handleUnanswered handles an attempt that the member may have counted, although no response came.
+//
+// The member recognizes the retry of a failed check, but its successor does not. The check then counts
+// twice, which admits less. A refund that counted twice would admit more, so it is not retried. A
+// check for a job is idempotent.
+func (n *Node) handleUnanswered(c *transport.Check, f *forwardedCheck, d *transport.Decision) {
+	if c.Hits < 0 && c.Job == 0 {
 		n.applyFailureMode(c, d)
 		f.decided = true
+	} else if !f.unanswered {
+		f.unanswered, f.unansweredEpoch = true, f.peerCheck.Epoch
 	}
 }
 

@@ -268,7 +268,8 @@ func (n *Node) returnUnused(ctx context.Context) {
 		batch := pending[:min(len(pending), maxReturnsPerCall)]
 		pending = pending[len(batch):]
 		call := peer.GetCall(len(batch))
-		deadline := time.Now().Add(transport.DefaultTimeout)
+		began := time.Now()
+		deadline, stalled := began.Add(transport.DefaultTimeout), n.stalledBy(began)
 		if last, ok := ctx.Deadline(); ok && last.Before(deadline) {
 			deadline = last
 		}
@@ -280,7 +281,7 @@ func (n *Node) returnUnused(ctx context.Context) {
 			pc.Hits = -int64(r.Hits)
 			pc.Receipt = r.Receipt
 			pc.ReturnsLease = true
-			pc.Deadline, pc.OnSplit = deadline, n.cfg.OnSplit
+			pc.Deadline, pc.Stalled, pc.OnSplit = deadline, stalled, n.cfg.OnSplit
 			n.contacts.get(r.From.Holder).send(pc)
 		}
 		call.Wait()

@@ -214,7 +214,11 @@ func (n *Node) sweep() {
 // check that sees the fresh tick also sees its effects.
 func (lp *loop) tick() {
 	began := lp.watchdog.Read()
-	lp.lastTick = lp.watchdog.Now()
+	now, skippedStall := lp.watchdog.Tick()
+	lp.lastTick = now
+	if skippedStall > 0 { // the state machine does not see it
+		lp.resumeAfterPause(hold.WasPaused{For: skippedStall})
+	}
 	if lp.active.Swap(false) {
 		lp.lastActive = lp.lastTick
 	}

@@ -95,7 +95,6 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
 		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
-		watchdog:    watchdog.New(cfg.Clock, cfg.Timers.MaxTickAge, cfg.readClocks),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
@@ -103,6 +102,9 @@ func New(cfg Config) (*Node, error) {
 		returning:   make(chan struct{}, 1),
 		allReleased: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
+	n.watchdog = watchdog.New(watchdog.Config{
+		Clock: cfg.Clock, Interval: cfg.Timers.Tick, MaxAge: cfg.Timers.MaxTickAge, HasNoPeers: n.hasNoPeers, Read: cfg.readClocks,
+	})
 	leaseTerm := lease.Term
 	if cfg.NoLeases {
 		n.leases.Close()
@@ -180,6 +182,7 @@ func (lp *loop) openLink(m peer.Member, addr string) (*peerLink, error) {
 	l.client, err = lp.cfg.NewClient(peer.ClientConfig{
 		Self: lp.self(), Peer: m, Addr: addr, Cluster: ClusterID(lp.hashKey.Hasher), Log: lp.log,
 		BatchTimeout: t.CheckTimeout, CircuitOpen: t.CircuitOpen, ControlTimeout: t.CheckTimeout,
+		Stalled: lp.stalledBy,
 		LateLease: func(limits []table.LimitRequest, l peer.Lease, epoch uint64) {
 			lp.returnLateLease(limits, l, lease.HoldID{Holder: m.Name, Epoch: epoch})
 		},

@@ -23,6 +23,7 @@ type sharedStats struct {
 	jobs                                      [bucket.Ops][jobResults]atomic.Uint64
 	jobHits                                   [bucket.Ops]atomic.Uint64
 	retried, moved, relayed, relayedForOthers atomic.Uint64
+	extended                                  atomic.Uint64
 	leasesGranted, hitsLeased, hitsReturned   atomic.Uint64
 }
 
@@ -93,6 +94,7 @@ type Stats struct {
 	Jobs             map[string]map[string]uint64
 	JobHits          map[string]uint64
 	Retried          uint64 // forwarded checks that were sent again
+	Extended         uint64 // checks that waited past their deadline, because this node had stalled
 	Moved            uint64 // `moved` responses from other members
 	Relayed          uint64 // checks that a relay passed on, because this node did not reach the holder
 	RelayedForOthers uint64 // checks that this node passed on as a relay
@@ -203,6 +205,7 @@ func (n *Node) Stats() Stats {
 	n.callInLoop(loopTimeout, (*loop).publishStats)
 	s := *n.published.Load()
 	s.Retried = n.stats.retried.Load()
+	s.Extended = n.stats.extended.Load()
 	s.Moved = n.stats.moved.Load()
 	s.Relayed = n.stats.relayed.Load()
 	s.RelayedForOthers = n.stats.relayedForOthers.Load()

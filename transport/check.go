@@ -179,7 +179,8 @@ type Decision struct {
 type Request struct {
 	// Checks holds the checks to decide.
 	Checks []Check
-	// Deadline is the wall-clock time at which undecided checks fall back to the failure mode.
+	// Deadline is the wall-clock time at which undecided checks fall back to the failure mode. A node
+	// extends it if its own process stalls.
 	Deadline time.Time
 	// Decisions holds one entry per check after Checker.Check returns. Check reuses the slice if it
 	// has enough capacity.

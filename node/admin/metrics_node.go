@@ -183,7 +183,9 @@ func collectPartitions(s *node.Stats, to scrape) {
 		"Counters sent to other members for replication, in handoffs, or to a new holder after a failover.", s.EntriesSent)
 	to.metric("wakes_total",
 		"Stalls of this node that exceeded its timeouts. After each, "+
-			"it confirmed its partitions with the other members before it decided checks again.", s.Pauses)
+			"it confirmed its partitions with any other members before it decided checks again.", s.Pauses)
+	to.metric("checks_extended_total",
+		"Checks that waited past their timeout because this node had stalled, instead of getting failure_mode.", s.Extended)
 	to.metric("stopped_seconds_total", "Total time that this node was stalled.", s.PausedFor)
 	to.metric("split_members",
 		"Members in the cluster's roster (whole), and members that this node can reach (visible). "+

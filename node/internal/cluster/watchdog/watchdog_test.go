@@ -11,8 +11,11 @@ import (
 // time pass by the two clocks.
 func newTestWatchdog(gap time.Duration) (p *Watchdog, pass func(mono, wall time.Duration)) {
 	now := Reading{Mono: time.Hour, Wall: time.Hour}
-	p = New(transport.NewClock(), gap, func() Reading { return now })
-	p.Now()
+	p = New(Config{
+		Clock: transport.NewClock(), Interval: gap / 4, MaxAge: gap,
+		HasNoPeers: func() bool { return false }, Read: func() Reading { return now },
+	})
+	p.Tick()
 	return p, func(mono, wall time.Duration) { now.Mono, now.Wall = now.Mono+mono, now.Wall+wall }
 }
 
@@ -59,5 +62,61 @@ func TestSinceTick(t *testing.T) {
 	pass(time.Minute, time.Minute)
 	if d := p.SinceTick(); d != time.Minute {
 		t.Errorf("the last tick is %v old, want a minute", d)
+	}
+}
+
+func TestStallsAt(t *testing.T) {
+	const gap = 80 * time.Millisecond
+	for _, c := range []struct {
+		name       string
+		mono, wall time.Duration // how far each clock has gone since the last tick
+		total      time.Duration
+		wasStale   bool
+	}{
+		{"jitter", gap/4 + 5*time.Millisecond, gap/4 + 5*time.Millisecond, 0, false},
+		{"a short stall", gap, gap, gap - gap/4, false},
+		{"a long stall", time.Second, time.Second, time.Second - gap/4, true},
+		{"a suspension", gap / 4, time.Hour, 0, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, pass := newTestWatchdog(gap)
+			p.PublishTick(p.Read())
+			pass(c.mono, c.wall)
+			now := p.Instant()
+			want := Stalls{Total: c.total}
+			if c.wasStale {
+				want.StaleUntil = now
+			}
+			if got := p.StallsAt(now); got != want {
+				t.Errorf("before the next tick, StallsAt = %+v, want %+v", got, want)
+			}
+			p.PublishTick(p.Read())
+			pass(gap/4, gap/4)
+			if got := p.StallsAt(p.Instant()); got != want {
+				t.Errorf("after the next tick, StallsAt = %+v, want %+v", got, want)
+			}
+		})
+	}
+}
+
+func TestSkipsStallsOnlyWithoutPeers(t *testing.T) {
+	const gap = 80 * time.Millisecond
+	p, pass := newTestWatchdog(gap)
+	isAlone := true
+	p.hasNoPeers = func() bool { return isAlone }
+	for _, want := range []struct {
+		isAlone         bool
+		passed, skipped time.Duration
+	}{{true, gap, time.Second}, {false, time.Second, 0}} {
+		isAlone = want.isAlone
+		before, _ := p.Tick()
+		p.PublishTick(p.Read())
+		pass(time.Second, time.Second)
+		if fresh := p.IsFresh(p.Instant()); fresh != isAlone {
+			t.Errorf("alone %v: the tick is fresh: %v, want %v", isAlone, fresh, isAlone)
+		}
+		if now, skipped := p.Tick(); now-before != want.passed || skipped != want.skipped {
+			t.Errorf("alone %v: %v passed and a stall of %v was skipped; want %v and %v", isAlone, now-before, skipped, want.passed, want.skipped)
+		}
 	}
 }
