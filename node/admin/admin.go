@@ -80,6 +80,8 @@ type Config struct {
 	ExportHistory func(context.Context, *usagehistory.Export) (History, error)
 	// BudgetFaults names the resource budgets that have refused something. It may be nil.
 	BudgetFaults func() []Fault
+	// SaveFaults names the files under --data that cannot be saved now. It may be nil.
+	SaveFaults func() []Fault
 	// RefusalFaults describes the checks that are being refused, and RefusedChecks counts them. Both may be nil.
 	RefusalFaults func() []Fault
 	RefusedChecks func() []RefusedChecks

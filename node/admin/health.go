@@ -76,6 +76,11 @@ func (a *api) writeWarnings(w io.Writer) {
 			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
 		}
 	}
+	if a.SaveFaults != nil {
+		for _, fault := range a.SaveFaults() {
+			fmt.Fprintf(w, "%s: %s\n", fault.Cause, fault.Text)
+		}
+	}
 	if a.BudgetFaults != nil {
 		for _, fault := range a.BudgetFaults() {
 			if fault.Now {

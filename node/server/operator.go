@@ -169,6 +169,7 @@ func (s *Server) newReporter() *status.Reporter {
 		HistoryOverflow:     s.history.Overflow,
 		IsHistoryReplicated: s.history.IsReplicated,
 		BudgetFaults:        s.budgetFaults,
+		SaveFaults:          s.saveFaults,
 		RefusalFaults:       s.refusalFaults,
 		ProxyStats:          s.proxyStats,
 		Regions:             s.regionStatus,

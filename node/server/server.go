@@ -351,6 +351,7 @@ func (s *Server) open(ports listeners) {
 		Messages:        s.budgets.Of(resources.Admin, resources.Messages),
 		Shares:          s.budgetStats,
 		BudgetFaults:    s.budgetFaults,
+		SaveFaults:      s.saveFaults,
 		RefusalFaults:   s.refusalFaults,
 		RefusedChecks:   s.refusedChecks,
 	})

@@ -47,7 +47,7 @@ func (s *Saver) SaveFinal(ctx context.Context) {
 	if err == nil {
 		return
 	}
-	s.countFailure()
+	s.countFailure(err)
 	lost := s.describeLoss(held)
 	s.cfg.Log.Error("final snapshot failed", "error", err, "forgotten", lost,
 		"hint", "the previous snapshot is kept")

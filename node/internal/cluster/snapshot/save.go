@@ -40,7 +40,7 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 	}
 	err := s.prepareReplace(begun)
 	if err == nil && slices.Equal(versions, s.saved) {
-		s.count(func(c *Stats) { c.Saved = begun })
+		s.count(func(c *Stats) { c.Saved, c.Failure = begun, nil })
 		return 0, nil
 	}
 	var size int64
@@ -65,7 +65,7 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 		c.Saves++
 		c.Bytes = size
 		c.Took = took
-		c.Saved = begun
+		c.Saved, c.Failure = begun, nil
 	})
 	if last {
 		s.cfg.Log.Info("snapshot saved", "lines", entries, "bytes", size, "took", took.Round(time.Millisecond).String())
@@ -75,7 +75,7 @@ func (s *Saver) save(timeUp func() bool, last bool) (time.Duration, error) {
 
 // reportFailure counts each failure, and logs the first of several in a row.
 func (s *Saver) reportFailure(err error) {
-	s.countFailure()
+	s.countFailure(err)
 	if !s.failing {
 		s.cfg.Log.Error("cannot save snapshot", "error", err,
 			"hint", "the previous snapshot is kept; hits since then are lost if all nodes stop")

@@ -87,12 +87,15 @@ func TestDiskThatFails(t *testing.T) {
 	if n := strings.Count(h.log.String(), "cannot save"); n != 1 {
 		t.Errorf("the failure was logged %d times; want once", n)
 	}
-	if s := h.saver.Stats(); s.Failures != 2 || s.Saves != 0 || !s.Saved.IsZero() {
-		t.Errorf("Stats() = %+v; want 2 failures and no save", s)
+	if s := h.saver.Stats(); s.Failures != 2 || s.Saves != 0 || !s.Saved.IsZero() || !errors.Is(s.Failure, syscall.ENOSPC) {
+		t.Errorf("Stats() = %+v; want 2 failures for lack of space, and no save", s)
 	}
 	h.saver.replace = datafile.Replace
 	h.save()
 	h.says("snapshot saving recovered")
+	if err := h.saver.Stats().Failure; err != nil {
+		t.Errorf("Stats().Failure = %v after a good save, want nil", err)
+	}
 	h.take("k", "5/1h", 1)
 	h.saver.replace = full
 	h.saver.SaveFinal(context.Background())

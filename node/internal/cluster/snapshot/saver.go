@@ -78,6 +78,7 @@ type Stats struct {
 	Bytes           int64         // size of the last snapshot
 	Took            time.Duration // how long the last save took
 	Saved           time.Time     // when the snapshot on disk was last up to date; zero: never
+	Failure         error         // why the latest save has failed; nil: it has not
 	Restored        int           // partitions that were restored at the start
 	Lost            int           // partitions of the snapshot that could not be used
 }
@@ -95,7 +96,12 @@ func (s *Saver) count(f func(*Stats)) {
 	f(&s.stats)
 }
 
-func (s *Saver) countFailure() { s.count(func(c *Stats) { c.Failures++ }) }
+func (s *Saver) countFailure(err error) {
+	s.count(func(c *Stats) {
+		c.Failures++
+		c.Failure = err
+	})
+}
 
 const (
 	// Every is how often the table is saved if it has changed. If all nodes of a cluster are killed
@@ -133,7 +139,7 @@ func (s *Saver) Run(stop <-chan struct{}) {
 			timer.Reset(max(Every, saveTimeDivisor*took))
 		case <-timer.C:
 			if saving {
-				s.countFailure()
+				s.countFailure(errNotInTime)
 				s.cfg.Log.Error("snapshot save is slow",
 					"file", s.file.path, "after", slowAfter.String(),
 					"hint", "check the disk; hits since the previous snapshot are lost if all nodes stop")

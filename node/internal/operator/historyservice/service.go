@@ -228,6 +228,9 @@ func (h *Service) RecordUnidentified(since, until time.Time) {
 	h.history.RecordUnidentified(since, until)
 }
 
+// SaveFailure returns why the latest save of the history has failed, or nil.
+func (h *Service) SaveFailure() error { return h.saver.Failure() }
+
 // Stats returns nil if the history is only in memory.
 func (h *Service) Stats() *usagehistory.Stats { return h.history.Stats() }
 

@@ -101,6 +101,9 @@ func (k *Keeper) Start(query peerjson.Client, livePeers func() []string) {
 // Stop saves the keys for the last time.
 func (k *Keeper) Stop() { k.saver.Stop(saver.StopTimeout) }
 
+// SaveFailure returns why the latest save of the keys has failed, or nil.
+func (k *Keeper) SaveFailure() error { return k.saver.Failure() }
+
 func (k *Keeper) save(time.Time, bool) error {
 	sets, version := k.config.Store.All()
 	if version == k.savedVersion {

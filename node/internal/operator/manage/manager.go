@@ -122,6 +122,9 @@ func (s *Manager) Start(n *node.Node) {
 // Stop saves the table for the last time.
 func (s *Manager) Stop() { s.saver.Stop(saver.StopTimeout) }
 
+// SaveFailure returns why the latest save of the table has failed, or nil.
+func (s *Manager) SaveFailure() error { return s.saver.Failure() }
+
 // Table returns the node's table.
 func (s *Manager) Table() *overrides.Table { return s.table }
 

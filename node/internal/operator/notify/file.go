@@ -39,6 +39,9 @@ func (n *Notifier) Saved(now time.Time) eventqueue.Saved {
 	return n.machine.Save(now)
 }
 
+// SaveFailure returns why the latest save of the events has failed, or nil.
+func (n *Notifier) SaveFailure() error { return n.saver.Failure() }
+
 // save writes the file if the state has changed.
 func (n *Notifier) save(now time.Time, _ bool) error {
 	n.mu.Lock()

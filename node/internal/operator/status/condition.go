@@ -33,6 +33,7 @@ func (s *Reporter) condition() *admin.Condition {
 	faults := append(c.faults(), backendFaults(s.ProxyStats())...)
 	faults = append(faults, s.BudgetFaults()...)
 	faults = append(faults, s.RefusalFaults()...)
+	faults = append(faults, s.SaveFaults()...)
 	faults = append(faults, s.Regions().Faults()...)
 	for _, w := range s.Node.Warnings() {
 		faults = append(faults, admin.Fault{Cause: string(w.Cause), Now: true, Count: 1, Text: w.Text})

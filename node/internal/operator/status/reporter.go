@@ -41,6 +41,8 @@ type Reporter struct {
 	IsHistoryReplicated func() bool
 	// BudgetFaults names the resource budgets that have refused something.
 	BudgetFaults func() []admin.Fault
+	// SaveFaults names the files under --data that cannot be saved now.
+	SaveFaults func() []admin.Fault
 	// RefusalFaults describes the checks that are being refused.
 	RefusalFaults func() []admin.Fault
 	// ProxyStats returns nil without a proxy.

@@ -2,13 +2,20 @@
 package saver
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 )
 
 // StopTimeout is how long a stopping node waits for its disk.
 const StopTimeout = time.Second
+
+// hangsAfter is how long a save may take before it counts as failed.
+const hangsAfter = 30 * time.Second
+
+var errHangs = errors.New("the disk does not respond")
 
 // A Saver writes a file under --data periodically, using at most a twentieth of the time. It has
 // its own goroutine, because a disk may hang.
@@ -23,6 +30,10 @@ type Saver struct {
 	lastErr  error         // of the final save; valid once saved is closed
 	stopping chan struct{} // closed by Stop
 	saved    chan struct{} // closed when the file was written for the last time
+
+	mu          sync.Mutex // protects the following fields
+	failure     error      // of the latest save that has ended
+	savingSince time.Time  // zero between two saves
 }
 
 // Start saves immediately, and then periodically until Stop.
@@ -38,7 +49,7 @@ func (s *Saver) run() {
 	failing := false
 	for last := false; ; {
 		began := time.Now()
-		err := s.save(began, last)
+		err := s.saveOnce(began, last)
 		switch {
 		case err != nil && last:
 			s.log.Error("cannot save "+s.what, "error", err, "hint", "the latest changes are lost if all nodes stop")
@@ -59,6 +70,31 @@ func (s *Saver) run() {
 			last = true
 		}
 	}
+}
+
+// saveOnce saves, and records the outcome for Failure.
+func (s *Saver) saveOnce(now time.Time, last bool) error {
+	s.mu.Lock()
+	s.savingSince = now
+	s.mu.Unlock()
+	err := s.save(now, last)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failure, s.savingSince = err, time.Time{}
+	return err
+}
+
+// Failure returns why the latest save has failed, or nil if it has not. s may be nil.
+func (s *Saver) Failure() error {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.savingSince.IsZero() && time.Since(s.savingSince) >= hangsAfter {
+		return errHangs
+	}
+	return s.failure
 }
 
 // SaveNow ends the pause before the next save. It does not wait. s may be nil.

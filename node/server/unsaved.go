@@ -1,0 +1,38 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/stint-limiter/stint/node/admin"
+)
+
+// saveFaults returns a fault for each file under Config.Data whose latest save has failed.
+func (s *Server) saveFaults() (faults []admin.Fault) {
+	if s.c.Data == "" {
+		return nil
+	}
+	for _, file := range []struct {
+		what    string
+		failure error
+	}{
+		{"the snapshot of the counters", s.node.Stats().Snapshot.Failure},
+		{"the usage history", s.history.SaveFailure()},
+		{"overrides, blocks and pushed policies", s.manager.SaveFailure()},
+		{"pending webhook events", s.notifier.SaveFailure()},
+		{"JWT keys", s.keys.SaveFailure()},
+	} {
+		if file.failure != nil {
+			text := fmt.Sprintf("This node cannot save %s (%s). It keeps retrying, but the changes are lost if all nodes stop. "+
+				"Free space under --data, or repair the disk.", file.what, oneLine(file.failure))
+			faults = append(faults, admin.Fault{Cause: "disk", Now: true, Count: 1, Text: text})
+		}
+	}
+	return faults
+}
+
+// oneLine returns the first of joined errors. The others follow from it.
+func oneLine(err error) string {
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return first
+}
