@@ -381,6 +381,25 @@ func TestQueuedRequests(t *testing.T) {
 	})
 }
 
+// A node that stalls aborts its queries. The request must not pass before its turn because of that.
+func TestAnInterruptedQueryKeepsTheTurn(t *testing.T) {
+	inCluster(t, func(c *cluster, d *Door) {
+		other := c.start("n1", door.Config{})
+		other.relay.query = func(context.Context, string, []byte) ([]byte, error) {
+			other.relay.query = c.query
+			return nil, net.ErrClosed
+		}
+		c.expectAllowed(d, "/queue", true)
+		v := c.begin(d, get("/queue"))
+		for v.Queued {
+			v = one[Verdict](c, other, WaitPath, "tickets", v.Ticket, "")
+		}
+		if !v.Allowed || v.Error != "" {
+			t.Errorf("the verdict is %+v, want it allowed without an error", v)
+		}
+	})
+}
+
 func TestTheApplicationsAttributesAreTrusted(t *testing.T) {
 	inCluster(t, func(c *cluster, d *Door) {
 		spoofed, given := get("/pro"), get("/pro")

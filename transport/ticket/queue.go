@@ -179,7 +179,7 @@ func (d *Door) awaitOne(ticket string, over <-chan struct{}, timeout time.Durati
 	}
 	o, _, ok := parseTicket(ticket)
 	for ok && o.name != d.self.name {
-		answer, err := d.relay.send(o, &relayed{Report: Report{Ticket: ticket}, Collects: true}, timeout)
+		answer, err := d.askOwner(o, ticket, timeout)
 		if err != nil || answer.Verdict == nil {
 			break
 		}
@@ -193,4 +193,18 @@ func (d *Door) awaitOne(ticket string, over <-chan struct{}, timeout time.Durati
 		}
 	}
 	return d.cannotDecide(errNoTurn)
+}
+
+// askOwner asks for the verdict of a request that waits at another node. A stall of this node
+// interrupts the query, or makes its timeout come late. So it asks once more, unless the owner is gone
+// or was silent for just the timeout.
+func (d *Door) askOwner(o owner, ticket string, timeout time.Duration) (answer, error) {
+	question := &relayed{Report: Report{Ticket: ticket}, Collects: true}
+	began := time.Now()
+	a, err := d.relay.send(o, question, timeout)
+	wasSilent := (time.Since(began) - timeout).Abs() < pollEvery
+	if err == nil || errors.Is(err, ErrGone) || wasSilent {
+		return a, err
+	}
+	return d.relay.send(o, question, timeout)
 }
