@@ -156,6 +156,8 @@ type Stats struct {
 	Control *control.Stats
 	// Snapshot is nil if the node keeps none.
 	Snapshot *snapshot.Stats
+	// RosterSaveFailure says why the latest save of the roster has failed, or is nil.
+	RosterSaveFailure error
 	// Peers has the stats of the client of each other member, by name.
 	Peers map[string]PeerStats
 	// Slow lists the members that often responded late in the last seconds. A response is late
@@ -195,6 +197,9 @@ func (lp *loop) publishStats() {
 	s.Visible = s.Whole
 	if x := lp.split.Load(); x != nil {
 		s.Visible, s.Whole = x.visible, x.whole
+	}
+	if f := lp.roster.file; f != nil {
+		s.RosterSaveFailure = f.saver.Failure()
 	}
 	lp.published.Store(&s)
 }

@@ -12,11 +12,13 @@ func (s *Server) saveFaults() (faults []admin.Fault) {
 	if s.c.Data == "" {
 		return nil
 	}
+	stats := s.node.Stats()
 	for _, file := range []struct {
 		what    string
 		failure error
 	}{
-		{"the snapshot of the counters", s.node.Stats().Snapshot.Failure},
+		{"the snapshot of the counters", stats.Snapshot.Failure},
+		{"the roster of members", stats.RosterSaveFailure},
 		{"the usage history", s.history.SaveFailure()},
 		{"overrides, blocks and pushed policies", s.manager.SaveFailure()},
 		{"pending webhook events", s.notifier.SaveFailure()},

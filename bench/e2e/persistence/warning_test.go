@@ -28,7 +28,7 @@ key: [user]
 rules: { all: { limits: 1/1h } }
 `, webhook.URL)
 	policy := kit.TempFile(t, "shop.yaml", text)
-	_, n := startWithData(t, dir, "--notify-private", "--policy", policy)
+	c, n := startWithData(t, dir, "--notify-private", "--policy", policy)
 	others := kit.FillVolume(t, dir)
 
 	// Change what is in each file.
@@ -39,6 +39,9 @@ rules: { all: { limits: 1/1h } }
 	kit.Expect(t, kit.ExitOK, "is blocked", "block", "user=7", "--admin", n.Admin())
 	kit.WriteFile(t, policy, text+fmt.Sprintf("jwt: [{ issuer: %q, audience: api }]\n", provider.Issuer))
 	kit.SendSIGHUP(t, n)
+	if _, err := c.Add("--data", t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
 
 	health := func() string {
 		out, code := kit.Stint(t, "health", "--admin", n.Admin())
@@ -49,7 +52,7 @@ rules: { all: { limits: 1/1h } }
 	}
 	kit.Within(t, time.Minute, func() error {
 		out := health()
-		for _, file := range []string{"the snapshot", "the usage history", "overrides", "pending webhook events", "JWT keys"} {
+		for _, file := range []string{"the snapshot", "the roster", "the usage history", "overrides", "pending webhook events", "JWT keys"} {
 			_, rest, _ := strings.Cut(out, "\nwarning: disk: This node cannot save "+file)
 			if line, _, _ := strings.Cut(rest, "\n"); !strings.Contains(line, "no space left") {
 				return fmt.Errorf("health printed %s; want a warning that there is no space for %s", out, file)
