@@ -52,13 +52,20 @@ func (m *Machine) adjustRoundLimit(c *claim) {
 }
 
 // hasSlowVoter reports whether a voter is in contact but has not replied. The silence of the
-// claim's target proves nothing.
+// claim's target proves nothing, nor does that of a voter that no request reaches.
 func (m *Machine) hasSlowVoter(c *claim) bool {
 	for k := range c.voters {
 		v := &c.voters[k]
-		if v.reply == nil && !v.silent && v.name != c.target.Holder && m.hears(v.name, m.peers.startIDOf(v.name)) {
+		awaited := v.reply == nil && !v.silent && v.name != c.target.Holder
+		if awaited && m.hears(v.name, m.peers.startIDOf(v.name)) && m.reaches(m.peers.byName[v.name]) {
 			return true
 		}
 	}
 	return false
+}
+
+// reaches reports whether the link to a member works. It allows more time than acceptsPackets, because
+// a member that is short of CPU refuses packets during each stall.
+func (m *Machine) reaches(member *peer) bool {
+	return m.now-member.packetAcceptedAt < longSilence*m.timers.CheckTimeout+m.HeartbeatSlack()
 }

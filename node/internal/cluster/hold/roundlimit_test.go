@@ -95,3 +95,36 @@ func TestClaimRequestsBackOff(t *testing.T) {
 		t.Errorf("%d unsure partitions 2 s after the replies resume, want 0", unsure)
 	}
 }
+
+// The packets of one member arrive, but it accepts none, so it never gets a request. That is a failed
+// link and no overload. With one round at a time, the partitions would have no holder for minutes.
+func TestClaimRequestsDoNotBackOffForAFailedLink(t *testing.T) {
+	m := hold.New(hold.Config{Name: "a", StartID: 1, Partitions: 4093, Timers: hold.Patience(1)})
+	now := time.Hour
+	view := hold.ViewChanged{Home: func(int) string { return "a" }, MayHold: true}
+	m.Step(now, hold.Tick{})
+	m.Step(now, view)
+	view.Members = []hold.Peer{{Name: "b", StartID: 2, Serving: true, Unlisted: true}, {Name: "c", StartID: 3, Serving: true}}
+	m.Step(now, view)
+	now += time.Second
+
+	for end := now + time.Second; now < end; now += 20 * time.Millisecond {
+		m.PacketArrived("b", now)
+		m.PacketAccepted("b", now)
+		m.PacketArrived("c", now)
+		var replies []*hold.ClaimReply
+		for _, e := range m.Step(now, hold.Tick{}) {
+			if s, ok := e.(*hold.Send); ok && s.To == "b" {
+				if q, ok := s.Message.(*hold.ClaimRequest); ok {
+					replies = append(replies, &hold.ClaimReply{PartitionID: q.PartitionID, Round: q.Round, Verdict: hold.VerdictPromise})
+				}
+			}
+		}
+		for _, reply := range replies {
+			m.Step(now, &hold.Received{From: "b", StartID: 2, Message: reply})
+		}
+	}
+	if unsure := m.Counts().Unsure; unsure > 0 {
+		t.Errorf("%d unsure partitions 1 s after a pause, want 0", unsure)
+	}
+}
