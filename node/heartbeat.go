@@ -35,7 +35,8 @@ func (lp *loop) sendHeartbeats(heartbeat *hold.Heartbeat) {
 		if m, _ := lp.view.Get(c.name); m.StartID != l.StartID { // gossip does not list this run yet
 			l.post(ping)
 		} else {
-			l.post(heartbeat)
+			l.post(heartbeat) // also over a failed link, to find out when it works again
+			lp.postThroughRelay(c.name, heartbeat)
 		}
 	})
 }

@@ -20,8 +20,8 @@ import (
 //	a ──Seek b──► c      b has not responded to a for half the time that makes it missing
 //	a ◄──Seen b── c      only if b responds to c
 //
-// Returns are not relayed. After a failover or a split, the entries that one end of a failed link
-// has for the other wait until the link works. So the nodes expect merges for as long as it does not.
+// The member that has replied also relays returns (relay.go). If one of the three nodes is too old for
+// that, the entries wait until the link works. So the nodes expect merges for as long as it does not.
 
 // maxSeekHelpers is how many members are asked about a silent one at a time. They are picked anew
 // each time.
@@ -58,9 +58,12 @@ func (lp *loop) isQuiet(name string) bool {
 	return silence > lp.maxSilence/2
 }
 
-// seekQuietMembers asks other members about those that gossip lists as live, but that are silent.
+// seekQuietMembers asks other members about those that are silent, although gossip lists them as live
+// or a return waits for them. After a split, holds arrive seconds before gossip lists their holders.
 func (lp *loop) seekQuietMembers() {
-	isQuiet := func(m members.Member) bool { return m.Name != lp.cfg.Name && m.Live() && lp.isQuiet(m.Name) }
+	isQuiet := func(m members.Member) bool {
+		return m.Name != lp.cfg.Name && (m.Live() || lp.machine.ReturnsTo(m.Name)) && lp.isQuiet(m.Name)
+	}
 	if !slices.ContainsFunc(lp.view.Members, isQuiet) {
 		return
 	}
@@ -100,6 +103,7 @@ func (lp *loop) recordSeen(by string, seen *control.Seen) {
 	if at := time.Now().Add(-seen.Ago); at.After(c.seenByOthersAt) {
 		c.seenByOthersAt = at
 	}
+	lp.recordRelay(seen.Name, by)
 	lp.recordFailedLink(failedLink{lp.cfg.Name, seen.Name}, by)
 }
 
@@ -141,10 +145,25 @@ func (lp *loop) linkWarning() string {
 	}
 	slices.Sort(list)
 	effect := "Those checks take longer"
-	if waiting := lp.machine.Counts().Returning; waiting > 0 {
-		effect += fmt.Sprintf(". The holders of %d partitions have not merged this node's counters, "+
-			"so their limits can be exceeded", waiting)
+	if holders := lp.holdersBeyondRelays(); len(holders) > 0 {
+		effect += fmt.Sprintf(". This node's counters cannot reach %s, so their limits can be exceeded: "+
+			"a node on the way runs a release that does not relay counters", textlist.Names(holders))
 	}
 	return fmt.Sprintf("A network link has failed: %s. %s. Check the routes and the firewall between these nodes.",
 		textlist.Join(list, 3, "; "), effect)
+}
+
+// holdersBeyondRelays returns the members behind a failed link for which this node has entries, and no
+// relay that can carry them.
+func (lp *loop) holdersBeyondRelays() (names []string) {
+	for link, f := range lp.failedLinks {
+		if link.from != lp.cfg.Name || !f.persists() || !lp.machine.ReturnsTo(link.to) || !lp.isQuiet(link.to) {
+			continue
+		}
+		if relay, _ := lp.relayTo(link.to); relay == nil {
+			names = append(names, link.to)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

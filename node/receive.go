@@ -91,7 +91,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 	case *control.Ping:
 	case *hold.Heartbeat:
 		lp.contacts.get(it.From).overrides.Store(&reportedChecksum{m.OverridesChecksum, time.Now()})
-		lp.deliver(it, true)
+		lp.deliver(hold.Received{From: it.From, StartID: it.StartID, Message: m})
 	case *control.Forget:
 		lp.removeMember(m.Name, m.StartID, byOther)
 	case *control.Roster:
@@ -106,27 +106,33 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.recordCatchUpReply(it.From, m)
 	case *hold.ReplicaBatch:
 		lp.handleReplicas(it, m)
+	case *control.Relayed:
+		lp.handleRelayed(peer.Member{Name: it.From, StartID: it.StartID}, m)
 	default:
-		// The entries are staged first, because that may fail. Nothing may fail once the state
-		// machine has decided to store them.
-		fit := false
-		if entries := control.EntriesIn(m); entries != nil {
-			pr := new(table.Prepared)
-			err := lp.prepare(pr, it.From, m.Partition(), entries)
-			fit = err == nil
-			if !fit {
-				lp.events.refused[it.From] = err
-			}
-			lp.prepared = append(lp.prepared, pr)
-		}
-		lp.deliver(it, fit)
+		lp.stageAndDeliver(hold.Received{From: it.From, StartID: it.StartID, Message: m})
 	}
+}
+
+// stageAndDeliver passes a message to the state machine, and sets its EntriesFit. The entries are
+// staged first, because that may fail. Nothing may fail once the state machine has decided to store
+// them.
+func (lp *loop) stageAndDeliver(r hold.Received) {
+	if entries := control.EntriesIn(r.Message); entries != nil {
+		pr := new(table.Prepared)
+		err := lp.prepare(pr, r.From, r.Message.Partition(), entries)
+		r.EntriesFit = err == nil
+		if err != nil {
+			lp.events.refused[r.From] = err
+		}
+		lp.prepared = append(lp.prepared, pr)
+	}
+	lp.deliver(r)
 }
 
 // deliver passes a message to the state machine. Its effects may store the entries in lp.prepared.
 // The rest are discarded.
-func (lp *loop) deliver(it *control.Delivery, entriesFit bool) {
-	lp.received = hold.Received{From: it.From, StartID: it.StartID, Message: it.Message, EntriesFit: entriesFit}
+func (lp *loop) deliver(r hold.Received) {
+	lp.received = r
 	lp.step(&lp.received)
 	for _, entries := range lp.prepared {
 		entries.Discard()

@@ -107,7 +107,7 @@ func (lp *loop) handleReplicas(it *control.Delivery, m *hold.ReplicaBatch) {
 		}
 		lp.prepared = append(lp.prepared, pr)
 	}
-	lp.deliver(it, true)
+	lp.deliver(hold.Received{From: it.From, StartID: it.StartID, Message: m})
 	lp.inbox.RecycleBatch(m)
 }
 

@@ -20,7 +20,7 @@ func (lp *loop) sendMessage(s *hold.Send) {
 	case *hold.ReplicaBatch:
 		lp.sendReplicas(s.To, m)
 	default:
-		lp.post(s.To, m)
+		lp.postByAnyRoute(s.To, m)
 	}
 }
 
@@ -45,7 +45,7 @@ func (lp *loop) sendReturn(to string, m *hold.Return) {
 		entries := lp.table.Partition(m.Partition()).ExportAll(lp.clock.Now(), true)
 		m.Entries = entries
 		lp.loopStats.EntriesSent += uint64(entries.Len())
-		lp.post(to, m)
+		lp.postByAnyRoute(to, m)
 	}
 }
 

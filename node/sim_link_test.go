@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -74,27 +75,31 @@ func TestAFailedLinkOfAnIdleClusterIsNoPartition(t *testing.T) {
 	})
 }
 
-// A network partition heals except for one link. The entries that must cross that link are returned
-// only when it works again, however much later that is.
+// A network partition heals except for one link, and a node on the way around it is too old to relay
+// returns. They arrive only when the link works again, however much later that is.
 func TestEndsSurviveAReturnOverARepairedLink(t *testing.T) {
-	for name, stillCut := range map[string][][2]string{
-		"both ways":       {{"a", "c"}, {"c", "a"}},
-		"to the holder":   {{"a", "c"}},
-		"from the holder": {{"c", "a"}},
+	for name, c := range map[string]struct {
+		stillCut [][2]string
+		old      string
+	}{
+		"both ways":       {[][2]string{{"a", "c"}, {"c", "a"}}, "b"},
+		"to the holder":   {[][2]string{{"a", "c"}}, "c"},
+		"from the holder": {[][2]string{{"c", "a"}}, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
+				s.actAsRelease050(c.old)
 				keys, limits := s.keysHeldBy(a, 60), jobLimits(s.t)
 				s.isolate(a)
 				eachAtOnce(keys, 0, func(key string) { s.request(a, jobCheck(key, bucket.Reserve, 500, limits)) })
 				eachAtOnce(keys, 0, func(key string) { s.request(b, check(key, 1, limits[1])) })
 				time.Sleep(2 * time.Second)
-				s.heal()
-				for _, link := range stillCut {
-					s.cutOneWay(link[0], link[1])
-				}
+				s.healExcept(c.stillCut...)
 				time.Sleep(mergeHorizon + 20*time.Second)
-				s.wantWarning(a, "link", "a cannot reach c", "limits can be exceeded")
+				s.wantWarning(a, "link", "a cannot reach c", "cannot reach c, so their limits can be exceeded", "release")
+				if n := s.get(c.old).controlStats.In[control.KindRelayed].Load(); n > 0 {
+					s.t.Errorf("%s got %d messages that its release cannot decode, want none", c.old, n)
+				}
 				eachAtOnce(keys, 0, func(key string) { s.request(b, jobCheck(key, bucket.Settle, 10, limits)) })
 				time.Sleep(5 * time.Second)
 				s.heal()

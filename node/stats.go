@@ -134,6 +134,9 @@ type Stats struct {
 	Pauses                    uint64        // stalls of this node
 	PausedFor                 time.Duration // their total duration
 
+	// RelayedControl counts the control messages that went through a third member.
+	RelayedControl RelayCounts
+
 	// Counts has the partitions by state.
 	Counts hold.Counts
 	// Unheld is how many partitions have no holder now, as far as this node knows. It is 0 while

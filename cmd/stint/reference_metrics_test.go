@@ -34,7 +34,7 @@ var metricGroups = []metricGroup{
 	{"Cluster membership", []string{"members", "members_*", "split_*"}},
 	{"Partitions and replication", []string{"partition*", "backup_*", "handoff_*", "longest_freeze_*", "lines_sent_total",
 		"returns_*", "histories_*"}},
-	{"Traffic between nodes", []string{"peer_*", "forward_*", "relays_total", "mail_*"}},
+	{"Traffic between nodes", []string{"peer_*", "forward_*", "relays_total", "mail_*", "control_*"}},
 	{"Regions", []string{"region_*"}},
 	{"Leases and cached denials", []string{"loan*", "purse_*", "denials_*"}},
 	{"Persistence", []string{"snapshot_*", "usage_*"}},

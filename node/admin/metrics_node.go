@@ -227,6 +227,12 @@ func collectPeerTraffic(s *node.Stats, to scrape) {
 		to.metric("peer_healthy", "1 if the connection to the peer is healthy.", p.Healthy, "peer")
 	}
 	to.metric("mail_total", "Control messages between members, by kind and direction.", kinds, "kind", "direction")
+	relayed := s.RelayedControl
+	to.metric("control_relayed_total",
+		"Control messages, such as counters to merge, that went through a third member because a link had failed. "+
+			"This node sent or received them, passed them on for others, or dropped them.",
+		map[string]uint64{"sent": relayed.Sent, "received": relayed.Received, "passed": relayed.Passed, "dropped": relayed.Dropped},
+		"action")
 	to.metric("mail_lost_total",
 		"Control messages dropped. cause is full (the send queue was full), inbox (the receive queue was full), "+
 			"bad (malformed) or undelivered (counted in packets).", lost, "cause")

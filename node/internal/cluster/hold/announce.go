@@ -72,9 +72,11 @@ func (m *Machine) onHolderInfo(from Peer, info *HolderInfo) {
 
 // onHeartbeat compares the sender's checksum of its holds with this node's. If the same difference
 // appears twice, no announcement is still in transit, so one was lost.
-func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat) {
+func (m *Machine) onHeartbeat(from Peer, msg *Heartbeat, relayed bool) {
 	member := m.peers.byName[from.Name]
-	member.pace = msg.Pace
+	if !relayed { // the pace says when to expect the next packet on the direct link
+		member.pace = msg.Pace
+	}
 	if m.checksums.stale {
 		return
 	}

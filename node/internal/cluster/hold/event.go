@@ -53,6 +53,9 @@ type Received struct {
 	// EntriesFit is true if the table has capacity for the message's entries. A ReplicaBatch uses
 	// ReplicaUpdate.NoCapacity instead.
 	EntriesFit bool
+	// Relayed is true if another member has passed the message on. It then says nothing about the
+	// link to its sender, and counts only if the machine knows that run of the sender.
+	Relayed bool
 }
 
 // Unreachable reports that nothing listens at the member's address. This run of the member will not

@@ -216,7 +216,7 @@ func (m *Machine) send(to string, msg Message) {
 // onMessage dispatches a message to its handler. A starting node only replies to claims, probes and
 // Confirms, and refuses replicas and handoffs.
 func (m *Machine) onMessage(e *Received) {
-	if !m.heardFrom(e.From, e.StartID) {
+	if !m.admitSender(e) {
 		return
 	}
 	if i := e.Message.Partition(); i < 0 || i >= len(m.partitions) {
@@ -248,7 +248,7 @@ func (m *Machine) onMessage(e *Received) {
 	case *ReplicaBatchReply:
 		m.onReplicaBatchReply(from, msg)
 	case *Heartbeat:
-		m.onHeartbeat(from, msg)
+		m.onHeartbeat(from, msg, e.Relayed)
 	case *Confirm:
 		m.onConfirm(from, msg)
 	case *Confirmed:
@@ -277,7 +277,7 @@ func (m *Machine) onMessage(e *Received) {
 }
 
 // installedHold returns the hold that a message reports as installed, or the zero Hold. Each
-// message is thus screened by its sender's run (heardFrom) and by its hold before its handler runs.
+// message is thus screened by its sender's run (admitSender) and by its hold before its handler runs.
 // Three kinds are missing:
 //
 //   - A Handoff only offers a hold.

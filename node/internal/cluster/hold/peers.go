@@ -97,6 +97,16 @@ func (m *Machine) viewChanged(e ViewChanged) {
 	m.rebalance()
 }
 
+// admitSender reports whether to handle a message, given the run that has sent it. Only a message that
+// came directly counts as contact.
+func (m *Machine) admitSender(e *Received) bool {
+	if e.Relayed {
+		member := m.peers.byName[e.From]
+		return member != nil && member.StartID == e.StartID
+	}
+	return m.heardFrom(e.From, e.StartID)
+}
+
 // heardFrom records the sender of a message. It returns false if the message is from an earlier run
 // of that member.
 func (m *Machine) heardFrom(name string, start uint64) bool {

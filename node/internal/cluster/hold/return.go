@@ -21,6 +21,9 @@ const (
 	// maxReturnsPerStep limits the returns that one Step sends to all members together. Each has
 	// all entries of a partition, and package node exports them before it does anything else.
 	maxReturnsPerStep = 32
+	// relayedReturnFactor raises maxReturnsPerMember if the direct link is down, because checks may be
+	// waiting for the last return. Each takes two links, and may wait for the packet ahead of it on both.
+	relayedReturnFactor = 4
 )
 
 // A returnLimiter enforces both limits. Each successful acquire needs one release.
@@ -41,6 +44,9 @@ func (l *returnLimiter) acquire(to string, window int) bool {
 
 func (l *returnLimiter) release(to string) { l.inFlight[to]-- }
 
+// ReturnsTo reports whether a Return to the member awaits its reply.
+func (m *Machine) ReturnsTo(name string) bool { return m.returnLimiter.inFlight[name] > 0 }
+
 // sendReturn sends the entries to the holder, if an attempt is due.
 func (m *Machine) sendReturn(i int) {
 	p := &m.partitions[i]
@@ -50,7 +56,7 @@ func (m *Machine) sendReturn(i int) {
 		return
 	}
 	m.stopReturn(p)
-	if !m.returnLimiter.acquire(p.hold.Holder, m.bulkFactor()) {
+	if !m.returnLimiter.acquire(p.hold.Holder, m.returnWindow(p.hold)) {
 		return
 	}
 	m.lastNumber++
@@ -58,6 +64,14 @@ func (m *Machine) sendReturn(i int) {
 	pending.wait = min(max(2*pending.wait, m.timers.AckTimeout), 20*m.timers.AckTimeout)
 	pending.nextAt = m.now + pending.wait
 	m.send(p.hold.Holder, &Return{PartitionID: PartitionID(i), Hold: p.hold, Number: pending.number})
+}
+
+// returnWindow returns the factor by which the limit on returns in flight to a holder is raised.
+func (m *Machine) returnWindow(h Hold) int {
+	if m.exchangesPackets(h) {
+		return m.bulkFactor()
+	}
+	return relayedReturnFactor * m.bulkFactor()
 }
 
 // stopReturn ends the transfer in flight. The next one may start at once.
