@@ -190,13 +190,22 @@ func Scenarios() (all []Scenario) {
 			Lasts: span(50, 50), run: splitDeploy})
 
 	// Failed links, stalled members and network partitions (scenarios_partition.go,
-	// scenarios_crash.go).
+	// scenarios_links.go, scenarios_crash.go).
 	add("link", "the link between two of three is cut; the ring does not change",
 		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(30, 20), run: func(s *Harness) { link(s, s.Net.CutBoth) }})
 	add("link-one-way", "the same, in one direction only",
 		Scenario{Nodes: 3, Cuts: true, losesLeases: true, Lasts: span(30, 20), run: func(s *Harness) { link(s, s.Net.Cut) }})
 	add("link-share", "a link is cut with on_split share, which must not apply; each node's health names the link",
 		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "share"}, losesLeases: true, Lasts: span(20, 20), run: linkShare})
+	add("link-mixed", "each link is cut in turn, while one of three runs the released build; it gets no message that it cannot read",
+		Scenario{Nodes: 3, Cuts: true, Old: true, losesLeases: true, Lasts: span(30, 30), run: linkMixed})
+	c := Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: span(40, 30)}
+	c.run = func(s *Harness) { splitLink(s, "drop") }
+	add("split-link", "a 1/2 network partition heals except for one link; the counters merge through the third node", c)
+	c.run = func(s *Harness) { splitLink(s, "tcp dport 7071 drop") }
+	add("split-link-port", "the same, but only the peer port stays blocked, in one direction", c)
+	add("split-inbound", "all packets to one of three members are dropped; it is a side of a network partition, and on_split applies",
+		Scenario{Nodes: 3, Cuts: true, Modes: true, losesLeases: true, Lasts: span(35, 30), run: noPackets})
 	add("split-deny", "one of three is cut off with on_split deny; no check on the larger side fails or exceeds a limit, also after the heal",
 		Scenario{Nodes: 3, Cuts: true, Flags: []string{"--on-split", "deny"}, losesLeases: true, Lasts: span(45, 35), run: splitDeny})
 	for _, p := range []Span{span(1, 1), span(12, 6), span(90, 15)} {
