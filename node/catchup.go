@@ -30,7 +30,7 @@ type catchUpRound struct {
 // catchUp starts a round, unless one is in flight. It runs while the node hears a majority again.
 func (lp *loop) catchUp() {
 	m := &lp.minority
-	if m.beganAlone || (m.round != nil && lp.lastTick-m.round.sentAt < lp.machine.Timers().RoundTimeout) {
+	if m.round != nil && lp.lastTick-m.round.sentAt < lp.machine.Timers().RoundTimeout {
 		return
 	}
 	m.round = nil

@@ -43,10 +43,8 @@ type rejoin struct {
 // is not.
 type minority struct {
 	since time.Duration
-	// beganAlone says that the node started alone, and does not know whom to ask for entries.
-	beganAlone bool
-	// apart has the start IDs of the members on the other side, by name. It is nil if the node began
-	// alone, or has heard a majority all along.
+	// apart has the start IDs of the members on the other side, by name. It is nil if the node has
+	// no roster, or has heard a majority all along.
 	apart      map[string]uint64
 	caughtUpAt time.Duration // when a partition last caught up
 	round      *catchUpRound // nil: none is in flight
@@ -112,7 +110,7 @@ func (lp *loop) updateRejoin() {
 		*m = minority{}
 		return
 	case m.since == 0:
-		m.since, m.beganAlone = max(lp.lastTick, 1), lp.beganAlone
+		m.since = max(lp.lastTick, 1)
 		lp.rejoin.hasDecided.Store(false)
 	}
 	hearsMajority := lp.hearsMajority()
@@ -151,7 +149,8 @@ func (lp *loop) stayApart() {
 		if m.apart == nil {
 			m.apart = map[string]uint64{}
 		}
-		if member, _ := lp.view.Get(name); m.apart[name] == 0 && (member.Serving || !member.Live()) { // one that starts has no entries
+		member, known := lp.view.Get(name)
+		if isStarting := known && member.Live() && !member.Serving; m.apart[name] == 0 && !isStarting { // that has no entries
 			m.apart[name] = cmp.Or(member.StartID, unknownRun)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/node/internal/cluster/roster"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
@@ -27,6 +28,7 @@ func (w *week) restart(name string, meanwhile func()) {
 func (w *week) redeploy(name string, surge bool) {
 	next := w.addMachine(w.isFar[name], w.machines[name].disk != "")
 	w.logf("EVENT: redeploy %s as %s, surge %v", name, next, surge)
+	w.hasNewFarNode = w.hasNewFarNode || w.isFar[name]
 	if surge {
 		w.startAndWait(next)
 	}
@@ -75,9 +77,13 @@ func (w *week) join(name string) {
 	w.hasGivenUp = w.hasGivenUp || len(w.isFar) > 0
 	began := w.now()
 	w.startAndWait(name)
-	if w.absent > 0 {
+	switch {
+	case w.absent > 0 && w.vacancies > 0:
+		time.Sleep(roster.RemoveAfter + replaceTime)
+	case w.absent > 0:
 		time.Sleep(began + replaceTime - w.now())
 	}
+	w.vacancies = 0
 }
 
 func (w *week) scaleUp() {
@@ -90,9 +96,7 @@ func (w *week) scaleDown(name string) {
 	w.logf("EVENT: scale down without %s", name)
 	w.leave(w.get(name))
 	delete(w.machines, name)
-	if w.absent > 0 {
-		w.absent++ // another node counts in its place, so the loss of that one counts twice
-	}
+	w.vacancies++
 }
 
 // partition cuts some machines off, and some hosts for new ones.
@@ -123,7 +127,10 @@ func (w *week) repair() {
 		w.heal()
 		w.settle(2 * maxSettleTime)
 		time.Sleep(3 * noticeTime)
-		w.isFar, w.hasGivenUp = map[string]bool{}, false
+		if w.hasNewFarNode {
+			time.Sleep(replaceTime)
+		}
+		w.isFar, w.hasGivenUp, w.hasNewFarNode = map[string]bool{}, false, false
 		w.sides.Store(&map[string]bool{})
 	})
 	w.absent = len(w.machines) - len(w.running())
@@ -136,7 +143,7 @@ func (w *week) lost() []string {
 func (w *week) pick(names []string) string { return names[w.rng.IntN(len(names))] }
 
 // mayLose reports whether most members stay on the main side if it loses n more.
-func (w *week) mayLose(n int) bool { return len(w.onSide(false))-n > w.absent+n }
+func (w *week) mayLose(n int) bool { return len(w.onSide(false))-n > w.absent+w.vacancies+n }
 
 // randomEvent runs an event, and reports whether it was possible.
 func (w *week) randomEvent() bool {

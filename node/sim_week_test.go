@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/ring"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -29,6 +30,11 @@ type week struct {
 
 	// absent is how many of the counted members may be missing from the main side.
 	absent int
+	// vacancies is how many nodes have left without a successor. The next new machines take their
+	// places, and not those of lost ones.
+	vacancies int
+	// hasNewFarNode says that the main side will see a node of the far side as lost and replaced.
+	hasNewFarNode bool
 	// hasGivenUp says that a new machine has joined the main side during this network partition. The
 	// manual then promises no shares.
 	hasGivenUp bool
@@ -159,13 +165,24 @@ func (w *week) watchOnce(x *simNode) {
 		excuse = &w.farMayDecide
 	}
 	wasExcused := excuse.Load() > 0
-	d := w.ask(x, w.newKey(), 1, transport.SplitDeny)
+	key := w.newKey()
+	d := w.ask(x, key, 1, transport.SplitDeny)
 	switch decided := d.Via != transport.ViaUnavailable; {
 	case wasExcused || excuse.Load() > 0 || x.dead.Load():
 	case isFar && decided:
 		w.errorf("TWO MAJORITIES: %s has decided a check at %s, which is on the far side", d.Holder, x.name)
 	case !isFar && !decided:
 		w.errorf("FAILS OPEN: %s is on the main side, and has not decided a check", x.name)
+		w.traceHolders(key)
+	}
+}
+
+// traceHolders logs what each node knows of a key's partition.
+func (w *week) traceHolders(key string) {
+	p := w.hasher.Key([]byte(key)).Partition(ring.Partitions)
+	for _, x := range w.live() {
+		w.logf("  %s: split %+v, rejoining %v, caught up %v, %s",
+			x.name, x.split.Load(), x.rejoin.rejoining.Load(), x.rejoin.caughtUp[p].Load(), x.describePartition(p))
 	}
 }
 
@@ -242,7 +259,7 @@ func (w *week) checkLeases() {
 	time.Sleep(10 * time.Second) // until the window of the last claim has passed
 	key, leased := w.newKey(), 0
 	other, _ := w.otherAndHolder(key)
-	for range 500 {
+	for i := 0; i < 3000 && leased == 0; i++ { // a holder refuses a lease at the end of a time slot, and is then not asked for a while
 		if d := w.request(other, check(key, 1, limit(w.t, "1000000/5s")))[0]; d.Via == transport.ViaLease {
 			leased++
 		}
@@ -250,5 +267,6 @@ func (w *week) checkLeases() {
 	}
 	if leased == 0 {
 		w.errorf("COLD: %s has decided no check of a hot key from a lease", other.name)
+		w.traceHolders(key)
 	}
 }
