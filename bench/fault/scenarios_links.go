@@ -28,7 +28,7 @@ func splitLink(s *Harness, rule string) {
 	try.To(s.Net.SetFirewall(s.ctx, far, Firewall{In: []string{"ip saddr " + s.Net.Hosts[alone].IP + " " + rule}}))
 	try.To(s.Net.SetFirewall(s.ctx, third, Firewall{}))
 	try.To(s.Net.SetFirewall(s.ctx, alone, Firewall{}))
-	s.agree()
+	// The members never agree on who is alive, because each end of the link suspects the other.
 	s.awaitHolders(healed, s.scaled(15*time.Second))
 	s.awaitAllMembers()
 	merged := s.Load.Now()
