@@ -259,7 +259,7 @@ func (w *week) checkLeases() {
 	time.Sleep(10 * time.Second) // until the window of the last claim has passed
 	key, leased := w.newKey(), 0
 	other, _ := w.otherAndHolder(key)
-	for i := 0; i < 3000 && leased == 0; i++ { // a holder refuses a lease at the end of a time slot, and is then not asked for a while
+	for i := 0; i < 3000 && leased == 0; i++ { // after a refusal at the end of a time slot, the node asks again later
 		if d := w.request(other, check(key, 1, limit(w.t, "1000000/5s")))[0]; d.Via == transport.ViaLease {
 			leased++
 		}

@@ -21,7 +21,7 @@ import (
 //     already missing.
 //
 // An entry with exact timestamps grants no lease, because the times of the hits would be unknown.
-// Neither does a partition with several generations, or a limit below LeaseMinCount.
+// Neither does a counter with hits in another generation, or a limit below LeaseMinCount.
 
 // LeaseMinCount is the lowest COUNT that grants leases. Below it, `remaining` is exact on every node.
 const LeaseMinCount = 1000
@@ -49,7 +49,7 @@ const (
 //   - nothing remains, a denied check is waiting for leased hits (pending.go), or the counter has waiters;
 //   - a limit is a shadow, counts denied attempts or anything but hits, has a lockout, or has a COUNT
 //     below LeaseMinCount;
-//   - an entry has exact timestamps, or the partition has several generations;
+//   - an entry has exact timestamps, or another generation has an entry of the limit;
 //   - the clock is behind the entry's slot or window, or the term would be too short.
 //
 // out has the state of the limits afterward, with Allowed set. During the term, a reported wait may
@@ -86,10 +86,10 @@ func (p *Partition) Lease(
 
 // leasable returns how many hits can be leased, and for how long.
 func (p *Partition) leasable(now bucket.Instant, reqs []LimitRequest, evs []evaluation, n uint64, term bucket.Instant) (uint64, bucket.Instant) {
-	if len(p.others) > 0 {
-		return 0, 0
-	}
 	for i := range reqs {
+		if evs[i].generations > 0 {
+			return 0, 0
+		}
 		req := &reqs[i]
 		countsOnlyHits := req.Limit.Unit == bucket.Hits && !req.Shadow && !req.CountDenied && !req.Limit.LocksOut()
 		if !countsOnlyHits || req.Limit.Count < LeaseMinCount || p.pending.leasingPaused(now, req.ID) || p.queueOf(req.ID) != nil {

@@ -476,3 +476,19 @@ func TestUnusedHitsAndTheNextFixedWindow(t *testing.T) {
 	refund(t, q, noon+1_310_000, n, out.Receipt, w)
 	denied(t, q, noon+1_311_000, 1, w)
 }
+
+// After a failover, a monthly quota keeps the old generation alive. Other keys are leased all the same.
+func TestLeaseBesideAnOldGeneration(t *testing.T) {
+	p := openPartition(10)
+	allowed(t, p, noon, 1, request(sliding(1000, 30*24*time.Hour), "quota"))
+	p.SetGeneration(GenerationName{Epoch: 3})
+	hot := request(sliding(1000, time.Minute), "hot")
+	granted, _, grant := lease(t, p, noon, 100, 200*time.Millisecond, hot)
+	if granted != 100 {
+		t.Fatalf("Lease() = %d hits, want 100", granted)
+	}
+	var out bucket.Outcome
+	if err := p.ReturnLease(noon+1000, []LimitRequest{hot}, 60, grant.Receipt, &out); err != nil || out.Current != 40 {
+		t.Errorf("ReturnLease() = %+v, %v; want 40 hits spent", out, err)
+	}
+}
