@@ -137,6 +137,7 @@ func New(cfg Config) (*Node, error) {
 		NoReplicas: cfg.NoReplication,
 		Replicas:   cfg.Replicas,
 		Withholds:  lp.withholds,
+		ClaimLead:  claimLead,
 	})
 	n.roundTimeout.Store(int64(cfg.Timers.RoundTimeout))
 	unknown := &route{}

@@ -52,13 +52,13 @@ func (lp *loop) updatePhase() {
 }
 
 // hasWaitedForHome reports whether a serving node may become ready. The wait is bounded for
-// partitions that other members hold, or that it leaves to a majority, but not for those that have no
-// holder.
+// partitions that other members hold, but not for those that have no holder. A node that leaves them
+// to the majority of a network partition does not wait.
 func (lp *loop) hasWaitedForHome() bool {
-	if lp.machine.Counts().HomeNotHeld == 0 {
+	if lp.machine.Counts().HomeNotHeld == 0 || lp.minority.abstains {
 		return true
 	}
-	return time.Since(lp.servingSince) >= maxHomeWait && (lp.machine.Unheld() == 0 || lp.minority.abstains)
+	return time.Since(lp.servingSince) >= maxHomeWait && lp.machine.Unheld() == 0
 }
 
 // beginServing ends startup. From now on the node may hold partitions.
@@ -74,6 +74,12 @@ func (lp *loop) beginServing(how startup.Mode) {
 			"hint", "the node acts as one side of a network partition")
 		lp.mayWarn(stillAlone, 0) // suppresses an immediate repeat
 		return
+	}
+	if lp.split.Load().isMinority() {
+		// The node has seen no check yet, so its rules may have on_split deny. It must not claim the
+		// majority's partitions until it knows.
+		lp.rejoin.usesDeny.Store(true)
+		lp.updateRejoin()
 	}
 	lp.log.Info("serving", "as", how.String())
 }

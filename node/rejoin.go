@@ -35,7 +35,7 @@ type rejoin struct {
 	rejoining atomic.Bool // Node.split is a minority, but the node hears a majority again
 	caughtUp  [ring.Partitions]atomic.Bool
 
-	usesDeny   atomic.Bool // a check has had on_split deny
+	usesDeny   atomic.Bool // a check has had on_split deny, or the node has started in a minority
 	hasDecided atomic.Bool // a check in this minority has had an on_split that lets it decide
 }
 
@@ -50,6 +50,10 @@ type minority struct {
 	round      *catchUpRound // nil: none is in flight
 	abstains   bool
 }
+
+// claimLead is hold.Config.ClaimLead. A restart takes two handoffs. A larger lead would use up the bits
+// that a receipt has for the epoch.
+const claimLead = 6
 
 // unknownRun stands for the start ID of a member that this node knows only from the roster.
 const unknownRun = math.MaxUint64

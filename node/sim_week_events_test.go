@@ -284,3 +284,26 @@ func TestEveryMachineIsLostAndReplaced(t *testing.T) {
 		})
 	})
 }
+
+// A deploy hands the partitions of a minority back and forth. When the network heals, the majority must
+// keep deciding for them all the same, and not wait until the minority has merged its counters.
+func TestAMajorityKeepsItsHoldsAfterADeployOnTheOtherSide(t *testing.T) {
+	inSimOf(t, 5, func(s *sim) {
+		nodes := s.live()
+		for _, x := range nodes {
+			x.rejoin.usesDeny.Store(true)
+		}
+		s.separate(nodes[:3], nodes[3:])
+		time.Sleep(12 * time.Second)
+		s.leave(nodes[4])
+		s.start("e", false)
+		time.Sleep(5 * time.Second)
+		s.heal()
+		s.settle(maxSettleTime)
+		for _, x := range nodes[:3] {
+			if s.logged(x.name, "partitions claimed by a peer") {
+				s.errorf("%s has stepped down for the minority", x.name)
+			}
+		}
+	})
+}

@@ -19,6 +19,9 @@ type Config struct {
 	// Withholds reports whether a partition must stay here for now, because the member that should
 	// get it may still return entries of it. A leaving node ignores it. It may be nil.
 	Withholds func(partition int, to Peer) bool
+	// ClaimLead is how many handoffs on the other side of a network partition a majority's claim
+	// outranks. The majority then need not step down when the network heals.
+	ClaimLead uint64
 	Disabled  Rules // rules to turn off, for tests
 }
 

@@ -99,7 +99,7 @@ func newNode(w *simulation, name string) *node {
 	}
 	n.clockOffset = w.between(0, time.Hour) - w.now
 	n.machine = hold.New(hold.Config{
-		Name: name, StartID: n.start, Partitions: w.parts, Timers: w.timers, LeaseTerm: leaseTermOf(w.class), Replicas: w.replicas, Disabled: w.disabled, Rand: rand.New(rand.NewPCG(w.seed, n.start)),
+		Name: name, StartID: n.start, Partitions: w.parts, Timers: w.timers, LeaseTerm: leaseTermOf(w.class), Replicas: w.replicas, ClaimLead: w.seed % 2 * 6, Disabled: w.disabled, Rand: rand.New(rand.NewPCG(w.seed, n.start)),
 	})
 	n.machine.SetRoundTrip(w.distance.rtt)
 	for i := range n.partitions {

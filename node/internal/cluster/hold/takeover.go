@@ -44,6 +44,9 @@ func (m *Machine) winRound(i int) {
 		m.retryClaim(i, m.timers.Tick)
 		return
 	}
+	if m.claimsForMajority(p, c) {
+		epoch += 2 * m.cfg.ClaimLead
+	}
 	if best != nil && !p.holding() && best.reply.Version.Compare(p.version) > 0 && m.ruleEnabled(RuleNewestReplicaClaims) {
 		if p.version != (Version{}) {
 			replicas = append(replicas, m.self.Name)
@@ -57,6 +60,18 @@ func (m *Machine) winRound(i int) {
 		return
 	}
 	m.startHolding(i, epoch, replicas)
+}
+
+// claimsForMajority reports whether most members have agreed that another member's partition is taken over.
+func (m *Machine) claimsForMajority(p *partition, c *claim) bool {
+	replies := 0
+	for k := range c.voters {
+		if c.voters[k].reply != nil {
+			replies++
+		}
+	}
+	isTakeover := p.hold.Known() && p.hold.StartID != m.self.StartID
+	return isTakeover && !m.abstains && !m.alone && 2*(replies+1) > len(c.voters)+1
 }
 
 // A member that may have the newest replica gets this many rounds to reply before its replica
