@@ -61,6 +61,7 @@ func commands() []command {
 		{"envoy", "[flags]", "compare Stint with envoyproxy/ratelimit and Redis behind the same Envoy", envoyCommand},
 		{"faults", "[--only NAME,…] [flags]", "kill, pause, isolate and restart nodes under load, and report the cost", faultsCommand},
 		{"handoff", "[--keys N] [flags]", "measure the handoff of counters when a node joins and leaves", handoffCommand},
+		{"members", "[--nodes N] [flags]", "compare the start and the idle CPU of a cluster with the released build", membersCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
 		{"fair", "[--plots DIR] [flags]", "share one limit among loud and quiet tenants, with and without fair", fairCommand},
 		{"regions", "[flags]", "join three distant clusters, and measure what callers get and what it costs", regionsCommand},

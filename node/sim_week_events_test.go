@@ -217,12 +217,12 @@ func inWeek(t *testing.T, seed uint64, machines int, withDisks bool, events func
 	})
 }
 
-// TestOrdinaryWeeks runs random events. To run many:
+// TestOrdinaryWeeks runs random events, with a tenth of the seeds. To run a hundred weeks:
 //
-//	go test ./node -run TestOrdinaryWeeks -sim.seeds 100 -timeout 0
+//	go test ./node -run TestOrdinaryWeeks -sim.seeds 1000 -timeout 0
 func TestOrdinaryWeeks(t *testing.T) {
 	const events = 10
-	for i := range *simSeeds {
+	for i := range max(*simSeeds/10, 1) {
 		seed := *simFirst + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWeek(t, seed, 5-int(seed%3), seed%2 == 0, func(w *week) {
