@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/ring"
 )
 
 // Leave returns all leases, hands off all partitions, and announces the departure. If the context
@@ -15,6 +18,7 @@ import (
 func (n *Node) Leave(ctx context.Context) error {
 	n.closeLeases(ctx)
 	n.drainEnds(ctx)
+	n.claimFromMissingMembers(ctx)
 	n.queue.runInLoop((*loop).beginLeaving)
 	handoff, cancel := n.handoffContext(ctx)
 	defer cancel()
@@ -36,6 +40,42 @@ func (n *Node) Leave(ctx context.Context) error {
 		goodbye = max(time.Until(d), 200*time.Millisecond)
 	}
 	return n.cfg.Gossip.Leave(goodbye)
+}
+
+// maxClaimWait is how long a node that is about to leave waits for claims, in Timers.AnnounceEvery.
+const maxClaimWait = 2
+
+// claimFromMissingMembers takes over the partitions of missing members for which this node has the
+// replica, so that it hands them off too. In an idle cluster no check does that, and gossip takes seconds.
+func (n *Node) claimFromMissingMembers(ctx context.Context) {
+	wait := maxClaimWait * n.cfg.Timers.AnnounceEvery
+	if d, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(d)/3)
+	}
+	for end := time.Now().Add(wait); time.Now().Before(end); time.Sleep(n.cfg.Timers.CheckTimeout) {
+		var isWaiting atomic.Bool
+		n.callInLoop(loopTimeout, func(lp *loop) { isWaiting.Store(lp.reportMissingHolders()) })
+		if !isWaiting.Load() {
+			return
+		}
+	}
+}
+
+// reportMissingHolders starts a claim for one replica of each missing holder, and reports whether there
+// are any. The other partitions of that holder follow.
+func (lp *loop) reportMissingHolders() bool {
+	if lp.Phase() != Serving || lp.minority.abstains || len(lp.servingMembers()) == 1 {
+		return false
+	}
+	reported := map[string]bool{}
+	for p := range ring.Partitions {
+		h, state := lp.machine.Hold(p)
+		if state == hold.StateReplica && !reported[h.Holder] && slices.Contains(lp.side.Missing, h.Holder) && !lp.roster.members[h.Holder].Left {
+			reported[h.Holder] = true
+			lp.step(hold.CheckFailed{Partition: p, Epoch: h.Epoch})
+		}
+	}
+	return len(reported) > 0
 }
 
 // handoffContext reserves a quarter of the time for the final snapshot, which matters most when the

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"hash/fnv"
 	"math"
 	"slices"
@@ -25,6 +26,12 @@ type rosterState struct {
 	digest  uint64
 	file    *rosterFile // nil without Config.Data
 
+	stored roster.Roster // as the node has loaded it
+	// isColdStart says that the starting node has seen other members, of which none served.
+	isColdStart bool
+	// guessedUntil is set if the nodes have started without a roster: see rosterWarning.
+	guessedUntil time.Duration
+
 	awaited     condtimer.Timer // a starting node lacks only the roster
 	unconfirmed condtimer.Timer // a member lacks the roster of a leaving node
 }
@@ -44,7 +51,7 @@ func (lp *loop) startRoster() {
 		stored = roster.Roster{}
 	}
 	lp.roster.Keeper = roster.NewKeeper(roster.Config{Self: lp.cfg.Name, Settle: lp.cfg.Timers.AnnounceEvery, NewOrigin: lp.newOrigin}, stored)
-	lp.roster.members = roster.Members{}
+	lp.roster.members, lp.roster.stored = roster.Members{}, stored
 }
 
 // newOrigin returns the time, with a hash of the node's name in its lowest bits.
@@ -59,6 +66,9 @@ func (lp *loop) updateRoster() {
 	r := &lp.roster
 	lp.followRoster()
 	lp.describeMembers()
+	if lp.Phase() == Starting && lp.countResponding() > 1 && len(lp.servingMembers()) == 1 {
+		r.isColdStart = true
+	}
 	if !r.Exists() && lp.mayFoundRoster() {
 		r.Found(lp.servingMembers())
 	}
@@ -105,7 +115,9 @@ func (lp *loop) followRoster() {
 		return
 	}
 	r.digest = digest
-	r.file.save(current)
+	if lp.Phase() != Leaving { // see replaceStaleRoster
+		r.file.save(current)
+	}
 	was, holders := r.holders, r.Holders()
 	if r.holders = holders; slices.Equal(was, holders) {
 		return
@@ -146,8 +158,12 @@ func (lp *loop) countResponding() (n int) {
 // none, so it accepts that of the first member that it meets. Nodes that have all restarted behind a
 // network partition found none either: they know the other side only as seeds that do not respond.
 func (lp *loop) mayFoundRoster() bool {
-	return lp.Phase() == Serving && len(lp.servingMembers()) > 1 && lp.countResponding() > lp.view.SilentSeeds && lp.haveAllReported()
+	return lp.Phase() == Serving && len(lp.servingMembers()) > 1 && lp.outnumbersSilentSeeds() && lp.haveAllReported()
 }
+
+// outnumbersSilentSeeds reports whether most of the nodes that may run at the seeds are on this side.
+// Other members do not count, because they may have joined a minority.
+func (lp *loop) outnumbersSilentSeeds() bool { return 1+lp.view.LiveSeeds > lp.view.SilentSeeds }
 
 // haveAllReported reports whether each member that responds has told its roster, or has none to tell.
 func (lp *loop) haveAllReported() bool {
@@ -168,18 +184,41 @@ func (lp *loop) hasInheritedRoster() bool {
 	return isComplete || lp.roster.awaited.Observe(max(lp.lastTick, 1), true) >= 2*lp.maxSilence
 }
 
-// replaceStaleRoster founds a roster when the node begins to serve, if a stored one cannot describe
+// replaceStaleRoster founds a roster when the node begins to serve, if the stored ones cannot describe
 // the cluster.
 func (lp *loop) replaceStaleRoster(how startup.Mode) {
-	serving := lp.servingMembers()
-	keepsRoster := func(name string) bool { return name != lp.cfg.Name && !lp.roster.members[name].Legacy }
-	isFirstUpgraded := how == startup.Joined && len(serving) > 1 && !slices.ContainsFunc(serving, keepsRoster)
-	// No node runs at any other seed, so the absent members were stopped or have other names now.
-	isWholeCluster := how == startup.Cold && lp.view.SilentSeeds == 0 && 2*lp.countResponding() > 1+lp.view.OtherSeeds-lp.view.FormerSeeds
-	if isFirstUpgraded || (isWholeCluster && !lp.countSide().IsMajority()) {
-		lp.roster.Found(serving)
-		lp.followRoster()
+	r, v, serving := &lp.roster, lp.view, lp.servingMembers()
+	keepsRoster := func(name string) bool { return name != lp.cfg.Name && !r.members[name].Legacy }
+	switch {
+	case how == startup.Joined && len(serving) > 1 && !slices.ContainsFunc(serving, keepsRoster):
+		r.Found(serving) // this is the first node that is upgraded
+	case !r.isColdStart:
+	case !r.Exists():
+		r.guessedUntil = lp.lastTick + roster.RemoveAfter
+	case lp.countSide().IsMajority():
+	case v.SilentSeeds == 0 && 2*lp.countResponding() > 1+v.OtherSeeds-v.FormerSeeds:
+		r.Found(serving) // no node runs at any other seed, so the absent members were stopped or renamed
+	case lp.outnumbersSilentSeeds():
+		// Nodes that stop in turn leave all seats to the last one, which may never return. Each has
+		// stored the roster from before it left.
+		r.FoundAgain(r.stored, r.members)
 	}
+	lp.followRoster()
+}
+
+// rosterWarning reports that the nodes know the other side of a network partition only from --join.
+func (lp *loop) rosterWarning() string {
+	switch silent := lp.view.SilentSeeds; {
+	case lp.beganAlone || lp.beganFirst || silent == 0:
+	case !lp.roster.Exists() && !lp.outnumbersSilentSeeds():
+		return fmt.Sprintf("No node responds at %d of the addresses in --join. The nodes that have started count as the minority of "+
+			"a network partition, so each rule's on_split applies. Start the other nodes, repair the network, or correct --join.", silent)
+	case lp.lastTick < lp.roster.guessedUntil:
+		return fmt.Sprintf("No node responds at %d of the addresses in --join. The nodes have started without a roster, and count as "+
+			"the whole cluster. If others run behind a network partition, both sides admit the whole limit. "+
+			"Repair the network, or correct --join.", silent)
+	}
+	return ""
 }
 
 // hasHandedOverSeats reports whether the members know what became of a leaving node's seats, or have

@@ -265,8 +265,18 @@ func TestAMinorityOutlastsItsRestarts(t *testing.T) {
 		w.checkLimits()
 		w.restart("d", func() { w.leave(w.get("e")); w.startOn("e") }) // neither has a roster now
 		w.checkLimits()
+		for range 2 { // new nodes with the same --join
+			name := w.addMachine(true, false)
+			w.start(name, false)
+			w.hasNewFarNode = true
+		}
+		time.Sleep(3 * noticeTime)
+		w.checkLimits()
+		reports := map[string]*ReplicationReport{}
 		for _, name := range w.onSide(true) {
-			reports := map[string]*ReplicationReport{"d": w.get("d").ReplicationReport(), "e": w.get("e").ReplicationReport()}
+			reports[name] = w.get(name).ReplicationReport()
+		}
+		for name := range reports {
 			if len(w.get(name).Unsettled(reports)) == 0 {
 				w.errorf("%s is in the minority, and is settled", name)
 			}
@@ -303,6 +313,44 @@ func TestAMajorityKeepsItsHoldsAfterADeployOnTheOtherSide(t *testing.T) {
 		for _, x := range nodes[:3] {
 			if s.logged(x.name, "partitions claimed by a peer") {
 				s.errorf("%s has stepped down for the minority", x.name)
+			}
+		}
+	})
+}
+
+// All nodes stop in turn, so the last one ends as the only member. Then its machine is lost.
+func TestMostNodesRestartWithoutTheLastOne(t *testing.T) {
+	inWeek(t, 1, 3, true, func(w *week) {
+		w.during(&w.mainMayFail, 3*noticeTime, func() {
+			for _, name := range w.running() {
+				w.leave(w.get(name))
+			}
+			w.machines["c"].isLost, w.absent = true, 1
+			w.peers.Vanish(w.ip("c"))
+			w.mu.Lock()
+			w.down["c"] = true
+			w.mu.Unlock()
+			w.startOn("a")
+			w.startAndWait("b")
+		})
+		w.checkLimits()
+	})
+}
+
+// The machine is lost while the cluster is idle, so no check has made another node take its partitions.
+func TestANodeThatLeavesAfterALossPassesOnItsReplicas(t *testing.T) {
+	inSimOfThree(t, func(s *sim, a, b, c *simNode) {
+		keys, l := s.keysHeldBy(c, 40), limit(t, "1/1h")
+		for _, key := range keys {
+			s.request(a, check(key, 1, l))
+		}
+		time.Sleep(idleAfter + 2*time.Second)
+		s.crash(c, true)
+		time.Sleep(time.Second)
+		s.leave(b)
+		for _, key := range keys {
+			if d := s.request(a, check(key, 1, l))[0]; d.Allowed {
+				s.errorf("%s was exhausted, and passes via %v", key, d.Via)
 			}
 		}
 	})

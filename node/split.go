@@ -137,13 +137,17 @@ func (lp *loop) countSide() roster.Count {
 
 // findSplit returns nil if no member is missing.
 func (lp *loop) findSplit() *split {
-	switch responding := lp.countResponding(); {
+	switch {
 	case !lp.side.IsWhole():
 		return &split{lp.side.Ours, lp.side.Whole}
 	case lp.beganAlone:
 		return splitAlone(lp.view.OtherSeeds)
-	case !lp.roster.Exists() && responding <= lp.view.SilentSeeds && !lp.beganFirst:
-		return &split{responding, responding + lp.view.SilentSeeds}
+	case !lp.roster.Exists() && !lp.outnumbersSilentSeeds() && !lp.beganFirst:
+		listed := lp.view.LiveSeeds
+		if lp.view.IsSeed { // otherwise it may be new, and the other side has kept no share for it
+			listed++
+		}
+		return &split{listed, listed + lp.view.SilentSeeds}
 	}
 	return nil
 }

@@ -93,14 +93,12 @@ func (lp *loop) updateWarnings() {
 }
 
 func (lp *loop) missingWarning() string {
-	missing, lacksRoster := lp.side.Missing, !lp.roster.Exists() && !lp.beganAlone && lp.findSplit() != nil
-	if lp.warningTimers.missing.Observe(lp.lastTick, len(missing) > 0 || lacksRoster) < reportFaultAfter/2 || lp.Phase() != Serving {
+	missing, aboutSeeds := lp.side.Missing, lp.rosterWarning()
+	if lp.warningTimers.missing.Observe(lp.lastTick, len(missing) > 0 || aboutSeeds != "") < reportFaultAfter/2 || lp.Phase() != Serving {
 		return ""
 	}
-	if lacksRoster {
-		return fmt.Sprintf("%d addresses in --join do not respond, and only %d nodes have started. They count as the minority of "+
-			"a network partition, so each rule's on_split applies. Start the other nodes, repair the network, or correct --join.",
-			lp.view.SilentSeeds, lp.countResponding())
+	if len(missing) == 0 {
+		return aboutSeeds
 	}
 	s := &split{lp.side.Ours, lp.side.Whole}
 	effect := "Each rule's on_split applies"

@@ -111,15 +111,10 @@ func (m *Members) describeSeeds(v *View) {
 	defer m.seedsMu.Unlock()
 	v.Alone = true
 	others, known := map[netip.AddrPort]bool{}, true // true for an address that a seed still has
-	silent := map[netip.AddrPort]bool{}
 	for _, s := range m.seeds {
-		for _, a := range s.addrs {
-			if state := s.outcomes[a].State; (state == SeedUntried || state == SeedSilent) && m.isOther(a) && m.table.memberAt(a) == "" {
-				silent[a] = true
-			}
-		}
 		v.Seeds = append(v.Seeds, m.seedState(s))
 		v.Alone = v.Alone && s.fixed && s.addrs != nil && !slices.ContainsFunc(s.addrs, m.isOther)
+		v.IsSeed = v.IsSeed || slices.ContainsFunc(s.addrs, func(a netip.AddrPort) bool { return !m.isOther(a) })
 		known = known && len(s.outcomes) > 0
 		for a := range s.outcomes {
 			if m.isOther(a) {
@@ -127,7 +122,7 @@ func (m *Members) describeSeeds(v *View) {
 			}
 		}
 	}
-	v.SilentSeeds = len(silent)
+	v.SilentSeeds, v.LiveSeeds = m.countSeeds()
 	if !known {
 		return
 	}
@@ -137,6 +132,24 @@ func (m *Members) describeSeeds(v *View) {
 			v.FormerSeeds++
 		}
 	}
+}
+
+// countSeeds returns View.SilentSeeds and View.LiveSeeds. The caller holds seedsMu.
+func (m *Members) countSeeds() (silent, live int) {
+	seen := map[netip.AddrPort]bool{}
+	for _, s := range m.seeds {
+		for _, a := range s.addrs {
+			switch state := s.outcomes[a].State; {
+			case seen[a] || !m.isOther(a):
+			case m.table.memberAt(a) != "" || state == SeedAdmitted: // a member may advertise another address
+				live++
+			case state == SeedUntried || state == SeedSilent:
+				silent++
+			}
+			seen[a] = true
+		}
+	}
+	return silent, live
 }
 
 // seedState returns the state of a seed for the view. The caller holds seedsMu.

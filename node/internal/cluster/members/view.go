@@ -78,6 +78,10 @@ type View struct {
 	// SilentSeeds is how many current addresses of seeds have no live member, and have not refused a
 	// connection either. A node may run there, behind a network partition.
 	SilentSeeds int
+	// LiveSeeds is how many have a live member other than this node.
+	LiveSeeds int
+	// IsSeed says that a seed has an address of this node.
+	IsSeed bool
 	// Alone: this node has no other node to join. It has no seeds, or each seed is an address of
 	// this node. A DNS name never makes a node alone, because each of two pods that start together
 	// may find only itself in DNS.
@@ -94,7 +98,8 @@ type View struct {
 // equal reports whether two views differ at most in Seq.
 func (v *View) equal(o *View) bool {
 	return slices.Equal(v.Members, o.Members) && slices.Equal(v.Refused, o.Refused) && slices.Equal(v.Seeds, o.Seeds) &&
-		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds &&
+		v.OtherSeeds == o.OtherSeeds && v.FormerSeeds == o.FormerSeeds && v.SilentSeeds == o.SilentSeeds && v.LiveSeeds == o.LiveSeeds &&
+		v.IsSeed == o.IsSeed &&
 		v.Alone == o.Alone && v.NoGossip == o.NoGossip && v.HashKey == o.HashKey
 }
 

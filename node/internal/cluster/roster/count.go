@@ -53,6 +53,7 @@ type Removal struct {
 // Removals returns the plan for each of the missing members.
 func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
 	newcomers := k.Newcomers()
+	newcomers = newcomers[min(k.countOpenSeats(members), len(newcomers)):]
 	for _, name := range missing {
 		i := slices.IndexFunc(k.roster.Seats, func(seat Seat) bool { return seat.Holder == name })
 		r := Removal{Name: name, IsPlanned: k.hasQuorum && !members[name].Heard}
@@ -67,4 +68,16 @@ func (k *Keeper) Removals(members Members, missing []string) (list []Removal) {
 		list = append(list, r)
 	}
 	return list
+}
+
+// countOpenSeats returns how many seats wait for the successor of a member that has left.
+func (k *Keeper) countOpenSeats(members Members) (n int) {
+	seen := map[string]bool{}
+	for _, seat := range k.roster.Seats {
+		if seat.Away || (seen[seat.Holder] && members[seat.Holder].Heard) {
+			n++
+		}
+		seen[seat.Holder] = true
+	}
+	return n
 }

@@ -105,6 +105,16 @@ func (k *Keeper) Exists() bool { return k.roster.Exists() }
 // HasSeat reports whether a member holds a seat, or is proposed for one.
 func (k *Keeper) HasSeat(name string) bool { return k.seats[name] > 0 }
 
+// FoundAgain replaces the roster with a new one of the members of an earlier one, if those that respond
+// are a quorum of that. It reports whether they are.
+func (k *Keeper) FoundAgain(earlier Roster, members Members) bool {
+	if !earlier.isQuorum(members.responds) {
+		return false
+	}
+	k.Found(slices.Collect(maps.Keys(earlier.agree().seatsByHolder())))
+	return true
+}
+
 // Holders returns the members for which HasSeat is true, sorted.
 func (k *Keeper) Holders() []string { return slices.Sorted(maps.Keys(k.seats)) }
 
@@ -117,7 +127,7 @@ func (k *Keeper) HasReported(name string) bool {
 	return e != nil && e.hasReported
 }
 
-// Found replaces the roster with a new one of these members, which must respond.
+// Found replaces the roster with a new one of these members. Those that respond must be a quorum.
 func (k *Keeper) Found(holders []string) {
 	k.set(newRoster(k.cfg.NewOrigin(), holders))
 	k.hasQuorum = true
@@ -167,7 +177,10 @@ func (k *Keeper) prefers(m *Message) bool {
 func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m *Message)) {
 	elapsed := min(now-k.lastStep, k.cfg.Settle)
 	k.lastStep = now
-	maps.DeleteFunc(k.exchanges, func(name string, _ *exchange) bool { _, known := members[name]; return !known })
+	maps.DeleteFunc(k.exchanges, func(name string, e *exchange) bool {
+		m, known := members[name]
+		return !known || m.StartID > e.startID
+	})
 	for name, m := range members {
 		if name != k.cfg.Self && m.Responds && !m.Legacy {
 			k.exchangeWith(name, m.StartID)

@@ -221,3 +221,27 @@ func (c *cluster) majorities() (names []string) {
 	}
 	return names
 }
+
+func TestMembersThatAreRolledBackKeepCounting(t *testing.T) {
+	c := newCluster(t, "abc")
+	for _, name := range []string{"a", "b"} {
+		c.leave(name)
+		c.start(name, Roster{})
+		c.nodes[name].isLegacy = true
+		c.run(time.Second)
+	}
+	c.expect("c", 3, 3)
+	c.cutOff("c")
+	c.expect("c", 1, 3, "a", "b")
+}
+
+func TestANodeThatRestartsIsNoReplacement(t *testing.T) {
+	c := newCluster(t, "abc")
+	c.cutOff("c")
+	c.leave("b")
+	c.start("b", Roster{})
+	c.run(testSettle / 2)
+	if got := c.nodes["a"].Removals(c.membersOf("a"), []string{"c"}); got[0].Replacement != "" {
+		t.Errorf("a plans %+v, want no replacement", got)
+	}
+}
