@@ -48,17 +48,17 @@ func shareFairly(now bucket.Instant, tenants *tenantTable, q *queue, shared gaug
 	scaled.ev = evaluation{own: &scaled.spent, used: self.used}
 	own := gauge{req: &scaled.req, ev: &scaled.ev, reserved: self.reserved}
 	if req.Limit.Algorithm == bucket.TokenBucket { // its headroom is a part of the burst, not of the rate
-		t.share = tenants.share(now, self, weight, count)
+		t.share = tenants.share(now, req, self, weight, count)
 		scaled.req.Limit.Count = uint32(t.share)
 		scaled.spent.id = req.ID
-		scaled.spent.changeRate(now, self.rate, uint32(t.share))
+		scaled.spent.changeRate(now, &req.Limit, self.rate, uint32(t.share))
 		scaled.ev.used = scaled.spent.used(now, uint32(t.share))
 		// It can save what refills while it obeys Retry-After.
 		window := uint64(req.Limit.Window.Micros())
 		saved := min((t.share*uint64(minBacklog)+window-1)/window, divided)
 		own.size = max((divided*t.share+count-1)/count, saved)
 	} else {
-		t.share = tenants.share(now, self, weight, divided)
+		t.share = tenants.share(now, req, self, weight, divided)
 		own.size = t.share
 	}
 
@@ -66,11 +66,12 @@ func shareFairly(now bucket.Instant, tenants *tenantTable, q *queue, shared gaug
 	isBacklogged := self.isBacklogged(now)
 	if c.decide(now, isBacklogged); t.wait > 0 && !isBacklogged {
 		// The denial makes it backlogged, and the retry time must allow for that. The tokens that it had saved
-		// are gone. If it kept them, it would take the refill of the others until it had caught up.
+		// are gone, except for this request. If it kept them, it would take the refill of the others until it had
+		// caught up.
 		t.hasNoSavings = req.Limit.Algorithm == bucket.TokenBucket && shared.ev.used+uint64(t.place.amount) > shared.size
-		if t.hasNoSavings && scaled.ev.used < own.size {
-			scaled.spent.spend(now, &scaled.req, own.size-scaled.ev.used)
-			scaled.ev.used = own.size
+		if savings := subSat(own.size, scaled.ev.used+uint64(t.place.amount)); t.hasNoSavings && savings > 0 {
+			scaled.spent.spend(now, &scaled.req, savings)
+			scaled.ev.used += savings
 		}
 		c.decide(now, true)
 	}
@@ -160,7 +161,13 @@ func (tt *tenantTable) headroom(now bucket.Instant, req *LimitRequest, self *ten
 // share returns the weighted max-min share of a tenant if its own demand were unlimited, rounded to the
 // nearest hit. It uses progressive filling: each round raises the share per weight, until no further
 // tenant is satisfied.
-func (tt *tenantTable) share(now bucket.Instant, self *tenant, weight, capacity uint64) uint64 {
+func (tt *tenantTable) share(now bucket.Instant, req *LimitRequest, self *tenant, weight, capacity uint64) uint64 {
+	expectedArrivals := tt.arrivals.expected(now, periodLength(req))
+	var claims [1 + MaxTenants]uint64
+	for i := range tt.all {
+		claims[i] = tt.claimOf(now, req, &tt.all[i], expectedArrivals)
+	}
+
 	// The share per weight is spare / weights. spare is what the satisfied tenants leave, and weights is
 	// the sum over the rest.
 	spare, weights := uint64(0), uint64(1)
@@ -169,8 +176,8 @@ func (tt *tenantTable) share(now bucket.Instant, self *tenant, weight, capacity 
 		for i := range tt.all {
 			switch t := &tt.all[i]; {
 			case t == self:
-			case !t.isBacklogged(now) && t.demand()*weights <= spare*uint64(t.weight):
-				nextSpare -= t.demand()
+			case claims[i] != unlimited && claims[i]*weights <= spare*uint64(t.weight):
+				nextSpare -= claims[i]
 			default:
 				nextWeights += uint64(t.weight)
 			}

@@ -7,6 +7,12 @@ package table
 // other tenant's demand is the most of its usage and of what it spent in this period or the previous one.
 // A period is a window, or a second under a concurrency limit.
 //
+// A tenant is absent when it has been silent for four times its longest recent pause, and for as long as it
+// had been sending, up to a quarter of a period. After a denial, silence counts from the retry time, and
+// lasts at least a second. An absent tenant's demand is only its usage, and under a token bucket nothing.
+// It is backlogged again if it returns in time. While new tenants keep arriving, as many of the latest
+// absent ones keep their demand as a period is expected to bring.
+//
 // A tenant's share is what weighted max-min fairness would give it if its own demand were unlimited, out of
 // the limit less the headroom. It has its own copy of the limit, scaled to that share. A token bucket
 // divides its whole rate, and its burst less the headroom. A request passes in one of two ways:
@@ -25,7 +31,7 @@ package table
 // The waiters of one tenant pass in order of arrival. Among tenants, protected waiters go first, and the
 // others in the order in which their shares allow them.
 //
-// The holder tracks the 256 heaviest tenants of each counter, in at most 41 KB. All others count as
+// The holder tracks the 256 heaviest tenants of each counter, in at most 48 KB. All others count as
 // one group, and each of them is treated as a newcomer. Any number of quiet tenants is therefore
 // protected. If more than 256 tenants are above their share at once, the limit becomes a plain one
 // among them.

@@ -23,7 +23,7 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 			continue
 		}
 		if rate := uint32(ev.turn.share); req.Limit.Algorithm == bucket.TokenBucket && op != bucket.Charge {
-			t.spent.changeRate(now, t.rate, rate)
+			t.spent.changeRate(now, &req.Limit, t.rate, rate)
 			t.rate, t.usedUntil = rate, 0
 			if ev.turn.hasNoSavings {
 				t.spent = ev.turn.scaled.spent
@@ -33,7 +33,8 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 		switch {
 		case !ev.fits:
 			t.earlierAtDenial = t.spentBeforeBacklog(now)
-			t.backloggedUntil = max(t.backloggedUntil, now.Add(ev.turn.wait)+max(periodLength(req), minBacklog))
+			t.retryAt = max(t.retryAt, now.Add(ev.turn.wait))
+			t.backloggedUntil = t.retryAt + max(periodLength(req), minBacklog)
 		case req.Limit.Unit == bucket.Places:
 			t.recent = max(t.recent, t.used+1)
 		case ev.turn.isSurplus: // it takes nothing from the tenant's share
@@ -55,7 +56,7 @@ func (p *Partition) recordTenants(now bucket.Instant, reqs []LimitRequest, evs [
 
 // changeRate scales a tenant's token bucket to another rate. It is full again at the same time, so a
 // tenant does not owe the others for what it spent while they wanted less.
-func (e *entry) changeRate(now bucket.Instant, from, to uint32) {
+func (e *entry) changeRate(now bucket.Instant, limit *bucket.Limit, from, to uint32) {
 	if from == to || now >= e.expiry() {
 		return
 	}
@@ -64,7 +65,11 @@ func (e *entry) changeRate(now bucket.Instant, from, to uint32) {
 	if to > from {
 		// The size of the bucket is rounded up, so it may grow by a token less than what is missing. A
 		// larger share must not deny a tenant whose retry is due.
-		missing = max(missing-1, missing*float64(from)/float64(to))
+		before := missing * float64(from) / float64(to)
+		// What it has spent beyond its bucket does not grow with it. A few tokens from the headroom are
+		// many windows of a tiny share.
+		growth := float64(limit.Most()) * float64(to-from) / float64(limit.Count)
+		missing = max(min(missing, before+growth)-1, before)
 	}
 	whole, part := math.Modf(max(missing, 0))
 	e.tokenWrite(now, uint64(whole), uint64(part*float64(e.span())), to)

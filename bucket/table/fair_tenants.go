@@ -72,13 +72,16 @@ type tenant struct {
 	// backloggedUntil is until when its demand counts as unlimited, because it was denied.
 	backloggedUntil bucket.Instant
 	earlierAtDenial uint64         // earlier, when it became backlogged
+	retryAt         bucket.Instant // the latest retry time that it was told
 	seenAt          bucket.Instant // its latest check
+	patience        bucket.Instant // how long it may be silent before it is absent
 	// restsUntil is when a request that cost more than its share of a window is paid off.
 	restsUntil bucket.Instant
 	// rank decides which tenant is evicted. A newcomer inherits the rank of the tenant that it
 	// replaces, as in the Space-Saving algorithm, so a heavy tenant gets in and stays in.
 	rank      uint64
 	usualCost uint32 // the highest cost of its latest allowed checks
+	arrival   uint32 // the number of its latest arrival
 	weight    uint32
 	id        uint32
 	rate      uint32 // the COUNT of spent: its latest share of a token bucket, or else that of the limit
@@ -102,8 +105,9 @@ func (t *tenant) demand() uint64 { return max(t.recent, t.earlier, t.used) }
 // replicated nor handed off, and a new holder learns it from the checks that it decides.
 type tenantTable struct {
 	// all is sorted by id. The first has id 0, and stands for the evicted tenants together.
-	all    []tenant
-	period int64 // the number of the current period
+	all      []tenant
+	period   int64 // the number of the current period
+	arrivals arrivals
 
 	last       uint32         // the tenant of the latest check
 	lastUntil  bucket.Instant // until when that tenant is remembered
@@ -202,7 +206,11 @@ func (tt *tenantTable) advance(now bucket.Instant, req *LimitRequest) {
 				t.earlier = 0 // a single request is no pattern, and counts as usage until it expires
 			}
 			t.rank /= 2
+			t.patience -= t.patience / patienceDecay
 		}
+	}
+	for range min(period-tt.period, 2) {
+		tt.arrivals.earlier, tt.arrivals.recent = tt.arrivals.recent, 0
 	}
 	tt.period = period
 	tt.overflow().weight = (tt.overflow().weight + 1) / 2 // tenants that return are evicted and added again
@@ -237,7 +245,11 @@ func (p *Partition) trackTenant(now bucket.Instant, req *LimitRequest) *tenant {
 	if t == nil {
 		t = p.addTenant(tt, req)
 	}
-	t.weight, t.seenAt = uint32(req.Tenant.Weight), now
+	if t.isArriving(now, periodLength(req)) {
+		t.arrival = tt.arrivals.add(now, periodLength(req))
+	}
+	t.see(now, periodLength(req))
+	t.weight = uint32(req.Tenant.Weight)
 	if req.Limit.Algorithm != bucket.TokenBucket {
 		t.rate = req.Limit.Count
 	}
@@ -277,6 +289,10 @@ func (tt *tenantTable) evictLightest() (rank uint64) {
 	overflow.recent = min(overflow.recent+t.recent, maxDemand)
 	overflow.earlier = min(overflow.earlier+max(t.earlier, subSat(t.used, t.recent)), maxDemand)
 	overflow.weight = min(overflow.weight+t.weight, maxOverflowWeight)
+	// The overflow is always absent, and is as recent as the latest arrival in it.
+	if tt.arrivals.age(t.arrival) < tt.arrivals.age(overflow.arrival) {
+		overflow.arrival = t.arrival
+	}
 	rank = t.rank
 	tt.all = slices.Delete(tt.all, lightest, lightest+1)
 	return rank

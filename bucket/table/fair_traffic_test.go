@@ -22,6 +22,8 @@ type sender struct {
 	weight uint16
 	// It sends from `from`, and until `until` unless that is 0.
 	from, until float64
+	// With requests, it leaves after that many.
+	requests int
 	// obeys means that it sends nothing after a denial until the retry time. wholeSeconds rounds that up,
 	// as Retry-After does.
 	obeys, wholeSeconds bool
@@ -164,7 +166,7 @@ func simulate(t *testing.T, text, headroomText string, senders ...*sender) {
 		case s.obeys && !out.Allowed:
 			next = e.at + float64(out.Retry+time.Millisecond)/float64(window)
 		}
-		if s.until == 0 || next < s.until {
+		if (s.until == 0 || next < s.until) && counts[e.sender] != s.requests {
 			heap.Push(&due, event{at: next, sender: e.sender})
 		}
 	}
