@@ -127,3 +127,17 @@ func TestAShareIsKeptUntilARetryIsOverdue(t *testing.T) {
 	allowed(t, p, retryAt.Add(3*time.Second), 1, late)
 	wantShare(retryAt.Add(4*time.Second), 45)
 }
+
+// Beside the crowd, the tenant's share is one token per window, and it takes 20 from the headroom.
+func TestADebtDoesNotGrowWithTheShare(t *testing.T) {
+	limit, p := mustParse(t, "200/1m token_bucket burst=400"), openPartition(1<<16)
+	for id := range uint32(250) {
+		allowed(t, p, noon, 1, tenantRequest(limit, id+2, 1))
+	}
+	stays := tenantRequest(limit, 1, 1)
+	allowed(t, p, noon, 20, stays)
+	take(t, p, noon+minute, 1, stays)
+	if hits, _ := flood(t, p, noon+2*minute, stays); hits < 150 {
+		t.Errorf("a window after its share rose to 200, the tenant got %d hits, want at least 150", hits)
+	}
+}
