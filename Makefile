@@ -52,7 +52,7 @@ long: ## the end-to-end tests that take minutes each: every alert, and the harne
 
 sim: MEMBERS ?= 24,100
 sim: ## the tests with the tag long: the counter models at their full count, CEL conformance, SEEDS (default 300) schedules per fault class, then clusters of MEMBERS (default 24,100) nodes (5 h; about 1 h with SEEDS=20). MEMBERS=300 PATIENCE=3.5 RESTART=0 restarts all of 300 nodes and takes hours
-	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/policy/internal/expr
+	$(GO) test -tags long -timeout 12h ./bucket/... ./transport/internal/engine/expr
 	$(GO) test -tags long -timeout 12h ./node/internal/cluster/hold -sim.seeds $(or $(SEEDS),300)
 	$(GO) test -tags long -timeout 12h ./node -v -sim.seeds $(or $(SEEDS),300) -sim.members $(MEMBERS) -sim.restart $(or $(RESTART),3) -sim.patience $(or $(PATIENCE),1)
 

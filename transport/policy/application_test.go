@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // shopPolicy gives customers their plan and billing day from a table.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 // This file tells usage reports what the policy knows about the customer behind a key.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 // Blocks gives a policy the blocks that operators have set. Its methods must be safe for concurrent

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 )
 
 // compiled holds what compile derives from the parsed file for evaluating requests: resolved names,

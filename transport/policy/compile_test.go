@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 )
 
 // The compiled policy reflects every field of the file, and rules inherit the policy's defaults.

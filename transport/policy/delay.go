@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file implements `delay`: an integration that can keep a request waiting queues it instead of

@@ -13,8 +13,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // matchDescriptor returns the rule that applies to the request's descriptor, or nil.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 )
 
 // Digest returns a hash of the policy's meaning, which nodes use to compare policies. Comments, key

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 const expressionHead = `name: e

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // A fairness divides the limits of a rule among the tenants that share a key:

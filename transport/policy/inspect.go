@@ -9,9 +9,9 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // A Rule summarizes one rule of a policy.

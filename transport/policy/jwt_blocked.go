@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 // blockOtherTokens applies the `blocked` rules that match any valid token of the request, because the

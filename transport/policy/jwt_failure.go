@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 // If the key to verify a token is missing, the request is planned as if it had no token, so an

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/jwt"
+	"github.com/stint-limiter/stint/transport/internal/engine/jwt"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 

@@ -9,12 +9,12 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file finds constructs that are valid but probably mistakes (warnings), or worth knowing

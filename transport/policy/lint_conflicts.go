@@ -6,8 +6,8 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file warns about features that conflict. These are not errors, because released versions

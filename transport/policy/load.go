@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/fileset"
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/policy/internal/envoyimport"
-	"github.com/stint-limiter/stint/transport/policy/internal/fileset"
-	"github.com/stint-limiter/stint/transport/policy/internal/table"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // A Loader parses policies within a memory limit. The zero value has no limit.

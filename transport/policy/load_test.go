@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
 )
 
 func filesWithTable(name, text string) []File {

@@ -3,8 +3,8 @@ package policy
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 )
 
 // This file decides whether `match: otherwise` applies: to a request, to a request whose body is not

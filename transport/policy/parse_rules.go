@@ -8,9 +8,9 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 var ruleFields = []yamlfile.Field[*parser, *rule]{

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 const callersPolicy = `

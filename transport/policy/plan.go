@@ -7,11 +7,11 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // MaxKeys is the maximum number of keys under which one request is counted. The keys are checked in

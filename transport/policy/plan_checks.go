@@ -6,10 +6,10 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/work"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
 )
 
 // This file builds a plan's checks from the rules that apply. A check has a single cost, so rules

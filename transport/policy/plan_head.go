@@ -6,7 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // SmallBody is the size, on the wire and decompressed, up to which [Policy.PlanHead] reads a body.

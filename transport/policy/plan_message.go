@@ -6,11 +6,11 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/expr"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
-	"github.com/stint-limiter/stint/transport/policy/internal/expr"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
 // This file plans the messages of a stream. The rules with `per: message` are matched against the

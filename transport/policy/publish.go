@@ -10,13 +10,13 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine/expr"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
-	"github.com/stint-limiter/stint/transport/policy/internal/expr"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // This file writes the rate limit documentation that an API provider publishes. It must not reveal

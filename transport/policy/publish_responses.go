@@ -7,9 +7,9 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 // This file renders the example responses of the public page, which documents a policy's limits for

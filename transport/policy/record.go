@@ -3,8 +3,8 @@ package policy
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // This file provides what access logs and traces may say about a request.

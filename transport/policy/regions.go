@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // A reach is the value of a rule's `regions`.

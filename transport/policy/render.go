@@ -3,7 +3,7 @@ package policy
 import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 )
 
 // Render builds the response from the decisions for a plan's checks. now must be wall clock time,

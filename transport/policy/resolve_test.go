@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 const namedCallers = `

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
 )
 
 const limitsByWindow = head + `

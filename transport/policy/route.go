@@ -3,7 +3,7 @@ package policy
 import (
 	"strings"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 )
 
 // A route is what a plan keeps to name the endpoint of its request.

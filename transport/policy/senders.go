@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 )
 
 // A SenderSampler receives a sample of the credentials and addresses behind the keys that rules

@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 )
 
 // This file supplies the attributes that headers and bodies show, such as ${plan}.

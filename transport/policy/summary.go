@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file summarizes a policy as a table, because a valid file may still not do what its author

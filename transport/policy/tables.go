@@ -5,10 +5,10 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/table"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // A TableInfo describes a table that a policy has read.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy/internal/testfile"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // Tests is a file of requests and their expected results, as returned by [ParseTests].

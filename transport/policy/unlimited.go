@@ -3,8 +3,8 @@ package policy
 import (
 	"slices"
 
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
 )
 
 // `limits: unlimited` makes no check, but its requests are still usage that may be billed.

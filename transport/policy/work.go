@@ -9,8 +9,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/internal/work"
-	"github.com/stint-limiter/stint/transport/policy/internal/cost"
 )
 
 // A request whose cost depends on the response, or that takes a concurrency slot, is a job: its

@@ -9,8 +9,8 @@ import (
 
 	"github.com/valyala/fastjson"
 
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
 // This file defines the access log of stint proxy, for its writer and for the reader.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/internal/engine/jwt"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
-	"github.com/stint-limiter/stint/transport/policy/internal/jwt"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
 // Policy returns the hooks of a policy. It does not allocate.

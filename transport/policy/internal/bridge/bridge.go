@@ -6,8 +6,8 @@ import (
 	"net/netip"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
 )
 
 var (

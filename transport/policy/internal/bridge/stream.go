@@ -2,7 +2,7 @@ package bridge
 
 import (
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // Messages is the part of [Policy] for rules with `per: message`.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // Name turns a name such as `magic-link` into "magic link".

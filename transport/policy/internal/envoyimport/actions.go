@@ -10,9 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file reads Envoy's rate_limits, whose actions build the descriptor of a request.

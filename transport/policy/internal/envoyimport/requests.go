@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/policy/internal/callers"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // This file builds rules that match requests. It combines the descriptor that Envoy sends for a

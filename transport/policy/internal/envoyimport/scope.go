@@ -3,8 +3,8 @@ package envoyimport
 import (
 	"slices"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/pattern"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // A scope is a set of requests: those that fit match but not exempt. Envoy uses only the first

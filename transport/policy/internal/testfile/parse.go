@@ -21,8 +21,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/stint-limiter/stint/transport/policy/internal/request"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
 
 // Tests is a file of requests and their expected results, as returned by [Parse].

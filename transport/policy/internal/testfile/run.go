@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
-	"github.com/stint-limiter/stint/transport/policy/internal/response"
-	"github.com/stint-limiter/stint/transport/policy/internal/yamlfile"
 )
 
 // An expectation compares one property of a step's result with what the file expects.

@@ -1,0 +1,73 @@
+package callers
+
+import (
+	"slices"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+)
+
+// This file determines what is certain about a request whose body has not been read yet.
+
+// DependsOnBody reports whether the body could change the value of an attribute.
+func (l *Lookup) DependsOnBody(attribute int) bool {
+	a, v := &l.Attributes[attribute], &l.Values[attribute]
+	if _, given := l.Request.Given(a.Name); given && !a.Computed {
+		return false
+	}
+	if v.State == request.Present && !a.DependsOnPath {
+		return l.ReadsBody(a.Sources[:v.source+1])
+	}
+	return l.ReadsBody(a.Sources)
+}
+
+// ReadsBody reports whether the body could change the value of one of the sources.
+func (l *Lookup) ReadsBody(sources []request.Source) bool {
+	for i := range sources {
+		switch s := &sources[i]; s.Kind {
+		case request.FromJSON, request.FromForm, request.FromSize:
+			return true
+		case request.FromExpr:
+			if l.ReadsBody(s.Of) {
+				return true
+			}
+		case request.FromAttribute, request.FromTable:
+			if l.DependsOnBody(s.Attribute) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// BodyDecides reports whether a match of the patterns and conditions depends on the body.
+func (l *Lookup) BodyDecides(patterns []pattern.Pattern, when []Condition) bool {
+	onBody := func(c Condition) bool { return l.DependsOnBody(c.Attribute) }
+	if !slices.ContainsFunc(when, onBody) {
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(when), onBody)
+	matched := l.Matched
+	defer func() { l.Matched = matched }()
+	for i := range l.Targets {
+		l.Matched = &l.Targets[i]
+		if _, applies := l.Applies(patterns, others, Possibly); applies {
+			return true
+		}
+	}
+	return false
+}
+
+// BodyMayExempt reports whether one of the exemptions depends on the body.
+func (l *Lookup) BodyMayExempt(list []Exemption) bool {
+	return slices.ContainsFunc(list, func(e Exemption) bool { return l.BodyDecides(e.Patterns, e.When) })
+}
+
+// ResetBodyValues discards the cached values that depend on the body.
+func (l *Lookup) ResetBodyValues() {
+	for i := range l.Values {
+		if l.DependsOnBody(i) {
+			l.Values[i] = AttributeValue{}
+		}
+	}
+}

@@ -1,0 +1,245 @@
+package cost
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/expr"
+	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/work"
+)
+
+// A Reader extracts the cost from a response while its body is streamed. A body may hold many JSON
+// objects, as server-sent events or as a list. The last value of a field then applies.
+type Reader struct {
+	body work.Body
+
+	cost   *responseCost
+	json   request.JSONReader
+	slots  []int        // by index in json.Fields: the index in values
+	values [][]byte     // by index in cost.Fields, or by input of the expression
+	usage  *usageReader // nil: the cost is not about AI tokens
+}
+
+// usageEnvelopes are the objects that hold `usage` in the streams of Anthropic and of OpenAI's
+// Responses API.
+var usageEnvelopes = []string{"message.", "response."}
+
+func NewReader(of *responseCost) *Reader {
+	a := &Reader{cost: of, body: work.Body{Sent: -1}, values: make([][]byte, len(of.Fields)+len(of.Expr.Of))}
+	a.json = request.JSONReader{Many: true, Sink: a}
+	for i, path := range of.Fields {
+		a.watchField(i, path, nil)
+	}
+	for i, s := range of.Expr.Of {
+		switch name := of.Expr.Expr.Inputs[i].Var; {
+		case name == "response.json":
+			a.watchField(i, s.Name, s.Shape)
+		case strings.HasPrefix(name, expr.Tokens) && a.usage == nil:
+			a.usage = newUsageReader()
+		}
+	}
+	return a
+}
+
+func (a *Reader) watchField(slot int, path string, shape *expr.Shape) {
+	prefixes := []string{""}
+	if strings.HasPrefix(path, "usage.") {
+		prefixes = append(prefixes, usageEnvelopes...)
+	}
+	for _, prefix := range prefixes {
+		if prefix != "" && slices.Contains(a.cost.Fields, prefix+path) {
+			continue // the policy adds that field itself
+		}
+		a.json.Fields = append(a.json.Fields, request.WantedField{Path: prefix + path, Shape: shape})
+		a.slots = append(a.slots, slot)
+	}
+	isTokens := strings.Contains(path, "usage") && strings.Contains(strings.ToLower(path), "token")
+	if isTokens && a.usage == nil {
+		a.usage = newUsageReader()
+	}
+}
+
+func (a *Reader) ReadsBody() bool { return a != nil && (len(a.slots) > 0 || a.usage != nil) }
+
+// CountsTokens reports whether the cost depends on the token counts of an AI response.
+func (a *Reader) CountsTokens() bool { return a != nil && a.usage != nil }
+
+// Write consumes the next part of the body.
+func (a *Reader) Write(part []byte) {
+	if len(a.slots) > 0 {
+		a.json.Write(part)
+	}
+	if a.usage != nil {
+		a.usage.write(part)
+	}
+}
+
+// Field is called by the JSON reader.
+func (a *Reader) Field(path int, value []byte, exact bool) {
+	_, usable := ParseHits(bytes.Trim(value, `"`))
+	if a.json.Fields[path].Shape != nil {
+		usable = string(value) != "null"
+	}
+	if slot := a.slots[path]; exact && usable {
+		a.values[slot] = append(a.values[slot][:0], value...)
+	}
+}
+
+// CountsSize reports whether the cost depends on the size of the response body.
+func (a *Reader) CountsSize() bool { return a.cost.Size != "" }
+
+// CountsReceived reports whether the cost depends on how much of the request's body has arrived.
+func (a *Reader) CountsReceived() bool { return a.cost.awaitsSize || a.CountsTokens() }
+
+// Measure is Hits, with what the integration has seen of the bodies. It implements work.Meter.
+func (a *Reader) Measure(status int, header func(name string) []string, body work.Body) (hits int64, reported bool) {
+	a.body = body
+	return a.Hits(status, header)
+}
+
+// Hits returns the cost of the request. If the response has not reported all of it, reported is
+// false and hits is only a lower bound, which is at least the policy's default.
+func (a *Reader) Hits(status int, header func(name string) []string) (hits int64, reported bool) {
+	switch {
+	case a.cost.Size != "" && a.body.Sent >= 0:
+		return a.cost.HitsOf(a.body.Sent), true
+	case a.cost.Expr.Expr != nil:
+		hits, reported = a.evaluate(status, header)
+		hits = min(hits, int64(cmp.Or(a.cost.maxHits, transport.MaxHits)))
+	case a.cost.Header != "":
+		n, ok := ParseHits([]byte(strings.Trim(last(header(a.cost.Header)), `"`)))
+		hits, reported = int64(n), ok
+	default:
+		for _, text := range a.values {
+			n, ok := ParseHits(bytes.Trim(text, `"`))
+			hits = min(hits+int64(n), transport.MaxHits)
+			reported = reported || ok
+		}
+	}
+	if reported && !a.isTruncated() {
+		return hits, true
+	}
+	return max(hits, int64(a.cost.minHits)), false
+}
+
+// isTruncated reports whether a count in the body might have grown if the body had continued.
+func (a *Reader) isTruncated() bool {
+	if a.usage != nil && a.usage.preliminary && !a.usage.final {
+		return true
+	}
+	return a.body.Interrupted && a.ReadsBody()
+}
+
+// evaluate returns the highest cost for the request's inputs, with and without untrusted headers.
+func (a *Reader) evaluate(status int, header func(name string) []string) (hits int64, reported bool) {
+	reported = true
+	readings := a.cost.captured
+	if readings == nil {
+		readings = [][]any{nil}
+	}
+	for _, captured := range readings {
+		in := &responseInputs{Reader: a, status: status, header: header, captured: captured}
+		result, err := a.cost.Expr.Expr.Run(in)
+		n, ok := ParseHits(result.Text)
+		hits = max(hits, int64(n))
+		reported = reported && ok && err == nil && !result.Partial && !in.estimated
+	}
+	return hits, reported
+}
+
+func last(values []string) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
+}
+
+// responseInputs implements expr.Values for one evaluation.
+type responseInputs struct {
+	*Reader
+	status    int
+	header    func(name string) []string
+	captured  []any
+	estimated bool // a token count was not final
+}
+
+func (in *responseInputs) Value(i int) any {
+	input := &in.cost.Expr.Expr.Inputs[i]
+	switch {
+	case input.Var == expr.Size && in.cost.awaitsSize:
+		start, _ := in.captured[i].(int64)
+		return max(start, in.body.Received)
+	case !input.OfResponse():
+		return in.captured[i]
+	case input.Var == "response.code":
+		return int64(in.status)
+	case input.Var == "response.headers":
+		if values := in.header(in.cost.Expr.Of[i].Name); len(values) > 0 {
+			return last(values)
+		}
+	case input.Var == "response.json":
+		if in.values[i] != nil {
+			return expr.PrunedJSON(in.values[i])
+		}
+	default:
+		in.estimated = !in.usage.final || in.body.Interrupted
+		// The model has not run for a request that the API refused.
+		refused := in.status >= 400 && !in.body.Interrupted
+		return in.usage.count(strings.TrimPrefix(input.Var, expr.Tokens), in.estimated && !refused, in.body.Received)
+	}
+	return expr.Absent
+}
+
+// Settlement returns how the current request is settled under a rule whose settlement is s, which
+// may be nil. It returns s itself unless the final cost depends on values of the request.
+func (c *Cost) Settlement(s *SettlementRule, l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
+	var own SettlementRule
+	switch {
+	case s != nil && s.Cost.requestInputs != nil:
+		own = *s
+	case !c.Response.Known() && l.AwaitsSize(&c.From):
+		if s != nil {
+			own.Outcomes = s.Outcomes
+		}
+		own.Cost = responseCost{Expr: c.From, minHits: c.HitsOrOne(), maxHits: c.Max, requestInputs: &c.Value}
+	default:
+		return s
+	}
+	return own.withInputs(l, m)
+}
+
+// withInputs returns s with the values that its expression reads from the current request.
+func (s SettlementRule) withInputs(l *callers.Lookup, m *pattern.Pattern) *SettlementRule {
+	c := &s.Cost
+	c.awaitsSize = l.AwaitsSize(&c.Expr)
+	capture := func() { c.captured = append(c.captured, l.CaptureInputs(&c.Expr, m)) }
+	capture()
+	if l.IsUntrusted(c.requestInputs) {
+		l.WithoutUntrusted(c.requestInputs, capture)
+	}
+	return &s
+}
+
+// requestPart returns the inputs that an expression reads from the request as one attribute, or nil
+// if there are none.
+func requestPart(d *callers.Reader, s request.Source) *callers.Attribute {
+	all := s.Of
+	s.Of = nil
+	for i := range all {
+		if !s.Expr.Inputs[i].OfResponse() {
+			s.Of = append(s.Of, all[i])
+		}
+	}
+	if len(s.Of) == 0 {
+		return nil
+	}
+	a := d.Callers.NewAttribute(s.Name, []request.Source{s})
+	d.Callers.Names.Add(a.LeafSources)
+	return &a
+}
