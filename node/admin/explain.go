@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // maxExplained bounds the limits of one explanation, because each is a check. One policy can have
@@ -98,7 +98,7 @@ func (a *api) explain(r *http.Request) (any, error) {
 
 func (a *api) countsMessages(policyName, rule string) bool {
 	return a.Policies != nil && slices.ContainsFunc(a.Policies(), func(p *policy.Policy) bool {
-		return p.Name == policyName && slices.Contains(hooks.Policy(p).MessageRules(), rule)
+		return p.Name == policyName && slices.Contains(inspect.MessageRules(p), rule)
 	})
 }
 

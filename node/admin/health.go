@@ -10,7 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/cluster/members"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 // maxStall is how long the node's loop may stall before /livez fails, which restarts the process.
@@ -149,7 +149,7 @@ func KeyWarnings(policies []*policy.Policy) []string {
 func RejectionWarnings(policies []*policy.Policy) []string {
 	var warnings []string
 	for _, p := range policies {
-		if r := hooks.Policy(p).RejectedTokens(); r != nil {
+		if r := tokens.MostlyRejected(p); r != nil {
 			warnings = append(warnings, fmt.Sprintf("Policy %s rejected %d of the last %d well-formed tokens, mostly as %s, "+
 				"so their callers count as anonymous. %s", p.Name, r.Rejected, r.Rejected+r.Valid, r.Result, rejectionAdvice(r)))
 		}
@@ -157,7 +157,7 @@ func RejectionWarnings(policies []*policy.Policy) []string {
 	return warnings
 }
 
-func rejectionAdvice(r *hooks.RejectedTokens) string {
+func rejectionAdvice(r *tokens.Rejections) string {
 	if r.Result == "unknown-key" || r.Result == "bad-signature" {
 		return fmt.Sprintf("They have %s, which the policy accepts. Unless they are forged, the issuer signs with a key "+
 			"that this node lacks: check that its key set or secret_file has that key.", r.Have)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 func TestAnIssuerWithSeveralEntriesHasOneWarning(t *testing.T) {
@@ -32,7 +32,7 @@ rules: { all: { key: [user, ip], limits: 9/1m } }
 
 func TestRejectionAdviceFitsTheResult(t *testing.T) {
 	for result, want := range map[string]string{"unknown-key": "key set", "wrong-audience": "jwt section"} {
-		if got := rejectionAdvice(&hooks.RejectedTokens{Result: result}); !strings.Contains(got, want) {
+		if got := rejectionAdvice(&tokens.Rejections{Result: result}); !strings.Contains(got, want) {
 			t.Errorf("the advice for %s is %q, want one about the %s", result, got, want)
 		}
 	}

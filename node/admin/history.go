@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 // defaultPeriod applies to a request without `since`: the day before `until`.
@@ -166,12 +166,12 @@ func (a *api) readHistoryRequest(ctx context.Context, v url.Values, now time.Tim
 		if q.billing == "" {
 			return errors.New("it applies only to billing periods: add billing=last")
 		}
-		return hooks.CheckCustomerValue(a.activePolicies(), text)
+		return billing.CheckCustomerValue(a.activePolicies(), text)
 	})
 	read("columns", func(text string) error {
 		q.columns = strings.Split(text, ",")
 		for _, name := range q.columns {
-			if err := hooks.CheckCustomerValue(a.activePolicies(), name); err != nil {
+			if err := billing.CheckCustomerValue(a.activePolicies(), name); err != nil {
 				return err
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/node/internal/operator/usagehistory"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 // The values of the parameter billing.
@@ -35,14 +35,14 @@ func (c customers) policyOf(r usage.Rule) *policy.Policy {
 
 func (c customers) values(key string, r usage.Rule, names []string) map[string]string {
 	if p := c.policyOf(r); p != nil && key != "" {
-		return hooks.Policy(p).CustomerValues(key, names)
+		return billing.CustomerValues(p, key, names)
 	}
 	return nil
 }
 
 func (c customers) mayCount(key string, r usage.Rule) bool {
 	p := c.policyOf(r)
-	return p == nil || hooks.Policy(p).MayCount(key, r.Rule)
+	return p == nil || billing.MayCount(p, key, r.Rule)
 }
 
 // billingPeriod returns the billing periods that a request asks for.
@@ -50,7 +50,7 @@ func (c customers) billingPeriod(q *historyRequest, now time.Time) usagehistory.
 	return func(key string, r usage.Rule) (from, to time.Time, err error) {
 		month := bucket.Limit{Window: bucket.Month, Algorithm: bucket.FixedWindow}
 		if p := c.policyOf(r); p != nil {
-			month, err = hooks.Policy(p).BillingMonth(key, r.Rule, bucket.Instant(now.UnixMicro()))
+			month, err = billing.Month(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
 		}
 		if q.hasTimeZone {
 			month.TimeZone = q.TimeZone
@@ -74,7 +74,7 @@ func (c customers) billingPeriod(q *historyRequest, now time.Time) usagehistory.
 func (c customers) lacksRow(now time.Time) func(string, usage.Rule) (lacks, hadRow bool) {
 	return func(key string, r usage.Rule) (lacks, hadRow bool) {
 		if p := c.policyOf(r); p != nil {
-			return hooks.Policy(p).LacksBillingRow(key, r.Rule, bucket.Instant(now.UnixMicro()))
+			return billing.LacksRow(p, key, r.Rule, bucket.Instant(now.UnixMicro()))
 		}
 		return false, false
 	}

@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/stint-limiter/stint/transport/policy/hooks"
+import "github.com/stint-limiter/stint/transport/policy/tokens"
 
 // collectJWT reports on the tokens and keys of the policies that have a `jwt` section.
 func (a *api) collectJWT(to scrape) {
@@ -26,7 +26,7 @@ func (a *api) collectJWT(to scrape) {
 		to.metric("jwt_keys", "Keys with which this node verifies the tokens of an issuer.", keys, "policy", "issuer")
 		to.metric("jwt_keys_failing",
 			"1 if the last attempt to load the keys of an issuer failed. The last good keys stay in use.", failing, "policy", "issuer")
-		if r := hooks.Policy(p).RejectedTokens(); r != nil {
+		if r := tokens.MostlyRejected(p); r != nil {
 			to.withLabels(p.Name, r.Result, r.Have, r.Expected).metric("jwt_mostly_rejected",
 				"1 while a policy rejects most well-formed tokens, and otherwise absent. "+
 					"have is the issuer and audience of most of them, and expected those of the policy.",

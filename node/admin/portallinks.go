@@ -9,7 +9,7 @@ import (
 
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 // createPortalLink creates a link that shows a customer their limits and usage, and nothing else.
 func (a *api) createPortalLink(o *ChangeRequest, s *subject, err error) (any, error) {
 	lasts := time.Duration(cmp.Or(o.ForMS, defaultLinkTTL.Milliseconds())) * time.Millisecond
-	isUnlimited := func(p *policy.Policy) bool { return len(s.Keys) > 0 && hooks.Policy(p).HasUnlimitedPlan(s.Keys[0]) }
+	isUnlimited := func(p *policy.Policy) bool { return len(s.Keys) > 0 && billing.HasUnlimitedPlan(p, s.Keys[0]) }
 	if none := uncounted(""); errors.As(err, &none) && slices.ContainsFunc(a.activePolicies(), isUnlimited) {
 		err = nil
 	}

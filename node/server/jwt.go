@@ -7,7 +7,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/policyset"
 	"github.com/stint-limiter/stint/node/internal/operator/webhook"
 	"github.com/stint-limiter/stint/transport/jwks"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 // startTokens starts to fetch the keys for JSON Web Tokens. Whoever may push a policy need not have
@@ -31,7 +31,7 @@ func (s *Server) startTokens() {
 		Log:      log,
 	})
 	s.tokens.Cache.SetMaxBytes(s.stateBudget.TokenCacheBytes())
-	hooks.ReportMisses(&s.tokens.Cache, s.recordUnidentified)
+	tokens.ReportMisses(&s.tokens.Cache, s.recordUnidentified)
 	s.policies.SetTokens(s.tokens)
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/regions"
 	"github.com/stint-limiter/stint/transport/httpserver"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // fillRegions checks the settings for other regions. It reads no file.
@@ -142,7 +142,7 @@ func (l *localRules) has(policyName, rule string) bool {
 	if set == nil || !slices.Equal(set.of, active) {
 		set = &ruleSet{active, map[[2]string]bool{}}
 		for _, p := range active {
-			for _, name := range hooks.Policy(p).LocalRules() {
+			for _, name := range inspect.LocalRules(p) {
 				set.rules[[2]string{p.Name, name}] = true
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -18,11 +19,11 @@ type call struct {
 	requests []policy.Request // one for each descriptor
 	entries  []policy.Entry   // of all descriptors
 	hits     []int64          // by descriptor
-	plans    []*policy.Plan   // by descriptor
+	plans    []*engine.Plan   // by descriptor
 	first    []int            // by descriptor: its first check; one more for the end
 
 	round  admission.Round
-	all    policy.Plan // the checks of all plans
+	all    engine.Plan // the checks of all plans
 	policy policy.Answer
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -106,7 +107,7 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 		}
 		return nil, refusal.OfPolicy(fmt.Errorf("no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies)))
 	}
-	err := p.PlanAll(c.requests, g.Clock.Now(), c.plans)
+	err := (*engine.Policy)(p).PlanAll(c.requests, g.Clock.Now(), c.plans)
 	g.Count.Unplanned.AddIf(err != nil || c.partlyInvalid)
 	if err != nil {
 		if mode := g.PartialPlanMode(p, err); !mode.Allows() {

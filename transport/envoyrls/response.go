@@ -13,6 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -44,9 +45,9 @@ func (c *call) buildResponse(p *policy.Policy, denied bool, now bucket.Instant) 
 		out.Statuses = append(out.Statuses, &s.RateLimitResponse_DescriptorStatus)
 	}
 	a := &c.policy
-	p.Render(&c.all, decisions, now, a)
+	(*engine.Policy)(p).Render(&c.all, decisions, now, a)
 	if slices.Max(c.hits) > 0 { // not only a peek
-		p.Tally(&c.all, decisions, a)
+		(*engine.Policy)(p).Tally(&c.all, decisions, a)
 	}
 	out.OverallCode = rls.RateLimitResponse_OK
 	if denied {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -94,7 +95,7 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 // plan adds the checks of an item to the round.
 func (c *call) plan(it *item, p *policy.Policy, r *policy.Request, hits int64) {
 	it.policy, it.plan, it.n = p, c.round.NewPlan(), 0
-	if err := p.Plan(r, c.now, it.plan); err != nil {
+	if err := (*engine.Policy)(p).Plan(r, c.now, it.plan); err != nil {
 		c.door.gate.Count.Unplanned.Add(1)
 		if mode := c.door.gate.PartialPlanMode(p, err); !mode.Allows() {
 			it.useFailureMode, it.mode = true, mode

@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -48,7 +49,7 @@ type call struct {
 // check, or to the checks that a policy derived from its attributes.
 type item struct {
 	policy *policy.Policy // nil: the check names its key and limits
-	plan   *policy.Plan
+	plan   *engine.Plan
 	waiter *transport.Waiter // from turn, or nil
 	// request and hits are kept if it may wait, to plan it again.
 	request        *policy.Request

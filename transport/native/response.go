@@ -7,6 +7,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -155,10 +156,10 @@ func (c *call) viewPlanned(it *item, now bucket.Instant, v *view) bool {
 	v.render = it.render
 	checks, decisions := c.round.Checks[it.first:it.first+it.n], c.round.Decisions[it.first:it.first+it.n]
 	a := &c.rendered
-	it.policy.Render(it.plan, decisions, now, a)
+	(*engine.Policy)(it.policy).Render(it.plan, decisions, now, a)
 	// The rules' metrics leave out peeks, refunds, and a waiter that will ask again.
 	if !it.plan.Looks && len(checks) > 0 && checks[0].Hits > 0 && decisions[0].Turn != bucket.Queued {
-		it.policy.Tally(it.plan, decisions, a)
+		(*engine.Policy)(it.policy).Tally(it.plan, decisions, a)
 	}
 	v.allowed = a.Allowed
 	v.status = a.Status

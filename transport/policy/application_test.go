@@ -45,7 +45,8 @@ func withCallback(t *testing.T, c request.Callback, line string, more ...string)
 	return r
 }
 
-func leftOut(names ...string) request.Callback   { return request.Callback{LeftOut: names} }
+func leftOut(names ...string) request.Callback { return request.Callback{LeftOut: names} }
+
 func undefined(names ...string) request.Callback { return request.Callback{Undefined: names} }
 
 var clientIPSections = []string{"", "client_ip: { trusted_proxies: [] }", "client_ip: { trusted_proxies: [192.0.2.1] }"}
@@ -212,7 +213,7 @@ func TestCallbackWarnings(t *testing.T) {
 		{byHeader, withCallback(t, undefined("customer", "plan"), "GET /"), ""},
 		{loadShop(t, "", "{ json: customer }"), withCallback(t, undefined("customer"), "GET /"), "does not read customer from the request"},
 	} {
-		wantMessage(t, policyHooks{c.policy}.CallbackWarning(c.request), c.want)
+		wantMessage(t, c.policy.own().CallbackWarning(c.request), c.want)
 	}
 }
 

@@ -48,8 +48,8 @@ func ParseCertificate(text []byte) (Certificate, error) { return request.ParseCe
 // Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
 func (p *Policy) ReadsCertificate() bool {
 	isCertificate := func(s request.Source) bool { return s.Kind == request.FromCertificate }
-	for i := range p.identity.Attributes {
-		if slices.ContainsFunc(p.identity.Attributes[i].Sources, isCertificate) {
+	for i := range p.own().Identity().Attributes {
+		if slices.ContainsFunc(p.own().Identity().Attributes[i].Sources, isCertificate) {
 			return true
 		}
 	}

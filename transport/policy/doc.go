@@ -16,12 +16,6 @@
 // [Policy.Render] turns the decisions into a status, headers and body. In steady state Plan and
 // Render do not allocate.
 //
-//	bytes → yamlfile → parse*.go → compile.go → lint*.go → Policy
-//	Request → pattern, request, callers → plan*.go → Plan → (a Checker) → render.go → Answer
-//
-// Each feature of the policy language has a package under internal/ that holds its parsing,
-// evaluation and messages.
-//
 // Some rules depend on the API's response: for the request's final cost, for whether it counts, or
 // to release a concurrency slot. In an integration that sees responses, [Plan.Work] records what
 // the request reserved, and [Work.Settle] returns the checks that settle it.
@@ -48,11 +42,4 @@
 // name that is marked "Unstable" serves Stint's own node, integrations and commands. What it returns
 // and when it must be called may change with them in any release. The mark of a type covers its
 // fields and methods.
-//
-// # Design notes
-//
-//   - The field tables (policyFields, ruleFields, …) define the file format.
-//     docs/policy.schema.json is tested against them.
-//   - A rule's `denied` overrides the policy's headers one by one. Retry-After is kept unless it
-//     is removed with ~, because a client that is not told how long to wait retries immediately.
 package policy

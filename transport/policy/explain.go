@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
@@ -25,19 +26,19 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 		return t.showQuota(r, w)
 	}
 	plan := &t.Plan
-	plan.reasons = newReasons(p)
+	reasons := plan.own().RecordReasons(p.own())
 	planErr := t.evaluate(r, true)
-	if exemption := plan.reasons.exemption; exemption != "" {
+	if exemption := reasons.Exemption; exemption != "" {
 		fmt.Fprintf(w, "no rule counts this request: it is %s\n", exemption)
 		return t.explainResponse(r, w)
 	}
-	ofMessages := t.explainMessages(r, o.MessageSize, plan.reasons.ofRule)
+	ofMessages := t.explainMessages(r, o.MessageSize, reasons.OfRule)
 	wide := 0
-	for _, rule := range p.rules {
-		wide = max(wide, len(rule.name))
+	for _, rule := range p.own().Rules() {
+		wide = max(wide, len(rule.Name))
 	}
-	for i, rule := range p.rules {
-		fmt.Fprintf(w, "%-*s  %s\n", wide, rule.name, plan.reasons.ofRule[i])
+	for i, rule := range p.own().Rules() {
+		fmt.Fprintf(w, "%-*s  %s\n", wide, rule.Name, reasons.OfRule[i])
 	}
 	if planErr != nil {
 		return planErr
@@ -47,10 +48,8 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 		return nil
 	}
 	fmt.Fprint(w, "\n", plan.checksText())
-	for i := range plan.applied {
-		if rule := plan.applied[i].rule; plan.applied[i].settling != nil {
-			fmt.Fprintf(w, "rule %s at /v1/auth and /v1/check, which do not see the response: %s\n", rule.name, rule.withoutResponses())
-		}
+	for _, rule := range plan.own().SettledRules() {
+		fmt.Fprintf(w, "rule %s at /v1/auth and /v1/check, which do not see the response: %s\n", rule.Name, rule.WithoutResponses())
 	}
 	fmt.Fprint(w, ofMessages)
 	return t.explainResponse(r, w)
@@ -66,7 +65,7 @@ func (plan *Plan) checksText() string {
 		if c.Tenant != nil {
 			fmt.Fprintf(&s, ", as %s with weight %d", c.Tenant.Name, c.Tenant.Weight)
 		}
-		if hits := plan.estimate(i); hits != 1 {
+		if hits := plan.own().Estimate(i); hits != 1 {
 			fmt.Fprintf(&s, ", %d hits", hits)
 		}
 		switch {
@@ -116,18 +115,19 @@ func Keys(p *Policy, o TryOptions, w io.Writer) error {
 	for _, c := range plan.Checks {
 		fmt.Fprintf(w, "%s\n", c.Key)
 	}
-	ofMessages := t.planOfMessage(r, 0).Checks
+	ofMessage, _ := t.planOfMessage(r, 0)
+	ofMessages := ofMessage.Checks
 	for i, c := range ofMessages {
-		if !hasKey(plan.Checks, c.Key) && !hasKey(ofMessages[:i], c.Key) {
+		if !engine.HasKey(plan.Checks, c.Key) && !engine.HasKey(ofMessages[:i], c.Key) {
 			fmt.Fprintf(w, "%s\n", c.Key)
 		}
 	}
 	if len(plan.Checks)+len(ofMessages) == 0 {
 		fmt.Fprintln(w, "# no rule counts this request")
 	}
-	plan.lookup.Begin(&p.identity, r)
-	for i, a := range p.identity.Attributes {
-		if text, _, ok := plan.lookup.Value(i, nil); ok && !a.DependsOnPath && !a.Computed {
+	plan.own().Lookup().Begin(p.own().Identity(), r)
+	for i, a := range p.own().Identity().Attributes {
+		if text, _, ok := plan.own().Lookup().Value(i, nil); ok && !a.DependsOnPath && !a.Computed {
 			fmt.Fprintf(w, "# - key: { %s: %q }\n", a.Name, text)
 		}
 	}

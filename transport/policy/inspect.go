@@ -5,11 +5,10 @@ import (
 	"embed"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
-	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
@@ -23,9 +22,9 @@ type Rule struct {
 
 // Rules returns the rules in file order.
 func (p *Policy) Rules() []Rule {
-	out := make([]Rule, len(p.rules))
-	for i, r := range p.rules {
-		out[i] = Rule{r.name, slices.Clone(r.limits), r.shadow}
+	out := make([]Rule, len(p.own().Rules()))
+	for i, r := range p.own().Rules() {
+		out[i] = Rule{r.Name, slices.Clone(r.Limits), r.Shadow}
 	}
 	return out
 }
@@ -33,10 +32,10 @@ func (p *Policy) Rules() []Rule {
 // ReadsHost reports whether any pattern matches on the host.
 func (p *Policy) ReadsHost() bool {
 	var all []pattern.Pattern
-	exempt := slices.Clone(p.exempt)
-	for _, r := range p.rules {
-		all, exempt = append(all, r.patterns...), append(exempt, r.exempt...)
-		for _, of := range r.cost.ByPattern {
+	exempt := slices.Clone(p.own().Exempt())
+	for _, r := range p.own().Rules() {
+		all, exempt = append(all, r.Patterns...), append(exempt, r.Exempt...)
+		for _, of := range r.Cost.ByPattern {
 			all = append(all, of.Pattern)
 		}
 	}
@@ -49,7 +48,7 @@ func (p *Policy) ReadsHost() bool {
 // Shares reports whether the named rule exists and is shared, that is, uses the same counters as
 // checks that specify their own limits.
 func (p *Policy) Shares(name string) bool {
-	return slices.ContainsFunc(p.rules, func(r *rule) bool { return r.name == name && r.shared })
+	return slices.ContainsFunc(p.own().Rules(), func(r *engine.Rule) bool { return r.Name == name && r.Shared })
 }
 
 // A Source is a part of a request from which rules read a value.
@@ -90,14 +89,14 @@ func (p *Policy) Sources() []Source {
 			}
 		}
 	}
-	for i := range p.identity.Attributes {
-		counts := func(r *rule) bool { return r.keyWith(i) >= 0 || slices.Contains(r.fair.attributes(), i) }
-		if a := &p.identity.Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.rules, counts) {
+	for i := range p.own().Identity().Attributes {
+		counts := func(r *engine.Rule) bool { return r.KeyWith(i) >= 0 || slices.Contains(r.Fair.Attributes(), i) }
+		if a := &p.own().Identity().Attributes[i]; a.UsedAsInput || a.Compared || slices.ContainsFunc(p.own().Rules(), counts) {
 			add(a.Name, a.Sources, false)
 		}
 	}
-	for _, r := range p.rules {
-		add(r.cost.Value.Name, r.cost.Value.Sources, true)
+	for _, r := range p.own().Rules() {
+		add(r.Cost.Value.Name, r.Cost.Value.Sources, true)
 	}
 	return out
 }
@@ -105,23 +104,18 @@ func (p *Policy) Sources() []Source {
 // TrustsPeer reports whether peer is a trusted proxy. A proxy should forward client address headers
 // only from such a peer.
 func (p *Policy) TrustsPeer(peer netip.Addr) bool {
-	return p.identity.ClientIP.Trusts(caller.PlainAddr(peer), 1)
-}
-
-// ListsPeer implements [bridge.Policy].
-func (p policyHooks) ListsPeer(peer netip.Addr) bool {
-	return slices.ContainsFunc(p.identity.ClientIP.Listed, func(listed netip.Prefix) bool { return listed.Contains(caller.PlainAddr(peer)) })
+	return p.own().Identity().ClientIP.Trusts(caller.PlainAddr(peer), 1)
 }
 
 // ClientHeaders returns the canonical names of the headers in which trusted proxies send the client
 // address.
-func (p *Policy) ClientHeaders() []string { return p.identity.ClientIP.Headers }
+func (p *Policy) ClientHeaders() []string { return p.own().Identity().ClientIP.Headers }
 
 // Unbelieved returns the name of a header that selects limits but that stint proxy never trusts,
 // because the policy does not set trusted_proxies. It returns "" if there is no such header.
 func (p *Policy) Unbelieved() string {
-	for _, a := range p.identity.Attributes {
-		if !p.identity.ClientIP.Configured && a.SetByGateway && a.Compared {
+	for _, a := range p.own().Identity().Attributes {
+		if !p.own().Identity().ClientIP.Configured && a.SetByGateway && a.Compared {
 			return a.GatewayHeader()
 		}
 	}
@@ -132,36 +126,12 @@ func (p *Policy) Unbelieved() string {
 // that does not see responses, such as /v1/auth.
 func (p *Policy) WithoutAnswers() []string {
 	var all []string
-	for _, r := range p.rules {
-		if s := r.withoutResponses(); s != "" {
-			all = append(all, "rule "+r.name+": "+s)
+	for _, r := range p.own().Rules() {
+		if s := r.WithoutResponses(); s != "" {
+			all = append(all, "rule "+r.Name+": "+s)
 		}
 	}
 	return all
-}
-
-// withoutResponses describes the rule's behavior in an integration that does not see responses. It
-// returns "" if the rule does not need them.
-func (r *rule) withoutResponses() string {
-	var all []string
-	if len(r.outcomes.Statuses) > 0 {
-		all = append(all, "every request counts, regardless of its response status")
-	}
-	if r.cost.Response.Known() {
-		all = append(all, "the estimated cost is never corrected")
-	}
-	switch { // a concurrency limit cannot be enforced if nothing reports the end of a request
-	case !cost.HasConcurrencyLimit(r.allLimits()):
-	case r.shadow:
-		all = append(all, "concurrent requests are not counted")
-	case r.mode == transport.Allow:
-		all = append(all, "its concurrency limit is not enforced, because failure_mode is allow")
-	case r.mode == transport.Deny:
-		all = append(all, "its requests are denied with 503, because its concurrency limit cannot be enforced and failure_mode is deny")
-	default:
-		all = append(all, "the node's --failure-mode decides its requests, because its concurrency limit cannot be enforced")
-	}
-	return strings.Join(all, "; ")
 }
 
 // examples holds the starter policy, the models of published APIs, and their test files.
@@ -197,4 +167,56 @@ func ExampleTests(name string) ([]byte, bool) {
 func Init() []byte {
 	b, _ := examples.ReadFile("examples/init.yaml")
 	return b
+}
+
+// RuleStats holds the statistics of one rule. They restart from zero when the policy is reloaded.
+type RuleStats struct {
+	Policy, Rule string
+	Fair         bool   // the rule has `fair`
+	Allowed      uint64 // counted by this rule and allowed by all rules, excluding WouldDeny
+	Denied       uint64 // denied by one of this rule's limits
+	WouldDeny    uint64 // would have been denied if this were not a shadow rule
+	CutBack      uint64 // the part of Denied and WouldDeny whose tenant was above its fair share
+	Unclear      uint64 // counted under a key with an unreadable part, such as email=?
+	// These apply to rules that need the API's response, in integrations that see it. Running is
+	// the number of requests in flight. Reserved is the estimated cost of all requests, and Settled
+	// the final cost of the completed ones.
+	Running           int64
+	Reserved, Settled uint64
+	// Estimated is the number of responses that did not report their cost in full.
+	Estimated uint64
+}
+
+// RuleStats returns the statistics of all rules, in file order.
+func (p *Policy) RuleStats() []RuleStats {
+	out := make([]RuleStats, 0, len(p.own().Rules()))
+	for _, r := range p.own().Rules() {
+		t := &r.Counters
+		out = append(out, RuleStats{
+			Policy:    p.Name,
+			Rule:      r.Name,
+			Allowed:   t.Allowed.Load(),
+			Denied:    t.Denied.Load(),
+			WouldDeny: t.WouldDeny.Load(),
+			Fair:      r.Fair != nil,
+			CutBack:   t.CutBack.Load(),
+			Unclear:   t.Unreadable.Load(),
+			Running:   t.Work.Running.Load(),
+			Reserved:  t.Work.Reserved.Load(),
+			Settled:   t.Work.Settled.Load(),
+			Estimated: t.Work.Estimated.Load(),
+		})
+	}
+	return out
+}
+
+// ClientAddress returns the client's address according to the first policy that trusts the peer as
+// a proxy. If none does, it returns the peer's address.
+func ClientAddress(policies []*Policy, r *Request) netip.Addr {
+	for _, p := range policies {
+		if ip, header := p.own().Identity().ClientIP.Find(r); header != "" {
+			return ip
+		}
+	}
+	return r.Peer
 }

@@ -3,6 +3,8 @@ package policy
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 func TestContents(t *testing.T) {
@@ -27,7 +29,7 @@ rules:
 	}
 	rules := ""
 	for _, r := range p.Rules() {
-		rules += fmt.Sprint(r.Name, " ", limitTexts(r.Limits), " ", r.Shadow, "; ")
+		rules += fmt.Sprint(r.Name, " ", engine.LimitTexts(r.Limits), " ", r.Shadow, "; ")
 	}
 	if want := "health  false; all 5/1m true; login 5/1m, 9/1h false; "; rules != want {
 		t.Errorf("the rules are %s, want %s", rules, want)

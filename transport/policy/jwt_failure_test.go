@@ -87,3 +87,7 @@ func TestABlockedRuleSeesEveryValidToken(t *testing.T) {
 		}
 	}
 }
+
+func hasBlocked(limits []transport.Limit) bool {
+	return slices.ContainsFunc(limits, func(l transport.Limit) bool { return l.Text == Blocked })
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/jwt"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
@@ -37,13 +38,13 @@ func TestOnlyRealTokensAreMissed(t *testing.T) {
 			}
 			wrong, right := load(before.src, before.keys), load(src, keys)
 			send := func(header string) {
-				if err := wrong.Plan(newRequest(t, "GET /", header), t0, new(Plan)); err != nil && !lacksKey(err) {
+				if err := wrong.Plan(newRequest(t, "GET /", header), t0, new(Plan)); err != nil && !engine.LacksKey(err) {
 					t.Fatal(err)
 				}
 			}
 			want := func(when string, p *Policy, want string) {
 				t.Helper()
-				(policyHooks{p}).ReviewRejectedTokens(true)
+				p.own().ReviewRejectedTokens(true)
 				if got := fmt.Sprint(missed); got != want {
 					t.Errorf("%s, %s: the missed periods are %s, want %s", name, when, got, want)
 				}

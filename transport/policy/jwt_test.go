@@ -225,7 +225,7 @@ attributes: { user: { claim: sub } }
 rules: { all: { key: [user, ip], limits: 1/1m } }
 `)
 	const want = "in header X-Amzn-Oidc-Data, with keys from https://public-keys.auth.elb.eu-west-1.amazonaws.com"
-	if got := issuerLine(p.issuers()[0]); !strings.HasSuffix(got, want) {
+	if got := issuerLine(p.own().Issuers()[0]); !strings.HasSuffix(got, want) {
 		t.Errorf("the issuer is %q, want it to end in %q", got, want)
 	}
 }

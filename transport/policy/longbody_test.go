@@ -13,7 +13,8 @@ type upload struct {
 	rest io.Writer
 }
 
-func (u *upload) Open() io.Reader      { return io.TeeReader(strings.NewReader(u.text), counter{u}) }
+func (u *upload) Open() io.Reader { return io.TeeReader(strings.NewReader(u.text), counter{u}) }
+
 func (u *upload) Watch(rest io.Writer) { u.rest = rest }
 
 type counter struct{ *upload }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 const ofUsers = "name: a\nclient_ip: { trusted_proxies: [private] }\nattributes: { user: { header: X-User } }\nkey: [user]\n"
@@ -21,20 +21,20 @@ const chatRules = ofUsers + `rules:
 
 // A testStream plans the frames of one stream with one plan, as the proxy does.
 type testStream struct {
-	bridge.Stream
+	engine.Stream
 	request *Request
 	plan    Plan
 }
 
 func newTestStream(r *Request) *testStream {
-	return &testStream{Stream: bridge.Stream{OpenedAt: t0, Claims: map[string][]byte{}}, request: r}
+	return &testStream{Stream: engine.Stream{OpenedAt: t0, Claims: map[string][]byte{}}, request: r}
 }
 
 // costs plans a message, or the fragment that takes it from one size to another.
 func (s *testStream) costs(t *testing.T, p *Policy, now bucket.Instant, sizes ...int64) string {
 	t.Helper()
 	s.Size, s.SizeBefore, s.IsFragment = sizes[len(sizes)-1], sizes[0], len(sizes) > 1
-	if err := p.planMessage(s.request, &s.Stream, now, &s.plan); err != nil {
+	if err := p.own().PlanMessage(s.request, &s.Stream, now, s.plan.own()); err != nil {
 		t.Fatal(err)
 	}
 	return costsText(s.plan.Checks)

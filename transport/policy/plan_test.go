@@ -3,7 +3,6 @@ package policy
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -130,7 +129,7 @@ rules:
   a: { match: /a/b, failure_mode: allow, limits: 1/1m }
   s: { match: /s, failure_mode: deny, on_split: deny, shadow: true, limits: 1/1m }
 `)
-	for uri, want := range map[string]string{"/a": "allow full", "/s": "allow ", "/c": "deny deny", "/a/b": "deny deny", "/d": fmt.Sprint(p.rules[2].mode, " share")} {
+	for uri, want := range map[string]string{"/a": "allow full", "/s": "allow ", "/c": "deny deny", "/a/b": "deny deny", "/d": fmt.Sprint(p.own().Rules()[2].Mode, " share")} {
 		var plan Plan
 		if err := p.Plan(newRequest(t, "GET "+uri), t0, &plan); err != nil {
 			t.Fatal(err)
@@ -138,16 +137,6 @@ rules:
 		if got := fmt.Sprint(plan.Checks[0].Unavailable, " ", plan.Checks[0].OnSplit); got != want {
 			t.Errorf("%s: %s, want %s", uri, got, want)
 		}
-	}
-	m := func(modes ...transport.Mode) transport.Mode {
-		var of []contribution
-		for _, mode := range modes {
-			of = append(of, contribution{combination: &combination{mode: mode}})
-		}
-		return mergeCombinations(of).mode
-	}
-	if m(transport.Allow, transport.ByDefault) != transport.ByDefault || m(transport.ByDefault, transport.Deny, transport.Allow) != transport.Deny || m(transport.Allow) != transport.Allow {
-		t.Error("modes are put together wrongly")
 	}
 }
 
@@ -184,33 +173,6 @@ func TestTooManyKeysOrLimits(t *testing.T) {
 	p = mustParse(t, many(65, func(int) string { return "ip" }))
 	if err := p.Plan(newRequest(t, "GET /x/"), t0, &plan); !errors.Is(err, ErrLimits) || len(plan.Checks[0].Limits) != bucket.MaxWants {
 		t.Errorf("65 limits: Plan() = %v, want ErrLimits and the maximum number of limits", err)
-	}
-}
-
-// The cache of rule combinations is bounded, and plans stay correct when it is full.
-func TestCombinationsAreBounded(t *testing.T) {
-	const rules = 20
-	p := mustParse(t, many(rules, func(i int) string { return fmt.Sprintf("a%d, ip", i) }))
-	var plan Plan
-	for n := range rules * rules * rules { // choose three rules that have a key of their own
-		h := map[string]bool{}
-		for _, i := range []int{n % rules, n / rules % rules, n / rules / rules} {
-			h[fmt.Sprintf("X-A%d: x", i)] = true
-		}
-		if a, b, c := n%rules, n/rules%rules, n/rules/rules; a > b || b > c {
-			continue // the same three rules in another order
-		}
-		if err := p.Plan(newRequest(t, "GET /x/", slices.Collect(maps.Keys(h))...), t0, &plan); err != nil {
-			t.Fatal(err)
-		}
-		for _, c := range plan.Checks {
-			if want := rules - len(h); strings.HasPrefix(string(c.Key), "ip") && len(c.Limits) != want {
-				t.Fatalf("%d limits by ip, want %d", len(c.Limits), want)
-			}
-		}
-	}
-	if n := len(*p.combinations.cache.Load()); n != maxCombinations {
-		t.Errorf("%d cached combinations, want %d", n, maxCombinations)
 	}
 }
 

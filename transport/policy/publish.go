@@ -10,6 +10,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/internal/engine/expr"
@@ -39,7 +40,7 @@ func (p *Policy) publicPage() *document.Document {
 		return d
 	}
 	intro := "A request that exceeds a limit receives " + p.statuses(rules) + " and does not count against your limits."
-	if len(rules) > 1 || len(rules[0].limits) > 1 {
+	if len(rules) > 1 || len(rules[0].Limits) > 1 {
 		intro = "Several limits can apply to one request, and the request must be within all of them. " + intro
 	}
 	say(intro)
@@ -47,28 +48,28 @@ func (p *Policy) publicPage() *document.Document {
 	limitsTable := document.Block{Columns: []string{"Name", "Requests", "Limit", "Counted per"}}
 	for _, r := range rules {
 		limits := p.describeLimits(r)
-		if r.delay > 0 {
-			limits += "; excess " + r.per.String() + "s are queued for up to " + describe.Window(bucket.Window(r.delay.Milliseconds()))
+		if r.Delay > 0 {
+			limits += "; excess " + r.Per.String() + "s are queued for up to " + describe.Window(bucket.Window(r.Delay.Milliseconds()))
 		}
-		limits += r.publicCost() + r.outcomes.Public() + describeLockouts(r)
-		limitsTable.Rows = append(limitsTable.Rows, []string{describe.Name(r.name), p.describeRequests(r), limits, p.describeKeys(r)})
+		limits += publicCost(r) + r.Outcomes.Public() + describeLockouts(r)
+		limitsTable.Rows = append(limitsTable.Rows, []string{describe.Name(r.Name), p.describeRequests(r), limits, p.describeKeys(r)})
 	}
 	d.Add(limitsTable)
 	if blocked := p.describeBlocked(); blocked != "" {
 		say(blocked)
 	}
-	if free := publicExemptions(p.allExempt); len(free) > 0 {
+	if free := publicExemptions(p.own().AllExempt()); len(free) > 0 {
 		say("Not limited: " + strings.Join(free, ", ") + ".")
 	}
-	if p.quotaPage != "" {
-		say(document.Code("GET "+p.quotaPage) + " returns your current usage and does not count against your limits.")
+	if p.own().QuotaPath() != "" {
+		say(document.Code("GET "+p.own().QuotaPath()) + " returns your current usage and does not count against your limits.")
 	}
 	say(p.explainCallers(rules)...)
 	say(explainWindows(rules)...)
 	if lockouts := explainLockouts(rules); len(lockouts) > 0 {
 		say(lockouts...)
 	}
-	if p.identity.MethodOverride {
+	if p.own().Identity().MethodOverride {
 		say("A POST request that overrides its method, for example with X-HTTP-Method-Override, counts against the limits of both methods.")
 	}
 	if ok := p.exampleResponse(rules[0], true); len(ok.Headers) > 0 {
@@ -79,11 +80,11 @@ func (p *Policy) publicPage() *document.Document {
 	}
 	heading("Exceeding a limit")
 	common := false // the policy's default denial has been shown
-	if slices.ContainsFunc(rules, (*rule).countsMessages) {
+	if slices.ContainsFunc(rules, (*engine.Rule).CountsMessages) {
 		say(deniedMessageText)
 	}
-	for _, r := range slices.DeleteFunc(slices.Clone(rules), (*rule).countsMessages) {
-		if r.denied != nil {
+	for _, r := range slices.DeleteFunc(slices.Clone(rules), (*engine.Rule).CountsMessages) {
+		if r.Denied != nil {
 			say("The response for " + p.describeRequests(r) + " is:")
 		} else if common {
 			continue
@@ -101,26 +102,26 @@ func (p *Policy) publicPage() *document.Document {
 const deniedMessageText = "A message that exceeds a limit ends its stream. A WebSocket is closed with code 1008, and the reason is a JSON object " +
 	"whose retry_after_ms says how long to wait. A gRPC stream ends with RESOURCE_EXHAUSTED."
 
-func (r *rule) publicCost() string {
+func publicCost(r *engine.Rule) string {
 	switch {
-	case !r.countsMessages():
-		return r.cost.Public()
-	case r.cost.From.Name == expr.MessageSize:
+	case !r.CountsMessages():
+		return r.Cost.Public()
+	case r.Cost.From.Name == expr.MessageSize:
 		return "; a message costs its size in bytes"
-	case r.cost.From.Expr.Reads(expr.MessageSize):
+	case r.Cost.From.Expr.Reads(expr.MessageSize):
 		return "; the cost of a message depends on its size"
 	}
-	return strings.Replace(r.cost.Public(), "request", "message", 1)
+	return strings.Replace(r.Cost.Public(), "request", "message", 1)
 }
 
-func (p *Policy) publicRules() []*rule {
-	return slices.DeleteFunc(slices.Clone(p.rules), func(r *rule) bool { return r.shadow || r.unlimited || r.blocked })
+func (p *Policy) publicRules() []*engine.Rule {
+	return slices.DeleteFunc(slices.Clone(p.own().Rules()), func(r *engine.Rule) bool { return r.Shadow || r.Unlimited || r.Blocked })
 }
 
-func (p *Policy) statuses(rules []*rule) string {
+func (p *Policy) statuses(rules []*engine.Rule) string {
 	var all []string
 	for _, r := range rules {
-		status := p.denialOf(r).Status
+		status := p.own().DenialOf(r).Status
 		all = yamlfile.AppendUnique(all, strings.TrimSpace(fmt.Sprintf("%d %s", status, http.StatusText(status))))
 	}
 	return strings.Join(all, " or ")
@@ -130,15 +131,15 @@ func (p *Policy) statuses(rules []*rule) string {
 func LimitWords(l bucket.Limit) string { return describe.Limit(l, "values") }
 
 // describeKeys describes what a rule counts by, such as `token, else IP address`.
-func (p *Policy) describeKeys(r *rule) string {
-	if len(r.keys) == 0 {
-		several := slices.DeleteFunc(slices.Clone(r.descriptor), func(e callers.DescriptorPart) bool {
+func (p *Policy) describeKeys(r *engine.Rule) string {
+	if len(r.Keys) == 0 {
+		several := slices.DeleteFunc(slices.Clone(r.Descriptor), func(e callers.DescriptorPart) bool {
 			return e.Together || (e.Value != "" && !strings.Contains(e.Value, "*"))
 		})
 		return yamlfile.Join(several, " and ", func(e *callers.DescriptorPart) string { return describe.Name(e.Name) })
 	}
 	attribute := func(a *int) string { return p.describeAttribute(*a) }
-	return yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string {
+	return yamlfile.Join(r.Keys, ", else ", func(k *callers.Key) string {
 		return cmp.Or(yamlfile.Join(*k, " and ", attribute), "all callers together")
 	})
 }
@@ -146,27 +147,27 @@ func (p *Policy) describeKeys(r *rule) string {
 func (p *Policy) describeAttribute(a int) string {
 	if a == callers.IPAttribute {
 		return "IP address"
-	} else if s := p.identity.Attributes[a].Sizes; p.isNetwork(a) {
+	} else if s := p.own().Identity().Attributes[a].Sizes; p.own().IsNetwork(a) {
 		return fmt.Sprintf("network of the IP address (IPv4 /%d, IPv6 /%d)", s.IPv4, s.IPv6)
 	}
-	return describe.Name(p.identity.Attributes[a].Name)
+	return describe.Name(p.own().Identity().Attributes[a].Name)
 }
 
-func (p *Policy) explainCallers(rules []*rule) (s []string) {
-	if i := slices.IndexFunc(rules, func(r *rule) bool { return len(r.keys) > 1 }); i >= 0 {
+func (p *Policy) explainCallers(rules []*engine.Rule) (s []string) {
+	if i := slices.IndexFunc(rules, func(r *engine.Rule) bool { return len(r.Keys) > 1 }); i >= 0 {
 		s = append(s, fmt.Sprintf("For “%s”, the first value present in the request is used.", p.describeKeys(rules[i])))
 	}
 	byIP := func(k callers.Key) bool { return slices.Contains(k, callers.IPAttribute) }
-	if slices.ContainsFunc(rules, func(r *rule) bool { return slices.ContainsFunc(r.keys, byIP) }) {
+	if slices.ContainsFunc(rules, func(r *engine.Rule) bool { return slices.ContainsFunc(r.Keys, byIP) }) {
 		s = append(s, "All requests from one IP address are counted together.")
-		if n := p.identity.Attributes[0].Sizes.IPv6; n < 128 {
+		if n := p.own().Identity().Attributes[0].Sizes.IPv6; n < 128 {
 			s = append(s, fmt.Sprintf("IPv6 addresses in the same /%d network count as one caller.", n))
 		}
 	}
 	return s
 }
 
-func explainWindows(rules []*rule) (s []string) {
+func explainWindows(rules []*engine.Rule) (s []string) {
 	by := func(a bucket.Algorithm) func(l transport.Limit) bool {
 		return func(l transport.Limit) bool {
 			return l.Algorithm == a && !cost.IsConcurrencyLimit(l) && l.TimeZone == 0
@@ -182,38 +183,38 @@ func explainWindows(rules []*rule) (s []string) {
 		{by(bucket.TokenBucket), "Token bucket limits allow bursts, and refill continuously at the stated rate."},
 		{func(l transport.Limit) bool { return l.TimeZone != 0 }, "If a limit names a time zone, its window starts at midnight in that zone."},
 	} {
-		if slices.ContainsFunc(rules, func(r *rule) bool { return slices.ContainsFunc(r.limits, a.applies) }) {
+		if slices.ContainsFunc(rules, func(r *engine.Rule) bool { return slices.ContainsFunc(r.Limits, a.applies) }) {
 			s = append(s, a.text)
 		}
 	}
-	if slices.ContainsFunc(rules, func(r *rule) bool { return r.renewal != nil }) {
+	if slices.ContainsFunc(rules, func(r *engine.Rule) bool { return r.Renewal != nil }) {
 		s = append(s, "A billing month starts at midnight on your billing day, or on the last day of a month that is too short for it.")
 	}
 	return s
 }
 
 // describeRequests describes the requests that a rule counts. Of its exemptions it names only paths.
-func (p *Policy) describeRequests(r *rule) string {
-	where := strings.Join(publicPatterns(r.patterns), ", ")
+func (p *Policy) describeRequests(r *engine.Rule) string {
+	where := strings.Join(publicPatterns(r.Patterns), ", ")
 	switch {
-	case len(r.descriptor) > 0:
-		where = "requests with " + document.Code(strings.TrimPrefix(r.descriptorText(), "descriptor "))
-	case r.otherwise:
+	case len(r.Descriptor) > 0:
+		where = "requests with " + document.Code(strings.TrimPrefix(r.DescriptorText(), "descriptor "))
+	case r.Otherwise:
 		where = "all other requests" + where
-	case len(r.patterns) == 0:
+	case len(r.Patterns) == 0:
 		where = "all requests"
 	}
-	if r.countsMessages() {
+	if r.CountsMessages() {
 		where = "WebSocket and gRPC messages of " + strings.Replace(where, "requests", "streams", 1)
 	}
-	for i := range r.when {
-		if p.identity.Attributes[r.when[i].Attribute].Computed { // it may name headers that a gateway sets
+	for i := range r.When {
+		if p.own().Identity().Attributes[r.When[i].Attribute].Computed { // it may name headers that a gateway sets
 			where += ", in some cases"
 			continue
 		}
-		where += []string{" if ", " and "}[min(i, 1)] + p.publicCondition(&r.when[i])
+		where += []string{" if ", " and "}[min(i, 1)] + p.publicCondition(&r.When[i])
 	}
-	if exempt := publicExemptions(r.exempt); len(exempt) > 0 {
+	if exempt := publicExemptions(r.Exempt); len(exempt) > 0 {
 		where += ", except " + strings.Join(exempt, ", ")
 	}
 	return where
@@ -240,7 +241,7 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 	if c.Not {
 		first, or = map[string]string{is: "is not ", begins: "does not begin with "}, ", nor "
 	}
-	text, last := "the "+describe.Name(p.identity.Attributes[c.Attribute].Name)+" ", ""
+	text, last := "the "+describe.Name(p.own().Identity().Attributes[c.Attribute].Name)+" ", ""
 	for i, v := range values {
 		verb := is
 		if v == "*" {
@@ -261,29 +262,29 @@ func (p *Policy) publicCondition(c *callers.Condition) string {
 	return yamlfile.Printable(text)
 }
 
-func (p *Policy) describeLimits(r *rule) string {
+func (p *Policy) describeLimits(r *engine.Rule) string {
 	values := "values"
-	if len(r.distinct.Parts) > 0 {
-		values += " of " + p.describeAttribute(r.distinct.Parts[0])
+	if len(r.Distinct.Parts) > 0 {
+		values += " of " + p.describeAttribute(r.Distinct.Parts[0])
 	}
-	text := yamlfile.Join(r.limits, ", ", func(l *transport.Limit) string {
+	text := yamlfile.Join(r.Limits, ", ", func(l *transport.Limit) string {
 		words := describe.Limit(l.Limit, values)
-		if r.renewal != nil {
+		if r.Renewal != nil {
 			return strings.Replace(words, "calendar month", "billing month", 1)
 		}
 		return words
 	})
-	if r.quota != nil {
+	if r.Quota != nil {
 		text += ", or your agreed quota"
 	}
 	return text
 }
 
 // describeLockouts returns a suffix for a rule's limits that describes its lockouts, or "".
-func describeLockouts(r *rule) (text string) {
-	first := r.limits[0].Lockout
-	same := yamlfile.Every(r.limits, func(l *transport.Limit) bool { return l.Lockout == first })
-	for _, l := range r.limits {
+func describeLockouts(r *engine.Rule) (text string) {
+	first := r.Limits[0].Lockout
+	same := yamlfile.Every(r.Limits, func(l *transport.Limit) bool { return l.Lockout == first })
+	for _, l := range r.Limits {
 		switch {
 		case !l.LocksOut():
 		case same:
@@ -292,16 +293,16 @@ func describeLockouts(r *rule) (text string) {
 			text += "; exceeding " + LimitWords(l.Limit) + " locks you out for " + describe.Lockout(l.Lockout)
 		}
 	}
-	if r.quota != nil && r.quota.atMost.LocksOut() && r.quota.atMost.Lockout != first {
-		text += "; exceeding your agreed quota locks you out for " + describe.Lockout(r.quota.atMost.Lockout)
+	if r.Quota != nil && r.Quota.AtMost.LocksOut() && r.Quota.AtMost.Lockout != first {
+		text += "; exceeding your agreed quota locks you out for " + describe.Lockout(r.Quota.AtMost.Lockout)
 	}
 	return text
 }
 
-func explainLockouts(rules []*rule) (sentences []string) {
+func explainLockouts(rules []*engine.Rule) (sentences []string) {
 	longest := 0
 	for _, r := range rules {
-		for _, l := range r.limits {
+		for _, l := range r.Limits {
 			longest = max(longest, len(l.Lockout.Durations()))
 		}
 	}
@@ -320,13 +321,13 @@ func explainLockouts(rules []*rule) (sentences []string) {
 // because they would tell a blocked caller what to change.
 func (p *Policy) describeBlocked() string {
 	var requests []string
-	for _, r := range p.rules {
-		if !r.blocked || r.shadow {
+	for _, r := range p.own().Rules() {
+		if !r.Blocked || r.Shadow {
 			continue
 		}
-		anyCaller := rule{per: r.per, patterns: r.patterns, otherwise: r.otherwise, exempt: r.exempt}
+		anyCaller := engine.Rule{Per: r.Per, Patterns: r.Patterns, Otherwise: r.Otherwise, Exempt: r.Exempt}
 		text := p.describeRequests(&anyCaller)
-		if len(r.when) > 0 || len(r.descriptor) > 0 {
+		if len(r.When) > 0 || len(r.Descriptor) > 0 {
 			text += ", for some callers or in some cases"
 		}
 		if !slices.Contains(requests, text) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 	"github.com/stint-limiter/stint/transport/policy/internal/document"
@@ -21,24 +22,24 @@ var exampleTime = bucket.Instant(time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC).U
 
 // exampleResponse returns the response for a sample caller. An allowed caller has used a quarter of
 // each limit, and a denied one all of the first limit.
-func (p *Policy) exampleResponse(r *rule, allowed bool) *Answer {
-	plan := new(Plan)
-	for _, attribute := range p.shown {
-		plan.shown = append(plan.shown, []byte(strings.ToUpper(p.identity.Attributes[attribute].Name)))
+func (p *Policy) exampleResponse(r *engine.Rule, allowed bool) *Answer {
+	example := response.Decided{Now: exampleTime}
+	for _, attribute := range p.own().Shown() {
+		example.Shown = append(example.Shown, []byte(strings.ToUpper(p.own().Identity().Attributes[attribute].Name)))
 	}
-	var decisions []transport.Decision
 	for _, r := range p.exampleRules(r) {
-		d := exampleDecision(r, allowed || len(decisions) > 0)
-		plan.Checks, decisions = append(plan.Checks, transport.Check{Limits: r.limits}), append(decisions, d)
+		d := exampleDecision(r, allowed || len(example.Decisions) > 0)
+		example.Checks = append(example.Checks, transport.Check{Limits: r.Limits})
+		example.Decisions = append(example.Decisions, d)
 	}
 	var a Answer
-	p.Render(plan, decisions, exampleTime, &a)
+	p.own().Renderer().Render(&example, &a)
 	return &a
 }
 
-func exampleDecision(r *rule, allowed bool) transport.Decision {
-	d := transport.Decision{Outcome: bucket.Outcome{Allowed: allowed, Each: make([]bucket.State, len(r.limits))}, Via: transport.ViaHolder}
-	for i, l := range r.limits {
+func exampleDecision(r *engine.Rule, allowed bool) transport.Decision {
+	d := transport.Decision{Outcome: bucket.Outcome{Allowed: allowed, Each: make([]bucket.State, len(r.Limits))}, Via: transport.ViaHolder}
+	for i, l := range r.Limits {
 		capacity := l.Most()
 		spent := (capacity + 3) / 4 // at least this request
 		if i == 0 && !allowed {
@@ -62,19 +63,19 @@ func exampleDecision(r *rule, allowed bool) transport.Decision {
 }
 
 // exampleRules returns r, and the other rules for the same request whose limits the headers refer to.
-func (p *Policy) exampleRules(r *rule) []*rule {
-	rules := []*rule{r}
-	hasLimit := func(r *rule, selector response.LimitSelector) bool {
-		return slices.ContainsFunc(r.limits, func(l transport.Limit) bool { return selector.Matches(&l) })
+func (p *Policy) exampleRules(r *engine.Rule) []*engine.Rule {
+	rules := []*engine.Rule{r}
+	hasLimit := func(r *engine.Rule, selector response.LimitSelector) bool {
+		return slices.ContainsFunc(r.Limits, func(l transport.Limit) bool { return selector.Matches(&l) })
 	}
-	for _, h := range slices.Concat(p.renderer.Headers, p.denialOf(r).Headers) {
+	for _, h := range slices.Concat(p.own().Renderer().Headers, p.own().DenialOf(r).Headers) {
 		for _, part := range h.Value.Parts {
-			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *rule) bool { return hasLimit(r, part.Of) }) {
+			if part.Of == response.Deciding || slices.ContainsFunc(rules, func(r *engine.Rule) bool { return hasLimit(r, part.Of) }) {
 				continue
 			}
 			for _, other := range p.publicRules() {
 				if hasLimit(other, part.Of) &&
-					!slices.ContainsFunc(rules, func(r *rule) bool { return !covers(r, other) && !covers(other, r) }) {
+					!slices.ContainsFunc(rules, func(r *engine.Rule) bool { return !engine.Covers(r, other) && !engine.Covers(other, r) }) {
 					rules = append(rules, other)
 					break
 				}
@@ -87,13 +88,13 @@ func (p *Policy) exampleRules(r *rule) []*rule {
 // headerMeanings describes the headers that carry rate limit values: those of every response, then
 // those of denials.
 func (p *Policy) headerMeanings() (rows [][]string) {
-	for i, h := range slices.Concat(p.renderer.Headers, p.denied.Headers) {
+	for i, h := range slices.Concat(p.own().Renderer().Headers, p.own().Denied().Headers) {
 		when := ""
-		if i >= len(p.renderer.Headers) {
+		if i >= len(p.own().Renderer().Headers) {
 			when = "denied requests only: "
 		}
 		isAlwaysSent := func(o response.HeaderTemplate) bool { return when != "" && strings.EqualFold(o.Name, h.Name) }
-		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.renderer.Headers, isAlwaysSent) {
+		if meaning := p.describeHeader(&h); meaning != "" && !slices.ContainsFunc(p.own().Renderer().Headers, isAlwaysSent) {
 			rows = append(rows, []string{document.Code(h.Name), when + meaning})
 		}
 	}
@@ -124,11 +125,11 @@ func (p *Policy) describeHeader(h *response.HeaderTemplate) string {
 
 // countsAmounts reports whether a selected limit counts costs, such as tokens, instead of requests.
 func (p *Policy) countsAmounts(selector response.LimitSelector) bool {
-	return slices.ContainsFunc(p.publicRules(), func(r *rule) bool {
+	return slices.ContainsFunc(p.publicRules(), func(r *engine.Rule) bool {
 		countsHits := func(l transport.Limit) bool {
 			return l.Unit == bucket.Hits && (selector == response.Deciding || selector.Matches(&l))
 		}
-		return r.cost.Text() != "" && slices.ContainsFunc(r.limits, countsHits)
+		return r.Cost.Text() != "" && slices.ContainsFunc(r.Limits, countsHits)
 	})
 }
 
@@ -148,12 +149,12 @@ func (p *Policy) advice() []string {
 		return ""
 	}
 	list := []string{"After a request is denied, wait before you retry.", "If the retry is denied too, use exponential backoff with jitter."}
-	if name := headerWith(p.denied.Headers, response.ValueRetryAfter); name != "" {
+	if name := headerWith(p.own().Denied().Headers, response.ValueRetryAfter); name != "" {
 		list[0] = "After a request is denied, wait the number of seconds given in " + name + ". Earlier retries are also denied."
-	} else if name := headerWith(p.denied.Headers, response.ValueRetryAfterMs); name != "" {
+	} else if name := headerWith(p.own().Denied().Headers, response.ValueRetryAfterMs); name != "" {
 		list[0] = "After a request is denied, wait the number of milliseconds given in " + name + ". Earlier retries are also denied."
 	}
-	if name := headerWith(p.renderer.Headers, response.ValueRemaining); name != "" {
+	if name := headerWith(p.own().Renderer().Headers, response.ValueRemaining); name != "" {
 		list = append(list, "Slow down when "+name+" is low, before you reach the limit.")
 	}
 	return append(list, "Cache responses that rarely change.")

@@ -10,25 +10,18 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
-	"go.yaml.in/yaml/v4"
 )
 
 // This file implements `quota_page`: a path at which the integration itself returns the caller's
 // usage. Requests for it are not counted.
 
-func readQuotaPage(d *parser, p *Policy, val *yaml.Node, s string) {
-	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?#{} %*") {
-		d.Errorf(val, "quota_page: /rate_limit", "quota_page must be a path without wildcards")
-	}
-	p.quotaPage = s
-}
-
 // ShowsQuota reports whether r is a request for the policy's quota_page.
 func (p *Policy) ShowsQuota(r *Request) bool {
 	path, _, _ := strings.Cut(r.URI, "?")
-	return p.quotaPage != "" && path == p.quotaPage && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+	return p.own().QuotaPath() != "" && path == p.own().QuotaPath() && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
 // maxQuotaRules bounds the work per request, because requests for the page are not rate limited.
@@ -61,22 +54,22 @@ func (p *Policy) ReadQuota(c transport.Checker, r *Request, now bucket.Instant, 
 }
 
 func (p *Policy) quota(r *Request, now bucket.Instant) (checks []transport.Check, terms RuleTerms, blocked bool) {
-	var plan Plan
-	plan.begin(p, r, 1)
-	defer plan.lookup.End()
-	plan.lookup.Now = now
-	plan.lookup.KeepCallerOnly()
-	for _, v := range plan.views(now) {
-		if v.rule.shadow || len(v.check.Limits) == 0 || len(checks) == maxQuotaRules {
+	var plan engine.Plan
+	plan.Begin(p.own(), r, 1)
+	defer plan.Lookup().End()
+	plan.Lookup().Now = now
+	plan.Lookup().KeepCallerOnly()
+	for _, v := range plan.Views(now) {
+		if v.Rule.Shadow || len(v.Check.Limits) == 0 || len(checks) == maxQuotaRules {
 			continue
 		}
-		peek := v.check
+		peek := v.Check
 		peek.Hits = 0
 		peek.Value = 0
 		peek.Each = true
-		checks, terms = append(checks, peek), append(terms, v.Terms)
+		checks, terms = append(checks, peek), append(terms, Terms(v.Terms))
 	}
-	return checks, terms, plan.blockedKey() != nil
+	return checks, terms, plan.BlockedKey() != nil
 }
 
 // A quotaEntry is the state of one limit, with the field names of /v1/check.
@@ -105,7 +98,7 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 			s := states[k]
 			line := quotaEntry{
 				Rule:        l.Rule,
-				Match:       yamlfile.TextsOf(p.byName[l.Rule].patterns, (*pattern.Pattern).Public),
+				Match:       yamlfile.TextsOf(p.own().RuleNamed(l.Rule).Patterns, (*pattern.Pattern).Public),
 				Conditional: of.Conditional || of.DependsOn != "",
 				By:          l.Text,
 				Limit:       s.Limit,
@@ -119,7 +112,7 @@ func (p *Policy) renderQuota(checks []transport.Check, decisions []transport.Dec
 			case l.Unit == bucket.Hits && of.Cost > 1:
 				line.Cost = of.Cost
 			}
-			if per := p.byName[l.Rule].per; per != perRequest {
+			if per := p.own().RuleNamed(l.Rule).Per; per != engine.PerRequest {
 				line.Per = per.String()
 			}
 			if blocked {

@@ -102,7 +102,7 @@ rules:
 
 // A condition compares the items of a list, which its value alone does not give.
 func TestRecordedRequestKeepsTheItemsOfAClaim(t *testing.T) {
-	hash := &parseRecordedPolicy(t, recordedPolicy).identity.Hash
+	hash := &parseRecordedPolicy(t, recordedPolicy).own().Identity().Hash
 	longList := `["staff","` + strings.Repeat("x", 2000) + `"]`
 	for name, c := range map[string]struct{ options, groups, want string }{
 		"several items":        {"", `["a","staff"]`, "staff"},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 const billingPolicy = `name: billing
@@ -109,7 +110,7 @@ func TestOperatorOverrideKeepsBillingDay(t *testing.T) {
 	}
 	override := bucket.Limit{Count: 7, Window: bucket.Month, Algorithm: bucket.FixedWindow}
 	limits, _ := Overridden(plan.Checks[0].Limits, []bucket.Limit{override}, false)
-	if got, want := limitTexts(limits), "7/month fixed_window renews_on=15"; got != want {
+	if got, want := engine.LimitTexts(limits), "7/month fixed_window renews_on=15"; got != want {
 		t.Errorf("Overridden returned %s, want %s", got, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/caller"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 )
@@ -46,18 +47,11 @@ type Named struct {
 	Row string
 }
 
-// emptyPolicy resolves addresses when no policy is loaded.
-var emptyPolicy = func() *Policy {
-	p := newPolicy("")
-	p.compile()
-	return p
-}()
-
 // Callers resolves user input to callers. It returns several if text is a bare value that could
 // belong to more than one attribute. It returns none if no policy can interpret text, which can
 // then only be a raw key sent with a check.
 func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named) {
-	for _, p := range slices.Concat(policies, []*Policy{emptyPolicy}) {
+	for _, p := range slices.Concat(policies, []*Policy{(*Policy)(engine.Empty)}) {
 		for _, n := range p.resolve(text, now) {
 			at := slices.IndexFunc(list, func(o Named) bool { return o.Attribute == n.Attribute })
 			if at < 0 {
@@ -65,7 +59,7 @@ func Callers(policies []*Policy, text string, now bucket.Instant) (list []Named)
 				continue
 			}
 			same := &list[at]
-			if p != emptyPolicy {
+			if p.own() != engine.Empty {
 				same.Keys = yamlfile.AppendUnique(same.Keys, n.Keys...)
 			}
 			same.merge(&n)
@@ -114,32 +108,12 @@ func (p *Policy) resolve(text string, now bucket.Instant) (list []Named) {
 // lowercase. For any other key it returns nil without allocating, so it can be called on every
 // check.
 func (p *Policy) KeysOf(key []byte, now bucket.Instant) []string {
-	for i := range p.identity.Attributes {
-		a := &p.identity.Attributes[i]
+	for i := range p.own().Identity().Attributes {
+		a := &p.own().Identity().Attributes[i]
 		if n := len(a.Name); (a.Secret || a.Lower) && len(key) > n && key[n] == '=' && string(key[:n]) == a.Name {
 			named, _ := p.resolveExplicit(string(key), now, false)
 			return append(named.Keys, named.PlainKeys...)
 		}
-	}
-	return nil
-}
-
-// HashedKey returns the key by which operators name the caller of a rule's key, if it has a plain
-// value of an attribute that also has a secret source. For any other key it returns nil.
-//
-// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
-func (p *Policy) HashedKey(key []byte) []byte {
-	if !p.identity.HasMixedAttribute(key) {
-		return nil
-	}
-	name, ok := p.identity.ParseName(string(key))
-	if !ok {
-		return nil
-	}
-	plan, caller := p.assume(name, true, 0)
-	defer plan.lookup.End()
-	if hashed := plan.lookup.KeyOf(caller, caller.Written); hashed != string(key) {
-		return []byte(hashed)
 	}
 	return nil
 }
@@ -166,7 +140,7 @@ func Misspelt(policies []*Policy, text string) string {
 	name, value, _ := strings.Cut(text, "=")
 	names := []string{"ip"}
 	for _, p := range policies {
-		names = append(names, p.identity.AttributeNames()...)
+		names = append(names, p.own().Identity().AttributeNames()...)
 	}
 	meant := yamlfile.Nearest(strings.ToLower(strings.TrimSpace(name)), names)
 	if HasAttribute(text) && meant != "" && !slices.Contains(names, name) {
@@ -179,17 +153,17 @@ func Misspelt(policies []*Policy, text string) string {
 // that form a key on their own, and all secret ones. Mistaking a secret for another attribute would
 // store it in plain text.
 func (p *Policy) bareValueAttributes() (names []string) {
-	for _, rule := range p.rules {
-		for j := range rule.alternatives {
-			switch k := &rule.alternatives[j]; {
-			case k.Whole && len(rule.descriptor) == 1:
-				names = yamlfile.AppendUnique(names, rule.descriptor[0].Name)
-			case !k.Whole && len(k.Parts) == 1 && !p.isNetwork(k.Parts[0]):
-				names = yamlfile.AppendUnique(names, p.identity.Attributes[k.Parts[0]].Name)
+	for _, rule := range p.own().Rules() {
+		for j := range rule.Alternatives {
+			switch k := &rule.Alternatives[j]; {
+			case k.Whole && len(rule.Descriptor) == 1:
+				names = yamlfile.AppendUnique(names, rule.Descriptor[0].Name)
+			case !k.Whole && len(k.Parts) == 1 && !p.own().IsNetwork(k.Parts[0]):
+				names = yamlfile.AppendUnique(names, p.own().Identity().Attributes[k.Parts[0]].Name)
 			}
 		}
 	}
-	for _, a := range p.identity.Attributes {
+	for _, a := range p.own().Identity().Attributes {
 		if a.Secret {
 			names = yamlfile.AppendUnique(names, a.Name)
 		}
@@ -199,58 +173,49 @@ func (p *Policy) bareValueAttributes() (names []string) {
 
 // inTables returns Secret, Listed and Unlisted of a [Named] with one attribute.
 func (p *Policy) inTables(text string) (secret, listed, unlisted bool) {
-	name, ok := p.identity.ParseName(text)
+	name, ok := p.own().Identity().ParseName(text)
 	if !ok || len(name) != 1 {
 		return false, false, false
 	}
-	plan, caller := p.assume(name, true, 0)
-	defer plan.lookup.End()
+	plan, caller := p.own().Assume(name, true, 0)
+	defer plan.Lookup().End()
 	if caller.IsGroup() {
 		return false, false, false
 	}
-	plan.lookup.ConsultTables(caller)
+	plan.Lookup().ConsultTables(caller)
 	attribute := name[0].Attribute
-	secret = p.identity.Attributes[attribute].Secret
-	return secret, secret && plan.lookup.HasRow(attribute), plan.lookup.IsInNoRow(attribute)
+	secret = p.own().Identity().Attributes[attribute].Secret
+	return secret, secret && plan.Lookup().HasRow(attribute), plan.Lookup().IsInNoRow(attribute)
 }
 
 // rowOf returns [Named.Row].
 func (p *Policy) rowOf(text string) string {
-	name, ok := p.identity.ParseName(text)
-	if !ok || len(name) != 1 || !p.identity.Attributes[name[0].Attribute].Secret {
+	name, ok := p.own().Identity().ParseName(text)
+	if !ok || len(name) != 1 || !p.own().Identity().Attributes[name[0].Attribute].Secret {
 		return ""
 	}
-	plan, caller := p.assume(name, true, 0)
-	defer plan.lookup.End()
+	plan, caller := p.own().Assume(name, true, 0)
+	defer plan.Lookup().End()
 	if caller.IsGroup() {
 		return ""
 	}
-	plan.lookup.ConsultTables(caller)
-	return plan.lookup.RowOf(name[0].Attribute)
-}
-
-// assume returns a plan for a hypothetical request that has only the named attributes. See
-// callers.Lookup.Assume.
-func (p *Policy) assume(name []callers.NamePart, anySource bool, now bucket.Instant) (*Plan, *callers.Assumed) {
-	plan := new(Plan)
-	plan.begin(p, &Request{}, 1)
-	plan.lookup.Now = now
-	return plan, plan.lookup.Assume(name, anySource)
+	plan.Lookup().ConsultTables(caller)
+	return plan.Lookup().RowOf(name[0].Attribute)
 }
 
 // resolveExplicit resolves a text that names its attributes. Unless complete is set, only the keys
 // are needed.
 func (p *Policy) resolveExplicit(text string, now bucket.Instant, complete bool) (n Named, ok bool) {
-	name, ok := p.identity.ParseName(text)
+	name, ok := p.own().Identity().ParseName(text)
 	if ok {
 		n.addCaller(p, name, now, complete)
 		n.Keys[0] = cmp.Or(n.Keys[0], text) // as in `user=`
 	}
-	described := p.descriptorView(text, now)
+	described := p.own().DescriptorView(text, now)
 	if described == nil && ok && strings.HasPrefix(n.Keys[0], "ip=") {
-		described = p.descriptorView("remote_address="+strings.TrimPrefix(n.Keys[0], "ip="), now)
+		described = p.own().DescriptorView("remote_address="+strings.TrimPrefix(n.Keys[0], "ip="), now)
 	} else if described != nil && len(n.Keys) == 0 {
-		n.Keys = []string{string(described.check.Key)}
+		n.Keys = []string{string(described.Check.Key)}
 		if entries, _ := ParseDescriptor(text); strings.Contains(text, "*") && !strings.Contains(text, `"`) {
 			n.Group = true
 			n.Keys[0] = yamlfile.Join(entries, ",", func(e *Entry) string { return string(caller.AppendMember(nil, e.Name, e.Value)) })
@@ -266,8 +231,8 @@ func (p *Policy) resolveExplicit(text string, now bucket.Instant, complete bool)
 // lowercase, the value may come from either kind, so the caller has two spellings.
 func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant, complete bool) {
 	for _, anySource := range []bool{false, true} {
-		plan, named := p.assume(name, anySource, now)
-		l := &plan.lookup
+		plan, named := p.own().Assume(name, anySource, now)
+		l := plan.Lookup()
 		if complete {
 			l.ConsultTables(named)
 		}
@@ -282,7 +247,7 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 			n.Keys = yamlfile.AppendUnique(n.Keys, keys...)
 		}
 		if complete && !named.IsGroup() {
-			n.BlockedBy = cmp.Or(n.BlockedBy, string(plan.blockedKey()))
+			n.BlockedBy = cmp.Or(n.BlockedBy, string(plan.BlockedKey()))
 		}
 		l.End()
 		if !named.HasOtherSpelling {
@@ -293,14 +258,14 @@ func (n *Named) addCaller(p *Policy, name []callers.NamePart, now bucket.Instant
 
 // addViews sorts the limits that count a caller into Own, Derived and Others. It returns the keys
 // of those in Own.
-func (n *Named) addViews(plan *Plan, named *callers.Assumed, now bucket.Instant) (keys []string) {
-	l := &plan.lookup
-	for _, v := range plan.views(now) {
+func (n *Named) addViews(plan *engine.Plan, named *callers.Assumed, now bucket.Instant) (keys []string) {
+	l := plan.Lookup()
+	for _, v := range plan.Views(now) {
 		switch {
-		case callers.Subset(v.parts, named.Attributes) && callers.Subset(named.Attributes, v.parts):
+		case callers.Subset(v.Parts, named.Attributes) && callers.Subset(named.Attributes, v.Parts):
 			n.addView(&n.Own, &v)
-			keys = append(keys, l.KeyOf(named, v.parts))
-		case yamlfile.Every(named.Attributes, func(a *int) bool { return l.DependOn(v.parts, *a) }):
+			keys = append(keys, l.KeyOf(named, v.Parts))
+		case yamlfile.Every(named.Attributes, func(a *int) bool { return l.DependOn(v.Parts, *a) }):
 			n.addView(&n.Derived, &v)
 		default:
 			n.addView(&n.Others, &v)
@@ -310,19 +275,15 @@ func (n *Named) addViews(plan *Plan, named *callers.Assumed, now bucket.Instant)
 }
 
 // addView adds the peeks of a view to a list, unless another spelling of the caller has them too.
-func (n *Named) addView(list *[]transport.Check, v *view) {
+func (n *Named) addView(list *[]transport.Check, v *engine.View) {
 	same := func(c transport.Check) bool {
-		return bytes.Equal(c.Key, v.check.Key) && c.Limits[0].Rule == v.rule.name
+		return bytes.Equal(c.Key, v.Check.Key) && c.Limits[0].Rule == v.Rule.Name
 	}
 	if !slices.ContainsFunc(*list, same) {
-		*list = v.appendPeeks(*list)
-		n.Terms = append(n.Terms, v.Terms)
+		*list = v.AppendPeeks(*list)
+		n.Terms = append(n.Terms, Terms(v.Terms))
 	}
 }
-
-// Unlimited is the text of a limit that an override has removed for a caller. Such a limit has no
-// counter.
-const Unlimited = "unlimited"
 
 // PeeksOf returns a peek at each limit that applies to a caller, in file order. Each peek uses the
 // key that the rule would use for a request with only the caller's attributes: the first of its
@@ -332,41 +293,23 @@ const Unlimited = "unlimited"
 // If text cannot be parsed as a caller, it is treated as a raw key that any rule may have counted.
 func (p *Policy) PeeksOf(text string, now bucket.Instant) []transport.Check {
 	var all []transport.Check
-	if v := p.descriptorView(text, now); v != nil {
-		all = v.appendPeeks(all)
+	if v := p.own().DescriptorView(text, now); v != nil {
+		all = v.AppendPeeks(all)
 	}
-	name, ok := p.identity.ParseName(text)
+	name, ok := p.own().Identity().ParseName(text)
 	if !ok {
-		for _, rule := range p.requestRules {
-			all = appendPeeks(all, rule, []byte(text), rule.limits)
+		for _, rule := range p.own().RequestRules() {
+			all = engine.AppendPeeks(all, rule, []byte(text), rule.Limits)
 		}
 		return all
 	}
-	plan, named := p.assume(name, false, now)
-	defer plan.lookup.End()
-	plan.lookup.ConsultTables(named)
-	for _, v := range plan.views(now) {
-		all = v.appendPeeks(all)
+	plan, named := p.own().Assume(name, false, now)
+	defer plan.Lookup().End()
+	plan.Lookup().ConsultTables(named)
+	for _, v := range plan.Views(now) {
+		all = v.AppendPeeks(all)
 	}
 	return all
-}
-
-// descriptorView returns the view of the rule for a key that is a descriptor, or nil.
-func (p *Policy) descriptorView(text string, now bucket.Instant) *view {
-	entries, err := ParseDescriptor(text)
-	if err != nil {
-		return nil
-	}
-	var plan Plan
-	plan.begin(p, &Request{Descriptor: entries}, 1)
-	defer plan.lookup.End()
-	plan.lookup.Now = now
-	plan.lookup.Hashed = true
-	plan.lookup.Assume(nil, false)
-	if rule := plan.matchDescriptor(); rule != nil {
-		return plan.view(rule, now)
-	}
-	return nil
 }
 
 // Peeks returns a peek at each limit of every rule, in file order. Each has its rule's on_split and
@@ -374,15 +317,48 @@ func (p *Policy) descriptorView(text string, now bucket.Instant) *view {
 // COUNT.
 func (p *Policy) Peeks() []transport.Check {
 	var all []transport.Check
-	for _, r := range p.rules {
-		all = appendPeeks(all, r, nil, r.limits)
+	for _, r := range p.own().Rules() {
+		all = engine.AppendPeeks(all, r, nil, r.Limits)
 	}
 	return all
 }
 
-func appendPeeks(all []transport.Check, rule *rule, key []byte, limits []transport.Limit) []transport.Check {
-	for i := range limits {
-		all = append(all, transport.Check{Key: key, Limits: limits[i : i+1], OnSplit: rule.onSplit})
+// Terms says how one rule counts the next request of a caller.
+//
+// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
+type Terms struct {
+	Policy, Rule, Key string
+	// Cost is the number of hits of a request. If it depends on the request, it is the default. Under
+	// `reserve: false` it is 1, which is all that a request needs to pass.
+	Cost int64
+	// Value is the hash of the value that the rule's distinct limits count, or 0 if it is not known.
+	Value bucket.JobID
+	// Conditional reports that the rule's `when` depends on something that is not known.
+	Conditional bool
+	// DependsOn names the attribute that sets the limit, if its value is not known. The peek then
+	// has the rule's `at_most`.
+	DependsOn string
+	// UnknownRenewal reports that the caller's billing day comes with each request. The peek then
+	// has calendar months, and only a counter with hits knows when it resets.
+	UnknownRenewal bool
+	// Limits are those that the policy gives the caller, without an operator's override.
+	Limits []transport.Limit
+	// Fair reports that tenants share the rule's limits.
+	Fair bool
+}
+
+// RuleTerms holds the [Terms] of several rules and keys.
+//
+// Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
+type RuleTerms []Terms
+
+// Of returns the terms of a peek, or the zero Terms.
+func (list RuleTerms) Of(peek *transport.Check) Terms {
+	l := &peek.Limits[0]
+	for _, t := range list {
+		if t.Rule == l.Rule && t.Policy == l.Policy && t.Key == string(peek.Key) {
+			return t
+		}
 	}
-	return all
+	return Terms{}
 }

@@ -30,7 +30,7 @@ rules:
 		if err := p.Plan(&Request{Method: "GET", URI: uri}, 0, &plan); err != nil {
 			t.Fatal(err)
 		}
-		if _, got, _ := (planHooks{&plan}).Route(); got != want {
+		if _, got, _ := plan.own().Route(); got != want {
 			t.Errorf("the route of %q is %q, want %q", uri, got, want)
 		}
 	}

@@ -289,7 +289,7 @@ func TestSafety09IdentityOfABucket(t *testing.T) {
 		{policy("q", "r", "8/1m"), "7"},
 	} {
 		if a := (&session{t: t, p: x.p, m: s.m}).send(1, newRequest(t, "GET /")); headerOf(a, "X-RateLimit-Remaining") != x.left {
-			t.Errorf("%s %s %s: %s left, want %s", x.p.Name, x.p.rules[0].name, x.p.rules[0].limits[0].Text, headerOf(a, "X-RateLimit-Remaining"), x.left)
+			t.Errorf("%s %s %s: %s left, want %s", x.p.Name, x.p.own().Rules()[0].Name, x.p.own().Rules()[0].Limits[0].Text, headerOf(a, "X-RateLimit-Remaining"), x.left)
 		}
 	}
 }

@@ -10,10 +10,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
 	"github.com/stint-limiter/stint/transport/internal/engine/pattern"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+	"github.com/stint-limiter/stint/transport/jwks"
 )
 
 // This file summarizes a policy as a table, because a valid file may still not do what its author
@@ -33,10 +36,10 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 		}
 	}
 	limits := 0
-	for _, r := range p.rules {
-		limits += len(r.limits)
+	for _, r := range p.own().Rules() {
+		limits += len(r.Limits)
 	}
-	fmt.Fprintf(b, "%s: ok: %s, %s", yamlfile.Printable(p.File), yamlfile.Plural(len(p.rules), "rule"), yamlfile.Plural(limits, "limit"))
+	fmt.Fprintf(b, "%s: ok: %s, %s", yamlfile.Printable(p.File), yamlfile.Plural(len(p.own().Rules()), "rule"), yamlfile.Plural(limits, "limit"))
 	if s := ps.Counts(); s != "" {
 		fmt.Fprintf(b, ", %s", s)
 	}
@@ -57,10 +60,10 @@ func WriteCheck(w io.Writer, p *Policy, ps Problems) error {
 // responses.
 func (p *Policy) Summary() string {
 	rows := [][4]string{{"rule", "applies to", "counted by", "limits"}}
-	if len(p.exempt) > 0 {
-		rows = append(rows, rowsOf("", yamlfile.TextsOf(p.exempt, p.identity.ExemptionText), notCounted, "exempt")...)
+	if len(p.own().Exempt()) > 0 {
+		rows = append(rows, rowsOf("", yamlfile.TextsOf(p.own().Exempt(), p.own().Identity().ExemptionText), notCounted, "exempt")...)
 	}
-	for _, r := range p.rules {
+	for _, r := range p.own().Rules() {
 		rows = append(rows, p.summaryRows(r)...)
 	}
 	var widths [3]int
@@ -75,90 +78,85 @@ func (p *Policy) Summary() string {
 		b.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
 	always := "no headers on other responses"
-	if names, _ := response.Names(p.renderer.Headers); len(names) > 0 {
+	if names, _ := response.Names(p.own().Renderer().Headers); len(names) > 0 {
 		always = "every response has " + strings.Join(names, ", ")
 	}
 	b.WriteByte('\n')
-	if slices.ContainsFunc(p.rules, func(r *rule) bool { return !r.countsMessages() }) {
-		fmt.Fprintf(&b, "  %s; %s\n", p.denialText(&p.denied), always)
+	if slices.ContainsFunc(p.own().Rules(), func(r *engine.Rule) bool { return !r.CountsMessages() }) {
+		fmt.Fprintf(&b, "  %s; %s\n", p.denialText(p.own().Denied()), always)
 	}
-	if slices.ContainsFunc(p.rules, (*rule).countsMessages) {
+	if slices.ContainsFunc(p.own().Rules(), (*engine.Rule).CountsMessages) {
 		b.WriteString("  a denied message ends its stream, with close code 1008 or RESOURCE_EXHAUSTED\n")
 	}
-	for _, t := range p.tables {
-		fmt.Fprintf(&b, "  %s\n", tableLine(t))
+	for _, t := range p.own().Tables() {
+		fmt.Fprintf(&b, "  %s\n", engine.TableLine(t))
 	}
-	for _, i := range p.issuers() {
+	for _, i := range p.own().Issuers() {
 		fmt.Fprintf(&b, "  %s\n", issuerLine(i))
 	}
-	if p.quotaPage != "" {
-		fmt.Fprintf(&b, "  GET %s returns the caller's usage and is not counted\n", p.quotaPage)
+	if p.own().QuotaPath() != "" {
+		fmt.Fprintf(&b, "  GET %s returns the caller's usage and is not counted\n", p.own().QuotaPath())
 	}
-	for _, r := range p.rules {
-		if r.denied != nil && !r.countsMessages() {
-			fmt.Fprintf(&b, "  %s: %s\n", r.name, p.denialText(r.denied))
+	for _, r := range p.own().Rules() {
+		if r.Denied != nil && !r.CountsMessages() {
+			fmt.Fprintf(&b, "  %s: %s\n", r.Name, p.denialText(r.Denied))
 		}
 	}
 	return b.String()
 }
 
-func (p *Policy) summaryRows(r *rule) [][4]string {
+func (p *Policy) summaryRows(r *engine.Rule) [][4]string {
 	var where []string
 	switch {
-	case len(r.descriptor) > 0:
-		where = []string{yamlfile.Printable(r.descriptorText())}
-	case r.otherwise:
-		where = []string{"all other " + r.per.String() + "s"}
-	case len(r.patterns) == 0:
-		where = []string{"every " + r.per.String()}
+	case len(r.Descriptor) > 0:
+		where = []string{yamlfile.Printable(r.DescriptorText())}
+	case r.Otherwise:
+		where = []string{"all other " + r.Per.String() + "s"}
+	case len(r.Patterns) == 0:
+		where = []string{"every " + r.Per.String()}
 	}
-	where = append(where, yamlfile.TextsOf(r.patterns, func(p *pattern.Pattern) string { return yamlfile.Printable(p.Text) })...)
-	for i := range r.when {
+	where = append(where, yamlfile.TextsOf(r.Patterns, func(p *pattern.Pattern) string { return yamlfile.Printable(p.Text) })...)
+	for i := range r.When {
 		word := "when "
 		if i > 0 {
 			word = "and "
 		}
-		where = append(where, "  "+word+p.identity.ConditionText(&r.when[i]))
+		where = append(where, "  "+word+p.own().Identity().ConditionText(&r.When[i]))
 	}
-	where = append(where, yamlfile.TextsOf(r.exempt, func(e *callers.Exemption) string { return "  except " + p.identity.ExemptionText(e) })...)
-	if r.unlimited {
-		return rowsOf(r.name, where, notCounted, "unlimited: exempt from all rules")
+	where = append(where, yamlfile.TextsOf(r.Exempt, func(e *callers.Exemption) string { return "  except " + p.own().Identity().ExemptionText(e) })...)
+	if r.Unlimited {
+		return rowsOf(r.Name, where, notCounted, "unlimited: exempt from all rules")
 	}
-	keys := cmp.Or(yamlfile.Join(r.keys, ", else ", func(k *callers.Key) string { return p.identity.KeyText(*k) }), "descriptor")
-	last := limitTexts(r.limits)
-	if r.quota != nil {
-		last = "from " + p.identity.Attributes[r.quota.from].Name + ", at most " + r.quota.atMost.Text + ", else " + last
+	keys := cmp.Or(yamlfile.Join(r.Keys, ", else ", func(k *callers.Key) string { return p.own().Identity().KeyText(*k) }), "descriptor")
+	last := engine.LimitTexts(r.Limits)
+	if r.Quota != nil {
+		last = "from " + p.own().Identity().Attributes[r.Quota.From].Name + ", at most " + r.Quota.AtMost.Text + ", else " + last
 	}
-	if r.renewal != nil {
-		last += "; renews on " + p.identity.Attributes[r.renewal.from].Name
+	if r.Renewal != nil {
+		last += "; renews on " + p.own().Identity().Attributes[r.Renewal.From].Name
 	}
 	for _, more := range []struct {
 		is   bool
 		text string
 	}{
-		{r.per == perMessage, "counts messages"},
-		{len(r.distinct.Parts) > 0, "counts distinct values of " + p.identity.KeyText(r.distinct.Parts)},
-		{r.cost.Text() != "" && !r.blocked, r.cost.Text()},
-		{len(r.outcomes.Statuses) > 0, strings.TrimPrefix(r.outcomes.Explained(), "; ")},
-		{r.fair != nil, p.fairText(r.fair)},
-		{r.delay > 0, "queues for up to " + r.delay.String()},
-		{r.shadow, "shadow: never denies"},
-		{r.shared, "shared"},
-		{r.regions == localRegion, "counts in each region apart"},
-		{len(r.replaces) > 0, "replaces " + strings.Join(r.replaces, ", ")},
-		{len(r.overrides) > 0, yamlfile.Plural(len(r.overrides), "override")},
-		{r.mode == transport.Deny, "fails closed"},
+		{r.Per == engine.PerMessage, "counts messages"},
+		{len(r.Distinct.Parts) > 0, "counts distinct values of " + p.own().Identity().KeyText(r.Distinct.Parts)},
+		{r.Cost.Text() != "" && !r.Blocked, r.Cost.Text()},
+		{len(r.Outcomes.Statuses) > 0, strings.TrimPrefix(r.Outcomes.Explained(), "; ")},
+		{r.Fair != nil, p.own().FairText(r.Fair)},
+		{r.Delay > 0, "queues for up to " + r.Delay.String()},
+		{r.Shadow, "shadow: never denies"},
+		{r.Shared, "shared"},
+		{r.Regions == engine.LocalRegion, "counts in each region apart"},
+		{len(r.Replaces) > 0, "replaces " + strings.Join(r.Replaces, ", ")},
+		{len(r.Overrides) > 0, yamlfile.Plural(len(r.Overrides), "override")},
+		{r.Mode == transport.Deny, "fails closed"},
 	} {
 		if more.is {
 			last += "; " + more.text
 		}
 	}
-	return rowsOf(r.name, where, keys, last)
-}
-
-// descriptorText returns a text such as `descriptor message_type=marketing, to_number`.
-func (r *rule) descriptorText() string {
-	return "descriptor " + yamlfile.Join(r.descriptor, ", ", (*callers.DescriptorPart).Text)
+	return rowsOf(r.Name, where, keys, last)
 }
 
 const notCounted = "not counted"
@@ -190,4 +188,20 @@ func (p *Policy) denialText(d *response.Denied) string {
 		s += "; another for callers that prefer " + yamlfile.Join(d.Accept, " or ", func(a *response.Alternative) string { return a.Type })
 	}
 	return s
+}
+
+// issuerLine returns a text such as `tokens of https://id.example.com/ for api in header
+// Authorization, with keys from jwks.json`.
+func issuerLine(i *callers.Issuer) string {
+	keys := "OpenID Connect discovery"
+	switch {
+	case i.URL != "":
+		keys = jwks.Host(i.URL)
+	case i.File != "":
+		keys = i.File
+	case i.SecretFile != "":
+		keys = i.SecretFile
+	}
+	return yamlfile.Printable(fmt.Sprintf("tokens of %s for %s in %s %s, with keys from %s",
+		i.Location.Issuer, strings.Join(i.Audiences, " or "), request.SourceKinds[i.From.Kind], i.From.Name, keys))
 }

@@ -177,7 +177,7 @@ rules:
 	} {
 		p, problems := loadTable(begin+c.use+" }\n", "user;n\na;"+c.cell+"\n")
 		wantMessage(t, problems, c.message)
-		if got := p.identity.Attributes[2].Sources[0].Rows["a"]; got != c.value {
+		if got := p.own().Identity().Attributes[2].Sources[0].Rows["a"]; got != c.value {
 			t.Errorf("with %s, %q is read as %q, want %q", c.use, c.cell, got, c.value)
 		}
 	}

@@ -11,13 +11,16 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/jwt"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/local"
-	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
 	"github.com/stint-limiter/stint/transport/policy/internal/describe"
 )
 
@@ -158,7 +161,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if o.Messages {
 		return t.tryMessages(r, &o, w)
 	}
-	if len(t.planOfMessage(r, o.MessageSize).Checks) > 0 {
+	if plan, _ := t.planOfMessage(r, o.MessageSize); len(plan.Checks) > 0 {
 		fmt.Fprintln(w, "# rules count the messages of this request's stream; use --messages to send some")
 	}
 	for sent < cmp.Or(o.N, MaxTry) && (o.N > 0 || denied.n == 0) {
@@ -206,7 +209,7 @@ func Try(p *Policy, o TryOptions, w io.Writer) error {
 	if denied.n > 1 {
 		denied.write(w, "the first denied, by "+denied.by)
 	}
-	if o.Answer == nil && slices.ContainsFunc(t.Plan.settlings, func(s settling) bool { return s.SettlementRule != nil }) {
+	if o.Answer == nil && slices.ContainsFunc(t.Plan.own().Settlings(), func(s engine.Settling) bool { return s.SettlementRule != nil }) {
 		fmt.Fprintln(w, "# all of these requests are still in flight; use --answer STATUS to complete each one before the next")
 	}
 	for _, c := range t.Plan.Checks {
@@ -269,7 +272,7 @@ type Trial struct {
 
 	policy   *Policy
 	node     *local.Node
-	stream   *bridge.Stream // if set, the trial decides messages instead of requests
+	stream   *engine.Stream // if set, the trial decides messages instead of requests
 	requests int
 	received int64 // the size of the last request's body
 	// failsClosed means that the last request was refused, because the key of its token is missing.
@@ -318,12 +321,12 @@ func (t *Trial) evaluate(r *Request, seesResponse bool) error {
 	t.received = max(r.ContentLength, body.Length())
 	t.Plan.Job = 0
 	err := t.plan(r, seesResponse)
-	t.failsClosed = lacksKey(err) && !FailureMode(err, transport.Allow).Allows()
+	t.failsClosed = engine.LacksKey(err) && !FailureMode(err, transport.Allow).Allows()
 	if t.failsClosed {
 		t.refuse()
 		return nil
 	}
-	if lacksKey(err) {
+	if engine.LacksKey(err) {
 		err = nil
 	}
 	t.Plan.Protocol = ProtocolOf(r)
@@ -339,7 +342,7 @@ func (t *Trial) evaluate(r *Request, seesResponse bool) error {
 
 func (t *Trial) plan(r *Request, seesResponse bool) error {
 	if t.stream != nil {
-		return t.policy.planMessage(r, t.stream, t.node.Now, &t.Plan)
+		return t.policy.own().PlanMessage(r, t.stream, t.node.Now, t.Plan.own())
 	}
 	if seesResponse && len(r.Descriptor) == 0 {
 		t.Plan.Job = bucket.JobID(t.requests)
@@ -389,10 +392,10 @@ func (t *Trial) settle(with *TryAnswer) {
 // Counts reports whether the last request counts under the plan's check with the given index,
 // taking the API's response into account.
 func (t *Trial) Counts(check int) bool {
-	if t.Plan.Job == 0 || t.Plan.settlings[check].SettlementRule == nil {
+	if t.Plan.Job == 0 || t.Plan.own().Settlings()[check].SettlementRule == nil {
 		return true
 	}
-	outcomes := &t.Plan.settlings[check].Outcomes
+	outcomes := &t.Plan.own().Settlings()[check].Outcomes
 	return outcomes.Count(t.Status) || (t.Status == grpcstatus.ClientClosed && outcomes.CountUnknown())
 }
 
@@ -400,10 +403,10 @@ func (t *Trial) Counts(check int) bool {
 func (t *Trial) Hits(check int) int64 {
 	if !t.Counts(check) {
 		return 0
-	} else if s := t.Plan.settlings; t.Plan.Job != 0 && t.Size > 0 && s[check].SettlementRule != nil && s[check].Cost.Size != "" {
+	} else if s := t.Plan.own().Settlings(); t.Plan.Job != 0 && t.Size > 0 && s[check].SettlementRule != nil && s[check].Cost.Size != "" {
 		return s[check].Cost.HitsOf(t.Size)
 	}
-	return t.Plan.estimate(check)
+	return t.Plan.own().Estimate(check)
 }
 
 // Forgotten returns the number of counters that were evicted before their windows ended, or could
@@ -412,4 +415,27 @@ func (t *Trial) Hits(check int) int64 {
 func (t *Trial) Forgotten() uint64 {
 	s := t.node.Table.Stats()
 	return s.Evicted + s.Full
+}
+
+// checkSupplied returns an error if a simulated request supplies a value that the policy would ignore.
+func (p *Policy) checkSupplied(attributes map[string]string) error {
+	known := p.own().Identity().AttributeNames()
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("the policy has no attribute %s; it has: %s", yamlfile.Quote(name), strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+// checkClaims returns an error if the claims of a sample request cannot be used.
+func (p *Policy) checkClaims(claims []byte) error {
+	if claims == nil {
+		return nil
+	}
+	if p.own().Identity().JWT == nil {
+		return errors.New("claims have no effect, because the policy has no jwt section")
+	}
+	_, err := jwt.ParseClaims(claims, nil)
+	return err
 }

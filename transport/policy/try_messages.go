@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/frames"
-	"github.com/stint-limiter/stint/transport/policy/internal/bridge"
 )
 
 // This file implements dry runs of the messages on a stream. The request that opens it is not counted.
 
 // openStream makes the trial decide messages of this size, on the stream of each request it gets.
 func (t *Trial) openStream(size int64) {
-	t.stream = &bridge.Stream{OpenedAt: t.node.Now, Claims: map[string][]byte{}, Size: size}
+	t.stream = &engine.Stream{OpenedAt: t.node.Now, Claims: map[string][]byte{}, Size: size}
 }
 
 // admitMessage is admit for the next message of a stream. The proxy reads it only once the previous
@@ -87,10 +87,10 @@ func (t *Trial) streamEnd() string {
 // explainMessages puts the reasons of the rules with `per: message` into ofRule. It returns the checks
 // of one message as a text, which is empty if there are none.
 func (t *Trial) explainMessages(r *Request, size int64, ofRule []string) string {
-	plan := t.planOfMessage(r, size)
-	for _, rule := range t.policy.requestRules {
-		if rule.per == perMessage {
-			ofRule[rule.index] = strings.Replace(plan.reasons.ofRule[rule.index], "; counted by ", "; each message is counted by ", 1)
+	plan, reasons := t.planOfMessage(r, size)
+	for _, rule := range t.policy.own().RequestRules() {
+		if rule.Per == engine.PerMessage {
+			ofRule[rule.Index] = strings.Replace(reasons.OfRule[rule.Index], "; counted by ", "; each message is counted by ", 1)
 		}
 	}
 	if len(plan.Checks) == 0 {
@@ -100,10 +100,11 @@ func (t *Trial) explainMessages(r *Request, size int64, ofRule []string) string 
 }
 
 // planOfMessage returns the plan of one message on the stream that a request opens, with its reasons.
-func (t *Trial) planOfMessage(r *Request, size int64) *Plan {
-	plan := &Plan{reasons: newReasons(t.policy)}
-	stream := &bridge.Stream{OpenedAt: t.node.Now, Claims: map[string][]byte{}, Size: size}
-	_ = t.policy.planMessage(r, stream, t.node.Now, plan) // the reasons name the rules that were left out
-	plan.reasons.complete(plan)
-	return plan
+func (t *Trial) planOfMessage(r *Request, size int64) (*Plan, *engine.Reasons) {
+	plan := new(Plan)
+	reasons := plan.own().RecordReasons(t.policy.own())
+	stream := &engine.Stream{OpenedAt: t.node.Now, Claims: map[string][]byte{}, Size: size}
+	_ = t.policy.own().PlanMessage(r, stream, t.node.Now, plan.own()) // the reasons name the rules that were left out
+	reasons.Complete(plan.own())
+	return plan, reasons
 }

@@ -1,15 +1,9 @@
 package policy
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
-	"fmt"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/engine/cost"
 	"github.com/stint-limiter/stint/transport/internal/work"
 )
 
@@ -29,57 +23,6 @@ import (
 type Work work.Work
 
 func (w *Work) own() *work.Work { return (*work.Work)(w) }
-
-// Work returns what the request must settle when it ends, or nil if there is nothing. decisions are
-// the decisions for the plan's checks, and must all allow the request. The plan may be reused
-// afterward.
-func (plan *Plan) Work(decisions []transport.Decision) *Work {
-	var w *work.Work
-	for i := range plan.Checks {
-		if plan.Checks[i].Op == bucket.Reserve {
-			w = w.Add(plan.reservation(i, &decisions[i]))
-		}
-	}
-	return (*Work)(w)
-}
-
-func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation {
-	c, settling := &plan.Checks[check], plan.settlings[check]
-	r := work.Reservation{
-		Check:    *c,
-		Index:    check,
-		Estimate: plan.estimate(check),
-		Decided:  d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull,
-		Shadowed: d.Shadowed,
-		Outcomes: &settling.Outcomes,
-	}
-	r.Check.Key, r.Check.Each = bytes.Clone(c.Key), false
-	r.Check.Tenant = c.Tenant.Clone()
-	if settling.Cost.Known() {
-		r.Meter = cost.NewReader(&settling.Cost)
-	}
-	for j := range c.Limits {
-		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
-			r.Stats = append(r.Stats, &plan.policy.byName[c.Limits[j].Rule].counters.work)
-		}
-	}
-	return r
-}
-
-// A settling says how one check of a plan is settled.
-type settling struct {
-	*cost.SettlementRule // nil: the check is final
-	// deferredHits is the cost that the check does not reserve, because of `reserve: false`.
-	deferredHits int64
-}
-
-// estimate returns the cost of a check before its response.
-func (plan *Plan) estimate(check int) int64 {
-	if plan.Job == 0 {
-		return plan.Checks[check].Hits
-	}
-	return plan.Checks[check].Hits + plan.settlings[check].deferredHits
-}
 
 // And combines the work of one request under two policies. Either may be nil.
 func (w *Work) And(more *Work) *Work { return (*Work)(w.own().Join(more.own(), 0)) }
@@ -153,30 +96,4 @@ func (w *Work) Answered(status int) []transport.Check {
 // report the expected cost, the request costs at least the reservation and the cost's default.
 func (w *Work) Settle(status int, header func(name string) []string) []transport.Check {
 	return w.own().End(&work.Response{Status: status, Header: header})
-}
-
-// ErrPlaces means that a rule has a concurrency limit that the integration cannot enforce, because
-// it cannot tell when the request ends.
-var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; " +
-	"use stint proxy or the middleware")
-
-// errConcurrencyDeny is ErrPlaces for a rule with `failure_mode: deny`.
-var errConcurrencyDeny = fmt.Errorf("%w", ErrPlaces)
-
-// moreSevere returns the error that takes precedence: one that fails closed, or else the first.
-func moreSevere(a, b error) error {
-	if a == nil || (b != nil && (FailureMode(b, transport.Allow) == transport.Deny || modeForMissingKey(a) == transport.Allow)) {
-		return b
-	}
-	return a
-}
-
-// FailureMode returns whether to fail open or closed after [Policy.Plan] has returned err. It is
-// Deny if the rule that caused the error has `failure_mode: deny`. For a missing token key it is Allow
-// if the rules say so. Otherwise it is the integration's own mode, door.
-func FailureMode(err error, door transport.Mode) transport.Mode {
-	if errors.Is(err, errConcurrencyDeny) {
-		return transport.Deny
-	}
-	return cmp.Or(modeForMissingKey(err), door)
 }

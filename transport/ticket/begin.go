@@ -17,10 +17,12 @@ import (
 	"github.com/stint-limiter/stint/transport/caller"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -70,7 +72,7 @@ func (r *Request) takeCallback() {
 	}
 	delete(r.Attributes, LeftOutEntry)
 	delete(r.Attributes, UndefinedEntry)
-	c := &hooks.Callback{LeftOut: namesIn(leftOut), Undefined: namesIn(undefined)}
+	c := &request.Callback{LeftOut: namesIn(leftOut), Undefined: namesIn(undefined)}
 	c.IsSilent = len(r.Attributes)+len(c.LeftOut)+len(c.Undefined) == 0
 	r.callback = c
 }
@@ -176,13 +178,13 @@ func (d *Door) warnings(r *Request, request *policy.Request, policies []*policy.
 			"list 127.0.0.1 in the policy's client_ip.trusted_proxies, or supply ip as an attribute")
 	}
 	for _, p := range policies {
-		if text := hooks.Policy(p).CallbackWarning(request); text != "" {
+		if text := (*engine.Policy)(p).CallbackWarning(request); text != "" {
 			all = append(all, text)
 		}
 		if p.ReadsCertificate() {
 			all = append(all, fmt.Sprintf("policy %s reads client certificates, which middleware does not send: supply those attributes by name", p.Name))
 		}
-		if rules := hooks.Policy(p).MessageRules(); len(rules) > 0 {
+		if rules := inspect.MessageRules(p); len(rules) > 0 {
 			all = append(all, fmt.Sprintf("policy %s has rules that count messages, which only stint proxy applies: %s", p.Name, strings.Join(rules, ", ")))
 		}
 	}

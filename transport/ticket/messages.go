@@ -6,7 +6,7 @@ import (
 	"net/textproto"
 	"unicode"
 
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 )
 
 // The paths of the routes.
@@ -34,7 +34,7 @@ type Request struct {
 	// Policy names the policy to apply. Without it, all apply.
 	Policy string `json:"policy,omitempty"`
 
-	callback *hooks.Callback // from the entries of Attributes that describe it
+	callback *request.Callback // from the entries of Attributes that describe it
 }
 
 // These entries of Request.Attributes describe the application's function that supplies the others. Each

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
@@ -28,15 +28,15 @@ func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked f
 	admittedAt := g.decisionTime(c)
 	claims := map[string][][]byte{} // by the name of the policy, which may be replaced
 	for _, p := range g.Policies() {
-		claims[p.Name] = hooks.Policy(p).ValidClaims(&request, admittedAt)
+		claims[p.Name] = (*engine.Policy)(p).ValidClaims(&request, admittedAt)
 	}
 	return watcher.WatchBlocks(func() {
 		// A block may name an attribute that no rule counts by. Only planning again finds such a block.
 		blocksUnder := func(p *policy.Policy) bool {
 			blocksWith := func(claims []byte) bool {
-				again, plan := request, policy.Plan{Job: 1}
+				again, plan := request, engine.Plan{Job: 1}
 				again.Claims = claims
-				_ = p.Plan(&again, g.Clock.Now(), &plan) // the checks that fit are enough
+				_ = (*engine.Policy)(p).Plan(&again, g.Clock.Now(), &plan) // the checks that fit are enough
 				return watcher.Blocks(plan.Checks)
 			}
 			if admitted := claims[p.Name]; len(admitted) > 0 {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // A Call is one API request and its response. Calls are pooled: see NewCall and Release.
@@ -37,7 +37,7 @@ type Call struct {
 
 	Response // set by Gate.Begin and Gate.DecideByName
 
-	stream *hooks.Stream // nil unless the call is for a message
+	stream *engine.Stream // nil unless the call is for a message
 	round  Round
 	parts  []*policyPart // pointers, because a plan points into itself and must not move
 	merged []policy.Header
@@ -82,8 +82,8 @@ type Response struct {
 
 // A policyPart is the plan and the result of one policy for a request.
 type policyPart struct {
-	policy   *policy.Policy
-	plan     policy.Plan
+	policy   *engine.Policy
+	plan     engine.Plan
 	answer   policy.Answer
 	from, to int // the range of its checks in the round
 }

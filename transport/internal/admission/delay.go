@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -85,7 +86,7 @@ func (c *Call) newWait(g *Gate) *wait {
 	}
 }
 
-func (c *Call) queueOf(check, limit int) (queue policy.Wait, ok bool) {
+func (c *Call) queueOf(check, limit int) (queue engine.Wait, ok bool) {
 	for _, part := range c.parts {
 		if check < part.to {
 			return part.plan.Queue(check-part.from, limit)
@@ -105,8 +106,8 @@ func (c *Call) hasDelay() bool {
 }
 
 // hasQueue reports whether Plan.Lines, which iterates over the queues of a plan, has any.
-func hasQueue(plan *policy.Plan) (found bool) {
-	plan.Lines(func(policy.Wait) bool {
+func hasQueue(plan *engine.Plan) (found bool) {
+	plan.Lines(func(engine.Wait) bool {
 		found = true
 		return false
 	})

@@ -10,9 +10,9 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // A Gate applies policies to API requests, on behalf of one integration. It is safe for concurrent use.
@@ -84,7 +84,7 @@ func (g *Gate) Lacks(name string, missing func(policy string) bool) bool {
 // could escape all limits by sending enough headers to make the plan fail.
 func (g *Gate) PartialPlanMode(p *policy.Policy, err error) transport.Mode {
 	g.Log.Debug("policy applied only in part", "policy", p.Name, "error", err)
-	return policy.FailureMode(err, g.FailureMode)
+	return engine.FailureMode(err, g.FailureMode)
 }
 
 // DecideByName decides c.Request under the named policy (see Pick), sets the response and counts
@@ -126,15 +126,15 @@ func (g *Gate) decide(c *Call, policies []*policy.Policy) {
 	c.Response = Response{Allowed: true, Status: http.StatusOK}
 	c.Request.Edge, c.Request.BodyLimit = g.Edge, cmp.Or(c.Request.BodyLimit, g.MaxBody)
 	head, err := g.plan(c, policies, !c.RepeatDenial && c.earlierWait == nil)
-	if head != policy.HeadComplete {
-		if err == nil && head != policy.HeadInsufficient && g.deniesHead(c) {
+	if head != engine.HeadComplete {
+		if err == nil && head != engine.HeadInsufficient && g.deniesHead(c) {
 			return
 		}
 		c.resetPlans()
 		_, err = g.plan(c, policies, false)
 	}
 	if err != nil {
-		c.applyFailureMode(policy.FailureMode(err, g.FailureMode))
+		c.applyFailureMode(engine.FailureMode(err, g.FailureMode))
 		return
 	}
 	if c.Unread != nil {
@@ -167,27 +167,27 @@ func (g *Gate) decide(c *Call, policies []*policy.Policy) {
 
 // plan adds the checks of all policies to the round. With headFirst it leaves a large body unread.
 // It returns the error of a policy that cannot be applied in full, if that denies the request.
-func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head policy.Head, err error) {
+func (g *Gate) plan(c *Call, policies []*policy.Policy, headFirst bool) (head engine.Head, err error) {
 	requests := int64(1)
 	if c.RepeatDenial {
 		requests = 0
 	}
 	for _, p := range policies {
 		part := c.appendPart()
-		part.policy, part.plan.Job = p, 0
+		part.policy, part.plan.Job = (*engine.Policy)(p), 0
 		if g.Settles {
 			part.plan.Job = newJob()
 		}
-		own := policy.HeadComplete
+		own := engine.HeadComplete
 		switch {
 		case c.stream != nil:
-			err = hooks.Policy(p).PlanMessage(&c.Request, c.stream, g.Clock.Now(), &part.plan)
+			err = part.policy.PlanMessage(&c.Request, c.stream, g.Clock.Now(), &part.plan)
 		case headFirst:
-			own, err = p.PlanHead(&c.Request, g.Clock.Now(), &part.plan)
+			own, err = part.policy.PlanHead(&c.Request, g.Clock.Now(), &part.plan)
 		default:
-			err = p.Plan(&c.Request, g.Clock.Now(), &part.plan)
+			err = part.policy.Plan(&c.Request, g.Clock.Now(), &part.plan)
 		}
-		if hooks.Plan(&part.plan).LackedSize() {
+		if part.plan.LackedSize() {
 			g.warnOfMissingSize(p)
 		}
 		g.setRenewer(part.plan.Checks)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -82,7 +83,7 @@ func (g *Gate) DeniesBeforeBody(c *Call, name string) bool {
 	c.Request.Edge = g.Edge
 	c.Request.BodyLimit = g.MaxBody
 	head, err := g.plan(c, []*policy.Policy{p}, true)
-	if err != nil || head == policy.HeadInsufficient || !g.deniesHead(c) {
+	if err != nil || head == engine.HeadInsufficient || !g.deniesHead(c) {
 		return false
 	}
 	c.begin(g)

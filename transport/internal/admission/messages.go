@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // Each message of a stream is a Call of its own. It describes the request that opened the stream,
@@ -20,7 +20,7 @@ type Messages struct {
 	gate *Gate
 
 	call   Call // is reused, because its plans keep their match
-	stream hooks.Stream
+	stream engine.Stream
 	size   int64 // of the current message, as far as it has been allowed
 
 	onWait func() <-chan struct{}
@@ -33,7 +33,7 @@ type Messages struct {
 // OpenMessages starts the stream of an allowed request. The gate must not be one that Settles. header
 // returns the request's headers, which must no longer change. onWait is Call.OnWait for each message.
 func (g *Gate) OpenMessages(opening *Call, header func(name string) []string, onWait func() <-chan struct{}) *Messages {
-	m := &Messages{gate: g, onWait: onWait, stream: hooks.Stream{OpenedAt: g.decisionTime(opening), Claims: map[string][]byte{}}}
+	m := &Messages{gate: g, onWait: onWait, stream: engine.Stream{OpenedAt: g.decisionTime(opening), Claims: map[string][]byte{}}}
 	c := &m.call
 	c.stream, c.Request, c.Timeout = &m.stream, opening.Request, transport.DefaultTimeout
 	c.Request.Header, c.Request.Stream, c.Request.Body = header, nil, nil
@@ -44,7 +44,7 @@ func (g *Gate) OpenMessages(opening *Call, header func(name string) []string, on
 // LimitsMessages reports whether a rule with `per: message` may apply to the stream of a request,
 // now or after a change of its conditions, limits or tables.
 func (g *Gate) LimitsMessages(opening *Call) bool {
-	return slices.ContainsFunc(g.Policies(), func(p *policy.Policy) bool { return hooks.Policy(p).MayLimitMessages(&opening.Request) })
+	return slices.ContainsFunc(g.Policies(), func(p *policy.Policy) bool { return (*engine.Policy)(p).MayLimitMessages(&opening.Request) })
 }
 
 // Decide decides and records a message, or a later fragment of the last one. The call has the verdict

@@ -101,7 +101,7 @@ func (c *Call) Verdict() *door.Verdict {
 	}
 	policies := make([]*policy.Policy, len(c.parts))
 	for i, part := range c.parts {
-		policies[i] = part.policy
+		policies[i] = (*policy.Policy)(part.policy)
 	}
 	v := c.round.Verdict(policies)
 	v.Allowed, v.Unavailable = c.Allowed, c.Unavailable

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 // An outlook is what the decisions of a request say about waiting.
@@ -14,7 +14,7 @@ type outlook struct {
 	mayWait bool
 	// These describe the limit with the longest wait. check is an index into the round.
 	check, limit int
-	queue        policy.Wait
+	queue        engine.Wait
 	wait         time.Duration
 	hasPlace     bool // the holder has queued the request
 }
@@ -65,7 +65,7 @@ func stateOf(k *transport.Check, d *transport.Decision, limit int) (state bucket
 // and the holder allows for that only in the retry time of a waiter.
 func waitFor(l *transport.Limit, retry time.Duration, turn bucket.Turn) time.Duration {
 	if l.Unit == bucket.Places && turn != bucket.Queued {
-		return min(retry, policy.PermitPollInterval)
+		return min(retry, engine.PermitPollInterval)
 	}
 	return retry
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/work"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -26,7 +25,7 @@ func (c *Call) render(now bucket.Instant) {
 	}
 	for _, part := range c.parts {
 		own := decisions[part.from:part.to]
-		c.Work = c.Work.Join((*work.Work)(part.plan.Work(own)), part.from)
+		c.Work = c.Work.Join(part.plan.Work(own), part.from)
 		c.WouldDeny = append(c.WouldDeny, part.plan.WouldDeny(own)...)
 	}
 	c.renderHeaders()

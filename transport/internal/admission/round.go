@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 )
 
 // A Round holds the checks of one call and their decisions. All checks go to the Checker in one
@@ -28,7 +27,7 @@ type Round struct {
 	Decisions []transport.Decision // one for each of Checks
 	Deadline  time.Time
 
-	plans          []*policy.Plan // plans[:used] belong to this call; the rest are kept for reuse
+	plans          []*engine.Plan // plans[:used] belong to this call; the rest are kept for reuse
 	used           int
 	groups         []group             // all-or-nothing groups; checks outside them are independent
 	added          []addedPlan         // the plans that are not peeks
@@ -56,12 +55,12 @@ type group struct{ from, to int }
 
 type addedPlan struct {
 	from, to int // the plan's checks are Checks[from:to]
-	plan     *policy.Plan
+	plan     *engine.Plan
 }
 
 type peekPlan struct {
 	from int // the plan's checks are Checks[from:]
-	plan *policy.Plan
+	plan *engine.Plan
 }
 
 // An unlimitedPlan has rules that made no check. Its other checks are the group.
@@ -74,9 +73,9 @@ type unlimitedPlan struct {
 const maxPlans = 64
 
 // NewPlan returns a plan that reuses the memory of an earlier call. It is valid until Reset.
-func (r *Round) NewPlan() *policy.Plan {
+func (r *Round) NewPlan() *engine.Plan {
 	if r.used == len(r.plans) {
-		r.plans = append(r.plans, new(policy.Plan))
+		r.plans = append(r.plans, new(engine.Plan))
 	}
 	r.used++
 	return r.plans[r.used-1]
@@ -107,7 +106,7 @@ func (r *Round) Reset() {
 
 // Add appends the checks of a plan, multiplied by the number of requests, as Checks[from:to]. With
 // 0 requests the checks only peek: their decisions say whether one such request would be allowed.
-func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
+func (r *Round) Add(plan *engine.Plan, requests int64) (from, to int) {
 	from = len(r.Checks)
 	plan.Looks = requests == 0
 	if plan.Looks {
@@ -120,7 +119,7 @@ func (r *Round) Add(plan *policy.Plan, requests int64) (from, to int) {
 	}
 	r.Checks = append(r.Checks, plan.Checks...)
 	r.added = append(r.added, addedPlan{from, len(r.Checks), plan})
-	if uses := hooks.Plan(plan).UnlimitedUses(); len(uses) > 0 && requests > 0 {
+	if uses := plan.UnlimitedUses(); len(uses) > 0 && requests > 0 {
 		for i := range uses {
 			uses[i].Hits = min(requests, transport.MaxHits)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -115,13 +116,13 @@ func (w *wait) askFor(waiter *transport.Waiter) {
 
 // waitForAllLimits gives each rule and key of the request a queue.
 func (w *wait) waitForAllLimits(most time.Duration) {
-	w.queueOf = func(check, limit int) (policy.Wait, bool) {
+	w.queueOf = func(check, limit int) (engine.Wait, bool) {
 		k := &w.round.Checks[check]
 		l := &k.Limits[limit]
 		line := l.Policy + "\x00" + l.Rule + "\x00" + string(k.Key)
 		if k.Tenant != nil {
 			line += "\x00" + string(k.Tenant.Name)
 		}
-		return policy.Wait{Line: line, Most: most, Places: maxWaiting}, !l.Shadow && !l.LocksOut()
+		return engine.Wait{Line: line, Most: most, Places: maxWaiting}, !l.Shadow && !l.LocksOut()
 	}
 }

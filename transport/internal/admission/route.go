@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"github.com/stint-limiter/stint/transport/policy/hooks"
 	"net/http"
 	"slices"
 )
@@ -35,7 +34,7 @@ func (c *Call) Pattern() string {
 // routeOf returns the route of a request that has these plans. It prefers a pattern to a guess.
 func routeOf(plans []addedPlan) (method, path string, isPattern bool) {
 	for _, added := range plans {
-		ownMethod, own, isOwnPattern := hooks.Plan(added.plan).Route()
+		ownMethod, own, isOwnPattern := added.plan.Route()
 		if isOwnPattern {
 			return ownMethod, own, true
 		}

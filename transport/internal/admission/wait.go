@@ -8,7 +8,7 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 // This file makes a request wait for its turn. The holder of a key keeps the queue and predicts the turn
@@ -34,7 +34,7 @@ type wait struct {
 	groups []group // of, if they are all-or-nothing; otherwise empty
 	// queueOf returns the queue for a limit of one of the round's checks. ok is false if the request does
 	// not wait for that limit.
-	queueOf func(check, limit int) (queue policy.Wait, ok bool)
+	queueOf func(check, limit int) (queue engine.Wait, ok bool)
 	// onDenial prepares the checks for another attempt. It may be nil.
 	onDenial func()
 	timeout  time.Duration // of each attempt; with 0, the round's deadline stands
@@ -164,7 +164,7 @@ func (w *wait) ask() (next outlook, allowed bool) {
 }
 
 // queues yields the queue of each limit that the request would wait for.
-func (w *wait) queues(yield func(policy.Wait) bool) {
+func (w *wait) queues(yield func(engine.Wait) bool) {
 	for i := w.of.from; i < w.of.to; i++ {
 		for limit := range w.round.Checks[i].Limits {
 			if queue, ok := w.queueOf(i, limit); ok && !yield(queue) {
@@ -174,10 +174,10 @@ func (w *wait) queues(yield func(policy.Wait) bool) {
 	}
 }
 
-func (w *wait) standsIn(queue policy.Wait) bool { return w.line == "" || w.line == queue.Line }
+func (w *wait) standsIn(queue engine.Wait) bool { return w.line == "" || w.line == queue.Line }
 
 // timeLeft returns how much longer the request may wait for a limit.
-func (w *wait) timeLeft(queue policy.Wait, k *transport.Check, l *transport.Limit) time.Duration {
+func (w *wait) timeLeft(queue engine.Wait, k *transport.Check, l *transport.Limit) time.Duration {
 	left := queue.Most - time.Since(w.arrived)
 	if w.hasSlept && isPredictable(k, l) {
 		left += turnGrace

@@ -41,7 +41,7 @@ const (
 // WaitQueues holds the waiting requests of an integration. The zero value is ready to use.
 type WaitQueues struct {
 	mu      sync.Mutex
-	queues  map[string][]*waiter // keyed by the queue name in policy.Wait; no queue is empty
+	queues  map[string][]*waiter // keyed by the queue name in engine.Wait; no queue is empty
 	waiting int
 
 	warnFull sync.Once // the metric counts the rest

@@ -1,7 +1,7 @@
 // Package work settles the reservations of an allowed request: estimated costs, hits that count
 // only for some statuses, and concurrency slots. It builds the checks, and sends nothing.
 //
-// Package policy fills in a [Work], and offers it to other programs as policy.Work.
+// Package engine fills in a [Work], and package policy offers it to other programs as policy.Work.
 package work
 
 import (

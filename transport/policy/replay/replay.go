@@ -19,7 +19,7 @@ import (
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // MaxLines is the maximum number of counters in a replay, each of about 80 bytes. It equals a
@@ -55,7 +55,7 @@ type rule struct {
 // New returns an empty replay for p.
 func New(p *policy.Policy) *Replay {
 	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: table.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{budget: maxMemory}}
-	ofMessages := hooks.Policy(p).MessageRules()
+	ofMessages := inspect.MessageRules(p)
 	for _, of := range p.Rules() {
 		one := &rule{Rule: of, callers: map[table.KeyHash]*caller{}}
 		one.Limits, one.notTried = splitConcurrency(of.Limits)

@@ -21,7 +21,7 @@ import (
 	"github.com/stint-limiter/stint/transport/jwks"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 const (
@@ -147,7 +147,7 @@ func (k *Keeper) ReviewLast(ctx context.Context, timeout time.Duration) {
 
 func (k *Keeper) review(isLast bool) {
 	for _, p := range k.config.Policies() {
-		hooks.Policy(p).ReviewRejectedTokens(isLast)
+		tokens.ReviewRejected(p, isLast)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/peer"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
 
 // A Set has the active policies: the pushed ones, or else those of the node's local files. Doors
@@ -181,7 +181,7 @@ func (s *Set) use(policies []*policy.Policy, push int64) {
 		for _, t := range p.Tables() {
 			s.log.Info("table loaded", "policy", p.Name, "table", t.Name, "file", t.File, "rows", t.Rows)
 		}
-		if rules := hooks.Policy(p).MessageRules(); len(rules) > 0 && !s.seesResponses {
+		if rules := inspect.MessageRules(p); len(rules) > 0 && !s.seesResponses {
 			s.log.Warn("this node does not limit messages", "policy", p.Name, "rules", strings.Join(rules, ", "),
 				"hint", "rules with per: message apply only to the streams that pass through stint proxy")
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/policy"
-	"github.com/stint-limiter/stint/transport/policy/hooks"
+	"github.com/stint-limiter/stint/transport/policy/billing"
 )
 
 // A Backend issues links, and supplies a Door with the node's limits, labels and revocations.
@@ -47,7 +47,7 @@ func (s *Backend) Labels(policyName, key string) policy.Labels {
 func (s *Backend) BillingMonth(rule usage.Rule, key string, now time.Time) (bucket.Limit, error) {
 	for _, p := range s.Policies() {
 		if p.Name == rule.Policy {
-			return hooks.Policy(p).BillingMonth(key, rule.Rule, bucket.Instant(now.UnixMicro()))
+			return billing.Month(p, key, rule.Rule, bucket.Instant(now.UnixMicro()))
 		}
 	}
 	return bucket.Limit{Window: bucket.Month, Algorithm: bucket.FixedWindow}, nil

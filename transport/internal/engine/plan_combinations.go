@@ -1,0 +1,108 @@
+package engine
+
+import (
+	"encoding/binary"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+)
+
+// When several rules count a request under the same key, their limits go into one check and must
+// not change afterward. Most requests match one of a few combinations of rules, so combinations are
+// cached. With many overlapping patterns, callers could create any number of them by varying the
+// path, so beyond maxCombinations they are built per request.
+
+const maxCombinations = 1024 // with 16 limits of about 100 bytes each, at most 1.6 MB for a policy
+
+// A contribution is what one rule adds to the check of one key.
+type contribution struct {
+	rule *Rule
+	by   *callers.Alternative
+	// override is an index into Rule.sortedOverrides, -1 for the rule's own limits, or -2-COUNT for
+	// a quota from the request.
+	override     int
+	key          int          // index in Plan.keys
+	*combination              // this rule's limits alone
+	cost         uint32       // hits
+	value        bucket.JobID // see Plan.distinctValue
+	settling     *cost.SettlementRule
+	tenant       *transport.Tenant // nil without fair
+	billingDay   uint8             // see Plan.billingDay
+	unreadable   bool              // a part of the key was sent but cannot be parsed
+	dropped      bool              // a shadow rule whose key has too many limits
+}
+
+// sharesCheck reports whether two contributions to one key can go into the same check. A rule with
+// fair has a check of its own.
+func (c *contribution) sharesCheck(o *contribution) bool {
+	return c.cost == o.cost && c.settling == o.settling && c.value == o.value && c.tenant == o.tenant
+}
+
+// appendCacheKey appends the bytes that identify the contribution within its policy.
+func (c *contribution) appendCacheKey(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.rule.Index))
+	b = binary.AppendVarint(b, int64(c.override))
+	return append(b, c.billingDay)
+}
+
+// A combination is the immutable part of a check: the limits of one or more rules, and how to
+// fail.
+type combination struct {
+	limits  []transport.Limit
+	mode    transport.Mode
+	onSplit transport.OnSplit
+	// concurrencyErr is set if a concurrency limit was left out because the integration does not
+	// see responses, and the rule does not fail open.
+	concurrencyErr error
+	truncated      bool // limits beyond the maximum per check were left out
+}
+
+type combinations struct {
+	mu    sync.Mutex // serializes writers; the map is copy-on-write
+	cache atomic.Pointer[map[string]*combination]
+}
+
+// get returns the cached combination for cacheKey, and calls build on a miss.
+func (c *combinations) get(cacheKey []byte, build func() *combination) *combination {
+	if found := (*c.cache.Load())[string(cacheKey)]; found != nil {
+		return found
+	}
+	one := build()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := *c.cache.Load(); len(old) < maxCombinations {
+		next := maps.Clone(old)
+		next[string(cacheKey)] = one
+		c.cache.Store(&next)
+	}
+	return one
+}
+
+// newCombination returns the combination of one rule's limits. A shadow rule always fails open.
+func (r *Rule) newCombination(limits []transport.Limit) *combination {
+	if r.Shadow {
+		return &combination{limits: limits, mode: transport.Allow}
+	}
+	return &combination{limits: limits, mode: r.Mode, onSplit: r.onSplit}
+}
+
+// mergeCombinations concatenates the limits in file order. The result fails closed if any rule
+// does, and has the strictest on_split.
+func mergeCombinations(of []contribution) *combination {
+	all := &combination{mode: transport.Allow}
+	for _, c := range of {
+		capacityLeft := bucket.MaxWants - len(all.limits)
+		all.truncated = all.truncated || len(c.limits) > capacityLeft
+		all.limits = append(all.limits, c.limits[:min(len(c.limits), capacityLeft)]...)
+		if c.mode == transport.Deny || all.mode == transport.Allow { // the default may be deny
+			all.mode = c.mode
+		}
+		all.onSplit = max(all.onSplit, c.onSplit) // the values rise with strictness: default, full, share, deny
+	}
+	return all
+}

@@ -1,0 +1,55 @@
+package engine
+
+import (
+	"strings"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+)
+
+// A Reach is the value of a rule's `regions`.
+type Reach uint8
+
+const (
+	// unstatedRegions acts as allRegions. Most policies are for one cluster, and need no notes on regions.
+	unstatedRegions Reach = iota
+	allRegions
+	LocalRegion
+)
+
+func (r Reach) String() string {
+	if r == LocalRegion {
+		return "local"
+	}
+	return "all"
+}
+
+// lintRegions notes what regions cannot share, in a policy that mentions them.
+func (d *parser) lintRegions() {
+	if yamlfile.Every(d.p.rules, func(r **Rule) bool { return (*r).Regions == unstatedRegions }) {
+		return
+	}
+	for _, r := range d.p.rules {
+		if parts := r.alwaysLocal(); len(parts) > 0 && r.Regions != LocalRegion {
+			d.At(yamlfile.Note, r.at.name, "", "rule %s: each region has its own %s", yamlfile.Quote(r.Name), strings.Join(parts, " and "))
+		}
+	}
+}
+
+// alwaysLocal names what of a rule each region keeps for itself.
+func (r *Rule) alwaysLocal() (parts []string) {
+	for _, l := range r.Limits {
+		switch {
+		case l.Unit == bucket.Places:
+			parts = yamlfile.AppendUnique(parts, "concurrency slots")
+		case l.Unit == bucket.Values:
+			parts = yamlfile.AppendUnique(parts, "count of distinct values")
+		case r.Fair != nil && l.CanBeFair():
+			parts = yamlfile.AppendUnique(parts, "fairly shared "+l.Text)
+		}
+		if l.LocksOut() {
+			parts = yamlfile.AppendUnique(parts, "lockouts")
+		}
+	}
+	return parts
+}

@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/table"
+	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
+)
+
+// Tables returns the tables that the policy uses, sorted by name.
+func (p *Policy) Tables() []callers.TableInfo { return slices.Clone(p.tables) }
+
+// TableText converts a table to UTF-8, exactly as [ParseAll] does.
+func TableText(src []byte) string {
+	text, _ := table.Text(src)
+	return text
+}
+
+// TableLine returns a text such as `table customers: 120 rows from customers.csv`.
+func TableLine(t callers.TableInfo) string {
+	line := fmt.Sprintf("table %s: %s from %s", t.Name, yamlfile.Plural(t.Rows, "row"), t.File)
+	if t.Comments > 0 {
+		line += ", " + yamlfile.Plural(t.Comments, "comment") + " skipped"
+	}
+	return yamlfile.Printable(line)
+}
+
+// usesOf collects how the policy uses an attribute, which decides what a table may have for it.
+func (p *Policy) usesOf(attribute int) callers.AttributeUses {
+	var uses callers.AttributeUses
+	addConditions := func(list []callers.Condition) {
+		for _, c := range list {
+			if c.Attribute == attribute {
+				uses.Conditions = append(uses.Conditions, c)
+			}
+		}
+	}
+	addSources := func(sources []request.Source) {
+		reads := func(s request.Source) bool { return s.Kind == request.FromAttribute && s.Attribute == attribute }
+		for _, s := range sources {
+			for i, of := range s.Of {
+				isConverted := of.Kind == request.FromAttribute && s.Expr.Inputs[i].AsTime
+				uses.Timestamp = uses.Timestamp || (isConverted && p.takesValueOf(of.Attribute, attribute))
+			}
+			if s.Kind == request.FromTable && s.Attribute == attribute {
+				uses.Identifies = true
+			} else if slices.ContainsFunc(s.Of, reads) {
+				uses.Expressions = append(uses.Expressions, s.Name)
+			}
+		}
+	}
+	for _, a := range p.identity.Attributes {
+		addSources(a.Sources)
+	}
+	for _, e := range p.exempt {
+		addConditions(e.When)
+	}
+	for _, r := range p.rules {
+		addConditions(r.When)
+		addSources(r.Cost.Value.Sources)
+		addSources([]request.Source{r.Cost.Response.Expr})
+		for _, e := range r.Exempt {
+			addConditions(e.When)
+		}
+		for _, o := range r.Overrides {
+			addConditions(o.match)
+		}
+		if slices.ContainsFunc(r.Keys, func(k callers.Key) bool { return slices.Contains(k, attribute) }) {
+			uses.Identifies = true
+		}
+		if r.Renewal != nil && p.takesValueOf(r.Renewal.From, attribute) {
+			uses.BillingDay = true
+		}
+		if r.Fair != nil && r.Fair.weight != noWeight && p.takesValueOf(r.Fair.weight, attribute) {
+			uses.Weight = true
+		}
+		if r.Quota != nil && p.takesValueOf(r.Quota.From, attribute) {
+			uses.AtMost = r.Quota.AtMost.Text
+		}
+		if !slices.ContainsFunc(r.When, func(c callers.Condition) bool { return c.Attribute == attribute && !c.Not && !c.Absent }) {
+			uses.Fallbacks = append(uses.Fallbacks, r.Name)
+		}
+	}
+	return uses
+}
+
+// passesOn matches an expression that only gives an attribute a default.
+var passesOn = regexp.MustCompile(`^\s*(?:\w+|attr\[[^\]]+\])(?:\.orValue\([^()]*\))?\s*$`)
+
+// takesValueOf reports whether an attribute is another one, or has its value unchanged.
+func (p *Policy) takesValueOf(attribute, other int) bool {
+	return attribute == other || slices.ContainsFunc(p.identity.Attributes[attribute].Sources, func(s request.Source) bool {
+		return s.Kind == request.FromExpr && passesOn.MatchString(s.Name) && slices.ContainsFunc(s.Of, func(of request.Source) bool {
+			return of.Kind == request.FromAttribute && p.takesValueOf(of.Attribute, other)
+		})
+	})
+}

@@ -1,0 +1,172 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+)
+
+// Operator commands, the quota page and the customer page all show how a caller's next request
+// would be counted. This file derives that from the code that plans real requests. The plan's
+// lookup tracks which parts of the request are unknown.
+
+// Terms says how one rule counts the next request of a caller.
+// policy.Terms has the same members, and documents them.
+type Terms struct {
+	Policy, Rule, Key string
+	Cost              int64
+	Value             bucket.JobID
+	Conditional       bool
+	DependsOn         string
+	UnknownRenewal    bool
+	Limits            []transport.Limit
+	Fair              bool
+}
+
+// A View is the check that one rule makes for a caller's next request.
+type View struct {
+	Terms
+	Rule  *Rule
+	Parts callers.Key
+	Check transport.Check // without limits if the caller is exempt or unlimited
+}
+
+// Views returns the views of all rules that may count the caller, in file order.
+func (plan *Plan) Views(now bucket.Instant) (list []View) {
+	p, l := plan.policy, &plan.lookup
+	for _, rule := range p.requestRules {
+		if (rule.Otherwise && !plan.mayBeLeftToOtherwise(rule.Per)) || !l.AllHold(rule.When, nil, callers.Possibly) {
+			continue
+		}
+		if v := plan.view(rule, now); v != nil {
+			list = append(list, *v)
+		}
+	}
+	return list
+}
+
+// view returns the view of a rule, or nil if the caller has none of its keys.
+func (plan *Plan) view(rule *Rule, now bucket.Instant) *View {
+	p, l := plan.policy, &plan.lookup
+	c, ok := plan.contribution(rule, nil, now, true)
+	if !ok {
+		return nil
+	}
+	key := &plan.keys[c.key]
+	v := &View{Rule: rule, Parts: c.by.Parts, Terms: Terms{Policy: p.Name, Rule: rule.Name, Key: string(key.text)}}
+	v.Fair = rule.Fair != nil
+	v.Conditional = slices.ContainsFunc(rule.When, func(c callers.Condition) bool { return l.IsUnknown(c.Attribute) })
+	exempt := l.ExemptsCaller(p.allExempt) || l.ExemptsCaller(rule.Exempt) || (rule.Otherwise && l.ExemptsCaller(p.otherwiseExempt))
+	if exempt || len(c.limits) == 0 {
+		v.Check.Key = bytes.Clone(key.text)
+		return v
+	}
+	if rule.Quota != nil && c.override == -1 && l.IsUnknown(rule.Quota.From) {
+		v.DependsOn = l.Attributes[rule.Quota.From].Name
+		c.combination = rule.newCombination(rule.quotaLimits(rule.Quota.AtMost.Count)).renewing(c.billingDay)
+	}
+	v.UnknownRenewal = rule.Renewal != nil && l.IsUnknown(rule.Renewal.From)
+	plan.add(c, nil)
+	added := &plan.applied[len(plan.applied)-1]
+	if added.limits[0].Text != transport.Blocked && !plan.knowsCost(rule) {
+		added.cost = rule.Cost.HitsOrOne()
+	}
+	plan.addCheck(key, added.combination, added)
+	v.Check = plan.Checks[len(plan.Checks)-1]
+	v.Check.Key = bytes.Clone(key.text)
+	v.Check.Tenant = plan.knownTenant(rule.Fair, v.Check.Tenant)
+	v.Cost, v.Limits = v.Check.Hits, added.limits
+	if rule.Outcomes.NoReserve && !hasBlocked(v.Check.Limits) {
+		v.Cost = 1 // the request passes while one hit remains
+	}
+	if !slices.ContainsFunc(rule.Distinct.Parts, l.IsUnknown) {
+		v.Value = v.Check.Value
+	}
+	if v.DependsOn != "" && v.Check.Limits[0].Text != added.limits[0].Text {
+		v.DependsOn = "" // an operator has set the limit
+	}
+	return v
+}
+
+// knowsCost reports whether a rule's cost follows from what is known of the caller.
+func (plan *Plan) knowsCost(rule *Rule) bool {
+	if rule.Cost.From.Expr == nil {
+		return false
+	}
+	_, err := plan.lookup.Evaluate(&rule.Cost.From, nil)
+	return err == nil
+}
+
+// AppendPeeks appends a peek at each limit of the view.
+func (v *View) AppendPeeks(all []transport.Check) []transport.Check {
+	if len(v.Check.Limits) > 0 {
+		from := len(all)
+		all = AppendPeeks(all, v.Rule, v.Check.Key, v.Check.Limits)
+		for i := range all[from:] {
+			all[from+i].Tenant = v.Check.Tenant
+		}
+		return all
+	}
+	none := transport.Limit{Policy: v.Policy, Rule: v.Terms.Rule, Text: Unlimited, Shadow: v.Rule.Shadow}
+	return append(all, transport.Check{Key: v.Check.Key, Limits: []transport.Limit{none}})
+}
+
+// AssumeCustomer returns a plan that knows a key and its rows in the tables, or nil if the key is not
+// one of this policy. The caller must end its lookup.
+func (p *Policy) AssumeCustomer(key string, now bucket.Instant) *Plan {
+	name, ok := p.identity.ParseName(key)
+	if !ok {
+		return nil
+	}
+	plan, named := p.Assume(name, false, now)
+	plan.lookup.ConsultTables(named)
+	return plan
+}
+
+// Empty resolves addresses when no policy is loaded.
+var Empty = func() *Policy {
+	p := newPolicy("")
+	p.compile()
+	return p
+}()
+
+// Assume returns a plan for a hypothetical request that has only the named attributes. See
+// callers.Lookup.Assume.
+func (p *Policy) Assume(name []callers.NamePart, anySource bool, now bucket.Instant) (*Plan, *callers.Assumed) {
+	plan := new(Plan)
+	plan.Begin(p, &request.Request{}, 1)
+	plan.lookup.Now = now
+	return plan, plan.lookup.Assume(name, anySource)
+}
+
+// Unlimited is the text of a limit that an override has removed for a caller.
+const Unlimited = "unlimited"
+
+// DescriptorView returns the view of the rule for a key that is a descriptor, or nil.
+func (p *Policy) DescriptorView(text string, now bucket.Instant) *View {
+	entries, err := ParseDescriptor(text)
+	if err != nil {
+		return nil
+	}
+	var plan Plan
+	plan.Begin(p, &request.Request{Descriptor: entries}, 1)
+	defer plan.lookup.End()
+	plan.lookup.Now = now
+	plan.lookup.Hashed = true
+	plan.lookup.Assume(nil, false)
+	if rule := plan.matchDescriptor(); rule != nil {
+		return plan.view(rule, now)
+	}
+	return nil
+}
+
+func AppendPeeks(all []transport.Check, rule *Rule, key []byte, limits []transport.Limit) []transport.Check {
+	for i := range limits {
+		all = append(all, transport.Check{Key: key, Limits: limits[i : i+1], OnSplit: rule.onSplit})
+	}
+	return all
+}

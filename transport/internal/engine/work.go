@@ -1,0 +1,111 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine/cost"
+	"github.com/stint-limiter/stint/transport/internal/work"
+)
+
+// Work returns what the request must settle when it ends, or nil if there is nothing.
+func (plan *Plan) Work(decisions []transport.Decision) *work.Work {
+	var w *work.Work
+	for i := range plan.Checks {
+		if plan.Checks[i].Op == bucket.Reserve {
+			w = w.Add(plan.reservation(i, &decisions[i]))
+		}
+	}
+	return w
+}
+
+func (plan *Plan) reservation(check int, d *transport.Decision) work.Reservation {
+	c, settling := &plan.Checks[check], plan.settlings[check]
+	r := work.Reservation{
+		Check:    *c,
+		Index:    check,
+		Estimate: plan.Estimate(check),
+		Decided:  d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull,
+		Shadowed: d.Shadowed,
+		Outcomes: &settling.Outcomes,
+	}
+	r.Check.Key, r.Check.Each = bytes.Clone(c.Key), false
+	r.Check.Tenant = c.Tenant.Clone()
+	if settling.Cost.Known() {
+		r.Meter = cost.NewReader(&settling.Cost)
+	}
+	for j := range c.Limits {
+		if j == 0 || c.Limits[j].Rule != c.Limits[j-1].Rule {
+			r.Stats = append(r.Stats, &plan.policy.byName[c.Limits[j].Rule].Counters.Work)
+		}
+	}
+	return r
+}
+
+// A Settling says how one check of a plan is settled.
+type Settling struct {
+	*cost.SettlementRule // nil: the check is final
+	// deferredHits is the cost that the check does not reserve, because of `reserve: false`.
+	deferredHits int64
+}
+
+// Estimate returns the cost of a check before its response.
+func (plan *Plan) Estimate(check int) int64 {
+	if plan.Job == 0 {
+		return plan.Checks[check].Hits
+	}
+	return plan.Checks[check].Hits + plan.settlings[check].deferredHits
+}
+
+// ErrPlaces means that a rule has a concurrency limit that the integration cannot enforce, because
+// it cannot tell when the request ends.
+var ErrPlaces = errors.New("policy: a rule has a concurrency limit, but this integration cannot tell when a request ends; " +
+	"use stint proxy or the middleware")
+
+// errConcurrencyDeny is ErrPlaces for a rule with `failure_mode: deny`.
+var errConcurrencyDeny = fmt.Errorf("%w", ErrPlaces)
+
+// moreSevere returns the error that takes precedence: one that fails closed, or else the first.
+func moreSevere(a, b error) error {
+	if a == nil || (b != nil && (FailureMode(b, transport.Allow) == transport.Deny || modeForMissingKey(a) == transport.Allow)) {
+		return b
+	}
+	return a
+}
+
+// FailureMode returns whether to fail open or closed after [Policy.Plan] has returned err.
+func FailureMode(err error, door transport.Mode) transport.Mode {
+	if errors.Is(err, errConcurrencyDeny) {
+		return transport.Deny
+	}
+	return cmp.Or(modeForMissingKey(err), door)
+}
+
+// WithoutResponses describes the rule's behavior in an integration that does not see responses. It
+// returns "" if the rule does not need them.
+func (r *Rule) WithoutResponses() string {
+	var all []string
+	if len(r.Outcomes.Statuses) > 0 {
+		all = append(all, "every request counts, regardless of its response status")
+	}
+	if r.Cost.Response.Known() {
+		all = append(all, "the estimated cost is never corrected")
+	}
+	switch { // a concurrency limit cannot be enforced if nothing reports the end of a request
+	case !cost.HasConcurrencyLimit(r.AllLimits()):
+	case r.Shadow:
+		all = append(all, "concurrent requests are not counted")
+	case r.Mode == transport.Allow:
+		all = append(all, "its concurrency limit is not enforced, because failure_mode is allow")
+	case r.Mode == transport.Deny:
+		all = append(all, "its requests are denied with 503, because its concurrency limit cannot be enforced and failure_mode is deny")
+	default:
+		all = append(all, "the node's --failure-mode decides its requests, because its concurrency limit cannot be enforced")
+	}
+	return strings.Join(all, "; ")
+}

@@ -1,0 +1,137 @@
+// Package billing tells usage reports what a policy knows about the customer behind a key. It is not
+// stable.
+package billing
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// Month returns the monthly quota whose windows are a customer's billing periods under a rule.
+// That is the rule's own, or else that of another rule for this key, or else the calendar month in
+// the policy's time zone. It returns an error if the rule's billing day comes with each request.
+func Month(public *policy.Policy, key, ruleName string, now bucket.Instant) (bucket.Limit, error) {
+	p := (*engine.Policy)(public)
+	calendarMonth := bucket.Limit{Window: bucket.Month, Algorithm: bucket.FixedWindow, TimeZone: p.TimeZone()}
+	plan := p.AssumeCustomer(key, now)
+	if plan == nil {
+		return calendarMonth, nil
+	}
+	l := plan.Lookup()
+	defer l.End()
+	own := p.RuleNamed(ruleName)
+	month, by := plan.BillingMonth(own, now)
+	if by == nil {
+		return calendarMonth, nil
+	}
+	if by == own && own.Renewal != nil && l.IsUnknown(own.Renewal.From) {
+		return month, fmt.Errorf("rule %s/%s takes the billing day of %s from each request, so a report cannot know it: "+
+			"take %s from a table, or report by --since and --until", p.Name, ruleName, key, l.Attributes[own.Renewal.From].Name)
+	}
+	return month, nil
+}
+
+// LacksRow reports whether the billing day of a key that has usage under a rule comes from a
+// table without a row for it. hadRow says that the rule no longer applies to the key, so the row was
+// removed. Otherwise the key may never have had one.
+func LacksRow(public *policy.Policy, key, ruleName string, now bucket.Instant) (lacks, hadRow bool) {
+	p := (*engine.Policy)(public)
+	own := p.RuleNamed(ruleName)
+	plan := p.AssumeCustomer(key, now)
+	if plan == nil { // the key was too long, and is only a hash
+		return own != nil && own.Renewal != nil, false
+	}
+	l := plan.Lookup()
+	defer l.End()
+	month, by := plan.BillingMonth(own, now)
+	if by == nil || by.Renewal == nil || month.RenewsOn != 0 || !l.LacksRowFor(by.Renewal.From) {
+		return false, false
+	}
+	return true, own != nil && !l.AllHold(own.When, nil, callers.Possibly)
+}
+
+// CustomerValues returns the values that some attributes have for the customer with this key. It omits
+// those that are absent or secret.
+func CustomerValues(public *policy.Policy, key string, names []string) map[string]string {
+	p := (*engine.Policy)(public)
+	plan := p.AssumeCustomer(key, 0)
+	if plan == nil {
+		return nil
+	}
+	defer plan.Lookup().End()
+	values := map[string]string{}
+	for i := range p.Identity().Attributes {
+		if a := &p.Identity().Attributes[i]; !a.Secret && slices.Contains(names, a.Name) {
+			if text, _, ok := plan.Lookup().Value(i, nil); ok {
+				values[a.Name] = string(text)
+			}
+		}
+	}
+	return values
+}
+
+// customerAttributes returns the names of the attributes that CustomerValues can return.
+func customerAttributes(public *policy.Policy) (names []string) {
+	p := (*engine.Policy)(public)
+	for i := range p.Identity().Attributes {
+		if a := &p.Identity().Attributes[i]; !a.Secret && !a.Computed {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// MayCount reports whether a rule can have usage under a key. It is false only if the rule is known to
+// count by other attributes.
+func MayCount(public *policy.Policy, key, ruleName string) bool {
+	p := (*engine.Policy)(public)
+	r := p.RuleNamed(ruleName)
+	name, ok := p.Identity().ParseName(key)
+	if r == nil || r.Unlimited || !ok {
+		return true
+	}
+	var parts callers.Key
+	for _, part := range name {
+		parts = append(parts, part.Attribute)
+	}
+	return slices.ContainsFunc(r.Alternatives, func(a callers.Alternative) bool {
+		return a.Whole || (callers.Subset(a.Parts, parts) && callers.Subset(parts, a.Parts))
+	})
+}
+
+// HasUnlimitedPlan reports whether an unlimited rule applies to all requests of the caller with this
+// key. No rule then counts by the key, but it has usage.
+func HasUnlimitedPlan(public *policy.Policy, key string) bool {
+	p := (*engine.Policy)(public)
+	plan := p.AssumeCustomer(key, 0)
+	if plan == nil {
+		return false
+	}
+	defer plan.Lookup().End()
+	plans := slices.DeleteFunc(slices.Concat(p.AllExempt(), p.OtherwiseExempt()), func(e callers.Exemption) bool { return e.Rule == "" })
+	return plan.Lookup().ExemptsCaller(plans)
+}
+
+// CheckCustomerValue returns an error unless one of the policies has an attribute of this name that
+// CustomerValues can return.
+func CheckCustomerValue(policies []*policy.Policy, name string) error {
+	var known []string
+	for _, p := range policies {
+		for _, attribute := range customerAttributes(p) {
+			if !slices.Contains(known, attribute) {
+				known = append(known, attribute)
+			}
+		}
+	}
+	if slices.Contains(known, name) {
+		return nil
+	}
+	return fmt.Errorf("%.64q is not an attribute, or is secret (the policies have: %s). "+
+		"For a column of a table, add an attribute such as { table: customers, by: customer, column: NAME }", name, strings.Join(known, ", "))
+}

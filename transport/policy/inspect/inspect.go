@@ -1,0 +1,33 @@
+// Package inspect finds the parts of a policy that need something of their deployment: a proxy that
+// sees messages, joined regions, or an application that supplies attributes. It is not stable.
+package inspect
+
+import (
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/policy"
+)
+
+// MessageRules returns the names of the rules with `per: message`.
+func MessageRules(p *policy.Policy) (names []string) {
+	for _, r := range (*engine.Policy)(p).RequestRules() {
+		if r.Per == engine.PerMessage {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// LocalRules returns the names of the rules that have `regions: local`.
+func LocalRules(p *policy.Policy) (names []string) {
+	for _, r := range (*engine.Policy)(p).Rules() {
+		if r.Regions == engine.LocalRegion {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// ApplicationAttributes returns the names of the attributes that have `application: true`.
+func ApplicationAttributes(p *policy.Policy) []string {
+	return (*engine.Policy)(p).ApplicationAttributes()
+}
