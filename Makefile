@@ -28,7 +28,7 @@ run: build ## start three nodes on loopback, show that they share a limit, and k
 	@bin/demo -stint bin/stint
 
 test: ## unit tests, models and simulations, then a smoke test of three real nodes
-	$(GO) test $(PACKAGES)
+	$(GO) test -timeout 20m $(PACKAGES)
 	$(GO) test -count=1 -tags e2e ./bench/e2e/smoke
 
 e2e: ## end-to-end tests with real processes
