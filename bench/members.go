@@ -30,7 +30,7 @@ type membersTurn struct {
 func membersCommand(ctx context.Context, f *flag.FlagSet, args []string) {
 	nodes := f.Int("nodes", 24, "number of `nodes`")
 	rounds := f.Int("rounds", 3, "number of `rounds`")
-	more := f.String("flags", "", "further `flags` for every node, such as '--patience 2'")
+	more := f.String("flags", "--patience 4", "`flags` for every node; with a lower patience, nodes that share two cores stall each other")
 	stint := stintFlag(f)
 	parse(f, args, 0)
 	usageErrorIf(*nodes < 1 || *rounds < 1, "--nodes and --rounds are at least 1")

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -21,10 +22,11 @@ import (
 // rosterState is the loop's part of the roster.
 type rosterState struct {
 	*roster.Keeper
-	members roster.Members // as of the last updateRoster
-	holders []string       // Keeper.Holders when digest was current
-	digest  uint64
-	file    *rosterFile // nil without Config.Data
+	members     roster.Members // as of the last updateRoster
+	steppedWith roster.Members // as of the last Keeper.Step
+	holders     []string       // Keeper.Holders when digest was current
+	digest      uint64
+	file        *rosterFile // nil without Config.Data
 
 	stored roster.Roster // as the node has loaded it
 	// isColdStart says that the starting node has seen other members, of which none served.
@@ -69,6 +71,10 @@ func (lp *loop) updateRoster() {
 	if lp.Phase() == Starting && lp.countResponding() > 1 && len(lp.servingMembers()) == 1 {
 		r.isColdStart = true
 	}
+	if r.IsAtRest() && lp.Phase() == Serving && maps.Equal(r.members, r.steppedWith) {
+		return
+	}
+	r.steppedWith = maps.Clone(r.members)
 	if !r.Exists() && lp.mayFoundRoster() {
 		r.Found(lp.servingMembers())
 	}
@@ -158,7 +164,10 @@ func (lp *loop) countResponding() (n int) {
 // none, so it accepts that of the first member that it meets. Nodes that have all restarted behind a
 // network partition found none either: they know the other side only as seeds that do not respond.
 func (lp *loop) mayFoundRoster() bool {
-	return lp.Phase() == Serving && len(lp.servingMembers()) > 1 && lp.outnumbersSilentSeeds() && lp.haveAllReported()
+	if lp.Phase() != Serving || len(lp.servingMembers()) == 1 || !lp.outnumbersSilentSeeds() || !lp.haveAllReported() {
+		return false
+	}
+	return !lp.roster.members.AnyIsStarting() || time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery
 }
 
 // outnumbersSilentSeeds reports whether most of the nodes that may run at the seeds are on this side.
@@ -179,8 +188,11 @@ func (lp *loop) haveAllReported() bool {
 // is. It waits briefly for members that gossip lists, but that have not responded yet.
 func (lp *loop) hasInheritedRoster() bool {
 	lp.updateRoster()
-	isSilent := func(m members.Member) bool { return m.Live() && !lp.roster.members[m.Name].Responds }
-	isComplete := lp.haveAllReported() && !slices.ContainsFunc(lp.view.Members, isSilent)
+	isSilent := func(m members.Member) bool {
+		return m.Live() && (m.Serving || lp.roster.HasSeat(m.Name)) && !lp.roster.members[m.Name].Responds
+	}
+	isComplete := (slices.ContainsFunc(lp.servingMembers(), lp.roster.HasReported) || lp.haveAllReported()) &&
+		!slices.ContainsFunc(lp.view.Members, isSilent)
 	return isComplete || lp.roster.awaited.Observe(max(lp.lastTick, 1), true) >= 2*lp.maxSilence
 }
 

@@ -210,6 +210,9 @@ func (k *Keeper) resize(members Members, newcomers []string) map[int]string {
 			changes[i] = ""
 		}
 	}
+	if len(newcomers) > 0 && k.waitingFor[newcomers[0]] < k.cfg.Settle && members.AnyIsStarting() {
+		return changes // nodes that start together are added together, because each change goes from all to all
+	}
 	for i := len(k.roster.Seats); len(vacant) < len(newcomers) && i < MaxSeats; i++ {
 		vacant = append(vacant, i)
 	}

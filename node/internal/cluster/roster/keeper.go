@@ -25,6 +25,16 @@ type Members map[string]Member
 
 func (ms Members) responds(name string) bool { return ms[name].Responds }
 
+// AnyIsStarting reports whether a member responds, and does not serve yet.
+func (ms Members) AnyIsStarting() bool {
+	for _, m := range ms {
+		if m.Responds && !m.Serving && !m.Leaving {
+			return true
+		}
+	}
+	return false
+}
+
 // isGone reports whether a seat's holder is certainly not deciding, and is not expected back.
 func (ms Members) isGone(seat Seat) bool {
 	m := ms[seat.Holder]
@@ -60,7 +70,7 @@ type Config struct {
 	NewOrigin func() uint64
 }
 
-// A Keeper has the roster of one node. Call Step several times a second.
+// A Keeper has the roster of one node. Call Step several times a second, unless it is at rest.
 type Keeper struct {
 	cfg    Config
 	roster Roster
@@ -69,6 +79,8 @@ type Keeper struct {
 
 	lastStep  time.Duration
 	hasQuorum bool
+	isAtRest  bool // see IsAtRest
+	wasAtRest bool // at the end of the last Step
 	exchanges map[string]*exchange
 
 	absentFor  map[string]time.Duration // by holder: see Absence
@@ -94,7 +106,10 @@ func NewKeeper(cfg Config, stored Roster) *Keeper {
 	return k
 }
 
-func (k *Keeper) set(r Roster) { k.roster, k.digest, k.seats = r, r.digest(), r.seatsByHolder() }
+func (k *Keeper) set(r Roster) {
+	k.roster, k.digest, k.seats = r, r.digest(), r.seatsByHolder()
+	k.isAtRest = false
+}
 
 // Roster returns the current roster, and a digest that changes whenever it does.
 func (k *Keeper) Roster() (r Roster, digest uint64) { return k.roster, k.digest }
@@ -149,7 +164,7 @@ func (k *Keeper) Receive(from string, startID uint64, m *Message) {
 		return
 	}
 	e.hasReported, e.reported = true, m.Roster.digest()
-	e.isLeaving = m.Leaving
+	e.isLeaving, k.isAtRest = m.Leaving, false
 	switch {
 	case e.reported == k.digest:
 	case m.Roster.Origin == k.roster.Origin:
@@ -176,6 +191,9 @@ func (k *Keeper) prefers(m *Message) bool {
 // Step makes the changes that are due, and sends the roster to the members that may lack it.
 func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m *Message)) {
 	elapsed := min(now-k.lastStep, k.cfg.Settle)
+	if k.wasAtRest { // whatever has changed, has changed just now
+		elapsed = 0
+	}
 	k.lastStep = now
 	maps.DeleteFunc(k.exchanges, func(name string, e *exchange) bool {
 		m, known := members[name]
@@ -193,7 +211,12 @@ func (k *Keeper) Step(now time.Duration, members Members, send func(to string, m
 		k.agreeIfConfirmed(members)
 	}
 	k.sendRoster(now, members, send)
+	k.isAtRest = k.hasQuorum && len(k.roster.Proposals)+len(k.absentFor)+len(k.waitingFor) == 0 && k.IsKnownToAll(members)
+	k.wasAtRest = k.isAtRest
 }
+
+// IsAtRest reports whether Step has nothing to do until a member changes.
+func (k *Keeper) IsAtRest() bool { return k.isAtRest }
 
 // hasSameRoster reports whether a member is known to have this node's roster. A member whose release
 // has no roster counts as long as it responds, because it could never confirm a change.
