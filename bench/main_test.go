@@ -197,8 +197,8 @@ func TestFaultsAreChosen(t *testing.T) {
 		t.Errorf("chosen() = %+v, want 2 scenarios, starting with rolling", some)
 	}
 	o = &faultOptions{only: "split,pause-1"}
-	if some := o.chosen(); len(some) != 6 || some[4].Name != "split-90-share" || some[5].Name != "pause-1" {
-		t.Errorf("chosen() = %+v, want the 5 split scenarios and pause-1", some)
+	if some := o.chosen(); len(some) != 10 || some[8].Name != "split-90-share" || some[9].Name != "pause-1" {
+		t.Errorf("chosen() = %+v, want the 9 split scenarios and pause-1", some)
 	}
 	o = &faultOptions{}
 	if all := o.chosen(); len(all) != len(fault.Scenarios()) {
