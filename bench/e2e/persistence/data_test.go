@@ -91,8 +91,8 @@ func TestDataOutlivesTheCluster(t *testing.T) {
 	spend(30)
 	check("in the end", 25)
 	list, err := os.ReadDir(dir)
-	if err != nil || len(list) != 2*len(c.Nodes) { // a snapshot and a usage file for each node
-		t.Errorf("the directory has %v, %v; want two files for each node", list, err)
+	if err != nil || len(list) != 3*len(c.Nodes) { // a snapshot, a usage file and a roster for each node
+		t.Errorf("the directory has %v, %v; want three files for each node", list, err)
 	}
 }
 
