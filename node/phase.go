@@ -53,9 +53,9 @@ func (lp *loop) updatePhase() {
 
 // hasWaitedForHome reports whether a serving node may become ready. The wait is bounded for
 // partitions that other members hold, but not for those that have no holder. A node that leaves them
-// to the majority of a network partition does not wait.
+// to the majority of a network partition waits only until it is sure to be in the minority.
 func (lp *loop) hasWaitedForHome() bool {
-	if lp.machine.Counts().HomeNotHeld == 0 || lp.minority.abstains {
+	if lp.machine.Counts().HomeNotHeld == 0 || (lp.minority.abstains && time.Since(lp.servingSince) >= lp.cfg.Timers.AnnounceEvery) {
 		return true
 	}
 	return time.Since(lp.servingSince) >= maxHomeWait && lp.machine.Unheld() == 0
