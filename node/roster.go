@@ -125,7 +125,8 @@ func (lp *loop) followRoster() {
 		r.file.save(current)
 	}
 	was, holders := r.holders, r.Holders()
-	if r.holders = holders; slices.Equal(was, holders) {
+	r.holders = holders
+	if slices.Equal(was, holders) {
 		return
 	}
 	lp.log.Info("roster", "members", holders)

@@ -185,7 +185,8 @@ func (l *lateListener) Accept() (net.Conn, error) {
 	<-l.closed
 	time.Sleep(time.Millisecond)
 	conn := l.queued
-	if l.queued = nil; conn == nil {
+	l.queued = nil
+	if conn == nil {
 		return nil, net.ErrClosed
 	}
 	return conn, nil
