@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -122,6 +123,9 @@ func (a *proxiedAPI) loseHolders(key string, check func()) {
 	check()
 }
 
+// firstLockout matches what is left of a lockout of 2m. In its first 50 ms, that rounds to all of it.
+var firstLockout = regexp.MustCompile(`locked out for (1m|2m0s)`)
+
 // Three proxies share lockouts, the distinct accounts that an address has tried, and the clearing
 // of failed logins by a successful one. This state survives a crash of the caller's holder, and the
 // departure of the next one.
@@ -158,8 +162,8 @@ rules:
 	}
 	remembered()
 	remembered()
-	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Nodes[0].Admin()); !strings.Contains(text, "locked out for 1m") {
-		t.Errorf("explain printed\n%s\nwant a lockout of 1m", text)
+	if text, _ := kit.Stint(t, "explain", "ip=203.0.113.9", "--admin", a.Nodes[0].Admin()); !firstLockout.MatchString(text) {
+		t.Errorf("explain printed\n%s\nwant a lockout of one to two minutes", text)
 	}
 	a.loseHolders("ip=203.0.113.9", remembered)
 	if text, code := kit.Stint(t, "unblock", "ip=203.0.113.9", "--admin", a.Running()[0].Admin()); code != kit.ExitOK {
