@@ -20,4 +20,8 @@ type Waiter struct {
 	Left time.Duration
 	// Except has bit i set if it does not wait for Limits[i].
 	Except uint64
+	// Wake may be nil. While the check has its place, the Checker sends on it when the turn may have come
+	// earlier than Decision.Retry said, as when a slot is released. It never blocks, so the channel needs
+	// a buffer. The caller then repeats the check at once.
+	Wake chan<- struct{}
 }
