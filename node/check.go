@@ -45,6 +45,8 @@ func (n *Node) Check(r *transport.Request) {
 		d.Blocked = false // the memory may be reused from an earlier request
 		if c.Waiter == nil {
 			d.Turn = bucket.NoQueue
+		} else if d.Turn == bucket.Queued && c.Waiter.Wake != nil {
+			n.table.Sleepers.Add(c.Waiter.ID, c.Waiter.Wake)
 		}
 		if c.Tenant != nil && !r.Waits && d.Turn != bucket.Queued {
 			n.recordCutBack(now, c, d)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/node/internal/cluster/backlog"
 	"github.com/stint-limiter/stint/node/internal/cluster/control"
 	"github.com/stint-limiter/stint/transport/peer"
@@ -16,6 +17,7 @@ import (
 // tracks the relays). It outlives restarts of the member, so that routes can point to it.
 type contact struct {
 	name      string
+	origin    table.Origin                     // of its waiters: see wake.go
 	link      atomic.Pointer[peerLink]         // nil: the member left, or was never seen
 	overrides atomic.Pointer[reportedChecksum] // from its last heartbeat; nil: it has sent none
 	// relayFound is a member that reaches this one, as discovered by a check. It is nil once the
@@ -88,7 +90,7 @@ func (cs *contacts) get(name string) *contact {
 	}
 	c, ok := cs.byName.Load(name)
 	if !ok {
-		c, _ = cs.byName.LoadOrStore(name, &contact{name: name})
+		c, _ = cs.byName.LoadOrStore(name, &contact{name: name, origin: originOf([]byte(name))})
 	}
 	return c.(*contact)
 }

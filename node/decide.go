@@ -75,6 +75,7 @@ func (n *Node) decideEntry(now bucket.Instant, rt *route, e *peer.Entry, a *peer
 	part := n.table.Partition(int(e.Partition))
 	a.Via = rt.via(now, e.Limits)
 	rt.holdWaiter(now, e.Limits)
+	setOrigin(e)
 	s := n.split.Load()
 	if s != nil && e.Hits >= 0 && e.Job.Op.Asks() {
 		switch n.rejoin.effectOf(s, n.onSplit(e.OnSplit), int(e.Partition), e.Limits) {

@@ -94,7 +94,6 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, clock: cfg.Clock,
-		table:       table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries}),
 		routes:      make([]atomic.Pointer[route], ring.Partitions),
 		queue:       newLoopQueue(cfg.Timers.TrustHolder),
 		leases:      lease.New(0),
@@ -102,6 +101,7 @@ func New(cfg Config) (*Node, error) {
 		returning:   make(chan struct{}, 1),
 		allReleased: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
 	}
+	n.table = table.NewTable(table.Config{Partitions: ring.Partitions, MaxEntries: cfg.MaxEntries, WakeRemote: n.contacts.wakeRemote})
 	n.watchdog = watchdog.New(watchdog.Config{
 		Clock: cfg.Clock, Interval: cfg.Timers.Tick, MaxAge: cfg.Timers.MaxTickAge, HasNoPeers: n.hasNoPeers, Read: cfg.readClocks,
 	})

@@ -96,6 +96,8 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.removeMember(m.Name, m.StartID, byOther)
 	case *control.Roster:
 		lp.roster.Receive(it.From, it.StartID, &m.Message)
+	case *control.Wake:
+		lp.table.Sleepers.Wake(m.Waiter)
 	case *control.Seek:
 		lp.answerSeek(it.From, m)
 	case *control.Seen:

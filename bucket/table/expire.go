@@ -8,6 +8,7 @@ import "github.com/stint-limiter/stint/bucket"
 // of 8 million), and shrinks partitions that are mostly empty.
 func (t *Table) Expire(now bucket.Instant, n int) int {
 	now = clamp(now)
+	t.Sleepers.Expire(now)
 	dropped := 0
 	for range min(n, len(t.partitions)) {
 		dropped += t.partitions[t.expireCursor.Add(1)%uint64(len(t.partitions))].expire(now)

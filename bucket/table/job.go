@@ -60,6 +60,9 @@ func (p *Partition) DoCheck(now bucket.Instant, reqs []LimitRequest, job Job, id
 	}
 	defer p.mu.Unlock()
 	now = clamp(now)
+	if p.mayHaveQueues && (hits < 0 || job.Op == bucket.Settle || job.Op == bucket.Undo) {
+		defer p.wakeAfterRefund(now, reqs)
+	}
 	switch job.Op {
 	case InSeries:
 		p.spendInSeries(now, reqs, job.ID, hits, out)

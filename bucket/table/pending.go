@@ -48,6 +48,7 @@ type pendingRefunds struct {
 
 	sightings sightings     // of distinct values
 	queues    map[ID]*queue // of the counters that have waiters
+	peek      *waiterPeek   // scratch memory of peekFor; not nil once there are queues
 }
 
 // ensurePending returns the partition's pendingRefunds, and allocates them on first use.

@@ -25,6 +25,8 @@ type Waiter struct {
 	Left uint32
 	// Hold keeps it in the queue for that long, even if its turn has come. See HoldWaiter.
 	Hold uint32
+	// Origin is where its wake goes. The holder sets it.
+	Origin Origin
 }
 
 // HoldWaiter is for a holder that took over a moment ago. A check that waited before then must not pass
@@ -78,9 +80,11 @@ type place struct {
 	// headroom. They order the waiters of different tenants.
 	dueAt       bucket.Instant
 	amount      uint32
-	tenant      uint32
+	origin      Origin
+	tenant      Tenant
 	isProtected bool
 	isFinal     bool // no settlement will refund the amount
+	needsWake   bool // this limit denied its latest check, and it has not been woken since
 }
 
 // precedes reports whether w passes before o, which has another tenant.
@@ -93,8 +97,11 @@ func (w *place) precedes(o *place) bool {
 
 // A queue has the waiters of one counter. Its methods accept a nil receiver.
 type queue struct {
-	places []place  // in order of arrival; never empty
-	buf    []uint64 // memory of the latest lead
+	places []place      // in order of arrival; never empty
+	buf    []uint64     // memory of the latest lead
+	limit  bucket.Limit // of the latest waiter's check
+	// mayHaveRoom means that a waiter that needs a wake may be able to pass. See queue_wake.go.
+	mayHaveRoom bool
 }
 
 // queueOf returns the queue of a counter, or nil if nobody waits.
@@ -119,7 +126,7 @@ func (q *queue) placeOf(now bucket.Instant, req *LimitRequest, op bucket.Op, hit
 		id:      req.Waiter.ID,
 		arrived: now - bucket.Instant(req.Waiter.Waited),
 		amount:  uint32(req.amount(max(hits, 1))),
-		tenant:  req.Tenant.ID,
+		tenant:  req.Tenant,
 		isFinal: req.Limit.Unit != bucket.Places && !req.hasTicket(op),
 	}
 	w.dueAt, w.isProtected = w.arrived, true
@@ -150,7 +157,7 @@ func (q *queue) ahead(w *place, position int, withOthers bool) (l lead) {
 	for i := range q.places {
 		o := &q.places[i]
 		isAhead := i < position
-		if o.tenant != w.tenant {
+		if o.tenant.ID != w.tenant.ID {
 			isAhead = withOthers && (o.precedes(w) || (isAhead && !w.precedes(o)))
 		}
 		if !isAhead {
@@ -202,11 +209,13 @@ func (p *Partition) updateQueues(now bucket.Instant, reqs []LimitRequest, evs []
 			if t := evs[i].turn; t.wait < longest {
 				t.place.notBefore = now + bucket.Instant(longest.Microseconds())
 			}
-			p.keepPlace(now, req.ID, evs[i].turn)
+			p.keepPlace(now, req, &evs[i])
 		} else {
-			p.dropWaiters(req.ID, func(w place) bool { return w.id == req.Waiter.ID })
+			hasPassed := out.Allowed && !isPeek
+			p.dropWaiters(req.ID, !hasPassed, func(w place) bool { return w.id == req.Waiter.ID })
 		}
 	}
+	p.wakeWaiters(now, reqs)
 }
 
 // CountRefusedWaiter adds to Stats.WaitersRefused, for the queues outside the table.
@@ -221,27 +230,30 @@ func (p *Partition) hasRoomToWait(q *queue) bool {
 	return true
 }
 
-func (p *Partition) keepPlace(now bucket.Instant, id ID, t *turn) {
-	w, q := t.place, p.queueOf(id)
-	w.expiry = now + waiterSilence
-	if i := q.index(w.id); i >= 0 {
-		q.places[i] = w
-		return
-	}
+func (p *Partition) keepPlace(now bucket.Instant, req *LimitRequest, ev *evaluation) {
+	w, q := ev.turn.place, p.queueOf(req.ID)
+	w.expiry, w.origin, w.needsWake = now+waiterSilence, req.Waiter.Origin, !ev.fits
 	if q == nil {
 		q = new(queue)
 		if p.ensurePending().queues == nil {
 			p.pending.queues = map[ID]*queue{}
+			p.pending.peek = new(waiterPeek)
 		}
-		p.pending.queues[id] = q
+		p.pending.queues[req.ID] = q
 		p.mayHaveQueues = true
 	}
-	q.places = slices.Insert(q.places, min(t.position, len(q.places)), w)
+	q.limit = req.Limit
+	if i := q.index(w.id); i >= 0 {
+		q.places[i] = w
+		return
+	}
+	q.places = slices.Insert(q.places, min(ev.turn.position, len(q.places)), w)
 	p.table.waiters.Add(1)
 }
 
-// dropWaiters removes some waiters of a counter.
-func (p *Partition) dropWaiters(id ID, leaves func(place) bool) {
+// dropWaiters removes some waiters of a counter. makesRoom says that they have not spent what was kept
+// for them.
+func (p *Partition) dropWaiters(id ID, makesRoom bool, leaves func(place) bool) {
 	q := p.queueOf(id)
 	if q == nil {
 		return
@@ -250,6 +262,7 @@ func (p *Partition) dropWaiters(id ID, leaves func(place) bool) {
 	q.places = slices.DeleteFunc(q.places, leaves)
 	if len(q.places) < before {
 		p.table.waiters.Add(int64(len(q.places) - before))
+		q.mayHaveRoom = q.mayHaveRoom || makesRoom
 	}
 	if len(q.places) == 0 {
 		delete(p.pending.queues, id)
@@ -259,7 +272,7 @@ func (p *Partition) dropWaiters(id ID, leaves func(place) bool) {
 
 // dropSilentWaiters removes the waiters of a counter whose callers have stopped asking.
 func (p *Partition) dropSilentWaiters(now bucket.Instant, id ID) {
-	p.dropWaiters(id, func(w place) bool { return now >= w.expiry })
+	p.dropWaiters(id, true, func(w place) bool { return now >= w.expiry })
 }
 
 // expireWaiters is dropSilentWaiters for all counters.

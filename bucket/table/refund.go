@@ -32,6 +32,7 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
 	p.refundAndReport(now, reqs, uint64(hits), r, out)
+	p.wakeAfterRefund(now, reqs)
 	return nil
 }
 

@@ -1,6 +1,10 @@
 package table
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/stint-limiter/stint/bucket/sleepers"
+)
 
 // A Table stores all counters of one node, in partitions. A Table and its partitions are safe for
 // concurrent use.
@@ -18,7 +22,7 @@ type Table struct {
 	compacted, jobsEvicted atomic.Uint64
 	skipped                atomic.Uint64
 	tenantsRefused         atomic.Uint64
-	waitersRefused         atomic.Uint64
+	waitersRefused, wakes  atomic.Uint64
 
 	mergesUntil atomic.Int64 // an Instant; see ExpectMerges
 
@@ -28,6 +32,10 @@ type Table struct {
 	evict        evictState
 
 	recall atomic.Pointer[func(entries int64) bool] // see SetRecall; may be nil
+
+	// Sleepers has the waiters of this node, whichever node has their queue.
+	Sleepers   sleepers.Set
+	wakeRemote func(Origin, uint64) // see Config.WakeRemote
 }
 
 // A Config configures a Table.
@@ -37,6 +45,9 @@ type Config struct {
 	// MaxEntries is the maximum number of counters in the table, including replicas. Default:
 	// 8,388,608, which takes about 640 MB.
 	MaxEntries int
+	// WakeRemote wakes a waiter whose check has come from another node. It is called with a partition
+	// locked, and must not block. It may be nil.
+	WakeRemote func(origin Origin, waiter uint64)
 }
 
 // DefaultMaxEntries is used if Config.MaxEntries is 0.
@@ -48,7 +59,7 @@ func NewTable(c Config) *Table {
 	if c.MaxEntries <= 0 {
 		c.MaxEntries = DefaultMaxEntries
 	}
-	t := &Table{partitions: make([]Partition, max(1, c.Partitions))}
+	t := &Table{partitions: make([]Partition, max(1, c.Partitions)), wakeRemote: c.WakeRemote}
 	t.SetMaxEntries(c.MaxEntries)
 	for i := range t.partitions {
 		t.partitions[i].table = t
@@ -75,6 +86,7 @@ type Stats struct {
 	TenantsRefused uint64
 	Waiters        int64  // checks that have a place in a queue, once for each limit
 	WaitersRefused uint64 // checks that found a queue full
+	Wakes          uint64 // waiters that were woken because their turn had come early
 	Compacted      uint64 // compactions of two generations into one
 }
 
@@ -92,6 +104,7 @@ func (t *Table) Stats() Stats {
 		JobsEvicted:    t.jobsEvicted.Load(),
 		Waiters:        t.waiters.Load(),
 		WaitersRefused: t.waitersRefused.Load(),
+		Wakes:          t.wakes.Load(),
 		TenantsRefused: t.tenantsRefused.Load(),
 	}
 }

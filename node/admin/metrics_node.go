@@ -170,6 +170,7 @@ func collectPartitions(s *node.Stats, to scrape) {
 		"Checks whose tenant could not be tracked as usual for lack of memory. The fair limit stays exact, but is less fair.",
 		s.Table.TenantsRefused)
 	to.metric("waiters", "Requests that wait in the queues of the keys that this node holds, once for each limit.", s.Table.Waiters)
+	to.metric("waiters_woken_total", "Waiters that this node has woken, because a release, a refund or a departure made room.", s.Table.Wakes)
 	to.metric("waiters_refused_total", "Requests that could not wait, because a port or a holder had too many waiters.", s.Table.WaitersRefused)
 	to.metric("histories_folded_total",
 		"Merges of two old generations of a partition's counters, which happen when it has more than four.", s.Table.Compacted)

@@ -65,11 +65,13 @@ func (s *Server) serveBatch(x *scratch, payload []byte, stale bool, now time.Tim
 		return http.StatusOK
 	}
 	x.out = s.appendHeader(x.out, &h, frame.StatusOK, h.Count)
+	x.entry.Sender = h.Name
 	if h.Stream == frame.RelayStream {
 		s.relay(x, entries, h.Count)
 	} else {
 		s.decide(x, entries, h.Count, stream.BatchID(h.Sequence))
 	}
+	x.entry.Sender = nil // it points into the payload
 	s.dedupe.Finish(stream, h.Sequence, x.out[at:])
 	return http.StatusOK
 }
@@ -144,7 +146,7 @@ func (s *Server) relay(x *scratch, entries []byte, count int) {
 	items := make([]RelayItem, 0, count)
 	earlier := make([][]byte, count) // the results of the entries that are not in items
 	for i := range count {
-		e, r := new(Entry), new(Result)
+		e, r := &Entry{Sender: x.entry.Sender}, new(Result)
 		entries, _ = frame.ReadEntry(entries, e, &x.limits)
 		if e.ID.Batch != 0 { // this member may be the holder, or may have been
 			if earlier[i] = s.appendEarlierResult(nil, e); earlier[i] != nil {

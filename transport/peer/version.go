@@ -11,8 +11,8 @@ import "fmt"
 //	         messages that ask whether a member hears another
 //	10       also waiters, the headroom of a fair limit, and jobs in a series (table.InSeries)
 //	11       also the control messages with which a node catches up after a network partition
-//	12       also control messages that are relayed through a third member, the roster of members, and who
-//	         renews a concurrency slot (bucket.Renewer)
+//	12       also control messages that are relayed through a third member, the roster of members, who
+//	         renews a concurrency slot (bucket.Renewer), and the control message that wakes a waiter
 //
 // Each member advertises its range of versions through gossip. Two members use the newest version
 // that both support. If there is none, each rejects the other and logs its name.
@@ -35,6 +35,7 @@ const (
 	versionOfRelay    = 12
 	versionOfRenewers = 12
 	versionOfRoster   = 12
+	versionOfWakes    = 12
 )
 
 // KnowsSeek reports whether a member with these WireVersions can be asked whether it hears another.
@@ -62,6 +63,9 @@ func KnowsRoster(versions uint8) bool {
 	_, newest := versionRange(versions)
 	return newest >= versionOfRoster
 }
+
+// KnowsWakes reports whether the client's member can be told to wake a waiter.
+func (c *Client) KnowsWakes() bool { return c.version.Load() >= versionOfWakes }
 
 // WireVersions encodes the versions that this build supports. The low five bits are the newest
 // version, and the high three bits the number of older ones.

@@ -9,7 +9,8 @@ import (
 )
 
 // A Node stands in for a whole cluster. It is a transport.Checker that holds all keys, and its
-// clock moves only when Now is set. It is not safe for concurrent use.
+// clock moves only when Now is set. It wakes a waiter within the Check that makes room for it. It is
+// not safe for concurrent use.
 type Node struct {
 	Now   bucket.Instant
 	Table *table.Table
@@ -72,6 +73,9 @@ func (n *Node) decide(c *transport.Check) (d transport.Decision) {
 		err = p.Refund(n.Now, n.limits, uint32(-c.Hits), c.Receipt, &d.Outcome)
 	default:
 		err = p.Take(n.Now, n.limits, uint32(c.Hits), &d.Outcome)
+	}
+	if w := c.Waiter; w != nil && w.Wake != nil && d.Turn == bucket.Queued {
+		n.Table.Sleepers.Add(w.ID, w.Wake)
 	}
 	if err != nil || d.Full {
 		d.By = -1

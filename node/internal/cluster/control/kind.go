@@ -42,6 +42,7 @@ const (
 	KindCatchUpReply
 	KindRelayed
 	KindRoster
+	KindWake
 
 	// KindCount is one more than the highest kind: the length of an array by kind.
 	KindCount

@@ -42,6 +42,11 @@ var memberMessages = []testMessage{
 	}, func(r random, _ hold.PartitionID) hold.Message {
 		return &Forget{Name: "n" + fmt.Sprint(r.IntN(9)), StartID: r.Uint64()}
 	}},
+	{KindWake, map[string]hold.Message{
+		"wake": &Wake{Waiter: 0x0123456789abcdef},
+	}, func(r random, _ hold.PartitionID) hold.Message {
+		return &Wake{Waiter: r.Uint64()}
+	}},
 	{KindSeek, map[string]hold.Message{
 		"seek": &Seek{Name: "node-3"},
 	}, func(r random, _ hold.PartitionID) hold.Message {

@@ -62,6 +62,13 @@ type CatchUpReply struct {
 // Partition returns 0: a CatchUpReply is about no single partition.
 func (CatchUpReply) Partition() int { return 0 }
 
+// A Wake tells the member that has forwarded a waiter's check that its turn has come. Package node
+// handles it.
+type Wake struct{ Waiter uint64 }
+
+// Partition returns 0: a Wake is about no partition.
+func (Wake) Partition() int { return 0 }
+
 // maxStaleReplicas limits the members that a Nominate names. They are the replicas of one
 // partition: two or three members, and more only after many consecutive failures. A member that is
 // omitted keeps its replica until the next DropReplica.
@@ -205,6 +212,9 @@ var codecs = [KindCount]codec{
 		partitionList(f, &x.Pending, 2, f.partition)
 	}),
 	KindRoster: newCodec("roster", rosterFields),
+
+	// Waiters.
+	KindWake: newCodec("wake", func(f *visitor, x *Wake) { f.fixed(&x.Waiter) }),
 
 	// A message that goes through a third member.
 	KindRelayed: newCodec("relayed", relayedFields),

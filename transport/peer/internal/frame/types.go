@@ -70,6 +70,8 @@ type Entry struct {
 	Request
 	// TimeLeft is the time until the sender's deadline when it built the batch, in whole milliseconds.
 	TimeLeft time.Duration
+	// Sender is the name of the member that has sent the batch. The server sets it.
+	Sender []byte
 }
 
 // A Result is the server's reply to an Entry.
