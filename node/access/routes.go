@@ -18,6 +18,7 @@ type Route struct {
 var Routes = map[string]Route{
 	// Port P, for checks.
 	"/v1/check":  {Needs: Check},
+	"/v1/wakes":  {Needs: Check},
 	"/v1/begin":  {Needs: Check},
 	"/v1/wait":   {Needs: Check},
 	"/v1/end":    {Needs: Check},

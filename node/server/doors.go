@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/openapi"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/ticket"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A doorSet has the integrations of a node.
@@ -59,6 +60,7 @@ func (d *doorSet) instrument(name string, c door.Config) door.Config {
 
 func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	routes := map[string]fasthttp.RequestHandler{native.Path: d.check.Handle, forwardauth.Path: d.auth.Handle, openapi.Path: openapi.HandleChecks}
+	routes[wire.WakesPath] = d.check.HandleWakes
 	maps.Copy(routes, d.begin.Routes())
 	if d.guber != nil {
 		maps.Copy(routes, d.guber.Routes())

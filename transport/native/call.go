@@ -24,9 +24,10 @@ type call struct {
 	items      []item          // one for each entry of the request's checks
 	round      admission.Round // the checks of all items
 	timeout    time.Duration
-	wait       time.Duration      // from wait_ms
-	mayWait    bool               // the body has the text wait_ms, which may follow the checks
-	hasTurn    bool               // a check has a turn
+	wait       time.Duration // from wait_ms
+	mayWait    bool          // the body has the text wait_ms, which may follow the checks
+	hasTurn    bool          // a check has a turn
+	listened   []listenedTurn
 	tenants    []transport.Tenant // of the checks that name one
 
 	texts [][]byte          // the limits of the check that is being read
@@ -88,7 +89,7 @@ func (c *call) release() {
 	c.door = nil
 	c.policies = nil
 	c.now = 0
-	c.wait, c.hasTurn, c.waited = 0, false, nil
+	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]
 	c.out = c.out[:0]
 	c.json, c.mp = jsonSource{}, msgpackSource{}

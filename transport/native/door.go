@@ -34,6 +34,7 @@ type Door struct {
 	gate          admission.Gate
 	limits        *transport.LimitCache
 	warnUnmatched rate.Sometimes
+	listeners     listeners
 }
 
 // New returns a Door. It panics if c.Checker is nil.

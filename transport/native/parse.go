@@ -246,7 +246,7 @@ func (c *call) readCheck(s source) error {
 		case hasTenant, hasWeight, hasHeadroom:
 			err = c.readTenant(s, bit, &check)
 		case hasTurn:
-			it.waiter, err = readTurn(s)
+			it.waiter, err = c.readTurn(s)
 			check.Waiter, c.hasTurn = it.waiter, true
 		case hasReceipt:
 			if s.isBoolean() {

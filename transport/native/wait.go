@@ -40,13 +40,15 @@ const (
 	hasTurnID fieldSet = 1 << iota
 	hasTurnWait
 	hasTurnWaited
+	hasTurnListener
 )
 
-func readTurn(s source) (*transport.Waiter, error) {
+func (c *call) readTurn(s source) (*transport.Waiter, error) {
 	if err := s.object(); err != nil {
 		return nil, err
 	}
 	var seen fieldSet
+	var turn turnName
 	w := new(transport.Waiter)
 	for {
 		name, more, err := s.field()
@@ -56,16 +58,20 @@ func readTurn(s source) (*transport.Waiter, error) {
 		case !more && w.ID == 0:
 			return nil, errors.New("id is missing; send the same one with each attempt")
 		case !more:
+			if turn.listener != "" {
+				c.listened = append(c.listened, listenedTurn{w, turn})
+			}
 			return w, nil
 		}
 		var bit fieldSet
 		switch string(name) {
 		case "id":
-			var id []byte
-			if id, err = s.text(); err == nil {
-				err = transport.ValidID(id)
+			turn.id, err = readID(s)
+			bit, w.ID = hasTurnID, uint64(bucket.NewJobID([]byte(turn.id)))
+		case "listener":
+			if bit = hasTurnListener; !s.null() {
+				turn.listener, err = readID(s)
 			}
-			bit, w.ID = hasTurnID, uint64(bucket.NewJobID(id))
 		case "wait_ms":
 			bit = hasTurnWait
 			w.Left, err = readWait(s, transport.MaxWait)
@@ -73,7 +79,7 @@ func readTurn(s source) (*transport.Waiter, error) {
 			bit = hasTurnWaited
 			w.Waited, err = readWait(s, maxWaited)
 		default:
-			return nil, fmt.Errorf("unknown field %s; a turn has id, wait_ms and waited_ms", door.Quote(name))
+			return nil, fmt.Errorf("unknown field %s; a turn has id, wait_ms, waited_ms and listener", door.Quote(name))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -86,6 +92,8 @@ func readTurn(s source) (*transport.Waiter, error) {
 
 // decideWaiting decides a request that has wait_ms, or a check with a turn.
 func (c *call) decideWaiting(conn net.Conn) {
+	decided := c.listenForWakes()
+	defer decided()
 	options := admission.WaitOptions{Arrived: c.receivedAt, Most: c.wait, Timeout: c.timeout}
 	itemAt := func(check int) *item {
 		return &c.items[slices.IndexFunc(c.items, func(it item) bool { return it.first == check && it.n > 0 })]

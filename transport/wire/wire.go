@@ -8,6 +8,9 @@ package wire
 // Path is the path of the check endpoint.
 const Path = "/v1/check"
 
+// WakesPath is the path of the long poll for the turns that have come early.
+const WakesPath = "/v1/wakes"
+
 // Media types of requests and responses.
 const (
 	TypeJSON    = "application/json"
@@ -61,6 +64,13 @@ type Turn struct {
 	ID       string `json:"id"`
 	WaitMS   int64  `json:"wait_ms,omitempty"`   // how much longer it may wait; 0 leaves the queue
 	WaitedMS int64  `json:"waited_ms,omitempty"` // since its first attempt
+	// Listener names the client, so that its polls of WakesPath report this turn.
+	Listener string `json:"listener,omitempty"`
+}
+
+// Wakes is the response to a poll of WakesPath.
+type Wakes struct {
+	Woken []string `json:"woken"` // the IDs of the turns whose checks should be repeated now
 }
 
 // An Answer is a response. It has one decision per check, in order.
