@@ -228,6 +228,9 @@ func (c *Client) finish(k *call, item *item, d *Decision) (Decision, error) {
 		}
 		return *d, k.decidedBy.undecidedError()
 	}
+	if d.turn == bucket.Queued {
+		c.expectWake(k.decidedBy, item.turn)
+	}
 	c.storeDenial(k, item, d)
 	return *d, nil
 }
@@ -273,15 +276,12 @@ func (c *Client) add(k *call, check *Check, waiter *transport.Waiter) error {
 	if hits == 0 && !check.Peek && check.Op != Settle && check.Op != Renew {
 		hits = 1
 	}
-	if waiter != nil && !c.isKnown(turnField) {
-		waiter = nil
-	}
 	if len(check.Attributes) > 0 {
-		k.addAttributes(check, hits, waiter)
+		k.addAttributes(check, hits, c.turnOf(waiter))
 		return nil
 	}
 	job := c.jobOf(check, hits)
-	job.waiter = waiter
+	job.waiter = c.turnOf(waiter)
 	k.addCheck(c, k.key, k.limits, hits, check.Receipt, check.WantReceipt, job)
 	return nil
 }

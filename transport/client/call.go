@@ -65,6 +65,7 @@ type item struct {
 	hits       int64
 	limits     []transport.Limit // shared with the limit cache; nil for a check with attributes
 	part       part              // for Client.Check
+	turn       *turn             // nil unless it may wait
 	job        bool              // it has an explicit ID or Op, so it bypasses the denial cache
 	refunds    bool              // it may free hits or permits
 	idempotent bool              // it counts once, however often it is sent
@@ -129,6 +130,9 @@ func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits in
 		job:        job.isExplicit(),
 		idempotent: job.isIdempotent(),
 	}
+	if job.waiter != nil {
+		item.turn = new(*job.waiter) // a copy, so that job stays on the stack
+	}
 	k.buf, item.keyEnd, item.limitsEnd = appendCheck(k.buf, key, limits, hits, receipt, wantReceipt, job)
 	item.to = len(k.buf)
 	if c.denied != nil {
@@ -143,8 +147,8 @@ func (k *call) addCheck(c *Client, key []byte, limits []transport.Limit, hits in
 }
 
 // addAttributes appends a check that a policy decides.
-func (k *call) addAttributes(check *Check, hits int64, waiter *transport.Waiter) {
-	item := item{from: len(k.buf), hits: hits, job: waiter != nil}
+func (k *call) addAttributes(check *Check, hits int64, waiter *turn) {
+	item := item{from: len(k.buf), hits: hits, job: waiter != nil, turn: waiter}
 	k.buf = appendAttributes(k.buf, check, hits)
 	k.buf = appendTurn(k.buf, item.from, waiter)
 	item.to = len(k.buf)

@@ -91,7 +91,7 @@ func sharesKey(r *transport.Request, held []int, check *transport.Check) bool {
 }
 
 // maxPlainCheckBytes is an upper bound on the bytes of a check with a key, limits, a tenant and a turn.
-const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + 160
+const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + 192
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
 func isSimple(check *transport.Check) bool {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket/sleepers"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -102,6 +103,8 @@ type Client struct {
 	ids          atomic.Uint64           // number of IDs generated
 	unknownUntil [newFields]atomic.Int64 // in client time; see fieldRetry
 	settling     atomic.Int32            // jobs pending in settleLater
+	listener     string                  // names this client in its turns and its polls for wakes
+	sleepers     sleepers.Set            // the waiters that expect a wake
 
 	healthMu  sync.Mutex            // held while the state of a node changes
 	noNodeErr atomic.Pointer[Error] // cached error for when all nodes are down; reset when a node changes state
@@ -120,6 +123,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
+	c.listener = fmt.Sprintf("%016x", rand.Uint64())
 	// The pool is per client because, under synctest, a call's channel works only in the bubble
 	// that created it.
 	c.callPool.New = func() any { return newCall() }

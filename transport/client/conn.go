@@ -41,13 +41,13 @@ const (
 	checkAfterIdle = 10 * time.Millisecond
 )
 
-// newHead returns the prefix of every request to a node, up to the value of Content-Length.
-func newHead(addr, token string) []byte {
+// newHead returns the prefix of every request to a path of a node, up to the value of Content-Length.
+func newHead(path, mediaType, addr, token string) []byte {
 	if token != "" {
 		token = "Stint-Token: " + token + "\r\n"
 	}
 	const format = "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: %s\r\nContent-Length: "
-	return fmt.Appendf(nil, format, wire.Path, addr, token, wire.TypeMsgpack)
+	return fmt.Appendf(nil, format, path, addr, token, mediaType)
 }
 
 // dial opens a connection to a node.

@@ -132,13 +132,18 @@ func validAttributes(check *Check) error {
 
 // appendTurn appends the turn field, unless w is nil. The time left is rounded up, so that it does not
 // become 0, which leaves the queue.
-func appendTurn(b []byte, mapStart int, w *transport.Waiter) []byte {
+func appendTurn(b []byte, mapStart int, w *turn) []byte {
 	if w == nil {
 		return b
 	}
 	var id [8]byte
 	binary.BigEndian.PutUint64(id[:], w.ID)
-	b = hex.AppendEncode(appendField(b, mapStart, "\xa4turn\x83\xa2id\xb0"), id[:])
+	b = appendField(b, mapStart, "\xa4turn")
+	turnStart := len(b)
+	b = hex.AppendEncode(append(b, "\x83\xa2id\xb0"...), id[:])
+	if w.listener != "" {
+		b = msgpack.AppendString(appendField(b, turnStart, "\xa8listener"), w.listener)
+	}
 	left := min(max(w.Left, 0), transport.MaxWait) + time.Millisecond - 1
 	b = msgpack.AppendUint(append(b, "\xa7wait_ms"...), uint64(left.Milliseconds()))
 	return msgpack.AppendUint(append(b, "\xa9waited_ms"...), uint64(min(max(w.Waited, 0), maxWaited).Milliseconds()))

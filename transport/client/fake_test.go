@@ -20,6 +20,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/native"
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 func TestMain(m *testing.M) {
@@ -132,6 +133,12 @@ func (f *fakeNode) serve(conn net.Conn) {
 		ctx.Init(&fasthttp.Request{}, nil, nil)
 		if err := ctx.Request.ReadLimitBody(br, transport.MaxRequest); err != nil {
 			return
+		}
+		if string(ctx.Path()) == wire.WakesPath {
+			if f.door.HandleWakes(&ctx); ctx.Response.Write(bw) != nil || bw.Flush() != nil {
+				return
+			}
+			continue
 		}
 		f.mu.Lock()
 		probe := contains(ctx.Request.Body(), probeKey)

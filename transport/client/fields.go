@@ -19,10 +19,11 @@ const (
 	tenantField
 	headroomField
 	turnField
+	listenerField
 	newFields
 )
 
-var newFieldNames = [newFields]string{tenantField: "tenant", headroomField: "headroom", turnField: "turn"}
+var newFieldNames = [newFields]string{tenantField: "tenant", headroomField: "headroom", turnField: "turn", listenerField: "listener"}
 
 // fieldRetry is how long checks go without a field after a node has rejected it.
 const fieldRetry = time.Minute

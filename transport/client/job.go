@@ -46,7 +46,7 @@ type jobOf struct {
 	// tenant makes the limits fair, and may be nil.
 	tenant *transport.Tenant
 	// waiter lets the check keep a place in the queue, and may be nil.
-	waiter *transport.Waiter
+	waiter *turn
 }
 
 // isExplicit reports whether the caller set an operation, an ID, a value, a tenant or a waiter. Such checks

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+
+	"github.com/stint-limiter/stint/transport/wire"
 )
 
 // A node is one address and what the client knows about its health:
@@ -38,6 +40,7 @@ type node struct {
 
 	spareConn atomic.Pointer[nodeConn] // the last probe's connection, kept for the next request, or nil
 	wake      chan struct{}            // shortens the backoff between probes
+	wakePoll  wakePoll
 
 	// Client.healthMu protects these.
 	why     error // why it is not up, or nil
@@ -66,7 +69,7 @@ func newNode(c *Client, addr string) *node {
 		addr:     addr,
 		hostPort: hostPort,
 		secure:   secure,
-		head:     newHead(hostPort, c.cfg.Token),
+		head:     newHead(wire.Path, wire.TypeMsgpack, hostPort, c.cfg.Token),
 		wake:     make(chan struct{}, 1),
 	}
 }

@@ -10,11 +10,11 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/sleep"
 )
 
 // A waiting check does not hold a connection. It is repeated with the API's `turn`, and so shares the
-// batches and the failover of all other checks, and keeps its place at the next node.
+// batches and the failover of all other checks, and keeps its place at the next node. wakes.go tells it
+// when its turn comes early.
 
 const (
 	// pollInterval is the longest pause between two checks that keep a place.
@@ -80,10 +80,11 @@ type wait struct {
 	arrived time.Time
 	sentAt  time.Time // of the latest attempt
 	denial  *Decision // the latest, or nil
+	wake    chan struct{}
 }
 
 func (c *Client) newWait(check Check) *wait {
-	w := &wait{client: c, check: check, id: c.nextID(), arrived: time.Now()}
+	w := &wait{client: c, check: check, id: c.nextID(), arrived: time.Now(), wake: make(chan struct{}, 1)}
 	if check.ID != "" { // the checks of one job count once, so they share a place
 		w.id = uint64(bucket.NewJobID([]byte(check.ID)))
 	}
@@ -117,16 +118,28 @@ func (w *wait) until(ctx context.Context) (d Decision, err error) {
 				pause -= transport.MaxWait - time.Second // it can then get a place
 			}
 		}
-		if sleep.For(ctx, pause) != nil {
+		if !w.sleep(ctx, pause) {
 			w.leave()
 			return *w.denial, nil
 		}
 	}
 }
 
+// sleep waits for a wake, or until the pause is over. It returns false if ctx is done first.
+func (w *wait) sleep(ctx context.Context, pause time.Duration) bool {
+	over := time.NewTimer(pause)
+	defer over.Stop()
+	select {
+	case <-w.wake:
+	case <-over.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 // ask makes one attempt.
 func (w *wait) ask(ctx context.Context) (Decision, error) {
-	waiter := &transport.Waiter{ID: w.id, Waited: time.Since(w.arrived), Left: transport.MaxWait}
+	waiter := &transport.Waiter{ID: w.id, Waited: time.Since(w.arrived), Left: transport.MaxWait, Wake: w.wake}
 	if end, ok := ctx.Deadline(); ok {
 		waiter.Left = time.Until(end)
 	}
@@ -134,8 +147,10 @@ func (w *wait) ask(ctx context.Context) (Decision, error) {
 	defer done()
 	w.sentAt = time.Now()
 	d, err := w.client.do(ctx, &w.check, waiter)
-	if w.client.learnUnknownField(err) == turnField {
-		return w.client.do(ctx, &w.check, nil)
+	for range 2 { // one node may lack listeners, and the next one turns
+		if f := w.client.learnUnknownField(err); f == turnField || f == listenerField {
+			d, err = w.client.do(ctx, &w.check, waiter)
+		}
 	}
 	return d, err
 }
@@ -150,15 +165,15 @@ func (w *wait) leave() {
 	w.client.goUntilClose(func() { _, _ = w.client.do(w.client.ctx, &peek, &transport.Waiter{ID: w.id}) })
 }
 
-// waiterOf returns the waiter to send with some limits of a check, or nil. Bit i of limits stands for
+// waiterOf returns the turn to send with some limits of a check, or nil. Bit i of limits stands for
 // check.Limits[i].
-func (c *Client) waiterOf(check *transport.Check, limits uint64) *transport.Waiter {
-	if check.Waiter == nil || !check.Op.Asks() || !c.isKnown(turnField) {
+func (c *Client) waiterOf(check *transport.Check, limits uint64) *turn {
+	if check.Waiter == nil || !check.Op.Asks() {
 		return nil
 	}
 	w := *check.Waiter
 	if limits&^w.Except == 0 {
 		w.Left = 0
 	}
-	return &w
+	return c.turnOf(&w)
 }
