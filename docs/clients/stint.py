@@ -42,7 +42,11 @@ _MAX_SETTLING = 100  # settlements that are retried at once
 _PROBE_PAUSE = 0.25  # seconds between two probes of a node that has failed
 _PROBE_SECONDS = 60  # how long the probes go on after the application's last call
 _OLD_NODE_SECONDS = 10  # how long a node is taken to lack a feature that it has refused
-_MAX_WAIT_MS = 300_000  # the longest wait_ms that a node accepts
+_MAX_WAIT_SECONDS = 300  # the longest wait that a node accepts in a turn
+_MAX_WAITED_SECONDS = 3600
+_TURN_PAUSE = 0.25  # the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
+_TURN_GRACE = 0.05  # a turn may come at the very end, and each waiter ahead takes its own a little late
+_LISTEN_SECONDS = 1  # how long a node is polled for wakes after it has last given a place
 _MAX_HITS = 2**32 - 1
 _BYTES_PER_SECOND = 4 << 20  # a call gets more time for the bodies that it carries
 
@@ -53,7 +57,7 @@ class Decision(dict[str, Any]):
     Every field is present. If no limit applied, for example because no node responded, the numbers are 0.
     """
 
-    _node: _Node | None = None  # the node that issued its ticket
+    _node: _Node | None = None  # the node that issued its ticket, or gave it a place in a queue
 
     def __init__(self, fields: Mapping[str, Any] | Iterable[tuple[str, Any]] = (), **more: Any) -> None:
         super().__init__(via="", limit=0, remaining=0, reset_ms=0, retry_ms=0, by="", rule="", current=0)
@@ -118,6 +122,8 @@ class Client:
         self._cluster = _Cluster(addresses, token, timeout, on_error, trace_context)
         self._pools = {node: _Pool(node, tls) for node in self._cluster.nodes}
         self._probes: dict[_Node, threading.Thread] = {}
+        self._polls: dict[_Node, threading.Thread] = {}
+        self._starting_poll = threading.Lock()
         self._settling = threading.Semaphore(_MAX_SETTLING)
 
     def allow(self, key: object, *limits: str, hits: float = 1, wait: float = 0.0, **more: Any) -> Decision:
@@ -158,14 +164,44 @@ class Client:
         return self._cluster.stats()
 
     def _decide(self, check: dict[str, Any], wait: float = 0.0) -> Decision:
-        deadline = time.monotonic() + wait
         item, trace = _Item.of_check(check), self._cluster.trace()
-        while True:
-            decision = self._call(_Batch(self._cluster, _CHECK, [item], trace=trace, wait_until=deadline))
-            pause = _retry_pause(decision, deadline)
-            if pause is None:
-                return self._cluster.count(check, decision)
-            time.sleep(pause)
+        if wait > 0:
+            return self._cluster.count(check, self._wait(item, trace, wait))
+        return self._cluster.count(check, self._call(_Batch(self._cluster, _CHECK, [item], trace=trace)))
+
+    def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
+        """Repeats a check until its decision is final."""
+        woken = threading.Event()
+        wait = _Wait(self._cluster, item, seconds, woken.set)
+        try:
+            while True:
+                woken.clear()
+                decision = self._call(_Batch(self._cluster, _CHECK, [wait.item], trace=trace))
+                pause = wait.record(decision)
+                if pause is None:
+                    return decision
+                if decision._node:
+                    self._listen(decision._node)
+                woken.wait(pause)
+        finally:
+            if departure := wait.end():
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    threading.Thread(target=self._call, args=(_Batch(self._cluster, _CHECK, [departure]),), daemon=True).start()
+
+    def _listen(self, node: _Node) -> None:
+        with self._starting_poll:
+            if node.needs_poll() and not (node in self._polls and self._polls[node].is_alive()):
+                self._polls[node] = threading.Thread(target=self._poll, args=(node,), name="stint-wakes", daemon=True)
+                with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
+                    self._polls[node].start()
+
+    def _poll(self, node: _Node) -> None:
+        """Receives the wakes of all checks that wait through a node."""
+        while node.needs_poll():
+            poll = _Poll(self._cluster)
+            self._attempt(poll, node, poll.time_left)
+            if pause := poll.pause():
+                time.sleep(pause)
 
     def _call(self, batch: _Batch) -> Decision:
         """Sends a batch of one item."""
@@ -259,7 +295,7 @@ class _Pool:
         connection = self._reuse() or self._connect(seconds)
         seconds = max(seconds - (time.monotonic() - began), seconds / 2)  # this thread may have been the slow one
         try:
-            body, seconds = batch.encode(self.node, seconds)
+            body = batch.encode(self.node, seconds)
             connection.sock.settimeout(seconds)
             connection.request("POST", batch.route.path, body, batch.headers)
             response = connection.getresponse()
@@ -333,6 +369,7 @@ class _Route(NamedTuple):
 
 
 _CHECK = _Route("/v1/check", "checks", "decisions", 1000)
+_WAKES = _Route("/v1/wakes", "listener", "woken", 0)
 _BEGIN = _Route("/v1/begin", "requests", "verdicts", 256)
 _WAIT = _Route("/v1/wait", "tickets", "verdicts", 256)
 _END = _Route("/v1/end", "reports", "results", 256)
@@ -345,6 +382,7 @@ class _Item(NamedTuple):
     json: bytes
     attached: bytes = b""  # follows the call's JSON
     weight: int = 0  # the bytes of a body that the node has to read
+    wait: _Wait | None = None  # adds a turn to each attempt
 
     @staticmethod
     def of(fields: dict[str, Any], attached: bytes | None = None, weight: int = 0) -> _Item:
@@ -455,7 +493,14 @@ class _Node:
         self.down_until = 0.0  # it lapses if the probes stop, as they do after a fork
         self.draining_until = 0.0
         self.lacks_tickets_until = 0.0
-        self.lacks_wait_until = 0.0
+        self.lacks_field_until = {"turn": 0.0, "listener": 0.0}
+        self.listened_until = 0.0
+
+    def knows(self, field: str) -> bool:
+        return self.lacks_field_until[field] <= time.monotonic()
+
+    def needs_poll(self) -> bool:
+        return time.monotonic() < self.listened_until and self.knows("listener")
 
     def fail(self, error: Exception) -> None:
         self.last_error = f"{self.address} failed: {str(error) or type(error).__name__}"
@@ -488,6 +533,8 @@ class _Cluster:
         self.headers = {"Content-Type": "application/json", **({"Stint-Token": token} if token else {})}
         self.timeout = timeout
         self.fail_open = on_error == "allow"
+        self.waits: set[_Wait] = set()
+        self._name = uuid.uuid4().hex
         self._trace_context = trace_context
         self._last_call = 0.0
         self._counts = dict.fromkeys(Stats._fields, 0)
@@ -498,6 +545,11 @@ class _Cluster:
         now = self._last_call = time.monotonic()
         nodes = [node for node in self.nodes if node.down_until <= now]
         return sorted(nodes, key=lambda n: (n.failures > 0, n is not first, n.draining_until > now))
+
+    @property
+    def listener(self) -> str:
+        """Names this client in its turns. A forked process must not take the wakes of its parent."""
+        return f"{self._name}-{os.getpid()}"
 
     def needs_probe(self, node: _Node) -> bool:
         return node.failures > 0 and time.monotonic() - self._last_call < _PROBE_SECONDS
@@ -549,7 +601,6 @@ class _Batch:
         items: list[_Item],
         first: _Node | None = None,
         trace: Mapping[str, str] | None = None,
-        wait_until: float = 0.0,
     ) -> None:
         self.cluster = cluster
         self.route = route
@@ -562,7 +613,7 @@ class _Batch:
         self._answers: dict[int, Decision] = {}
         self._error = cluster.nodes[0].last_error
         self._first = first
-        self._wait_until = wait_until
+        self._new_fields: list[str] = []  # those of the latest attempt that an older node rejects
         self._retried = False
         self._has_old_node = False
         self._repeats_attempt = False
@@ -593,29 +644,27 @@ class _Batch:
             if not self.pending or seconds < 0.001:
                 return
             yield node, seconds
-            if self._repeats_attempt:
+            while self._repeats_attempt:
                 self._repeats_attempt = False
                 yield node, seconds
 
-    def encode(self, node: _Node, seconds: float) -> tuple[bytes, float]:
-        """Returns the body of an attempt, and how long its response may take."""
+    def encode(self, node: _Node, seconds: float) -> bytes:
+        """Returns the body of an attempt."""
         items = [self.items[n] for n in self.pending]
-        options = b'"timeout_ms":%d' % min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
-        now = time.monotonic()
-        wait_ms = min(int((self._wait_until - now) * 1000), _MAX_WAIT_MS)
-        if wait_ms > 0 and node.lacks_wait_until <= now:
-            options += b',"wait_ms":%d' % wait_ms
-            seconds += wait_ms / 1000 + 0.05
-        text = b'{"%s":[%s],%s}\n' % (self.route.items.encode(), b",".join(item.json for item in items), options)
-        return b"".join([text, *(item.attached for item in items)]), seconds
+        self._new_fields = [f for f in node.lacks_field_until if node.knows(f)] if any(item.wait for item in items) else []
+        texts = (item.wait.encode(self._new_fields) if item.wait else item.json for item in items)
+        timeout_ms = min(max(int(seconds * 900), 1), 10000)  # the node must time out before the client
+        text = b'{"%s":[%s],"timeout_ms":%d}\n' % (self.route.items.encode(), b",".join(texts), timeout_ms)
+        return b"".join([text, *(item.attached for item in items)])
 
     def record_response(self, node: _Node, response: _Response) -> None:
         try:
             answers = response.answers(self.route, len(self.pending))
         except ValueError as error:
-            if 'unknown field "wait_ms"; a request' not in str(error):
+            field = next((f for f in self._new_fields if f'unknown field "{f}"' in str(error)), None)
+            if field is None:
                 raise
-            node.lacks_wait_until, self._repeats_attempt = time.monotonic() + _OLD_NODE_SECONDS, True
+            node.lacks_field_until[field], self._repeats_attempt = time.monotonic() + _OLD_NODE_SECONDS, True
             return
         node.recover()
         if response.closes:
@@ -628,7 +677,7 @@ class _Batch:
                 self.pending.append(n)
                 continue
             self._answers[n] = answer
-            if "ticket" in answer:
+            if "ticket" in answer or answer.get("queued"):
                 answer._node = node
             if self.route is _CHECK and answer["via"] == "unavailable":
                 self.pending.append(n)
@@ -676,6 +725,98 @@ class _Probe(_Batch):
             node.down_until = time.monotonic() + self.cluster.timeout + _PROBE_PAUSE + 2
 
 
+class _Wait:
+    """One check that waits for its turn. It holds no connection.
+
+    The check is repeated with the API's `turn`. So it fails over like any other, and keeps its place at the next node.
+    """
+
+    def __init__(self, cluster: _Cluster, item: _Item, seconds: float, wake: Callable[[], None]) -> None:
+        self.id: str = item.fields.get("id") or uuid.uuid4().hex  # the checks of one job count once, so they share a place
+        self.item = item._replace(wait=self)
+        self.wake = wake
+        self._cluster = cluster
+        self._arrived = time.monotonic()
+        self._deadline = self._arrived + seconds
+        self._due: float | None = None  # the predicted turn, while the check has a place
+        self._was_queued = False
+        cluster.waits.add(self)
+
+    def encode(self, known_fields: Sequence[str]) -> bytes:
+        """Returns the check for an attempt that starts now."""
+        if "turn" not in known_fields:
+            return self.item.json
+        now = time.monotonic()
+        turn: dict[str, object] = {
+            "id": self.id,
+            "wait_ms": math.ceil(min(max(self._deadline - now, 0), _MAX_WAIT_SECONDS) * 1000),
+            "waited_ms": int(min(now - self._arrived, _MAX_WAITED_SECONDS) * 1000),
+        }
+        if "listener" in known_fields:
+            turn["listener"] = self._cluster.listener
+        return _encode_json({**self.item.fields, "turn": turn}).encode()
+
+    def record(self, decision: Decision) -> float | None:
+        """Returns the seconds until the next attempt, or None if the decision is final."""
+        now = time.monotonic()
+        pause: float = (decision["retry_ms"] or 1000) / 1000
+        if decision.pop("queued", False) and decision._node:
+            if not self._was_queued:
+                self._deadline += _TURN_GRACE
+            self._due, self._was_queued = now + pause, True
+            decision._node.listened_until = now + _LISTEN_SECONDS
+            return min(pause, _TURN_PAUSE)
+        if decision["via"] != "unavailable":
+            self._due = None
+        elif self._due is not None and now < self._due:
+            return min(self._due - now, _TURN_PAUSE)  # if on_error applied earlier, it would release all waiters at once
+        if self._was_queued:
+            decision["waited_ms"] = math.ceil((now - self._arrived) * 1000)
+        if decision or decision["never"] or now + pause > self._deadline:
+            return None
+        return pause - _MAX_WAIT_SECONDS + 1 if pause > _MAX_WAIT_SECONDS else pause  # it can then get a place
+
+    def end(self) -> _Item | None:
+        """Returns the peek that gives up the check's place, if it has one. Otherwise the place lasts a second."""
+        self._cluster.waits.discard(self)
+        if self._due is None:
+            return None
+        kept = ("key", "limits", "attributes", "policy")
+        fields: dict[str, Any] = {name: value for name, value in self.item.fields.items() if name in kept}
+        self._deadline, self.item = 0.0, _Item.of({**fields, "hits": 0})._replace(wait=self)
+        return self.item
+
+
+class _Poll(_Batch):
+    """A long poll for the waiters whose turn has come early, as when a slot is released.
+
+    A wake is only a hint, so a failure says nothing about the node.
+    """
+
+    def __init__(self, cluster: _Cluster) -> None:
+        super().__init__(cluster, _WAKES, [])
+        self.time_left += _TURN_PAUSE
+        self._next_at = time.monotonic() + _TURN_PAUSE  # a node that fails or shuts down responds at once
+
+    def encode(self, node: _Node, seconds: float) -> bytes:
+        return _encode_json({"listener": self.cluster.listener}).encode()
+
+    def record_response(self, node: _Node, response: _Response) -> None:
+        with contextlib.suppress(ValueError, TypeError, KeyError):
+            if woken := set(json.loads(response.body)["woken"]):
+                self._next_at = 0.0
+                for wait in list(self.cluster.waits):
+                    if wait.id in woken:
+                        wait.wake()
+
+    def record_failure(self, node: _Node, error: Exception) -> None:
+        _log.debug("%s failed a poll for wakes: %s", node.address, error)
+
+    def pause(self) -> float:
+        """Returns the seconds until the next poll."""
+        return max(self._next_at - time.monotonic(), 0)
+
+
 def _is_refund(check: Mapping[str, Any]) -> bool:
     return isinstance(check.get("hits"), int) and check["hits"] < 0
 
@@ -700,11 +841,3 @@ def _parse_duration(text: str) -> float:
     """Returns the seconds in a duration such as 1h30m or 1.5h."""
     units = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
     return sum(float(number) * units[unit] for number, unit in re.findall(r"([\d.]+)(ms|[smhdw])", text))
-
-
-def _retry_pause(decision: Decision, deadline: float) -> float | None:
-    """Returns the seconds to wait before a denied check is retried, or None if the decision is final."""
-    pause: float = (decision["retry_ms"] or 1000) / 1000
-    if decision or decision["never"] or time.monotonic() + pause > deadline:
-        return None
-    return pause

@@ -7,10 +7,13 @@ const https = require("node:https")
 const { setImmediate: nextTurn, setTimeout: sleep } = require("node:timers/promises")
 
 const MAX_IN_FLIGHT = 4 // requests of one lane, each with a connection
-const MAX_WAITING = 256 // checks that wait at a node, each with a connection
 const MAX_BATCH_BYTES = 256 * 1024
 const BYTES_PER_MS = 4096 // a call gets more time for the bodies that it carries
 const MAX_WAIT_MS = 300_000 // the longest wait_ms that a node accepts
+const MAX_WAITED_MS = 3_600_000
+const TURN_PAUSE = 250 // the longest pause between two checks that keep a place, and how long a node holds a poll for wakes
+const TURN_GRACE = 50 // a turn may come at the very end, and each waiter ahead takes its own a little late
+const LISTEN_FOR = 1000 // how long a node is polled for wakes after it has last given a place
 const MAX_HITS = 2 ** 32 - 1
 const PROBE_PAUSE = 250 // between two probes of a node that has failed
 const PROBE_FOR = 60_000 // how long the probes go on after the application's last call
@@ -113,16 +116,28 @@ class Client {
   }
 
   async #decide(check, wait = 0, signal = undefined) {
+    signal?.throwIfAborted()
+    const [item, options] = [itemOfCheck(check), { trace: this.#cluster.trace(), signal }]
+    const deciding = wait > 0 ? this.#wait(item, options, wait) : this.#ask(item, options)
+    return this.#cluster.count(check, await untilAborted(deciding, signal))
+  }
+
+  async #wait(item, { trace, signal }, time) {
     const cluster = this.#cluster
-    const [item, trace] = [itemOfCheck(check), cluster.trace()]
-    for (const end = performance.now() + wait; ; ) {
-      signal?.throwIfAborted()
-      const waits = wait > 0 && cluster.waiting < MAX_WAITING
-      const asking = waits ? cluster.sendWaiting(item, { trace, signal, waitUntil: end }) : this.#ask(item, { trace, signal })
-      const decision = await untilAborted(asking, signal)
-      const pause = decision.retry_ms || 1000
-      if (decision.allowed || decision.never || performance.now() + pause > end) return cluster.count(check, decision)
-      await untilAborted(sleep(pause, undefined, { signal }), signal)
+    const wait = new Wait(cluster, item, time)
+    signal?.addEventListener("abort", wait.wake)
+    try {
+      for (;;) {
+        // It goes without the signal, because only its decision tells whether there is a place to give up.
+        const decision = await this.#denials.duringRefunds([item], () => cluster.submit(ROUTES.check, wait.item, { trace }))
+        const pause = wait.record(decision)
+        if (pause === undefined) return decision
+        await wait.sleep(pause)
+        signal?.throwIfAborted()
+      }
+    } finally {
+      signal?.removeEventListener("abort", wait.wake)
+      wait.end()
     }
   }
 
@@ -186,6 +201,7 @@ class Job {
 
 // The rest of this file is not exported.
 
+// An item's weight is the bytes of a body to read. Its wait adds a turn to each attempt.
 const ROUTES = {
   check: { path: "/v1/check", items: "checks", answers: "decisions", maxItems: 1000 },
   begin: { path: "/v1/begin", items: "requests", answers: "verdicts", maxItems: 256 },
@@ -278,7 +294,8 @@ function isPlain(check) {
 
 class Cluster {
   counts = { checks: 0, failedOpen: 0, failedClosed: 0 }
-  waiting = 0 // checks that wait at a node
+  listener = randomUUID() // names this client in its turns
+  waits = new Set()
   #lanes = []
   #wholeQueue = []
   #wholeInFlight = 0
@@ -352,20 +369,6 @@ class Cluster {
     }
   }
 
-  async sendWaiting(item, options) {
-    const batch = new Batch(this, ROUTES.check, [item], options)
-    this.waiting++
-    try {
-      await this.#send(batch)
-      return batch.decisions()[0]
-    } catch (error) {
-      if (error instanceof Invalid) return this.#refusal(error)
-      throw error
-    } finally {
-      this.waiting--
-    }
-  }
-
   async #work(lane) {
     lane.isStarting = true
     lane.workers++
@@ -431,6 +434,88 @@ class Cluster {
     }
     node.isProbed = false
   }
+
+  async listen(node) {
+    node.listenedUntil = performance.now() + LISTEN_FOR
+    if (node.isPolled) return
+    node.isPolled = true
+    while (performance.now() < node.listenedUntil && node.knownFields().includes("listener")) {
+      const next = performance.now() + TURN_PAUSE // a node that fails or shuts down responds at once
+      const woken = await node.poll(this.listener, this.headers, this.timeout + TURN_PAUSE)
+      for (const wait of this.waits) if (woken.has(wait.id)) wait.wake()
+      if (woken.size === 0 && performance.now() < next) await sleep(next - performance.now(), undefined, { ref: false })
+    }
+    node.isPolled = false
+  }
+}
+
+class Wait {
+  #cluster
+  #arrived = performance.now()
+  #deadline
+  #due
+  #wasQueued = false
+  #isWoken = false // since the latest attempt began
+  #endSleep = () => {}
+
+  constructor(cluster, item, time) {
+    this.id = item.fields.id || randomUUID() // the checks of one job count once, so they share a place
+    this.item = { ...item, wait: this }
+    this.#cluster = cluster
+    this.#deadline = this.#arrived + time
+    cluster.waits.add(this)
+  }
+
+  encode(knownFields) {
+    if (!knownFields.includes("turn")) return this.item.json
+    const now = performance.now()
+    const turn = {
+      id: this.id,
+      wait_ms: Math.ceil(Math.min(Math.max(this.#deadline - now, 0), MAX_WAIT_MS)),
+      waited_ms: Math.floor(Math.min(now - this.#arrived, MAX_WAITED_MS)),
+      listener: knownFields.includes("listener") ? this.#cluster.listener : undefined,
+    }
+    return JSON.stringify({ ...this.item.fields, turn })
+  }
+
+  record(decision) {
+    const [now, pause] = [performance.now(), decision.retry_ms || 1000]
+    if (decision.queued && decision.owner) {
+      if (!this.#wasQueued) this.#deadline += TURN_GRACE
+      this.#due = now + pause
+      this.#wasQueued = true
+      this.#cluster.listen(decision.owner)
+      return Math.min(pause, TURN_PAUSE)
+    }
+    delete decision.queued
+    if (decision.via !== "unavailable") this.#due = undefined
+    // If onError applied before the predicted turn, it would release all waiters at once.
+    if (this.#due !== undefined && now < this.#due) return Math.min(this.#due - now, TURN_PAUSE)
+    if (this.#wasQueued) decision.waited_ms = Math.ceil(now - this.#arrived)
+    if (decision.allowed || decision.never || now + pause > this.#deadline) return undefined
+    return pause > MAX_WAIT_MS ? pause - MAX_WAIT_MS + 1000 : pause // it can then get a place
+  }
+
+  wake = () => {
+    this.#isWoken = true
+    this.#endSleep()
+  }
+
+  async sleep(pause) {
+    const timer = setTimeout(this.wake, Math.min(pause, MAX_WAITED_MS))
+    if (!this.#isWoken) await new Promise((resolve) => (this.#endSleep = () => resolve(undefined)))
+    clearTimeout(timer)
+    this.#isWoken = false
+  }
+
+  end() {
+    this.#cluster.waits.delete(this)
+    if (this.#due === undefined) return
+    const { key, limits, attributes, policy } = this.item.fields
+    this.item = { ...itemOfCheck({ key, limits, attributes, policy, hits: 0 }), wait: this }
+    this.#deadline = 0
+    this.#cluster.submit(ROUTES.check, this.item, {}).catch((error) => warn(`cannot leave a queue: ${error}`))
+  }
 }
 
 class Batch {
@@ -470,29 +555,28 @@ class Batch {
   }
 
   async #attempt(node, time) {
-    const { signal, trace, waitUntil = 0 } = this.#options
-    const now = performance.now()
-    const wait = node.lacksWaitUntil > now ? 0 : Math.min(Math.floor(waitUntil - now), MAX_WAIT_MS)
-    const clock = { timeout: wait > 0 ? time + wait + 50 : time, spent: 0, signal }
-    const headers = { ...trace, ...this.#cluster.headers }
+    const newFields = this.pending.some((n) => this.#items[n].wait) ? node.knownFields() : []
+    const clock = { timeout: time, spent: 0 }
+    const headers = { ...this.#options.trace, ...this.#cluster.headers }
     try {
-      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time, wait), headers, clock))
+      this.#recordAnswers(node, await node.ask(this.#route, this.pending.length, this.#encode(time, newFields), headers, clock))
     } catch (error) {
-      if (error instanceof Invalid && error.message.startsWith('unknown field "wait_ms"; a request') && wait > 0) {
-        node.lacksWaitUntil = performance.now() + OLD_NODE_FOR
+      const rejected = error instanceof Invalid && newFields.find((field) => error.message.includes(`unknown field "${field}"`))
+      if (rejected) {
+        node.lacksFieldUntil[rejected] = performance.now() + OLD_NODE_FOR
         return this.#attempt(node, time)
       }
-      if (!(error instanceof Failure) || signal?.aborted) throw error
+      if (!(error instanceof Failure)) throw error
       this.#recordFailure(node, error)
     }
     return clock.spent
   }
 
-  #encode(time, wait) {
+  #encode(time, knownFields) {
     const items = this.pending.map((n) => this.#items[n])
+    const texts = items.map(({ wait, json }) => (wait instanceof Wait ? wait.encode(knownFields) : json))
     const timeout = Math.min(Math.max(Math.floor(time * 0.9), 1), 10_000) // the node must time out before the client
-    const options = `"timeout_ms":${timeout}${wait > 0 ? `,"wait_ms":${wait}` : ""}`
-    const text = `{"${this.#route.items}":[${items.map((item) => item.json).join(",")}],${options}}\n`
+    const text = `{"${this.#route.items}":[${texts.join(",")}],"timeout_ms":${timeout}}\n`
     const attached = items.flatMap((item) => item.attached ?? [])
     return attached.length > 0 ? Buffer.concat([Buffer.from(text), ...attached]) : text
   }
@@ -507,7 +591,7 @@ class Batch {
         return true
       }
       this.#answers[n] = answer
-      if ("ticket" in answer) Object.defineProperty(answer, "owner", { value: node })
+      if ("ticket" in answer || "queued" in answer) Object.defineProperty(answer, "owner", { value: node })
       return this.#route === ROUTES.check && answer.via === "unavailable"
     })
     if (this.#route === ROUTES.check) this.#dropUnsafeRetries()
@@ -560,7 +644,9 @@ class Node {
   downUntil = 0 // it lapses if the probes stop
   drainingUntil = 0
   lacksTicketsUntil = 0
-  lacksWaitUntil = 0
+  lacksFieldUntil = { turn: 0, listener: 0 }
+  listenedUntil = 0
+  isPolled = false
 
   constructor(address, tls) {
     if (!/:\d+\/?$/.test(address)) throw new TypeError(`invalid node address ${address}: use HOST:PORT or https://HOST:PORT`)
@@ -589,13 +675,28 @@ class Node {
     throw new Failure(problem, (status >= 300 && status < 500) || status === 503 ? "unsent" : "unknown")
   }
 
+  knownFields() {
+    const fields = /** @type {const} */ (["turn", "listener"])
+    return fields.filter((field) => this.lacksFieldUntil[field] <= performance.now())
+  }
+
+  async poll(listener, headers, timeout) {
+    const clock = { timeout, spent: 0, isBackground: true }
+    try {
+      const { text } = await this.#post("/v1/wakes", JSON.stringify({ listener }), headers, clock)
+      return new Set(JSON.parse(text).woken)
+    } catch {
+      return new Set()
+    }
+  }
+
   #post(path, body, headers, clock) {
     return new Promise((resolve, reject) => {
       let connected = false
       const fail = (/** @type {NodeJS.ErrnoException} */ error) => {
         reject(new Failure(error.message || String(error.code), connected ? "unknown" : "unsent"))
       }
-      const options = { path, method: "POST", agent: this.agent, headers, signal: clock.signal }
+      const options = { path, method: "POST", agent: this.agent, headers }
       const request = this.http.request(this.url, options, (response) => {
         let text = ""
         response.setEncoding("utf8").on("data", (part) => (text += part)).on("error", fail)

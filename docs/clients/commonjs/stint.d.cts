@@ -227,20 +227,17 @@ export type Route = {
     maxItems: number;
 };
 export type Fields = Record<string, any>;
-/**
- * weight: the bytes of a body to read
- */
 export type Item = {
     fields: Fields;
     json: string;
     attached?: Buffer;
     weight: number;
+    wait?: unknown;
 };
 export type SendOptions = {
     trace?: Record<string, string>;
     signal?: AbortSignal;
     first?: unknown;
-    waitUntil?: number;
 };
 export type Call = {
     item: Item;
@@ -259,7 +256,6 @@ export type Lane = {
 export type Clock = {
     timeout: number;
     spent: number;
-    signal?: AbortSignal;
     isBackground?: boolean;
 };
 import https from "node:https";

@@ -54,7 +54,8 @@ class Pool:
         """Sends the batch's pending items. Raises OSError if the node fails."""
         connection = self._reuse() or await self._connect(seconds, stopwatch)
         try:
-            body, seconds = batch.encode(self._node, max(seconds - stopwatch.seconds, seconds / 2))
+            seconds = max(seconds - stopwatch.seconds, seconds / 2)
+            body = batch.encode(self._node, seconds)
             response = await stopwatch.limit(connection.exchange(self._encode(batch, body)), seconds)
         except BaseException:  # including cancellation: the next caller must not read this response
             connection.close()

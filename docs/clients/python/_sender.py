@@ -1,4 +1,4 @@
-"""How the asyncio client reaches the nodes: batches, a bounded number of connections, and probes."""
+"""How the asyncio client reaches the nodes: batches, a bounded number of connections, probes, and polls for wakes."""
 
 from __future__ import annotations
 
@@ -7,11 +7,10 @@ import ssl
 from collections import deque
 from typing import NamedTuple
 
-from stint import _BEGIN, _CHECK, _PROBE_PAUSE, Decision, _Batch, _Cluster, _Item, _Node, _Probe, _Route
+from stint import _BEGIN, _PROBE_PAUSE, Decision, _Batch, _Cluster, _Item, _Node, _Poll, _Probe, _Route
 from stint._aiopool import Pool, Stopwatch
 
 MAX_IN_FLIGHT = 4  # requests of one lane, each with a connection
-MAX_WAITING = 256  # checks that wait at a node, each with a connection
 _MAX_BATCH_BYTES = 256 << 10
 
 
@@ -54,8 +53,8 @@ class Sender:
         self._lanes: dict[tuple[_Route, _Node | None, bool], _Lane] = {}
         self._workers: set[asyncio.Task[None]] = set()
         self._probes: dict[_Node, asyncio.Task[None]] = {}
+        self._polls: dict[_Node, asyncio.Task[None]] = {}
         self._whole_batches = asyncio.Semaphore(MAX_IN_FLIGHT)
-        self._waiting = 0
 
     def submit(
         self, route: _Route, item: _Item, first: _Node | None = None, trace: dict[str, str] | None = None
@@ -78,28 +77,19 @@ class Sender:
         async with self._whole_batches:
             await self._send(batch)
 
-    def can_wait(self) -> bool:
-        return self._waiting < MAX_WAITING
-
-    async def send_waiting(self, item: _Item, trace: dict[str, str], deadline: float) -> Decision:
-        """Sends a check that the node may hold until its turn. A cancellation closes the connection, which frees the turn."""
-        batch = _Batch(self._cluster, _CHECK, [item], trace=trace, wait_until=deadline)
-        self._waiting += 1
-        try:
-            await self._send(batch)
-        except ValueError as error:
-            return self._cluster.refusal(error)
-        finally:
-            self._waiting -= 1
-        return batch.decisions[0]
+    def listen(self, node: _Node) -> None:
+        """Receives the wakes of all checks that wait through a node."""
+        if node.needs_poll() and (node not in self._polls or self._polls[node].done()):
+            self._polls[node] = self.loop.create_task(self._poll(node))
 
     async def close(self) -> None:
         """Finishes the calls that are queued."""
         while self._workers:
             await asyncio.wait(self._workers)
-        for probe in self._probes.values():
-            probe.cancel()
-        await asyncio.gather(*self._probes.values(), return_exceptions=True)
+        background = [*self._probes.values(), *self._polls.values()]
+        for task in background:
+            task.cancel()
+        await asyncio.gather(*background, return_exceptions=True)
         for pool in self._pools.values():
             pool.close()
 
@@ -160,3 +150,9 @@ class Sender:
             await self._attempt(_Probe(self._cluster), node, self._cluster.timeout)
             if node.failures:
                 await asyncio.sleep(_PROBE_PAUSE)
+
+    async def _poll(self, node: _Node) -> None:
+        while node.needs_poll():
+            poll = _Poll(self._cluster)
+            await self._attempt(poll, node, poll.time_left)
+            await asyncio.sleep(poll.pause())

@@ -18,7 +18,7 @@ from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, S
 from typing import Any, Literal, SupportsFloat, TypeVar
 
 from stint import (
-    _CHECK, _MAX_SETTLING, _SETTLE_SECONDS, Decision, Denied, Stats, _Batch, _Cluster, _cost, _Item, _retry_pause, _Slot,
+    _CHECK, _MAX_SETTLING, _SETTLE_SECONDS, Decision, Denied, Stats, _Batch, _Cluster, _cost, _Item, _Slot, _Wait,
 )
 from stint._denials import DenialCache
 from stint._sender import Sender
@@ -109,17 +109,31 @@ class Client:
         return sender
 
     async def _decide(self, check: dict[str, Any], wait: float = 0.0) -> Decision:
-        deadline = time.monotonic() + wait
         item, trace = _Item.of_check(check), self._cluster.trace()
-        while True:
-            if wait > 0 and self._sender.can_wait():
-                decision = await self._sender.send_waiting(item, trace, deadline)
-            else:
-                decision = await self._ask(item, trace)
-            pause = _retry_pause(decision, deadline)
-            if pause is None:
-                return self._cluster.count(check, decision)
-            await asyncio.sleep(pause)
+        return self._cluster.count(check, await (self._wait(item, trace, wait) if wait > 0 else self._ask(item, trace)))
+
+    async def _wait(self, item: _Item, trace: dict[str, str], seconds: float) -> Decision:
+        """Repeats a check until its decision is final."""
+        sender, woken = self._sender, asyncio.Event()
+        wait = _Wait(self._cluster, item, seconds, woken.set)
+        try:
+            while True:
+                woken.clear()
+                with self._denials.refunds([item]):
+                    decision = await sender.submit(_CHECK, wait.item, trace=trace)
+                pause = wait.record(decision)
+                if pause is None:
+                    return decision
+                if decision._node:
+                    sender.listen(decision._node)
+                timer = sender.loop.call_later(pause, woken.set)
+                try:
+                    await woken.wait()
+                finally:
+                    timer.cancel()
+        finally:
+            if (departure := wait.end()) and not sender.loop.is_closed():
+                sender.submit(_CHECK, departure)
 
     async def _ask(self, item: _Item, trace: dict[str, str]) -> Decision:
         denial = self._denials.find(item.fields)

@@ -207,28 +207,71 @@ test("a missing policy is not the caller's fault", async () => {
   assert.deepEqual([allowed, via], [true, "unavailable"])
 })
 
-test("a check waits at the node unless that is too old", async () => {
-  /** @type {boolean[]} */
-  const waits = []
-  const node = await fakeNode((_, __, { wait_ms }) => {
-    waits.push(wait_ms > 0)
-    return wait_ms ? { detail: 'unknown field "wait_ms"; a request has checks and timeout_ms' } : { allowed: true }
-  })
-  const client = new Client([node], { timeout: PATIENCE })
-  for (let i = 0; i < 2; i++) assert.equal((await client.allow("a", "1/1m", { wait: 60_000 })).allowed, true)
-  assert.deepEqual(waits, [true, false, false])
+const QUEUED = { allowed: false, via: "holder", queued: true, retry_ms: 3_600_000 }
+const TWO_HOURS = 7_200_000
+
+test("a waiter omits the fields that an older node rejects", async () => {
+  for (const [field, want] of Object.entries({ listener: [4, 3, 3], turn: [4, 0, 0] })) {
+    /** @type {number[]} */
+    const sent = []
+    const node = await fakeNode((check) => {
+      sent.push(Object.keys(check.turn ?? {}).length)
+      return field in { ...check, ...check.turn } ? { detail: `checks[0]: unknown field "${field}"` } : { allowed: true }
+    })
+    const client = new Client([node], { timeout: PATIENCE })
+    for (let i = 0; i < 2; i++) assert.equal((await client.allow("a", "1/1m", { wait: 60_000 })).allowed, true)
+    assert.deepEqual(sent, want)
+  }
 })
 
-test("an aborted reservation closes its connection, and is refunded", async () => {
-  const [events, controller] = [new EventEmitter(), new AbortController()]
-  const node = await fakeNode(async (check, req) => {
-    events.emit(check.settle ? "settle" : "reserve", check)
-    if (!check.settle) await once(req.socket, "close").then(() => events.emit("close"))
-    return { allowed: true }
+test("a wake ends the pause of a waiter", { timeout: PATIENCE }, async (t) => {
+  /** @type {Record<string, string>} */
+  const turns = {}
+  let isPolled = false
+  const decide = (/** @type {any} */ { turn }) => {
+    turns[turn.listener] = turn.id
+    return isPolled ? { allowed: true } : QUEUED
+  }
+  const node = await fakeNode(decide, false, (listener) => {
+    const woken = isPolled ? [] : [turns[listener]]
+    isPolled = true
+    return woken
   })
-  const ends = Promise.all([once(events, "settle"), once(events, "close")])
+  const setTimer = setTimeout
+  const stretched = (/** @type {() => void} */ run, /** @type {number} */ ms) => setTimer(run, ms === 250 ? 2 * PATIENCE : ms)
+  const timers = t.mock.method(global, "setTimeout", stretched)
+  const decision = await new Client([node], { timeout: PATIENCE }).allow("a", "1/1h", { wait: TWO_HOURS })
+  assert.deepEqual([decision.allowed, decision.waited_ms > 0, "queued" in decision], [true, true, false])
+  assert.ok(timers.mock.calls.some((call) => call.arguments[1] === 250), "the pause was not stretched")
+})
+
+test("a waiter keeps its turn when its node freezes", async () => {
+  /** @type {{ id: string, waited_ms: number }[]} */
+  const attempts = []
+  const answers = [QUEUED, new Promise(() => {}), { allowed: true }]
+  const decide = (/** @type {any} */ { turn }) => turn && answers[attempts.push(turn) - 1]
+  const client = new Client([await fakeNode(decide), await fakeNode(decide)], { timeout: 2000, onError: "deny" })
+  assert.equal((await client.allow("a", "1/1h", { wait: TWO_HOURS })).allowed, true)
+  assert.equal(new Set(attempts.map((turn) => turn.id)).size, 1)
+  assert.ok(attempts[2].waited_ms > attempts[1].waited_ms)
+})
+
+test("an outage does not release a waiter before its turn", async () => {
+  const answers = [QUEUED, { allowed: true, via: "unavailable" }, { allowed: true, via: "holder" }]
+  const client = new Client([await fakeNode(() => answers.shift())], { timeout: PATIENCE })
+  assert.equal((await client.allow("a", "1/1h", { wait: TWO_HOURS })).via, "holder")
+})
+
+test("an aborted reservation leaves the queue, and is refunded", async () => {
+  const [events, controller] = [new EventEmitter(), new AbortController()]
+  const node = await fakeNode((check) => {
+    events.emit(check.settle ? "settle" : check.reserve ? "reserve" : "leave", check)
+    return check.reserve ? QUEUED : { allowed: true }
+  })
+  const ends = Promise.all([once(events, "settle"), once(events, "leave")])
   events.once("reserve", () => controller.abort(new Error("gave up")))
   const client = new Client([node], { timeout: PATIENCE })
-  await assert.rejects(client.acquire("a", "1 concurrent max=5m", { wait: PATIENCE, signal: controller.signal }), /gave up/)
-  assert.equal((await ends)[0][0].hits, 0)
+  await assert.rejects(client.acquire("a", "1 concurrent max=5m", { wait: TWO_HOURS, signal: controller.signal }), /gave up/)
+  const [[settlement], [departure]] = await ends
+  assert.deepEqual([settlement.hits, departure.hits, departure.turn.id, departure.turn.wait_ms], [0, 0, settlement.id, 0])
 })

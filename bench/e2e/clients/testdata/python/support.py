@@ -18,6 +18,7 @@ NODE = os.environ["NODE_ADDRESS"]
 PATIENCE = 30.0  # a timeout that no passing test reaches
 
 ALLOWED = b'{"decisions":[{"allowed":true,"via":"holder","new":1}]}'
+QUEUED = b'{"decisions":[{"allowed":false,"via":"holder","queued":true,"retry_ms":3600000}]}'
 UNAVAILABLE = b'{"decisions":[{"allowed":true,"via":"unavailable"}]}'
 
 
@@ -74,6 +75,7 @@ class FakeNode(http.server.ThreadingHTTPServer):
         self.probes: queue.Queue[dict[str, Any]] = queue.Queue()
         self.requests = 0
         self.has_tickets = False  # whether it has the routes of /v1/begin
+        self.woken: Callable[[str], list[str]] = lambda _: []  # the response to a listener's poll
         self.closed = threading.Semaphore(0)  # released for each closed connection
         self.address = f"127.0.0.1:{self.server_port}"
         if tls:
@@ -103,11 +105,13 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         text, _, attached = self.rfile.read(int(self.headers["Content-Length"])).partition(b"\n")
         request = json.loads(text)
+        if self.path == "/v1/wakes":
+            self.wfile.write(response(json.dumps({"woken": self.server.woken(request["listener"])}).encode()))
+            return
         items = next(value for value in request.values() if isinstance(value, list))
         details = {
             "route": self.path, "token": self.headers["Stint-Token"], "traceparent": self.headers["traceparent"],
-            "timeout_ms": request["timeout_ms"], "wait_ms": request.get("wait_ms"), "port": self.client_address[1],
-            "attachment": attached,
+            "timeout_ms": request["timeout_ms"], "port": self.client_address[1], "attachment": attached,
         }
         checks = [{**(item if isinstance(item, dict) else {"ticket": item}), **details} for item in items]
         if self.path != "/v1/check" and not self.server.has_tickets:
@@ -137,6 +141,25 @@ def ticket_node(test: unittest.TestCase, *verdicts: dict[str, Any]) -> FakeNode:
 
     node = FakeNode(test, respond)
     node.has_tickets = True
+    return node
+
+
+def waking_node(test: unittest.TestCase) -> FakeNode:
+    """Returns a node that queues a check for an hour, wakes it at the first poll, and then allows it."""
+    turns: dict[str, str] = {}
+    polled = threading.Event()
+
+    def respond(check: dict[str, Any]) -> bytes:
+        turns[check["turn"]["listener"]] = check["turn"]["id"]
+        return response(ALLOWED if polled.is_set() else QUEUED)
+
+    def woken(listener: str) -> list[str]:
+        ids = [] if polled.is_set() else [turns[listener]]
+        polled.set()
+        return ids
+
+    node = FakeNode(test, respond)
+    node.woken = woken
     return node
 
 

@@ -13,7 +13,8 @@ from unittest import mock
 import stint
 import stint.aio
 from support import (
-    ALLOWED, NODE, PATIENCE, FakeNode, SilentNode, fail_first_settlement, refusing_node, response, trusted_context, unique,
+    ALLOWED, NODE, PATIENCE, QUEUED, FakeNode, SilentNode, fail_first_settlement, refusing_node, response, trusted_context,
+    unique, waking_node,
 )
 
 ONE_SLOT = "1 concurrent max=5m"
@@ -116,6 +117,22 @@ class AsyncTest(unittest.IsolatedAsyncioTestCase):
             await limiter.acquire(key, ONE_SLOT)
         second, _ = await asyncio.gather(limiter.acquire(key, ONE_SLOT, wait=PATIENCE), first.settle())
         self.assertTrue((await second.settle())["settled"])
+
+    async def test_wake_ends_the_pause(self) -> None:
+        limiter = self.client(waking_node(self).address)
+        with mock.patch("stint._TURN_PAUSE", 3600):
+            self.assertTrue(await asyncio.wait_for(limiter.allow("a", "1/1h", wait=7200), PATIENCE))
+
+    async def test_canceled_waiter_leaves_the_queue(self) -> None:
+        node = FakeNode(self, lambda _: response(QUEUED))
+        task = asyncio.ensure_future(self.client(node.address).allow("a", "1/1h", wait=7200))
+        for _ in range(2):  # the second follows the response to the first
+            check = await asyncio.to_thread(node.next_check)
+        waiter = check["turn"]["id"]
+        task.cancel()
+        while check["hits"] != 0:
+            check = await asyncio.to_thread(node.next_check)
+        self.assertEqual((check["key"], check["turn"]["id"], check["turn"]["wait_ms"]), ("a", waiter, 0))
 
     async def test_canceled_job_releases_its_slot(self) -> None:
         limiter, key, running = self.client(NODE), unique(), asyncio.Event()

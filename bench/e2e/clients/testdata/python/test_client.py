@@ -1,5 +1,6 @@
 """The blocking client. These tests run with the copied file and with the installed package."""
 
+import queue
 import threading
 import time
 import unittest
@@ -7,10 +8,12 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 
 import stint
 from support import (
-    ALLOWED, NODE, PATIENCE, FakeNode, SilentNode, fail_first_settlement, refusing_node, response, trusted_context, unique,
+    ALLOWED, NODE, PATIENCE, QUEUED, UNAVAILABLE, FakeNode, SilentNode, fail_first_settlement, refusing_node, response,
+    trusted_context, unique, waking_node,
 )
 
 
@@ -96,12 +99,46 @@ class ValuesTest(unittest.TestCase):
         self.assertEqual([(d["allowed"], d["via"]) for d in decisions], [(True, "unavailable")] * 3)
         self.assertEqual((len(logs.output), limiter.stats()), (1, (3, 3, 0)))
 
-    def test_waits_at_the_node_unless_it_is_too_old(self) -> None:
-        refusal = response(b'{"detail":"unknown field \\"wait_ms\\"; a request has checks and timeout_ms"}', 400)
-        node = FakeNode(self, lambda check: refusal if check["wait_ms"] else response(ALLOWED))
-        limiter = stint.Client([node.address], timeout=PATIENCE)
-        self.assertEqual([limiter.allow("a", "1/1m", wait=60)["via"] for _ in range(2)], ["holder", "holder"])
-        self.assertEqual([bool(node.next_check()["wait_ms"]) for _ in range(3)], [True, False, False])
+
+class WaitTest(unittest.TestCase):
+    def test_omits_the_fields_that_an_older_node_rejects(self) -> None:
+        for field, sent in (("listener", [4, 3, 3]), ("turn", [4, 0, 0])):
+            refusal = response(b'{"detail":"checks[0]: unknown field \\"%s\\"; it has others"}' % field.encode(), 400)
+            node = FakeNode(self, lambda check: refusal if field in {*check, *check.get("turn", ())} else response(ALLOWED))
+            limiter = stint.Client([node.address], timeout=PATIENCE)
+            self.assertEqual([limiter.allow("a", "1/1m", wait=60)["via"] for _ in range(2)], ["holder", "holder"])
+            self.assertEqual([len(node.next_check().get("turn", ())) for _ in range(3)], sent)
+
+    def test_wake_ends_the_pause(self) -> None:
+        limiter = stint.Client([waking_node(self).address], timeout=PATIENCE)
+        decisions: queue.Queue[stint.Decision] = queue.Queue()
+        with mock.patch("stint._TURN_PAUSE", 3600):
+            threading.Thread(target=lambda: decisions.put(limiter.allow("a", "1/1h", wait=7200)), daemon=True).start()
+            decision = decisions.get(timeout=PATIENCE)
+        self.assertEqual((bool(decision), decision["waited_ms"] > 0, "queued" in decision), (True, True, False))
+
+    def test_keeps_its_turn_when_its_node_freezes(self) -> None:
+        thawed, attempts = threading.Event(), []
+        self.addCleanup(thawed.set)
+
+        def respond(check: dict[str, Any]) -> bytes:
+            if "turn" not in check:  # a probe
+                return b""
+            attempts.append(check["turn"])
+            if len(attempts) == 2:
+                thawed.wait()
+            return response(QUEUED if len(attempts) == 1 else ALLOWED)
+
+        limiter = stint.Client([FakeNode(self, respond).address for _ in range(2)], timeout=2, on_error="deny")
+        with self.assertLogs("stint"):
+            self.assertTrue(limiter.allow("a", "1/1h", wait=7200))
+        self.assertEqual(len({turn["id"] for turn in attempts}), 1)
+        self.assertGreater(attempts[2]["waited_ms"], attempts[1]["waited_ms"])
+
+    def test_outage_does_not_release_a_waiter_before_its_turn(self) -> None:
+        answers = iter([QUEUED, UNAVAILABLE, ALLOWED])
+        node = FakeNode(self, lambda _: response(next(answers)))
+        self.assertEqual(stint.Client([node.address], timeout=PATIENCE).allow("a", "1/1h", wait=7200)["via"], "holder")
 
 
 class FailureTest(unittest.TestCase):
