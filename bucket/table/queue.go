@@ -32,7 +32,6 @@ type Waiter struct {
 // HoldWaiter is for a holder that took over a moment ago. A check that waited before then must not pass
 // until the others have had time to return, because some of them may be ahead of it.
 func HoldWaiter(reqs []LimitRequest, heldFor time.Duration) {
-	const timeToReturn = 300 * time.Millisecond
 	for i := range reqs {
 		if w := &reqs[i].Waiter; heldFor < timeToReturn && int64(w.Waited) > heldFor.Microseconds() {
 			w.Hold = min(uint32((timeToReturn - heldFor).Microseconds()), w.Left)
@@ -61,6 +60,8 @@ const (
 	// waiterSilence is how long a waiter keeps its place without a check. Callers repeat theirs four
 	// times as often.
 	waiterSilence = bucket.Instant(time.Second / time.Microsecond)
+	// timeToReturn is how long after one waiter the others repeat their checks, at the latest.
+	timeToReturn = 300 * time.Millisecond
 	// maxLateness is how late a waiter may take its turn without delaying the others. See spentAt.
 	maxLateness = bucket.Instant(50 * time.Millisecond / time.Microsecond)
 	// waiterRetry is how soon the first waiters should ask again if running jobs are in their way. Those
@@ -145,6 +146,24 @@ func (q *queue) placeOf(now bucket.Instant, req *LimitRequest, op bucket.Op, hit
 		}
 	}
 	return w, position
+}
+
+// correctArrival moves a waiter forward if it has arrived earlier than its place says. The check that got
+// the place may have been on its way through a failover, and so understated how long it had waited.
+func (q *queue) correctArrival(now bucket.Instant, waiter *Waiter) {
+	i, arrived := q.index(waiter.ID), now-bucket.Instant(waiter.Waited)
+	if i < 0 || arrived+maxLateness >= q.places[i].arrived {
+		return
+	}
+	w := q.places[i]
+	if w.dueAt == w.arrived { // its share does not hold it back
+		w.dueAt = arrived
+	}
+	w.arrived = arrived
+	for ; i > 0 && q.places[i-1].arrived > arrived; i-- {
+		q.places[i] = q.places[i-1]
+	}
+	q.places[i] = w
 }
 
 // ahead returns the lead of the earlier waiters of w's tenant. withOthers adds the waiters of other
@@ -267,6 +286,22 @@ func (p *Partition) dropWaiters(id ID, makesRoom bool, leaves func(place) bool) 
 	if len(q.places) == 0 {
 		delete(p.pending.queues, id)
 		p.mayHaveQueues = len(p.pending.queues) > 0
+	}
+}
+
+// excuseSilence keeps the places of the waiters that fell silent together with one that is back. Their
+// node has probably failed, and they are on their way through another. Otherwise the first one back would
+// find the queue empty, and overtake them.
+func (q *queue) excuseSilence(now bucket.Instant, waiter uint64) {
+	i := q.index(waiter)
+	if i < 0 || now < q.places[i].expiry {
+		return
+	}
+	expired := q.places[i].expiry
+	for k := range q.places {
+		if w := &q.places[k]; w.expiry.Sub(expired).Abs() <= timeToReturn {
+			w.expiry = max(w.expiry, now.Add(timeToReturn))
+		}
 	}
 }
 

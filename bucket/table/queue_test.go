@@ -256,3 +256,34 @@ func TestANewHolderLetsTheOtherWaitersReturnFirst(t *testing.T) {
 	denied(t, p, noon+300_000, 1, returning(2, time.Second, 300*time.Millisecond))
 	allowed(t, p, noon+300_000, 1, returning(1, 2*time.Second, 300*time.Millisecond))
 }
+
+func TestWaitersThatFellSilentTogetherKeepTheirOrder(t *testing.T) {
+	for _, isFirstBack := range []bool{true, false} {
+		p, req := openPartition(1000), request(mustParse(t, "1/1s token_bucket"), "k")
+		first, second := waiting(req, 1, time.Minute), waiting(req, 2, time.Minute)
+		allowed(t, p, noon, 1, req)
+		denied(t, p, noon, 1, first)
+		denied(t, p, noon+1, 1, second)
+		back := noon + waiterSilence + 2
+		denied(t, p, back, 1, second)
+		if isFirstBack {
+			allowed(t, p, back.Add(timeToReturn)-1, 1, first)
+		} else {
+			allowed(t, p, back.Add(timeToReturn), 1, second)
+		}
+	}
+}
+
+func TestAWaiterWhoseFirstCheckWasDelayedMovesForward(t *testing.T) {
+	p, req := openPartition(1000), request(mustParse(t, "1/1s token_bucket"), "k")
+	after := func(id uint64, waited time.Duration) LimitRequest {
+		reqs := []LimitRequest{req}
+		SetWaiter(reqs, id, waited, time.Minute, 0)
+		return reqs[0]
+	}
+	allowed(t, p, noon, 1, req)
+	queued(t, p, noon, 1, time.Second, after(2, 500*time.Millisecond))
+	queued(t, p, noon, 1, 2*time.Second, after(1, 0))
+	queued(t, p, noon, 1, time.Second, after(1, 750*time.Millisecond))
+	queued(t, p, noon, 1, 2*time.Second, after(2, 500*time.Millisecond))
+}

@@ -37,7 +37,9 @@ func (p *Partition) isContended(req *LimitRequest) bool {
 
 // takeTurn denies a check whose turn has not come. hits is 0 for a peek.
 func (p *Partition) takeTurn(now bucket.Instant, req *LimitRequest, ev *evaluation, op bucket.Op, hits uint64) {
+	p.queueOf(req.ID).excuseSilence(now, req.Waiter.ID)
 	p.dropSilentWaiters(now, req.ID)
+	p.queueOf(req.ID).correctArrival(now, &req.Waiter)
 	if ev.turn == nil {
 		ev.turn = new(turn)
 	}
