@@ -699,6 +699,7 @@ class Wait {
   /** @type {number | undefined} the predicted turn, while the check has a place */
   #due
   #wasQueued = false
+  #failures = 0 // attempts in a row that no node has decided
   #isWoken = false // since the latest attempt began
   #endSleep = () => {}
 
@@ -739,6 +740,7 @@ class Wait {
    */
   record(decision) {
     const [now, pause] = [performance.now(), decision.retry_ms || 1000]
+    this.#failures = decision.via === "unavailable" ? this.#failures + 1 : 0
     if (decision.queued && decision.owner) {
       if (!this.#wasQueued) this.#deadline += TURN_GRACE
       this.#due = now + pause
@@ -747,7 +749,9 @@ class Wait {
       return Math.min(pause, TURN_PAUSE)
     }
     delete decision.queued
-    if (decision.via !== "unavailable") this.#due = undefined
+    if (this.#failures === 0) this.#due = undefined
+    // If its node was also the holder, the attempt has ended during the failover.
+    if (this.#due !== undefined && this.#failures === 1 && now < this.#deadline) return 0
     // If onError applied before the predicted turn, it would release all waiters at once.
     if (this.#due !== undefined && now < this.#due) return Math.min(this.#due - now, TURN_PAUSE)
     if (this.#wasQueued) decision.waited_ms = Math.ceil(now - this.#arrived)

@@ -740,6 +740,7 @@ class _Wait:
         self._deadline = self._arrived + seconds
         self._due: float | None = None  # the predicted turn, while the check has a place
         self._was_queued = False
+        self._failures = 0  # attempts in a row that no node has decided
         cluster.waits.add(self)
 
     def encode(self, known_fields: Sequence[str]) -> bytes:
@@ -760,14 +761,17 @@ class _Wait:
         """Returns the seconds until the next attempt, or None if the decision is final."""
         now = time.monotonic()
         pause: float = (decision["retry_ms"] or 1000) / 1000
+        self._failures = self._failures + 1 if decision["via"] == "unavailable" else 0
         if decision.pop("queued", False) and decision._node:
             if not self._was_queued:
                 self._deadline += _TURN_GRACE
             self._due, self._was_queued = now + pause, True
             decision._node.listened_until = now + _LISTEN_SECONDS
             return min(pause, _TURN_PAUSE)
-        if decision["via"] != "unavailable":
+        if not self._failures:
             self._due = None
+        elif self._due is not None and self._failures == 1 and now < self._deadline:
+            return 0.0  # if its node was also the holder, the attempt has ended during the failover
         elif self._due is not None and now < self._due:
             return min(self._due - now, _TURN_PAUSE)  # if on_error applied earlier, it would release all waiters at once
         if self._was_queued:

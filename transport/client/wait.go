@@ -95,11 +95,18 @@ func (c *Client) newWait(check Check) *wait {
 // result of the last attempt.
 func (w *wait) until(ctx context.Context) (d Decision, err error) {
 	var due time.Time // the predicted turn, while the check has a place
-	for {
+	for failures := 0; ; {
 		d, err = w.ask(ctx)
+		if failures++; err == nil {
+			failures = 0
+		}
 		pause := min(time.Until(due), pollInterval)
+		mayRecover := err != nil && contextErr(ctx) == nil && !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrClosed)
 		switch {
-		case err != nil && pause > 0 && contextErr(ctx) == nil && !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrClosed):
+		case mayRecover && failures == 1 && !due.IsZero():
+			// If its node was also the holder, the attempt has ended during the failover.
+			pause = 0
+		case mayRecover && pause > 0:
 			// The failure mode applies at the predicted turn. Earlier, it would release all waiters at once.
 		case err != nil && !errors.Is(err, ErrInvalid):
 			w.leave()

@@ -119,6 +119,22 @@ func TestAnOutageDoesNotReleaseWaitersBeforeTheirTurn(t *testing.T) {
 	})
 }
 
+func TestOneFailedAttemptDoesNotEndAWait(t *testing.T) {
+	inNetwork(t, Config{OnError: transport.Deny}, func(t *testing.T, nw *network, c *Client) {
+		check := Check{Key: "k", Limits: []string{"1/100ms token_bucket"}}
+		waitFor(t, c, time.Second, check)
+		failover := time.Now().Add(1200 * time.Millisecond) // after the attempt at the predicted turn has timed out
+		time.AfterFunc(50*time.Millisecond, func() {
+			for _, f := range nw.nodes {
+				f.set(func(f *fakeNode) { f.before = func(int) { time.Sleep(time.Until(failover)) } })
+			}
+		})
+		if d := waitFor(t, c, time.Minute, check); !d.Allowed {
+			t.Errorf("Wait() = %+v, want it allowed after the failover", d)
+		}
+	})
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

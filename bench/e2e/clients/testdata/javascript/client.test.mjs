@@ -256,10 +256,12 @@ test("a waiter keeps its turn when its node freezes", async () => {
   assert.ok(attempts[2].waited_ms > attempts[1].waited_ms)
 })
 
-test("an outage does not release a waiter before its turn", async () => {
-  const answers = [QUEUED, { allowed: true, via: "unavailable" }, { allowed: true, via: "holder" }]
-  const client = new Client([await fakeNode(() => answers.shift())], { timeout: PATIENCE })
-  assert.equal((await client.allow("a", "1/1h", { wait: TWO_HOURS })).via, "holder")
+test("an outage does not release a waiter before its turn, nor at its first failure", async () => {
+  const [failed, allowed] = [{ allowed: true, via: "unavailable" }, { allowed: true, via: "holder" }]
+  for (const answers of [[QUEUED, failed, failed, allowed], [{ ...QUEUED, retry_ms: 1 }, failed, allowed]]) {
+    const client = new Client([await fakeNode(() => answers.shift())], { timeout: PATIENCE })
+    assert.equal((await client.allow("a", "1/1h", { wait: TWO_HOURS })).via, "holder")
+  }
 })
 
 test("an aborted reservation leaves the queue, and is refunded", async () => {

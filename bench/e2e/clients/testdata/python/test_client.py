@@ -136,7 +136,12 @@ class WaitTest(unittest.TestCase):
         self.assertGreater(attempts[2]["waited_ms"], attempts[1]["waited_ms"])
 
     def test_outage_does_not_release_a_waiter_before_its_turn(self) -> None:
-        answers = iter([QUEUED, UNAVAILABLE, ALLOWED])
+        answers = iter([QUEUED, UNAVAILABLE, UNAVAILABLE, ALLOWED])
+        node = FakeNode(self, lambda _: response(next(answers)))
+        self.assertEqual(stint.Client([node.address], timeout=PATIENCE).allow("a", "1/1h", wait=7200)["via"], "holder")
+
+    def test_one_failed_attempt_does_not_end_a_wait(self) -> None:
+        answers = iter([QUEUED.replace(b"3600000", b"1"), UNAVAILABLE, ALLOWED])
         node = FakeNode(self, lambda _: response(next(answers)))
         self.assertEqual(stint.Client([node.address], timeout=PATIENCE).allow("a", "1/1h", wait=7200)["via"], "holder")
 
