@@ -64,6 +64,7 @@ func commands() []command {
 		{"members", "[--nodes N] [flags]", "compare the start and the idle CPU of a cluster with the released build", membersCommand},
 		{"memory", "[--keys N] [flags]", "fill a node with keys, and report bytes per counter and stalls", memoryCommand},
 		{"fair", "[--plots DIR] [flags]", "share one limit among loud and quiet tenants, with and without fair", fairCommand},
+		{"queue", "[flags]", "measure the throughput of a concurrency limit with and without a queue", queueCommand},
 		{"regions", "[flags]", "join three distant clusters, and measure what callers get and what it costs", regionsCommand},
 		{"refusals", "[flags]", "measure the cost of hostile request bodies from denied callers", refusalsCommand},
 		{"messages", "[--burst N] [flags]", "measure the cost of limits on the messages of WebSockets and gRPC streams", messagesCommand},
