@@ -1,13 +1,10 @@
 package ledger
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/stint-limiter/stint/bucket"
-	"github.com/stint-limiter/stint/node/server"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -22,8 +19,16 @@ const (
 type audit struct {
 	*scenario
 	*book
-	cluster  *cluster
+	cluster *cluster
+	// holders has the node that held each key before the faults, by account.counterKey.
+	holders map[string]int
+	// hasRegions says that hits also arrive from other regions, and mayHaveGaps that nodes without requests crashed.
+	hasRegions, mayHaveGaps bool
+
 	findings []string
+	// used counts the counters that were certainly used and never reset, and unproven those of them that
+	// would pass at zero.
+	used, unproven int
 }
 
 func (a *audit) report(format string, args ...any) {
@@ -38,6 +43,8 @@ type account struct {
 }
 
 func (c *account) String() string { return fmt.Sprintf("rule %s, key %s", c.Name, c.key) }
+
+func (c *account) door() door { return c.entries[0].Door }
 
 func (a *audit) accounts() (all []*account) {
 	for i := range a.Rules {
@@ -64,107 +71,51 @@ func (a *audit) run() []string {
 	for _, c := range accounts {
 		a.checkCounters(c)
 		a.checkConcurrency(c)
+		a.checkWaiting(c)
 	}
 	for _, e := range a.entries {
 		a.checkDenial(e, accounts)
 		a.checkResponse(e)
+		a.checkUnavailable(e)
 	}
 	return a.findings
 }
 
-// checkUsage compares the sum of the daily rows with the ledger.
-func (a *audit) checkUsage(accounts []*account) {
-	query := server.HistoryQuery{From: a.start.Add(-time.Hour), To: time.Now().Add(time.Hour), Each: true, Unit: server.HistoryDay}
-	report := a.cluster.nodes[0].History(context.Background(), &query)
-	if !report.Complete && !a.has(crash) {
-		a.report("usage: the report has the gaps %v, want none", report.Gaps)
-	}
-	var rows []server.HistoryRow
-	for _, period := range report.Periods {
-		rows = append(rows, period.Entries...)
-	}
-	for _, c := range accounts {
-		var allowed, hits span
-		for _, e := range c.entries {
-			allowed, hits = allowed.plus(a.allowed(e)), hits.plus(a.cost(c.rule, e))
-		}
-		var gotAllowed, gotHits, gotEstimated int
-		for _, row := range rows {
-			if row.Rule.Rule == c.Name && row.Key == c.key {
-				gotAllowed += int(row.Allowed)
-				gotHits += int(row.Hits)
-				gotEstimated += int(row.Estimated)
-			}
-		}
-		if want := a.estimated(c); !want.has(gotEstimated) {
-			a.report("usage: %v has %d estimated hits, want %v", c, gotEstimated, want)
-		}
-		if !allowed.has(gotAllowed) || !hits.has(gotHits) {
-			a.report("usage: %v has %d allowed and %d hits, want %v and %v", c, gotAllowed, gotHits, allowed, hits)
-		}
-	}
-	a.checkDeniedUsage(rows)
-	a.checkMessages(rows)
-}
-
-// checkDeniedUsage compares the denials of each path. Several of its rules may deny one request.
-func (a *audit) checkDeniedUsage(rows []server.HistoryRow) {
-	rulesOf := map[string][]string{}
-	for _, r := range a.Rules {
-		rulesOf[r.Path] = append(rulesOf[r.Path], r.Name)
-	}
-	for path, rules := range rulesOf {
-		var want span
-		for _, e := range a.entries {
-			if allowed := a.allowed(e); e.Path == path {
-				want = want.plus(span{1 - allowed.high, (1 - allowed.low) * len(rules)})
-			}
-		}
-		got := 0
-		for _, row := range rows {
-			if slices.Contains(rules, row.Rule.Rule) {
-				got += int(row.Denied)
-			}
-		}
-		if !want.has(got) {
-			a.report("usage: the rules of %s have %d denied, want %v", path, got, want)
-		}
-	}
-}
-
 // checkCounters reads each limit of an account from the cluster.
 func (a *audit) checkCounters(c *account) {
-	n := a.cluster.nodes[0]
-	limits := 0
-	for _, peek := range n.Policies()[0].PeeksOf(c.key, bucket.Instant(time.Now().UnixMicro())) {
-		if peek.Limits[0].Rule != c.Name || string(peek.Key) != c.key {
-			continue
-		}
-		limits++
-		d := transport.Peek(n, []transport.Check{peek}, time.Now().Add(time.Second))[0]
-		switch {
-		case peek.Limits[0].Unit == bucket.Places:
-			if most := a.lostEnds(c); int(d.Current) > most {
-				a.report("slots: %v has %d taken, want at most %d", c, d.Current, most)
-			}
-		case c.Delay == 0 && !c.Shadow: // a rate has refilled, and a shadow limit skips what it would deny
-			a.checkCounter(c, &d)
-		}
+	slots, counter := a.cluster.read(c)
+	if most := a.lostEnds(c); c.Concurrent > 0 && int(slots.Current) > most {
+		a.report("slots: %v has %d taken, want at most %d", c, slots.Current, most)
 	}
-	if limits == 0 {
-		a.report("counter: %v has no limit", c)
+	if c.Delay == 0 && !c.Shadow { // a rate has refilled, and a shadow limit skips what it would deny
+		a.checkCounter(c, &counter)
 	}
 }
 
 func (a *audit) checkCounter(c *account, d *transport.Decision) {
 	spent := a.spent(c, func(e *entry) span { return a.counted(c.rule, e) })
-	sinceReset := a.spent(c, func(e *entry) span { return a.costAfterResets(c, e) })
-	if !sinceReset.has(int(d.Current)) {
-		a.report("counter: %v is %d, want %v", c, d.Current, sinceReset)
+	want := a.withDrains(c, a.spent(c, func(e *entry) span { return a.costAfterResets(c, e) }))
+	if c.Item != nil { // its API shows only what remains
+		want.low = min(want.low, c.Count)
 	}
+	if !want.has(int(d.Current)) {
+		a.report("counter: %v is %d, want %v", c, d.Current, want)
+	}
+	if a.spent(c, func(e *entry) span { return a.cost(c.rule, e) }).low > 0 && len(a.resetsOf(c)) == 0 {
+		a.used++
+		if want.low == 0 {
+			a.unproven++
+		}
+	}
+	atHolder := a.spent(c, func(e *entry) span {
+		if a.meetsFailover(a.admission(c.rule, e)) {
+			return exactly(0) // another side may have admitted it
+		}
+		return a.counted(c.rule, e)
+	})
 	mayExceed := c.NoReserve || c.Estimate > 0 || c.BySize || len(a.resetsOf(c)) > 0
-	if spent.low > c.Count && !mayExceed {
-		a.report("limit: %v was served %v, want at most %d", c, spent, c.Count)
+	if atHolder.low > c.Count && !mayExceed {
+		a.report("limit: %v was served %v, want at most %d", c, atHolder, c.Count)
 	}
 	// A request that an outage keeps from the backend counts until the proxy has given up.
 	peak := a.spent(c, func(e *entry) span {
@@ -194,23 +145,25 @@ func (a *audit) spent(c *account, cost func(*entry) span) (total span) {
 	return total
 }
 
-func (a *audit) resetsOf(c *account) (times []time.Duration) {
+func (a *audit) resetsOf(c *account) (resets []event) {
 	for _, event := range a.Events {
-		if event.Verb == reset && c.key == "user="+event.User {
-			times = append(times, event.At.duration())
+		if event.Verb == reset && c.key == "user="+event.User && c.Item == nil {
+			resets = append(resets, event)
 		}
 	}
-	return times
+	return resets
 }
 
 // costAfterResets returns what is left of an entry's cost in the counter.
 func (a *audit) costAfterResets(c *account, e *entry) span {
 	cost := a.counted(c.rule, e)
-	for _, at := range a.resetsOf(c) {
-		switch {
-		case e.lastMoment()+messageTime < at && a.resetIsCertain(c.rule, e, at):
+	for _, reset := range a.resetsOf(c) {
+		switch at := reset.At.duration(); {
+		case e.lastMoment()+messageTime < at && a.resetIsCertain(c.rule, e, reset):
 			return exactly(0)
-		case e.sent < at+messageTime+a.faultDelay():
+		case e.sent < a.appliedBy(reset), a.mayRemoveLaterHits(reset, c.rule, e):
+			cost.low = 0
+		case a.mayRefundLaterHits(reset, c):
 			cost.low = 0
 		}
 	}
@@ -219,14 +172,23 @@ func (a *audit) costAfterResets(c *account, e *entry) span {
 
 func (e *entry) lastMoment() time.Duration { return max(e.ended, e.finished) }
 
+// decidedBy returns a time at which the request had its verdict, unless its client left before that.
+func (e *entry) decidedBy() time.Duration {
+	if e.wasServed {
+		return e.served
+	}
+	return e.ended
+}
+
 // checkConcurrency counts the requests that the backend worked on at once.
 func (a *audit) checkConcurrency(c *account) {
-	if c.Concurrent == 0 || c.Shadow || a.movesHolders() { // each side has its own slots
+	if c.Concurrent == 0 || c.Shadow || a.peeksFreeSlots(c.Path) {
 		return
 	}
-	for _, e := range c.entries {
+	certain := slices.DeleteFunc(slices.Clone(c.entries), func(e *entry) bool { return !a.hasSlotAtHolder(c.rule, e) })
+	for _, e := range certain {
 		running := 0
-		for _, o := range c.entries {
+		for _, o := range certain {
 			// The backend learns of a cancellation later than Stint does.
 			if o.wasServed && o.served <= e.served && e.served < o.finished-messageTime && !a.mayBeFreed(c.rule, o, e.served) {
 				running++
@@ -243,21 +205,24 @@ func (a *audit) checkConcurrency(c *account) {
 func (a *audit) mayBeFreed(r *rule, e *entry, until time.Duration) bool {
 	return r.Path == e.Path && r.Concurrent > 0 && r.Key == "user" && slices.ContainsFunc(a.Events, func(event event) bool {
 		at := event.At.duration()
-		return event.Slots && event.User == e.User && e.sent <= at+messageTime+a.faultDelay() && at <= min(until, e.lastMoment())
+		return event.Slots && event.User == e.User && e.sent <= a.appliedBy(event) && at <= min(until, e.lastMoment())
 	})
 }
 
 func (a *audit) mayBeBlocked(e *entry) bool {
 	return slices.ContainsFunc(a.Events, func(event event) bool {
 		from := event.At.duration()
-		until := from + time.Second + event.For.duration() + messageTime + a.faultDelay() // a command waits for silent members
+		until := a.appliedBy(event) + time.Second + event.For.duration()
+		if e.Door == clientDoor {
+			until += cacheTime
+		}
 		return event.Verb == block && event.User == e.User && from <= e.lastMoment() && e.sent <= until
 	})
 }
 
 // checkDenial looks for a limit that the other requests could have used up.
 func (a *audit) checkDenial(e *entry, accounts []*account) {
-	if !e.wasDenied() || a.mayBeBlocked(e) || (a.OnSplit == "share" && a.meetsFailover(e)) {
+	if !e.wasDenied() || a.mayBeBlocked(e) || a.mayGetShare(e) {
 		return
 	}
 	for _, c := range accounts {
@@ -269,25 +234,26 @@ func (a *audit) checkDenial(e *entry, accounts []*account) {
 }
 
 func (a *audit) mayDeny(c *account, e *entry) bool {
-	recent := cacheTime + c.Delay.duration() + a.faultDelay()
 	overlapping := 0
 	used := a.spent(c, func(o *entry) span {
 		if o == e || o.sent > e.ended {
 			return a.ownCopy(c.rule, o, e)
 		}
 		cost := a.counted(c.rule, o).high
-		if o.lastMoment()+recent >= e.sent || a.mayStillHold(o, e) {
-			copies := a.copies(o)
+		if o.lastMoment()+cacheTime+c.Delay.duration() >= e.sent || a.mayStillHold(c.rule, o, e) {
+			copies := a.copies(c.rule, o)
 			overlapping += copies
 			cost = max(cost, copies*c.reserved())
 		}
 		return exactly(cost)
 	})
 	switch {
-	case c.Delay > 0:
-		return overlapping >= c.Count
-	case c.Concurrent > 0 && overlapping >= c.Concurrent:
+	case c.Concurrent > 0 && overlapping+a.copies(c.rule, e) > c.Concurrent:
 		return true
+	case c.Delay > 0 && a.hasPredictableTurns(c) && !a.hasLockout(c.Path):
+		return a.latestTurn(c, e) > e.sent+c.Delay.duration()
+	case c.Delay > 0:
+		return overlapping+a.copies(c.rule, e) > c.Count
 	}
 	return used.high+max(c.reserved(), 1) > c.Count
 }
@@ -299,10 +265,21 @@ func (a *audit) checkResponse(e *entry) {
 	}
 	hadOutage := slices.ContainsFunc(a.Events, func(event event) bool { return event.Verb == backendDown })
 	wasFreed := slices.ContainsFunc(a.Rules, func(r rule) bool { return !r.Shadow && a.mayBeFreed(&r, e, e.ended) })
-	if (!e.wasServed && hadOutage) || a.wasUndecided(e) || a.mayLoseSlot(e) || (wasFreed && e.status == e.Status) {
+	if (!e.wasServed && hadOutage) || a.failedClosed(e) || a.diedWithNode(e) || ((wasFreed || a.mayLoseSlot(e)) && e.status == e.Status) {
 		return
+	}
+	if e.wasSlotLost {
+		a.report("response: %+v was told that its slot is lost", e.request)
 	}
 	if e.status != e.Status || !e.complete {
 		a.report("response: %+v got status %d, complete: %v", e.request, e.status, e.complete)
+	}
+}
+
+// checkUnavailable requires a reason for a verdict of the failure mode, because other checks allow for it.
+func (a *audit) checkUnavailable(e *entry) {
+	lackedHolder := slices.ContainsFunc(a.rulesOf(e.Path), func(r *rule) bool { return a.mayLackHolder(a.admission(r, e)) })
+	if e.wasUnavailable && !lackedHolder && !a.diedWithNode(e) {
+		a.report("verdict: %+v got via=unavailable, and no fault kept it from its holders", e.request)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,17 +21,12 @@ import (
 	"github.com/stint-limiter/stint/node/admin"
 	"github.com/stint-limiter/stint/node/internal/simnet"
 	"github.com/stint-limiter/stint/node/server"
-	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/proxy"
 )
 
 const (
 	backendAddress = "192.0.2.80:80"
 	operatorIP     = "192.0.2.99"
-	proxyPort      = 8080
-	embeddedPort   = 8081
-	ticketedPort   = 8082
-	waitingPort    = 8083
 )
 
 // A cluster is a set of complete nodes, and the backend behind them.
@@ -43,25 +39,28 @@ type cluster struct {
 	outages atomic.Int32
 	links   links
 	joined  *node // by a fault; nil if none has
-	// hasFaults lets an operator's command fail. failedResets counts those resets.
-	hasFaults    bool
-	failedResets atomic.Int32
+	book    *book
+	clients []*goClient // one for each application of clientDoor
+	// hasFaults lets an operator's command fail.
+	hasFaults bool
 }
 
 type node struct {
 	*server.Server
 	ip    string
 	close func() error // Server.Close, which may be called again
+	// hasCrashed stays set. A node that restarts is another node, and gets no requests.
+	hasCrashed atomic.Bool
 }
 
 func (n *node) address(port int) string { return fmt.Sprintf("%s:%d", n.ip, port) }
 
-func startCluster(t *testing.T, s *scenario, backend http.Handler) *cluster {
-	c := &cluster{t: t, network: simnet.New(1)}
+func startCluster(t *testing.T, s *scenario, b *book) *cluster {
+	c := &cluster{t: t, network: simnet.New(1), book: b}
 	c.network.Gossip.Link(c.links.carries)
-	c.serve(backendAddress, backend)
+	c.serve(backendAddress, b)
 	for i := range s.Nodes + s.spares() {
-		c.nodes = append(c.nodes, c.startNode(i, backend))
+		c.nodes = append(c.nodes, c.startNode(i))
 		time.Sleep(time.Millisecond) // start IDs are times
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), warmUp)
@@ -71,40 +70,62 @@ func startCluster(t *testing.T, s *scenario, backend http.Handler) *cluster {
 			t.Fatal(err)
 		}
 	}
-	c.serveTicketed(s.Nodes, backend)
-	c.serveWaiting(s.Nodes, backend)
+	for i := range s.Nodes {
+		c.startApplications(s, i)
+	}
 	c.push(s.policy(0))
 	c.hasFaults = len(s.Faults) > 0
 	return c
 }
 
-func (c *cluster) startNode(index int, backend http.Handler) *node {
+func (c *cluster) startNode(index int) *node {
 	n := &node{ip: fmt.Sprintf("192.0.2.%d", index+1)}
 	host := c.network.Host(n.ip)
-	log := slog.New(slog.DiscardHandler)
-	if *showLogs {
-		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", n.ip)
-	}
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
-		if c.outages.Load() > 0 {
+		if c.outages.Load() > 0 || n.hasCrashed.Load() {
 			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 		}
 		return host.Dial(ctx, address)
 	}
 	var err error
 	n.Server, err = server.Start(server.Config{
-		Name: fmt.Sprintf("n%d", index), Network: host, Bind: n.ip, AdminBind: n.ip, Join: []string{"192.0.2.1"},
-		Secret: []byte("the secret of a simulated cluster"), MaxLines: 1 << 16, MaxBody: maxBody, Log: log,
-		Proxy: &proxy.Config{Listen: n.address(proxyPort), Backends: []string{backendAddress}, Dial: dial},
+		Name: fmt.Sprintf("n%d", index), Network: host, Bind: n.ip, AdminBind: n.ip, Join: c.seeds(index),
+		Secret: []byte("the secret of a simulated cluster"), MaxLines: 1 << 16, MaxBody: maxBody, Log: logOf(n.ip),
+		GRPC: true, Tracing: tracer{c.book},
+		Proxy: &proxy.Config{Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress}, Dial: dial},
 	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	n.close = sync.OnceValue(n.Close)
-	limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: log, MaxBody: maxBody})
-	c.serve(n.address(embeddedPort), authenticate(limited(backend)))
 	return n
 }
+
+// seeds returns whom a node joins: the first node, or the second if it is the first and restarts.
+func (c *cluster) seeds(index int) []string {
+	if index == 0 && len(c.nodes) > 1 {
+		return []string{c.nodes[1].ip}
+	}
+	return []string{"192.0.2.1"}
+}
+
+func logOf(ip string) *slog.Logger {
+	if *showLogs {
+		return slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", ip)
+	}
+	return slog.New(slog.DiscardHandler)
+}
+
+// running returns the node to which a load balancer sends what is meant for a node.
+func (c *cluster) running(index int) int {
+	if c.nodes[index].hasCrashed.Load() {
+		return (index + 1) % len(c.nodes)
+	}
+	return index
+}
+
+// survivor returns the node that the operator and the audit ask.
+func (c *cluster) survivor() *node { return c.nodes[c.running(0)] }
 
 func (c *cluster) serve(address string, handler http.Handler) {
 	listener, err := c.network.Host("").Listen(address)
@@ -120,24 +141,26 @@ func (c *cluster) stop() {
 	for _, s := range c.servers {
 		s.Close()
 	}
-	for _, n := range c.nodes {
-		n.close()
+	for _, one := range c.clients {
+		one.Close()
 	}
-	if c.joined != nil {
-		c.joined.close()
+	var all sync.WaitGroup // one by one, each would hand its partitions to the next
+	for _, n := range append(slices.Clone(c.nodes), c.joined) {
+		if n != nil {
+			all.Go(func() { n.close() })
+		}
 	}
+	all.Wait()
 }
 
 // apply makes an event happen, and returns when it is over. version numbers a pushed policy.
 func (c *cluster) apply(s *scenario, e event, version int) {
-	key := "user=" + e.User
+	n, key := c.nodes[c.running(e.Node)], "user="+e.User
 	switch e.Verb {
 	case reset:
-		if !c.put(c.nodes[e.Node], "/v1/reset", map[string]any{"key": key, "slots": e.Slots}) {
-			c.failedResets.Add(1)
-		}
+		c.book.noteCommand(e, c.put(n, "/v1/reset", fields{"key": key, "slots": e.Slots}))
 	case block:
-		c.put(c.nodes[e.Node], "/v1/blocks", map[string]any{"key": key, "for_ms": time.Second.Milliseconds() + int64(e.For)})
+		c.book.noteCommand(e, c.put(n, "/v1/blocks", fields{"key": key, "for_ms": time.Second.Milliseconds() + int64(e.For)}))
 	case push:
 		c.push(s.policy(version))
 	case backendDown:
@@ -148,7 +171,7 @@ func (c *cluster) apply(s *scenario, e event, version int) {
 }
 
 func (c *cluster) push(policy string) {
-	c.put(c.nodes[0], "/v1/policies", map[string]any{"files": []admin.PolicyFile{{Name: "policy.yaml", Text: policy}}})
+	c.put(c.survivor(), "/v1/policies", map[string]any{"files": []admin.PolicyFile{{Name: "policy.yaml", Text: policy}}})
 }
 
 // put calls a route of the admin API, and reports whether it succeeded.
@@ -158,15 +181,19 @@ func (c *cluster) put(n *node, route string, in any) bool {
 	request, _ := http.NewRequest(http.MethodPut, "http://"+address+route, bytes.NewReader(body))
 	request.Header.Set("Content-Type", "application/json")
 	conn, err := c.network.Host(operatorIP).Dial(context.Background(), address)
-	if err != nil {
-		c.t.Errorf("PUT %s: %v", route, err)
+	failed := func(err error) bool {
+		if err != nil && !n.hasCrashed.Load() {
+			c.t.Errorf("PUT %s: %v", route, err)
+		}
+		return err != nil
+	}
+	if failed(err) {
 		return false
 	}
 	defer conn.Close()
 	request.Write(conn)
 	response, err := http.ReadResponse(bufio.NewReader(conn), request)
-	if err != nil {
-		c.t.Errorf("PUT %s: %v", route, err)
+	if failed(err) {
 		return false
 	}
 	if text, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK && !c.hasFaults {

@@ -1,20 +1,27 @@
 // Package ledger tests the lifetime of requests. It has only tests.
 //
-// Whole nodes, with the real proxy, the embedded middleware, /v1/begin and checks with wait_ms, serve
-// many requests at once in simulated time. Clients leave, the backend fails, and an operator resets,
-// blocks and pushes. The clients and the backend keep a ledger of what was sent, served and used. When
-// everything has ended, the audit compares Stint with that ledger:
+// Whole nodes serve many requests at once in simulated time, through each door (doors_test.go): the proxy;
+// the Go middleware on a node, on a wrapped node and on the Go client; /v1/begin and /v1/end; checks with
+// wait_ms; and gubernator's API. Clients leave, the backend fails, and an operator resets, blocks and
+// pushes. The clients and the backend keep a ledger of what was sent, served and used. When everything has
+// ended, the audit compares Stint with that ledger:
 //
 //   - No concurrency slot is taken.
-//   - The usage report equals the ledger, and names no gap.
+//   - The usage report equals the ledger. Only a crashed node has a gap, and it has one if requests are missing.
 //   - Each counter equals the ledger, and no limit was exceeded.
 //   - Nobody is locked out who did not use up the limit.
 //   - Nobody was denied who was under all limits, whatever the order of overlapping requests.
-//   - No stream was cut without a reason.
+//   - Waiters passed in order, no faster than their rate and no later than their turn (delay_test.go).
+//   - No stream was cut, and no failure mode applied, without a reason.
 //   - Each message of a WebSocket arrived, or its client got a Close frame (messages_test.go).
 //
-// Scenarios also run under each class of fault between the nodes (faults_test.go). The audit then
-// allows what docs/guarantees.md does (bounds_test.go). Usage stays exact, and no slot may stay taken.
+// Scenarios also run under each class of fault (faults_test.go), such as the crash of a node with running
+// requests. A fault allows nothing by itself. The audit finds what happened to each request
+// (exposure_test.go): its verdict had via=unavailable, it ran on the crashed node, its holder crashed before
+// it could replicate it, or a cut came between its node and its holder. For that request it then allows what
+// docs/guarantees.md does (bounds_test.go). With -v, each run says how many counters would pass at zero.
+//
+// The files known*_test.go have the cases in which Stint still falls short of that.
 //
 // slots_test.go follows the concurrency slots of streams that run for minutes, through handoffs and
 // failovers, the death of their node and a reset.
@@ -30,7 +37,9 @@
 //	go test ./node/internal/ledger -seeds 2000     more of them; `make ledger`
 //	go test ./node/internal/ledger -run Faults -fault-seeds 300
 //	go test ./node/internal/ledger -run Regions -region-seeds 100 -cut 1h
-//	go test ./node/internal/ledger -seed 7 -seeds 1 -logs
+//	go test ./node/internal/ledger -seed 7 -seeds 1 -v -ledger -logs
+//
+// Under the race detector, only some of the scenarios run.
 //
 // A failing scenario is shrunk and written to a file. Move that file to testdata, because a seed
 // means another scenario whenever the generator changes.

@@ -1,22 +1,24 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
-	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 )
 
-// A fault happens between the nodes. Clients and the backend always reach the nodes that they use.
+// A fault happens to the nodes, or between them. Clients and the backend reach every node that runs.
 type fault struct {
 	At    millis     `json:"at"`
 	Class faultClass `json:"class"`
 	Node  int        `json:"node,omitempty"`
 	Peer  int        `json:"peer,omitempty"` // the other end of a link
 	For   millis     `json:"for,omitempty"`
+	// Restarts brings a crashed node back, without its memory.
+	Restarts bool `json:"restarts,omitempty"`
 }
 
 type faultClass string
@@ -26,16 +28,17 @@ const (
 	link      faultClass = "link"      // the link between Node and Peer is cut
 	partition faultClass = "partition" // Node is cut off
 	deaf      faultClass = "deaf"      // Node receives nothing from the others
+	crash     faultClass = "crash"     // the machine of Node dies, with its applications and their requests
+	unplugged faultClass = "unplugged" // what the Go client beside Node sends is lost
 
 	// These happen to a spare node, which holds partitions and gets no requests.
 
 	join  faultClass = "join"
 	leave faultClass = "leave"
 	stall faultClass = "stall" // its packets wait, and arrive afterward
-	crash faultClass = "crash"
 )
 
-var faultClasses = []faultClass{bursts, link, partition, deaf, join, leave, stall, crash}
+var faultClasses = []faultClass{bursts, link, partition, deaf, join, leave, stall, crash, unplugged}
 
 func (s *scenario) has(classes ...faultClass) bool {
 	return slices.ContainsFunc(s.Faults, func(f fault) bool { return slices.Contains(classes, f.Class) })
@@ -46,7 +49,7 @@ func (s *scenario) movesHolders() bool { return s.has(partition, deaf, stall, cr
 
 // spares returns how many spare nodes start with the others.
 func (s *scenario) spares() int {
-	if s.has(leave, stall, crash) {
+	if s.has(leave, stall) {
 		return 1
 	}
 	return 0
@@ -56,26 +59,36 @@ func (s *scenario) spares() int {
 // reserve, because ends are what faults can lose.
 func generateWithFaults(seed uint64, class faultClass) *scenario {
 	g := generator{rand.New(rand.NewPCG(seed, uint64(1+slices.Index(faultClasses, class))))}
-	s := generate(g.Uint64())
+	s := g.scenarioWithAllDoors()
 	s.Nodes, s.Latency = 3, pick[millis](g, 1, 5)
 	s.FailClosed, s.OnSplit = g.oneIn(2), pick(g, "", "", "share", "deny")
 	for i := range s.Requests {
-		s.Requests[i].Node = g.IntN(s.Nodes)
-	}
-	for i := range s.Rules {
-		if r := &s.Rules[i]; r.Delay == 0 && !r.Distinct && !r.Lockout && g.oneIn(2) {
-			r.Concurrent = g.between(2, 8)
+		q := &s.Requests[i]
+		q.Node = g.IntN(s.Nodes)
+		if class == unplugged && q.Door != gubernatorDoor {
+			q.Door = clientDoor
 		}
 	}
-	s.letApplicationsWait() // some of the rules now need a settlement
+	for i := range s.Rules {
+		if r := &s.Rules[i]; r.Item == nil && r.Delay == 0 && !r.Distinct && !r.Lockout && g.oneIn(2) {
+			r.Concurrent, r.Renews = g.between(2, 8), g.oneIn(3)
+		}
+	}
+	s.letApplicationsWait()
 	// The first fault begins around a request, so that something is in flight.
-	f := fault{At: max(pick(g, s.Requests...).At+millis(g.between(-150, 150)), 0), Class: class, Node: g.IntN(s.Nodes)}
+	q := pick(g, s.Requests...)
+	f := fault{At: max(q.At+millis(g.between(-150, 150)), 0), Class: class, Node: g.IntN(s.Nodes)}
 	f.Peer = (f.Node + g.between(1, 2)) % s.Nodes
 	times := 1
 	switch class {
 	case bursts:
 		f.At, f.For, times = f.At%500, 200, 10
-	case link, partition, deaf, stall:
+	case crash:
+		q = slices.MaxFunc([]request{q, pick(g, s.Requests...), pick(g, s.Requests...)}, func(a, b request) int {
+			return cmp.Compare(a.Think+a.Stream, b.Think+b.Stream)
+		})
+		f.At, f.Node, f.Restarts = q.At+millis(g.IntN(int(q.Think+q.Stream)+20)), q.Node, g.oneIn(3)
+	case link, partition, deaf, stall, unplugged:
 		f.For, times = pick[millis](g, 300, 700, 1500, 1500, 8000), g.between(1, 2)
 	}
 	for range times {
@@ -147,20 +160,32 @@ func (c *cluster) inject(s *scenario, f fault) {
 		c.network.Streams.Pause(spare.ip)
 		defer c.network.Streams.Resume(spare.ip)
 	case crash:
-		eachOther(spare, silenceGossip)
-		eachOther(spare, func(other *node) { c.cut(spare, other); c.cut(other, spare) })
-		spare.close()
+		n.hasCrashed.Store(true)
+		eachOther(n, func(other *node) { c.cut(n, other); c.cut(other, n) })
+		c.network.Streams.Crash(n.ip)
+		n.close()
+		if f.Restarts {
+			c.heal()
+			c.join(f.Node)
+		}
 		return
+	case unplugged:
+		c.clients[f.Node].isUnplugged.Store(true)
+		defer c.clients[f.Node].isUnplugged.Store(false)
 	case leave:
 		spare.close()
 		return
 	case join:
-		c.joined = c.startNode(s.Nodes, http.NotFoundHandler())
-		if err := c.joined.WaitReady(context.Background()); err != nil {
-			c.t.Error(err)
-		}
+		c.join(s.Nodes)
 		return
 	}
 	time.Sleep(f.For.duration())
 	c.heal()
+}
+
+func (c *cluster) join(index int) {
+	c.joined = c.startNode(index)
+	if err := c.joined.WaitReady(context.Background()); err != nil {
+		c.t.Error(err)
+	}
 }

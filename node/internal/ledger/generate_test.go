@@ -21,6 +21,32 @@ const trafficTime = 4000
 
 func generate(seed uint64) *scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 0))}
+	s := g.scenarioWithAllDoors()
+	s.letApplicationsWait()
+	return s
+}
+
+// scenarioWithAllDoors draws a scenario in which some paths have the doors that a whole path must use.
+func (g generator) scenarioWithAllDoors() *scenario {
+	s := g.scenario(proxyDoor, proxyDoor, proxyDoor, embeddedDoor, ticketDoor)
+	doors := map[string]door{}
+	for i := range s.Requests {
+		q := &s.Requests[i]
+		if _, isDrawn := doors[q.Path]; !isDrawn {
+			doors[q.Path] = pick(g, clientDoor, wrappedDoor, proxyDoor, proxyDoor, proxyDoor)
+		}
+		if d := doors[q.Path]; d == clientDoor || (d == wrappedDoor && g.oneIn(2)) {
+			q.Door = d
+		}
+	}
+	if g.oneIn(2) {
+		g.addItems(s)
+	}
+	return s
+}
+
+// scenario draws a scenario whose bursts each use one of the doors.
+func (g generator) scenario(doors ...door) *scenario {
 	s := &scenario{Nodes: pick(g, 1, 3, 3), Latency: pick[millis](g, 0, 1, 5)}
 	if g.oneIn(4) {
 		s.Midnight = millis(g.between(1, trafficTime))
@@ -30,7 +56,7 @@ func generate(seed uint64) *scenario {
 		rules := g.rules(path)
 		s.Rules = append(s.Rules, rules...)
 		for range g.between(2, 5) {
-			s.Requests = append(s.Requests, g.burst(s, path, rules)...)
+			s.Requests = append(s.Requests, g.burst(s, rules, pick(g, doors...))...)
 		}
 	}
 	for range g.IntN(4) {
@@ -47,7 +73,6 @@ func generate(seed uint64) *scenario {
 	if g.oneIn(2) {
 		g.addSockets(s)
 	}
-	s.letApplicationsWait()
 	slices.SortStableFunc(s.Requests, func(a, b request) int { return cmp.Compare(a.At, b.At) })
 	return s
 }
@@ -72,13 +97,14 @@ func (g generator) rules(path string) []rule {
 
 func (g generator) rule(key string) rule {
 	r := rule{Key: key, Count: g.between(2, 20), Lockout: key != "everyone" && g.oneIn(2)}
-	switch g.IntN(9) {
+	switch g.IntN(10) {
 	case 0:
 		r.Outcome = pick(g, 200, 401)
 	case 1:
 		r.Outcome, r.NoReserve = 401, true
 	case 2:
 		r.Concurrent, r.Count, r.Lockout = g.between(1, 3), 100, false
+		r.Renews, r.Delay = g.oneIn(2), pick[millis](g, 0, 0, 1000)
 	case 3:
 		r.Estimate, r.Count = 100, 100*g.between(3, 30)
 		r.Outcome = pick(g, 0, 200)
@@ -86,7 +112,7 @@ func (g generator) rule(key string) rule {
 		if key != "user" {
 			r.Distinct, r.Count, r.Outcome = true, g.between(2, 3), pick(g, 0, 401, 401)
 		}
-	case 5:
+	case 5, 8:
 		r.Delay, r.Count, r.Lockout = 1000, g.between(1, 4), false
 	case 6:
 		r.Count, r.Lockout = 100_000, false // large enough for leases
@@ -98,11 +124,9 @@ func (g generator) rule(key string) rule {
 }
 
 // burst returns requests that arrive together, mostly from one caller.
-func (g generator) burst(s *scenario, path string, rules []rule) []request {
-	first := request{At: millis(g.IntN(trafficTime)), Path: path, IP: g.ip(), User: g.user(), Embedded: g.oneIn(3)}
+func (g generator) burst(s *scenario, rules []rule, d door) []request {
+	first := request{At: millis(g.IntN(trafficTime)), Path: rules[0].Path, IP: g.ip(), User: g.user(), Door: d, SignedIn: g.oneIn(2)}
 	first.Uploads = slices.ContainsFunc(rules, func(r rule) bool { return r.BySize })
-	first.Ticketed = first.Embedded && first.At%2 == 0
-	first.SignedIn = first.Embedded && first.At%4 < 2
 	spread, isCalm := pick(g, 1, 1, 20, 500), g.oneIn(2)
 	size := pick(g, 1, 3, 3, 8, 24)
 	if rules[0].Count > 10_000 {

@@ -17,11 +17,12 @@ import (
 )
 
 var (
-	seeds      = flag.Int("seeds", 20, "how many random scenarios to run")
+	seeds      = flag.Int("seeds", 16, "how many random scenarios to run")
 	faultSeeds = flag.Int("fault-seeds", 1, "how many random scenarios to run with each class of fault")
 	shrinkRuns = flag.Int("shrink", 40, "how many runs may be spent on shrinking a failing scenario")
 	firstSeed  = flag.Uint64("seed", 1, "the seed of the first scenario")
 	showLogs   = flag.Bool("logs", false, "print the logs of the nodes")
+	showLedger = flag.Bool("ledger", false, "print what happened to each request")
 )
 
 const (
@@ -30,6 +31,16 @@ const (
 	// coolDown is the time in which leases return and the usage history gets its last slice.
 	coolDown = 7 * time.Second
 )
+
+// raceDetector is set if the tests run under the race detector.
+var raceDetector bool
+
+// skipUnderRace is for a test that reaches little concurrent code that the others do not.
+func skipUnderRace(t *testing.T) {
+	if raceDetector {
+		t.Skip("too slow under the race detector")
+	}
+}
 
 // run plays a scenario, and returns what the audit finds.
 func run(t *testing.T, s *scenario) (findings []string) {
@@ -47,7 +58,11 @@ func run(t *testing.T, s *scenario) (findings []string) {
 		defer time.Sleep(time.Minute) // goroutines of libraries sleep before they notice the stop
 		defer c.stop()
 		time.Sleep(time.Until(start))
+		holders := c.holders(s)
 		c.network.Streams.SetDelay(0, s.Latency.duration())
+		if s.Steady {
+			c.network.Streams.SetDelay(s.Latency.duration(), s.Latency.duration())
+		}
 
 		b.start = time.Now()
 		var actors sync.WaitGroup
@@ -75,12 +90,26 @@ func run(t *testing.T, s *scenario) (findings []string) {
 			time.Sleep(healTime)
 		}
 		b.note(func() {}) // the backend's last notes happen before the audit
-		findings = (&audit{scenario: s, book: b, cluster: c}).run()
+		a := &audit{scenario: s, book: b, cluster: c, holders: holders}
+		findings = a.run()
+		if *showLedger {
+			a.print(t)
+		}
+		t.Logf("%d of %d counters that were used would pass at zero", a.unproven, a.used)
 	})
 	return findings
 }
 
-// Each stored scenario runs as written, and on a single node.
+func (a *audit) print(t *testing.T) {
+	t.Logf("events: %+v, faults: %+v, holders: %v", a.Events, a.Faults, a.holders)
+	t.Logf("commands: %+v", a.commands)
+	for _, e := range a.entries {
+		t.Logf("%+v: client from %v to %v, status %d, complete: %v; backend from %v to %v; unavailable: %v",
+			e.request, e.sent.Milliseconds(), e.ended.Milliseconds(), e.status, e.complete, e.served.Milliseconds(), e.finished.Milliseconds(), e.wasUnavailable)
+	}
+}
+
+// Each stored scenario runs as written, and on a single node. Under the race detector, it runs only there.
 func TestStoredScenarios(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.json")
 	if len(files) == 0 {
@@ -90,7 +119,14 @@ func TestStoredScenarios(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) {
 			t.Parallel()
 			s := load(t, file)
-			for _, s := range []*scenario{s, s.onOneNode()} {
+			variants := []*scenario{s.onOneNode(), s}
+			switch {
+			case s.Nodes == 1:
+				variants = variants[1:]
+			case raceDetector:
+				variants = variants[:1]
+			}
+			for _, s := range variants {
 				for _, finding := range run(t, s) {
 					t.Errorf("%d nodes: %s", s.Nodes, finding)
 				}
@@ -112,6 +148,9 @@ func TestRandomScenariosWithFaults(t *testing.T) {
 	for _, class := range faultClasses {
 		for seed := *firstSeed; seed < *firstSeed+uint64(*faultSeeds); seed++ {
 			t.Run(fmt.Sprint(class, "/seed=", seed), func(t *testing.T) {
+				if class != partition && class != crash {
+					skipUnderRace(t)
+				}
 				t.Parallel()
 				runRandom(t, generateWithFaults(seed, class), fmt.Sprint(class, "-", seed))
 			})

@@ -114,7 +114,8 @@ func (b *book) sendMessages(c *cluster, index int) {
 	time.Sleep(e.At.duration())
 	e.opened = b.now()
 	defer func() { e.ended = b.now() }()
-	address := c.nodes[e.Node].address(proxyPort)
+	e.Node = c.running(e.Node)
+	address := c.addressOf(proxyDoor, e.Node)
 	conn, err := c.network.Host(e.IP).Dial(context.Background(), address)
 	if err != nil {
 		return
@@ -172,13 +173,23 @@ func (b *book) serveSocket(w http.ResponseWriter, r *http.Request) {
 
 // asRequest returns the caller and the duration of a WebSocket, for the bounds that requests have.
 func (e *socketEntry) asRequest() *entry {
-	return &entry{request: request{User: e.User}, sent: e.opened, ended: e.ended}
+	return &entry{request: request{Node: e.Node, User: e.User}, sent: e.opened, ended: e.ended}
 }
 
 // wasInterrupted reports whether the connection may have ended with admitted frames on their way.
-func (a *audit) wasInterrupted(e *socketEntry) bool { return e.Leaves || a.mayBeBlocked(e.asRequest()) }
+func (a *audit) wasInterrupted(e *socketEntry) bool {
+	return e.Leaves || a.mayBeBlocked(e.asRequest()) || a.diedWithNode(e.asRequest())
+}
+
+// meetsFault reports whether a fault came between a WebSocket's node and the holder of one of its keys.
+func (a *audit) meetsFault(e *socketEntry, meets func(route) bool) bool {
+	return slices.ContainsFunc(a.MessageRules, func(r messageRule) bool {
+		return meets(route{node: e.Node, holder: a.holders[r.keyOf(&e.socket)], from: e.opened, until: e.ended})
+	})
+}
 
 // admitted returns what Stint has let pass under one key, in the unit of a rule.
+// It leaves out what a crash may have taken from the usage report.
 func (a *audit) admitted(r *messageRule, key string, unit *messageRule) (n span) {
 	for _, e := range a.sockets {
 		if r.keyOf(&e.socket) != key {
@@ -187,6 +198,9 @@ func (a *audit) admitted(r *messageRule, key string, unit *messageRule) (n span)
 		own := exactly(e.received.under(unit))
 		if a.wasInterrupted(e) {
 			own.high = e.sent().under(unit)
+		}
+		if a.mayBeUnreported(e.asRequest()) {
+			own.low = 0
 		}
 		n = n.plus(own)
 	}
@@ -208,7 +222,7 @@ func (a *audit) checkMessages(rows []server.HistoryRow) {
 	var want span
 	for _, e := range a.sockets {
 		a.checkSocketEnd(e)
-		if e.closeCode == policyViolation {
+		if e.closeCode == policyViolation && !a.mayBeUnreported(e.asRequest()) {
 			want.low++
 		}
 		if e.closeCode != 0 || a.wasInterrupted(e) {
@@ -240,10 +254,10 @@ func (a *audit) checkMessageUsage(r *messageRule, key string, rows []server.Hist
 
 // checkMessageCounter leaves the bounds under faults and resets to requests, which have the same checks.
 func (a *audit) checkMessageCounter(r *messageRule, key string) {
-	if r.Delay > 0 || len(a.Faults) > 0 || len(a.resetsOf(&account{key: key})) > 0 {
+	if r.Delay > 0 || len(a.Faults) > 0 || len(a.resetsOf(&account{rule: new(rule), key: key})) > 0 {
 		return
 	}
-	spent, n := a.admitted(r, key, r), a.cluster.nodes[0]
+	spent, n := a.admitted(r, key, r), a.cluster.survivor()
 	if spent.low > r.Count {
 		a.report("limit: rule %s, key %s was served %v, want at most %d", r.Name, key, spent, r.Count)
 	}
@@ -271,8 +285,8 @@ func (a *audit) checkSocketEnd(e *socketEntry) {
 	}
 	switch {
 	case e.echoed == len(e.Messages), a.wasInterrupted(e), hadOutage && e.received.messages == 0 && e.closeCode == 0:
-	case e.closeCode == policyViolation && (slices.ContainsFunc(a.MessageRules, mayDeny) || a.meetsLoss(e.asRequest())):
-	case e.closeCode == tryAgainLater && a.FailClosed && a.meetsFailover(e.asRequest()):
+	case e.closeCode == policyViolation && (slices.ContainsFunc(a.MessageRules, mayDeny) || a.mayGetShare(e.asRequest()) || a.meetsFault(e, a.meetsLoss)):
+	case e.closeCode == tryAgainLater && a.FailClosed && a.meetsFault(e, a.mayLackHolder):
 	default:
 		a.report("socket: %+v got %d messages back, and the close code %d", e.socket, e.echoed, e.closeCode)
 	}

@@ -35,7 +35,7 @@ func (a *audit) allowed(e *entry) span {
 	switch {
 	case e.wasServed:
 		return exactly(1)
-	case a.wasUndecided(e):
+	case a.failedClosed(e):
 		return span{0, 1} // an outage of the backend has the same status
 	case e.isUnknown() || a.mayBeBlocked(e): // a block can end a request on its way to the backend
 		return span{0, 1}
@@ -50,6 +50,9 @@ func (r *rule) reserved() int {
 	if r.NoReserve {
 		return 0
 	}
+	if r.Item != nil {
+		return r.Item.Hits
+	}
 	if r.BySize {
 		return maxBody + 1
 	}
@@ -63,6 +66,8 @@ func (r *rule) answered(status, cost int) int {
 		return 0
 	case r.BySize:
 		return uploadSize
+	case r.Item != nil:
+		return r.Item.Hits
 	case r.Estimate > 0 && cost > 0:
 		return cost
 	}
@@ -78,8 +83,8 @@ func (a *audit) cost(r *rule, e *entry) span {
 		abandoned.high = uploadSize
 	}
 	// Without the report of its response's start, a ticket's node takes the client to have left before.
-	mayLoseStart := e.Ticketed && e.ClientLeaves != "" && a.meetsLoss(e)
-	if ((e.Embedded && e.ClientLeaves == atAnyTime) || mayLoseStart) && r.Estimate > 0 && e.Cost > 0 {
+	mayLoseStart := e.ClientLeaves != "" && a.mayLoseReport(e)
+	if ((e.Door.isMiddleware() && e.ClientLeaves == atAnyTime) || mayLoseStart) && r.Estimate > 0 && e.Cost > 0 {
 		// It counts whatever its status, and the middleware still sees the cost that the handler reports.
 		abandoned = abandoned.or(exactly(e.Cost))
 	}
@@ -88,19 +93,25 @@ func (a *audit) cost(r *rule, e *entry) span {
 		answered = exactly(r.answered(http.StatusBadGateway, 0))
 	}
 	switch {
-	case a.wasUndecided(e):
+	case a.diedWithNode(e) && !e.wasServed:
+		return exactly(0).or(abandoned)
+	case a.failedClosed(e):
 		return exactly(0)
 	case !e.wasServed && a.allowed(e).low != a.allowed(e).high:
 		return exactly(0).or(abandoned)
 	case !e.wasServed:
 		return exactly(0)
+	case a.diedWithNode(e):
+		return answered.or(abandoned).or(exactly(r.reserved()))
 	case e.ClientLeaves == beforeResponse:
+		return abandoned
+	case e.wasCanceled && e.ClientLeaves == "": // nothing but a block does that
 		return abandoned
 	case e.ClientLeaves == atAnyTime && e.status == 0, a.mayBeBlocked(e) && !e.complete, a.mayBeBlocked(e) && e.status != e.Status:
 		return answered.or(abandoned)
 	case mayLoseStart:
 		return answered.or(abandoned)
-	case a.mayBeBlocked(e) && e.Embedded: // a handler that is canceled before it writes responds with 200
+	case a.mayBeBlocked(e) && e.Door.isMiddleware(): // the block may come between its last work and its response
 		return answered.or(abandoned)
 	}
 	return answered
@@ -113,6 +124,8 @@ func (a *audit) estimated(c *account) (hits span) {
 	}
 	for _, e := range c.entries {
 		switch cost := a.cost(c.rule, e); {
+		case a.mayBeUnreported(e):
+			hits = hits.plus(exactly(0).or(cost))
 		case e.Cost == 0:
 			hits = hits.plus(cost)
 		case e.ClientLeaves != "" || e.BackendFails != "" || a.mayBeBlocked(e):

@@ -2,6 +2,6 @@
 
 package ledger
 
-// Under the race detector a simulation has one processor and takes ten times as long, so fewer random
-// scenarios run by default. The stored scenarios and those with faults all run.
-func init() { *seeds = 4 }
+// Under the race detector a simulation has one processor and takes more than ten times as long. So fewer
+// random scenarios run, and only some of the faults.
+func init() { raceDetector, *seeds = true, 4 }

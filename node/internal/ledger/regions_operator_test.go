@@ -59,6 +59,7 @@ func (w *world) operate(index int, method, route string, in, out any) {
 }
 
 func TestRegionsFollowDirectChecks(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		w := startWorld(t, 2, 2, regionPolicy, http.NotFoundHandler(), "")
@@ -111,6 +112,7 @@ func TestRegionsFollowDirectChecks(t *testing.T) {
 }
 
 func TestRegionsNameAMemberWithOtherSettings(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		w := startWorld(t, 2, 2, regionPolicy, http.NotFoundHandler(), "")
@@ -206,6 +208,7 @@ func TestRegionsCatchUp(t *testing.T) {
 
 // Hits from before a reset must not arrive after it, also if they were on their way when the link was cut.
 func TestRegionsForgetWhatWasReset(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		w := startWorld(t, 3, 1, regionPolicy, http.NotFoundHandler(), "")
@@ -227,6 +230,7 @@ func TestRegionsForgetWhatWasReset(t *testing.T) {
 }
 
 func TestRegionsNameALostHistory(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		time.Sleep(12 * time.Hour)

@@ -70,6 +70,9 @@ func TestRegions(t *testing.T) {
 	for i, f := range regionFaults {
 		for seed := *firstSeed; seed < *firstSeed+uint64(*regionSeeds); seed++ {
 			t.Run(fmt.Sprint(f.name, "/seed=", seed), func(t *testing.T) {
+				if !f.isPrompt {
+					skipUnderRace(t)
+				}
 				t.Parallel()
 				bubble.Test(t, func(t *testing.T) { runRegions(t, &f, rand.New(rand.NewPCG(seed, uint64(100+i)))) })
 			})
@@ -80,7 +83,7 @@ func TestRegions(t *testing.T) {
 // generateForRegions draws a scenario without operators, and the names of its local rules.
 func generateForRegions(random *rand.Rand) (s *scenario, local []string) {
 	g := generator{random}
-	s = generate(g.Uint64())
+	s = g.scenario(proxyDoor, proxyDoor, embeddedDoor)
 	s.Nodes, s.Events, s.Sockets, s.MessageRules = len(regionNames), nil, nil, nil
 	for i := range s.Rules {
 		if g.oneIn(5) {
@@ -92,8 +95,13 @@ func generateForRegions(random *rand.Rand) (s *scenario, local []string) {
 	for at := 0; at < trafficTime; at += g.between(20, 300) {
 		s.Requests = append(s.Requests, request{At: millis(at), Path: "/roaming", IP: g.ip(), User: "u0", Status: 200})
 	}
+	// Most of these requests pass one rule and fail the other, which must cost them nothing anywhere.
+	s.Rules = append(s.Rules, rule{Name: "wide", Path: "/pair", Key: "user", Count: 50}, rule{Name: "narrow", Path: "/pair", Key: "ip", Count: 1})
+	for range 12 {
+		s.Requests = append(s.Requests, request{Path: "/pair", IP: "198.51.100.1", User: "u0", Status: 200})
+	}
 	for i := range s.Requests {
-		s.Requests[i].Node, s.Requests[i].Ticketed = g.IntN(s.Nodes), false
+		s.Requests[i].Node = g.IntN(s.Nodes)
 	}
 	return s, local
 }
@@ -118,16 +126,13 @@ func runRegions(t *testing.T, f *regionFault, random *rand.Rand) {
 	}
 	clients.Wait()
 	time.Sleep(5 * time.Second) // the requests that their clients have left end too
-	if f.crashes {
-		s.Faults = []fault{{At: millis(b.now().Milliseconds()), Class: crash}}
-	}
 	if f.after != nil {
 		f.after(w, random)
 	}
 	time.Sleep(healTime)
 	b.note(func() {})
 
-	a := &audit{scenario: s, book: b, cluster: w.cluster}
+	a := &audit{scenario: s, book: b, cluster: w.cluster, hasRegions: true, mayHaveGaps: f.crashes}
 	accounts := a.accounts()
 	a.checkUsage(accounts)
 	for _, c := range accounts {

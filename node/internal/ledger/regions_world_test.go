@@ -105,19 +105,12 @@ func startWorld(t *testing.T, regions, nodesEach int, policy string, backend htt
 		w.mu.Lock()
 		w.nodes = append(w.nodes, n)
 		w.mu.Unlock()
-		limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: regionLog(n.ip), MaxBody: maxBody})
-		w.serve(n.address(embeddedPort), authenticate(limited(backend)))
+		limited := middleware.With(middleware.Config{Checker: n.Server, Policies: n.Policies, Log: logOf(n.ip), MaxBody: maxBody})
+		w.serve(n.address(ports[embeddedDoor]), authenticate(limited(backend)))
 		time.Sleep(time.Millisecond) // start IDs are times
 	}
 	time.Sleep(warmUp)
 	return w
-}
-
-func regionLog(ip string) *slog.Logger {
-	if *showLogs {
-		return slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", ip)
-	}
-	return slog.New(slog.DiscardHandler)
 }
 
 func (w *world) start(index int) *node {
@@ -125,10 +118,10 @@ func (w *world) start(index int) *node {
 	host := w.network.Host(n.ip)
 	c := w.config
 	c.Name, c.Region = fmt.Sprintf("n%d", index/w.regions), regionNames[region]
-	c.Network, c.Bind, c.AdminBind, c.Log = host, n.ip, n.ip, regionLog(n.ip)
+	c.Network, c.Bind, c.AdminBind, c.Log = host, n.ip, n.ip, logOf(n.ip)
 	c.Join, c.Secret = []string{fmt.Sprintf("192.0.2.%d", region+1)}, []byte("the secret of region "+c.Region)
 	c.Proxy = &proxy.Config{
-		Listen: n.address(proxyPort), Backends: []string{backendAddress},
+		Listen: n.address(ports[proxyDoor]), Backends: []string{backendAddress},
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return host.Dial(ctx, address) },
 	}
 	if c.Data != "" {
@@ -251,13 +244,7 @@ func (w *world) call(n *node, offset int, method, route string, in, out any) {
 	}
 }
 
-// stop ends all nodes at once, because each may wait for the others.
 func (w *world) stop() {
-	var all sync.WaitGroup
-	for _, n := range slices.Clone(w.nodes) {
-		all.Go(func() { n.close() })
-	}
-	all.Wait()
 	w.cluster.stop()
 	time.Sleep(time.Minute) // goroutines of libraries sleep before they notice the stop
 }

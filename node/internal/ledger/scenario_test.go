@@ -15,6 +15,8 @@ func (m millis) duration() time.Duration { return time.Duration(m) * time.Millis
 type scenario struct {
 	Nodes   int    `json:"nodes"`
 	Latency millis `json:"latency,omitempty"` // the longest one-way delay
+	// Steady gives every packet that delay, so that a fault can be aimed between two messages.
+	Steady bool `json:"steady,omitempty"`
 	// Midnight is when the day ends, after the start of the requests. 0 means never.
 	Midnight     millis        `json:"midnight,omitempty"`
 	Rules        []rule        `json:"rules"`
@@ -22,8 +24,7 @@ type scenario struct {
 	Events       []event       `json:"events,omitempty"`
 	MessageRules []messageRule `json:"message_rules,omitempty"`
 	Sockets      []socket      `json:"sockets,omitempty"`
-	// Faults do not overlap. With faults, a concurrency slot lasts ten minutes, so that a leaked one
-	// is still there for the audit.
+	// Faults are of one class, at one node, and do not overlap.
 	Faults     []fault `json:"faults,omitempty"`
 	FailClosed bool    `json:"fail_closed,omitempty"` // failure_mode is deny
 	OnSplit    string  `json:"on_split,omitempty"`
@@ -44,23 +45,63 @@ type rule struct {
 	BySize     bool   `json:"by_size,omitempty"`  // a request costs the bytes of its upload
 	Delay      millis `json:"delay,omitempty"`    // if set, Count is a rate per second
 	Shadow     bool   `json:"shadow,omitempty"`
+	// Renews makes a slot last so briefly that a stream must renew it. Otherwise a leaked slot is still
+	// there for the audit.
+	Renews bool `json:"renews,omitempty"`
+	// Item is set if the rule is in no policy. Its requests then go through gubernatorDoor.
+	Item *item `json:"item,omitempty"`
+}
+
+// slotTime returns the max of the rule's concurrency limit.
+func (r *rule) slotTime() time.Duration {
+	if r.Renews {
+		return 5 * time.Second
+	}
+	return 10 * time.Minute
+}
+
+// A door is the way in which a request meets Stint.
+type door string
+
+const (
+	proxyDoor    door = ""
+	embeddedDoor door = "embedded" // the Go middleware on a node
+	wrappedDoor  door = "wrapped"  // the same, behind a Checker that passes only Check on
+	// clientDoor is the Go middleware on the Go client. It has its own counters, so all requests of a path
+	// use it, or none.
+	clientDoor     door = "client"
+	ticketDoor     door = "ticket"     // middleware that calls /v1/begin and /v1/end
+	checkDoor      door = "check"      // an application that calls /v1/check with wait_ms, and cannot settle
+	gubernatorDoor door = "gubernator" // an application that calls GetRateLimits
+)
+
+// isMiddleware reports whether the backend runs in the process that reports its response.
+func (d door) isMiddleware() bool {
+	return d == embeddedDoor || d == wrappedDoor || d == clientDoor || d == ticketDoor
+}
+
+// rulesOf returns the rules of a path.
+func (s *scenario) rulesOf(path string) (rules []*rule) {
+	for i := range s.Rules {
+		if s.Rules[i].Path == path {
+			rules = append(rules, &s.Rules[i])
+		}
+	}
+	return rules
 }
 
 // A request is what one client sends, and how the client and the backend behave.
 type request struct {
-	At       millis `json:"at"`
-	Node     int    `json:"node"`
-	Embedded bool   `json:"embedded,omitempty"` // through the Go middleware instead of the proxy
-	// Ticketed makes that middleware use /v1/begin at its node, and /v1/end at the next.
-	Ticketed bool `json:"ticketed,omitempty"`
-	// SignedIn makes the application supply the user to that middleware, beside a forged header.
-	SignedIn bool `json:"signed_in,omitempty"`
-	// Waits makes the application ask /v1/check itself, with this wait_ms. It cannot settle.
-	Waits   millis `json:"waits,omitempty"`
-	Path    string `json:"path"`
-	IP      string `json:"ip"`
-	User    string `json:"user"`
-	Uploads bool   `json:"uploads,omitempty"` // it has a chunked body of uploadSize
+	At   millis `json:"at"`
+	Node int    `json:"node"`
+	Door door   `json:"door,omitempty"`
+	// SignedIn makes the application supply the user to its middleware, beside a forged header.
+	SignedIn bool   `json:"signed_in,omitempty"`
+	Waits    millis `json:"waits,omitempty"` // the wait_ms of checkDoor
+	Path     string `json:"path"`
+	IP       string `json:"ip"`
+	User     string `json:"user"`
+	Uploads  bool   `json:"uploads,omitempty"` // it has a chunked body of uploadSize
 
 	Status int    `json:"status"`
 	Cost   int    `json:"cost,omitempty"`
@@ -122,7 +163,9 @@ func (s *scenario) policy(version int) string {
 	b.WriteString("name: ledger\nclient_ip: { trusted_proxies: [] }\nattributes: { user: { header: X-User } }\nrules:\n")
 	fmt.Fprintf(&b, "  unused: { match: /unused, key: [user], limits: %d/1h }\n", version+1)
 	for _, r := range s.Rules {
-		fmt.Fprintf(&b, "  %s: { %s }\n", r.Name, strings.Join(r.fields(s), ", "))
+		if r.Item == nil {
+			fmt.Fprintf(&b, "  %s: { %s }\n", r.Name, strings.Join(r.fields(s), ", "))
+		}
 	}
 	s.writeMessageRules(&b)
 	return b.String()
@@ -137,11 +180,7 @@ func (r *rule) fields(s *scenario) []string {
 		limits = fmt.Sprintf("%d/1s token_bucket", r.Count)
 	}
 	if r.Concurrent > 0 {
-		lasts := "5s"
-		if len(s.Faults) > 0 {
-			lasts = "10m"
-		}
-		limits += fmt.Sprintf(", %d concurrent max=%s", r.Concurrent, lasts)
+		limits += fmt.Sprintf(", %d concurrent max=%ds", r.Concurrent, r.slotTime()/time.Second)
 	}
 	fields := []string{"match: " + r.Path, "key: [" + r.Key + "]", "limits: [" + limits + "]"}
 	add := func(applies bool, field string) {

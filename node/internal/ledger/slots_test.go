@@ -22,7 +22,7 @@ const (
 client_ip: { trusted_proxies: [] }
 attributes: { user: { header: X-User } }
 rules:
-  streams: { match: /stream, key: [user], limits: [1000/1h, 1 concurrent max=1h] }
+  streams: { match: /stream, key: [user], limits: [1000/1h, 1 concurrent max=1h], failure_mode: deny }
 `
 	// streamTime is longer than any slot lasts without a renewal, unless it lasts for max.
 	streamTime millis = 80_000
@@ -40,7 +40,7 @@ func withStreams(t *testing.T, s *scenario, node int, test func(*testing.T, *slo
 	var requests []request
 	for i := range 36 {
 		requests = append(requests, request{
-			Node: node, Embedded: i%3 > 0, Ticketed: i%3 == 2,
+			Node: node, Door: []door{proxyDoor, embeddedDoor, ticketDoor}[i%3],
 			Path: "/stream", IP: "198.51.100.1", User: fmt.Sprint("u", i), Status: http.StatusOK, Stream: streamTime,
 		})
 	}
@@ -88,8 +88,14 @@ func (r *slotRun) sleepUntil(at time.Duration) { time.Sleep(at - r.book.now()) }
 func TestARunningStreamKeepsItsSlot(t *testing.T) {
 	for _, class := range []faultClass{partition, join, leave, stall, crash} {
 		t.Run(string(class), func(t *testing.T) {
+			if class != partition {
+				skipUnderRace(t)
+			}
 			t.Parallel()
 			f := fault{Class: class, Node: 2, Peer: 1, For: 5000}
+			if class == crash {
+				f.Node = 1
+			}
 			s := &scenario{Nodes: 3, Faults: []fault{f}}
 			withStreams(t, s, 2, func(t *testing.T, r *slotRun) {
 				r.sleepUntil(12 * time.Second)
@@ -98,8 +104,8 @@ func TestARunningStreamKeepsItsSlot(t *testing.T) {
 				r.wantTaken("before the streams end", func(*entry) bool { return true })
 				r.clients.Wait()
 				for _, e := range r.book.entries {
-					if !e.complete {
-						t.Errorf("%+v was cut after %v", e.request, e.ended)
+					if !e.complete || e.wasSlotLost {
+						t.Errorf("%+v ended after %v, complete: %v, slot lost: %v", e.request, e.ended, e.complete, e.wasSlotLost)
 					}
 				}
 				time.Sleep(time.Second)
@@ -111,6 +117,7 @@ func TestARunningStreamKeepsItsSlot(t *testing.T) {
 
 // The machine dies with the applications on it. Others have begun a request or a job there, and live on.
 func TestOnlyTheSlotsOfTheDeadAreFreeAMinuteAfterACrash(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	s := &scenario{Nodes: 3}
 	withStreams(t, s, 2, func(t *testing.T, r *slotRun) {
@@ -134,7 +141,7 @@ func TestOnlyTheSlotsOfTheDeadAreFreeAMinuteAfterACrash(t *testing.T) {
 		time.Sleep(time.Second)
 
 		crashed := r.book.now()
-		r.clients.Go(func() { r.inject(s, fault{Class: crash}) }) // of the last node
+		r.clients.Go(func() { r.inject(s, fault{Class: crash, Node: 2}) })
 		time.Sleep(time.Second)
 		for i := range 3 {
 			var ended struct{ Results []ticket.Result }
@@ -159,6 +166,7 @@ func TestOnlyTheSlotsOfTheDeadAreFreeAMinuteAfterACrash(t *testing.T) {
 }
 
 func TestAResetFreesSlotsOnlyOnRequestAndForGood(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	withStreams(t, &scenario{Nodes: 3}, 2, func(t *testing.T, r *slotRun) {
 		isFreed := func(e *entry) bool { return len(e.User) == 2 }
@@ -170,7 +178,7 @@ func TestAResetFreesSlotsOnlyOnRequestAndForGood(t *testing.T) {
 		r.wantTaken("after a renewal", func(e *entry) bool { return !isFreed(e) })
 		r.clients.Wait()
 		for _, e := range r.book.entries {
-			if isCut := isFreed(e) && !e.Ticketed; e.complete == isCut { // an application is only told
+			if isCut := isFreed(e) && e.Door != ticketDoor; e.complete == isCut { // an application is only told
 				t.Errorf("%+v is complete: %v, want %v", e.request, e.complete, !isCut)
 			}
 		}

@@ -8,23 +8,40 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport/ticket"
 	"github.com/stint-limiter/stint/transport/ticket/tickettest"
 )
 
 // fasthttp's first response starts a goroutine that never ends, so it must not be in a bubble.
 func init() { new(fasthttp.ResponseHeader).Header() }
 
-// serveTicketed puts middleware before the backend, beside each of the first nodes. Every second
-// one returns its tickets to another node, which has to relay them.
-func (c *cluster) serveTicketed(nodes int, backend http.Handler) {
-	for i, n := range c.nodes[:nodes] {
-		c.serve(n.address(ticketedPort), authenticate(tickettest.Middleware(c.poster(n), c.poster(c.nodes[i-i%2]), backend)))
-	}
+// reportsTo returns the node to which the application at a node reports. Every second one uses another
+// node, which has to relay its tickets.
+func reportsTo(index int) int { return index - index%2 }
+
+// ticketed returns the backend behind middleware that begins its requests at a node.
+func (c *cluster) ticketed(index int) http.Handler {
+	n := c.nodes[index]
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		e := c.book.entryOf(r.Header.Get)
+		report := func(path string, in, out any) error {
+			if n.hasCrashed.Load() {
+				return net.ErrClosed // the application has died too
+			}
+			err := c.post(context.Background(), c.nodes[c.running(reportsTo(index))], path, in, out)
+			if ended, ok := out.(*map[string][]ticket.Result); ok && err == nil && (*ended)["results"][0].SlotLost {
+				c.book.note(func() { e.wasSlotLost = true })
+			}
+			return err
+		}
+		tickettest.Middleware(c.poster(n), report, c.book).ServeHTTP(w, r)
+	})
 }
 
 func (c *cluster) poster(n *node) tickettest.Post {

@@ -19,7 +19,7 @@ type entry struct {
 	request
 	arrived chan struct{} // closed when the backend has the request
 
-	// The client writes these fields.
+	// The client writes these fields. It also changes Node, if that has crashed.
 	sent, ended time.Duration
 	status      int  // of the response; 0 if none arrived
 	complete    bool // the whole response arrived
@@ -27,18 +27,34 @@ type entry struct {
 	// The backend writes these fields.
 	served, finished time.Duration
 	wasServed        bool
+	wasCanceled      bool // before its response began
+
+	// The doors write these fields, from what Stint tells an application or its tracer.
+	wasUnavailable bool // the verdict had via=unavailable
+	wasSlotLost    bool // a report of its ticket got slot_lost
 }
 
 // A book is the ledger of one run.
 type book struct {
-	start   time.Time
-	entries []*entry
-	sockets []*socketEntry
-	backend sync.Mutex // protects the backend's fields
+	start    time.Time
+	entries  []*entry
+	sockets  []*socketEntry
+	commands map[event]command
+	backend  sync.Mutex // protects commands, and the fields of the backend and the doors
+}
+
+// A command is what the operator saw of a reset or a block.
+type command struct {
+	returned  time.Duration
+	hasFailed bool
+}
+
+func (b *book) noteCommand(e event, ok bool) {
+	b.note(func() { b.commands[e] = command{b.now(), !ok} })
 }
 
 func newBook(requests []request) *book {
-	b := new(book)
+	b := &book{commands: map[event]command{}}
 	for _, q := range requests {
 		b.entries = append(b.entries, &entry{request: q, arrived: make(chan struct{})})
 	}
@@ -47,6 +63,17 @@ func newBook(requests []request) *book {
 
 func (b *book) now() time.Duration { return time.Since(b.start) }
 
+const entryHeader = "x-entry"
+
+// entryOf returns the entry of the request that has these headers, or nil.
+func (b *book) entryOf(header func(name string) string) *entry {
+	index, err := strconv.Atoi(header(entryHeader))
+	if err != nil {
+		return nil
+	}
+	return b.entries[index]
+}
+
 // send is the client of one entry.
 func (b *book) send(c *cluster, index int) {
 	e := b.entries[index]
@@ -54,16 +81,8 @@ func (b *book) send(c *cluster, index int) {
 	e.sent = b.now()
 	defer func() { e.ended = b.now() }()
 
-	address := c.nodes[e.Node].address(proxyPort)
-	if e.Embedded {
-		address = c.nodes[e.Node].address(embeddedPort)
-	}
-	if e.Ticketed {
-		address = c.nodes[e.Node].address(ticketedPort)
-	}
-	if e.Waits > 0 {
-		address = c.nodes[e.Node].address(waitingPort)
-	}
+	e.Node = c.running(e.Node)
+	address := c.addressOf(e.Door, e.Node)
 	conn, err := c.network.Host(e.IP).Dial(context.Background(), address)
 	if err != nil {
 		return
@@ -74,13 +93,10 @@ func (b *book) send(c *cluster, index int) {
 		request.Body, request.ContentLength = io.NopCloser(strings.NewReader(strings.Repeat("x", uploadSize))), -1
 	}
 	request.Header.Set("X-User", e.User)
-	if e.SignedIn && (e.Embedded || e.Ticketed) && e.Waits == 0 {
+	if e.SignedIn && e.Door.isMiddleware() {
 		signIn(request, e.User)
 	}
-	request.Header.Set("X-Entry", strconv.Itoa(index))
-	if e.Waits > 0 {
-		request.Header.Set(waitHeader, strconv.Itoa(int(e.Waits)))
-	}
+	request.Header.Set(entryHeader, strconv.Itoa(index))
 	if e.Stream > 0 {
 		request.Header.Set("Accept", "text/event-stream")
 	}
@@ -125,11 +141,10 @@ func (b *book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		b.serveSocket(w, r)
 		return
 	}
-	index, err := strconv.Atoi(r.Header.Get("X-Entry"))
-	if err != nil {
+	e := b.entryOf(r.Header.Get)
+	if e == nil {
 		return // a health check
 	}
-	e := b.entries[index]
 	io.Copy(io.Discard, r.Body)
 	b.note(func() { e.wasServed, e.served = true, b.now() })
 	defer b.note(func() { e.finished = b.now() })
@@ -140,6 +155,7 @@ func (b *book) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		think += time.Second // so that the client is gone for certain
 	}
 	if !work(r.Context(), think) {
+		b.note(func() { e.wasCanceled = true })
 		return
 	}
 	if e.BackendFails == beforeResponse {

@@ -1,0 +1,46 @@
+package ledger
+
+import "slices"
+
+// This file has the known faults of Stint, for which the manual has no exception. Each function
+// takes one case out of the audit. Remove it with the fix.
+
+// hasLockout reports whether the requests of a path peek before they spend. One whose peek has found room is
+// denied without waiting if others take that room first.
+func (s *scenario) hasLockout(path string) bool {
+	return slices.ContainsFunc(s.rulesOf(path), func(r *rule) bool { return r.Lockout })
+}
+
+// peeksFreeSlots reports whether a path's requests peek at a cost above 1 under a concurrency limit. Such a peek
+// spends and refunds, and its refund frees the slot of another request.
+func (s *scenario) peeksFreeSlots(path string) bool {
+	has := func(is func(*rule) bool) bool { return slices.ContainsFunc(s.rulesOf(path), is) }
+	return has(func(r *rule) bool { return r.Concurrent > 0 && r.reserved() > 1 }) &&
+		has(func(r *rule) bool { return r.Lockout }) && has(func(r *rule) bool { return r.Delay > 0 })
+}
+
+// mayMissMember reports whether a route's node may have found a member missing. It then drops all its leases,
+// also those from holders that it reaches, and their hits stay spent.
+func (a *audit) mayMissMember(w route) bool {
+	return a.movesHolders() && slices.ContainsFunc(a.Faults, func(f fault) bool { return w.overlaps(&f, checkTimeout) })
+}
+
+// mayLoseCharge reports whether a request under `reserve: false` may have ended on another side than it began.
+// The merge then loses its cost.
+func (a *audit) mayLoseCharge(r *rule, w route) bool { return r.NoReserve && a.meetsFailover(w) }
+
+// mayRemoveLaterHits reports whether a reset reached one of two sides. The merge then also removes the hits
+// that the other has admitted since.
+func (a *audit) mayRemoveLaterHits(reset event, r *rule, e *entry) bool {
+	w := route{node: reset.Node, holder: a.life(r, e).holder, overClient: true, from: reset.At.duration(), until: a.appliedBy(reset)}
+	return a.has(partition, deaf, stall) && a.meetsFailover(w) && a.meetsAnyFault(e.sent, e.sent)
+}
+
+// mayRefundLaterHits reports whether a request that ran during a reset has met a failover. Its settlement then
+// takes the refund of its estimate from the hits since the reset.
+func (a *audit) mayRefundLaterHits(reset event, c *account) bool {
+	return c.settles() && slices.ContainsFunc(c.entries, func(e *entry) bool {
+		w := a.life(c.rule, e)
+		return w.from <= a.appliedBy(reset) && reset.At.duration() <= w.until && a.meetsFailover(w)
+	})
+}

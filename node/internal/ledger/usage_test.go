@@ -1,0 +1,117 @@
+package ledger
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/server"
+	"github.com/stint-limiter/stint/transport"
+)
+
+// This file audits the usage report.
+
+// checkUsage compares the sum of the daily rows with the ledger.
+func (a *audit) checkUsage(accounts []*account) {
+	query := server.HistoryQuery{From: a.start.Add(-time.Hour), To: time.Now().Add(time.Hour), Each: true, Unit: server.HistoryDay}
+	report := a.cluster.survivor().History(context.Background(), &query)
+	var rows []server.HistoryRow
+	for _, period := range report.Periods {
+		rows = append(rows, period.Entries...)
+	}
+	isShort := false
+	for _, c := range accounts {
+		got := c.usageIn(rows)
+		a.checkAllowedUsage(c, got)
+		isShort = isShort || (got.allowed < a.servedByNodes(c) && !a.isBookedByCheck(c))
+	}
+	a.checkGaps(&report, isShort)
+	a.checkDeniedUsage(accounts, rows)
+	a.checkMessages(rows)
+}
+
+// servedByNodes returns how many of an account's served requests some node must have known of.
+func (a *audit) servedByNodes(c *account) (n int) {
+	for _, e := range c.entries {
+		if a.wasServedAlive(e) && (e.Door != clientDoor || !a.mayBeUnreported(e)) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkGaps requires that only a crashed node has a gap, and that it has one if requests are missing.
+func (a *audit) checkGaps(report *server.HistoryResult, isShort bool) {
+	if isShort && report.Complete {
+		a.report("usage: the report lacks requests that were served, and names no gap")
+	}
+	for _, gap := range report.Gaps {
+		hasCrashed := slices.ContainsFunc(a.cluster.nodes, func(n *node) bool { return n.Name() == gap.Node && n.hasCrashed.Load() })
+		if !hasCrashed && !a.mayHaveGaps && !(gap.Node == "" && a.mayLeaveUnsettled()) {
+			a.report("usage: the report has the gap %+v, want none", gap)
+		}
+	}
+}
+
+// usage is the sum of an account's rows.
+type usage struct{ allowed, denied, hits, estimated int }
+
+func (c *account) usageIn(rows []server.HistoryRow) (sum usage) {
+	name, key := c.Name, c.key
+	if c.Item != nil {
+		name, key = transport.Inline, c.counterKey(&c.entries[0].request)
+	}
+	for _, row := range rows {
+		if row.Rule.Rule == name && row.Key == key {
+			sum.allowed += int(row.Allowed)
+			sum.denied += int(row.Denied)
+			sum.hits += int(row.Hits)
+			sum.estimated += int(row.Estimated)
+		}
+	}
+	return sum
+}
+
+func (a *audit) checkAllowedUsage(c *account, got usage) {
+	var allowed, hits span
+	for _, e := range c.entries {
+		allowed, hits = allowed.plus(a.reported(e, a.allowed(e))), hits.plus(a.reported(e, a.cost(c.rule, e)))
+	}
+	if a.mayDrain(c) {
+		hits.high += c.Count
+	}
+	if a.isBookedByCheck(c) {
+		allowed.high, hits = math.MaxInt, span{0, math.MaxInt}
+		if c.Shadow { // a client sends it as a limit of its own, which denies
+			allowed.low = 0
+		}
+	} else if want := a.estimated(c); !want.has(got.estimated) {
+		a.report("usage: %v has %d estimated hits, want %v", c, got.estimated, want)
+	}
+	if !allowed.has(got.allowed) || !hits.has(got.hits) {
+		a.report("usage: %v has %d allowed and %d hits, want %v and %v", c, got.allowed, got.hits, allowed, hits)
+	}
+}
+
+// checkDeniedUsage compares the denials of each path. Several of its rules may deny one request.
+func (a *audit) checkDeniedUsage(accounts []*account, rows []server.HistoryRow) {
+	got, want := map[string]int{}, map[string]span{}
+	for _, c := range accounts {
+		got[c.Path] += c.usageIn(rows).denied
+	}
+	for _, e := range a.entries {
+		allowed := a.allowed(e)
+		want[e.Path] = want[e.Path].plus(a.reported(e, span{1 - allowed.high, (1 - allowed.low) * len(a.rulesOf(e.Path))}))
+	}
+	for _, c := range accounts {
+		if a.isBookedByCheck(c) {
+			delete(want, c.Path)
+		}
+	}
+	for path, want := range want {
+		if !want.has(got[path]) {
+			a.report("usage: the rules of %s have %d denied, want %v", path, got[path], want)
+		}
+	}
+}
