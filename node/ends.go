@@ -25,6 +25,7 @@ func (n *Node) keepEnd(now bucket.Instant, c *transport.Check, d *transport.Deci
 	switch {
 	case d.Via == transport.ViaUnavailable:
 		n.ends.Keep(time.Now(), c)
+		d.KeepsEnds = true
 	case c.Op == bucket.Settle && d.Holder != n.cfg.Name && d.Holder != "":
 		n.contacts.get(d.Holder).recentEnds.Add(now, c)
 	}

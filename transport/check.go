@@ -169,6 +169,12 @@ type Decision struct {
 	Via Via
 	// Blocked means that an operator has blocked the caller. No limit was checked.
 	Blocked bool
+	// KeepsEnds comes with ViaUnavailable for the check of a job. It means that the Checker delivers the
+	// job's end in the background, so that it need not be sent again. It also means that an Undo is safe
+	// whether or not the reservation has arrived.
+	//
+	// Unstable: exported for Stint's own packages.
+	KeepsEnds bool
 	// Epoch and Holder identify the node that decided. They are used by explain and by refunds.
 	// Holder is empty if no node decided.
 	Epoch  uint64
@@ -193,6 +199,11 @@ type Request struct {
 	Undo bool
 	// Waits indicates that the caller will retry a denied check, so a node does not record a denial.
 	Waits bool
+	// Source is set by Stint's integrations, which record whole requests. A Checker that wraps another
+	// should pass on the Request itself, or a copy of it. Otherwise usage counts each check as a request.
+	//
+	// Unstable: exported for Stint's own packages.
+	Source Source
 }
 
 // A Checker decides checks. It can be a node, a client of a cluster, or a fake in a test. Every

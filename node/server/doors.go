@@ -61,6 +61,7 @@ func (d *doorSet) instrument(name string, c door.Config) door.Config {
 func (d *doorSet) routes() map[string]fasthttp.RequestHandler {
 	routes := map[string]fasthttp.RequestHandler{native.Path: d.check.Handle, forwardauth.Path: d.auth.Handle, openapi.Path: openapi.HandleChecks}
 	routes[wire.WakesPath] = d.check.HandleWakes
+	routes[wire.RecordsPath] = d.check.HandleRecords
 	maps.Copy(routes, d.begin.Routes())
 	if d.guber != nil {
 		maps.Copy(routes, d.guber.Routes())

@@ -45,6 +45,8 @@ func (c *Client) Check(r *transport.Request) {
 	r.Decisions = slices.Grow(r.Decisions[:0], len(r.Checks))[:len(r.Checks)]
 	deadline := int64(r.Deadline.Sub(c.startedAt))
 	k, now := c.getCall(), c.now()
+	isUnrecorded, wantsRecord := c.leavesUnrecorded(r)
+	hasSent := false
 	var held []int // indexes of the checks in k that have several parts, and so may need a refund
 	for i := range r.Checks {
 		check := &r.Checks[i]
@@ -56,7 +58,8 @@ func (c *Client) Check(r *transport.Request) {
 		// A check must not be sent before a possible refund of an earlier check with the same key.
 		full := len(k.items)+need > transport.MaxChecks || len(k.buf)+need*maxPlainCheckBytes > maxBatchBytes
 		if full || (len(held) > 0 && sharesKey(r, held, check)) {
-			k = c.flushCall(r, k, deadline)
+			hasSent = hasSent || len(k.items) > 0
+			k = c.flushCall(r, k, deadline, isUnrecorded)
 			now = c.now()
 			held = held[:0]
 		}
@@ -64,13 +67,13 @@ func (c *Client) Check(r *transport.Request) {
 		var known Decision
 		var is bool
 		if simple {
-			job, hits := c.jobOfCheck(check)
+			job, hits := c.jobOfCheck(check, isUnrecorded)
 			job.value, job.tenant = valueOf(check, check.Limits), c.tenantOf(check, check.Limits)
 			job.waiter = c.waiterOf(check, 1<<len(check.Limits)-1)
 			item := k.addCheck(c, check.Key, check.Limits, hits, check.Receipt, check.Hits > 0, job)
 			known, is = c.findDenial(k, item, now)
 		} else {
-			known, is = c.addParts(k, check, now)
+			known, is = c.addParts(k, check, isUnrecorded, now)
 		}
 		for j := first; j < len(k.items); j++ {
 			k.items[j].index = i
@@ -82,7 +85,11 @@ func (c *Client) Check(r *transport.Request) {
 			held = append(held, i)
 		}
 	}
-	c.putCall(c.flushCall(r, k, deadline))
+	hasSent = hasSent || len(k.items) > 0 // a cached denial costs the nodes nothing, not even a record
+	c.putCall(c.flushCall(r, k, deadline, isUnrecorded))
+	if wantsRecord && hasSent && c.isKnown(recordField) {
+		r.Source.Entrust(&c.records)
+	}
 }
 
 // sharesKey reports whether one of the held checks has the same key.
@@ -91,7 +98,7 @@ func sharesKey(r *transport.Request, held []int, check *transport.Check) bool {
 }
 
 // maxPlainCheckBytes is an upper bound on the bytes of a check with a key, limits, a tenant and a turn.
-const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + 192
+const maxPlainCheckBytes = 2*transport.MaxKey + 32 + transport.MaxLimits*(bucket.MaxLimitText+3) + 200
 
 // isSimple reports whether the API can express the check, so that it needs no parts.
 func isSimple(check *transport.Check) bool {
@@ -109,25 +116,14 @@ func isSimple(check *transport.Check) bool {
 
 // addParts adds a check as one part per rule. If a part has a cached denial, addParts stops and
 // returns it.
-func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Decision, is bool) {
+func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, now int64) (known Decision, is bool) {
 	var key []byte
-	for todo := uint64(1)<<len(check.Limits) - 1; todo != 0; {
-		first := &check.Limits[bits.TrailingZeros64(todo)]
-		p := part{shadow: first.Shadow}
-		var limits []transport.Limit
-		for rest := todo; rest != 0 && len(limits) < transport.MaxLimits; rest &= rest - 1 {
-			i := bits.TrailingZeros64(rest)
-			if l := &check.Limits[i]; l.Policy == first.Policy && l.Rule == first.Rule && l.Shadow == first.Shadow {
-				limits = append(limits, *l)
-				p.limits |= 1 << i
-			}
-		}
-		todo &^= p.limits
-		if p.shadow {
-			limits = withoutLockouts(limits)
-		}
-		key = appendRuleKey(key[:0], first, check.Key)
-		job, hits := c.jobOfCheck(check)
+	for todo := allLimits(check); todo != 0; {
+		p := part{limits: nextPart(check, todo)}
+		limits := limitsOfPart(check, p.limits)
+		todo, p.shadow = todo&^p.limits, limits[0].Shadow
+		key = appendRuleKey(key[:0], &limits[0], check.Key)
+		job, hits := c.jobOfCheck(check, isUnrecorded)
 		job.value, job.tenant = valueOf(check, limits), c.tenantOf(check, limits)
 		if !p.shadow {
 			job.waiter = c.waiterOf(check, p.limits)
@@ -135,7 +131,7 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		item := k.addCheck(c, key, limits, hits, check.Receipt, check.Hits > 0, job)
 		item.part = p
 		if check.Op == bucket.Undo {
-			if more := c.addRequestRefund(k, key, limits, check); more != nil {
+			if more := c.addRequestRefund(k, key, limits, check, isUnrecorded); more != nil {
 				more.part = p
 			}
 			continue
@@ -157,6 +153,35 @@ func (c *Client) addParts(k *call, check *transport.Check, now int64) (known Dec
 		}
 	}
 	return Decision{}, false
+}
+
+func isOnePart(check *transport.Check) bool {
+	return nextPart(check, allLimits(check)) == allLimits(check)
+}
+
+func allLimits(check *transport.Check) uint64 { return 1<<len(check.Limits) - 1 }
+
+// nextPart returns the limits that are sent together with the first of todo. Bit i stands for check.Limits[i].
+func nextPart(check *transport.Check, todo uint64) (limits uint64) {
+	first := &check.Limits[bits.TrailingZeros64(todo)]
+	for rest := todo; rest != 0 && bits.OnesCount64(limits) < transport.MaxLimits; rest &= rest - 1 {
+		i := bits.TrailingZeros64(rest)
+		if l := &check.Limits[i]; l.Policy == first.Policy && l.Rule == first.Rule && l.Shadow == first.Shadow {
+			limits |= 1 << i
+		}
+	}
+	return limits
+}
+
+// limitsOfPart returns the limits of a part as the nodes get them.
+func limitsOfPart(check *transport.Check, part uint64) (limits []transport.Limit) {
+	for rest := part; rest != 0; rest &= rest - 1 {
+		limits = append(limits, check.Limits[bits.TrailingZeros64(rest)])
+	}
+	if limits[0].Shadow {
+		return withoutLockouts(limits)
+	}
+	return limits
 }
 
 // mayBeOutlasted reports whether a limit outside a denied part may deny the check for longer.
@@ -184,7 +209,7 @@ func withoutLockouts(limits []transport.Limit) []transport.Limit {
 // addRequestRefund adds a check that refunds what a job spent under request limits, which settling
 // at 0 hits does not do. It returns nil if there are no such limits. The refund gets its own ID, so
 // that it is idempotent but not mistaken for a repeat of the job.
-func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, check *transport.Check) *item {
+func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit, check *transport.Check, isUnrecorded bool) *item {
 	var requests []transport.Limit
 	for _, l := range limits {
 		if l.Unit == bucket.Requests {
@@ -194,7 +219,7 @@ func (c *Client) addRequestRefund(k *call, key []byte, limits []transport.Limit,
 	if requests == nil {
 		return nil
 	}
-	refund := jobOf{numericID: max(^uint64(check.Job), 1), fromCaller: true, tenant: c.tenantOf(check, requests)}
+	refund := jobOf{numericID: max(^uint64(check.Job), 1), fromCaller: true, tenant: c.tenantOf(check, requests), isUnrecorded: isUnrecorded}
 	return k.addCheck(c, key, requests, -1, 0, false, refund)
 }
 
@@ -207,14 +232,14 @@ func appendRuleKey(b []byte, l *transport.Limit, key []byte) []byte {
 }
 
 // flushCall sends the checks of a call, writes their decisions into r, and returns an empty call.
-func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call {
+func (c *Client) flushCall(r *transport.Request, k *call, deadline int64, isUnrecorded bool) *call {
 	if len(k.items) == 0 {
 		return k
 	}
 	k.deadline = deadline
 	mine, err := c.roundTrip(context.Background(), k, c.now())
 	var back []transport.Check
-	isResent := err != nil && c.resendWithoutField(r, k, err)
+	isResent := err != nil && c.resendWithoutField(r, k, err, isUnrecorded)
 	for i := 0; i < len(k.items) && !isResent; {
 		of := k.items[i].index
 		n := 1
@@ -239,7 +264,7 @@ func (c *Client) flushCall(r *transport.Request, k *call, deadline int64) *call 
 		k = c.getCall()
 	}
 	if back != nil {
-		c.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Undo: true})
+		c.Check(&transport.Request{Checks: back, Deadline: transport.GiveBackBy(r.Deadline), Unrecorded: isUnrecorded, Undo: true})
 	}
 	return k
 }

@@ -104,7 +104,8 @@ type Client struct {
 	unknownUntil [newFields]atomic.Int64 // in client time; see fieldRetry
 	settling     atomic.Int32            // jobs pending in settleLater
 	listener     string                  // names this client in its turns and its polls for wakes
-	sleepers     sleepers.Set            // the waiters that expect a wake
+	records      recordSender
+	sleepers     sleepers.Set // the waiters that expect a wake
 
 	healthMu  sync.Mutex            // held while the state of a node changes
 	noNodeErr atomic.Pointer[Error] // cached error for when all nodes are down; reset when a node changes state
@@ -123,6 +124,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("create stint client: %w", err)
 	}
 	c := &Client{cfg: cfg, startedAt: time.Now(), limitCache: transport.NewLimitCache(), firstID: rand.Uint64()}
+	c.records.c, c.records.added, c.records.running = c, make(chan struct{}, 1), map[uint64][]byte{}
 	c.listener = fmt.Sprintf("%016x", rand.Uint64())
 	// The pool is per client because, under synctest, a call's channel works only in the bubble
 	// that created it.
@@ -210,10 +212,12 @@ func orDefault[T time.Duration | int](v, otherwise T) T {
 	return otherwise
 }
 
-// Close closes all connections and waits for the client's goroutines to exit. Calls in flight
-// return immediately with [ErrClosed], although a node may still count their checks. Close is
+// Close sends the middleware's last records, for at most Config.Timeout. It then closes all connections
+// and waits for the client's goroutines to exit. Calls in flight
+// return with [ErrClosed], although a node may still count their checks. Close is
 // idempotent and always returns nil.
 func (c *Client) Close() error {
+	c.records.flush()
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
@@ -263,12 +267,14 @@ type Stats struct {
 
 	Dials   uint64 // connections opened
 	Skipped uint64 // times a node was taken out of rotation: it failed or was shutting down
+
+	LostRecords uint64 // requests of the middleware that usage reports may lack, because no node took their records
 }
 
 type counters struct {
 	requests, checks, again, passed atomic.Uint64
 	failed, undecided, late, denied atomic.Uint64
-	dials, skipped                  atomic.Uint64
+	dials, skipped, lostRecords     atomic.Uint64
 }
 
 // Stats returns the client's counters.
@@ -277,6 +283,6 @@ func (c *Client) Stats() Stats {
 	return Stats{
 		Requests: s.requests.Load(), Checks: s.checks.Load(), Again: s.again.Load(), Passed: s.passed.Load(),
 		Failed: s.failed.Load(), Undecided: s.undecided.Load(), Late: s.late.Load(), Denied: s.denied.Load(),
-		Dials: s.dials.Load(), Skipped: s.skipped.Load(),
+		Dials: s.dials.Load(), Skipped: s.skipped.Load(), LostRecords: s.lostRecords.Load(),
 	}
 }

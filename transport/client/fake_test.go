@@ -156,7 +156,7 @@ func (f *fakeNode) serve(conn net.Conn) {
 			before(n)
 		}
 		if handle == nil || !handle(n, &ctx) {
-			f.door.Handle(&ctx)
+			f.route(&ctx)
 		}
 		if after != nil && !probe && after(n) {
 			return
@@ -164,6 +164,14 @@ func (f *fakeNode) serve(conn net.Conn) {
 		if ctx.Response.Write(bw) != nil || bw.Flush() != nil || ctx.Response.ConnectionClose() {
 			return
 		}
+	}
+}
+
+func (f *fakeNode) route(ctx *fasthttp.RequestCtx) {
+	if string(ctx.Path()) == wire.RecordsPath {
+		f.door.HandleRecords(ctx)
+	} else {
+		f.door.Handle(ctx)
 	}
 }
 

@@ -20,10 +20,13 @@ const (
 	headroomField
 	turnField
 	listenerField
+	recordField
 	newFields
 )
 
-var newFieldNames = [newFields]string{tenantField: "tenant", headroomField: "headroom", turnField: "turn", listenerField: "listener"}
+var newFieldNames = [newFields]string{
+	tenantField: "tenant", headroomField: "headroom", turnField: "turn", listenerField: "listener", recordField: "record",
+}
 
 // fieldRetry is how long checks go without a field after a node has rejected it.
 const fieldRetry = time.Minute
@@ -47,12 +50,12 @@ func (c *Client) learnUnknownField(err error) newField {
 
 // resendWithoutField decides the checks of a call again if a node has rejected it for a new field, and
 // reports whether it did.
-func (c *Client) resendWithoutField(r *transport.Request, k *call, err error) bool {
+func (c *Client) resendWithoutField(r *transport.Request, k *call, err error, isUnrecorded bool) bool {
 	if c.learnUnknownField(err) == noField {
 		return false
 	}
 	from, to := k.items[0].index, k.items[len(k.items)-1].index+1
-	again := transport.Request{Checks: r.Checks[from:to], Deadline: r.Deadline}
+	again := transport.Request{Checks: r.Checks[from:to], Deadline: r.Deadline, Unrecorded: isUnrecorded}
 	c.Check(&again)
 	copy(r.Decisions[from:to], again.Decisions)
 	return true

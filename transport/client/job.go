@@ -47,6 +47,8 @@ type jobOf struct {
 	tenant *transport.Tenant
 	// waiter lets the check keep a place in the queue, and may be nil.
 	waiter *turn
+	// isUnrecorded keeps the check out of the node's records.
+	isUnrecorded bool
 }
 
 // isExplicit reports whether the caller set an operation, an ID, a value, a tenant or a waiter. Such checks
@@ -79,6 +81,9 @@ func (j *jobOf) append(b []byte, first int) []byte {
 		b = hex.AppendEncode(appendField(b, first, "\xa2id\xb0"), id[:])
 	} else if j.id != "" {
 		b = msgpack.AppendString(appendField(b, first, "\xa2id"), j.id)
+	}
+	if j.isUnrecorded {
+		b = appendField(b, first, "\xa6record\xc2")
 	}
 	if j.op != Spend {
 		b = appendField(b, first, opFields[j.op])
@@ -115,7 +120,13 @@ func (c *Client) jobOf(check *Check, hits int64) jobOf {
 //
 // The API has no Undo, so Undo becomes a settlement of 0 hits. That refunds a Reserve, but the
 // job's ID stays known for a minute, and hits spent by Once are not refunded.
-func (c *Client) jobOfCheck(check *transport.Check) (jobOf, int64) {
+func (c *Client) jobOfCheck(check *transport.Check, isUnrecorded bool) (job jobOf, hits int64) {
+	job, hits = c.operationOf(check)
+	job.isUnrecorded = isUnrecorded && (hits != 0 || job.op != Spend) // a peek is never recorded
+	return job, hits
+}
+
+func (c *Client) operationOf(check *transport.Check) (jobOf, int64) {
 	switch {
 	case check.Op == bucket.Ask && check.Hits > 0 && c.cfg.Retry == RetryCounted:
 		return jobOf{numericID: c.nextID()}, check.Hits

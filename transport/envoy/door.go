@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -42,11 +43,11 @@ type Door struct {
 	// is considered missing. Set it before serving.
 	Missing func(policy string) bool
 
-	gate admission.Gate
+	gate *gate.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: gate.New(c)} }
 
 // Register registers the service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
@@ -75,12 +76,11 @@ func (d *Door) Check(ctx context.Context, in *auth.CheckRequest) (*auth.CheckRes
 		return nil, d.refuse(ctx, err)
 	}
 	c.Timeout = decisionTimeout(ctx)
-	start := d.gate.SpanStart()
+	if d.gate.Tracer != nil {
+		c.Span = gate.StartSpan(ctx, traceHeaders(ctx, c.Request.Header))
+	}
 	if err := d.gate.DecideByName(c, name, d.Missing); err != nil {
 		return nil, d.refuse(ctx, err)
-	}
-	if d.gate.Tracer != nil {
-		d.gate.TraceCall(ctx, traceHeaders(ctx, c.Request.Header), start, c)
 	}
 	return checkResponse(c), nil
 }

@@ -12,7 +12,7 @@ import (
 	auth "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -47,7 +47,7 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 	r.Header = h.values
 	switch {
 	case len(in.Body)+len(in.RawBody) == 0:
-	case slices.Contains(h.values(admission.PartialBody), "true"):
+	case slices.Contains(h.values(gate.PartialBody), "true"):
 		r.Stream = policy.CutBody
 	case len(in.RawBody) > 0:
 		r.Stream = policy.WholeBody(in.RawBody)
@@ -55,7 +55,7 @@ func read(a *auth.AttributeContext, r *policy.Request) (name string, err error) 
 		r.Stream = textBody(in.Body)
 	}
 	if r.Stream == nil || r.Stream == policy.CutBody {
-		r.ContentLength, r.HasContentLength = admission.DeclaredLength(r.Method, h.length()), true
+		r.ContentLength, r.HasContentLength = gate.DeclaredLength(r.Method, h.length()), true
 	}
 	for key, value := range a.ContextExtensions {
 		if key == policyExtension {
@@ -113,7 +113,7 @@ func (h headers) values(name string) (values []string) {
 		}
 	}
 	if joined, ok := h.Headers[strings.ToLower(name)]; ok {
-		values = admission.SplitJoined(values, joined)
+		values = gate.SplitJoined(values, joined)
 	}
 	if name == "X-Forwarded-For" {
 		return h.withoutPeer(values)
@@ -121,7 +121,7 @@ func (h headers) values(name string) (values []string) {
 	return values
 }
 
-// length returns Content-Length, or else Transfer-Encoding, for [admission.DeclaredLength].
+// length returns Content-Length, or else Transfer-Encoding, for [gate.DeclaredLength].
 func (h headers) length() string {
 	return strings.Join(append(h.values("Content-Length"), h.values("Transfer-Encoding")...), ",")
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A call holds the pooled memory for one RPC.
 type call struct {
-	gate          *admission.Gate
+	gate          *gate.Gate
 	inUse         bool // a background refund still uses the memory, so it must not be pooled
 	partlyInvalid bool // a descriptor had an invalid limit override
 
@@ -80,7 +81,7 @@ func (c *call) collectChecks() {
 // decide reports whether the call is allowed. It spends the hits of all descriptors, or else only
 // the charges.
 func (c *call) decide() (allowed bool) {
-	allowed, c.inUse = c.round.DecideWithCharges(c.gate, func(check int) bool {
+	allowed, c.inUse = c.gate.DecideWithCharges(&c.round, func(check int) bool {
 		next, _ := slices.BinarySearch(c.first, check+1)
 		return c.isCharge(next - 1)
 	})

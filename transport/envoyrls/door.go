@@ -12,8 +12,8 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 	"github.com/stint-limiter/stint/transport/internal/protobytes"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -36,11 +36,11 @@ type Door struct {
 	// considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate admission.Gate
+	gate *gate.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: gate.New(c)} }
 
 // Register registers the rate limit service with a gRPC server.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
@@ -51,7 +51,7 @@ func (d *Door) Register(r grpc.ServiceRegistrar) {
 func (d *Door) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	c := newCall()
 	start := time.Now()
-	c.gate, c.round.Deadline = &d.gate, deadline(ctx, start)
+	c.gate, c.round.Deadline = d.gate, deadline(ctx, start)
 	out, err := c.handle(in, d.Missing)
 	if err != nil {
 		err = d.refuse(ctx, err)
@@ -76,7 +76,7 @@ func (d *Door) refuse(ctx context.Context, err error) error {
 
 // verdict summarizes a call that got the response out.
 func (c *call) verdict(out *rls.RateLimitResponse) *door.Verdict {
-	v := c.round.Verdict(c.gate.Policies())
+	v := gate.VerdictOfRound(&c.round, c.gate.Policies())
 	v.Allowed = out.GetOverallCode() == rls.RateLimitResponse_OK
 	v.Unavailable = v.Unavailable || len(c.first) == 0 // no check was planned
 	return v

@@ -20,6 +20,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door/doortest"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/testnode"
 )
 
@@ -313,7 +314,9 @@ func TestNobodyDecides(t *testing.T) {
 func TestSlowRefund(t *testing.T) {
 	w := newFixture(t, messaging)
 	slow := &slowRefund{Checker: w.counter, wait: make(chan struct{}), done: make(chan []transport.Check, 1)}
-	w.door.gate.Checker = slow
+	config := w.door.gate.Config
+	config.Checker = slow
+	w.door.gate = gate.New(config)
 	w.call("messaging_prod", "to=7+5")
 	for range 8 { // other calls must not get the memory that is still used
 		if got, want := w.call("messaging_prod", "to=8|to=7"), "OVER_LIMIT; OK 5/1HOUR left 5; OVER_LIMIT 5/1HOUR left 0"; got != want {

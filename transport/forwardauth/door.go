@@ -2,13 +2,13 @@ package forwardauth
 
 import (
 	"context"
-	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -30,11 +30,11 @@ type Door struct {
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate admission.Gate
+	gate *gate.Gate
 }
 
 // New returns a Door. It panics if c.Checker is nil.
-func New(c Config) *Door { return &Door{gate: admission.Gate{Config: c.Filled()}} }
+func New(c Config) *Door { return &Door{gate: gate.New(c)} }
 
 // Handle serves one request for [Path].
 func (d *Door) Handle(ctx *fasthttp.RequestCtx) { d.refuseBad(ctx, d.handle(ctx, false)) }
@@ -67,12 +67,13 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 		return err
 	}
 	if r := &c.Request; o.hasSize && r.Stream == nil {
-		r.ContentLength, r.HasContentLength = admission.DeclaredLength(r.Method, o.size), true
+		r.ContentLength, r.HasContentLength = gate.DeclaredLength(r.Method, o.size), true
 	}
-	start := d.gate.SpanStart()
+	if d.gate.Tracer != nil {
+		c.Span = gate.StartSpan(context.Background(), gate.HeaderOf(ctx))
+	}
 	if o.headOnly {
 		if d.gate.DeniesBeforeBody(c, o.policy) {
-			d.trace(ctx, start, c)
 			writeResponse(ctx, o, c)
 		}
 		return nil
@@ -80,15 +81,8 @@ func (d *Door) decide(ctx *fasthttp.RequestCtx, o *options, read func(*fasthttp.
 	if err := d.gate.DecideByName(c, o.policy, d.Missing); err != nil {
 		return err
 	}
-	d.trace(ctx, start, c)
 	writeResponse(ctx, o, c)
 	return nil
-}
-
-func (d *Door) trace(ctx *fasthttp.RequestCtx, start time.Time, c *admission.Call) {
-	if d.gate.Tracer != nil {
-		d.gate.TraceCall(context.Background(), admission.HeaderOf(ctx), start, c)
-	}
 }
 
 // writeResponse writes the result of c, with a status that the proxy interprets correctly.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -62,7 +62,7 @@ func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 		r.URI = string(target[slash:])
 		readCommon(ctx, r)
 		r.Header = splitting(r.Header)
-		if r.Stream != nil && string(h.Peek(admission.PartialBody)) == "true" {
+		if r.Stream != nil && string(h.Peek(gate.PartialBody)) == "true" {
 			r.Stream = policy.CutBody
 			r.ContentLength, r.HasContentLength = -1, true // Content-Length is that of the part
 		}
@@ -74,7 +74,7 @@ func (d *Door) handleBelow(ctx *fasthttp.RequestCtx, headOnly bool) error {
 func splitting(header func(name string) []string) func(name string) []string {
 	return func(name string) (values []string) {
 		for _, joined := range header(name) {
-			values = admission.SplitJoined(values, joined)
+			values = gate.SplitJoined(values, joined)
 		}
 		return values
 	}

@@ -109,6 +109,7 @@ func (c *call) decideByDeadlines(d *Door) {
 	counting := c.peeks[:0]
 	for _, i := range c.peeks {
 		if found := &c.round.Decisions[i]; found.By >= 0 && found.Current > 0 {
+			d.gate.RecordCounters(&c.round, i+1, i+2) // its first decision is replaced
 			c.round.Checks[i+1].Limits = c.round.Checks[i].Limits
 			c.again.Checks = append(c.again.Checks, c.round.Checks[i+1])
 			counting = append(counting, i+1)
@@ -118,7 +119,7 @@ func (c *call) decideByDeadlines(d *Door) {
 		return
 	}
 	c.again.Deadline = transport.GiveBackBy(c.round.Deadline)
-	c.again.Decide(&d.gate)
+	d.gate.Try(&c.again)
 	for k, i := range counting {
 		c.round.Decisions[i] = c.again.Decisions[k]
 	}

@@ -68,9 +68,10 @@ func (c *call) decide(d *Door, deadline time.Time) (err error) {
 		}
 	}
 	c.round.Deadline = deadline
-	c.round.Decide(&d.gate)
+	d.gate.Try(&c.round)
 	d.gate.RecordLatency(&c.round)
 	c.decideByDeadlines(d)
+	d.gate.Record(&c.round)
 	if len(c.drains) > 0 {
 		c.drainAll(d)
 	}
@@ -140,7 +141,8 @@ func appendUTF8(b, text []byte) []byte {
 // drainTries bounds the attempts to drain a limit. An attempt fails if others spend hits concurrently.
 const drainTries = 3
 
-// drainAll spends the remaining hits of denied items that have the behavior DRAIN_OVER_LIMIT.
+// drainAll spends the remaining hits of denied items that have the behavior DRAIN_OVER_LIMIT. Nothing
+// was served for them, so they are no usage.
 func (c *call) drainAll(d *Door) {
 	for range drainTries {
 		left := c.drains[:0]
@@ -158,7 +160,8 @@ func (c *call) drainAll(d *Door) {
 			return
 		}
 		c.again.Deadline = transport.GiveBackBy(c.round.Deadline)
-		c.again.Decide(&d.gate)
+		d.gate.Try(&c.again)
+		d.gate.RecordCounters(&c.again, 0, len(c.again.Checks))
 		for k, i := range left {
 			was, now := &c.round.Decisions[i], &c.again.Decisions[k]
 			if now.By >= 0 {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcmeta"
 )
 
@@ -30,7 +30,7 @@ type Door struct {
 	// member. Set it before serving. It must be safe for concurrent use.
 	Health func() Health
 
-	gate   admission.Gate
+	gate   *gate.Gate
 	limits limitCache
 }
 
@@ -44,7 +44,7 @@ type Health struct {
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{gate: admission.Gate{Config: c.Filled()}, limits: limitCache{seed: maphash.MakeSeed()}}
+	return &Door{gate: gate.New(c), limits: limitCache{seed: maphash.MakeSeed()}}
 }
 
 // Register registers the service with a gRPC server.
@@ -108,7 +108,7 @@ func (d *Door) getRateLimits(ctx context.Context, c *call) (*message, error) {
 
 // trace records the span of a request over gRPC or HTTP.
 func (d *Door) trace(ctx context.Context, start time.Time, c *call) {
-	v := c.round.Verdict(nil)
+	v := gate.VerdictOfRound(&c.round, nil)
 	for i := range c.items {
 		if it := &c.items[i]; it.err == nil && it.terms.limit == 0 { // it is denied without a check
 			v.Allowed = false
@@ -116,7 +116,7 @@ func (d *Door) trace(ctx context.Context, start time.Time, c *call) {
 	}
 	header := grpcmeta.Header(ctx)
 	if request, isHTTP := ctx.(*fasthttp.RequestCtx); isHTTP {
-		ctx, header = context.Background(), admission.HeaderOf(request)
+		ctx, header = context.Background(), gate.HeaderOf(request)
 	}
 	d.gate.Tracer.Trace(ctx, header, start, v)
 }

@@ -1,4 +1,4 @@
-// Package lifetime is the contract between the integrations and a node in the same process. It
+// Package lifetime is the contract between the integrations and whoever keeps their records. It
 // serves Stint's own packages, and may change in any release.
 //
 // The integration that admits a request owns it until it ends:

@@ -1,16 +1,20 @@
 package lifetime
 
 import (
+	"slices"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 )
 
 // A Record is the final verdict and cost of one request. Its slices are valid only during
-// [Node.Record].
+// [Keeper.Record].
 type Record struct {
 	// Scope says how many requests the record stands for. It is usually one.
 	Scope Scope
+	// ID connects a record with the scope Running to the final one. It is 0 if there is none, and below 1<<63.
+	ID uint64
 	// Ending is how the request stood when its cost became final. A stream whose cost is known
 	// from its status is recorded as Answered when it starts, so that it shows while it runs.
 	Ending Ending
@@ -63,10 +67,26 @@ const (
 	Batch
 	// CostOnly means that the checks report the cost of a request that has a record already.
 	CostOnly
-	// Fragment means that the checks add to the cost of a message, which has had its record since its
-	// first fragment. A fragment that is denied has the scope OneRequest.
+	// Fragment means that the checks add hits to keys under which a request has been counted: a later
+	// fragment of a message, or a charge that overdraws a limit. A fragment that is denied has the scope
+	// OneRequest.
 	Fragment
+	// CountersOnly means that the checks have spent hits that are no usage, such as what remained of a
+	// limit that a denial drains. Other regions and webhooks must still learn of them.
+	CountersOnly
+	// Running announces an allowed request whose record will follow, and counts nothing.
+	Running
+	// Lost means that the record of such a request has not followed. It has only the checks, and makes a gap
+	// in usage reports.
+	Lost
 )
+
+var scopeNames = [...]string{
+	OneRequest: "request", Batch: "batch", CostOnly: "cost", Fragment: "fragment", CountersOnly: "counters", Running: "running", Lost: "lost",
+}
+
+// String returns the name in the check API.
+func (s Scope) String() string { return scopeNames[s] }
 
 // Routes names the routes of a record. That takes time, so only a sample of the requests needs it.
 type Routes interface {
@@ -83,16 +103,14 @@ func (r *Record) Hits(check int) int64 {
 	return r.Checks[check].Hits
 }
 
-// A Node is a Checker in the same process, which keeps the records. An integration marks its checks
-// as transport.Request.Unrecorded, and calls Record once for each request.
-//
-// Any other Checker, such as a client of a cluster, gets only the checks.
-type Node interface {
-	transport.Checker
-	transport.Blocker
-	transport.BlockWatcher
-	Record(*Record)
-	// Running adds to the number of allowed requests that have no record yet, which a crash would
-	// lose. An integration adds 1 when such a request starts, and -1 after its Record.
-	Running(delta int)
+// CountsAsRequest reports whether a request that has cost nothing stays spent under the limits on
+// requests of one of its checks.
+func (r *Record) CountsAsRequest(check int) bool {
+	if r.Ending.Price() == Nothing {
+		return false
+	}
+	c := &r.Checks[check]
+	return c.Refundable != bucket.RefundableAll || slices.ContainsFunc(r.Settlements, func(s transport.Check) bool {
+		return s.Job == c.Job && s.Refundable == bucket.RefundableHits
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -50,7 +51,7 @@ func With(c Config) func(http.Handler) http.Handler {
 	if len(c.Policies()) == 0 {
 		c.Log.Warn("no policy is loaded: requests are not limited")
 	}
-	l := &limiter{Gate: admission.Gate{Config: c, Settles: true, Renewer: bucket.RenewedByNode}}
+	l := &limiter{Gate: gate.NewSettling(c, bucket.RenewedByNode)}
 	_, seesBlocks := c.Checker.(transport.BlockWatcher)
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,7 +66,7 @@ func With(c Config) func(http.Handler) http.Handler {
 			}
 			front, isProxy := w.(frontend)
 			if isProxy {
-				defer front.Ended(c)
+				c.Listener = front
 			}
 			l.begin(w, r, body, c)
 			if body.isRead() {
@@ -113,7 +114,7 @@ const WouldDeny = "Stint-Would-Deny"
 
 // A limiter holds the state that all requests of a middleware share.
 type limiter struct {
-	admission.Gate
+	*gate.Gate
 }
 
 // begin applies the policies to a request. If it is allowed, begin sets the policies' response
@@ -131,18 +132,15 @@ func (l *limiter) begin(w http.ResponseWriter, r *http.Request, body *body, c *a
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
 		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
 	}
-	start := l.SpanStart()
-	l.Begin(c, policies...)
 	if l.Tracer != nil {
-		l.TraceCall(r.Context(), r.Header.Get, start, c)
+		c.Span = gate.StartSpan(r.Context(), r.Header.Get)
 	}
+	l.Begin(c, policies...)
 	delete(r.Header, WouldDeny)
 	if len(c.WouldDeny) > 0 {
 		r.Header.Set(WouldDeny, strings.Join(c.WouldDeny, ", "))
 	}
-	if front, ok := w.(frontend); ok {
-		front.Began(c)
-	} else {
+	if _, isProxy := w.(frontend); !isProxy {
 		for _, h := range c.Headers {
 			w.Header().Set(h.Name, h.Value)
 		}
@@ -166,12 +164,10 @@ func (l *limiter) begin(w http.ResponseWriter, r *http.Request, body *body, c *a
 // must keep them apart from the backend's. It also knows what became of a forwarded request, so it
 // calls Call.Interrupt, and Call.Respond for a request without Work.
 type frontend interface {
-	// Began reports a decided call, which is valid until Ended returns.
-	Began(c *admission.Call)
+	// Listener hears of the request's call, which is valid from Decided until Ended returns.
+	admission.Listener
 	// HeadersRevised reports that the call's headers have changed.
 	HeadersRevised()
-	// Ended reports that the call has ended.
-	Ended(c *admission.Call)
 	// ServerContext is canceled when the proxy aborts its requests.
 	ServerContext() context.Context
 	// SetQuotaPage reports that the response is the policy's quota_page. There is no call.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
@@ -53,8 +54,26 @@ func (q *queue) want(responses ...string) {
 }
 
 func waiting(t *testing.T, rules string, test func(q *queue)) {
+	waitingAt(t, func() transport.Checker { return newNode() }, rules, test)
+}
+
+// A wakeless node loses every wake, so that what is released stays free until the next poll.
+type wakeless struct{ transport.Checker }
+
+func newWakeless() transport.Checker { return wakeless{newNode()} }
+
+func (n wakeless) Check(r *transport.Request) {
+	for _, k := range r.Checks {
+		if k.Waiter != nil {
+			k.Waiter.Wake = nil
+		}
+	}
+	n.Checker.Check(r)
+}
+
+func waitingAt(t *testing.T, node func() transport.Checker, rules string, test func(q *queue)) {
 	bubble.Test(t, func(t *testing.T) {
-		test(&queue{t: t, begun: time.Now(), h: New(newNode(), parsed(t, rules))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		test(&queue{t: t, begun: time.Now(), h: New(node(), parsed(t, rules))(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/slow") {
 				time.Sleep(720 * time.Millisecond)
 			}
@@ -105,7 +124,7 @@ func TestClientLeavesTheQueue(t *testing.T) {
 // A request is queued only if every denying limit allows a delay, and only until a request in
 // flight ends.
 func TestWhatWaits(t *testing.T) {
-	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s }, quick: { match: /quick, limits: 1/1s token_bucket, delay: 2s }, strict: { match: /quick, limits: 1/1m } }", func(q *queue) {
+	waitingAt(t, newWakeless, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s }, quick: { match: /quick, limits: 1/1s token_bucket, delay: 2s }, strict: { match: /quick, limits: 1/1m } }", func(q *queue) {
 		q.send("GET /quick")
 		q.send("GET /quick")
 		q.want("/quick 200 after 0s", "/quick 429 after 0s")
@@ -118,10 +137,25 @@ func TestWhatWaits(t *testing.T) {
 	})
 }
 
+// No time passes between a release and the next request's start.
+func TestAQueueCostsNoThroughput(t *testing.T) {
+	for _, other := range []string{"", ", all: { key: everyone, limits: 99/1m, lockout: 1h }"} {
+		waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 30s }"+other+" }", func(q *queue) {
+			var want []string
+			for i := range 20 {
+				q.send(fmt.Sprintf("GET /slow/%d", i))
+				want = append(want, fmt.Sprintf("/slow/%d 200 after %v", i, (time.Duration(i+1)*720*time.Millisecond).Round(100*time.Millisecond)))
+			}
+			time.Sleep(time.Minute)
+			q.want(want...)
+		})
+	}
+}
+
 // A request is denied if the queue is full, even if capacity is free: that belongs to the head of
 // the queue.
 func TestNobodyOvertakesAFullQueue(t *testing.T) {
-	waiting(t, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
+	waitingAt(t, newWakeless, "{ missing: { match: /slow/, limits: 1/1m, outcomes: 404, delay: 2s } }", func(q *queue) {
 		q.send("GET /slow/1")
 		q.send("GET /slow/2")
 		time.Sleep(730 * time.Millisecond)
@@ -169,7 +203,7 @@ func TestQuotaPage(t *testing.T) {
 
 // A request that finds the queue full takes no permit, even if one is free.
 func TestFullQueueWithConcurrencyLimit(t *testing.T) {
-	waiting(t, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s } }", func(q *queue) {
+	waitingAt(t, newWakeless, "{ jobs: { match: /slow/, limits: 1 concurrent max=5m, delay: 1s } }", func(q *queue) {
 		for i := range 22 { // one runs, and 21 fill the queue
 			q.send(fmt.Sprint("GET /slow/", i))
 		}

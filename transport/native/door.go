@@ -13,7 +13,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/wire"
 )
 
@@ -31,19 +31,22 @@ type Door struct {
 	// policy is considered missing. Set it before serving. It must be safe for concurrent use.
 	Missing func(policy string) bool
 
-	gate          admission.Gate
+	gate          *gate.Gate
 	limits        *transport.LimitCache
 	warnUnmatched rate.Sometimes
 	listeners     listeners
+	sessions      sessions
 }
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
-	return &Door{
-		gate:          admission.Gate{Config: c.Filled()},
+	d := &Door{
+		gate:          gate.New(c),
 		limits:        transport.NewLimitCache(),
 		warnUnmatched: rate.Sometimes{Interval: time.Minute},
 	}
+	d.sessions = sessions{record: d.gate.PassOn, log: d.gate.Log, byID: map[string]*session{}, rules: map[[2]string]bool{}}
+	return d
 }
 
 // Stats holds a Door's counters. They only increase. A check is one entry of a request's "checks"
@@ -91,7 +94,7 @@ func (d *Door) Handle(ctx *fasthttp.RequestCtx) {
 	}
 	c.decide(ctx.Conn())
 	if tracer := d.gate.Tracer; tracer != nil {
-		tracer.Trace(context.Background(), admission.HeaderOf(ctx), receivedAt, c.verdict())
+		tracer.Trace(context.Background(), gate.HeaderOf(ctx), receivedAt, c.verdict())
 	}
 	r := &ctx.Response
 	if status := c.writeResponse(json); status != fasthttp.StatusOK {
@@ -190,7 +193,7 @@ func (c *call) decide(conn net.Conn) {
 	if c.wait > 0 || c.hasTurn {
 		c.decideWaiting(conn)
 	} else {
-		c.round.Decide(&c.door.gate)
+		c.door.gate.Decide(&c.round)
 	}
 	c.door.gate.RecordLatency(&c.round)
 }

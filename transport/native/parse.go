@@ -55,6 +55,7 @@ const (
 	hasWeight
 	hasHeadroom
 	hasTurn
+	hasRecord
 
 	hasJob = hasID | hasCharge | hasReserve | hasSettle | hasRenew
 )
@@ -96,6 +97,8 @@ func checkField(name []byte) fieldSet {
 		return hasHeadroom
 	case "turn":
 		return hasTurn
+	case "record":
+		return hasRecord
 	}
 	return 0
 }
@@ -204,6 +207,8 @@ func (c *call) readCheck(s source) error {
 		check  = transport.Check{Hits: 1}
 		it     item
 		policy []byte
+
+		isRecorded = true
 	)
 	c.texts = c.texts[:0]
 	for {
@@ -220,7 +225,7 @@ func (c *call) readCheck(s source) error {
 		}
 		if bit == 0 {
 			return fmt.Errorf("unknown field %s; a check has key, limits, hits, value, id, charge, reserve, settle, renew, "+
-				"receipt, tenant, weight, headroom, turn, policy, attributes and render", door.Quote(name))
+				"receipt, tenant, weight, headroom, turn, record, policy, attributes and render", door.Quote(name))
 		}
 		if seen&bit != 0 {
 			return fmt.Errorf("%s appears twice", name)
@@ -243,6 +248,8 @@ func (c *call) readCheck(s source) error {
 			err = c.readAttributes(s)
 		case hasRender:
 			it.render, err = s.boolean()
+		case hasRecord:
+			isRecorded, err = s.boolean()
 		case hasTenant, hasWeight, hasHeadroom:
 			err = c.readTenant(s, bit, &check)
 		case hasTurn:
@@ -298,6 +305,9 @@ func (c *call) readCheck(s source) error {
 	it.n = 1
 	c.attributeToRule(&check)
 	c.round.Checks = append(c.round.Checks, check)
+	if !isRecorded {
+		c.round.LeaveUnrecorded()
+	}
 	c.items = append(c.items, it)
 	return nil
 }
@@ -318,6 +328,8 @@ func validateFields(has fieldSet, receipt bool, hits int64) error {
 			return errors.New("attributes cannot be combined with key or limits: the policy selects the keys and limits")
 		case has&hasReceipt != 0:
 			return errors.New("receipt requires key and limits, not attributes")
+		case has&hasRecord != 0:
+			return errors.New("record requires key and limits, not attributes")
 		case has&hasValue != 0:
 			return errors.New("value requires key and limits; with attributes, the policy selects the value to count")
 		case has&(hasTenant|hasWeight|hasHeadroom) != 0:

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/msgpack"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -45,7 +45,7 @@ type requestStats struct {
 }
 
 // addTo adds the stats of a request to n, and returns its HTTP status.
-func (s *requestStats) addTo(n *admission.Counters, checks int) (status int) {
+func (s *requestStats) addTo(n *gate.Counters, checks int) (status int) {
 	n.Checks.AddAll(uint64(checks))
 	n.Allowed.AddAll(s.allowed)
 	for i, decisions := range s.via {

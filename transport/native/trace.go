@@ -2,11 +2,12 @@ package native
 
 import (
 	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 )
 
 // verdict summarizes all checks of a decided request.
 func (c *call) verdict() *door.Verdict {
-	v := c.round.Verdict(c.policies)
+	v := gate.VerdictOfRound(&c.round, c.policies)
 	for i := range c.items {
 		if it := &c.items[i]; it.useFailureMode {
 			v.Unavailable = true

@@ -11,6 +11,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -98,21 +99,21 @@ func (c *call) decideWaiting(conn net.Conn) {
 	itemAt := func(check int) *item {
 		return &c.items[slices.IndexFunc(c.items, func(it item) bool { return it.first == check && it.n > 0 })]
 	}
-	options.PolicyOf = func(check int) *policy.Policy {
+	options.PolicyOf = func(check int) *engine.Policy {
 		if it := itemAt(check); it.request != nil {
-			return it.policy
+			return (*engine.Policy)(it.policy)
 		}
 		return nil
 	}
-	options.Replan = func(check int, latest *policy.Policy) {
+	options.Replan = func(check int, latest *engine.Policy) {
 		it := itemAt(check)
 		c.now = c.door.gate.Clock.Now()
-		c.plan(it, latest, it.request, it.hits)
+		c.plan(it, (*policy.Policy)(latest), it.request, it.hits)
 	}
 	if client, ok := conn.(interface{ IsAbandoned() bool }); ok { // see package httpserver
 		options.HasLeft = client.IsAbandoned
 	}
-	c.waited = c.round.DecideWaiting(&c.door.gate, options)
+	c.waited = c.door.gate.DecideWaiting(&c.round, options)
 }
 
 // turnOf returns what has become of an item with a turn.

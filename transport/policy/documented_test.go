@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 )
 
 var (
@@ -97,7 +98,7 @@ func passing(t *testing.T, p *Policy, request string) (passes, by string) {
 			return strconv.Itoa(n), trial.Answer.Rule
 		}
 		if answer != nil {
-			trial.settle(answer)
+			trial.call.EndWith((*admission.SimulatedResponse)(answer))
 		}
 	}
 	return "always", ""

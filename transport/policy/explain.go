@@ -43,7 +43,7 @@ func Explain(p *Policy, o TryOptions, w io.Writer) error {
 	if planErr != nil {
 		return planErr
 	}
-	if t.failsClosed {
+	if t.call.Problem != nil {
 		fmt.Fprintf(w, "\n%s\n\nresponse:\n%s", failsClosedText, describe.Response(&t.Answer))
 		return nil
 	}

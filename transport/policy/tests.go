@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine/yamlfile"
 	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy/internal/testfile"
@@ -55,7 +56,7 @@ func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Resul
 	}
 	if !t.started {
 		t.started = true
-		trial.node = local.New(start, 1, 1<<16)
+		trial.node.Now = start
 	} else if start < trial.node.Now {
 		previous := time.UnixMicro(int64(trial.node.Now)).UTC()
 		return nil, fmt.Errorf("at is earlier than the previous request, at %s", previous.Format(time.RFC3339))
@@ -72,33 +73,46 @@ func (t *testSender) Send(s *testfile.Step, header http.Header) (*testfile.Resul
 	if s.Message != nil {
 		trial.openStream(s.Message.Size)
 	}
-	result := &testfile.Result{Answer: &trial.Answer}
+	return trial.sendStep(s, request, start)
+}
+
+// sendStep sends the requests of a step, and returns when all have their verdicts.
+func (t *Trial) sendStep(s *testfile.Step, r *Request, start bucket.Instant) (*testfile.Result, error) {
+	result := new(testfile.Result)
 	for i := range s.N {
-		arrival := start.Add(time.Duration(i) * s.Every)
-		if s.Message != nil {
-			arrival, err = trial.admitMessage(request, arrival)
-		} else {
-			err = trial.admit(request, arrival)
-		}
+		t.simulation().AdvanceTo(start.Add(time.Duration(i) * s.Every))
+		err := t.send(r, (*TryAnswer)(s.Response), func(c *admission.Call, waited time.Duration) {
+			if c.Allowed {
+				result.Allowed++
+			} else {
+				result.Denied++
+			}
+			if i < s.N-1 {
+				c.Release()
+				return
+			}
+			describeLast(result, s, c, waited) // the result keeps the call's memory
+		})
 		if err != nil {
 			return nil, err
 		}
-		result.Delay = trial.node.Now.Sub(arrival)
-		result.Status = trial.Answer.Status
-		if !trial.Answer.Allowed {
-			result.Denied++
-			continue
-		}
-		result.Allowed++
-		if s.Response != nil {
-			result.Status = s.Response.Status
-			trial.settle((*TryAnswer)(s.Response))
+		if s.Message != nil { // the proxy reads a message only once the previous one has passed
+			t.simulation().Finish()
 		}
 	}
-	for _, check := range trial.Plan.Checks {
+	t.simulation().Finish()
+	return result, nil
+}
+
+func describeLast(result *testfile.Result, s *testfile.Step, c *admission.Call, waited time.Duration) {
+	plan, answer := c.PlanOf(0)
+	result.Answer, result.Status, result.Delay = answer, answer.Status, waited
+	if c.Allowed && s.Response != nil {
+		result.Status = s.Response.Status
+	}
+	for _, check := range plan.Checks {
 		for _, limit := range check.Limits {
 			result.Rules = yamlfile.AppendUnique(result.Rules, limit.Rule)
 		}
 	}
-	return result, nil
 }

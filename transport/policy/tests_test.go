@@ -3,6 +3,7 @@ package policy
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // runTests returns the output for a test file, which has its errors if it cannot be read.
@@ -104,5 +105,27 @@ func TestPolicyTestsThatFail(t *testing.T) {
 		if output, passed := runTests(t, p, []byte(src)); passed {
 			t.Errorf("the file %q passes, want a failure: %s", src, output)
 		}
+	}
+}
+
+// The requests of a step overlap as they do in the proxy. The third arrives while the second waits, when the
+// limit with the lockout has room.
+func TestWaitingBesideALockout(t *testing.T) {
+	p := mustParse(t, `name: a
+key: [ip]
+rules:
+  pace:  { limits: 1/3s token_bucket, delay: 10s }
+  flood: { limits: 1/500ms, lockout: 1h }
+`)
+	output, passed := runTests(t, p, []byte(`tests:
+  three requests a second apart:
+    - { request: /, times: 3, every: 1s, expect: { allowed: 3, delay: 4s } }
+`))
+	if !passed {
+		t.Errorf("want the test to pass, got:\n%s", output)
+	}
+	var tried strings.Builder
+	if err := Try(p, TryOptions{URL: "/", N: 3, Every: time.Second}, &tried); err != nil || !strings.Contains(tried.String(), "# 3 sent, 3 allowed") {
+		t.Errorf("Try wrote\n%s\nand returned %v; want three allowed requests", &tried, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/frames"
 )
@@ -19,11 +20,14 @@ func (t *Trial) openStream(size int64) {
 	t.stream = &engine.Stream{OpenedAt: t.node.Now, Claims: map[string][]byte{}, Size: size}
 }
 
-// admitMessage is admit for the next message of a stream. The proxy reads it only once the previous
-// one has passed, so its delay begins at readAt.
-func (t *Trial) admitMessage(r *Request, sentAt bucket.Instant) (readAt bucket.Instant, err error) {
-	readAt = max(sentAt, t.node.Now)
-	return readAt, t.admit(r, readAt)
+// sendMessage is send for the next message of a stream, and returns when that has its verdict. The proxy
+// reads a message only once the previous one has passed, so its delay begins at readAt.
+func (t *Trial) sendMessage(r *Request, sentAt bucket.Instant) (c *admission.Call, readAt bucket.Instant, err error) {
+	t.simulation().AdvanceTo(sentAt)
+	readAt = t.node.Now
+	err = t.send(r, nil, func(decided *admission.Call, _ time.Duration) { c = decided })
+	t.simulation().Finish()
+	return c, readAt, err
 }
 
 // tryMessages is Try for TryOptions.Messages. It writes what happens to the first message that waits
@@ -34,29 +38,30 @@ func (t *Trial) tryMessages(r *Request, o *TryOptions, w io.Writer) error {
 	sent, allowed, delayed := 0, 0, 0
 	// Without o.N, the run ends with the first message that waits or is denied.
 	for sent < cmp.Or(o.N, MaxTry) && (o.N > 0 || (allowed == sent && delayed == 0)) {
-		readAt, err := t.admitMessage(r, start.Add(time.Duration(sent)*o.Every))
+		c, readAt, err := t.sendMessage(r, start.Add(time.Duration(sent)*o.Every))
 		sent++
 		if err != nil {
 			return err
 		}
-		if len(t.Plan.Checks) == 0 && !t.failsClosed {
+		if c.Unmatched {
 			_, err = fmt.Fprintln(w, "# no rule counts the messages of this stream: they are not limited")
 			return err
 		}
 		heading := fmt.Sprintf("# message %d, after %v", sent, readAt.Sub(start).Round(time.Millisecond))
-		if !t.Answer.Allowed {
-			if denied := sent - allowed; denied == 1 {
-				fmt.Fprintf(w, "%s: the first denied%s\n%s\n", heading, t.deniedBy(), t.streamEnd())
-			}
-			continue
+		if c.Allowed {
+			allowed++
 		}
-		allowed++
-		if waited := t.node.Now.Sub(readAt); waited > 0 {
+		switch waited := t.node.Now.Sub(readAt); {
+		case !c.Allowed && sent-allowed == 1:
+			_, answer := c.PlanOf(0)
+			fmt.Fprintf(w, "%s: the first denied%s\n%s\n", heading, causeOfDenial(answer), streamEnd(answer))
+		case c.Allowed && waited > 0:
 			delayed++
 			if delayed == 1 {
 				fmt.Fprintf(w, "%s: the first that waits, for %v\n", heading, waited.Round(time.Millisecond))
 			}
 		}
+		c.Release()
 	}
 	denied := sent - allowed
 	if denied > 1 {
@@ -67,17 +72,17 @@ func (t *Trial) tryMessages(r *Request, o *TryOptions, w io.Writer) error {
 	return err
 }
 
-// deniedBy returns the end of a heading, which names the cause of the last denial.
-func (t *Trial) deniedBy() string {
-	if t.Answer.By == nil {
+// causeOfDenial returns the end of a heading, which names the cause of a denial.
+func causeOfDenial(a *Answer) string {
+	if a.By == nil {
 		return ", because " + failsClosedText
 	}
-	return ", by " + t.Answer.Rule + " " + t.Answer.By.Text
+	return ", by " + a.Rule + " " + a.By.Text
 }
 
 // streamEnd describes how the proxy ends the stream of a denied message.
-func (t *Trial) streamEnd() string {
-	end, status := frames.CloseFor(t.Answer.Decision, t.Answer.By), "RESOURCE_EXHAUSTED"
+func streamEnd(a *Answer) string {
+	end, status := frames.CloseFor(a.Decision, a.By), "RESOURCE_EXHAUSTED"
 	if end.Code == frames.TryAgainLater {
 		status = "UNAVAILABLE"
 	}

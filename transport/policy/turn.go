@@ -17,7 +17,7 @@ func (plan *Plan) Wait(decisions []transport.Decision) (w Wait, ok bool) {
 
 // A Turn works out whether a denied request may wait, from its decisions under one or more policies.
 // A decision names only one denying limit. A Turn sees the others only if the check has Each set,
-// which requests the state of every limit.
+// which requests the state of every limit. Stint's own integrations leave the prediction to the key's holder.
 //
 // Unstable: exported for Stint's own packages. See "Stability" in the package documentation.
 type Turn struct {

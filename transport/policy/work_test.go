@@ -31,15 +31,17 @@ type running struct {
 // begin sends a request through an integration that sees responses.
 func (s *session) begin(r *Request) (running, *Answer) {
 	s.t.Helper()
-	trial := &Trial{policy: s.p, node: s.m, Plan: Plan{Job: s.nextJob()}}
-	if err := s.p.Plan(r, s.m.Now, &trial.Plan); err != nil {
+	plan, answer := &Plan{Job: s.nextJob()}, new(Answer)
+	if err := s.p.Plan(r, s.m.Now, plan); err != nil {
 		s.t.Fatal(err)
 	}
-	trial.decide()
-	if !trial.Answer.Allowed {
-		return running{s: s}, &trial.Answer
+	checks := transport.Request{Checks: plan.Checks}
+	transport.Together(s.m, &checks)
+	s.p.Render(plan, checks.Decisions, s.m.Now, answer)
+	if !answer.Allowed {
+		return running{s: s}, answer
 	}
-	return running{trial.Plan.Work(trial.Decisions), s}, &trial.Answer
+	return running{plan.Work(checks.Decisions), s}, answer
 }
 
 func (s *session) nextJob() bucket.JobID {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -86,7 +87,7 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 
 // recordDecision copies a decision into the line.
 func (l *loggedWriter) recordDecision(c *admission.Call) {
-	line, v := &l.line, c.Verdict()
+	line, v := &l.line, gate.VerdictOf(c)
 	line.Time = time.Now()
 	if v.Queued {
 		line.QueueMS = milliseconds(line.Time.Sub(l.arrived) - v.Latency)

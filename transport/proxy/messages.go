@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/internal/frames"
 	"github.com/stint-limiter/stint/transport/internal/sleep"
 	"github.com/stint-limiter/stint/transport/lifetime"
@@ -154,16 +155,16 @@ func (s *limitedStream) Admit(f frames.Frame, mayWait bool) error {
 	c, count := s.messages.Decide(f.Size, f.Kind == frames.Fragment, mayWait), &s.proxy.messages
 	defer s.stopWaiting()
 	switch {
-	case c != nil && c.Waited == admission.WaitCanceled && !mayWait:
+	case c != nil && c.Waited == machine.WaitCanceled && !mayWait:
 		return frames.ErrMustWait
-	case c == nil || c.Waited == admission.WaitCanceled:
+	case c == nil || c.Waited == machine.WaitCanceled:
 		return errStreamEnded
 	case !c.Allowed:
 		count.denied.Add(1)
 		return s.refuse(refusalOf(c))
 	case f.Kind == frames.Fragment:
 		return nil
-	case c.Waited == admission.WaitAllowed:
+	case c.Waited == machine.WaitAllowed:
 		count.delayed.Add(1)
 	default:
 		count.passed.Add(1)

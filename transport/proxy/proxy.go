@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/stint-limiter/stint/transport/budget"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/httpspan"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -33,7 +33,7 @@ type Proxy struct {
 	backends  *balancer
 	roundTrip func(*http.Request, *responseHead) (*http.Response, error) // that of backends, except in a test
 	// messageGate decides the messages of streams. They end as they begin, and wait in queues of their own.
-	messageGate admission.Gate
+	messageGate *gate.Gate
 	via         string // this proxy's name in the Via header
 
 	server        *http.Server
@@ -84,9 +84,9 @@ func New(c Config, door middleware.Config) *Proxy {
 		ErrorLog: slog.NewLogLogger(door.Log.Handler(), slog.LevelDebug),
 	}
 	p.limited = middleware.With(door)(http.HandlerFunc(p.forward))
-	p.messageGate.Config = door
 	// A message that waits holds no more than its stream does, and is not a request to the histogram.
-	p.messageGate.Requests, p.messageGate.Latency = nil, nil
+	door.Requests, door.Latency = nil, nil
+	p.messageGate = gate.New(door)
 	p.server = p.newServer()
 	return p
 }

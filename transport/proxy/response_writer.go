@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
@@ -26,7 +27,7 @@ type responseWriter struct {
 	policyHeaders map[string]policy.Header // by canonical name
 	left          int64                    // the body bytes still to be written, if the length is known
 
-	call   *admission.Call      // from Began until Ended
+	call   *admission.Call      // from Decided until Ended
 	logged *loggedWriter        // nil without an access log and a tracer
 	stream interface{ Watch() } // notified when a streaming response begins; may be nil
 
@@ -50,14 +51,14 @@ func acceptsInterim(r *http.Request) bool {
 	return r.ProtoMajor > 1 || (r.ProtoAtLeast(1, 1) && r.Header["Expect"] == nil)
 }
 
-// Began is called by the middleware.
-func (a *responseWriter) Began(c *admission.Call) {
+// Decided implements admission.Listener, as do Recorded and Ended.
+func (a *responseWriter) Decided(c *admission.Call) {
 	a.call = c
 	a.HeadersRevised()
-	if c.Unplanned {
+	if c.PlanError != nil {
 		a.proxy.unplanned.Add(1)
 	}
-	if c.Waited != admission.NotQueued {
+	if c.Waited != machine.NotQueued {
 		a.proxy.waited[c.Waited].Add(1)
 	}
 	if a.proxy.accessLog != nil {
@@ -76,7 +77,9 @@ func (a *responseWriter) HeadersRevised() {
 	}
 }
 
-// Ended is called by the middleware.
+// Recorded does nothing. The access log and the span wait for the end of a stream.
+func (a *responseWriter) Recorded(*admission.Call) {}
+
 func (a *responseWriter) Ended(c *admission.Call) {
 	a.call = nil
 	a.proxy.ended[c.Ending()].Add(1)

@@ -123,7 +123,7 @@ func (b *batch) decide(d *Door) {
 	from := 0
 	if r := &b.round; len(r.Checks) > 0 {
 		r.Deadline = time.Now().Add(transport.DefaultTimeout)
-		r.Decide(&d.gate)
+		d.gate.Decide(r)
 		d.gate.RecordLatency(r)
 		for i := range r.Decisions {
 			b.out = append(b.out, b.replies[from:b.offsets[i]]...)

@@ -7,12 +7,12 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 )
 
 // A Door executes commands. It holds the state that all connections share.
 type Door struct {
-	gate         admission.Gate
+	gate         *gate.Gate
 	limits       *transport.LimitCache
 	guard        Guard         // nil if no token is required
 	guardVersion atomic.Uint64 // incremented by Server.Forget

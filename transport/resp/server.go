@@ -16,7 +16,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/internal/yield"
 )
@@ -57,7 +57,7 @@ func New(c Config) *Server {
 	share := cmp.Or(c.Connections, budget.NewShare("resp", "connections", 8192, c.Log))
 	return &Server{
 		door: Door{
-			gate:   admission.Gate{Config: door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}.Filled()},
+			gate:   gate.New(door.Config{Checker: c.Checker, Log: c.Log, Latency: c.Latency}),
 			limits: transport.NewLimitCache(),
 			guard:  c.Guard,
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
@@ -253,12 +254,10 @@ func (b *unsentBody) Unread() *transport.Problem {
 }
 
 func (d *Door) decide(b *beginning, policies []*policy.Policy) {
-	g := &d.gate
-	start := g.SpanStart()
-	g.Begin(b.call, policies...)
-	if g.Tracer != nil {
-		g.TraceCall(context.Background(), b.headers.first, start, b.call)
+	if d.gate.Tracer != nil {
+		b.call.Span = gate.StartSpan(context.Background(), b.headers.first)
 	}
+	d.gate.Begin(b.call, policies...)
 }
 
 var tooManyRunning = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "too many requests are in progress; retry shortly", Check: -1}
@@ -291,7 +290,7 @@ func (d *Door) conclude(b *beginning) Verdict {
 // endAtOnce ends a request that has no ticket. If it needed one, the failure mode decides.
 func (d *Door) endAtOnce(c *admission.Call, v *Verdict) {
 	defer c.Release()
-	d.gate.Count.Unplanned.AddIf(c.Unplanned)
+	d.gate.Count.Unplanned.AddIf(c.PlanError != nil)
 	switch {
 	case !c.Allowed:
 		return

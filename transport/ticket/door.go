@@ -18,7 +18,7 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
 	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/refusal"
@@ -38,7 +38,7 @@ type Config struct {
 
 // A Door is the handler for the routes. It is safe for concurrent use.
 type Door struct {
-	gate  admission.Gate
+	gate  *gate.Gate
 	self  owner
 	table table
 	relay relay
@@ -47,27 +47,27 @@ type Door struct {
 	warned      sync.Map      // the warnings that were logged
 	warnExpired rate.Sometimes
 
-	reports map[State]*admission.Counter
-	expired admission.Counter
-	badEnds admission.Counter
+	reports map[State]*gate.Counter
+	expired gate.Counter
+	badEnds gate.Counter
 }
 
 // New returns a Door. It panics if c.Checker is nil.
 func New(c Config) *Door {
 	d := &Door{
-		gate:        admission.Gate{Config: c.Filled(), Settles: true, Renewer: bucket.RenewedByTicket},
 		self:        owner{c.Name, c.StartID},
 		relay:       relay{query: c.Query},
 		stopping:    make(chan struct{}),
 		warnExpired: rate.Sometimes{Interval: time.Minute},
-		reports:     map[State]*admission.Counter{Running: {}, Ended: {}, Unknown: {}, Orphaned: {}, Unavailable: {}},
+		reports:     map[State]*gate.Counter{Running: {}, Ended: {}, Unknown: {}, Orphaned: {}, Unavailable: {}},
 	}
-	g := &d.gate
+	g := c.Filled()
 	g.Edge, g.Stopping = true, d.stopping
 	g.MaxBody = cmp.Or(g.MaxBody, policy.DefaultMaxBody)
 	g.MaxBody = min(g.MaxBody, max(g.MaxBody, transport.MaxRequest)-maxHead)
 	g.Bodies = cmp.Or(g.Bodies, budget.NewShare("checks", "messages", defaultMemory, g.Log))
 	g.Requests = budget.NewShare("checks", "tickets", g.Bodies.Guaranteed()/2/ticketBytes, g.Log)
+	d.gate = gate.NewSettling(g, bucket.RenewedByTicket)
 	d.table = table{count: g.Requests, memory: g.Bodies}
 	return d
 }
@@ -182,7 +182,7 @@ func (d *Door) handleEnd(ctx *fasthttp.RequestCtx) {
 }
 
 // read returns the batch of a call. If the call is invalid, it responds and returns nil.
-func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error, bad *admission.Counter, refused refusal.Func) *batch[T] {
+func read[T any](ctx *fasthttp.RequestCtx, list string, validate func(*T) error, bad *gate.Counter, refused refusal.Func) *batch[T] {
 	if !ctx.IsPost() {
 		bad.Add(1)
 		door.Refuse(ctx, &transport.Problem{

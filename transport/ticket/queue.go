@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 )
@@ -106,7 +106,7 @@ func (w *waiter) collect() Verdict {
 	switch {
 	case w.hasPanic:
 		return w.door.cannotDecide(errInternal)
-	case w.call.Waited != admission.NotQueued && w.call.IsAborted():
+	case w.call.Waited != machine.NotQueued && w.call.IsAborted():
 		w.call.Release()
 		return w.door.cannotDecide(errStopping)
 	}

@@ -74,7 +74,7 @@ func (d *Door) run(c *admission.Call, v *Verdict) bool {
 	if !d.table.add(r.ticket, r) {
 		return false
 	}
-	d.gate.Count.Unplanned.AddIf(c.Unplanned)
+	d.gate.Count.Unplanned.AddIf(c.PlanError != nil)
 	needs, enforced := c.Work.Needs()
 	v.Ticket, v.RenewMs = r.ticket, milliseconds(min(cmp.Or(c.Work.RenewEvery(), renewEvery), renewEvery))
 	v.ReportStart, v.ReportBody, v.Drain = c.Work.NeedsStart(), needs.Body, enforced.Tokens

@@ -5,8 +5,19 @@
 // Tests compare all three with the OpenAPI document.
 package wire
 
+import "time"
+
 // Path is the path of the check endpoint.
 const Path = "/v1/check"
+
+// RecordsPath is where the Go client sends the records of the middleware's requests. While requests run,
+// it sends a batch at least every RecordsHeartbeat.
+//
+// Unstable: exported for Stint's own packages.
+const (
+	RecordsPath      = "/v1/records"
+	RecordsHeartbeat = 5 * time.Second
+)
 
 // WakesPath is the path of the long poll for the turns that have come early.
 const WakesPath = "/v1/wakes"

@@ -7,14 +7,13 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // WatchBlocks calls blocked when an operator blocks the caller of an allowed request, until stop is
 // called. It may call blocked more than once, and shortly after stop. header returns the request's
 // headers, which must no longer change. c may be released while the watch continues.
-func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
-	watcher := g.Checker.(transport.BlockWatcher)
+func (d *Driver) WatchBlocks(c *Call, header func(name string) []string, blocked func()) (stop func()) {
+	watcher := d.config.Checker.(transport.BlockWatcher)
 	request := c.Request
 	request.Header = header
 	request.Stream = nil
@@ -25,18 +24,18 @@ func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked f
 		checks[i].Key = bytes.Clone(checks[i].Key)
 	}
 	// A token may expire while the request runs, so keep its claims too.
-	admittedAt := g.decisionTime(c)
+	admittedAt := d.decisionTime(c)
 	claims := map[string][][]byte{} // by the name of the policy, which may be replaced
-	for _, p := range g.Policies() {
-		claims[p.Name] = (*engine.Policy)(p).ValidClaims(&request, admittedAt)
+	for _, p := range d.config.Policies() {
+		claims[p.Name] = p.ValidClaims(&request, admittedAt)
 	}
 	return watcher.WatchBlocks(func() {
 		// A block may name an attribute that no rule counts by. Only planning again finds such a block.
-		blocksUnder := func(p *policy.Policy) bool {
+		blocksUnder := func(p *engine.Policy) bool {
 			blocksWith := func(claims []byte) bool {
 				again, plan := request, engine.Plan{Job: 1}
 				again.Claims = claims
-				_ = (*engine.Policy)(p).Plan(&again, g.Clock.Now(), &plan) // the checks that fit are enough
+				_ = p.Plan(&again, d.config.Clock.Now(), &plan) // the checks that fit are enough
 				return watcher.Blocks(plan.Checks)
 			}
 			if admitted := claims[p.Name]; len(admitted) > 0 {
@@ -44,16 +43,16 @@ func (g *Gate) WatchBlocks(c *Call, header func(name string) []string, blocked f
 			}
 			return blocksWith(nil)
 		}
-		if watcher.Blocks(checks) || slices.ContainsFunc(g.Policies(), blocksUnder) {
+		if watcher.Blocks(checks) || slices.ContainsFunc(d.config.Policies(), blocksUnder) {
 			blocked()
 		}
 	})
 }
 
 // decisionTime returns a time at which the token of an allowed request was judged as it was by Begin.
-func (g *Gate) decisionTime(c *Call) bucket.Instant {
-	if c.life.isDecided {
+func (d *Driver) decisionTime(c *Call) bucket.Instant {
+	if c.isRendered {
 		return c.renderedAt
 	}
-	return g.Clock.Now()
+	return d.config.Clock.Now()
 }

@@ -1,22 +1,28 @@
 package admission
 
 import (
+	"cmp"
+	"context"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 	"github.com/stint-limiter/stint/transport/internal/work"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/lifetime"
 )
 
 // A Call is one API request and its response. Calls are pooled: see NewCall and Release.
 type Call struct {
-	// The integration sets these fields before Gate.Begin.
+	// The integration sets these fields before Driver.Begin, and calls AddPolicy.
 
-	Request policy.Request
+	Request request.Request
 	// Timeout is how long the nodes may take to decide. It starts once the request has been read.
 	// NewCall sets it to transport.DefaultTimeout.
 	Timeout time.Duration
@@ -24,6 +30,9 @@ type Call struct {
 	// and the response is always a denial. nginx's error_page needs this: it would otherwise show a
 	// 200 to a client whose request never reached the backend.
 	RepeatDenial bool
+	// HeadOnly means that the request has a large body that has not arrived. Unless it is denied without
+	// it, the call is deferred.
+	HeadOnly bool
 
 	// Unread reports why the request body could not be read, after the policies tried to read it.
 	// Such a request is rejected and spends nothing. It is nil if the integration has the whole
@@ -35,22 +44,34 @@ type Call struct {
 	// if the integration never queues requests.
 	OnWait func() <-chan struct{}
 
-	Response // set by Gate.Begin and Gate.DecideByName
+	// Listener hears what becomes of this call. It may be nil.
+	Listener Listener
+	// Span is for the listener that traces. The integration sets it only if there is a tracer.
+	Span Span
 
-	stream *engine.Stream // nil unless the call is for a message
-	round  Round
-	parts  []*policyPart // pointers, because a plan points into itself and must not move
-	merged []policy.Header
+	Response // set by Driver.Begin
 
-	decidedAt   time.Time      // when the last checks were sent
-	renderedAt  bucket.Instant // the time in the response's headers
-	denier      *policyPart    // the policy that rendered the denial, or nil
-	earlierWait *wait          // set while a request that has waited is planned again
-	life        life
+	life     life
+	policies []*engine.Policy
+	stream   *engine.Stream // nil unless the call is for a message
+	round    Round
+	parts    []*policyPart // pointers, because a plan points into itself and must not move
+	merged   []response.Header
+
+	screenedAt time.Time      // when the peek at the head was sent, or zero
+	isRendered bool           // the response comes from the round's decisions
+	renderedAt bucket.Instant // the time in its headers
+	denier     *policyPart    // the policy that rendered the denial, or nil
+	outcome    outcome
 }
 
-// PartialBody is the header that Envoy sets to "true" when it sends only the start of a body.
-const PartialBody = "X-Envoy-Auth-Partial-Body"
+// A Span is where the span of a decision starts.
+type Span struct {
+	// Context has the parent span. Otherwise Header may name one: it returns a header of the request.
+	Context context.Context
+	Header  func(name string) string
+	Start   time.Time
+}
 
 // A Response is the result of a Call, independent of the protocol.
 type Response struct {
@@ -58,7 +79,7 @@ type Response struct {
 	// Status is 200 if the request is allowed. A denial for a gRPC caller is 200 too, so use Allowed.
 	Status int
 	// Headers must be set in order: a later header replaces an earlier one with the same name.
-	Headers []policy.Header
+	Headers []response.Header
 	Body    []byte
 	// Problem is set for a denial that no policy renders. The integration encodes it in its own
 	// format, with Retry-After 1.
@@ -72,19 +93,20 @@ type Response struct {
 	By       *transport.Limit
 	// WouldDeny are the shadow rules that would have denied an allowed request.
 	WouldDeny []string
-	Waited    WaitResult
+	Waited    machine.WaitResult
+	// PlanError says why a policy could not be applied in full, or is nil.
+	PlanError error
 
 	BodyUnread  bool // the request was denied based on its headers, and its large body was not read
 	Unmatched   bool // no rule counts the request
-	Unplanned   bool // a policy could not be applied in full
 	Unavailable bool // the failure mode applied: no node could decide, or a policy is missing or failed
 }
 
 // A policyPart is the plan and the result of one policy for a request.
 type policyPart struct {
 	policy   *engine.Policy
-	plan     engine.Plan
-	answer   policy.Answer
+	plan     *engine.Plan
+	answer   *response.Answer
 	from, to int // the range of its checks in the round
 }
 
@@ -97,29 +119,64 @@ func NewCall() *Call {
 	return c
 }
 
+// NewCallInto returns a call that keeps the plan and the answer of its first policy in the caller's
+// memory. It is reused with Reset, and must not be released.
+func NewCallInto(plan *engine.Plan, answer *response.Answer) *Call {
+	return &Call{Timeout: transport.DefaultTimeout, parts: []*policyPart{{plan: plan, answer: answer}}[:0]}
+}
+
+// AddPolicy adds a policy that the request must pass.
+func (c *Call) AddPolicy(p *engine.Policy) { c.policies = append(c.policies, p) }
+
+// Policies returns the policies that were added, or their later versions if the request has waited.
+func (c *Call) Policies() []*engine.Policy { return c.policies }
+
+// Round returns the checks and the decisions.
+func (c *Call) Round() *Round { return &c.round }
+
+// PlanOf returns the plan and the answer of the call's i-th policy.
+func (c *Call) PlanOf(i int) (*engine.Plan, *response.Answer) {
+	return c.parts[i].plan, c.parts[i].answer
+}
+
+// Inputs returns what each policy read from the request, by the policy's name.
+func (c *Call) Inputs() map[string]request.Recorded {
+	all := make(map[string]request.Recorded, len(c.parts))
+	for _, part := range c.parts {
+		all[part.policy.Name] = part.plan.Record(&c.Request)
+	}
+	return all
+}
+
+// State returns the state of the call's machine.
+func (c *Call) State() machine.State { return c.life.machine.State() }
+
 // Release returns the call to the pool. Of its response, only strings remain valid.
 func (c *Call) Release() {
-	c.Request = policy.Request{}
-	c.RepeatDenial = false
-	c.Unread = nil
-	c.OnWait = nil
-	c.restart()
+	c.Reset()
 	pool.Put(c)
 }
 
-// restart discards what Begin has made of the call, and keeps what the integration has set.
-func (c *Call) restart() {
-	c.Response = Response{}
-	c.denier = nil
-	c.life.reset()
-	c.resetPlans()
+// Reset empties the call except for its Timeout, and keeps its memory.
+func (c *Call) Reset() {
+	c.Request = request.Request{}
+	c.RepeatDenial, c.HeadOnly = false, false
+	c.Unread = nil
+	c.OnWait = nil
+	c.Listener, c.Span = nil, Span{}
+	c.stream = nil
+	c.restart()
 }
 
-// resetPlans discards the plans, so that the request can be planned again.
-func (c *Call) resetPlans() {
-	c.round.Reset()
-	c.parts = c.parts[:0]
-	c.Unplanned = false
+// restart discards the policies and what Begin has made of the call. It keeps what else the integration has set.
+func (c *Call) restart() {
+	c.Response = Response{}
+	c.life = life{}
+	clear(c.policies)
+	c.policies = c.policies[:0]
+	c.screenedAt, c.isRendered, c.denier = time.Time{}, false, nil
+	c.outcome.reset()
+	c.resetPlans()
 }
 
 // appendPart adds a part for one more policy, reusing the memory of an earlier call.
@@ -127,15 +184,129 @@ func (c *Call) appendPart() *policyPart {
 	n := len(c.parts)
 	c.parts = slices.Grow(c.parts, 1)[:n+1]
 	if c.parts[n] == nil { // no earlier call had this many policies
-		c.parts[n] = new(policyPart)
+		c.parts[n] = &policyPart{plan: new(engine.Plan), answer: new(response.Answer)}
 	}
 	return c.parts[n]
 }
 
-// try checks the request once, and reports whether it is allowed. If not, it has spent nothing.
-func (c *Call) try(g *Gate) (allowed bool) {
-	c.decidedAt = time.Now()
-	c.round.Deadline = c.decidedAt.Add(c.Timeout)
-	c.round.try(g)
-	return transport.AllAllowed(c.round.Decisions)
+// arrive starts the call's machine, and runs it until the call has its verdict or is queued.
+func (c *Call) arrive(d *Driver, seesResponse bool) {
+	c.Response = Response{Allowed: true, Status: http.StatusOK}
+	c.Request.BodyLimit = cmp.Or(c.Request.BodyLimit, d.config.MaxBody)
+	c.Request.Edge = d.config.Edge
+	l := &c.life
+	l.driver, l.subject, l.round, l.timeout = d, c, &c.round, max(c.Timeout, 1)
+	l.run(l.machine.Arrived(machine.Options{SeesResponse: seesResponse}))
+}
+
+// perform implements subject.
+func (c *Call) perform(effects machine.Effects) machine.Effects {
+	if effects != effects.Last() {
+		c.performResults(effects)
+	}
+	m := &c.life.machine
+	switch effects.Last() {
+	case machine.PlanHead:
+		return m.Planned(c.planHead())
+	case machine.PlanAll:
+		return m.Planned(c.planAll())
+	case machine.Replan:
+		c.policies = append(c.policies[:0], c.life.place.changes.accept(c.life.driver)...)
+		return m.Planned(c.planAll())
+	case machine.Screen:
+		return m.Peeked(c.screen())
+	case machine.Confirm:
+		return m.Decided(0, c.confirm(), machine.Outlook{})
+	case machine.Offer:
+		return m.Offered(c.offer())
+	case machine.SettleStatus:
+		return m.Settled(c.settleStatus())
+	}
+	return 0
+}
+
+// performResults performs the effects that lead to no event.
+func (c *Call) performResults(effects machine.Effects) {
+	if effects.Has(machine.Render) {
+		c.render()
+	}
+	if effects.Has(machine.Abort) {
+		c.reject(&stopping) // only a client whose request the server canceled can still read this
+	}
+	if effects.Has(machine.Announce) {
+		c.life.place.changes.stop()
+		c.Waited = c.life.machine.Waited()
+		c.tell(Listener.Decided)
+	}
+	if effects.Has(machine.CountRunning) {
+		c.countRunning()
+	}
+	if effects.Has(machine.RollBack) {
+		c.rollBack()
+	}
+	if effects.Has(machine.SettleRest) {
+		c.settleRest()
+	}
+	if effects.Has(machine.Record) && !c.RepeatDenial {
+		c.record()
+		c.tell(Listener.Recorded)
+	}
+	if effects.Has(machine.Close) {
+		c.tell(Listener.Ended)
+	}
+}
+
+func (c *Call) tell(event func(Listener, *Call)) {
+	if l := c.life.driver.config.Listener; l != nil {
+		event(l, c)
+	}
+	if c.Listener != nil {
+		event(c.Listener, c)
+	}
+}
+
+// verdict implements subject.
+func (c *Call) verdict() lifetime.Ending {
+	if c.RepeatDenial {
+		c.round.completePeeks(c.life.driver)
+		c.forceDenial()
+		return lifetime.Denied
+	}
+	return endingOf(c.round.Decisions)
+}
+
+// offer asks the integration to keep the client waiting.
+func (c *Call) offer() (isAccepted bool) {
+	p, hasBody := &c.life.place, c.Request.Stream != nil
+	if p.gone = c.OnWait(); p.gone == nil {
+		return false
+	}
+	p.open(0)
+	if hasBody == (c.Request.Stream != nil) { // otherwise the integration has dropped it, and the plan must stand
+		p.changes = c.life.driver.watchChanges(c.policies...)
+	}
+	return true
+}
+
+// queueOf implements subject.
+func (c *Call) queueOf(check, limit int) (queue engine.Wait, ok bool) {
+	for _, part := range c.parts {
+		if check < part.to {
+			return part.plan.Queue(check-part.from, limit)
+		}
+	}
+	return queue, false
+}
+
+// prepareRetry gives the reservations of a denied request new IDs. A remote Checker undoes a reservation
+// by settling it. With the same ID, the next attempt would be a repeat and spend nothing.
+func (c *Call) prepareRetry() {
+	for _, part := range c.parts {
+		for i := range part.plan.Checks {
+			if k := &part.plan.Checks[i]; k.Job != 0 {
+				k.Job = newJob()
+				c.round.Checks[part.from+i].Job = k.Job
+			}
+		}
+	}
 }

@@ -5,34 +5,55 @@ import (
 	"sync/atomic"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 )
 
 // The checks of a request have the limits that applied when it was planned. If a policy or an override
 // changes while it waits, it leaves its queue, is planned again, and returns with its time of arrival.
 
-// outdated ends a wait whose request must be planned again. It is never reported.
-const outdated = WaitCanceled + 1
+// A changes watches the policies of a waiting request, and all overrides. Its methods accept a nil receiver.
+type changes struct {
+	policies       []*engine.Policy
+	hasNewOverride atomic.Bool
+	stopWatching   func() // may be nil
+}
 
-// watchLimits makes the wait end if one of the policies is replaced, or if any override changes.
-func (w *wait) watchLimits(policies []*policy.Policy) (stop func()) {
-	var hasNewOverride atomic.Bool
-	stop = func() {}
-	if watcher, ok := w.gate.Checker.(transport.BlockWatcher); ok { // it reports overrides too
-		stop = watcher.WatchBlocks(func() { hasNewOverride.Store(true) })
-		hasNewOverride.Store(false) // it has reported those that exist already
+// watchChanges returns nil if the driver's policies never change.
+func (d *Driver) watchChanges(policies ...*engine.Policy) *changes {
+	if d.config.Policies == nil {
+		return nil
 	}
-	w.isOutdated = func() bool {
-		return hasNewOverride.Load() || !slices.Equal(policies, w.gate.latest(policies))
+	c := &changes{policies: slices.Clone(policies)}
+	if watcher, ok := d.config.Checker.(transport.BlockWatcher); ok { // it reports overrides too
+		c.stopWatching = watcher.WatchBlocks(func() { c.hasNewOverride.Store(true) })
+		c.hasNewOverride.Store(false) // it has reported those that exist already
 	}
-	return stop
+	return c
+}
+
+// exist reports whether the request must be planned again.
+func (c *changes) exist(d *Driver) bool {
+	return c != nil && (c.hasNewOverride.Load() || !slices.Equal(c.policies, d.latest(c.policies)))
+}
+
+// accept returns the policies under which the request is planned again.
+func (c *changes) accept(d *Driver) []*engine.Policy {
+	c.hasNewOverride.Store(false)
+	c.policies = d.latest(c.policies)
+	return c.policies
+}
+
+func (c *changes) stop() {
+	if c != nil && c.stopWatching != nil {
+		c.stopWatching()
+	}
 }
 
 // latest returns the current version of each policy. One that was removed still applies.
-func (g *Gate) latest(policies []*policy.Policy) []*policy.Policy {
+func (d *Driver) latest(policies []*engine.Policy) []*engine.Policy {
 	policies = slices.Clone(policies)
-	for _, current := range g.Policies() {
-		if i := slices.IndexFunc(policies, func(p *policy.Policy) bool { return p.Name == current.Name }); i >= 0 {
+	for _, current := range d.config.Policies() {
+		if i := slices.IndexFunc(policies, func(p *engine.Policy) bool { return p.Name == current.Name }); i >= 0 {
 			policies[i] = current
 		}
 	}

@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/engine/request"
 	"github.com/stint-limiter/stint/transport/internal/local"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // An interleaved node runs one of its steps after each request, as if other clients were active then.
@@ -26,10 +27,14 @@ func (n *interleaved) Check(r *transport.Request) {
 	}
 }
 
+type largeBody struct{ request.Stream }
+
+func (largeBody) Length() int64 { return request.SmallBody + 1 }
+
 // The check that confirms a denial may pass after all. It is then rolled back, so it must not lock
 // the caller out meanwhile.
 func TestConfirmingADenialStartsNoLockout(t *testing.T) {
-	p, problems := policy.Parse("api.yaml", []byte(`
+	p, problems := engine.Parse("api.yaml", []byte(`
 name: api
 attributes: { model: { json: model } }
 rules:
@@ -40,14 +45,16 @@ rules:
 		t.Fatal(problems)
 	}
 	node := &interleaved{Node: newLocal()}
-	config := door.Config{Checker: node, Policies: func() []*policy.Policy { return []*policy.Policy{p} }}
-	g := &Gate{Config: config.Filled()}
+	d := NewDriver(Config{Checker: node, Clock: transport.NewClock()})
 	deniesBeforeBody := func() bool {
 		c := NewCall()
 		defer c.Release()
 		c.Request.Method, c.Request.URI, c.Request.Peer = "POST", "/", netip.MustParseAddr("192.0.2.1")
 		c.Request.Header = http.Header{"Content-Type": {"application/json"}}.Values
-		return g.DeniesBeforeBody(c, "")
+		c.Request.Stream, c.HeadOnly = largeBody{request.CutBody}, true
+		c.AddPolicy(p)
+		d.Begin(c)
+		return c.State() != machine.Deferred
 	}
 	var other transport.Check // another request of the caller
 	send := func(hits int64) transport.Decision {

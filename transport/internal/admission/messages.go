@@ -8,16 +8,15 @@ import (
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // Each message of a stream is a Call of its own. It describes the request that opened the stream,
-// is planned under the rules with `per: message`, and begins and ends in Gate.Begin.
+// is planned under the rules with `per: message`, and begins and ends in Driver.Begin.
 
 // Messages decides the messages that a client sends on one stream. Its methods other than Close must
 // be called from one goroutine.
 type Messages struct {
-	gate *Gate
+	driver *Driver
 
 	call   Call // is reused, because its plans keep their match
 	stream engine.Stream
@@ -30,10 +29,10 @@ type Messages struct {
 	deciding sync.WaitGroup
 }
 
-// OpenMessages starts the stream of an allowed request. The gate must not be one that Settles. header
+// OpenMessages starts the stream of an allowed request. The driver must not be one that Settles. header
 // returns the request's headers, which must no longer change. onWait is Call.OnWait for each message.
-func (g *Gate) OpenMessages(opening *Call, header func(name string) []string, onWait func() <-chan struct{}) *Messages {
-	m := &Messages{gate: g, onWait: onWait, stream: engine.Stream{OpenedAt: g.decisionTime(opening), Claims: map[string][]byte{}}}
+func (d *Driver) OpenMessages(opening *Call, header func(name string) []string, onWait func() <-chan struct{}) *Messages {
+	m := &Messages{driver: d, onWait: onWait, stream: engine.Stream{OpenedAt: d.decisionTime(opening), Claims: map[string][]byte{}}}
 	c := &m.call
 	c.stream, c.Request, c.Timeout = &m.stream, opening.Request, transport.DefaultTimeout
 	c.Request.Header, c.Request.Stream, c.Request.Body = header, nil, nil
@@ -43,8 +42,8 @@ func (g *Gate) OpenMessages(opening *Call, header func(name string) []string, on
 
 // LimitsMessages reports whether a rule with `per: message` may apply to the stream of a request,
 // now or after a change of its conditions, limits or tables.
-func (g *Gate) LimitsMessages(opening *Call) bool {
-	return slices.ContainsFunc(g.Policies(), func(p *policy.Policy) bool { return (*engine.Policy)(p).MayLimitMessages(&opening.Request) })
+func (d *Driver) LimitsMessages(opening *Call) bool {
+	return slices.ContainsFunc(d.config.Policies(), func(p *engine.Policy) bool { return p.MayLimitMessages(&opening.Request) })
 }
 
 // Decide decides and records a message, or a later fragment of the last one. The call has the verdict
@@ -67,12 +66,18 @@ func (m *Messages) Decide(size int64, isFragment, mayWait bool) *Call {
 	if !mayWait {
 		m.call.OnWait = leaveAtOnce
 	}
-	m.call.restart()
-	m.gate.Begin(&m.call, m.gate.Policies()...)
+	m.restart()
+	m.driver.Begin(&m.call)
 	if m.call.Allowed {
 		m.size = s.Size
 	}
 	return &m.call
+}
+
+// restart prepares the call for the next message, under the active policies.
+func (m *Messages) restart() {
+	m.call.restart()
+	m.call.policies = append(m.call.policies, m.driver.config.Policies()...)
 }
 
 func leaveAtOnce() <-chan struct{} {
@@ -93,9 +98,10 @@ func (m *Messages) startDeciding() bool {
 // IsEnforced reports whether a limit could deny the next message. It spends nothing.
 func (m *Messages) IsEnforced() bool {
 	c := &m.call
-	c.restart()
+	m.restart()
 	m.stream.IsFragment = false
-	_, _ = m.gate.plan(c, m.gate.Policies(), false) // the checks that fit are enough
+	c.life.driver = m.driver
+	c.addPlans(false) // the checks that fit are enough
 	return slices.ContainsFunc(c.round.Checks, func(k transport.Check) bool {
 		return slices.ContainsFunc(k.Limits, func(l transport.Limit) bool { return !l.Shadow })
 	})

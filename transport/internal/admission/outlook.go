@@ -21,11 +21,11 @@ type outlook struct {
 
 // outlook reads the decisions of the request's checks. A decision names only one denying limit, unless its
 // check has Each set.
-func (w *wait) outlook(decisions []transport.Decision) (o outlook) {
+func (l *life) outlook(decisions []transport.Decision) (o outlook) {
 	var unqueuedWait time.Duration // the longest of the limits that the request does not wait for
 	for i := range decisions {
-		check, d := w.of.from+i, &decisions[i]
-		k := &w.round.Checks[check]
+		check, d := l.of.from+i, &decisions[i]
+		k := &l.round.Checks[check]
 		isSkipped := d.By < 0 && d.Via != transport.ViaUnavailable && d.Via != transport.ViaFull // another check was denied
 		if d.Allowed || isSkipped {
 			continue
@@ -39,17 +39,17 @@ func (w *wait) outlook(decisions []transport.Decision) (o outlook) {
 				continue
 			}
 			wait := waitFor(&k.Limits[limit], state.Retry, d.Turn)
-			switch queue, ok := w.queueOf(check, limit); {
+			switch queue, ok := l.subject.queueOf(check, limit); {
 			case !ok:
 				unqueuedWait = max(unqueuedWait, wait)
-			case wait > w.timeLeft(queue, k, &k.Limits[limit]), d.Turn == bucket.Refused && w.standsIn(queue):
+			case wait > l.timeLeft(queue, k, &k.Limits[limit]), d.Turn == bucket.Refused && l.standsIn(queue):
 				return outlook{}
 			case wait > o.wait:
 				o = outlook{check: check, limit: limit, queue: queue, wait: wait, hasPlace: d.Turn == bucket.Queued}
 			}
 		}
 	}
-	o.mayWait = o.wait > 0 && (unqueuedWait == 0 || (w.hasSlept && time.Since(w.arrived)+unqueuedWait <= o.queue.Most))
+	o.mayWait = o.wait > 0 && (unqueuedWait == 0 || (l.hasWaited() && l.age()+unqueuedWait <= o.queue.Most))
 	return o
 }
 

@@ -1,17 +1,34 @@
 package admission
 
 import (
+	"net/http"
 	"slices"
 
-	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/internal/engine/response"
 )
 
+// Denials that no policy renders.
+var (
+	undecidable = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is temporarily unavailable", Check: -1}
+	retryLater  = transport.Problem{Status: http.StatusTooManyRequests, Detail: "too many requests; retry shortly", Check: -1}
+	stopping    = transport.Problem{Status: http.StatusServiceUnavailable, Detail: "the server is shutting down; retry the request", Check: -1}
+)
+
+// IsAborted reports whether the request ended without a decision: its body was unreadable, its
+// client left the queue, or the server is shutting down.
+func (c *Call) IsAborted() bool {
+	return c.Problem != nil && c.Problem != &undecidable && c.Problem != &retryLater
+}
+
 // render builds the response from the decisions.
-func (c *Call) render(now bucket.Instant) {
+func (c *Call) render() {
 	decisions := c.round.Decisions
-	c.renderedAt, c.life.isDecided = now, true
+	if c.RepeatDenial && transport.AllAllowed(decisions) {
+		c.respondUnmatched()
+		return
+	}
+	c.renderedAt, c.isRendered = c.life.driver.config.Clock.Now(), true
 	c.Unavailable = slices.ContainsFunc(decisions, func(d transport.Decision) bool { return d.Via == transport.ViaUnavailable })
 	if !transport.AllAllowed(decisions) {
 		c.renderDenial()
@@ -34,11 +51,11 @@ func (c *Call) render(now bucket.Instant) {
 // renderHeaders sets the headers of an allowed request. The policy whose limit has the fewest hits
 // remaining comes last, so that its headers replace those of the others.
 func (c *Call) renderHeaders() {
-	var tightest *policy.Answer
+	var tightest *response.Answer
 	c.merged = c.merged[:0]
 	for _, part := range c.parts {
-		a := &part.answer
-		part.policy.Render(&part.plan, c.round.Decisions[part.from:part.to], c.renderedAt, a)
+		a := part.answer
+		part.policy.Render(part.plan, c.round.Decisions[part.from:part.to], c.renderedAt, a)
 		c.merged = append(c.merged, a.Headers...)
 		if a.Decision != nil && (tightest == nil || a.Outranks(tightest)) {
 			tightest = a
@@ -60,13 +77,13 @@ func (c *Call) renderDenial() {
 		if transport.AllAllowed(own) {
 			continue
 		}
-		part.plan.Protocol = policy.ProtocolOf(&c.Request)
-		part.policy.Render(&part.plan, own, c.renderedAt, &part.answer)
-		if c.denier == nil || part.answer.Outranks(&c.denier.answer) {
+		part.plan.Protocol = response.ProtocolOf(&c.Request)
+		part.policy.Render(part.plan, own, c.renderedAt, part.answer)
+		if c.denier == nil || part.answer.Outranks(c.denier.answer) {
 			c.denier = part
 		}
 	}
-	a := &c.denier.answer
+	a := c.denier.answer
 	c.Allowed = false
 	c.Status = a.Status
 	c.Headers = a.Headers
@@ -94,8 +111,8 @@ func (c *Call) reject(p *transport.Problem) {
 	c.Problem = p
 }
 
-// applyFailureMode responds to a request to which no policy can be applied.
-func (c *Call) applyFailureMode(mode transport.Mode) {
+// ApplyFailureMode responds to a request to which no policy can be applied.
+func (c *Call) ApplyFailureMode(mode transport.Mode) {
 	c.Unavailable = true
 	switch {
 	case !mode.Allows():
@@ -108,18 +125,16 @@ func (c *Call) applyFailureMode(mode transport.Mode) {
 }
 
 // forceDenial turns the decisions into a denial, for RepeatDenial. If the limits have capacity
-// again, the response is still a denial, but tells the client to retry immediately. It returns
-// false if no limit decided: no node could decide, or all rules are shadow rules.
-func (c *Call) forceDenial() bool {
+// again, the response is still a denial, but tells the client to retry immediately. The decisions
+// stay allowed if no limit decided: no node could decide, or all rules are shadow rules.
+func (c *Call) forceDenial() {
 	decisions := c.round.Decisions
 	if !transport.AllAllowed(decisions) {
-		return true
+		return
 	}
-	denied := false
 	for i := range decisions {
 		if d := &decisions[i]; d.By >= 0 && d.Via != transport.ViaUnavailable {
-			d.Allowed, denied = false, true
+			d.Allowed = false
 		}
 	}
-	return denied
 }

@@ -2,7 +2,6 @@ package admission
 
 import (
 	"bytes"
-	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
@@ -13,23 +12,23 @@ import (
 type rollback struct {
 	refunds transport.Request
 	hasSent bool // since reset
-	// undecided are reservations without a decision. Each may still reach its holder.
-	undecided []transport.Check
+	// cancellations are for the reservations without a decision. Each may still reach its holder.
+	cancellations []transport.Check
 }
 
 // rollBack takes back what a round of one group has spent, although it was allowed.
-func (r *Round) rollBack(g *Gate) {
-	r.rollback.add(g, r.Checks, r.Decisions)
-	r.rollback.send(g, r.Deadline)
+func (r *Round) rollBack(d *Driver) {
+	r.rollback.add(d, r.Checks, r.Decisions)
+	r.rollback.send(d, r)
 }
 
 // add collects the checks of one request, as they were sent.
-func (b *rollback) add(g *Gate, checks []transport.Check, decisions []transport.Decision) {
+func (b *rollback) add(d *Driver, checks []transport.Check, decisions []transport.Decision) {
 	b.refunds.Checks = transport.AppendGiveBack(b.refunds.Checks, checks, decisions)
-	transport.Unrecord(g.Checker, checks, decisions) // for a program's own Checker
+	transport.Unrecord(d.config.Checker, checks, decisions) // for a program's own Checker
 	for i := range checks {
 		if checks[i].Op == bucket.Reserve && decisions[i].Via == transport.ViaUnavailable {
-			b.undecided = append(b.undecided, checks[i])
+			b.cancellations = appendCancellation(b.cancellations, checks[i], &decisions[i])
 		}
 	}
 }
@@ -42,41 +41,40 @@ func (b *rollback) reset() {
 	}
 }
 
-func (b *rollback) isEmpty() bool { return len(b.refunds.Checks) == 0 && len(b.undecided) == 0 }
+func (b *rollback) isEmpty() bool { return len(b.refunds.Checks) == 0 && len(b.cancellations) == 0 }
 
-// send waits for the refunds, even after the request's deadline. Reservations whose holder does not
+// send waits for the refunds of a round, even after its deadline. Reservations whose holder does not
 // respond are canceled in the background. Other refunds are not retried, because they could count
 // twice.
-func (b *rollback) send(g *Gate, deadline time.Time) {
+func (b *rollback) send(d *Driver, of *Round) {
+	isUnrecorded := of.keeper != nil
 	if r := &b.refunds; len(r.Checks) > 0 {
-		r.Deadline, r.Unrecorded, r.Undo = transport.GiveBackBy(deadline), g.hasNode(), true
-		g.Checker.Check(r)
+		r.Deadline, r.Unrecorded, r.Undo = transport.GiveBackBy(of.Deadline), isUnrecorded, true
+		d.config.Checker.Check(r)
 		b.hasSent = true
 		for i := range r.Decisions {
 			if r.Checks[i].Op == bucket.Undo && r.Decisions[i].Via == transport.ViaUnavailable {
-				b.undecided = append(b.undecided, r.Checks[i])
+				b.cancellations = appendCancellation(b.cancellations, r.Checks[i], &r.Decisions[i])
 			}
 		}
 		r.Checks = r.Checks[:0]
 	}
-	for i := range b.undecided {
-		g.settler.retry(g, cancellation(g, b.undecided[i]))
+	if len(b.cancellations) > 0 {
+		d.settler.retry(d, isUnrecorded, b.cancellations...)
+		b.cancellations = nil
 	}
-	b.undecided = nil
 }
 
-// cancellation returns the checks that cancel a reservation, whether it reaches its holder before
-// or after them.
-func cancellation(g *Gate, reservation transport.Check) []transport.Check {
-	undo := detached(reservation)
-	undo.Op = bucket.Undo
-	settle := undo
-	settle.Op, settle.Hits = bucket.Settle, 0
-	if !g.hasNode() {
-		// A client's Undo refunds limits on requests even if the reservation never arrived.
-		return []transport.Check{settle}
+// appendCancellation appends the checks that cancel an undecided reservation, whether it reaches its
+// holder before or after them.
+func appendCancellation(to []transport.Check, reservation transport.Check, undecided *transport.Decision) []transport.Check {
+	end := detached(reservation)
+	if undecided.KeepsEnds { // a client's Undo would refund limits on requests even if the reservation never arrived
+		end.Op = bucket.Undo
+		to = append(to, end)
 	}
-	return []transport.Check{undo, settle}
+	end.Op, end.Hits = bucket.Settle, 0
+	return append(to, end)
 }
 
 // detached returns a copy of a check that can outlive its plan.

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"bytes"
 	"hash/maphash"
 	"slices"
 	"time"
@@ -35,11 +34,23 @@ type Round struct {
 	unlimited      []unlimitedPlan     // the plans that have unlimited rules
 	refundableKeys map[uint64]struct{} // hashes of the keys in this batch whose hits may be refunded
 
+	// isOneRequest means that the round is that of a Call.
+	isOneRequest bool
 	// mayRetry means that the request may wait, and be checked again if it is denied.
 	mayRetry bool
+	// isProvisional means that the decisions may not be those of the record, for another reason.
+	isProvisional bool
 	// isDeadlineStrict means that a late response is as bad as none.
 	isDeadlineStrict bool
 	latency          time.Duration // spent in try since Reset
+
+	// keeper has left the checks unrecorded, and gets the records. If it is nil after they were sent, the
+	// Checker has recorded each of them, or keeps no records.
+	keeper lifetime.Keeper
+	// sending is the latest request with the checks.
+	sending *transport.Request
+	// notRecorded are the checks whose client sends the record itself, in order.
+	notRecorded []int
 
 	// The remaining fields are memory that is reused.
 
@@ -100,7 +111,8 @@ func (r *Round) Reset() {
 	r.staging.reset()
 	r.rollback.reset()
 	r.record = lifetime.Record{}
-	r.mayRetry, r.isDeadlineStrict = false, false
+	r.isOneRequest, r.mayRetry, r.isProvisional, r.isDeadlineStrict = false, false, false, false
+	r.keeper, r.sending, r.notRecorded = nil, nil, r.notRecorded[:0]
 	r.latency = 0
 }
 
@@ -133,77 +145,25 @@ func (r *Round) AllOrNothing(from int) { r.groups = append(r.groups, group{from,
 
 // Decide fills in Decisions, for an integration that does not see responses. Each group, and each
 // check outside the groups, is a request that begins and ends here.
-func (r *Round) Decide(g *Gate) {
-	r.try(g)
-	r.recordAll(g)
+func (d *Driver) Decide(r *Round) {
+	r.try(d)
+	d.Record(r)
 }
 
-func (r *Round) recordAll(g *Gate) {
-	from := 0
-	for _, group := range r.groups {
-		r.recordChecks(g, from, group.from)
-		r.recorded = recordedPlans{plans: r.added, first: group.from}
-		r.recordAs(g, lifetime.OneRequest, endingOf(r.Decisions[group.from:group.to]), group.from, group.to)
-		from = group.to
-	}
-	r.recordChecks(g, from, len(r.Checks))
-	for i, added := range r.added {
-		if added.from == added.to { // no rule counts the request
-			r.recorded = recordedPlans{plans: r.added[i : i+1], isOneRequest: true}
-			r.recordAs(g, lifetime.OneRequest, lifetime.Admitted, 0, 0)
-		}
-	}
-	r.recordUnlimited(g, lifetime.Admitted, false)
+// Try is Decide for an integration that may change the decisions. It must then call Record.
+func (d *Driver) Try(r *Round) {
+	r.isProvisional = true
+	r.try(d)
 }
 
-// recordUnlimited records the unlimited rules of the plans whose checks were allowed.
-func (r *Round) recordUnlimited(g *Gate, ending lifetime.Ending, isFree bool) {
-	for _, plan := range r.unlimited {
-		if plan.from < plan.to && !transport.AllAllowed(r.Decisions[plan.from:plan.to]) {
-			continue
-		}
-		for i := range plan.uses {
-			use := &plan.uses[i]
-			hasKey := func(k transport.Check) bool { return bytes.Equal(k.Key, use.Key) }
-			isEarlier := func(o lifetime.Unlimited) bool { return bytes.Equal(o.Key, use.Key) }
-			use.IsRepeat = slices.ContainsFunc(r.Checks[plan.from:plan.to], hasKey) || slices.ContainsFunc(plan.uses[:i], isEarlier)
-			if isFree {
-				use.Hits = 0
-			}
-		}
-		r.record = lifetime.Record{Scope: lifetime.CostOnly, Ending: ending, Unlimited: plan.uses}
-		g.record(&r.record)
-	}
-}
+// Latency returns the time that the Checker has taken since Reset.
+func (r *Round) Latency() time.Duration { return r.latency }
 
-// recordChecks records the independent checks Checks[from:to]. They share one record, whose ending is
-// always Admitted: each decision has its own verdict.
-func (r *Round) recordChecks(g *Gate, from, to int) {
-	if from < to {
-		r.recorded = recordedPlans{plans: r.added, first: from}
-		r.recordAs(g, lifetime.Batch, lifetime.Admitted, from, to)
-	}
-}
-
-// recordAs records Checks[from:to]. r.recorded must have their plans.
-func (r *Round) recordAs(g *Gate, scope lifetime.Scope, ending lifetime.Ending, from, to int) {
-	r.record = lifetime.Record{Scope: scope, Ending: ending, Routes: r, Checks: r.Checks[from:to], Decisions: r.Decisions[from:to]}
-	g.record(&r.record)
-}
-
-// endingOf returns the ending of a request that ends with its decisions.
-func endingOf(decisions []transport.Decision) lifetime.Ending {
-	switch {
-	case transport.AllAllowed(decisions):
-		return lifetime.Admitted
-	case slices.ContainsFunc(decisions, isDenial):
-		return lifetime.Denied
-	}
-	return lifetime.Undecided
-}
+// epoch makes a clock read cheaper: time.Since reads only the monotonic clock.
+var epoch = time.Now()
 
 // try fills in Decisions, and rolls back the groups that are denied. It records nothing.
-func (r *Round) try(g *Gate) {
+func (r *Round) try(d *Driver) {
 	n := len(r.Checks)
 	r.growDecisions()
 	if n == 0 {
@@ -211,11 +171,11 @@ func (r *Round) try(g *Gate) {
 	}
 	start := time.Since(epoch)
 	if len(r.groups) == 0 || r.isOneGroup(0, n, r.groups) {
-		r.tryBatch(g, 0, n, r.groups)
+		r.tryBatch(d, 0, n, r.groups)
 	} else {
-		r.tryInBatches(g, group{0, n}, r.groups)
+		r.tryInBatches(d, group{0, n}, r.groups)
 	}
-	r.completePeeks(g)
+	r.completePeeks(d)
 	r.latency += time.Since(epoch) - start
 }
 
@@ -229,7 +189,7 @@ func (r *Round) isOneGroup(from, to int, groups []group) bool {
 
 // tryInBatches decides a range of the checks, which has these groups. It starts a new batch wherever a
 // check has the key of an earlier group. See Round.
-func (r *Round) tryInBatches(g *Gate, all group, groups []group) {
+func (r *Round) tryInBatches(d *Driver, all group, groups []group) {
 	from, firstGroup := all.from, 0 // the next batch starts with Checks[from] and groups[firstGroup]
 	nextGroup := 0
 	for i := all.from; i < all.to; {
@@ -239,7 +199,7 @@ func (r *Round) tryInBatches(g *Gate, all group, groups []group) {
 			next = groups[nextGroup]
 		}
 		if slices.ContainsFunc(r.Checks[next.from:next.to], r.isRefundable) {
-			r.tryBatch(g, from, i, groups[firstGroup:nextGroup])
+			r.tryBatch(d, from, i, groups[firstGroup:nextGroup])
 			clear(r.refundableKeys)
 			from, firstGroup = i, nextGroup
 		}
@@ -251,35 +211,35 @@ func (r *Round) tryInBatches(g *Gate, all group, groups []group) {
 	}
 	clear(r.refundableKeys)
 	if from < all.to {
-		r.tryBatch(g, from, all.to, groups[firstGroup:])
+		r.tryBatch(d, from, all.to, groups[firstGroup:])
 	}
 }
 
 // tryBatch decides Checks[from:to], and rolls back those of its groups that are denied.
-func (r *Round) tryBatch(g *Gate, from, to int, groups []group) {
-	b := r.batchOf(g, from, to)
-	if r.isOneGroup(from, to, groups) && transport.KnownDenied(g.Checker, b) {
+func (r *Round) tryBatch(d *Driver, from, to int, groups []group) {
+	b := r.batchOf(d, from, to)
+	if r.isOneGroup(from, to, groups) && transport.KnownDenied(d.config.Checker, b) {
 		copy(r.Decisions[from:to], b.Decisions) // needed only if the Checker replaced the slice
 		return
 	}
-	sent := r.send(g, b, from, groups)
+	sent := r.send(d, b, from, groups)
 	for _, group := range groups {
 		if decisions := r.Decisions[group.from:group.to]; !transport.AllAllowed(decisions) {
-			r.rollback.add(g, sent[group.from-from:group.to-from], decisions)
+			r.rollback.add(d, sent[group.from-from:group.to-from], decisions)
 		}
 	}
-	r.rollback.send(g, r.Deadline)
+	r.rollback.send(d, r)
 }
 
 // batchOf returns the request for Checks[from:to].
-func (r *Round) batchOf(g *Gate, from, to int) *transport.Request {
+func (r *Round) batchOf(d *Driver, from, to int) *transport.Request {
 	r.batch = transport.Request{
-		Checks:     r.Checks[from:to],
-		Decisions:  r.Decisions[from:to:to],
-		Deadline:   r.Deadline,
-		Unrecorded: g.hasNode(),
-		Waits:      r.mayRetry,
+		Checks:    r.Checks[from:to],
+		Decisions: r.Decisions[from:to:to],
+		Deadline:  r.Deadline,
+		Waits:     r.mayRetry,
 	}
+	r.offerRecord(d, &r.batch)
 	if r.mayRetry {
 		r.batch.Checks = withoutCountDenied(r.batch.Checks)
 	}
@@ -287,7 +247,7 @@ func (r *Round) batchOf(g *Gate, from, to int) *transport.Request {
 }
 
 // completePeeks makes the decisions of peeks account for the costs of their plans.
-func (r *Round) completePeeks(g *Gate) {
+func (r *Round) completePeeks(d *Driver) {
 	if len(r.peekPlans) == 0 {
 		return
 	}
@@ -295,7 +255,7 @@ func (r *Round) completePeeks(g *Gate) {
 	for _, peek := range r.peekPlans {
 		copy(costs[peek.from:], peek.plan.Checks)
 	}
-	transport.LookCosts(g.Checker, costs, r.Decisions, r.Deadline)
+	transport.LookCosts(d.config.Checker, costs, r.Decisions, r.Deadline)
 }
 
 var keySeed = maphash.MakeSeed()

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/engine"
 	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
 
@@ -25,10 +25,7 @@ func (n *denialCounter) Record(r *lifetime.Record) {
 	}
 }
 
-func (*denialCounter) Running(int)                    {}
-func (*denialCounter) Denied(*transport.Request) bool { return false }
-func (*denialCounter) Blocks([]transport.Check) bool  { return false }
-func (*denialCounter) WatchBlocks(func()) func()      { return func() {} }
+func (*denialCounter) Running(int) {}
 
 func TestAWaiterThatLeavesIsNotRecordedAsDenied(t *testing.T) {
 	for _, c := range []struct {
@@ -37,8 +34,7 @@ func TestAWaiterThatLeavesIsNotRecordedAsDenied(t *testing.T) {
 		denials int
 	}{{bucket.Ask, time.Minute, 0}, {bucket.Reserve, time.Minute, 0}, {bucket.Ask, time.Second, 1}} {
 		bubble.Test(t, func(t *testing.T) {
-			node, gate := &denialCounter{Checker: newLocal()}, new(Gate)
-			gate.Checker = node
+			node := &denialCounter{Checker: newLocal()}
 			first := checkOf(t, "k", "1/10s")
 			first.Hits = 1
 			second := first
@@ -47,10 +43,10 @@ func TestAWaiterThatLeavesIsNotRecordedAsDenied(t *testing.T) {
 				second.Job = newJob()
 			}
 			round := Round{Checks: []transport.Check{first, second}}
-			round.DecideWaiting(gate, WaitOptions{
+			NewDriver(Config{Checker: node}).DecideWaiting(&round, WaitOptions{
 				Arrived: time.Now(), Most: c.most, Timeout: time.Second,
 				HasLeft:  func() bool { return true },
-				PolicyOf: func(int) *policy.Policy { return nil },
+				PolicyOf: func(int) *engine.Policy { return nil },
 			})
 			if round.Decisions[1].Allowed || node.denials != c.denials {
 				t.Errorf("%+v: the second check got %+v, and %d denials were recorded", c, round.Decisions[1], node.denials)

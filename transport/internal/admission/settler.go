@@ -1,9 +1,11 @@
 package admission
 
 import (
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
 )
 
@@ -17,7 +19,6 @@ const (
 )
 
 // A settler retries the ends of reservations that no node has acknowledged. They are idempotent.
-// A local node retries those that it could not deliver by itself, so it gets each of them once.
 // The zero settler is ready to use.
 type settler struct {
 	mu      sync.Mutex // protects the following fields
@@ -26,28 +27,34 @@ type settler struct {
 }
 
 type pendingSettlement struct {
-	check transport.Check
-	until time.Time
+	check        transport.Check
+	isUnrecorded bool
+	until        time.Time
+}
+
+// mustRepeat reports whether the end of a job is undecided, and nobody else sends it again. A plain refund
+// is never repeated, because it could count twice.
+func mustRepeat(k *transport.Check, d *transport.Decision) bool {
+	return d.Via == transport.ViaUnavailable && !d.KeepsEnds && k.Op != bucket.Ask
 }
 
 // sendEnds sends checks that end reservations, once.
-func (g *Gate) sendEnds(checks []transport.Check) []transport.Decision {
-	r := transport.Request{Checks: checks, Deadline: time.Now().Add(transport.DefaultTimeout), Unrecorded: g.hasNode()}
-	g.Checker.Check(&r)
+func (d *Driver) sendEnds(checks []transport.Check, isUnrecorded bool) []transport.Decision {
+	r := transport.Request{Checks: checks, Deadline: d.now().Add(transport.DefaultTimeout), Unrecorded: isUnrecorded}
+	d.config.Checker.Check(&r)
 	return r.Decisions
 }
 
-// retry sends checks in the background, after RetryAfter: once to a local node, and through a client
-// until a node acknowledges them or settleFor has passed.
-func (s *settler) retry(g *Gate, checks []transport.Check) {
-	if dropped := s.add(g, checks); dropped > 0 {
-		g.Log.Warn("settlement queue is full; dropping settlements", "checks", dropped,
+// retry sends checks in the background, after RetryAfter, until a node takes them or settleFor has passed.
+func (s *settler) retry(d *Driver, isUnrecorded bool, checks ...transport.Check) {
+	if dropped := s.add(d, isUnrecorded, checks); dropped > 0 {
+		d.config.Log.Warn("settlement queue is full; dropping settlements", "checks", dropped,
 			"hint", "no node is reachable; reserved hits stay spent and concurrency slots expire on their own")
 	}
 }
 
 // add queues checks, and returns how many it dropped because the queue is full.
-func (s *settler) add(g *Gate, checks []transport.Check) (dropped int) {
+func (s *settler) add(d *Driver, isUnrecorded bool, checks []transport.Check) (dropped int) {
 	if len(checks) == 0 {
 		return 0
 	}
@@ -58,17 +65,17 @@ func (s *settler) add(g *Gate, checks []transport.Check) (dropped int) {
 		if len(s.pending) >= maxPendingSettlements { // a requeued batch may exceed it
 			return len(checks) - i
 		}
-		s.pending = append(s.pending, pendingSettlement{checks[i], until})
+		s.pending = append(s.pending, pendingSettlement{checks[i], isUnrecorded, until})
 	}
 	if !s.running {
 		s.running = true
-		go s.retryLoop(g)
+		go s.retryLoop(d)
 	}
 	return 0
 }
 
 // retryLoop sends the queued checks until none are left.
-func (s *settler) retryLoop(g *Gate) {
+func (s *settler) retryLoop(d *Driver) {
 	for {
 		time.Sleep(RetryAfter)
 		s.mu.Lock()
@@ -79,24 +86,27 @@ func (s *settler) retryLoop(g *Gate) {
 		if len(batch) == 0 {
 			return
 		}
-		s.retryBatch(g, batch)
+		s.retryBatch(d, batch, true)
+		s.retryBatch(d, batch, false)
 	}
 }
 
-// retryBatch sends a batch, and requeues the unacknowledged checks that have not expired.
-func (s *settler) retryBatch(g *Gate, batch []pendingSettlement) {
+// retryBatch sends those checks of a batch that have the given flag. It requeues the unacknowledged ones that
+// have not expired.
+func (s *settler) retryBatch(d *Driver, batch []pendingSettlement, isUnrecorded bool) {
+	batch = slices.DeleteFunc(slices.Clone(batch), func(p pendingSettlement) bool { return p.isUnrecorded != isUnrecorded })
+	if len(batch) == 0 {
+		return
+	}
 	checks := make([]transport.Check, len(batch))
 	for i := range batch {
 		checks[i] = batch[i].check
 	}
-	decisions := g.sendEnds(checks)
-	if g.hasNode() {
-		return
-	}
+	decisions := d.sendEnds(checks, isUnrecorded)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range decisions {
-		if decisions[i].Via == transport.ViaUnavailable && time.Now().Before(batch[i].until) {
+		if mustRepeat(&checks[i], &decisions[i]) && time.Now().Before(batch[i].until) {
 			s.pending = append(s.pending, batch[i])
 		}
 	}

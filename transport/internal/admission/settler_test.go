@@ -1,29 +1,36 @@
 package admission
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
-	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
+
+type checkerFunc func(*transport.Request)
+
+func (f checkerFunc) Check(r *transport.Request) { f(r) }
+
+func settlements(n int) []transport.Check {
+	return slices.Repeat([]transport.Check{{Op: bucket.Settle}}, n)
+}
 
 // The retry queue stays bounded during an outage, even if requests end while a batch is in flight.
 func TestSettlementsThatWaitAreBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		nobody := doortest.New()
-		g := &Gate{Config: door.Config{Checker: nobody}}
-		s := &g.settler
-		nobody.SkipBatches, nobody.Answer = true, func(k *transport.Check, d *transport.Decision) {
-			doortest.Unavailable(true)(k, d)
-			s.add(g, make([]transport.Check, 1))
-		}
-		s.add(g, make([]transport.Check, maxPendingSettlements))
+		var d *Driver
+		d = NewDriver(Config{Checker: checkerFunc(func(r *transport.Request) {
+			r.Decisions = slices.Repeat([]transport.Decision{{Via: transport.ViaUnavailable}}, len(r.Checks))
+			d.settler.add(d, false, settlements(len(r.Checks)))
+		})})
+		s := &d.settler
+		s.add(d, false, settlements(maxPendingSettlements))
 		for range 10 {
 			time.Sleep(RetryAfter + time.Millisecond)
-			s.add(g, make([]transport.Check, 1))
+			s.add(d, false, settlements(1))
 		}
 		s.mu.Lock()
 		if len(s.pending) > maxPendingSettlements+transport.MaxChecks {

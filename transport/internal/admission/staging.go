@@ -27,9 +27,9 @@ type staging struct {
 	sent  []transport.Check // the checks of the batch, as they were last sent
 	roles []role
 	stage transport.Request
-	// undecided are guards that were replaced without having been undone.
-	undecided []transport.Check
-	targets   []int // for each check of the stage: the index of its decision, or -1
+	// cancellations are for the guards that were replaced without having been undone.
+	cancellations []transport.Check
+	targets       []int // for each check of the stage: the index of its decision, or -1
 }
 
 // A role is how a check of the batch is sent first.
@@ -53,10 +53,10 @@ func (s *staging) reset() {
 
 // send decides the batch b, which starts at Checks[from]. It returns the checks as they were sent,
 // which is what a rollback must take back.
-func (r *Round) send(g *Gate, b *transport.Request, from int, groups []group) (sent []transport.Check) {
-	isStaged := slices.ContainsFunc(groups, func(of group) bool { return needsStages(g, r.Checks[of.from:of.to]) })
+func (r *Round) send(d *Driver, b *transport.Request, from int, groups []group) (sent []transport.Check) {
+	isStaged := slices.ContainsFunc(groups, func(of group) bool { return needsStages(d, r.Checks[of.from:of.to]) })
 	if !isStaged {
-		g.Checker.Check(b)
+		d.config.Checker.Check(b)
 		copy(r.Decisions[from:], b.Decisions) // needed only if the Checker replaced the slice
 		return b.Checks
 	}
@@ -64,18 +64,18 @@ func (r *Round) send(g *Gate, b *transport.Request, from int, groups []group) (s
 	s := &r.staging
 	s.start(b)
 	for _, of := range groups {
-		s.assignRoles(g, of.from-from, of.to-from)
+		s.assignRoles(d, of.from-from, of.to-from)
 	}
 	s.addFirstStage()
-	s.flush(g, b.Deadline)
+	r.flush(d, b.Deadline)
 	for _, of := range groups {
 		s.addHeldBack(of.from-from, of.to-from)
 	}
-	s.flush(g, r.laterDeadline())
+	r.flush(d, r.laterDeadline())
 	for _, of := range groups {
 		s.addLastStage(of.from-from, of.to-from)
 	}
-	s.flush(g, r.laterDeadline())
+	r.flush(d, r.laterDeadline())
 	return s.sent
 }
 
@@ -88,9 +88,9 @@ func (r *Round) laterDeadline() time.Time {
 	return transport.GiveBackBy(r.Deadline)
 }
 
-func needsStages(g *Gate, checks []transport.Check) bool {
+func needsStages(d *Driver, checks []transport.Check) bool {
 	return slices.ContainsFunc(checks, func(k transport.Check) bool {
-		return isExposed(&k) && (len(checks) > 1 || isSplit(g, &k))
+		return isExposed(&k) && (len(checks) > 1 || isSplit(d, &k))
 	})
 }
 
@@ -111,9 +111,9 @@ func isExposed(k *transport.Check) bool {
 }
 
 // isSplit reports whether the check is a group in itself. A client sends each rule separately.
-func isSplit(g *Gate, k *transport.Check) bool {
+func isSplit(d *Driver, k *transport.Check) bool {
 	hasSeveralRules := k.Limits[0].Rule != k.Limits[len(k.Limits)-1].Rule
-	client, ok := g.Checker.(interface{ Remote() bool })
+	client, ok := d.config.Checker.(interface{ Remote() bool })
 	return hasSeveralRules && ok && client.Remote()
 }
 
@@ -131,8 +131,8 @@ func (s *staging) start(b *transport.Request) {
 }
 
 // assignRoles picks the guards and the held-back check of a group.
-func (s *staging) assignRoles(g *Gate, from, to int) {
-	if !needsStages(g, s.sent[from:to]) {
+func (s *staging) assignRoles(d *Driver, from, to int) {
+	if !needsStages(d, s.sent[from:to]) {
 		return
 	}
 	last := -1
@@ -141,7 +141,7 @@ func (s *staging) assignRoles(g *Gate, from, to int) {
 			continue
 		}
 		s.roles[i] = asGuard
-		if !isSplit(g, &s.sent[i]) {
+		if !isSplit(d, &s.sent[i]) {
 			last = i
 		}
 	}
@@ -225,8 +225,8 @@ func (s *staging) addConfirmation(i int) {
 	if len(s.targets) < len(s.stage.Checks) {
 		s.targets = append(s.targets, -1)
 	}
-	if s.batch.Decisions[i].Via == transport.ViaUnavailable {
-		s.undecided = append(s.undecided, guard)
+	if d := &s.batch.Decisions[i]; d.Via == transport.ViaUnavailable {
+		s.cancellations = appendCancellation(s.cancellations, guard, d)
 	}
 	s.add(i, check)
 }
@@ -239,23 +239,25 @@ func (s *staging) add(i int, k transport.Check) {
 }
 
 // flush sends a stage.
-func (s *staging) flush(g *Gate, deadline time.Time) {
-	r := &s.stage
-	if len(r.Checks) == 0 {
+func (r *Round) flush(d *Driver, deadline time.Time) {
+	s := &r.staging
+	stage := &s.stage
+	if len(stage.Checks) == 0 {
 		return
 	}
-	r.Deadline, r.Unrecorded, r.Waits = deadline, s.batch.Unrecorded, s.batch.Waits
-	g.Checker.Check(r)
+	stage.Deadline, stage.Waits = deadline, s.batch.Waits
+	r.offerRecord(d, stage)
+	d.config.Checker.Check(stage)
 	for n, i := range s.targets {
 		if i >= 0 { // swapped, because each decision owns the memory of its Each
-			s.batch.Decisions[i], r.Decisions[n] = r.Decisions[n], s.batch.Decisions[i]
-		} else if r.Decisions[n].Via == transport.ViaUnavailable && !g.hasNode() {
-			g.settler.retry(g, []transport.Check{detached(r.Checks[n])})
+			s.batch.Decisions[i], stage.Decisions[n] = stage.Decisions[n], s.batch.Decisions[i]
+		} else if mustRepeat(&stage.Checks[n], &stage.Decisions[n]) {
+			d.settler.retry(d, r.keeper != nil, detached(stage.Checks[n]))
 		}
 	}
-	for _, guard := range s.undecided {
-		g.settler.retry(g, cancellation(g, guard))
+	if len(s.cancellations) > 0 {
+		d.settler.retry(d, r.keeper != nil, s.cancellations...)
+		s.cancellations = nil
 	}
-	s.undecided = nil
-	r.Checks, s.targets = r.Checks[:0], s.targets[:0]
+	stage.Checks, s.targets = stage.Checks[:0], s.targets[:0]
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/transport"
-	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/internal/local"
 )
 
@@ -76,7 +75,7 @@ func TestStages(t *testing.T) {
 		node := &stageLog{Node: newLocal(), isRemote: x.isRemote}
 		r := Round{Checks: x.checks}
 		r.AllOrNothing(0)
-		r.Decide(&Gate{Config: door.Config{Checker: node}})
+		NewDriver(Config{Checker: node}).Decide(&r)
 		if !slices.Equal(node.batches, x.want) {
 			t.Errorf("%s: the batches are %v, want %v", x.name, node.batches, x.want)
 		}
@@ -87,14 +86,14 @@ func TestStages(t *testing.T) {
 }
 
 func TestStagesAllocateNothing(t *testing.T) {
-	g := &Gate{Config: door.Config{Checker: newLocal()}}
+	d := NewDriver(Config{Checker: newLocal()})
 	checks := []transport.Check{checkOf(t, "a", "9000/1h lockout=1h"), checkOf(t, "b", "9000/1h")}
 	var r Round
 	allocations := testing.AllocsPerRun(100, func() {
 		r.Reset()
 		r.Checks = append(r.Checks, checks...)
 		r.AllOrNothing(0)
-		r.Decide(g)
+		d.Decide(&r)
 	})
 	if allocations > 0 {
 		t.Errorf("a group with a lockout makes %v allocations, want 0", allocations)

@@ -17,29 +17,19 @@ import (
 // Each waiting request holds a connection, so their number is bounded per integration and per caller.
 const (
 	maxWaiting      = 4096
-	waitingFraction = 4 // 1/4 of door.Config.Requests may wait, which leaves capacity for the others
+	waitingFraction = 4 // 1/4 of Config.MaxRequests may wait, which leaves capacity for the others
 	queueFraction   = 8 // 1/8 of those may be in one queue
 )
 
-func (g *Gate) maxWaiters() int {
-	if g.Requests == nil {
+func (d *Driver) maxWaiters() int {
+	if d.config.MaxRequests == nil {
 		return maxWaiting
 	}
-	return min(int(g.Requests.Stats().Most/waitingFraction), maxWaiting)
+	return min(int(d.config.MaxRequests()/waitingFraction), maxWaiting)
 }
 
-// A WaitResult says how a request's wait ended.
-type WaitResult uint8
-
-const (
-	NotQueued WaitResult = iota
-	WaitAllowed
-	WaitDenied
-	WaitCanceled // the client disconnected
-)
-
-// WaitQueues holds the waiting requests of an integration. The zero value is ready to use.
-type WaitQueues struct {
+// waitQueues holds the waiting requests of an integration. The zero value is ready to use.
+type waitQueues struct {
 	mu      sync.Mutex
 	queues  map[string][]*waiter // keyed by the queue name in engine.Wait; no queue is empty
 	waiting int
@@ -51,8 +41,10 @@ type WaitQueues struct {
 type waiter struct {
 	queue   string
 	arrived time.Time
-	atHead  chan struct{} // closed when the request reaches the head of the queue
-	amounts []amount      // what the request will spend under the limits that it does not wait for
+	wake    chan<- struct{}
+	// isBehind means that it must be woken when it reaches the head of the queue. See machine.Outlook.
+	isBehind bool
+	amounts  []amount // what the request will spend under the limits that it does not wait for
 }
 
 // An amount is what a request spends from one counter.
@@ -63,46 +55,52 @@ type amount struct {
 
 type counterID struct{ key, scope uint64 }
 
-// joinLocally lists the request in the queue that the outlook names. It returns false if the integration
-// has too many waiters, or if the request cannot pass behind those ahead.
-func (w *wait) joinLocally(next *outlook) bool {
-	hasJoined, isFull := w.gate.Queues.join(w, next)
+// joinLocally lists the request in the queue that the outlook names. It fails if the integration has too
+// many waiters, or if the request cannot pass behind those ahead. For isBehind, see machine.Outlook.
+func (l *life) joinLocally(next *outlook) (hasJoined, isBehind bool) {
+	d := l.driver
+	d.queues.mu.Lock()
+	hasJoined, isFull := d.queues.join(l, next)
+	if p := l.place.local; hasJoined {
+		p.isBehind = !next.hasPlace && d.queues.queues[p.queue][0] != p
+		isBehind = p.isBehind
+	}
+	d.queues.mu.Unlock()
 	if isFull {
-		w.gate.record(&lifetime.Record{Scope: lifetime.CostOnly, FoundQueueFull: true})
-		w.gate.Queues.warnFull.Do(func() {
-			w.gate.Log.Warn("too many requests wait; further ones are denied at once", "port_max", w.gate.maxWaiters(),
-				"key_max", max(w.gate.maxWaiters()/queueFraction, 1), "hint", "spread the waiters over more nodes, or raise the port's budget")
+		l.round.passOn(d, &lifetime.Record{Scope: lifetime.CostOnly, FoundQueueFull: true})
+		d.queues.warnFull.Do(func() {
+			d.config.Log.Warn("too many requests wait; further ones are denied at once", "port_max", d.maxWaiters(),
+				"key_max", max(d.maxWaiters()/queueFraction, 1), "hint", "spread the waiters over more nodes, or raise the port's budget")
 		})
 	}
-	return hasJoined
+	return hasJoined, isBehind
 }
 
-func (l *WaitQueues) join(w *wait, next *outlook) (hasJoined, isFull bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// join must be called with q.mu held.
+func (q *waitQueues) join(l *life, next *outlook) (hasJoined, isFull bool) {
 	name := next.queue.Line
-	if w.local != nil {
-		if w.local.queue != name {
-			l.remove(w.local)
-			l.insert(w.local, name)
+	if l.place.local != nil {
+		if l.place.local.queue != name {
+			q.remove(l.place.local)
+			q.insert(l.place.local, name)
 		}
 		return true, false
 	}
 	// Where the holder does not predict the turn, the queue takes what the limit could allow at best.
-	ahead, k := l.queues[name], &w.round.Checks[next.check]
+	ahead, k := q.queues[name], &l.round.Checks[next.check]
 	if (!isPredictable(k, &k.Limits[next.limit]) && len(ahead) >= next.queue.Places) || (!next.hasPlace && len(ahead) > next.queue.Places) {
 		return false, false
 	}
-	if maxWaiters := w.gate.maxWaiters(); l.waiting >= maxWaiters || len(ahead) >= max(maxWaiters/queueFraction, 1) {
+	if maxWaiters := l.driver.maxWaiters(); q.waiting >= maxWaiters || len(ahead) >= max(maxWaiters/queueFraction, 1) {
 		return false, true
 	}
-	amounts, fits := w.amountsBehind(ahead, next)
+	amounts, fits := l.amountsBehind(ahead, next)
 	if !fits {
 		return false, false
 	}
-	w.local = &waiter{arrived: w.arrived, amounts: amounts}
-	l.insert(w.local, name)
-	l.waiting++
+	l.place.local = &waiter{arrived: l.arrived, wake: l.place.wake, amounts: amounts}
+	q.insert(l.place.local, name)
+	q.waiting++
 	return true, false
 }
 
@@ -112,21 +110,21 @@ const waitTolerance = 20 * time.Millisecond
 
 // amountsBehind returns what the request will spend under the limits that it does not wait for. fits is
 // false if the requests ahead leave one of them no capacity at its turn.
-func (w *wait) amountsBehind(ahead []*waiter, next *outlook) (amounts []amount, fits bool) {
+func (l *life) amountsBehind(ahead []*waiter, next *outlook) (amounts []amount, fits bool) {
 	turn := next.wait
-	if k := &w.round.Checks[next.check]; !isPredictable(k, &k.Limits[next.limit]) {
+	if k := &l.round.Checks[next.check]; !isPredictable(k, &k.Limits[next.limit]) {
 		turn = next.queue.Most
 	}
-	for i := w.of.from; i < w.of.to; i++ {
-		k, d := &w.round.Checks[i], &w.round.Decisions[i]
+	for i := l.of.from; i < l.of.to; i++ {
+		k, d := &l.round.Checks[i], &l.round.Decisions[i]
 		for limit := range k.Limits {
-			l := &k.Limits[limit]
+			of := &k.Limits[limit]
 			state, isKnown := stateOf(k, d, limit)
-			if _, waits := w.queueOf(i, limit); waits || !isKnown || l.Shadow || !isPredictable(k, l) {
+			if _, waits := l.subject.queueOf(i, limit); waits || !isKnown || of.Shadow || !isPredictable(k, of) {
 				continue
 			}
-			own := amount{counterID{hashKey(k.Key), l.Scope}, 1}
-			if l.Unit == bucket.Hits {
+			own := amount{counterID{hashKey(k.Key), of.Scope}, 1}
+			if of.Unit == bucket.Hits {
 				own.n = uint64(k.Hits)
 			}
 			amounts = append(amounts, own)
@@ -134,7 +132,7 @@ func (w *wait) amountsBehind(ahead []*waiter, next *outlook) (amounts []amount, 
 			if !d.Allowed { // otherwise the state includes its hits, which were rolled back since
 				needed += own.n
 			}
-			if needed > uint64(state.Remaining) && timeToRegain(l, &state, needed) > turn+waitTolerance {
+			if needed > uint64(state.Remaining) && timeToRegain(of, &state, needed) > turn+waitTolerance {
 				return nil, false
 			}
 		}
@@ -170,58 +168,57 @@ func timeToRegain(l *transport.Limit, state *bucket.State, hits uint64) time.Dur
 
 // insert adds a request to a queue in order of arrival. It never displaces the head, whose checks
 // may be in flight.
-func (l *WaitQueues) insert(p *waiter, name string) {
-	if l.queues == nil {
-		l.queues = map[string][]*waiter{}
+func (q *waitQueues) insert(p *waiter, name string) {
+	if q.queues == nil {
+		q.queues = map[string][]*waiter{}
 	}
-	p.queue, p.atHead = name, make(chan struct{})
-	queue := l.queues[name]
+	p.queue = name
+	queue := q.queues[name]
 	at := len(queue)
 	for at > 1 && queue[at-1].arrived.After(p.arrived) {
 		at--
 	}
-	if at == 0 {
-		close(p.atHead)
-	}
-	l.queues[name] = slices.Insert(queue, at, p)
+	q.queues[name] = slices.Insert(queue, at, p)
 }
 
-func (l *WaitQueues) remove(p *waiter) {
-	queue := l.queues[p.queue]
+func (q *waitQueues) remove(p *waiter) {
+	queue := q.queues[p.queue]
 	at := slices.Index(queue, p)
 	queue = slices.Delete(queue, at, at+1)
 	if len(queue) == 0 {
-		delete(l.queues, p.queue)
+		delete(q.queues, p.queue)
 		return
 	}
-	l.queues[p.queue] = queue
-	if at == 0 {
-		close(queue[0].atHead)
+	q.queues[p.queue] = queue
+	if head := queue[0]; head.isBehind {
+		head.isBehind = false
+		select {
+		case head.wake <- struct{}{}:
+		default:
+		}
 	}
 }
 
 // leave removes a request. p may be nil.
-func (l *WaitQueues) leave(p *waiter) {
+func (q *waitQueues) leave(p *waiter) {
 	if p == nil {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.waiting--
-	l.remove(p)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiting--
+	q.remove(p)
 }
 
-func (p *waiter) isHead() bool { return isClosed(p.atHead) }
-
 // hasWaiters reports whether others wait in one of the request's queues.
-func (l *WaitQueues) hasWaiters(w *wait) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting == 0 {
+func (q *waitQueues) hasWaiters(l *life) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting == 0 {
 		return false
 	}
-	for queue := range w.queues {
-		if len(l.queues[queue.Line]) > 0 {
+	for queue := range l.queues {
+		if len(q.queues[queue.Line]) > 0 {
 			return true
 		}
 	}

@@ -1,7 +1,7 @@
 // Package replay runs logged requests through a policy in simulated time. It reports what each rule
 // would have denied, and proposes the smallest limits that most callers would have stayed within.
 //
-// [Replay.Add] takes requests in order, and a [policy.Trial] decides them as a node would. The
+// [Replay.Add] takes requests in order, and a simulation decides them as a proxy would. The
 // replay also records the time of every hit of every caller (callers.go). [Replay.Report] finds
 // limits by testing candidates against those hits on real counters (propose.go).
 //
@@ -12,12 +12,17 @@ package replay
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/bucket/table"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
+	"github.com/stint-limiter/stint/transport/internal/engine"
+	"github.com/stint-limiter/stint/transport/internal/local"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
 )
@@ -31,11 +36,14 @@ type Replay struct {
 	// Size is the response size of the next request in bytes, or 0 if it is not logged.
 	Size int64
 
-	trial   *policy.Trial
+	policy  *engine.Policy
+	sim     *admission.Simulation
 	hasher  table.Hasher
 	rules   []*rule // in file order
 	byName  map[string]*rule
 	callers sampling
+
+	isAllowed bool // see Allowed
 
 	from, to                             time.Time
 	requests, denied, uncounted, tooMuch uint64
@@ -54,7 +62,13 @@ type rule struct {
 
 // New returns an empty replay for p.
 func New(p *policy.Policy) *Replay {
-	r := &Replay{trial: policy.NewTrial(p, MaxLines), hasher: table.NewHasher(nil), byName: map[string]*rule{}, callers: sampling{budget: maxMemory}}
+	r := &Replay{
+		policy:  (*engine.Policy)(p),
+		sim:     admission.NewSimulation(local.New(0, admission.BusyPartitions, MaxLines)),
+		hasher:  table.NewHasher(nil),
+		byName:  map[string]*rule{},
+		callers: sampling{budget: maxMemory},
+	}
 	ofMessages := inspect.MessageRules(p)
 	for _, of := range p.Rules() {
 		one := &rule{Rule: of, callers: map[table.KeyHash]*caller{}}
@@ -97,38 +111,38 @@ func (r *Replay) Add(now time.Time, request *policy.Request, status int) error {
 	}
 	r.to = now
 	r.requests++
-	r.trial.Status, r.trial.Size = status, r.Size
-	switch err := r.trial.Ask(request, now); {
+	at, response := bucket.Instant(now.UnixMicro()), admission.SimulatedResponse{Status: status, Size: r.Size}
+	r.sim.AdvanceTo(at)
+	c := admission.NewCall()
+	c.Request = *request
+	c.AddPolicy(r.policy)
+	var err error
+	r.sim.Begin(c, admission.Arrival{SeesResponse: status != 0, MayWait: true, Planned: func() {
+		err, r.isAllowed = c.PolicyError(), c.Allowed
+		if c.State() != machine.Queued {
+			r.recordVerdict(c) // first, so that a caller outside the sample is known from this request on
+		}
+		r.recordDemand(c, at, &response)
+	}, Decided: func() {
+		if c.Waited != machine.NotQueued {
+			r.recordVerdict(c)
+		}
+		if c.Allowed {
+			c.EndWith(&response)
+		}
+		c.Release()
+	}})
+	switch {
 	case errors.Is(err, policy.ErrKeys), errors.Is(err, policy.ErrLimits):
 		r.tooMuch++
-	case err != nil:
+	case err != nil && !errors.Is(err, policy.ErrPlaces):
 		return fmt.Errorf("replay a request: %w", err)
-	}
-	if !r.trial.Answer.Allowed {
-		r.denied++
-	}
-	checks := r.trial.Plan.Checks
-	if len(checks) == 0 {
-		r.uncounted++
-	}
-	at := bucket.Instant(now.UnixMicro())
-	for i := range checks {
-		key := r.hasher.Key(checks[i].Key)
-		// A rule's limits are contiguous.
-		for from := 0; from < len(checks[i].Limits); {
-			to := from + 1
-			for to < len(checks[i].Limits) && checks[i].Limits[to].Rule == checks[i].Limits[from].Rule {
-				to++
-			}
-			r.record(at, key, i, from, to)
-			from = to
-		}
 	}
 	return nil
 }
 
-// Allowed reports whether the last request was allowed.
-func (r *Replay) Allowed() bool { return r.trial.Answer.Allowed }
+// Allowed reports whether the last request was allowed, or waits for a turn that will come in time.
+func (r *Replay) Allowed() bool { return r.isAllowed }
 
 // NotBefore returns t, or the time of the last request if that is later.
 func (r *Replay) NotBefore(t time.Time) time.Time {
@@ -138,58 +152,106 @@ func (r *Replay) NotBefore(t time.Time) time.Time {
 	return t
 }
 
-// record records the decision of one rule, whose limits are [from:to] of the check.
-func (r *Replay) record(at bucket.Instant, key table.KeyHash, check, from, to int) {
-	c, d := &r.trial.Plan.Checks[check], &r.trial.Decisions[check]
-	of := r.byName[c.Limits[from].Rule]
-	limits, _ := splitConcurrency(c.Limits[from:to])
-	own := isOwn(limits, of.Limits)
-	var denied limitSet
-	for i, at := 0, from; at < to; at++ {
-		if isConcurrency(c.Limits[at]) {
-			continue
-		}
-		if d.Shadowed&(1<<at) != 0 || (!r.trial.Answer.Allowed && r.trial.Answer.By == &c.Limits[at]) {
-			denied |= 1 << i
-			if own {
-				of.deniedBy[i]++
+// A use is one rule in the plan of a request.
+type use struct {
+	rule     *rule
+	key      table.KeyHash
+	check    int
+	from, to int // the rule's limits in the check
+	// isOwn means that those are not the limits of an override.
+	isOwn bool
+}
+
+// usesOf yields the rules that count a request.
+func (r *Replay) usesOf(plan *engine.Plan) iter.Seq[use] {
+	return func(yield func(use) bool) {
+		for i := range plan.Checks {
+			u, limits := use{key: r.hasher.Key(plan.Checks[i].Key), check: i}, plan.Checks[i].Limits
+			for ; u.from < len(limits); u.from = u.to { // a rule's limits are contiguous
+				for u.to < len(limits) && limits[u.to].Rule == limits[u.from].Rule {
+					u.to++
+				}
+				u.rule = r.byName[limits[u.from].Rule]
+				rates, _ := splitConcurrency(limits[u.from:u.to])
+				u.isOwn = isOwn(rates, u.rule.Limits)
+				if !yield(u) {
+					return
+				}
 			}
 		}
-		i++
 	}
-	of.requests++
-	if denied != 0 {
-		of.denied++
+}
+
+// recordDemand records a request at its arrival, whether or not it has to wait. Limits are proposed for
+// what callers ask, not for what a queue makes of it.
+func (r *Replay) recordDemand(c *admission.Call, at bucket.Instant, response *admission.SimulatedResponse) {
+	plan, _ := c.PlanOf(0)
+	if len(plan.Checks) == 0 {
+		r.uncounted++
 	}
-	if c.Tenant != nil {
-		of.recordTenant(c, denied != 0, d.Share.CutBack)
+	for u := range r.usesOf(plan) {
+		u.rule.requests++
+		caller := r.callers.find(u.rule, u.key, false)
+		if caller == nil {
+			continue
+		}
+		caller.requests++
+		caller.overridden = caller.overridden || !u.isOwn
+		check := &plan.Checks[u.check]
+		if hits := uint64(max(plan.HitsWith(u.check, response.Status, response.Size), 0)); caller.sampled && (hits > 0 || check.Hits > 0) {
+			r.callers.used += caller.spent.add(at, hits)
+			if check.Value != 0 {
+				r.callers.used += caller.spent.addValue(u.key.Value(check.Value))
+			}
+		}
+		if r.callers.used > r.callers.budget {
+			r.callers.halve(r.rules)
+		}
 	}
-	caller := r.callers.find(of, key, denied != 0)
+}
+
+// recordVerdict records which rules have denied a request, or would have.
+func (r *Replay) recordVerdict(c *admission.Call) {
+	if !c.Allowed {
+		r.denied++
+	}
+	plan, _ := c.PlanOf(0)
+	for u := range r.usesOf(plan) {
+		check, d := &plan.Checks[u.check], &c.Round().Decisions[u.check]
+		var denied limitSet
+		for i, at := 0, u.from; at < u.to; at++ {
+			if isConcurrency(check.Limits[at]) {
+				continue
+			}
+			if d.Shadowed&(1<<at) != 0 || (!c.Allowed && c.By == &check.Limits[at]) {
+				denied |= 1 << i
+				if u.isOwn {
+					u.rule.deniedBy[i]++
+				}
+			}
+			i++
+		}
+		if check.Tenant != nil {
+			u.rule.recordTenant(check, denied != 0, d.Share.CutBack)
+		}
+		if denied != 0 {
+			r.recordDenial(u, check.Key, denied)
+		}
+	}
+}
+
+func (r *Replay) recordDenial(u use, key []byte, by limitSet) {
+	u.rule.denied++
+	caller := r.callers.find(u.rule, u.key, true)
 	if caller == nil {
 		return
 	}
-	caller.requests++
-	caller.overridden = caller.overridden || !own
-	if denied != 0 {
-		caller.denied++
-		if caller.name == "" {
-			caller.name = string(c.Key)
-		}
-		if own {
-			caller.deniedBy |= denied
-		}
+	caller.denied++
+	if caller.name == "" {
+		caller.name = string(key)
 	}
-	if caller.sampled {
-		hits := uint64(max(r.trial.Hits(check), 0))
-		if hits > 0 || c.Hits > 0 {
-			r.callers.used += caller.spent.add(at, hits)
-			if c.Value != 0 {
-				r.callers.used += caller.spent.addValue(key.Value(c.Value))
-			}
-		}
-	}
-	if r.callers.used > r.callers.budget {
-		r.callers.halve(r.rules)
+	if u.isOwn {
+		caller.deniedBy |= by
 	}
 }
 

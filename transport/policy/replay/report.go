@@ -69,8 +69,9 @@ type Caller struct {
 // percentage of callers that the proposed limits must never deny. top is the number of callers to
 // list.
 func (r *Replay) Report(percentile float64, top int) *Report {
+	r.sim.Finish()
 	out := &Report{From: r.from.UTC(), To: r.to.UTC(), Requests: r.requests, Denied: r.denied, Uncounted: r.uncounted, TooMuch: r.tooMuch,
-		Sample: r.callers.ratio(), Forgotten: r.trial.Forgotten(), Percentile: percentile, Rules: []Rule{}, Top: []Caller{}}
+		Sample: r.callers.ratio(), Forgotten: r.sim.Forgotten(), Percentile: percentile, Rules: []Rule{}, Top: []Caller{}}
 	for _, of := range r.rules {
 		out.Rules = append(out.Rules, of.report(percentile, r.callers.ratio()))
 		out.Tenants = append(out.Tenants, of.busiestTenants(top)...)

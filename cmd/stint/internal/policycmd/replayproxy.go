@@ -12,7 +12,7 @@ import (
 )
 
 // The proxy writes a line when the response ends, so a slow request appears after later ones. Lines
-// are held back and sorted by the time of their decision, within these bounds.
+// are held back and sorted by the time of their arrival, within these bounds.
 const (
 	reorderWindow = 5 * time.Minute
 	reorderLines  = 100_000
@@ -56,7 +56,8 @@ func (p *proxyReplay) add(e *accesslog.Entry, r *policy.Request) error {
 		request.Attributes[name] = value
 		p.seen[name] = true
 	}
-	heap.Push(&p.pending, &proxyRequest{line.Time, request, e.Status, e.Size, line.Verdict == accesslog.Allowed})
+	arrival := line.Time.Add(-time.Duration(line.QueueMS * float64(time.Millisecond))) // it is queued again
+	heap.Push(&p.pending, &proxyRequest{arrival, request, e.Status, e.Size, line.Verdict == accesslog.Allowed})
 	if line.Time.After(p.newest) {
 		p.newest = line.Time
 	}

@@ -65,16 +65,18 @@ func (s *Checker) Targets() *targets.Sampler { return s.targets }
 
 var _ lifetime.Node = (*Checker)(nil)
 
-// Check decides a request. Unless it is Unrecorded, each of its checks is recorded at once.
+// Check decides a request. Unless it is Unrecorded or a record will follow, each of its checks is
+// recorded at once.
 func (s *Checker) Check(r *transport.Request) {
-	if len(r.Checks) == 1 && !r.Unrecorded {
+	isDirect := !lifetime.LeavesUnrecorded(r, s)
+	if len(r.Checks) == 1 && isDirect {
 		s.usage.Prefetch(r.Checks[0].Key) // its cache miss overlaps with that of the table
 	}
 	s.check(r)
 	if s.regions != nil {
 		s.regions.Observe(r)
 	}
-	if !r.Unrecorded {
+	if isDirect {
 		s.recordDirect(r)
 	}
 }
@@ -119,7 +121,7 @@ func (s *Checker) decide(r *transport.Request) {
 // spends nothing from the request's other keys.
 func (s *Checker) Denied(r *transport.Request) bool {
 	denied := s.knownDenied(r)
-	if denied && !r.Unrecorded {
+	if denied && !lifetime.LeavesUnrecorded(r, s) {
 		s.recordDirect(r)
 	}
 	return denied

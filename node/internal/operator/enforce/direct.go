@@ -12,7 +12,7 @@ import (
 // A program may send checks directly, and refund or settle them later, perhaps at another node. No
 // node then sees a whole request. Each check is recorded as a request when it is decided, and what
 // follows is a signed correction. The checks of the check API are such checks. The proxy and
-// the middleware see whole requests, and make no corrections.
+// the middleware see whole requests, and make no corrections, also over the Go client.
 
 // recordDirect records the checks of a caller that keeps no record itself.
 func (s *Checker) recordDirect(r *transport.Request) {

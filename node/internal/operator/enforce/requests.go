@@ -36,7 +36,7 @@ func (s *Checker) recordRequests(r *lifetime.Record) {
 				count(i, i+1, d.Allowed)
 			}
 		}
-	case lifetime.CostOnly, lifetime.Fragment:
+	case lifetime.CostOnly, lifetime.Fragment, lifetime.CountersOnly, lifetime.Running, lifetime.Lost:
 	}
 	s.usage.CountRequests(n)
 }

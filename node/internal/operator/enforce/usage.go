@@ -17,10 +17,19 @@ func (s *Checker) Record(r *lifetime.Record) {
 	if r.FoundQueueFull {
 		s.CountRefusedWaiter()
 	}
-	if len(r.Checks) <= 1 {
+	switch {
+	case r.Scope == lifetime.Running:
+		return
+	case r.Scope == lifetime.Lost:
+		for i := range r.Checks {
+			s.recordCorrection(&r.Checks[i], usage.Decision{Hits: max(r.Checks[i].Hits, 1), IsUnknown: true})
+		}
+		return
+	case r.Scope == lifetime.CountersOnly:
+	case len(r.Checks) <= 1:
 		var few [2]usage.Decision // faster than the pool
 		s.recordUsage(few[:0], r)
-	} else {
+	default:
 		many := decisionBuffers.Get().(*[128]usage.Decision)
 		s.recordUsage(many[:0], r)
 		decisionBuffers.Put(many)

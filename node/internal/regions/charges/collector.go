@@ -1,7 +1,6 @@
 package charges
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -97,7 +96,7 @@ func (c *Collector) collectRequest(r *lifetime.Record, i int) {
 	switch {
 	case len(r.Costs) == 0 && check.Op == bucket.Reserve && check.Refundable != bucket.RefundableNothing:
 		reserved.hits, cost = 0, 0 // a direct reservation, whose settlement has the final cost
-	case len(r.Costs) > 0 && cost == 0 && !countsAsRequest(r, check):
+	case len(r.Costs) > 0 && cost == 0 && !r.CountsAsRequest(i):
 		return
 	}
 	var decidedAt bucket.Instant
@@ -106,16 +105,6 @@ func (c *Collector) collectRequest(r *lifetime.Record, i int) {
 	}
 	c.collect(check, d, reserved, decidedAt)
 	c.collect(check, d, amount{hits: cost - reserved.hits}, 0)
-}
-
-// countsAsRequest reports whether a request that has cost nothing stays spent under limits on requests.
-func countsAsRequest(r *lifetime.Record, c *transport.Check) bool {
-	if r.Ending.Price() == lifetime.Nothing {
-		return false
-	}
-	return c.Refundable != bucket.RefundableAll || slices.ContainsFunc(r.Settlements, func(s transport.Check) bool {
-		return s.Job == c.Job && s.Refundable == bucket.RefundableHits
-	})
 }
 
 // settledCost returns the final cost of a direct reservation, or 0 if its settlement has found none.

@@ -1,4 +1,4 @@
-package admission_test
+package gate_test
 
 import (
 	"bufio"
@@ -12,12 +12,13 @@ import (
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/internal/admission"
+	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // A lineDoor speaks a protocol of lines. A client asks whether a request may pass, `GET /items
 // 192.0.2.1`, and reads `yes` or `no`.
-type lineDoor struct{ gate admission.Gate }
+type lineDoor struct{ gate *gate.Gate }
 
 // serve serves the clients of a listener, as many as the connection budget allows.
 func (d *lineDoor) serve(l net.Listener, connections *budget.Share) error {
@@ -66,7 +67,7 @@ func Example() {
 		panic(err)
 	}
 	defer l.Close()
-	go (&lineDoor{admission.Gate{Config: config.Filled()}}).serve(l, budget.NewShare("lines", "connections", 100, nil))
+	go (&lineDoor{gate.New(config)}).serve(l, budget.NewShare("lines", "connections", 100, nil))
 	c, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		panic(err)

@@ -1,4 +1,4 @@
-package admission_test
+package gate_test
 
 import (
 	"context"

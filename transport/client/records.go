@@ -1,0 +1,119 @@
+package client
+
+import (
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/msgpack"
+	"github.com/stint-limiter/stint/transport/lifetime"
+)
+
+// A request of the middleware may take several checks: one for each rule, stages, retries, a rollback, a
+// settlement. Nodes cannot tell that they belong together. So they are sent unrecorded, and the request's
+// record follows at wire.RecordsPath. A request that is one check needs no record.
+
+// leavesUnrecorded reports whether the nodes must keep the checks of r out of their records.
+// wantsRecord means that this is because the client will send the record of their source.
+func (c *Client) leavesUnrecorded(r *transport.Request) (isUnrecorded, wantsRecord bool) {
+	switch s := r.Source; {
+	case !r.Unrecorded && s == nil, !c.isKnown(recordField):
+		return false, false
+	case r.Unrecorded:
+		return true, false
+	case !s.IsOneRequest() || !s.Owns(r), len(r.Checks) == 1 && isOnePart(&r.Checks[0]) && s.IsFinal():
+		return false, false
+	}
+	return true, true
+}
+
+// Record implements lifetime.Keeper.
+func (s *recordSender) Record(r *lifetime.Record) {
+	if len(r.Checks) > 0 || len(r.Unlimited) > 0 { // a request that no rule counts costs the nodes nothing
+		s.add(r.ID, r.Scope == lifetime.Running, appendRecord(make([]byte, 0, 256), r))
+	}
+}
+
+// Running implements lifetime.Keeper. A record with the scope Running says more.
+func (*recordSender) Running(int) {}
+
+// appendRecord appends a record, with a check for each part.
+func appendRecord(b []byte, r *lifetime.Record) []byte {
+	start := len(b)
+	b = msgpack.AppendString(append(b, "\x81\xa6ending"...), r.Ending.String())
+	number := func(field string, n uint64) {
+		if n > 0 {
+			b = msgpack.AppendUint(appendField(b, start, field), n)
+		}
+	}
+	number("\xa2id", r.ID)
+	number("\xa6status", uint64(r.Status))
+	if !r.DecidedAt.IsZero() {
+		number("\xa6age_ms", uint64(max(time.Since(r.DecidedAt).Milliseconds(), 0)))
+	}
+	if r.Scope != lifetime.OneRequest {
+		b = msgpack.AppendString(appendField(b, start, "\xa5scope"), r.Scope.String())
+	}
+	if len(r.Unlimited) > 0 {
+		b = msgpack.AppendArray(appendField(b, start, "\xa9unlimited"), len(r.Unlimited))
+	}
+	for _, u := range r.Unlimited {
+		b = msgpack.AppendString(append(b, "\x85\xa6policy"...), u.Policy)
+		b = msgpack.AppendString(append(b, "\xa4rule"...), u.Rule)
+		b = msgpack.AppendString(append(b, "\xa3key"...), u.Key)
+		b = msgpack.AppendUint(append(b, "\xa4hits"...), uint64(u.Hits))
+		b = msgpack.AppendBool(append(b, "\xa6repeat"...), u.IsRepeat)
+	}
+	b = appendField(b, start, "\xa6checks\xdc\x00\x00")
+	count, parts := len(b)-2, 0
+	for i := range r.Checks {
+		for todo := allLimits(&r.Checks[i]); todo != 0; parts++ {
+			part := nextPart(&r.Checks[i], todo)
+			b = appendRecordedPart(b, r, i, part)
+			todo &^= part
+		}
+	}
+	b[count], b[count+1] = byte(parts>>8), byte(parts)
+	return b
+}
+
+func appendRecordedPart(b []byte, r *lifetime.Record, i int, part uint64) []byte {
+	check, d := &r.Checks[i], &r.Decisions[i]
+	start, limits := len(b), limitsOfPart(check, part)
+	var key [transport.MaxKey]byte
+	b, _, _ = appendCheck(b, appendRuleKey(key[:0], &limits[0], check.Key), limits, check.Hits, 0, false, jobOf{})
+	flag := func(field string, isSet bool) {
+		if isSet {
+			b = append(appendField(b, start, field), 0xc3) // true
+		}
+	}
+	if len(r.Costs) > 0 {
+		b = msgpack.AppendUint(appendField(b, start, "\xa4cost"), uint64(r.Costs[i]))
+		flag("\xa8estimate", r.IsEstimate[i])
+		flag("\xa8refunded", r.Costs[i] == 0 && !r.CountsAsRequest(i))
+	}
+	flag("\xa7reserve", check.Op == bucket.Reserve)
+	if check.Tenant != nil {
+		b = msgpack.AppendString(appendField(b, start, "\xa6tenant"), check.Tenant.Name)
+	}
+	if d.Via == transport.ViaUnavailable || d.Via == transport.ViaFull {
+		b = msgpack.AppendString(appendField(b, start, "\xa3via"), d.Via.String())
+	}
+	flag("\xaawould_deny", d.Shadowed&part != 0)
+	by := d.By
+	if by < 0 { // the failure mode's denial counts under the first rule that is enforced
+		by = slices.IndexFunc(check.Limits, func(l transport.Limit) bool { return !l.Shadow })
+	}
+	if by < 0 || part&(1<<by) == 0 {
+		return b
+	}
+	flag("\xa6denied", !d.Allowed)
+	if d.By >= 0 {
+		b = msgpack.AppendUint(appendField(b, start, "\xa2by"), uint64(bits.OnesCount64(part&(1<<by-1))))
+		b = msgpack.AppendUint(appendField(b, start, "\xa5limit"), uint64(d.Limit))
+		b = msgpack.AppendUint(appendField(b, start, "\xa9remaining"), uint64(d.Remaining))
+	}
+	return b
+}

@@ -1,0 +1,329 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/msgpack"
+	"github.com/stint-limiter/stint/transport/internal/sleep"
+	"github.com/stint-limiter/stint/transport/internal/socket"
+	"github.com/stint-limiter/stint/transport/wire"
+)
+
+// Records go to one node, in the background and in batches. The batches of a session are numbered, so the
+// node books each once, however often it is sent. Only that node knows the numbers. So a batch that it may
+// have booked never goes to another.
+//
+// A session also tells the node which requests are running. If the program dies, the session falls silent,
+// and the node reports a gap for them.
+
+const (
+	// recordPause is the time between two batches.
+	recordPause = 10 * time.Millisecond
+	// recordRetry is the pause after no node has taken a batch.
+	recordRetry = 250 * time.Millisecond
+	// confirmFor is how long a batch is repeated to a node that may have booked it.
+	confirmFor = time.Minute
+	// maxQueuedRecordBytes bounds the records that wait for a node.
+	maxQueuedRecordBytes = 16 << 20
+	maxRecordBatchBytes  = 256 << 10
+)
+
+// A recordSender is the lifetime.Keeper of a client.
+type recordSender struct {
+	c     *Client
+	added chan struct{} // has a value when there may be something to send
+
+	mu        sync.Mutex // protects the following fields
+	isStarted bool
+	queue     [][]byte          // the final records that no node has yet, oldest first
+	bytes     int               // of queue
+	running   map[uint64][]byte // the records of running requests, by ID
+	unsent    []uint64          // the IDs in running that the session's node may not know
+	flushed   []chan struct{}   // are closed when the queue is empty
+
+	session *recordSession // only the sender's goroutine uses it; nil until it needs one
+}
+
+// A recordSession is a sequence of batches to one node.
+type recordSession struct {
+	id       string
+	node     *node
+	conn     *nodeConn
+	sequence uint64
+}
+
+// add queues an encoded record.
+func (s *recordSender) add(id uint64, isRunning bool, encoded []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch delete(s.running, id); {
+	case isRunning:
+		s.running[id], s.unsent = encoded, append(s.unsent, id)
+	case s.bytes+len(encoded) > maxQueuedRecordBytes:
+		s.c.stats.lostRecords.Add(1)
+	default:
+		s.queue, s.bytes = append(s.queue, encoded), s.bytes+len(encoded)
+	}
+	if !s.isStarted {
+		s.isStarted = s.c.goUntilClose(s.run)
+	}
+	select {
+	case s.added <- struct{}{}:
+	default:
+	}
+}
+
+// flush waits until the final records are sent, for at most Config.Timeout.
+func (s *recordSender) flush() {
+	s.mu.Lock()
+	if len(s.queue) == 0 || !s.isStarted {
+		s.mu.Unlock()
+		return
+	}
+	done := make(chan struct{})
+	s.flushed = append(s.flushed, done)
+	s.mu.Unlock()
+	select {
+	case <-done:
+	case <-s.c.ctx.Done():
+	case <-time.After(s.c.cfg.Timeout):
+		s.c.cfg.Log.Warn("closing with records that no node has taken", "hint", "usage reports lack these requests")
+	}
+}
+
+func (s *recordSender) run() {
+	defer s.endSession()
+	lost := uint64(0)
+	for s.awaitWork() {
+		pause := recordPause
+		if !s.sendBatch() {
+			pause = recordRetry
+		}
+		if now := s.c.stats.lostRecords.Load(); now > lost && pause == recordPause {
+			s.c.cfg.Log.Warn("records of requests were lost", "count", now-lost, "hint", "usage reports lack these requests")
+			lost = now
+		}
+		if sleep.For(s.c.ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// awaitWork returns when there is something to send, or when the node must hear that requests still run.
+// It returns false if the client is closed.
+func (s *recordSender) awaitWork() bool {
+	for {
+		s.mu.Lock()
+		s.unsent = slices.DeleteFunc(s.unsent, func(id uint64) bool { return s.running[id] == nil })
+		hasWork, isRunning := len(s.queue) > 0 || len(s.unsent) > 0, len(s.running) > 0
+		s.mu.Unlock()
+		if hasWork {
+			return true
+		}
+		var heartbeat <-chan time.Time
+		if isRunning {
+			heartbeat = time.After(wire.RecordsHeartbeat)
+		}
+		select {
+		case <-s.added:
+		case <-heartbeat:
+			return true
+		case <-s.c.ctx.Done():
+			return false
+		}
+	}
+}
+
+// sendBatch sends the oldest records to the session's node, or else to another. It returns false if they remain.
+func (s *recordSender) sendBatch() bool {
+	refusals := 0
+	for _, n := range s.candidates() {
+		if s.session != nil && s.session.node != n {
+			s.endSession()
+		}
+		if s.session == nil {
+			s.session = &recordSession{id: s.c.newID(), node: n}
+		}
+		isNew, err := s.session.connect()
+		if err != nil {
+			continue
+		}
+		if isNew { // the node may have restarted
+			s.announceRunning()
+		}
+		records, finals, running := s.nextBatch()
+		s.session.sequence++
+		request := s.session.request(records, false)
+		switch s.session.send(request) {
+		case batchBooked:
+			s.remove(finals, running)
+			return true
+		case batchInDoubt:
+			old := s.session
+			s.session = nil
+			s.remove(finals, running)
+			s.c.goUntilClose(func() { old.confirm(request, finals) })
+			return true
+		case batchRefused:
+			refusals++
+		case batchNotSent:
+		}
+	}
+	if refusals < len(s.c.nodes) {
+		return false
+	}
+	_, finals, running := s.nextBatch() // the nodes run an earlier release
+	s.remove(finals, running)
+	s.c.stats.lostRecords.Add(uint64(finals))
+	return true
+}
+
+// candidates returns the nodes that are not down, starting with that of the session or of the last check.
+func (s *recordSender) candidates() []*node {
+	first := s.c.streams[0].lastNode.Load()
+	if s.session != nil {
+		first = s.session.node
+	}
+	at := max(slices.Index(s.c.nodes, first), 0)
+	nodes := slices.Concat(s.c.nodes[at:], s.c.nodes[:at])
+	return slices.DeleteFunc(nodes, func(n *node) bool { return n.state.Load() == down && (s.session == nil || n != first) })
+}
+
+// announceRunning queues all running requests again.
+func (s *recordSender) announceRunning() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unsent = s.unsent[:0]
+	for id := range s.running {
+		s.unsent = append(s.unsent, id)
+	}
+}
+
+func (s *recordSender) endSession() {
+	if s.session != nil {
+		s.session.conn.close()
+		s.session = nil
+	}
+}
+
+// nextBatch returns the records to send, and how many entries of queue and of unsent they cover.
+func (s *recordSender) nextBatch() (records [][]byte, finals, running int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := 0
+	hasRoom := func() bool { return len(records) < transport.MaxChecks && size < maxRecordBatchBytes }
+	for ; finals < len(s.queue) && hasRoom(); finals++ {
+		records, size = append(records, s.queue[finals]), size+len(s.queue[finals])
+	}
+	for ; running < len(s.unsent) && hasRoom(); running++ {
+		if r := s.running[s.unsent[running]]; r != nil {
+			records, size = append(records, r), size+len(r)
+		}
+	}
+	return records, finals, running
+}
+
+// remove removes what nextBatch has returned.
+func (s *recordSender) remove(finals, running int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, record := range s.queue[:finals] {
+		s.bytes -= len(record)
+	}
+	s.queue, s.unsent = slices.Delete(s.queue, 0, finals), slices.Delete(s.unsent, 0, running)
+	if len(s.queue) == 0 {
+		for _, done := range s.flushed {
+			close(done)
+		}
+		s.flushed = nil
+	}
+}
+
+// request returns the HTTP request for the session's current batch. isLast ends the session.
+func (s *recordSession) request(records [][]byte, isLast bool) []byte {
+	body := msgpack.AppendString([]byte("\x84\xa7session"), s.id)
+	body = msgpack.AppendUint(append(body, "\xa8sequence"...), s.sequence)
+	body = msgpack.AppendBool(append(body, "\xa4last"...), isLast)
+	body = msgpack.AppendArray(append(body, "\xa7records"...), len(records))
+	for _, record := range records {
+		body = append(body, record...)
+	}
+	head := newHead(wire.RecordsPath, wire.TypeMsgpack, s.node.hostPort, s.node.c.cfg.Token)
+	return append(fmt.Append(head, len(body), headEnd), body...)
+}
+
+// A batchResult says what has become of a batch.
+type batchResult uint8
+
+const (
+	batchBooked  batchResult = iota
+	batchNotSent             // the node has not booked it, and may later
+	batchRefused             // the node does not take it
+	batchInDoubt             // the node may have booked it
+)
+
+// connect makes sure that the session has a connection.
+func (s *recordSession) connect() (isNew bool, err error) {
+	c := s.node.c
+	if s.conn != nil && !s.conn.isStale(c.now()) && !socket.HasEnded(s.conn.conn) {
+		return false, nil
+	}
+	s.conn.close()
+	s.conn, err = c.dial(s.node, time.Now().Add(c.cfg.Attempt))
+	return true, err
+}
+
+// send sends a batch on the session's connection.
+func (s *recordSession) send(request []byte) batchResult {
+	c, ln := s.node.c, s.conn
+	defer context.AfterFunc(c.ctx, ln.close)()
+	r, err := ln.exchange(request, maxProblemBytes, time.Now().Add(c.cfg.Attempt), c.now())
+	ln.used, ln.usedAt = true, c.now()
+	if err != nil || !r.keepAlive {
+		ln.close()
+		s.conn = nil
+	}
+	switch {
+	case err != nil && r.sent, err == nil && r.status >= 500 && r.status != http.StatusServiceUnavailable:
+		return batchInDoubt
+	case err == nil && r.status == http.StatusNoContent:
+		return batchBooked
+	case err == nil && (r.status == http.StatusNotFound || r.status == http.StatusBadRequest):
+		c.cfg.Log.Debug("a node has refused records", "node", s.node.addr, "status", r.status, "response", string(r.body))
+		return batchRefused
+	}
+	return batchNotSent
+}
+
+// maxProblemBytes bounds the response to a batch.
+const maxProblemBytes = 64 << 10
+
+// confirm repeats a batch to the node that may have booked it, and then ends the session. Another session
+// has taken over the running requests.
+func (s *recordSession) confirm(request []byte, records int) {
+	c := s.node.c
+	defer func() { s.conn.close() }()
+	for until := time.Now().Add(confirmFor); time.Now().Before(until); {
+		_, err := s.connect()
+		if err == nil && s.send(request) == batchBooked {
+			s.sequence++
+			if _, err := s.connect(); err == nil {
+				s.send(s.request(nil, true))
+			}
+			return
+		}
+		// A node that refuses connections has crashed, and reports a gap. Its next run would not know the batch.
+		if errors.Is(err, syscall.ECONNREFUSED) || sleep.For(c.ctx, recordRetry) != nil {
+			break
+		}
+	}
+	c.stats.lostRecords.Add(uint64(records))
+}

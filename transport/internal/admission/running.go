@@ -1,0 +1,207 @@
+package admission
+
+import (
+	"cmp"
+
+	"github.com/stint-limiter/stint/bucket"
+	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/admission/machine"
+	"github.com/stint-limiter/stint/transport/internal/work"
+	"github.com/stint-limiter/stint/transport/lifetime"
+)
+
+// An integration that sees the response reports these events of an allowed call, all from one goroutine:
+//
+//	Run        before the backend gets the request, unless Respond follows at once
+//	Interrupt  if something other than the backend's response ends the request
+//	Respond    when the response starts
+//	End        when the request has ended, in whatever way
+
+// An outcome is what has become of an allowed request.
+type outcome struct {
+	// status is that of the response's start, or 0 while there is none.
+	status int
+	// response is what the integration has reported last.
+	response  work.Response
+	isRevised bool            // the response has changed the call's headers
+	runsAt    lifetime.Keeper // it knows that a record will follow; may be nil
+	id        uint64          // see lifetime.Record.ID
+
+	// These are the fields of the same names in lifetime.Record.
+	costs       []int64
+	isEstimate  []bool
+	settlements []transport.Check
+	settled     []transport.Decision
+}
+
+// reset empties the outcome, and keeps its memory.
+func (o *outcome) reset() {
+	clear(o.settlements)
+	*o = outcome{costs: o.costs[:0], isEstimate: o.isEstimate[:0], settlements: o.settlements[:0], settled: o.settled[:0]}
+}
+
+// Run reports that an allowed request runs without a record. If this process crashes meanwhile, usage
+// reports then have a gap.
+func (c *Call) Run() { c.life.run(c.life.machine.Forwarded()) }
+
+// Ending returns how the request has ended, or how it stands.
+func (c *Call) Ending() lifetime.Ending { return c.life.machine.Ending() }
+
+// Interrupt names what ends a running request. The first cause stands.
+func (c *Call) Interrupt(how lifetime.Ending) { c.life.machine.Interrupted(how) }
+
+// Respond settles what depends only on the status, and records the request if its cost is then
+// final. Call it before the client sees the status, so that its next request does not run into this
+// one's reservation. Only the first call counts.
+//
+// header returns the values of a response header. If Respond reports that it has revised c.Headers,
+// they include a cost from there.
+func (c *Call) Respond(status int, header func(name string) []string) (revised bool) {
+	effects := c.life.machine.ResponseStarted()
+	if effects == 0 {
+		return false
+	}
+	c.setResponse(status, header)
+	c.life.run(effects)
+	return c.outcome.isRevised
+}
+
+// End settles the rest, releases the request's concurrency slots, and records it unless Respond
+// has. Without Work, it needs no header.
+func (c *Call) End(status int, header func(name string) []string) {
+	effects := c.life.machine.Finished()
+	c.setResponse(status, header)
+	c.life.run(effects)
+}
+
+func (c *Call) setResponse(status int, header func(name string) []string) {
+	c.outcome.status = cmp.Or(c.outcome.status, status)
+	c.outcome.response = work.Response{Status: status, Header: header, IsUnknown: c.life.machine.Price() == lifetime.AtLeastReserved}
+}
+
+func (c *Call) countRunning() {
+	if len(c.round.Checks) == 0 && len(c.round.unlimited) == 0 {
+		return // it has no usage
+	}
+	o, r := &c.outcome, &c.round
+	if o.runsAt = r.keeperOf(c.life.driver); o.runsAt == nil {
+		return
+	}
+	o.runsAt.Running(1)
+	if o.runsAt != c.life.driver.keepers.own && c.isRendered { // it may be a client, whose node cannot tell if this process dies
+		o.id = uint64(newJob())>>1 | 1
+		r.record = lifetime.Record{Scope: lifetime.Running, ID: o.id, Ending: c.Ending(), Checks: r.Checks, Decisions: r.Decisions}
+		o.runsAt.Record(&r.record)
+	}
+}
+
+// settleStatus settles what depends only on the status, and reports whether the cost is then final.
+func (c *Call) settleStatus() (isFinal bool) {
+	if c.Work == nil {
+		return true
+	}
+	o := &c.outcome
+	if o.isRevised = c.Work.Revise(&o.response, c.round.Decisions); o.isRevised {
+		c.renderHeaders()
+	}
+	c.settle(c.Work.Respond(&o.response))
+	return c.Work.HasCosts()
+}
+
+func (c *Call) settleRest() {
+	if c.Work != nil {
+		c.settle(c.Work.End(&c.outcome.response))
+	}
+}
+
+// rollBack ends an allowed request that costs nothing.
+func (c *Call) rollBack() {
+	if c.isRendered {
+		c.round.Deadline = c.life.deadline()
+		c.round.rollBack(c.life.driver)
+	}
+	if c.Work != nil {
+		c.Work.Close()
+	}
+}
+
+// settle sends settlements, and waits for them. A client that sends requests one after another
+// therefore never runs into its own previous reservation.
+func (c *Call) settle(checks []transport.Check) {
+	d, o := c.life.driver, &c.outcome
+	if len(checks) == 0 {
+		return
+	}
+	isUnrecorded := c.round.keeper != nil
+	if !c.Work.Decided() { // no node responded a moment ago, so the response does not wait for one
+		d.settler.retry(d, isUnrecorded, checks...)
+		return
+	}
+	for i, decision := range d.sendEnds(checks, isUnrecorded) {
+		switch {
+		case mustRepeat(&checks[i], &decision):
+			d.settler.retry(d, isUnrecorded, checks[i])
+		case decision.Via != transport.ViaUnavailable && checks[i].Op == bucket.Settle:
+			o.settlements = append(o.settlements, checks[i])
+			o.settled = append(o.settled, decision)
+		}
+	}
+}
+
+// record passes the request's record to its keeper.
+func (c *Call) record() {
+	d, o, r := c.life.driver, &c.outcome, &c.round
+	if o.runsAt != nil {
+		defer o.runsAt.Running(-1)
+	}
+	if !c.Allowed {
+		o.status = c.Status
+	}
+	if c.Allowed && (c.isRendered || c.Unmatched) {
+		r.recordUnlimited(d, c.Ending(), c.isFree())
+	}
+	if c.stream != nil && (c.Unmatched || c.Waited == machine.WaitCanceled) { // no rule reports the message, and it is not a request
+		return
+	}
+	r.recorded = recordedPlans{plans: r.added, isOneRequest: true}
+	r.record = lifetime.Record{ID: o.id, Ending: c.Ending(), Status: o.status, Routes: r}
+	if c.isRendered {
+		c.setFinalCosts()
+		r.record.Scope, r.record.DecidedAt = c.scope(), c.life.triedAt
+		r.record.Checks, r.record.Decisions = r.Checks, r.Decisions
+		r.record.Costs, r.record.IsEstimate = o.costs, o.isEstimate
+		r.record.Settlements, r.record.Settled = o.settlements, o.settled
+	}
+	r.passOn(d, &r.record)
+}
+
+// Tally adds a recorded call to the statistics of its rules.
+func (c *Call) Tally() {
+	if !c.isRendered || c.scope() == lifetime.Fragment {
+		return
+	}
+	for _, part := range c.parts {
+		if c.Allowed || part == c.denier {
+			part.policy.Tally(part.plan, c.round.Decisions[part.from:part.to], part.answer)
+		}
+	}
+}
+
+// isFree reports whether an allowed request has ended in a way that costs nothing.
+func (c *Call) isFree() bool { return c.Allowed && c.life.machine.Price() == lifetime.Nothing }
+
+// setFinalCosts fills in costs and isEstimate, unless the checks have the final costs themselves.
+func (c *Call) setFinalCosts() {
+	o := &c.outcome
+	if c.Work == nil && !c.isFree() {
+		return
+	}
+	for i := range c.round.Checks {
+		o.costs, o.isEstimate = append(o.costs, c.round.Checks[i].Hits), append(o.isEstimate, false)
+	}
+	if c.isFree() {
+		clear(o.costs)
+	} else {
+		c.Work.FillCosts(o.costs, o.isEstimate)
+	}
+}
