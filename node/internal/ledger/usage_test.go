@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -24,7 +23,7 @@ func (a *audit) checkUsage(accounts []*account) {
 	for _, c := range accounts {
 		got := c.usageIn(rows)
 		a.checkAllowedUsage(c, got)
-		isShort = isShort || (got.allowed < a.servedByNodes(c) && !a.isBookedByCheck(c))
+		isShort = isShort || got.allowed < a.servedByNodes(c)
 	}
 	a.checkGaps(&report, isShort)
 	a.checkDeniedUsage(accounts, rows)
@@ -48,7 +47,7 @@ func (a *audit) checkGaps(report *server.HistoryResult, isShort bool) {
 	}
 	for _, gap := range report.Gaps {
 		hasCrashed := slices.ContainsFunc(a.cluster.nodes, func(n *node) bool { return n.Name() == gap.Node && n.hasCrashed.Load() })
-		if !hasCrashed && !a.mayHaveGaps && !(gap.Node == "" && a.mayLeaveUnsettled()) {
+		if !hasCrashed && !a.mayHaveGaps {
 			a.report("usage: the report has the gap %+v, want none", gap)
 		}
 	}
@@ -81,12 +80,7 @@ func (a *audit) checkAllowedUsage(c *account, got usage) {
 	if a.mayDrain(c) {
 		hits.high += c.Count
 	}
-	if a.isBookedByCheck(c) {
-		allowed.high, hits = math.MaxInt, span{0, math.MaxInt}
-		if c.Shadow { // a client sends it as a limit of its own, which denies
-			allowed.low = 0
-		}
-	} else if want := a.estimated(c); !want.has(got.estimated) {
+	if want := a.estimated(c); !want.has(got.estimated) {
 		a.report("usage: %v has %d estimated hits, want %v", c, got.estimated, want)
 	}
 	if !allowed.has(got.allowed) || !hits.has(got.hits) {
@@ -103,11 +97,6 @@ func (a *audit) checkDeniedUsage(accounts []*account, rows []server.HistoryRow) 
 	for _, e := range a.entries {
 		allowed := a.allowed(e)
 		want[e.Path] = want[e.Path].plus(a.reported(e, span{1 - allowed.high, (1 - allowed.low) * len(a.rulesOf(e.Path))}))
-	}
-	for _, c := range accounts {
-		if a.isBookedByCheck(c) {
-			delete(want, c.Path)
-		}
 	}
 	for path, want := range want {
 		if !want.has(got[path]) {
