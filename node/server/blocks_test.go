@@ -10,6 +10,7 @@ import (
 	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/overrides"
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/testing/bubble"
 )
@@ -179,4 +180,21 @@ func TestBlocksOfOthersAllocateNothing(t *testing.T) {
 			t.Errorf("Blocks() makes %v allocations; want 0", n)
 		}
 	})
+}
+
+// A client knows only that a check was denied.
+func TestABlockShowsInAClientsRecord(t *testing.T) {
+	s := start(t, Config{NoNetwork: true})
+	defer s.Close()
+	if _, err := s.manager.Put(overrides.Record{Kind: overrides.Block, Key: "user=7"}); err != nil {
+		t.Fatal(err)
+	}
+	limits := []transport.Limit{transport.NewLimit("", transport.Inline, bucket.Limit{Count: 9, Window: 1000})}
+	r := lifetime.Record{IsFromClient: true, Ending: lifetime.Denied, Decisions: make([]transport.Decision, 2), Checks: []transport.Check{
+		{Key: []byte("user=7"), Limits: limits, Hits: 1}, {Key: []byte("user=8"), Limits: limits, Hits: 1},
+	}}
+	s.Record(&r)
+	if !r.Decisions[0].Blocked || r.Decisions[1].Blocked {
+		t.Errorf("the decisions are %+v, want only the first to be a block", r.Decisions)
+	}
 }

@@ -26,7 +26,8 @@ func (c *Client) leavesUnrecorded(r *transport.Request) (isUnrecorded, wantsReco
 	case !s.IsOneRequest() || !s.Owns(r), len(r.Checks) == 1 && isOnePart(&r.Checks[0]) && s.IsFinal():
 		return false, false
 	}
-	return true, true
+	isTaken := c.records.areTaken()
+	return isTaken, isTaken
 }
 
 // Record implements lifetime.Keeper.

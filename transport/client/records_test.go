@@ -147,25 +147,41 @@ func TestRecordsOutlastAnOutage(t *testing.T) {
 	})
 }
 
-// Nodes of 0.5.0 record the checks as they come, so no record may follow.
+// Without records the nodes record the checks as they come, so nothing is lost and nothing counts twice.
 func TestNodesThatTakeNoRecords(t *testing.T) {
-	withBooks(t, func(b *books, c *Client, serve func(time.Duration)) {
-		for _, f := range b.nodes {
-			f.set(func(f *fakeNode) {
-				f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
-					if string(ctx.Path()) == wire.RecordsPath {
-						t.Error("the client has sent a record")
-					}
-					isNew := contains(ctx.Request.Body(), "\xa6record")
-					if isNew {
-						door.Refuse(ctx, &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "record"`})
-					}
-					return isNew
+	for name, refuse := range map[string]func(*fasthttp.RequestCtx) *transport.Problem{
+		"the node for the checks runs 0.5.0": func(ctx *fasthttp.RequestCtx) *transport.Problem {
+			if string(ctx.Path()) == wire.Path && contains(ctx.Request.Body(), "\xa6record") {
+				return &transport.Problem{Status: http.StatusBadRequest, Detail: `checks[0]: unknown field "record"`}
+			}
+			return nil
+		},
+		"a gateway passes only checks": func(ctx *fasthttp.RequestCtx) *transport.Problem {
+			if string(ctx.Path()) != wire.Path {
+				return &transport.Problem{Status: http.StatusForbidden}
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBooks(t, func(b *books, _ *Client, serve func(time.Duration)) {
+				for _, f := range b.nodes {
+					f.set(func(f *fakeNode) {
+						f.handle = func(_ int, ctx *fasthttp.RequestCtx) bool {
+							p := refuse(ctx)
+							if p != nil {
+								door.Refuse(ctx, p)
+							}
+							return p != nil
+						}
+					})
 				}
+				for range 2 {
+					serve(0)
+					time.Sleep(2 * fieldRetry)
+				}
+				b.want("batch of 50", "batch of 3", "batch of 50", "batch of 3")
 			})
-		}
-		serve(0)
-		_ = c.Close()
-		b.want("batch of 50", "batch of 3")
-	})
+		})
+	}
 }

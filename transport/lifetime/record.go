@@ -43,6 +43,8 @@ type Record struct {
 	Settlements []transport.Check
 	Settled     []transport.Decision
 
+	// IsFromClient means that a client has made the record. It knows neither overrides nor blocks.
+	IsFromClient bool
 	// FoundQueueFull means that a request could not wait, because its integration has too many waiters.
 	// Such a record is CostOnly, and has nothing else.
 	FoundQueueFull bool

@@ -145,7 +145,7 @@ func (c *call) readRecordBatch(s source) (*recordBatch, error) {
 			b.isLast, err = s.boolean()
 		case "records":
 			err = readArray(s, transport.MaxChecks-len(b.records), func() error {
-				b.records = append(b.records, lifetime.Record{})
+				b.records = append(b.records, lifetime.Record{IsFromClient: true})
 				r := &b.records[len(b.records)-1]
 				err := c.readRecord(s, r, maxRecordedChecks-checks)
 				checks += len(r.Checks) + len(r.Unlimited)
@@ -258,6 +258,7 @@ func (c *call) readRecordedCheck(s source, r *lifetime.Record) error {
 	}
 	c.attributeToRule(&check)
 	d.Allowed, d.By = !isDenied, min(d.By, len(check.Limits)-1) // limits on one counter were folded
+	d.Current = uint64(d.Limit - min(d.Remaining, d.Limit))
 	if wouldDeny {
 		d.Shadowed = 1<<len(check.Limits) - 1
 	}

@@ -233,9 +233,10 @@ func (c *Call) performResults(effects machine.Effects) {
 	if effects.Has(machine.Abort) {
 		c.reject(&stopping) // only a client whose request the server canceled can still read this
 	}
-	if effects.Has(machine.Announce) {
-		c.life.place.changes.stop()
+	if effects.Has(machine.Announce | machine.Defer) {
 		c.Waited = c.life.machine.Waited()
+	}
+	if effects.Has(machine.Announce) {
 		c.tell(Listener.Decided)
 	}
 	if effects.Has(machine.CountRunning) {

@@ -78,6 +78,7 @@ func NewDriver(c Config) *Driver {
 // If the driver Settles and the request is allowed, the integration must call [Call.End]. Any other
 // request has ended when Begin returns.
 func (d *Driver) Begin(c *Call) {
+	defer c.life.closePlace()
 	c.arrive(d, d.config.Settles)
 	d.awaitVerdict(&c.life)
 }

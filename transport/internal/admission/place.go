@@ -191,6 +191,12 @@ func (l *life) leaveQueue() {
 	l.place.local, l.place.line = nil, ""
 }
 
+// closePlace frees what a wait has in the integration, also after a panic.
+func (l *life) closePlace() {
+	l.driver.queues.leave(l.place.local)
+	l.place.changes.stop()
+}
+
 // leavePlaces gives up the places that the last attempt got, except that of the round's check `kept`.
 func (l *life) leavePlaces(kept int) {
 	r := transport.Request{Deadline: transport.GiveBackBy(l.deadline())}

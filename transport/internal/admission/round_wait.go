@@ -79,6 +79,7 @@ type waitingCheck struct {
 }
 
 func (w *waitingCheck) decide() {
+	defer w.closePlace()
 	w.subject = w
 	if w.turn != nil {
 		w.arrived, w.options.Most = w.driver.now().Add(-w.turn.Waited), w.turn.Waited+w.turn.Left
@@ -87,7 +88,6 @@ func (w *waitingCheck) decide() {
 	}
 	w.run(w.machine.Arrived(machine.Options{ClientPolls: w.turn != nil}))
 	w.driver.awaitVerdict(&w.life)
-	w.place.changes.stop()
 	w.round.Deadline = w.deadline()
 }
 

@@ -88,7 +88,7 @@ func (c *Call) countRunning() {
 		return
 	}
 	o.runsAt.Running(1)
-	if o.runsAt != c.life.driver.keepers.own && c.isRendered { // it may be a client, whose node cannot tell if this process dies
+	if c.life.driver.keepers.own == nil && c.isRendered { // it may be a client, whose node cannot tell if this process dies
 		o.id = uint64(newJob())>>1 | 1
 		r.record = lifetime.Record{Scope: lifetime.Running, ID: o.id, Ending: c.Ending(), Checks: r.Checks, Decisions: r.Decisions}
 		o.runsAt.Record(&r.record)

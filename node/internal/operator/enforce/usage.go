@@ -17,6 +17,9 @@ func (s *Checker) Record(r *lifetime.Record) {
 	if r.FoundQueueFull {
 		s.CountRefusedWaiter()
 	}
+	if r.IsFromClient {
+		s.completeClientRecord(r)
+	}
 	switch {
 	case r.Scope == lifetime.Running:
 		return
@@ -40,6 +43,15 @@ func (s *Checker) Record(r *lifetime.Record) {
 	}
 	if w := s.notifier.Watcher(); w != nil {
 		w.Observe(r)
+	}
+}
+
+// completeClientRecord adds what has applied to the checks at the node. Other regions must charge the
+// counters of an override, and the denial log and the webhooks must learn of a block.
+func (s *Checker) completeClientRecord(r *lifetime.Record) {
+	s.overrideClientChecks(r.Checks)
+	for i, block := range s.blocks(r.Checks) {
+		r.Decisions[i].Blocked = block != nil && !r.Decisions[i].Allowed
 	}
 }
 

@@ -59,5 +59,5 @@ const (
 // Last returns the effect of the set that leads to an event, or 0.
 func (e Effects) Last() Effects { return e &^ (PlanHead - 1) }
 
-// Has reports whether the set has an effect.
+// Has reports whether the set has any of some effects.
 func (e Effects) Has(effect Effects) bool { return e&effect != 0 }
