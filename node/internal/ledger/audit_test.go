@@ -250,7 +250,7 @@ func (a *audit) mayDeny(c *account, e *entry) bool {
 	switch {
 	case c.Concurrent > 0 && overlapping+a.copies(c.rule, e) > c.Concurrent:
 		return true
-	case c.Delay > 0 && a.hasPredictableTurns(c) && !a.hasLockout(c.Path):
+	case c.Delay > 0 && a.hasPredictableTurns(c):
 		return a.latestTurn(c, e) > e.sent+c.Delay.duration()
 	case c.Delay > 0:
 		return overlapping+a.copies(c.rule, e) > c.Count

@@ -5,12 +5,6 @@ import "slices"
 // This file has the known faults of Stint, for which the manual has no exception. Each function
 // takes one case out of the audit. Remove it with the fix.
 
-// hasLockout reports whether the requests of a path peek before they spend. One whose peek has found room is
-// denied without waiting if others take that room first.
-func (s *scenario) hasLockout(path string) bool {
-	return slices.ContainsFunc(s.rulesOf(path), func(r *rule) bool { return r.Lockout })
-}
-
 // peeksFreeSlots reports whether a path's requests peek at a cost above 1 under a concurrency limit. Such a peek
 // spends and refunds, and its refund frees the slot of another request.
 func (s *scenario) peeksFreeSlots(path string) bool {
