@@ -182,7 +182,7 @@ func (e *entry) decidedBy() time.Duration {
 
 // checkConcurrency counts the requests that the backend worked on at once.
 func (a *audit) checkConcurrency(c *account) {
-	if c.Concurrent == 0 || c.Shadow || a.peeksFreeSlots(c.Path) {
+	if c.Concurrent == 0 || c.Shadow {
 		return
 	}
 	certain := slices.DeleteFunc(slices.Clone(c.entries), func(e *entry) bool { return !a.hasSlotAtHolder(c.rule, e) })

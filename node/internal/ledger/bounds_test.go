@@ -38,7 +38,7 @@ func (a *audit) hasSlotAtHolder(r *rule, e *entry) bool {
 
 // mayLoseSlot reports whether a renewal may have been refused. One that gets no answer is no reason.
 func (a *audit) mayLoseSlot(e *entry) bool {
-	return a.peeksFreeSlots(e.Path) || slices.ContainsFunc(a.rulesOf(e.Path), func(r *rule) bool {
+	return slices.ContainsFunc(a.rulesOf(e.Path), func(r *rule) bool {
 		w, renewsEvery := a.life(r, e), r.slotTime()/3
 		switch {
 		case r.Concurrent == 0 || (e.lastMoment()-e.served < renewsEvery && e.Door != ticketDoor): // each report renews

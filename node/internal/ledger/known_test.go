@@ -5,14 +5,6 @@ import "slices"
 // This file has the known faults of Stint, for which the manual has no exception. Each function
 // takes one case out of the audit. Remove it with the fix.
 
-// peeksFreeSlots reports whether a path's requests peek at a cost above 1 under a concurrency limit. Such a peek
-// spends and refunds, and its refund frees the slot of another request.
-func (s *scenario) peeksFreeSlots(path string) bool {
-	has := func(is func(*rule) bool) bool { return slices.ContainsFunc(s.rulesOf(path), is) }
-	return has(func(r *rule) bool { return r.Concurrent > 0 && r.reserved() > 1 }) &&
-		has(func(r *rule) bool { return r.Lockout }) && has(func(r *rule) bool { return r.Delay > 0 })
-}
-
 // mayMissMember reports whether a route's node may have found a member missing. It then drops all its leases,
 // also those from holders that it reaches, and their hits stay spent.
 func (a *audit) mayMissMember(w route) bool {
