@@ -30,7 +30,8 @@ func AppendLooks(to, checks []Check) []Check {
 // Only the holder can compute the retry time for a cost that does not fit, so LookCosts sends the
 // real check when it expects a denial. If a concurrent refund lets that check through, its hits are
 // refunded. Under a lockout the check is a reservation, because hits that look final until then would
-// turn another request's denial into a violation.
+// turn another request's denial into a violation. So it is under a concurrency limit, where a plain refund
+// would free the slot of another request.
 func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Time) {
 	again := Request{Deadline: deadline, Unrecorded: true, Undo: true} // Undo for Checkers that predate Unrecorded
 	var indexes []int
@@ -69,7 +70,7 @@ func LookCosts(c Checker, checks []Check, decisions []Decision, deadline time.Ti
 // probeOf returns a check that gets the decision of k, but is no attempt and no demand of its tenant.
 func probeOf(k Check) Check {
 	k.Op, k.Job, k.Refundable = bucket.Ask, 0, bucket.RefundableHits
-	if slices.ContainsFunc(k.Limits, func(l Limit) bool { return l.LocksOut() }) {
+	if slices.ContainsFunc(k.Limits, func(l Limit) bool { return l.LocksOut() || l.Unit == bucket.Places }) {
 		k.Op, k.Job, k.Refundable = bucket.Reserve, bucket.JobID(max(rand.Uint64(), 1)), bucket.RefundableAll
 	}
 	k.Limits = WithoutAttempts(k.Limits)

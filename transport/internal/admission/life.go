@@ -57,7 +57,8 @@ func (l *life) run(effects machine.Effects) {
 			l.tryEarly()
 			next = m.Decided(0, l.subject.verdict(), machine.Outlook{MayWait: l.outlook(l.decisions()).mayWait})
 		case machine.Preview:
-			next = m.Peeked(false, machine.Outlook{MayWait: l.peekAll().mayWait})
+			decisions := l.peekAll()
+			next = m.Peeked(!transport.AllAllowed(decisions), machine.Outlook{MayWait: l.outlook(decisions).mayWait})
 		case machine.Ask:
 			o := l.ask()
 			next = m.Decided(l.age(), l.subject.verdict(), o)

@@ -83,15 +83,15 @@ func (l *life) hasLockout() bool {
 	})
 }
 
-// peekAll returns the outlook of the request without sending its real checks.
-func (l *life) peekAll() outlook {
+// peekAll returns the decisions that the request's checks would get, for every limit.
+func (l *life) peekAll() []transport.Decision {
 	r := transport.Request{Checks: transport.AppendLooks(nil, l.checks()), Deadline: l.deadline()}
 	for i := range r.Checks {
 		r.Checks[i].Each = true
 	}
 	l.driver.config.Checker.Check(&r)
 	transport.LookCosts(l.driver.config.Checker, l.checks(), r.Decisions, r.Deadline)
-	return l.outlook(r.Decisions)
+	return r.Decisions
 }
 
 // ask checks the request as a waiter. If it is denied and may wait, it has a place in one queue.

@@ -95,6 +95,8 @@ func (m *Machine) Peeked(isDenied bool, o Outlook) Effects {
 		return m.to(Planning, PlanAll)
 	case m.state == Previewing && o.MayWait:
 		return m.to(Offering, Offer)
+	case m.state == Previewing && !isDenied: // others may still take the room first
+		return m.to(Trying, Try)
 	case m.state == Previewing:
 		return m.to(Deciding, Decide)
 	}
