@@ -45,8 +45,8 @@ func (p *fairPair) send(tenant int, now time.Time) bool {
 		p.t.Fatal(err)
 	}
 	if p.model.Undetermined == "" {
-		decision := p.model.Decide(r, model.Replay, now)
-		err := p.rules.Verify(r, model.Replay, decision, now, responseOf(&p.trial.Answer))
+		decision := p.model.Decide(r, model.Trial, now)
+		err := p.rules.Verify(r, model.Trial, decision, now, responseOf(&p.trial.Answer))
 		if err != nil && p.model.Undetermined == "" {
 			p.t.Fatalf("%s, tenant %d at %v: %v", p.rules.Rules[0].Limits[0], tenant, now, err)
 		}

@@ -20,7 +20,7 @@ import (
 type offlineCheck func(*scenario.Scenario, *policy.Policy, time.Time) error
 
 // offlineChecks are those that stored scenarios go through.
-var offlineChecks = []offlineCheck{checkReplay, checkTry, checkPolicyExplain, checkPolicyTest, checkMessageTest, checkUntrustedHeaders, checkOmittedCost}
+var offlineChecks = []offlineCheck{checkTrial, checkReplay, checkTry, checkPolicyExplain, checkPolicyTest, checkMessageTest, checkUntrustedHeaders, checkOmittedCost}
 
 // forEachScenario calls check with each generated scenario, and shrinks those that it rejects.
 func forEachScenario(t *testing.T, check offlineCheck) {
@@ -75,30 +75,23 @@ func responseOf(answer *policy.Answer) model.Response {
 
 // Advancing time costs nothing here, so clients obey waits of any length: lockouts escalate and
 // months end.
-func TestReplayAgreesWithModel(t *testing.T) { forEachScenario(t, checkReplay) }
+func TestTrialAgreesWithModel(t *testing.T) { forEachScenario(t, checkTrial) }
 
-func checkReplay(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
+func checkTrial(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
 	m := model.New(&s.Policy)
 	trial := policy.NewTrial(loaded, 1<<12)
 	m.Verdict = func() bool { return trial.Answer.Allowed }
-	log := replay.New(loaded)
-	var denied uint64
 	send := func(send *scenario.Send) (model.Decision, error) {
 		logged := model.APIResponse{Status: send.Response.Status, Size: send.Response.Size}
-		trial.Status, trial.Size, log.Size = logged.Status, logged.Size, logged.Size
+		trial.Status, trial.Size = logged.Status, logged.Size
 		if err := trial.Ask(policyRequest(send.Request), now); err != nil {
 			return model.Decision{}, err
 		}
-		if err := log.Add(now, policyRequest(send.Request), logged.Status); err != nil {
-			return model.Decision{}, err
-		}
-		decision := m.Decide(send.Request, model.Replay, now)
+		decision := m.Decide(send.Request, model.Trial, now)
 		if decision.Allowed {
 			m.Settle(decision.Job, logged, now)
-		} else {
-			denied++
 		}
-		return decision, s.Policy.Verify(send.Request, model.Replay, decision, now, responseOf(&trial.Answer))
+		return decision, s.Policy.Verify(send.Request, model.Trial, decision, now, responseOf(&trial.Answer))
 	}
 	for i, step := range s.Steps {
 		now = now.Add(step.Pause)
@@ -117,8 +110,37 @@ func checkReplay(s *scenario.Scenario, loaded *policy.Policy, now time.Time) err
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("step %d, in a replay: %w\nthe response: %+v", i+1, err, responseOf(&trial.Answer))
+			return fmt.Errorf("step %d, in a trial: %w\nthe response: %+v", i+1, err, responseOf(&trial.Answer))
 		}
+	}
+	return nil
+}
+
+func TestReplayAgreesWithModel(t *testing.T) { forEachScenario(t, checkReplay) }
+
+// checkReplay replays a log in which each request follows the verdict of the one before.
+func checkReplay(s *scenario.Scenario, loaded *policy.Policy, now time.Time) error {
+	m, log := model.New(&s.Policy), replay.New(loaded)
+	m.Verdict = log.Allowed
+	var denied uint64
+	for _, step := range s.Steps {
+		now = now.Add(step.Pause)
+		if step.Send == nil || len(step.Send.Request.Descriptors) > 0 {
+			continue
+		}
+		logged := scenario.Send{Request: step.Send.Request, Response: model.APIResponse{Status: step.Send.Response.Status, Size: step.Send.Response.Size}}
+		log.Size = logged.Response.Size
+		if err := log.Add(now, policyRequest(logged.Request), logged.Response.Status); err != nil {
+			return err
+		}
+		allowed, at, isExact := decideAs(model.Replay, m, &logged, now)
+		if !isExact {
+			return nil
+		}
+		if !allowed {
+			denied++
+		}
+		now = at
 	}
 	if got := log.Report(99, 1).Denied; got != denied {
 		return fmt.Errorf("the replay reports %d denied requests, want %d", got, denied)
@@ -129,13 +151,17 @@ func checkReplay(s *scenario.Scenario, loaded *policy.Policy, now time.Time) err
 // decideOffline decides a request as `try` and `test` do. It returns whether the request is allowed
 // and when it is decided. isExact is false if the manual does not determine that.
 func decideOffline(m *model.Model, send *scenario.Send, now time.Time) (allowed bool, at time.Time, isExact bool) {
-	decision := m.Decide(send.Request, model.Offline, now)
+	return decideAs(model.Offline, m, send, now)
+}
+
+func decideAs(via model.Integration, m *model.Model, send *scenario.Send, now time.Time) (allowed bool, at time.Time, isExact bool) {
+	decision := m.Decide(send.Request, via, now)
 	if queued := decision.Queued; queued != nil {
 		if queued.Wait.Min != queued.Wait.Max {
 			return false, now, false
 		}
 		now = now.Add(queued.Wait.Min)
-		decision = m.Dequeue(queued, model.Offline, now)
+		decision = m.Dequeue(queued, via, now)
 	}
 	if decision.Allowed && !send.StaysInFlight {
 		m.Settle(decision.Job, send.Response, now)

@@ -12,7 +12,7 @@ import (
 // An Integration is a way to have Stint decide a request.
 type Integration string
 
-// The integrations. Offline stands for `stint policy try` and `test`.
+// The integrations. Offline stands for `stint policy try` and `test`, and Trial for policy.Trial.
 const (
 	Proxy       Integration = "proxy"
 	Middleware  Integration = "middleware"
@@ -23,16 +23,17 @@ const (
 	EnvoyRLS    Integration = "ratelimit"
 	Offline     Integration = "try"
 	Replay      Integration = "replay"
+	Trial       Integration = "trial"
 )
 
 // SeesResponse reports whether the integration learns the API's response.
 func (i Integration) SeesResponse() bool {
-	return slices.Contains([]Integration{Proxy, Middleware, BeginEnd, Offline, Replay}, i)
+	return slices.Contains([]Integration{Proxy, Middleware, BeginEnd, Offline, Replay, Trial}, i)
 }
 
 // Queues reports whether the integration honors `delay`.
 func (i Integration) Queues() bool {
-	return slices.Contains([]Integration{Proxy, Middleware, BeginEnd, Offline}, i)
+	return slices.Contains([]Integration{Proxy, Middleware, BeginEnd, Offline, Replay}, i)
 }
 
 // A Field is a header, a parameter, a cookie, a field of a body or an entry of a descriptor.
