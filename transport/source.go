@@ -11,8 +11,6 @@ type Source interface {
 	Owns(r *Request) bool
 	// IsOneRequest reports whether all its checks are those of one API request.
 	IsOneRequest() bool
-	// IsFinal reports whether the checks are all that the source sends, so that their decisions are its record.
-	IsFinal() bool
 	// Entrust says that the checks were left unrecorded, and that keeper wants the record. It is a lifetime.Keeper.
 	Entrust(keeper any)
 }

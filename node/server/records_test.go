@@ -13,12 +13,14 @@ import (
 	ratelimit "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
+	"github.com/stint-limiter/stint/bucket"
 	"github.com/stint-limiter/stint/node/internal/operator/usage"
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/client"
 	"github.com/stint-limiter/stint/transport/door"
 	"github.com/stint-limiter/stint/transport/door/doortest"
 	"github.com/stint-limiter/stint/transport/gubernator"
+	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
 )
 
@@ -83,6 +85,7 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 			"a cost from the response", "a: { key: [user], limits: 999/1h, cost: { default: 50, answer: { header: X-Cost } } }",
 			map[string]usage.Counts{"a": {Allowed: 10, Hits: 30}}, 0,
 		},
+		{"a shadow rule", "a: { key: [user], limits: 2/1h, shadow: true }", map[string]usage.Counts{"a": ten}, 0},
 		{"an outcome that does not count", "a: { key: [user], limits: 9/1h, outcomes: 401 }", map[string]usage.Counts{"a": {Allowed: 10}}, 0},
 		{"no check", `a: { key: [user], limits: 1/1m, overrides: [{ key: { user: "7" }, limits: unlimited }] }`, map[string]usage.Counts{"a": ten}, -1},
 	} {
@@ -106,6 +109,16 @@ func TestARequestIsRecordedOnce(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestALostRequestIsInTheErrorOfItsRow(t *testing.T) {
+	s := start(t, Config{NoNetwork: true})
+	defer s.Close()
+	limits := []transport.Limit{transport.NewLimit("api", "a", bucket.Limit{Count: 999, Window: 1000})}
+	s.Record(&lifetime.Record{Scope: lifetime.Lost, Checks: []transport.Check{{Key: []byte("user=7"), Limits: limits, Hits: 50}}})
+	if got := s.usage.Report(time.Now(), nil).Entries; len(got) != 1 || got[0].Counts != (usage.Counts{}) || got[0].Error != 1 || got[0].HitsError != 50 {
+		t.Errorf("the usage is %+v, want nothing but an error of 1 request and 50 hits", got)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stint-limiter/stint/node/internal/sys/resources"
@@ -33,5 +34,8 @@ func (s *Server) stopTickets(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)*3/4)
 	defer cancel()
+	var clients sync.WaitGroup
+	clients.Go(func() { s.doors.check.AwaitClients(ctx) })
 	s.doors.begin.Shutdown(ctx)
+	clients.Wait()
 }

@@ -155,10 +155,6 @@ func (c *Client) addParts(k *call, check *transport.Check, isUnrecorded bool, no
 	return Decision{}, false
 }
 
-func isOnePart(check *transport.Check) bool {
-	return nextPart(check, allLimits(check)) == allLimits(check)
-}
-
 func allLimits(check *transport.Check) uint64 { return 1<<len(check.Limits) - 1 }
 
 // nextPart returns the limits that are sent together with the first of todo. Bit i stands for check.Limits[i].

@@ -12,8 +12,8 @@ import (
 )
 
 // A request of the middleware may take several checks: one for each rule, stages, retries, a rollback, a
-// settlement. Nodes cannot tell that they belong together. So they are sent unrecorded, and the request's
-// record follows at wire.RecordsPath. A request that is one check needs no record.
+// settlement. Even a single check may be sent to two nodes. Nodes cannot tell what belongs together. So the
+// checks are sent unrecorded, and the request's record follows at wire.RecordsPath.
 
 // leavesUnrecorded reports whether the nodes must keep the checks of r out of their records.
 // wantsRecord means that this is because the client will send the record of their source.
@@ -23,7 +23,7 @@ func (c *Client) leavesUnrecorded(r *transport.Request) (isUnrecorded, wantsReco
 		return false, false
 	case r.Unrecorded:
 		return true, false
-	case !s.IsOneRequest() || !s.Owns(r), len(r.Checks) == 1 && isOnePart(&r.Checks[0]) && s.IsFinal():
+	case !s.IsOneRequest() || !s.Owns(r):
 		return false, false
 	}
 	isTaken := c.records.areTaken()

@@ -97,6 +97,24 @@ func TestTheRunningRequestsOfADeadProgramAreReported(t *testing.T) {
 	})
 }
 
+func TestAStoppingNodeReportsOnlyDeadPrograms(t *testing.T) {
+	withBooks(t, func(b *books, c *Client, serve func(time.Duration)) {
+		stopNodes := func() {
+			time.Sleep(time.Second / 2)
+			for _, f := range b.nodes {
+				f.door.AwaitClients(b.t.Context())
+			}
+		}
+		serve(time.Minute)
+		stopNodes()
+		b.want()
+		_ = c.Close()
+		stopNodes()
+		b.want("lost of 50")
+		time.Sleep(3 * time.Minute) // the settlement is given up
+	})
+}
+
 func TestCloseSendsTheLastRecords(t *testing.T) {
 	withBooks(t, func(b *books, c *Client, serve func(time.Duration)) {
 		serve(0)

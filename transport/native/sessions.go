@@ -2,6 +2,7 @@ package native
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/stint-limiter/stint/transport"
+	"github.com/stint-limiter/stint/transport/internal/sleep"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -18,7 +20,9 @@ import (
 
 const (
 	// sessionSilence is how long a client may be silent before its running requests count as lost.
-	sessionSilence = 3 * wire.RecordsHeartbeat
+	sessionSilence = 15 * time.Second
+	// nextHeartbeat is how long it takes to hear of a client that is alive.
+	nextHeartbeat = 2 * wire.RecordsHeartbeat
 	// sessionLife is how long a silent session is kept. A client repeats a batch for a minute.
 	sessionLife = 2 * time.Minute
 
@@ -40,10 +44,11 @@ type sessions struct {
 }
 
 type session struct {
-	sequence int64 // of the last batch that was booked
-	heardAt  time.Time
-	timer    *time.Timer
-	running  map[uint64]runningRequest
+	sequence  int64 // of the last batch that was booked
+	heardAt   time.Time
+	isSuspect bool // it is silent, and has one more heartbeat
+	timer     *time.Timer
+	running   map[uint64]runningRequest
 }
 
 type runningRequest struct {
@@ -76,7 +81,7 @@ func (all *sessions) accept(b *recordBatch) (isNew, ok bool) {
 		s.timer = time.AfterFunc(sessionSilence, func() { all.expire(id, s) })
 		all.byID[id] = s
 	}
-	s.heardAt = time.Now()
+	s.heardAt, s.isSuspect = time.Now(), false
 	s.timer.Reset(sessionSilence)
 	if b.sequence <= s.sequence {
 		return false, true
@@ -94,9 +99,7 @@ func (all *sessions) accept(b *recordBatch) (isNew, ok bool) {
 		}
 	}
 	if b.isLast {
-		for request := range s.running {
-			all.forget(s, request)
-		}
+		all.takeRunning(s, nil)
 	}
 	return true, true
 }
@@ -114,14 +117,53 @@ func (all *sessions) expire(id string, s *session) {
 	case silence < sessionSilence || all.byID[id] != s: // a batch came just in time
 	case silence >= sessionLife && len(s.running) == 0:
 		delete(all.byID, id)
+	case !s.isSuspect: // this node may have been stalled itself
+		s.isSuspect = true
+		s.timer.Reset(nextHeartbeat)
 	default:
-		for request, r := range s.running {
-			lost = append(lost, r)
-			all.forget(s, request)
-		}
+		lost = all.takeRunning(s, nil)
 		s.timer.Reset(sessionLife - silence)
 	}
 	all.mu.Unlock()
+	all.reportLost(lost)
+}
+
+// AwaitClients is for a node that is about to stop, and still serves [wire.RecordsPath]. It waits until it
+// has heard from each client that has running requests, because such a client tells the next node of them.
+// It records the requests of the others as lost.
+//
+// Unstable: exported for Stint's own packages.
+func (d *Door) AwaitClients(ctx context.Context) {
+	all, began := &d.sessions, time.Now()
+	eachSilent := func(f func(*session)) {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		for _, s := range all.byID {
+			if len(s.running) > 0 && !s.heardAt.After(began) {
+				f(s)
+			}
+		}
+	}
+	for isSilent := true; isSilent && time.Since(began) < nextHeartbeat; {
+		isSilent = false
+		eachSilent(func(*session) { isSilent = true })
+		isSilent = isSilent && sleep.For(ctx, nextHeartbeat/40) == nil
+	}
+	var lost []runningRequest
+	eachSilent(func(s *session) { lost = all.takeRunning(s, lost) })
+	all.reportLost(lost)
+}
+
+// takeRunning appends the running requests of a session, and forgets them.
+func (all *sessions) takeRunning(s *session, to []runningRequest) []runningRequest {
+	for id, r := range s.running {
+		to = append(to, r)
+		all.forget(s, id)
+	}
+	return to
+}
+
+func (all *sessions) reportLost(lost []runningRequest) {
 	if len(lost) > 0 {
 		all.log.Warn("a client fell silent with running requests", "requests", len(lost),
 			"hint", "usage reports have a gap for them; let an application finish its requests and close its client before it exits")

@@ -16,7 +16,7 @@ const Path = "/v1/check"
 // Unstable: exported for Stint's own packages.
 const (
 	RecordsPath      = "/v1/records"
-	RecordsHeartbeat = 5 * time.Second
+	RecordsHeartbeat = time.Second
 )
 
 // WakesPath is the path of the long poll for the turns that have come early.

@@ -24,7 +24,7 @@ func (d *Driver) DecideWithCharges(r *Round, isCharge func(check int) bool) (all
 		return true, false
 	}
 	start := time.Since(epoch)
-	r.isDeadlineStrict, r.isProvisional = true, true
+	r.isDeadlineStrict = true
 	r.AllOrNothing(0)
 	sent := r.send(d, r.batchOf(d, 0, n), 0, r.groups)
 	r.completePeeks(d)

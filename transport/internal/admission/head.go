@@ -40,7 +40,6 @@ func (c *Call) confirm() lifetime.Ending {
 			c.round.Checks[i] = guardOf(planned[i])
 		}
 	}
-	c.round.isProvisional = true
 	if c.life.try() {
 		c.round.rollBack(c.life.driver)
 	} else {

@@ -43,12 +43,6 @@ func (s *source) Owns(r *transport.Request) bool {
 
 func (s *source) IsOneRequest() bool { return s.isOneRequest }
 
-func (s *source) IsFinal() bool {
-	isWhole := s.sending == &s.batch && len(s.batch.Checks) == len(s.Checks) && len(s.unlimited) == 0
-	reserves := func(k transport.Check) bool { return k.Op == bucket.Reserve }
-	return isWhole && !s.mayRetry && !s.isProvisional && !slices.ContainsFunc(s.Checks, reserves)
-}
-
 func (s *source) Entrust(keeper any) { s.keeper = keeper.(lifetime.Keeper) }
 
 // keeperOf returns who gets the round's records, or nil.

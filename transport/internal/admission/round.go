@@ -38,8 +38,6 @@ type Round struct {
 	isOneRequest bool
 	// mayRetry means that the request may wait, and be checked again if it is denied.
 	mayRetry bool
-	// isProvisional means that the decisions may not be those of the record, for another reason.
-	isProvisional bool
 	// isDeadlineStrict means that a late response is as bad as none.
 	isDeadlineStrict bool
 	latency          time.Duration // spent in try since Reset
@@ -111,7 +109,7 @@ func (r *Round) Reset() {
 	r.staging.reset()
 	r.rollback.reset()
 	r.record = lifetime.Record{}
-	r.isOneRequest, r.mayRetry, r.isProvisional, r.isDeadlineStrict = false, false, false, false
+	r.isOneRequest, r.mayRetry, r.isDeadlineStrict = false, false, false
 	r.keeper, r.sending, r.notRecorded = nil, nil, r.notRecorded[:0]
 	r.latency = 0
 }
@@ -151,10 +149,7 @@ func (d *Driver) Decide(r *Round) {
 }
 
 // Try is Decide for an integration that may change the decisions. It must then call Record.
-func (d *Driver) Try(r *Round) {
-	r.isProvisional = true
-	r.try(d)
-}
+func (d *Driver) Try(r *Round) { r.try(d) }
 
 // Latency returns the time that the Checker has taken since Reset.
 func (r *Round) Latency() time.Duration { return r.latency }

@@ -33,7 +33,6 @@ type WaitOptions struct {
 // all its decisions are bucket.Queued.
 func (d *Driver) DecideWaiting(r *Round, o WaitOptions) (waited []time.Duration) {
 	r.growDecisions()
-	r.isProvisional = true
 	planned, groups := len(r.Checks), r.groups // a request that is planned again adds to both
 	waited = make([]time.Duration, planned)
 	from, firstGroup := 0, 0 // of the checks that are not decided yet

@@ -20,7 +20,6 @@ type logFields struct {
 	parts          map[string]string // by accesslog.Parts: the field of the log
 	host           string            // default for lines without a host
 	readsHost      bool              // some rule matches on the host
-	delays         bool              // some rule queues requests
 	clientHeaders  []string          // headers in which trusted proxies name the client
 	found          map[string]bool   // fields of --map, and headers, that a line had
 	absentHeaders  map[string]int    // for each header that the policy read, how often it was absent
@@ -42,7 +41,7 @@ type logFields struct {
 
 // newLogFields reads the values of --map.
 func newLogFields(p *policy.Policy, mapped []string, host string) (*logFields, error) {
-	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), delays: p.Delays(), clientHeaders: p.ClientHeaders(),
+	f := &logFields{sources: p.Sources(), readsHost: p.ReadsHost(), clientHeaders: p.ClientHeaders(),
 		trusts: p.TrustsPeer, host: host, attributes: map[string]string{}, headers: map[string]string{}, parts: map[string]string{},
 		found: map[string]bool{}, absentHeaders: map[string]int{}, sameNameFields: map[string]bool{}}
 	names := []string{"ip"}

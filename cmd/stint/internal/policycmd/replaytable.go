@@ -93,7 +93,6 @@ func (r *replayResult) notes() []string {
 			"rule %s: %s was skipped, because a log does not say how long a request ran, or when a message was sent",
 			of.Rule, strings.Join(of.NotTried, ", "))
 	}
-	out.addIf(r.fields.delays && r.Denied > 0, "a rule has a delay: requests that would have been queued are counted as denied")
 	out.addIf(r.TooMuch > 0, "%s exceeded the maximum number of keys or limits per request, so some rules were skipped",
 		show.Plural(r.TooMuch, "request"))
 	out.addIf(r.backwardJumps > 0, "timestamps in the logs go backward %d times, by %v in total. "+

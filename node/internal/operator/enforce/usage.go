@@ -25,7 +25,7 @@ func (s *Checker) Record(r *lifetime.Record) {
 		return
 	case r.Scope == lifetime.Lost:
 		for i := range r.Checks {
-			s.recordCorrection(&r.Checks[i], usage.Decision{Hits: max(r.Checks[i].Hits, 1), IsUnknown: true})
+			s.recordCorrection(&r.Checks[i], usage.Decision{Allowed: true, Hits: max(r.Checks[i].Hits, 1), IsUnknown: true})
 		}
 		return
 	case r.Scope == lifetime.CountersOnly:

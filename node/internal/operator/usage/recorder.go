@@ -41,7 +41,7 @@ type Decision struct {
 	// Undone is a correction that takes back one allowed request, which cost Hits.
 	Undone bool
 	// IsUnknown says that only an upper bound of a correction is known. Hits is added to the key's
-	// error.
+	// error, and with Allowed so is one request.
 	IsUnknown        bool
 	Hits             int64  // the cost of the request if it is allowed
 	Estimated        int64  // the part of Hits that is an estimate

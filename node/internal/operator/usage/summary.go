@@ -137,6 +137,9 @@ func (s *summary) add(hash uint64, a *Decision) {
 	}
 	if a.IsUnknown {
 		c.missedHits += a.Hits
+		if a.Allowed {
+			c.missed++
+		}
 	}
 	if a.IsRepeat {
 		s.repeats.add(i, &n)

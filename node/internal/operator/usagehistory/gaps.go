@@ -83,7 +83,7 @@ const (
 	reasonExpired    = "usage by the %s is no longer kept; use a longer unit or start earlier"
 	reasonIdle       = "the node failed while it had no requests"
 	reasonOverflow   = "there were more customers than --usage-keys allows, so the least active are missing or too low"
-	reasonUnsettled  = "settlements did not reach their reservations, so rows with a hits_error may still have their estimates"
+	reasonUnsettled  = "the ends of some requests did not arrive, so rows with a hits_error may lack them or still have their estimates"
 	reasonDiskRead   = "its disk cannot be read: %s"
 	reasonNoRow      = "their rows were removed from the table, so they lack their billing days and columns: %s"
 	reasonRegionLost = "all nodes of region %s have lost their usage at once"

@@ -18,13 +18,13 @@ type tally struct {
 	// rest has the totals of the rules, the bounds of all parts, and the entries that are not passed
 	// on yet: the busiest so far, if the query wants only those.
 	rest usage.Sums
-	// listed adds up the rows of each rule, and hitsErrors the errors of its customers.
-	listed     map[usage.Rule]usage.Counts
-	hitsErrors map[usage.Rule]int64
+	// listed adds up the rows of each rule, and errors the errors of its customers.
+	listed map[usage.Rule]usage.Counts
+	errors map[usage.Rule]usage.Bound
 }
 
 func (g *reporter) newTally(from, to time.Time) *tally {
-	return &tally{reporter: g, from: from, to: to, listed: map[usage.Rule]usage.Counts{}, hitsErrors: map[usage.Rule]int64{}}
+	return &tally{reporter: g, from: from, to: to, listed: map[usage.Rule]usage.Counts{}, errors: map[usage.Rule]usage.Bound{}}
 }
 
 // listsAll reports whether the query wants a row for every key.
@@ -62,7 +62,8 @@ func (t *tally) flush() error {
 		sum.Add(&e.Counts)
 		t.listed[e.Rule] = sum
 		if e.HitsError > 0 && (t.Key != "" || !usage.IsAddress(e.Key)) {
-			t.hitsErrors[e.Rule] += e.HitsError
+			sum := t.errors[e.Rule]
+			t.errors[e.Rule] = usage.Bound{Requests: sum.Requests + e.Error, Hits: sum.Hits + e.HitsError}
 		}
 	}
 	t.rest.Entries = nil
@@ -126,15 +127,15 @@ func (t *tally) addGaps(hasAllKeys bool) {
 		size := t.rest.CustomerBound()
 		if rest := t.unlisted(rule); hasAllKeys {
 			size = usage.Bound{Requests: rest.Requests(), Hits: rest.Hits}
-		} else if isListed && t.Key != "" && t.hitsErrors[rule] == 0 {
+		} else if isListed && t.Key != "" && t.errors[rule].Hits == 0 {
 			continue
 		}
 		if size != (usage.Bound{}) {
 			add(rule, reasonOverflow, size)
-			delete(t.hitsErrors, rule)
+			delete(t.errors, rule)
 		}
 	}
-	for _, rule := range slices.SortedFunc(maps.Keys(t.hitsErrors), usage.Rule.Compare) {
-		add(rule, reasonUnsettled, usage.Bound{Hits: t.hitsErrors[rule]})
+	for _, rule := range slices.SortedFunc(maps.Keys(t.errors), usage.Rule.Compare) {
+		add(rule, reasonUnsettled, t.errors[rule])
 	}
 }
