@@ -81,11 +81,9 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 			part.Apply(entries)
 		}
 	}
-	switch {
-	case e.Handoff == nil && e.Reason != hold.ReasonInitial:
-		lp.expectMerges() // the previous holder may return
-	case e.Handoff != nil && e.Handoff.ClaimedAgo > 0: // so may the one from which the sender has claimed it
-		lp.table.ExpectMerges(lp.clock.Now().Add(mergeHorizon - e.Handoff.ClaimedAgo))
+	isClaim := e.Handoff == nil && e.Reason != hold.ReasonInitial
+	if isClaim || e.Handoff != nil && e.Handoff.ClaimedAgo > 0 {
+		lp.expectMerges() // the holder from which it was claimed may return
 	}
 	lp.rejoin.caughtUp[e.Partition].Store(false)
 	if e.Handoff != nil {
@@ -108,18 +106,6 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 	}
 	lp.events.claims[claimKey{e.Reason, e.Previous.Holder}]++
 }
-
-// mergeHorizon is how long after a claim, a split or a link failure another node may still return
-// entries. It covers the time until a silent member counts as missing, and the retries of a return.
-const mergeHorizon = time.Minute
-
-// expectMerges makes the table record releases, settlements, refunds and resets, so that they also
-// apply to the entries that another node returns.
-func (n *Node) expectMerges() { n.table.ExpectMerges(n.clock.Now().Add(mergeHorizon)) }
-
-// ExpectsMerges reports whether a failover, a network partition or a link failure is so recent that a
-// holder may not know all jobs of its keys.
-func (n *Node) ExpectsMerges() bool { return n.table.ExpectsMerges(n.clock.Now()) }
 
 // stopHolding closes the partition. Its entries stay, as a replica or to be returned to the new holder.
 func (lp *loop) stopHolding(e hold.StopHolding) {

@@ -76,6 +76,7 @@ type loop struct {
 	healing      healing                    // split.go
 	reachability reachability               // reachability.go
 	minority     minority                   // rejoin.go
+	mergeRound   mergeRound                 // merges.go
 	resumedAt    time.Duration              // when rejoin.resumed was set
 	failedLinks  map[failedLink]linkFailure // links.go
 	nextHelper   int                        // rotates the members that get a control.Seek
@@ -151,6 +152,7 @@ func (lp *loop) run() {
 				lp.updateRoster()
 				lp.updateSplit()
 				lp.updateRejoin()
+				lp.askForMerges()
 				lp.resendRecentEnds()
 			}
 			if lp.due(&lp.sweptAt, sweepEvery) {

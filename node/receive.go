@@ -106,6 +106,7 @@ func (lp *loop) handleDelivery(it *control.Delivery) {
 		lp.post(it.From, lp.replyToCatchUp(it.StartID, m))
 	case *control.CatchUpReply:
 		lp.recordCatchUpReply(it.From, m)
+		lp.recordMergeReply(it.From, m)
 	case *hold.ReplicaBatch:
 		lp.handleReplicas(it, m)
 	case *control.Relayed:

@@ -208,22 +208,25 @@ func TestSettlementsSurviveTheCrashOfTheHolder(t *testing.T) {
 	}
 }
 
-// A node that receives a partition soon after its failover must record ends, because the first holder
-// may still return entries. It need not have noticed the failover itself.
-func TestAHandoffPassesOnTheExpectationOfAMerge(t *testing.T) {
-	for _, c := range []struct {
-		sinceCrash time.Duration
-		want       bool
-	}{{0, true}, {2 * mergeHorizon, false}} {
-		inSimOfThree(t, func(s *sim, _, b, _ *simNode) {
-			s.crash(b, false)
-			s.settle(maxSettleTime)
-			time.Sleep(c.sinceCrash)
-			joined := s.start("d", false)
-			s.settle(maxSettleTime)
-			if got := joined.ExpectsMerges(); got != c.want {
-				s.t.Errorf("a node that joined %v after a failover expects merges: %v, want %v", c.sinceCrash, got, c.want)
+// The nodes record ends for as long as a member may return entries, also one that has joined since the
+// failover. They stop when that member has none left.
+func TestMergesAreExpectedUntilAllMembersHaveReturned(t *testing.T) {
+	inSimOfThree(t, func(s *sim, a, b, c *simNode) {
+		want := func(when string, expects bool, nodes ...*simNode) {
+			for _, x := range nodes {
+				if got := x.ExpectsMerges(); got != expects {
+					s.t.Errorf("%s, %s expects merges: %v, want %v", when, x.name, got, expects)
+				}
 			}
-		})
-	}
+		}
+		s.crash(b, false)
+		s.settle(maxSettleTime)
+		joined := s.start("d", false)
+		s.settle(maxSettleTime)
+		want("while a member is missing", true, a, c, joined)
+		b = s.start(b.name, false)
+		s.settle(maxSettleTime)
+		time.Sleep(5 * time.Second)
+		want("after it is back", false, a, b, c, joined)
+	})
 }

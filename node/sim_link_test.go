@@ -95,7 +95,7 @@ func TestEndsSurviveAReturnOverARepairedLink(t *testing.T) {
 				eachAtOnce(keys, 0, func(key string) { s.request(b, check(key, 1, limits[1])) })
 				time.Sleep(2 * time.Second)
 				s.healExcept(c.stillCut...)
-				time.Sleep(mergeHorizon + 20*time.Second)
+				time.Sleep(80 * time.Second)
 				s.wantWarning(a, "link", "a cannot reach c", "cannot reach c, so their limits can be exceeded", "release")
 				if n := s.get(c.old).controlStats.In[control.KindRelayed].Load(); n > 0 {
 					s.t.Errorf("%s got %d messages that its release cannot decode, want none", c.old, n)

@@ -246,7 +246,7 @@ func (w *week) checkNormal() {
 		w.errorf("ABNORMAL: with on_split share, %d of %d are admitted", got, weekLimit)
 	}
 	w.checkLeases()
-	time.Sleep(mergeHorizon)
+	time.Sleep(5 * time.Second)
 	for _, x := range w.live() {
 		if x.ExpectsMerges() {
 			w.errorf("ABNORMAL: %s still keeps a record of each job that ends", x.name)

@@ -195,7 +195,7 @@ func (lp *loop) updateSplit() {
 	lp.beganAlone = lp.beganAlone && len(lp.servingMembers()) == 1
 	lp.side = lp.countSide()
 	s, was := lp.findSplit(), lp.split.Load()
-	if s != nil || was != nil || lp.hasFailedLink() {
+	if s != nil || lp.mayBeApart() {
 		lp.expectMerges()
 	}
 	if !lp.healing.mayReplace(lp.watchdog.Now(), mergeTime*lp.cfg.Timers.AnnounceEvery, s, was) {

@@ -42,12 +42,13 @@ const (
 	jobTagShift = 1
 	jobTagMask  = (1<<jobTagBits - 1) << jobTagShift
 
-	// ticketVoid is the index in data of a flag: a reset has removed the hits of this ticket. It is
-	// not exported.
+	// ticketVoid is the index in data of a flag: a reset has removed the hits of this ticket.
 	ticketVoid = 3
-	// auxEpoch is the index in data of the epoch, plus one, under which an auxiliary entry was
-	// written. It is not exported.
-	auxEpoch = 4
+	// auxEpoch is the index in data of the epoch under which an auxiliary entry was written, in the bits
+	// of auxEpochMask. Those are not exported. A ticket has ticketWindowLeft in the bits above.
+	auxEpoch     = 4
+	auxEpochBits = 28
+	auxEpochMask = 1<<auxEpochBits - 1
 	// maxTransferSkew bounds the time between the arrival of a job's hits and of its ticket, if
 	// they were sent in different messages.
 	maxTransferSkew = bucket.Instant(time.Second / time.Microsecond)
@@ -81,10 +82,24 @@ func (e *entry) auxActive(now bucket.Instant) bool { return now < e.fixedEnd() }
 // spent with it. After a transfer between nodes those hits may appear slightly older. It then
 // returns an earlier time, because refunding older hits is safe: newer ones count for longer.
 func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool) {
-	if e.data[auxEpoch] == p.epoch+1 {
+	if e.data[auxEpoch]&auxEpochMask == p.epochOfAux() {
 		return e.fixedStart(), false
 	}
 	return max(e.fixedStart()-maxTransferSkew, 0), true
+}
+
+// epochOfAux returns what auxEpoch stores for the current epoch. It is never 0.
+func (p *Partition) epochOfAux() uint64 { return p.epoch%auxEpochMask + 1 }
+
+func (e *entry) isTicket() bool {
+	return e.kind() == fixed && e.id.Window() == ticketWindow && e.param() == 0
+}
+
+// ticketWindowLeft returns how much of its fixed window was left when a ticket was written. That tells
+// the window from the next one on any node. It is unknown for tickets of earlier releases.
+func (e *entry) ticketWindowLeft() (left bucket.Instant, isKnown bool) {
+	ms := e.data[auxEpoch] >> auxEpochBits // plus one
+	return bucket.Instant(ms-1) * 1000, ms != 0
 }
 
 // writeAux writes an auxiliary entry to the own generation, and drops it from the others. The
@@ -105,7 +120,7 @@ func (p *Partition) writeAux(now bucket.Instant, id ID, lasts bucket.Window, val
 	e.data[fixedHits] = value
 	e.data[fixedBegan] = uint64(now)
 	e.data[fixedEnds] = uint64(ends)
-	e.data[auxEpoch] = p.epoch + 1
+	e.data[auxEpoch] = p.epochOfAux()
 	e.setExpiry(ends)
 	p.recordChange(e)
 	return e, added
@@ -187,7 +202,15 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 	if amount > 0 {
 		p.ensurePending().addReserved(now, req.ID, amount)
 	}
-	return p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
+	added = p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
+	if familyOf(req.Limit.Algorithm) != fixedFamily {
+		return added
+	}
+	counter, ticket := p.own.find(req.ID, fixedFamily), p.own.find(ticketID(job, req.ID), fixedFamily)
+	if counter != nil && ticket != nil && now < counter.fixedEnd() {
+		ticket.data[auxEpoch] |= (uint64(counter.fixedEnd()-now)/1000 + 1) << auxEpochBits
+	}
+	return added
 }
 
 // writeAuxEntries writes the auxiliary entries of an allowed check, and releases the reserved
@@ -297,6 +320,10 @@ func (p *Partition) evictJobAux(now bucket.Instant) {
 	}
 	if oldest.auxActive(now) {
 		p.table.jobsEvicted.Add(1)
+	}
+	if oldest.isEnd() && oldest.auxActive(now) {
+		p.dropAux(now, oldest.id) // in all generations, because an incomplete account would apply twice
+		return
 	}
 	p.dropEntry(now, in, oldest)
 }

@@ -184,8 +184,8 @@ func (w *lockoutSimulation) move(s *lockoutSide) {
 		q.SetState(Open, uint64(w.moves+1))
 		q.Replace(replicateTo(q, s.shift))
 		q.SetGeneration(name)
-		q.table.ExpectMerges(maxInstant)
-		s.p.table.ExpectMerges(maxInstant)
+		q.table.ExpectMerges(true)
+		s.p.table.ExpectMerges(true)
 		s.resetAt = 0
 		other := &lockoutSide{p: q, shift: s.shift, offences: slices.Clone(s.offences)}
 		for i := range other.offences {

@@ -177,11 +177,11 @@ func TestWhenARenewalRestoresAPermit(t *testing.T) {
 		{"another job has it", bucket.RenewedByNode, func(p *Partition) { do(t, p, later, Job{bucket.Reserve, 2}, 1, w) }, false},
 		{"it was reset", bucket.RenewedByNode, func(p *Partition) { refund(t, p, noon, bucket.MaxHits, 0, w) }, false},
 		{"it was released during a failover", bucket.RenewedByNode, func(p *Partition) {
-			p.table.ExpectMerges(later)
+			p.table.ExpectMerges(true)
 			do(t, p, noon, Job{bucket.Settle, 1}, bucket.AsReserved, w)
 		}, false},
 		{"another job was released during a failover", bucket.RenewedByNode, func(p *Partition) {
-			p.table.ExpectMerges(later)
+			p.table.ExpectMerges(true)
 			do(t, p, noon, Job{bucket.Settle, 2}, bucket.AsReserved, w)
 		}, true},
 	} {

@@ -232,8 +232,8 @@ func (w *valueSimulation) move(s *valueSide) {
 	if w.r.IntN(2) == 0 {
 		q.Replace(replicateTo(q, s, s.shift))
 		q.SetGeneration(GenerationName{Epoch: uint64(w.moves)})
-		q.table.ExpectMerges(maxInstant)
-		s.p.table.ExpectMerges(maxInstant)
+		q.table.ExpectMerges(true)
+		s.p.table.ExpectMerges(true)
 		s.resetAt, s.undone = 0, nil
 		other := &valueSide{p: q, shift: s.shift, known: slices.Clone(s.known)}
 		for i := range other.known {

@@ -27,7 +27,7 @@
 //	job*.go              idempotent checks, reservations and settlement
 //	fair*.go             sharing a limit fairly among tenants
 //	queue.go             the waiters of a counter; forecast.go predicts their turns
-//	lease.go, refund.go  leases and refunds; pending*.go tracks what may be refunded
+//	lease.go, refund*.go leases and refunds; pending*.go tracks what may be refunded
 //	entry*.go            the layout of an entry, the algorithms, and the hash table
 //	aux_*.go             auxiliary entries
 //	generation*.go       adding up, compacting, merging and retiring generations
@@ -65,7 +65,8 @@
 //     Exports may therefore arrive late, twice or out of order.
 //   - Generations with different names add up, each counted once. A partition has at most four; beyond
 //     that, the oldest are compacted into one (generation_compact.go).
-//   - No merge undoes a release, a settlement, a refund or a reset (end_record.go).
+//   - A release, a settlement, a refund or a reset applies once, in any order of merges (end_merge.go).
+//     A handoff or a restart does not change its result.
 //   - A full export plus all later changes decides checks as the original does.
 //   - Replication never shortens the time for which a hit counts. It may extend it by 3/256 of a
 //     slot, or by one unit of an exact timestamp.
@@ -103,8 +104,9 @@
 //   - A token bucket's counter expires according to the COUNT under which it was last written, even
 //     if COUNT was lowered since. A decision must not depend on whether Expire has already removed
 //     the counter.
-//   - A receipt carries 12 bits of the epoch. Under another epoch it matches nothing, and a refund
-//     removes the oldest hits instead. This never allows an extra hit.
+//   - A receipt carries 12 bits of the epoch. Under another epoch its instant is by another clock, so it
+//     refunds the oldest hits within a second of it (refund_origin.go). In a first-hit window, a receipt
+//     from the last second of the previous window can then refund hits of the current one.
 //   - A counter that has expired or was fully refunded stays for up to 5 s, until that change is
 //     replicated (export_changes.go).
 //   - Windows shorter than 5 s are not replicated, but a handoff transfers them.

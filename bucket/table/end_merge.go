@@ -1,16 +1,22 @@
 package table
 
 import (
+	"cmp"
+	"maps"
 	"math"
 	"slices"
 
 	"github.com/stint-limiter/stint/bucket"
 )
 
-// A merge joins two sides: the partition, and the export of another node. A side that has an end
-// record (end_record.go) has applied it to all its generations. So the merge applies each record that
-// only one side had to the generations that come from the other side. Each end then takes effect
-// once in every generation, in any order of merges.
+// A merge joins two sides: the partition, and the export of another node. It keeps the newer copy of
+// each generation, and with them the end records (end_record.go) of both sides. Two steps then make
+// every end apply once, in any order of merges:
+//
+//  1. Removals. A side that has a record has removed its target from all its generations: hits that
+//     were reset, a permit, a value or a ticket. So each record that only one side had is applied to the
+//     generations from the other side.
+//  2. Amounts. The account of each refund and settlement is balanced (end_account.go).
 
 // An endSet has the end records of one side, and for a settlement when it was written. Other records
 // have unique IDs. Their times must not be compared, because a late export makes them look newer.
@@ -24,112 +30,358 @@ func (s endSet) has(id ID, written bucket.Instant) bool {
 }
 
 // addFrom adds the end records among the entries.
-func (s endSet) addFrom(entries []entry) {
+func (s endSet) addFrom(now bucket.Instant, entries []entry) {
 	for i := range entries {
 		e := &entries[i]
-		if !e.isEnd() {
+		if !e.isEnd() || !e.auxActive(now) {
 			continue
 		}
 		var written bucket.Instant
-		if kind := endOf(e.data[fixedHits]).kind; kind == endSettle || kind == endCharge {
+		if endOf(e.data[fixedHits]).kind.isSettlement() {
 			written = e.fixedStart()
 		}
 		s[e.id] = max(s[e.id], written)
 	}
 }
 
-// endsOfBothSides returns the end records of the partition and of an import, before they are merged.
-func (p *Partition) endsOfBothSides(pr *Prepared) (local, imported endSet) {
-	local, imported = endSet{}, endSet{}
+// An endMerge is the state of a merge's work on ends.
+type endMerge struct {
+	p               *Partition
+	now             bucket.Instant
+	local, imported endSet        // before the merge
+	kept, taken     []*generation // the generations that come from the partition, and from the import
+	// resets has when each counter was last reset.
+	resets map[ID]bucket.Instant
+}
+
+// newEndMerge notes the end records of both sides, before their generations are merged.
+func (p *Partition) newEndMerge(pr *Prepared) *endMerge {
+	m := &endMerge{p: p, now: pr.asOf, local: endSet{}, imported: endSet{}, resets: map[ID]bucket.Instant{}}
 	for gen := range p.generations {
-		local.addFrom(gen.Items)
+		m.local.addFrom(m.now, gen.Items)
 	}
 	for i := range pr.generations {
-		imported.addFrom(pr.generations[i].entries)
+		m.imported.addFrom(m.now, pr.generations[i].entries)
 	}
-	return local, imported
+	return m
 }
 
-// exchangeEnds completes a merge. taken are the generations that came from the import.
-func (p *Partition) exchangeEnds(now bucket.Instant, local, imported endSet, taken []*generation, o *overlap) {
-	var kept []*generation
-	for gen := range p.generations {
-		if !slices.Contains(taken, gen) && !slices.Contains(o.replaced, gen) {
-			kept = append(kept, gen)
+// finish applies the ends. taken are the generations that came from the import.
+func (m *endMerge) finish(taken []*generation) {
+	m.taken = taken
+	for gen := range m.p.generations {
+		if !slices.Contains(taken, gen) {
+			m.kept = append(m.kept, gen)
 		}
 	}
-	for id, written := range local {
-		if !imported.has(id, written) {
-			p.applyEnd(now, id, taken, o)
+	records := m.latestRecords()
+	for _, n := range records {
+		if !n.kind.hasAccount() {
+			m.remove(n)
 		}
 	}
-	for id, written := range imported {
-		if !local.has(id, written) {
-			p.applyEnd(now, id, kept, o)
+	m.voidTickets(records, m.local, m.kept)
+	m.voidTickets(records, m.imported, m.taken)
+	for _, n := range records {
+		if n.kind.hasAccount() {
+			m.balance(n)
 		}
 	}
 }
 
-// applyEnd applies the end record with this ID to some generations.
-func (p *Partition) applyEnd(now bucket.Instant, id ID, to []*generation, o *overlap) {
-	var record entry // a copy, because applying it moves entries
-	p.eachAux(now, id, func(_ *generation, e *entry) {
-		if e.fixedStart() > record.fixedStart() {
-			record = *e
+// latestRecords returns the latest record of each end, oldest first.
+func (m *endMerge) latestRecords() (records []note) {
+	ids := maps.Clone(m.local)
+	maps.Copy(ids, m.imported)
+	for id := range ids {
+		var latest note
+		m.p.eachAux(m.now, id, func(_ *generation, e *entry) {
+			if e.fixedStart() > latest.written {
+				latest = noteOf(e)
+			}
+		})
+		// In its last moments a record may have expired on the other side, after it was applied there.
+		if m.now+maxTransferSkew < latest.ends && !latest.has(isStub) {
+			records = append(records, latest)
 		}
+	}
+	slices.SortFunc(records, func(a, b note) int {
+		return cmp.Or(cmp.Compare(a.written, b.written), cmp.Compare(a.id.Key, b.id.Key), cmp.Compare(a.id.Entry, b.id.Entry))
 	})
-	// In its last moments a record may have expired on the other side, after it was applied there.
-	if record.empty() || !record.auxActive(now+maxTransferSkew) {
-		return
+	return records
+}
+
+// unaware returns the generations of the side that did not have an end record.
+func (m *endMerge) unaware(id ID) []*generation {
+	if written, ok := m.local[id]; ok && !m.imported.has(id, written) {
+		return m.taken
 	}
-	x := endOf(record.data[fixedHits])
-	payer, before := x.payer, record.fixedStart()+x.kind.grace()
-	for _, gen := range to {
-		targets := gen.targetsOf(x, id)
-		if len(targets) > 0 && o.succeeds(gen, x.payer) {
-			x.payer = gen.tag()
-		}
-		switch x.kind {
+	if written, ok := m.imported[id]; ok && !m.local.has(id, written) {
+		return m.kept
+	}
+	return nil
+}
+
+// remove applies an end without an account.
+func (m *endMerge) remove(n note) {
+	if n.kind == endVoid {
+		m.resets[n.target()] = n.written // the records are sorted
+	}
+	before := n.written + n.kind.grace()
+	for _, gen := range m.unaware(n.id) {
+		targets := gen.targetsOf(n)
+		switch n.kind {
 		case endVoid, endVoidKey, endRelease:
 			for _, target := range targets {
-				p.void(now, before, gen, gen.find(target.id, target.family()))
+				m.p.void(m.now, before, gen, gen.find(target.id, target.family()))
 			}
 		case endValue:
-			if len(targets) == 1 && uint32(targets[0].data[fixedHits]) == x.hits {
-				p.void(now, before, gen, gen.find(targets[0].id, fixedFamily))
-			}
-		case endRefund:
-			p.refundAgain(now, &x, gen, targets)
-		case endSettle, endCharge:
-			ticket := gen.find(ID{id.Key, uint64(ticketWindow)<<hashBits | id.Entry&hashMask}, fixedFamily)
-			if ticket != nil && ticket.auxActive(now) && ticket.fixedStart() <= before {
-				p.settleAgain(now, &x, gen, ticket, targets)
+			if len(targets) == 1 && uint32(targets[0].data[fixedHits]) == n.hits {
+				m.p.void(m.now, before, gen, gen.find(targets[0].id, fixedFamily))
 			}
 		}
 	}
-	if x.payer != payer {
-		p.eachAux(now, id, func(_ *generation, e *entry) { e.data[fixedHits] = x.value() })
+}
+
+// voidTickets notes in the tickets of one side that a reset on the other has removed their hits.
+func (m *endMerge) voidTickets(records []note, known endSet, side []*generation) {
+	resets := map[uint64]bucket.Instant{} // by the ID.Entry of the tickets
+	for _, n := range records {
+		if n.kind == endVoid && !known.has(n.id, 0) {
+			resets[n.ticketID().Entry] = n.written + n.kind.grace()
+		}
+	}
+	if len(resets) == 0 {
+		return
+	}
+	for _, gen := range side {
+		for i := range gen.size() {
+			if e := gen.at(i); e.isTicket() && e.fixedStart() <= resets[e.id.Entry] {
+				e.data[ticketVoid] = 1
+			}
+		}
 	}
 }
 
-// targetsOf returns copies of the entries that an end with this record ID applies to.
-func (gen *generation) targetsOf(x end, record ID) (targets []entry) {
-	if gen.count == 0 {
+// target identifies the entry that a record applies to, as far as the record does.
+func (n *note) target() ID { return ID{uint64(n.keyPrefix), n.id.Entry} }
+
+// An account is the notes of one refund or settlement.
+type account struct {
+	template note // for further notes
+	notes    []placedNote
+	// isComplete means that the notes have all that the end has changed.
+	isComplete bool
+}
+
+type placedNote struct {
+	note
+	gen   *generation
+	isNew bool // it replaces a ticket in this merge
+}
+
+func (n *placedNote) refundOrder() int {
+	switch {
+	case n.isNew:
+		return 0
+	case !n.has(replacesTicket):
+		return 1
+	}
+	return 2
+}
+
+// accountOf collects the notes of an end. It drops those of an earlier job with the same ID. ranAt is
+// when the job was last known to run, or 0.
+func (m *endMerge) accountOf(latest note, ranAt bucket.Instant) account {
+	m.p.eachAux(m.now, latest.id, func(_ *generation, e *entry) {
+		if n := noteOf(e); n.has(replacesTicket) {
+			ranAt = max(ranAt, n.written)
+		}
+	})
+	a := account{template: latest, isComplete: true}
+	t := &a.template
+	m.p.eachAux(m.now, latest.id, func(gen *generation, e *entry) {
+		n := noteOf(e)
+		if n.isOfJobBefore(ranAt) {
+			m.p.dropEntry(m.now, gen, e)
+			return
+		}
+		a.notes = append(a.notes, placedNote{note: n, gen: gen})
+		// A settlement that found no ticket has changed nothing, so any release's record of it will do.
+		a.isComplete = a.isComplete && (n.has(isAccounted) || n.kind == endCharge)
+		t.ends = min(t.ends, n.ends)
+		switch {
+		case n.kind == endRefund:
+			t.hits = max(t.hits, n.hits)
+		case n.written < t.written: // the first settlement wins
+			t.hits, t.written = n.hits, n.written
+		}
+	})
+	t.changed, t.flags = 0, t.flags&(refundsOldest|isUnproven)
+	if a.isComplete {
+		t.flags |= isAccounted
+	}
+	if t.kind.isSettlement() {
+		t.kind = endSettle
+	}
+	return a
+}
+
+// balance makes a refund or a settlement change its counter by what it is due.
+func (m *endMerge) balance(latest note) {
+	tickets := m.ticketsOf(latest)
+	var ranAt bucket.Instant
+	for _, t := range tickets {
+		ranAt = max(ranAt, t.e.fixedStart())
+	}
+	a := m.accountOf(latest, ranAt)
+	req := m.p.counterOf(m.now, latest)
+	resetAt := m.resets[latest.target()]
+	var sh shares
+	for _, t := range tickets {
+		m.replaceTicket(&a, t.gen, req, resetAt, &sh)
+	}
+	if req != nil && a.template.written > resetAt && m.now+noteMargin < a.template.ends {
+		m.correct(&a, req, &sh)
+	}
+	if sh.n > 0 {
+		m.p.post(m.now, a.template, req, &sh)
+	}
+}
+
+func (n *note) ticketID() ID {
+	return ID{n.id.Key, uint64(ticketWindow)<<hashBits | n.id.Entry&hashMask}
+}
+
+// ticketsOf returns the open tickets of a settled job. They are valid until an entry is dropped.
+func (m *endMerge) ticketsOf(n note) (tickets []part) {
+	if !n.kind.isSettlement() {
 		return nil
 	}
+	for _, gen := range m.unaware(n.id) {
+		if e := gen.find(n.ticketID(), fixedFamily); e != nil && e.auxActive(m.now) && !n.isOfJobBefore(e.fixedStart()) {
+			tickets = append(tickets, part{gen, e})
+		}
+	}
+	return tickets
+}
+
+// replaceTicket drops a generation's ticket, and adds its reservation to the account. req is nil if
+// no generation has the counter.
+func (m *endMerge) replaceTicket(a *account, gen *generation, req *LimitRequest, resetAt bucket.Instant, sh *shares) {
+	ticket := gen.find(a.template.ticketID(), fixedFamily)
+	at, _ := m.p.auxWrittenAt(ticket)
+	reserved, o := ticket.data[fixedHits], origin{at: at}
+	if req != nil {
+		o = m.p.originOfAux(ticket, req)
+		m.p.pending.removeReserved(o.at, req.ID, reserved)
+	}
+	if ticket.data[ticketVoid] != 0 || ticket.fixedStart() <= resetAt {
+		reserved = min(reserved, uint64(a.template.hits)) // its hits are gone, so none can be refunded
+	}
+	m.p.dropEntry(m.now, gen, ticket)
+	s := sh.of(gen)
+	s.hits, s.ticket, s.hasTicket = s.hits+int64(reserved), o, true
+	n := placedNote{note: a.template, gen: gen, isNew: true}
+	n.flags, n.changed = n.flags|replacesTicket, int64(reserved)
+	n.setOrigin(req, o)
+	a.notes = append(a.notes, n)
+}
+
+// surplus returns by how much the end has left the count too high.
+func (a *account) surplus() (hits int64) {
+	var reserved int64
+	hasTicket := false
+	for _, n := range a.notes {
+		hits += n.changed
+		if n.has(replacesTicket) {
+			hasTicket, reserved = true, max(reserved, n.changed)
+		}
+	}
+	switch t := &a.template; {
+	case t.kind == endRefund:
+		return hits + int64(t.hits)
+	case !hasTicket:
+		return hits
+	case t.hits == keepsReserved:
+		return hits - reserved
+	default:
+		return hits - int64(t.hits)
+	}
+}
+
+// correct refunds an account's surplus, or spends what it lacks.
+func (m *endMerge) correct(a *account, req *LimitRequest, sh *shares) {
+	t, surplus := &a.template, a.surplus()
+	switch {
+	case !a.isComplete && (t.kind == endRefund || surplus < 0):
+		return
+	case surplus < 0:
+		m.p.putBack(m.now, t.written, req, uint64(-surplus), sh)
+		return
+	case t.kind == endRefund:
+		m.p.takeBack(m.now, req, t.originOf(req), uint64(surplus), nil, sh)
+		return
+	}
+	// The surplus is in a reservation that was just added, or else in a cost that was charged twice.
+	slices.SortStableFunc(a.notes, func(a, b placedNote) int { return cmp.Compare(a.refundOrder(), b.refundOrder()) })
+	for _, n := range a.notes {
+		if hits := min(surplus, n.changed); hits > 0 {
+			sh.add(n.gen, -int64(m.p.takeBack(m.now, req, n.originOf(req), uint64(hits), n.gen, sh)))
+			surplus -= hits
+		}
+	}
+}
+
+// counterOf returns a limit for the counter that a note is about, or nil if no generation knows it.
+func (gs *generationSet) counterOf(now bucket.Instant, n note) (req *LimitRequest) {
+	for gen := range gs.generations {
+		gen.eachWithPrefix(n.keyPrefix, func(e *entry) {
+			switch {
+			case e.isEnd():
+				if stub := noteOf(e); req == nil && stub.has(isStub) && e.id.Entry == n.id.Entry {
+					req = limitOfStub(e)
+				}
+			case !n.appliesTo(e), e.kind() == attempts, !gs.mayCount(e, now):
+			default:
+				req = e.limitRequest()
+			}
+		})
+	}
+	return req
+}
+
+// appliesTo reports whether an entry with the record's keyPrefix is its target.
+func (n *note) appliesTo(e *entry) bool {
+	return !e.isEnd() && targetHash(n.kind, e.id) == n.id.Entry&hashMask
+}
+
+// targetsOf returns copies of the entries that an end record applies to.
+func (gen *generation) targetsOf(n note) (targets []entry) {
+	gen.eachWithPrefix(n.keyPrefix, func(e *entry) {
+		if n.appliesTo(e) {
+			targets = append(targets, *e)
+		}
+	})
+	return targets
+}
+
+// eachWithPrefix calls f with each entry whose ID.Key begins with these keyPrefixBits.
+func (gen *generation) eachWithPrefix(prefix uint32, f func(*entry)) {
+	if gen.count == 0 {
+		return
+	}
 	const shift = 64 - keyPrefixBits
-	first := uint64(x.keyPrefix) << shift
+	first := uint64(prefix) << shift
 	lastHome := gen.home(first | (1<<shift - 1))
 	for i := gen.search(ID{Key: first}); i < gen.size(); i++ {
 		switch e := gen.at(i); {
-		case e.empty() && i >= lastHome, !e.empty() && e.id.Key>>shift > uint64(x.keyPrefix):
-			return targets
-		case e.empty() || e.isEnd() || e.id.Key < first:
-		case targetHash(x.kind, e.id) == record.Entry&hashMask:
-			targets = append(targets, *e)
+		case e.empty() && i >= lastHome, !e.empty() && e.id.Key>>shift > uint64(prefix):
+			return
+		case !e.empty() && e.id.Key >= first:
+			f(e)
 		}
 	}
-	return targets
 }
 
 // void removes what an entry has recorded before an instant. Where the entry cannot tell earlier hits
@@ -157,40 +409,6 @@ func (e *entry) hitsBefore(now, before bucket.Instant) (n uint64) {
 		}
 	}
 	return n
-}
-
-// refundAgain applies an endRefund to a generation.
-func (p *Partition) refundAgain(now bucket.Instant, x *end, gen *generation, counters []entry) {
-	if len(counters) != 1 || (x.payer != 0 && x.payer != gen.tag()) {
-		return
-	}
-	e := gen.find(counters[0].id, counters[0].family())
-	if req := e.limitRequest(); e.used(now, req.Limit.Count) > 0 {
-		x.payer = gen.tag()
-		p.refundEntry(now, -1, req, uint64(x.hits), gen, e)
-	}
-}
-
-// settleAgain applies an endSettle or an endCharge to a generation that has the job's ticket.
-func (p *Partition) settleAgain(now bucket.Instant, x *end, gen *generation, ticket *entry, counters []entry) {
-	reserved, cost := ticket.data[fixedHits], uint64(0)
-	at, transferred := p.auxWrittenAt(ticket)
-	p.dropEntry(now, gen, ticket)
-	if x.payer == 0 || x.payer == gen.tag() {
-		x.payer, cost = gen.tag(), uint64(x.hits)
-	}
-	if len(counters) != 1 {
-		return
-	}
-	e := gen.find(counters[0].id, counters[0].family())
-	req := e.limitRequest()
-	p.pending.removeReserved(at, req.ID, reserved)
-	switch {
-	case cost <= reserved:
-		p.refundReserved(now, at, transferred, req, reserved-cost, gen)
-	case x.kind == endCharge && e.used(now, req.Limit.Count) > 0:
-		e.spend(now, req, cost-reserved)
-	}
 }
 
 // limitRequest returns a limit that could have written the counter. A merge has no check that would

@@ -17,16 +17,17 @@ import (
 // Or n2 finds nothing to edit, because the permit was never replicated.
 //
 // So an end also writes an end record to the own generation, which no merge replaces with an older
-// copy. A merge applies the records of each side to the generations of the other (end_merge.go). A
-// record lasts as long as what it takes back could.
+// copy. A merge applies the records of both sides (end_merge.go). A record lasts as long as what it
+// takes back could. The records of a refund or a settlement also say what it has changed
+// (end_account.go).
 //
 // Records are written only if they may be needed: the end edited another generation, the node
-// expects a merge (Table.ExpectMerges), or the end resets permits. They use spare capacity, and are
-// evicted before counters.
+// expects a merge (Table.ExpectMerges), the end resets permits, or it is a refund that may be retried.
+// They use spare capacity, and are evicted before counters.
 //
 // A record is an auxiliary entry (aux_entries.go) with the window endWindow, so older releases store
-// and transfer it. Its ID.Key is the job's hash for a settlement, and otherwise unique. It is too
-// small for the ID of the entry that it applies to, its target. So it has 28 bits that hash the
+// and transfer it. Its ID.Key comes from the job if the end may be retried, and is otherwise unique. It is
+// too small for the ID of the entry that it applies to, its target. So it has 28 bits that hash the
 // target's ID.Entry in its own ID, and the first bits of the target's ID.Key in its value.
 
 // endWindow is unlikely to be the window of a limit. An entry may last for two windows, which covers
@@ -37,46 +38,46 @@ const endWindow = bucket.MaxWindow - 2
 type endKind uint8
 
 const (
-	endVoid    endKind = iota + 1 // drops what the target has recorded before the end
-	endVoidKey                    // endVoid for all entries with the target's ID.Key
-	endRelease                    // drops a permit, even if it was granted shortly after the end
-	endRefund                     // refunds hits from the payer's counter
-	// endSettle drops the job's tickets and refunds their hits, except the hits that the payer keeps.
-	endSettle
-	// endCharge is endSettle for a settlement that found no ticket. The payer is also charged for a
-	// cost above the reservation.
+	endRefund  endKind = iota // refunds hits
+	endVoid                   // drops what the target has recorded before the end
+	endVoidKey                // endVoid for all entries with the target's ID.Key
+	endRelease                // drops a permit, even if it was granted shortly after the end
+	_                         // a refund of release 0.5.0, which has no account and is not applied again
+	endSettle                 // replaces the job's tickets by its cost, which is in hits
+	// endCharge is endSettle for a settlement that found no ticket, so it has charged nothing yet.
 	endCharge
 	endValue // drops a distinct value if one job is its only source; hits has 32 bits of that job
 )
 
+func (k endKind) isSettlement() bool { return k == endSettle || k == endCharge }
+func (k endKind) hasAccount() bool   { return k == endRefund || k.isSettlement() }
+
+// keepsReserved is the cost of a settlement with bucket.AsReserved.
+const keepsReserved = bucket.MaxHits
+
 // An end is the value of an end record.
 type end struct {
-	kind endKind
-	// payer is the tag of the generation that the hits apply to. 0: the end found none, so the first
-	// one that a merge brings becomes the payer.
-	payer     uint16
+	kind      endKind
 	keyPrefix uint32 // the first keyPrefixBits of the target's ID.Key
 	hits      uint32
 }
 
-// The sizes of an end's fields in the value of its record, besides the 32 bits of hits.
+// The sizes of an end's fields in the value of its record, besides the 32 bits of hits. Only release
+// 0.5.0 uses the bits between the two.
 const (
 	keyPrefixBits = 17
-	payerBits     = 12
 	endKindBits   = 3
 )
 
 // value encodes the end. keyPrefix comes first: if an older release adds up two records while it
 // compacts generations, the sum matches no target.
 func (x end) value() uint64 {
-	head := (uint64(x.keyPrefix)<<payerBits|uint64(x.payer))<<endKindBits | uint64(x.kind)
-	return head<<32 | uint64(x.hits)
+	return uint64(x.keyPrefix)<<(64-keyPrefixBits) | uint64(x.kind)<<32 | uint64(x.hits)
 }
 
 func endOf(value uint64) end {
 	return end{
 		keyPrefix: uint32(value >> (64 - keyPrefixBits)),
-		payer:     uint16(value >> (32 + endKindBits) & (1<<payerBits - 1)),
 		kind:      endKind(value >> 32 & (1<<endKindBits - 1)),
 		hits:      uint32(value),
 	}
@@ -84,11 +85,6 @@ func endOf(value uint64) end {
 
 // isEnd reports whether the entry is an end record.
 func (e *entry) isEnd() bool { return e.kind() == fixed && e.id.Window() == endWindow }
-
-// tag returns a short hash of the generation's name, which is never 0.
-func (gen *generation) tag() uint16 { return gen.name.tag() }
-
-func (n GenerationName) tag() uint16 { return uint16(n.hash()%(1<<payerBits-1)) + 1 }
 
 func (n GenerationName) hash() uint64 { return permitKey(ID{n.StartID, n.Epoch}) }
 
@@ -104,41 +100,36 @@ func targetHash(k endKind, target ID) uint64 {
 
 func keyPrefixOf(target ID) uint32 { return uint32(target.Key >> (64 - keyPrefixBits)) }
 
-// ExpectMerges tells the table that until the given instant, other nodes may have entries of its
-// partitions that they will return. It never shortens that time.
-func (t *Table) ExpectMerges(until bucket.Instant) {
-	for {
-		was := t.mergesUntil.Load()
-		if was >= int64(until) || t.mergesUntil.CompareAndSwap(was, int64(until)) {
-			return
-		}
-	}
+func endID(key uint64, k endKind, target ID) ID {
+	return ID{key, uint64(endWindow)<<hashBits | targetHash(k, target)}
 }
 
-// ExpectsMerges reports whether other nodes may have entries that they will return.
-func (t *Table) ExpectsMerges(now bucket.Instant) bool { return int64(now) < t.mergesUntil.Load() }
+// uniqueKey returns an ID.Key for the next end record. Each record increases seq, and only one node at
+// a time writes to a generation.
+func (p *Partition) uniqueKey() uint64 {
+	return permitKey(ID{bits.RotateLeft64(p.own.name.hash(), 32), p.own.seq})
+}
+
+// ExpectMerges tells the table whether other nodes may have entries of its partitions that they will
+// return.
+func (t *Table) ExpectMerges(on bool) { t.expectsMerges.Store(on) }
+
+// ExpectsMerges returns what ExpectMerges has set.
+func (t *Table) ExpectsMerges() bool { return t.expectsMerges.Load() }
 
 // needsEndRecord reports whether a merge could undo an end. foreign says whether the end has edited
 // a generation other than the own.
-func (p *Partition) needsEndRecord(now bucket.Instant, foreign bool) bool {
-	return foreign || p.table.ExpectsMerges(now)
-}
+func (p *Partition) needsEndRecord(foreign bool) bool { return foreign || p.table.ExpectsMerges() }
 
-// recordEnd writes an end record that lasts until the given instant. job is 0 unless the end is a
-// settlement. It may move the entries of the own generation.
-func (p *Partition) recordEnd(now, until bucket.Instant, x end, target ID, job bucket.JobID) {
+// recordEnd writes the record of an end without an account, which lasts until the given instant. It may
+// move the entries of the own generation.
+func (p *Partition) recordEnd(now, until bucket.Instant, x end, target ID) {
 	if until <= now || p.entryCount() >= MaxPartitionEntries || !p.table.reserve(1) {
 		return
 	}
-	key := uint64(job)
-	if job == 0 {
-		// Each record increases seq, and only one node at a time writes to a generation.
-		key = permitKey(ID{bits.RotateLeft64(p.own.name.hash(), 32), p.own.seq})
-	}
 	x.keyPrefix = keyPrefixOf(target)
-	id := ID{key, uint64(endWindow)<<hashBits | targetHash(x.kind, target)}
 	lasts := min(bucket.Window((until+maxTransferSkew-now)/1000), 2*endWindow)
-	e, added := p.writeAux(now, id, lasts, x.value())
+	e, added := p.writeAux(now, endID(p.uniqueKey(), x.kind, target), lasts, x.value())
 	e.setParam(firstHit) // prevents an import from extending the entry to the end of an aligned window
 	switch {
 	case !added:
@@ -157,8 +148,8 @@ func (p *Partition) endAux(now bucket.Instant, id ID, k endKind, lasts bucket.Wi
 		until = max(until, e.fixedEnd())
 		p.dropEntry(now, gen, e)
 	})
-	if p.needsEndRecord(now, foreign) {
-		p.recordEnd(now, until+k.grace(), end{kind: k}, id, 0)
+	if p.needsEndRecord(foreign) {
+		p.recordEnd(now, until+k.grace(), end{kind: k}, id)
 	}
 	return found
 }
@@ -181,8 +172,8 @@ func (p *Partition) recordReset(now bucket.Instant, req *LimitRequest) {
 		until = max(until, now+refillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros())))
 	}
 	// Even without a merge, a renewal would restore a permit (mayRestorePermit).
-	if req.Limit.Unit == bucket.Places || p.needsEndRecord(now, foreign) {
-		p.recordEnd(now, until+x.kind.grace(), x, target, 0)
+	if req.Limit.Unit == bucket.Places || p.needsEndRecord(foreign) {
+		p.recordEnd(now, until+x.kind.grace(), x, target)
 	}
 }
 
@@ -203,65 +194,21 @@ func (gs *generationSet) hasEndOf(now bucket.Instant, target ID) bool {
 	return false
 }
 
-// recordRefund records that hits were refunded from a generation's counter. payer is nil if no
-// generation had them. until is when the first of them would have expired: after that, a merge
-// would refund other hits in their place.
-func (p *Partition) recordRefund(now, until bucket.Instant, req *LimitRequest, payer *generation, hits uint64) {
-	x := end{kind: endRefund, hits: uint32(min(hits, bucket.MaxHits))}
-	if payer != nil {
-		x.payer = payer.tag()
-	}
-	if hits > 0 && payer != &p.own && p.needsEndRecord(now, payer != nil) {
-		p.recordEnd(now, until, x, req.ID, 0)
-	}
-}
-
 // recordValueRefund records that the check of a distinct value by a job is about to be undone.
 func (p *Partition) recordValueRefund(now bucket.Instant, value ID, req *LimitRequest, job bucket.JobID) {
 	foreign := false
 	p.eachAux(now, value, func(gen *generation, _ *entry) { foreign = foreign || gen != &p.own })
-	if p.needsEndRecord(now, foreign) {
-		p.recordEnd(now, now+req.Limit.Window.Micros()+endValue.grace(), end{kind: endValue, hits: uint32(job)}, value, 0)
+	if p.needsEndRecord(foreign) {
+		p.recordEnd(now, now+req.Limit.Window.Micros()+endValue.grace(), end{kind: endValue, hits: uint32(job)}, value)
 	}
-}
-
-// recordSettlement records a job's cost under one limit. payer is the generation whose ticket was
-// settled with that cost, or nil if there was none. foreign is as for needsEndRecord.
-func (p *Partition) recordSettlement(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64, payer *generation, foreign bool) {
-	if !p.needsEndRecord(now, foreign) {
-		return
-	}
-	x := end{kind: endSettle, hits: uint32(cost)}
-	switch {
-	case cost == bucket.AsReserved:
-		x.hits = bucket.MaxHits // the payer keeps whatever it has reserved
-	case payer == nil:
-		x.kind = endCharge
-	}
-	if payer != nil {
-		x.payer = payer.tag()
-	}
-	p.recordEnd(now, now+ticketWindow.Micros()+x.kind.grace(), x, req.ID, job)
 }
 
 // grace returns how long after an end its target may appear to have been written, and still be
 // affected. Transfers between nodes delay instants slightly. And the end of a job also cancels a
 // reservation that it has overtaken, for as long as a job record would.
 func (k endKind) grace() bucket.Instant {
-	if k == endRelease || k == endSettle || k == endCharge || k == endValue {
+	if k == endRelease || k.isSettlement() || k == endValue {
 		return jobRecordWindow.Micros()
 	}
 	return maxTransferSkew
-}
-
-// expiresAt returns until when hits that were spent at `at` count for certain.
-func (req *LimitRequest) expiresAt(at bucket.Instant) bucket.Instant {
-	switch req.Limit.Algorithm {
-	case bucket.SlidingWindow:
-		return at + req.Limit.Window.Micros()
-	case bucket.FixedWindow:
-		_, end := req.Bounds(at)
-		return end
-	}
-	return at // it depends on other hits
 }

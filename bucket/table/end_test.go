@@ -29,7 +29,7 @@ func (s *sides) cut() {
 	s.claimer.SetGeneration(GenerationName{3, 2})
 	s.claimer.SetState(Open, 3)
 	for _, p := range []*Partition{s.old, s.claimer} {
-		p.table.ExpectMerges(maxInstant)
+		p.table.ExpectMerges(true)
 		allowed(s.t, p, s.now, 1, scoped(sliding(5, time.Hour), "another key"))
 	}
 	s.now += 2 * second
@@ -200,8 +200,22 @@ func TestRefundSurvivesMergesOnce(t *testing.T) {
 			s.cut()
 			allowed(t, s.old, s.now, 1, hits)
 			refund(t, s.claimer, s.now, 3, allowed(t, s.old, s.now, 3, hits).Receipt, hits)
-			refund(t, s.claimer, s.now, 5, 0, hits) // nothing shows that these were ever spent
 			s.wantUsed(hits, 1)
+		})
+		t.Run(fmt.Sprint(l, "/unreplicated, without a receipt"), func(t *testing.T) {
+			s, hits := newSides(t), scoped(l, "k")
+			s.cut()
+			allowed(t, s.old, s.now, 4, hits)
+			refund(t, s.claimer, s.now, 3, 0, hits)
+			s.wantUsed(hits, 1)
+		})
+		t.Run(fmt.Sprint(l, "/before any hit"), func(t *testing.T) {
+			s, hits := newSides(t), scoped(l, "k")
+			s.cut()
+			refund(t, s.claimer, s.now, 3, 0, hits)
+			s.now += 5 * minute
+			allowed(t, s.old, s.now, 4, hits)
+			s.wantUsed(hits, 4)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"math/bits"
 
 	"github.com/stint-limiter/stint/bucket"
@@ -21,12 +22,19 @@ const (
 	tokenWhole        = iota // whole tokens that are missing
 	tokenPart                // and the fraction
 	tokenWritten             // the instant of the last spend, to which the missing tokens refer
-	tokenNotFullSince        // when the bucket was last full; a receipt from before needs no refund
+	tokenNotFullSince        // when the bucket was last full; a receipt from before needs no refund. Also see idle.
 	tokenMissing             // for refunds; see recordMissing
 )
 
-func (e *entry) writtenAt() bucket.Instant    { return bucket.Instant(e.data[tokenWritten]) }
-func (e *entry) notFullSince() bucket.Instant { return bucket.Instant(e.data[tokenNotFullSince]) }
+func (e *entry) writtenAt() bucket.Instant { return bucket.Instant(e.data[tokenWritten]) }
+func (e *entry) notFullSince() bucket.Instant {
+	return bucket.Instant(e.data[tokenNotFullSince] & instantMask)
+}
+func (e *entry) lacksTokens() bool { return e.data[tokenWhole]|e.data[tokenPart] != 0 }
+
+func (e *entry) missingAtWrite() tokenAmount {
+	return tokenAmount{e.data[tokenWhole], e.data[tokenPart]}
+}
 
 // tokenSpent returns the tokens that are missing at now.
 func (e *entry) tokenSpent(now bucket.Instant, count uint32) (whole, frac uint64) {
@@ -187,38 +195,6 @@ func (e *entry) refillStartLeased(count uint32) bucket.Instant {
 	return at
 }
 
-// data[tokenMissing] packs a number of tokens into its low 22 bits, and a time in steps of 1,024 µs
-// into the rest. See recordMissing.
-const (
-	missingBits = 22
-	missingMask = 1<<missingBits - 1
-	missingStep = 10
-)
-
-// recordMissing records how many tokens are missing at a spend.
-//
-// A refund must not return tokens that were already refilled, which is the case if the bucket would
-// have been full without the refunded hits. The entry cannot store every spend, so it tracks the
-// minimum of missing tokens over all spends since a start time. If that minimum is at least the
-// refund, the bucket was never full without these hits, and all of them are returned.
-//
-// Tracking restarts when the bucket is nearly full.
-func (e *entry) recordMissing(at bucket.Instant, whole uint64, limit *bucket.Limit) {
-	switch {
-	case whole == 0 || whole < uint64(limit.Burst)/16:
-		e.resetMissing(at)
-		// Tracking started within this step, and receipts of this step do not use the minimum.
-	case uint64(at)>>missingStep < e.data[tokenMissing]>>missingBits:
-	case whole < e.data[tokenMissing]&missingMask:
-		e.data[tokenMissing] = e.data[tokenMissing]&^missingMask | whole
-	}
-}
-
-// resetMissing restarts tracking at `at`, because the bucket was nearly full or the minimum is unknown.
-func (e *entry) resetMissing(at bucket.Instant) {
-	e.data[tokenMissing] = (uint64(at)>>missingStep+1)<<missingBits | missingMask
-}
-
 // tokenRefund returns the tokens that are still missing because of these hits. Leased hits count as
 // spent at the end of the lease, which is the instant in their receipt.
 func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) bool {
@@ -241,33 +217,28 @@ func (e *entry) tokenRefund(now, at bucket.Instant, count uint32, hits uint64) b
 	return true
 }
 
-// tokenRefundable returns how many of the hits are still missing. It takes the larger of two lower
-// bounds: what cannot have been refilled between `at` and the last spend, and the minimum that
-// recordMissing tracks. If at < 0, the hits count as the latest ones.
-//
-// It also lowers that minimum, since fewer tokens would have been missing without these hits.
-// Tracking restarts when the minimum reaches 0.
-func (e *entry) tokenRefundable(now, at bucket.Instant, count uint32, hits uint64) (whole, frac uint64) {
-	last := max(e.refillStart(count), e.leasedUntil())
-	if at < 0 {
-		at = now
+// A tokenAmount is a number of tokens with a fraction, as in an entry.
+type tokenAmount struct{ whole, frac uint64 }
+
+// rounded returns the nearest whole number. span is the denominator of the fraction.
+func (t tokenAmount) rounded(span uint64) uint64 { return t.whole + 2*t.frac/span }
+
+func (t tokenAmount) min(o tokenAmount) tokenAmount {
+	if cmp.Or(cmp.Compare(t.whole, o.whole), cmp.Compare(t.frac, o.frac)) < 0 {
+		return t
 	}
-	whole = hits
-	deep := e.data[tokenMissing] & missingMask
-	if at < last {
-		whole, frac = spentAfter(hits, 0, uint64(last-at), count, uint64(e.span()))
-		if all := min(hits, deep); uint64(at)>>missingStep >= e.data[tokenMissing]>>missingBits && all > whole {
-			whole, frac = all, 0
-		}
+	return o
+}
+
+func (t tokenAmount) plus(o tokenAmount, span uint64) tokenAmount {
+	frac := t.frac + o.frac
+	return tokenAmount{t.whole + o.whole + frac/span, frac % span}
+}
+
+// minus subtracts o, which is at most t.
+func (t tokenAmount) minus(o tokenAmount, span uint64) tokenAmount {
+	if o.frac > t.frac {
+		t.whole, t.frac = t.whole-1, t.frac+span
 	}
-	less := whole
-	if frac > 0 {
-		less++
-	}
-	if less >= deep {
-		e.resetMissing(last)
-	} else {
-		e.data[tokenMissing] -= less
-	}
-	return whole, frac
+	return tokenAmount{t.whole - o.whole, t.frac - o.frac}
 }

@@ -150,6 +150,9 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 	switch {
 	case v.dropped > 0:
 		p.table.expired.Add(uint64(v.dropped))
+	case v.candidate != nil && v.candidate.isEnd():
+		v.dropped = p.removeEverywhere(v.candidate.id) // an incomplete account would apply twice
+		p.table.evicted.Add(uint64(v.dropped))
 	case v.candidate != nil:
 		v.candidateTable.removeEntry(v.candidate)
 		p.table.evicted.Add(1)
@@ -159,6 +162,17 @@ func (p *Partition) evict(now bucket.Instant, reqs []LimitRequest) (dropped, see
 	}
 	p.release(v.dropped)
 	return v.dropped, v.seen
+}
+
+// removeEverywhere removes an auxiliary entry from all generations, and returns from how many.
+func (gs *generationSet) removeEverywhere(id ID) (removed int) {
+	for gen := range gs.generations {
+		if e := gen.find(id, fixedFamily); e != nil {
+			gen.removeEntry(e)
+			removed++
+		}
+	}
+	return removed
 }
 
 // An eviction is one search of a partition.

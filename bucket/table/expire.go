@@ -25,7 +25,7 @@ func (p *Partition) expire(now bucket.Instant) int {
 func (p *Partition) expireLocked(now bucket.Instant) int {
 	dropped := 0
 	for gen := range p.generations {
-		dropped += p.expireIn(&gen.entryTable, now)
+		dropped += p.expireIn(gen, now)
 	}
 	p.dropEmptyGenerations()
 	p.expireTenants(now)
@@ -36,9 +36,15 @@ func (p *Partition) expireLocked(now bucket.Instant) int {
 }
 
 // expireIn keeps expired entries whose last change has not been replicated yet.
-func (p *Partition) expireIn(t *entryTable, now bucket.Instant) int {
-	dropped := t.removeIf(func(e *entry) bool { return p.expired(e, now) && !p.hasUnsentChange(e, now) })
-	p.shrink(t, 1)
+func (p *Partition) expireIn(gen *generation, now bucket.Instant) int {
+	dropped := gen.removeIf(func(e *entry) bool {
+		if e.isEnd() && p.outlivedRetries(now, gen, e) {
+			e.end(now)
+			p.recordChange(e)
+		}
+		return p.expired(e, now) && !p.hasUnsentChange(e, now)
+	})
+	p.shrink(&gen.entryTable, 1)
 	return dropped
 }
 

@@ -131,6 +131,9 @@ func (p *Partition) export(export *Export, now bucket.Instant, all, shortWindows
 		}
 		if len(c.Records) == 0 && gen != &p.own {
 			export.Generations = export.Generations[:len(export.Generations)-1]
+			if all { // the importer must not accept an older copy either
+				(*retiredList)(&export.Retired).add(RetiredGeneration{gen.name, gen.seq})
+			}
 		}
 	}
 	return export

@@ -22,9 +22,12 @@ type Record struct {
 	//     last hit within its slot, in 256ths, rounded down. During a lease, the last hit is up to
 	//     a slot after the export.
 	//   - fixed: the hits; µs until the window ends (negative if it has ended); µs since it started.
-	//     param is firstHit, inZone or 0.
+	//     param is firstHit, inZone or 0. A ticket and an end record also have their last two words.
 	//   - token: whole missing tokens; the fraction; µs since the bucket was full. The refill up to the
-	//     export is already subtracted, at the COUNT of the entry's last write.
+	//     export is already subtracted, at the COUNT of the entry's last write. Then what a refund
+	//     needs, or 0 (exportHistory).
+	//
+	// Releases up to 0.5.0 accept the last two words of these, and export them as 0.
 	Data [5]uint64
 }
 
@@ -79,6 +82,12 @@ func (e *entry) record(now bucket.Instant) Record {
 	case fixed:
 		param = e.param()
 		r.Data = [5]uint64{e.data[fixedHits], uint64(e.clampToTwoWindows(e.fixedEnd() - now)), uint64(e.clampToTwoWindows(now - e.fixedStart()))}
+		switch {
+		case e.isTicket():
+			r.Data[ticketVoid], r.Data[auxEpoch] = e.data[ticketVoid], e.data[auxEpoch]&^auxEpochMask
+		case e.isEnd() && noteFlags(e.data[noteChange])&isAccounted != 0:
+			r.Data[noteChange], r.Data[noteOrigin] = e.data[noteChange], e.data[noteOrigin]
+		}
 	}
 	r.Header = uint64(max(e.expiry()-now, 0))<<expiryShift | param<<recordParamShift | e.header&(denyingMask|kindMask)
 	return r
@@ -111,6 +120,15 @@ func (gs *generationSet) tokenRecord(e *entry, now bucket.Instant, r *Record) {
 	left := min(end-now, refills)
 	whole, frac := portion(e.data[tokenWhole], e.data[tokenPart], left, refills, uint64(e.span()))
 	r.Data = [5]uint64{whole, frac, uint64(max(now-e.notFullSince(), 0))}
+	// The importer may refill the generations in another order, so each gets the history of all.
+	r.Data[3], r.Data[4] = e.exportHistory(now)
+	if len(entries) > 1 {
+		var all entry
+		all.data[tokenWritten] = uint64(now)
+		all.continueHistory(now, entries)
+		r.Data[2] = uint64(max(now-all.notFullSince(), 0))
+		r.Data[3], r.Data[4] = all.exportHistory(now)
+	}
 	r.Header = r.Header&(1<<expiryShift-1) | uint64(max(left, 0))<<expiryShift
 }
 
@@ -163,8 +181,8 @@ func (r *Record) entry(now bucket.Instant) (entry, bool) {
 	case token:
 		since := bucket.Instant(r.Data[2])
 		ok = e.data[tokenWhole] <= maxMissing && e.data[tokenPart] < uint64(span) && 0 <= since && since <= maxExpiry
-		e.data[tokenWritten], e.data[tokenNotFullSince] = uint64(now), uint64(now-since)
-		e.resetMissing(now)
+		e.data[tokenWritten], e.data[tokenNotFullSince] = uint64(now), uint64(max(now-since, 0))
+		e.importHistory(now, r.Data[3], r.Data[4])
 	default:
 		ok = false
 	}

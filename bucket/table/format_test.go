@@ -32,7 +32,8 @@ func spendOfEveryKind(t *testing.T, p *Partition, now bucket.Instant, job bucket
 }
 
 // Exports are stored in snapshots and sent between releases, so their bytes must never change.
-// That includes the IDs of entries, which are hashes.
+// That includes the IDs of entries, which are hashes. Only words that every release ignores may come
+// into use (see Record).
 func TestEncodedBytesAreStable(t *testing.T) {
 	var got strings.Builder
 	p := openPartition(1000)

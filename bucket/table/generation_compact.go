@@ -131,10 +131,8 @@ func (e *entry) compactFixed(o *entry) {
 		e.compactMarks(o)
 		return
 	}
-	if e.isEnd() { // two sides have settled the same job
-		if o.fixedStart() > e.fixedStart() {
-			*e = *o
-		}
+	if e.isEnd() {
+		e.compactEnds(o)
 		return
 	}
 	earlier, later := *e, *o
@@ -176,7 +174,7 @@ func (gs *generationSet) compactToken(m, e *entry) {
 			whole, frac = whole+1, frac-span
 		}
 		newer.data[tokenWhole], newer.data[tokenPart] = min(addSat(newer.data[tokenWhole], whole), maxMissing), frac
-		newer.data[tokenNotFullSince] = uint64(min(older.notFullSince(), newer.notFullSince()))
+		newer.addHistory(&older)
 		newer.setExpiry(newer.expiry() + left)
 	}
 	*m = newer

@@ -320,8 +320,8 @@ func TestRefundAfterAClaim(t *testing.T) {
 		if o := refund(t, p, noon+second, 1, mine.Receipt, w); o.Current != 7 {
 			t.Fatalf("%v: Current = %d, want 7", l, o.Current)
 		}
-		if hs := p.Generations(); hs[1].Entries != 1 {
-			t.Fatalf("%v: Generations() = %v, want the older one to keep its entry", l, hs)
+		if hs := p.Generations(); hs[1].Entries != 2 {
+			t.Fatalf("%v: Generations() = %v, want the older one to keep its entry, and a note of the first refund", l, hs)
 		}
 		if o := refund(t, p, noon+second, 5, 0, w); o.Current != 2 {
 			t.Fatalf("%v: Current = %d, want 2", l, o.Current)

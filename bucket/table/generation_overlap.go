@@ -16,26 +16,15 @@ type overlap struct {
 	ignored   []GenerationName // of the import
 	replaced  []*generation    // of the partition
 	takesPast bool
-	// successors may have the hits of the ignored and the replaced generations.
-	successors []GenerationName
-}
-
-// succeeds reports whether gen takes the place of a generation with this tag, which the merge
-// discards. An end that was applied to that one must then be applied to gen.
-func (o *overlap) succeeds(gen *generation, tag uint16) bool {
-	isIgnored := slices.ContainsFunc(o.ignored, func(name GenerationName) bool { return name.tag() == tag })
-	isReplaced := slices.ContainsFunc(o.replaced, func(r *generation) bool { return r.tag() == tag })
-	return (isIgnored || isReplaced) && slices.Contains(o.successors, gen.name)
 }
 
 func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
-	hasPast := slices.ContainsFunc(p.others, p.isPast)
 	var past []GenerationName
 	var importedSeq, localSeq uint64 // the Seq of a compacted generation is the sum of those of its parts
 	for i, c := range pr.generations {
 		switch {
 		case p.generationNamed(c.name) != nil || len(c.entries) == 0:
-		case p.retired.seq(c.name) == compactedSeq, hasPast && p.retired.mayHaveCompacted(c.name):
+		case p.retired.mayHaveCompacted(c.name), i > 0 && pr.retired.reaches(c.name) && p.retired.isBelowWatermark(c.name):
 			o.ignored = append(o.ignored, c.name)
 		case i > 0 && c.seq > p.retired.seq(c.name) && pr.retired.reaches(c.name):
 			past, importedSeq = append(past, c.name), addSat(importedSeq, c.seq)
@@ -48,15 +37,12 @@ func (p *Partition) overlapWith(pr *Prepared) (o overlap) {
 		if inImport {
 			overlapping, localSeq = append(overlapping, gen), addSat(localSeq, gen.seq)
 		}
-		if inImport || p.isPast(gen) {
-			o.successors = append(o.successors, gen.name)
-		}
 	}
 	if importedSeq <= localSeq || slices.Contains(overlapping, &p.own) {
 		o.ignored = append(o.ignored, past...)
 		return o
 	}
-	o.takesPast, o.replaced, o.successors = true, overlapping, append(o.successors, past...)
+	o.takesPast, o.replaced = true, overlapping
 	return o
 }
 
@@ -71,14 +57,41 @@ func (pr *Prepared) has(name GenerationName) bool {
 // adoptPast completes a merge that took the past of the import. It removes the generations that this
 // past replaces, and records what it contains.
 func (p *Partition) adoptPast(pr *Prepared, replaced []*generation) {
-	for _, gen := range replaced {
-		p.release(gen.count)
-		p.freeEntries(gen)
-	}
-	p.others = slices.DeleteFunc(p.others, func(gen *generation) bool { return slices.Contains(replaced, gen) })
+	p.removeOthers(func(gen *generation) bool { return slices.Contains(replaced, gen) })
 	for _, x := range pr.retired {
 		if x.compacted() && p.generationNamed(x.Name) == nil {
 			p.retired.add(x)
 		}
 	}
+}
+
+// adoptEmptied retires the generations that the import knows to be empty, unless the partition has a
+// copy that is as new. It reports whether it has removed one.
+func (p *Partition) adoptEmptied(pr *Prepared) (removed bool) {
+	emptied := slices.DeleteFunc(slices.Clone(pr.retired), RetiredGeneration.compacted)
+	for _, c := range pr.generations {
+		if len(c.entries) == 0 {
+			emptied = append(emptied, RetiredGeneration{c.name, c.seq})
+		}
+	}
+	before := len(p.others)
+	p.removeOthers(func(gen *generation) bool { return !pr.has(gen.name) && gen.seq < emptied.seq(gen.name) })
+	for _, x := range emptied {
+		if p.generationNamed(x.Name) == nil {
+			p.retired.add(x)
+		}
+	}
+	return len(p.others) < before
+}
+
+// removeOthers removes some of the other generations, with their entries.
+func (p *Partition) removeOthers(remove func(*generation) bool) {
+	p.others = slices.DeleteFunc(p.others, func(gen *generation) bool {
+		if !remove(gen) {
+			return false
+		}
+		p.release(gen.count)
+		p.freeEntries(gen)
+		return true
+	})
 }

@@ -78,7 +78,7 @@ func TestEmptyGenerationsDoNotDisplaceCompactedOnes(t *testing.T) {
 	behind := claimAndSpend(t, openPartition(1000), 3, 4)
 	ahead := claimAndSpend(t, replicaOf(t, behind), 5, 6, 7, 8)
 	for _, epoch := range epochsFrom(9, 2*maxRetired) {
-		ahead.SetGeneration(GenerationName{Epoch: epoch})
+		ahead.SetGeneration(GenerationName{Epoch: epoch, StartID: 7})
 		ahead.SetSeq(epoch)
 	}
 	wantMerged(t, ahead, behind, 6)
@@ -101,9 +101,17 @@ func TestMergeOfALoneGeneration(t *testing.T) {
 	wantMerged(t, claimAndSpend(t, openPartition(1000), epochsFrom(3, 7)...), lone, 8)
 	cluster := claimAndSpend(t, openPartition(1000), epochsFrom(3, 8)...)
 	wantMerged(t, cluster, lone, 8)
-	refund(t, cluster, noon, 8, 0, overlapRequest)
-	cluster.table.Expire(noon+minute, 1)
-	wantMerged(t, cluster, lone, 1)
+
+	// Its start ID tells it from the generations below the watermark.
+	restarted, newcomer := openPartition(1000), openPartition(1000)
+	for _, epoch := range epochsFrom(3, 2*maxRetired) {
+		restarted.SetGeneration(GenerationName{Epoch: epoch, StartID: 7})
+		restarted.SetSeq(epoch)
+	}
+	newcomer.SetGeneration(GenerationName{Epoch: 1, StartID: 8})
+	allowed(t, newcomer, noon, 1, overlapRequest)
+	wantMerged(t, restarted, newcomer, 1)
+	wantMerged(t, restarted, lone, 0)
 }
 
 // Members claim, copy and merge in any order. Each hit has its own key, and must never count twice.

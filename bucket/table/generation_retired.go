@@ -1,7 +1,6 @@
 package table
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -16,10 +15,13 @@ type RetiredGeneration struct {
 
 func (x RetiredGeneration) compacted() bool { return x.Seq == compactedSeq }
 
-// maxRetired bounds the retired generations of a partition. An export is late if it was in flight,
-// or on a member behind a network partition. Eight cover four compactions. Older generations are
-// then recognized only by their epoch (mayHaveCompacted).
+// maxRetired is how many retired generations an export can name. A partition names the latest. The
+// oldest of a full list is its watermark: all generations before it count as retired too. So no number
+// of restarts makes a partition accept an old copy again.
 const maxRetired = 8
+
+// firstClaimEpoch is the highest epoch of a claim by a node that knows no earlier holder.
+const firstClaimEpoch = 3
 
 // compactedSeq is the Seq of a generation that was retired by compaction.
 const compactedSeq = 1<<64 - 1
@@ -35,21 +37,13 @@ func (list *retiredList) add(retired ...RetiredGeneration) {
 		*list = slices.DeleteFunc(*list, func(y RetiredGeneration) bool { return y.Name == x.Name })
 		*list = append(*list, x)
 		if len(*list) > maxRetired {
-			i := slices.Index(*list, slices.MinFunc(*list, compareImportance))
+			i := slices.Index(*list, slices.MinFunc(*list, compareRetired))
 			*list = slices.Delete(*list, i, i+1)
 		}
 	}
 }
 
-// compareImportance orders retired generations for removal from a full list. Empty ones go first,
-// because only a forgotten compacted one could count twice. Then the oldest goes. That is not the
-// first one added: a merge adds old names from the other side.
-func compareImportance(a, b RetiredGeneration) int {
-	if a.compacted() != b.compacted() {
-		return cmp.Compare(a.Seq, b.Seq)
-	}
-	return a.Name.compare(b.Name)
-}
+func compareRetired(a, b RetiredGeneration) int { return a.Name.compare(b.Name) }
 
 // seq returns the Seq of a retired generation, or 0.
 func (list *retiredList) seq(name GenerationName) uint64 {
@@ -61,19 +55,28 @@ func (list *retiredList) seq(name GenerationName) uint64 {
 	return 0
 }
 
-// reaches reports whether a generation of this epoch or a later one was compacted.
-func (list *retiredList) reaches(name GenerationName) bool {
-	return slices.ContainsFunc(*list, func(x RetiredGeneration) bool { return x.compacted() && x.Name.Epoch >= name.Epoch })
+// isBelowWatermark reports whether the generation is so old that the list would no longer name it.
+func (list *retiredList) isBelowWatermark(name GenerationName) bool {
+	return len(*list) == maxRetired && name.compare(slices.MinFunc(*list, compareRetired).Name) < 0
 }
 
-// mayHaveCompacted reports whether the generation was compacted, or is so old that the list would no
-// longer have it.
+// isNewcomer reports whether the generation has a low epoch only because its writer knew no other
+// holder. That process has then started after those of the retired generations.
+func (list *retiredList) isNewcomer(name GenerationName) bool {
+	isLater := func(x RetiredGeneration) bool { return x.Name.StartID >= name.StartID }
+	return name.Epoch <= firstClaimEpoch && !slices.ContainsFunc(*list, isLater)
+}
+
+// reaches reports whether a generation of this epoch or a later one may have been compacted.
+func (list *retiredList) reaches(name GenerationName) bool {
+	isLater := func(x RetiredGeneration) bool { return x.compacted() && x.Name.Epoch >= name.Epoch }
+	return slices.ContainsFunc(*list, isLater) || list.isBelowWatermark(GenerationName{Epoch: name.Epoch})
+}
+
+// mayHaveCompacted reports whether the generation was compacted, or is below the watermark. Either way
+// the partition has what still counts of it.
 func (list *retiredList) mayHaveCompacted(name GenerationName) bool {
-	if list.seq(name) == compactedSeq {
-		return true
-	}
-	wouldBeKept := func(x RetiredGeneration) bool { return compareImportance(x, RetiredGeneration{name, compactedSeq}) < 0 }
-	return len(*list) == maxRetired && !slices.ContainsFunc(*list, wouldBeKept)
+	return list.seq(name) == compactedSeq || list.isBelowWatermark(name) && !list.isNewcomer(name)
 }
 
 // overlaps reports whether a generation that the other list has as compacted may be so in this one.

@@ -59,7 +59,7 @@ func (ev *evaluation) waitInAll(req *LimitRequest, now bucket.Instant, need uint
 func (ev *evaluation) spendWithOthers(req *LimitRequest, now bucket.Instant) {
 	switch req.Limit.Algorithm {
 	case bucket.TokenBucket:
-		ev.writeTokenSum(now, req.Limit.Count, ev.amount, 0)
+		ev.spendTokenSum(now, &req.Limit)
 		return
 	case bucket.SlidingWindow:
 		for _, e := range ev.all[:ev.generations] {
@@ -128,44 +128,42 @@ func fullAgainAt(entries []*entry) bucket.Instant {
 	return min(end, maxExpiry)
 }
 
-// writeTokenSum writes the own entry so that the total of missing tokens increases by `spend` or
-// decreases by `give`, but not below zero. The own entry is then the last one written, so the
-// bucket refills the others first. That is why their missing tokens are computed as if they were
-// alone.
-func (ev *evaluation) writeTokenSum(now bucket.Instant, count uint32, spend, give uint64) {
+// spendTokenSum writes the own entry so that the total of missing tokens increases by the evaluation's
+// amount. The own entry is then the last one written, so the bucket refills the others first. That is
+// why their missing tokens are computed as if they were alone.
+func (ev *evaluation) spendTokenSum(now bucket.Instant, limit *bucket.Limit) {
+	count := limit.Count
 	entries := ev.all[:ev.generations]
 	for _, e := range entries {
 		now = max(now, e.writtenAt())
 	}
 	whole, frac := unrefilled(entries, now, count)
+	all := ev.all
+	others := slices.DeleteFunc(all[:ev.generations], func(e *entry) bool { return e == ev.own })
+	if !ev.own.lacksTokens() {
+		ev.own.continueHistory(now, others)
+	}
 	if whole == 0 && frac == 0 {
 		ev.own.data[tokenNotFullSince] = uint64(now)
 	}
-	all := ev.all
-	others := slices.DeleteFunc(all[:ev.generations], func(e *entry) bool { return e == ev.own })
+	ev.own.recordMissing(now, whole, limit)
 	othersWhole, othersFrac := unrefilled(others, now, count)
 	span := uint64(ev.own.span())
 	if othersFrac > frac {
 		frac, othersWhole = frac+span, othersWhole+1
 	}
 	frac -= othersFrac
-	whole = min(subSat(addSat(whole, spend), othersWhole), maxMissing)
-	if give > whole {
-		whole, frac = 0, 0
-	} else {
-		whole -= give
-	}
-	ev.own.resetMissing(now)
+	whole = min(subSat(addSat(whole, ev.amount), othersWhole), maxMissing)
 	ev.own.tokenWrite(now, whole, frac, count)
 }
 
-// tokenRefundable returns how many of the hits that were spent at `at` the bucket has not refilled
-// since.
-func (ev *evaluation) tokenRefundable(at bucket.Instant, count uint32, hits uint64) uint64 {
-	last := at
-	for _, e := range ev.all[:ev.generations] {
-		last = max(last, e.writtenAt())
+// continueHistory gives an unused entry the history of the bucket's other entries.
+func (e *entry) continueHistory(now bucket.Instant, others []*entry) {
+	e.data[tokenNotFullSince], e.data[tokenMissing] = uint64(now), missingMask
+	e.setIdle(maxExpiry)
+	for _, o := range others {
+		if o.lacksTokens() {
+			e.addHistory(o)
+		}
 	}
-	whole, _ := spentAfter(hits, 0, uint64(last-at), count, uint64(ev.own.span()))
-	return whole
 }

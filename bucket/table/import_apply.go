@@ -104,12 +104,16 @@ func (p *Partition) Merge(pr *Prepared) {
 	if !pr.markUsed(p) {
 		return
 	}
-	localEnds, importedEnds := p.endsOfBothSides(pr)
+	if !pr.full {
+		p.finishPrepared(pr, 0)
+		return
+	}
+	ends := p.newEndMerge(pr)
 	overlap := p.overlapWith(pr)
 	var taken []*generation
 	added := 0
 	for _, c := range pr.generations {
-		if !pr.full || c.name == p.own.name || c.seq <= p.retired.seq(c.name) || slices.Contains(overlap.ignored, c.name) {
+		if c.name == p.own.name || c.seq <= p.retired.seq(c.name) || slices.Contains(overlap.ignored, c.name) {
 			continue
 		}
 		gen := p.generationNamed(c.name)
@@ -128,13 +132,13 @@ func (p *Partition) Merge(pr *Prepared) {
 		taken = append(taken, gen)
 	}
 	p.finishPrepared(pr, added)
-	if len(taken) == 0 {
+	if removed := p.adoptEmptied(pr); len(taken) == 0 && !removed {
 		return
 	}
-	p.exchangeEnds(pr.asOf, localEnds, importedEnds, taken, &overlap)
 	if overlap.takesPast {
 		p.adoptPast(pr, overlap.replaced)
 	}
+	ends.finish(taken)
 	p.limitGenerations()
 	p.own.seq++
 	p.exportAllNext = true

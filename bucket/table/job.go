@@ -125,7 +125,7 @@ func (p *Partition) spendOnce(now bucket.Instant, reqs []LimitRequest, job Job, 
 		p.reportFull(out)
 		return
 	}
-	p.refundAndReport(now, reqs, uint64(-hits), 0, out)
+	p.refundAndReport(now, reqs, uint64(-hits), 0, job.ID, out)
 	p.writeJobRecord(now, job.ID, jobCounted)
 }
 
@@ -158,45 +158,42 @@ func (p *Partition) undo(now bucket.Instant, reqs []LimitRequest, job bucket.Job
 		out.Repeat, out.Settled = true, state >= jobSettled
 		return
 	}
-	p.eachAux(now, jobRecordID(job), func(gen *generation, e *entry) {
-		at, transferred := p.auxWrittenAt(e)
-		for i := range reqs {
-			if req := &reqs[i]; !isDuplicate(reqs, i) {
-				ticket := gen.find(ticketID(job, req.ID), fixedFamily)
-				hasTicket := ticket != nil
-				if !hasTicket || ticket.data[ticketVoid] == 0 {
-					p.refundReserved(now, at, transferred, req, req.spends(hits), gen)
-				}
-				if !hasTicket {
-					p.recordRefund(now, req.expiresAt(at), req, gen, req.spends(hits))
-				}
-				p.pending.removeReserved(at, req.ID, req.spends(hits))
-				p.endTenantReservation(req, req.spends(hits))
-				if req.Limit.Unit == bucket.Values {
-					p.refundValue(now, at, req, job)
-				}
-			}
-		}
-	})
-	p.dropAux(now, jobRecordID(job))
+	var buf [maxGenerations]entry
+	records := buf[:0] // copies, because refunds move entries
+	p.eachAux(now, jobRecordID(job), func(_ *generation, e *entry) { records = append(records, *e) })
 	for i := range reqs {
-		if req := &reqs[i]; req.Limit.Unit == bucket.Places {
+		switch req := &reqs[i]; {
+		case isDuplicate(reqs, i):
+		case req.Limit.Unit == bucket.Places:
 			p.releasePermit(now, req, job)
-		} else {
-			p.undoTicket(now, req, job)
+		default:
+			p.undoLimit(now, req, job, hits, records)
 		}
 	}
+	p.dropAux(now, jobRecordID(job))
 	p.reportAllowed(now, reqs, out)
 }
 
-// undoTicket drops a job's ticket for good. Its hits are already refunded.
-func (p *Partition) undoTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID) {
-	foreign := false
-	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
-		foreign = foreign || gen != &p.own
-		p.dropEntry(now, gen, e)
-	})
-	p.recordSettlement(now, req, job, 0, nil, foreign)
+// undoLimit undoes a job under one limit. The job has a record for each time that it was counted.
+func (p *Partition) undoLimit(now bucket.Instant, req *LimitRequest, job bucket.JobID, hits uint64, records []entry) {
+	if req.Limit.Unit == bucket.Values {
+		for i := range records {
+			at, _ := p.auxWrittenAt(&records[i])
+			p.refundValue(now, at, req, job)
+		}
+	}
+	hasTicket := p.hasAux(now, ticketID(job, req.ID))
+	switch {
+	case hasTicket && len(records) == 0: // it is too late for a rollback
+		p.settleTicket(now, req, job, bucket.AsReserved)
+	case hasTicket, len(records) == 0: // without a record, another holder may have the ticket
+		p.settleTicket(now, req, job, 0)
+	case req.spends(hits) > 0:
+		o := p.originOfAux(&records[0], req)
+		p.refundHits(now, req, o, req.spends(hits)*uint64(len(records)), job)
+		p.refundTenant(now, o.at, req, req.spends(hits))
+		p.endTenantReservation(req, req.spends(hits))
+	}
 }
 
 // reportAllowed reports the state of the limits for an allowed check that may have refunded hits.

@@ -82,7 +82,7 @@ func (p *Partition) spendInSeries(now bucket.Instant, reqs []LimitRequest, job b
 	}
 	p.writeAux(now, id, markWindow, uint64(known.union(markOf(job))))
 	if hits < 0 {
-		p.refundAndReport(now, reqs, uint64(-hits), 0, out)
+		p.refundAndReport(now, reqs, uint64(-hits), 0, job, out)
 		return
 	}
 	p.decide(now, reqs, Job{Op: bucket.Charge}, uint64(hits), out, p.evaluations(len(reqs)))

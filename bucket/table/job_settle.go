@@ -89,32 +89,63 @@ func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.
 // After a failover or a network partition, several generations may have a ticket, each with its own
 // hits. They belong to the same job, so the first one pays its cost and the others are refunded.
 func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
-	var payer *generation
-	foreign := false
+	var sh shares
 	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
-		reserved, isVoid := e.data[fixedHits], e.data[ticketVoid] != 0
-		at, transferred := p.auxWrittenAt(e)
+		reserved, isVoid, o := e.data[fixedHits], e.data[ticketVoid] != 0, p.originOfAux(e, req)
 		p.dropEntry(now, gen, e)
-		p.pending.removeReserved(at, req.ID, reserved)
+		p.pending.removeReserved(o.at, req.ID, reserved)
 		p.endTenantReservation(req, reserved)
-		foreign = foreign || gen != &p.own
 		unused := reserved
 		switch {
-		case payer != nil:
+		case found:
 		case cost == bucket.AsReserved:
-			payer, unused = gen, 0
+			unused = 0
 		default:
-			payer, unused = gen, subSat(reserved, uint64(cost))
-			more = subSat(uint64(cost), reserved)
+			unused, more = subSat(reserved, uint64(cost)), subSat(uint64(cost), reserved)
 		}
-		if !isVoid {
-			p.refundReserved(now, at, transferred, req, unused, gen)
+		found = true
+		s := sh.of(gen)
+		s.hits, s.ticket, s.hasTicket = s.hits+int64(reserved), o, true
+		if isVoid || unused == 0 || req.Limit.Unit == bucket.Values {
+			s.hits -= int64(unused)
+			return
 		}
+		p.refundTenant(now, o.at, req, unused)
+		if gen == &p.own && p.isPlain(req, o) {
+			p.refundOwn(now, req, o, unused)
+			s.hits -= int64(unused)
+			return
+		}
+		expired := p.takeBack(now, req, o, unused, gen, &sh)
+		s.hits -= int64(expired)
 	})
-	if payer != nil || req.hasTicket(bucket.Reserve) {
-		p.recordSettlement(now, req, job, cost, payer, foreign)
+	if (found || req.hasTicket(bucket.Reserve)) && p.needsEndRecord(sh.hasOtherThan(&p.own)) {
+		sh.add(&p.own, int64(more))
+		p.recordSettlement(now, req, job, cost, &sh)
 	}
-	return more, payer != nil
+	return more, found
+}
+
+// recordSettlement opens the account of a job's cost under one limit.
+func (p *Partition) recordSettlement(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64, sh *shares) {
+	x, hasTicket := end{kind: endSettle, hits: uint32(cost)}, sh.n > 0
+	switch {
+	case cost == bucket.AsReserved:
+		x.hits = keepsReserved
+	case !hasTicket:
+		x.kind = endCharge
+	}
+	n := newNote(now, now+ticketWindow.Micros()+x.kind.grace(), uint64(job), x, req, originAt(now, req))
+	isRepeat := false
+	p.eachAux(now, n.id, func(_ *generation, e *entry) {
+		earlier := noteOf(e)
+		isRepeat = isRepeat || !earlier.isOfJobBefore(now)
+	})
+	if isRepeat && !hasTicket {
+		return
+	}
+	p.dropAux(now, n.id) // of an earlier job with this ID
+	p.open(now, n, req, sh)
 }
 
 // voidTickets notes that a reset has removed the hits of a limit's open reservations. Their settlements
@@ -125,6 +156,7 @@ func (p *Partition) voidTickets(now bucket.Instant, req *LimitRequest) {
 	}
 	p.eachTicket(now, req, func(e *entry) {
 		e.data[ticketVoid] = 1
+		p.recordChange(e)
 		p.pending.removeReserved(e.fixedStart(), req.ID, e.data[fixedHits])
 	})
 }
@@ -190,54 +222,6 @@ func (p *Partition) reservedAtLeast(now bucket.Instant, req *LimitRequest, ev *e
 		count(pendingHits{hits: e.data[fixedHits], ends: at})
 	})
 	return reserved >= amount
-}
-
-// refundReserved refunds reserved hits from the generation in which they were spent. at and
-// transferred come from auxWrittenAt.
-func (p *Partition) refundReserved(now, at bucket.Instant, transferred bool, req *LimitRequest, hits uint64, gen *generation) {
-	e := gen.find(req.ID, familyOf(req.Limit.Algorithm))
-	if e == nil || hits == 0 {
-		return
-	}
-	p.refundTenant(now, at, req, hits)
-	if transferred {
-		at, hits = e.asFirstHits(at, req, hits)
-	}
-	var buf [maxGenerations]*entry
-	inSequence := e.kind() == token && len(p.others) > 0 && len(p.entriesOf(req.ID, tokenFamily, buf[:0])) > 1
-	if inSequence && gen == &p.own {
-		p.refundLocked(now, at, req, hits)
-		return
-	}
-	if inSequence {
-		// The entries refill in sequence as one bucket, so it is unknown what this one has refilled
-		// since its last write. The refund takes effect as of that write.
-		now = min(now, e.writtenAt())
-	}
-	p.refundEntry(now, at, req, hits, gen, e)
-}
-
-// asFirstHits adjusts a refund of hits that were spent up to 2*maxTransferSkew after `at`. If the
-// entry started within that time, they would appear to predate it, and nothing would be refunded.
-// It then returns the entry's start, and the hits that certainly count since then.
-//
-// A first-hit window gets no adjustment, because the hits may be the last ones of the previous window.
-func (e *entry) asFirstHits(at bucket.Instant, req *LimitRequest, hits uint64) (bucket.Instant, uint64) {
-	mayBeFirst := func(began bucket.Instant) bool { return at < began && began <= at+2*maxTransferSkew }
-	switch req.Limit.Algorithm {
-	case bucket.FixedWindow:
-		// Only the length is used, because the entry's end may come from another clock.
-		start, end := req.Bounds(e.fixedEnd() - e.span()/2)
-		if mayBeFirst(e.fixedStart()) && at >= e.fixedEnd()-(end-start) {
-			return e.fixedStart(), hits
-		}
-	case bucket.TokenBucket:
-		if began := e.notFullSince(); mayBeFirst(began) {
-			left, _ := spentAfter(hits, 0, uint64(began-at), req.Limit.Count, uint64(e.span()))
-			return began, left
-		}
-	}
-	return at, hits
 }
 
 // charge spends the amounts of the evaluations, even beyond the limits. If the table has no

@@ -375,8 +375,8 @@ func (w *jobSimulation) move(s *jobSide) {
 		q.SetState(Open, uint64(w.moves+1))
 		q.Replace(replicateTo(q, s, s.shift))
 		q.SetGeneration(name)
-		q.table.ExpectMerges(maxInstant)
-		s.p.table.ExpectMerges(maxInstant)
+		q.table.ExpectMerges(true)
+		s.p.table.ExpectMerges(true)
 		w.eachHit((*jobHit).share)
 		w.sides = append(w.sides, &jobSide{p: q, bit: 2, shift: s.shift})
 		w.logf("%d split", w.now)
@@ -411,6 +411,16 @@ func (w *jobSimulation) exchangeEnds() {
 			}
 		}
 		settledThere := func(o jobEnd) bool { return o.job == end.job && o.side == other && !o.repeat && o.at+second >= end.at }
+		settledFirst := func(o jobEnd) bool { return o.job == end.job && o.side == other && !o.repeat && o.at <= end.at }
+		if !end.repeat && slices.ContainsFunc(w.ends, settledFirst) { // the job costs what the first settlement says
+			for _, l := range w.limits {
+				if l.want.Limit.Unit == bucket.Hits {
+					l.hits = slices.DeleteFunc(l.hits, func(h jobHit) bool {
+						return h.sides == end.side && (h.job == end.job || h.job == 0 && h.at == end.at)
+					})
+				}
+			}
+		}
 		if end.repeat || slices.ContainsFunc(w.ends, settledThere) {
 			continue
 		}

@@ -7,9 +7,9 @@ import (
 )
 
 // Refund returns hits, but never more than were spent, and no expired ones. With a receipt it
-// removes the hits of that receipt. Without one it removes the oldest hits, starting with other
-// generations; in a token bucket, only those of the own generation. Refunding bucket.MaxHits
-// without a receipt resets the limit in all generations, including its lockout and violations.
+// removes the hits of that receipt, whichever holder has issued it. Without one it removes the oldest
+// hits. Refunding bucket.MaxHits without a receipt resets the limit in all generations, including its
+// lockout and violations.
 //
 // out has the state of the limits afterward, with Allowed set. A refund of 0 hits changes nothing.
 // Errors are those of Take.
@@ -31,20 +31,23 @@ func (p *Partition) refund(now bucket.Instant, reqs []LimitRequest, hits uint32,
 	if isLease {
 		p.pending.removeLease(receiptInstant(r, p.epoch), reqs, uint64(hits))
 	}
-	p.refundAndReport(now, reqs, uint64(hits), r, out)
+	p.refundAndReport(now, reqs, uint64(hits), r, 0, out)
 	p.wakeAfterRefund(now, reqs)
 	return nil
 }
 
-// refundAndReport refunds hits, and reports the largest refund under any limit as Outcome.Replaced.
-func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, out *bucket.Outcome) {
+// refundAndReport refunds hits, and reports the largest refund under any limit as Outcome.Replaced. job
+// may be 0.
+func (p *Partition) refundAndReport(
+	now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, job bucket.JobID, out *bucket.Outcome,
+) {
 	var before [bucket.MaxWants]uint64
 	evs := p.evaluations(len(reqs))
 	for i := range reqs {
 		p.evaluate(now, &reqs[i], 0, &evs[i])
 		before[i] = evs[i].used
 	}
-	p.refundAll(now, reqs, hits, r)
+	p.refundAll(now, reqs, hits, r, job)
 	p.reportAllowed(now, reqs, out)
 	var refunded uint64
 	for i := range reqs {
@@ -56,7 +59,7 @@ func (p *Partition) refundAndReport(now bucket.Instant, reqs []LimitRequest, hit
 }
 
 // refundAll refunds hits under every limit.
-func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt) {
+func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint64, r bucket.Receipt, job bucket.JobID) {
 	at := receiptInstant(r, p.epoch)
 	for i := range reqs {
 		switch req := &reqs[i]; {
@@ -70,12 +73,9 @@ func (p *Partition) refundAll(now bucket.Instant, reqs []LimitRequest, hits uint
 		case req.Limit.Unit == bucket.Values:
 			p.refundValue(now, at, req, 0)
 		default:
-			if missing := p.refundLocked(now, at, req, req.amount(hits)); r != 0 && at < 0 {
-				// The receipt proves that another holder has spent them. It may still return them.
-				spentAt := min(bucket.Instant(r>>epochBits), now)
-				p.recordRefund(now, req.expiresAt(spentAt), req, nil, missing)
-			}
-			p.refundTenant(now, at, req, req.amount(hits))
+			o := p.originOfReceipt(r, req)
+			p.refundHits(now, req, o, req.amount(hits), job)
+			p.refundTenant(now, o.at, req, req.amount(hits))
 		}
 	}
 }
@@ -104,52 +104,57 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 	p.dropTenants(req.ID)
 }
 
-// refundLocked refunds hits that were spent at `at`, or the oldest ones if at < 0. In that case it
-// returns how many of them the counter did not have.
-func (p *Partition) refundLocked(now, at bucket.Instant, req *LimitRequest, hits uint64) (missing uint64) {
-	if at < 0 && req.Limit.Algorithm != bucket.TokenBucket {
-		hits = p.refundOthers(now, req, hits)
+// refundHits refunds hits under one limit, and opens an account if a merge may need it. job is 0 for a
+// refund that is never retried.
+func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, hits uint64, job bucket.JobID) {
+	mayRepeat := job != 0 && !req.ID.short() // no other holder has the hits of a short window
+	if !mayRepeat && p.isPlain(req, o) {
+		p.refundOwn(now, req, o, hits)
+		return
 	}
-	var ev evaluation
-	p.findEntries(req, &ev)
-	several := ev.generations > 0
-	missing = hits
-	if at < 0 && ev.own != nil {
-		missing = subSat(hits, ev.own.used(now, req.Limit.Count))
+	until := p.countsUntil(now, req, o)
+	var sh shares
+	p.takeBack(now, req, o, hits, &p.own, &sh)
+	taken, expectsMerges := uint64(-sh.sum()), p.table.ExpectsMerges()
+	if !expectsMerges {
+		hits = taken // no other holder has the rest
 	}
-	switch e := ev.own; {
-	case e == nil || hits == 0:
-	case several && req.Limit.Algorithm == bucket.TokenBucket:
-		if (at < 0 || at >= e.notFullSince()) && !p.expired(e, now) {
-			if at >= 0 {
-				hits = ev.tokenRefundable(at, req.Limit.Count, hits)
-			}
-			// Write as of the last spend, from which the next refund is computed.
-			ev.writeTokenSum(0, req.Limit.Count, 0, hits)
-		}
-		p.afterRefund(e)
-	default:
-		p.refundEntry(now, at, req, hits, &p.own, e)
+	isNeeded := sh.hasOtherThan(&p.own) || taken < hits
+	if hits == 0 || until <= now || !isNeeded && !mayRepeat {
+		return
 	}
-	return missing
+	n := newNote(now, until, p.refundKey(now, req, job), end{kind: endRefund, hits: uint32(min(hits, bucket.MaxHits))}, req, o)
+	if !isNeeded && !expectsMerges {
+		n.flags |= isProvisional
+	}
+	if taken < hits && o.isOldest() {
+		n.flags |= isUnproven
+	}
+	p.open(now, n, req, &sh)
 }
 
-// refundOthers refunds the oldest hits of a window from the other generations. It returns how many
-// hits are left to refund.
-func (p *Partition) refundOthers(now bucket.Instant, req *LimitRequest, hits uint64) (left uint64) {
-	for _, gen := range p.others {
-		e := gen.find(req.ID, familyOf(req.Limit.Algorithm))
-		if e == nil {
-			continue
-		}
-		if n := min(hits, e.used(now, req.Limit.Count)); n > 0 {
-			firstExpiry := e.waitUntil(now, req.Limit.Count, 1)
-			p.refundEntry(now, -1, req, n, gen, e)
-			p.recordRefund(now, firstExpiry, req, gen, n)
-			hits -= n
+// countsUntil returns when the first hits of a refund would expire. After that, a merge would refund
+// other hits in their place.
+func (p *Partition) countsUntil(now bucket.Instant, req *LimitRequest, o origin) bucket.Instant {
+	var buf [maxGenerations]part
+	parts := p.partsOf(now, req, nil, buf[:0])
+	l, at := &req.Limit, now
+	if !o.isOldest() {
+		at = min(o.at, now)
+	}
+	until := at + l.Window.Micros()
+	switch l.Algorithm {
+	case bucket.TokenBucket: // a merge computes what is refilled by then
+		return now + refillTime(uint64(l.Burst), 0, l.Count, uint64(l.Window.Micros()))
+	case bucket.FixedWindow:
+		_, until = req.Bounds(at)
+	}
+	for _, x := range parts {
+		if o.isOldest() && x.e.used(now, l.Count) > 0 {
+			until = min(until, x.e.waitUntil(now, l.Count, 1))
 		}
 	}
-	return hits
+	return until
 }
 
 func (p *Partition) refundEntry(now, at bucket.Instant, req *LimitRequest, hits uint64, gen *generation, e *entry) {

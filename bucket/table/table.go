@@ -24,7 +24,7 @@ type Table struct {
 	tenantsRefused         atomic.Uint64
 	waitersRefused, wakes  atomic.Uint64
 
-	mergesUntil atomic.Int64 // an Instant; see ExpectMerges
+	expectsMerges atomic.Bool // see ExpectMerges
 
 	// expireCursor counts the partitions that Expire has visited, so the next call resumes there.
 	expireCursor atomic.Uint64

@@ -1,0 +1,54 @@
+package table
+
+import "github.com/stint-limiter/stint/bucket"
+
+// A merge may have to spend hits again, for example if two holders have both applied a refund. It learns
+// the counter's ID and limit from an entry of the counter, because a note is too small for them. So an
+// end that leaves no such entry also writes a stub: an end record that only describes the counter.
+//
+// A stub has the counter's ID.Key as its own, its ID.Entry in data[noteOrigin], and its COUNT and
+// algorithm in note.changed.
+
+const stubAlgorithmBits = 2
+
+// writeStub describes the counter of a note, unless the partition has the counter.
+func (p *Partition) writeStub(now bucket.Instant, of note, req *LimitRequest) {
+	var buf [maxGenerations]part
+	// Without its calendar, a merge could not begin a window.
+	if req.Limit.Unit >= bucket.Places || req.Calendar != 0 || len(p.partsOf(now, req, nil, buf[:0])) > 0 {
+		return
+	}
+	stub := note{
+		id: endID(req.ID.Key, endRefund, req.ID), end: end{keyPrefix: of.keyPrefix}, flags: isAccounted | isStub,
+		changed: int64(req.Limit.Count)<<stubAlgorithmBits | int64(req.Limit.Algorithm), written: now, ends: of.ends,
+	}
+	e := p.own.find(stub.id, fixedFamily)
+	if e == nil {
+		if e = p.insertSpare(stub.id, fixed); e == nil {
+			return
+		}
+	}
+	stub.ends = max(stub.ends, e.fixedEnd())
+	stub.store(e)
+	e.data[noteOrigin] = req.ID.Entry
+	p.recordChange(e)
+}
+
+// limitOfStub returns the limit that a stub describes, or nil if another node has sent an invalid one.
+func limitOfStub(e *entry) *LimitRequest {
+	id, x := ID{e.id.Key, e.data[noteOrigin]}, noteOf(e).changed
+	algorithm := bucket.Algorithm(x & (1<<stubAlgorithmBits - 1))
+	l := bucket.Limit{Window: id.Window(), Count: uint32(x >> stubAlgorithmBits), Algorithm: algorithm}
+	if l.Count == 0 || !l.ValidWindow() {
+		return nil
+	}
+	return &LimitRequest{ID: id, Limit: l}
+}
+
+// insertSpare adds an entry to the own generation. It returns nil if that would need an eviction.
+func (p *Partition) insertSpare(id ID, k kind) *entry {
+	if p.entryCount() >= MaxPartitionEntries || len(p.own.ofKey(id.Key)) >= maxKeyEntries || !p.table.reserve(1) {
+		return nil
+	}
+	return p.insert(id, k)
+}

@@ -1,0 +1,84 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stint-limiter/stint/node/internal/cluster/control"
+	"github.com/stint-limiter/stint/node/internal/cluster/hold"
+	"github.com/stint-limiter/stint/ring"
+	"github.com/stint-limiter/stint/transport/peer"
+)
+
+// After a claim, a split or a link failure, other members may have entries of this node's partitions.
+// Until they have returned them, the table keeps a record of each release, settlement, refund and reset,
+// so that these also apply to the returned entries.
+//
+// The node asks whether that time is over, with the messages of catchup.go. It is over when no member is
+// missing, and each one knows all of this node's holds and has nothing to return for them.
+
+// A mergeRound is a CatchUp that asks about all holds, and awaits its replies.
+type mergeRound struct {
+	sentAt     time.Duration // also identifies the round; 0: there is none
+	responding uint64        // the members that responded when it was sent, including this node
+	awaited    []string      // the members that have not replied; nil once the round has failed
+}
+
+// expectMerges makes the table record ends. The replies to an earlier round no longer count.
+func (lp *loop) expectMerges() {
+	lp.table.ExpectMerges(true)
+	lp.mergeRound.awaited = nil
+}
+
+// ExpectsMerges reports whether a holder may not know all jobs of its keys, because other members may
+// still return entries.
+func (n *Node) ExpectsMerges() bool { return n.table.ExpectsMerges() }
+
+// mayBeApart reports whether a member may be unable to return its entries.
+func (lp *loop) mayBeApart() bool { return lp.split.Load() != nil || lp.hasFailedLink() }
+
+// askForMerges starts a round, if the table expects merges and the previous round is over.
+func (lp *loop) askForMerges() {
+	isDue := lp.lastTick-lp.mergeRound.sentAt >= max(lp.cfg.Timers.AnnounceEvery, lp.machine.Timers().RoundTimeout)
+	if !lp.table.ExpectsMerges() || !isDue || lp.Phase() == Starting || lp.mayBeApart() {
+		return
+	}
+	members := lp.respondingMembers()
+	for _, m := range lp.view.Members {
+		if m.Name != lp.cfg.Name && m.Live() && !slices.Contains(members, m.Name) {
+			return // it is about to count as missing
+		}
+	}
+	for _, name := range members {
+		if member, _ := lp.view.Get(name); !peer.KnowsCatchUp(member.Wire) {
+			return // it cannot be asked until it is upgraded
+		}
+	}
+	query := &control.CatchUp{Round: uint64(lp.lastTick)}
+	for p := range ring.Partitions {
+		if h, _ := lp.machine.Hold(p); lp.holds(p) {
+			query.Holds = append(query.Holds, hold.ConfirmedHold{PartitionID: hold.PartitionID(p), Epoch: h.Epoch})
+		}
+	}
+	if len(members) == 0 || len(query.Holds) == 0 {
+		lp.table.ExpectMerges(false)
+		return
+	}
+	lp.mergeRound = mergeRound{sentAt: lp.lastTick, responding: uint64(1 + len(members)), awaited: members}
+	for _, name := range members {
+		lp.post(name, query)
+	}
+}
+
+// recordMergeReply ends the expectation of merges with the last reply of a round.
+func (lp *loop) recordMergeReply(from string, reply *control.CatchUpReply) {
+	round := &lp.mergeRound
+	switch {
+	case reply.Round != uint64(round.sentAt) || len(round.awaited) == 0:
+	case len(reply.Pending) > 0 || reply.Responding > round.responding: // or it hears a member that was not asked
+		round.awaited = nil
+	default:
+		round.awaited = slices.DeleteFunc(round.awaited, func(name string) bool { return name == from })
+		lp.table.ExpectMerges(len(round.awaited) > 0)
+	}
+}
