@@ -14,8 +14,7 @@ func (i Instant) Add(d time.Duration) Instant { return i + Instant(d/time.Micros
 func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i-j) * time.Microsecond }
 
 // A Receipt identifies when hits were spent, so that a refund returns exactly those hits. It is
-// valid only on the node that issued it, and only in the same epoch. Elsewhere it matches nothing,
-// like the zero Receipt.
+// valid on any node of the cluster that issued it. Once its hits have expired, it refunds nothing.
 type Receipt uint64
 
 // An Outcome is the decision on a check. Each decision overwrites every field, except that it fills

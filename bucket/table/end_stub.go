@@ -4,18 +4,21 @@ import "github.com/stint-limiter/stint/bucket"
 
 // A merge may have to spend hits again, for example if two holders have both applied a refund. It learns
 // the counter's ID and limit from an entry of the counter, because a note is too small for them. So an
-// end that leaves no such entry also writes a stub: an end record that only describes the counter.
+// end that leaves no such entry in the own generation also writes a stub: an end record that only
+// describes the counter.
 //
 // A stub has the counter's ID.Key as its own, its ID.Entry in data[noteOrigin], and its COUNT and
 // algorithm in note.changed.
 
 const stubAlgorithmBits = 2
 
-// writeStub describes the counter of a note, unless the partition has the counter.
+// writeStub describes the counter of a note, unless the own generation has the counter. A merge may
+// replace the others.
 func (p *Partition) writeStub(now bucket.Instant, of note, req *LimitRequest) {
-	var buf [maxGenerations]part
-	// Without its calendar, a merge could not begin a window.
-	if req.Limit.Unit >= bucket.Places || req.Calendar != 0 || len(p.partsOf(now, req, nil, buf[:0])) > 0 {
+	if e := p.own.find(req.ID, familyOf(req.Limit.Algorithm)); e != nil && p.mayCount(e, now) {
+		return
+	}
+	if req.Limit.Unit >= bucket.Places || req.Calendar != 0 { // without its calendar, a merge could not begin a window
 		return
 	}
 	stub := note{

@@ -132,13 +132,14 @@ func (p *Partition) Merge(pr *Prepared) {
 		taken = append(taken, gen)
 	}
 	p.finishPrepared(pr, added)
-	if removed := p.adoptEmptied(pr); len(taken) == 0 && !removed {
-		return
-	}
+	removed := p.adoptEmptied(pr)
 	if overlap.takesPast {
 		p.adoptPast(pr, overlap.replaced)
 	}
 	ends.finish(taken)
+	if len(taken) == 0 && !removed && len(overlap.replaced) == 0 {
+		return
+	}
 	p.limitGenerations()
 	p.own.seq++
 	p.exportAllNext = true
