@@ -26,12 +26,12 @@ func (n *Node) keepEnd(now bucket.Instant, c *transport.Check, d *transport.Deci
 	case d.Via == transport.ViaUnavailable:
 		n.ends.Keep(time.Now(), c)
 		d.KeepsEnds = true
-	case c.Op == bucket.Settle && d.Holder != n.cfg.Name && d.Holder != "":
+	case (c.Op == bucket.Settle || c.Op == bucket.Once && c.Hits < 0) && d.Holder != n.cfg.Name && d.Holder != "":
 		n.contacts.get(d.Holder).recentEnds.Add(now, c)
 	}
 }
 
-// resendRecentEnds sends the latest settlements of the members that are missing or have restarted
+// resendRecentEnds sends the latest ends of the members that are missing or have restarted
 // again.
 func (lp *loop) resendRecentEnds() {
 	for _, name := range lp.side.Missing {

@@ -208,6 +208,20 @@ func TestSettlementsSurviveTheCrashOfTheHolder(t *testing.T) {
 	}
 }
 
+// The same for refunds with an ID, of which the replica has some.
+func TestRefundsSurviveTheCrashOfTheHolderOnce(t *testing.T) {
+	inSimOfThree(t, func(s *sim, a, b, _ *simNode) {
+		keys, hits := s.keysHeldBy(b, 40), jobLimits(s.t)[1:]
+		eachAtOnce(keys, 0, func(key string) { s.request(a, check(key, 8, hits...)) })
+		time.Sleep(time.Second)
+		eachAtOnce(keys, 3*time.Millisecond, func(key string) { s.request(a, jobCheck(key, bucket.Once, -3, hits)) })
+		s.crash(b, true)
+		s.settle(maxSettleTime)
+		time.Sleep(time.Second)
+		s.wantEnded(a, keys, 5)
+	})
+}
+
 // The nodes record ends for as long as a member may return entries, also one that has joined since the
 // failover. They stop when that member has none left.
 func TestMergesAreExpectedUntilAllMembersHaveReturned(t *testing.T) {

@@ -106,7 +106,7 @@ func (n *note) setOrigin(req *LimitRequest, o origin) {
 
 // originOf returns the origin of a note's hits, for a merge.
 func (n *note) originOf(req *LimitRequest) origin {
-	o := origin{at: max(n.origin, 0), window: n.origin, slack: 2 * maxTransferSkew}
+	o := origin{at: max(n.origin, 0), likely: n.origin, window: n.origin, slack: 2 * maxTransferSkew}
 	if n.has(refundsOldest) && req.Limit.Algorithm != bucket.TokenBucket {
 		o.at = -1
 	}
@@ -181,6 +181,9 @@ func (p *Partition) post(now bucket.Instant, template note, req *LimitRequest, s
 			e = p.insertIn(s.gen, n.id, fixed)
 		case e.auxActive(now):
 			n = noteOf(e)
+		}
+		if n.kind == endCharge && template.kind == endSettle { // from now on it may have changed something
+			n.kind, n.flags = endSettle, template.flags
 		}
 		if s.hasTicket {
 			n.flags |= replacesTicket

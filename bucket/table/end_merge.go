@@ -101,7 +101,7 @@ func (m *endMerge) latestRecords() (records []note) {
 			}
 		})
 		// In its last moments a record may have expired on the other side, after it was applied there.
-		if m.now+maxTransferSkew < latest.ends && !latest.has(isStub) {
+		if m.now+maxTransferSkew < latest.ends && latest.kind != endNothing {
 			records = append(records, latest)
 		}
 	}
@@ -312,6 +312,9 @@ func (a *account) surplus() (hits int64) {
 
 // correct refunds an account's surplus, or spends what it lacks.
 func (m *endMerge) correct(a *account, req *LimitRequest, sh *shares) {
+	if !a.isComplete { // only what the new tickets have reserved beyond the cost is certain to be too much
+		a.notes = slices.DeleteFunc(a.notes, func(n placedNote) bool { return !n.isNew })
+	}
 	t, surplus := &a.template, a.surplus()
 	switch {
 	case !a.isComplete && (t.kind == endRefund || surplus < 0):

@@ -42,8 +42,9 @@ const (
 	endVoid                   // drops what the target has recorded before the end
 	endVoidKey                // endVoid for all entries with the target's ID.Key
 	endRelease                // drops a permit, even if it was granted shortly after the end
-	_                         // a refund of release 0.5.0, which has no account and is not applied again
-	endSettle                 // replaces the job's tickets by its cost, which is in hits
+	// endNothing is a stub (end_stub.go), or a refund of release 0.5.0, which has no account.
+	endNothing
+	endSettle // replaces the job's tickets by its cost, which is in hits
 	// endCharge is endSettle for a settlement that found no ticket, so it has charged nothing yet.
 	endCharge
 	endValue // drops a distinct value if one job is its only source; hits has 32 bits of that job

@@ -22,7 +22,7 @@ func (p *Partition) writeStub(now bucket.Instant, of note, req *LimitRequest) {
 		return
 	}
 	stub := note{
-		id: endID(req.ID.Key, endRefund, req.ID), end: end{keyPrefix: of.keyPrefix}, flags: isAccounted | isStub,
+		id: endID(req.ID.Key, endNothing, req.ID), end: end{kind: endNothing, keyPrefix: of.keyPrefix}, flags: isAccounted | isStub,
 		changed: int64(req.Limit.Count)<<stubAlgorithmBits | int64(req.Limit.Algorithm), written: now, ends: of.ends,
 	}
 	e := p.own.find(stub.id, fixedFamily)

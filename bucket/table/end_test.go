@@ -317,3 +317,22 @@ func TestEndsWriteNoRecordsInAStableCluster(t *testing.T) {
 		t.Errorf("%d entries, want only the job record", p.Len())
 	}
 }
+
+// A refund with an ID leaves a note. That goes when no retry can come, unless one may have been decided
+// by another holder.
+func TestTheNoteOfARefundLastsWhileMergesAreExpected(t *testing.T) {
+	p, hits := openPartition(100), scoped(endLimits[0], "k")
+	allowed(t, p, noon, 5, hits)
+	do(t, p, noon, Job{bucket.Once, 1}, -2, hits)
+	for _, c := range []struct {
+		after         bucket.Instant
+		expectsMerges bool
+		entries       int
+	}{{30 * second, false, 3}, {5 * minute, true, 2}, {6 * minute, false, 1}} {
+		p.table.ExpectMerges(c.expectsMerges)
+		p.table.Expire(noon+c.after, 1)
+		if p.Len() != c.entries {
+			t.Errorf("%d entries after %d s, want %d", p.Len(), c.after/second, c.entries)
+		}
+	}
+}

@@ -50,6 +50,8 @@ type history struct {
 	epoch      uint64
 	jobs       int
 	log        []string
+	// meetsRelease050 makes some transfers drop what that release does not export.
+	meetsRelease050 bool
 
 	// claimsApart counts the generations begun while there were several holders. A partition has room
 	// for only so many whose writer may still return.
@@ -81,12 +83,25 @@ func (h *history) copyOf(p *Partition) *Partition {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+	if h.meetsRelease050 && h.r.IntN(3) == 0 {
+		dropLastWords(export)
+	}
 	q := openPartition(10000)
 	q.Replace(prepare(h.t, q, h.now, export))
 	h.epoch += 2
 	q.SetState(Open, h.epoch)
 	q.table.ExpectMerges(len(h.holders) > 1)
 	return q
+}
+
+func dropLastWords(export *Export) {
+	for _, c := range export.Generations {
+		for i := range c.Records {
+			if r := &c.Records[i]; r.kind() == fixed || r.kind() == token {
+				r.Data[3], r.Data[4] = 0, 0
+			}
+		}
+	}
 }
 
 func (h *history) claim(p *Partition) *Partition {
@@ -110,7 +125,15 @@ func pick[T any](r *rand.Rand, list *[]T) T {
 // holder, or one that takes over from a replica that has missed the end.
 func (h *history) end(job Job, hits int64, reqs ...LimitRequest) {
 	i, p := h.decider()
+	h.endAt(i, p, job, hits, reqs...)
+}
+
+func (h *history) endAt(i int, p *Partition, job Job, hits int64, reqs ...LimitRequest) {
 	var claimer *Partition
+	if h.meetsRelease050 && job.Op != bucket.Settle {
+		do(h.t, p, h.now, job, hits, reqs...) // with that release, a retry at another holder may apply twice
+		return
+	}
 	if h.maySplit() && h.r.IntN(3) == 0 {
 		claimer = h.claim(p)
 	}
@@ -130,7 +153,9 @@ func (h *history) end(job Job, hits int64, reqs ...LimitRequest) {
 	do(h.t, p, h.now, job, hits, reqs...)
 }
 
-func (h *history) maySplit() bool { return h.claimsApart < maxGenerations-2 }
+func (h *history) maySplit() bool {
+	return h.claimsApart == 0 || h.claimsApart < maxGenerations-2 && !h.meetsRelease050
+}
 
 func (h *history) addHolder(from int, p *Partition) {
 	h.logf("%d claims from %d", len(h.holders), from)
@@ -144,7 +169,7 @@ func (h *history) addHolder(from int, p *Partition) {
 func (h *history) operate() {
 	n := 1 + h.r.Uint32N(4)
 	fits := h.used+int(n) <= 200
-	switch op := h.r.IntN(20); {
+	switch op := h.r.IntN(22); {
 	case op < 5 && fits:
 		i, p := h.decider()
 		h.logf("%d: spend %d", i, n)
@@ -160,7 +185,11 @@ func (h *history) operate() {
 		}
 	case op < 19 && len(h.spends) > 0:
 		h.refund(pick(h.r, &h.spends))
-	case op == 19:
+	case op == 19 && fits:
+		h.reserveTwice(n)
+	case op == 20 && fits:
+		h.rollBack(n)
+	case op == 21 && !h.meetsRelease050: // which forgets that a reservation was reset
 		i, p := h.decider()
 		h.logf("%d: reset", i)
 		refund(h.t, p, h.now, bucket.MaxHits, 0, h.hits)
@@ -190,6 +219,30 @@ func (h *history) reserve(n uint32) {
 	h.logf("%d: reserve %d of %x", i, n, s.job)
 	if do(h.t, p, h.now, Job{bucket.Reserve, s.job}, int64(n), h.hits, h.slot).Allowed {
 		h.used, h.reservations = h.used+int(n), append(h.reservations, s)
+	}
+}
+
+// reserveTwice runs a job whose reservation is retried at another holder.
+func (h *history) reserveTwice(n uint32) {
+	job, isAllowed := h.newJob(), false
+	for range 2 {
+		i, p := h.decider()
+		h.logf("%d: reserve %d of %x", i, n, job)
+		isAllowed = do(h.t, p, h.now, Job{bucket.Reserve, job}, int64(n), h.hits, h.slot).Allowed || isAllowed
+	}
+	if cost := h.r.IntN(7); isAllowed {
+		h.end(Job{bucket.Settle, job}, int64(cost), h.hits, h.slot)
+		h.used += cost
+	}
+}
+
+// rollBack undoes a check that was just made.
+func (h *history) rollBack(n uint32) {
+	job := Job{[]bucket.Op{bucket.Once, bucket.Reserve}[h.r.IntN(2)], h.newJob()}
+	i, p := h.decider()
+	h.logf("%d: %v %d of %x", i, job.Op, n, job.ID)
+	if do(h.t, p, h.now, job, int64(n), h.hits).Allowed {
+		h.endAt(i, p, Job{bucket.Undo, job.ID}, int64(n), h.hits)
 	}
 }
 
@@ -239,7 +292,7 @@ func (h *history) move() {
 		h.logf("%d: merge %d", i, k)
 		h.merge(x.p, h.holders[k].p)
 		x.resets = max(x.resets, h.holders[k].resets)
-		if op == 5 {
+		if op == 5 && !h.meetsRelease050 {
 			return // the other holder goes on, and returns again
 		}
 		h.logf("%d steps down", k)
@@ -270,7 +323,8 @@ func (h *history) verify() {
 		}
 	}
 	used, slots := take(h.t, p, h.now, 0, h.hits).Current, take(h.t, p, h.now, 0, h.slot).Current
-	if !countsAbout(h.hits, used, uint64(h.used)) || slots != uint64(len(h.reservations)) {
+	isRight := countsAbout(h.hits, used, uint64(h.used)) || h.meetsRelease050 && used > uint64(h.used)
+	if !isRight || slots != uint64(len(h.reservations)) {
 		h.t.Fatalf("%s\nmerged into %d: %d hits and %d slots count, want %d and %d",
 			strings.Join(h.log, "\n"), order[0], used, slots, h.used, len(h.reservations))
 	}
@@ -279,11 +333,17 @@ func (h *history) verify() {
 	}
 }
 
-func TestMergesEqualOneCounter(t *testing.T) {
+func TestMergesEqualOneCounter(t *testing.T) { runHistories(t, 2000, false) }
+
+// An account that has passed through release 0.5.0 is incomplete. The merge of two holders may then
+// lose a refund, but must not repeat one.
+func TestMergesWithRelease050RefundNothingTwice(t *testing.T) { runHistories(t, 400, true) }
+
+func runHistories(t *testing.T, n int, meetsRelease050 bool) {
 	for _, l := range historyLimits {
 		t.Run(l.String(), func(t *testing.T) {
-			for seed := range seeds(2000) {
-				h := &history{t: t, r: rand.New(rand.NewPCG(uint64(seed), 84)), now: noon, epoch: 3}
+			for seed := range seeds(n) {
+				h := &history{t: t, r: rand.New(rand.NewPCG(uint64(seed), 7)), now: noon, epoch: 3, meetsRelease050: meetsRelease050}
 				h.hits, h.slot = scoped(l, "k"), scoped(concurrencyLimit(100, 2*time.Hour), "k")
 				h.holders = []*holder{{p: h.claim(openPartition(1))}}
 				h.begin(h.holders[0].p)

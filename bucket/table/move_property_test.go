@@ -145,3 +145,19 @@ func TestPlannedChangesChangeNoEnd(t *testing.T) {
 		})
 	}
 }
+
+// A receipt of another holder refunds its hits until the moment at which they expire, and no others after.
+func TestReceiptAfterAMoveAtTheEndOfItsWindow(t *testing.T) {
+	for _, l := range []bucket.Limit{sliding(10, time.Minute), sliding(200, time.Minute), withAlgorithm(sliding(10, time.Minute), bucket.FixedWindow, 0)} {
+		for _, after := range []bucket.Instant{minute - second/10, minute + 2*second} {
+			p, q, req := openPartition(10), openPartition(10), scoped(l, "k")
+			r := allowed(t, p, noon, 4, req).Receipt
+			q.Replace(prepare(t, q, noon+second, p.Snapshot(noon+second, true)))
+			q.SetState(Open, 2)
+			allowed(t, q, noon+after, 1, req)
+			if got := refund(t, q, noon+after, 4, r, req).Current; got != 1 {
+				t.Errorf("%v: %d hits count after a refund %d µs later, want 1", l, got, after)
+			}
+		}
+	}
+}

@@ -90,7 +90,8 @@ func (p *Partition) takeBack(now bucket.Instant, req *LimitRequest, o origin, hi
 // takeBackSliding refunds the hits at their origin. If there are too few, another refund has taken
 // them in place of its own, so it goes on with the oldest.
 func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o origin, hits uint64, parts []part, sh *shares) (expired uint64) {
-	if !o.isOldest() && o.at+req.ID.Window().Micros() <= now {
+	span := req.ID.Window().Micros()
+	if !o.isOldest() && o.likely+span <= now {
 		return hits
 	}
 	type candidate struct {
@@ -116,6 +117,9 @@ func (p *Partition) takeBackSliding(now bucket.Instant, req *LimitRequest, o ori
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.at, b.at) })
 	for _, isNear := range [...]bool{true, false} {
+		if !isNear && !o.isOldest() && o.at+span <= now {
+			return hits // they may have expired instead
+		}
 		for _, c := range candidates {
 			if c.isNear != isNear || hits == 0 {
 				continue

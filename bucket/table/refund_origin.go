@@ -9,6 +9,8 @@ type origin struct {
 	// at is the earliest instant, or -1 for the oldest hits.
 	at    bucket.Instant
 	slack bucket.Instant // how much later than `at` they may appear; 0: it is exact
+	// likely is their instant if the clocks agree. It decides whether they have left a sliding window.
+	likely bucket.Instant
 	// window is for fixed windows: the hits are in none that began later (entry.windowStart).
 	window bucket.Instant
 	// before is 0, or the instant after which the counter's hits are not to be refunded.
@@ -22,7 +24,7 @@ func (o origin) isExact() bool  { return o.slack == 0 }
 
 // originAt returns the origin of hits that were spent at this instant.
 func originAt(at bucket.Instant, req *LimitRequest) origin {
-	o := origin{at: at, window: at}
+	o := origin{at: at, likely: at, window: at}
 	if req.Limit.Algorithm == bucket.FixedWindow {
 		_, end := req.Bounds(at)
 		o.window = alignedWindowEnding(end, req)
@@ -74,7 +76,7 @@ func (p *Partition) originOfAux(e *entry, req *LimitRequest) origin {
 	at, transferred := p.auxWrittenAt(e)
 	o := originAt(at, req)
 	if transferred {
-		o.slack = 2 * maxTransferSkew
+		o.slack, o.likely = 2*maxTransferSkew, e.fixedStart()
 	}
 	left, isKnown := e.ticketWindowLeft()
 	switch algorithm := req.Limit.Algorithm; {

@@ -11,7 +11,7 @@ import (
 
 // A holder acknowledges a settlement before it has replicated it. If it crashes then, its replica
 // still has the job's slot and its reservation. So the node that sent the settlement remembers it for
-// a moment, and sends it again if the holder disappears.
+// a moment, and sends it again if the holder disappears. The same goes for a refund with an ID.
 
 const (
 	// keepRecent is how long a settlement is remembered at least. Replication takes 50 ms and a round
