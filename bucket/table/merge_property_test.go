@@ -130,7 +130,7 @@ func (h *history) end(job Job, hits int64, reqs ...LimitRequest) {
 
 func (h *history) endAt(i int, p *Partition, job Job, hits int64, reqs ...LimitRequest) {
 	var claimer *Partition
-	if h.meetsRelease050 && job.Op != bucket.Settle {
+	if h.meetsRelease050 {
 		do(h.t, p, h.now, job, hits, reqs...) // with that release, a retry at another holder may apply twice
 		return
 	}

@@ -140,8 +140,7 @@ func (p *Partition) refundTimed(now bucket.Instant, req *LimitRequest, gen *gene
 	}
 }
 
-// takeBackTokens refunds the tokens that are still missing because of the hits. The parts refill in
-// sequence (generation_sum.go), so only the last one is sure to be missing now, and it starts there.
+// takeBackTokens refunds the tokens that are still missing because of the hits.
 func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o origin, hits uint64, parts []part, sh *shares) (expired uint64) {
 	count, span := req.Limit.Count, uint64(req.ID.Window().Micros())
 	began := maxExpiry
@@ -157,19 +156,19 @@ func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o orig
 		back = back.min(tokenAmount{whole, frac})
 	}
 	expired = hits - back.rounded(span)
-	slices.SortStableFunc(parts, func(a, b part) int { return cmp.Compare(b.e.writtenAt(), a.e.writtenAt()) })
+	latest := orderForRefund(parts, back, count)
 	total := tokenAmount{}
 	for _, x := range parts {
 		total = total.plus(x.e.missingAtWrite(), span)
 	}
 	empties := back.min(total) == total
-	for i, x := range parts {
+	for _, x := range parts {
 		if back == (tokenAmount{}) {
 			break
 		}
 		missing := x.e.missingAtWrite()
 		taken, before := back.min(missing), back.rounded(span)
-		if i == 0 && taken == missing && !empties {
+		if x.gen == latest && taken == missing && !empties {
 			taken = taken.minus(tokenAmount{frac: 1}, span) // it has the latest history, so it must stay
 		}
 		back = back.minus(taken, span)
@@ -184,6 +183,19 @@ func (p *Partition) takeBackTokens(now bucket.Instant, req *LimitRequest, o orig
 		p.afterRefund(x.e)
 	}
 	return expired
+}
+
+// orderForRefund sorts the parts of a token bucket, the last one written first, and returns its
+// generation. They refill in sequence (generation_sum.go), so only its tokens are sure to be missing.
+// The preferred part stays first if it still lacked all the tokens at that last write.
+func orderForRefund(parts []part, back tokenAmount, count uint32) (latest *generation) {
+	newestFirst := func(a, b part) int { return cmp.Compare(b.e.writtenAt(), a.e.writtenAt()) }
+	last := slices.MinFunc(parts, newestFirst)
+	whole, frac := parts[0].e.tokenSpent(last.e.writtenAt(), count)
+	if back.min(tokenAmount{whole, frac}) != back {
+		slices.SortStableFunc(parts, newestFirst)
+	}
+	return last.gen
 }
 
 // putBack spends hits as of an earlier instant, and adds them to the shares. It spends none that would

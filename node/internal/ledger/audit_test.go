@@ -163,8 +163,6 @@ func (a *audit) costAfterResets(c *account, e *entry) span {
 			return exactly(0)
 		case e.sent < a.appliedBy(reset), a.mayRemoveLaterHits(reset, c.rule, e):
 			cost.low = 0
-		case a.mayRefundLaterHits(reset, c):
-			cost.low = 0
 		}
 	}
 	return cost

@@ -121,17 +121,10 @@ func (a *audit) counted(r *rule, e *entry) span {
 	if a.mayLoseEnd(r, e) || (a.meetsLoss(w) && !e.wasServed && !hasID) { // a refund without an ID is not retried
 		n = n.or(reserved)
 	}
-	switch {
-	case !a.meetsFailover(w):
-	case r.settles() && !a.mayLoseEnd(r, e):
-		n.high += max(n.high-reserved.high, 0) // a cost above the estimate may be charged on both sides
-	default:
+	if a.meetsFailover(w) && (!r.settles() || a.mayLoseEnd(r, e)) { // otherwise its settlement makes it count once
 		n.high = 2 * max(n.high, reserved.high)
 	}
 	if (e.wasUnavailable && a.mayLackHolder(a.admission(r, e))) || a.mayBeUnreplicated(w) || !a.wasServedAlive(e) {
-		n.low = 0
-	}
-	if a.mayLoseCharge(r, w) {
 		n.low = 0
 	}
 	if r.Count >= 1000 && !r.settles() {

@@ -11,22 +11,9 @@ func (a *audit) mayMissMember(w route) bool {
 	return a.movesHolders() && slices.ContainsFunc(a.Faults, func(f fault) bool { return w.overlaps(&f, checkTimeout) })
 }
 
-// mayLoseCharge reports whether a request under `reserve: false` may have ended on another side than it began.
-// The merge then loses its cost.
-func (a *audit) mayLoseCharge(r *rule, w route) bool { return r.NoReserve && a.meetsFailover(w) }
-
 // mayRemoveLaterHits reports whether a reset reached one of two sides. The merge then also removes the hits
 // that the other has admitted since.
 func (a *audit) mayRemoveLaterHits(reset event, r *rule, e *entry) bool {
 	w := route{node: reset.Node, holder: a.life(r, e).holder, overClient: true, from: reset.At.duration(), until: a.appliedBy(reset)}
 	return a.has(partition, deaf, stall) && a.meetsFailover(w) && a.meetsAnyFault(e.sent, e.sent)
-}
-
-// mayRefundLaterHits reports whether a request that ran during a reset has met a failover. Its settlement then
-// takes the refund of its estimate from the hits since the reset.
-func (a *audit) mayRefundLaterHits(reset event, c *account) bool {
-	return c.settles() && slices.ContainsFunc(c.entries, func(e *entry) bool {
-		w := a.life(c.rule, e)
-		return w.from <= a.appliedBy(reset) && reset.At.duration() <= w.until && a.meetsFailover(w)
-	})
 }
