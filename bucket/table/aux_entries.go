@@ -89,7 +89,7 @@ func (p *Partition) auxWrittenAt(e *entry) (at bucket.Instant, transferred bool)
 }
 
 // epochOfAux returns what auxEpoch stores for the current epoch. It is never 0.
-func (p *Partition) epochOfAux() uint64 { return p.epoch%auxEpochMask + 1 }
+func (p *Partition) epochOfAux() uint64 { return p.epoch&(auxEpochMask>>1) + 1 }
 
 func (e *entry) isTicket() bool {
 	return e.kind() == fixed && e.id.Window() == ticketWindow && e.param() == 0
@@ -202,13 +202,16 @@ func (p *Partition) writeTicket(now bucket.Instant, req *LimitRequest, job bucke
 	if amount > 0 {
 		p.ensurePending().addReserved(now, req.ID, amount)
 	}
-	added = p.writeJobAux(now, ticketID(job, req.ID), ticketWindow, amount)
-	if familyOf(req.Limit.Algorithm) != fixedFamily {
-		return added
+	var left uint64 // see ticketWindowLeft
+	if familyOf(req.Limit.Algorithm) == fixedFamily {
+		if e := p.own.find(req.ID, fixedFamily); e != nil && now < e.fixedEnd() {
+			left = uint64(e.fixedEnd()-now)/1000 + 1
+		}
 	}
-	counter, ticket := p.own.find(req.ID, fixedFamily), p.own.find(ticketID(job, req.ID), fixedFamily)
-	if counter != nil && ticket != nil && now < counter.fixedEnd() {
-		ticket.data[auxEpoch] |= (uint64(counter.fixedEnd()-now)/1000 + 1) << auxEpochBits
+	ticket, added := p.writeAux(now, ticketID(job, req.ID), ticketWindow, amount)
+	ticket.data[auxEpoch] |= left << auxEpochBits
+	if added {
+		p.limitJobEntries(now)
 	}
 	return added
 }
@@ -249,9 +252,11 @@ func (p *Partition) writeAuxEntries(now bucket.Instant, reqs []LimitRequest, evs
 
 // writeJobRecord records the state of a job. Capacity for one entry must be reserved.
 func (p *Partition) writeJobRecord(now bucket.Instant, job bucket.JobID, value uint64) {
-	if !p.writeJobAux(now, jobRecordID(job), jobRecordWindow, value) {
+	if _, added := p.writeAux(now, jobRecordID(job), jobRecordWindow, value); !added {
 		p.table.release(1)
+		return
 	}
+	p.limitJobEntries(now)
 }
 
 // maxJobEntries is the size of a partition above which new job records and tickets evict old ones.
@@ -259,13 +264,11 @@ func (p *Partition) writeJobRecord(now bucket.Instant, job bucket.JobID, value u
 // the jobs of one busy key would evict the counters of other keys in its partition.
 const maxJobEntries = MaxPartitionEntries / 2
 
-// writeJobAux is writeAux for job records and tickets. It enforces maxJobEntries.
-func (p *Partition) writeJobAux(now bucket.Instant, id ID, lasts bucket.Window, value uint64) (added bool) {
-	_, added = p.writeAux(now, id, lasts, value)
-	if added && p.entryCount() > maxJobEntries {
+// limitJobEntries enforces maxJobEntries after an entry was added.
+func (p *Partition) limitJobEntries(now bucket.Instant) {
+	if p.entryCount() > maxJobEntries {
 		p.evictJobAux(now)
 	}
-	return added
 }
 
 // isJobAux reports whether the entry is a job record, a ticket or an end record. The window alone is

@@ -209,9 +209,7 @@ func (p *Partition) post(now bucket.Instant, template note, req *LimitRequest, s
 func (p *Partition) open(now bucket.Instant, n note, req *LimitRequest, sh *shares) {
 	sh.of(&p.own)
 	p.post(now, n, req, sh)
-	if p.entryCount() > maxJobEntries {
-		p.evictJobAux(now)
-	}
+	p.limitJobEntries(now)
 }
 
 // maxJobReuses bounds the search for the key of a refund whose job ID was used before.

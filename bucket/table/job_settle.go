@@ -89,19 +89,22 @@ func (gs *generationSet) countedAt(now bucket.Instant, job bucket.JobID) bucket.
 // After a failover or a network partition, several generations may have a ticket, each with its own
 // hits. They belong to the same job, so the first one pays its cost and the others are refunded.
 func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job bucket.JobID, cost int64) (more uint64, found bool) {
+	if len(p.others) == 0 && !p.table.ExpectsMerges() {
+		e := p.own.find(ticketID(job, req.ID), fixedFamily)
+		if e == nil || !e.auxActive(now) {
+			return 0, false
+		}
+		if at, transferred := p.auxWrittenAt(e); !transferred {
+			return p.settleOwnTicket(now, at, req, e, cost), true
+		}
+	}
 	var sh shares
 	p.eachAux(now, ticketID(job, req.ID), func(gen *generation, e *entry) {
 		reserved, isVoid, o := e.data[fixedHits], e.data[ticketVoid] != 0, p.originOfAux(e, req)
-		p.dropEntry(now, gen, e)
-		p.pending.removeReserved(o.at, req.ID, reserved)
-		p.endTenantReservation(req, reserved)
+		p.dropTicket(now, o.at, req, gen, e)
 		unused := reserved
-		switch {
-		case found:
-		case cost == bucket.AsReserved:
-			unused = 0
-		default:
-			unused, more = subSat(reserved, uint64(cost)), subSat(uint64(cost), reserved)
+		if !found {
+			unused, more = differenceTo(reserved, cost)
 		}
 		found = true
 		s := sh.of(gen)
@@ -112,7 +115,7 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 		}
 		p.refundTenant(now, o.at, req, unused)
 		if gen == &p.own && p.isPlain(req, o) {
-			p.refundOwn(now, req, o, unused)
+			p.refundOwn(now, req, o.at, unused)
 			s.hits -= int64(unused)
 			return
 		}
@@ -124,6 +127,35 @@ func (p *Partition) settleTicket(now bucket.Instant, req *LimitRequest, job buck
 		p.recordSettlement(now, req, job, cost, &sh)
 	}
 	return more, found
+}
+
+// settleOwnTicket is settleTicket for the usual case, which needs no account: the only ticket was
+// written under this hold, at the given instant.
+func (p *Partition) settleOwnTicket(now, at bucket.Instant, req *LimitRequest, ticket *entry, cost int64) (more uint64) {
+	unused, more := differenceTo(ticket.data[fixedHits], cost)
+	isVoid := ticket.data[ticketVoid] != 0
+	p.dropTicket(now, at, req, &p.own, ticket)
+	if !isVoid && unused > 0 {
+		p.refundTenant(now, at, req, unused)
+		p.refundOwn(now, req, at, unused)
+	}
+	return more
+}
+
+// differenceTo compares a reservation with its cost.
+func differenceTo(reserved uint64, cost int64) (unused, more uint64) {
+	if cost == bucket.AsReserved {
+		return 0, 0
+	}
+	return subSat(reserved, uint64(cost)), subSat(uint64(cost), reserved)
+}
+
+// dropTicket ends the reservation that was made at the given instant. It refunds nothing.
+func (p *Partition) dropTicket(now, at bucket.Instant, req *LimitRequest, gen *generation, ticket *entry) {
+	reserved := ticket.data[fixedHits]
+	p.dropEntry(now, gen, ticket)
+	p.pending.removeReserved(at, req.ID, reserved)
+	p.endTenantReservation(req, reserved)
 }
 
 // recordSettlement opens the account of a job's cost under one limit.

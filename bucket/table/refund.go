@@ -109,7 +109,7 @@ func (p *Partition) reset(now bucket.Instant, req *LimitRequest) {
 func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, hits uint64, job bucket.JobID) {
 	mayRepeat := job != 0 && !req.ID.short() // no other holder has the hits of a short window
 	if !mayRepeat && p.isPlain(req, o) {
-		p.refundOwn(now, req, o, hits)
+		p.refundOwn(now, req, o.at, hits)
 		return
 	}
 	until := p.countsUntil(now, req, o)

@@ -51,9 +51,9 @@ func (p *Partition) isPlain(req *LimitRequest, o origin) bool {
 }
 
 // refundOwn refunds hits from the own entry of a plain counter.
-func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, o origin, hits uint64) {
+func (p *Partition) refundOwn(now bucket.Instant, req *LimitRequest, at bucket.Instant, hits uint64) {
 	if e := p.own.find(req.ID, familyOf(req.Limit.Algorithm)); e != nil {
-		p.refundEntry(now, o.at, req, hits, &p.own, e)
+		p.refundEntry(now, at, req, hits, &p.own, e)
 	}
 }
 
