@@ -55,6 +55,8 @@ type Check struct {
 	Headroom any `json:"headroom,omitempty"`
 	// Turn keeps a place in the queue of the key, for a client that waits by itself.
 	Turn *Turn `json:"turn,omitempty"`
+	// Record, if false, keeps the check out of usage reports, webhooks and other regions.
+	Record *bool `json:"record,omitempty"`
 	// Receipt is true to request a receipt, or the receipt of the hits to refund.
 	Receipt any `json:"receipt,omitempty"`
 

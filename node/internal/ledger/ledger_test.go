@@ -35,13 +35,6 @@ const (
 // raceDetector is set if the tests run under the race detector.
 var raceDetector bool
 
-// skipUnderRace is for a test that reaches little concurrent code that the others do not.
-func skipUnderRace(t *testing.T) {
-	if raceDetector {
-		t.Skip("too slow under the race detector")
-	}
-}
-
 // run plays a scenario, and returns what the audit finds.
 func run(t *testing.T, s *scenario) (findings []string) {
 	bubble.Test(t, func(t *testing.T) {
@@ -145,12 +138,13 @@ func TestRandomScenarios(t *testing.T) {
 }
 
 func TestRandomScenariosWithFaults(t *testing.T) {
-	for _, class := range faultClasses {
+	classes := faultClasses
+	if raceDetector {
+		classes = []faultClass{partition, crash}
+	}
+	for _, class := range classes {
 		for seed := *firstSeed; seed < *firstSeed+uint64(*faultSeeds); seed++ {
 			t.Run(fmt.Sprint(class, "/seed=", seed), func(t *testing.T) {
-				if class != partition && class != crash {
-					skipUnderRace(t)
-				}
 				t.Parallel()
 				runRandom(t, generateWithFaults(seed, class), fmt.Sprint(class, "-", seed))
 			})

@@ -68,11 +68,11 @@ var regionFaults = []regionFault{
 
 func TestRegions(t *testing.T) {
 	for i, f := range regionFaults {
+		if raceDetector && !f.isPrompt {
+			continue
+		}
 		for seed := *firstSeed; seed < *firstSeed+uint64(*regionSeeds); seed++ {
 			t.Run(fmt.Sprint(f.name, "/seed=", seed), func(t *testing.T) {
-				if !f.isPrompt {
-					skipUnderRace(t)
-				}
 				t.Parallel()
 				bubble.Test(t, func(t *testing.T) { runRegions(t, &f, rand.New(rand.NewPCG(seed, uint64(100+i)))) })
 			})
