@@ -145,6 +145,9 @@ func TestEncode(t *testing.T) {
 	}
 	turn := &wire.Turn{ID: "000000000000beef", WaitedMS: 2000, WaitMS: 300_000}
 	want = append(want, check{Key: "k", Limits: []string{"9/1s"}, Tenant: "acme", Weight: 1, Headroom: "12.5%", Turn: turn})
+	limits, _ := c.limitCache.LimitsOf([]string{"9/1s"})
+	k.addCheck(c, []byte("k"), limits, 1, 0, false, jobOf{isUnrecorded: true})
+	want = append(want, check{Key: "k", Limits: []string{"9/1s"}, Record: new(false)})
 	l := stream{c: c, inFlight: []*call{k}}
 	node := newNode(c, "host:7070")
 	request := l.writeRequest(node, 200*time.Millisecond)
