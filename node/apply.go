@@ -82,7 +82,7 @@ func (lp *loop) startHolding(e hold.StartHolding) {
 		}
 	}
 	isClaim := e.Handoff == nil && e.Reason != hold.ReasonInitial
-	if isClaim || e.Handoff != nil && e.Handoff.ClaimedAgo > 0 {
+	if isClaim || (e.Handoff != nil && e.Handoff.ClaimedAgo > 0) {
 		lp.expectMerges() // the holder from which it was claimed may return
 	}
 	lp.rejoin.caughtUp[e.Partition].Store(false)

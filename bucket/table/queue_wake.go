@@ -90,7 +90,8 @@ func (p *Partition) peekFor(now bucket.Instant, q *queue, w *place, event *Limit
 	*req = LimitRequest{ID: event.ID, Limit: q.limit, Calendar: event.Calendar, Tenant: w.tenant, Waiter: Waiter{ID: w.id, Left: 1}}
 	p.evaluate(now, req, 0, ev)
 	room = subSat(uint64(req.Limit.Most()), ev.used)
-	if ev.fits = uint64(w.amount) <= room; ev.fits {
+	ev.fits = uint64(w.amount) <= room
+	if ev.fits {
 		p.takeTurn(now, req, ev, bucket.Ask, 0)
 	}
 	return ev.fits, room

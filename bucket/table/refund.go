@@ -120,7 +120,7 @@ func (p *Partition) refundHits(now bucket.Instant, req *LimitRequest, o origin, 
 		hits = taken // no other holder has the rest
 	}
 	isNeeded := sh.hasOtherThan(&p.own) || taken < hits
-	if hits == 0 || until <= now || !isNeeded && !mayRepeat {
+	if hits == 0 || until <= now || (!isNeeded && !mayRepeat) {
 		return
 	}
 	n := newNote(now, until, p.refundKey(now, req, job), end{kind: endRefund, hits: uint32(min(hits, bucket.MaxHits))}, req, o)

@@ -279,7 +279,8 @@ func (c *Call) verdict() lifetime.Ending {
 // offer asks the integration to keep the client waiting.
 func (c *Call) offer() (isAccepted bool) {
 	p, hasBody := &c.life.place, c.Request.Stream != nil
-	if p.gone = c.OnWait(); p.gone == nil {
+	p.gone = c.OnWait()
+	if p.gone == nil {
 		return false
 	}
 	p.open(0)

@@ -84,7 +84,8 @@ func (c *Call) countRunning() {
 		return // it has no usage
 	}
 	o, r := &c.outcome, &c.round
-	if o.runsAt = r.keeperOf(c.life.driver); o.runsAt == nil {
+	o.runsAt = r.keeperOf(c.life.driver)
+	if o.runsAt == nil {
 		return
 	}
 	o.runsAt.Running(1)
@@ -101,7 +102,8 @@ func (c *Call) settleStatus() (isFinal bool) {
 		return true
 	}
 	o := &c.outcome
-	if o.isRevised = c.Work.Revise(&o.response, c.round.Decisions); o.isRevised {
+	o.isRevised = c.Work.Revise(&o.response, c.round.Decisions)
+	if o.isRevised {
 		c.renderHeaders()
 	}
 	c.settle(c.Work.Respond(&o.response))
