@@ -17,16 +17,10 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
-// A backendConn is an HTTP/1.1 connection to a backend. It carries one short request at a time, on
-// that request's goroutine. http.Transport needs two more goroutines per connection and more CPU:
-// compare `reverseproxy` with `stint-proxy`, which also applies limits, in `go run ./bench doors`.
-//
-// These are the only HTTP/1.1 connections that the proxy reuses, because it can check them for
-// leftover data. A backend may send a body where HTTP allows none, send extra bytes, or leave a
-// request body unread. The next request would then get a wrong response, possibly another client's.
-// So after an exchange in which this can happen, the connection is pinned to its client connection.
-// It is also quarantined before another client gets it, and after a response without a body, so
-// that any stray bytes arrive first.
+// A backendConn is an HTTP/1.1 connection to a backend. It carries one request at a time, on that
+// request's goroutine. Only a long body needs a second one. http.Transport has two goroutines for each
+// connection and takes more CPU: compare `reverseproxy` with `stint-proxy`, which also applies limits, in
+// `go run ./bench integrations`. It also cannot keep a connection for one client; see leftovers.go.
 type backendConn struct {
 	net.Conn
 	raw  net.Conn // below TLS
@@ -40,42 +34,40 @@ type backendConn struct {
 	head         *responseHead // of the response whose headers are awaited, or nil
 	headerBudget int           // the header bytes still allowed; -1 while the body is read
 	began        bool          // the response to the current request has started
-	client       *conn         // the client that used it last
-	pinned       bool          // only that client may use it
-	empty        bool          // its last response had no body
-	since        time.Time     // when it became idle; zero for a new connection
+	detectsDeath bool          // see detectDeadHost
+
+	last          exchange
+	client        *conn     // the client that used it last
+	isPinned      bool      // only that client may use it
+	isQuarantined bool      // even that client must wait for quarantineTime
+	since         time.Time // when it became idle; zero for a new connection
 }
 
-// A connPool holds the idle connections to one backend.
-type connPool struct {
-	dial  func(context.Context) (net.Conn, error)
-	alive func() bool // reports whether the backend was seen just now
-
-	mu     sync.Mutex     // protects the following fields
-	idle   []*backendConn // the most recently used is last
-	closed bool
+// An exchange is what a request and its response say about leftovers on their connection.
+type exchange struct {
+	kind             exchangeKind
+	forbidsBody      bool // of the response
+	looksLikeRequest bool // of the request's body
 }
 
 const (
-	// shortBody is the largest body that is sent over a backendConn.
+	// shortBody is the largest body that is buffered, and written before the response is read.
 	shortBody = 8 << 10
-	// quarantineTime is how long a connection stays idle before another client may use it.
-	quarantineTime = 250 * time.Millisecond
-	// maxIdleForUnsafe is the longest idle time of a connection that is reused for a non-idempotent
-	// request.
-	maxIdleForUnsafe = time.Second
+	// bufferedByBackend is a body that fits into the receive buffer of a backend that is not reading.
+	bufferedByBackend = 32 << 10
 )
 
 var errHeaderTooLarge = errors.New("the response headers are too large")
 
-// isShort reports whether a request can use a backendConn, which writes the whole request before it
-// reads the response.
+// isShort reports whether a request can be written in full before its response is read.
 func isShort(r *http.Request) bool {
-	smallBody := r.ContentLength >= 0 && r.ContentLength <= shortBody && (r.ContentLength > 0) == (r.Body != nil)
-	return smallBody && len(r.Trailer) == 0 && r.Header["Upgrade"] == nil && r.Header["Expect"] == nil
+	if r.Body == nil {
+		return true
+	}
+	return r.ContentLength > 0 && r.ContentLength <= shortBody && len(r.Trailer) == 0 && r.Header["Expect"] == nil
 }
 
-// roundTrip sends a short request. wait is the timeout for the response headers.
+// roundTrip sends a request. wait is the timeout for the response headers.
 func (s *connPool) roundTrip(r *http.Request, head *responseHead, wait time.Duration) (*http.Response, error) {
 	l, err := s.get(r)
 	if err != nil {
@@ -88,7 +80,8 @@ func (s *connPool) roundTrip(r *http.Request, head *responseHead, wait time.Dura
 		return resp, nil
 	}
 	_ = l.Close()
-	if !l.since.IsZero() && !l.began && r.Context().Err() == nil && !isResponseTimeout(err) {
+	isClientsFault := r.Context().Err() != nil || errors.As(err, new(*readError))
+	if !l.since.IsZero() && !l.began && !isClientsFault && !isResponseTimeout(err) {
 		s.closeIdle(0) // the others may be dead, too
 		return nil, lostError{err}
 	}
@@ -97,33 +90,89 @@ func (s *connPool) roundTrip(r *http.Request, head *responseHead, wait time.Dura
 
 func (l *backendConn) roundTrip(r *http.Request, wait time.Duration) (*http.Response, error) {
 	ctx := r.Context()
-	l.headerBudget, l.began = maxResponseHeader, false
-	if err := l.SetDeadline(time.Now().Add(wait)); err != nil {
+	l.headerBudget, l.began, l.last = maxResponseHeader, false, exchange{}
+	long, isLong := r.Body.(*trackedBody)
+	deadline := time.Now().Add(wait)
+	if isLong {
+		deadline = time.Time{} // the uploader has a timer
+	}
+	if err := l.SetDeadline(deadline); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = l.SetDeadline(longAgo) })
-	sent := l.write(r)
-	resp, err := l.read(r) // even after a write error: the backend may have responded early
+	stop := context.AfterFunc(ctx, l.interrupt)
+	var upload *uploader
+	var sent error
+	if isLong {
+		upload = l.startUpload(r, long, wait)
+	} else {
+		sent = l.write(r)
+	}
+	resp, err := l.read(r, upload) // even after a write error: the backend may have responded early
+	if isLong {
+		err = upload.responded(resp, err)
+	}
 	if err != nil {
 		stop()
 		return nil, errors.Join(err, sent)
 	}
 	whole := resp.ContentLength >= 0 && resp.ContentLength <= int64(l.in.Buffered())
-	if !whole { // the rest may take any time
+	isUpgraded := resp.StatusCode == http.StatusSwitchingProtocols
+	if !isLong && (!whole || isUpgraded) { // the rest may take any time
 		_ = l.SetDeadline(time.Time{})
 		if ctx.Err() != nil {
-			_ = l.SetDeadline(longAgo)
+			l.interrupt()
 		}
 	}
-	l.empty = r.Method == http.MethodHead || resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified
-	l.pinned = l.pinned || l.empty || r.Body != nil
-	// A backend that rejects a request may not have read its body.
-	last := sent != nil || resp.Close || resp.StatusCode < 200 || (r.Body != nil && resp.StatusCode >= 400)
+	if isUpgraded {
+		stop()
+		resp.Body = l.upgraded()
+		return resp, nil
+	}
+	l.last.kind, l.last.forbidsBody = kindOf(r, resp.StatusCode), forbidsBody(r, resp.StatusCode)
 	resp.Body = &pooledBody{
-		ReadCloser: resp.Body, backendConn: l, stop: stop, last: last,
+		ReadCloser: resp.Body, backendConn: l, stop: stop, upload: upload,
+		last:        sent != nil || resp.Close || resp.StatusCode < 200 || r.Header["Upgrade"] != nil,
 		isOpenEnded: resp.ContentLength < 0, ended: resp.Body == http.NoBody,
 	}
 	return resp, nil
+}
+
+// interrupt makes all reads and writes fail.
+func (l *backendConn) interrupt() { _ = l.SetDeadline(longAgo) }
+
+// detectDeadHost sets whether the connection fails after deadConnTimeout without an acknowledgment. The
+// kernel then also gives up on a backend that is merely too slow to read.
+func (l *backendConn) detectDeadHost(isWanted bool) {
+	tcp, isTCP := l.raw.(*net.TCPConn)
+	if !isTCP || l.detectsDeath == isWanted {
+		return
+	}
+	l.detectsDeath = isWanted
+	if isWanted {
+		giveUpAfter(tcp, deadConnTimeout)
+	} else {
+		giveUpAfter(tcp, 0)
+	}
+}
+
+// CloseWrite closes the sending half.
+func (l *backendConn) CloseWrite() error { return closeWrite(l.Conn) }
+
+func closeWrite(c io.Writer) error {
+	if half, ok := c.(halfWriter); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+// upgraded returns the connection after a 101 response, and gives up its buffer.
+func (l *backendConn) upgraded() io.ReadCloser {
+	l.early, _ = l.in.Peek(l.in.Buffered())
+	l.early = slices.Clone(l.early)
+	l.in.Reset(nil)
+	responseReaders.Put(l.in)
+	l.in = nil
+	return l
 }
 
 // requestWriters has the buffers for requests, which a connection needs only for a moment.
@@ -134,14 +183,22 @@ func (l *backendConn) write(r *http.Request) error {
 	defer requestWriters.Put(out)
 	out.Reset(l.Conn)
 	defer out.Reset(nil)
+	if body, isBuffered := r.Body.(*bufferedBody); isBuffered {
+		var scanner bodyScanner
+		scanner.scan(body.all)
+		l.last.looksLikeRequest = scanner.looksLikeRequest()
+		own := *r
+		own.Body = io.NopCloser(&body.Reader) // net/http would flush the headers before a type that it does not know
+		r = &own
+	}
 	if err := r.Write(out); err != nil {
 		return err
 	}
 	return out.Flush()
 }
 
-// read reads the final response's headers, and forwards any 1xx responses before it.
-func (l *backendConn) read(r *http.Request) (*http.Response, error) {
+// read reads the final response's headers, and forwards any 1xx responses before it. upload may be nil.
+func (l *backendConn) read(r *http.Request, upload *uploader) (*http.Response, error) {
 	for {
 		resp, err := http.ReadResponse(l.in, r)
 		switch {
@@ -156,6 +213,9 @@ func (l *backendConn) read(r *http.Request) (*http.Response, error) {
 				return nil, err
 			}
 			l.headerBudget = maxResponseHeader
+		}
+		if resp.StatusCode == http.StatusContinue && upload != nil {
+			upload.proceed()
 		}
 	}
 }
@@ -209,16 +269,20 @@ func (l *backendConn) Read(b []byte) (int, error) {
 
 // isQuiet reports whether the connection is open, and has nothing to read.
 func (l *backendConn) isQuiet() bool {
-	if !socket.Quiet(l.raw) {
-		return false
-	}
-	secure, ok := l.Conn.(*tls.Conn)
-	if !ok {
+	isEmpty := socket.Quiet(l.raw)
+	if _, isSecure := l.Conn.(*tls.Conn); isEmpty && !isSecure {
 		return true
 	}
-	_ = secure.SetReadDeadline(longAgo)
-	_, err := secure.Read(make([]byte, 1)) // the TLS layer may have buffered data
-	return socket.IsTimeout(err)
+	deadline := longAgo // the TLS layer may have buffered data
+	if !isEmpty {
+		deadline = time.Now().Add(time.Millisecond) // it has data or has ended
+	}
+	_ = l.SetReadDeadline(deadline)
+	n, err := l.Conn.Read(make([]byte, 1))
+	if n > 0 {
+		l.from.foundLeftovers()
+	}
+	return isEmpty && socket.IsTimeout(err)
 }
 
 // A pooledBody is a response body that returns its connection to the pool when it is closed, if
@@ -227,6 +291,7 @@ type pooledBody struct {
 	io.ReadCloser
 	backendConn *backendConn
 	stop        func() bool // stops watching the context; false if the request was canceled
+	upload      *uploader   // nil unless the request has a long body
 	last        bool        // the connection must not be reused
 	isOpenEnded bool        // it has no length
 	isFlowing   bool        // the last read filled its buffer, which suggests that more has arrived
@@ -255,97 +320,18 @@ func (b *pooledBody) Close() error {
 		return nil
 	}
 	b.done = true
-	if b.stop() && b.ended && !b.last && b.backendConn.in.Buffered() == 0 {
-		b.backendConn.from.put(b.backendConn)
-		return nil
-	}
-	return b.backendConn.Close()
-}
-
-// get returns an idle connection without leftover data, or dials a new one.
-func (s *connPool) get(r *http.Request) (*backendConn, error) {
-	client, _ := r.Context().Value(connKey{}).(*conn)
-	maxIdle := maxIdleTime
-	if !isIdempotent(r.Method) {
-		maxIdle = maxIdleForUnsafe
-		if !s.alive() {
-			maxIdle = 0 // a successful dial proves that the backend is alive
-		}
-	}
-	for l := s.take(client, maxIdle); l != nil; l = s.take(client, maxIdle) {
-		if l.isQuiet() {
-			return l, nil
-		}
-		_ = l.Close()
-	}
-	c, err := s.dial(r.Context())
-	if err != nil {
-		return nil, err
-	}
-	l := &backendConn{Conn: socket.Direct(c), raw: c, from: s, client: client}
-	if secure, ok := c.(*tls.Conn); ok {
-		l.raw = secure.NetConn()
-	}
-	l.in = responseReaders.Get().(*bufio.Reader)
-	l.in.Reset(l)
-	return l, nil
-}
-
-// take removes the most recently used connection that the client may use. LIFO order lets surplus
-// connections expire.
-func (s *connPool) take(client *conn, maxIdle time.Duration) *backendConn {
-	now := time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := len(s.idle) - 1; i >= 0; i-- {
-		l := s.idle[i]
-		idle, same := now.Sub(l.since), l.client == client
-		if idle >= maxIdle {
-			break
-		}
-		if (same || !l.pinned) && ((same && !l.empty) || idle >= quarantineTime) {
-			s.idle = slices.Delete(s.idle, i, i+1)
-			l.client = client
-			return l
-		}
+	l := b.backendConn
+	isSent := b.upload == nil || b.upload.finish()
+	switch isCanceled := !b.stop(); {
+	case isCanceled || !b.ended || !isSent:
+		return l.Close()
+	case b.last:
+		l.from.discard(l)
+	case l.in.Buffered() > 0:
+		l.from.foundLeftovers()
+		l.from.discard(l)
+	default:
+		l.from.put(l)
 	}
 	return nil
-}
-
-// put returns a connection to the pool.
-func (s *connPool) put(l *backendConn) {
-	if tcp, ok := l.raw.(*net.TCPConn); ok && l.since.IsZero() {
-		giveUpAfter(tcp, deadConnTimeout)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	useless := false
-	if l.pinned && l.client != nil {
-		l.client.hasPinnedConns.Store(true)
-		useless = l.client.closed.Load()
-	}
-	if s.closed || useless || len(s.idle) >= maxIdleConns {
-		_ = l.Close()
-		return
-	}
-	l.since = time.Now()
-	s.idle = append(s.idle, l)
-}
-
-// closeIdle closes the connections that have been idle for at least long, before the backend does.
-func (s *connPool) closeIdle(long time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	old := 0
-	for ; old < len(s.idle) && time.Since(s.idle[old].since) >= long; old++ {
-		_ = s.idle[old].Close()
-	}
-	s.idle = slices.Delete(s.idle, 0, old)
-}
-
-func (s *connPool) close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.closeIdle(0)
 }

@@ -284,7 +284,8 @@ func TestNoTypeIsGuessed(t *testing.T) {
 	}
 }
 
-// An HTTP/2 connection that dies silently is replaced, and its requests are retried if that is safe.
+// An HTTP/2 connection that stays silent is replaced. Its requests are not retried, because the backend
+// may only be slow.
 func TestSilentConnection(t *testing.T) {
 	sockettest.Simulate(t, func(t *testing.T) {
 		backend := newTLSBackend(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) })
@@ -313,11 +314,10 @@ func TestSilentConnection(t *testing.T) {
 				go carry(out, in)
 			}
 		}()
-		s := start(t, Config{Backends: []string{"https://" + l.Addr().String()}, BackendCA: caFileOf(t, backend)}, plenty)
-		for range 2 {
-			begun := time.Now()
-			if a, body := s.send(t, "GET /", nil); a.StatusCode != 200 || body != "HTTP/2.0" || time.Since(begun) > pingInterval+pingTimeout+2*time.Second {
-				t.Errorf("got %v %s after %v, want 200 over HTTP/2 soon after the ping timeout", a, body, time.Since(begun))
+		s := start(t, Config{Backends: []string{"https://" + l.Addr().String()}, BackendCA: caFileOf(t, backend), AnswerTimeout: 10 * time.Second}, plenty)
+		for i, want := range []int{200, 504, 504, 200} {
+			if a, body := s.send(t, "GET /", nil); a.StatusCode != want {
+				t.Errorf("request %d: got %v %s, want %d", i, a, body, want)
 			}
 			dead.Store(1)
 		}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+	"golang.org/x/time/rate"
 
 	"github.com/stint-limiter/stint/transport/budget"
 )
@@ -43,7 +44,6 @@ type balancer struct {
 	http2           *http.Transport
 	grpc            *http.Transport // like http2, but without pings
 	downloads       *http.Transport // like http2, but with downloadWindow
-	http1           *http.Transport // HTTP/1.1 with a new connection for each request
 	checks          sync.WaitGroup
 	ctx             context.Context // ends the health checks
 	cancel          context.CancelFunc
@@ -61,10 +61,13 @@ const (
 	// deadConnTimeout is how long sent data may stay unacknowledged before an HTTP/1.1 connection
 	// fails.
 	deadConnTimeout = 2 * time.Second
-	// pingInterval is how long an HTTP/2 connection may be silent before a ping is sent.
-	// pingTimeout is how long the reply may take, which allows for a busy backend.
+	// probeInterval is how often TCP probes a silent HTTP/2 connection. After probesToDeath of these
+	// intervals without a sign of the remote host, the connection fails.
+	probeInterval = time.Second
+	probesToDeath = 3
+	// pingInterval is how long an HTTP/2 connection may be silent before a ping is sent. The reply may
+	// take Config.AnswerTimeout, like any other.
 	pingInterval = time.Second
-	pingTimeout  = 3 * time.Second
 	// livenessWindow is how long a backend counts as alive after a response or a new connection.
 	// After that, the proxy opens a new connection before it sends a non-idempotent request.
 	livenessWindow = 50 * time.Millisecond
@@ -80,28 +83,21 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 		b.dialer.dial = (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext
 	}
 	b.dialer.freeDescriptor = b.freeDescriptor
-	b.http1 = &http.Transport{
-		DialContext:    meterHeads(b.dialer.connect),
-		DialTLSContext: meterHeads(b.dialer.connectHTTP1),
-		// Connections are not reused; see backendConn. DisableKeepAlives would send Connection:
-		// close, and the backend might then abort an upload together with its response.
-		MaxIdleConnsPerHost:    -1,
-		ExpectContinueTimeout:  time.Second,
+	b.http2 = &http.Transport{
+		DialContext:            b.dialer.connectCleartextHTTP2,
+		DialTLSContext:         b.dialer.connectHTTP2,
+		IdleConnTimeout:        maxIdleTime,
+		ExpectContinueTimeout:  continueTimeout,
 		MaxResponseHeaderBytes: maxResponseHeader,
 		DisableCompression:     true, // forward the client's Accept-Encoding unchanged
 	}
-	b.http2 = b.http1.Clone()
-	b.http2.DialTLSContext = b.dialer.connectHTTP2
-	b.http2.MaxIdleConnsPerHost, b.http2.IdleConnTimeout = 0, maxIdleTime
 	b.http2.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: backendWindow, MaxReadFrameSize: http2FrameSize}
 	b.http2.Protocols = new(http.Protocols)
 	b.http2.Protocols.SetHTTP2(true)
 	b.http2.Protocols.SetUnencryptedHTTP2(true) // for gRPC
-	b.http2.DialContext = b.dialer.connectCleartextHTTP2
-	// gRPC servers close a connection after three pings on a silent stream, so only TCP keep-alive
-	// detects a dead peer there.
+	// gRPC servers close a connection after three pings on a silent stream, so they get none.
 	b.grpc = b.http2.Clone()
-	b.http2.HTTP2.SendPingTimeout, b.http2.HTTP2.PingTimeout = pingInterval, pingTimeout
+	b.http2.HTTP2.SendPingTimeout, b.http2.HTTP2.PingTimeout = pingInterval, c.AnswerTimeout
 	b.downloads = b.http2.Clone()
 	b.downloads.HTTP2.MaxReceiveBufferPerStream = downloadWindow
 	for i, address := range c.Backends {
@@ -115,7 +111,8 @@ func newBalancer(c *Config, log *slog.Logger) *balancer {
 		x.connPool.dial = func(ctx context.Context) (net.Conn, error) {
 			return b.dialer.connectTo(ctx, x, "http/1.1")
 		}
-		x.connPool.alive = x.isAlive
+		x.connPool.alive, x.connPool.log = x.isAlive, log.With("backend", x.name)
+		x.connPool.closes = rate.NewLimiter(orderlyCloses, orderlyCloses)
 		b.backends = append(b.backends, x)
 	}
 	if c.BackendCA != "" {
@@ -213,7 +210,6 @@ func (b *balancer) try(to *backend, r *http.Request, head *responseHead) (*http.
 		_ = resp.Body.Close()
 		err = fmt.Errorf("the backend responded with the invalid status %q", resp.Status)
 	}
-	// httputil.ReverseProxy would reject this response, but leak its body.
 	if err == nil && resp.StatusCode == http.StatusSwitchingProtocols && !upgradeMatches(r.Header, resp.Header) {
 		_ = resp.Body.Close()
 		err = errors.New("the backend switched to a protocol that the client did not request")
@@ -259,6 +255,9 @@ func (b *balancer) send(to *backend, r *http.Request, head *responseHead) (*http
 			}
 		}
 		resp, err := b.sendVia(b.http2For(r), r)
+		if isPingTimeout(err) { // the backend may still be working on the request
+			err = fmt.Errorf("%w: %w", err, os.ErrDeadlineExceeded)
+		}
 		if err != nil && !notConnected(err) && !isResponseTimeout(err) {
 			err = lostError{err} // the likely cause; net/http does not say
 		}
@@ -267,18 +266,16 @@ func (b *balancer) send(to *backend, r *http.Request, head *responseHead) (*http
 		}
 		to.http1.Store(true)
 	}
-	if isShort(r) {
-		return to.connPool.roundTrip(r, head, b.responseTimeout)
-	}
-	return b.sendHTTP1(r, head)
+	return to.connPool.roundTrip(r, head, b.responseTimeout)
 }
 
-// sendHTTP1 sends a request over a new HTTP/1.1 connection.
-func (b *balancer) sendHTTP1(r *http.Request, head *responseHead) (*http.Response, error) {
-	return b.sendVia(b.http1, r.WithContext(context.WithValue(r.Context(), responseHeadKey{}, head)))
+// isPingTimeout reports whether net/http has closed a connection because a ping got no reply. It does
+// not export the error.
+func isPingTimeout(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "http2: client connection lost")
 }
 
-// sendVia sends a request through an http.Transport, and enforces the response timeout.
+// sendVia sends a request over HTTP/2, and enforces the response timeout.
 func (b *balancer) sendVia(t *http.Transport, r *http.Request) (*http.Response, error) {
 	if isGRPC(r) { // gRPC streams have no timeout
 		ctx, cancel := context.WithCancel(r.Context())
@@ -286,7 +283,7 @@ func (b *balancer) sendVia(t *http.Transport, r *http.Request) (*http.Response, 
 		return cancelOnClose(resp, cancel), err
 	}
 	if body, long := r.Body.(*trackedBody); long {
-		return b.upload(t, r, body)
+		return b.uploadOverHTTP2(t, r, body)
 	}
 	// ctx is not canceled on return, because the response body needs it. It ends with the request's.
 	ctx, giveUp := context.WithCancel(r.Context())

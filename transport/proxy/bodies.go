@@ -44,10 +44,18 @@ func (b *trackedBody) canRepeat() bool { return b.short != nil || !b.begun.Load(
 // forRetry returns the body for another attempt.
 func (b *trackedBody) forRetry() io.ReadCloser {
 	if b.short != nil {
-		return io.NopCloser(bytes.NewReader(b.short))
+		return &bufferedBody{*bytes.NewReader(b.short), b.short}
 	}
 	return b
 }
+
+// A bufferedBody is a short body for one attempt.
+type bufferedBody struct {
+	bytes.Reader
+	all []byte
+}
+
+func (*bufferedBody) Close() error { return nil }
 
 func (b *trackedBody) Read(p []byte) (int, error) {
 	b.begun.Store(true)

@@ -46,9 +46,8 @@ const http2FrameSize = 16 << 10
 // uploadBufferSize is what net/http holds while it copies a long body to a backend.
 const uploadBufferSize = 32 << 10
 
-// transportConnBytes is what a connection of http.Transport takes beyond a backendConn: two goroutines
-// and two buffers.
-const transportConnBytes = 24 << 10
+// uploaderBytes is what an uploader takes besides that: a goroutine and a buffer.
+const uploaderBytes = 24 << 10
 
 // requestShares is what a request holds of the budgets.
 type requestShares struct {
@@ -129,7 +128,7 @@ func (p *Proxy) forwardingMemoryOf(r *http.Request) int64 {
 		}
 		return backendWindow
 	case r.ContentLength < 0 || r.ContentLength > shortBody:
-		return transportConnBytes
+		return uploaderBytes
 	}
 	return 0
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/stint-limiter/stint/transport/internal/socket"
 )
 
 // A dialer connects to backends over TCP, TLS and Unix sockets. It looks them up by address,
@@ -67,20 +69,26 @@ func (d *dialer) connectCleartextHTTP2(ctx context.Context, network, address str
 }
 
 // detectDeadPeer makes a connection fail soon after the remote host disappears, even while it is idle.
+// It relies on the remote kernel, which responds even if the backend is too busy to read. An HTTP/2 ping
+// cannot tell these apart. Nor can giveUpAfter, once the backend's receive buffer is full.
 func detectDeadPeer(c net.Conn) {
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
-			Enable:   true,
-			Idle:     pingInterval,
-			Interval: pingInterval,
-			Count:    int(pingTimeout / pingInterval),
-		})
-		giveUpAfter(tcp, pingTimeout)
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return
 	}
-}
-
-func (d *dialer) connectHTTP1(ctx context.Context, network, address string) (net.Conn, error) {
-	return d.handshake(ctx, network, address, "http/1.1")
+	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: probesToDeath})
+	var watch func()
+	watch = func() {
+		switch isDead, err := isUnacknowledged(tcp, probesToDeath*probeInterval); {
+		case err != nil: // it is closed
+		case isDead:
+			socket.Abort(tcp)
+			_ = tcp.Close()
+		default:
+			time.AfterFunc(probeInterval, watch)
+		}
+	}
+	time.AfterFunc(probeInterval, watch)
 }
 
 // handshake connects with TLS.

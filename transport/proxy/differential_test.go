@@ -18,8 +18,8 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// Short requests use a backendConn, and others use http.Transport. Neither client nor API may
-// notice a difference, whatever the backend responds. A misbehaving backend affects only the client
+// Neither client nor API may notice a difference between a backendConn and http.Transport,
+// whatever the backend responds. A misbehaving backend affects only the client
 // whose request caused it.
 func FuzzBothWays(f *testing.F) {
 	for seed := range uint64(200) {
@@ -35,7 +35,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 	address := b.serve(t)
 	const file = "rules: { all: { limits: 1000000/1m } }"
 	sites := []*site{newSite(t, file, address), newSite(t, file, address)}
-	sites[1].roundTrip = withoutBackendConns{sites[1].backends}.roundTrip
+	sites[1].roundTrip = withoutBackendConns{sites[1].backends, t}.roundTrip
 	// each request is from another client
 	c := &http.Client{Transport: &http.Transport{DialContext: sockettest.Dialer(t), DisableKeepAlives: true, DisableCompression: true}, Timeout: 10 * time.Second}
 	var got, saw [2]string
@@ -44,7 +44,7 @@ func compareBothWays(t *testing.T, seed uint64) {
 		got[i] = sendRandom(t, c, s.addr, seed)
 		saw[i] = b.saw(fmt.Sprint("/odd/", seed))
 		// Other clients follow immediately, and again when the first client's connection may be reused.
-		for n, pause := range []time.Duration{0, quarantineTime, 0} {
+		for n, pause := range []time.Duration{0, settleTime, quarantineTime, 0} {
 			time.Sleep(pause)
 			path := fmt.Sprintf("/other/%d/%d", seed, n)
 			a, err := c.Get("http://" + s.addr + path)
@@ -64,14 +64,20 @@ func compareBothWays(t *testing.T, seed uint64) {
 	}
 }
 
-type withoutBackendConns struct{ *balancer }
+type withoutBackendConns struct {
+	*balancer
+	t *testing.T
+}
 
-func (b withoutBackendConns) roundTrip(r *http.Request, head *responseHead) (*http.Response, error) {
+func (b withoutBackendConns) roundTrip(r *http.Request, _ *responseHead) (*http.Response, error) {
 	if _, err := trackBody(r); err != nil {
 		return nil, err
 	}
 	r.URL.Scheme, r.URL.Host = "http", b.backends[0].url.Host
-	a, err := b.sendHTTP1(r, head)
+	if short, ok := r.Body.(*bufferedBody); ok {
+		r.Body = io.NopCloser(&short.Reader)
+	}
+	a, err := (&http.Transport{DialContext: sockettest.Dialer(b.t), MaxIdleConnsPerHost: -1, DisableCompression: true}).RoundTrip(r)
 	if err == nil && a.StatusCode < 100 {
 		return nil, errors.New(a.Status)
 	}
@@ -85,7 +91,7 @@ func sendRandom(t *testing.T, c *http.Client, addr string, seed uint64) string {
 	r := rand.New(rand.NewPCG(seed, 1))
 	var body io.Reader
 	if r.IntN(2) == 0 {
-		body = strings.NewReader(strings.Repeat("GET /x HTTP/1.1\r\n\r\n", pick(r, 0, 1, 400)))
+		body = strings.NewReader(strings.Repeat("GET /x HTTP/1.1\r\n\r\n", pick(r, 0, 1, 400)) + strings.Repeat("x", pick(r, 0, 0, 1, 9000)))
 	}
 	interim := ""
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got1xxResponse: func(code int, h textproto.MIMEHeader) error {

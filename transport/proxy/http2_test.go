@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -119,4 +120,57 @@ func TestNotModifiedOverHTTP2(t *testing.T) {
 			t.Errorf("got %v %q, %v; want 304 with its Etag and no body", a, body, err)
 		}
 	})
+}
+
+// A pausingListener is that of a server whose event loop can be blocked: it then reads nothing.
+type pausingListener struct {
+	net.Listener
+	until *atomic.Pointer[time.Time]
+}
+
+func (l pausingListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return pausingConn{c, l.until}, err
+}
+
+type pausingConn struct {
+	net.Conn
+	until *atomic.Pointer[time.Time]
+}
+
+func (c pausingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	time.Sleep(time.Until(*c.until.Load()))
+	return n, err
+}
+
+func TestASlowHTTP2BackendIsNotDead(t *testing.T) {
+	for pause, want := range map[time.Duration]int{5 * time.Second: 200, 19 * time.Second: 200, 25 * time.Second: 504} {
+		sockettest.Simulate(t, func(t *testing.T) {
+			var until atomic.Pointer[time.Time]
+			var runs atomic.Int32
+			until.Store(new(time.Now()))
+			backend := unstartedBackend(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/late" {
+					runs.Add(1)
+					return
+				}
+				until.Store(new(time.Now().Add(pause)))
+				time.Sleep(pause)
+			}))
+			backend.Listener, backend.EnableHTTP2 = pausingListener{backend.Listener, &until}, true
+			backend.StartTLS()
+			t.Cleanup(backend.Close)
+			s := start(t, Config{Backends: []string{backend.URL}, BackendCA: caFileOf(t, backend), AnswerTimeout: 20 * time.Second}, plenty)
+			_, first := s.raw(t, "GET /blocks HTTP/1.1\r\nHost: a\r\n\r\n")
+			time.Sleep(3 * time.Second)
+			late, _ := s.send(t, "GET /late", nil)
+			blocking, _ := readResponse(t, first, "GET")
+			time.Sleep(pause)
+			if blocking.StatusCode != want || late.StatusCode != want || runs.Load() > 1 {
+				t.Errorf("in a pause of %v: got %d and %d, and the second request ran %d times; want %d, and at most one run",
+					pause, blocking.StatusCode, late.StatusCode, runs.Load(), want)
+			}
+		})
+	}
 }

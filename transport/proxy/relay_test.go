@@ -155,7 +155,7 @@ func TestStreamHoldsNoRequestBody(t *testing.T) {
 		defer c.Close()
 		bodyOf(t, in)
 		synctest.Wait()
-		if held, charged := liveBytes()-before, messages.Stats().Used; held > size/2 || charged != transportConnBytes {
+		if held, charged := liveBytes()-before, messages.Stats().Used; held > size/2 || charged != uploaderBytes {
 			t.Errorf("after a body of %d bytes, the stream holds %d and is charged %d; want neither to include the body", size, held, charged)
 		}
 	})

@@ -2,11 +2,8 @@ package proxy
 
 import (
 	"bytes"
-	"context"
 	"errors"
-	"net"
 	"net/http"
-	"sync"
 
 	"github.com/stint-limiter/stint/transport/budget"
 )
@@ -21,8 +18,7 @@ var errNoHeadMemory = errors.New("no memory for the response headers")
 type responseHead struct {
 	share *budget.Share
 
-	mu           sync.Mutex // protects the following fields; http.Transport reads on a goroutine of its own
-	text, fields int        // of what has arrived
+	text, fields int // of what has arrived
 	charged      int64
 	hasArrived   bool // further data belongs to the body
 	isRefused    bool
@@ -30,8 +26,6 @@ type responseHead struct {
 
 // received records what was read from an HTTP/1 backend.
 func (h *responseHead) received(data []byte) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	if !h.hasArrived {
 		h.text += len(data)
 		h.fields += bytes.Count(data, []byte{'\n'})
@@ -41,21 +35,17 @@ func (h *responseHead) received(data []byte) {
 // mayContinue charges for what has arrived, before more is read. So a body that arrives in the same
 // read as the headers is never charged. It returns false if the budget is exhausted.
 func (h *responseHead) mayContinue() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	return h.hasArrived || (!h.isRefused && h.charge(forwardedHeadMemory(h.text, h.fields)))
 }
 
 // arrived replaces the estimate with the memory of the final response's header. It returns false if
 // the budget is exhausted.
 func (h *responseHead) arrived(response *http.Response) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.hasArrived = true
 	return !h.isRefused && h.charge(headMemory(len(response.Status), response.Header))
 }
 
-// charge changes what h holds to so many bytes. The caller holds h.mu.
+// charge changes what h holds to so many bytes.
 func (h *responseHead) charge(bytes int64) bool {
 	if bytes < h.charged {
 		h.share.Give(h.charged - bytes)
@@ -70,16 +60,12 @@ func (h *responseHead) charge(bytes int64) bool {
 // wasRefused reports whether the budget was exhausted. net/http may hide errNoHeadMemory behind a
 // syntax error in the line that was cut off.
 func (h *responseHead) wasRefused() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	return h.isRefused
 }
 
 // end is called when the handler returns. The server may not have written the headers yet, and a client
 // that reads nothing can keep it from doing so. The memory is therefore released after that.
 func (h *responseHead) end(a *responseWriter, r *http.Request) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	bytes, share := h.charged, h.share
 	h.charged, h.hasArrived = 0, true
 	switch {
@@ -106,42 +92,4 @@ func streamClosed(w http.ResponseWriter) <-chan bool {
 		}
 		w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
 	}
-}
-
-// responseHeadKey is the context key of the responseHead of a request that goes through balancer.http1.
-type responseHeadKey struct{}
-
-// meterHeads makes the connections of dial charge their response headers. Each must carry only the
-// request that it was dialed for.
-func meterHeads(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return &meteredConn{c, ctx.Value(responseHeadKey{}).(*responseHead)}, nil
-	}
-}
-
-// A meteredConn is an HTTP/1 connection of http.Transport.
-type meteredConn struct {
-	net.Conn
-	head *responseHead
-}
-
-func (c *meteredConn) Read(b []byte) (int, error) {
-	if !c.head.mayContinue() {
-		return 0, errNoHeadMemory
-	}
-	n, err := c.Conn.Read(b)
-	c.head.received(b[:n])
-	return n, err
-}
-
-// CloseWrite is for upgraded connections.
-func (c *meteredConn) CloseWrite() error {
-	if half, ok := c.Conn.(halfWriter); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/sockettest"
 )
 
-// http1Requests reach the backend through a backendConn and through http.Transport.
+// http1Requests are written to the backend in the two ways of a backendConn.
 var http1Requests = map[string]string{
 	"short":       "GET / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"long upload": fmt.Sprintf("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", 2*shortBody, strings.Repeat("x", 2*shortBody)),
@@ -60,7 +60,7 @@ func TestLargeResponseHeadersAreInTheBudget(t *testing.T) {
 				c, in := s.raw(t, request)
 				defer c.Close()
 				parts <- "HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n" + manyFields(20)
-				checkCharged(t, messages, "with ordinary headers", 0, transportConnBytes)
+				checkCharged(t, messages, "with ordinary headers", 0, uploaderBytes)
 				parts <- manyFields(fields)
 				checkCharged(t, messages, "while the headers arrive", fields*fieldBytes, size)
 				parts <- "\r\na"

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net"
 	"time"
 
@@ -36,6 +37,25 @@ func giveUpAfter(c *net.TCPConn, long time.Duration) {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(long.Milliseconds()))
 		})
 	}
+}
+
+// isUnacknowledged reports whether the remote host has ignored retransmissions or probes for this long.
+func isUnacknowledged(c *net.TCPConn, long time.Duration) (bool, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return false, err
+	}
+	var info *unix.TCPInfo
+	var infoErr error
+	err = raw.Control(func(fd uintptr) { info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	if err = errors.Join(err, infoErr); err != nil {
+		return false, err
+	}
+	// A live host without room also causes retransmissions, but it responds to each.
+	const replyMS = 500
+	isLastIgnored := info.Last_ack_recv > info.Last_data_sent && info.Last_data_sent > replyMS
+	isRetrying := info.Probes > 1 || (info.Retransmits > 1 && isLastIgnored)
+	return isRetrying && int64(info.Last_ack_recv) >= long.Milliseconds(), nil
 }
 
 // hasHungUp reports whether the peer has closed or reset a connection, which may have unread data.

@@ -3,6 +3,7 @@
 package proxy
 
 import (
+	"errors"
 	"net"
 	"time"
 )
@@ -17,6 +18,9 @@ func limitUnsent(*net.TCPConn) {}
 
 // giveUpAfter does nothing, so the system's default retransmission timeout applies.
 func giveUpAfter(*net.TCPConn, time.Duration) {}
+
+// isUnacknowledged is not supported. A dead host then shows through TCP keep-alive, or as a timeout.
+func isUnacknowledged(*net.TCPConn, time.Duration) (bool, error) { return false, errors.ErrUnsupported }
 
 // hasHungUp returns false. That a client has left then shows only when it is read from or written to.
 func hasHungUp(*net.TCPConn) bool { return false }
