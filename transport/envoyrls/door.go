@@ -107,7 +107,13 @@ func (c *call) handle(in *rls.RateLimitRequest, missing func(policy string) bool
 		}
 		return nil, refusal.OfPolicy(fmt.Errorf("no policy has the domain %s; loaded domains: %s", door.Quote(in.Domain), domains(policies)))
 	}
+	for _, plan := range c.plans {
+		plan.SetMayAwaitKey(true)
+	}
 	err := (*engine.Policy)(p).PlanAll(c.requests, g.Clock.Now(), c.plans)
+	if g.AwaitKeys(c.plans, c.round.Deadline) {
+		err = (*engine.Policy)(p).PlanAll(c.requests, g.Clock.Now(), c.plans)
+	}
 	g.Count.Unplanned.AddIf(err != nil || c.partlyInvalid)
 	if err != nil {
 		if mode := g.PartialPlanMode(p, err); !mode.Allows() {

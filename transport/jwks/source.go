@@ -84,6 +84,7 @@ type refresher struct {
 	loading   sync.Mutex // serializes refresh, and protects hasTried
 	hasTried  bool
 	wanted    wanted
+	progress  progress
 
 	changing   sync.Mutex // serializes changes of keys, and protects the next two fields
 	hasFetched bool       // the provider has responded since this process started
@@ -103,7 +104,7 @@ func (r *refresher) run(ctx context.Context) {
 	var done chan struct{}
 	for {
 		delay := interval
-		if r.refresh(ctx) {
+		if r.refreshBefore(ctx, nextRefetch) {
 			retryDelay = minRetryDelay
 		} else {
 			delay = retryDelay
@@ -130,6 +131,14 @@ func (r *refresher) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// refreshBefore is refresh for an attempt that requests may wait for. nextRefetch is the earliest time
+// at which a token can trigger another.
+func (r *refresher) refreshBefore(ctx context.Context, nextRefetch time.Time) bool {
+	r.progress.begin(nextRefetch)
+	defer r.progress.end()
+	return r.refresh(ctx)
 }
 
 // refreshNow makes run start an attempt, and waits until that has ended or ctx is done.

@@ -10,6 +10,8 @@ const (
 	fileInterval = 10 * time.Second
 	// refetchInterval is the minimum time between two fetches that tokens trigger.
 	refetchInterval = 5 * time.Second
+	// fetchPatience is how long after its start requests wait for an attempt.
+	fetchPatience = 2 * time.Second
 	// After a failure, the delay doubles from minRetryDelay to maxRetryDelay.
 	minRetryDelay, maxRetryDelay = time.Second, 30 * time.Second
 	// fetchTimeout bounds one attempt, including discovery.

@@ -15,6 +15,7 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/gate"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/policy"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 )
 
 // Config configures the middleware. Only Checker and Policies are required.
@@ -131,6 +132,9 @@ func (l *limiter) begin(w http.ResponseWriter, r *http.Request, body *body, c *a
 	policies := l.Policies()
 	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
 		c.OnWait = func() <-chan struct{} { return prepareToQueue(r, body) }
+	}
+	if slices.ContainsFunc(policies, tokens.AreVerified) {
+		c.OnKeyWait = func() <-chan struct{} { return clientGone(r) }
 	}
 	if l.Tracer != nil {
 		c.Span = gate.StartSpan(r.Context(), r.Header.Get)

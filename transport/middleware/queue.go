@@ -31,6 +31,11 @@ func prepareToQueue(r *http.Request, body *body) <-chan struct{} {
 	if body != nil && !body.isRead() && body.length > 0 && body.length <= maxPrefetchedBody && r.Header["Expect"] == nil {
 		_, _ = io.Copy(io.Discard, body.Open()) // it keeps the bytes, and any error, for the handler
 	}
+	return clientGone(r)
+}
+
+// clientGone returns a channel that is closed when the client disconnects. It is not nil.
+func clientGone(r *http.Request) <-chan struct{} {
 	if gone := r.Context().Done(); gone != nil {
 		return gone
 	}

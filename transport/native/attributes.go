@@ -76,13 +76,15 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	for _, own := range [...]string{"method", "path", "host"} {
 		delete(c.attrs, own)
 	}
-	if c.mayWait {
+	c.plan(it, p, &r, hits, true)
+	lacksKey := it.plan.PendingKey() != nil
+	c.lacksKeys = c.lacksKeys || lacksKey
+	if c.mayWait || lacksKey {
 		kept := r
 		kept.Attributes = maps.Clone(c.attrs)
 		it.request, it.hits = &kept, hits
 	}
-	c.plan(it, p, &r, hits)
-	if it.n == 0 && !it.useFailureMode && (r.Method == "" || r.URI == "" || c.attrs["ip"] == "") {
+	if it.n == 0 && !it.useFailureMode && !lacksKey && (r.Method == "" || r.URI == "" || c.attrs["ip"] == "") {
 		c.door.warnUnmatched.Do(func() {
 			c.door.gate.Log.Warn("check with incomplete attributes matches no rule", "policy", p.Name,
 				"hint", "check that the caller sends attributes named method, path and ip")
@@ -92,10 +94,32 @@ func (c *call) planItem(it *item, name []byte, hits int64) error {
 	return nil
 }
 
-// plan adds the checks of an item to the round.
-func (c *call) plan(it *item, p *policy.Policy, r *policy.Request, hits int64) {
+// planAfterKeys waits for the keys that items lack, and adds their checks. The timeout is known only
+// now, because it may follow the checks.
+func (c *call) planAfterKeys() {
+	var items []*item
+	var plans []*engine.Plan
+	for i := range c.items {
+		if it := &c.items[i]; it.plan != nil && it.plan.PendingKey() != nil {
+			items, plans = append(items, it), append(plans, it.plan)
+		}
+	}
+	c.door.gate.AwaitKeys(plans, c.round.Deadline)
+	c.now = c.door.gate.Clock.Now()
+	for _, it := range items {
+		c.plan(it, it.policy, it.request, it.hits, false)
+	}
+}
+
+// plan adds the checks of an item to the round, unless it may wait for a key and has to.
+func (c *call) plan(it *item, p *policy.Policy, r *policy.Request, hits int64, mayAwaitKey bool) {
 	it.policy, it.plan, it.n = p, c.round.NewPlan(), 0
-	if err := (*engine.Policy)(p).Plan(r, c.now, it.plan); err != nil {
+	it.plan.SetMayAwaitKey(mayAwaitKey)
+	err := (*engine.Policy)(p).Plan(r, c.now, it.plan)
+	if it.plan.PendingKey() != nil {
+		return
+	}
+	if err != nil {
 		c.door.gate.Count.Unplanned.Add(1)
 		if mode := c.door.gate.PartialPlanMode(p, err); !mode.Allows() {
 			it.useFailureMode, it.mode = true, mode

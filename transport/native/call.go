@@ -26,6 +26,7 @@ type call struct {
 	timeout    time.Duration
 	wait       time.Duration // from wait_ms
 	mayWait    bool          // the body has the text wait_ms, which may follow the checks
+	lacksKeys  bool          // an item's token has a pending key, so the item has no checks yet
 	hasTurn    bool          // a check has a turn
 	listened   []listenedTurn
 	tenants    []transport.Tenant // of the checks that name one
@@ -52,7 +53,7 @@ type item struct {
 	policy *policy.Policy // nil: the check names its key and limits
 	plan   *engine.Plan
 	waiter *transport.Waiter // from turn, or nil
-	// request and hits are kept if it may wait, to plan it again.
+	// request and hits are kept if it may wait or lacks a key, to plan it again.
 	request        *policy.Request
 	hits           int64
 	first          int // its checks are round.Checks[first : first+n]
@@ -88,7 +89,7 @@ func (c *call) release() {
 	}
 	c.door = nil
 	c.policies = nil
-	c.now = 0
+	c.now, c.lacksKeys = 0, false
 	c.wait, c.hasTurn, c.listened, c.waited = 0, false, nil, nil
 	c.items, c.texts = c.items[:0], c.texts[:0]
 	c.out = c.out[:0]

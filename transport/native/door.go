@@ -190,6 +190,9 @@ func (c *call) parse(body []byte, json bool) error {
 // decide submits all checks to the Checker. conn is that of the client, or nil.
 func (c *call) decide(conn net.Conn) {
 	c.round.Deadline = c.receivedAt.Add(c.timeout)
+	if c.lacksKeys {
+		c.planAfterKeys()
+	}
 	if c.wait > 0 || c.hasTurn {
 		c.decideWaiting(conn)
 	} else {

@@ -108,7 +108,7 @@ func (c *call) decideWaiting(conn net.Conn) {
 	options.Replan = func(check int, latest *engine.Policy) {
 		it := itemAt(check)
 		c.now = c.door.gate.Clock.Now()
-		c.plan(it, (*policy.Policy)(latest), it.request, it.hits)
+		c.plan(it, (*policy.Policy)(latest), it.request, it.hits, false)
 	}
 	if client, ok := conn.(interface{ IsAbandoned() bool }); ok { // see package httpserver
 		options.HasLeft = client.IsAbandoned

@@ -24,6 +24,7 @@ import (
 	"github.com/stint-limiter/stint/transport/middleware"
 	"github.com/stint-limiter/stint/transport/policy"
 	"github.com/stint-limiter/stint/transport/policy/inspect"
+	"github.com/stint-limiter/stint/transport/policy/tokens"
 	"github.com/stint-limiter/stint/transport/refusal"
 	"github.com/stint-limiter/stint/transport/wire"
 )
@@ -107,7 +108,10 @@ func (d *Door) begin(r *Request, from netip.Addr, timeout time.Duration) Verdict
 	b := &beginning{call: admission.NewCall(), headers: r.Headers, warnings: d.warnings(r, &request, policies)}
 	b.call.Request, b.call.Timeout = request, timeout
 	d.setBody(b, r)
-	if slices.ContainsFunc(policies, (*policy.Policy).Delays) {
+	b.call.BodyBeforeKey = b.call.Unread != nil && slices.ContainsFunc(policies, func(p *policy.Policy) bool {
+		return (*engine.Policy)(p).Identity().Names.MayNeedBodyOf(&b.call.Request) // middleware takes no send_body from a queue
+	})
+	if slices.ContainsFunc(policies, (*policy.Policy).Delays) || slices.ContainsFunc(policies, tokens.AreVerified) {
 		return d.decideOrQueue(b, policies)
 	}
 	d.decide(b, policies)

@@ -11,8 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
-// A request that waits under `delay` must not hold up its batch or a connection. It gets a ticket,
-// and waits in admission on a goroutine of its own. Middleware asks for the verdict at /v1/wait.
+// A request that waits under `delay`, or for the key of its token, must not hold up its batch or a
+// connection. It gets a ticket, and waits in admission on a goroutine of its own. Middleware
+// asks for the verdict at /v1/wait.
 
 // A waiter is a request that may be queued.
 type waiter struct {
@@ -22,6 +23,8 @@ type waiter struct {
 	queued  chan struct{} // closed when it has a ticket
 	decided chan struct{} // closed when the call has its response
 	gone    chan struct{} // closed when middleware has given up
+	// bodyBytes is the memory that is taken for its body until it is decided.
+	bodyBytes int64
 
 	mu       sync.Mutex // protects the following fields
 	expiry   *time.Timer
@@ -31,10 +34,11 @@ type waiter struct {
 
 func (d *Door) decideOrQueue(b *beginning, policies []*policy.Policy) Verdict {
 	w := &waiter{beginning: b, door: d, queued: make(chan struct{}), decided: make(chan struct{}), gone: make(chan struct{}), hasPanic: true}
-	b.call.OnWait = w.enter
+	b.call.OnWait, b.call.OnKeyWait = w.enter, w.enterWithBody
 	go func() {
 		defer close(w.decided)
 		defer d.logPanic()
+		defer w.releaseBody()
 		d.decide(b, policies)
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -54,18 +58,47 @@ func (d *Door) decideOrQueue(b *beginning, policies []*policy.Policy) Verdict {
 }
 
 // enter is admission.Call.OnWait.
-func (w *waiter) enter() <-chan struct{} {
+func (w *waiter) enter() <-chan struct{} { return w.takeTicket(detached(w.call.Request.Stream)) }
+
+// takeTicket lets the request outlive its call, with a body that does not refer to that. It returns nil if
+// there is no room.
+func (w *waiter) takeTicket(body policy.Stream) (gone <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.ticket != "" { // it has waited for a key
+		w.call.Request.Stream = body
+		return w.gone
+	}
 	ticket := newTicket(w.door.self, nil)
 	if !w.door.table.add(ticket, w) {
 		return nil
 	}
 	w.ticket = ticket
-	w.call.Request.Stream = detached(w.call.Request.Stream)
+	w.call.Request.Stream = body
 	w.expiry = time.AfterFunc(queuedLifetime, w.stop)
 	close(w.queued)
 	return w.gone
+}
+
+// enterWithBody is admission.Call.OnKeyWait.
+func (w *waiter) enterWithBody() <-chan struct{} {
+	whole, _ := w.call.Request.Stream.(policy.WholeBody)
+	if len(whole) <= maxQueuedBody {
+		return w.takeTicket(detached(w.call.Request.Stream))
+	}
+	// Anyone can make a request wait, so half of the memory stays free for the others.
+	memory, size := w.door.gate.Bodies, int64(len(whole))
+	if !memory.Has(memory.Guaranteed()/2+size) || !memory.TryTake(size) {
+		return nil
+	}
+	w.bodyBytes = size
+	return w.takeTicket(slices.Clone(whole))
+}
+
+func (w *waiter) releaseBody() {
+	if w.bodyBytes > 0 {
+		w.door.gate.Bodies.Give(w.bodyBytes)
+	}
 }
 
 // maxQueuedBody is the largest body that a queued request keeps.

@@ -182,14 +182,11 @@ func TestTokensAreCountedPerUserAcrossRefreshesAndAKeyRotation(t *testing.T) {
 
 	for name, p := range providers {
 		p.Publish(signed.key(name+"-old"), signed.key(name+"-new"))
-		for _, n := range c.Nodes {
-			kit.WaitFor(t, "the new key of "+name, func() bool {
-				limit, _ := sendTokenAsCheck(t, n, 0)(signed.Tokens[name+"rotated"])
-				return limit == proLimit
-			})
-		}
 		countEverywhere(name, "rotated")
 		countEverywhere(name, "first")
+	}
+	if out, status := kit.Stint(t, "usage", "--since", "1h", "--strict", "--admin", c.Nodes[0].Admin()); status != kit.ExitOK || strings.Contains(out, "ip=") {
+		t.Errorf("after the rotations, stint usage --strict exits with %d and prints\n%s\nwant 0, and no row by ip", status, out)
 	}
 
 	token, other := signed.Tokens["auth0first"], signed.Tokens["entrafirst"]

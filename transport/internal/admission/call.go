@@ -43,6 +43,12 @@ type Call struct {
 	// that is closed when the client disconnects, or nil if this request cannot wait. OnWait is nil
 	// if the integration never queues requests.
 	OnWait func() <-chan struct{}
+	// OnKeyWait is like OnWait, for a request that waits for the key of its token. It must keep the body.
+	// If it is nil or returns nil, the request waits for at most half of its Timeout.
+	OnKeyWait func() <-chan struct{}
+	// BodyBeforeKey means that the integration cannot fetch the body after such a wait. A request that
+	// would wait is deferred with BodyRequired.
+	BodyBeforeKey bool
 
 	// Listener hears what becomes of this call. It may be nil.
 	Listener Listener
@@ -58,11 +64,12 @@ type Call struct {
 	parts    []*policyPart // pointers, because a plan points into itself and must not move
 	merged   []response.Header
 
-	screenedAt time.Time      // when the peek at the head was sent, or zero
-	isRendered bool           // the response comes from the round's decisions
-	renderedAt bucket.Instant // the time in its headers
-	denier     *policyPart    // the policy that rendered the denial, or nil
-	outcome    outcome
+	mayAwaitKey bool           // until the first plans are made, so that it waits at most once
+	screenedAt  time.Time      // when the peek at the head was sent, or zero
+	isRendered  bool           // the response comes from the round's decisions
+	renderedAt  bucket.Instant // the time in its headers
+	denier      *policyPart    // the policy that rendered the denial, or nil
+	outcome     outcome
 }
 
 // A Span is where the span of a decision starts.
@@ -160,9 +167,9 @@ func (c *Call) Release() {
 // Reset empties the call except for its Timeout, and keeps its memory.
 func (c *Call) Reset() {
 	c.Request = request.Request{}
-	c.RepeatDenial, c.HeadOnly = false, false
+	c.RepeatDenial, c.HeadOnly, c.BodyBeforeKey = false, false, false
 	c.Unread = nil
-	c.OnWait = nil
+	c.OnWait, c.OnKeyWait = nil, nil
 	c.Listener, c.Span = nil, Span{}
 	c.stream = nil
 	c.restart()
@@ -213,6 +220,8 @@ func (c *Call) perform(effects machine.Effects) machine.Effects {
 	case machine.Replan:
 		c.policies = append(c.policies[:0], c.life.place.changes.accept(c.life.driver)...)
 		return m.Planned(c.planAll())
+	case machine.AwaitKey:
+		return c.awaitKeys()
 	case machine.Screen:
 		return m.Peeked(c.screen())
 	case machine.Confirm:

@@ -15,11 +15,12 @@
 // its *record* has its final verdict and cost. In the code for waiting, a line is the name of a queue,
 // and a place is a position in it.
 //
-//	driver.go      the configuration, and the only place that sleeps
+//	driver.go      the configuration, and the sleep of a queued request
 //	simulation.go  the same in simulated time
 //	life.go        performs the effects of one request's machine
 //	call.go        one API request and its response
 //	plan.go        plans a call under its policies
+//	keywait.go     waits for the key of a token after a rotation
 //	head.go        denies a call before its large body is read
 //	render.go      builds the response from the decisions
 //	running.go     settles an allowed call, and makes its record

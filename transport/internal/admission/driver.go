@@ -57,6 +57,7 @@ type Driver struct {
 
 	keepers      keepers
 	queues       waitQueues
+	keyWaiters   keyWaiters
 	settler      settler
 	warnedOfSize atomic.Int64 // when, in Unix seconds
 }
@@ -79,6 +80,7 @@ func NewDriver(c Config) *Driver {
 // request has ended when Begin returns.
 func (d *Driver) Begin(c *Call) {
 	defer c.life.closePlace()
+	c.mayAwaitKey = !c.RepeatDenial && c.stream == nil
 	c.arrive(d, d.config.Settles)
 	d.awaitVerdict(&c.life)
 }

@@ -29,8 +29,8 @@ type life struct {
 // A subject is a Call, or a request of the check API that may wait.
 type subject interface {
 	// perform performs the effects that lead to no event, except LeaveQueue. If the last effect is one of
-	// PlanHead, PlanAll, Replan, Screen, Confirm, Offer and SettleStatus, it performs that too, reports its
-	// event and returns the next effects.
+	// PlanHead, PlanAll, Replan, AwaitKey, Screen, Confirm, Offer and SettleStatus, it performs that too,
+	// reports its event and returns the next effects.
 	perform(effects machine.Effects) machine.Effects
 	// verdict returns the result of the attempt that was just made.
 	verdict() lifetime.Ending

@@ -14,7 +14,13 @@ import (
 // planHead plans the request, and leaves a large body unread.
 func (c *Call) planHead() machine.Plan {
 	head, isRejected := c.addPlans(!c.RepeatDenial)
+	c.mayAwaitKey = false
 	switch {
+	case c.BodyBeforeKey && c.hasPendingKey():
+		c.reject(&BodyRequired)
+		return machine.BodyNotSent
+	case c.hasPendingKey():
+		return machine.NeedsKey
 	case head == engine.HeadComplete && !c.HeadOnly:
 		return c.planned(isRejected)
 	case isRejected || head == engine.HeadInsufficient || len(c.round.Checks) == 0:
@@ -117,6 +123,7 @@ func (c *Call) addPlans(headFirst bool) (head engine.Head, isRejected bool) {
 
 func (c *Call) addPlan(part *policyPart, headFirst bool) (head engine.Head, err error) {
 	d, plan := c.life.driver, part.plan
+	plan.SetMayAwaitKey(c.mayAwaitKey)
 	plan.Job = 0
 	if c.life.machine.SeesResponse() {
 		plan.Job = newJob()

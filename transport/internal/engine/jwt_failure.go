@@ -6,6 +6,7 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine/callers"
+	"github.com/stint-limiter/stint/transport/internal/engine/jwt"
 )
 
 // If the key to verify a token is missing, the request is planned as if it had no token, so an
@@ -30,11 +31,19 @@ func modeForMissingKey(err error) transport.Mode {
 	return transport.Mode(mode)
 }
 
+// SetMayAwaitKey says whether the integration plans a request again if there is a [Plan.PendingKey]. It
+// applies to the plans that follow.
+func (plan *Plan) SetMayAwaitKey(may bool) { plan.mayAwaitKey = may }
+
+// PendingKey returns the key that may make the request's token valid in a moment, or nil. It is nil
+// unless SetMayAwaitKey has allowed it.
+func (plan *Plan) PendingKey() *jwt.PendingKey { return plan.lookup.PendingKey() }
+
 // checkTokenKey returns a missingKeyError or nil, and records a rejected token that may prove
 // to be real. Call it after the rules were applied.
 func (plan *Plan) checkTokenKey() error {
 	l := &plan.lookup
-	if !l.MayHaveMissedToken() {
+	if !l.MayHaveMissedToken() || l.PendingKey() != nil {
 		return nil
 	}
 	var modes []transport.Mode

@@ -50,7 +50,8 @@ type Plan struct {
 
 	policy       *Policy
 	lookup       callers.Lookup
-	seesResponse int // 1 if the integration sees responses, else 0; an index into limitSets
+	seesResponse int  // 1 if the integration sees responses, else 0; an index into limitSets
+	mayAwaitKey  bool // see SetMayAwaitKey
 	// applied has an entry for each matching rule: the descriptor's first, then the others in file
 	// order, shadow rules last.
 	applied []contribution
@@ -97,7 +98,9 @@ func (p *Policy) Plan(r *request.Request, now bucket.Instant, plan *Plan) error 
 	err := plan.match(r, now)
 	plan.applyBlocks()
 	plan.pickSender()
-	plan.reportUnlimitedSender()
+	if plan.PendingKey() == nil { // otherwise another plan follows
+		plan.reportUnlimitedSender()
+	}
 	return err
 }
 
@@ -208,7 +211,7 @@ func (plan *Plan) Begin(p *Policy, r *request.Request, seesResponse int) {
 	plan.lookup.LackedSize = false
 	plan.policy, plan.seesResponse = p, seesResponse
 	plan.lookup.Begin(&p.identity, r)
-	plan.lookup.SeesEnd = seesResponse > 0
+	plan.lookup.SeesEnd, plan.lookup.MayAwaitKey = seesResponse > 0, plan.mayAwaitKey
 	plan.origin, plan.Protocol = "", response.Protocol{}
 	plan.shown.Reset(len(p.shown))
 	if p.renderer.Cors {

@@ -45,7 +45,7 @@ func (p *Policy) PlanHead(r *request.Request, now bucket.Instant, plan *Plan) (H
 	}
 	plan.applyBlocks()
 	plan.pickSender()
-	if head == HeadComplete { // otherwise Plan may follow
+	if head == HeadComplete && plan.PendingKey() == nil { // otherwise Plan may follow
 		plan.reportUnlimitedSender()
 	}
 	return head, err

@@ -11,6 +11,9 @@ import (
 	"github.com/stint-limiter/stint/transport/policy"
 )
 
+// AreVerified reports whether a policy has a `jwt` section.
+func AreVerified(p *policy.Policy) bool { return (*engine.Policy)(p).Identity().JWT != nil }
+
 // ReviewRejected verifies the tokens that policies of this name have rejected again, if the keys
 // or the `jwt` section have changed. The TokenCache reports those that prove to be real. isLast says
 // that the process is about to end. Call it periodically, which also keeps MostlyRejected accurate.

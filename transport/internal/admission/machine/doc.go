@@ -7,6 +7,7 @@
 // tools that try a policy.
 //
 //	denied     Planning → Deciding → Ended
+//	new key    Planning → AwaitingKey → Planning, and on as any other
 //	waiting    Planning → Trying → Offering → Asking ⇄ Queued ⇄ Polling, and from Asking as if allowed
 //	streamed   Planning → Deciding → Running → Responding → Recorded → Ended
 //

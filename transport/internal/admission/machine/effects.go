@@ -34,6 +34,8 @@ const (
 	PlanAll
 	// Replan plans the request under the latest policies and overrides: Planned.
 	Replan
+	// AwaitKey waits for the key of the request's token, and discards the plans: KeyAwaited, or else ClientLeft.
+	AwaitKey
 	// Screen peeks at the checks, in at most half of the request's time: Peeked.
 	Screen
 	// Confirm sends the checks, and takes them back if they are allowed: Decided.

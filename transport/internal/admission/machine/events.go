@@ -30,6 +30,8 @@ const (
 	HeadChecks
 	// NeedsBody: nothing can be decided without the body.
 	NeedsBody
+	// NeedsKey: the key of its token may arrive in a moment.
+	NeedsKey
 	// BodyNotSent: the policy reads the body, which the client must send in a new request.
 	BodyNotSent
 	// Rejected: the body cannot be read, or the failure mode denies a request that cannot be planned in full.

@@ -8,6 +8,8 @@ const (
 	Arriving State = iota
 	// Planning: the policies are reading the request.
 	Planning
+	// AwaitingKey: it waits for the fetch of the key that may have signed its token.
+	AwaitingKey
 	// Screening: it peeks at the checks that need no body, because its body is large.
 	Screening
 	// Confirming: it sends those checks, because the peek has found a denial.
@@ -39,7 +41,7 @@ const (
 )
 
 var stateNames = [...]string{
-	Arriving: "arriving", Planning: "planning", Screening: "screening", Confirming: "confirming",
+	Arriving: "arriving", Planning: "planning", AwaitingKey: "awaiting key", Screening: "screening", Confirming: "confirming",
 	Previewing: "previewing", Trying: "trying", Offering: "offering", Asking: "asking", Queued: "queued",
 	Polling: "polling", Deciding: "deciding", Running: "running", Responding: "responding",
 	Recorded: "recorded", Ended: "ended", Deferred: "deferred",

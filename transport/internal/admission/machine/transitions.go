@@ -72,6 +72,8 @@ func (m *Machine) Planned(p Plan) Effects {
 		return m.to(Screening, Screen)
 	case p == NeedsBody:
 		return PlanAll
+	case p == NeedsKey:
+		return m.to(AwaitingKey, AwaitKey)
 	case p == BodyNotSent:
 		return m.to(Deferred, Defer)
 	case mayWait && m.waited != NotQueued: // it returns to a queue, with its time of arrival
@@ -84,6 +86,14 @@ func (m *Machine) Planned(p Plan) Effects {
 		return m.to(Offering, Offer)
 	}
 	return m.conclude(lifetime.Undecided)
+}
+
+// KeyAwaited reports that the wait for a key is over, whether or not it has arrived.
+func (m *Machine) KeyAwaited() Effects {
+	if m.state != AwaitingKey {
+		return 0
+	}
+	return m.to(Planning, PlanHead)
 }
 
 // Peeked reports whether a limit would deny the request.
@@ -216,6 +226,9 @@ func (m *Machine) LimitsChanged() Effects {
 
 // ClientLeft reports that nobody wants the verdict.
 func (m *Machine) ClientLeft() Effects {
+	if m.state == AwaitingKey {
+		return Abort | m.conclude(lifetime.Undecided)
+	}
 	if m.state != Queued {
 		return 0
 	}

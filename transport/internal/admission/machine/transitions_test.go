@@ -28,8 +28,12 @@ func allEvents() (events []event) {
 			HasPlace: flags&1 != 0, IsBehind: flags&3 == 2, PeeksFirst: flags&4 != 0})
 	}
 	for p := Checks; p <= Rejected; p++ {
+		if p == NeedsKey { // only the first plans can need one
+			continue
+		}
 		add(PlanHead|PlanAll|Replan, fmt.Sprint("planned ", p), func(m *Machine) Effects { return m.Planned(p) })
 	}
+	add(PlanHead, "planned without a key", func(m *Machine) Effects { return m.Planned(NeedsKey) })
 	for _, o := range outlooks {
 		add(Screen|Preview, fmt.Sprint("peeked a denial ", o), func(m *Machine) Effects { return m.Peeked(true, o) })
 		for _, verdict := range []lifetime.Ending{lifetime.Admitted, lifetime.Denied, lifetime.Undecided} {
@@ -50,7 +54,8 @@ func allEvents() (events []event) {
 	add(Screen|Preview, "peeked no denial", func(m *Machine) Effects { return m.Peeked(false, Outlook{}) })
 	add(Poll, "polled a wait", func(m *Machine) Effects { return m.Polled(250*ms, 100*ms, true) })
 	add(Sleep, "limits changed", (*Machine).LimitsChanged)
-	add(Sleep, "client left", (*Machine).ClientLeft)
+	add(AwaitKey, "key awaited", (*Machine).KeyAwaited)
+	add(Sleep|AwaitKey, "client left", (*Machine).ClientLeft)
 	add(Sleep, "stopping", (*Machine).Stopping)
 	add(0, "forwarded", (*Machine).Forwarded)
 	add(0, "response started", (*Machine).ResponseStarted)

@@ -72,6 +72,8 @@ type Lookup struct {
 	Text      []byte           // the buffer that Values point into
 	Now       bucket.Instant   // for expressions
 	SeesEnd   bool             // the integration settles the request when it has ended
+	// MayAwaitKey means that the request is planned again if its token has a pending key.
+	MayAwaitKey bool
 	// MessageSize is the value of message.size, which only the costs of messages read.
 	MessageSize int64
 	cell        []byte // the last value from a table or a token
@@ -97,7 +99,7 @@ func (l *Lookup) Begin(p *Config, r *request.Request) {
 		l.Text = nil
 	}
 	l.Text, l.address = l.Text[:0], netip.Addr{}
-	l.scope, l.SeesEnd = wholeRequest, false
+	l.scope, l.SeesEnd, l.MayAwaitKey = wholeRequest, false, false
 	l.token = Token{}
 }
 

@@ -109,10 +109,19 @@ func (l *Lookup) Token() *Token {
 			break
 		}
 	}
-	if t.Result != jwt.None {
+	if t.Result != jwt.None && l.PendingKey() == nil {
 		l.JWT.count(&t.Verdict)
 	}
 	return t
+}
+
+// PendingKey returns the key for which the request should wait, or nil. The token's verdict is then
+// provisional, and is neither counted nor recorded.
+func (l *Lookup) PendingKey() *jwt.PendingKey {
+	if !l.MayAwaitKey {
+		return nil
+	}
+	return l.token.Pending
 }
 
 // LacksTokenKey reports whether an attribute has needed a token whose key is missing.

@@ -61,6 +61,8 @@ type Verdict struct {
 	Claims []Claim
 	// Stated is what a well-formed token says about itself. Any client can choose it.
 	Stated Stated
+	// Pending is nil unless the token may prove valid after the next fetch of keys.
+	Pending *PendingKey
 	// text is a rejected token, and state that of the verifier. They are for [Verdict.RecordMiss].
 	text  string
 	state uint64
@@ -88,15 +90,19 @@ func (v *Verifier) Verify(cache *Cache, text string, client netip.Addr, now buck
 	}
 	for index, issuer := range v.issuers {
 		var claims []Claim
+		var known *jwks.Set
 		result := issuer.validate(&t, now)
 		if result == Valid {
+			known = issuer.Keys()
 			claims, result = v.verifySignature(cache, index, &t, client, now)
 		}
 		source := issuer.Source.Load()
 		if source != nil && (result.LacksKey() || result == BadSignature) { // a new key may have the old kid, or none
-			known := source.Keys()
+			if verdict.Pending == nil {
+				verdict.Pending = pendingKey(cache, source, known, text, client)
+			}
 			source.RefetchFor(t.keyID)
-			if source.Keys() != known { // a command-line tool has waited for the key
+			if source.Keys() != known { // a fetch has just ended, or a command-line tool has waited for the key
 				claims, result = v.verifySignature(cache, index, &t, client, now)
 			}
 		}

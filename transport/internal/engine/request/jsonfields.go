@@ -193,6 +193,7 @@ func (k *capture) end(c byte) bool {
 type BodyFields struct {
 	json []WantedField
 	form []string
+	size bool
 }
 
 func (n *BodyFields) Add(sources []Source) {
@@ -202,8 +203,16 @@ func (n *BodyFields) Add(sources []Source) {
 			n.json = yamlfile.AppendUnique(n.json, WantedField{s.Name, s.Shape})
 		case s.Kind == FromForm:
 			n.form = yamlfile.AppendUnique(n.form, s.Name)
+		case s.Kind == FromSize:
+			n.size = true
 		}
 	}
+}
+
+// MayNeedBodyOf reports whether any source could read the body of a request with a ContentLength.
+func (n *BodyFields) MayNeedBodyOf(r *Request) bool {
+	isMeasured := n.size && (r.ContentLength < 0 || len(r.contentCodings()) > 0)
+	return isMeasured || len(n.json) > 0 || len(n.form) > 0
 }
 
 // Field records a field that was found. It implements fieldSink.
