@@ -42,9 +42,11 @@ func (a *api) collectPorts(to scrape) {
 		to.metric("proxy_messages_total",
 			"Messages on the streams that a rule with per: message may apply to, by result: passed, delayed (passed after waiting) or denied.",
 			s.Messages, "result")
+		to.metric("proxy_messages_undelivered_total",
+			"Messages on those streams that reached the proxy but not the backend, because their stream ended.", s.Undelivered)
 		to.metric("proxy_streams_ended_total",
-			"Streams that the proxy ended because of a frame, by cause: limit, unavailable (failure_mode denied a message), "+
-				"control_frames (too many) or invalid_frame.", s.StreamsEnded, "cause")
+			"WebSockets and gRPC calls that the proxy ended, by cause: limit, backlog, unavailable (failure_mode denied a message), "+
+				"control_frames (too many), invalid_frame, blocked, slot_lost, shutdown or backend (it failed).", s.StreamsEnded, "cause")
 		to.metric("proxy_connections", "Open client connections to the proxy.", s.Connections)
 		to.metric("proxy_connections_refused_total",
 			"Client connections that the proxy rejected because too many were open.", s.ConnectionsRefused)

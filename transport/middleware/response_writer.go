@@ -109,9 +109,6 @@ func (a *responseWriter) outcome(status int, isWritten bool) int {
 
 // frontendOf returns the proxy's writer, or nil.
 func frontendOf(w http.ResponseWriter) frontend {
-	if u, ok := w.(upgrader); ok {
-		w = u.ResponseWriter
-	}
 	front, _ := w.(frontend)
 	return front
 }

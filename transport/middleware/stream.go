@@ -87,7 +87,8 @@ func (l *limiter) serveStream(next http.Handler, w http.ResponseWriter, r *http.
 	} else {
 		reporter.OnStream(s)
 	}
-	if len(r.Header["Upgrade"]) > 0 {
+	// The proxy ends its WebSockets itself, with a Close frame.
+	if len(r.Header["Upgrade"]) > 0 && frontendOf(w) == nil {
 		w = upgrader{w, s}
 	}
 	l.serve(next, w, r, c)

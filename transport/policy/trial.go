@@ -31,7 +31,9 @@ type Trial struct {
 	node   *local.Node
 	sim    *admission.Simulation // see simulation
 	call   *admission.Call       // of the last request that was evaluated; it fills in Plan and Answer
-	stream *engine.Stream        // if set, the trial decides messages instead of requests
+	// reopenedAt is when the last denial ended the stream. The client has sent the later messages again.
+	reopenedAt bucket.Instant
+	stream     *engine.Stream // if set, the trial decides messages instead of requests
 }
 
 // NewTrial returns a trial that holds at most maxLines counters. A caller needs one counter per

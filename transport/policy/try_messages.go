@@ -21,12 +21,16 @@ func (t *Trial) openStream(size int64) {
 }
 
 // sendMessage is send for the next message of a stream, and returns when that has its verdict. The proxy
-// reads a message only once the previous one has passed, so its delay begins at readAt.
+// decides a message only once the previous one has passed, so its delay begins at readAt.
 func (t *Trial) sendMessage(r *Request, sentAt bucket.Instant) (c *admission.Call, readAt bucket.Instant, err error) {
 	t.simulation().AdvanceTo(sentAt)
 	readAt = t.node.Now
+	t.stream.Behind = readAt.Sub(max(sentAt, t.reopenedAt))
 	err = t.send(r, nil, func(decided *admission.Call, _ time.Duration) { c = decided })
 	t.simulation().Finish()
+	if c != nil && !c.Allowed {
+		t.reopenedAt = t.node.Now
+	}
 	return c, readAt, err
 }
 
@@ -54,7 +58,11 @@ func (t *Trial) tryMessages(r *Request, o *TryOptions, w io.Writer) error {
 		switch waited := t.node.Now.Sub(readAt); {
 		case !c.Allowed && sent-allowed == 1:
 			_, answer := c.PlanOf(0)
-			fmt.Fprintf(w, "%s: the first denied%s\n%s\n", heading, causeOfDenial(answer), streamEnd(answer))
+			cause := causeOfDenial(answer)
+			if c.IsBeyondBacklog() {
+				cause += ", because the stream's backlog is too long for it to wait"
+			}
+			fmt.Fprintf(w, "%s: the first denied%s\n%s\n", heading, cause, streamEnd(answer))
 		case c.Allowed && waited > 0:
 			delayed++
 			if delayed == 1 {

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
-	"net/textproto"
 	"slices"
 	"sync"
 	"time"
@@ -208,12 +206,8 @@ func (l *backendConn) read(r *http.Request, upload *uploader) (*http.Response, e
 			l.headerBudget = -1
 			return resp, nil
 		}
-		if t := httptrace.ContextClientTrace(r.Context()); t != nil && t.Got1xxResponse != nil {
-			if err := t.Got1xxResponse(resp.StatusCode, textproto.MIMEHeader(resp.Header)); err != nil {
-				return nil, err
-			}
-			l.headerBudget = maxResponseHeader
-		}
+		l.head.forwardInterim(resp.StatusCode, resp.Header)
+		l.headerBudget = maxResponseHeader
 		if resp.StatusCode == http.StatusContinue && upload != nil {
 			upload.proceed()
 		}

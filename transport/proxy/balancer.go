@@ -254,7 +254,9 @@ func (b *balancer) send(to *backend, r *http.Request, head *responseHead) (*http
 				return nil, err
 			}
 		}
-		resp, err := b.sendVia(b.http2For(r), r)
+		traced, stop := head.traceInterim(r)
+		resp, err := b.sendVia(b.http2For(r), traced)
+		stop()
 		if isPingTimeout(err) { // the backend may still be working on the request
 			err = fmt.Errorf("%w: %w", err, os.ErrDeadlineExceeded)
 		}

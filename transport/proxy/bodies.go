@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// A trackedBody is a request body that stays open for retries; httputil.ReverseProxy closes the
-// original. A short body is buffered. A longer one can be retried only if nothing has been read
+// A trackedBody is a request body that stays open for retries.
+// A short body is buffered. A longer one can be retried only if nothing has been read
 // from it.
 type trackedBody struct {
 	io.ReadCloser
@@ -69,7 +69,13 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *trackedBody) Close() error { return nil }
+// Close leaves a body open that another attempt may still get.
+func (b *trackedBody) Close() error {
+	if b.canRepeat() {
+		return nil
+	}
+	return b.ReadCloser.Close()
+}
 
 // A readError means that the client did not send its whole request.
 type readError struct{ error }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"io"
 	"sync"
 
 	"github.com/stint-limiter/stint/transport/budget"
@@ -38,4 +39,31 @@ func (b *buffers) put(buffer []byte) {
 	}
 	largeBuffers.Put((*[bufferSize]byte)(buffer[:bufferSize]))
 	b.share.Give(bufferSize)
+}
+
+// copy copies one direction of a WebSocket until it ends. It borrows a buffer only while reads fill
+// theirs, which suggests that more has arrived. readErr is nil at the end of the input.
+func (b *buffers) copy(to io.Writer, from io.Reader) (readErr, writeErr error) {
+	waiting := make([]byte, waitingSize)
+	var yielder yielder
+	for hasMore := false; readErr == nil && writeErr == nil; {
+		buffer := waiting
+		if hasMore {
+			buffer = b.get()
+		}
+		var n int
+		n, readErr = from.Read(buffer)
+		if n > 0 {
+			_, writeErr = to.Write(buffer[:n])
+		}
+		if hasMore {
+			b.put(buffer)
+		}
+		hasMore = n == len(buffer)
+		yielder.copied(n)
+	}
+	if readErr == io.EOF {
+		return nil, writeErr
+	}
+	return readErr, writeErr
 }

@@ -107,7 +107,7 @@ func (p *Proxy) refusal(r *http.Request) *transport.Problem {
 
 // hopByHopHeaders are hop-by-hop even if Connection does not name them.
 var hopByHopHeaders = []string{
-	"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Te", "Trailer",
+	"Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Trailer",
 	"Transfer-Encoding", "Upgrade", "Http2-Settings",
 }
 
@@ -115,10 +115,21 @@ var hopByHopHeaders = []string{
 // `TE: trailers`, because the proxy supports both. Connection cannot name a header for which isKept,
 // if not nil, returns true.
 func keepEndToEnd(h http.Header, isKept func(name string) bool) {
-	named, upgrade := h["Connection"], h["Upgrade"]
-	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(named, "Upgrade")
+	upgrade := h["Upgrade"]
+	upgrades := len(upgrade) == 1 && httpguts.HeaderValuesContainsToken(h["Connection"], "Upgrade")
 	trailers := httpguts.HeaderValuesContainsToken(h["Te"], "trailers")
-	for _, line := range named {
+	removeHopByHop(h, isKept)
+	if upgrades {
+		h["Connection"], h["Upgrade"] = []string{"Upgrade"}, upgrade
+	}
+	if trailers {
+		h["Te"] = []string{"trailers"}
+	}
+}
+
+// removeHopByHop is keepEndToEnd without the exceptions for an upgrade and trailers.
+func removeHopByHop(h http.Header, isKept func(name string) bool) {
+	for _, line := range h["Connection"] {
 		for name := range strings.SplitSeq(line, ",") {
 			name = http.CanonicalHeaderKey(strings.Trim(name, " \t"))
 			if _, isSent := h[name]; isSent && (isKept == nil || !isKept(name)) {
@@ -128,12 +139,6 @@ func keepEndToEnd(h http.Header, isKept func(name string) bool) {
 	}
 	for _, name := range hopByHopHeaders {
 		delete(h, name)
-	}
-	if upgrades {
-		h["Connection"], h["Upgrade"] = []string{"Upgrade"}, upgrade
-	}
-	if trailers {
-		h["Te"] = []string{"trailers"}
 	}
 }
 

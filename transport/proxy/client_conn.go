@@ -45,10 +45,6 @@ type conn struct {
 	writing        atomic.Bool  // a Write is in progress
 	blockedUploads atomic.Int32 // uploads that wait for their backend
 
-	// owesClose says that the connection is a WebSocket with a message that waits or was refused. A
-	// shutdown must let it send its Close frame.
-	owesClose atomic.Bool
-
 	hasPinnedConns atomic.Bool // a backendConn is or was pinned to this client
 	closed         atomic.Bool
 
@@ -76,13 +72,13 @@ func (c *conn) busy() bool {
 	switch c.phase.Load() {
 	case active, lingering, discards:
 		return true
-	case hijacked:
-		return c.owesClose.Load()
 	case fresh:
 		return time.Now().UnixNano()-c.since.Load() < int64(freshTime)
 	}
 	return false
 }
+
+func (c *conn) isWebSocket() bool { return c.phase.Load() == hijacked }
 
 // Waits implements budget.Conn.
 func (c *conn) Waits() int64 {

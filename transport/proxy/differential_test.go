@@ -69,7 +69,7 @@ type withoutBackendConns struct {
 	t *testing.T
 }
 
-func (b withoutBackendConns) roundTrip(r *http.Request, _ *responseHead) (*http.Response, error) {
+func (b withoutBackendConns) roundTrip(r *http.Request, head *responseHead) (*http.Response, error) {
 	if _, err := trackBody(r); err != nil {
 		return nil, err
 	}
@@ -77,6 +77,8 @@ func (b withoutBackendConns) roundTrip(r *http.Request, _ *responseHead) (*http.
 	if short, ok := r.Body.(*bufferedBody); ok {
 		r.Body = io.NopCloser(&short.Reader)
 	}
+	r, stop := head.traceInterim(r)
+	defer stop()
 	a, err := (&http.Transport{DialContext: sockettest.Dialer(b.t), MaxIdleConnsPerHost: -1, DisableCompression: true}).RoundTrip(r)
 	if err == nil && a.StatusCode < 100 {
 		return nil, errors.New(a.Status)

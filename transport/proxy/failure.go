@@ -10,7 +10,6 @@ import (
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/budget"
-	"github.com/stint-limiter/stint/transport/internal/grpcstatus"
 	"github.com/stint-limiter/stint/transport/internal/socket"
 	"github.com/stint-limiter/stint/transport/lifetime"
 	"github.com/stint-limiter/stint/transport/middleware"
@@ -27,13 +26,6 @@ var errResponseTimeout = errors.New("timed out waiting for the response")
 // fail writes the error response for a request that no backend served.
 func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 	a := unwrapWriter(w)
-	if a.grpc != nil && a.messages.refusal.Load() != nil {
-		a.call.Interrupt(lifetime.Limited)
-		w.Header().Set("Content-Type", "application/grpc")
-		a.messages.refusal.Load().setStatus(w.Header(), "")
-		w.WriteHeader(http.StatusOK)
-		return
-	}
 	a.call.Interrupt(a.endingOf(r, err))
 	if a.upload != nil && a.upload.timedOut.Load() {
 		if a.writeStall == nil {
@@ -50,10 +42,8 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 		late.Respond(w)
 		return
 	}
-	if isGRPC(r) && isBlocked(r) {
-		w.Header().Set("Content-Type", "application/grpc")
-		setBlockedStatus(w.Header(), "")
-		w.WriteHeader(http.StatusOK)
+	if why := endOfCanceled(r.Context()); why != nil && isGRPC(r) {
+		why.respond(w)
 		return
 	}
 	problemOf(r, err).Respond(w)
@@ -78,26 +68,6 @@ func (a *responseWriter) endingOf(r *http.Request, err error) lifetime.Ending {
 
 func isBlocked(r *http.Request) bool {
 	return errors.Is(context.Cause(r.Context()), middleware.ErrBlocked)
-}
-
-func setBlockedStatus(h http.Header, prefix string) {
-	h.Set(prefix+grpcstatus.Header, grpcstatus.ResourceExhausted)
-	h.Set(prefix+grpcstatus.MessageHeader, middleware.ErrBlocked.Error())
-}
-
-// endBlockedCall ends the gRPC stream of a blocked caller with a status, where
-// httputil.ReverseProxy would reset it. It must be deferred.
-func endBlockedCall(w http.ResponseWriter, r *http.Request) {
-	if !isBlocked(r) {
-		return
-	}
-	switch failure := recover(); failure {
-	case nil:
-	case http.ErrAbortHandler:
-		setBlockedStatus(w.Header(), http.TrailerPrefix)
-	default:
-		panic(failure)
-	}
 }
 
 // problemOf returns the client's response for an error. It reveals no backend addresses, but names

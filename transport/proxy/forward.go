@@ -1,18 +1,25 @@
 package proxy
 
 import (
+	"maps"
 	"net/http"
-	"net/http/httputil"
 	"net/netip"
 	"net/url"
 	"strings"
 )
 
-// rewrite builds the backend request from the sanitized one, and adds the forwarding headers.
-func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
-	in, out := pr.In, pr.Out
+// outgoing builds the backend request from the sanitized one, without its body, and adds the forwarding
+// headers. It shares the map of the trailers, whose values arrive at the end of the body.
+func (p *Proxy) outgoing(in *http.Request) *http.Request {
+	const addedHeaders = 6
+	out := new(*in)
+	out.URL, out.Body, out.Close = new(*in.URL), nil, false
+	out.Header = make(http.Header, len(in.Header)+addedHeaders)
+	maps.Copy(out.Header, in.Header)
+	if out.Header["User-Agent"] == nil {
+		out.Header["User-Agent"] = []string{""} // otherwise net/http sends its own
+	}
 	sendAsIs(in.RequestURI, out.URL)
-	out.Trailer = in.Trailer // its values arrive at the end of the body
 	peer, scheme := "", "http"
 	if a, err := netip.ParseAddrPort(in.RemoteAddr); err == nil {
 		peer = a.Addr().Unmap().WithZone("").String()
@@ -35,6 +42,7 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	if p.tracer != nil {
 		p.tracer.Inject(in.Context(), out.Header)
 	}
+	return out
 }
 
 func keepOrSet(out, in http.Header, name, value string) {

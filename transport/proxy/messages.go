@@ -1,8 +1,8 @@
 package proxy
 
 import (
-	"context"
 	"errors"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -13,97 +13,50 @@ import (
 	"github.com/stint-limiter/stint/transport/internal/admission"
 	"github.com/stint-limiter/stint/transport/internal/admission/machine"
 	"github.com/stint-limiter/stint/transport/internal/frames"
-	"github.com/stint-limiter/stint/transport/internal/sleep"
-	"github.com/stint-limiter/stint/transport/lifetime"
-	"github.com/stint-limiter/stint/transport/policy"
 )
 
 // This file applies the rules with `per: message` to what a client sends on a stream.
-// messages_websocket.go and messages_grpc.go end the stream in its protocol. Both take the same steps:
-//
-//	a frame is refused ─► the backend responds to the earlier ones ─► its current frame ends ─► the client is told
 
 const (
-	// responseGrace is how long the backend may still respond to the messages before a refused one.
-	// Many servers stop sending as soon as they learn that a stream ends.
-	responseGrace = 500 * time.Millisecond
-	// closeTimeout is how long the client and the backend then get to end the stream in order.
-	closeTimeout = 5 * time.Second
-	// hangUpPoll is how soon the proxy notices that the client of a waiting message has left.
+	// hangUpPoll is how soon the proxy notices that the client of a full backlog has left.
 	hangUpPoll = 250 * time.Millisecond
 	// maxFreeFrames is how many control frames and empty fragments a WebSocket may send in a second.
 	maxFreeFrames = 100
 )
 
-// A refusalCause says why a stream was ended.
-type refusalCause uint8
-
-const (
-	overLimit refusalCause = iota
-	undecided
-	tooManyFreeFrames
-	invalidFrame
-	refusalCauses
-)
-
-// refusalWords are the names of the causes in metrics and logs.
-var refusalWords = [refusalCauses]string{"limit", "unavailable", "control_frames", "invalid_frame"}
-
-// A refusal is the error with which a frame ends its stream.
-type refusal struct {
-	cause   refusalCause
-	close   frames.Close    // for a WebSocket
-	text    string          // for a gRPC stream, unless headers have a status
-	headers []policy.Header // the policy's denial, if it has rendered one
-	rule    string          // the rule that denied the message, or ""
-}
-
-func (r *refusal) Error() string { return "the proxy ended the stream: " + refusalWords[r.cause] }
-
-// messageCounters count the messages on all streams that rules may apply to.
+// messageCounters count the messages on all streams that rules may apply to, and the ends of all streams.
 type messageCounters struct {
-	passed, delayed, denied atomic.Uint64
-	refusals                [refusalCauses]atomic.Uint64
+	passed, delayed, denied, undelivered atomic.Uint64
+	ends                                 [endCauseCount]atomic.Uint64
 }
 
-// A limitedStream is a WebSocket or a gRPC stream whose messages are counted. It is the frames.Judge
-// of what the client sends.
-type limitedStream struct {
-	proxy    *Proxy
+// messageLimits is the frames.Judge and the frames.Lookout of a stream whose messages are counted.
+type messageLimits struct {
+	*stream
 	messages *admission.Messages
-	ctx      context.Context
-	cancel   context.CancelFunc // closes the connection or stream to the backend
+	backlog  *frames.Backlog
 
-	client *conn // of a WebSocket; nil for gRPC, where the server watches the client
+	// These are nil for gRPC, where the server watches the client and responds to pings.
+	client    *conn
+	toBackend *frames.Writer
 
+	// These belong to the goroutine that reads the frames.
 	waitingSince time.Time // of the current frame; zero unless it waits
 	waitEnded    chan struct{}
 	freeFrames   *rate.Limiter // nil until the first one
-	// heldFrames is how many more free frames may have piled up while the proxy did not read.
-	heldFrames float64
+	heldFrames   float64       // how many more free frames may have piled up behind waiting ones
+
+	overtakers *rate.Limiter // belongs to the backlog's goroutine; nil until the first ping or pong
+
 	passed     atomic.Int64 // messages
-	refusal    atomic.Pointer[refusal]
+	isCutShort atomic.Bool  // the last of them lacks a fragment
+	isUnread   atomic.Bool  // the rest passes without being divided into messages
+	isStopped  atomic.Bool  // no further message may pass
+	isOverdue  atomic.Bool  // the client's Close frame has been in the backlog for too long
 }
 
-// errStreamEnded is the error of a frame that arrives after its request has ended.
+// errStreamEnded is the error of a frame that arrives after its stream has ended.
 var errStreamEnded = errors.New("the stream has ended")
-
-// forwardMessages is forward for a stream whose messages are counted.
-func (p *Proxy) forwardMessages(w http.ResponseWriter, r *http.Request, a *responseWriter) {
-	s := &limitedStream{proxy: p}
-	s.ctx, s.cancel = context.WithCancel(context.WithValue(r.Context(), writerKey{}, a))
-	s.messages = p.messageGate.OpenMessages(a.call, r.Header.Clone().Values, s.startWaiting)
-	a.messages, r = s, r.WithContext(s.ctx)
-	if r.Header["Upgrade"] == nil {
-		a.grpc = newLimitedGRPC(s, r.Body)
-		// A short body of known length would be read in full first, and a refusal would lose the earlier messages.
-		r.Body, r.ContentLength = a.grpc, -1
-	} else {
-		s.client = a.client
-	}
-	defer s.end(a)
-	p.relay(w, r)
-}
 
 // carriesMessages reports whether a request opens a WebSocket or a gRPC stream. Unlike isGRPC, it
 // includes every request that a lenient backend might take for gRPC.
@@ -124,44 +77,74 @@ func hasPrefixFold(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
-// end is called when the stream has ended, before its request does.
-func (s *limitedStream) end(a *responseWriter) {
-	s.cancel()
-	s.messages.Close()
-	why := s.refusal.Load()
+// readWebSocket returns what the backend may get of a client's frames, except those that overtake.
+func (m *messageLimits) readWebSocket(from io.Reader, client *conn, toBackend *frames.Writer) io.Reader {
+	m.client, m.toBackend = client, toBackend
+	m.backlog = frames.NewWebSocketBacklog(from, m.proxy.shares.Buffers, m)
+	return frames.NewWebSocketReader(m.backlog, m)
+}
+
+// readGRPC returns what the backend may get of a request's body.
+func (m *messageLimits) readGRPC(from io.Reader) io.Reader {
+	m.backlog = frames.NewGRPCBacklog(from, m.proxy.shares.Buffers)
+	return frames.NewGRPCReader(m.backlog, m)
+}
+
+// stop lets no further message pass, because the backend would not get it.
+func (m *messageLimits) stop() {
+	m.isStopped.Store(true)
+	m.endWaits()
+}
+
+// record reports what has become of the messages of a stream that has ended.
+func (m *messageLimits) record(a *responseWriter) {
+	m.stop()
+	m.messages.Close()
+	m.backlog.Close()
+	passed := m.passed.Load()
+	undelivered := m.backlog.Arrived() - passed
+	if m.isCutShort.Load() {
+		undelivered++
+	}
+	if m.isUnread.Load() {
+		undelivered = 0
+	}
+	m.proxy.messages.undelivered.Add(uint64(undelivered))
 	if a.logged != nil {
-		a.logged.line.Messages = s.passed.Load()
-	}
-	if why == nil {
-		return
-	}
-	a.call.Interrupt(lifetime.Limited)
-	if a.grpc != nil {
-		a.grpc.setTrailer(a.Header(), why)
-	}
-	if a.logged != nil {
-		a.logged.line.EndCause, a.logged.line.EndRule = refusalWords[why.cause], why.rule
+		a.logged.line.Messages, a.logged.line.Undelivered = passed, undelivered
 	}
 }
 
 // Admit implements frames.Judge.
-func (s *limitedStream) Admit(f frames.Frame, mayWait bool) error {
+func (m *messageLimits) Admit(f frames.Frame, mayWait bool) error {
 	if f.Kind == frames.Control || (f.Kind == frames.Fragment && f.Size == 0) {
-		return s.admitFree()
+		return m.admitFree()
 	}
-	if s.ctx.Err() != nil {
+	err := m.admitCounted(f, mayWait)
+	if err != nil && f.Kind == frames.Fragment && !errors.Is(err, frames.ErrMustWait) {
+		m.isCutShort.Store(true)
+	}
+	return err
+}
+
+func (m *messageLimits) admitCounted(f frames.Frame, mayWait bool) error {
+	if m.isStopped.Load() {
 		return errStreamEnded
 	}
-	c, count := s.messages.Decide(f.Size, f.Kind == frames.Fragment, mayWait), &s.proxy.messages
-	defer s.stopWaiting()
+	c, count := m.messages.Decide(f.Size, f.Kind == frames.Fragment, mayWait, m.backlog.Behind()), &m.proxy.messages
+	defer m.stopWaiting()
 	switch {
-	case c != nil && c.Waited == machine.WaitCanceled && !mayWait:
+	case c == nil:
+		return errStreamEnded
+	case c.Waited == machine.WaitCanceled && !mayWait:
 		return frames.ErrMustWait
-	case c == nil || c.Waited == machine.WaitCanceled:
+	case c.Waited == machine.WaitCanceled && m.isOverdue.Load():
+		return m.setEnd(newStreamEnd(overBacklog, frames.PolicyViolation, "rate limit exceeded; the last messages were not delivered"))
+	case c.Waited == machine.WaitCanceled:
 		return errStreamEnded
 	case !c.Allowed:
 		count.denied.Add(1)
-		return s.refuse(refusalOf(c))
+		return m.setEnd(refusalOf(c))
 	case f.Kind == frames.Fragment:
 		return nil
 	case c.Waited == machine.WaitAllowed:
@@ -169,101 +152,118 @@ func (s *limitedStream) Admit(f frames.Frame, mayWait bool) error {
 	default:
 		count.passed.Add(1)
 	}
-	s.passed.Add(1)
+	m.passed.Add(1)
 	return nil
 }
 
 // startWaiting is called when a frame is about to wait. It returns a channel that ends the wait.
-func (s *limitedStream) startWaiting() <-chan struct{} {
-	s.waitingSince, s.waitEnded = time.Now(), make(chan struct{})
-	if s.client != nil {
-		s.client.owesClose.Store(true)
-		if s.client.tcp != nil {
-			go s.watchClient(s.waitEnded)
-		}
+func (m *messageLimits) startWaiting() <-chan struct{} {
+	m.waitingSince, m.waitEnded = time.Now(), make(chan struct{})
+	m.backlog.SetWaiting(true)
+	if m.client != nil && m.client.tcp != nil {
+		go m.watchClient(m.waitEnded)
 	}
-	return s.ctx.Done()
+	return m.waitsEnded
 }
 
-// watchClient ends the stream if its client leaves during a wait. Nothing else would notice, because
-// the connection is not read, and the client would keep its concurrency slots and spend its quota.
-func (s *limitedStream) watchClient(waitEnded <-chan struct{}) {
+// watchClient ends the wait if the client leaves. A full backlog would not notice, and the client would
+// keep its concurrency slots and spend its quota.
+func (m *messageLimits) watchClient(waitEnded <-chan struct{}) {
 	poll := time.NewTicker(hangUpPoll)
 	defer poll.Stop()
-	for !hasHungUp(s.client.tcp) {
+	for !hasHungUp(m.client.tcp) {
 		select {
 		case <-poll.C:
 		case <-waitEnded:
 			return
 		}
 	}
-	s.cancel()
+	m.endWaits()
 }
 
-func (s *limitedStream) stopWaiting() {
-	if s.waitingSince.IsZero() {
+func (m *messageLimits) stopWaiting() {
+	if m.waitingSince.IsZero() {
 		return
 	}
-	s.heldFrames += maxFreeFrames * time.Since(s.waitingSince).Seconds()
-	s.waitingSince = time.Time{}
-	close(s.waitEnded)
-	if s.client != nil && s.refusal.Load() == nil {
-		s.client.owesClose.Store(false)
-	}
+	m.heldFrames += maxFreeFrames * time.Since(m.waitingSince).Seconds()
+	m.waitingSince = time.Time{}
+	m.backlog.SetWaiting(false)
+	close(m.waitEnded)
 }
+
+var endOfFreeFrames = newStreamEnd(tooManyFreeFrames, frames.PolicyViolation, "too many control frames or empty fragments")
 
 // admitFree admits a frame that no rule counts. An empty fragment is one too: otherwise it would be
 // the way to keep the backend busy for free.
-func (s *limitedStream) admitFree() error {
-	if s.freeFrames == nil {
-		s.freeFrames = rate.NewLimiter(maxFreeFrames, maxFreeFrames)
+func (m *messageLimits) admitFree() error {
+	if m.freeFrames == nil {
+		m.freeFrames = rate.NewLimiter(maxFreeFrames, maxFreeFrames)
 	}
 	switch {
-	case s.freeFrames.Allow():
+	case m.freeFrames.Allow():
 		return nil
-	case s.heldFrames >= 1:
-		s.heldFrames--
+	case m.heldFrames >= 1:
+		m.heldFrames--
 		return nil
-	case !s.messages.IsEnforced():
+	case !m.messages.IsEnforced():
 		return nil
 	}
-	return s.refuse(&refusal{cause: tooManyFreeFrames, close: frames.NewClose(frames.PolicyViolation, "too many control frames or empty fragments", 0)})
+	return m.setEnd(endOfFreeFrames)
 }
+
+// Overtake implements frames.Lookout.
+func (m *messageLimits) Overtake(frame []byte) error {
+	if m.overtakers == nil { // they may pile up behind a full backlog
+		m.overtakers = rate.NewLimiter(maxFreeFrames, maxFreeFrames*int(admission.MaxBacklog/time.Second))
+	}
+	if !m.overtakers.Allow() {
+		return m.setEnd(endOfFreeFrames)
+	}
+	m.toBackend.Insert(frame)
+	return nil
+}
+
+// CloseArrived implements frames.Lookout. The client will soon give up on the closing handshake, and could
+// then not be told that messages are lost.
+func (m *messageLimits) CloseArrived() {
+	time.AfterFunc(admission.MaxBacklog, func() {
+		m.isOverdue.Store(true)
+		m.endWaits()
+	})
+}
+
+// InputEnded implements frames.Lookout.
+func (m *messageLimits) InputEnded() { m.endWaits() }
 
 // Invalid implements frames.Judge. Under shadow rules alone, the backend judges the frame as before.
-func (s *limitedStream) Invalid(v frames.Violation) error {
-	if !s.messages.IsEnforced() {
+func (m *messageLimits) Invalid(v frames.Violation) error {
+	if !m.messages.IsEnforced() {
+		m.isUnread.Store(true)
 		return nil
 	}
-	return s.refuse(&refusal{cause: invalidFrame, close: frames.NewClose(frames.ProtocolError, string(v), 0), text: string(v)})
+	return m.setEnd(newStreamEnd(invalidFrame, frames.ProtocolError, string(v)))
 }
 
-func refusalOf(c *admission.Call) *refusal {
-	why := &refusal{cause: overLimit, close: frames.CloseFor(c.Decision, c.By), text: "rate limit exceeded", headers: c.Headers}
-	if c.By != nil {
-		why.rule = c.By.Rule
-	} else {
+func refusalOf(c *admission.Call) *streamEnd {
+	why := &streamEnd{cause: overLimit, close: frames.CloseFor(c.Decision, c.By), text: "rate limit exceeded", headers: c.Headers}
+	if c.By == nil {
 		why.cause, why.text = undecided, "the rate limiter is temporarily unavailable"
+		return why
+	}
+	why.rule = c.By.Rule
+	if c.IsBeyondBacklog() {
+		why.cause = overBacklog
 	}
 	return why
 }
 
-func (s *limitedStream) refuse(why *refusal) error {
-	s.refusal.Store(why)
-	if s.client != nil {
-		s.client.owesClose.Store(true)
+// awaitResponses gives the backend time to respond to the messages that have passed.
+func (m *messageLimits) awaitResponses(backendEnded <-chan struct{}) {
+	if m.passed.Load() == 0 {
+		return
 	}
-	s.proxy.messages.refusals[why.cause].Add(1)
-	s.proxy.log.Debug("ending a stream", "cause", refusalWords[why.cause], "rule", why.rule, "reason", why.close.Reason)
-	return why
-}
-
-// awaitResponses gives the backend time to respond to the messages that have passed. It also makes
-// sure that the stream ends, whatever the client and the backend do.
-func (s *limitedStream) awaitResponses() {
-	late := time.AfterFunc(responseGrace+closeTimeout, s.cancel)
-	context.AfterFunc(s.ctx, func() { late.Stop() })
-	if s.passed.Load() > 0 {
-		_ = sleep.For(s.ctx, responseGrace) // it ends early with the stream
+	select {
+	case <-time.After(responseGrace):
+	case <-backendEnded:
 	}
 }

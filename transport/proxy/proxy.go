@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httputil"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,7 +27,6 @@ type Proxy struct {
 	intercept func(http.ResponseWriter, *http.Request) bool // may be nil
 	accessLog io.Writer                                     // may be nil
 	tracer    httpspan.Tracer                               // may be nil
-	reverse   httputil.ReverseProxy                         // each relay completes a copy
 	buffers   buffers
 	backends  *balancer
 	roundTrip func(*http.Request, *responseHead) (*http.Response, error) // that of backends, except in a test
@@ -79,13 +77,10 @@ func New(c Config, door middleware.Config) *Proxy {
 	p.roundTrip = p.backends.roundTrip
 	p.conns.onClose = p.backends.clientClosed
 	p.buffers = buffers{p.shares.Buffers}
-	p.reverse = httputil.ReverseProxy{
-		Rewrite:  p.rewrite,
-		ErrorLog: slog.NewLogLogger(door.Log.Handler(), slog.LevelDebug),
-	}
 	p.limited = middleware.With(door)(http.HandlerFunc(p.forward))
 	// A message that waits holds no more than its stream does, and is not a request to the histogram.
-	door.Requests, door.Latency = nil, nil
+	// It may also wait during a shutdown, until its stream is ended.
+	door.Requests, door.Latency, door.Stopping = nil, nil, nil
 	p.messageGate = gate.New(door)
 	p.server = p.newServer()
 	return p
@@ -163,15 +158,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 		// would first consume the rest of the upload.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
-	if isGRPC(r) {
-		defer endBlockedCall(w, r)
+	if r.Header["Upgrade"] == nil && (isGRPC(r) || (carriesMessages(r) && p.messageGate.LimitsMessages(a.call))) {
+		p.relayGRPC(w, r, a)
+	} else {
+		p.relay(w, r, a)
 	}
-	if carriesMessages(r) && p.messageGate.LimitsMessages(a.call) {
-		p.forwardMessages(w, r, a)
-		return
-	}
-	if r.Header["Upgrade"] != nil {
-		r = r.WithContext(context.WithValue(r.Context(), writerKey{}, a))
-	}
-	p.relay(w, r)
 }

@@ -1,103 +1,189 @@
 package proxy
 
 import (
+	"errors"
 	"io"
+	"maps"
 	"net/http"
-	"net/http/httputil"
+	"slices"
+	"strings"
+	"sync/atomic"
 )
 
-// A relay passes one response from the backend to the client, and holds no buffer while the backend
-// is silent.
+// A relay passes one request to a backend, and its response to the client. It holds no buffer while the
+// backend is silent.
 //
-// httputil.ReverseProxy keeps its buffer for the whole response, alternating between the body's Read
-// and the writer's Write. So it gets a buffer of one byte, which stands for a chunk: Read leaves the
-// chunk in the relay, and Write sends it. Headers, flushes, trailers and errors stay with ReverseProxy.
+// httputil.ReverseProxy keeps a buffer for the whole response, cannot end a stream in its protocol, and
+// repeats what clean has done.
 type relay struct {
-	http.ResponseWriter
-	reverse httputil.ReverseProxy
-	proxy   *Proxy
-	head    responseHead
+	proxy  *Proxy
+	w      http.ResponseWriter // the middleware may have wrapped a in it
+	a      *responseWriter
+	head   responseHead
+	upload lentBody
+}
 
-	body    io.ReadCloser
-	chunk   []byte // read but not yet written; a prefix of a borrowed buffer, or nil
-	token   [1]byte
-	yielder yielder
-
-	isStream bool
-	// expectsEvent says that a small buffer will do. Thousands of streams may get an event at once.
-	expectsEvent bool
+func (p *Proxy) newRelay(w http.ResponseWriter, a *responseWriter) *relay {
+	return &relay{proxy: p, w: w, a: a, head: responseHead{share: p.shares.Messages, client: w}}
 }
 
 // relay forwards a request and its response.
-func (p *Proxy) relay(w http.ResponseWriter, r *http.Request) {
-	x := &relay{ResponseWriter: w, reverse: p.reverse, proxy: p, head: responseHead{share: p.shares.Messages}}
-	defer x.head.end(unwrapWriter(w), r)
-	x.reverse.Transport, x.reverse.BufferPool, x.reverse.ModifyResponse = x, x, x.takeBody
-	x.reverse.ErrorHandler = func(_ http.ResponseWriter, r *http.Request, err error) { p.fail(w, r, err) }
-	x.reverse.ServeHTTP(x, r)
+func (p *Proxy) relay(w http.ResponseWriter, r *http.Request, a *responseWriter) {
+	x := p.newRelay(w, a)
+	defer x.end(r)
+	resp, err := x.send(r)
+	if err != nil {
+		p.fail(w, r, err)
+		return
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		p.relayWebSocket(w, r, resp)
+		return
+	}
+	// The client must not take a part of the response for the whole. Only a server recovers from the panic.
+	if x.respond(resp) != nil && r.Context().Value(http.ServerContextKey) != nil {
+		panic(http.ErrAbortHandler)
+	}
 }
 
-// RoundTrip implements http.RoundTripper.
-func (x *relay) RoundTrip(r *http.Request) (*http.Response, error) {
-	return x.proxy.roundTrip(r, &x.head)
+// send passes the request to a backend, and returns the start of its response.
+func (x *relay) send(r *http.Request) (*http.Response, error) {
+	out := x.proxy.outgoing(r)
+	if r.ContentLength != 0 && r.Body != nil {
+		x.upload.from, out.Body = r.Body, &x.upload
+		if r.ProtoMajor > 1 && x.a.upload != nil {
+			x.upload.original = x.a.upload.ReadCloser
+		}
+	}
+	return x.proxy.roundTrip(out, &x.head)
 }
 
-func (x *relay) takeBody(r *http.Response) error {
-	if err := modifyResponse(r); err != nil {
+// end is called when the handler returns.
+func (x *relay) end(r *http.Request) {
+	x.upload.isReturned.Store(true)
+	x.head.end(x.a, r)
+}
+
+// respond passes a response to the client. If the client fails, the error is a writeError.
+func (x *relay) respond(resp *http.Response) error {
+	h := x.w.Header()
+	removeHopByHop(resp.Header, nil)
+	addHeaders(h, resp.Header)
+	announced := len(resp.Trailer)
+	if announced > 0 {
+		h["Trailer"] = []string{strings.Join(slices.Collect(maps.Keys(resp.Trailer)), ", ")}
+	}
+	isEvents := isStream(resp.Header)
+	resp.Header = nil // a stream may last for hours
+	x.w.WriteHeader(resp.StatusCode)
+	if err := x.copyBody(resp.Body, resp.ContentLength < 0 || isEvents, isEvents); err != nil {
+		x.proxy.log.Debug("response was interrupted", "error", err)
 		return err
 	}
-	if r.StatusCode != http.StatusSwitchingProtocols {
-		x.body, r.Body = r.Body, x
-		x.isStream = isStream(r.Header)
-		x.expectsEvent = x.isStream
-	} else if backend, ok := r.Body.(io.ReadWriteCloser); ok {
-		r.Body = &tunnelEnd{backend, &x.proxy.buffers}
+	_ = resp.Body.Close() // it frees the connection, and completes the trailers
+	if len(resp.Trailer) == 0 {
+		return nil
+	}
+	_ = x.flush() // otherwise the server would give a short body a length, which leaves no room for trailers
+	prefix := ""
+	if len(resp.Trailer) != announced {
+		prefix = http.TrailerPrefix
+	}
+	for name, values := range resp.Trailer {
+		h[prefix+name] = append(h[prefix+name], values...)
 	}
 	return nil
 }
 
-// Get implements httputil.BufferPool.
-func (x *relay) Get() []byte { return x.token[:] }
+func (x *relay) flush() error { return http.NewResponseController(x.w).Flush() }
 
-// Put implements httputil.BufferPool.
-func (x *relay) Put([]byte) {}
-
-// Read reads the next chunk of the body, and returns 1 if there is one.
-func (x *relay) Read([]byte) (int, error) {
-	// An empty read waits for data in a chunked body, in an HTTP/2 body and in a pooledBody without a
-	// length. Otherwise the next read waits, with a buffer that counts against its budget.
-	if _, err := x.body.Read(nil); err != nil {
-		return 0, err
+// copyBody copies until the body ends. With isUrgent, the headers and each part are flushed at once.
+func (x *relay) copyBody(body io.Reader, isUrgent, isEvents bool) error {
+	if isUrgent {
+		_ = x.flush() // the next write fails too
 	}
+	var yielder yielder
+	// A small buffer will do for an event, and thousands of streams may get one at once.
+	for expectsEvent := isEvents; ; {
+		// An empty read waits for data in an HTTP/2 body, and in a pooledBody without a length. Otherwise
+		// the next read waits, with a buffer that counts against its budget.
+		_, err := body.Read(nil)
+		if err == nil {
+			var n int
+			n, err = x.copyPart(body, expectsEvent, isUrgent)
+			expectsEvent = isEvents && n < smallBufferSize
+			yielder.copied(n)
+		}
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func (x *relay) copyPart(body io.Reader, isSmall, isUrgent bool) (int, error) {
+	buffers := &x.proxy.buffers
 	var buffer []byte
-	if x.expectsEvent {
-		buffer = x.proxy.buffers.getSmall()
+	if isSmall {
+		buffer = buffers.getSmall()
 	} else {
-		buffer = x.proxy.buffers.get()
+		buffer = buffers.get()
 	}
-	n, err := x.body.Read(buffer)
-	x.expectsEvent = x.isStream && n < smallBufferSize
+	defer buffers.put(buffer)
+	n, err := body.Read(buffer)
 	if n == 0 {
-		x.proxy.buffers.put(buffer)
 		return 0, err
 	}
-	x.chunk = buffer[:n]
-	x.yielder.copied(n)
-	return 1, err
-}
-
-// Write sends the chunk that was just read.
-func (x *relay) Write([]byte) (int, error) {
-	chunk := x.chunk
-	x.chunk = nil
-	defer x.proxy.buffers.put(chunk)
-	if _, err := x.ResponseWriter.Write(chunk); err != nil {
-		return 0, err
+	if _, err := x.w.Write(buffer[:n]); err != nil {
+		return n, writeError{err}
 	}
-	return 1, nil
+	if isUrgent {
+		_ = x.flush() // the next write fails too
+	}
+	return n, err
 }
 
-func (x *relay) Close() error { return x.body.Close() }
+// A writeError means that the client did not take its response.
+type writeError struct{ error }
 
-// Unwrap gives http.ResponseController access to the underlying writer.
-func (x *relay) Unwrap() http.ResponseWriter { return x.ResponseWriter }
+func (e writeError) Unwrap() error { return e.error }
+
+func addHeaders(to, from http.Header) {
+	for name, values := range from {
+		if own := to[name]; len(own) > 0 {
+			values = slices.Concat(own, values)
+		}
+		to[name] = values
+	}
+}
+
+// A lentBody is a request body that another goroutine may read, but not after its handler has returned.
+type lentBody struct {
+	from       io.Reader
+	original   io.Closer // the server's own body, if the client uses HTTP/2
+	onClose    func()    // may be nil
+	isReturned atomic.Bool
+}
+
+var errBodyReturned = errors.New("the request has ended")
+
+func (b *lentBody) Read(p []byte) (int, error) {
+	if b.isReturned.Load() {
+		return 0, errBodyReturned
+	}
+	return b.from.Read(p)
+}
+
+// Close ends a read that waits for an HTTP/2 client. Until then, an http.Transport does not report that
+// its backend has failed. The body of an HTTP/1 client cannot be closed during a read.
+func (b *lentBody) Close() error {
+	if b.onClose != nil {
+		b.onClose()
+	}
+	if b.original == nil {
+		return nil
+	}
+	return b.original.Close()
+}

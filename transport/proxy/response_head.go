@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
+	"sync"
 
 	"github.com/stint-limiter/stint/transport/budget"
 )
@@ -16,12 +19,41 @@ var errNoHeadMemory = errors.New("no memory for the response headers")
 // until the client has them. Over HTTP/2 they are charged once they are complete, because a connection
 // receives only one header at a time.
 type responseHead struct {
-	share *budget.Share
+	share  *budget.Share
+	client http.ResponseWriter // gets the 1xx responses; may be nil
 
 	text, fields int // of what has arrived
 	charged      int64
 	hasArrived   bool // further data belongs to the body
 	isRefused    bool
+}
+
+// forwardInterim passes a 1xx response to the client.
+func (h *responseHead) forwardInterim(status int, header http.Header) {
+	if h.client != nil {
+		addHeaders(h.client.Header(), header)
+		h.client.WriteHeader(status)
+		clear(h.client.Header()) // the server would repeat them
+	}
+}
+
+// traceInterim makes an http.Transport forward the 1xx responses of a request, until stop is called.
+func (h *responseHead) traceInterim(r *http.Request) (traced *http.Request, stop func()) {
+	var mu sync.Mutex // the transport reads on a goroutine of its own
+	isStopped := false
+	trace := &httptrace.ClientTrace{Got1xxResponse: func(status int, header textproto.MIMEHeader) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if !isStopped {
+			h.forwardInterim(status, http.Header(header))
+		}
+		return nil
+	}}
+	return r.WithContext(httptrace.WithClientTrace(r.Context(), trace)), func() {
+		mu.Lock()
+		defer mu.Unlock()
+		isStopped = true
+	}
 }
 
 // received records what was read from an HTTP/1 backend.

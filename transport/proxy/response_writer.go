@@ -16,8 +16,7 @@ import (
 
 // A responseWriter adds the policy's headers to the response. They replace backend headers of the
 // same name, because the client needs the limits in front of the API, not those behind it. They are
-// added only with the final status, because httputil.ReverseProxy clears all headers after a 1xx
-// response.
+// added only with the final status, because a 1xx response must not have them.
 type responseWriter struct {
 	http.ResponseWriter
 	proxy         *Proxy
@@ -30,9 +29,6 @@ type responseWriter struct {
 	call   *admission.Call      // from Decided until Ended
 	logged *loggedWriter        // nil without an access log and a tracer
 	stream interface{ Watch() } // notified when a streaming response begins; may be nil
-
-	messages *limitedStream // nil unless the request's messages are counted
-	grpc     *limitedGRPC   // nil unless they are those of a gRPC stream
 
 	client     *conn       // nil: there is no server, as in a test
 	upload     *upload     // nil: the request has no body
@@ -171,7 +167,7 @@ func isStream(h http.Header) bool {
 }
 
 // Write flushes after a partial buffer, because the backend may be slow to send the next part.
-// httputil.ReverseProxy does so only if the body's length is unknown.
+// The relay does so only if the body's length is unknown.
 func (a *responseWriter) Write(b []byte) (int, error) {
 	a.writeStall.begin()
 	defer a.writeStall.end()
@@ -191,7 +187,7 @@ func (a *responseWriter) FlushError() error {
 }
 
 // Hijack is called when a backend has accepted a protocol upgrade, such as WebSocket.
-// httputil.ReverseProxy then adds the backend's headers to the existing ones.
+// The relay then adds the backend's headers to the existing ones.
 func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	nc, rw, err := http.NewResponseController(a.ResponseWriter).Hijack()
 	if err == nil {
@@ -200,12 +196,6 @@ func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	if c, ok := nc.(*conn); ok {
 		nc = halfCloseConn{c}
-	}
-	if a.messages != nil && err == nil {
-		nc = newLimitedWebSocket(a.messages, nc, rw.Reader)
-	}
-	if err == nil {
-		nc = newTunnelConn(nc, &a.proxy.buffers)
 	}
 	return nc, rw, err
 }
@@ -243,31 +233,5 @@ func unwrapWriter(w http.ResponseWriter) *responseWriter {
 			return a
 		}
 		w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
-	}
-}
-
-// writerKey is the context key of the responseWriter of an upgrade request, or of a stream whose
-// messages are counted.
-type writerKey struct{}
-
-// modifyResponse is called with a backend's response, before it is passed on.
-func modifyResponse(r *http.Response) error {
-	a, _ := r.Request.Context().Value(writerKey{}).(*responseWriter)
-	switch {
-	case a == nil:
-	case a.grpc != nil:
-		return a.grpc.watchResponse(r)
-	case r.StatusCode == http.StatusSwitchingProtocols:
-		a.cleanUpgradeResponse(r.Header)
-	}
-	return nil
-}
-
-// cleanUpgradeResponse removes hop-by-hop headers and duplicates of the policy's headers from a 101
-// response. httputil.ReverseProxy would keep them.
-func (a *responseWriter) cleanUpgradeResponse(h http.Header) {
-	keepEndToEnd(h, nil)
-	for name := range a.policyHeaders {
-		delete(h, name)
 	}
 }

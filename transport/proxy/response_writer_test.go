@@ -241,6 +241,7 @@ func TestUnrequestedUpgrade(t *testing.T) {
 // Either side of an upgraded connection may half-close it, and still receives what the other sends.
 func TestHalfCloseAfterUpgrade(t *testing.T) {
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
+	const closeFrame = "\x88\x00"
 	got := make(chan string, 1)
 	h := func(w http.ResponseWriter, r *http.Request) {
 		c, rw, err := http.NewResponseController(w).Hijack()
@@ -251,6 +252,7 @@ func TestHalfCloseAfterUpgrade(t *testing.T) {
 		defer c.Close()
 		fmt.Fprint(c, switched)
 		if r.URL.Path == "/api-first" {
+			fmt.Fprint(c, closeFrame)
 			c.(interface{ CloseWrite() error }).CloseWrite()
 		}
 		text, _ := io.ReadAll(rw)
@@ -263,8 +265,8 @@ func TestHalfCloseAfterUpgrade(t *testing.T) {
 			c, in := s.raw(t, "GET "+path+" HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 			readResponse(t, in, "GET")
 			if path == "/api-first" {
-				if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
-					t.Errorf("read %q, %v; want EOF", rest, err)
+				if rest, err := io.ReadAll(in); string(rest) != closeFrame || err != nil {
+					t.Errorf("read %q, %v; want the Close frame and EOF", rest, err)
 				}
 			}
 			fmt.Fprint(c, "hello")

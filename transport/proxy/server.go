@@ -87,8 +87,9 @@ func (p *Proxy) Drain(ctx context.Context) {
 }
 
 // Shutdown stops accepting connections, rejects queued requests with 503, and waits for the
-// requests and streams in flight. It then closes WebSocket connections, which do not end on their
-// own. If ctx is done first, it aborts whatever is still running and returns an error.
+// requests and streams in flight. If ctx is done first, it aborts whatever is still running and returns
+// an error. WebSockets rarely end on their own, so it waits for them only if ctx has a deadline. They then
+// get a Close frame, which is no error.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.draining.Store(true)
 	p.conns.CloseListeners()
@@ -96,13 +97,19 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.awaitListeners(ctx)
 	err := p.conns.wait(ctx, (*conn).busy)
 	left := p.conns.count((*conn).busy)
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		_ = p.conns.wait(ctx, (*conn).isWebSocket)
+	}
 	p.end(errStopping)
+	closing, stop := context.WithTimeout(context.Background(), interruptTimeout)
+	defer stop()
 	// http.Server.Shutdown drops a request that it has just read, so it comes last.
 	final, cancel := context.WithTimeout(context.Background(), abortGrace)
 	defer cancel()
 	_ = p.server.Shutdown(final)
 	_ = p.conns.wait(final, func(*conn) bool { return true })
 	_ = p.server.Close()
+	_ = p.conns.wait(closing, (*conn).isWebSocket)
 	p.awaitHandlers()
 	p.Close()
 	if err != nil {

@@ -123,8 +123,8 @@ func TestStopping(t *testing.T) {
 		if err := <-down; err != nil {
 			t.Error(err)
 		}
-		if rest, err := io.ReadAll(socketIn); len(rest) > 0 || err != nil {
-			t.Errorf("WebSocket: read %q, %v; want EOF", rest, err)
+		if rest, err := io.ReadAll(socketIn); string(rest) != string(endOfShutdown.close.ToClient()) || err != nil {
+			t.Errorf("WebSocket: read %q, %v; want a Close frame", rest, err)
 		}
 	})
 }

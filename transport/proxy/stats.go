@@ -36,8 +36,10 @@ type Stats struct {
 	// Messages counts the messages of the streams that a rule with `per: message` may apply to: passed,
 	// delayed (passed after waiting) or denied.
 	Messages map[string]uint64
-	// StreamsEnded counts the streams that the proxy ended because of a frame, by cause: limit,
-	// unavailable, control_frames or invalid_frame.
+	// Undelivered counts the messages of those streams that have arrived, but not passed in full.
+	Undelivered uint64
+	// StreamsEnded counts the WebSockets and gRPC calls that the proxy ended, by cause: limit, backlog,
+	// unavailable, control_frames, invalid_frame, blocked, slot_lost, shutdown or backend.
 	StreamsEnded map[string]uint64
 	// Connections is the number of open client connections.
 	Connections        int
@@ -89,9 +91,10 @@ func (p *Proxy) Stats() Stats {
 		s.Ended[how.String()] = p.ended[how].Load()
 	}
 	s.Messages = map[string]uint64{"passed": p.messages.passed.Load(), "delayed": p.messages.delayed.Load(), "denied": p.messages.denied.Load()}
+	s.Undelivered = p.messages.undelivered.Load()
 	s.StreamsEnded = map[string]uint64{}
-	for cause, word := range refusalWords {
-		s.StreamsEnded[word] = p.messages.refusals[cause].Load()
+	for cause := range endCauses {
+		s.StreamsEnded[endCauses[cause].word] = p.messages.ends[cause].Load()
 	}
 	for _, x := range p.backends.backends {
 		c := &x.stats

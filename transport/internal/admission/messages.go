@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/stint-limiter/stint/transport"
 	"github.com/stint-limiter/stint/transport/internal/engine"
@@ -47,17 +48,17 @@ func (d *Driver) LimitsMessages(opening *Call) bool {
 }
 
 // Decide decides and records a message, or a later fragment of the last one. The call has the verdict
-// until Decide is called again. After Close it is nil.
+// until Decide is called again. After Close it is nil. behind is engine.Stream.Behind.
 //
 // Without mayWait, a message that would wait under `delay` leaves the queue at once. Like one whose
 // stream ends meanwhile, it has WaitCanceled, spends nothing and has no record.
-func (m *Messages) Decide(size int64, isFragment, mayWait bool) *Call {
+func (m *Messages) Decide(size int64, isFragment, mayWait bool, behind time.Duration) *Call {
 	if !m.startDeciding() {
 		return nil
 	}
 	defer m.deciding.Done()
 	s := &m.stream
-	s.IsFragment, s.SizeBefore = isFragment, 0
+	s.IsFragment, s.SizeBefore, s.Behind = isFragment, 0, behind
 	if isFragment {
 		s.SizeBefore = m.size
 	}
@@ -72,6 +73,26 @@ func (m *Messages) Decide(size int64, isFragment, mayWait bool) *Call {
 		m.size = s.Size
 	}
 	return &m.call
+}
+
+// MaxBacklog is how long the earlier messages of a stream may hold up one that must then wait itself,
+// unless its `delay` is longer. Clients give a closing handshake as little as 10 s, and must learn within
+// that time if not all of their messages have arrived.
+const MaxBacklog = 5 * time.Second
+
+// IsBeyondBacklog reports whether a planned call is a message that has been held up for too long to wait.
+func (c *Call) IsBeyondBacklog() bool {
+	if c.stream == nil || c.stream.Behind <= MaxBacklog {
+		return false
+	}
+	isBeyond := true
+	for _, part := range c.parts {
+		part.plan.Lines(func(queue engine.Wait) bool {
+			isBeyond = isBeyond && c.stream.Behind > queue.Most
+			return isBeyond
+		})
+	}
+	return isBeyond
 }
 
 // restart prepares the call for the next message, under the active policies.

@@ -76,7 +76,7 @@ func (c *Call) planned(isRejected bool) machine.Plan {
 
 // mayWait reports whether a rule with `delay` applies to a request that can wait. Its time then starts.
 func (c *Call) mayWait() bool {
-	if c.OnWait == nil || !slices.ContainsFunc(c.parts, hasQueue) {
+	if c.OnWait == nil || !slices.ContainsFunc(c.parts, hasQueue) || c.IsBeyondBacklog() {
 		return false
 	}
 	if l := &c.life; !l.hasWaited() {

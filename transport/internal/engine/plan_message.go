@@ -179,6 +179,8 @@ type Stream struct {
 	Size int64
 	// IsFragment says that this frame is not the message's first. SizeBefore is then the previous Size.
 	IsFragment bool
+	// Behind is how long the frame has been held up by the waits of earlier ones.
+	Behind     time.Duration
 	SizeBefore int64
 
 	// Claims must not be nil. PlanMessage keeps the payload of the request's valid token there, by the

@@ -6,5 +6,7 @@
 //	grpc.go       the Length-Prefixed-Message of gRPC's PROTOCOL-HTTP2
 //	denial.go     the Close frame for a denial
 //	reader.go     passes a client's frames on, each after it was admitted
-//	tracker.go    finds the points at which a server's frames may be interrupted
+//	backlog.go    reads ahead while a frame waits
+//	writer.go     inserts the proxy's own frames into a WebSocket
+//	tracker.go    finds the points at which a stream may be interrupted
 package frames

@@ -11,7 +11,7 @@ import (
 // A Judge decides which frames a Reader passes on.
 type Judge interface {
 	// Admit is called before any byte of a frame is passed on. An error ends the stream. If mayWait is
-	// false, earlier frames have not been passed on yet. Admit then returns ErrMustWait instead of
+	// false, the Reader has something to do first. Admit then returns ErrMustWait instead of
 	// blocking for longer than a decision takes, and is called again.
 	Admit(f Frame, mayWait bool) error
 	// Invalid is called for a frame that violates the protocol. An error ends the stream. Otherwise
@@ -27,14 +27,17 @@ const (
 	maxRead = 32 << 10
 	// maxHold is how long admitted frames may be held back, so that the next ones share their write.
 	maxHold = time.Millisecond
+	// untilEnd is the length of a frame that stands for the rest of the stream.
+	untilEnd = math.MaxUint64
 )
 
 // A Reader passes on the frames of a client, unchanged. It returns the error of its Judge at the
-// boundary of a frame, after all earlier frames. While the Judge blocks, nothing is read.
+// boundary of a frame, after all earlier frames. While the Judge blocks, only a [Backlog] reads.
 type Reader struct {
-	from  io.Reader
-	judge Judge
-	parse func(data []byte) (Frame, Violation)
+	from    io.Reader
+	backlog *Backlog // from, if it is one
+	judge   Judge
+	parse   func(data []byte) (Frame, Violation)
 
 	waiting  Frame  // has been parsed, and must wait; usually the zero Frame
 	admitted uint64 // the bytes of the current frame that have not been passed on yet
@@ -47,17 +50,29 @@ type Reader struct {
 
 // NewWebSocketReader returns a Reader for what a client sends after the opening handshake.
 func NewWebSocketReader(from io.Reader, judge Judge) *Reader {
-	return &Reader{from: from, judge: judge, parse: new(webSocketClient).parse, needsMore: true}
+	return readerOf(from, judge, new(webSocketClient).parse)
 }
 
 // NewGRPCReader returns a Reader for the body of a gRPC request.
 func NewGRPCReader(from io.Reader, judge Judge) *Reader {
-	return &Reader{from: from, judge: judge, parse: parseGRPCClient, needsMore: true}
+	return readerOf(from, judge, parseGRPCClient)
 }
+
+func readerOf(from io.Reader, judge Judge, parse func([]byte) (Frame, Violation)) *Reader {
+	backlog, _ := from.(*Backlog)
+	return &Reader{from: from, backlog: backlog, judge: judge, parse: parse, needsMore: true}
+}
+
+// mustStartBacklog reports whether no frame may wait yet, because nothing would be read meanwhile.
+func (r *Reader) mustStartBacklog() bool { return r.backlog != nil && !r.backlog.isStarted }
 
 func (r *Reader) Read(p []byte) (n int, err error) {
 	for n == 0 && len(p) > 0 && r.err == nil {
 		switch {
+		case r.waiting.headerSize > 0 && r.mustStartBacklog():
+			r.backlog.start(r.held, r.readErr)
+			r.hold(nil)
+			r.readErr = nil
 		case !r.needsMore:
 			n = copy(p, r.held[:r.pass(r.held, len(p))])
 			r.hold(r.held[n:])
@@ -134,7 +149,7 @@ func (r *Reader) admitNext(data []byte, mayWait bool) bool {
 		r.needsMore = true
 		return false
 	default:
-		err := r.judge.Admit(f, mayWait)
+		err := r.judge.Admit(f, mayWait && !r.mustStartBacklog())
 		if errors.Is(err, ErrMustWait) {
 			r.waiting = f
 			return false
@@ -146,5 +161,5 @@ func (r *Reader) admitNext(data []byte, mayWait bool) bool {
 
 // reject ends the stream, or passes all of its rest on if the judge tolerates the violation.
 func (r *Reader) reject(v Violation) {
-	r.err, r.admitted, r.needsMore = r.judge.Invalid(v), math.MaxUint64, false
+	r.err, r.admitted, r.needsMore = r.judge.Invalid(v), untilEnd, false
 }

@@ -1,7 +1,7 @@
 package frames
 
-// A Tracker follows the frames that a server sends, so that the stream can be ended between two of
-// them. It validates nothing, because the backend is trusted.
+// A Tracker follows the frames of one side, so that the stream can be ended between two of them. It
+// validates nothing.
 type Tracker struct {
 	parse func(data []byte) Frame
 
@@ -9,18 +9,19 @@ type Tracker struct {
 	have     int    // the bytes of an incomplete header
 	left     uint64 // the bytes of the current payload that are still to come
 	hasClose bool
+	messages int64 // how many have begun
 }
 
-// NewWebSocketTracker returns a Tracker for what a server sends after the opening handshake.
+// NewWebSocketTracker returns a Tracker for what follows the opening handshake.
 func NewWebSocketTracker() Tracker { return Tracker{parse: parseWebSocket} }
 
-// NewGRPCTracker returns a Tracker for the body of a gRPC response.
+// NewGRPCTracker returns a Tracker for the body of a gRPC request or response.
 func NewGRPCTracker() Tracker { return Tracker{parse: parseGRPC} }
 
 // IsAtBoundary reports whether every frame that has begun is complete.
 func (t *Tracker) IsAtBoundary() bool { return t.have == 0 && t.left == 0 }
 
-// HasClose reports whether the server has begun a Close frame.
+// HasClose reports whether a Close frame has begun.
 func (t *Tracker) HasClose() bool { return t.hasClose }
 
 // Follow consumes all of data.
@@ -54,5 +55,8 @@ func (t *Tracker) step(data []byte) (n int) {
 	n = f.headerSize - t.have
 	t.have, t.left = 0, uint64(f.Size)
 	t.hasClose = t.hasClose || f.isClose
+	if f.Kind == Message {
+		t.messages++
+	}
 	return n
 }

@@ -109,6 +109,7 @@ func (c *webSocketClient) parse(data []byte) (Frame, Violation) {
 const (
 	ProtocolError   = 1002 // RFC 6455, 7.4.1
 	PolicyViolation = 1008 // RFC 6455, 7.4.1
+	ServiceRestart  = 1012 // IANA's registry of close codes
 	TryAgainLater   = 1013 // IANA's registry of close codes
 )
 

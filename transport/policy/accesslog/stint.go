@@ -50,7 +50,9 @@ type Line struct {
 	End string `json:"end,omitempty"`
 	// Messages is how many messages of a stream have passed, if a rule with `per: message` may apply to it.
 	Messages int64 `json:"messages,omitempty"`
-	// EndCause says why End is limited, and EndRule names the rule that denied a message.
+	// Undelivered is how many messages of that stream have arrived, but not passed in full.
+	Undelivered int64 `json:"undelivered,omitempty"`
+	// EndCause says why the proxy has ended a stream, and EndRule names the rule that denied a message.
 	EndCause string `json:"end_cause,omitempty"`
 	EndRule  string `json:"end_rule,omitempty"`
 

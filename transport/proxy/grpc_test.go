@@ -21,10 +21,12 @@ import (
 )
 
 // A grpcSite is a proxy in front of a gRPC server, and a client of it. The method /t/Echo returns each
-// message, /t/Upload responds at the end, and /t/First ends after one message.
+// message, /t/Upload responds at the end, /t/First ends after one message, and /t/Flood
+// responds for ever.
 type grpcSite struct {
 	*site
 	client   *grpc.ClientConn
+	server   *grpc.Server
 	received atomic.Int64
 	ends     chan error // what has ended the messages of each call at the server
 }
@@ -32,17 +34,14 @@ type grpcSite struct {
 func newGRPCSite(t *testing.T, rules string) *grpcSite {
 	g := &grpcSite{ends: make(chan error, 100)}
 	server, l := grpc.NewServer(grpc.UnknownServiceHandler(g.serve)), sockettest.Listen(t)
+	g.server = server
 	go server.Serve(l)
 	t.Cleanup(server.Stop)
 	g.site = newSite(t, "name: api\nclient_ip: { trusted_proxies: [0.0.0.0/0] }\nattributes: { user: { header: User } }\nkey: [user]\nrules: "+rules,
 		"http://"+l.Addr().String())
 	dial := sockettest.Dialer(t)
-	// The client has room for all responses. httputil.ReverseProxy flushes the head in a goroutine that
-	// waits for the mutex of a blocked write, and simulated time stops while anything waits for a mutex.
-	const window = 8 << 20
 	var err error
 	g.client, err = grpc.NewClient("passthrough:///"+g.addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }))
 	if err != nil {
 		t.Fatal(err)
@@ -62,6 +61,8 @@ func (g *grpcSite) serve(_ any, stream grpc.ServerStream) error {
 		g.received.Add(1)
 		if method != "/t/Upload" {
 			stream.SendMsg(&m)
+		}
+		for method == "/t/Flood" && stream.SendMsg(&m) == nil {
 		}
 		if method == "/t/First" {
 			return nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -118,8 +117,8 @@ func TestADeniedMessageClosesItsWebSocket(t *testing.T) {
 			t.Errorf("Stats = %+v, want 6 messages that passed, and one that ended its stream", stats)
 		}
 		var line accesslog.Line
-		if err := json.Unmarshal([]byte(log.String()), &line); err != nil || line.End != "limited" || line.EndRule != "chat" || line.Messages != 2 {
-			t.Errorf("the access log has %s, want one line with 2 messages that rule chat has limited", log)
+		if err := json.Unmarshal([]byte(log.String()), &line); err != nil || line.End != "limited" || line.EndRule != "chat" || line.Messages != 2 || line.Undelivered != 2 {
+			t.Errorf("the access log has %s, want one line with 2 messages and 2 undelivered that rule chat has limited", log)
 		}
 	})
 }
@@ -195,31 +194,28 @@ func TestAWaitEndsWithItsBackend(t *testing.T) {
 		})
 		c := s.openSocket(t, "/")
 		sendAll(c, 1, 1, 1)
-		if _, err := c.ReadFrame(); !errors.Is(err, io.EOF) {
-			t.Errorf("got %v, want EOF", err)
+		if _, end := readUntilClosed(t, c); end.Code != 1012 {
+			t.Errorf("got %v, want the code 1012", &end)
 		}
 		c.Close()
 		time.Sleep(time.Second)
 		s.openSocket(t, "/") // the slot is free
 		time.Sleep(25 * time.Second)
-		if got := s.Stats().Messages; got["passed"] != 1 || got["delayed"]+got["denied"] != 0 {
-			t.Errorf("Stats().Messages = %v, want only the one that the backend got", got)
+		if got := s.Stats().Messages; got["passed"] != 1 || got["delayed"]+got["denied"] != 0 || s.Stats().Undelivered != 2 {
+			t.Errorf("Stats = %+v, want only the message that the backend got, and 2 undelivered", s.Stats())
 		}
 	})
 }
 
 func TestAWaitEndsWithItsClient(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		return // see hasHungUp
-	}
 	s := newSite(t, slotAndDelay, new(sink).serve)
 	c := s.openSocket(t, "/")
 	sendAll(c, 1, 1, 1)
 	sockettest.Until(t, func() bool { return s.Stats().Messages["passed"] == 1 })
 	c.Close()
 	sockettest.Until(t, func() bool { return s.Stats().Ended["answered"] == 1 })
-	if got := s.Stats().Messages; got["delayed"]+got["denied"] != 0 {
-		t.Errorf("Stats().Messages = %v, want none after the client has left", got)
+	if got := s.Stats().Messages; got["delayed"]+got["denied"] != 0 || s.Stats().Undelivered != 2 {
+		t.Errorf("Stats = %+v, want no message after the client has left, and 2 undelivered", s.Stats())
 	}
 }
 
@@ -248,8 +244,8 @@ func TestAShutdownTellsAWaitingWebSocket(t *testing.T) {
 		go s.Shutdown(t.Context())
 		_, end := readUntilClosed(t, c)
 		c.Close()
-		if _, backendEnd := backend.received(); end.Code != 1013 || backendEnd.Error() != end.Error() {
-			t.Errorf("the client got %v and the backend %v, want 1013 for both", &end, backendEnd)
+		if _, backendEnd := backend.received(); end.Code != 1012 || backendEnd.Error() != end.Error() {
+			t.Errorf("the client got %v and the backend %v, want 1012 for both", &end, backendEnd)
 		}
 		time.Sleep(time.Second)
 	})
